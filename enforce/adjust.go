@@ -81,7 +81,9 @@ func (f *Fair) correct(r *Request, delta, was, is int64) *Limiter {
 	f.locate(&st, r, false)
 	f.recharge(&st, was, is)
 	f.noteRun(st.account, delta)
-	f.book.usageOf(st.account, 0).extra.Add(delta)
+	u := f.book.usageOf(st.account, 0)
+	u.extra.Add(delta)
+	u.surcharge.Add(is - was - delta*unit)
 	return st.limit
 }
 

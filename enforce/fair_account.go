@@ -51,6 +51,8 @@ type usage struct {
 	refusals atomic.Int64
 	refused  atomic.Int64 // units
 	repeated atomic.Int64 // units decided that had counted as demand before
+
+	blocked, surcharge atomic.Int64 // see TenantUse
 }
 
 func (u *usage) admit(cost int64) {
@@ -182,6 +184,9 @@ type TenantUse struct {
 	Refusals int64
 	Refused  int64 // their units
 	Demand   int64 // units offered, without repeats
+	Blocked  int64 // the part of Refused that only another charge of the call refused
+	// Surcharge is what counting by dominant resource added to Used, in micro-units.
+	Surcharge int64
 }
 
 func (u *usage) drainTo(use *TenantUse) {
@@ -197,6 +202,8 @@ func (u *usage) drainTo(use *TenantUse) {
 	use.Used += used
 	use.Refusals += drain(&u.refusals)
 	use.Refused += refused
+	use.Blocked += drain(&u.blocked)
+	use.Surcharge += drain(&u.surcharge)
 	use.Demand += used + refused - drain(&u.repeated)
 }
 

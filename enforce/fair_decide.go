@@ -126,6 +126,9 @@ func (f *Fair) countAdmitted(st *standing, core int, cost, dominant int64, offer
 	f.front.claim.release(st.key)
 	u := f.book.usageOf(st.account, core)
 	u.admit(cost)
+	if dominant != cost*unit {
+		u.surcharge.Add(dominant - cost*unit)
+	}
 	if st.limit != nil {
 		st.limit.stripeOf(core, 0).admitted.Add(cost)
 	}

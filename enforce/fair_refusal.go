@@ -8,6 +8,9 @@ func (f *Fair) countRefused(st *standing, now int64, r *Request, v Verdict, m ma
 	l, u := f.owner, f.book.usageOf(st.account, 0)
 	u.refusals.Add(1)
 	u.refused.Add(r.Cost)
+	if v.Reason == Sibling {
+		u.blocked.Add(r.Cost)
+	}
 	if m.repeat() {
 		u.repeated.Add(r.Cost)
 	}

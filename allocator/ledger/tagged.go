@@ -12,6 +12,7 @@ const (
 	TagTenants
 	TagWindows
 	TagMembership
+	TagCredits
 
 	tagCount = 16
 )
