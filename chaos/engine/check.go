@@ -177,6 +177,9 @@ func (w *World) agree(h *Host, i int) {
 	for _, c := range b.View.Ceilings {
 		view.Add(uint64(c))
 	}
+	for _, position := range b.Returning {
+		view.Add(uint64(position))
+	}
 	for _, d := range b.View.Demand {
 		view.Add(uint64(d))
 	}

@@ -94,6 +94,27 @@ func TestTheSoftPartOfAKilledNodeIsUsedUntilItReturns(t *testing.T) {
 	}
 }
 
+func TestAReturningNodeBorrowsUntilItHasItsBase(t *testing.T) {
+	t.Parallel()
+	for _, delay := range []time.Duration{time.Millisecond, 40 * time.Millisecond, 140 * time.Millisecond} {
+		for percent, stop := range map[int64]func(*host){100: (*host).Kill, 50: (*host).stopAsPlanned} {
+			w := takeoverWorld(t, 4, percent)
+			w.delay = delay
+			h := w.overloaded().hosts[0]
+			stop(h)
+			w.run(5 * time.Second)
+			h.Start(false)
+			w.until(1500*time.Millisecond, "it borrows its part", func() bool { return h.percent() > 24 })
+			least, sum := 100.0, 100.0
+			w.during = func() { least, sum = min(least, h.percent()), min(sum, inUse(w.hosts)) }
+			w.until(3500*time.Millisecond, "it has its base", func() bool { return h.hasTenure() && w.uses(100)() })
+			if least < 24 || sum < 74.5 {
+				t.Errorf("%d%%, delay %v: it fell to %.1f %%, and all together to %.1f %%", percent, delay, least, sum)
+			}
+		}
+	}
+}
+
 func TestARollingRestartHandsEachBaseOverWithinHalfASecond(t *testing.T) {
 	t.Parallel()
 	for _, percent := range []int64{0, 100} {

@@ -66,6 +66,9 @@ type Budget struct {
 	reach  []allocator.Rate // for Leeway; replaced, never modified
 	shed   shed
 
+	// Returning are the roster positions with demand that lack their base and wait for votes.
+	Returning []int
+
 	shape         enforce.LimiterConfig
 	origins       []int // each class's index in the old limiter, while that awaits its successor
 	steps         []ledger.Step

@@ -1,6 +1,8 @@
 package share
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 )
@@ -14,6 +16,9 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	}
 	s.ceilings = append(s.ceilings[:0], view.Ceilings...)
 	c, base, from := s.ceilings, s.node.Epoch.Budgets[b.Index].Base, 0
+	if len(b.Returning) > 0 {
+		advance(c, base, b.Returning)
+	}
 	for to := range c {
 		for c[to] < base[to] && from < len(c) && demands(view, to) {
 			x := min(base[to]-c[to], c[from]-base[from])
@@ -26,6 +31,61 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 		}
 	}
 	return c
+}
+
+// advance moves to the returning nodes what they lack, from the nodes that have their
+// bases, and at most half of a ceiling. Portions end a round trip and a tick before a
+// returning node has its base. These amounts stay the same then, so no loan is recalled.
+func advance(c, base []allocator.Rate, returning []int) {
+	lenders, borrowers := make([]int64, len(c)), make([]int64, len(c))
+	var lacking, given allocator.Rate
+	for i := range c {
+		if c[i] >= base[i] {
+			lenders[i] = int64(base[i])
+		} else if slices.Contains(returning, i) {
+			borrowers[i] = int64(base[i] - c[i])
+			lacking += base[i] - c[i]
+		}
+	}
+	parts, _ := allocator.LargestRemainder(lacking, lenders) // none without a lender
+	for i, x := range parts {
+		x = min(x, c[i]/2)
+		c[i] -= x
+		given += x
+	}
+	parts, _ = allocator.LargestRemainder(given, borrowers) // given is 0 without a borrower
+	for i, x := range parts {
+		c[i] += x
+	}
+}
+
+// findReturning updates b.Returning from a fresh view.
+func (s *Set) findReturning(b *Budget) {
+	if b.Doc.TakeoverPPM == nil {
+		return
+	}
+	var found []int
+	for i, base := range s.node.Epoch.Budgets[b.Index].Base {
+		if b.View.Ceilings[i] < base && demands(&b.View, i) && s.awaitsVote(&b.View, i) {
+			found = append(found, i)
+		}
+	}
+	b.due = b.due || !slices.Equal(found, b.Returning)
+	b.Returning = found
+}
+
+// awaitsVote reports whether a live node has yet to vote on the one at a roster position.
+func (s *Set) awaitsVote(view *ledger.View, position int) bool {
+	roster := s.node.Epoch.Roster
+	if s.node.Ledger.Distrusted(roster[position].ID) {
+		return false // it gets neither votes nor loans
+	}
+	for i, voter := range roster {
+		if i != position && view.Live[i] && s.node.Ledger.VoteOf(voter.ID, roster[position].ID) == ledger.NoVote {
+			return true
+		}
+	}
+	return false
 }
 
 func demands(view *ledger.View, position int) bool {

@@ -43,6 +43,7 @@ func (s *Set) refreshView(now int64, b *Budget) {
 		b.due = true
 		s.viewChanges++
 	}
+	s.findReturning(b)
 }
 
 // ViewChanges counts the changes of all views, for callers that cache a result.
