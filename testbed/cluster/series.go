@@ -65,7 +65,8 @@ func (n *node) series(start time.Time, bin time.Duration, bins, classes int, sta
 func blank(bins, classes int) evidence.Series {
 	s := evidence.Series{
 		Up: make([]uint8, bins), Ready: make([]uint8, bins), Share: make([]float64, bins), Target: make([]float64, bins),
-		Demand: make([][]float64, classes), Live: make([]int, bins), Digest: make([]string, bins), Epoch: make([]uint64, bins),
+		Ceiling: make([]float64, bins),
+		Demand:  make([][]float64, classes), Live: make([]int, bins), Digest: make([]string, bins), Epoch: make([]uint64, bins),
 		GossipSent: make([]int64, bins), GossipReceived: make([]int64, bins), RSS: make([]int64, bins), CPU: make([]int64, bins),
 		Counters: map[string]float64{},
 	}
@@ -76,7 +77,7 @@ func blank(bins, classes int) evidence.Series {
 }
 
 func enter(s *evidence.Series, b int, p *Point, up bool) {
-	s.Share[b], s.Target[b], s.Live[b], s.Epoch[b] = p.Share, p.Target, p.Live, p.Epoch
+	s.Share[b], s.Target[b], s.Ceiling[b], s.Live[b], s.Epoch[b] = p.Share, p.Target, p.Ceiling, p.Live, p.Epoch
 	for k := range s.Demand {
 		if k < len(p.Demand) {
 			s.Demand[k][b] = p.Demand[k]

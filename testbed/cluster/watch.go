@@ -25,15 +25,16 @@ type Pace struct {
 
 // Point is one sample of a node's status.
 type Point struct {
-	At     time.Time // when the snapshot was taken
-	Got    time.Time // when it was last received
-	Ready  bool
-	Share  float64 // requests/s of the main budget, like Target and Demand
-	Target float64
-	Demand []float64 // by class
-	Live   int       // live members that are not leaving, including this node
-	Digest string    // of its view
-	Epoch  uint64    // version of the active epoch
+	At      time.Time // when the snapshot was taken
+	Got     time.Time // when it was last received
+	Ready   bool
+	Share   float64 // requests/s of the main budget, like Target, Ceiling and Demand
+	Target  float64
+	Ceiling float64
+	Demand  []float64 // by class
+	Live    int       // live members that are not leaving, including this node
+	Digest  string    // of its view
+	Epoch   uint64    // version of the active epoch
 }
 
 // usagePoint is what a process used at one instant.
@@ -159,12 +160,12 @@ func (n *node) take(s *api.Status, got time.Time) {
 	switch {
 	case k >= 0:
 		b := &s.Budgets[k]
-		p.Share, p.Target = b.Share, b.Target
+		p.Share, p.Target, p.Ceiling = b.Share, b.Target, b.Ceiling
 		for _, class := range b.Classes {
 			p.Demand = append(p.Demand, class.Demand)
 		}
 	case !s.Provisional: // the node's loop was too busy to report
-		p.Share, p.Target, p.Demand = last.Share, last.Target, last.Demand
+		p.Share, p.Target, p.Ceiling, p.Demand = last.Share, last.Target, last.Ceiling, last.Demand
 	}
 	n.points = append(n.points, p)
 }

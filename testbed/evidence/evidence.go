@@ -162,6 +162,8 @@ type Series struct {
 	Ready  []uint8   `json:"ready"` // 1: /readyz says so
 	Share  []float64 `json:"share"`
 	Target []float64 `json:"target"`
+	// Ceiling is what the node may use or lend without borrowing.
+	Ceiling []float64 `json:"ceiling,omitempty"`
 	// Shares split Share over the classes, as the node's status says.
 	Shares [][]float64 `json:"shares,omitempty"` // [class][bin]
 	Demand [][]float64 `json:"demand"`           // [class][bin], the product's own estimate

@@ -84,25 +84,25 @@ func (j *judge) baseBack(c *scenario.Claim) evidence.Verdict {
 	f, _ := j.s.FaultNamed(c.Fault)
 	nodes := j.nodes(f.Nodes)
 	claim := fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))
-	limit := fmt.Sprintf("borrowed within a term, back within %s", duration(c.Within))
+	limit := fmt.Sprintf("borrowed within half a term and without a gap, back within %s", duration(c.Within))
 	b, ok := j.band(c.Fault)
 	if !ok || b.To+c.Within >= j.r.Length {
 		return untested(claim, limit, "the run ended too soon")
 	}
-	has := func(k int) bool {
-		return !slices.ContainsFunc(nodes, func(i int) bool { return j.enforced([]int{i}, k) < baseLeast*j.base(i, k) })
+	// from returns the time after which the nodes always have their bases in a series.
+	from := func(series func(*evidence.Series) []float64) time.Duration {
+		k := j.bins() - 1
+		lacks := func(i int) bool { return !j.up(i, k-1) || at(series(&j.r.Series[i]), k-1) < baseLeast*j.base(i, k-1) }
+		for k > j.bin(b.To) && !slices.ContainsFunc(nodes, lacks) {
+			k--
+		}
+		return j.since(b.To, k)
 	}
-	first, last := j.bin(b.To), j.bins()-1
-	for first < last && !has(first) {
-		first++
-	}
-	for last > first && has(last-1) {
-		last--
-	}
-	borrowed, back := j.since(b.To, first), j.since(b.To, last)
+	borrowed := from(func(s *evidence.Series) []float64 { return s.Share })
+	back := from(func(s *evidence.Series) []float64 { return s.Ceiling })
 	return evidence.Verdict{
 		Claim: claim, Bound: limit, Measured: fmt.Sprintf("borrowed after %s, back after %s", duration(borrowed), duration(back)),
-		Kept: borrowed < j.r.Term && back <= c.Within,
+		Kept: borrowed < j.r.Term/2 && back <= c.Within,
 	}
 }
 

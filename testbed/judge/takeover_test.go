@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/subak-io/subak/internal/config"
@@ -43,12 +44,19 @@ func TestABaseMustComeBackAndOnlyOneMayBeMissing(t *testing.T) {
 			fill(r.Series[node].Share, from, to, 0)
 		}
 	}
+	returns := func(at float64, shares func(*evidence.Run)) func(*evidence.Run) {
+		return func(r *evidence.Run) {
+			r.Series[sin].Ceiling = slices.Clone(r.Series[sin].Share)
+			fill(r.Series[sin].Ceiling, 6, at, 0)
+			shares(r)
+		}
+	}
 	back := sinKilled + claims("kind: base-back, fault: kill, within: 4s")
 	short := sinKilled + claims("kind: one-short, phase: during, within: 500ms")
 	trials(t, []trial{
-		{"back in time", back, lacks(sin, 16.5, 17.5), "base back", true, "back after 3.5s"},
-		{"back too late", back, lacks(sin, 16.5, 18.5), "base back", false, "back after 4.5s"},
-		{"did not borrow", back, lacks(sin, 14, 17.5), "base back", false, "borrowed after 3.5s"},
+		{"back in time", back, returns(17.5, lacks(sin, 14, 14.5)), "base back", true, "back after 3.5s"},
+		{"back too late", back, returns(18.5, lacks(sin, 14, 14.5)), "base back", false, "back after 4.5s"},
+		{"a gap", back, returns(17.5, lacks(sin, 17, 17.5)), "base back", false, "borrowed after 3.5s"},
 		{"two missing briefly", short, lacks(iad, 7, 7.5), "one base", true, ""},
 		{"two missing for long", short, lacks(iad, 7, 8), "one base", false, "except for 1s"},
 	})
