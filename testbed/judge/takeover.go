@@ -109,17 +109,17 @@ func (j *judge) baseBack(c *scenario.Claim) evidence.Verdict {
 // oneShort judges for how long the shares lack more than the largest base.
 func (j *judge) oneShort(c *scenario.Claim) evidence.Verdict {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
-	run, longest, mean := 0, 0, 0.0
+	run, longest := 0, 0
 	for k := w.from; k < w.to; k++ {
 		sum := j.enforced(j.nodes(nil), k)
 		if run++; sum >= (1-enforcedWithin)*j.limit(k)-j.base(largest, k) {
 			run = 0
 		}
-		longest, mean = max(longest, run), mean+sum/j.limit(k)/float64(w.len())
+		longest = max(longest, run)
 	}
 	took := time.Duration(longest) * j.r.Bin
 	return evidence.Verdict{
 		Claim: "no more than one base is missing" + during(c.Phase), Bound: "except for " + duration(c.Within),
-		Measured: fmt.Sprintf("except for %s; %s enforced on average", duration(took), percent(mean)), Kept: w.len() > 0 && took <= c.Within,
+		Measured: "except for " + duration(took), Kept: w.len() > 0 && took <= c.Within,
 	}
 }

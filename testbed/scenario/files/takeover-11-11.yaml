@@ -16,6 +16,6 @@ faults:
   - {kind: partition, in: cut, groups: [[dfw, gru, iad, jfk, lax, lhr, mia, ord, sea, sjc, yyz]]}
 claims:
   - {kind: bound-kept}
-  - {kind: taken-over, fault: partition, within: 5s}   # all eleven votes are needed, so the slowest decides
+  - {kind: taken-over, fault: partition, within: 5s}   # a term from the last row of the other side, which may come by relay
   - {kind: reconverged, fault: partition, within: 10s}
   - {kind: errors}

@@ -16,6 +16,6 @@ faults:
   - {kind: partition, in: cut, groups: [[ams, cdg, fra, lhr, mad]]}
 claims:
   - {kind: bound-kept}
-  - {kind: taken-over, fault: partition, within: 4s}
+  - {kind: taken-over, fault: partition, within: 5s}   # a term from the last row of the other side, which may come by relay
   - {kind: reconverged, fault: partition, within: 10s}
   - {kind: errors}

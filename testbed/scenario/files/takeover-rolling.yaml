@@ -17,5 +17,6 @@ faults:
 claims:
   - {kind: bound-kept}
   - {kind: one-short, phase: rolling, within: 500ms}
+  - {kind: idle, phase: rolling, most: 4%}
   - {kind: idle, phase: after, most: 4%}
   - {kind: errors}
