@@ -38,6 +38,7 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 		if t != nil {
 			m := &Meter{tariff: t, bill: b, index: i, start: now, estimate: b.paid[i]}
 			m.report.init(&t.rule)
+			m.body = &m.report.scan
 			m.pay(now, m.estimate)
 			b.Meters[i] = m
 		}

@@ -21,8 +21,8 @@ type Meter struct {
 	status int // 0 without an answer
 	bytes  int64
 	report report
-	events events // its scanner is nil unless the answer is an event stream
-	beyond int64  // the document after the one that took the cost above Max
+	body   interface{ write(p []byte) } // the scanner, or what finds JSON for it
+	beyond int64                        // the document after the one that took the cost above Max
 }
 
 // pay sets the whole charge.
@@ -37,11 +37,12 @@ func (m *Meter) pay(now, cost int64) {
 // Head reads the answer's status and headers.
 func (m *Meter) Head(status int, h http.Header) {
 	m.status = status
-	if m.tariff.rule.Measure == Header {
-		m.report.readHeader(h)
-	}
-	if strings.HasPrefix(strings.ToLower(h.Get("Content-Type")), "text/event-stream") {
-		m.events.to = &m.report.scan
+	m.report.readHeader(h)
+	switch kind, scan := strings.ToLower(h.Get("Content-Type")), &m.report.scan; {
+	case strings.HasPrefix(kind, "text/event-stream"):
+		m.body = &events{to: scan}
+	case strings.HasPrefix(kind, "application/vnd.amazon.eventstream"):
+		m.body = &frames{to: scan}
 	}
 }
 
@@ -50,12 +51,8 @@ func (m *Meter) Count(n int) { m.bytes += int64(n) }
 
 // Write reads a piece of the decompressed body.
 func (m *Meter) Write(p []byte) {
-	switch {
-	case !m.tariff.rule.Measure.ReadsBody():
-	case m.events.to != nil:
-		m.events.write(p)
-	default:
-		m.report.scan.write(p)
+	if m.tariff.rule.Measure.ReadsBody() {
+		m.body.write(p)
 	}
 }
 
@@ -69,6 +66,8 @@ func (m *Meter) Progress(now int64) bool {
 		return true
 	case rule.Measure == Bytes || rule.Measure == Time:
 		return false
+	case m.report.avoidable() <= rule.Max:
+		return true
 	case m.beyond == 0:
 		m.beyond = m.report.raisedIn + 1
 	}
@@ -93,6 +92,7 @@ type Ending struct {
 	Sent         bool // a backend may have seen the request
 	Whole        bool // the answer's body was read to its end
 	RequestBytes int64
+	OpaqueBytes  int64 // those of them that are not text; see Prompt
 	Trailer      http.Header
 }
 
@@ -116,9 +116,7 @@ func (o Outcome) String() string {
 
 // End makes the final charge and returns it. Call it once.
 func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
-	if m.tariff.rule.Measure == Header {
-		m.report.readHeader(e.Trailer)
-	}
+	m.report.readHeader(e.Trailer)
 	if m.tariff.rule.Estimate == ByBody { // a chunked body had no size at first
 		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes))
 	}
@@ -146,13 +144,13 @@ func (m *Meter) final(now int64, e Ending) (int64, Outcome) {
 			return m.running(now), Measured
 		}
 		return max(m.running(now), m.estimate), Broken
-	case r.seen && whole && !r.stale:
+	case whole && r.complete():
 		return r.stated(), Measured
-	case !r.seen && declined(m.status):
+	case !r.seen && declined(m.status), whole && !r.seen && r.quotes && !r.saysMore:
 		return 0, Unserved
 	}
 	// The estimate alone is not enough: a tenant could lower it with cheap requests.
-	cost := max(m.estimate, rule.Unreported, r.evident(e.RequestBytes))
+	cost := max(m.estimate, rule.Unreported, r.evident(e.RequestBytes-e.OpaqueBytes))
 	if whole {
 		return cost, Unreported
 	}

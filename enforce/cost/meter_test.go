@@ -1,6 +1,8 @@
 package cost
 
 import (
+	"encoding/base64"
+	"encoding/binary"
 	"math"
 	"net/http"
 	"slices"
@@ -35,6 +37,22 @@ func sse(data ...string) string {
 	return "event: x\ndata: " + strings.Join(data, "\n\nevent: x\ndata: ") + "\n\n"
 }
 
+// framed returns an AWS event stream without checksums.
+func framed(payloads ...string) string {
+	const headers = "\x0b:event-type\x07\x00\x02{\""
+	var b []byte
+	for _, p := range payloads {
+		b = binary.BigEndian.AppendUint32(b, uint32(16+len(headers)+len(p)))
+		b = binary.BigEndian.AppendUint32(b, uint32(len(headers)))
+		b = append(b, "crc1"+headers+p+"crc2"...)
+	}
+	return string(b)
+}
+
+func chunk(event string) string {
+	return `{"p":"abc","bytes":"` + base64.StdEncoding.EncodeToString([]byte(event)) + `"}`
+}
+
 func text(bytes int) string {
 	return `{"choices":[{"delta":{"content":"` + strings.Repeat("a", bytes) + `"}}],"usage":null}`
 }
@@ -44,6 +62,8 @@ const (
 	messageStart = `{"type":"message_start","message":{"usage":{"input_tokens":25,"cache_creation_input_tokens":5,"cache_read_input_tokens":900,"output_tokens":1}}}`
 	messageText  = `{"type":"content_block_delta","delta":{"type":"text_delta","text":"Hello"}}`
 	messageUsage = `{"type":"message_delta","delta":{"stop_reason":"end_turn"},"usage":{"output_tokens":12}}`
+	compacted    = `{"usage":{"input_tokens":30,"output_tokens":12,"iterations":[{"input_tokens":500,"output_tokens":8},{"input_tokens":30,"output_tokens":12}]}}`
+	bedrockUsage = `{"metrics":{"latencyMs":9},"usage":{"inputTokens":25,"cacheWriteInputTokens":5,"cacheReadInputTokens":900,"outputTokens":12,"totalTokens":942}}`
 	geminiFirst  = `{"candidates":[{"content":{"parts":[{"text":"a"}]}}],"usageMetadata":{"promptTokenCount":30,"totalTokenCount":30}}`
 	geminiLast   = `{"usageMetadata":{"promptTokenCount":30,"candidatesTokenCount":2,"thoughtsTokenCount":10,"totalTokenCount":42},"candidates":[{"content":{"parts":[{"text":"b"}]}}]}`
 )
@@ -69,6 +89,18 @@ var answers = []answer{
 	{"messages, output", OutputTokens, 200, sse(messageStart, messageText, messageUsage), true, 12, Measured},
 	{"Gemini events", Tokens, 200, sse(geminiFirst, geminiLast), true, 42, Measured},
 	{"Gemini array", Tokens, 200, "[" + geminiFirst + ",\r\n" + geminiLast + "]", true, 42, Measured},
+	{"Gemini's tools", InputTokens, 200, `{"usageMetadata":{"promptTokenCount":20,"toolUsePromptTokenCount":10}}`, true, 30, Measured},
+	{"Gemini interactions", Tokens, 200, sse(`{"event_type":"interaction.completed","interaction":{"usage":{"total_input_tokens":30,"total_output_tokens":12}}}`), false, 42, Measured},
+	{"compaction", Tokens, 200, sse(compacted, compacted), true, 550, Measured},
+	{"audio", Tokens, 200, strings.Repeat(sse(`{"type":"response.audio.delta","delta":"`+strings.Repeat("A", 5000)+`"}`), 2) + sse(chatUsage), true, 42, Measured},
+	{"Groq", Tokens, 200, sse(text(9), `{"x_groq":`+chatUsage+`}`), true, 42, Measured},
+	{"Ollama", Tokens, 200, `{"message":{"content":"a"},"done":false}` + "\n" + `{"done":true,"prompt_eval_count":30,"eval_count":12}`, false, 42, Measured},
+	{"Bedrock", Tokens, 200, bedrockUsage, true, 42, Measured},
+	{"Bedrock frames", Tokens, 200, framed(`{"delta":{"text":"a"}}`, strings.Repeat("[", frameMax), `{"a`, bedrockUsage), false, 42, Measured},
+	{"Bedrock chunks", Tokens, 200, framed(chunk(messageText), chunk(`{"amazon-bedrock-invocationMetrics":{"inputTokenCount":30,"outputTokenCount":12}}`)), false, 42, Measured},
+	{"counting a prompt", Tokens, 200, `{"object":"response.input_tokens","input_tokens":900}`, true, 1, Unserved},
+	{"prompt above max", Tokens, 200, sse(`{"usage":{"input_tokens":5000}}`, messageText, messageText, messageUsage), true, 1000, Capped},
+	{"prompt above max, input", InputTokens, 200, sse(`{"usage":{"input_tokens":5000}}`, text(5000), text(5000)), true, 1000, Capped},
 	{"fields add up and round up", JSON, 200, `{"a":{"b":"300"},"b":5,"c":1.5e0}`, true, 302, Measured},
 	{"JSON lines", JSON, 200, "{\"c\":1}\n{\"c\":7}\n", true, 7, Measured},
 	{"bytes", Bytes, 404, "12345", true, 5, Measured},
@@ -76,6 +108,12 @@ var answers = []answer{
 	{"no usage, short", Tokens, 200, sse(text(9), "[DONE]"), true, 100, Unreported},
 	{"no usage, long", Tokens, 200, sse(text(800), text(800), "[DONE]"), true, 410, Unreported},
 	{"no usage, a token an event", Tokens, 200, strings.Repeat(sse(text(1)), 200), true, 210, Unreported},
+	{"no input", Tokens, 200, sse(messageText, messageUsage), true, 100, Unreported},
+	{"no output", Tokens, 200, sse(geminiFirst), true, 100, Unreported},
+	{"only a total", InputTokens, 200, `{"usage":{"total_tokens":42}}`, true, 100, Unreported},
+	{"unknown shape", Tokens, 200, `{"input_tokens":900,"answer":"a"}`, true, 100, Unreported},
+	{"damaged frames", Tokens, 200, strings.Repeat("\x00", 13) + framed(bedrockUsage), true, 100, Unreported},
+	{"client leaves Bedrock", Tokens, 200, framed(chunk(text(2000))), false, 510, Broken},
 	{"not JSON", Tokens, 200, "<html>", true, 100, Unreported},
 	{"error after the first usage", Tokens, 200, sse(messageStart, messageText, `{"type":"error"}`), true, 100, Unreported},
 	{"client leaves before the usage", Tokens, 200, sse(text(2000)), false, 510, Broken},
@@ -111,6 +149,8 @@ func (a answer) play(piece int) (paid int64, o Outcome, cut bool) {
 	m, h := admit(start, l, NewTariff(rule), 0, 40), http.Header{}
 	if strings.HasPrefix(a.body, "event") {
 		h.Set("Content-Type", "text/event-stream; charset=utf-8")
+	} else if strings.HasPrefix(a.body, "\x00") {
+		h.Set("Content-Type", "application/vnd.amazon.eventstream")
 	}
 	m.Head(a.status, h)
 	for p := range slices.Chunk([]byte(a.body), piece) {

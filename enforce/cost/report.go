@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"net/http"
@@ -23,55 +24,11 @@ type report struct {
 
 	// The text that a model has generated.
 	pieces, textBytes int64
-	stale             bool // some of it came after the last value
-}
+	stale             bool  // some of it came after the last value
+	audioUntil        int64 // the document after the last one with sound
 
-// The kinds of value in a language model's answer.
-const (
-	input = iota
-	cacheWrite
-	output
-	thoughts
-	total
-	generated // text, not a count
-	unrelated
-)
-
-// kindOf knows the answers of OpenAI (chat, responses, embeddings), Anthropic and Gemini.
-// Whole paths are compared, because a caller can put any key into metadata or a tool's input.
-func kindOf(path []byte) int {
-	switch string(path) {
-	case ".usage.prompt_tokens", ".usage.input_tokens", ".response.usage.input_tokens", ".message.usage.input_tokens",
-		".usageMetadata.promptTokenCount":
-		return input
-	case ".usage.cache_creation_input_tokens", ".message.usage.cache_creation_input_tokens":
-		return cacheWrite
-	case ".usage.completion_tokens", ".usage.output_tokens", ".response.usage.output_tokens", ".message.usage.output_tokens",
-		".usageMetadata.candidatesTokenCount":
-		return output
-	case ".usageMetadata.thoughtsTokenCount":
-		return thoughts
-	case ".usage.total_tokens", ".response.usage.total_tokens", ".usageMetadata.totalTokenCount":
-		return total
-	case ".choices.delta.content", ".choices.delta.refusal", ".choices.delta.reasoning_content", ".choices.delta.tool_calls.function.arguments",
-		".choices.message.content", ".choices.message.tool_calls.function.arguments", ".choices.text",
-		".delta", ".output.content.text",
-		".delta.text", ".delta.thinking", ".delta.partial_json", ".content.text",
-		".candidates.content.parts.text":
-		return generated
-	}
-	return unrelated
-}
-
-// endsStream recognizes the last event. Clients may hang up on it, before the body ends.
-func endsStream(path, value []byte) bool {
-	switch string(value) {
-	case "DONE": // the scanner reads [DONE] as an array
-		return len(path) == 0
-	case "message_stop", "response.completed", "response.incomplete", "response.failed":
-		return string(path) == ".type"
-	}
-	return false
+	steps            [2]int64 // the sums of stepInput and stepOutput in the document seenIn
+	quotes, saysMore bool     // the answer has a quotation; it has anything else
 }
 
 func (r *report) init(rule *Rule) {
@@ -88,19 +45,35 @@ func (r *report) found(path, head []byte, size int64) {
 		}
 		return
 	}
-	switch kind := kindOf(path); {
+	if size == 0 || string(head) == "null" {
+		return
+	}
+	kind := kindOf(path)
+	r.quotes = r.quotes || kind == quotation
+	r.saysMore = r.saysMore || kind != quotation && string(path) != ".object"
+	switch {
 	case kind <= total:
 		r.note(kind, string(head))
-	case kind == generated && size > 0 && string(head) != "null":
+	case announcesAudio(path, head):
+		r.audioUntil = r.scan.documents + 1
+	case kind == generated:
 		r.raisedIn = r.scan.documents
 		r.pieces++
-		r.textBytes += size
+		if r.scan.documents >= r.audioUntil {
+			r.textBytes += size
+		}
 		r.stale = r.scan.documents > r.seenIn
 	}
 }
 
 func (r *report) readHeader(h http.Header) {
-	for i, name := range r.rule.Fields {
+	var names []string
+	if r.rule.Measure == Header {
+		names = r.rule.Fields
+	} else if r.rule.Measure.CountsTokens() {
+		names = tokenHeaders
+	}
+	for i, name := range names {
 		for _, line := range h.Values(name) {
 			for value := range strings.SplitSeq(line, ",") {
 				r.note(i, strings.TrimSpace(value))
@@ -121,10 +94,35 @@ func (r *report) note(i int, text string) {
 	if x == 0 && r.rule.Measure.CountsTokens() {
 		return // servers that do not count send zeros
 	}
-	if v := int64(math.Ceil(min(x, enforce.MaxCost))); v > r.values[i] {
+	v := int64(math.Ceil(min(x, enforce.MaxCost)))
+	if r.scan.documents > r.seenIn {
+		clear(r.steps[:])
+	}
+	if r.rule.Measure.CountsTokens() && (i == stepInput || i == stepOutput) {
+		v = min(v+r.steps[i-stepInput], enforce.MaxCost)
+		r.steps[i-stepInput] = v
+	}
+	if v > r.values[i] {
 		r.values[i], r.raisedIn = v, r.scan.documents
 	}
 	r.seen, r.seenIn, r.stale = true, r.scan.documents, false
+}
+
+// complete reports whether the answer has stated all that the rule measures.
+func (r *report) complete() bool {
+	if !r.seen || !r.rule.Measure.CountsTokens() {
+		return r.seen
+	}
+	in, out := r.split(0, 0)
+	hasOutput := !r.stale && (out > 0 || r.pieces == 0)
+	switch r.rule.Measure {
+	case InputTokens:
+		return in > 0
+	case OutputTokens:
+		return hasOutput
+	default:
+		return hasOutput && (in > 0 || r.values[total] > 0)
+	}
 }
 
 // stated returns the cost that the answer states.
@@ -143,16 +141,33 @@ func (r *report) evident(requestBytes int64) int64 {
 	if !r.rule.Measure.CountsTokens() {
 		return r.stated()
 	}
-	return r.tokens(r.rule.unitsOf(requestBytes), max(r.pieces, r.rule.unitsOf(r.textBytes)))
+	return r.tokens(r.rule.unitsOf(requestBytes), r.textTokens())
+}
+
+func (r *report) textTokens() int64 { return max(r.pieces, r.rule.unitsOf(r.textBytes)) }
+
+// avoidable returns the part of the evident cost that grows with the answer. A prompt is spent
+// before the answer begins.
+func (r *report) avoidable() int64 {
+	switch r.rule.Measure {
+	case InputTokens:
+		return 0
+	case Tokens:
+		_, out := r.split(0, r.textTokens())
+		return out
+	default:
+		return r.evident(0)
+	}
+}
+
+func (r *report) split(inGuess, outGuess int64) (in, out int64) {
+	v := r.values
+	in = cmp.Or(max(v[input]+v[extraInput], v[stepInput]), inGuess)
+	return in, max(v[output]+v[thoughts], v[stepOutput], v[total]-in, outGuess)
 }
 
 func (r *report) tokens(inGuess, outGuess int64) int64 {
-	v := r.values
-	in := v[input] + v[cacheWrite]
-	if in == 0 {
-		in = inGuess
-	}
-	out := max(v[output]+v[thoughts], v[total]-in, outGuess)
+	in, out := r.split(inGuess, outGuess)
 	switch r.rule.Measure {
 	case InputTokens:
 		return in

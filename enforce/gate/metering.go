@@ -30,7 +30,8 @@ type metering struct {
 	response *http.Response
 	inflater *inflater // nil unless the body is compressed
 
-	mu     sync.Mutex // guards the meters and what follows against the timers
+	mu     sync.Mutex // guards the meters and what follows against the timers and the transport
+	prompt cost.Prompt
 	timers []*time.Timer
 	ended  bool
 }
@@ -71,6 +72,8 @@ func (m *metering) any(is func(*Charge) bool) bool {
 
 func readsBody(c *Charge) bool { return c.Measure.ReadsBody() }
 
+func countsTokens(c *Charge) bool { return c.Measure.CountsTokens() }
+
 // begin starts the timers, and changes the outgoing request so that its answer can be read.
 func (m *metering) begin(x *exchange) {
 	if m == nil {
@@ -79,6 +82,9 @@ func (m *metering) begin(x *exchange) {
 	m.x = x
 	m.startTimers()
 	m.asked = m.any(func(c *Charge) bool { return c.AskUsage }) && x.askUsage()
+	if x.out.Body != nil && m.any(countsTokens) {
+		x.out.Body = promptBody{x.out.Body, m}
+	}
 	if m.any(readsBody) {
 		// Otherwise a client could hide the cost behind an encoding that the gate cannot read.
 		accepted := "identity"
@@ -142,6 +148,19 @@ func (m *metering) attempted(res *http.Response, err error) {
 	if m.asked && encoding == "" && eventStream(res.Header) {
 		hideUsage(res)
 	}
+}
+
+type promptBody struct {
+	io.ReadCloser
+	m *metering
+}
+
+func (b promptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.m.mu.Lock()
+	defer b.m.mu.Unlock()
+	b.m.prompt.Write(p[:n])
+	return n, err
 }
 
 type meteredBody struct {
@@ -219,7 +238,7 @@ func (m *metering) endLocked(whole bool) {
 	if m.inflater != nil {
 		whole = m.inflater.close() && whole
 	}
-	e := cost.Ending{Sent: m.sent, Whole: whole, RequestBytes: m.x.body.read.Load()}
+	e := cost.Ending{Sent: m.sent, Whole: whole, RequestBytes: m.x.body.read.Load(), OpaqueBytes: m.prompt.OpaqueBytes()}
 	if whole {
 		e.Trailer = m.response.Trailer
 	}

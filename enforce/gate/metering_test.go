@@ -83,6 +83,7 @@ func TestTheAnswerSetsTheCostAndPassesUnchanged(t *testing.T) {
 		"huge header":      {tokenCharge(cost.Header, "x-cost"), "X-Cost", "7000000", strings.Repeat("x", 100_000), 5000, "capped"},
 		"trailer":          {tokenCharge(cost.Header, "x-cost"), http.TrailerPrefix + "X-Cost", "700", "x", 700, "measured"},
 		"client's header":  {tokenCharge(cost.Header, "x-cost"), "X", "", "x", 100, "unreported"},
+		"Bedrock's header": {tokenCharge(cost.Tokens), "X-Amzn-Bedrock-Input-Token-Count", "7", "{}", 7, "measured"},
 		"JSON":             {tokenCharge(cost.JSON, "usage.total_tokens"), "X", "", usage, 420, "measured"},
 		"gzip":             {tokenCharge(cost.Tokens), "Content-Encoding", "gzip", zipped.String(), 420, "measured"},
 		"half of a gzip":   {tokenCharge(cost.Tokens), "Content-Encoding", "gzip", zipped.String()[:50], 100, "broken"},
@@ -137,6 +138,23 @@ func TestAStreamPaysAsItGoesAndKeepsThatIfTheClientLeaves(t *testing.T) {
 	c.(*net.TCPConn).SetLinger(0)
 	c.Close()
 	m.wantPaid(t, 300, "broken")
+}
+
+func TestOnlyTheTextOfAPromptCountsByItsSize(t *testing.T) {
+	data := "iVBOR" + strings.Repeat("A", 15_995)
+	for body, want := range map[string]int64{
+		`{"images":["` + data + `"]}`: 1504,
+		`{"prompt":["` + data + `"]}`: 4004,
+		"--boundary\r\n" + data:       100,
+	} {
+		m := newMetered(t, tokenCharge(cost.Tokens), func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) })
+		res, err := http.Post(m.url.String(), "", strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		m.wantPaid(t, want, "unreported")
+	}
 }
 
 func TestAnEndlessAnswerIsCutAtMax(t *testing.T) {

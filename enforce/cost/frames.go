@@ -1,0 +1,53 @@
+package cost
+
+import (
+	"encoding/binary"
+	"encoding/json"
+)
+
+// frames passes the payloads of an AWS event stream to a scanner. A frame is its own length,
+// the length of its headers, a checksum, the headers, the payload and another checksum. The
+// client verifies the checksums.
+type frames struct {
+	to    *scanner
+	frame []byte // at most frameMax bytes of it
+	read  int64
+}
+
+const (
+	preludeBytes, checksumBytes = 12, 4
+	frameMax                    = 64 << 10 // larger frames are skipped
+)
+
+func (f *frames) write(p []byte) {
+	for len(p) > 0 {
+		n := int(min(int64(len(p)), f.size()-f.read))
+		f.frame = append(f.frame, p[:min(n, frameMax-len(f.frame))]...)
+		if f.read, p = f.read+int64(n), p[n:]; f.read == f.size() {
+			f.scanPayload()
+			f.frame, f.read = f.frame[:0], 0
+		}
+	}
+}
+
+// size returns the length of the frame, as far as it is known.
+func (f *frames) size() int64 {
+	if f.read < preludeBytes {
+		return preludeBytes
+	}
+	return max(preludeBytes, int64(binary.BigEndian.Uint32(f.frame)))
+}
+
+func (f *frames) scanPayload() {
+	from, to := preludeBytes+int64(binary.BigEndian.Uint32(f.frame[4:])), f.read-checksumBytes
+	if f.read > frameMax || from > to {
+		return
+	}
+	payload := f.frame[from:to]
+	var chunk struct{ Bytes []byte } // InvokeModel wraps the model's own event in base64
+	if json.Unmarshal(payload, &chunk) == nil && chunk.Bytes != nil {
+		payload = chunk.Bytes
+	}
+	f.to.write(payload)
+	f.to.reset()
+}
