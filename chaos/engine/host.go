@@ -208,7 +208,7 @@ func (h *Host) Turn(reading int64, news bool) {
 	if h.Died != nil && h.Died() {
 		return
 	}
-	at := h.Clock.When(w.Now, next)
+	at := max(h.Clock.When(w.Now, next), w.Now+int64(w.Setup.TimerMin))
 	if h.Slow > 0 {
 		at += h.Rand.Int64N(h.Slow)
 	}

@@ -27,9 +27,10 @@ type Setup struct {
 	Tick, GapMin, Term time.Duration
 	EpsPPM             int64
 	Guard              time.Duration
-	RhoPPM             int64 // clock rates are off by at most this
-	Sharp              bool  // clock rates are off by exactly RhoPPM
-	TurnLag            int64 // ns from a packet to the next turn; packets in between are batched
+	RhoPPM             int64         // clock rates are off by at most this
+	Sharp              bool          // clock rates are off by exactly RhoPPM
+	TurnLag            int64         // ns from a packet to the next turn; packets in between are batched
+	TimerMin           time.Duration // the shortest sleep of a node, which makes long runs cheaper; well below Tick
 
 	Delay        [][]int64 // one way, ns, by sender and receiver
 	Jitter       int64     // ns
