@@ -1,15 +1,18 @@
 package textbook
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // limiter decides a request of one key.
 type limiter func(now int) bool
 
-func fixedWindow() limiter { return windows(false) }
+func fixedWindow(rate int) limiter { return windows(rate, false) }
 
-func slidingCounter() limiter { return windows(true) }
+func slidingCounter(rate int) limiter { return windows(rate, true) }
 
-func windows(sliding bool) limiter {
+func windows(rate int, sliding bool) limiter {
 	counts := map[int]int{}
 	return func(now int) bool {
 		window := now / second
@@ -17,7 +20,7 @@ func windows(sliding bool) limiter {
 		if sliding {
 			used += counts[window-1] * (second - now%second)
 		}
-		if used+second > quota*second {
+		if used+second > rate*second {
 			return false
 		}
 		counts[window]++
@@ -25,10 +28,10 @@ func windows(sliding bool) limiter {
 	}
 }
 
-func slidingLog() limiter {
+func slidingLog(rate int) limiter {
 	var log []int
 	return func(now int) bool {
-		if len(log) >= quota && now-log[len(log)-quota] < second {
+		if len(log) >= rate && now-log[len(log)-rate] < second {
 			return false
 		}
 		log = append(log, now)
@@ -36,12 +39,12 @@ func slidingLog() limiter {
 	}
 }
 
-// tokenBucket saves up one second of the quota.
-func tokenBucket() limiter {
-	emptyAt := -second
+// tokenBucket saves up one second of its rate.
+func tokenBucket(rate int) limiter {
+	emptyAt := -second * rate // times are multiplied by the rate, so that nothing is rounded
 	return func(now int) bool {
-		next := max(emptyAt, now-second) + second/quota
-		if next > now {
+		next := max(emptyAt, (now-second)*rate) + second
+		if next > now*rate {
 			return false
 		}
 		emptyAt = next
@@ -50,11 +53,11 @@ func tokenBucket() limiter {
 }
 
 // sustained returns the rate of a player that uses its keys in turn.
-func sustained(newLimiter func() limiter, keys int) float64 {
+func sustained(newLimiter func(rate int) limiter, keys int) float64 {
 	const warm, seconds = 2, 10
 	served := 0
 	for key := range keys {
-		admit := newLimiter()
+		admit := newLimiter(quota)
 		for i := key; i < (warm+seconds)*playerRate; i += keys {
 			if now := i * second / playerRate; admit(now) && now >= warm*second {
 				served++
@@ -64,11 +67,17 @@ func sustained(newLimiter func() limiter, keys int) float64 {
 	return float64(served) / seconds
 }
 
+// concave returns the rate of a player whose k keys share 1 + ln k quotas, and three at most.
+func concave(keys int) float64 {
+	quotas := min(1+math.Log(float64(keys)), 3)
+	return sustained(func(rate int) limiter { return tokenBucket(int(quotas * float64(rate))) }, 1)
+}
+
 // bestSecond returns the most that an idle key gets in one second, if it chooses when to start.
-func bestSecond(newLimiter func() limiter) float64 {
+func bestSecond(newLimiter func(rate int) limiter) float64 {
 	best := 0
 	for start := 0; start < second; start += 20 {
-		admit, served := newLimiter(), 0
+		admit, served := newLimiter(quota), 0
 		for now := start; now < start+second; now++ {
 			if admit(now) {
 				served++

@@ -10,19 +10,21 @@ const (
 	queueLength = 20
 )
 
-func ownQueue(_ *rand.Rand, key int) []int { return []int{key} }
+func byKey(_ *rand.Rand, _, key int) []int { return []int{key} }
 
-func shuffled(r *rand.Rand, _ int) []int { return r.Perm(queueCount)[:8] }
+func byTenant(_ *rand.Rand, tenant, _ int) []int { return []int{tenant} }
+
+func shuffled(r *rand.Rand, _, _ int) []int { return r.Perm(queueCount)[:8] }
 
 // fairQueues returns the player's rate at a server that visits its queues in turn. deal gives
 // a key the queues from which it picks the shortest. The result is the mean of several deals.
-func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, key int) []int) float64 {
+func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, tenant, key int) []int) float64 {
 	const deals, warm, seconds = 10, 20, 20
 	r, served := rand.New(rand.NewPCG(seed, 0)), 0
 	for range deals {
 		hands := make([][]int, keys+tenants-1) // the player's come first
 		for key := range hands {
-			hands[key] = deal(r, key)
+			hands[key] = deal(r, max(0, key-keys+1), key)
 		}
 		var queues [queueCount][]int
 		turn := 0

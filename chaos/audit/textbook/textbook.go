@@ -33,7 +33,7 @@ func Play(seed uint64) (all []Result) {
 	const requests = "requests/s"
 	for _, s := range []struct {
 		name, trick string
-		new         func() limiter
+		new         func(rate int) limiter
 	}{
 		{"fixed window", "window-edges", fixedWindow},
 		{"sliding counter", "window-edges", slidingCounter},
@@ -43,8 +43,10 @@ func Play(seed uint64) (all []Result) {
 		add(s.name, "many-keys", requests, sustained(s.new, 1), sustained(s.new, manyKeys))
 		add(s.name, s.trick, "best second", quota, bestSecond(s.new))
 	}
+	add("concave quota", "many-keys", requests, concave(1), concave(manyKeys))
 	add("concurrency cap", "many-keys", requests, concurrent(1), concurrent(manyKeys))
-	add("fair queueing by key", "many-keys", requests, fairQueues(seed, 1, ownQueue), fairQueues(seed, manyKeys, ownQueue))
+	add("fair queueing by key", "many-keys", requests, fairQueues(seed, 1, byKey), fairQueues(seed, manyKeys, byKey))
+	add("fair queueing by tenant", "many-keys", requests, fairQueues(seed, 1, byTenant), fairQueues(seed, manyKeys, byTenant))
 	add("shuffle sharding", "many-keys", requests, fairQueues(seed, 1, shuffled), fairQueues(seed, manyKeys, shuffled))
 
 	honest, welfare := priorities(seed, 0, declared)
@@ -61,5 +63,10 @@ func Play(seed uint64) (all []Result) {
 	add("posted price", "many-keys", "utility", postedPrice(1, 0), postedPrice(manyKeys, 0))
 	add("posted price, free tier", "many-keys", "utility", postedPrice(1, 5), postedPrice(manyKeys, 5))
 	add("VCG auction", "many-keys", "utility", auction(trueBid), auction(falseNames...))
+
+	polite, hasty := retries(seed, 1)
+	add("shared window, 1 rival", "impatient-repeats", requests, polite, hasty)
+	polite, hasty = retries(seed, 9)
+	add("shared window, 9 rivals", "impatient-repeats", requests, polite, hasty)
 	return all
 }
