@@ -60,7 +60,7 @@ const (
 	Bytes                       // of the answer's body
 	Time                        // milliseconds until the answer has ended
 	Header                      // headers or trailers
-	JSON                        // numbers in JSON, JSON lines or server-sent events
+	JSON                        // numbers in JSON, JSON lines or event streams
 	Tokens                      // the usage that a language model's API reports
 	InputTokens                 // its input alone
 	OutputTokens                // its output alone
