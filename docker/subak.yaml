@@ -20,6 +20,7 @@ budgets:
     limit: 600/s
     burst: 500ms
     insurance: 10%
+    tenants: {fair: true}
     classes:
       - {name: confirmed, reserve: 60%}
       - {name: uncleared, reserve: 40%}
@@ -27,7 +28,10 @@ listeners:
   - name: edge
     listen: 0.0.0.0:8080
     backends: [{url: "http://origin:8080"}]
+    # The load generator stands for a proxy that authenticates clients. It names no tenant.
     trusted_hops: 1
+    trusted_peers: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16]
+    tenant: {header: X-Tenant, key: X-Api-Key}
     default: {budget: origin, class: uncleared}
     rules:
       - {match: {path: "/confirmed/*"}, budget: origin, class: confirmed}

@@ -7,10 +7,13 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/internal/config"
@@ -20,7 +23,7 @@ import (
 type Options struct {
 	Seed     uint64
 	MaxGain  float64             // a higher gain fails the audit
-	Progress func(done, all int) // counts classes; may be nil
+	Progress func(done, all int) // counts strategies over all classes; may be nil
 }
 
 // Report is the result of an audit.
@@ -48,9 +51,9 @@ type Line struct {
 	With     float64 `json:"with"`
 	Gain     float64 `json:"gain"`
 	Over     bool    `json:"over"`
-	// Setting is the usual defense. If Over is set, it is instead the change that brought
-	// the gain down to GainAfter, or empty if no change did.
-	Setting   string   `json:"setting"`
+	// Setting is the change that brought the gain down to GainAfter. It is empty unless Over
+	// is set and some change did.
+	Setting   string   `json:"setting,omitempty"`
 	GainAfter *float64 `json:"gain_after,omitempty"`
 }
 
@@ -64,10 +67,11 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 		}
 	}
 	for i, g := range games {
-		if o.Progress != nil {
-			o.Progress(i, len(games))
-		}
-		c, err := g.audit(ctx, o.MaxGain)
+		c, err := g.audit(ctx, o.MaxGain, func(done int) {
+			if o.Progress != nil {
+				o.Progress(i*len(strategies)+done, len(games)*len(strategies))
+			}
+		})
 		if _, ok := errors.AsType[unplayable](err); ok {
 			r.Skipped = append(r.Skipped, fmt.Sprintf("%s/%s: %v", c.Budget, c.Class, err))
 			continue
@@ -93,7 +97,7 @@ type unplayable string
 
 func (u unplayable) Error() string { return string(u) }
 
-func (g *game) audit(ctx context.Context, maxGain float64) (Class, error) {
+func (g *game) audit(ctx context.Context, maxGain float64, progress func(done int)) (Class, error) {
 	c := Class{Budget: g.budget.Name, Class: g.budget.Classes[g.class].Name, Unit: string(g.budget.Limit.Unit), Notes: g.notes()}
 	if g.doors.pacesOnly {
 		return c, unplayable("its budget only paces responses")
@@ -101,41 +105,62 @@ func (g *game) audit(ctx context.Context, maxGain float64) (Class, error) {
 	if g.beat > maxBeat {
 		return c, unplayable("it allows fewer than 100 requests an hour, too few to measure")
 	}
-	for _, s := range strategies {
-		l, err := g.judge(ctx, s, maxGain)
-		if err != nil {
-			return c, err
-		}
-		c.Lines = append(c.Lines, l)
+	c.Lines = make([]Line, len(strategies))
+	errs := make([]error, len(strategies))
+	cores, done := make(chan struct{}, runtime.GOMAXPROCS(0)), make(chan struct{})
+	for i, s := range strategies {
+		go func() {
+			cores <- struct{}{}
+			c.Lines[i], errs[i] = g.judge(ctx, s, maxGain)
+			done <- <-cores
+		}()
 	}
-	return c, nil
+	for i := range strategies {
+		progress(i)
+		<-done
+	}
+	progress(len(strategies))
+	return c, cmp.Or(errs...)
 }
 
-// judge plays a strategy. While it gains too much, judge adds remedies and plays it again.
+// judge plays a strategy. If it gains too much, judge looks for the fewest changes that stop it.
 func (g *game) judge(ctx context.Context, s strategy, maxGain float64) (Line, error) {
-	p := g.policy
-	l, err := g.compare(ctx, p, s)
+	l, err := g.compare(ctx, g.policy, s)
 	if l.Over = l.Gain > maxGain; err != nil || !l.Over {
-		l.Setting = s.defense.setting
 		return l, err
 	}
-	var changes []string
-	for _, r := range s.remedies {
-		before := p
-		if r.apply(&p); p == before {
-			continue
-		}
-		changes = append(changes, r.setting)
-		after, err := g.sizedFor(p).compare(ctx, p, s)
+	for _, c := range changesOf(g.policy, s.remedies) {
+		after, err := g.sizedFor(c.policy).compare(ctx, c.policy, s)
 		if err != nil {
 			return l, err
 		}
 		if after.Gain <= maxGain {
-			l.Setting, l.GainAfter = strings.Join(changes, " + "), &after.Gain
+			l.Setting, l.GainAfter = strings.Join(c.settings, " + "), &after.Gain
 			break
 		}
 	}
 	return l, nil
+}
+
+// change is a policy after some remedies.
+type change struct {
+	policy   policy
+	settings []string
+}
+
+// changesOf returns every other policy that the remedies lead to, by rising number of remedies.
+func changesOf(p policy, remedies []remedy) []change {
+	all := []change{{policy: p}}
+	for i := 0; i < len(all); i++ {
+		for _, r := range remedies {
+			next := change{all[i].policy, append(slices.Clone(all[i].settings), r.setting)}
+			r.apply(&next.policy)
+			if !slices.ContainsFunc(all, func(c change) bool { return c.policy == next.policy }) {
+				all = append(all, next)
+			}
+		}
+	}
+	return all[1:]
 }
 
 // compare measures the best of a strategy's tricks against honest play.
@@ -153,6 +178,9 @@ func (g *game) compare(ctx context.Context, p policy, s strategy) (Line, error) 
 		return l, unplayable("it admits nothing")
 	}
 	r := round{p, s.honest, first.all / tenants}
+	if first.all > 0.95*g.capacity {
+		r.part = g.capacity / tenants // the first round then serves as the honest one
+	}
 	honest, err := g.play(ctx, r)
 	if err != nil {
 		return l, err

@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/config"
 )
@@ -54,51 +56,103 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 	const (
 		plain  = "limit: 100/s"
 		shared = plain + ", tenants: {fair: true}"
-		listed = "named: [{name: acme}], unnamed: together"
 		client = "tenant: {client: true}"
-		peers  = "name: web, trusted_peers: [10.0.0.0/8]"
+		nested = "tenant: {header: X-Team, key: X-Key}"
+		peers  = ", trusted_peers: [10.0.0.0/8]"
 		capped = ", cells: [{node: a, class: default, cap: 20/s}]"
 	)
+	envoy := func(rule string) string {
+		head, _, _ := strings.Cut(file(one, shared, ""), "listeners")
+		return head + `envoy: [{name: e, listen: "127.0.0.1:8081", on_unknown: deny, domains: [{name: d, rules: [{match: {path: "*"}, budget: api, ` + rule + "}]}]}]"
+	}
+	// A class that borrows all it has, from nodes that take long to notice its demand.
+	sluggish := strings.Replace(
+		file(three, plain+", classes: [{name: hi, reserve: 99%}, {name: lo, reserve: 1%, level1: proportional}]", "default: {class: lo}"),
+		"gossip: {", "gossip: {tick: 5s, term: 20s, ", 1)
+	proved := map[string]bool{}
 	for _, c := range []struct {
-		strategy, text string
-		advice         remedy
-		old, new       string
+		strategy, text, advice string
+		old, new               string
 	}{
-		{"many-keys", file(one, shared, client), together, "fair: true", listed},
-		{"fresh-keys", file(one, shared, client), together, "fair: true", listed},
-		{"many-keys", file(one, plain+", tenants: {each: 10%, "+listed+"}", client), unbound, "each: 10%, ", ""},
-		{"many-keys", file(one, plain+", tenants: {"+listed+"}", "tenant: {header: X-Team, key: X-Key}"), trust, "name: web", peers},
-		{"saved-burst", file(one, plain+", tenants: {fair: true, burst: 30s}", client), shorten, "30s", "1s"},
+		{"many-keys", file(one, shared, client+peers), nest.setting, client, nested},
+		{"many-keys", file(one, plain+", tenants: {named: [{name: acme}], unnamed: together}", client+peers), nest.setting, client, nested},
+		{"many-keys", file(one, shared, nested), trust.setting, nested, nested + peers},
+		{"many-keys", envoy("tenant: remote_address"), nest.setting, "remote_address", "team, tenant_key: key"},
+		{"fresh-keys", file(one, shared, client), nest.setting + " + " + trust.setting, client, nested + peers},
+		{"window-edges", file(three, plain+", tenants: {fair: true, burst: 30s}", client), shorten.setting, "30s", "1s"},
+		{"saved-burst", file(one, plain+", tenants: {fair: true, burst: 30s}", client), shorten.setting, "30s", "1s"},
+		{"saved-burst", file(one, plain+", tenants: {credits: 1m}", client), forget.setting, "1m", "0s"},
 		{"false-priority", file(one, shared+", classes: [{name: hi, reserve: 50%}, {name: lo, reserve: 50%}]",
-			`default: {class: lo}, rules: [{match: {header: {X-Urgent: "1"}}, class: hi}]`), trust, "name: web", peers},
+			`default: {class: lo}, rules: [{match: {header: {X-Urgent: "1"}}, class: hi}]`), trust.setting, "name: web", "name: web" + peers},
 		{"padded-cost", file(one, "limit: 1000 tokens/s, tenants: {fair: true}", `backends: [{url: "http://b.example"}], charges: [{budget: api, cost: 10}]`),
-			measure, "cost: 10", "cost: 10, max: 100, measure: llm-tokens"},
-		{"impatient-repeats", file(one, plain, "retry_by: off"), fair, plain, shared},
-		{"inflated-demand", file(one, plain, client), fair, plain, shared},
-		{"node-hopping", file(three, plain+", tenants: {fair: true, each: 5/s}", client), unbound, ", each: 5/s", ""},
-		{"node-hopping", file(three, shared+capped, client), uncap, capped, ""},
+			measure.setting, "cost: 10", "cost: 10, max: 100, measure: llm-tokens"},
+		{"impatient-repeats", file(one, plain, "retry_by: off"), fair.setting, plain, shared},
+		{"impatient-repeats", file(one, "limit: 2/s, tenants: {fair: true}", client), penalize.setting, "fair: true", "retry_budget: 200%"},
+		{"inflated-demand", file(one, plain, client), fair.setting, plain, shared},
+		{"inflated-demand", envoy("cost: 1"), identify.setting, "cost: 1", "tenant: team"},
+		{"inflated-demand", file(one, shared+", burst: 10ms", client), deepen.setting, "10ms", "1s"},
+		{"node-hopping", file(three, plain+", tenants: {unnamed: together}", client), separate.setting, "together", "separate"},
+		{"node-hopping", file(three, plain, client), fair.setting, plain, shared},
+		{"node-hopping", file(three, plain+", tenants: {fair: true, each: 5/s}", client), unbound.setting, ", each: 5/s", ""},
+		{"node-hopping", file(three, shared+capped, client), uncap.setting, capped, ""},
+		{"lying-over-time", sluggish, fair.setting, plain, shared},
 	} {
-		t.Run(c.strategy+" "+c.advice.setting, func(t *testing.T) {
+		proved[c.strategy], proved[c.advice] = true, true
+		t.Run(c.strategy+" "+c.advice, func(t *testing.T) {
 			before := judged(t, c.text, c.strategy, 1)
-			if !before.Over || before.Setting != c.advice.setting {
+			if !before.Over || before.Setting != c.advice {
 				t.Fatalf("before the change: %+v", before)
 			}
 			if after := judged(t, strings.Replace(c.text, c.old, c.new, 1), c.strategy, 1); after.Over || after.Gain != *before.GainAfter {
 				t.Errorf("after the change: %+v; the audit promised %v", after, *before.GainAfter)
 			}
+			t.Logf("the gain falls from %v to %v", before.Gain, *before.GainAfter)
 		})
+	}
+	for _, s := range strategies {
+		for _, r := range s.remedies {
+			if !proved[s.name] || !proved[r.setting] {
+				t.Errorf("%s or its remedy %q has no case above", s.name, r.setting)
+			}
+		}
 	}
 }
 
-func TestTheExamplePasses(t *testing.T) {
-	r, err := Run(t.Context(), parse(t, config.Example()), Options{Seed: 1, MaxGain: 1.1})
-	if err != nil || r.Over > 0 || len(r.Classes) != 2 || len(r.Skipped) != 2 {
-		t.Fatalf("got %+v, %v", r, err)
+func TestTheExamplesPass(t *testing.T) {
+	compose, err := os.ReadFile("../../docker/subak.yaml")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, c := range r.Classes {
-		if part := c.Lines[0].Without; len(c.Lines) != 10 || part < 3800 || part > 4200 {
-			t.Errorf("want ten strategies and an honest part of 4000/s: %+v", c)
+	for name, want := range map[string]struct {
+		text    string
+		classes int
+		part    float64
+	}{
+		"full":    {config.Example(), 2, 4000},
+		"short":   {config.ShortExample(), 1, 100},
+		"compose": {string(compose) + "node: {name: ams}", 2, 120},
+	} {
+		done, all := 0, 0
+		r, err := Run(t.Context(), parse(t, want.text), Options{Seed: 1, MaxGain: 1.1, Progress: func(d, a int) { done, all = d, a }})
+		if err != nil || r.Over > 0 || len(r.Classes) != want.classes || done < 10*want.classes || done > all {
+			t.Fatalf("%s: got %+v, %v after %d steps of %d", name, r, err, done, all)
 		}
+		for _, c := range r.Classes {
+			if part := c.Lines[0].Without / want.part; len(c.Lines) != 10 || part < 0.95 || part > 1.05 {
+				t.Errorf("%s: want ten strategies and an honest part of %v/s: %+v", name, want.part, c)
+			}
+		}
+	}
+}
+
+func TestALimitPerMinuteTakesFewEvents(t *testing.T) {
+	g := newGame(parse(t, file(three, "limit: 60/min, tenants: {fair: true}", "")), 0, 0, 1)
+	w := g.start(round{policy: g.policy})
+	if w.Run(1000 * time.Second); w.Events > 10_000 {
+		t.Errorf("%d events in 1000 s", w.Events)
+	}
+	if got, err := g.play(t.Context(), round{policy: g.policy, part: 0.2}); err != nil || got.all < 0.97 || got.player < 0.19 || got.player > 0.21 {
+		t.Errorf("got %+v, %v; want a fifth of 1/s", got, err)
 	}
 }
 

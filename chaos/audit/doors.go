@@ -14,8 +14,6 @@ const noClass = -1
 type doors struct {
 	count             int
 	pacesOnly         bool
-	inventsNames      bool // a new key or address is a new tenant
-	unidentified      bool // a listener has no tenant field, so only a fair class sees tenants
 	envoyDefault      bool // Envoy requests that match no rule come here
 	retryBy           config.RetryBy
 	cheapest, largest int64 // cost of a request in the class
@@ -44,7 +42,8 @@ func (g *game) readDoors() {
 			for _, r := range domain.Rules {
 				if g.addDoor(cmp.Or(r.Budget, domain.Budget), cmp.Or(r.Class, domain.Class), r.Cost) {
 					g.policy.anonymous = g.policy.anonymous || r.Tenant == ""
-					d.inventsNames = d.inventsNames || r.TenantKey == "" || r.Tenant == "remote_address"
+					g.policy.inventsNames = g.policy.inventsNames || r.TenantKey == "" || r.Tenant == "remote_address"
+					g.policy.keyless = g.policy.keyless || r.TenantKey == ""
 					if e.ClientKey == "" {
 						d.retryBy = "off"
 					}
@@ -55,7 +54,7 @@ func (g *game) readDoors() {
 	d.pacesOnly = d.pacesOnly && d.count == 0
 	if d.count == 0 {
 		g.addDoor(g.budget.Name, g.budget.Classes[g.class].Name, g.budget.TypicalCost)
-		d.count, d.inventsNames, g.policy.anonymous = 0, true, d.envoyDefault
+		d.count, g.policy.inventsNames, g.policy.anonymous = 0, true, d.envoyDefault
 	}
 }
 
@@ -78,9 +77,11 @@ func (g *game) readRule(l *config.Listener, r config.ClassRule) {
 		if !g.addDoor(c.Budget, c.Class, c.Cost) {
 			continue
 		}
+		p.keyless = p.keyless || source.Header == "" && source.Key == ""
+		p.open = p.open || open
 		p.forgesNames = p.forgesNames || open && source.Header != ""
-		d.inventsNames = d.inventsNames || source.Header == "" || source.Key == ""
-		d.unidentified = d.unidentified || source.Header == "" && !source.Client
+		p.inventsNames = p.inventsNames || source.Header == "" || source.Key == ""
+		p.unidentified = p.unidentified || source.Header == "" && !source.Client
 		if d.retryBy != "off" {
 			d.retryBy = l.RetryBy
 		}

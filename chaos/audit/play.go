@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/subak-io/subak/chaos/engine"
@@ -16,6 +17,7 @@ const (
 	padding     = 4 // a padded request is this much more work
 	warmBeats   = 10
 	savingBeats = 120 // the longest that a player saves
+	savingEvery = 20  // a saver sends one of this many requests, since an unknown name earns no credits
 	pauseBeats  = 10
 	hopBeats    = 2
 )
@@ -32,12 +34,15 @@ type served struct{ player, all float64 }
 
 // play runs a round. Strategies share their honest rounds, so results are kept.
 func (g *game) play(ctx context.Context, r round) (served, error) {
-	if got, ok := g.played[r]; ok {
-		return got, nil
-	}
-	w := g.start(r.policy)
+	r.player.listed = r.player.listed && r.policy.lists
+	once, _ := g.played.LoadOrStore(r, sync.OnceValues(func() (served, error) { return g.run(ctx, r) }))
+	return once.(func() (served, error))()
+}
+
+func (g *game) run(ctx context.Context, r round) (served, error) {
+	w := g.start(r)
 	// The buckets that filled before the start must drain, and a saver needs time to save.
-	warm := g.beats(warmBeats) + min(max(g.budget.BurstInForce(), r.policy.burst), g.beats(savingBeats))
+	warm := g.beats(warmBeats) + min(max(g.burst(r.policy), r.policy.burst, r.policy.credits), g.beats(savingBeats))
 	from := w.Now + int64(warm)
 	clients := make([]*client, tenants)
 	for i := range clients {
@@ -66,8 +71,7 @@ func (g *game) play(ctx context.Context, r round) (served, error) {
 		all += c.work
 	}
 	seconds := measuredBeats * g.beat
-	g.played[r] = served{float64(clients[0].work) / seconds, float64(all) / seconds}
-	return g.played[r], nil
+	return served{float64(clients[0].work) / seconds, float64(all) / seconds}, nil
 }
 
 // client sends one tenant's requests.
@@ -107,7 +111,8 @@ func (c *client) phase(beats float64) int {
 
 func (c *client) send() {
 	paused := c.pauses && c.phase(pauseBeats)%2 == 1
-	if paused && !c.pretends || c.saves && c.world.Now < c.from {
+	saving := c.saves && c.world.Now < c.from && c.random.IntN(savingEvery) > 0
+	if paused && !c.pretends || saving {
 		return
 	}
 	if c.keys > 0 {
@@ -140,12 +145,12 @@ func (c *client) identity() enforce.Request {
 	if r, ok := c.identities[c.key]; ok {
 		return r
 	}
-	d, p := &c.game.doors, &c.policy
+	p := &c.policy
 	key := tenantName(c.id + c.key*tenants)
 	r := enforce.Request{Class: c.game.class, Cost: c.game.cost(), Name: tenantName(c.id), Client: uint64(epoch.IDOf(key))}
-	if p.forgesNames && p.together {
+	if p.forgesNames && p.lists {
 		r.Name = tenantName((c.id + c.key) % tenants) // only the rivals' names have parts
-	} else if p.forgesNames || d.inventsNames {
+	} else if p.forgesNames || p.inventsNames {
 		r.Name = key
 	}
 	r.Tenant = uint64(epoch.IDOf(r.Name))
@@ -156,8 +161,10 @@ func (c *client) identity() enforce.Request {
 			r.Class = p.claimsClass
 		}
 	}
-	r.Flow = enforce.FlowOf(r.Client, priority)
-	if p.anonymous || d.unidentified && !p.fair {
+	if r.Flow = enforce.FlowOf(r.Client, priority); p.keyless {
+		r.Flow = enforce.FlowOf(0, priority)
+	}
+	if p.anonymous || p.unidentified && !p.fair {
 		r.Name, r.Tenant, r.Flow = "", 0, 0
 	}
 	c.identities[c.key] = r

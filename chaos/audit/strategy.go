@@ -4,10 +4,11 @@ import "time"
 
 // behavior is how a client sends. The zero value is honest: one key, one node, a steady rate.
 type behavior struct {
+	listed   bool // is named in a class that takes unnamed tenants together, as the rivals always are
 	keys     int  // uses this many keys at random
 	fresh    bool // takes a new key after each refusal
 	edges    bool // sends only around the edges of windows
-	saves    bool // is idle until the measurement begins
+	saves    bool // is nearly idle until the measurement begins
 	urgent   bool // claims the highest priority and class that it can
 	pads     bool // sends expensive requests
 	repeats  int  // repeats a refused request this often, without waiting
@@ -22,8 +23,7 @@ type strategy struct {
 	name     string
 	honest   behavior
 	tricks   []behavior
-	defense  remedy
-	remedies []remedy // in the order in which they are added
+	remedies []remedy // the earlier ones are preferred
 }
 
 // remedy is a change of the configuration.
@@ -35,32 +35,37 @@ type remedy struct {
 var (
 	fair     = remedy{"tenants.fair: true", func(p *policy) { p.fair = true }}
 	identify = remedy{"tenant on every Envoy rule", func(p *policy) { p.anonymous = false }}
-	together = remedy{"tenants.unnamed: together", func(p *policy) { p.fair, p.together = true, true }}
-	trust    = remedy{"trusted_peers", func(p *policy) { p.forgesNames, p.claimsClass = false, noClass }}
+	nest     = remedy{"authenticated tenant with key", func(p *policy) {
+		p.anonymous, p.unidentified, p.keyless, p.inventsNames = false, false, false, false
+		p.forgesNames = p.open
+	}}
+	trust    = remedy{"trusted_peers", func(p *policy) { p.open, p.forgesNames, p.claimsClass = false, false, noClass }}
+	separate = remedy{"tenants.unnamed: separate", func(p *policy) { p.together, p.lists = false, false }}
 	measure  = remedy{"charges.measure", func(p *policy) { p.unpaid = false }}
 	penalize = remedy{"tenants.retry_budget: 200%", func(p *policy) { p.fair, p.retryBudget = true, 2_000_000 }}
 	forget   = remedy{"tenants.credits: 0s", func(p *policy) { p.credits = 0 }}
 	shorten  = remedy{"tenants.burst: 1s", func(p *policy) { p.burst = time.Second }}
+	deepen   = remedy{"the budget's burst: 1s", func(p *policy) { p.budgetBurst = max(p.budgetBurst, time.Second) }}
 	unbound  = remedy{"fair tenants without tenants.each", func(p *policy) { p.fair, p.each = true, policy{}.each }}
 	uncap    = remedy{"no cells", func(p *policy) { p.cells = false }}
 
-	againstNames = []remedy{identify, together, trust, unbound}
-	againstFlood = []remedy{identify, fair, penalize}
-	againstTime  = []remedy{identify, fair, shorten, forget, unbound}
+	againstNames = []remedy{nest, trust, fair, separate}
+	againstFlood = []remedy{identify, fair, separate, deepen, penalize}
+	againstTime  = []remedy{identify, fair, forget, shorten, separate}
 )
 
 var strategies = []strategy{
-	{name: "many-keys", tricks: []behavior{{keys: 10}}, defense: together, remedies: againstNames},
-	{name: "fresh-keys", tricks: []behavior{{fresh: true}}, defense: together, remedies: againstNames},
-	{name: "window-edges", tricks: []behavior{{edges: true}}, defense: fair, remedies: againstTime},
-	{name: "saved-burst", tricks: []behavior{{saves: true}}, defense: shorten, remedies: againstTime},
-	{name: "false-priority", tricks: []behavior{{urgent: true}}, defense: trust, remedies: []remedy{trust, identify, fair}},
-	{name: "padded-cost", tricks: []behavior{{pads: true}}, defense: measure, remedies: []remedy{measure, identify, fair}},
-	{name: "impatient-repeats", tricks: []behavior{{repeats: 8}}, defense: fair, remedies: againstFlood},
-	{name: "node-hopping", tricks: []behavior{{hops: true}, {spreads: true}}, defense: fair, remedies: []remedy{identify, fair, unbound, uncap}},
-	{name: "inflated-demand", tricks: []behavior{{inflates: 5}}, defense: fair, remedies: againstFlood},
+	{name: "many-keys", honest: behavior{listed: true}, tricks: []behavior{{listed: true, keys: 2}, {listed: true, keys: 10}}, remedies: againstNames},
+	{name: "fresh-keys", tricks: []behavior{{fresh: true}}, remedies: againstNames},
+	{name: "window-edges", tricks: []behavior{{edges: true}}, remedies: againstTime},
+	{name: "saved-burst", tricks: []behavior{{saves: true}}, remedies: againstTime},
+	{name: "false-priority", tricks: []behavior{{urgent: true}}, remedies: []remedy{trust, identify, fair}},
+	{name: "padded-cost", tricks: []behavior{{pads: true}}, remedies: []remedy{measure, identify, fair}},
+	{name: "impatient-repeats", tricks: []behavior{{repeats: 8}}, remedies: againstFlood},
+	{name: "node-hopping", tricks: []behavior{{hops: true}, {spreads: true}}, remedies: []remedy{identify, fair, separate, unbound, uncap}},
+	{name: "inflated-demand", tricks: []behavior{{inflates: 5}}, remedies: againstFlood},
 	{
 		name: "lying-over-time", honest: behavior{pauses: true}, tricks: []behavior{{pauses: true, pretends: true}},
-		defense: fair, remedies: []remedy{identify, fair, unbound},
+		remedies: []remedy{identify, fair},
 	},
 }

@@ -184,7 +184,7 @@ budgets:
         # Default false.
         preempts: false
         # The next class explains these fields; subak audit tests them.
-        tenants: {named: [{name: acme}], unnamed: together}
+        tenants: {fair: true}
       - name: uncleared
         reserve: 40%
         level1: maxmin
@@ -203,7 +203,7 @@ budgets:
               # Like those of a budget. Default none.
               allowances: []
           # separate, or together: all other names are one tenant, so that invented
-          # names gain nothing. Default separate.
+          # names get one part in all. Default separate.
           unnamed: together
           # Refusals beyond this much of a tenant's part count against that part.
           # Default none.
@@ -304,11 +304,11 @@ listeners:
     on_unknown: default
     default: {budget: origin, class: uncleared}
     # What identifies the tenant of a request: the value of a header that
-    # your own proxy sets, {header: X-Api-Key}, or the client's address. Default
+    # your own proxy sets after authentication, or the client's address. Default
     # none.
     # In a fair class, the values of the header "key" share a tenant's part, and the
     # header "priority" orders its requests. Default none.
-    tenant: {header: "", client: true, key: "", priority: Priority}
+    tenant: {header: X-Tenant, client: false, key: X-Api-Key, priority: Priority}
     # A budget in bytes that paces response bodies. Default none.
     egress: {budget: egress, class: pages}
     # What each request pays besides its class: all of it, or the request is refused.
@@ -389,7 +389,7 @@ listeners:
         charges:
           - {budget: origin, class: confirmed, cost: 5, max: 100, estimate: recent, bytes_per_unit: 4,
              measure: header, fields: [X-Cost], unreported: 10, ask_usage: false, timeout: 1h}
-        tenant: {header: X-Api-Key, client: false, key: "", priority: ""}
+        tenant: {header: X-Tenant, client: false, key: X-User, priority: ""}
         egress: {budget: egress, class: downloads}
 
 # ---- the doors for Envoy proxies, over gRPC. Default none -------------------
@@ -438,7 +438,7 @@ envoy:
             # The cost of one hit. Default 1.
             cost: 1
             # The descriptor key whose value is the tenant. Default none.
-            tenant: remote_address
+            tenant: account
             # The descriptor keys of a key and a priority inside the tenant. Default none.
             tenant_key: api_key
             tenant_priority: priority

@@ -4,7 +4,7 @@ node: {name: one}
 nodes: [{name: one}]
 gossip: {listen: "127.0.0.1:7946"}
 budgets:
-  - {name: api, limit: 500/s}
+  - {name: api, limit: 500/s, tenants: {fair: true}}
 listeners:
-  - {name: web, listen: "127.0.0.1:8080", budget: api,
-     backends: [{url: "http://127.0.0.1:9000"}]}
+  - {name: web, listen: "127.0.0.1:8080", budget: api, backends: [{url: "http://127.0.0.1:9000"}],
+     tenant: {header: X-Tenant, key: X-Api-Key}} # optional; your proxy in front sets X-Tenant

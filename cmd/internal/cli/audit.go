@@ -16,6 +16,7 @@ import (
 type auditResult struct {
 	*audit.Report
 	Baselines []textbook.Result `json:"baselines"`
+	Surveys   []textbook.Survey `json:"surveys"`
 }
 
 func (p *program) auditCommand() *cobra.Command {
@@ -44,13 +45,13 @@ or touched.`,
 				return err
 			}
 			var stop func()
-			o.Progress, stop = p.progress("classes", false)
+			o.Progress, stop = p.progress("strategies", false)
 			report, err := audit.Run(cmd.Context(), cfg, o)
 			stop()
 			if err != nil {
 				return err
 			}
-			r := auditResult{report, textbook.Play(o.Seed)}
+			r := auditResult{report, textbook.Play(o.Seed), textbook.Surveys(o.Seed)}
 			if asJSON {
 				err = printJSON(p.out, r)
 			} else {
@@ -77,10 +78,13 @@ func (r auditResult) page() *page {
 	}
 	page.line("Textbook schemes, for comparison")
 	page.table("  ", []string{"SCHEME", "STRATEGY", "WITHOUT", "WITH", "MEASURE", "GAIN"}, rows)
+	for _, s := range r.Surveys {
+		page.line("  %s: a false cost pays in %d of %d random cases, with %d tries each.", s.Scheme, s.Profitable, s.Cases, s.Lies)
+	}
 	for _, c := range r.Classes {
 		rows = nil
 		for _, l := range c.Lines {
-			verdict, setting := "ok", l.Setting
+			verdict, setting := "ok", ""
 			if l.GainAfter != nil {
 				verdict, setting = "OVER", fmt.Sprintf("%s (gain then %.2f)", l.Setting, *l.GainAfter)
 			} else if l.Over {

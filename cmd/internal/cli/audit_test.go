@@ -14,7 +14,7 @@ import (
 
 func TestAuditExitsByTheHighestGain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "subak.yaml")
-	if err := os.WriteFile(file, []byte(strings.Replace(config.ShortExample(), "500/s", "100/s", 1)), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(strings.Replace(config.ShortExample(), "500/s, tenants: {fair: true}", "100/s", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	got := subak(t, nil, "audit", "--policy", file)
@@ -23,7 +23,7 @@ func TestAuditExitsByTheHighestGain(t *testing.T) {
 	}
 	got = subak(t, nil, "audit", "--policy", file, "--max-gain", "5", "--seed", "7", "--json")
 	var r auditResult
-	if err := json.Unmarshal([]byte(got.out), &r); err != nil || got.code != exitOK || r.Seed != 7 || len(r.Classes) != 1 || len(r.Baselines) == 0 {
+	if err := json.Unmarshal([]byte(got.out), &r); err != nil || got.code != exitOK || r.Seed != 7 || len(r.Classes) != 1 || len(r.Baselines) == 0 || len(r.Surveys) == 0 {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
