@@ -58,9 +58,22 @@ type Class struct {
 }
 
 // NewClass renders the constant parts of a class's responses.
-func NewClass(budget, class string) *Class {
+func NewClass(budget, class string) *Class { return Plain.NewClass(budget, class) }
+
+// Style selects the members of problem documents.
+type Style uint8
+
+// The styles.
+const (
+	Plain Style = iota
+	// WithError repeats the detail as error.message, the only member that OpenAI's SDKs read.
+	WithError
+)
+
+// NewClass is [NewClass] in this style.
+func (s Style) NewClass(budget, class string) *Class {
 	refusal := func(detail string) body {
-		return render(map[string]any{
+		return s.render(map[string]any{
 			"type":              QuotaExceeded,
 			"title":             "Request cannot be satisfied as assigned quota has been exceeded",
 			"status":            http.StatusTooManyRequests,
@@ -212,9 +225,14 @@ func Problem(w http.ResponseWriter, status int, detail string) { ProblemTo(w, ni
 // ProblemTo is like Problem, but a gRPC call gets a gRPC status, with any Retry-After
 // already set as its pushback.
 func ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string) {
+	Plain.ProblemTo(w, r, status, detail)
+}
+
+// ProblemTo is [ProblemTo] in this style.
+func (s Style) ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string) {
 	kind, isCall := isGRPC(r)
 	if !isCall {
-		render(map[string]any{
+		s.render(map[string]any{
 			"type": "about:blank", "title": http.StatusText(status), "status": status, "detail": detail,
 		}).write(w, status)
 		return
@@ -234,7 +252,14 @@ type body struct {
 	length, detail string
 }
 
-func render(doc map[string]any) body {
+func (s Style) render(doc map[string]any) body {
+	if s == WithError {
+		kind := "api_error"
+		if doc["status"] == http.StatusTooManyRequests {
+			kind = "rate_limit_error"
+		}
+		doc["error"] = map[string]any{"type": kind, "message": doc["detail"]}
+	}
 	b, err := json.Marshal(doc)
 	if err != nil {
 		panic("answer: problem document: " + err.Error()) // strings and numbers only

@@ -3,9 +3,11 @@ package gate
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/cost"
 )
 
@@ -73,4 +75,15 @@ func (g *Gate) tariff(cfg Charge) *tariff {
 	}
 	g.costs[cfg.Budget] = t.counts
 	return t
+}
+
+// styleOf returns the problem documents that a listener's clients can read.
+func styleOf(cfg *Config) answer.Style {
+	forModel := func(list []Charge) bool {
+		return slices.ContainsFunc(list, func(c Charge) bool { return countsTokens(&c) })
+	}
+	if forModel(cfg.Charges) || slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return forModel(r.Charges) }) {
+		return answer.WithError
+	}
+	return answer.Plain
 }

@@ -29,6 +29,7 @@ type Gate struct {
 	shedder  *shed.Shedder          // nil without Config.Shed
 	openRoom func()                 // nil without Config.Shed and Config.Concurrency
 	pool     *pool                  // nil without backends
+	style    answer.Style
 	tally    *tally
 	via      *via // the same in its successors
 }
@@ -115,7 +116,7 @@ func compileGate(cfg Config, deps Deps, v *via, t *tally) (*Gate, error) {
 		}
 		g.added[http.CanonicalHeaderKey(name)] = []string{value}
 	}
-	g.costs = map[string]*costCounts{}
+	g.costs, g.style = map[string]*costCounts{}, styleOf(&cfg)
 	errs := []error{cfg.Validate()}
 	for i, r := range cfg.Rules {
 		c, err := g.charge(r.Target, r.Egress, r.Tenant)
@@ -194,7 +195,7 @@ func (g *Gate) target(t Target) (*target, error) {
 	}
 	nt := &target{
 		budget: t.Budget, class: t.Class, limiter: lim, index: k,
-		answers: answer.NewClass(t.Budget, t.Class), counts: entry(g.tally.decisions, [2]string{t.Budget, t.Class}),
+		answers: g.style.NewClass(t.Budget, t.Class), counts: entry(g.tally.decisions, [2]string{t.Budget, t.Class}),
 	}
 	g.targets = append(g.targets, nt)
 	return nt, nil

@@ -126,6 +126,19 @@ func TestARefusalByOneBudgetTakesNothingFromTheOther(t *testing.T) {
 	}
 }
 
+func TestClientsOfLanguageModelsFindTheCauseInTheMemberError(t *testing.T) {
+	m := newMetered(t, tokenCharge(cost.Tokens), func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for i := range 11 {
+		want := `"error":{"message":"the backend could not be reached","type":"api_error"}`
+		if i == 10 {
+			want = `at this node","type":"rate_limit_error"}`
+		}
+		if got := send(t, "GET", m.url, "/").body; !strings.Contains(got, want) {
+			t.Errorf("request %d: got %s, want %s", i, got, want)
+		}
+	}
+}
+
 func TestAStreamPaysAsItGoesAndKeepsThatIfTheClientLeaves(t *testing.T) {
 	m := newMetered(t, tokenCharge(cost.Tokens), func(w http.ResponseWriter, r *http.Request) {
 		stream(w, strings.Repeat(textEvent, 30)+"!")

@@ -16,7 +16,7 @@ const (
 // writeProblem sends an error response other than a rate limit refusal.
 func (g *Gate) writeProblem(w http.ResponseWriter, r *http.Request, status int, detail string) {
 	g.addOwn(w.Header(), r)
-	answer.ProblemTo(w, r, status, detail)
+	g.style.ProblemTo(w, r, status, detail)
 }
 
 // refuse answers a request that was not admitted.
