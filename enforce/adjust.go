@@ -55,9 +55,9 @@ func (l *Limiter) adjust(now int64, r Request, v Verdict, delta, was, is int64) 
 	r.Cost = max(r.Cost, 1)
 	if t := l.tenantsOf(&r); t != nil && delta > 0 {
 		terms, _ := t.terms(l.at(now), now, delta)
-		t.table.Owe(r.Tenant, terms)
+		t.table.Owe(l.TenantOf(&r), terms)
 	} else if t != nil {
-		t.table.Return(r.Tenant, uint64(-delta*unit))
+		t.table.Return(l.TenantOf(&r), uint64(-delta*unit))
 	}
 	if f := l.fairOf(&r); f != nil {
 		if limit := f.correct(&r, delta, was, is); limit != nil {

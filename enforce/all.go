@@ -166,7 +166,7 @@ func preview(now int64, charges []Charge, before []Verdict) Verdict {
 	}
 	s := l.advance(now)
 	t := taken{l, charges, before, s, max(now-s.t0, 0)}
-	if r.Tenant != 0 {
+	if l.tenants != nil {
 		if why := l.peekTenantAfter(now, r, t.byTenant(&r)); why != Admitted {
 			return l.refuse(why)
 		}
@@ -219,7 +219,7 @@ func (t *taken) byTenant(r *Request) int64 {
 	sum := int64(0)
 	for i, v := range t.before {
 		c := &t.charges[i]
-		if c.Limiter == t.l && !c.Peek && v.Reason == Admitted && c.Request.Class == r.Class && c.Request.Tenant == r.Tenant {
+		if c.Limiter == t.l && !c.Peek && v.Reason == Admitted && c.Request.Class == r.Class && t.l.TenantOf(&c.Request) == t.l.TenantOf(r) {
 			sum = min(sum+c.Request.Cost, MaxCost)
 		}
 	}

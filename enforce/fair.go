@@ -21,11 +21,15 @@ import (
 //
 // Fairness only ever refuses. The buckets of class and budget keep the bound.
 //
-//   - fair_tag.go: tags, keys and priorities inside a tenant, credits.
+//   - fair_tag.go: tags and credits.
+//   - fair_nest.go: keys, addresses and priorities inside a tenant.
+//   - fair_bound.go: the same, where the tenant's own bucket is the bottleneck.
 //   - fair_front.go: the front, and what is measured once per round.
-//   - fair_reserve.go: how many tokens a request must leave.
+//   - fair_reserve.go: how many tokens a request must leave; fair_trim.go and
+//     fair_shallow.go correct that.
 //   - fair_decide.go: the decision; fair_quick.go is its fast path.
-//   - fair_refusal.go: the retry budget and Retry-After.
+//   - fair_refusal.go: what a refusal counts as, and when the request could pass.
+//   - fair_retry.go: the fee on repeats, the retry budget, staggered Retry-After.
 //   - fair_account.go: counters by name.
 //   - fair_rule.go: weights and limits by name.
 
@@ -48,10 +52,11 @@ const (
 type FairConfig struct {
 	// Weights are the weights of the named tenants, by [Request].Name.
 	Weights map[string]Weight
-	// Together makes all other names keys of one tenant, whose name is "".
+	// Together makes all other names one tenant, whose name is "". They share its part, and
+	// the bound of a TenantConfig, equally.
 	Together bool
-	// RetryBudget is how much of a tenant's work may be refused free of charge, in parts per
-	// million of its fair part. Further refusals count as if served. 0 means no limit.
+	// RetryBudget is how much of the work of one key at one address may be refused, in parts
+	// per million of its tenant's fair part. Beyond that, it is served last. 0 means no limit.
 	RetryBudget int64
 	// Credits is for how long a tenant's unused part is remembered. Its weight is doubled
 	// until it has caught up. 0 means no such memory.
@@ -106,14 +111,15 @@ type Fair struct {
 	plain bool       // the class has no setting that quick ignores
 
 	// A successor shares these.
-	front *front
-	book  *book
-	tags  *keyed.Tags // of tenants
-	flows *keyed.Tags // of keys inside tenants
+	front   *front
+	book    *book
+	tags    *keyed.Tags // of tenants
+	flows   *keyed.Tags // the tags and fronts inside tenants
+	senders *keyed.Tags // the retry times and retry budgets of refused senders
 }
 
-// flowKeys is how many keys inside tenants a class tells apart at once.
-const flowKeys = 1 << 14
+// The sizes of Fair.flows, in which a key takes two slots and an address one, and of Fair.senders.
+const flowSlots, senderSlots = 1 << 15, 1 << 13
 
 // newFair returns the state of every fair class, or nil if there is none.
 func newFair(l *Limiter, cfg LimiterConfig, now int64) (out []*Fair) {
@@ -124,11 +130,11 @@ func newFair(l *Limiter, cfg LimiterConfig, now int64) (out []*Fair) {
 		if out == nil {
 			out = make([]*Fair, cfg.Classes)
 		}
-		f := &Fair{owner: l, class: k, cfg: *c, front: newFront(now), book: newBook(), flows: keyed.NewTags(flowKeys)}
+		f := &Fair{owner: l, class: k, cfg: *c, front: newFront(now), book: newBook()}
 		f.cfg.Burst, f.cfg.Keys = cmp.Or(c.Burst, l.shape.burst), cmp.Or(c.Keys, DefaultKeys)
 		f.plain = !c.Together && c.Credits == 0 && (cfg.Tenants == nil || cfg.Tenants[k] == TenantConfig{})
 		f.cfg.Weights = byLabel(c.Weights)
-		f.tags = keyed.NewTags(f.cfg.Keys)
+		f.tags, f.flows, f.senders = keyed.NewTags(f.cfg.Keys), keyed.NewTags(flowSlots), keyed.NewTags(senderSlots)
 		f.book.setWeights(f.cfg.Weights)
 		out[k] = f
 	}
@@ -142,7 +148,7 @@ func (l *Limiter) inheritFair(before *Limiter, from []int) {
 		if f == nil || old == nil {
 			continue
 		}
-		f.front, f.book, f.flows = old.front, old.book, old.flows
+		f.front, f.book, f.flows, f.senders = old.front, old.book, old.flows, old.senders
 		if f.cfg.Keys == old.cfg.Keys {
 			f.tags = old.tags
 		}

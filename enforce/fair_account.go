@@ -32,16 +32,16 @@ type account struct {
 	limit     atomic.Pointer[Limiter]
 	usage
 
-	front    atomic.Uint64 // of the tags of the tenant's keys
-	retries  atomic.Uint64 // the tag of the retry budget
-	runUntil atomic.Int64  // see Fair.run
-	retryAt  atomic.Int64  // the last time to come back that was given out
-	credits  atomic.Int64
-	state    atomic.Uint32
-	index    uint16
-	length   uint8 // of label
-	label    [labelMax]byte
-	name     string // label, once the control loop has needed it; guarded by book.mu
+	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
+	runUntil  atomic.Int64  // see Fair.run
+	retryAt   atomic.Uint64 // the last time to come back that was given out
+	credits   atomic.Int64
+	refusedIn atomic.Uint32 // 1 + the round of its last refusal
+	state     atomic.Uint32
+	index     uint16
+	length    uint8 // of label
+	label     [labelMax]byte
+	name      string // label, once the control loop has needed it; guarded by book.mu
 }
 
 // usage counts since the last Collect. The usual admission adds to one field only.
@@ -162,8 +162,9 @@ func (a *account) begin(name string) {
 	a.tagWeight.Store(0)
 	a.credits.Store(0)
 	a.runUntil.Store(0)
-	a.retryAt.Store(-scaleMax)
-	a.retries.Store(1 << 63)
+	a.retryAt.Store(1 << 63)
+	a.refusedIn.Store(0)
+	a.flow.Store(0)
 	a.state.Store(accountOpen)
 }
 

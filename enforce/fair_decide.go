@@ -20,7 +20,7 @@ func (f *Fair) decide(now int64, r *Request) Verdict {
 		f.countRefused(&st, now, r, v, m, -1)
 		return v
 	}
-	f.countAdmitted(&st, core, r.Cost, r.Cost*unit, m.repeat())
+	f.countAdmitted(&st, core, r.Cost, r.Cost*unit+f.repeatFee(m, r.Cost*unit), m.repeat())
 	own.countAdmitted(now, r, v, m)
 	return v
 }
@@ -38,6 +38,9 @@ func (f *Fair) take(st *standing, own *stripe, now int64, r *Request) Verdict {
 	l := f.owner
 	if l.tenants == nil && st.limit == nil {
 		return f.takeClass(st, own, now, r.Cost)
+	}
+	if f.yields(st, now, r) {
+		return l.refuse(TenantEmpty)
 	}
 	if why := l.takeTenant(now, *r); why != Admitted {
 		return l.refuse(why)
@@ -83,6 +86,9 @@ func (f *Fair) takeClass(st *standing, own *stripe, now, cost int64) Verdict {
 // peek returns why the tenant's limit or its standing refuses a request, or Admitted.
 func (f *Fair) peek(s *segment, now int64, r *Request) Reason {
 	st := f.standingOf(now, r)
+	if f.yields(&st, now, r) {
+		return TenantEmpty
+	}
 	if why := st.peekLimit(now, r.Cost); why != Admitted {
 		return why
 	}
@@ -114,7 +120,7 @@ func (f *Fair) count(now int64, r *Request, v Verdict, dominant int64, wait time
 		f.countRefused(&st, now, r, v, m, wait)
 		return
 	}
-	f.countAdmitted(&st, 0, r.Cost, dominant, m.repeat())
+	f.countAdmitted(&st, 0, r.Cost, dominant+f.repeatFee(m, dominant), m.repeat())
 	f.owner.stripe(r.Class).countAdmitted(now, r, v, m)
 }
 
@@ -123,7 +129,7 @@ func (f *Fair) count(now int64, r *Request, v Verdict, dominant int64, wait time
 func (f *Fair) countAdmitted(st *standing, core int, cost, dominant int64, offered bool) {
 	f.serve(st, cost, dominant)
 	f.noteRun(st.account, cost)
-	f.front.claim.release(st.key)
+	f.front.claim.release(st.sender)
 	u := f.book.usageOf(st.account, core)
 	u.admit(cost)
 	if dominant != cost*unit {

@@ -51,21 +51,28 @@ type front struct {
 	speed    atomic.Int64 // how far the front moves in a second, smoothed
 	memory   atomic.Int64 // how far it moved within FairConfig.Credits
 	peak     atomic.Int64 // units that all tenants but one at the front need in a round
-	relief   atomic.Int64 // the part of that which would overflow if it were kept
+	trim     atomic.Int64 // micro-units by which the reserve is corrected
+	brief    atomic.Bool  // clients wait, and the bucket stores little more than the second that they sleep
 	admitted atomic.Int64 // the class's units when the round began
-	tokens   atomic.Int64 // the units in its bucket then
+	tokens   atomic.Int64 // the micro-units in its bucket then
 
-	_         [64]byte
-	starved   atomic.Int64 // units refused in this round to tenants far behind the front
-	refusedAt atomic.Int64 // when the round of the last refusal began
-	served    atomic.Int64 // units, as the clock of Fair.run
-	claim     claim
+	_          [64]byte
+	starved    atomic.Int64 // units refused in this round to tenants far behind the front
+	refusedAt  atomic.Int64 // when the round of the last refusal began
+	deprivedAt atomic.Int64 // the same for a tenant so far behind that it is losing its part
+	served     atomic.Int64 // units, as the clock of Fair.run
+	inside     atomic.Int64 // units admitted in this round to small flows of tenants at the front
+	claim      claim
+
+	contending, contended atomic.Int64 // the weight of the tenants refused in this round, and in the last
+	waitingUntil          atomic.Int64 // a round; see waiting
 }
 
 func newFront(now int64) *front {
 	v := &front{}
 	v.began.Store(now)
 	v.refusedAt.Store(now - scaleMax)
+	v.deprivedAt.Store(now - scaleMax)
 	v.perUnit.Store(unitStep)
 	return v
 }
@@ -96,6 +103,13 @@ func (v *front) shrink(was, is int64) {
 	v.atRound.Store(v.at.Load())
 }
 
+// noteRound stores when the round began. Only the first call of a round writes.
+func (v *front) noteRound(in *atomic.Int64) {
+	if began := v.began.Load(); in.Load() != began {
+		in.Store(began)
+	}
+}
+
 func (v *front) widen(step int64) {
 	if step > v.stride.Load() {
 		v.stride.Store(step)
@@ -121,6 +135,7 @@ func (f *Fair) endRound(now int64) {
 	moved := min(max(int64(at-v.atRound.Swap(at)), 0), leadMax)
 	f.measureOthers(began, now, rounds, moved)
 	f.rest(began, now)
+	v.contended.Store(v.contending.Swap(0) / rounds)
 	v.rounds.Add(1)
 	v.pace.Store(max(moved/rounds, fade(v.pace.Load(), rounds, 2)))
 	v.stride.Store(fade(v.stride.Load(), 1, 8))
@@ -136,31 +151,6 @@ func (f *Fair) endRound(now int64) {
 		v.memory.Store(min(fade(v.memory.Load(), elapsed, span)+moved, scaleMax))
 	}
 }
-
-// measureOthers updates what a tenant at the front must leave for the others. Their peak is
-// remembered. But tenants that send their batches together would each wait for the other,
-// so tokens that overflow in a round with refusals are subtracted.
-func (f *Fair) measureOthers(began, now, rounds, moved int64) {
-	v, l := f.front, f.owner
-	s, total := l.at(now), l.admittedOf(f.class)
-	tokens := l.tokens(s, 1+f.class, max(now-s.t0, 0)) / unit
-	admitted, saved := total-v.admitted.Swap(total), tokens-v.tokens.Swap(tokens)
-	starved := v.starved.Swap(0)
-	others := (max(admitted-moved/v.perUnit.Load(), 0) + starved) / rounds
-	others = min(max(others, fade(v.peak.Load(), rounds, 16)), int64(s.lines[0].cap)/unit)
-	relief := fade(v.relief.Load(), rounds, 16)
-	if starved > 0 {
-		relief /= 2
-	} else if v.refusedAt.Load() == began {
-		earned := scale(int64(s.lines[1+f.class].rate), now-began, int64(time.Second)*unit)
-		relief += max((earned-admitted-saved)/rounds, 0)
-	}
-	v.peak.Store(others)
-	v.relief.Store(min(relief, others))
-}
-
-// others returns the units that a tenant at the front leaves for the other tenants.
-func (v *front) others() int64 { return max(v.peak.Load()-v.relief.Load(), 0) }
 
 // fade returns x without n of its parts.
 func fade(x, n, parts int64) int64 { return scale(x, max(parts-n, 0), parts) }

@@ -31,7 +31,7 @@ func (f *Fair) quick(now int64, r *Request, own *stripe, core int) bool {
 	}
 	window := v.window(front, large)
 	lag := min(int64(front-was), window)
-	if lag < 0 || v.claim.key.Load() == r.Tenant || !own.pay(lease, r.Cost) {
+	if lag < 0 || v.claim.key.Load() != 0 && v.claim.tenant.Load() == r.Tenant || !own.pay(lease, r.Cost) {
 		return false
 	}
 	if !tag.Value.CompareAndSwap(was, front+uint64(step-lag)) {

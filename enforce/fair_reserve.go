@@ -23,14 +23,26 @@ func (f *Fair) reserve(st *standing, size, need int64) int64 {
 		return 0
 	}
 	large := max(need, f.owner.shape.largest*unit)
-	most := max(room/2, min(room-room/8, room-6*need)) // random arrivals need room above it
-	mark, grade := min(max(room/32, 4*large)+f.front.others()*unit, most), f.grade(st)
+	usual, least := f.usualMark(size, need)
+	mark, grade := min(max(usual+f.front.trim.Load(), least), room-room/8), f.grade(st)
 	if lead := -st.lag; lead > 0 {
-		return mark + scale(min((room-mark)/4*3, 6*large), lead, lead+grade)
+		return mark + scale(min((room-mark)/4*3, 6*large, 2*mark), lead, lead+grade)
 	}
-	run := f.runReserve(st.account, size, mark)
+	run := f.runReserve(st, size, mark)
 	mark -= run
 	return run + scale(mark-mark/32, max(grade-st.lag, 0), grade) + scale(mark/32, st.window-st.lag, st.window)
+}
+
+// usualMark returns the reserve at the front before it is trimmed, and its minimum.
+func (f *Fair) usualMark(size, need int64) (usual, least int64) {
+	room, large := max(size-need, 0), max(need, f.owner.shape.largest*unit)
+	most := max(room/2, min(room-room/8, room-6*need)) // random arrivals need room above it
+	least = min(max(room/32, 4*large), most)
+	usual = min(least+f.front.peak.Load()*unit, most)
+	if f.front.brief.Load() {
+		least /= 8 // what a client leaves overflows while it sleeps
+	}
+	return usual, least
 }
 
 // plenty reports whether the buckets are so full that no reserve can refuse a request, and
@@ -72,15 +84,16 @@ func (f *Fair) required(st *standing, now, size, need int64) int64 {
 	return need + max(f.reserve(st, size, need), f.front.claim.against(st, now))
 }
 
-// claim keeps the next tokens for one tenant that was refused although it is far behind. It
+// claim keeps the next tokens for one sender that was refused although it is far behind. It
 // serves where a bucket is too small for a reserve: there, the tenant that asks most often
 // would get every token.
 type claim struct {
-	key   atomic.Uint64 // of the tenant; 0 if there is no claim
-	until atomic.Int64
-	need  atomic.Int64 // micro-units
-	lag   atomic.Int64
-	step  atomic.Int64
+	key    atomic.Uint64 // of the sender; 0 if there is no claim
+	tenant atomic.Uint64
+	until  atomic.Int64
+	need   atomic.Int64 // micro-units
+	lag    atomic.Int64
+	step   atomic.Int64
 }
 
 const (
@@ -91,7 +104,7 @@ const (
 
 // against returns the micro-units that the claim keeps from a request.
 func (c *claim) against(st *standing, now int64) int64 {
-	if key := c.key.Load(); key == 0 || key == st.key || now >= c.until.Load() || st.lag >= c.lag.Load() {
+	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
 		return 0
 	}
 	return c.need.Load()
@@ -99,7 +112,7 @@ func (c *claim) against(st *standing, now int64) int64 {
 
 func (c *claim) isOf(key uint64, now int64) bool { return c.key.Load() == key && now < c.until.Load() }
 
-// release ends the claim of a tenant that was admitted.
+// release ends the claim of a sender that was admitted.
 func (c *claim) release(key uint64) {
 	if c.key.Load() == key {
 		c.key.CompareAndSwap(key, 0)
@@ -118,10 +131,10 @@ func (f *Fair) stakeClaim(st *standing, now, cost int64) {
 		return
 	}
 	wait, mult := f.owner.RetryAfter(now, f.class, cost), s.lines[1+f.class].mult
-	if wait >= NoToken || mult == 0 || !c.key.CompareAndSwap(old, st.key) {
+	if wait >= NoToken || mult == 0 || !c.key.CompareAndSwap(old, st.sender) {
 		return
 	}
-	if tag := f.tags.Find(old); old != 0 && tag != nil {
+	if tag := f.tags.Find(c.tenant.Swap(st.key)); old != 0 && tag != nil {
 		advance(&tag.Value, st.front, st.window, c.step.Load())
 	}
 	c.need.Store(cost * unit)

@@ -30,8 +30,9 @@ func (f *Fair) noteRun(a *account, units int64) {
 }
 
 // runReserve returns the part of mark that a tenant leaves because of its run.
-func (f *Fair) runReserve(a *account, size, mark int64) int64 {
-	if a == nil || !f.shallow(size) {
+func (f *Fair) runReserve(st *standing, size, mark int64) int64 {
+	a := st.account
+	if a == nil || !f.shallow(size) || f.smallInside(st) {
 		return 0
 	}
 	large := f.owner.shape.largest

@@ -13,14 +13,16 @@ const anonymous = 0x616e6f6e796d6f75
 type standing struct {
 	key     uint64
 	tag     *keyed.Tag
-	account *account   // nil if the tenant has none
-	limit   *Limiter   // TenantRule.Limit
-	flow    *keyed.Tag // of the request's key, if it has one
+	account *account // nil if the tenant has none
+	limit   *Limiter // TenantRule.Limit
+	sender  uint64   // see senderOf
+	nest    nest
 	weight  Weight
 	front   uint64 // as it was read
 	step    int64  // of the request's cost
 	window  int64  // the largest lag that counts
-	bonus   int64  // what the request's key and priority add to the lag
+	bonus   int64  // what the request's flow adds to the lag
+	penalty int64  // by how much the sender has overspent its retry budget
 	lag     int64  // behind the front, with the bonus; negative for a lead
 }
 
@@ -34,15 +36,11 @@ func lagOf(tag, front uint64, window int64) int64 {
 
 // locate fills in the standing of a request. A new tenant stands like one that was idle.
 func (f *Fair) locate(st *standing, r *Request, repeat bool) {
-	key, name, flow := r.Tenant, r.Name, r.Flow
-	if key == 0 {
-		key = anonymous
-	} else if f.cfg.Together && lookUp(f.cfg.Weights, name) == 0 {
-		if name != "" {
-			flow = FlowOf(key, flow.priority())
-		}
+	key, name := r.Tenant, r.Name
+	if key == 0 || f.merges(r) {
 		key, name = anonymous, ""
 	}
+	st.sender = senderOf(r)
 	st.key, st.front, st.weight = key, f.front.at.Load(), UnitWeight
 	if st.tag = f.tags.Find(key); st.tag == nil {
 		st.tag = f.insert(key, st.front)
@@ -61,10 +59,11 @@ func (f *Fair) locate(st *standing, r *Request, repeat bool) {
 	}
 	st.step = stepOf(r.Cost, st.weight)
 	st.window = f.front.window(st.front, stepOf(max(r.Cost, f.owner.shape.largest), st.weight))
-	if flow != 0 || repeat {
-		f.rank(st, flow, repeat)
-	}
+	f.rank(st, r, repeat)
 	st.lag = lagOf(st.tag.Value.Load()-uint64(st.bonus), st.front, st.window)
+	if f.cfg.RetryBudget > 0 {
+		f.penalize(st)
+	}
 }
 
 // unknownLag is the lag of a tag that was never charged.
@@ -96,26 +95,6 @@ func (f *Fair) reweigh(st *standing, cost int64) {
 	}
 }
 
-// rank orders the requests of one tenant: a higher priority, or a key that was served less
-// than the tenant's others, is judged as if the tenant were further behind. All are charged
-// to the same tag, so the tenant's part stays what it is.
-func (f *Fair) rank(st *standing, flow Flow, repeat bool) {
-	p := flow.priority()
-	if repeat {
-		p = max(p-1, Low)
-	}
-	st.bonus = int64(p) * st.window / 3
-	if flow.key() == 0 || st.account == nil {
-		return
-	}
-	key, front, round := st.key^mix(flow.key(), 0), st.account.front.Load(), f.front.rounds.Load()
-	if st.flow = f.flows.Find(key); st.flow == nil {
-		st.flow = f.flows.Insert(key, front-unknownLag, func(t *keyed.Tag) int64 { return -int64(round - t.Note()) })
-	}
-	f.flows.SetNote(st.flow, key, round)
-	st.bonus += max(lagOf(st.flow.Value.Load(), front, st.window), -st.window) / 3
-}
-
 // advance moves a tag on by step, from at most window behind the front. It returns the lag
 // before that, and what was dropped because it was beyond the window.
 func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag, dropped int64) {
@@ -135,14 +114,12 @@ func (f *Fair) serve(st *standing, cost, dominant int64) {
 	if dominant != cost*unit {
 		step = microStep(dominant, st.weight)
 	}
-	if lag := f.charge(st, step); lag < 0 {
+	if lag := min(f.charge(st, step), -st.penalty); lag < 0 {
 		f.front.push(st.front, -lag, step, cost)
 	}
-	if st.flow != nil {
-		front := st.account.front.Load()
-		if lag, _ := advance(&st.flow.Value, front, st.window, step); lag < 0 {
-			st.account.front.CompareAndSwap(front, front-uint64(lag))
-		}
+	f.chargeNest(st, step, true)
+	if f.smallInside(st) {
+		f.front.inside.Add(cost)
 	}
 }
 
@@ -171,9 +148,7 @@ func (f *Fair) charge(st *standing, step int64) int64 {
 func (f *Fair) recharge(st *standing, was, is int64) {
 	step := microStep(is, st.weight)
 	more := step - microStep(was, st.weight)
-	if st.flow != nil {
-		advance(&st.flow.Value, st.account.front.Load(), st.window, more)
-	}
+	f.chargeNest(st, more, false)
 	if more > 0 {
 		if f.charge(st, more) < more {
 			f.front.widen(step)

@@ -30,13 +30,29 @@ func ParsePriority(s string) Priority {
 	return p
 }
 
-// Flow is a request's place inside its tenant: a key and a priority. The keys of a tenant
-// share its part equally. The zero value is no key at Normal priority.
+// Flow is a request's place inside its tenant: a key, an address and a priority. The keys of
+// a tenant share its part equally, and so do the addresses of a key. The zero value is no key
+// and no address at Normal priority.
 type Flow uint64
 
-// FlowOf returns the flow of a key's hash, 0 for none, and a priority.
-func FlowOf(key uint64, p Priority) Flow { return Flow(key<<2 | uint64(min(max(p, Low), High))&3) }
+// A Flow has the priority in its lowest bits, then the key, then the address.
+const (
+	keyShift, addressShift = 2, 33
+	keyMask                = 1<<(addressShift-keyShift) - 1
+)
 
-func (f Flow) key() uint64 { return uint64(f >> 2) }
+// FlowOf returns the flow of a key's hash, 0 for none, and a priority.
+func FlowOf(key uint64, p Priority) Flow {
+	return Flow(key&keyMask<<keyShift | uint64(min(max(p, Low), High))&3)
+}
+
+// From returns the flow with the hash of the client's address, 0 for none.
+func (f Flow) From(address uint64) Flow { return f&(1<<addressShift-1) | Flow(address<<addressShift) }
+
+func (f Flow) place() uint64 { return uint64(f >> keyShift) }
+
+func (f Flow) key() uint64 { return f.place() & keyMask }
+
+func (f Flow) address() uint64 { return uint64(f >> addressShift) }
 
 func (f Flow) priority() Priority { return Priority(f<<6) >> 6 }

@@ -180,15 +180,7 @@ func (l *Limiter) RetryAfterRequest(now int64, r Request) time.Duration {
 	if !fits {
 		return NoToken
 	}
-	short := int64(c.Need) - t.table.Level(r.Tenant, c)
-	if short <= 0 {
-		return wait
-	}
-	ns, ok := t.wait(s, now, short)
-	if !ok {
-		return NoToken
-	}
-	return max(wait, time.Duration(min(ns, int64(time.Hour))))
+	return max(wait, t.timeUntil(s, now, l.TenantOf(&r), c))
 }
 
 // QuotaRequest is Quota as r's tenant sees it: its own bucket, and what the class
@@ -204,7 +196,7 @@ func (l *Limiter) QuotaRequest(now int64, r Request) Quota {
 	}
 	s := l.advance(now)
 	c, _ := t.terms(s, now, r.Cost)
-	have := t.table.Level(r.Tenant, c)
+	have := t.table.Level(l.TenantOf(&r), c)
 	ln := t.at(t.rate(s.lines[1+r.Class].rate), point{})
 	q = Quota{Rate: ln.rate, Cap: int64(c.Cap) / unit, Tokens: max(0, min(q.Tokens, have/unit)), Full: NoToken}
 	if ln.mult > 0 {

@@ -13,7 +13,7 @@ type Request struct {
 	// Name is the tenant's name, by which a fair class finds its weight and reports its use.
 	// The limiter keeps no reference to it.
 	Name string
-	// Flow is the request's key and priority inside its tenant, for a fair class.
+	// Flow is the request's key, address and priority inside its tenant, for a fair class.
 	Flow Flow
 }
 

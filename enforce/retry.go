@@ -79,6 +79,8 @@ const (
 	// due is never stored: an impatient mark has just run out. This one request is
 	// new, as that of a client that had waited would be.
 	due
+	// waited is never stored either: the sender was refused once, and has obeyed Retry-After.
+	waited
 )
 
 const (
@@ -95,7 +97,7 @@ type mark struct {
 	state markState
 }
 
-func (m mark) repeat() bool { return m.state != unmarked && m.state != due }
+func (m mark) repeat() bool { return m.state != unmarked && m.state < due }
 
 func (t *retryTable) find(now int64, key uint64) mark {
 	words := t.words.Load()
@@ -114,6 +116,8 @@ func (t *retryTable) find(now int64, key uint64) mark {
 		return mark{word, w, state}
 	case state == impatient && uint32(now/retryGrain)-uint32(w) < dueGrains:
 		return mark{word, w, due}
+	case state == refusedOnce:
+		return mark{word, w, waited}
 	}
 	return mark{}
 }
@@ -121,7 +125,7 @@ func (t *retryTable) find(now int64, key uint64) mark {
 // admitted notes that the request has passed.
 func (m mark) admitted(now int64) {
 	switch m.state {
-	case refusedOnce:
+	case refusedOnce, waited:
 		m.word.CompareAndSwap(m.was, 0)
 	case due:
 		m.watch(now, 0)

@@ -35,7 +35,7 @@ type TenantConfig struct {
 	// Rate is each tenant's rate at each node.
 	Rate allocator.Rate
 	// Burst sizes the bucket: the tenant's rate x Burst, at least two requests of
-	// LargestCost. 0 means the limiter's own.
+	// LargestCost. 0 means the limiter's own, and in a fair class at least DeepRequests.
 	Burst time.Duration
 	// Keys is how many tenants the table is made for. 0 means DefaultKeys. 64 bytes each.
 	// Beyond that, idle tenants are evicted and lose their saved tokens.
@@ -70,14 +70,15 @@ func (c TenantConfig) validate() error {
 
 // tenants is the buckets of one class's tenants.
 type tenants struct {
-	cfg   TenantConfig
-	class int
-	owner *Limiter
-	shape shape // of a tenant's bucket
-	least int64 // units that it can hold at least: two requests of LargestCost
-	table *keyed.Table
-	line  atomic.Pointer[tenantLine] // the newest
-	reach atomic.Int64               // Leeway.Reach of the class
+	cfg      TenantConfig
+	class    int
+	together bool // FairConfig.Together, which bounds requests without a tenant too
+	owner    *Limiter
+	shape    shape // of a tenant's bucket
+	least    int64 // its smallest size, in units
+	table    *keyed.Table
+	line     atomic.Pointer[tenantLine] // the newest
+	reach    atomic.Int64               // Leeway.Reach of the class
 
 	_       [64]byte
 	refused atomic.Int64 // units that were refused and are no demand
@@ -109,6 +110,12 @@ func newTenants(l *Limiter, cfg LimiterConfig, now int64) []*tenants {
 		t := &tenants{cfg: c, class: k, owner: l, shape: shape{burst: c.Burst}, least: 2 * l.shape.largest}
 		if c.Burst == 0 {
 			t.shape.burst = l.shape.burst
+		}
+		if cfg.Fair != nil && cfg.Fair[k] != nil {
+			t.together = cfg.Fair[k].Together
+			if c.Burst == 0 {
+				t.least = min(DeepRequests*l.shape.largest, MaxCost) // room to sort the tenant's flows
+			}
 		}
 		if c.Keys == 0 {
 			c.Keys = DefaultKeys
@@ -184,10 +191,14 @@ func (t *tenants) follow(s *segment) *tenantLine {
 // tenantsOf returns the tenants of r's class, or nil if r is invalid or has no tenant
 // limit.
 func (l *Limiter) tenantsOf(r *Request) *tenants {
-	if r.Tenant == 0 || uint(r.Class) >= uint(len(l.tenants)) || uint64(r.Cost-1) >= MaxCost {
+	if uint(r.Class) >= uint(len(l.tenants)) || uint64(r.Cost-1) >= MaxCost {
 		return nil
 	}
-	return l.tenants[r.Class]
+	t := l.tenants[r.Class]
+	if r.Tenant == 0 && t != nil && !t.together {
+		return nil
+	}
+	return t
 }
 
 // find looks up and charges the tenant's bucket, and stores its location in p.
@@ -217,6 +228,19 @@ func (t *tenants) wait(s *segment, now, micro int64) (int64, bool) {
 	return 0, false
 }
 
+// timeUntil returns when a tenant's bucket contains c.Need, as RetryAfter does.
+func (t *tenants) timeUntil(s *segment, now int64, key uint64, c keyed.Terms) time.Duration {
+	short := int64(c.Need) - t.table.Level(key, c)
+	if short <= 0 {
+		return 0
+	}
+	ns, ok := t.wait(s, now, short)
+	if !ok {
+		return NoToken
+	}
+	return time.Duration(min(ns, int64(time.Hour)))
+}
+
 // takeTenant charges the tenant's bucket of r, if it has one: Admitted, or why
 // not. It counts nothing. What it took is given back by untakeTenant.
 func (l *Limiter) takeTenant(now int64, r Request) Reason {
@@ -228,7 +252,7 @@ func (l *Limiter) takeTenant(now int64, r Request) Reason {
 	if !fits {
 		return CostOverBurst
 	}
-	if _, out := t.table.Take(r.Tenant, c); out == keyed.Short {
+	if _, out := t.table.Take(l.TenantOf(&r), c); out == keyed.Short {
 		return TenantEmpty
 	}
 	return Admitted
@@ -236,7 +260,7 @@ func (l *Limiter) takeTenant(now int64, r Request) Reason {
 
 func (l *Limiter) untakeTenant(r Request) {
 	if t := l.tenantsOf(&r); t != nil {
-		t.table.Return(r.Tenant, uint64(r.Cost*unit))
+		t.table.Return(l.TenantOf(&r), uint64(r.Cost*unit))
 	}
 }
 
@@ -257,7 +281,7 @@ func (l *Limiter) peekTenantAfter(now int64, r Request, before int64) Reason {
 	if before > 0 {
 		c.Need = uint64(earlier) // what a new tenant's bucket begins with
 	}
-	if t.table.Level(r.Tenant, c)-earlier < need {
+	if t.table.Level(l.TenantOf(&r), c)-earlier < need {
 		return TenantEmpty
 	}
 	return Admitted
@@ -271,7 +295,7 @@ func (l *Limiter) isDemand(now int64, r *Request, v Verdict) bool {
 		return true
 	}
 	c, fits := t.terms(l.at(now), now, r.Cost)
-	if fits && v.Reason != TenantEmpty && t.table.Ask(r.Tenant, c) {
+	if fits && v.Reason != TenantEmpty && t.table.Ask(l.TenantOf(r), c) {
 		return true
 	}
 	t.refused.Add(r.Cost)

@@ -113,6 +113,9 @@ func (s *Service) charge(c *call, d *descriptor, pairs []Pair, p place) enforce.
 	}
 	r := enforce.Request{Class: p.class.index, Cost: cost, Client: s.client(c.domain, pairs)}
 	s.identifyTenant(pairs, p.tenant, &r)
+	if p.class.limiter.Fair(r.Class) != nil {
+		s.identifyAddress(pairs, &r)
+	}
 	return enforce.Charge{Limiter: p.class.limiter, Request: r, Peek: peek}
 }
 

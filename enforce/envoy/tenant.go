@@ -1,6 +1,11 @@
 package envoy
 
-import "github.com/subak-io/subak/enforce"
+import (
+	"net/netip"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/keyed"
+)
 
 // tenantKeys are the descriptor keys of a tenant's name, key and priority; "" means none.
 type tenantKeys struct{ name, key, priority string }
@@ -17,6 +22,14 @@ func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *enforce.Reques
 		priority = enforce.ParsePriority(claim)
 	}
 	r.Flow = enforce.FlowOf(key, priority)
+}
+
+// identifyAddress reads the entry that Envoy's remote_address action adds to a descriptor.
+func (s *Service) identifyAddress(pairs []Pair, r *enforce.Request) {
+	if text, ok := firstValue(pairs, "remote_address"); ok {
+		address, _ := netip.ParseAddr(text) // anything else counts as no address
+		r.Flow = r.Flow.From(keyed.HashAddress(s.deps.Hash(""), address))
+	}
 }
 
 func firstValue(pairs []Pair, key string) (string, bool) {

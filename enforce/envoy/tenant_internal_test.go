@@ -20,3 +20,16 @@ func TestADescriptorNamesTenantKeyAndPriority(t *testing.T) {
 		}
 	}
 }
+
+func TestRemoteAddressIsTheAddressInAFairClass(t *testing.T) {
+	s := &Service{deps: Deps{Hash: func(name string) uint64 { return uint64(len(name)) }}}
+	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Keys: 1}}}, 0)
+	flow := func(address string) enforce.Flow {
+		to := place{&class{limiter: l}, 1, &tenantKeys{key: "key"}}
+		return s.charge(&call{}, &descriptor{}, []Pair{{"key", "secret"}, {"remote_address", address}}, to).Request.Flow
+	}
+	a, b, none := flow("192.0.2.1"), flow("192.0.2.2"), flow("no address")
+	if a == b || a.From(0) != none || none != enforce.FlowOf(6, enforce.Normal) {
+		t.Errorf("flows %x and %x, and %x without an address", a, b, none)
+	}
+}

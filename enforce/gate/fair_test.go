@@ -27,6 +27,8 @@ func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
 		"addresses by default": {gate.TenantSource{}, from{host: "1"}, from{host: "2"}, 100},
 		"weights by name":      {all, from{"1", "a", "", "u=0"}, from{"1", "acme", "", ""}, 150},
 		"keys of one tenant":   {all, from{"1", "a", "k", ""}, from{"1", "a", "l", ""}, 100},
+		"addresses of one key": {all, from{"1", "a", "k", ""}, from{"2", "a", "k", ""}, 100},
+		"anonymous priority":   {all, from{"1", "", "k", "high"}, from{host: "2"}, 100},
 		"anonymous addresses":  {all, from{host: "1"}, from{host: "2"}, 100},
 		"priority":             {all, from{"1", "a", "", "low"}, from{"1", "a", "", "u=1"}, 200},
 	} {

@@ -20,7 +20,7 @@ func (t TenantSource) trusted() []string {
 	return []string{t.Header, t.Key}
 }
 
-// identifyTenant fills in a request's tenant, and in a fair class its key and priority.
+// identifyTenant fills in a request's tenant, and in a fair class its key, address and priority.
 func (g *Gate) identifyTenant(f *facts, c *charge, r *enforce.Request) {
 	t, fair := &c.tenant, c.to.limiter.Fair(c.to.index) != nil
 	switch {
@@ -38,13 +38,11 @@ func (g *Gate) identifyTenant(f *facts, c *charge, r *enforce.Request) {
 	key, priority := uint64(0), enforce.Normal
 	if name := f.trustedValue(t.Key); name != "" {
 		key = g.deps.Hash(name)
-	} else if t.Header != "" || t.Key != "" {
-		key = maphash.Comparable(g.seed, site(f.client).As16())
 	}
 	if claims := f.header[t.Priority]; len(claims) > 0 {
 		priority = enforce.ParsePriority(claims[0])
 	}
-	r.Flow = enforce.FlowOf(key, priority)
+	r.Flow = enforce.FlowOf(key, priority).From(keyed.HashAddress(g.deps.Hash(""), f.client))
 }
 
 // trustedValue returns the value of a field, or "" if it is missing, repeated or untrusted.

@@ -1,6 +1,11 @@
 package keyed
 
-import "hash/maphash"
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"math/bits"
+	"net/netip"
+)
 
 // Hash returns a name's key. It is at least 2, because 0 and 1 are reserved. All users of a
 // table must share one seed and keep it secret, so that clients cannot aim at a set.
@@ -8,3 +13,18 @@ func Hash(seed maphash.Seed, name string) uint64 { return max(maphash.String(see
 
 // HashBytes is Hash of the same bytes.
 func HashBytes(seed maphash.Seed, name []byte) uint64 { return max(maphash.Bytes(seed, name), 2) }
+
+// HashAddress returns the key of a client's address, or 0 if that is invalid. Of IPv6 only the
+// first 64 bits count, which is the least that a site gets. secret is the Hash of "".
+func HashAddress(secret uint64, a netip.Addr) uint64 {
+	if !a.IsValid() {
+		return 0
+	}
+	bytes := a.As16()
+	site := bytes[:8]
+	if a.Unmap().Is4() {
+		site = bytes[8:]
+	}
+	hi, lo := bits.Mul64(binary.BigEndian.Uint64(site)^secret, bits.ReverseBytes64(secret)^0x9e3779b97f4a7c15)
+	return max(hi^lo, 2)
+}

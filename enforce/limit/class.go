@@ -2,10 +2,12 @@ package limit
 
 import (
 	"context"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/keyed"
 )
 
 // Class is the handle of one class of one budget.
@@ -34,6 +36,12 @@ func (c *Class) Name() string { return c.name }
 // Err returns [ErrUnknown] while the configuration lacks the class, [ErrClosed] once the
 // node is closed, and nil otherwise.
 func (c *Class) Err() error { return c.bound.Load().gone }
+
+// Fair reports whether the class's tenants share it by weight.
+func (c *Class) Fair() bool {
+	b := c.bound.Load()
+	return b.limiter.Fair(b.class) != nil
+}
 
 // Quota says what the class may spend on this node now.
 func (c *Class) Quota() enforce.Quota {
@@ -87,6 +95,9 @@ type Call struct {
 	// Key names the caller inside its tenant, or is "". In a fair class, the keys of a tenant
 	// share its part equally.
 	Key string
+	// Address is where the call comes from, if known. In a fair class, the addresses of a key
+	// share its part equally.
+	Address netip.Addr
 	// Priority orders the calls of one tenant in a fair class.
 	Priority enforce.Priority
 }
@@ -109,6 +120,9 @@ func (c *Class) fill(r *enforce.Request, call *Call) {
 		r.Flow = enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority)
 	} else if call.Priority != enforce.Normal {
 		r.Flow = enforce.FlowOf(0, call.Priority)
+	}
+	if call.Address.IsValid() {
+		r.Flow = r.Flow.From(keyed.HashAddress(c.set.cfg.Tenant(""), call.Address))
 	}
 	if call.Tenant != "" {
 		r.Tenant = c.set.cfg.Tenant(call.Tenant)

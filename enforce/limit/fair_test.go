@@ -1,26 +1,65 @@
 package limit_test
 
 import (
+	"context"
 	"math"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
 	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/grpclimit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
 type fairLimits struct{ l *enforce.Limiter }
 
 func (f fairLimits) Limiter(_, _ string) (*enforce.Limiter, int, bool) { return f.l, 0, true }
 
-func TestHandlesAndCallsShareAFairClass(t *testing.T) {
-	now, rate := int64(0), 100*allocator.Unit
+func fairClass(t *testing.T, now *int64) *limit.Class {
+	rate := 100 * allocator.Unit
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Weights: map[string]enforce.Weight{"a": 2000, "b": 3000, "c": 4000}}}}, 0)
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
-	class, err := limit.NewSet(limit.Config{Limits: fairLimits{l}, Now: func() int64 { return now }}).Class("", "")
+	class, err := limit.NewSet(limit.Config{Limits: fairLimits{l}, Now: func() int64 { return *now }}).Class("", "")
 	if err != nil {
 		t.Fatal(err)
 	}
+	return class
+}
+
+func TestMiddlewareTellsAddressesApart(t *testing.T) {
+	for name, passes := range map[string]func(*limit.Class, netip.AddrPort) bool{
+		"http": func(class *limit.Class, from netip.AddrPort) (ok bool) {
+			wrap, _ := httplimit.New(httplimit.Config{Class: class})
+			wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ok = true })).ServeHTTP(httptest.NewRecorder(), &http.Request{RemoteAddr: from.String()})
+			return ok
+		},
+		"grpc": func(class *limit.Class, from netip.AddrPort) bool {
+			ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: net.TCPAddrFromAddrPort(from)})
+			_, err := grpclimit.Config{Class: class}.UnaryServer()(ctx, 0, &grpc.UnaryServerInfo{}, func(context.Context, any) (any, error) { return 0, nil })
+			return err == nil
+		},
+	} {
+		var now int64
+		for class := fairClass(t, &now); now < 6e9; now += 5e6 {
+			passes(class, netip.MustParseAddrPort("192.0.2.1:9"))
+			if now%1e8 == 0 && !passes(class, netip.MustParseAddrPort("192.0.2.2:9")) && now > 3e9 {
+				t.Fatalf("%s: a small client was refused beside a flood", name)
+			}
+		}
+	}
+}
+
+func TestHandlesAndCallsShareAFairClass(t *testing.T) {
+	var now int64
+	class := fairClass(t, &now)
 	var got [6]float64
 	for a, b := class.For("a"), class.For("b"); now < 40e9; now += 5e6 {
 		for i, ok := range []bool{

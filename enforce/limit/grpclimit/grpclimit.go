@@ -17,12 +17,15 @@ package grpclimit
 import (
 	"context"
 	"errors"
+	"net"
+	"net/netip"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -36,7 +39,8 @@ type Config struct {
 	// none is refused with PERMISSION_DENIED.
 	Class *limit.Class
 	// Classify returns an RPC's class, cost and tenant, given its context and full method
-	// name ("/package.Service/Method"). nil charges Class with a cost of 1.
+	// name ("/package.Service/Method"). nil charges Class with a cost of 1. The call's Address
+	// defaults to the connection's.
 	Classify func(ctx context.Context, method string) (*limit.Class, limit.Call)
 	// Messages charges a server's streams the same again for each message received
 	// after the first, and ends them when one is refused.
@@ -122,7 +126,20 @@ func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.C
 	if class == nil {
 		return nil, call, status.Error(codes.PermissionDenied, "subak: no class is configured for this call")
 	}
+	if class.Fair() && !call.Address.IsValid() {
+		call.Address = addressOf(ctx)
+	}
 	return class, call, nil
+}
+
+// addressOf returns the address of the client whose RPC is being served, if there is one.
+func addressOf(ctx context.Context) netip.Addr {
+	if p, ok := peer.FromContext(ctx); ok {
+		if tcp, ok := p.Addr.(*net.TCPAddr); ok {
+			return tcp.AddrPort().Addr()
+		}
+	}
+	return netip.Addr{}
 }
 
 // admit judges a server's RPC. It sets the pushback trailer, because retry policies ignore

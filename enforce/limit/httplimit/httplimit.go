@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ type Config struct {
 	Class *limit.Class
 	// Classify returns a request's class, cost and tenant. It must not read the body. If it
 	// returns a nil class, Class is used; if that is nil too, the request gets 403. A nil
-	// Classify charges Class with a cost of 1.
+	// Classify charges Class with a cost of 1. The call's Address defaults to the connection's.
 	Classify func(*http.Request) (*limit.Class, limit.Call)
 	// Fields selects the quota fields of answers; the zero value is answer.IETF.
 	Fields answer.Fields
@@ -91,6 +92,10 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if class == nil {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
+	}
+	if class.Fair() && !call.Address.IsValid() {
+		from, _ := netip.ParseAddrPort(r.RemoteAddr) // a Unix socket has none
+		call.Address = from.Addr()
 	}
 	d := class.Decide(call)
 	if !d.OK {

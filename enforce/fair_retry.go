@@ -1,0 +1,117 @@
+package enforce
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A client that obeys Retry-After sleeps for whole seconds and so misses a few tokens. To keep
+// that the better choice, an admitted repeat moves its tags by 1/feeParts more while
+// some client of the class is waiting. Only admissions pay, so this locks nobody out.
+const (
+	feeParts      = 6
+	waitingRounds = 16 // for how long a client that has waited is remembered
+)
+
+// repeatFee returns what an admitted request pays on top of its cost.
+func (f *Fair) repeatFee(m mark, cost int64) int64 {
+	v := f.front
+	switch {
+	case m.state == waited:
+		v.waitingUntil.Store(int64(v.rounds.Load()) + waitingRounds)
+	case m.state != unmarked && v.waiting():
+		return cost / feeParts
+	}
+	return 0
+}
+
+// waiting reports whether some client has obeyed Retry-After lately.
+func (v *front) waiting() bool { return int64(v.rounds.Load()) < v.waitingUntil.Load() }
+
+// Each sender has a retry budget of its own, so that no key, address or forger spends that
+// of another. The budget is a tag that refusals move. Once it is ahead of the front, the
+// sender stands no better than it. The lead is bounded, so a sender that stops hammering has
+// its part again within a few bursts.
+
+// retryWindows is how many windows of its retry budget a sender can save up.
+const retryWindows = 4
+
+func (st *standing) retryBudget() uint64 { return mix(st.sender, 1) }
+
+// spendRetryBudget charges a refusal to its sender.
+func (f *Fair) spendRetryBudget(st *standing, cost int64) {
+	budget, size := &f.slot(f.senders, st.retryBudget(), st.front-unknownLag).Value, retryWindows*st.window
+	lag := lagOf(budget.Load(), st.front, size)
+	if lag <= -st.window/2 {
+		return
+	}
+	advance(budget, st.front, size, scale(st.step, 1e6, f.cfg.RetryBudget))
+	if lag < 0 {
+		f.front.starved.Add(cost) // what the sender forfeits must be kept for the others
+	}
+}
+
+// penalize lowers the standing of a sender that has spent its retry budget.
+func (f *Fair) penalize(st *standing) {
+	if budget := f.senders.Find(st.retryBudget()); budget != nil {
+		if lag := lagOf(budget.Value.Load(), st.front, 0); lag < 0 {
+			st.lag, st.penalty = min(st.lag, lag), -lag
+		}
+	}
+}
+
+// retryHorizon is how far retries are spread, unless the node takes longer to earn four.
+const retryHorizon = int64(10 * time.Second)
+
+// retryGap returns the time between two retries that share a rate. Fast ones come at 1.5 times
+// that rate, so that it is used even if some clients give up. Slow ones come at the rate: the
+// bucket stores what is not used, and a client has few attempts.
+func retryGap(cost, rate int64) int64 {
+	gap := min(scale(cost*unit, int64(time.Second), max(rate, 1)), int64(time.Minute))
+	return gap - min(gap/3, int64(20*time.Millisecond))
+}
+
+// bookRetry gives a refused request a time to come back: first, when its tokens will be there,
+// unless other requests of its tenant are still waiting.
+func (f *Fair) bookRetry(st *standing, now, first, cost int64) {
+	rate := int64(f.owner.at(now).lines[0].rate)
+	horizon := max(retryHorizon, 4*retryGap(cost, rate))
+	gap := min(retryGap(cost, scale(rate, int64(st.weight), f.contenders(st))), horizon/4)
+	next := func(last *atomic.Uint64) uint64 {
+		at := int64(last.Add(uint64(gap)))
+		if at-gap <= now || at < first || at > first+horizon {
+			at = first
+			last.Store(uint64(at))
+		}
+		return uint64(at)
+	}
+	// A sender takes one place in its tenant's line, so that a flood delays only itself.
+	if own := &f.slot(f.senders, st.sender, uint64(now)).Value; int64(own.Load()) > now || st.nest.depth == 0 {
+		next(own)
+	} else {
+		own.Store(next(&st.account.retryAt))
+	}
+}
+
+// contenders notes a tenant that was refused. It returns the weight of all such tenants in
+// this round or the last. Unlike Level, that gives a tenant's part from its first refusal.
+func (f *Fair) contenders(st *standing) int64 {
+	v, weight := f.front, int64(st.weight)
+	if round := v.rounds.Load() + 1; st.account.refusedIn.Load() != round && st.account.refusedIn.Swap(round) != round {
+		v.contending.Add(weight)
+	}
+	return max(v.contending.Load(), v.contended.Load(), weight)
+}
+
+// StaggeredRetryAfter is RetryAfterRequest for the client of a request that was just refused.
+// In a fair class, the refused requests of a tenant get successive times, so that they do
+// not all come back at once.
+func (l *Limiter) StaggeredRetryAfter(now int64, r Request) time.Duration {
+	wait := l.RetryAfterRequest(now, r)
+	if f := l.fairOf(&r); f != nil && !f.front.claim.isOf(senderOf(&r), now) {
+		if booked := f.senders.Find(senderOf(&r)); booked != nil {
+			return max(wait, time.Duration(int64(booked.Value.Load())-now))
+		}
+	}
+	return wait
+}

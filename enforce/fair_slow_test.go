@@ -1,0 +1,126 @@
+// These tests decide on one goroutine, so the race detector would only slow them down.
+//go:build !race
+
+package enforce_test
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+)
+
+// pace is a limit, with the bucket that an overloaded node gives it by default.
+type pace struct {
+	rate   float64 // a second
+	period time.Duration
+	seed   uint64
+}
+
+// forPaces checks a law for seeded limits: 1/min to 1,000/min, and 10/s to 200/s.
+func forPaces(t *testing.T, law func(*testing.T, pace)) {
+	for seed := range uint64(24) {
+		x := rand.New(rand.NewPCG(seed, 0)).Float64()
+		p := pace{math.Pow(1000, x) / 60, time.Minute, seed}
+		if seed < 2 {
+			p.rate = math.Pow(60, float64(seed)) / 60
+		} else if seed%4 == 0 {
+			p.rate, p.period = 10*math.Pow(20, x), time.Second
+		}
+		t.Run(fmt.Sprintf("seed %d, %.0f in %v", seed, p.rate*p.period.Seconds(), p.period), func(t *testing.T) { law(t, p) })
+	}
+}
+
+func (p pace) rig(t *testing.T) *rig {
+	rate := allocator.Rate(p.rate * 1e6)
+	cfg := fairClass(enforce.FairConfig{Capacity: rate})
+	cfg.Burst = enforce.DefaultBurstFor(p.period)
+	g := newRig(t, cfg, nil)
+	g.rng = rand.New(rand.NewPCG(p.seed, 1))
+	g.l.SetLeeway(enforce.Leeway{Deep: p.rate < 5})
+	g.l.SetSchedule(0, forever(rate))
+	return g
+}
+
+// secondsFor returns the time in which the limit earns some requests, at least 100 s.
+func (p pace) secondsFor(requests float64) int64 { return max(int64(requests/p.rate), 100) }
+
+func TestFairSmallClientsPassAtAnyRate(t *testing.T) {
+	forPaces(t, func(t *testing.T, p pace) {
+		for _, small := range []*sender{{name: "tenant"}, {name: "flood", flow: at(1, 0)}, {name: "flood", flow: at(0, 1)}} {
+			g := p.rig(t)
+			flood := &sender{name: "flood", rate: p.rate * (2 + 4*g.rng.Float64()), client: p.seed % 2}
+			small.rate, small.client = p.rate*(0.05+0.15*g.rng.Float64()), 2
+			g.measure(p.secondsFor(1500), flood, small)
+			g.passes(0.96, small)
+			g.between("part used", total(flood, small)/p.rate, 0.98, 1.03)
+		}
+	})
+}
+
+func TestFairWaitingPaysAtAnyRate(t *testing.T) {
+	forPaces(t, func(t *testing.T, p pace) {
+		workers := 1 + int(p.seed%3*p.seed%7)
+		play := func(waits bool) (g *rig, polite, other float64) {
+			var all []*sender
+			for i := range 2 * workers {
+				all = append(all, &sender{name: fmt.Sprint(i / workers), rate: 10 * p.rate / float64(workers), client: uint64(1 + i), polite: i < workers || waits})
+			}
+			g = p.rig(t)
+			g.measure(p.secondsFor(1500), all...)
+			return g, 2 * total(all[:workers]...) / p.rate, 2 * total(all[workers:]...) / p.rate
+		}
+		_, _, waiting := play(true)
+		g, polite, impatient := play(false)
+		g.between("polite, of its part", polite, 0.95, 1.15)
+		g.between("impatient, of its part", impatient, 0.85, waiting)
+	})
+}
+
+// After any history, a request waits for its tokens, and for the requests of its own tenant
+// that are still waiting. The first refusals after a quiet time are the hard case.
+func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
+	forPaces(t, func(t *testing.T, p pace) {
+		g, r := p.rig(t), requestOf("a", 1)
+		for range 10 {
+			g.run(p.secondsFor(100), &sender{name: "a", rate: p.rate / 100})
+			for range 5 {
+				for g.l.DecideRequest(g.now, r).OK {
+				}
+				var told time.Duration
+				for ahead := range 1 + g.rng.IntN(4) {
+					if ahead > 0 {
+						g.l.DecideRequest(g.now, r)
+					}
+					told = g.l.StaggeredRetryAfter(g.now, r)
+					if tokens := g.l.RetryAfterRequest(g.now, r); told < tokens || (told-tokens).Seconds() > float64(ahead)/p.rate {
+						t.Fatalf("told %v, with tokens %v away and %d requests ahead", told, tokens, ahead)
+					}
+				}
+				g.now += int64(told)
+			}
+		}
+	})
+}
+
+func TestFairParallelCallsToOneURLPassWithTwoRetries(t *testing.T) {
+	g, r := pace{1, time.Minute, 0}.rig(t), requestOf("a", 1)
+	r.Client = 7
+	var due, refusals [10]int64
+	for second := range int64(60) {
+		for i := range due {
+			if due[i] == second && !g.l.DecideRequest(second*1e9, r).OK {
+				due[i] += int64(max(1, math.Ceil(g.l.StaggeredRetryAfter(second*1e9, r).Seconds())))
+				refusals[i]++
+			}
+		}
+	}
+	if slices.Max(refusals[:]) > 2 || slices.Max(due[:]) > 16 {
+		t.Errorf("admitted in seconds %v, after %v refusals", due, refusals)
+	}
+}
