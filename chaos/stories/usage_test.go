@@ -27,7 +27,7 @@ type tenantWorld struct {
 
 // newTenantWorld starts nodes that are 30 ms apart and lose 1 % of their packets. amend may
 // change the budget, and add tenants' limits to the document.
-func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Document)) *tenantWorld {
+func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Document), configure ...func(*core.Config)) *tenantWorld {
 	s := engine.DefaultSetup(1, limit, engine.Matrix(nodes, func(int, int) int64 { return 30e6 }))
 	s.Classes, s.LossPPM, s.Stretch = 1, 10_000, time.Second
 	s.Amend = func(d *epoch.Document) {
@@ -51,6 +51,9 @@ func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Docu
 			c.Usage = core.Usage{Stored: disk, Save: func(s allowance.Stored) error { disk = &s; return nil }}
 			if limit == 1 {
 				c.Period = map[string]time.Duration{"b0": time.Minute}
+			}
+			for _, f := range configure {
+				f(c)
 			}
 		}
 	}
@@ -81,14 +84,21 @@ func (w *tenantWorld) sendTo(name string, perSecond float64, node func() int) {
 	if w.repeats {
 		r.Client = r.Tenant
 	}
-	var next func()
-	next = func() {
+	w.every(perSecond, func() {
 		if i := node(); i >= 0 {
 			w.asked[name]++
 			if h := w.Hosts[i]; h.Up && h.Budget("b0").Limiter.DecideRequest(h.Reading(), r).OK {
 				w.got[name]++
 			}
 		}
+	})
+}
+
+// every calls do at random times.
+func (w *tenantWorld) every(perSecond float64, do func()) {
+	var next func()
+	next = func() {
+		do()
 		w.At(w.Now+int64(w.random.ExpFloat64()/perSecond*1e9), engine.Custom, next)
 	}
 	next()

@@ -32,19 +32,21 @@ const (
 
 // class is one fair class.
 type class struct {
-	name   string
-	budget *share.Budget
-	index  int
-	fair   *enforce.Fair
-	limits map[string]*share.Budget // by tenant
-	rules  map[string]enforce.TenantRule
-	memory float64 // seconds
+	name    string
+	budget  *share.Budget
+	index   int
+	fair    *enforce.Fair
+	limits  map[string]*share.Budget // by tenant
+	rules   map[string]enforce.TenantRule
+	memory  float64                    // seconds
+	weights map[epoch.TenantID]float64 // of the named tenants
+	credits credits
 
-	known  map[epoch.TenantID]*tenant
-	here   []*tenant // those with requests at this node, heaviest first
-	rest   tenant    // all that the limiter did not tell apart
-	readAt int64
-	curves map[ledger.NodeID]heardCurve
+	known              map[epoch.TenantID]*tenant
+	here               []*tenant // those with requests at this node, heaviest first
+	rest               tenant    // all that the limiter did not tell apart
+	readAt, balancedAt int64
+	curves             map[ledger.NodeID]heardCurve
 }
 
 type heardCurve struct {
@@ -55,10 +57,24 @@ type heardCurve struct {
 // rates are in units per second.
 type rates struct{ asked, used, refused float64 }
 
+// detail is what few tenants have at a node.
+type detail struct {
+	surcharge float64 // a unit counts as 1+surcharge units by dominant resource
+	silent    bool    // its requests have stopped
+}
+
+// counted converts a rate to what it counts as in the tenant's part.
+func (d detail) counted(rate float64) float64 { return rate * (1 + d.surcharge) }
+
 type tenant struct {
 	id   epoch.TenantID
 	name string // known once the tenant has been at this node
 	rates
+	detail
+	presence
+	balance
+	blocked  float64 // the part of refused that only other budgets refused
+	dominant float64 // used, counted by dominant resource
 	weight   float64 // as configured
 	requests float64 // recent ones, fading like the rates; 0 unless the tenant is in here
 	sentAt   int64
@@ -70,10 +86,11 @@ type report struct {
 	from  ledger.NodeID
 	until int64
 	rates
+	detail
 }
 
 func newClass(name string, now int64) *class {
-	return &class{name: name, readAt: now, known: map[epoch.TenantID]*tenant{}, curves: map[ledger.NodeID]heardCurve{}}
+	return &class{name: name, readAt: now, balancedAt: now, known: map[epoch.TenantID]*tenant{}, curves: map[ledger.NodeID]heardCurve{}}
 }
 
 func (c *class) bind(b *share.Budget, k int, all []*share.Budget) {
@@ -85,14 +102,18 @@ func (c *class) bind(b *share.Budget, k int, all []*share.Budget) {
 			c.limits[of.Name] = o
 		}
 	}
-	for _, x := range c.here {
-		x.weight = c.weightOf(x.name)
+	fair := b.Doc.TenantsOf(c.name).Fair
+	c.credits.configure(fair.Credits)
+	c.weights = map[epoch.TenantID]float64{}
+	for _, named := range fair.Named {
+		c.weights[epoch.IDOf(named.Name)] = float64(named.Weight) / float64(enforce.UnitWeight)
+	}
+	for id, x := range c.known {
+		x.weight = c.weightOf(id)
 	}
 }
 
-func (c *class) weightOf(name string) float64 {
-	return float64(c.fair.Weight(name)) / float64(enforce.UnitWeight)
-}
+func (c *class) weightOf(id epoch.TenantID) float64 { return cmp.Or(c.weights[id], 1) }
 
 func units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
 
@@ -101,10 +122,12 @@ func (c *class) level() float64 { return units(c.budget.Divisions[c.index].Level
 
 // collect adds the limiter's new counts to the rates.
 func (c *class) collect(now int64, record Recorder) {
-	span := c.memory + time.Duration(now-c.readAt).Seconds()
+	elapsed := time.Duration(now - c.readAt).Seconds()
+	span := c.memory + elapsed
 	c.readAt = now
 	c.rest.fade(c.memory / span)
 	for _, x := range c.here {
+		x.wait(elapsed, x.requests/c.memory)
 		x.fade(c.memory / span)
 	}
 	c.fair.Collect(func(u enforce.TenantUse) {
@@ -112,17 +135,19 @@ func (c *class) collect(now int64, record Recorder) {
 		if !u.Rest {
 			x = c.arrive(u.Name)
 		}
-		x.requests += float64(max(u.Requests+u.Refusals, 1))
-		x.used = max(0, x.used+float64(u.Used)/span)
-		x.refused += float64(u.Refused) / span
-		x.asked = max(0, x.asked+float64(max(u.Used+u.Refused, u.Demand))/span)
+		x.add(u, span)
+		x.resume(c.budget.Pace().Burst.Seconds(), x.silent)
 		if record != nil {
 			record(c.budget.Name, c.name, x.id, u)
 		}
 	})
-	if level := c.level(); level > 0 {
-		for _, x := range c.here {
-			x.asked = min(x.asked, askedMax*max(x.weight*level, 2*float64(c.budget.LargestCost())/span))
+	level := c.level()
+	for _, x := range c.here {
+		if x.stopped() && !x.silent {
+			x.left += x.counted(x.asked)
+		}
+		if x.silent = x.stopped(); level > 0 {
+			x.asked = min(x.asked, askedMax*max(x.present()*level/x.counted(1), 2*float64(c.budget.LargestCost())/span))
 		}
 	}
 	for name, limit := range c.limits {
@@ -137,12 +162,26 @@ func (c *class) collect(now int64, record Recorder) {
 
 func (x *tenant) fade(keep float64) {
 	x.rates, x.requests = rates{x.asked * keep, x.used * keep, x.refused * keep}, x.requests*keep
+	x.blocked, x.dominant = x.blocked*keep, x.dominant*keep
+}
+
+// add adds counts to rates that are averaged over span seconds.
+func (x *tenant) add(u enforce.TenantUse, span float64) {
+	x.requests += float64(max(u.Requests+u.Refusals, 1))
+	x.used = max(0, x.used+float64(u.Used)/span)
+	x.refused += float64(u.Refused) / span
+	x.blocked += float64(u.Blocked) / span
+	x.asked = max(0, x.asked+float64(max(u.Used+u.Refused, u.Demand))/span)
+	x.dominant = max(0, x.dominant+(float64(u.Used)+units(allocator.Rate(u.Surcharge)))/span)
+	if x.used > 0 {
+		x.surcharge = min(max(x.dominant/x.used-1, 0), surchargeMax)
+	}
 }
 
 func (c *class) arrive(name string) *tenant {
 	x := c.tenant(epoch.IDOf(name))
 	if x.requests == 0 {
-		x.name, x.weight = name, c.weightOf(name)
+		x.name = name
 		c.here = append(c.here, x)
 	}
 	return x
@@ -151,7 +190,7 @@ func (c *class) arrive(name string) *tenant {
 func (c *class) tenant(id epoch.TenantID) *tenant {
 	x := c.known[id]
 	if x == nil {
-		x = &tenant{id: id}
+		x = &tenant{id: id, weight: c.weightOf(id), balance: balance{owed: c.credits.restore(id)}}
 		c.known[id] = x
 	}
 	return x
@@ -167,7 +206,8 @@ func (c *class) expire(now int64) {
 			c.rest.asked, c.rest.requests = c.rest.asked+x.asked, c.rest.requests+x.requests
 		}
 		if i >= hereMax || x.requests < faint {
-			x.rates, x.requests = rates{}, 0
+			x.fade(0)
+			x.detail, x.presence = detail{}, presence{}
 		}
 	}
 	c.here = slices.DeleteFunc(c.here, func(x *tenant) bool { return x.requests == 0 })
@@ -176,7 +216,12 @@ func (c *class) expire(now int64) {
 	}
 	maps.DeleteFunc(c.known, func(_ epoch.TenantID, x *tenant) bool {
 		x.reports = slices.DeleteFunc(x.reports, func(r report) bool { return now >= r.until })
-		return x.requests == 0 && len(x.reports) == 0
+		gone := x.requests == 0 && len(x.reports) == 0
+		if gone {
+			c.credits.save(x.id, x.owed)
+		}
+		return gone
 	})
+	c.credits.trim(c.weights)
 	maps.DeleteFunc(c.curves, func(_ ledger.NodeID, h heardCurve) bool { return now >= h.until })
 }

@@ -18,12 +18,15 @@ type Tenant struct {
 	Limit     float64 // over all nodes; 0 for none
 	LimitName string  // of the budget that is the limit
 	Places    []Place
+	Credits   float64 // units
+	Boost     float64 // its weight counts 1+Boost times, because of credits or moves
 }
 
 // Place is a tenant's rates at one node.
 type Place struct {
 	Node          string
 	Used, Refused float64
+	Counted       float64 // Used by dominant resource
 }
 
 // Classes returns a copy of the present figures.
@@ -32,11 +35,12 @@ func (t *Tracker) Classes() []Class {
 	for i, c := range t.classes {
 		tenants := make(map[epoch.TenantID]Tenant, len(c.known))
 		for id, x := range c.known {
-			tenants[id] = Tenant{Name: x.name, Weight: 1, Places: t.places(x)}
+			tenants[id] = Tenant{Name: x.name, Weight: x.weight, Places: t.places(x), Boost: x.boost, Credits: min(max(x.owed, 0), c.credits.most) * x.weight}
 		}
 		for _, named := range c.budget.Doc.TenantsOf(c.name).Fair.Named {
 			id := epoch.IDOf(named.Name)
-			x := Tenant{Name: named.Name, Weight: c.weightOf(named.Name), Places: tenants[id].Places}
+			x := tenants[id]
+			x.Name, x.Weight = named.Name, c.weightOf(id)
 			if l := c.limits[named.Name]; l != nil && l.Doc.Spec.Budget < c.budget.Doc.Spec.Budget {
 				x.Limit, x.LimitName = units(l.Doc.Spec.Budget), l.Name
 			}
@@ -49,10 +53,10 @@ func (t *Tracker) Classes() []Class {
 
 func (t *Tracker) places(x *tenant) (places []Place) {
 	if x.requests > 0 {
-		places = append(places, Place{t.node.Name, x.used, x.refused})
+		places = append(places, Place{t.node.Name, x.used, x.refused, x.counted(x.used)})
 	}
 	for _, r := range x.reports {
-		places = append(places, Place{t.node.Dir.Name(r.from), r.used, r.refused})
+		places = append(places, Place{t.node.Dir.Name(r.from), r.used, r.refused, r.counted(r.used)})
 	}
 	return places
 }

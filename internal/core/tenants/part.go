@@ -16,9 +16,10 @@ import (
 // A row's part is a list of classes:
 //
 //	class   its index among the epoch's fair classes, rounds, number of groups, groups,
-//	        number of tenants, tenants
+//	        number of tenants (plus withDetails), tenants
 //	group   demand, weight (2 bytes each)
-//	tenant  id (8 bytes), demand, used, refused (2 bytes each)
+//	tenant  id (8 bytes), demand, used, refused (2 bytes each), detail if withDetails
+//	detail  2*surcharge + silent (2 bytes)
 //
 // Numbers without a size are varints. The heaviest tenants are in every row. Further
 // tenants and classes take turns, and come again within the given rounds (ticks).
@@ -26,6 +27,11 @@ const (
 	classesPerRow = 4
 	tenantsPerRow = 24
 	roundsMax     = 1 << 10
+	withDetails   = 32
+
+	// A surcharge is sent in steps of 1/surchargeSteps, and then shortens to 15 bits.
+	surchargeSteps = 1 << 10
+	surchargeMax   = 1 << 16
 
 	// A tenant is left out if it would ask for less than 1/negligible of its part even
 	// with the same demand at every node.
@@ -74,11 +80,30 @@ func appendClass(p []byte, curve share.Curve, chosen []*tenant) []byte {
 		p = put(put(p, shorten(float64(g.Demand))), shorten(float64(g.Weight)))
 	}
 	p = append(p, byte(len(chosen)))
+	details := slices.ContainsFunc(chosen, func(x *tenant) bool { return x.code() != 0 })
+	if details {
+		p[len(p)-1] += withDetails
+	}
 	for _, x := range chosen {
 		p = binary.BigEndian.AppendUint64(p, uint64(x.id))
 		p = put(put(put(p, shortRate(x.asked)), shortRate(x.used)), shortRate(x.refused))
+		if details {
+			p = put(p, x.code())
+		}
 	}
 	return p
+}
+
+func (d detail) code() uint16 {
+	code := shorten(d.surcharge*surchargeSteps) << 1
+	if d.silent {
+		code++
+	}
+	return code
+}
+
+func detailOf(code uint16) detail {
+	return detail{float64(expand(code>>1)) / surchargeSteps, code&1 != 0}
 }
 
 // validUntil lets a figure outlast the loss of two of its turns.
@@ -90,7 +115,7 @@ func (t *Tracker) validUntil(now int64, rounds int) int64 {
 func (c *class) choose(now int64, room, nodes int) (chosen []*tenant, rounds int) {
 	level := c.level()
 	for i, x := range c.here {
-		if i < room || level > 0 && x.asked*float64(nodes)*negligible >= x.weight*level {
+		if i < room || level > 0 && x.counted(x.asked)*float64(nodes)*negligible >= x.weight*level {
 			chosen = append(chosen, x)
 		}
 	}
@@ -106,22 +131,33 @@ func (c *class) choose(now int64, room, nodes int) (chosen []*tenant, rounds int
 	return chosen[:room], (len(others)-1)/(room-always) + 1
 }
 
-// Merged reads the part of a peer's row. The next Tick acts on it.
+// Merged reads the part of a peer's row. Its curves apply at once, because capacity goes
+// unused while nodes differ in their targets. Weights follow at the next Tick, or at once
+// for a tenant that has moved here.
 func (t *Tracker) Merged(now int64, row *ledger.Row) {
 	if len(t.classes) == 0 || row.Epoch != t.node.Epoch.ID {
 		return
 	}
 	r := varint.Reader{Rest: row.Tagged.Part(ledger.TagTenants)}
+	movedHere := false
 	for len(r.Rest) > 0 {
 		c := t.classes[r.Uint(uint64(len(t.classes)-1))]
-		c.read(&r, row.Node, t.validUntil(now, int(r.Uint(roundsMax))))
+		movedHere = c.read(&r, row.Node, t.validUntil(now, int(r.Uint(roundsMax)))) || movedHere
+		if i := t.node.Epoch.Position(row.Node); i >= 0 {
+			t.shares.SetCurve(c.budget, c.index, i, c.curves[row.Node].curve)
+		}
+	}
+	if movedHere && !t.hurried {
+		t.hurried = true
+		t.update(now)
 	}
 	if r.Failed {
 		t.node.CountDrop("tenants-malformed")
 	}
 }
 
-func (c *class) read(r *varint.Reader, from ledger.NodeID, until int64) {
+// read reports whether a tenant of this node has just left the peer.
+func (c *class) read(r *varint.Reader, from ledger.NodeID, until int64) (movedHere bool) {
 	number := func() int64 { return expand(uint16(r.Fixed(2))) }
 	rate := func() float64 { return units(allocator.Rate(number())) }
 	curve := make(share.Curve, r.Uint(groupsMax))
@@ -131,16 +167,25 @@ func (c *class) read(r *varint.Reader, from ledger.NodeID, until int64) {
 	if !r.Failed {
 		c.curves[from] = heardCurve{curve, until}
 	}
-	for range r.Uint(tenantsPerRow) {
-		id, heard := epoch.TenantID(r.Fixed(8)), report{from, until, rates{rate(), rate(), rate()}}
+	count := r.Uint(withDetails + tenantsPerRow)
+	for range count % withDetails {
+		id, heard := epoch.TenantID(r.Fixed(8)), report{from, until, rates{rate(), rate(), rate()}, detail{}}
+		if count >= withDetails {
+			heard.detail = detailOf(uint16(r.Fixed(2)))
+		}
 		if r.Failed || c.known[id] == nil && len(c.known) >= knownMax-hereMax {
 			continue
 		}
 		x := c.tenant(id)
 		if i := slices.IndexFunc(x.reports, func(o report) bool { return o.from == from }); i >= 0 {
+			if heard.silent && !x.reports[i].silent {
+				x.left += heard.counted(heard.asked)
+				movedHere = movedHere || x.requests > 0 && !x.silent
+			}
 			x.reports[i] = heard
 		} else {
 			x.reports = append(x.reports, heard)
 		}
 	}
+	return movedHere
 }

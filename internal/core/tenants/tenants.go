@@ -3,7 +3,9 @@
 // Each node measures its tenants (class.go) and tells its peers the rates of those that
 // matter (part.go). A tenant's weight is then split over the nodes at which it appears
 // (weights.go). The split weights go to the local limiter and, summed up as a curve, to
-// all nodes, which divide the class by those curves (package share).
+// all nodes, which divide the class by those curves (package share). Parts count by
+// dominant resource. A weight follows a tenant that moves (moving.go), and is raised while
+// the tenant is owed service (balance.go).
 //
 // All of this only advises the allocation: a lost or wrong figure costs fairness, never
 // the bound. The limit of a named tenant is a budget of the ledger, which this package
@@ -30,6 +32,7 @@ type Tracker struct {
 	classes []*class // in the epoch's order
 	next    int      // the class whose turn in the rows is next
 	part    []byte
+	hurried bool // there has been an update since the last tick
 }
 
 // New returns a tracker without classes.
@@ -72,6 +75,14 @@ func (t *Tracker) Tick(now int64) {
 	t.Collect(now)
 	for _, c := range t.classes {
 		c.expire(now)
+		c.updateBalances(now, t.node.Tick)
+	}
+	t.hurried = false
+	t.update(now)
+}
+
+func (t *Tracker) update(now int64) {
+	for _, c := range t.classes {
 		if c.level() > 0 && len(c.here) > 0 && len(t.node.Epoch.Roster) < toAllBelow {
 			t.node.Urgent = true
 		}

@@ -10,28 +10,29 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// spread returns a tenant's demand at this node and at all others. No node counts for more
-// than the tenant's part, so the split of its weight does not follow a flood's ups and downs.
-func (x *tenant) spread(level float64) (here, elsewhere float64) {
-	part := math.Inf(1)
-	if level > 0 {
-		part = x.weight * level
-	}
-	for _, r := range x.reports {
-		elsewhere += min(r.asked, part)
-	}
-	return min(x.asked, part), elsewhere
+// present returns the weight that a tenant has over all nodes now.
+func (x *tenant) present() float64 {
+	return min(x.weight*(1+x.boost), float64(enforce.MaxWeight/enforce.UnitWeight))
 }
 
 // localWeight returns the weight that leaves a tenant, at this node, its part less what it
-// gets at the others.
-func (x *tenant) localWeight(level float64) float64 {
-	here, elsewhere := x.spread(level)
-	if level == 0 || elsewhere == 0 {
-		return x.weight
+// gets at the others. No node counts for more than the tenant's part, so the split of its
+// weight does not follow a flood's ups and downs.
+func (x *tenant) localWeight(level float64, m move) float64 {
+	part, elsewhere := x.present()*level, 0.0
+	for _, r := range x.reports {
+		elsewhere += min(r.counted(m.demand(r.asked, r.silent)), part)
 	}
-	return x.weight * (1 - elsewhere/max(here+elsewhere, x.weight*level))
+	if elsewhere == 0 {
+		return x.present()
+	}
+	here := min(x.counted(m.demand(x.asked, x.silent)), part)
+	return x.present() * (1 - elsewhere/max(here+elsewhere, part))
 }
+
+// A tenant keeps 1/returning of its weight at a node that it has left, for its first requests
+// when it comes back. With more, it would take them from the tenants there.
+const returning = 2
 
 func (c *class) setRules() error {
 	rules := make(map[string]enforce.TenantRule, len(c.rules))
@@ -39,7 +40,11 @@ func (c *class) setRules() error {
 		rules[name] = enforce.TenantRule{Limit: limit.Limiter}
 	}
 	for _, x := range c.here {
-		if w := x.localWeight(c.level()); w < x.weight && len(rules) < enforce.MaxRules {
+		w := x.localWeight(c.level(), x.move())
+		if x.silent {
+			w = max(w, x.present()/returning)
+		}
+		if w != x.weight && len(rules) < enforce.MaxRules {
 			rule := rules[x.name]
 			rule.Weight = max(enforce.Weight(math.Round(w*float64(enforce.UnitWeight))), 1)
 			rules[x.name] = rule
@@ -52,7 +57,21 @@ func (c *class) setRules() error {
 	return c.fair.SetRules(rules)
 }
 
-const groupsMax = 6
+const (
+	groupsMax = 6
+	// A tenant that other budgets refuse keeps 1/blockedMargin of its weight beyond its use,
+	// so that capacity which nobody else wants is ready for it.
+	blockedMargin = 64
+)
+
+// usable returns about the most that other budgets let a tenant use here. It rises as more of
+// the refusals are this budget's own, and allows for the error of counting few requests.
+func (c *class) usable(x *tenant) float64 {
+	if x.blocked <= x.refused/2 {
+		return math.Inf(1)
+	}
+	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.memory, x.used/4)
+}
 
 // curve groups the tenants by their demand for their weight. One edge between groups is
 // the present level, where the curve is then exact. A level that is far off comes closer
@@ -72,7 +91,14 @@ func (c *class) curve() (curve share.Curve) {
 		}
 	}
 	for _, x := range c.here {
-		add(x.asked, x.localWeight(level))
+		m := x.move()
+		asked, w := m.demand(x.asked, x.silent), x.localWeight(level, m)/x.counted(1)
+		if usable := c.usable(x); usable < asked {
+			asked = usable
+			demand[groupsMax-1] += x.blocked
+			weight[groupsMax-1] += w / blockedMargin
+		}
+		add(asked, w)
 	}
 	add(c.rest.asked, max(c.rest.requests, 1)) // as if each request had a tenant of its own
 	for g, d := range demand {
@@ -81,6 +107,9 @@ func (c *class) curve() (curve share.Curve) {
 				Demand: allocator.Rate(expand(shortRate(d))), Weight: max(expand(shorten(weight[g]*share.WholeTenant)), 1),
 			})
 		}
+	}
+	if len(curve) == 0 {
+		return share.Curve{{Weight: 1}} // no curve at all would count as one tenant
 	}
 	return curve
 }

@@ -1,0 +1,148 @@
+package tenants
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// Every node compares what a tenant got at all nodes with its part, from the rates in the
+// rows. The difference changes the tenant's weight in two cases: the class has credits, or
+// the tenant moves, which leaves shares a step behind it.
+//
+// Nodes need not agree. Each applies its figure to its own piece of the weight, and publishes
+// the result in its curve, so all still compute the same targets.
+
+// These are in multiples of a class's memory.
+const (
+	// A tenant that is owed its part for ramp has twice its weight. The rise is gradual, so
+	// that a nearly even balance does not flip the weight.
+	ramp = 1
+	// Without credits, a balance fades over balanceMemory.
+	balanceMemory = 16
+	// A tenant counts as moving for movingFor after it left a node.
+	movingFor = 4
+)
+
+const (
+	slightMove  = 0.1  // a move up to this changes no balance
+	wastedTicks = 1.25 // for how long a share stays where its tenant was
+)
+
+// balance is how a tenant has fared over all nodes. Service is in units for each unit of
+// weight, counted by dominant resource.
+type balance struct {
+	owed   float64 // service; negative if it got more than its part
+	served float64 // the rate of service at the last update
+	left   float64 // its demand at the nodes that it has left since then
+	wasted float64 // the rate of service that its moves leave unused
+	moving float64 // for how many more seconds
+	boost  float64 // its weight counts 1+boost times
+}
+
+func (c *class) updateBalances(now int64, tick time.Duration) {
+	elapsed, level := time.Duration(now-c.balancedAt).Seconds(), min(c.level(), units(c.budget.Doc.Spec.Budget))
+	c.balancedAt = now
+	c.credits.advance(elapsed, level)
+	for _, x := range c.known {
+		c.noteMoves(x, elapsed, level, tick)
+		c.updateBalance(x, elapsed, level)
+	}
+}
+
+// noteMoves charges a tenant for the share that stays behind when it leaves a node. Otherwise
+// the other tenants would pay for its moves.
+func (c *class) noteMoves(x *tenant, elapsed, level float64, tick time.Duration) {
+	waste := 0.0
+	if x.moving = max(x.moving-elapsed, 0); x.move() > slightMove {
+		x.moving, waste = movingFor*c.memory, min(x.move().demand(x.left, false)/x.weight, level)*wastedTicks*tick.Seconds()
+	}
+	x.left, x.wasted = 0, (x.wasted*c.memory+waste)/(c.memory+elapsed)
+}
+
+func (c *class) updateBalance(x *tenant, elapsed, level float64) {
+	served, refused := x.counted(x.used)/x.weight, x.counted(x.refused)/x.weight
+	for _, r := range x.reports {
+		served, refused = served+r.counted(r.used)/x.weight, refused+r.counted(r.refused)/x.weight
+	}
+	// The last term undoes the averaging, whose delay would make the weight overshoot.
+	got := served*elapsed + (served-x.served)*c.memory
+	x.served = served
+	full, due := ramp*c.memory*level, max(level-x.wasted, 0)
+	if c.credits.span == 0 {
+		due = min(due, served+refused)
+		x.owed /= 1 + elapsed/(balanceMemory*c.memory)
+	}
+	if level == 0 {
+		x.boost = 0
+		return
+	}
+	least, most := -full, c.credits.most
+	if x.moving > 0 {
+		most = max(most, full)
+	}
+	x.owed = min(max(x.owed+due*elapsed-got, least), most)
+	if x.boost = min(max(x.owed/full, 0), 1); x.moving > 0 && x.owed < 0 {
+		x.boost = 0.75 * x.owed / full
+	}
+}
+
+// credits is what a class with credits remembers beyond the balances of its known tenants.
+type credits struct {
+	span   float64 // seconds; 0 without credits
+	total  float64 // the service of a tenant that was always busy
+	most   float64 // the part of that within about the last span
+	absent map[epoch.TenantID]absence
+}
+
+// absence is a tenant's balance and credits.total when the tenant was last known.
+type absence struct{ owed, total float64 }
+
+func (c *credits) configure(span time.Duration) {
+	if span == 0 {
+		*c = credits{}
+	} else if c.span = span.Seconds(); c.absent == nil {
+		c.absent = map[epoch.TenantID]absence{}
+	}
+}
+
+func (c *credits) advance(elapsed, level float64) {
+	if c.span > 0 {
+		c.total += level * elapsed
+		c.most = (c.most + level*elapsed) / (1 + elapsed/c.span)
+	}
+}
+
+func (c *credits) save(id epoch.TenantID, owed float64) {
+	if c.span > 0 {
+		c.absent[id] = absence{owed, c.total}
+	}
+}
+
+// restore returns what a tenant is owed after its absence. A new one has lent nothing.
+func (c *credits) restore(id epoch.TenantID) float64 {
+	a, ok := c.absent[id]
+	if !ok {
+		return 0
+	}
+	delete(c.absent, id)
+	return min(a.owed+c.total-a.total, c.most)
+}
+
+// trim forgets the unnamed tenants that have been absent longest, once there are too many.
+func (c *credits) trim(named map[epoch.TenantID]float64) {
+	if len(c.absent) <= knownMax {
+		return
+	}
+	ids := slices.SortedFunc(maps.Keys(c.absent), func(a, b epoch.TenantID) int {
+		return cmp.Or(cmp.Compare(c.absent[b].total, c.absent[a].total), cmp.Compare(a, b))
+	})
+	for _, id := range ids[knownMax/2:] {
+		if named[id] == 0 {
+			delete(c.absent, id)
+		}
+	}
+}

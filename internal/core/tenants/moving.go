@@ -1,0 +1,67 @@
+package tenants
+
+// Averages fade too slowly for a tenant that changes nodes: its weight would stay where it
+// no longer sends. So a node reports when a tenant's requests have stopped, and that demand
+// then counts at the nodes where they go on.
+
+// silentRequests is how many expected requests must fail to come. Random arrivals leave such
+// a gap once in nine million times. Half as many suffice for a tenant that is moving already.
+const silentRequests = 16
+
+// presence tells a tenant that has left this node from one that sends in batches.
+type presence struct {
+	silence float64 // seconds since the last reading with requests
+	missed  float64 // requests that were expected in that time
+	pause   float64 // seconds between its batches; 0 if it sends none
+}
+
+func (p *presence) wait(seconds, perSecond float64) {
+	p.silence += seconds
+	p.missed += seconds * perSecond
+}
+
+// resume notes requests. A pause of about a burst is no move, because the bucket saves the
+// tenant's part meanwhile.
+func (p *presence) resume(burst float64, wasSilent bool) {
+	if wasSilent {
+		if p.pause = p.silence; p.pause > 1.5*burst {
+			p.pause = 0
+		}
+	}
+	p.silence, p.missed = 0, 0
+}
+
+func (x *tenant) stopped() bool {
+	return (x.missed >= silentRequests || x.moving > 0 && x.missed >= silentRequests/2) && x.silence > 1.25*x.pause
+}
+
+// move is a tenant's demand at the nodes that it has left, as a multiple of that at the
+// others. It is 0 if the tenant has left none, or all.
+type move float64
+
+func (x *tenant) move() move {
+	var left, staying float64
+	add := func(asked float64, silent bool) {
+		if silent {
+			left += asked
+		} else {
+			staying += asked
+		}
+	}
+	add(x.asked, x.silent)
+	for _, r := range x.reports {
+		add(r.asked, r.silent)
+	}
+	if staying == 0 {
+		return 0
+	}
+	return move(left / staying)
+}
+
+// demand returns the demand that counts at one node.
+func (m move) demand(asked float64, silent bool) float64 {
+	if silent && m > 0 {
+		return 0
+	}
+	return asked * float64(1+m)
+}
