@@ -15,7 +15,7 @@ var (
 )
 
 // Allocator computes targets for one budget. Make it with New. It keeps no
-// state from one cycle to the next except the ceilings set by SetCeilings. One
+// state from one cycle to the next except its ceilings and credits. One
 // goroutine owns it: the methods share scratch memory.
 type Allocator struct {
 	spec    Spec   // the configuration, with private copies of the slices used here
@@ -40,6 +40,8 @@ type Allocator struct {
 	clamped       []Rate // demand within floors and caps; nil without them
 	maxSafe       uint64 // demands below this cannot overflow a sum
 	parked        Rate
+	credits       []Rate // by class; empty for none
+	repaid        bool
 	s             *scratch
 	spare         *spareRound // nil until ShareSpare is called
 	moves         *moves      // loans between classes; recorded for Explain only

@@ -27,6 +27,7 @@ func (a *Allocator) entitle() {
 		a.lendByPriority()
 	}
 	a.preempt()
+	a.repay()
 }
 
 // useOwn lets class k meet its deficits from its own spare and sets want, the

@@ -17,7 +17,8 @@
 //	                   Q <  M     floors, and the rest over min(demand, base): only by preemption
 //
 // While locations are missing, [Allocator.SetCeilings] runs the same over what
-// the live ones may use.
+// the live ones may use. [Allocator.SetCredits] shifts the quotas towards classes that
+// have lent before.
 //
 // # Units and arithmetic
 //

@@ -21,6 +21,8 @@ const (
 	BudgetUsed
 	// Preempted: a higher class took part of what the class needs of its own.
 	Preempted
+	// Repaying: capacity went to classes with more credits.
+	Repaying
 )
 
 // Flow is an amount that comes from or goes to a class.
@@ -34,7 +36,7 @@ type Flow struct {
 // of classes, not of cells, so a cell's part of a flow is its share by largest
 // remainder. Always
 //
-//	Target = Kept + InClass + sum of Borrowed + sum of Seized + Insurance + Headroom
+//	Target = Kept + InClass + sum of Borrowed + sum of Seized + Insurance + Headroom + Credits
 //	Base   >= Kept + GivenInClass + sum of Lent + Idle
 //
 // and the second is an equality unless preemption took from what it needs.
@@ -52,6 +54,7 @@ type Explanation struct {
 	Seized    []Flow // by preemption
 	Insurance Rate   // room above the demand of class 0
 	Headroom  Rate   // capacity of the class that nobody asked for
+	Credits   Rate   // what credits added; may be negative. The other parts are as without them.
 	Target    Rate
 
 	GivenInClass Rate   // of its unused base, to classmates
@@ -70,7 +73,9 @@ func (a *Allocator) Explain(k, i int, demand []Rate) (Explanation, error) {
 		return Explanation{}, fmt.Errorf("allocator: explain cell (%d, %d) of %d classes and %d locations", k, i, a.k, a.n)
 	}
 	a.moves = newMoves(len(a.classes))
-	defer func() { a.moves = nil }()
+	credits := a.credits
+	a.credits = nil
+	defer func() { a.moves, a.credits = nil, credits }()
 	target := make([]Rate, a.n*a.k)
 	if err := a.Allocate(target, demand); err != nil {
 		return Explanation{}, err
@@ -89,6 +94,15 @@ func (a *Allocator) Explain(k, i int, demand []Rate) (Explanation, error) {
 	a.explainGains(&e, j)
 	a.explainLoans(&e, j)
 	e.Reason = a.reason(&e, j)
+	if a.credits = credits; len(credits) > 0 {
+		_ = a.Allocate(target, demand) // the same demand has just passed
+		e.Credits, e.Target = target[cell]-e.Target, target[cell]
+	}
+	if e.Credits < 0 {
+		e.Reason = Repaying
+	} else if e.Credits > 0 && e.Target >= e.Asked {
+		e.Reason = a.reason(&e, j)
+	}
 	return e, nil
 }
 

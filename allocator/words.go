@@ -32,6 +32,8 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 	lines = append(lines, wordsFlows(perSecond, e.Seized, "It took %s from class %s by preemption.")...)
 	say(e.Insurance, "Insurance added %s above its demand.")
 	say(e.Headroom, "Headroom that nobody asked for added %s.")
+	say(e.Credits, "Credits added %s, because its class has lent more, or borrowed less, than others.")
+	say(-e.Credits, "It gave %s of that to classes with more credits.")
 	say(e.GivenInClass, "Of its unused base, %s went to other locations in its class.")
 	for _, f := range e.Lent {
 		if f.Class == e.Class { // its insurance is a class of its own, counted as this one
@@ -82,6 +84,8 @@ func (r Reason) Words() string {
 		return "no more, because all capacity that the live nodes share is in use."
 	case Preempted:
 		return "no more, because a higher class preempted its class."
+	case Repaying:
+		return "no more, because other classes have more credits."
 	default:
 		return "unknown reason " + strconv.Itoa(int(r)) + "."
 	}

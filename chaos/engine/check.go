@@ -189,6 +189,9 @@ func (w *World) agree(h *Host, i int) {
 			view.Add(uint64(r))
 		}
 	}
+	for _, c := range b.Credits {
+		view.Add(uint64(c))
+	}
 	hashCurves(&view, b)
 	for _, t := range b.Target {
 		target.Add(uint64(t))

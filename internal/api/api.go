@@ -178,6 +178,7 @@ type Explanation struct {
 	Headroom float64  `json:"headroom"`
 	Repeats  float64  `json:"repeats,omitempty"` // spare capacity for repeats of refused requests
 	Tenants  float64  `json:"tenants,omitempty"` // moved between nodes for the parts of tenants; may be negative
+	Credits  float64  `json:"credits,omitempty"` // moved between classes by their credits; may be negative
 	Target   float64  `json:"target"`
 	Share    float64  `json:"share"` // enforced; known for the answering node only, else -1
 	Words    []string `json:"words"`

@@ -61,6 +61,7 @@ func (k *checker) budget(path string, b *Budget) {
 	}
 	k.allowances(path, b, b.Allowances)
 	k.classes(path, b)
+	k.classCredits(path, b)
 	k.cells(path, b)
 }
 

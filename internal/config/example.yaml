@@ -154,6 +154,9 @@ budgets:
     headroom: by-base
     # Headroom for the first class, in percent of its demand. Default 0%.
     insurance: 0%
+    # For how long loans between classes are remembered and paid back, from spare
+    # capacity and from what "protect" leaves open. Default 0s: off.
+    credits: 0s
     # The part of a silent node's base that the others use after one term. A node
     # that no majority hears gives up that part. With any value, a planned stop
     # hands over the whole base. Off by default; 50% suits three nodes or more.
@@ -178,7 +181,7 @@ budgets:
         # The most it may borrow, in percent of its reservation. Default
         # unlimited.
         borrow: unlimited
-        # The part that higher classes with "preempts" cannot take. Default 100%.
+        # The part that "credits" and "preempts" cannot take. Default 100%.
         protect: 100%
         # true lets it take the unprotected part of lower classes.
         # Default false.

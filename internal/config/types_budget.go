@@ -33,6 +33,10 @@ type Budget struct {
 	// served after all its demand and before the unmet demand of lower classes. Range 0%
 	// to 100%. Default 0%: none. Raising it takes from lower classes.
 	Insurance Percent `yaml:"insurance" default:"0%"`
+	// Credits is for how long loans between classes are remembered. A class that has lent
+	// then gets spare capacity first, whatever its priority, and is repaid from the part of
+	// a borrower's reservation that is not protected. Range 10s to 24h. Default 0s: off.
+	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
 	// Takeover is the part of a node's base that the others use once it has been silent for
 	// a term. In return, a node that no majority hears gives up that part. With any value,
 	// a planned stop hands over the whole base. Range 0% to 100%. Default none: the base of
@@ -104,7 +108,7 @@ type Class struct {
 	// Borrow is the most the class may borrow, as a percentage of its
 	// reservation, or unlimited. 0% never borrows. Default unlimited.
 	Borrow Percent `yaml:"borrow" default:"unlimited"`
-	// Protect is the part of the reservation that higher classes with preempts
+	// Protect is the part of the reservation that credits, and higher classes with preempts,
 	// cannot take away. Range 0% to 100%. Default 100%: all of it.
 	Protect Percent `yaml:"protect" default:"100%"`
 	// Preempts lets the class take the unprotected part of lower classes, even while they

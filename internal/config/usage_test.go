@@ -20,7 +20,10 @@ func TestWrongLimitsAndAllowancesAreNamed(t *testing.T) {
 		return strings.NewReplacer("name: %", "name: "+name, "#", limit).Replace(class)
 	}
 	for fields, want := range map[string]string{
-		"allowances: [5/week]":                                            "not per day or per month",
+		"allowances: [5/week]": "not per day or per month",
+		"credits: 1s":          "not between 10s and 24h",
+		"credits: 5m":          "needs two classes",
+		"credits: 5m, classes: [{name: x, reserve: 50%}, {name: y, reserve: 50%}]": "nothing to repay from",
 		"allowances: [0/day]":                                             "not a whole number",
 		"allowances: [1.5/day]":                                           "not a whole number",
 		"allowances: [2000000T/day]":                                      "not a whole number",

@@ -12,7 +12,7 @@
 //	agree   whether peers see the same facts (for display)
 //	steering  which backend gets the admitted requests
 //	quota   capacity assigned to Envoys (a hook of share)
-//	tenants one part for a tenant over all nodes (usage.go, with package allowance)
+//	tenants one part for a tenant over all nodes (usage.go, with packages allowance and credits)
 //	share   demand -> targets -> loans -> the limiter's schedule
 //	demand  the limiter's counters -> demand
 //	local   the node's name, ledger and epoch
@@ -31,6 +31,7 @@ import (
 	"github.com/subak-io/subak/internal/core/agree"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/core/credits"
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/member"
@@ -128,6 +129,7 @@ type Core struct {
 	members   *member.Manager
 	drift     *drift.Detector
 
+	credits    *credits.Book
 	tenants    *tenants.Tracker
 	allowances *allowance.Book
 

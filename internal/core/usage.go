@@ -6,6 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/allowance"
+	"github.com/subak-io/subak/internal/core/credits"
 	"github.com/subak-io/subak/internal/core/tenants"
 	"github.com/subak-io/subak/internal/epoch"
 )
@@ -28,13 +29,16 @@ func (c *Core) openUsage() {
 	c.allowances = allowance.New(allowance.Config{
 		Self: c.cfg.Self, Stored: u.Stored, Save: u.Save, First: c.cfg.Bootstrap && c.cfg.Stored == nil && u.Save != nil,
 	})
+	c.credits = credits.New(c.node, c.shares)
+	c.node.Attach(ledger.TagCredits, c.credits.AppendPart)
 	c.node.Attach(ledger.TagTenants, c.tenants.AppendPart)
 	c.node.Attach(ledger.TagWindows, c.allowances.AppendPart)
 }
 
-// replaceBudgets puts drafted budgets in force, with their tenants and allowances.
+// replaceBudgets puts drafted budgets in force, with their credits, tenants and allowances.
 func (c *Core) replaceBudgets(now int64, budgets []*Budget) {
 	c.tenants.Collect(now) // a class may be about to go
+	c.credits.Replace(now, budgets)
 	c.shares.Replace(now, budgets)
 	c.tenants.Replace(now)
 	var limited []allowance.Budget
@@ -55,6 +59,7 @@ func (c *Core) replaceBudgets(now int64, budgets []*Budget) {
 
 func (c *Core) tickUsage(now int64, wallMillis uint64) {
 	c.tenants.Tick(now)
+	c.credits.Tick(now)
 	if c.leaving {
 		c.allowances.Leave()
 	}
@@ -65,6 +70,7 @@ func (c *Core) tickUsage(now int64, wallMillis uint64) {
 
 func (c *Core) mergeUsage(now int64, row *ledger.Row) {
 	c.tenants.Merged(now, row)
+	c.credits.Merged(now, row)
 	if part := row.Tagged.Part(ledger.TagWindows); part != nil &&
 		!c.allowances.Read(now, c.NodeName(row.Node), row.Inc, c.node.Ledger.Live(now, row.Node), part) {
 		c.node.CountDrop("allowances-malformed")

@@ -64,6 +64,8 @@ type Budget struct {
 	// Allowances has at most one for a day, then one for a month.
 	Allowances []Allowance `json:"allowances,omitempty"`
 	Tenant     *TenantOf   `json:"tenant,omitempty"`
+	// Credits is for how long loans between classes are remembered; 0 for not at all.
+	Credits time.Duration `json:"credits_ns,omitempty"`
 }
 
 // Canonical sorts budgets by name and nodes by name, moving weights, floors and

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/calendar"
 )
 
@@ -70,6 +71,9 @@ func (b *Budget) ForTenant(of TenantOf, limit allocator.Rate) Budget {
 }
 
 func (b *Budget) validateLimits() error {
+	if b.Credits < 0 || b.Credits > enforce.MaxCredits {
+		return fmt.Errorf("credits %v: must be 0 to %v", b.Credits, enforce.MaxCredits)
+	}
 	for i, a := range b.Allowances {
 		if a.Amount < 1 || a.Amount > MaxAllowance || a.Per != calendar.Day && a.Per != calendar.Month || i > 0 && b.Allowances[i-1].Per >= a.Per {
 			return fmt.Errorf("allowance %d per %q: must be 1 to 10^18, for a day and then for a month", a.Amount, a.Per)
@@ -91,6 +95,7 @@ func (b *Budget) cloneLimits() {
 }
 
 func (c *comparison) limits(a, b *Budget) {
+	c.note("credits", a.Credits.String(), b.Credits.String())
 	c.note("allowances", a.allowanceWords(), b.allowanceWords())
 	if a.Tenant != nil && b.Tenant != nil {
 		c.note("applies in", strings.Join(a.Tenant.Classes, ", "), strings.Join(b.Tenant.Classes, ", "))

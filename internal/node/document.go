@@ -15,7 +15,7 @@ func document(cfg *config.Config) *epoch.Document {
 		b := &cfg.Budgets[i]
 		d.Budgets = append(d.Budgets, epoch.Budget{
 			Name: b.Name, Unit: string(b.Limit.Unit), Burst: b.BurstInEpoch(), Revocable: b.Revocable, Shadow: b.Shadow, Spec: spec,
-			Tenants: b.EpochTenants(), TakeoverPPM: (*int64)(b.Takeover),
+			Tenants: b.EpochTenants(), TakeoverPPM: (*int64)(b.Takeover), Credits: b.Credits,
 		})
 	}
 	cfg.AddLimits(d)

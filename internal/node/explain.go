@@ -42,7 +42,7 @@ func (n *Node) explain(now int64, budgetName, class, node string) (api.Explanati
 		return api.Explanation{}, err
 	}
 	e := api.Explanation{
-		Repeats: units(x.ForRepeats), Tenants: units(x.ForTenants),
+		Repeats: units(x.ForRepeats), Tenants: units(x.ForTenants), Credits: units(x.Credits),
 		Budget: budgetName, Class: class, Node: c.NodeName(c.Epoch().Roster[i].ID),
 		Demand: units(x.Demand), Base: units(x.Base), Kept: units(x.Kept), Level1: units(x.InClass), Borrowed: sumOf(x.Borrowed) + sumOf(x.Seized),
 		Lent: units(x.GivenInClass) + sumOf(x.Lent), Headroom: units(x.Headroom + x.Insurance), Target: units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(units(r), b.Doc.Unit) }),

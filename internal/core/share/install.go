@@ -73,7 +73,7 @@ func (s *Set) schedule(now int64, b *Budget) {
 	for _, step := range b.steps {
 		b.plan = appendStep(b.plan, step, b.Classes())
 		classes := b.plan[len(b.plan)-1].Classes
-		if b.Doc.Revocable {
+		if b.Doc.Revocable && !b.Alloc.Repaid() { // or a class would keep the base that it repays from
 			b.Alloc.SplitRevocable(classes, step.Rate, s.node.Pos, b.Target)
 		} else {
 			b.Alloc.Split(classes, step.Rate, s.node.Pos, b.Target)

@@ -66,6 +66,8 @@ type Budget struct {
 	reach  []allocator.Rate // for Leeway; replaced, never modified
 	shed   shed
 
+	Credits []allocator.Rate // by class, as given to Alloc
+
 	// Returning are the roster positions with demand that lack their base and wait for votes.
 	Returning []int
 

@@ -1,0 +1,169 @@
+// Package credits remembers what the classes of a budget have lent and borrowed, so that the
+// allocator can pay lenders back.
+//
+// Nodes with different balances would compute different targets, and leave capacity unused
+// between them. So the first live node of the roster counts, and the others copy its rows.
+// All publish the balances, from which a restarted node learns them. They only move targets:
+// a wrong balance costs fairness, never the bound.
+//
+// A row's part is a zigzag varint for each class of each budget with credits, in the epoch's
+// order.
+package credits
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/local"
+	"github.com/subak-io/subak/internal/core/share"
+	"github.com/subak-io/subak/internal/varint"
+)
+
+const (
+	// A balance is the time in which the whole budget earns it. It is sent in steps of grain.
+	grain   = 100 * time.Microsecond
+	codeMax = 1 << 34
+
+	// A class asks for its balance within repayTicks. That is slow beside the delay of rows
+	// and loans, so repayment ends without overshoot.
+	repayTicks = 16
+)
+
+// Book is the balances at one node.
+type Book struct {
+	node      *local.Node
+	shares    *share.Set
+	accounts  []account
+	countedAt int64
+	// A node that has just started publishes nothing until it has copied a peer or waited.
+	informed bool
+	waited   time.Duration
+}
+
+type account struct {
+	budget   *share.Budget
+	balances []time.Duration // by class; positive for a lender
+}
+
+// New returns a book without budgets.
+func New(node *local.Node, shares *share.Set) *Book { return &Book{node: node, shares: shares} }
+
+// Replace follows a replacement of the budgets. Classes keep their balances by name.
+func (b *Book) Replace(now int64, budgets []*share.Budget) {
+	kept := map[[2]string]time.Duration{}
+	for _, a := range b.accounts {
+		for k, class := range a.budget.Doc.Spec.Classes {
+			kept[[2]string{a.budget.Name, class.Name}] = a.balances[k]
+		}
+	}
+	b.accounts, b.countedAt = nil, now
+	for _, budget := range budgets {
+		if budget.Doc.Credits > 0 {
+			a := account{budget: budget}
+			for _, class := range budget.Doc.Spec.Classes {
+				a.balances = append(a.balances, kept[[2]string{budget.Name, class.Name}])
+			}
+			b.accounts = append(b.accounts, a)
+		}
+	}
+	b.apply()
+}
+
+// Tick counts what was lent since the last tick, unless a peer does that.
+func (b *Book) Tick(now int64) {
+	if len(b.accounts) == 0 {
+		return
+	}
+	elapsed := min(time.Duration(now-b.countedAt), b.node.Live)
+	b.countedAt = now
+	if !b.informed {
+		b.waited += elapsed
+		b.informed = b.waited > b.node.Term
+	}
+	if !b.informed || b.source(now) != nil {
+		return
+	}
+	for _, a := range b.accounts {
+		doc := a.budget.Doc
+		for k, was := range a.balances {
+			lent := float64(a.budget.Alloc.Lent(k)) / float64(doc.Spec.Budget)
+			a.balances[k] = time.Duration((float64(was) + lent*float64(elapsed)) / (1 + float64(elapsed)/float64(doc.Credits)))
+		}
+		b.node.Urgent = b.node.Urgent || a.budget.Alloc.Repaid()
+	}
+	b.apply()
+}
+
+// source returns the row to copy from, or nil.
+func (b *Book) source(now int64) *ledger.Row {
+	for _, m := range b.node.Epoch.Roster {
+		if m.ID == b.node.ID {
+			if b.informed {
+				break
+			}
+		} else if row, part := b.node.PeerPart(m.ID, ledger.TagCredits); part != nil && row.Epoch == b.node.Epoch.ID && b.node.Ledger.Live(now, m.ID) {
+			return row
+		}
+	}
+	return nil
+}
+
+// Merged copies the balances of a peer's row, if this node follows that peer.
+func (b *Book) Merged(now int64, row *ledger.Row) {
+	if len(b.accounts) == 0 {
+		return
+	}
+	if from := b.source(now); from == nil || from.Node != row.Node {
+		return
+	}
+	if !b.read(row.Tagged.Part(ledger.TagCredits)) {
+		b.node.CountDrop("credits-malformed")
+		return
+	}
+	b.informed = true
+	b.apply()
+}
+
+// read takes all balances from a part, or none.
+func (b *Book) read(part []byte) bool {
+	r, accounts := varint.Reader{Rest: part}, slices.Clone(b.accounts)
+	for i := range accounts {
+		a := &accounts[i]
+		a.balances = make([]time.Duration, len(a.balances))
+		for k := range a.balances {
+			code := time.Duration(r.Uint(codeMax))
+			a.balances[k] = (code>>1 ^ -(code & 1)) * grain
+		}
+	}
+	if !r.Failed {
+		b.accounts = accounts
+	}
+	return !r.Failed
+}
+
+// AppendPart appends the balances to a row's part.
+func (b *Book) AppendPart(_ int64, dst []byte) []byte {
+	if b.informed {
+		for _, a := range b.accounts {
+			for _, balance := range a.balances {
+				dst = binary.AppendVarint(dst, int64(balance/grain))
+			}
+		}
+	}
+	return dst
+}
+
+// apply gives the allocators the balances, rounded as peers read them.
+func (b *Book) apply() {
+	for _, a := range b.accounts {
+		rates := make([]allocator.Rate, len(a.balances))
+		for k, balance := range a.balances {
+			rate := float64(balance.Truncate(grain)) / float64(repayTicks*b.node.Tick) * float64(a.budget.Doc.Spec.Budget)
+			rates[k] = allocator.Rate(min(max(rate, -1<<62), 1<<62))
+		}
+		b.shares.SetCredits(a.budget, rates)
+	}
+}
