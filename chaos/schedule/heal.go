@@ -42,7 +42,8 @@ func (w *world) heal() {
 	}
 	sure := w.mustHeal()
 	if !w.talkUntil(healRounds, w.allActive) {
-		if sure {
+		// A node that heard of a later-dated life of its own has lost its memory meanwhile.
+		if sure && w.mustHeal() {
 			w.fail("heal", "not proved and active on one epoch after %d rounds: %s", healRounds, w.describeProcesses())
 		}
 		return

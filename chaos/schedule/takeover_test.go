@@ -24,3 +24,13 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 		}
 	}
 }
+
+// In this seed, one of four members has no memory. During the recovery another one learns
+// that its clock was set back, and starts over without memory too.
+func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirMemory(t *testing.T) {
+	const seed = 921130
+	res := NewTakeover("").Run(seed, chaos.ModeOf(seed), 1000)
+	if res.Violation != nil || res.Seen[sawHealed] != 1 || res.Seen[sawHealChecked] != 0 {
+		t.Errorf("violation %v, %d recoveries begun, %d complete", res.Violation, res.Seen[sawHealed], res.Seen[sawHealChecked])
+	}
+}
