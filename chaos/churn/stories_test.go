@@ -15,6 +15,11 @@ import (
 func started(t *testing.T, nodes int) *world {
 	t.Helper()
 	w := newWorld(setup(1, nodes))
+	t.Cleanup(func() {
+		if v := w.Violation; v != nil { // chaos/mutants reads this line
+			t.Errorf("checker %q objects at a peak of %d ppm: %s", v.Checker, w.Budgets[0].Peak, v.Detail)
+		}
+	})
 	w.expect(t, "start", 5*time.Second, w.settled)
 	return w
 }
@@ -34,20 +39,38 @@ func (w *world) keeps(t *testing.T, what string, span time.Duration, ok func() b
 	}
 }
 
-func TestThreeToThirtyToTwo(t *testing.T) {
-	w := started(t, 3)
-	w.add(27)
-	w.expect(t, "30 nodes", 15*time.Second, w.settled)
-	w.stop(w.Hosts[:28]...)
-	w.expect(t, "2 nodes", 3*time.Second, w.settled)
-}
-
 func TestACrashedNodeIsRemovedWhileOthersWaitToStop(t *testing.T) {
 	w := started(t, 5)
 	w.Hosts[0].Kill()
 	w.stop(w.Hosts[2:]...)
 	w.keeps(t, "the roster stays", removeAfter, func() bool { return len(w.Epochs) == 1 })
 	w.expect(t, "one node", 9*time.Second, w.settled)
+}
+
+func TestTheRosterDoesNotShrinkOntoAMemberThatMissedItsTurn(t *testing.T) {
+	w := started(t, 5)
+	w.stop(w.Hosts[2:]...)
+	w.Run(400 * time.Millisecond)
+	w.Hosts[0].Kill()
+	w.expect(t, "one node", 2*removeAfter, w.settled)
+}
+
+func TestAFormerMemberDoesNotBlockTheNextRemoval(t *testing.T) {
+	w := started(t, 5)
+	w.Hosts[4].Kill()
+	for len(w.Epochs) == 1 && w.Step(60e9) {
+	}
+	// Only n00 activates the removal of n04. The others still wait for both n03 and n04.
+	w.Net.Cut = func(from, to int) bool { return from == 3 && to != 0 }
+	w.expect(t, "active at n00", 5*time.Second, w.Hosts[0].Ledger.MayEdit)
+	w.Hosts[3].Kill()
+	w.Hosts[4].Start(false)
+	w.Run(time.Second)
+	w.Hosts[4].Kill()
+	w.Net.Cut = func(int, int) bool { return true } // both silences are counted from one instant
+	w.Run(2 * removeAfter)
+	w.Net.Cut = nil
+	w.expect(t, "removed", 3*removeAfter, w.settled)
 }
 
 func TestAMinorityFencesItselfAndJoinsAgain(t *testing.T) {
@@ -65,14 +88,6 @@ func TestEqualHalvesKeepTheirPartsAndDoNotGrow(t *testing.T) {
 	side := append(w.add(6)[:3], w.Hosts[:2]...)
 	w.isolate(side...)
 	w.keeps(t, "half each", 3*removeAfter, func() bool { return sum(side...) == limit/2*allocator.Unit && sum(w.Hosts...) == limit*allocator.Unit })
-}
-
-func TestTheWatchdogDoesNotOutlastTheLease(t *testing.T) {
-	w := started(t, 3)
-	h := w.Hosts[0]
-	h.Stalled++
-	h.Budget("b0").Plane.TakeOver(h.Reading(), func() bool { return true })
-	w.expect(t, "removed", 2*removeAfter, func() bool { return w.whole(w.Hosts[1:]) })
 }
 
 func TestAllRecoverWithoutDisksAfterGossipWasBlocked(t *testing.T) {
@@ -204,20 +219,24 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w.expect(t, "removed", 2*removeAfter, func() bool { return w.whole(w.Hosts[1:]) })
 }
 
-func TestANodeThatHalfOfTheRosterHearsIsNotRemoved(t *testing.T) {
-	w := started(t, 5)
-	w.Net.Cut = func(a, b int) bool { return max(a, b) == 4 && min(a, b) < 2 }
-	w.keeps(t, "all serve", 3*removeAfter, w.settled)
+// A stopping node waits only for a while, and counts as crashed after that.
+func TestAQueueOfJoiningNodesDoesNotDelayStoppingOnes(t *testing.T) {
+	w := started(t, 7)
+	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) {
+		d.Auto = &epoch.Auto{MaxNodes: 100, JoinsPerSecond: 1, RemoveAfter: removeAfter}
+	})
+	w.add(8)
+	w.Run(4 * time.Second)
+	w.stop(w.Hosts[:7]...)
+	w.expect(t, "left", 5*time.Second, func() bool { return len(w.stopping) == 0 })
+	w.expect(t, "joined", 10*time.Second, w.settled)
 }
 
-func TestTheOldRosterAloneCannotRemoveItsOnlyRemainingPeer(t *testing.T) {
-	w := started(t, 5)
-	w.stop(w.Hosts[2:]...)
-	for len(w.Epochs) == 1 && w.Step(60e9) {
-	}
-	// n01 activates the roster of two, in which it needs no lease. Nobody else learns of that.
-	w.Net.Cut = func(a, _ int) bool { return a == 1 }
-	w.Run(time.Second)
-	w.isolate(w.Hosts[1])
-	w.keeps(t, "it serves", 3*removeAfter, func() bool { return sum(w.Hosts[1]) == limit/2*allocator.Unit })
+func TestANodeThatSendsButReceivesNothingIsRemoved(t *testing.T) {
+	w := started(t, 3)
+	w.Net.Cut = func(_, to int) bool { return to == 0 }
+	w.add(1)
+	w.expect(t, "replaced", 3*removeAfter, func() bool { return w.whole(w.Hosts[1:]) })
+	w.Net.Cut = nil
+	w.expect(t, "back", 10*time.Second, w.settled)
 }

@@ -47,7 +47,7 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 
 // merge gives a row to the ledger and, if the ledger accepts it, to each part that reads rows.
 func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
-	if c.quotas.Delay(now, row, packet, c.shares) {
+	if c.members.Ignores(row) || c.quotas.Delay(now, row, packet, c.shares) {
 		return
 	}
 	underWay := c.node.Ledger.Active() != c.node.Epoch.ID
@@ -72,6 +72,9 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 		c.observeClock(now, row)
 		if underWay && c.node.Ledger.HeldFrom(row.Node) < borrowed {
 			c.node.Urgent = true // the lender cannot acknowledge before it hears this
+		}
+		if underWay && c.node.Epoch.Auto && before != nil && before.Epoch != row.Epoch {
+			c.node.Urgent = true // the peer has dropped the rows that came before the epoch did
 		}
 		if back {
 			c.node.Urgent = true // a returning peer waits to learn that it was heard

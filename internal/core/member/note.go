@@ -18,6 +18,7 @@ const (
 	usable                // proved and out of quarantine
 	mayForce
 	leaving
+	fenced
 )
 
 const weightMax = 1_000_000_000
@@ -49,6 +50,9 @@ func (m *Manager) ownNote() note {
 	}
 	if m.mayDeclare() {
 		n.flags |= mayForce
+	}
+	if m.fenced {
+		n.flags |= fenced
 	}
 	if m.leaving {
 		n.flags |= leaving

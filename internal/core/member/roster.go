@@ -17,6 +17,9 @@ const (
 	turnTicks   = 5
 )
 
+// CrashTolerant is the size of the smallest roster that can remove a crashed member.
+const CrashTolerant = 3
+
 // task identifies a change that is due, so that its age can be measured.
 type task struct{ dead, nodes int }
 
@@ -40,7 +43,8 @@ func (m *Manager) changeRoster(now int64) {
 	if now-m.taskFrom < int64(m.node.Live) {
 		m.node.Urgent = true // the member whose turn it is waits to hear all others
 	}
-	if !m.mayDeclare() || now-m.taskFrom < int64(m.node.Tick)*int64(gatherTicks+turnTicks*m.rank(now)) {
+	turn := m.taskFrom + int64(m.node.Tick)*int64(turnTicks*m.rank(now))
+	if !m.mayDeclare() || now < turn+gatherTicks*int64(m.node.Tick) {
 		return
 	}
 	var err error
@@ -55,7 +59,7 @@ func (m *Manager) changeRoster(now int64) {
 		if m.node.Ledger.MayEdit() || !m.someMember(now, activated|mayForce) {
 			_, err = m.changes.Apply(now, change.Change{Forget: dead})
 		}
-	case m.allPresent(now):
+	case m.allPresent(now, turn):
 		err = m.changes.SetNodes(now, nodes)
 	}
 	if err != nil {
@@ -75,33 +79,38 @@ func (m *Manager) rank(now int64) (before int) {
 	return before
 }
 
-// allPresent reports whether every member has activated the epoch and answered since the
-// task arose. Otherwise a smaller roster could depend on a node that has just crashed.
-func (m *Manager) allPresent(now int64) bool {
+// allPresent reports whether every member has activated the epoch and answered since this
+// node's turn began. Otherwise a smaller roster could depend on a node that has just crashed,
+// which is likely of one that missed its own turn.
+func (m *Manager) allPresent(now, turn int64) bool {
 	return !slices.ContainsFunc(m.node.Epoch.Roster, func(x ledger.Member) bool {
 		n, _ := m.noteOf(now, x.ID)
-		return !n.has(activated|usable) || x.ID != m.node.ID && m.heardAt[x.ID] < max(m.taskFrom, now-int64(m.node.Live))
+		return !n.has(activated|usable) || x.ID != m.node.ID && m.heardAt[x.ID] < max(turn, now-int64(m.node.Live))
 	})
 }
 
-// wanted returns the next roster, or nil if the present one should stay. Nodes join before
-// others leave, because a larger roster survives more crashes. The last member stays.
+// wanted returns the next roster, or nil if the present one should stay. Stopping nodes
+// cannot wait long, so they leave before others join, unless too few would remain to
+// survive a crash. The last member stays.
 func (m *Manager) wanted(now int64) []epoch.Node {
 	present := m.changes.Document().Nodes
 	if m.node.Ledger.Active() != m.node.Epoch.ID {
 		return nil
-	}
-	if joining := m.joining(now); len(joining) > 0 && !m.changes.OnTrial() {
-		if now-m.grownAt < int64(time.Second) {
-			return nil
-		}
-		return slices.Concat(present, joining)
 	}
 	nodes := make([]epoch.Node, 0, len(present))
 	for i, x := range m.node.Epoch.Roster {
 		if n, _ := m.noteOf(now, x.ID); !n.has(leaving) {
 			nodes = append(nodes, epoch.Node{Name: present[i].Name, Weight: cmp.Or(n.weight, x.Weight)})
 		}
+	}
+	if len(nodes) < len(present) && len(nodes) >= CrashTolerant {
+		return nodes
+	}
+	if joining := m.joining(now); len(joining) > 0 && !m.changes.OnTrial() {
+		if now-m.grownAt < int64(time.Second) {
+			return nil
+		}
+		return slices.Concat(present, joining)
 	}
 	if len(nodes) == 0 {
 		nodes = present[:1]

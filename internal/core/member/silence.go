@@ -1,7 +1,6 @@
 package member
 
 import (
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -27,6 +26,20 @@ type report struct {
 	since int64
 }
 
+// Ignores reports whether a row should count as lost, because its node is fenced and does
+// not hear this one. A node that only sends would otherwise never fall silent, and would
+// block every change. Unproved nodes ignore nothing, so that fenced nodes find each other.
+func (m *Manager) Ignores(row *ledger.Row) bool {
+	if !m.node.Epoch.Auto || row.Node == m.node.ID {
+		return false
+	}
+	if n, _ := parseNote(row.Tagged.Part(ledger.TagMembership)); !n.has(fenced) {
+		return false
+	}
+	_, hears := m.node.Ledger.EchoOf(row)
+	return !hears && m.node.Ledger.Standing().Proved
+}
+
 // mayDeclare reports whether this node knows every roster that may be in force.
 func (m *Manager) mayDeclare() bool { return m.node.Ledger.MayForce() && !m.base.Less(m.first) }
 
@@ -38,6 +51,9 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 	for _, id := range led.Concerned() {
 		if age := led.Age(now, id); id == m.node.ID || age >= 0 && age < int64(m.node.Live)/2 {
 			continue
+		}
+		if led.Active() == m.node.Epoch.ID && m.node.Epoch.Position(id) < 0 {
+			continue // a peer that is behind still names it, but the next epoch cannot
 		}
 		life, s := max(led.HighestOf(id), 1), before[id]
 		if m.node.Epoch.Forced[id] >= life {
@@ -106,13 +122,16 @@ func (m *Manager) ended(now int64, s *silence) bool {
 
 // majority reports whether more than half of each roster counts.
 func (m *Manager) majority(counts func(ledger.NodeID) bool) bool {
-	return !slices.ContainsFunc(m.rosters, func(r roster) bool {
+	for _, r := range m.rosters {
 		n := 0
 		for _, id := range r.members {
 			if counts(id) {
 				n++
 			}
 		}
-		return 2*n <= len(r.members)
-	})
+		if 2*n <= len(r.members) {
+			return false
+		}
+	}
+	return true
 }

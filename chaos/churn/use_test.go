@@ -1,0 +1,57 @@
+package churn
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// serving returns the hosts that a load balancer would use: those with a base.
+func (w *world) serving() []*engine.Host {
+	return slices.DeleteFunc(w.running(), func(h *engine.Host) bool {
+		at := h.Core.Position()
+		return w.stopping[h] || at < 0 || h.Budget("b0").View.Ceilings[at] == 0
+	})
+}
+
+// flood offers single requests to the serving hosts in turn.
+func (w *world) flood(perSecond int64, turn int) {
+	if hosts := w.serving(); len(hosts) > 0 {
+		h := hosts[turn%len(hosts)]
+		h.Decide(h.Reading(), 0, 0, 1)
+	}
+	w.At(w.Now+1e9/perSecond, engine.Custom, func() { w.flood(perSecond, turn+1) })
+}
+
+func TestTheBudgetStaysInUseFromThreeToThirtyToTwo(t *testing.T) {
+	const rate = 1000
+	for name, takeover := range map[string]*int64{"plain": nil, "takeover": new(int64(1_000_000))} {
+		t.Run(name, func(t *testing.T) {
+			s := setup(1, 3)
+			s.Limits, s.Classes, s.Whole, s.CostMost = []int64{rate}, 1, false, 1
+			s.Amend = func(d *epoch.Document) { d.Auto, d.Budgets[0].TakeoverPPM = rules(), takeover }
+			w := newWorld(s)
+			w.flood(2*rate, 0)
+			w.Run(4 * time.Second)
+			uses := func(what string, least float64, phase func()) {
+				from, before := w.Now, w.Budgets[0].Admitted[0]
+				phase()
+				use := 100 * float64(w.Budgets[0].Admitted[0]-before) / (rate * time.Duration(w.Now-from).Seconds())
+				if t.Logf("%s: %.1f%% of the budget used", what, use); use < least || w.Err() != nil {
+					t.Errorf("%s: want at least %.0f%% (violation: %v)", what, least, w.Err())
+				}
+			}
+			stay := func() { w.Run(3 * time.Second) }
+			uses("3 nodes", 98, stay)
+			w.add(27)
+			uses("growing", 95, func() { w.expect(t, "30 nodes", 15*time.Second, w.settled) })
+			uses("30 nodes", 98, stay)
+			w.stop(w.Hosts[:28]...)
+			uses("shrinking", 80, func() { w.expect(t, "2 nodes", 3*time.Second, w.settled) })
+			uses("2 nodes", 98, stay)
+		})
+	}
+}
