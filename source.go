@@ -35,14 +35,14 @@ func (y YAML) admin() bool                   { return true }
 
 // Config configures a node that has no listeners. Fields have the same syntax ("20000/s",
 // "60%"), defaults and limits as in a file. For other settings use [File] or [YAML]. All
-// nodes of a cluster need the same Cluster, Nodes and Budgets.
+// nodes of a cluster need the same Cluster, Nodes (or Auto) and Budgets.
 type Config struct {
 	// Cluster is the cluster's name; peers with a different one are refused. Required.
 	Cluster string
 	// Single says that there is one node only, which may spend the whole budget.
 	Single bool
 	// Bootstrap marks the first start of the whole cluster, when nodes need no witnesses. Set
-	// it on all nodes, for that start only.
+	// it on all nodes, for that start only. With Auto, it has an effect only on the founder.
 	Bootstrap bool
 	// DataDir is the directory of the state file, with which a restarted node gets its base
 	// back sooner. With "" it needs a majority of its peers as witnesses.
@@ -57,6 +57,27 @@ type Config struct {
 	CoarseClock bool
 	Nodes       []Member
 	Budgets     []Budget
+	// Auto replaces Nodes: any node with the cluster's name and key joins by Open and leaves
+	// by Close. It is "nodes: auto" in a file.
+	Auto *Auto
+}
+
+// Auto configures automatic membership, for replicas that scale by themselves. A node that
+// is cut off from the majority admits nothing, so run at least three. A node that joins
+// takes the budgets, MaxNodes, JoinsPerSecond and RemoveAfter from the cluster.
+type Auto struct {
+	// Founder is the one node that starts a new cluster, if it also has Config.Bootstrap.
+	// If names are not known in advance, use [Options].BootstrapFile.
+	Founder        string
+	Weight         int64 // of this node's base; 0 means 1
+	MaxNodes       int   // further nodes wait without a share. 0 means 100
+	JoinsPerSecond int   // at most 16. 0 means 8
+	// RemoveAfter is how long a node may be cut off before it stops admitting and is removed;
+	// at least 3 terms. 0 means 10 s. If it is negative, only subak forget removes such a node.
+	RemoveAfter time.Duration
+	// WaitForSuccessor is how long Close waits at the last member, so that a new node can
+	// continue the cluster.
+	WaitForSuccessor time.Duration
 }
 
 // Gossip is how nodes talk to each other.
@@ -93,6 +114,10 @@ type Budget struct {
 	Weights map[string]int
 	// TypicalCost is what one call costs, for budgets that are used through limit.Try.
 	TypicalCost int64
+	// Takeover is the part of a dead node's base that the others use after one term, such as
+	// 50%. A node gives up that part while no majority hears it. With any value, Close hands
+	// over the whole base at once. "" turns both off.
+	Takeover string
 }
 
 // BudgetClass is a class of a budget.
@@ -108,6 +133,9 @@ func (c Config) admin() bool { return c.Admin != "" }
 
 // load goes through YAML, so that a Config is checked by the same code as a file.
 func (c Config) load() (*config.Config, error) {
+	if c.Auto != nil && len(c.Nodes) > 0 {
+		return nil, errors.New("nodes: Config has both Nodes and Auto; fix: remove one of them")
+	}
 	text, err := yaml.Marshal(c.file())
 	if err != nil {
 		return nil, err
@@ -152,9 +180,7 @@ func (c Config) file() map[string]any {
 	nodes, budgets := []map[string]any{}, []map[string]any{}
 	for _, m := range c.Nodes {
 		n := map[string]any{"name": m.Name}
-		if m.Weight != 0 {
-			n["weight"] = m.Weight
-		}
+		set(n, "weight", m.Weight)
 		nodes = append(nodes, n)
 	}
 	for _, b := range c.Budgets {
@@ -165,7 +191,23 @@ func (c Config) file() map[string]any {
 	if c.Admin != "" {
 		file["admin"] = map[string]any{"listen": c.Admin}
 	}
+	if c.Auto != nil {
+		file["nodes"], file["membership"] = "auto", c.Auto.file()
+		set(node, "weight", c.Auto.Weight)
+	}
 	return file
+}
+
+func (a *Auto) file() map[string]any {
+	f := map[string]any{}
+	set(f, "founder", a.Founder)
+	set(f, "max_nodes", a.MaxNodes)
+	set(f, "joins_per_second", a.JoinsPerSecond)
+	set(f, "wait_for_successor", duration(a.WaitForSuccessor))
+	if a.RemoveAfter != 0 {
+		f["remove_after"] = max(a.RemoveAfter, 0).String()
+	}
+	return f
 }
 
 func (b Budget) file() map[string]any {
@@ -179,6 +221,7 @@ func (b Budget) file() map[string]any {
 		classes = append(classes, class)
 	}
 	f := map[string]any{"name": b.Name, "limit": b.Limit, "typical_cost": b.TypicalCost, "classes": classes}
+	set(f, "takeover", b.Takeover)
 	set(f, "burst", duration(b.Burst))
 	if tenants := b.tenants(""); len(tenants) > 0 {
 		f["tenants"] = tenants
@@ -200,8 +243,9 @@ func (b Budget) tenants(each string) map[string]any {
 }
 
 // set writes a field that is not empty.
-func set(m map[string]any, field, value string) {
-	if value != "" {
+func set[T comparable](m map[string]any, field string, value T) {
+	var empty T
+	if value != empty {
 		m[field] = value
 	}
 }

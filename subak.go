@@ -68,6 +68,9 @@ type Options struct {
 	// Version is shown in the status and in budget_node_info. "" means Subak's own
 	// version, which budget_build_info names in any case.
 	Version string
+	// BootstrapFile declares a cluster new after its nodes have started, as --bootstrap-file
+	// does. Write the founder's name to it, or "true" if the nodes are listed.
+	BootstrapFile string
 }
 
 // Node is a running node.
@@ -107,7 +110,7 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	up := make(chan *node.Node, 1)
 	opts := node.Options{
 		Log: o.Log, Version: cmp.Or(o.Version, buildinfo.Read().Version), DrainMax: o.Drain,
-		NoAdmin: !src.admin(), Load: load, Reload: n.reload,
+		NoAdmin: !src.admin(), Load: load, Reload: n.reload, BootstrapFile: o.BootstrapFile,
 		Started: func(inner *node.Node) { up <- inner },
 	}
 	if file, ok := src.(File); ok {
@@ -131,11 +134,17 @@ func identify(cfg *config.Config, name string) error {
 	if name != "" {
 		cfg.Node.Name = name
 	}
+	if cfg.Nodes.Auto() {
+		if err := config.CheckNodeName(cfg.Node.Name); err != nil {
+			return fmt.Errorf("subak: Options.Node: %w", err)
+		}
+		return nil
+	}
 	if cfg.Node.Name == "" {
 		return errors.New("subak: node.name: is missing; fix: set Options.Node to one of the names in nodes")
 	}
 	for _, n := range cfg.Nodes {
-		if n.Name == cfg.Node.Name || cfg.Nodes.Auto() {
+		if n.Name == cfg.Node.Name {
 			return nil
 		}
 	}
@@ -204,6 +213,9 @@ func (n *Node) Done() <-chan struct{} { return n.done }
 // returns the error of any part that had failed. If ctx ends first, Close returns its
 // error and the shutdown continues in the background. Close may be called more than once.
 // Finish the program's own work first, because handles refuse afterwards.
+//
+// With automatic membership, Close also waits until the members have removed this node.
+// A program that exits before then counts as crashed.
 func (n *Node) Close(ctx context.Context) error {
 	n.leave()
 	select {

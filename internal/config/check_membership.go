@@ -59,7 +59,7 @@ func (k *checker) ownMembership() {
 	if m.Founder != "" {
 		k.name("membership.founder", m.Founder)
 	} else if c.Cluster.State == New {
-		k.Fault("cluster.state", "needs a founder with nodes: auto, or every node would start a cluster with the whole budget", "add --founder NAME, with the same node's name everywhere")
+		k.Fault("cluster.state", "needs a founder with nodes: auto, or every node would start a cluster with the whole budget", "set membership.founder (--founder) to the same node's name everywhere")
 	}
 	if least := RemoveAfterMin(c.Gossip.Term); m.RemoveAfter > 0 && m.RemoveAfter < least {
 		k.Fault("membership.remove_after", fmt.Sprintf("%v is less than 3 terms of %v", m.RemoveAfter, c.Gossip.Term), fmt.Sprintf("write at least %v", least))
@@ -67,4 +67,14 @@ func (k *checker) ownMembership() {
 	if m.WaitForSuccessor < 0 {
 		k.Fault("membership.wait_for_successor", "is negative", "write 0s or more")
 	}
+}
+
+// CheckNodeName checks a name that was set after loading. With a list, being listed is enough.
+func CheckNodeName(name string) error {
+	k := &checker{Report: newReport("")}
+	if k.name("node.name", name) {
+		return nil
+	}
+	f := k.Faults()[0]
+	return fmt.Errorf("%s; fix: %s", f.What, f.Fix)
 }

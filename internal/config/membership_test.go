@@ -27,7 +27,7 @@ func TestAutoIsPrintedAsItWasWritten(t *testing.T) {
 
 func TestBadMembershipSettingsGetOneLineOfAdvice(t *testing.T) {
 	for _, tc := range []struct{ old, fresh, want string }{
-		{"name: c", "name: c, state: new", "add --founder NAME"},
+		{"name: c", "name: c, state: new", "set membership.founder (--founder)"},
 		{"name: c", "name: c, single: true", "every node the whole budget"},
 		{"any-name", "a/b", "not allowed in a name"},
 		{"any-name", "a, weight: -1", "not between 1"},
