@@ -185,7 +185,7 @@ func joinHint(text string) string {
 		return "the name does not resolve: check gossip.seeds and DNS; the node keeps trying"
 	case has("connection refused"):
 		return "nothing listens there: check that the node is running and that this is its gossip.listen port"
-	case has("timeout"), has("no route"), has("unreachable"):
+	case has("timeout"), has("no answer"), has("no route"), has("unreachable"):
 		return "no answer: check the address and firewalls, for UDP and TCP"
 	}
 	return "the node keeps trying"

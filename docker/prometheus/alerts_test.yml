@@ -144,14 +144,14 @@ tests:
           - exp_labels: {severity: page, pop: sin, budget: origin}
             exp_annotations:
               summary: "sin has given up 500 units/s of budget origin"
-              description: "No majority hears it, so takeover leaves it only its hard part. subak members on it shows whom it hears."
+              description: "No majority hears it, so the others may be using that part. Check its network; subak members on it shows whom it hears."
       - eval_time: 11m
         alertname: SubakRosterStuck
         exp_alerts:
           - exp_labels: {severity: page, pop: sin}
             exp_annotations:
               summary: "sin hears too few members for nodes to join or leave"
-              description: "subak status on it says what to do."
+              description: "If other nodes hear a majority, this one is cut off: check its network. If none does, subak status says what to do."
       - eval_time: 11m
         alertname: SubakTakenOver
         exp_alerts:

@@ -57,7 +57,7 @@ func (c Cause) phrases() (state, fix string) {
 		return "not confirmed", "A node without saved state needs more than half of all nodes to confirm it, and other such nodes cannot. " +
 			"Start the missing nodes. If half or more are new, leave them running and apply the old file, then the new one, both with --revert"
 	case CauseNoMajority:
-		return "not heard by a majority", "The majority, if there is one, uses this capacity. It comes back about a term after most nodes hear NODE again"
+		return "not heard by a majority", "The majority, if there is one, uses the part that is given up. It comes back about a term after most nodes hear NODE again"
 	case CauseChange:
 		return "delaying a change", "To see what it waits for: subak change"
 	}
@@ -67,10 +67,19 @@ func (c Cause) phrases() (state, fix string) {
 // Describe fills Words and Fix from the other fields.
 func (i *Idle) Describe(unit string, now time.Time) {
 	state, fix := i.Cause.phrases()
-	what, verb, who := "idle", "is", strings.Join(Few(i.Nodes, 8), ", ")
-	if i.Cause == CauseWithheld {
+	what := "idle"
+	switch i.Cause {
+	case CauseWithheld:
 		what = "not shared"
+	case CauseNoMajority:
+		what = "given up"
+	default:
 	}
+	i.describe(what, state, fix, unit, now)
+}
+
+func (i *Idle) describe(what, state, fix, unit string, now time.Time) {
+	verb, who := "is", strings.Join(Few(i.Nodes, 8), ", ")
 	if len(i.Nodes) > 1 {
 		verb = "are"
 	}

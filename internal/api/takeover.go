@@ -4,21 +4,25 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Takeover says what a budget's takeover setting does now, as the answering node sees it.
 type Takeover struct {
 	Percent float64 `json:"percent"`
 	// Tenure says that a majority hears this node, so that its soft part counts.
-	Tenure      bool `json:"tenure"`
-	Votes       int  `json:"votes"`
-	VotesNeeded int  `json:"votes_needed"`
-	HandedOver  bool `json:"handed_over,omitempty"` // this node is stopping
+	Tenure      bool   `json:"tenure"`
+	Votes       int    `json:"votes"`
+	VotesNeeded int    `json:"votes_needed"`
+	TieBreaker  string `json:"tie_breaker,omitempty"` // it has two votes
+	HandedOver  bool   `json:"handed_over,omitempty"` // this node is stopping
 	// This node's ceiling is Hard + Soft - GivenUp + Taken.
 	Hard    float64 `json:"hard"`
 	Soft    float64 `json:"soft"`
 	GivenUp float64 `json:"given_up"`
 	Taken   float64 `json:"taken"`
+	// HardFor is how long a node that is cut off keeps Hard, if an automatic roster limits that.
+	HardFor float64 `json:"hard_for_seconds,omitempty"`
 	// Portions are in the order of From.
 	Portions []Portion `json:"portions,omitempty"`
 	// Words say what is taken over or given up, if anything. Every view shows them unchanged.
@@ -52,6 +56,19 @@ func (t *Takeover) Describe(unit string) {
 			users, sum = nil, 0
 		}
 	}
+}
+
+// UnheardHere is what a node without a majority says of a silent peer, instead of "down".
+const UnheardHere = "not heard here"
+
+// Silent reports whether the cause may as well be a partition.
+func (c Cause) Silent() bool { return c == CauseDown || c == CauseUnheard }
+
+// DescribeFromMinority replaces [Idle.Describe] for silent peers of a node that hears no
+// majority. They are probably serving, and so many cannot be forgotten.
+func (i *Idle) DescribeFromMinority(unit string, now time.Time) {
+	i.describe("out of reach", UnheardHere,
+		"This node may be the one that is cut off, while the others serve. If they are running, repair the network; otherwise start NODE", unit, now)
 }
 
 // NoteTakeover fills in who uses the bases of absent members. Call it after [Status.Describe].

@@ -238,6 +238,9 @@ func (x *examination) judgePeer(p *api.PeerReach, advertised string, others bool
 		bad(name, "TCP to "+advertised+" does not arrive"+forward, "%s reaches %s by UDP, not by TCP%s", p.Address, advertised, why)
 	case p.TCP:
 		bad(name, "UDP to "+advertised+" does not arrive"+forward, "%s reaches %s by TCP, not by UDP", p.Address, advertised)
+	case others: // so the advertised address is right
+		bad(name, "other peers reach this node: check that "+p.Peer+" is running, and then the network and firewalls between the two",
+			"%s is down, or cannot reach %s by UDP or TCP", p.Address, advertised)
 	default:
 		bad(name, "traffic to "+advertised+" does not arrive"+forward, "%s cannot reach %s by UDP or TCP", p.Address, advertised)
 	}

@@ -58,9 +58,11 @@ func (x *examination) checkMembership(s *api.Status) {
 	switch m := s.Membership; {
 	case m == nil:
 	case !m.Majority:
-		x.fail("roster", "see subak status", "half of the %d members or more are not heard, so no node can join or leave", m.Nodes)
+		x.fail("roster", "repair the network if they are running; subak status says what to do if they are gone", "half of the %d members or more are not heard, so no node can join or leave", m.Nodes)
 	case m.Nodes < 3:
 		x.warn("roster", "run at least three nodes", "a roster of %d cannot remove a crashed node, and none could join after that", m.Nodes)
+	case m.RemoveAfter == 0:
+		x.warn("roster", "set membership.remove_after, or be ready to run subak forget", "a crashed node is never removed, and blocks all joins and leaves")
 	case m.Nodes >= m.MaxNodes:
 		x.warn("roster", "raise membership.max_nodes", "the roster is full with %d nodes, so a new node cannot join before an old one stops", m.Nodes)
 	default:

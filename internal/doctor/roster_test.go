@@ -26,11 +26,18 @@ func TestRostersThatStrandCapacity(t *testing.T) {
 	}
 }
 
+func TestADeadPeerIsNotBlamedOnThisNodesAddress(t *testing.T) {
+	var x examination
+	x.judgePeer(&api.PeerReach{Peer: "b"}, "192.0.2.1:7946", true)
+	says(t, x.checks, "from b", "check that b is running")
+}
+
 func TestAutomaticRostersThatCannotChange(t *testing.T) {
 	for want, m := range map[string]api.Membership{
 		"FAIL half of the 4":      {Nodes: 4, MaxNodes: 9},
 		"warn a roster of 2":      {Nodes: 2, MaxNodes: 9, Majority: true},
-		"warn the roster is full": {Nodes: 9, MaxNodes: 9, Majority: true},
+		"warn the roster is full": {Nodes: 9, MaxNodes: 9, Majority: true, RemoveAfter: 10},
+		"is never removed":        {Nodes: 3, MaxNodes: 9, Majority: true},
 	} {
 		var x examination
 		if x.checkMembership(&api.Status{Membership: &m}); !strings.Contains(fmt.Sprint(x.checks), want) {

@@ -52,7 +52,12 @@ func (n *Node) explain(now int64, budgetName, class, node string) (api.Explanati
 		b.Limiter.ShareWithCarved(now, shares)
 		e.Share = units(shares[k])
 	}
+	c.Status(now, &n.report)
 	switch {
+	case i == c.Position() && n.fenced():
+		e.Words = []string{"This node is fenced: most members do not hear it and may have removed it, so it admits nothing."}
+	case n.inMinority(&n.report) && slices.Max(b.View.Ceilings) == 0 && !c.Frozen():
+		e.Words = []string{"Neither this node nor any that it hears has capacity to share."}
 	case i == c.Position() && c.Frozen():
 		e.Words = append(e.Words, "This node is frozen: it keeps to its own base and takes no part in the allocation.")
 	case b.View.Live[i] && b.View.Ceilings[i] == 0 && !n.lacksVotes(&ledger.MemberStatus{Node: c.Epoch().Roster[i].ID, Self: i == c.Position()}):
@@ -65,12 +70,7 @@ func (n *Node) explain(now int64, budgetName, class, node string) (api.Explanati
 	if !b.View.Live[i] {
 		e.Words = append(e.Words, e.Node+" is not live, so its demand is unknown and the figures above are zero.")
 	}
-	if t := n.takeoverStatus(now, b); t != nil {
-		for _, words := range t.Words {
-			e.Words = append(e.Words, words+".")
-		}
-	}
-	c.Status(now, &n.report)
+	e.Words = append(e.Words, n.takeoverWords(now, b, i)...)
 	n.noteAbsences(now, &n.report)
 	for _, idle := range n.idle(b, &n.report) {
 		e.Words = append(e.Words, idle.Words+". "+idle.Fix)

@@ -48,7 +48,7 @@ func (n *Node) noteAbsences(now int64, l *ledger.Status) {
 	}
 	var seen api.Status
 	for i, m := range l.Members {
-		if !m.Self && l.Quarantine > 0 {
+		if !m.Self && l.Quarantine > 0 && !n.fenced() {
 			continue // too soon after the start to blame a peer
 		}
 		if !slices.ContainsFunc(n.core.Budgets(), func(b *core.Budget) bool { return n.outOfPool(b, l, i) > 0 }) {
@@ -75,7 +75,7 @@ func (n *Node) whyShort(l *ledger.Status, i int) api.Cause {
 	added := l.Active != l.Epoch && l.Epoch.Version > 1 && !slices.Contains(n.core.Epoch().ParentRoster, m.Node)
 	row := n.core.Ledger().PeerRow(m.Node)
 	switch {
-	case m.Self && n.automatic() && n.core.Membership(n.clock.Now()).Fenced:
+	case m.Self && n.fenced():
 		return api.CauseNoMajority
 	case m.Self && l.Recovering && l.Quarantine == 0, row != nil && row.Recovering && row.Acked:
 		return api.CauseUnconfirmed
@@ -113,7 +113,7 @@ func (n *Node) idle(b *core.Budget, l *ledger.Status) (list []api.Idle) {
 			list[i].Nodes = n.awaited
 		}
 		list[i].Describe(b.Doc.Unit, time.Now())
-		n.adviseOnAuto(&list[i])
+		n.adviseOnAbsence(b, l, &list[i])
 	}
 	slices.SortStableFunc(list, func(a, b api.Idle) int { return cmp.Compare(b.Rate, a.Rate) })
 	return list

@@ -77,7 +77,9 @@ func (n *Node) foundIfRequested() error {
 func (j *joiner) foundingAdvice() string {
 	const none = "no epoch yet: no running cluster was found; check gossip.seeds. If the cluster is new, or all its nodes are gone, "
 	switch {
-	case j.founding && !j.sawCluster:
+	case j.founding && j.sawCluster:
+		return "no epoch yet: the cluster that this node met no longer answers, so it founds none; if all its nodes are gone, restart this one"
+	case j.founding:
 		return "no epoch yet: looking for a running cluster for a few seconds, before founding a new one"
 	case j.bootstrapFile != "":
 		return none + "write one node's name to its " + j.bootstrapFile + " (in Kubernetes: kubectl annotate pod NAME subak.io/bootstrap=NAME)"

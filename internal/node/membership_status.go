@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/core/member"
 )
 
 const lostMajority = "If they are cut off, repair the network. If they are gone, start them again with their data directories; " +
-	"or stop all nodes, empty their data directories and found a new cluster"
+	"or make sure that no node runs anywhere, empty all data directories and found a new cluster"
 
 func few(names []string) string { return strings.Join(api.Few(names, 8), ", ") }
 
@@ -26,10 +28,13 @@ func (n *Node) describeMembership(now int64, s *api.Status) {
 	}
 	crash := fmt.Sprintf("a node that is silent for %v is removed", auto.RemoveAfter)
 	switch {
-	case m.Nodes < 3:
+	case m.Nodes < member.CrashTolerant:
 		crash = "it takes three to survive a crash"
 	case auto.RemoveAfter == 0:
 		crash = "a crashed node stays until subak forget"
+	}
+	if names := n.removedAsSilent(); names != nil {
+		crash += "; the last change removed " + few(names)
 	}
 	m.Words = []string{fmt.Sprintf("automatic, %d of at most %d nodes; %s", m.Nodes, m.MaxNodes, crash)}
 	if !m.Majority && s.Uptime > 2*n.liveFor().Seconds() {
@@ -81,31 +86,38 @@ func (n *Node) outsideWords(l *ledger.Status) string {
 	return "joining: the members add this node within a few seconds"
 }
 
-// adviseOnAuto replaces advice that is meant for a listed roster.
-func (n *Node) adviseOnAuto(idle *api.Idle) {
-	if !n.automatic() || idle.Cause != api.CauseDown && idle.Cause != api.CauseStopped && idle.Cause != api.CauseUnheard {
-		return
+// fenced reports whether this node has lost its lease, and has not been heard since. Loop only.
+func (n *Node) fenced() bool { return n.automatic() && n.core.Membership(n.clock.Now()).Fenced }
+
+// removeAfter is 0 unless the members remove silent nodes. Loop only.
+func (n *Node) removeAfter() time.Duration {
+	if !n.automatic() {
+		return 0
 	}
-	if after := n.core.Document().Auto.RemoveAfter; !n.core.Membership(n.clock.Now()).Majority {
-		idle.Fix = "Too few members are heard here to remove the others"
-	} else if after > 0 {
-		idle.Fix = fmt.Sprintf("The members remove a node that most of them have not heard for %v, and use its part a term later", after)
+	return n.core.Document().Auto.RemoveAfter
+}
+
+// removedAsSilent names the nodes that the adopted epoch forces out. Loop only.
+func (n *Node) removedAsSilent() (names []string) {
+	for id := range n.core.Epoch().Forced {
+		names = append(names, n.core.NodeName(id))
 	}
+	slices.Sort(names)
+	return names
 }
 
 // logRoster says whom an automatic epoch adds and removes. Loop only.
 func (n *Node) logRoster() {
 	e := n.core.Epoch()
-	var joins, leaves, silent []string
+	silent := n.removedAsSilent()
+	var joins, leaves []string
 	for _, m := range e.Roster {
 		if !slices.Contains(e.ParentRoster, m.ID) {
 			joins = append(joins, n.core.NodeName(m.ID))
 		}
 	}
 	for _, id := range e.ParentRoster {
-		if e.Forced[id] != 0 {
-			silent = append(silent, n.core.NodeName(id))
-		} else if e.Position(id) < 0 {
+		if e.Forced[id] == 0 && e.Position(id) < 0 {
 			leaves = append(leaves, n.core.NodeName(id))
 		}
 	}

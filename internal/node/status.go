@@ -60,6 +60,7 @@ func (n *Node) snapshot(now int64) {
 	s.Tenants = n.accounts.on.Load()
 	n.members(now, s, report)
 	n.describeMembership(now, s)
+	n.noteUnheard(s, report)
 	s.Describe(n.liveFor())
 	n.noteAbsences(now, report)
 	for _, b := range c.Budgets() {

@@ -3,11 +3,13 @@ package node
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/member"
 )
 
 // takeoverStatus is nil for a budget without takeover. Loop only.
@@ -18,15 +20,80 @@ func (n *Node) takeoverStatus(now int64, b *core.Budget) *api.Takeover {
 		return nil
 	}
 	parts := led.Parts(now, b.Index)
+	e := n.core.Epoch()
+	if at := n.core.Position(); at >= 0 && n.fenced() {
+		base := e.Budgets[b.Index].Base[at]
+		parts = ledger.Parts{Soft: base, GivenUp: base}
+	}
 	t := &api.Takeover{
 		Percent: float64(*b.Doc.TakeoverPPM) / 10_000, Tenure: tenure.Held, Votes: tenure.Votes, VotesNeeded: tenure.Needed, HandedOver: tenure.HandedOver,
 		Hard: units(parts.Hard), Soft: units(parts.Soft), GivenUp: units(parts.GivenUp), Taken: units(parts.Taken),
+	}
+	if at := e.TieBreaker(); at >= 0 {
+		t.TieBreaker = n.core.NodeName(e.Roster[at].ID)
+	}
+	if len(e.Roster) >= member.CrashTolerant {
+		t.HardFor = n.removeAfter().Seconds()
 	}
 	for _, p := range led.Portions(now, b.Index) {
 		t.Portions = append(t.Portions, api.Portion{From: n.core.NodeName(p.From), To: n.core.NodeName(p.To), Amount: units(p.Amount)})
 	}
 	t.Describe(b.Doc.Unit)
 	return t
+}
+
+// takeoverWords are the sentences that explain adds for the node at roster position i.
+func (n *Node) takeoverWords(now int64, b *core.Budget, i int) (words []string) {
+	t, e := n.takeoverStatus(now, b), n.core.Epoch()
+	if t == nil {
+		return nil
+	}
+	if has, base := b.View.Ceilings[i], e.Budgets[b.Index].Base[i]; len(t.Words) > 0 && has > 0 && has != base {
+		words = append(words, fmt.Sprintf("The base above includes takeover: over all classes, %s has %s instead of its configured %s.",
+			n.core.NodeName(e.Roster[i].ID), api.RateWords(units(has), b.Doc.Unit), api.RateWords(units(base), b.Doc.Unit)))
+	}
+	for _, w := range t.Words {
+		words = append(words, w+".")
+	}
+	return words
+}
+
+// inMinority reports whether this node hears at most half of a roster in which majorities matter.
+func (n *Node) inMinority(l *ledger.Status) bool {
+	live := 0
+	for _, m := range l.Members {
+		if m.Live || m.Self {
+			live++
+		}
+	}
+	return 2*live <= len(l.Members) && (n.automatic() || n.core.Epoch().HasTakeover())
+}
+
+// noteUnheard keeps a node that is cut off from calling all others down.
+func (n *Node) noteUnheard(s *api.Status, l *ledger.Status) {
+	if !n.inMinority(l) {
+		return
+	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Absence(n.liveFor()).Silent() {
+			m.Note = api.UnheardHere
+		}
+	}
+}
+
+// adviseOnAbsence replaces advice that is meant for a listed roster without takeover.
+func (n *Node) adviseOnAbsence(b *core.Budget, l *ledger.Status, idle *api.Idle) {
+	switch minority := n.inMinority(l); {
+	case !idle.Cause.Silent() && idle.Cause != api.CauseStopped:
+	case minority && idle.Cause.Silent():
+		idle.DescribeFromMinority(b.Doc.Unit, time.Now())
+	case minority:
+		idle.Fix = "Start " + few(idle.Nodes) + " again: too few nodes are heard here to remove any"
+	case n.removeAfter() > 0:
+		idle.Fix = fmt.Sprintf("The members remove a node that most of them have not heard for %v, and use its part about two terms later", n.removeAfter())
+	case b.Doc.TakeoverPPM != nil && *b.Doc.TakeoverPPM < allocator.Whole && idle.Cause.Silent():
+		idle.Fix = fmt.Sprintf("Takeover leaves %g%% of a base to its node. %s", float64(allocator.Whole-*b.Doc.TakeoverPPM)/10_000, idle.Fix)
+	}
 }
 
 // outOfPool is how much of the base at roster position i neither that node nor others
@@ -68,7 +135,7 @@ func (n *Node) tenureWords() (ready bool, words string) {
 	}
 	words = fmt.Sprintf("no majority hears this node (%d of %d votes): ", t.Votes, t.Needed)
 	if slices.ContainsFunc(n.core.Budgets(), func(b *core.Budget) bool { return slices.Max(b.View.Ceilings) > 0 }) {
-		return true, words + "serving on loans, and on the part of its base that takeover leaves it"
+		return true, words + "it serves only what takeover leaves to it and to the nodes that it hears"
 	}
 	return false, words + "takeover leaves it nothing; start the other nodes, or repair the network"
 }

@@ -19,7 +19,16 @@ func takeoverWords(s *api.Status) (words []string) {
 }
 
 func takeoverPart(p *page, b *api.Budget) {
-	if t := b.Takeover; t != nil {
-		p.line("  takeover    %g%%: this node keeps %s when cut off; votes for it: %d, needed: %d", t.Percent, rate(t.Hard, b.Unit), t.Votes, t.VotesNeeded)
+	t := b.Takeover
+	if t == nil {
+		return
 	}
+	keeps, tie := rate(t.Hard, b.Unit)+" when cut off", ""
+	if t.HardFor > 0 && t.Hard > 0 {
+		keeps += ", and nothing after " + span(t.HardFor)
+	}
+	if t.TieBreaker != "" {
+		tie = " (" + t.TieBreaker + " has two)"
+	}
+	p.line("  takeover    %g%%: this node keeps %s; votes for it: %d, needed: %d%s", t.Percent, keeps, t.Votes, t.VotesNeeded, tie)
 }

@@ -71,7 +71,7 @@ export function draw(host, loans, unit) {
   byId('flow-details').hidden = !loans.length;
   drawTable(loans, unit);
   if (!loans.length) {
-    if (!host.querySelector('.empty')) host.replaceChildren(el('p', { class: 'empty muted' }, 'No loans now: every node stays within its own base.'));
+    if (!host.querySelector('.empty')) host.replaceChildren(el('p', { class: 'empty muted' }, 'No loans now: every node stays within its base in force.'));
     return;
   }
   diagram(host, loans, unit, { from: 'lend', to: 'borrow', verb: 'lends', signs: ['\u2212', '+'],

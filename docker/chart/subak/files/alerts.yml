@@ -40,14 +40,14 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.pop }} has given up {{ $value | humanize }} units/s of budget {{ $labels.budget }}"
-          description: "No majority hears it, so takeover leaves it only its hard part. subak members on it shows whom it hears."
+          description: "No majority hears it, so the others may be using that part. Check its network; subak members on it shows whom it hears."
       - alert: SubakRosterStuck
         expr: budget_node_roster_stuck == 1
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.pop }} hears too few members for nodes to join or leave"
-          description: "subak status on it says what to do."
+          description: "If other nodes hear a majority, this one is cut off: check its network. If none does, subak status says what to do."
       # subak status on that node explains the alarm and its fix.
       - alert: SubakAlarm
         expr: budget_node_alarm == 1
