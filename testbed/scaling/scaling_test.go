@@ -4,14 +4,13 @@ import (
 	"crypto/rand"
 	"flag"
 	"fmt"
-	"io"
 	"math"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,9 +19,11 @@ import (
 	"github.com/subak-io/subak/testbed/cluster"
 )
 
-const limit = 100
-
-var most = flag.Int("nodes", 7, "the number of nodes to scale to")
+var (
+	most  = flag.Int("nodes", 7, "the number of nodes to scale to")
+	limit = flag.Int("limit", 100, "the budget, in requests per second")
+	stay  = flag.Duration("stay", 0, "stay at each size for this long, and claim the use of the budget; needs an idle machine")
+)
 
 func TestMain(m *testing.M) {
 	exit := child.BuildSubak()
@@ -35,18 +36,29 @@ func TestScalingOutAndInKeepsTheLimit(t *testing.T) {
 	f.start(1)
 	f.start(2)
 	f.awaitShared(3)
-	verify := f.flood()
-	f.start(*most - 3)
-	f.awaitShared(*most)
-	f.stop(*most - 2)
-	f.awaitShared(2)
-	verify()
+	load := f.flood()
+	calmDown()
+	load.steady(3)
+	load.phase("growing", 90, func() {
+		f.start(*most - 3)
+		f.awaitShared(*most)
+		calmDown()
+	})
+	load.steady(*most)
+	load.phase("shrinking", 80, func() {
+		f.stop(*most - 2)
+		f.awaitShared(2)
+		calmDown()
+	})
+	load.steady(2)
+	load.verify()
 }
 
 type node struct {
 	*child.Process
 	admin        *api.Client
 	gossip, door string
+	ready        atomic.Bool
 }
 
 type fleet struct {
@@ -75,7 +87,7 @@ nodes: auto
 membership: {remove_after: 2m, joins_per_second: 16}
 budgets: [{name: origin, limit: %d/s, burst: 1s}]
 listeners: [{name: door, listen: "127.0.0.1:0", check: {enabled: true, path: /check}, default: {budget: origin}}]
-`, cluster.NewKey(), limit), 0o600))
+`, cluster.NewKey(), *limit), 0o600))
 	return f
 }
 
@@ -128,8 +140,10 @@ func (f *fleet) start(count int) {
 		admin, err := api.NewClient(api.ClientConfig{Address: at[3], Timeout: 10 * time.Second})
 		f.check(err)
 		f.Cleanup(admin.Close)
+		n := &node{Process: p, admin: admin, gossip: at[2], door: at[1]}
+		go n.probe(f.Context(), "http://"+at[3]+"/readyz")
 		f.mu.Lock()
-		f.nodes = append(f.nodes, &node{p, admin, at[2], at[1]})
+		f.nodes = append(f.nodes, n)
 		f.mu.Unlock()
 	}
 }
@@ -158,51 +172,8 @@ func (f *fleet) awaitShared(count int) {
 	for _, n := range f.nodes {
 		f.await(what, func() bool {
 			s, err := n.admin.Status(f.Context())
-			return err == nil && s.Ready && s.Membership.Nodes == count && math.Abs(s.Budgets[0].Ceiling*float64(count)-limit) < 0.01
+			return err == nil && n.ready.Load() && s.Ready && s.Membership.Nodes == count && math.Abs(s.Budgets[0].Ceiling*float64(count)-float64(*limit)) < 0.01
 		})
 	}
 	f.Logf("%s after %.1f s", what, time.Since(f.changed).Seconds())
-}
-
-// flood offers twice the limit to the nodes in turn, ready or not. The function that it
-// returns ends that, and checks the limit over every window.
-func (f *fleet) flood() (verify func()) {
-	type request struct{ sent, answered time.Time }
-	var admitted []request
-	var client sync.WaitGroup
-	done, web := make(chan struct{}), &http.Client{Timeout: 10 * time.Second}
-	stop := sync.OnceFunc(func() { close(done); client.Wait() })
-	f.Cleanup(stop)
-	client.Go(func() {
-		for i, ticks := 0, time.Tick(time.Second/(2*limit)); ; i++ {
-			select {
-			case <-done:
-				return
-			case <-ticks:
-			}
-			f.mu.Lock()
-			sent := time.Now()
-			if resp, err := web.Get("http://" + f.nodes[i%len(f.nodes)].door + "/check"); err == nil {
-				_, _ = io.Copy(io.Discard, resp.Body)
-				if resp.Body.Close(); resp.StatusCode < 300 {
-					admitted = append(admitted, request{sent, time.Now()})
-				}
-			}
-			f.mu.Unlock()
-		}
-	})
-	return func() {
-		if stop(); len(admitted) == 0 {
-			f.Fatal("nothing was admitted")
-		}
-		for i, first := range admitted {
-			for j, last := range admitted[i:] {
-				// Each node's bucket has room for at least one request.
-				if window := last.answered.Sub(first.sent); float64(j+1) > limit*(window.Seconds()+1)+float64(*most) {
-					f.Fatalf("%d requests were admitted in %v", j+1, window)
-				}
-			}
-		}
-		f.Logf("the limit of %d/s held: %d admitted in %.1f s", limit, len(admitted), time.Since(admitted[0].sent).Seconds())
-	}
 }
