@@ -167,7 +167,7 @@ docker: build ## five PoPs in containers: up, cut, healed, killed, judged
 .PHONY: chart-test
 .PHONY: scale-test
 scale-test: ## 3 to 30 to 2 real nodes with nodes: auto, under load; needs two free cores
-	@scripts/check.sh scale-test $(GO) test -count=1 -v ./testbed/scaling -nodes 30
+	@scripts/check.sh scale-test $(GO) test -count=1 -v ./testbed/scaling -nodes 30 -limit 300 -stay 5s
 
 chart-test: build ## the Helm chart against a real API server, its pods as processes; as root
 	@SETUP_WITH=kube scripts/setup.sh

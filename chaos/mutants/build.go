@@ -30,14 +30,19 @@ func newBuilder(dir string) (*builder, error) {
 	return &builder{root, dir}, err
 }
 
-// simulator builds one simulator that contains all mutants, and returns its path.
+// simulator builds one simulator that contains all mutants, and returns its path. It
+// builds the tests of chaos/churn in the same way.
 func (b *builder) simulator(ctx context.Context) (string, error) {
 	overlay, err := b.overlay()
 	if err != nil {
 		return "", err
 	}
+	flags := []string{"-ldflags=-s -w", "-overlay", overlay}
+	if err := b.buildChurnTests(ctx, flags); err != nil {
+		return "", err
+	}
 	bin := filepath.Join(b.dir, "sim")
-	return bin, child.Build(ctx, b.root, "./chaos/sim", bin, "-ldflags=-s -w", "-overlay", overlay)
+	return bin, child.Build(ctx, b.root, "./chaos/sim", bin, flags...)
 }
 
 // overlay writes the patched files and returns the path of their list for go build.

@@ -3,6 +3,7 @@
 //
 //	go run ./chaos/mutants                   every mutant, then a verdict
 //	go run ./chaos/mutants -only NAME        one of them
+//	go run ./chaos/mutants -only churn       those of automatic membership
 //	go run ./chaos/mutants -list             their names and what they change
 //	go run ./chaos/mutants -build -keep DIR  then: SUBAK_MUTANT=NAME DIR/sim --seed 7 -v
 //
@@ -44,8 +45,8 @@
 //
 // A mutant is caught when a checker objects within its number of seeds. The same
 // adversary then runs at least as many seeds with no mutant on, and nothing may object.
-// The checkers "cover" and "claims" test steps of the safety argument, so they often
-// object before the budget itself is exceeded.
+// The checkers "cover", "claims" and "fenced" test steps of the safety argument, so they
+// often object before the budget itself is exceeded.
 //
 // Exit status 0 means that all were caught, 1 that one survived or that a checker
 // objected to the product, and 2 that the simulator could not be built or run.

@@ -9,6 +9,7 @@ func Mutants() []Mutant {
 		return Adversary{Kind: schedule, Mode: mode, Profile: profile, Seeds: seeds, Takeover: true}
 	}
 	wholeNodes := Adversary{Kind: timed, Mode: "plain", Faults: 40, Seeds: 40}
+	stories := Adversary{Kind: churn}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
@@ -81,5 +82,16 @@ func Mutants() []Mutant {
 		{"handover/quarantine", "a node hands over in quarantine", votes("all", "", 1500)},
 		{"handover-ends", "the next life uses its hard part at once", votes("all", "", 1500)},
 		{"handover-ends/old-row", "a handover counts that a former life of the voter was told", votes("all", "", 4000)},
+		{"life-lease", "fewer than half of the roster renew a lease", stories},
+		{"life-lease/arrival", "a lease starts when an acknowledgement is read", stories},
+		{"lease-expires", "only the control loop ends a lease", stories},
+		{"lease-expires/watchdog", "the watchdog ignores the lease", stories},
+		{"lease-is-final", "a life whose lease ran out gets another", stories},
+		{"silence-proved", "members that hear a node count against it", stories},
+		{"silence-proved/early", "half of remove_after is enough silence", stories},
+		{"silence-majority", "one member declares a life dead", stories},
+		{"silence-majority/half", "half of the roster declares a life dead", stories},
+		{"every-roster", "the old roster alone declares a life dead", stories},
+		{"every-roster/lease", "the new roster alone renews a lease", stories},
 	}
 }

@@ -27,7 +27,7 @@ func main() {
 func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	f := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	f.SetOutput(errs)
-	only := f.String("only", "", "run this mutant alone")
+	only := f.String("only", "", "run only this mutant, or those of this adversary: schedule, timed or churn")
 	seeds := f.Int("seeds", 0, "at most so many seeds for each; 0 means as listed")
 	jobs := f.Int("jobs", 2, "how many at once")
 	asJSON := f.Bool("json", false, "print the outcomes as JSON")
@@ -84,11 +84,11 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	return code
 }
 
-// choose returns the mutant of that name, or all for none.
+// choose returns the mutant of that name, those of that kind of adversary, or all for none.
 func choose(only string) []Mutant {
 	var chosen []Mutant
 	for _, m := range Mutants() {
-		if only == "" || m.Name == only {
+		if only == "" || m.Name == only || m.Adversary.Kind == only {
 			chosen = append(chosen, m)
 		}
 	}

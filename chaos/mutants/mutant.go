@@ -23,7 +23,7 @@ func (m *Mutant) rule() string {
 
 // Adversary is how the simulator is run to catch a mutant.
 type Adversary struct {
-	Kind    string // schedule or timed
+	Kind    string // schedule, timed or churn
 	Mode    string
 	Profile string // of the schedule adversary; empty, each seed chooses
 	Faults  int    // of a seed of the timed adversary; 0 is the simulator's default
@@ -41,10 +41,14 @@ type Adversary struct {
 const (
 	schedule = "schedule"
 	timed    = "timed"
+	churn    = "churn" // the rule's tests in chaos/churn
 )
 
 // String returns the adversary as the table shows it.
 func (a Adversary) String() string {
+	if a.Kind == churn {
+		return "the rule's tests in chaos/churn"
+	}
 	if a.Schedule != "" {
 		return "replay of " + filepath.Base(a.Schedule)
 	}

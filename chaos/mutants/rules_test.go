@@ -20,14 +20,6 @@ var (
 	quoted   = regexp.MustCompile(`"([^"]+)"`)
 )
 
-func testPrefix(rule string) string {
-	name := "TestRule"
-	for word := range strings.SplitSeq(rule, "-") {
-		name += strings.ToUpper(word[:1]) + word[1:]
-	}
-	return name + "_"
-}
-
 func matches(re *regexp.Regexp, text string) (found []string) {
 	for _, m := range re.FindAllStringSubmatch(text, -1) {
 		found = append(found, m[len(m)-1])

@@ -51,7 +51,13 @@ func (b *builder) hunt(ctx context.Context, m *Mutant, bin string, seeds int) (o
 	if a.Schedule != "" {
 		a.Schedule = filepath.Join(b.root, a.Schedule)
 	}
-	got, err := simulate(ctx, bin, m.Name, a, seeds)
+	attack := func(mutant string, seeds int) (report, error) {
+		if a.Kind == churn {
+			return runChurnTests(ctx, b.churnTests(), mutant, m.rule())
+		}
+		return simulate(ctx, bin, mutant, a, seeds)
+	}
+	got, err := attack(m.Name, seeds)
 	if err != nil {
 		o.Error = err.Error()
 		return o
@@ -61,7 +67,7 @@ func (b *builder) hunt(ctx context.Context, m *Mutant, bin string, seeds int) (o
 		v := got.Violations[0]
 		o.Caught, o.Checker, o.Detail = true, v.Checker, v.Detail
 	}
-	kept, err := simulate(ctx, bin, "", a, keptSeeds(a, o.Seeds))
+	kept, err := attack("", keptSeeds(a, o.Seeds))
 	if err != nil {
 		o.Error = err.Error()
 		return o

@@ -47,6 +47,16 @@ func TestRunningTwiceObjectsToTracesThatDiffer(t *testing.T) {
 	}
 }
 
+func TestAFailedTestCatchesAMutantOnlyThroughAChecker(t *testing.T) {
+	bin := fakeSim(t, `echo 'checker "budget" objects at a peak of 1500000 ppm: over'; exit 1`)
+	if got, err := runChurnTests(t.Context(), bin, "", "a"); err != nil || got.Peak != 1.5 || len(got.Violations) != 1 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	if got, err := runChurnTests(t.Context(), fakeSim(t, "echo FAIL; exit 1"), "", "a"); err == nil {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestArgumentsNameTheAdversary(t *testing.T) {
 	got := Adversary{Kind: timed, Mode: "plain", Profile: "plots", Faults: 40}.args(9)
 	for _, want := range [][]string{{"--adversary", "timed"}, {"--mode", "plain"}, {"--profile", "plots"}, {"--faults", "40"}, {"--seeds", "9"}, {"--jobs", "1"}} {

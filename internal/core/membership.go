@@ -3,7 +3,8 @@ package core
 import "github.com/subak-io/subak/internal/core/member"
 
 // endExpiredLife begins a new life if this one's lease has run out. It comes before anything
-// else that the core does, because the peers may have declared the old life dead.
+// else that the core does, because the peers may have declared the old life dead
+// (rule "lease-is-final").
 func (c *Core) endExpiredLife(now int64) {
 	led := c.node.Ledger
 	if now < c.node.Until || led.Standing().Superseded {
@@ -11,6 +12,7 @@ func (c *Core) endExpiredLife(now int64) {
 	}
 	inc, err := c.cfg.NewLife(led.HighestOwn())
 	if err == nil {
+		//mutant:lease-is-final drop
 		err = led.Renew(now, inc)
 	}
 	if err != nil {

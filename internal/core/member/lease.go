@@ -132,6 +132,7 @@ func (m *Manager) renew(now int64) (moved bool) {
 			n, _ := m.noteOf(now, id)
 			if row := led.PeerRow(id); row != nil && (proved || n.has(usable)) {
 				if sent, ok := led.EchoOf(row); ok {
+					//mutant:life-lease/arrival set $1
 					m.heardAt[id] = sent
 				}
 			}
@@ -156,9 +157,12 @@ func (m *Manager) leaseFrom(at int64) int64 {
 	return m.leaseEnd(func(ledger.NodeID) int64 { return at })
 }
 
+// leaseEnd is rule "life-lease", given when each member last granted the lease.
 func (m *Manager) leaseEnd(granted func(ledger.NodeID) int64) int64 {
 	end := int64(math.MaxInt64)
+	//mutant:every-roster/lease tail
 	for _, r := range m.rosters {
+		//mutant:life-lease add -1
 		needed := (len(r.members) + 1) / 2
 		times := make([]int64, 0, len(r.members))
 		for _, id := range r.members {

@@ -81,6 +81,7 @@ func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
 			if int(silent) < len(row.Heard) {
 				heard = row.Heard[silent]
 			}
+			//mutant:silence-proved set false at 2
 			if was := s.reports[id]; was.life != row.Inc || was.heard != heard {
 				s.reports[id] = report{row.Inc, heard, now}
 			}
@@ -88,7 +89,8 @@ func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
 	}
 }
 
-// ended reports whether there was an instant at which the life had no lease.
+// ended reports whether there was an instant at which the life had no lease
+// (rules "silence-proved" and "silence-majority").
 func (m *Manager) ended(now int64, s *silence) bool {
 	var longest time.Duration
 	for _, r := range m.rosters {
@@ -97,6 +99,7 @@ func (m *Manager) ended(now int64, s *silence) bool {
 		}
 		longest = max(longest, r.removeAfter)
 	}
+	//mutant:silence-proved/early set # / 2
 	wait := int64(longest+m.cfg.Guard) + (int64(longest)/1_000_000+1)*m.cfg.EpsPPM // rule "drift-margin"
 
 	// A report is true at least until this node sent the row that it acknowledges.
@@ -117,11 +120,13 @@ func (m *Manager) ended(now int64, s *silence) bool {
 		at, ok := from[id]
 		return ok && at <= instant
 	}
+	//mutant:silence-majority set true at 2
 	return counts(m.node.ID) && m.majority(counts)
 }
 
-// majority reports whether more than half of each roster counts.
+// majority reports whether more than half of each roster counts (rule "every-roster").
 func (m *Manager) majority(counts func(ledger.NodeID) bool) bool {
+	//mutant:every-roster set #[:1]
 	for _, r := range m.rosters {
 		n := 0
 		for _, id := range r.members {
@@ -129,6 +134,7 @@ func (m *Manager) majority(counts func(ledger.NodeID) bool) bool {
 				n++
 			}
 		}
+		//mutant:silence-majority/half set #1 < #2
 		if 2*n <= len(r.members) {
 			return false
 		}

@@ -57,6 +57,7 @@ func (s *Set) fallBack(now int64, b *Budget) {
 	}
 	ceiling, from := s.node.Ledger.Fallback(b.Index)
 	b.Alloc.Split(b.static, ceiling, s.node.Pos, b.zero)
+	//mutant:lease-expires/watchdog set 0 at 4
 	b.Plane.fallBack(ceiling, b.static, from, s.node.Until)
 }
 
@@ -81,6 +82,7 @@ func (s *Set) schedule(now int64, b *Budget) {
 	}
 	s.lowerPlan(b)
 	s.quotas.Entitle(now, b, b.plan)
+	//mutant:lease-expires drop
 	b.plan = cut(b.plan, s.node.Until)
 }
 

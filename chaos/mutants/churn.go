@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/chaos/mutants/mutation"
+)
+
+// The simulator has listed rosters only. The rules of automatic membership meet the same
+// checkers in the tests of chaos/churn.
+
+var churnObjection = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
+
+func (b *builder) churnTests() string { return filepath.Join(b.dir, "churn.test") }
+
+func (b *builder) buildChurnTests(ctx context.Context, flags []string) error {
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./chaos/churn", "-c", "-trimpath", "-vet=off", "-o", b.churnTests()}, flags...)...)
+	cmd.Dir, cmd.Env = b.root, append(cmd.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build the tests of chaos/churn: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// testPrefix is how the names of a rule's tests begin.
+func testPrefix(rule string) string {
+	name := "TestRule"
+	for word := range strings.SplitSeq(rule, "-") {
+		name += strings.ToUpper(word[:1]) + word[1:]
+	}
+	return name + "_"
+}
+
+// runChurnTests runs the tests of a rule, and counts each as a seed. A failure without a
+// checker's objection gives no verdict.
+func runChurnTests(ctx context.Context, bin, mutant, rule string) (report, error) {
+	cmd := exec.CommandContext(ctx, bin, "-test.v", "-test.timeout=5m", "-test.run=^"+testPrefix(rule))
+	cmd.Env = append(cmd.Environ(), mutation.Variable+"="+mutant)
+	out, err := cmd.CombinedOutput()
+	r := report{Seeds: strings.Count(string(out), "=== RUN")}
+	if m := churnObjection.FindStringSubmatch(string(out)); m != nil {
+		ppm, err := strconv.ParseFloat(m[2], 64)
+		r.Peak, r.Violations = ppm/1e6, []objection{{m[1], m[3]}}
+		return r, err
+	}
+	if err != nil {
+		return r, fmt.Errorf("%v: %w: %s", cmd, err, out)
+	}
+	return r, nil
+}
