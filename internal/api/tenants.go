@@ -48,6 +48,9 @@ type Tenant struct {
 	Words []string `json:"words,omitempty"`
 }
 
+// Unnamed is shown as the name of the tenant of requests that name none.
+const Unnamed = "(unnamed)"
+
 // Totals are counted at the answering node since the start of the month.
 type Totals struct {
 	Requests int64 `json:"requests"` // admitted

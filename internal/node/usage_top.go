@@ -104,7 +104,7 @@ func compareTenants(a, b *api.Tenant, by string) int {
 func (n *Node) shownName(id, name string) string {
 	switch {
 	case id == epoch.IDOf("").String():
-		return "(unnamed)"
+		return api.Unnamed
 	case n.cfg.Usage.Names:
 		return usage.Printable(name)
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -25,11 +26,10 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	} else {
 		say("It asks for %s and gets %s: %s.", rate(t.Rate+t.RefusedRate), rate(t.Rate), strings.Join(api.Few(places, 10), ", "))
 	}
-	if c.Part > 0 {
-		say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), rate(t.Weight*c.Part))
-	} else {
-		say("The class is not overloaded, so its weight of %s does not bound it.", api.NumberWords(t.Weight))
+	if x.Credits >= 1 {
+		say("It has credits of %s.", api.AmountWords(int64(x.Credits), c.Unit))
 	}
+	part := explainPart(c, x, say)
 	if t.Limit > 0 {
 		say("Its limit over all nodes is %s; `subak explain %s` shows this node's share of that.", rate(t.Limit), x.LimitName)
 	}
@@ -41,11 +41,37 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 		}
 	}
 	if t.RefusedRate > t.Rate/100 {
-		say("Requests are refused %s.", refusalCause(t, t.Weight*c.Part, allowed))
+		say("Requests are refused %s.", refusalCause(t, part, allowed))
 	}
 	say("In %s, %s admitted %s of its requests at a cost of %s, and refused %s.", all.Month, all.Node,
 		api.AmountWords(t.Total.Requests, ""), api.AmountWords(t.Total.Used, c.Unit), api.AmountWords(t.Total.Refusals, ""))
 	return words
+}
+
+// explainPart returns the rate that a tenant's part gives it, or 0 without overload.
+func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any)) float64 {
+	const slight = 0.05
+	t := &c.Tenants[0]
+	if c.Part == 0 {
+		say("The class is not overloaded, so its weight of %s does not bound it.", api.NumberWords(t.Weight))
+		return 0
+	}
+	part, counted := t.Weight*c.Part, 0.0
+	say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), api.RateWords(part, c.Unit))
+	if part *= 1 + x.Boost; x.Boost > slight && x.Credits > 0 {
+		say("Credits make its part %s for now.", api.RateWords(part, c.Unit))
+	} else if math.Abs(x.Boost) > slight {
+		say("It moves between nodes, which makes its part %s for now.", api.RateWords(part, c.Unit))
+	}
+	for _, p := range x.Places {
+		counted += p.Counted
+	}
+	if counted > (1+slight)*t.Rate {
+		part *= t.Rate / counted
+		say("Its requests take more of another budget and count %s times their cost here, so that part gives it %s.",
+			api.NumberWords(counted/t.Rate), api.RateWords(part, c.Unit))
+	}
+	return part
 }
 
 func refusalCause(t *api.Tenant, part float64, allowed bool) string {
@@ -57,7 +83,7 @@ func refusalCause(t *api.Tenant, part float64, allowed bool) string {
 	case part > 0 && asked > part:
 		return "because it asks for more than its part"
 	}
-	return "although its average fits: they come in bursts, or tenants.each or another budget bounds them"
+	return "by another budget that they are charged to, by tenants.each, or because they come in bursts"
 }
 
 func allowanceWords(a *api.Allowance) string {

@@ -7,13 +7,21 @@ import (
 	"unicode/utf8"
 )
 
-// Printable percent-encodes whatever in a client's text could act on a terminal, a
-// spreadsheet or a CSV reader. Letters and digits of all scripts stay.
-func Printable(name string) string {
+// Printable percent-encodes whatever in a client's text could act on a terminal or a page,
+// or cannot be seen. Letters and digits of all scripts stay, as does common punctuation.
+func Printable(name string) string { return encode(name, "-@+~ ,'&()=") }
+
+// field is Printable for a CSV file. The result needs no quotes and is no formula.
+func field(name string) string { return encode(name, "-@+~") }
+
+// encode keeps the characters of inner, except at the start.
+func encode(name, inner string) string {
 	var b strings.Builder
 	for i := 0; i < len(name); {
 		r, size := utf8.DecodeRuneInString(name[i:])
-		if unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._:/", r) || i > 0 && (strings.ContainsRune("-@+", r) || unicode.IsMark(r)) {
+		plain := unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._:/", r) || i > 0 && (strings.ContainsRune(inner, r) || unicode.IsMark(r))
+		invisible := unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector) || name[i:] == " " || strings.HasPrefix(name[i:], "  ")
+		if plain && !invisible {
 			b.WriteRune(r)
 		} else {
 			for _, c := range []byte(name[i : i+size]) {

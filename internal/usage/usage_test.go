@@ -39,7 +39,7 @@ func TestAnyNameIsWrittenHarmlesslyAndReadBack(t *testing.T) {
 		b, again := New("2026-03", 1, true), New("2026-03", 1, true)
 		add(b, "evicted", 1)
 		add(b, name, 7)
-		if err := again.Read(bytes.NewReader(b.CSV("ams"))); err != nil || !reflect.DeepEqual(b, again) || Printable(name) != want {
+		if err := again.Read(bytes.NewReader(b.CSV("ams"))); err != nil || !reflect.DeepEqual(b, again) || field(name) != want {
 			t.Errorf("%q: %v\n%s", name, err, b.CSV("ams"))
 		}
 	}
@@ -57,6 +57,17 @@ func TestADamagedFileNamesItsLine(t *testing.T) {
 	for _, line := range []string{"x", "2026-03,n,b,c,12,,1,1,1,1", "2026-03,n,b,c,other,%,1,1,1,1", "2026-03,n,b,c,other,,1,1e3,1,1", "2026-02,n,b,c,other,,1,1,1,1"} {
 		if err := New("2026-03", 9, true).Read(strings.NewReader(header + "\n" + line)); err == nil || !strings.Contains(err.Error(), "line 2") {
 			t.Errorf("%s: %v", line, err)
+		}
+	}
+}
+
+func TestShownNamesAreReadableAndCannotPassForOthers(t *testing.T) {
+	for name, want := range map[string]string{
+		"Acme, Inc. (EU)": "Acme, Inc. (EU)", "東京": "東京", "(unnamed)": "%28unnamed)", "=1": "%3D1", "a  b ": "a%20 b%20",
+		"acme\u3164": "acme%E3%85%A4", "acme\ufe0f": "acme%EF%B8%8F", "a\x1b\n<\"%": "a%1B%0A%3C%22%25",
+	} {
+		if got := Printable(name); got != want {
+			t.Errorf("%q is shown as %q, want %q", name, got, want)
 		}
 	}
 }

@@ -113,6 +113,8 @@ func explainPage(e *api.Explanation, unit string) *page {
 		{"+ borrowed", "from other classes", e.Borrowed, false},
 		{"+ repeats", "spare, for repeats of refused requests", e.Repeats, false},
 		{"+ headroom", "spare after all demand is met", e.Headroom, false},
+		{"+ credits", "from classes with fewer credits", e.Credits, false},
+		{"- credits", "to classes with more credits", -e.Credits, false},
 		{"+ tenants", "from other nodes, for its tenants' parts", e.Tenants, false},
 		{"- tenants", "to other nodes, for their tenants' parts", -e.Tenants, false},
 		{"= target", "the result of the allocation", e.Target, true},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -52,16 +53,23 @@ an API key.`,
 	return cmd
 }
 
-func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []string, pageOf func(*api.Tenants) *page) error {
+// showTenants tries otherIDs in turn if the node does not know q.ID.
+func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []string, pageOf func(*api.Tenants) *page, otherIDs ...string) error {
 	args = append(args, "", "")
 	q.Budget, q.Class = args[0], args[1]
 	return a.ask(ctx, func(ctx context.Context, c *api.Client) error {
 		t, err := c.Tenants(ctx, q)
+		for _, id := range otherIDs {
+			if other := q; err == nil && len(t.Classes) == 0 {
+				other.ID = id
+				t, err = c.Tenants(ctx, other)
+			}
+		}
 		switch {
 		case err != nil:
 			return err
 		case q.ID != "" && len(t.Classes) == 0:
-			return &failure{exitRefused, fmt.Errorf("%s knows no tenant with the id %s", t.Node, q.ID), "see subak top, or ask a node that gets the tenant's requests"}
+			return &failure{exitRefused, fmt.Errorf("%s knows no tenant with the id %s", t.Node, q.ID), "see subak top and give an id with --tenant-id, or ask a node that gets the tenant's requests"}
 		case a.json:
 			return printJSON(a.out, t)
 		}
@@ -93,8 +101,20 @@ func explainTenants(cmd *cobra.Command, a *asker) {
 		if *id == "" {
 			return cellRun(cmd, args)
 		}
-		return a.showTenants(cmd.Context(), api.TenantQuery{ID: *id, Top: 1}, args, tenantPage)
+		return a.showTenants(cmd.Context(), api.TenantQuery{ID: *id, Top: 1}, args, tenantPage, idsShownAs(*name)...)
 	}
+}
+
+// idsShownAs returns the tenant that subak top shows by a text other than its name. Sixteen
+// hexadecimal digits are not taken for an id: they may be a secret name, which is never sent.
+func idsShownAs(text string) []string {
+	if text == api.Unnamed {
+		return []string{epoch.IDOf("").String()}
+	}
+	if name, err := url.PathUnescape(text); err == nil && name != text {
+		return []string{epoch.IDOf(name).String()}
+	}
+	return nil
 }
 
 func tenantPage(all *api.Tenants) *page {
@@ -133,8 +153,14 @@ func topPage(all *api.Tenants) *page {
 	p.line("Rates are over all nodes. Totals are those of %s in %s.", all.Node, all.Month)
 	if !all.Names {
 		p.line("Names are hidden because they may be secrets; set usage.names to show them.")
+	} else if slices.ContainsFunc(all.Classes, lacksNames) {
+		p.line("An id stands for a tenant that has called only other nodes; ask those for its name.")
 	}
 	return p
+}
+
+func lacksNames(c api.TenantClass) bool {
+	return slices.ContainsFunc(c.Tenants, func(t api.Tenant) bool { return t.Name == "" })
 }
 
 func (p *page) tenantTable(c *api.TenantClass) {
@@ -150,12 +176,13 @@ func (p *page) tenantTable(c *api.TenantClass) {
 			limit = rate(t.Limit, c.Unit)
 		}
 		rows = append(rows, []string{
-			cmp.Or(t.Name, t.ID), rate(t.Rate, c.Unit), rate(t.RefusedRate, c.Unit), fmt.Sprint(t.Nodes), number(t.Weight), limit,
+			rate(t.Rate, c.Unit), rate(t.RefusedRate, c.Unit), fmt.Sprint(t.Nodes), number(t.Weight), limit,
 			number(float64(t.Total.Requests)), api.AmountWords(t.Total.Used, c.Unit), number(float64(t.Total.Refusals)),
+			cmp.Or(t.Name, t.ID), // last, because a long, wide or right-to-left name would displace what follows
 		})
 	}
 	if len(rows) > 0 {
-		p.table("  ", []string{"TENANT", ">USE", ">REFUSED", ">NODES", ">WEIGHT", ">LIMIT", ">REQUESTS", ">COST", ">REFUSALS"}, rows)
+		p.table("  ", []string{">USE", ">REFUSED", ">NODES", ">WEIGHT", ">LIMIT", ">REQUESTS", ">COST", ">REFUSALS", "TENANT"}, rows)
 	}
 	p.line("")
 }

@@ -60,7 +60,7 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	p.await(file, `,ams,api,default,`+id+`,,10,10,`)
 
 	p = launch(t, text)
-	p.await(func() string { return p.ask("top") }, id+` [^\n]* 500/s +10 +10 .*40/month +10 `)
+	p.await(func() string { return p.ask("top") }, ` 500/s +10 +10 [^\n]*`+id+`.*40/month +10 `)
 	p.await(spend, `^20 `)
 	p.await(file, id+`,,20,20,`)
 	p.await(p.metrics, `budget_tenant_requests_total{[^}]*`+id+`"} 20\n`)
@@ -75,10 +75,11 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	if p.await(spend, `sk-secret +40/month +40 .*spent`); admitted > 40 || p.call("sk-secret") {
 		t.Errorf("%d of 40 were admitted, or one more", admitted)
 	}
-	p.await(func() string { return fmt.Sprint(p.call("=A1,\xff"), p.ask("top", "--by", "cost")) }, `^true.*%3DA1%2C%FF`)
+	p.await(func() string { return fmt.Sprint(p.call("=A1,\xff"), p.ask("top", "--by", "cost")) }, `^true.*%3DA1,%FF`)
 	for args, want := range map[string]string{
 		"top nope": "exit 5", "top api nope": "exit 5", "top --by size": "exit 2", "top -n 0": "exit 2",
-		"explain --tenant nobody": "exit 5", "explain --tenant-id acme": "exit 2", "explain api --tenant-id " + id: "exit 0",
+		"explain --tenant %3DA1,%FF": "exit 0",
+		"explain --tenant nobody":    "exit 5", "explain --tenant-id acme": "exit 2", "explain api --tenant-id " + id: "exit 0",
 	} {
 		p.await(func() string { return p.ask(strings.Fields(args)...) }, "^"+want)
 	}

@@ -46,9 +46,18 @@ func (t *Tracker) Classes() []Class {
 			}
 			tenants[id] = x
 		}
-		all[i] = Class{c.budget.Name, c.name, c.budget.Doc.Unit, c.level(), tenants}
+		all[i] = Class{c.budget.Name, c.name, c.budget.Doc.Unit, c.shownLevel(), tenants}
 	}
 	return all
+}
+
+// shownLevel leaves out a level beyond the budget. That arises where other budgets keep the
+// tenants from using this one.
+func (c *class) shownLevel() float64 {
+	if c.level() > 1.01*units(c.budget.Doc.Spec.Budget) {
+		return 0
+	}
+	return c.level()
 }
 
 func (t *Tracker) places(x *tenant) (places []Place) {

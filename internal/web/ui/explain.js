@@ -7,11 +7,15 @@ import { get } from './stream.js';
 const FIGURES = [
   ['demand', 'Demand'], ['base', 'Base (its own part)'], ['kept', 'Kept from its base'], ['level1', 'From the same class elsewhere'],
   ['borrowed', 'Borrowed from other classes'], ['repeats', 'Spare capacity for repeats'],
-  ['headroom', 'Spare capacity added'], ['lent', 'Lent to others'], ['target', 'Target'],
+  ['headroom', 'Spare capacity added'],
+  ['credits', 'From classes with fewer credits'], ['repaid', 'To classes with more credits'],
+  ['tenants', 'From other nodes, for its tenants'], ['yielded', 'To the tenants of other nodes'],
+  ['lent', 'Lent to others'], ['target', 'Target'],
 ];
 
 // figures leaves out zeros, except for demand, base and target.
-function figures(e, unit) {
+function figures(answer, unit) {
+  const e = { ...answer, repaid: -answer.credits, yielded: -answer.tenants };
   const shown = FIGURES.filter(([key]) => ['demand', 'base', 'target'].includes(key) || e[key] > 0);
   const max = Math.max(1e-9, ...shown.map(([key]) => e[key]));
   return el('table', { class: 'figures' }, el('tbody', {}, ...shown.map(([key, label]) => {

@@ -43,10 +43,12 @@ function draw(all, one) {
   byId('tenants').hidden = byId('tenants-order').hidden = all.classes.length === 0;
   text(byId('tenants-title'), all.classes.length ? 'Top tenants' : 'Allowances');
   keyed(byId('tenants').tBodies[0], all.classes.flatMap((c) => c.tenants.map((t) => ({ c, t }))), ({ c, t }) => `${c.class} ${t.id}`, createRow, updateRow);
-  keyed(byId('tenants-words'), [...(one?.words ?? []).entries()], ([i]) => String(i), () => el('li'), (li, [, words]) => text(li, words));
+  const lines = one ? [`Tenant ${name(one.name || one.id, 200)}:`, ...one.words] : [];
+  keyed(byId('tenants-words'), [...lines.entries()], ([i]) => String(i), () => el('li'), (li, [, words]) => text(li, words));
   keyed(byId('allowances'), all.allowances, (a) => `${a.tenant} ${a.per}`, () => el('label', {}, el('meter'), el('span')), updateAllowance);
   const notes = all.classes.filter((c) => c.part > 0).map((c) => `${name(c.class)} is overloaded: a tenant of weight 1 gets ${rate(c.part, c.unit)}.`);
   if (all.classes.length) notes.push(`Rates are over all nodes. Totals are those of ${name(all.node)} in ${all.month}.`, all.names ? '' : 'Set usage.names to see names instead of ids.');
+  if (all.names && all.classes.some((c) => c.tenants.some((t) => !t.name))) notes.push('An id stands for a tenant that has called only other nodes.');
   text(byId('tenants-note'), notes.join(' '));
 }
 
