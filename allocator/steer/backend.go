@@ -7,7 +7,7 @@ const (
 	DefaultQueue = 0.005
 	// MaxUtilization is the part of the backends' capacity that may be admitted.
 	MaxUtilization = 0.90
-	// AllowedUtilization is the part of a backend's capacity that is divided into allowances.
+	// AllowedUtilization is the part of a backend's capacity that is divided into allotments.
 	AllowedUtilization = 0.95
 	// Knee is the utilization above which a price grows linearly, so that an overloaded
 	// backend has a finite price and a slope that leads back.

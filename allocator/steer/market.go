@@ -26,7 +26,7 @@ type market struct {
 	// excess and curvature are the dual's gradient and negated Hessian at the last evaluation.
 	excess, curvature []float64
 	choice            []float64
-	// shed scales the rates down to what the allowances will let through.
+	// shed scales the rates down to what the allotments will let through.
 	shed float64
 	warm bool
 }

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// Method is a way in which a node finds its split. Allowances always come from the market.
+// Method is a way in which a node finds its split. Allotments always come from the market.
 type Method int
 
 const (
 	// Price moves the split towards the routes that are cheaper at the reported loads. It
 	// gives way to Market for a step at the start and when sources, routes or capacities
-	// change or the split exceeds an allowance, and for every step above 50 sources.
+	// change or the split exceeds an allotment, and for every step above 50 sources.
 	Price Method = iota
 	// Market solves the whole cluster's problem and takes the node's own part.
 	Market
@@ -41,10 +41,10 @@ const (
 type Plan struct {
 	// Split is the part of the traffic for each backend. It sums to 1, or to 0 without a route.
 	Split []float64
-	// Allowance is the highest rate that the node may send to each backend.
-	Allowance []float64
-	// Order lists the reachable backends, cheapest first. Traffic above an allowance goes to
-	// the first one with allowance left, and is refused if there is none.
+	// Allotment is the highest rate that the node may send to each backend.
+	Allotment []float64
+	// Order lists the reachable backends, cheapest first. Traffic above an allotment goes to
+	// the first one with allotment left, and is refused if there is none.
 	Order []int
 	// Load is the load from all sources, and Price the price at that load.
 	Load, Price []float64
@@ -62,11 +62,11 @@ func (p *Plan) Route(rate float64, into []float64) (refused float64) {
 		refused = rate
 	}
 	for j, f := range p.Split {
-		into[j] = min(rate*f, p.Allowance[j])
+		into[j] = min(rate*f, p.Allotment[j])
 		refused += max(0, rate*f-into[j])
 	}
 	for _, j := range p.Order {
-		spill := min(refused, p.Allowance[j]-into[j])
+		spill := min(refused, p.Allotment[j]-into[j])
 		into[j] += spill
 		refused -= spill
 	}
@@ -82,7 +82,7 @@ type Node struct {
 	cluster    cluster
 	echo       echo
 	market     market
-	allowances allowances
+	allotments allotments
 	// split is the plan's split before exploration, and target is scratch space.
 	split, target []float64
 	plan          Plan
@@ -102,7 +102,7 @@ func (n *Node) Step(v View) *Plan {
 	n.echo.delayed(&c.sources[c.self], c.stale)
 	n.rank()
 	n.market.solve(c, n.target)
-	copy(p.Allowance, n.allowances.divide(c))
+	copy(p.Allotment, n.allotments.divide(c))
 
 	p.Method = n.Method
 	if changed || jumped || len(c.sources) > manySources || len(p.Order) == 0 || n.outgrown() {
@@ -126,11 +126,11 @@ func (n *Node) Step(v View) *Plan {
 	return p
 }
 
-// outgrown reports whether the split no longer fits into the allowances.
+// outgrown reports whether the split no longer fits into the allotments.
 func (n *Node) outgrown() bool {
 	rate := n.cluster.sources[n.cluster.self].Rate
 	for j, f := range n.split {
-		if f*rate > n.plan.Allowance[j] {
+		if f*rate > n.plan.Allotment[j] {
 			return true
 		}
 	}
@@ -141,9 +141,9 @@ func (n *Node) resize(sources, backends int) {
 	row := func() []float64 { return make([]float64, backends) }
 	n.cluster, n.market = newCluster(sources, backends), newMarket(backends)
 	n.echo = echo{delay: Matrix(echoTicks, backends)}
-	n.allowances = newAllowances(sources, backends)
+	n.allotments = newAllotments(sources, backends)
 	n.split, n.target = row(), row()
-	n.plan = Plan{Split: row(), Allowance: row(), Load: row(), Price: row(), Cost: row(), Order: make([]int, 0, backends)}
+	n.plan = Plan{Split: row(), Allotment: row(), Load: row(), Price: row(), Cost: row(), Order: make([]int, 0, backends)}
 }
 
 // rank prices the backends at the reported loads and orders the node's routes by cost.

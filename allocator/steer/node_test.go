@@ -43,7 +43,7 @@ func (f *fleet) tick(stale int, edit func(*View)) {
 		}
 		plan := f.nodes[i].Step(v)
 		plan.Route(f.Rate[i], f.flow[i])
-		f.allowed = append(f.allowed, plan.Allowance)
+		f.allowed = append(f.allowed, plan.Allotment)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestNodesWithLateRowsStayNearTheOptimum(t *testing.T) {
 	})
 }
 
-func TestAllowancesCoverLimitsThatTheBackendsCanCarry(t *testing.T) {
+func TestAllotmentsCoverLimitsThatTheBackendsCanCarry(t *testing.T) {
 	eachProblem(t, 100, false, func(p *Problem) {
 		p.Rate[0] = 0
 		f, spare := newFleet(p, Price), Admissible(p.Backends)-floats.Sum(p.Rate)
@@ -172,8 +172,8 @@ func TestWhatANodeLeavesForOthers(t *testing.T) {
 		"load from somebody else": {Source{Silent: true}, 20, 75},
 	} {
 		plan := new(Node).Step(View{Backends: []Backend{{Capacity: 100}}, Sources: []Source{{Rate: 10}, c.peer}, Other: []float64{c.other}})
-		if got := plan.Allowance[0]; math.Abs(got-c.want) > 1e-6 {
-			t.Errorf("%s: the allowance is %g, want %g", name, got, c.want)
+		if got := plan.Allotment[0]; math.Abs(got-c.want) > 1e-6 {
+			t.Errorf("%s: the allotment is %g, want %g", name, got, c.want)
 		}
 	}
 }
@@ -197,9 +197,9 @@ func TestAnyViewGivesAUsablePlan(t *testing.T) {
 				t.Fatalf("the split of %+v does not add up", plan)
 			}
 			for j, b := range v.Backends {
-				split, allowance := plan.Split[j], plan.Allowance[j]
+				split, allotment := plan.Split[j], plan.Allotment[j]
 				down := !b.up() || !finite(at(v.Sources[0].Delay, j))
-				if !(split >= 0 && allowance >= 0 && allowance <= amount(b.Capacity)) || down && split+allowance > 0 {
+				if !(split >= 0 && allotment >= 0 && allotment <= amount(b.Capacity)) || down && split+allotment > 0 {
 					t.Fatalf("backend %d in %+v", j, plan)
 				}
 			}

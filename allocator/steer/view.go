@@ -17,7 +17,7 @@ type Source struct {
 	// Delay is the unloaded delay of each of its routes, +Inf for a route that is down, or nil
 	// if unknown. A node passes its own as published, so that all solve the same problem.
 	Delay []float64
-	// Silent marks a source that has not been heard for several ticks. Its last allowance
+	// Silent marks a source that has not been heard for several ticks. Its last allotment
 	// stays reserved, unless it has neither a Limit nor a Rate.
 	Silent bool
 }

@@ -43,7 +43,7 @@ type Result struct {
 	// Latency is the mean over all admitted requests, and Ratio that over the optimum's.
 	Latency float64 `json:"latency_seconds"`
 	Ratio   float64 `json:"ratio"`
-	// Refused is the part of the admitted requests for which no allowance was left.
+	// Refused is the part of the admitted requests for which no allotment was left.
 	Refused float64 `json:"refused"`
 	Peak    float64 `json:"peak_utilization"`
 	// Overload is the longest run of ticks with any backend above its capacity.

@@ -208,10 +208,10 @@ func TestANodeWithoutSteeringSendsNoReportAndKeepsItsRoom(t *testing.T) {
 	allowed := 0.0
 	for i := range 5 {
 		for _, b := range w.status(i).Backends {
-			allowed += b.Allowance
+			allowed += b.Allotment
 		}
 	}
-	w.within("allowances of the others", allowed, 1150, 1350)
+	w.within("allotments of the others", allowed, 1150, 1350)
 }
 
 func TestDifferentCapacitiesRaiseAnAlarm(t *testing.T) {

@@ -125,7 +125,7 @@ func (x *exchange) seatAt(b *backend) *backend {
 	return b
 }
 
-// backendWithRoom returns the emptiest backend, or with steering one that has allowance left.
+// backendWithRoom returns the emptiest backend, or with steering one that has allotment left.
 func (x *exchange) backendWithRoom(full *backend, at map[string]int, most int) (best *backend) {
 	var unfit route.Set
 	for j, b := range x.pool.backends {

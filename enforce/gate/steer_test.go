@@ -75,7 +75,7 @@ func TestSteeringEjectsAndReadmitsBackends(t *testing.T) {
 			t.Errorf("%s: %s, want %s", what, got, want)
 		}
 	}
-	step("above the allowances", 300, "map[a:104 b:104] map[200:208 503:92]")
+	step("above the allotments", 300, "map[a:104 b:104] map[200:208 503:92]")
 	s.status["a"] = 0
 	step("a dies", 20, "map[a:1 b:20] map[200:20]")
 	step("a minute later", 20, "map[b:20] map[200:20]")

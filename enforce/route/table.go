@@ -24,7 +24,7 @@ type Set uint32
 // Has reports whether backend j is in the set.
 func (s Set) Has(j int) bool { return s>>j&1 != 0 }
 
-// A node may run ahead of an allowance by some time and some requests.
+// A node may run ahead of an allotment by some time and some requests.
 const (
 	// Beyond spillAfter, requests go to other backends. Sticky ones stay for longer.
 	spillAfter, spillStickyAfter = 0.1, 0.5 // seconds
@@ -39,11 +39,11 @@ type Plan struct {
 	// Weights is a split that seldom changes, for sticky requests and for other proxies.
 	// Only a backend that is out of use has weight 0. It is nil until the routes are known.
 	Weights []float64
-	// Allowance is the highest sustained rate to each backend.
-	Allowance []float64
+	// Allotment is the highest sustained rate to each backend.
+	Allotment []float64
 	// Order lists the backends that take the excess, cheapest first.
 	Order []int
-	// Burst is how far a node may run ahead of all allowances before it refuses requests.
+	// Burst is how far a node may run ahead of all allotments before it refuses requests.
 	Burst time.Duration
 }
 
@@ -60,13 +60,13 @@ type state struct {
 	Sample
 	seed    uint64
 	credit  float64 // of smooth weighted round robin
-	backlog float64 // requests sent ahead of the allowance
+	backlog float64 // requests sent ahead of the allotment
 }
 
 // NewTable returns a table that splits by capacity until it gets a plan. Nodes that use the
 // same names rank the backends alike for a sticky key.
 func NewTable(names []string, capacities []float64) *Table {
-	t := &Table{plan: Plan{Allowance: slices.Clone(capacities), Burst: time.Second}}
+	t := &Table{plan: Plan{Allotment: slices.Clone(capacities), Burst: time.Second}}
 	total := 0.0
 	for _, c := range capacities {
 		total += c
@@ -89,7 +89,7 @@ func (t *Table) SetPlan(now int64, p Plan) {
 	old := t.plan
 	t.plan = Plan{
 		Split: append(old.Split[:0], p.Split...), Weights: append(old.Weights[:0], p.Weights...),
-		Allowance: append(old.Allowance[:0], p.Allowance...), Order: append(old.Order[:0], p.Order...), Burst: p.Burst,
+		Allotment: append(old.Allotment[:0], p.Allotment...), Order: append(old.Order[:0], p.Order...), Burst: p.Burst,
 	}
 }
 
@@ -100,7 +100,7 @@ func (t *Table) Weights() []float64 {
 	return slices.Clone(t.plan.Weights)
 }
 
-// Pick chooses the backend for a request and charges its allowance. It returns -1 if no backend
+// Pick chooses the backend for a request and charges its allotment. It returns -1 if no backend
 // has room. key is empty unless the request is sticky. failing has the backends that the
 // caller avoids because of their answers.
 func (t *Table) Pick(now int64, key string, failing Set) int {
@@ -148,16 +148,16 @@ func (t *Table) drain(now int64) {
 	elapsed := time.Duration(now - t.drained).Seconds()
 	t.drained = now
 	for j := range t.routes {
-		t.routes[j].backlog = max(0, t.routes[j].backlog-elapsed*t.plan.Allowance[j])
+		t.routes[j].backlog = max(0, t.routes[j].backlog-elapsed*t.plan.Allotment[j])
 	}
 }
 
-// ahead returns by how many seconds one more request would exceed an allowance.
+// ahead returns by how many seconds one more request would exceed an allotment.
 func (t *Table) ahead(j int) float64 {
-	if !t.routes[j].Usable() || !(t.plan.Allowance[j] > 0) {
+	if !t.routes[j].Usable() || !(t.plan.Allotment[j] > 0) {
 		return math.Inf(1)
 	}
-	return (t.routes[j].backlog + 1 - slack) / t.plan.Allowance[j]
+	return (t.routes[j].backlog + 1 - slack) / t.plan.Allotment[j]
 }
 
 // inTurn spaces each backend's requests evenly, which queues less than a random choice.
@@ -206,7 +206,7 @@ func mix(x uint64) uint64 {
 }
 
 // spill returns the cheapest backend with room. If none has any, the request is part of a
-// burst, which all backends share in proportion to their allowances.
+// burst, which all backends share in proportion to their allotments.
 func (t *Table) spill(except Set) int {
 	best, least := -1, t.plan.Burst.Seconds()
 	for _, j := range t.plan.Order {

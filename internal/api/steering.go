@@ -64,7 +64,7 @@ type SteeredBackend struct {
 	LatencyMillis float64 `json:"latency_ms"` // without load, with the penalty; -1 unless Up
 	PenaltyMillis float64 `json:"penalty_ms"`
 	Weight        float64 `json:"weight"` // fraction of the requests
-	Allowance     float64 `json:"allowance"`
+	Allotment     float64 `json:"allotment"`
 	Sent          uint64  `json:"sent_total"`
 }
 

@@ -11,7 +11,7 @@ type steeringCollector struct {
 	status                                 func() api.Status
 	spread, admissible, refused            *prometheus.Desc
 	up, capacity, load, utilization, price *prometheus.Desc
-	latency, weight, allowance, sent       *prometheus.Desc
+	latency, weight, allotment, sent       *prometheus.Desc
 }
 
 func newSteeringCollector(n *Node) *steeringCollector {
@@ -28,13 +28,13 @@ func newSteeringCollector(n *Node) *steeringCollector {
 		price:       backend("steering_backend_price_seconds", "Delay that one more request adds to all requests at the backend."),
 		latency:     backend("steering_route_latency_seconds", "Latency from this node without load, including the penalty."),
 		weight:      backend("steering_route_weight_ratio", "Fraction of this node's requests planned for the backend."),
-		allowance:   backend("steering_route_allowance_rate", "Most requests per second that this node may send to the backend."),
+		allotment:   backend("steering_route_allotment_rate", "Most requests per second that this node may send to the backend."),
 		sent:        backend("steering_route_requests_total", "Requests that this node's proxy steered to the backend."),
 	}
 }
 
 func (c *steeringCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.spread, c.admissible, c.refused, c.up, c.capacity, c.load, c.utilization, c.price, c.latency, c.weight, c.allowance, c.sent} {
+	for _, d := range []*prometheus.Desc{c.spread, c.admissible, c.refused, c.up, c.capacity, c.load, c.utilization, c.price, c.latency, c.weight, c.allotment, c.sent} {
 		ch <- d
 	}
 }
@@ -55,7 +55,7 @@ func (c *steeringCollector) Collect(ch chan<- prometheus.Metric) {
 			gauge(c.load, b.Load)
 			gauge(c.utilization, b.Utilization)
 			gauge(c.weight, b.Weight)
-			gauge(c.allowance, b.Allowance)
+			gauge(c.allotment, b.Allotment)
 			if b.Up {
 				gauge(c.price, b.PriceMillis/1000)
 				gauge(c.latency, b.LatencyMillis/1000)

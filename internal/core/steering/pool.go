@@ -242,7 +242,7 @@ func (p *pool) moveWeights(elapsed float64) {
 }
 
 func (p *pool) install(now int64) {
-	plan := route.Plan{Split: p.scratch, Weights: p.weights, Allowance: p.plan.Allowance, Order: p.plan.Order, Burst: time.Second}
+	plan := route.Plan{Split: p.scratch, Weights: p.weights, Allotment: p.plan.Allotment, Order: p.plan.Order, Burst: time.Second}
 	copy(plan.Split, p.plan.Split)
 	for _, j := range plan.Order {
 		if m := &p.meters[j]; m.answers.count < warmAfter && m.errors < manyErrors && m.unanswered < stuckAfter {

@@ -47,7 +47,7 @@ func (p *pool) backendStatus(now int64, j int) api.SteeredBackend {
 		Name: p.Backends[j].Name, Up: m.Usable(), Problem: p.problem(now, j),
 		Configured: p.Backends[j].Capacity, Capacity: b.Capacity, Load: p.load[j], OtherLoad: p.view.Other[j],
 		PriceMillis: shown(p.plan.Price[j]), QueueMillis: millis * b.Queue, LatencyMillis: shown(p.own.latency[j]),
-		PenaltyMillis: millis * p.Backends[j].Penalty.Seconds(), Weight: p.plan.Split[j], Allowance: p.plan.Allowance[j], Sent: m.sent,
+		PenaltyMillis: millis * p.Backends[j].Penalty.Seconds(), Weight: p.plan.Split[j], Allotment: p.plan.Allotment[j], Sent: m.sent,
 	}
 	if b.Capacity > 0 {
 		s.Utilization = p.plan.Load[j] / b.Capacity

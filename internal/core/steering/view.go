@@ -30,7 +30,7 @@ type peer struct {
 }
 
 const (
-	// silentTicks without a row freeze a busy peer's allowances.
+	// silentTicks without a row freeze a busy peer's allotments.
 	silentTicks = 6
 	// transitTicks is how long a row is taken to be under way.
 	transitTicks = 0.5

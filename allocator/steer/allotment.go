@@ -2,28 +2,28 @@ package steer
 
 import "gonum.org/v1/gonum/floats"
 
-// allowances divides each backend's capacity among the sources. Nodes with the same view get
-// allowances that sum to at most AllowedUtilization of it, whatever their splits are.
+// allotments divides each backend's capacity among the sources. Nodes with the same view get
+// allotments that sum to at most AllowedUtilization of it, whatever their splits are.
 //
-// They start from the market's plan. Allowances that started from the reported loads would feed
+// They start from the market's plan. Allotments that started from the reported loads would feed
 // back into those loads, and near full load that loop oscillates when rows are late.
-type allowances struct {
-	// of has every source's allowances as parts of the capacities, so that those of a source
+type allotments struct {
+	// of has every source's allotments as parts of the capacities, so that those of a source
 	// that falls silent are known.
 	of [][]float64
 	// room is what a backend has left, and kept the part of its load that fits.
 	room, kept, own []float64
 }
 
-func newAllowances(sources, backends int) allowances {
+func newAllotments(sources, backends int) allotments {
 	row := func() []float64 { return make([]float64, backends) }
-	return allowances{of: Matrix(sources, backends), room: row(), kept: row(), own: row()}
+	return allotments{of: Matrix(sources, backends), room: row(), kept: row(), own: row()}
 }
 
-// divide returns the node's own allowances. Each source keeps its planned load, cut in
+// divide returns the node's own allotments. Each source keeps its planned load, cut in
 // proportion where a backend has too much. The room that is left goes first to sources that
 // may admit more than they keep, and then by load, by rate and evenly.
-func (a *allowances) divide(c *cluster) []float64 {
+func (a *allotments) divide(c *cluster) []float64 {
 	a.reserve(c)
 	var wanted float64
 	for i := range c.sources {
@@ -58,8 +58,8 @@ func (a *allowances) divide(c *cluster) []float64 {
 }
 
 // reserve sets room and kept. A silent source may still be sending behind a partition, so it
-// keeps its last allowances. One that was never heard is assumed to split by capacity.
-func (a *allowances) reserve(c *cluster) {
+// keeps its last allotments. One that was never heard is assumed to split by capacity.
+func (a *allotments) reserve(c *cluster) {
 	var limits float64
 	for i := range c.sources {
 		limits += max(c.sources[i].Limit, c.sources[i].Rate)
