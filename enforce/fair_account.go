@@ -26,7 +26,6 @@ const (
 )
 
 type account struct {
-	key       atomic.Uint64 // of its tenant; 0 while unknown
 	weight    atomic.Int64
 	tagWeight atomic.Int64 // by which the tenant's tag was last moved
 	limit     atomic.Pointer[Limiter]
@@ -44,9 +43,19 @@ type account struct {
 	name      string // label, once the control loop has needed it; guarded by book.mu
 }
 
+// entry is all of an account that the usual admission touches. Entries are in an array of
+// their own, which is small enough to stay in the processor's cache.
+type entry struct {
+	key      atomic.Uint64 // of the account's tenant; 0 while unknown
+	requests atomic.Int64  // admitted
+}
+
+// pinnedNote is set in the note of a pinned account. No other has a weight or a limit.
+const pinnedNote = 1 << 15
+
 // usage counts since the last Collect. The usual admission adds to one field only.
 type usage struct {
-	requests atomic.Int64
+	*entry
 	extra    atomic.Int64 // units admitted beyond one for each request
 	refusals atomic.Int64
 	refused  atomic.Int64 // units
@@ -66,7 +75,8 @@ func (u *usage) admit(cost int64) {
 // the edition of the pinned names against which the tenant's name was checked.
 type book struct {
 	accounts *[accounts + stripesMax]account // [0] is unused; see restOf for the last ones
-	edition  atomic.Uint32                   // 16 bits, never 0
+	entries  *[accounts + stripesMax*restSpacing]entry
+	edition  atomic.Uint32 // 16 bits, never 0
 	pinned   atomic.Pointer[map[string]*account]
 	free     atomic.Int32 // accounts that requests may take
 	cursor   atomic.Int64 // where to look for one, modulo their number
@@ -82,13 +92,12 @@ type book struct {
 }
 
 func newBook() *book {
-	b := &book{accounts: new([accounts + stripesMax]account)}
+	b := &book{accounts: new([accounts + stripesMax]account), entries: new([accounts + stripesMax*restSpacing]entry)}
 	for core := range stripesMax {
-		b.accounts[restOf(core)].weight.Store(int64(UnitWeight))
-		b.accounts[restOf(core)].tagWeight.Store(int64(UnitWeight))
+		b.accounts[restOf(core)].entry = &b.entries[restEntry(core)]
 	}
 	for i := range accounts {
-		b.accounts[i].index = uint16(i)
+		b.accounts[i].index, b.accounts[i].entry = uint16(i), &b.entries[i]
 	}
 	b.accounts[0].state.Store(accountBusy)
 	b.free.Store(accounts - 1)
@@ -99,6 +108,11 @@ func newBook() *book {
 
 // restOf returns the index at which a core counts all tenants that have no account.
 func restOf(core int) int { return accounts + core&(stripesMax-1) }
+
+// restSpacing keeps the entries of two cores 128 bytes apart.
+const restSpacing = 8
+
+func restEntry(core int) int { return accounts + core&(stripesMax-1)*restSpacing }
 
 func (b *book) usageOf(a *account, core int) *usage {
 	if a != nil {
@@ -123,8 +137,10 @@ func (b *book) noted(note uint32, key uint64) (a *account, current bool) {
 // find returns a tenant's account, or nil, and its new note. had is the account so far.
 func (b *book) find(had *account, key uint64, name string) (*account, uint32) {
 	note := b.edition.Load() << 16 // first, so that the note is never newer than the names
-	a := cmp.Or(lookUp(*b.pinned.Load(), name), had)
-	if a == nil {
+	a := lookUp(*b.pinned.Load(), name)
+	if a != nil {
+		note |= pinnedNote
+	} else if a = had; a == nil {
 		if a = b.open(name); a == nil {
 			return nil, note
 		}

@@ -2,16 +2,24 @@ package enforce
 
 import "time"
 
-// decide is DecideRequest for a valid request of a fair class.
+// Decide is [Limiter.DecideRequest] without a copy of the request.
+func (f *Fair) Decide(now int64, r *Request) Verdict {
+	if r.Class == f.class && f.quick(now, r) {
+		return Verdict{true, Admitted, int8(r.Class)}
+	}
+	if f.owner.fairOf(r) != f {
+		return f.owner.DecideRequest(now, *r)
+	}
+	return f.decide(now, r)
+}
+
+// decide is Decide for a valid request of the class.
 func (f *Fair) decide(now int64, r *Request) Verdict {
 	core := procPin()
 	procUnpin()
 	l := f.owner
 	own := l.stripeOf(core, r.Class)
 	f.keepTime(now)
-	if f.plain && r.Client|uint64(r.Flow) == 0 && f.quick(now, r, own, core) {
-		return Verdict{true, Admitted, int8(r.Class)}
-	}
 	m := l.markOf(now, r)
 	var st standing
 	f.locate(&st, r, m.repeat())

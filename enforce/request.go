@@ -35,7 +35,7 @@ func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
 // With many tenants, those misses are most of a decision's time.
 func (l *Limiter) DecideAt(now int64, r Request, p *Place) Verdict {
 	if f := l.fairOf(&r); f != nil {
-		return f.decide(now, &r)
+		return f.Decide(now, &r)
 	}
 	t := l.tenantsOf(&r)
 	if t == nil {
@@ -67,6 +67,41 @@ func (l *Limiter) DecideAt(now int64, r Request, p *Place) Verdict {
 		return Verdict{true, Admitted, int8(r.Class)}
 	}
 	return l.decidePaid(now, r, own, b, c.Need)
+}
+
+// TryAt admits a request in the usual case of DecideAt: p is up to date, the tenant has the
+// tokens, and this core has a lease. False is not a refusal: call DecideAt next.
+//
+// It is short and calls next to nothing, so that the processor can start on the cache misses
+// of the caller's next decision.
+func (l *Limiter) TryAt(now int64, class int, cost int64, tenant uint64, p *Place) bool {
+	core := procPin()
+	procUnpin()
+	if uint(class) >= uint(len(l.tenants)) {
+		return false
+	}
+	t, own := l.tenants[class], l.stripeOf(core, class)
+	lease, leased := own.good(l, now, cost)
+	if !leased || t == nil || t.fair {
+		return false
+	}
+	ln, b := t.line.Load(), t.table.At((*keyed.Place)(p))
+	if ln.seg != nil {
+		if ln.seg != l.seg.Load() {
+			return false
+		}
+		now -= ln.seg.t0
+	}
+	need := uint64(cost * unit)
+	if b == nil || now < 0 || !b.TryTake(tenant, ln.at(now), ln.cap, need) {
+		return false
+	}
+	if !own.pay(lease, cost) {
+		b.Return(tenant, need)
+		return false
+	}
+	own.admitted.Add(cost)
+	return true
 }
 
 // decidePaid charges class and budget after the tenant's bucket b has paid.

@@ -72,6 +72,7 @@ func (c TenantConfig) validate() error {
 type tenants struct {
 	cfg      TenantConfig
 	class    int
+	fair     bool
 	together bool // FairConfig.Together, which bounds requests without a tenant too
 	owner    *Limiter
 	shape    shape // of a tenant's bucket
@@ -112,7 +113,7 @@ func newTenants(l *Limiter, cfg LimiterConfig, now int64) []*tenants {
 			t.shape.burst = l.shape.burst
 		}
 		if cfg.Fair != nil && cfg.Fair[k] != nil {
-			t.together = cfg.Fair[k].Together
+			t.fair, t.together = true, cfg.Fair[k].Together
 			if c.Burst == 0 {
 				t.least = min(DeepRequests*l.shape.largest, MaxCost) // room to sort the tenant's flows
 			}

@@ -183,6 +183,15 @@ func (b *Bucket) Take(key uint64, c Terms) Outcome {
 	}
 }
 
+// TryTake is one attempt at Take for a bucket without debts or refused work. The compiler can
+// inline it. False is not a refusal.
+func (b *Bucket) TryTake(key, credit, size, need uint64) bool {
+	u := b.used.Load()
+	have := min(int64(credit-u), int64(size))
+	credit -= uint64(have)
+	return have >= int64(need) && int64(b.asked.Load()-credit) <= 0 && b.key.Load() == key && b.used.CompareAndSwap(u, credit+need)
+}
+
 // Return gives a key back what a Take of the same Need took, once, if the bucket
 // is still the key's. b may be nil.
 func (b *Bucket) Return(key, need uint64) {

@@ -95,12 +95,15 @@ type Call struct {
 	// Key names the caller inside its tenant, or is "". In a fair class, the keys of a tenant
 	// share its part equally.
 	Key string
-	// Address is where the call comes from, if known. In a fair class, the addresses of a key
-	// share its part equally.
-	Address netip.Addr
+	// Address is where the call comes from, by [Class.Address], or 0. In a fair class, the
+	// addresses of a key share its part equally.
+	Address uint64
 	// Priority orders the calls of one tenant in a fair class.
 	Priority enforce.Priority
 }
+
+// Address returns the hash of a client's address for a [Call]. An IPv6 address counts by its /64.
+func (c *Class) Address(a netip.Addr) uint64 { return keyed.HashAddress(c.set.cfg.Tenant(""), a) }
 
 // Decision is the answer to a [Call].
 type Decision struct {
@@ -112,20 +115,17 @@ type Decision struct {
 
 // fill writes a call into an empty request, all but its class. Returning a copy is slower.
 func (c *Class) fill(r *enforce.Request, call *Call) {
+	if call.Tenant != "" {
+		r.Tenant = c.set.cfg.Tenant(call.Tenant)
+	}
 	r.Cost, r.Client, r.Name = call.Cost, call.Client, call.Tenant
 	if r.Cost == 0 {
 		r.Cost = 1
 	}
 	if call.Key != "" {
-		r.Flow = enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority)
-	} else if call.Priority != enforce.Normal {
-		r.Flow = enforce.FlowOf(0, call.Priority)
-	}
-	if call.Address.IsValid() {
-		r.Flow = r.Flow.From(keyed.HashAddress(c.set.cfg.Tenant(""), call.Address))
-	}
-	if call.Tenant != "" {
-		r.Tenant = c.set.cfg.Tenant(call.Tenant)
+		r.Flow = enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority).From(call.Address)
+	} else if call.Address|uint64(call.Priority) != 0 {
+		r.Flow = enforce.FlowOf(0, call.Priority).From(call.Address)
 	}
 }
 
@@ -139,9 +139,12 @@ func (c *Class) Decide(call Call) (d Decision) {
 		r.Class = b.class
 		if f := b.limiter.Fair(b.class); f != nil {
 			f.Fetch(r.Tenant)
+			d.limiter, d.now = b.limiter, c.now()
+			d.Verdict = f.Decide(d.now, r)
+		} else {
+			d.limiter, d.now = b.limiter, c.now()
+			d.Verdict = b.limiter.DecideRequest(d.now, *r)
 		}
-		d.limiter, d.now = b.limiter, c.now()
-		d.Verdict = b.limiter.DecideRequest(d.now, *r)
 		if d.OK || !c.moved(b) {
 			return d
 		}

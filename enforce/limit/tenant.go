@@ -44,12 +44,17 @@ func (t *Tenant) AllowN(n int64) bool {
 		return false
 	}
 	t.place.Fetch()
+	now := t.class.now()
 	b := t.class.bound.Load()
+	return b.limiter.TryAt(now, b.class, n, t.key, &t.place) || t.decide(b, now, n)
+}
+
+func (t *Tenant) decide(b *bound, now, n int64) bool {
 	name := ""
 	if b.limiter.Fair(b.class) != nil {
 		name = t.name
 	}
-	v := b.limiter.DecideAt(t.class.now(), enforce.Request{Class: b.class, Cost: n, Tenant: t.key, Name: name}, &t.place)
+	v := b.limiter.DecideAt(now, enforce.Request{Class: b.class, Cost: n, Tenant: t.key, Name: name}, &t.place)
 	return v.OK || t.class.moved(b) && t.AllowN(n)
 }
 

@@ -126,8 +126,8 @@ func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.C
 	if class == nil {
 		return nil, call, status.Error(codes.PermissionDenied, "subak: no class is configured for this call")
 	}
-	if class.Fair() && !call.Address.IsValid() {
-		call.Address = addressOf(ctx)
+	if class.Fair() && call.Address == 0 {
+		call.Address = class.Address(addressOf(ctx))
 	}
 	return class, call, nil
 }

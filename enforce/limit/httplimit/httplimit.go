@@ -93,9 +93,9 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
 	}
-	if class.Fair() && !call.Address.IsValid() {
+	if class.Fair() && call.Address == 0 {
 		from, _ := netip.ParseAddrPort(r.RemoteAddr) // a Unix socket has none
-		call.Address = from.Addr()
+		call.Address = class.Address(from.Addr())
 	}
 	d := class.Decide(call)
 	if !d.OK {
