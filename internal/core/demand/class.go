@@ -16,10 +16,11 @@ type class struct {
 	repeats   int64 // the limiter's count at the last reading
 	readAt    int64
 	claiming  bool // the class claims the base after a refusal
-	full      bool // its bucket is; see refill.go
+	refills   bool // its demand follows its bucket; see refill.go
+	full      bool // its bucket is
 
 	// When each was seen last, lease clock; 0 for never.
-	repeatedAt, refusedAt, tenantAt int64
+	offeredAt, repeatedAt, refusedAt, tenantAt int64
 }
 
 // repeatsMemory is for how many ticks, or intervals of a slow budget, repeats count
@@ -33,6 +34,9 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		c.fresh.setPace(m.cfg.Pace)
 	}
 	c.freshRate, jumped = c.fresh.update(now, is.Offered-was.Offered)
+	if is.Offered > was.Offered {
+		c.offeredAt = now
+	}
 	if is.Refused-is.Excess > was.Refused-was.Excess {
 		c.refusedAt = now
 	}

@@ -44,7 +44,7 @@ func New(cfg Config, now int64) Meter {
 		first: make([]allocator.Rate, k), second: make([]allocator.Rate, k),
 	}
 	for i := range m.classes {
-		m.classes[i] = &class{fresh: newGauge(cfg.Tick, cfg.Pace), readAt: now}
+		m.classes[i] = &class{fresh: newGauge(cfg.Tick, cfg.Pace), readAt: now, refills: cfg.Pace.refills}
 	}
 	return m
 }
@@ -82,9 +82,11 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 	l.Counts(m.counts)
 	m.recent.note(now, m.counts)
 	span := m.claimSpan(cluster)
+	refills := m.refillsAmong(cluster)
 	for k, c := range m.classes {
 		jump, claimed := m.readClass(now, l, k), c.claiming
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
+		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillMemory*m.cfg.Pace.interval)
 		jumped = m.readBucket(now, l, k) || jumped || jump || c.claiming && !claimed && lending
 		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.again != nil
 	}
@@ -174,7 +176,14 @@ func (m *Meter) pressureAt(now int64) ledger.Pressure {
 // and some node still refuses. So a gap in one node's arrivals loses nothing, and a
 // pause at all nodes saves up no burst.
 func (m *Meter) Deep(now int64, cluster []ledger.PressureAt) bool {
-	return m.cfg.Pace.refills || m.cfg.Pace.refusing > 0 &&
-		slices.ContainsFunc(cluster, func(p ledger.PressureAt) bool { return p.Refusing }) &&
+	return m.refillsAmong(cluster) || m.cfg.Pace.refusing > 0 && someRefuse(cluster) &&
 		slices.ContainsFunc(m.classes, func(c *class) bool { return within(now, c.refusedAt, slowMemory*m.cfg.Pace.interval) })
+}
+
+func (m *Meter) refillsAmong(cluster []ledger.PressureAt) bool {
+	return m.cfg.Pace.refills || m.cfg.Pace.fair && someRefuse(cluster)
+}
+
+func someRefuse(cluster []ledger.PressureAt) bool {
+	return slices.ContainsFunc(cluster, func(p ledger.PressureAt) bool { return p.Refusing })
 }

@@ -2,6 +2,7 @@ package demand
 
 import (
 	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -20,6 +21,8 @@ type Pace struct {
 	claim    time.Duration  // how long a node claims its base after a refusal
 	refusing time.Duration  // how long it reports a refusal; 0 if the burst is configured
 	refills  bool           // see refill.go
+	fair     bool           // it refills while some node refuses
+	enough   int64          // units at which a fair bucket counts as full: it can keep them at any rate
 }
 
 const (
@@ -55,6 +58,11 @@ func PaceOf(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 		p.busy = slowBelow * allocator.Rate(largest) * allocator.Unit
 		if byDefault {
 			p.refusing = max(earn(pauseRequests), time.Second)
+			p.fair = slices.ContainsFunc(doc.Tenants, func(t epoch.Tenants) bool { return t.Fair != nil })
+		}
+		if p.fair { // at 1/min, refusals are more than a period apart
+			p.refusing = max(p.refusing, pauseRequests/2*earn(1))
+			p.enough = enforce.DeepRequests * largest
 		}
 	}
 	return p

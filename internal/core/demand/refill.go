@@ -10,6 +10,9 @@ import (
 // its mean makes every call wait, and one that gets more wastes it while its bucket is full.
 // So the demand of such a budget follows the bucket: at least the base until the bucket is
 // full, and next to nothing from then on.
+//
+// A slow budget with a fair class does the same while some node refuses. Otherwise the node of
+// a small tenant would lend all but its mean to a greedy one, and refuse a third of its calls.
 
 // Refilling returns the pace of a budget whose requests have charges. It differs only for a
 // slow budget with the default burst, whose bound already allows deep buckets.
@@ -22,24 +25,34 @@ func (p Pace) Refilling() Pace {
 // lose its tokens.
 const trickle = 256
 
+// refillMemory is for how many intervals after its last request a class of a fair budget
+// refills. Idle nodes would only keep their bases from the busy ones.
+const refillMemory = 4 * slowMemory
+
 // readBucket reports whether class k's bucket has become full or ceased to be.
 func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) {
-	if !m.cfg.Pace.refills {
+	if !m.classes[k].refills {
 		return false
 	}
 	// Stop a little early, because the loan takes a moment to reach a peer.
 	c, q := m.classes[k], l.Quota(now, k)
 	full := q.Cap > 0 && q.Tokens >= q.Cap-q.Cap/32
+	if !m.cfg.Pace.refills && !c.claiming {
+		full = full || q.Tokens >= m.cfg.Pace.enough
+	}
 	changed, c.full = full != c.full, full
 	return changed
 }
 
 // refill corrects the demand that split has computed.
 func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
-	if !m.cfg.Pace.refills || pos < 0 {
+	if pos < 0 {
 		return
 	}
 	for k, c := range m.classes {
+		if !c.refills {
+			continue
+		}
 		if base := alloc.BaseInForce(k, pos); c.full && base > 0 {
 			m.first[k], m.second[k] = min(base, max(base/trickle, ledger.DemandGrain)), 0
 		} else {
