@@ -21,7 +21,7 @@ import (
 //
 // Fairness only ever refuses. The buckets of class and budget keep the bound.
 //
-//   - fair_tag.go: tags and credits.
+//   - fair_tag.go: the tags of tenants.
 //   - fair_nest.go: keys, addresses and priorities inside a tenant.
 //   - fair_bound.go: the same, where the tenant's own bucket is the bottleneck.
 //   - fair_front.go: the front, and what is measured once per round.
@@ -45,7 +45,7 @@ const (
 
 	MinRetryBudget = 2_000_000 // clients that obey Retry-After stay below this
 	MaxRetryBudget = 100_000_000
-	MaxCredits     = 24 * time.Hour
+	MaxCredits     = 24 * time.Hour // for how long a node may remember credits
 )
 
 // FairConfig says how the tenants of one class share it. The zero value gives equal parts.
@@ -58,9 +58,6 @@ type FairConfig struct {
 	// RetryBudget is how much of the work of one key at one address may be refused, in parts
 	// per million of its tenant's fair part. Beyond that, it is served last. 0 means no limit.
 	RetryBudget int64
-	// Credits is for how long a tenant's unused part is remembered. Its weight is doubled
-	// until it has caught up. 0 means no such memory.
-	Credits time.Duration
 	// Burst is how much time's worth of its part a tenant can save up. 0 means the limiter's.
 	Burst time.Duration
 	// Keys is how many tenants the table is made for, at 28 bytes each. 0 means DefaultKeys.
@@ -87,7 +84,6 @@ func (c *FairConfig) Validate() error {
 	}
 	check(c.RetryBudget == 0 || c.RetryBudget >= MinRetryBudget && c.RetryBudget <= MaxRetryBudget,
 		"retry budget %d: want 0 or %d..%d", c.RetryBudget, MinRetryBudget, MaxRetryBudget)
-	check(c.Credits >= 0 && c.Credits <= MaxCredits, "credits %v: want 0 to %v", c.Credits, MaxCredits)
 	check(c.Burst >= 0, "burst %v: want a positive duration", c.Burst)
 	check(c.Keys >= 0 && c.Keys <= MaxKeys, "keys %d: want 1..%d", c.Keys, MaxKeys)
 	check(c.Capacity >= 0, "capacity %d: want 0 or more", c.Capacity)
@@ -100,7 +96,7 @@ func (c *FairConfig) Equal(o *FairConfig) bool {
 		return c == o
 	}
 	return maps.Equal(c.Weights, o.Weights) && c.Together == o.Together && c.RetryBudget == o.RetryBudget &&
-		c.Credits == o.Credits && c.Burst == o.Burst && c.Keys == o.Keys && c.Capacity == o.Capacity
+		c.Burst == o.Burst && c.Keys == o.Keys && c.Capacity == o.Capacity
 }
 
 // Fair is the tenants of one fair class at this node. It is safe for concurrent use.
@@ -132,7 +128,7 @@ func newFair(l *Limiter, cfg LimiterConfig, now int64) (out []*Fair) {
 		}
 		f := &Fair{owner: l, class: k, cfg: *c, front: newFront(now), book: newBook()}
 		f.cfg.Burst, f.cfg.Keys = cmp.Or(c.Burst, l.shape.burst), cmp.Or(c.Keys, DefaultKeys)
-		f.plain = !c.Together && c.Credits == 0 && (cfg.Tenants == nil || cfg.Tenants[k] == TenantConfig{})
+		f.plain = !c.Together && (cfg.Tenants == nil || cfg.Tenants[k] == TenantConfig{})
 		f.cfg.Weights = byLabel(c.Weights)
 		f.tags, f.flows, f.senders = keyed.NewTags(f.cfg.Keys), keyed.NewTags(flowSlots), keyed.NewTags(senderSlots)
 		f.book.setWeights(f.cfg.Weights)
@@ -179,9 +175,4 @@ func (l *Limiter) isFair(class int, cost int64) bool {
 // Weight returns a tenant's configured weight.
 func (f *Fair) Weight(name string) Weight {
 	return cmp.Or(lookUp(f.cfg.Weights, name), UnitWeight)
-}
-
-// Level returns the rate at which a busy tenant of weight 1 was served here lately.
-func (f *Fair) Level() allocator.Rate {
-	return allocator.Rate(scale(f.front.speed.Load(), unit, unitStep))
 }

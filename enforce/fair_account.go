@@ -8,7 +8,7 @@ import (
 )
 
 // Every tenant has a tag, but only a few thousand have an account: a name, counters, a rule
-// and the state of keys, retries and credits. A request takes a free account if there is
+// and the state of flows and retries. A request takes a free account if there is
 // one, so the more requests a tenant sends, the sooner it has one. Collect frees those of
 // the lightest tenants when few are left. Accounts with a weight or a rule are pinned.
 
@@ -34,7 +34,6 @@ type account struct {
 	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
 	runUntil  atomic.Int64  // see Fair.run
 	retryAt   atomic.Uint64 // the last time to come back that was given out
-	credits   atomic.Int64
 	refusedIn atomic.Uint32 // 1 + the round of its last refusal
 	state     atomic.Uint32
 	index     uint16
@@ -176,7 +175,6 @@ func (a *account) begin(name string) {
 	a.length = uint8(len(appendLabel(a.label[:0], name)))
 	a.weight.Store(int64(UnitWeight))
 	a.tagWeight.Store(0)
-	a.credits.Store(0)
 	a.runUntil.Store(0)
 	a.retryAt.Store(1 << 63)
 	a.refusedIn.Store(0)

@@ -107,7 +107,7 @@ func TestFairMillionTenantsFitIn32MB(t *testing.T) {
 }
 
 func TestFairDecisionsDoNotAllocate(t *testing.T) {
-	l := limiter(fairClass(enforce.FairConfig{RetryBudget: 2e6, Credits: 1e10}), perSecond(100))
+	l := limiter(fairClass(enforce.FairConfig{RetryBudget: 2e6}), perSecond(100))
 	r, now := requestOf(strings.Repeat("x", 100), 1), int64(0)
 	setRules(t, l, map[string]enforce.TenantRule{r.Name: {Limit: limiter(enforce.LimiterConfig{Classes: 1}, perSecond(90))}})
 	if n := testing.AllocsPerRun(10, func() {

@@ -28,7 +28,7 @@ func (f *Fair) decide(now int64, r *Request) Verdict {
 		f.countRefused(&st, now, r, v, m, -1)
 		return v
 	}
-	f.countAdmitted(&st, core, r.Cost, r.Cost*unit+f.repeatFee(m, r.Cost*unit), m.repeat())
+	f.countAdmitted(&st, core, r.Cost, r.Cost*unit+f.repeatFee(&st, m, r.Cost*unit), m.repeat())
 	own.countAdmitted(now, r, v, m)
 	return v
 }
@@ -128,7 +128,7 @@ func (f *Fair) count(now int64, r *Request, v Verdict, dominant int64, wait time
 		f.countRefused(&st, now, r, v, m, wait)
 		return
 	}
-	f.countAdmitted(&st, 0, r.Cost, dominant+f.repeatFee(m, dominant), m.repeat())
+	f.countAdmitted(&st, 0, r.Cost, dominant+f.repeatFee(&st, m, dominant), m.repeat())
 	f.owner.stripe(r.Class).countAdmitted(now, r, v, m)
 }
 

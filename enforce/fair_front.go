@@ -3,7 +3,6 @@ package enforce
 import (
 	"math/bits"
 	"sync/atomic"
-	"time"
 )
 
 // Tags wrap around at 2^64 and are compared by signed difference.
@@ -48,8 +47,6 @@ type front struct {
 	stride   atomic.Int64  // the largest recent step of a tenant at the front
 	perUnit  atomic.Int64  // the step of one unit for the tenant that moved the front last
 	rounds   atomic.Uint32
-	speed    atomic.Int64 // how far the front moves in a second, smoothed
-	memory   atomic.Int64 // how far it moved within FairConfig.Credits
 	peak     atomic.Int64 // units that all tenants but one at the front need in a round
 	trim     atomic.Int64 // micro-units by which the reserve is corrected
 	brief    atomic.Bool  // clients wait, and the bucket stores little more than the second that they sleep
@@ -126,8 +123,7 @@ func (f *Fair) keepTime(now int64) {
 func (f *Fair) endRound(now int64) {
 	v := f.front
 	began := v.began.Load()
-	elapsed := now - began
-	rounds := elapsed / int64(f.cfg.Burst)
+	rounds := (now - began) / int64(f.cfg.Burst)
 	if rounds < 1 || !v.began.CompareAndSwap(began, now) {
 		return
 	}
@@ -139,17 +135,6 @@ func (f *Fair) endRound(now int64) {
 	v.rounds.Add(1)
 	v.pace.Store(max(moved/rounds, fade(v.pace.Load(), rounds, 2)))
 	v.stride.Store(fade(v.stride.Load(), 1, 8))
-	speed := scale(moved, int64(time.Second), elapsed)
-	if was := v.speed.Load(); was > 0 {
-		// Smoothed over four rounds, or over sixteen requests where those take longer.
-		perRequest := scale(f.owner.shape.largest*unit, int64(time.Second), max(int64(f.owner.at(now).lines[0].rate), 1))
-		span := 4 * max(int64(f.cfg.Burst), 4*min(perRequest, int64(time.Hour)))
-		speed += fade(was, elapsed, span) - fade(speed, elapsed, span)
-	}
-	v.speed.Store(speed)
-	if span := int64(f.cfg.Credits); span > 0 {
-		v.memory.Store(min(fade(v.memory.Load(), elapsed, span)+moved, scaleMax))
-	}
 }
 
 // fade returns x without n of its parts.

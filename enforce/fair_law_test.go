@@ -20,7 +20,7 @@ func TestFairOnlyRefusesAndNeverForLong(t *testing.T) {
 		weight := func() enforce.Weight { return enforce.Weight(rapid.Int64Range(1, 1e6).Draw(t, "weight")) }
 		cfg := fairClass(enforce.FairConfig{
 			Weights: map[string]enforce.Weight{"a": weight(), "b": weight()}, Together: rapid.Bool().Draw(t, "together"),
-			RetryBudget: 2e6 * rapid.Int64Range(0, 2).Draw(t, "retries"), Credits: time.Duration(rapid.Int64Range(0, 1e13).Draw(t, "credits")),
+			RetryBudget: 2e6 * rapid.Int64Range(0, 2).Draw(t, "retries"),
 		})
 		cfg.Cores = 1 // Peek does not see the part of a bucket that is set aside for leases
 		fair := limiter(cfg, perSecond(rate))

@@ -113,7 +113,7 @@ func (f *Fair) chargeNest(st *standing, step int64, admission bool) {
 		front := &f.slot(f.flows, lv.group, mix(st.front, 0)).Value
 		at, spared := front.Load(), max(lv.shift, 0)
 		tag := &f.slot(f.flows, lv.member, at-unknownLag).Value
-		if lag, _ := advance(tag, at+uint64(lv.shift), st.window+spared, step); lag < 0 && admission {
+		if lag := advance(tag, at+uint64(lv.shift), st.window+spared, step); lag < 0 && admission {
 			front.CompareAndSwap(at, at-uint64(lag))
 		}
 	}

@@ -29,7 +29,7 @@ func setRules(t *testing.T, l *enforce.Limiter, rules map[string]enforce.TenantR
 }
 
 func TestFairKeepsTheBoundUnderConcurrentUse(t *testing.T) {
-	l, sums := limiter(fairClass(enforce.FairConfig{Keys: 100, RetryBudget: 2e6, Credits: 1e10}), perSecond(2000)), used{}
+	l, sums := limiter(fairClass(enforce.FairConfig{Keys: 100, RetryBudget: 2e6}), perSecond(2000)), used{}
 	var clock, admitted atomic.Int64
 	var wg sync.WaitGroup
 	for worker := range 4 {

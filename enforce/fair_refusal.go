@@ -22,6 +22,9 @@ func (f *Fair) countRefused(st *standing, now int64, r *Request, v Verdict, m ma
 		if f.cfg.RetryBudget > 0 && r.Name != "" {
 			f.spendRetryBudget(st, r.Cost)
 		}
+		if m.repeat() {
+			f.noteRepeat(st)
+		}
 		// Repeats get a time too: they may be the parallel calls of one client to one URL.
 		if !f.front.claim.isOf(st.sender, now) {
 			f.bookRetry(st, now, now+int64(f.classWait(st, now, r.Cost)), r.Cost)

@@ -6,20 +6,37 @@ import (
 )
 
 // A client that obeys Retry-After sleeps for whole seconds and so misses a few tokens. To keep
-// that the better choice, an admitted repeat moves its tags by 1/feeParts more while
-// some client of the class is waiting. Only admissions pay, so this locks nobody out.
+// that the better choice, the admitted repeats of a sender that hammers move its tags by
+// 1/feeParts more, while some client of the class is waiting. Only admissions pay, so this
+// locks nobody out.
+//
+// Parallel calls to one URL look like repeats even if each of them waits. So a sender hammers
+// only if its refused repeats exceed a multiple of its tenant's part.
 const (
-	feeParts      = 6
+	feeParts      = 4
 	waitingRounds = 16 // for how long a client that has waited is remembered
+
+	freeRepeats      = 4
+	freeRepeatsBrief = 1 // see front.brief: there, waiting costs most
 )
 
+func (st *standing) repeatBudget() uint64 { return mix(st.sender, 2) }
+
+// noteRepeat records a refused repeat.
+func (f *Fair) noteRepeat(st *standing) {
+	if f.front.brief.Load() {
+		f.spend(st, st.repeatBudget(), st.step/freeRepeatsBrief)
+	} else if f.front.waiting() {
+		f.spend(st, st.repeatBudget(), st.step/freeRepeats)
+	}
+}
+
 // repeatFee returns what an admitted request pays on top of its cost.
-func (f *Fair) repeatFee(m mark, cost int64) int64 {
-	v := f.front
-	switch {
+func (f *Fair) repeatFee(st *standing, m mark, cost int64) int64 {
+	switch v := f.front; {
 	case m.state == waited:
 		v.waitingUntil.Store(int64(v.rounds.Load()) + waitingRounds)
-	case m.state != unmarked && v.waiting():
+	case m.state != unmarked && v.waiting() && f.overspent(st, st.repeatBudget()) > 0:
 		return cost / feeParts
 	}
 	return 0
@@ -40,24 +57,30 @@ func (st *standing) retryBudget() uint64 { return mix(st.sender, 1) }
 
 // spendRetryBudget charges a refusal to its sender.
 func (f *Fair) spendRetryBudget(st *standing, cost int64) {
-	budget, size := &f.slot(f.senders, st.retryBudget(), st.front-unknownLag).Value, retryWindows*st.window
-	lag := lagOf(budget.Load(), st.front, size)
-	if lag <= -st.window/2 {
-		return
-	}
-	advance(budget, st.front, size, scale(st.step, 1e6, f.cfg.RetryBudget))
-	if lag < 0 {
+	if f.spend(st, st.retryBudget(), scale(st.step, 1e6, f.cfg.RetryBudget)) {
 		f.front.starved.Add(cost) // what the sender forfeits must be kept for the others
 	}
 }
 
 // penalize lowers the standing of a sender that has spent its retry budget.
 func (f *Fair) penalize(st *standing) {
-	if budget := f.senders.Find(st.retryBudget()); budget != nil {
-		if lag := lagOf(budget.Value.Load(), st.front, 0); lag < 0 {
-			st.lag, st.penalty = min(st.lag, lag), -lag
-		}
+	if st.penalty = f.overspent(st, st.retryBudget()); st.penalty > 0 {
+		st.lag = min(st.lag, -st.penalty)
 	}
+}
+
+// spend moves a budget's tag on, and reports whether that added to a lead.
+func (f *Fair) spend(st *standing, budget uint64, step int64) bool {
+	tag, size := &f.slot(f.senders, budget, st.front-unknownLag).Value, retryWindows*st.window
+	return lagOf(tag.Load(), st.front, size) > -st.window/2 && advance(tag, st.front, size, step) < 0
+}
+
+// overspent returns the lead of a budget's tag, or 0.
+func (f *Fair) overspent(st *standing, budget uint64) int64 {
+	if tag := f.senders.Find(budget); tag != nil {
+		return -lagOf(tag.Value.Load(), st.front, 0)
+	}
+	return 0
 }
 
 // retryHorizon is how far retries are spread, unless the node takes longer to earn four.
@@ -94,7 +117,7 @@ func (f *Fair) bookRetry(st *standing, now, first, cost int64) {
 }
 
 // contenders notes a tenant that was refused. It returns the weight of all such tenants in
-// this round or the last. Unlike Level, that gives a tenant's part from its first refusal.
+// this round or the last. That gives a tenant's part from its first refusal.
 func (f *Fair) contenders(st *standing) int64 {
 	v, weight := f.front, int64(st.weight)
 	if round := v.rounds.Load() + 1; st.account.refusedIn.Load() != round && st.account.refusedIn.Swap(round) != round {

@@ -45,7 +45,7 @@ func (f *Fair) runReserve(st *standing, size, mark int64) int64 {
 func (f *Fair) rest(began, now int64) {
 	v, s := f.front, f.owner.at(now)
 	size := s.size(f.class)
-	if !f.shallow(size) || f.cfg.Credits > 0 || v.refusedAt.Load() == began || f.owner.tokens(s, 1+f.class, max(now-s.t0, 0)) < size-size/32 {
+	if !f.shallow(size) || v.refusedAt.Load() == began || f.owner.tokens(s, 1+f.class, max(now-s.t0, 0)) < size-size/32 {
 		return
 	}
 	micro := scale(int64(f.cfg.Capacity), now-began, int64(time.Second))

@@ -124,3 +124,14 @@ func TestFairParallelCallsToOneURLPassWithTwoRetries(t *testing.T) {
 		t.Errorf("admitted in seconds %v, after %v refusals", due, refusals)
 	}
 }
+
+func TestFairParallelCallsThatWaitPayNoFeeAtAnyRate(t *testing.T) {
+	forPaces(t, func(t *testing.T, p pace) {
+		g, all := p.rig(t), []*sender{{name: "one", rate: 10 * p.rate, client: 1, polite: true}}
+		for range 5 {
+			all = append(all, &sender{name: "five", rate: 2 * p.rate, client: 1, polite: true})
+		}
+		g.measure(p.secondsFor(1000), all...)
+		g.between("five parallel calls to one", total(all[1:]...)/all[0].got, 0.92, 1.08)
+	})
+}

@@ -96,13 +96,13 @@ func (f *Fair) reweigh(st *standing, cost int64) {
 }
 
 // advance moves a tag on by step, from at most window behind the front. It returns the lag
-// before that, and what was dropped because it was beyond the window.
-func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag, dropped int64) {
+// before that.
+func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
 	for {
 		was := tag.Load()
 		lag = lagOf(was, front, window)
 		if tag.CompareAndSwap(was, front+uint64(min(step-lag, leadMax))) {
-			return lag, int64(front-was) - lag
+			return lag
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (f *Fair) serve(st *standing, cost, dominant int64) {
 	if dominant != cost*unit {
 		step = microStep(dominant, st.weight)
 	}
-	if lag := min(f.charge(st, step), -st.penalty); lag < 0 {
+	if lag := min(st.charge(step), -st.penalty); lag < 0 {
 		f.front.push(st.front, -lag, step, cost)
 	}
 	f.chargeNest(st, step, true)
@@ -124,24 +124,8 @@ func (f *Fair) serve(st *standing, cost, dominant int64) {
 }
 
 // charge moves the tenant's tag on, and returns its lag before.
-//
-// With credits, the lag that a tenant loses at the end of the window is saved, and pays half
-// of each later step. So no tenant falls below half of its part while another catches up.
-func (f *Fair) charge(st *standing, step int64) int64 {
-	front := st.front + uint64(st.bonus)
-	if f.cfg.Credits == 0 || st.account == nil {
-		lag, _ := advance(&st.tag.Value, front, st.window, step)
-		return lag
-	}
-	credits := &st.account.credits
-	had, most := credits.Load(), f.front.memory.Load()
-	paid := max(min(had, most, step/2), 0)
-	lag, dropped := advance(&st.tag.Value, front, st.window, step-paid)
-	if uint64(dropped) > unknownLag/2 {
-		dropped = 0 // a new name has lent nothing
-	}
-	credits.Add(min(min(had, most)-paid+dropped, most) - had)
-	return lag
+func (st *standing) charge(step int64) int64 {
+	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
 }
 
 // recharge corrects the tags of an admitted request whose dominant cost has changed.
@@ -150,14 +134,10 @@ func (f *Fair) recharge(st *standing, was, is int64) {
 	more := step - microStep(was, st.weight)
 	f.chargeNest(st, more, false)
 	if more > 0 {
-		if f.charge(st, more) < more {
+		if st.charge(more) < more {
 			f.front.widen(step)
 		}
 		return
-	}
-	if a := st.account; a != nil && f.cfg.Credits > 0 && a.credits.Load() > 0 {
-		a.credits.Add(-more / 2)
-		more -= more / 2
 	}
 	st.tag.Value.Add(uint64(more))
 }

@@ -63,7 +63,7 @@ func (r *round) nextTrim(trim int64) int64 {
 func (r *round) briefMark(mark int64) int64 {
 	switch {
 	case r.deprived: // fairness comes before the last few tokens
-		return mark + r.size/8
+		return mark + r.size/6
 	case r.lost > 0:
 		return mark + min(r.missed, r.large/2) - 2*r.lost
 	case r.refused && r.tokens > 2*mark+r.size/4: // nobody takes the tokens as they come

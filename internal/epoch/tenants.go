@@ -56,7 +56,7 @@ func (b *Budget) FairConfigs() (out []*enforce.FairConfig) {
 func (t *Tenants) fairConfig(capacity allocator.Rate) *enforce.FairConfig {
 	c := &enforce.FairConfig{
 		Weights: map[string]enforce.Weight{}, Together: t.Fair.Together, RetryBudget: t.Fair.RetryBudgetPPM,
-		Credits: t.Fair.Credits, Burst: t.Burst, Keys: t.Keys, Capacity: capacity,
+		Burst: t.Burst, Keys: t.Keys, Capacity: capacity,
 	}
 	for _, n := range t.Fair.Named {
 		c.Weights[n.Name] = n.Weight
@@ -84,6 +84,9 @@ func (t *Tenants) validateFair() error {
 		if !goodName(n.Name) || i > 0 && t.Fair.Named[i-1].Name >= n.Name {
 			return fmt.Errorf("tenant %q: invalid name, or out of order", n.Name)
 		}
+	}
+	if c := t.Fair.Credits; c < 0 || c > enforce.MaxCredits {
+		return fmt.Errorf("credits %v: want 0 to %v", c, enforce.MaxCredits)
 	}
 	return t.fairConfig(0).Validate()
 }

@@ -16,11 +16,6 @@ func (b *Budget) Allowance() *enforce.Allowance { return b.shape.Allowance }
 // shapeLimits adds what allowances and tenants over all nodes need to a drafted budget.
 func (b *Budget) shapeLimits(old *Budget) {
 	b.Divisions = newDivisions(b.shape.Fair, len(b.Total))
-	for _, f := range b.shape.Fair {
-		if f != nil {
-			f.Credits = 0 // package tenants counts them over all nodes
-		}
-	}
 	if b.Doc.Tenant != nil {
 		b.shape.Cores, b.shape.Clients, b.shape.CoarseClock = 1, -1, false
 	}
