@@ -11,11 +11,11 @@ type Tenants struct {
 	// Named lists the tenants that have settings, at most 1000. Default none.
 	Named []NamedTenant `yaml:"named,omitempty"`
 	// Unnamed is how the other tenants count: separate, each with weight 1, or together as
-	// one tenant of weight 1, so that invented names gain nothing. Default separate.
+	// one tenant of weight 1 with one bound, so that invented names gain nothing. Default separate.
 	Unnamed Unnamed `yaml:"unnamed,omitempty"`
-	// RetryBudget is how much of a tenant's work may be refused free of charge, as a
-	// percentage of its fair part. Further refusals count against that part. Range 200% to
-	// 10000%. Default none: refusals are free. Set it only if clients cannot forge a name.
+	// RetryBudget is how much of the work of one key at one address may be refused, as a
+	// percentage of its tenant's fair part. Beyond that, it is served last. Range 200% to
+	// 10000%. Default none: refusals are free.
 	RetryBudget Percent `yaml:"retry_budget,omitempty"`
 	// Credits is for how long a tenant's unused part is remembered; its weight is doubled
 	// until it has caught up. Range 10s to 24h. Default 0s: no such memory.
