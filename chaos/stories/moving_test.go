@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/epoch"
 )
 
 // Tenant x shares 500/s with four tenants that stay at nodes 0 to 3, so its part is 100/s.
@@ -49,4 +52,16 @@ func TestATenantThatMovesKeepsMostOfItsPart(t *testing.T) {
 			t.Errorf("want %v to 1.05, 0.95 and 0.9", c.least)
 		}
 	}
+}
+
+func TestTenantsWithOtherNodesMakeRoomUnderACap(t *testing.T) {
+	w := newTenantWorld(t, 3, 1000, func(d *epoch.Document) {
+		d.Budgets[0].Spec.Caps = [][]allocator.Rate{{250 * allocator.Unit, -1, -1}}
+	})
+	w.send("bound", 400, 0)
+	for i := range 4 {
+		w.send(fmt.Sprint(i), 200, 0, 1, 2)
+	}
+	w.count(25)
+	w.expect(30, 0.04, map[string]float64{"bound": 200, "0": 200, "3": 200})
 }

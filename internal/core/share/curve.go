@@ -34,11 +34,23 @@ type Division struct {
 	// Moved is what the division added to each node's target.
 	Moved []allocator.Rate
 
-	cells []cell // scratch
+	cells []cell
 }
 
 // cell bounds what the division gives one node.
-type cell struct{ least, most allocator.Rate }
+type cell struct {
+	least, most allocator.Rate
+	capped      bool // most is its cap
+}
+
+// OverCap returns the parts of a node's tenants as a multiple of its cap, or 0 if its demand
+// is within the cap.
+func (d *Division) OverCap(position int) float64 {
+	if c := d.cells[position]; c.capped {
+		return float64(d.Curves[position].at(d.Level)) / float64(max(c.most, 1))
+	}
+	return 0
+}
 
 // SetCurve replaces a node's curve in class k, and keeps c.
 func (s *Set) SetCurve(b *Budget, k, position int, c Curve) {
@@ -95,12 +107,12 @@ func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 				c.most++ // a node that has the whole budget and wants more is overloaded too
 			}
 			if spec.Caps != nil && spec.Caps[k] != nil && spec.Caps[k][i] >= 0 {
-				c.most = min(c.most, spec.Caps[k][i])
+				c.most, c.capped = min(c.most, spec.Caps[k][i]), c.most > spec.Caps[k][i]
 			}
 			if spec.Floors != nil && spec.Floors[k] != nil {
 				c.least = min(spec.Floors[k][i], target[i]) // a node that is not live has none
 			}
-			d.cells[i] = cell{c.least, max(c.most, c.least)}
+			d.cells[i] = cell{c.least, max(c.most, c.least), c.capped}
 		}
 		d.divide(target)
 		if len(b.shed.target) == len(b.Target) { // tenants then get the lower level

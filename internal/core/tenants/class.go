@@ -32,15 +32,17 @@ const (
 
 // class is one fair class.
 type class struct {
-	name    string
-	budget  *share.Budget
-	index   int
-	fair    *enforce.Fair
-	limits  map[string]*share.Budget // by tenant
-	rules   map[string]enforce.TenantRule
-	memory  float64                    // seconds
-	weights map[epoch.TenantID]float64 // of the named tenants
-	credits credits
+	name     string
+	budget   *share.Budget
+	index    int
+	fair     *enforce.Fair
+	limits   map[string]*share.Budget // by tenant
+	rules    map[string]enforce.TenantRule
+	memory   float64                    // seconds
+	weights  map[epoch.TenantID]float64 // of the named tenants
+	credits  credits
+	self     ledger.NodeID
+	crowding crowding
 
 	known              map[epoch.TenantID]*tenant
 	here               []*tenant // those with requests at this node, heaviest first

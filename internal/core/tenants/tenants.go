@@ -53,6 +53,7 @@ func (t *Tracker) Replace(now int64) {
 			if i := slices.IndexFunc(old, func(o *class) bool { return o.budget.Name == b.Name && o.name == c.name }); i >= 0 {
 				c = old[i]
 			}
+			c.self = t.node.ID
 			c.bind(b, k, t.shares.Budgets())
 			t.classes = append(t.classes, c)
 			t.apply(c)
@@ -76,6 +77,7 @@ func (t *Tracker) Tick(now int64) {
 	for _, c := range t.classes {
 		c.expire(now)
 		c.updateBalances(now, t.node.Tick)
+		c.updateCrowding(t.node.Epoch.Roster)
 	}
 	t.hurried = false
 	t.update(now)

@@ -18,15 +18,15 @@ func (x *tenant) present() float64 {
 // localWeight returns the weight that leaves a tenant, at this node, its part less what it
 // gets at the others. No node counts for more than the tenant's part, so the split of its
 // weight does not follow a flood's ups and downs.
-func (x *tenant) localWeight(level float64, m move) float64 {
-	part, elsewhere := x.present()*level, 0.0
+func (c *class) localWeight(x *tenant, m move) float64 {
+	part, elsewhere := x.present()*c.level(), 0.0
 	for _, r := range x.reports {
-		elsewhere += min(r.counted(m.demand(r.asked, r.silent)), part)
+		elsewhere += min(r.counted(m.demand(r.asked, r.silent)), part) * c.crowding.discount(r.from)
 	}
 	if elsewhere == 0 {
 		return x.present()
 	}
-	here := min(x.counted(m.demand(x.asked, x.silent)), part)
+	here := min(x.counted(m.demand(x.asked, x.silent)), part) * c.crowding.discount(c.self)
 	return x.present() * (1 - elsewhere/max(here+elsewhere, part))
 }
 
@@ -40,7 +40,7 @@ func (c *class) setRules() error {
 		rules[name] = enforce.TenantRule{Limit: limit.Limiter}
 	}
 	for _, x := range c.here {
-		w := x.localWeight(c.level(), x.move())
+		w := c.localWeight(x, x.move())
 		if x.silent {
 			w = max(w, x.present()/returning)
 		}
@@ -92,7 +92,7 @@ func (c *class) curve() (curve share.Curve) {
 	}
 	for _, x := range c.here {
 		m := x.move()
-		asked, w := m.demand(x.asked, x.silent), x.localWeight(level, m)/x.counted(1)
+		asked, w := m.demand(x.asked, x.silent), c.localWeight(x, m)/x.counted(1)
 		if usable := c.usable(x); usable < asked {
 			asked = usable
 			demand[groupsMax-1] += x.blocked
