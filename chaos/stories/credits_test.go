@@ -157,3 +157,12 @@ func TestRowsAndEpochsHaveCreditsOnlyIfTheyAreConfigured(t *testing.T) {
 		}
 	}
 }
+
+func TestCreditsAreNotEarnedAgainAtEachNode(t *testing.T) {
+	w := newTenantWorld(t, 5, 300, tenantCredits(time.Hour))
+	w.send("still", 300, 0)
+	w.send("spread", 100, 0, 1, 2, 3, 4)
+	w.sendTo("moving", 300, func() int { return int(w.Now / 10e9 % 5) })
+	w.count(50)
+	w.expect(50, 0.05, map[string]float64{"still": 100, "spread": 100, "moving": 100})
+}
