@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/wide"
 )
 
 // EstimatorConfig tunes a demand estimate. The zero value means the defaults.
@@ -363,23 +364,15 @@ func (e *Estimator) Demand(now int64) (allocator.Rate, Report) {
 func rateOf(x interval) int64 { return perSecond(x.units*ppm, x.ns) }
 
 // perSecond returns the rate of some micro-units in ns nanoseconds, at most MaxRate.
-func perSecond(micro, ns int64) int64 { return mulDiv(micro, int64(time.Second), ns, int64(MaxRate)) }
+func perSecond(micro, ns int64) int64 {
+	return wide.MulDiv(micro, int64(time.Second), ns, int64(MaxRate))
+}
 
 // countOf returns what a rate makes in ns nanoseconds, in micro-units, at most
 // offeredMax units.
-func countOf(est, ns int64) int64 { return mulDiv(est, ns, int64(time.Second), offeredMax*ppm) }
+func countOf(est, ns int64) int64 { return wide.MulDiv(est, ns, int64(time.Second), offeredMax*ppm) }
 
-func mulPPM(v, part int64) int64 { return mulDiv(v, part, ppm, math.MaxInt64) }
-
-// mulDiv returns min(a*b/c, most) without overflow, and most if c is 0.
-func mulDiv(a, b, c, most int64) int64 {
-	hi, lo := bits.Mul64(uint64(a), uint64(b))
-	if hi >= uint64(c) {
-		return most
-	}
-	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, uint64(most)))
-}
+func mulPPM(v, part int64) int64 { return wide.MulDiv(v, part, ppm, math.MaxInt64) }
 
 func abs(v int64) int64 {
 	if v < 0 {

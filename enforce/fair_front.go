@@ -1,8 +1,9 @@
 package enforce
 
 import (
-	"math/bits"
 	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/wide"
 )
 
 // Tags wrap around at 2^64 and are compared by signed difference.
@@ -14,14 +15,7 @@ const (
 )
 
 // scale returns a*b/c, at most scaleMax. a and b must not be negative, and c is positive.
-func scale(a, b, c int64) int64 {
-	hi, lo := bits.Mul64(uint64(a), uint64(b))
-	if hi >= uint64(c) {
-		return scaleMax
-	}
-	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, scaleMax))
-}
+func scale(a, b, c int64) int64 { return wide.MulDiv(a, b, c, scaleMax) }
 
 // stepOf returns by how much a cost moves the tag of a tenant.
 func stepOf(cost int64, w Weight) int64 {

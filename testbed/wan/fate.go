@@ -5,6 +5,8 @@ package wan
 import (
 	"math/bits"
 	"time"
+
+	"github.com/subak-io/subak/internal/wide"
 )
 
 const (
@@ -98,7 +100,7 @@ func (l *link) pace(r *Rule, now int64, length int) (sent int64, ok bool) {
 		return now, true
 	}
 	start := max(now, l.free)
-	if r.Queue > 0 && scale(start-now, r.Rate, second)+int64(length) > r.Queue {
+	if r.Queue > 0 && wide.MulDiv(start-now, r.Rate, second, 1<<62)+int64(length) > r.Queue {
 		return 0, false
 	}
 	l.free = start + int64(length)*second/r.Rate
@@ -130,14 +132,4 @@ func chance(draw uint64, ppm int64) bool {
 func spread(draw uint64, width int64) int64 {
 	part, _ := bits.Mul64(draw, uint64(2*width+1))
 	return int64(part) - width
-}
-
-// scale is a*b/c rounded down and saturated, for a, b >= 0 and c > 0.
-func scale(a, b, c int64) int64 {
-	hi, lo := bits.Mul64(uint64(a), uint64(b))
-	if hi >= uint64(c) {
-		return 1<<62 - 1
-	}
-	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, 1<<62-1))
 }

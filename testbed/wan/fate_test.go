@@ -3,7 +3,6 @@
 package wan
 
 import (
-	"math/big"
 	"slices"
 	"testing"
 	"time"
@@ -239,21 +238,6 @@ func TestRulesAreBroughtWithinBounds(t *testing.T) {
 			if p := l.plan(&r, now, 9000); p.fate == passed && p.due < now {
 				t.Fatalf("due at %d, before %d", p.due, now)
 			}
-		}
-	})
-}
-
-func TestScaleIsExactOrSaturates(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		a, b := rapid.Int64Min(0).Draw(t, "a"), rapid.Int64Min(0).Draw(t, "b")
-		c := rapid.Int64Min(1).Draw(t, "c")
-		want := new(big.Int).Mul(big.NewInt(a), big.NewInt(b))
-		want.Quo(want, big.NewInt(c))
-		if limit := big.NewInt(1<<62 - 1); want.Cmp(limit) > 0 {
-			want = limit
-		}
-		if got := scale(a, b, c); got != want.Int64() {
-			t.Fatalf("%d*%d/%d = %d, want %s", a, b, c, got, want)
 		}
 	})
 }

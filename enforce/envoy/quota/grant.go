@@ -83,7 +83,7 @@ func earned(rate allocator.Rate, ns int64) int64 {
 	if rate <= 0 || ns <= 0 {
 		return 0
 	}
-	return int64(mulDiv(uint64(rate), uint64(ns), uint64(time.Second)))
+	return mulDiv(int64(rate), ns, int64(time.Second))
 }
 
 // strategy encodes the grant. Envoy ignores a new bucket that differs only in the

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/wide"
 )
 
 // meter estimates one bucket's demand from its reports. It also feeds their counts to the
@@ -108,7 +109,7 @@ func (m *meter) follow(gap, cost, expected int64) {
 	m.carry = 0
 	fresh := perSecond(n*unit, gap)
 	// Three sigma for n units in requests of this cost, plus one request.
-	square := int64(min(mulDiv(uint64(max(n, expected)), uint64(9*cost), 1), 1<<62))
+	square := mulDiv(max(n, expected), 9*cost, 1)
 	noise := perSecond(min(isqrt(square)+cost, countMax)*unit, gap)
 	if diff := fresh - m.demand; max(diff, -diff) > noise {
 		m.demand = fresh
@@ -126,7 +127,7 @@ func (m *backlog) feed(now int64) (admitted, refused int64) {
 		admitted, refused, m.fractions = m.admitted, m.refused, [2]int64{}
 	} else if part := now - m.fedAt; part > 0 {
 		portion := func(count int64, fraction *int64) int64 {
-			micro := *fraction + int64(mulDiv(uint64(count*unit-*fraction), uint64(part), uint64(m.fedBy-m.fedAt)))
+			micro := *fraction + mulDiv(count*unit-*fraction, part, m.fedBy-m.fedAt)
 			*fraction = micro % unit
 			return micro / unit
 		}
@@ -150,14 +151,7 @@ func (m *meter) silent(now int64) bool {
 }
 
 // mulDiv returns a*b/c rounded down, and 2^62 where that is more or c is 0.
-func mulDiv(a, b, c uint64) uint64 {
-	hi, lo := bits.Mul64(a, b)
-	if hi >= c {
-		return 1 << 62
-	}
-	q, _ := bits.Div64(hi, lo, c)
-	return min(q, 1<<62)
-}
+func mulDiv(a, b, c int64) int64 { return wide.MulDiv(a, b, c, 1<<62) }
 
 func isqrt(n int64) int64 {
 	if n <= 0 {

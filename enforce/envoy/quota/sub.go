@@ -145,7 +145,7 @@ func (s *sub) shrink(to allocator.Rate, overlap int64) {
 	}
 	debt := int64(g.tokens)*s.cost*unit - s.saved
 	s.next = draft{live: true, due: true, send: true, give: g, reserved: rate, saved: max(0, -debt)}
-	s.next.owed = min(overlap, int64(mulDiv(uint64(max(0, debt)), 1e9, uint64(was-rate))))
+	s.next.owed = min(overlap, mulDiv(max(0, debt), 1e9, int64(was-rate)))
 }
 
 // affordable returns the rate r at which saved + (was-r)*overlap pays for half a bucket of
@@ -165,5 +165,5 @@ func (s *sub) affordable(was allocator.Rate, overlap int64) allocator.Rate {
 
 // perSecond is the rate that comes to micro-units in ns nanoseconds, rounded down.
 func perSecond(micro, ns int64) allocator.Rate {
-	return allocator.Rate(mulDiv(uint64(micro), 1e9, uint64(ns)))
+	return allocator.Rate(mulDiv(micro, 1e9, ns))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/wide"
 )
 
 const (
@@ -89,8 +90,8 @@ func (b *Book) Tick(now int64) {
 	for _, a := range b.accounts {
 		doc := a.budget.Doc
 		for k, was := range a.balances {
-			lent := float64(a.budget.Alloc.Lent(k)) / float64(doc.Spec.Budget)
-			a.balances[k] = time.Duration((float64(was) + lent*float64(elapsed)) / (1 + float64(elapsed)/float64(doc.Credits)))
+			lent := scale(elapsed, a.budget.Alloc.Lent(k), doc.Spec.Budget)
+			a.balances[k] = scale(doc.Credits, was+lent, doc.Credits+elapsed)
 		}
 		b.node.Urgent = b.node.Urgent || a.budget.Alloc.Repaid()
 	}
@@ -161,9 +162,16 @@ func (b *Book) apply() {
 	for _, a := range b.accounts {
 		rates := make([]allocator.Rate, len(a.balances))
 		for k, balance := range a.balances {
-			rate := float64(balance.Truncate(grain)) / float64(repayTicks*b.node.Tick) * float64(a.budget.Doc.Spec.Budget)
-			rates[k] = allocator.Rate(min(max(rate, -1<<62), 1<<62))
+			rates[k] = scale(a.budget.Doc.Spec.Budget, balance.Truncate(grain), repayTicks*b.node.Tick)
 		}
 		b.shares.SetCredits(a.budget, rates)
 	}
+}
+
+// scale returns x*part/whole, rounded toward zero. Only part may be negative.
+func scale[X, P ~int64](x X, part, whole P) X {
+	if part < 0 {
+		return -scale(x, -part, whole)
+	}
+	return X(wide.MulDiv(int64(x), int64(part), int64(whole), 1<<62))
 }
