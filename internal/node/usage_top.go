@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/api"
@@ -17,8 +18,9 @@ import (
 // Tenants implements web.TenantBackend. The loop only copies the figures.
 func (n *Node) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
+	var periods map[string]time.Duration
 	allowances, err := answered(n, func(now int64) ([]api.Allowance, error) {
-		classes = n.core.Tenants()
+		classes, periods = n.core.Tenants(), n.periods
 		return n.allowances(now), n.checkNames(q)
 	})
 	if err != nil {
@@ -34,6 +36,7 @@ func (n *Node) Tenants(q api.TenantQuery) (api.Tenants, error) {
 			continue
 		}
 		shown := n.tenantClass(&c, book.Classes[usage.Class{Budget: c.Budget, Name: c.Name}], q)
+		shown.PeriodSeconds = int64(periods[c.Budget] / time.Second)
 		if id, one := epoch.ParseID(q.ID); one {
 			if len(shown.Tenants) == 0 {
 				continue

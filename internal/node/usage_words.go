@@ -15,7 +15,7 @@ import (
 func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words []string) {
 	t := &c.Tenants[0]
 	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
-	rate := func(r float64) string { return api.RateWords(r, c.Unit) }
+	rate := c.RateWords
 	slices.SortFunc(x.Places, func(a, b tenants.Place) int { return cmp.Compare(b.Used, a.Used) })
 	var places []string
 	for _, p := range x.Places {
@@ -57,11 +57,11 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 		return 0
 	}
 	part, counted := t.Weight*c.Part, 0.0
-	say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), api.RateWords(part, c.Unit))
+	say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), c.RateWords(part))
 	if part *= 1 + x.Boost; x.Boost > slight && x.Credits > 0 {
-		say("Credits make its part %s for now.", api.RateWords(part, c.Unit))
+		say("Credits make its part %s for now.", c.RateWords(part))
 	} else if math.Abs(x.Boost) > slight {
-		say("It moves between nodes, which makes its part %s for now.", api.RateWords(part, c.Unit))
+		say("It moves between nodes, which makes its part %s for now.", c.RateWords(part))
 	}
 	for _, p := range x.Places {
 		counted += p.Counted
@@ -69,7 +69,7 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 	if counted > (1+slight)*t.Rate {
 		part *= t.Rate / counted
 		say("Its requests take more of another budget and count %s times their cost here, so that part gives it %s.",
-			api.NumberWords(counted/t.Rate), api.RateWords(part, c.Unit))
+			api.NumberWords(counted/t.Rate), c.RateWords(part))
 	}
 	return part
 }

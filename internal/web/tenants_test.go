@@ -11,7 +11,7 @@ import (
 func (b *scripted) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	t := api.Tenant{ID: "00000000000000ab", Name: "<b>by " + q.By, Rate: 1234, Words: []string{"about " + q.ID}}
 	return api.Tenants{
-		Classes:    []api.TenantClass{{Class: "c", Unit: "/s", Tenants: []api.Tenant{t}}},
+		Classes:    []api.TenantClass{{Class: "c", Unit: "/s", PeriodSeconds: 60, Tenants: []api.Tenant{t}}},
 		Allowances: []api.Allowance{{Budget: "llm", Unit: " tokens/s", Per: "day", Amount: 9000, Used: 9000, State: "spent"}},
 	}, nil
 }
@@ -20,6 +20,7 @@ func testTenantsAreListedAndExplained(t *testing.T, chromium context.Context) {
 	b, _ := stage(t, chromium, fiveCities(), Config{}, func(s *api.Status) { s.Tenants = true })
 	b.open()
 	b.reads("#tenants tbody", "<b>by use")
+	b.reads("#tenants tbody", "74,040/min")
 	b.reads("#allowances", "9,000 tokens of 9,000 tokens used today")
 	evaluate[bool](b, `!document.querySelector('#tenants-order button:last-child').click()`)
 	b.reads("#tenants tbody", "<b>by cost")

@@ -242,7 +242,8 @@ func idleWords(s *api.Status) []string {
 	for i := range s.Budgets {
 		for _, idle := range s.Budgets[i].Idle {
 			words = append(words, fmt.Sprintf("%s (budget %s)", idle.Words, s.Budgets[i].Name))
-			if !slices.Contains(fixes, idle.Fix) {
+			if !slices.ContainsFunc(fixes, func(f string) bool { return strings.HasSuffix(f, idle.Fix) }) {
+				fixes = slices.DeleteFunc(fixes, func(f string) bool { return strings.HasSuffix(idle.Fix, f) })
 				fixes = append(fixes, idle.Fix)
 			}
 		}

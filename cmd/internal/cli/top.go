@@ -166,17 +166,17 @@ func lacksNames(c api.TenantClass) bool {
 func (p *page) tenantTable(c *api.TenantClass) {
 	load := "not overloaded"
 	if c.Part > 0 {
-		load = "overloaded: a tenant of weight 1 gets " + rate(c.Part, c.Unit)
+		load = "overloaded: a tenant of weight 1 gets " + c.RateWords(c.Part)
 	}
 	p.line("%s / %s: %s, %s", c.Budget, c.Class, count(c.Known, "tenant", "tenants"), load)
 	var rows [][]string
 	for _, t := range c.Tenants {
 		limit := "-"
 		if t.Limit > 0 {
-			limit = rate(t.Limit, c.Unit)
+			limit = c.RateWords(t.Limit)
 		}
 		rows = append(rows, []string{
-			rate(t.Rate, c.Unit), rate(t.RefusedRate, c.Unit), fmt.Sprint(t.Nodes), number(t.Weight), limit,
+			c.RateWords(t.Rate), c.RateWords(t.RefusedRate), fmt.Sprint(t.Nodes), number(t.Weight), limit,
 			number(float64(t.Total.Requests)), api.AmountWords(t.Total.Used, c.Unit), number(float64(t.Total.Refusals)),
 			cmp.Or(t.Name, t.ID), // last, because a long, wide or right-to-left name would displace what follows
 		})

@@ -84,3 +84,10 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 		p.await(func() string { return p.ask(strings.Fields(args)...) }, "^"+want)
 	}
 }
+
+func TestTenantsRatesAreShownInThePeriodOfTheLimit(t *testing.T) {
+	t.Parallel()
+	p := launch(t, strings.ReplaceAll(fmt.Sprintf(billedNode, t.TempDir()), "00/s", "40/min"))
+	p.await(func() string { return p.ask("top") }, ` 0/min +0/min .* 540/min `)
+	p.await(func() string { return p.ask("explain", "--tenant", "sk-secret") }, `over all nodes is 540/min`)
+}
