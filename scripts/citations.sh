@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 generated='report.md|NOTES.md'
 
 numbered_items() {
-    git grep -nIE '\b([Tt]raps? [0-9]|[Ll]essons? [A-Z]?[0-9]|[Ii]ssue #?[0-9]{1,2}\b|[LEO][0-9]{1,2}\b)' -- ':!*.sum' ':!*.svg' || true
+    git grep -nIE '\b([Tt]raps? [0-9]|[Ll]essons? [A-Z]?[0-9]|[Ii]ssue #?[0-9]{1,2}\b)|(^|[^%[:alnum:]_])[LEO][0-9]{1,2}\b' -- ':!*.sum' ':!*.svg' || true
 }
 
 # anchors FILE...: the link targets that Markdown makes of their headings.
