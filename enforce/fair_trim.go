@@ -29,7 +29,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	}
 	admitted, saved := total-v.admitted.Swap(total), r.tokens-v.tokens.Swap(r.tokens)
 	if lost := r.earned - boundCost(admitted)*unit - saved; r.refused && lost > r.size/256 {
-		r.lost = min(lost, r.size)
+		// Count one burst of the bucket. A round of many would always lose the whole reserve.
+		r.lost = min(lost/int64(max(f.cfg.Burst/l.shape.burst, 1)), r.size)
 	}
 	r.missed = min(boundCost(starved)*unit, r.size/8)
 

@@ -118,6 +118,15 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 	}
 }
 
+func TestBatchesGetTheirPartWhateverATenantMaySave(t *testing.T) {
+	for _, burst := range []string{"1s", "10s", "30s"} {
+		text := file(one, "limit: 100/s, tenants: {fair: true, burst: "+burst+"}", "tenant: {client: true}")
+		if gain := judged(t, text, "window-edges", 1).Gain; gain < 0.95 || gain > 1.05 {
+			t.Errorf("with a burst of %s, batches get %v of what steady requests get", burst, gain)
+		}
+	}
+}
+
 func TestTheExamplesPass(t *testing.T) {
 	compose, err := os.ReadFile("../../docker/subak.yaml")
 	if err != nil {
