@@ -46,10 +46,10 @@ linters:
           list-mode: strict
         enforce:
           files: ["**/enforce/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/keyed]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide]
           list-mode: strict
         leaves:
-          files: ["**/enforce/glob/*.go", "**/enforce/keyed/*.go", "**/internal/textfile/*.go", "!$test"]
+          files: ["**/enforce/glob/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/textfile/*.go", "!$test"]
           allow: [$gostd]
           list-mode: strict
         tlsfiles:

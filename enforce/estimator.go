@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/wide"
+	"github.com/subak-io/subak/enforce/wide"
 )
 
 // EstimatorConfig tunes a demand estimate. The zero value means the defaults.

@@ -3,7 +3,7 @@ package enforce
 import (
 	"sync/atomic"
 
-	"github.com/subak-io/subak/internal/wide"
+	"github.com/subak-io/subak/enforce/wide"
 )
 
 // Tags wrap around at 2^64 and are compared by signed difference.

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/subak-io/subak/internal/wide"
+	"github.com/subak-io/subak/enforce/wide"
 )
 
 const (
