@@ -145,6 +145,10 @@ func (j *judge) reuse(c *scenario.Claim) []evidence.Verdict {
 		held += least
 	}
 	limit := j.limit(k)
+	// What it released after its last sample shows only at the others.
+	for m := first.from; m <= j.bin(b.From+j.news()); m++ {
+		held = min(held, limit-j.others(dead, m))
+	}
 	if held-base < flowLeast*limit {
 		return one(untested(not, "", "%s had borrowed less than %s of the limit", j.list(b.Nodes), percent(flowLeast)))
 	}

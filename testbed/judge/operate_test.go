@@ -28,6 +28,8 @@ func TestWhatADeadNodeBorrowedIsReusedAfterItsLease(t *testing.T) {
 		{"not before", reuse, killed, early, true, "others at most 1,650/s"},
 		{"and soon after", reuse, killed, late, true, "after 3.2s"},
 		{"before", reuse, with(func(r *evidence.Run) { shift(r, iad, fra, 40, 7.5, 9.2) }), early, false, "1,690/s"},
+		{"released with its last row", reuse, with(func(r *evidence.Run) { shift(r, iad, fra, 100, 6.2, 7.2) }), early, true, ""},
+		{"all at once", reuse, with(func(r *evidence.Run) { shift(r, iad, fra, 600, 6.2, 9.2) }), early, false, ""},
 		{"within what demand wanders", reuse, with(func(r *evidence.Run) { shift(r, iad, fra, 30, 7.5, 9.2) }), early, true, ""},
 		{"for an instant, seen at two of them", reuse, with(func(r *evidence.Run) { shift(r, iad, fra, 300, 7.5, 7.6) }), early, true, ""},
 		{"late", reuse, with(func(r *evidence.Run) { shift(r, fra, iad, 400, 9.2, 10.7) }), late, false, "after 4.7s"},
