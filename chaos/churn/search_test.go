@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
@@ -18,7 +19,8 @@ var (
 )
 
 // Whatever fails, the sum holds and no life with a lease is declared dead. Afterwards the
-// running nodes have the whole budget, unless a roster has lost its majority.
+// running nodes have the whole budget, unless a roster has lost its majority. If all members
+// restarted during a change, that takes an operator.
 func TestSearch(t *testing.T) {
 	if testing.Short() {
 		*seeds = 2
@@ -38,7 +40,10 @@ func TestSearch(t *testing.T) {
 			healed++
 		case s.Err() != nil:
 			t.Fatalf("seed %d: %v", seed, s.Err())
-		case !s.majorityLost():
+		case s.majorityLost():
+		case s.allRestartedInAChange() && s.healByForget():
+			t.Logf("seed %d needs subak forget", seed)
+		default:
 			t.Errorf("seed %d does not heal:\n%s", seed, s.world)
 		}
 		epochs, removed = epochs+len(s.Epochs), removed+len(s.declared)
@@ -53,7 +58,8 @@ func TestSearch(t *testing.T) {
 
 type search struct {
 	*world
-	r chaos.Rand
+	r         chaos.Rand
+	restarted map[*engine.Host]ledger.EpochID // the epoch that each last started with
 }
 
 func newSearch(seed uint64) *search {
@@ -74,7 +80,7 @@ func newSearch(seed uint64) *search {
 		_ = w.edit(w.Hosts[0], core.Change{}, func(d *epoch.Document) { d.Auto = rules() })
 		w.Run(time.Second)
 	}
-	return &search{w, r}
+	return &search{w, r, map[*engine.Host]ledger.EpochID{}}
 }
 
 // span is often about a lease, or so short that a change is still under way.
@@ -114,7 +120,11 @@ func (s *search) disturb() {
 		}
 	case 6:
 		h.Kill()
-		s.after(s.span(), func() { h.Start(false) })
+		s.after(s.span(), func() {
+			if h.Start(false); h.Up {
+				s.restarted[h] = h.Core.Epoch().ID
+			}
+		})
 	case 7:
 		s.stall(h)
 	case 8:
@@ -199,4 +209,45 @@ func (s *search) majorityLost() bool {
 		}
 	}
 	return false
+}
+
+func (s *search) members() []*engine.Host {
+	return slices.DeleteFunc(s.running(), func(h *engine.Host) bool { return h.Core.Position() < 0 })
+}
+
+// allRestartedInAChange reports whether no member knows all the rosters that it has adopted
+// since the active one. None of them may then declare a life dead.
+func (s *search) allRestartedInAChange() bool {
+	return !slices.ContainsFunc(s.members(), func(h *engine.Host) bool { return !h.Core.Active().Less(s.restarted[h]) })
+}
+
+// healByForget does what the status tells the operator.
+func (s *search) healByForget() bool {
+	h, dead := s.members()[0], map[string]uint64{}
+	for _, id := range h.Ledger.Concerned() {
+		if name := h.Core.NodeName(id); slices.Contains(h.Core.Membership(h.Reading()).NeedForget, name) {
+			dead[name] = h.Ledger.HighestOf(id)
+		}
+	}
+	h.CheckExpiry()
+	_, err := h.Core.Apply(h.Reading(), h.WallMillis(), core.Change{Forget: dead})
+	h.Turn(h.Reading(), true)
+	return err == nil && s.runUntil(80*time.Second, s.settled)
+}
+
+func TestAfterAllRestartedInAChangeTheStatusSaysWhomToForget(t *testing.T) {
+	s := &search{world: newWorld(setup(1, 3))}
+	s.expect(t, "start", 5*time.Second, s.settled)
+	s.Hosts[2].Kill()
+	if err := s.edit(s.Hosts[0], core.Change{}, setLimit(limit/2)); err != nil {
+		t.Fatal(err)
+	}
+	for _, h := range s.running() {
+		s.Run(time.Second)
+		h.Kill()
+		h.Start(false)
+	}
+	if s.Run(2 * removeAfter); s.settled() || !s.healByForget() {
+		t.Fatalf("want a roster that is stuck until subak forget (violation: %v):\n%s", s.Err(), s.world)
+	}
 }

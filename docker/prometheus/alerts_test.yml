@@ -150,8 +150,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, pop: sin}
             exp_annotations:
-              summary: "sin hears too few members for nodes to join or leave"
-              description: "If other nodes hear a majority, this one is cut off: check its network. If none does, subak status says what to do."
+              summary: "sin reports that no node can join or leave"
+              description: "If no other node reports this, it is cut off: check its network. Otherwise subak status says what to do."
       - eval_time: 11m
         alertname: SubakTakenOver
         exp_alerts:

@@ -10,6 +10,8 @@ type Membership struct {
 	Leaving     []string `json:"leaving,omitempty"`
 	// Majority says that this node hears enough members for the roster to change.
 	Majority bool `json:"majority"`
+	// NeedForget names dead members that block the roster until an operator removes them.
+	NeedForget []string `json:"need_forget,omitempty"`
 	// Fenced says that this node admits nothing, because it may have been removed.
 	Fenced      bool `json:"fenced"`
 	FencedTotal int  `json:"fenced_total"`

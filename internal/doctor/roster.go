@@ -59,6 +59,8 @@ func (x *examination) checkMembership(s *api.Status) {
 	case m == nil:
 	case !m.Majority:
 		x.fail("roster", "repair the network if they are running; subak status says what to do if they are gone", "half of the %d members or more are not heard, so no node can join or leave", m.Nodes)
+	case m.NeedForget != nil:
+		x.fail("roster", "run the subak forget that subak status prints", "the members cannot remove a silent node, so no node can join or leave")
 	case m.Nodes < 3:
 		x.warn("roster", "run at least three nodes", "a roster of %d cannot remove a crashed node, and none could join after that", m.Nodes)
 	case m.RemoveAfter == 0:

@@ -40,6 +40,10 @@ func (n *Node) describeMembership(now int64, s *api.Status) {
 	if !m.Majority && s.Uptime > 2*n.liveFor().Seconds() {
 		m.Words = append(m.Words, "half of the members or more are not heard here, and no node can join or leave without them. "+lostMajority)
 	}
+	if m.NeedForget = state.NeedForget; m.NeedForget != nil {
+		m.Words = append(m.Words, "all members restarted during a change, so they cannot remove silent nodes by themselves. "+
+			"If permanently gone: subak forget "+strings.Join(m.NeedForget, " "))
+	}
 	s.Membership = m
 
 	// Gossip remembers nodes that have gone for minutes, which says nothing here.

@@ -18,7 +18,7 @@ func newTakeoverDescs() takeoverDescs {
 		portion: desc("portion_rate", "Capacity that this node has taken over from one peer, units per second; absent if none.", "budget", "peer"),
 		roster:  desc("node_roster_members", "Nodes in the roster of the adopted epoch."),
 		joining: desc("node_joining_members", "Nodes that wait to join an automatic roster."),
-		stuck:   desc("node_roster_stuck", "1 if this node hears too few members for an automatic roster to change."),
+		stuck:   desc("node_roster_stuck", "1 if this node hears too few members for an automatic roster to change, or the change needs subak forget."),
 		fenced:  desc("node_fenced_total", "Times this node stopped admitting requests because the members may have removed it."),
 	}
 }
@@ -42,6 +42,6 @@ func (d *takeoverDescs) collect(gauge, count emit, s *api.Status) {
 	m := cmp.Or(s.Membership, &api.Membership{Majority: true})
 	gauge(d.roster, listed)
 	gauge(d.joining, float64(len(m.Joining)))
-	gauge(d.stuck, bit(!m.Majority))
+	gauge(d.stuck, bit(!m.Majority || m.NeedForget != nil))
 	count(d.fenced, float64(m.FencedTotal))
 }

@@ -33,11 +33,12 @@ type Manager struct {
 
 	// rosters are those of all adopted epochs from base on, which is the newest epoch
 	// known to have been activated anywhere.
-	rosters   []roster
-	base      ledger.EpochID
-	baseAt    int64
-	first     ledger.EpochID // this process knows nothing of the epochs adopted before it
-	turningOn bool           // see turnOn
+	rosters    []roster
+	base       ledger.EpochID
+	baseAt     int64
+	undeclared []string       // dead members that no member may declare dead
+	first      ledger.EpochID // this process knows nothing of the epochs adopted before it
+	turningOn  bool           // see turnOn
 
 	life    uint64
 	heardAt map[ledger.NodeID]int64 // when this life sent the newest row that a peer has heard
@@ -87,11 +88,14 @@ type Status struct {
 	Fenced           bool // this node has lost its lease, and has not been heard again
 	Expired          int  // how often it has lost its lease
 	Majority         bool // it hears enough members to remove the others
+	// NeedForget names dead members that only an operator can remove, because all the
+	// others have restarted during the present change.
+	NeedForget []string
 }
 
 // Status returns the present state.
 func (m *Manager) Status(now int64) Status {
-	s := Status{Fenced: m.fenced, Expired: m.expired}
+	s := Status{Fenced: m.fenced, Expired: m.expired, NeedForget: m.undeclared}
 	s.Majority = m.majority(func(id ledger.NodeID) bool { return m.node.Ledger.Live(now, id) })
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, ok := m.noteOf(now, id)

@@ -2,6 +2,7 @@ package member
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -26,13 +27,15 @@ type task struct{ dead, nodes int }
 // changeRoster makes the next epoch if one is due and it is this node's turn. Dead nodes
 // come first, because no other change can complete without them.
 func (m *Manager) changeRoster(now int64) {
-	if m.node.Pos < 0 {
+	if m.undeclared = nil; m.node.Pos < 0 {
 		return
 	}
 	dead := m.dead(now)
 	var nodes []epoch.Node
 	if len(dead) == 0 {
 		nodes = m.wanted(now)
+	} else if m.node.Ledger.MayForce() && !m.mayDeclare() && !m.someMember(now, mayForce) {
+		m.undeclared = slices.Sorted(maps.Keys(dead))
 	}
 	if t := (task{len(dead), len(nodes)}); t != m.task {
 		m.task, m.taskFrom = t, now

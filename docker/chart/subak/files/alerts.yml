@@ -46,8 +46,8 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} hears too few members for nodes to join or leave"
-          description: "If other nodes hear a majority, this one is cut off: check its network. If none does, subak status says what to do."
+          summary: "{{ $labels.pop }} reports that no node can join or leave"
+          description: "If no other node reports this, it is cut off: check its network. Otherwise subak status says what to do."
       # subak status on that node explains the alarm and its fix.
       - alert: SubakAlarm
         expr: budget_node_alarm == 1
