@@ -123,7 +123,7 @@ func (n *Node) serving(l *ledger.Status, join api.JoinState) (bool, string) {
 	case n.diskWords() != "":
 		return true, n.diskWords()
 	case l.Active != l.Epoch:
-		return true, "a change is not confirmed by all nodes yet: serving on the lower of the old and the new share"
+		return true, "a change is not confirmed by all nodes yet: serving on the lower of the old and the new share, or only on loans if this node restarted meanwhile"
 	case n.core.Frozen():
 		return true, "frozen: serving on this node's own part of the limit"
 	case join == api.Alone:

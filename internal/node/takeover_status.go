@@ -89,7 +89,7 @@ func (n *Node) adviseOnAbsence(b *core.Budget, l *ledger.Status, idle *api.Idle)
 		idle.DescribeFromMinority(b.Doc.Unit, time.Now())
 	case minority:
 		idle.Fix = "Start " + few(idle.Nodes) + " again: too few nodes are heard here to remove any"
-	case n.removeAfter() > 0:
+	case n.removeAfter() > 0 && n.core.Membership(n.clock.Now()).NeedForget == nil:
 		idle.Fix = fmt.Sprintf("The members remove a node that most of them have not heard for %v, and use its part about two terms later", n.removeAfter())
 	case b.Doc.TakeoverPPM != nil && *b.Doc.TakeoverPPM < allocator.Whole && idle.Cause.Silent():
 		idle.Fix = fmt.Sprintf("Takeover leaves %g%% of a base to its node. %s", float64(allocator.Whole-*b.Doc.TakeoverPPM)/10_000, idle.Fix)
