@@ -3,6 +3,7 @@ package cost
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"net/http"
 	"slices"
@@ -57,7 +58,22 @@ func text(bytes int) string {
 	return `{"choices":[{"delta":{"content":"` + strings.Repeat("a", bytes) + `"}}],"usage":null}`
 }
 
+// choices returns an answer with 30 tokens of input and n texts of 400 bytes.
+func choices(n, output int, more string) string {
+	list := make([]string, n)
+	for i := range list {
+		list[i] = fmt.Sprintf(`{"index":%d,"text":"%s"}`, i, strings.Repeat("a", 400))
+	}
+	return fmt.Sprintf(`{"choices":[%s],"usage":{"prompt_tokens":30,"completion_tokens":%d}%s}`, strings.Join(list, ","), output, more)
+}
+
+// completion returns one result of llama.cpp's own API.
+func completion(index, input int) string {
+	return fmt.Sprintf(`{"index":%d,"content":"%s","tokens_predicted":90,"tokens_evaluated":%d%s}`, index, strings.Repeat("a", 400), input, timings)
+}
+
 const (
+	timings      = `,"timings":{"predicted_n":90}`
 	chatUsage    = `{"choices":[],"usage":{"prompt_tokens":30,"completion_tokens":12,"total_tokens":42,"prompt_tokens_details":{"cached_tokens":9}}}`
 	messageStart = `{"type":"message_start","message":{"usage":{"input_tokens":25,"cache_creation_input_tokens":5,"cache_read_input_tokens":900,"output_tokens":1}}}`
 	messageText  = `{"type":"content_block_delta","delta":{"type":"text_delta","text":"Hello"}}`
@@ -95,6 +111,10 @@ var answers = []answer{
 	{"audio", Tokens, 200, strings.Repeat(sse(`{"type":"response.audio.delta","delta":"`+strings.Repeat("A", 5000)+`"}`), 2) + sse(chatUsage), true, 42, Measured},
 	{"Groq", Tokens, 200, sse(text(9), `{"x_groq":`+chatUsage+`}`), true, 42, Measured},
 	{"Ollama", Tokens, 200, `{"message":{"content":"a"},"done":false}` + "\n" + `{"done":true,"prompt_eval_count":30,"eval_count":12}`, false, 42, Measured},
+	{"llama.cpp", Tokens, 200, choices(1, 90, timings), true, 120, Measured},
+	{"llama.cpp's own API", Tokens, 200, completion(0, 30), true, 120, Measured},
+	{"several choices", Tokens, 200, choices(3, 90, ""), true, 120, Measured},
+	{"several choices, all counted", Tokens, 200, choices(3, 270, timings), true, 300, Measured},
 	{"Bedrock", Tokens, 200, bedrockUsage, true, 42, Measured},
 	{"Bedrock frames", Tokens, 200, framed(`{"delta":{"text":"a"}}`, strings.Repeat("[", frameMax), `{"a`, bedrockUsage), false, 42, Measured},
 	{"Bedrock chunks", Tokens, 200, framed(chunk(messageText), chunk(`{"amazon-bedrock-invocationMetrics":{"inputTokenCount":30,"outputTokenCount":12}}`)), false, 42, Measured},
@@ -110,6 +130,9 @@ var answers = []answer{
 	{"no usage, a token an event", Tokens, 200, strings.Repeat(sse(text(1)), 200), true, 210, Unreported},
 	{"no input", Tokens, 200, sse(messageText, messageUsage), true, 100, Unreported},
 	{"no output", Tokens, 200, sse(geminiFirst), true, 100, Unreported},
+	{"the usage of one choice", Tokens, 200, choices(3, 90, timings), true, 330, Unreported},
+	{"a usage for each choice", Tokens, 200, sse(choices(2, 90, timings), choices(1, 90, timings), "[DONE]"), true, 330, Unreported},
+	{"a usage for each prompt", Tokens, 200, "[" + completion(0, 2) + "," + completion(1, 2) + "]", true, 210, Unreported},
 	{"only a total", InputTokens, 200, `{"usage":{"total_tokens":42}}`, true, 100, Unreported},
 	{"unknown shape", Tokens, 200, `{"input_tokens":900,"answer":"a"}`, true, 100, Unreported},
 	{"damaged frames", Tokens, 200, strings.Repeat("\x00", 13) + framed(bedrockUsage), true, 100, Unreported},

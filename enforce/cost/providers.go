@@ -14,8 +14,10 @@ const (
 	stepInput // of one of several steps, which add up
 	stepOutput
 	total
-	generated // text
-	quotation // part of an answer that only says how large a prompt is
+	generated    // text
+	choice       // the number of one of the alternative texts
+	choiceOutput // the output tokens of only one of them
+	quotation    // part of an answer that only says how large a prompt is
 	unrelated
 )
 
@@ -26,11 +28,11 @@ func kindOf(path []byte) int {
 		}
 	}
 	const bedrock = ".amazon-bedrock-invocationMetrics"
-	// The lines of each case are OpenAI and Anthropic, then Gemini, then Bedrock and Ollama.
+	// The lines of each case are OpenAI and Anthropic, then Gemini, then Bedrock, Ollama and llama.cpp.
 	switch string(path) {
 	case ".usage.prompt_tokens", ".usage.input_tokens",
 		".usageMetadata.promptTokenCount", ".usage.total_input_tokens",
-		".usage.inputTokens", bedrock + ".inputTokenCount", ".prompt_eval_count":
+		".usage.inputTokens", bedrock + ".inputTokenCount", ".prompt_eval_count", ".tokens_evaluated":
 		return input
 	case ".usage.cache_creation_input_tokens",
 		".usageMetadata.toolUsePromptTokenCount", ".usage.total_tool_use_tokens",
@@ -38,7 +40,7 @@ func kindOf(path []byte) int {
 		return extraInput
 	case ".usage.completion_tokens", ".usage.output_tokens",
 		".usageMetadata.candidatesTokenCount", ".usage.total_output_tokens",
-		".usage.outputTokens", bedrock + ".outputTokenCount", ".eval_count":
+		".usage.outputTokens", bedrock + ".outputTokenCount", ".eval_count", ".tokens_predicted":
 		return output
 	case ".usageMetadata.thoughtsTokenCount", ".usage.total_thought_tokens":
 		return thoughts
@@ -53,8 +55,12 @@ func kindOf(path []byte) int {
 		".delta", ".output.content.text", ".delta.text", ".delta.thinking", ".delta.partial_json", ".content.text",
 		".candidates.content.parts.text",
 		".delta.reasoningContent.text", ".delta.toolUse.input", ".contentBlockDelta.delta.text", ".generation",
-		".message.content", ".message.thinking", ".response", ".thinking":
+		".message.content", ".message.thinking", ".response", ".thinking", ".content":
 		return generated
+	case ".choices.index", ".index":
+		return choice
+	case ".timings.predicted_n":
+		return choiceOutput
 	case ".input_tokens", ".context_management.original_input_tokens",
 		".totalTokens", ".totalBillableCharacters", ".cachedContentTokenCount", ".promptTokensDetails.modality", ".promptTokensDetails.tokenCount",
 		".inputTokens":

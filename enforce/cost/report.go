@@ -27,6 +27,9 @@ type report struct {
 	stale             bool  // some of it came after the last value
 	audioUntil        int64 // the document after the last one with sound
 
+	several   bool  // the answer has more than one choice
+	oneChoice int64 // the highest choiceOutput
+
 	steps            [2]int64 // the sums of stepInput and stepOutput in the document seenIn
 	quotes, saysMore bool     // the answer has a quotation; it has anything else
 }
@@ -54,6 +57,11 @@ func (r *report) found(path, head []byte, size int64) {
 	switch {
 	case kind <= total:
 		r.note(kind, string(head))
+	case kind == choice:
+		r.several = r.several || string(head) != "0"
+	case kind == choiceOutput:
+		n, _ := strconv.ParseInt(string(head), 10, 64)
+		r.oneChoice = max(r.oneChoice, n)
 	case announcesAudio(path, head):
 		r.audioUntil = r.scan.documents + 1
 	case kind == generated:
@@ -108,10 +116,19 @@ func (r *report) note(i int, text string) {
 	r.seen, r.seenIn, r.stale = true, r.scan.documents, false
 }
 
+// partial reports whether the usage covers only one of several choices, as that of llama.cpp
+// does. A client could otherwise get a hundred texts for the price of one.
+func (r *report) partial() bool {
+	return r.several && r.oneChoice > 0 && r.values[output] <= r.oneChoice
+}
+
 // complete reports whether the answer has stated all that the rule measures.
 func (r *report) complete() bool {
 	if !r.seen || !r.rule.Measure.CountsTokens() {
 		return r.seen
+	}
+	if r.partial() {
+		return false
 	}
 	in, out := r.split(0, 0)
 	hasOutput := !r.stale && (out > 0 || r.pieces == 0)
@@ -163,6 +180,9 @@ func (r *report) avoidable() int64 {
 func (r *report) split(inGuess, outGuess int64) (in, out int64) {
 	v := r.values
 	in = cmp.Or(max(v[input]+v[extraInput], v[stepInput]), inGuess)
+	if r.partial() {
+		in = max(in, inGuess)
+	}
 	return in, max(v[output]+v[thoughts], v[stepOutput], v[total]-in, outGuess)
 }
 
