@@ -153,8 +153,9 @@ func changesOf(p policy, remedies []remedy) []change {
 	all := []change{{policy: p}}
 	for i := 0; i < len(all); i++ {
 		for _, r := range remedies {
-			next := change{all[i].policy, append(slices.Clone(all[i].settings), r.setting)}
+			next := all[i]
 			r.apply(&next.policy)
+			next.settings = append(slices.Clone(next.settings), r.advice(next.policy))
 			if !slices.ContainsFunc(all, func(c change) bool { return c.policy == next.policy }) {
 				all = append(all, next)
 			}

@@ -88,16 +88,19 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 			measure.setting, "cost: 10", "cost: 10, max: 100, measure: llm-tokens"},
 		{"impatient-repeats", file(one, plain, "retry_by: off"), fair.setting, plain, shared},
 		{"impatient-repeats", file(one, "limit: 2/s, tenants: {fair: true}", client), penalize.setting, "fair: true", "retry_budget: 200%"},
+		{"impatient-repeats", file(three, "limit: 2/s, tenants: {fair: true}", client), deepen.setting + ": 12s", "2/s", "2/s, burst: 12s"},
+		{"node-hopping", file(three, "limit: 4/s, tenants: {fair: true}", client), deepen.setting + ": 6s", "4/s", "4/s, burst: 6s"},
 		{"inflated-demand", file(one, plain, client), fair.setting, plain, shared},
 		{"inflated-demand", envoy("cost: 1"), identify.setting, "cost: 1", "tenant: team"},
-		{"inflated-demand", file(one, shared+", burst: 10ms", client), deepen.setting, "10ms", "1s"},
+		{"inflated-demand", file(one, shared+", burst: 10ms", client), deepen.setting + ": 1s", "10ms", "1s"},
 		{"node-hopping", file(three, plain+", tenants: {unnamed: together}", client), separate.setting, "together", "separate"},
 		{"node-hopping", file(three, plain, client), fair.setting, plain, shared},
 		{"node-hopping", file(three, plain+", tenants: {fair: true, each: 5/s}", client), unbound.setting, ", each: 5/s", ""},
 		{"node-hopping", file(three, shared+capped, client), uncap.setting, capped, ""},
 		{"lying-over-time", sluggish, fair.setting, plain, shared},
 	} {
-		proved[c.strategy], proved[c.advice] = true, true
+		setting, _, _ := strings.Cut(c.advice, ":")
+		proved[c.strategy], proved[c.advice], proved[setting] = true, true, true
 		t.Run(c.strategy+" "+c.advice, func(t *testing.T) {
 			before := judged(t, c.text, c.strategy, 1)
 			if !before.Over || before.Setting != c.advice {

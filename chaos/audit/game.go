@@ -2,12 +2,14 @@ package audit
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
@@ -35,6 +37,7 @@ type policy struct {
 	retryBudget    config.Percent
 	burst, credits time.Duration
 	budgetBurst    time.Duration // as in the epoch
+	deepBurst      time.Duration // a budgetBurst that leaves room to sort the tenants at every node
 
 	anonymous    bool // an Envoy rule names no tenant
 	unidentified bool // a listener has no tenant field, so only a fair class sees tenants
@@ -78,6 +81,8 @@ func newGame(cfg *config.Config, budget, class int, seed uint64) *game {
 	g.policy.budgetBurst = b.BurstInEpoch()
 	g.policy.cells = len(b.Cells) > 0
 	g.readDoors()
+	deep := float64(enforce.DeepRequests*g.doors.bucketCost*int64(len(g.nodes))) / units(b.Limit.Rate)
+	g.policy.deepBurst = time.Duration(min(math.Ceil(deep), maxBeat)) * time.Second
 	return g.sizedFor(g.policy)
 }
 

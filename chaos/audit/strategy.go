@@ -1,6 +1,9 @@
 package audit
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // behavior is how a client sends. The zero value is honest: one key, one node, a steady rate.
 type behavior struct {
@@ -32,6 +35,14 @@ type remedy struct {
 	apply   func(*policy)
 }
 
+// advice returns the words for a remedy, once it has been applied to p.
+func (r remedy) advice(p policy) string {
+	if r.setting == deepen.setting {
+		return fmt.Sprintf("%s: %v", r.setting, p.budgetBurst)
+	}
+	return r.setting
+}
+
 var (
 	fair     = remedy{"tenants.fair: true", func(p *policy) { p.fair = true }}
 	identify = remedy{"tenant on every Envoy rule", func(p *policy) { p.anonymous = false }}
@@ -45,12 +56,12 @@ var (
 	penalize = remedy{"tenants.retry_budget: 200%", func(p *policy) { p.fair, p.retryBudget = true, 2_000_000 }}
 	forget   = remedy{"tenants.credits: 0s", func(p *policy) { p.credits = 0 }}
 	shorten  = remedy{"tenants.burst: 1s", func(p *policy) { p.burst = time.Second }}
-	deepen   = remedy{"the budget's burst: 1s", func(p *policy) { p.budgetBurst = max(p.budgetBurst, time.Second) }}
+	deepen   = remedy{"the budget's burst", func(p *policy) { p.budgetBurst = max(p.budgetBurst, p.deepBurst) }}
 	unbound  = remedy{"fair tenants without tenants.each", func(p *policy) { p.fair, p.each = true, policy{}.each }}
 	uncap    = remedy{"no cells", func(p *policy) { p.cells = false }}
 
 	againstNames = []remedy{nest, trust, fair, separate}
-	againstFlood = []remedy{identify, fair, separate, deepen, penalize}
+	againstFlood = []remedy{identify, fair, separate, penalize, deepen} // a longer burst also reaches the origin
 	againstTime  = []remedy{identify, fair, forget, shorten, separate}
 )
 
@@ -62,7 +73,7 @@ var strategies = []strategy{
 	{name: "false-priority", tricks: []behavior{{urgent: true}}, remedies: []remedy{trust, identify, fair}},
 	{name: "padded-cost", tricks: []behavior{{pads: true}}, remedies: []remedy{measure, identify, fair}},
 	{name: "impatient-repeats", tricks: []behavior{{repeats: 8}}, remedies: againstFlood},
-	{name: "node-hopping", tricks: []behavior{{hops: true}, {spreads: true}}, remedies: []remedy{identify, fair, separate, unbound, uncap}},
+	{name: "node-hopping", tricks: []behavior{{hops: true}, {spreads: true}}, remedies: []remedy{identify, fair, separate, unbound, uncap, deepen}},
 	{name: "inflated-demand", tricks: []behavior{{inflates: 5}}, remedies: againstFlood},
 	{
 		name: "lying-over-time", honest: behavior{pauses: true}, tricks: []behavior{{pauses: true, pretends: true}},
