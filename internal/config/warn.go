@@ -47,8 +47,9 @@ func (k *checker) warn() {
 	if len(c.Listeners)+len(c.Envoy) == 0 {
 		say("there are no listeners and no doors for Envoy: this node decides nothing and lends all it has")
 	}
+	typical := c.TypicalCosts()
 	for i := range c.Budgets {
-		c.warnBudget(&c.Budgets[i], say)
+		c.warnBudget(&c.Budgets[i], typical[c.Budgets[i].Name], say)
 	}
 	roster := c.Roster()
 	for i := range c.Budgets {
@@ -168,9 +169,12 @@ func describes(m Match) bool {
 	return len(m.Method)+len(m.Network) > 0 || m.Path != "" || m.Host != ""
 }
 
-func (c *Config) warnBudget(b *Budget, say func(string, ...any)) {
+func (c *Config) warnBudget(b *Budget, typicalCost int64, say func(string, ...any)) {
 	if b.Shadow {
 		say("budget %s is in shadow mode: nothing is refused and the origin is not protected", b.Name)
+	}
+	if c.warnSavedUp(b, typicalCost, say) {
+		return
 	}
 	mean := Amount{b.Limit.Rate / allocator.Rate(len(c.Nodes)), b.Limit.Unit}
 	if len(c.Nodes) > 1 && b.Limit.Unit == Requests && over(mean.Rate, c.Gossip.Tick) < 1 {
@@ -180,6 +184,25 @@ func (c *Config) warnBudget(b *Budget, say func(string, ...any)) {
 		}
 		say("budget %s: %v over %d nodes is %v each, under one request per tick of %v; busy nodes work on loans, and each bucket may admit one request more than its share", b.Name, b.Limit, len(c.Nodes), mean, c.Gossip.Tick)
 	}
+}
+
+// warnSavedUp says when the buckets of a budget with charges together hold more than a whole
+// period allows. A provider refuses such a burst.
+func (c *Config) warnSavedUp(b *Budget, typicalCost int64, say func(string, ...any)) bool {
+	if typicalCost == 0 || b.Limit.Period == 0 || b.Burst != 0 {
+		return false
+	}
+	nodes, each := len(c.Nodes), enforce.DeepRequests*typicalCost
+	if c.Nodes.Auto() {
+		nodes = c.Membership.MaxNodes
+	}
+	fit := (over(b.Limit.Rate, b.Limit.Period) + 1) / each // the rate was rounded down
+	if int64(nodes) <= fit {
+		return false
+	}
+	say("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; lower the cost, write a burst, or run fewer nodes",
+		b.Name, enforce.DeepRequests, typicalCost, fit+1, b.Limit)
+	return true
 }
 
 // over is the count of whole units that rate gives in d.
