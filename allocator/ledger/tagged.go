@@ -13,6 +13,7 @@ const (
 	TagWindows
 	TagMembership
 	TagCredits
+	TagTraffic
 
 	tagCount = 16
 )

@@ -103,6 +103,11 @@ type Budget struct {
 	BurstSeconds float64 `json:"burst_seconds"`
 	Mode         string  `json:"mode"`
 	Shadow       bool    `json:"shadow"`
+	// PeriodSeconds is the time that the limit was written for, such as 60, or 0 for a second.
+	// It is for display: all rates here are per second.
+	PeriodSeconds int64 `json:"period_s,omitempty"`
+	// Refills says that demand follows the nodes' buckets instead of their traffic.
+	Refills bool `json:"refills,omitempty"`
 	// This node's own figures.
 	Base    float64 `json:"base"`
 	Ceiling float64 `json:"ceiling"`
@@ -116,8 +121,8 @@ type Budget struct {
 	Classes   []Class    `json:"classes"` // this node
 	Cells     []Location `json:"cells"`   // every roster node
 	Loans     []Loan     `json:"loans"`
-	// The rates that the live nodes admit and refuse: counted on this node, estimated from
-	// demand and targets for the others. In shadow mode both reach the backend.
+	// The rates that the live nodes admit and refuse: counted on this node, and for the others
+	// estimated from demand and targets unless they report them. In shadow mode both reach the backend.
 	SumAdmitted float64 `json:"sum_admitted"`
 	SumRefused  float64 `json:"sum_refused"`
 	// RefusesMore marks SumRefused as a lower bound: a peer gets more repeats than it can
@@ -131,6 +136,9 @@ type Budget struct {
 	Takeover *Takeover `json:"takeover,omitempty"`
 }
 
+// ShownUnit returns the unit for [RateWords].
+func (b *Budget) ShownUnit() string { return InPeriod(b.Unit, b.PeriodSeconds) }
+
 // Class is one class of one budget on this node.
 type Class struct {
 	Name         string  `json:"name"`
@@ -142,7 +150,7 @@ type Class struct {
 	Admitted     uint64  `json:"admitted_total"`
 	Refused      uint64  `json:"refused_total"`
 	Borrowed     uint64  `json:"borrowed_total"` // admitted on another class's unused tokens
-	RefusedRate  float64 `json:"refused_rate"`   // over the last second or two
+	RefusedRate  float64 `json:"refused_rate"`   // over the last second or two; longer in a slow budget
 	AdmittedRate float64 `json:"admitted_rate"`  // likewise
 }
 
@@ -154,7 +162,7 @@ type Location struct {
 	Share   float64   `json:"share"`   // ceiling - lent + borrowed, by the rows seen
 	Demand  []float64 `json:"demand"`
 	Target  []float64 `json:"target"`
-	Refused []float64 `json:"refused"` // counted on this node; for peers, demand plus repeats minus share
+	Refused []float64 `json:"refused"` // counted; for peers that do not report it, demand plus repeats minus share
 }
 
 // Loan is one loan seen in the rows.

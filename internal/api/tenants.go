@@ -26,7 +26,7 @@ type TenantClass struct {
 	Budget string `json:"budget"`
 	Class  string `json:"class"`
 	Unit   string `json:"unit"`
-	// PeriodSeconds is the time that a slow limit was written for, such as 60. It is for display.
+	// PeriodSeconds is as in [Budget].
 	PeriodSeconds int64 `json:"period_s,omitempty"`
 	// Part is what a busy tenant of weight 1 gets over all nodes; 0 while all demand is met.
 	Part    float64  `json:"part"`
@@ -116,8 +116,5 @@ func AmountWords(n int64, unit string) string {
 
 // RateWords writes a rate per second in the period of the class's limit.
 func (c *TenantClass) RateWords(x float64) string {
-	if per, ok := map[int64]string{60: "/min", 3600: "/h", 86400: "/day"}[c.PeriodSeconds]; ok {
-		return strings.Replace(RateWords(x*float64(c.PeriodSeconds), c.Unit), "/s", per, 1)
-	}
-	return RateWords(x, c.Unit)
+	return RateWords(x, InPeriod(c.Unit, c.PeriodSeconds))
 }

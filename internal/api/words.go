@@ -10,17 +10,40 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// RateWords writes a rate in a budget's unit to about four digits.
+// periodNames are the periods in which rates are shown, by their length in seconds.
+var periodNames = map[int64]string{60: "/min", 3600: "/h", 86400: "/day"}
+
+// InPeriod returns the unit in which people read the rates of a limit that was written for
+// that many seconds: " tokens/s" and 60 give " tokens/min".
+func InPeriod(unit string, seconds int64) string {
+	if per, ok := periodNames[seconds]; ok {
+		return strings.TrimSuffix(unit, "/s") + per
+	}
+	return unit
+}
+
+// PerPeriod converts a rate per second to a unit from [InPeriod].
+func PerPeriod(x float64, unit string) float64 {
+	for seconds, per := range periodNames {
+		if strings.HasSuffix(unit, per) {
+			return x * float64(seconds)
+		}
+	}
+	return x
+}
+
+// RateWords writes a rate per second in a budget's unit, or in one from [InPeriod], to about
+// four digits.
 func RateWords(x float64, unit string) string {
-	switch {
+	switch x = PerPeriod(x, unit); {
 	case math.IsNaN(x) || math.IsInf(x, 0):
 		return "?"
 	case x < 0:
 		return "-"
-	case unit == "B/s" && x >= 1:
+	case strings.HasPrefix(unit, "B/") && x >= 1:
 		return humanize.SIWithDigits(x, 2, unit)
-	case unit == "B/s":
-		return NumberWords(x) + " B/s"
+	case strings.HasPrefix(unit, "B/"):
+		return NumberWords(x) + " " + unit
 	}
 	return NumberWords(x) + cmp.Or(unit, "/s")
 }

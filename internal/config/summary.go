@@ -26,14 +26,15 @@ type NodeSummary struct {
 
 // BudgetSummary is one budget with each node's base.
 type BudgetSummary struct {
-	Name         string         `json:"name"`
-	Unit         string         `json:"unit"`
-	Limit        float64        `json:"limit"`
-	BurstSeconds float64        `json:"burst_seconds"`
-	Mode         string         `json:"mode"`
-	Classes      []ClassSummary `json:"classes"`
-	Bases        []float64      `json:"bases"`  // in the order of Nodes
-	Unused       float64        `json:"unused"` // capacity above all caps
+	Name          string         `json:"name"`
+	Unit          string         `json:"unit"`
+	Limit         float64        `json:"limit"`
+	BurstSeconds  float64        `json:"burst_seconds"`
+	PeriodSeconds int64          `json:"period_s,omitempty"` // that the limit was written for; rates are per second
+	Mode          string         `json:"mode"`
+	Classes       []ClassSummary `json:"classes"`
+	Bases         []float64      `json:"bases"`  // in the order of Nodes
+	Unused        float64        `json:"unused"` // capacity above all caps
 }
 
 // ClassSummary is one class.
@@ -75,7 +76,7 @@ func (c *Config) Summary() *Summary {
 func (b *Budget) summary(spec *allocator.Spec) BudgetSummary {
 	s := BudgetSummary{
 		Name: b.Name, Unit: string(b.Limit.Unit), Limit: units(b.Limit.Rate),
-		BurstSeconds: b.BurstInForce().Seconds(), Mode: string(b.Mode),
+		BurstSeconds: b.BurstInForce().Seconds(), PeriodSeconds: int64(b.Limit.Period.Seconds()), Mode: string(b.Mode),
 	}
 	a, err := allocator.New(*spec)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/credits"
+	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/tenants"
 	"github.com/subak-io/subak/internal/epoch"
 )
@@ -32,6 +33,7 @@ func (c *Core) openUsage() {
 	c.credits = credits.New(c.node, c.shares)
 	c.node.Attach(ledger.TagCredits, c.credits.AppendPart)
 	c.node.Attach(ledger.TagTenants, c.tenants.AppendPart)
+	c.node.Attach(ledger.TagTraffic, c.shares.AppendTraffic)
 	c.node.Attach(ledger.TagWindows, c.allowances.AppendPart)
 }
 
@@ -86,6 +88,11 @@ func (c *Core) CloseUsage(now int64) {
 
 // Tenants is [tenants.Tracker.Classes].
 func (c *Core) Tenants() []tenants.Class { return c.tenants.Classes() }
+
+// PeerTraffic is [share.Set.PeerTraffic].
+func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
+	return c.shares.PeerTraffic(id, b, class)
+}
 
 // Allowances is [allowance.Book.Status].
 func (c *Core) Allowances(now int64) []allowance.Status { return c.allowances.Status(now) }

@@ -45,7 +45,7 @@ func (n *Node) explain(now int64, budgetName, class, node string) (api.Explanati
 		Repeats: units(x.ForRepeats), Tenants: units(x.ForTenants), Credits: units(x.Credits),
 		Budget: budgetName, Class: class, Node: c.NodeName(c.Epoch().Roster[i].ID),
 		Demand: units(x.Demand), Base: units(x.Base), Kept: units(x.Kept), Level1: units(x.InClass), Borrowed: sumOf(x.Borrowed) + sumOf(x.Seized),
-		Lent: units(x.GivenInClass) + sumOf(x.Lent), Headroom: units(x.Headroom + x.Insurance), Target: units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(units(r), b.Doc.Unit) }),
+		Lent: units(x.GivenInClass) + sumOf(x.Lent), Headroom: units(x.Headroom + x.Insurance), Target: units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(units(r), shownUnit(b)) }),
 	}
 	if i == c.Position() {
 		shares := make([]allocator.Rate, b.Classes())
@@ -63,9 +63,12 @@ func (n *Node) explain(now int64, budgetName, class, node string) (api.Explanati
 	case b.View.Live[i] && b.View.Ceilings[i] == 0 && !n.lacksVotes(&ledger.MemberStatus{Node: c.Epoch().Roster[i].ID, Self: i == c.Position()}):
 		e.Words = append(e.Words, e.Node+" shares no capacity: it is frozen, or was restarted and has no base yet. What it enforces by itself does not show here.")
 	}
+	if b.Refills() {
+		e.Words = append(e.Words, "Its demand follows its bucket, not its traffic: at least its base until the bucket is full, and then next to nothing.")
+	}
 	if to := b.ShedTo(); to > 0 {
 		e.Words = append(e.Words, fmt.Sprintf("The healthy backends can take only %s, so %s enforces at most %s over all classes.",
-			api.RateWords(units(to), b.Doc.Unit), e.Node, api.RateWords(units(b.ShedTarget(i)), b.Doc.Unit)))
+			api.RateWords(units(to), shownUnit(b)), e.Node, api.RateWords(units(b.ShedTarget(i)), shownUnit(b))))
 	}
 	if !b.View.Live[i] {
 		e.Words = append(e.Words, e.Node+" is not live, so its demand is unknown and the figures above are zero.")

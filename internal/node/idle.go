@@ -112,7 +112,7 @@ func (n *Node) idle(b *core.Budget, l *ledger.Status) (list []api.Idle) {
 		if list[i].Cause == api.CauseChange && len(n.awaited) > 0 {
 			list[i].Nodes = n.awaited
 		}
-		list[i].Describe(b.Doc.Unit, time.Now())
+		list[i].Describe(shownUnit(b), time.Now())
 		n.adviseOnAbsence(b, l, &list[i])
 	}
 	slices.SortStableFunc(list, func(a, b api.Idle) int { return cmp.Compare(b.Rate, a.Rate) })

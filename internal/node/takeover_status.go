@@ -38,7 +38,7 @@ func (n *Node) takeoverStatus(now int64, b *core.Budget) *api.Takeover {
 	for _, p := range led.Portions(now, b.Index) {
 		t.Portions = append(t.Portions, api.Portion{From: n.core.NodeName(p.From), To: n.core.NodeName(p.To), Amount: units(p.Amount)})
 	}
-	t.Describe(b.Doc.Unit)
+	t.Describe(shownUnit(b))
 	return t
 }
 
@@ -50,7 +50,7 @@ func (n *Node) takeoverWords(now int64, b *core.Budget, i int) (words []string) 
 	}
 	if has, base := b.View.Ceilings[i], e.Budgets[b.Index].Base[i]; len(t.Words) > 0 && has > 0 && has != base {
 		words = append(words, fmt.Sprintf("The base above includes takeover: over all classes, %s has %s instead of its configured %s.",
-			n.core.NodeName(e.Roster[i].ID), api.RateWords(units(has), b.Doc.Unit), api.RateWords(units(base), b.Doc.Unit)))
+			n.core.NodeName(e.Roster[i].ID), api.RateWords(units(has), shownUnit(b)), api.RateWords(units(base), shownUnit(b))))
 	}
 	for _, w := range t.Words {
 		words = append(words, w+".")
@@ -86,7 +86,7 @@ func (n *Node) adviseOnAbsence(b *core.Budget, l *ledger.Status, idle *api.Idle)
 	switch minority := n.inMinority(l); {
 	case !idle.Cause.Silent() && idle.Cause != api.CauseStopped:
 	case minority && idle.Cause.Silent():
-		idle.DescribeFromMinority(b.Doc.Unit, time.Now())
+		idle.DescribeFromMinority(shownUnit(b), time.Now())
 	case minority:
 		idle.Fix = "Start " + few(idle.Nodes) + " again: too few nodes are heard here to remove any"
 	case n.removeAfter() > 0 && n.core.Membership(n.clock.Now()).NeedForget == nil:

@@ -80,6 +80,7 @@ func TestDashboard(t *testing.T) {
 		{"freeze asks first and shows", testFreezeAsksFirstAndShows},
 		{"trouble is reported", testTroubleIsReported},
 		{"tenants are listed and explained", testTenantsAreListedAndExplained},
+		{"a limit per minute is shown per minute", testALimitPerMinuteIsShownPerMinute},
 		{"notices are in the words of the node", testNoticesAreInTheWordsOfTheNode},
 		{"it works under a path behind nginx", testTheDashboardWorksUnderAPathBehindNginx},
 		{"a change under way is reported", testAChangeUnderWayIsReported},
@@ -267,6 +268,16 @@ func testManyNodesAndBudgetsStayUsable(t *testing.T, chromium context.Context) {
 	b.quiet()
 }
 
+func testALimitPerMinuteIsShownPerMinute(t *testing.T, chromium context.Context) {
+	b, _ := stage(t, chromium, fiveCities(), Config{}, func(s *api.Status) { s.Budgets[0].PeriodSeconds = 60 })
+	b.open()
+	b.reads("#verdict-line", "limit 1,200,000/min")
+	b.reads("#plot", "per minute")
+	b.reads("#plot", "1M")
+	b.wait(`!/\d\/s\b/.test(document.querySelector('#main').textContent)`)
+	b.quiet()
+}
+
 func testFiguresReadWell(t *testing.T, chromium context.Context) {
 	b, _ := stage(t, chromium, fiveCities(), Config{}, nil)
 	b.open()
@@ -276,6 +287,11 @@ func testFiguresReadWell(t *testing.T, chromium context.Context) {
 		{`rate(5242880, 'B/s')`, "5.24\u00a0MB/s"},
 		{`shortRate(18000, '/s')`, "18.0k/s"},
 		{`shortRate(12, 'B/s')`, "12\u00a0B/s"},
+		{`rate(1000, shownUnit({ unit: ' tokens/s', period_s: 60 }))`, "60,000 tokens/min"},
+		{`rate(1000, shownUnit({ unit: 'B/s', period_s: 3600 }))`, "3.60\u00a0MB/h"},
+		{`rate(10, shownUnit({ unit: '/s', period_s: 10 }))`, "10/s"},
+		{`shortRate(1000, ' tokens/min')`, "60.0k/min"},
+		{`axisTitle(' tokens/min')`, "tokens per minute"}, {`axisTitle('/s')`, "per second"},
 		{`short(0)`, "0"}, {`short(0.01)`, "<0.1"}, {`short(3.14159)`, "3.1"}, {`short(999.4)`, "999"}, {`short(999.6)`, "1.00k"},
 		{`short(999600)`, "1.00M"}, {`short(-1500)`, "\u22121.50k"}, {`short(NaN)`, "?"},
 		{`trim(20000)`, "20k"}, {`trim(2500)`, "2.5k"}, {`trim(100)`, "100"},
@@ -284,7 +300,7 @@ func testFiguresReadWell(t *testing.T, chromium context.Context) {
 		{`ticks(26500, 4).join()`, "0,10000,20000,30000"}, {`ticks(0, 4).join()`, "0,1"}, {`ticks(0.3, 4).join()`, "0,0.1,0.2,0.3"},
 		{`names(['a', 'b', 'c', 'd', 'e', 'f'])`, "a, b, c, d and 2 more"},
 	} {
-		got := evaluate[string](b, `import('/ui/format.js').then(({ rate, shortRate, short, trim, span, name, names, ticks }) => `+c.call+`)`)
+		got := evaluate[string](b, `import('/ui/format.js').then(({ axisTitle, rate, shortRate, shownUnit, short, trim, span, name, names, ticks }) => `+c.call+`)`)
 		if got != c.want {
 			t.Errorf("%s = %q, want %q", c.call, got, c.want)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -107,7 +108,7 @@ func rosterPart(p *page, s *config.Summary) {
 		}
 		row := []string{name, fmt.Sprint(n.Weight)}
 		for _, b := range s.Budgets {
-			row = append(row, rate(b.Bases[i], b.Unit))
+			row = append(row, rate(b.Bases[i], api.InPeriod(b.Unit, b.PeriodSeconds)))
 		}
 		rows = append(rows, row)
 	}
@@ -118,11 +119,12 @@ func summaryPart(p *page, s *config.Summary) {
 	p.line("")
 	rosterPart(p, s)
 	for _, b := range s.Budgets {
+		unit := api.InPeriod(b.Unit, b.PeriodSeconds)
 		p.line("")
-		p.line("budget %s: %s, burst %s, %s", b.Name, rate(b.Limit, b.Unit), span(b.BurstSeconds), b.Mode)
+		p.line("budget %s: %s, burst %s, %s", b.Name, rate(b.Limit, unit), span(b.BurstSeconds), b.Mode)
 		var rows [][]string
 		for _, c := range b.Classes {
-			rows = append(rows, []string{c.Name, rate(c.Reservation, b.Unit), percent(c.Reservation, b.Limit), c.Level1, c.Lend, c.Borrow})
+			rows = append(rows, []string{c.Name, rate(c.Reservation, unit), percent(c.Reservation, b.Limit), c.Level1, c.Lend, c.Borrow})
 		}
 		p.table("  ", []string{"CLASS", ">RESERVED", ">OF LIMIT", "LEVEL1", ">LENDS", ">BORROWS"}, rows)
 	}

@@ -91,7 +91,7 @@ func classOf(ctx context.Context, c *api.Client, budget, named string) (string, 
 func unitOf(s *api.Status, budget string) string {
 	for i := range s.Budgets {
 		if s.Budgets[i].Name == budget && s.Budgets[i].Unit != "" {
-			return s.Budgets[i].Unit
+			return s.Budgets[i].ShownUnit()
 		}
 	}
 	return "/s"
@@ -121,7 +121,7 @@ func explainPage(e *api.Explanation, unit string) *page {
 		{"lends", "to other classes and nodes", e.Lent, false},
 		{"enforces", "now; lags the target while loans change", e.Share, e.Share >= 0},
 	} {
-		if row.always || row.value >= 0.001 { // smaller values are rounding errors
+		if row.always || api.PerPeriod(row.value, unit) >= 0.001 { // smaller values are rounding errors
 			rows = append(rows, []string{row.label, rate(row.value, unit), row.note})
 		}
 	}

@@ -190,7 +190,7 @@ func keptWords(s *api.Status) []string {
 	var kept, over, words []string
 	for i := range s.Budgets {
 		b := &s.Budgets[i]
-		sum := fmt.Sprintf("%s %s of %s", b.Name, rate(b.SumShare, b.Unit), rate(b.Limit, b.Unit))
+		sum := fmt.Sprintf("%s %s of %s", b.Name, rate(b.SumShare, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
 		if exceeds(b) {
 			over = append(over, sum)
 		} else {
@@ -309,39 +309,42 @@ func frozenWords(s *api.Status) string {
 
 // budgetPart writes one budget as this node sees it.
 func budgetPart(p *page, b *api.Budget) {
-	notes, refused := cmp.Or(b.Mode, "unknown mode"), "refused"
+	unit, notes, refused := b.ShownUnit(), cmp.Or(b.Mode, "unknown mode"), "refused"
 	if b.Shadow {
 		notes += ", SHADOW: refuses nothing"
 		refused = "over the limit but let through"
 	}
-	p.line("BUDGET %s: %s, burst %s, %s", b.Name, rate(b.Limit, b.Unit), span(b.BurstSeconds), notes)
+	p.line("BUDGET %s: %s, burst %s, %s", b.Name, rate(b.Limit, unit), span(b.BurstSeconds), notes)
 	if b.RefusesMore {
 		refused = "or more " + refused + " (ask the busy nodes for exact figures)"
 	}
-	if b.SumAdmitted+b.SumRefused >= 0.01 { // estimates decay slowly towards 0
-		p.line("  traffic     about %s admitted, %s %s", rate(b.SumAdmitted, b.Unit), rate(b.SumRefused, b.Unit), refused)
+	if api.PerPeriod(b.SumAdmitted+b.SumRefused, unit) >= 0.01 { // estimates decay slowly towards 0
+		p.line("  traffic     about %s admitted, %s %s", rate(b.SumAdmitted, unit), rate(b.SumRefused, unit), refused)
 	}
-	p.line("  live nodes  enforce %s (%s), demand %s%s", rate(b.SumShare, b.Unit), percent(b.SumShare, b.Limit), rate(b.SumDemand, b.Unit), repeatWords(b))
-	p.line("  this node   enforces %s = base in force %s%s", rate(b.Share, b.Unit), rate(b.Ceiling, b.Unit), loanWords(b))
+	p.line("  live nodes  enforce %s (%s), demand %s%s", rate(b.SumShare, unit), percent(b.SumShare, b.Limit), rate(b.SumDemand, unit), demandWords(b))
+	p.line("  this node   enforces %s = base in force %s%s", rate(b.Share, unit), rate(b.Ceiling, unit), loanWords(b))
 	takeoverPart(p, b)
 	if b.ShedTo > 0 {
-		p.line("  shedding    all shares are lowered, because the healthy backends can take only %s", rate(b.ShedTo, b.Unit))
+		p.line("  shedding    all shares are lowered, because the healthy backends can take only %s", rate(b.ShedTo, unit))
 	}
 	var rows [][]string
 	for i := range b.Classes {
 		c := &b.Classes[i]
-		refusing := rate(c.RefusedRate, b.Unit)
-		if math.Round(c.RefusedRate*1000) == 0 {
+		refusing := rate(c.RefusedRate, unit)
+		if math.Round(api.PerPeriod(c.RefusedRate, unit)*1000) == 0 {
 			refusing = "-"
 		}
-		rows = append(rows, []string{c.Name, rate(c.Reservation, b.Unit), rate(c.Demand, b.Unit), rate(c.Target, b.Unit), rate(c.Share, b.Unit), refusing,
+		rows = append(rows, []string{c.Name, rate(c.Reservation, unit), rate(c.Demand, unit), rate(c.Target, unit), rate(c.Share, unit), refusing,
 			number(float64(c.Admitted)), number(float64(c.Refused))})
 	}
 	p.table("  ", []string{"CLASS HERE", ">RESERVED OF ALL", ">DEMAND", ">TARGET", ">SHARE", ">REFUSING", ">ADMITTED", ">REFUSED"}, rows)
 }
 
-// repeatWords explains a demand that is far below the traffic.
-func repeatWords(b *api.Budget) string {
+// demandWords explains a demand that is far from the traffic.
+func demandWords(b *api.Budget) string {
+	if b.Refills {
+		return " to refill their buckets"
+	}
 	if b.SumRefused > 0 && b.SumAdmitted+b.SumRefused > 1.5*b.SumDemand {
 		return ", not counting repeats and requests over a tenant's limit"
 	}
@@ -351,13 +354,13 @@ func repeatWords(b *api.Budget) string {
 func loanWords(b *api.Budget) string {
 	words := ""
 	if b.Lent > 0 {
-		words += " - lent " + rate(b.Lent, b.Unit)
+		words += " - lent " + rate(b.Lent, b.ShownUnit())
 	}
 	if b.Borrow > 0 {
-		words += " + borrowed " + rate(b.Borrow, b.Unit)
+		words += " + borrowed " + rate(b.Borrow, b.ShownUnit())
 	}
 	if b.Ceiling < b.Base*0.999 || b.Takeover != nil && b.Takeover.Taken > 0 {
-		words += fmt.Sprintf("; configured base %s", rate(b.Base, b.Unit))
+		words += fmt.Sprintf("; configured base %s", rate(b.Base, b.ShownUnit()))
 	}
 	return words
 }

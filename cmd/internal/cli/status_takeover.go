@@ -23,7 +23,7 @@ func takeoverPart(p *page, b *api.Budget) {
 	if t == nil {
 		return
 	}
-	keeps, tie := rate(t.Hard, b.Unit)+" when cut off", ""
+	keeps, tie := rate(t.Hard, b.ShownUnit())+" when cut off", ""
 	if t.HardFor > 0 && t.Hard > 0 {
 		keeps += ", and nothing after " + span(t.HardFor)
 	}

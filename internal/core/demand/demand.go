@@ -80,7 +80,7 @@ func (m *Meter) Fresh(k int) allocator.Rate { return m.classes[k].freshRate }
 func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt, lending bool) (jumped, busy bool) {
 	m.counts, m.before = m.before, m.counts
 	l.Counts(m.counts)
-	m.recent.note(now, m.counts)
+	m.recent.note(now, m.counts, m.cfg.Pace)
 	span := m.claimSpan(cluster)
 	refills := m.refillsAmong(cluster)
 	for k, c := range m.classes {

@@ -14,22 +14,25 @@ import (
 // written for: a minute, an hour, a day. The period is not in the epoch, whose hash
 // must be the same for 600/min and 10/s. See docs/demand.md.
 type Pace struct {
-	Burst time.Duration // a bucket's size, as time at its rate
+	Burst  time.Duration // a bucket's size, as time at its rate
+	Period time.Duration // 0 for a second
 	// The rest is 0 unless the budget is slow: a node earns few requests a second.
 	interval time.Duration  // between two readings of the slow estimate
 	busy     allocator.Rate // from here on the fast estimate has enough to go by
 	claim    time.Duration  // how long a node claims its base after a refusal
 	refusing time.Duration  // how long it reports a refusal; 0 if the burst is configured
+	recent   time.Duration  // the shortest time over which traffic is shown
 	refills  bool           // see refill.go
 	fair     bool           // it refills while some node refuses
 	enough   int64          // units at which a fair bucket counts as full: it can keep them at any rate
 }
 
 const (
-	slowBelow     = 5  // requests a second at an average node
-	slowMemory    = 30 // intervals
-	claimRequests = 4  // claim is the time in which an average node earns these
-	pauseRequests = 16 // refusing is the time in which the cluster earns these
+	slowBelow      = 5  // requests a second at an average node
+	slowMemory     = 30 // intervals
+	claimRequests  = 4  // claim is the time in which an average node earns these
+	recentRequests = 24 // recent is the time in which the cluster earns these
+	pauseRequests  = 16 // refusing is the time in which the cluster earns these
 )
 
 func (p Pace) slow() bool { return p.interval > 0 }
@@ -40,6 +43,7 @@ func PaceOf(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 	if period <= time.Second {
 		return p
 	}
+	p.Period = period
 	// earn is the time in which the cluster earns n requests, at most the period.
 	earn := func(n int) time.Duration {
 		hi, lo := bits.Mul64(uint64(largest)*uint64(allocator.Unit), uint64(n)*uint64(time.Second))
@@ -54,7 +58,7 @@ func PaceOf(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 		p.Burst = enforce.DefaultBurstFor(period)
 	}
 	if each := earn(len(doc.Spec.Weights)); each > time.Second/slowBelow {
-		p.interval, p.claim = each/2, claimRequests*each
+		p.interval, p.claim, p.recent = each/2, claimRequests*each, earn(recentRequests)
 		p.busy = slowBelow * allocator.Rate(largest) * allocator.Unit
 		if byDefault {
 			p.refusing = max(earn(pauseRequests), time.Second)

@@ -7,11 +7,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// recentSpan is the shortest window of a recent rate. The longest is twice that.
-const recentSpan = int64(time.Second)
-
 // recent measures how fast counters have grown, for display only. The rate is taken
-// since the older of two readings; the newer one replaces it after recentSpan.
+// since the older of two readings; the newer one replaces it after a second, or after the
+// pace's longer span.
 type recent struct{ older, newer reading }
 
 type reading struct {
@@ -25,8 +23,8 @@ func newRecent(classes int, now int64) recent {
 }
 
 // note takes a reading if the last one is old enough.
-func (r *recent) note(now int64, counts []enforce.Counts) {
-	if now-r.newer.at < recentSpan {
+func (r *recent) note(now int64, counts []enforce.Counts, p Pace) {
+	if now-r.newer.at < int64(max(p.recent, time.Second)) {
 		return
 	}
 	r.older, r.newer = r.newer, r.older
@@ -51,8 +49,16 @@ func (m *Meter) Admitted(now int64, k int, counts []enforce.Counts) allocator.Ra
 	return m.recent.rate(now, counts[k].Admitted-m.recent.older.counts[k].Admitted)
 }
 
+// Traffic is the recent rates of one class at one node.
+type Traffic struct{ Admitted, Refused allocator.Rate }
+
+// Traffic returns the rates of class k as of the last Read.
+func (m *Meter) Traffic(now int64, k int) Traffic {
+	return Traffic{m.Admitted(now, k, m.counts), m.Refused(now, k, m.counts)}
+}
+
 // rate turns what a counter has grown by since the older reading into a rate.
 func (r *recent) rate(now, grown int64) allocator.Rate {
-	seconds := float64(max(now-r.older.at, recentSpan)) / float64(time.Second)
+	seconds := float64(max(now-r.older.at, int64(time.Second))) / float64(time.Second)
 	return allocator.Rate(float64(grown) / seconds * float64(allocator.Unit))
 }

@@ -6,7 +6,21 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/epoch"
 )
+
+func TestTheTrafficOfASlowBudgetIsAveragedOverSeveralRequests(t *testing.T) {
+	doc := &epoch.Budget{Burst: enforce.DefaultBurst, Spec: allocator.Spec{Budget: allocator.Unit, Weights: []int64{1, 1, 1}}}
+	r, counts, pace := newRecent(1, 0), make([]enforce.Counts, 1), PaceOf(doc, time.Minute, 1)
+	for second := int64(1); second <= 120; second++ {
+		now := second * int64(time.Second)
+		counts[0].Refused = second / 4
+		r.note(now, counts, pace)
+		if got := r.refused(now, 0, counts); second > 30 && (got < allocator.Unit/5 || got > allocator.Unit*3/10) {
+			t.Fatalf("one refusal in four seconds is shown as %v after %d s", got, second)
+		}
+	}
+}
 
 // What a node refuses is counted, not guessed from demand and share: bursts and
 // tokens that other classes leave are admitted beyond the share.
@@ -29,12 +43,12 @@ func TestRefusalsPerSecondAreThoseOfTheLastOneOrTwoSeconds(t *testing.T) {
 	for range 40 { // 4 s of 50 refusals per second
 		now += second / 10
 		counts[1].Refused += 5
-		r.note(now, counts)
+		r.note(now, counts, Pace{})
 	}
 	want(now, 50)
 	for range 20 { // all quiet
 		now += second / 10
-		r.note(now, counts)
+		r.note(now, counts, Pace{})
 	}
 	want(now, 0)
 	counts[1].Refused += 30

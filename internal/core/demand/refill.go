@@ -1,6 +1,8 @@
 package demand
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
@@ -19,6 +21,11 @@ import (
 func (p Pace) Refilling() Pace {
 	p.refills = p.refusing > 0
 	return p
+}
+
+// Refills reports whether the demand of some class follows its bucket.
+func (m *Meter) Refills() bool {
+	return slices.ContainsFunc(m.classes, func(c *class) bool { return c.refills })
 }
 
 // trickle is the part of its base that a full bucket asks for. With no rate at all it would

@@ -1,7 +1,7 @@
 // The dashboard: keeps one event stream open and redraws on every event.
 
 import { byId, segments, text, attr } from './dom.js';
-import { name, rate, span } from './format.js';
+import { name, rate, shownUnit, span } from './format.js';
 import { Stream, Refused, get, post, token } from './stream.js';
 import * as verdict from './verdict.js';
 import * as budgets from './budgets.js';
@@ -36,7 +36,7 @@ const heat = new Heat(byId('heat'), (where, cls) => {
 
 const stream = new Stream({
   status(status, millis) {
-    state.status = status;
+    keep(status);
     state.heard = performance.now();
     state.problem = '';
     state.watch.update(status.budgets ?? []);
@@ -53,6 +53,12 @@ const stream = new Stream({
   },
   refused: () => askToken(token.get() ? 'That token is no longer accepted.' : ''),
 });
+
+// keep stores a status, with each budget's unit as it is shown.
+function keep(status) {
+  for (const b of status.budgets ?? []) b.unit = shownUnit(b);
+  state.status = status;
+}
 
 const current = () => state.status?.budgets?.find((b) => b.name === state.budget);
 
@@ -71,7 +77,7 @@ function choose(budget) {
 // needed.
 async function start() {
   try {
-    state.status = await get('v1/status');
+    keep(await get('v1/status'));
   } catch (error) {
     if (error instanceof Refused && error.status === 401) {
       askToken(token.get() ? 'This token is not accepted.' : '');
@@ -126,8 +132,9 @@ function render() {
   steering.show(s);
   if (!b) return;
   text(byId('plot-title'), `${name(b.name)}: shares and demand`);
-  text(byId('plot-note'), `Demand leaves out most repeats of refused requests. Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
+  text(byId('plot-note'), `${b.refills ? 'Demand is what nodes ask for to refill their buckets, not the traffic' : 'Demand leaves out most repeats of refused requests'}. Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
   plot.unit = b.unit;
+  plot.most = b.refills ? 3 : Infinity; // a few large calls at once would flatten all lines
   plot.draw();
   heat.draw(b, s.node);
   flow.draw(byId('flow'), b.loans ?? [], b.unit);

@@ -2,7 +2,7 @@
 // loan as thick as its amount.
 
 import { byId, el, keyed, svg, text } from './dom.js';
-import { name, rate, short, shortRate } from './format.js';
+import { figure, name, rate, shortRate } from './format.js';
 
 const SIDES = 6; // nodes drawn on each side; the smallest are put together
 const BANDS = 130; // px for all loans together
@@ -123,7 +123,7 @@ function drawBands(lenders, borrowers, bands, left, right, scale, unit, verb) {
     const out = [svg('path', { class: 'flow-band', d, 'stroke-width': b.thick }, svg('title', {}, words))];
     if (b.thick >= 14 && ordered.length <= 8) {
       // A third of the way over: bands that end together are still apart there.
-      out.push(svg('text', { class: 'flow-band-label', x: left + (right - left) * 0.3, y: b.y0 + (b.y1 - b.y0) * 0.216 + 4, 'text-anchor': 'middle' }, short(b.amount)));
+      out.push(svg('text', { class: 'flow-band-label', x: left + (right - left) * 0.3, y: b.y0 + (b.y1 - b.y0) * 0.216 + 4, 'text-anchor': 'middle' }, figure(b.amount, unit)));
     }
     return out;
   });

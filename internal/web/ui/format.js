@@ -30,19 +30,34 @@ export function short(n) {
 // trim drops the zeros that short pads with: 20k for the marks of an axis.
 export const trim = (n) => short(n).replace(/\.0+(?=\D|$)|(\.\d*?)0+(?=\D|$)/, '$1');
 
+const SECOND = { seconds: 1, per: '/s', word: 'second' };
+const PERIODS = [{ seconds: 60, per: '/min', word: 'minute' }, { seconds: 3600, per: '/h', word: 'hour' }, { seconds: 86400, per: '/day', word: 'day' }];
+const periodOf = (unit) => PERIODS.find((p) => unit.endsWith(p.per)) ?? SECOND;
+const isBytes = (unit) => unit.startsWith('B/');
+
+// shownUnit is the unit of a budget or class in the period of its limit, such as ' tokens/min'.
+// The functions below take rates per second, and convert them to such a unit.
+export const shownUnit = (b) => b.unit.replace(/\/s$/, (PERIODS.find((p) => p.seconds === b.period_s) ?? SECOND).per);
+
+export const perPeriod = (n, unit) => n * periodOf(unit).seconds;
+
+// figure writes a rate in three digits, without its unit.
+export const figure = (n, unit) => short(perPeriod(n, unit));
+
 // rate writes a rate with its unit, to the unit: 20,000/s, 5.20 MB/s.
 export function rate(n, unit) {
-  return unit === 'B/s' ? shortRate(n, unit) : grouped(n) + unit;
+  return isBytes(unit) ? shortRate(n, unit) : grouped(perPeriod(n, unit)) + unit;
 }
 
-// shortRate writes a rate in three digits: 20.0k/s, 5.20 MB/s.
+// shortRate writes a rate in three digits, for narrow places: 20.0k/s, 5.20 MB/s. A unit's name
+// is left out.
 export function shortRate(n, unit) {
-  const [, digits, prefix] = /^(.*?)([kMGT]?)$/.exec(short(n));
-  return unit === 'B/s' ? `${digits}${NBSP}${prefix}B/s` : digits + prefix + unit;
+  const [, digits, prefix] = /^(.*?)([kMGT]?)$/.exec(figure(n, unit));
+  return isBytes(unit) ? digits + NBSP + prefix + unit : digits + prefix + periodOf(unit).per;
 }
 
 // axisTitle is what the vertical axis of a plot counts.
-export const axisTitle = (unit) => (unit === 'B/s' ? 'bytes per second' : unit.replace('/s', ' per second').trim());
+export const axisTitle = (unit) => `${isBytes(unit) ? 'bytes' : unit.split('/')[0]} per ${periodOf(unit).word}`.trim();
 
 // span writes a length of time in milliseconds: 240 ms, 3.2 s, 4 min, 3 h 20 min, 5 d 3 h.
 export function span(ms) {

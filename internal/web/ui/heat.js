@@ -2,13 +2,14 @@
 // figure; colour only helps the eye, by lightness within one hue.
 
 import { byId, el, keyed, text, attr, tip } from './dom.js';
-import { name, rate, short, shortRate } from './format.js';
+import { figure, name, rate, shortRate } from './format.js';
 
 export const METRICS = [['demand', 'Demand'], ['target', 'Target'], ['refused', 'Refused']];
 const NOTES = {
   demand: 'Traffic offered to each node, including refused requests. Repeats count only up to the base.',
+  refill: 'What each node asks for: at least its base until its bucket is full, then next to nothing.',
   target: 'The rate allocated to each class on each node. Shares follow it as loans change.',
-  refused: 'Demand above the share: counted here for this node, estimated for the others.',
+  refused: 'Demand above the share: counted here for this node; it may be an estimate for the others.',
 };
 
 const TURN = 0.6;
@@ -57,7 +58,7 @@ export class Heat {
       (tr, c) => this.drawRow(tr, c, b, classes, max, self));
     this.drawFoot(b, classes, cells);
     this.drawLegend(max, b.unit);
-    text(byId('heat-note'), cells.length ? NOTES[this.metric] : 'No node is known yet.');
+    text(byId('heat-note'), cells.length ? NOTES[b.refills && this.metric === 'demand' ? 'refill' : this.metric] : 'No node is known yet.');
   }
 
   drawHead(b, classes) {
@@ -94,12 +95,12 @@ export class Heat {
         td = fresh;
       }
       if (k < 0) {
-        text(td, short(sum(c, this.metric)));
+        text(td, figure(sum(c, this.metric), b.unit));
         return;
       }
       const button = td.firstElementChild;
       const v = value(c, this.metric, k);
-      text(button, short(v));
+      text(button, figure(v, b.unit));
       paint(button, heat(v, max));
       attr(button, 'aria-pressed', String(this.chosen === `${c.node}\0${cls}`));
       button.lines = this.lines(c, cls, k, b);
@@ -128,7 +129,7 @@ export class Heat {
 
   drawFoot(b, classes, cells) {
     const total = (k) => cells.reduce((t, c) => t + (k < 0 ? sum(c, this.metric) : value(c, this.metric, k)), 0);
-    const items = [['\0where', 'All'], ...classes.map((c, k) => [c, short(total(k))]), ['\0total', short(total(-1))]];
+    const items = [['\0where', 'All'], ...classes.map((c, k) => [c, figure(total(k), b.unit)]), ['\0total', figure(total(-1), b.unit)]];
     keyed(this.foot, items, (i) => i[0], (i) => (i[0] === '\0where' ? el('th', { scope: 'row' }) : el('td', { class: 'num' })), (td, i) => text(td, i[1]));
     // One cell is in the tab order; arrows move from there.
     const buttons = this.body.querySelectorAll('.cell');
@@ -145,7 +146,7 @@ export class Heat {
     attr(legend, 'data-metric', this.metric);
     const labels = legend.lastElementChild.children;
     text(labels[0], '0');
-    text(labels[1], max > 0 ? short(max / 4) : '');
+    text(labels[1], max > 0 ? figure(max / 4, unit) : '');
     text(labels[2], max > 0 ? shortRate(max, unit) : '');
   }
 

@@ -1,7 +1,7 @@
 // This node: what it enforces for the chosen budget, and how it is doing.
 
 import { byId, el, keyed, text, attr } from './dom.js';
-import { grouped, name, rate, short, shortRate, span } from './format.js';
+import { figure, grouped, name, rate, shortRate, span } from './format.js';
 
 // show draws the panel for budget b (which may be missing) of the status.
 export function show(status, b) {
@@ -36,13 +36,13 @@ function showShare(b) {
   const [big, sums] = host.children;
   text(big.firstElementChild, b ? rate(b.share, b.unit) : 'no budget');
   text(big.lastElementChild, b ? ` enforced for ${name(b.name)}${b.shadow ? ' (shadow: nothing is refused)' : ''}` : '');
-  text(sums, b ? `${short(b.ceiling)} base in force \u2212 ${short(b.lent)} lent + ${short(b.borrowed)} borrowed` +
-    (b.ceiling < b.base * 0.999 ? `; configured base ${short(b.base)}` : '') : '');
+  text(sums, b ? `${figure(b.ceiling, b.unit)} base in force \u2212 ${figure(b.lent, b.unit)} lent + ${figure(b.borrowed, b.unit)} borrowed` +
+    (b.ceiling < b.base * 0.999 ? `; configured base ${figure(b.base, b.unit)}` : '') : '');
 }
 
 const COLUMNS = [
   ['Class', (c) => name(c.name)], ['Admitted', (c, unit) => shortRate(c.admitted_rate, unit)], ['Refused', (c, unit) => shortRate(c.refused_rate, unit)],
-  ['Demand', (c) => short(c.demand)], ['Share', (c) => short(c.share)],
+  ['Demand', (c, unit) => figure(c.demand, unit)], ['Share', (c, unit) => figure(c.share, unit)],
 ];
 
 function showClasses(b) {

@@ -2,7 +2,7 @@
 // demand. Times come from the node; "now" is its newest sample.
 
 import { el, svg, text, tip } from './dom.js';
-import { axisTitle, rate, ticks, trim } from './format.js';
+import { axisTitle, perPeriod, rate, ticks, trim } from './format.js';
 
 const KEEP = 310_000; // ms of samples kept
 const GAP = 2_500; // ms between samples that break a line
@@ -64,7 +64,7 @@ function ago(ms, span) {
   return span > 60_000 ? `\u2212${ms / 60_000} min` : `\u2212${ms / 1000} s`;
 }
 
-// Plot draws into host and legend. Set unit, samples, span and fit, then draw.
+// Plot draws into host and legend. Set unit, samples, span, fit and most, then draw.
 export class Plot {
   constructor(host, legend) {
     this.host = host;
@@ -72,6 +72,7 @@ export class Plot {
     this.unit = '/s';
     this.span = 300_000;
     this.fit = false; // true: scale to the limit and cut demand off
+    this.most = Infinity; // limits; demand above that is cut off in any case
     this.cursor = null; // index among the points drawn
     this.values = {};
     legend.replaceChildren(...SERIES.map(({ key, label }) => {
@@ -120,8 +121,8 @@ export class Plot {
     const first = points.findIndex((p) => p.t >= now - this.span);
     this.shown = points.slice(Math.max(0, first));
     const limit = points.at(-1)?.limit ?? 0;
-    const highest = this.shown.reduce((m, p) => Math.max(m, p.limit, p.share, p.demand), limit);
-    const marks = ticks(this.fit ? limit * 1.1 : highest * 1.02, 4);
+    const highest = this.shown.reduce((m, p) => Math.max(m, p.limit, p.share, Math.min(p.demand, this.most * p.limit)), limit);
+    const marks = ticks(perPeriod(this.fit ? limit * 1.1 : highest * 1.02, this.unit), 4).map((v) => v / perPeriod(1, this.unit));
     const top = this.fit ? limit * 1.2 || 1 : marks.at(-1);
     const inner = { w: width - PAD.left - PAD.right, h: height - PAD.top - PAD.bottom };
     this.x = (t) => PAD.left + inner.w * (1 - (now - t) / this.span);
@@ -149,7 +150,7 @@ export class Plot {
     for (const v of marks) {
       const y = this.y(v);
       out.push(svg('line', { class: 'grid', x1: PAD.left, x2: right, y1: y, y2: y }),
-        svg('text', { class: 'tick', x: PAD.left - 8, y: y + 4, 'text-anchor': 'end' }, trim(v)));
+        svg('text', { class: 'tick', x: PAD.left - 8, y: y + 4, 'text-anchor': 'end' }, trim(Number(perPeriod(v, this.unit).toPrecision(12)))));
     }
     const step = this.span > 60_000 ? 60_000 : 15_000;
     const bottom = PAD.top + inner.h;

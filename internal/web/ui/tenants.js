@@ -2,18 +2,17 @@
 // status, so they are fetched while the page is visible.
 
 import { byId, el, keyed, segments, text, attr } from './dom.js';
-import { grouped, name, rate, short } from './format.js';
+import { grouped, name, rate, short, shownUnit } from './format.js';
 import { get } from './stream.js';
 
 const EVERY = 1500; // ms between two fetches
 const ORDERS = [['use', 'Use'], ['refusals', 'Refusals'], ['cost', 'Cost']];
-const PERIODS = { 60: '/min', 3600: '/h', 86400: '/day' };
 const STATES = { spent: 'Spent.', waiting: 'Waiting for more nodes.', unsaved: 'This node cannot save.' };
 
 const state = { budget: '', by: 'use', chosen: null, asked: -Infinity, turn: 0, busy: false };
 
 const amount = (n, unit) => (unit === 'B/s' ? `${short(n)}B` : grouped(n) + unit.replace(/\/s$/, ''));
-const perPeriod = (n, c) => (c.period_s in PERIODS ? rate(n * c.period_s, c.unit).replace('/s', PERIODS[c.period_s]) : rate(n, c.unit));
+const rateIn = (n, c) => rate(n, shownUnit(c));
 const label = (t) => name(t.name || t.id || t.tenant, 40);
 
 // show is called on every status.
@@ -48,7 +47,7 @@ function draw(all, one) {
   const lines = one ? [`Tenant ${name(one.name || one.id, 200)}:`, ...one.words] : [];
   keyed(byId('tenants-words'), [...lines.entries()], ([i]) => String(i), () => el('li'), (li, [, words]) => text(li, words));
   keyed(byId('allowances'), all.allowances, (a) => `${a.tenant} ${a.per}`, () => el('label', {}, el('meter'), el('span')), updateAllowance);
-  const notes = all.classes.filter((c) => c.part > 0).map((c) => `${name(c.class)} is overloaded: a tenant of weight 1 gets ${perPeriod(c.part, c)}.`);
+  const notes = all.classes.filter((c) => c.part > 0).map((c) => `${name(c.class)} is overloaded: a tenant of weight 1 gets ${rateIn(c.part, c)}.`);
   if (all.classes.length) notes.push(`Rates are over all nodes. Totals are those of ${name(all.node)} in ${all.month}.`, all.names ? '' : 'Set usage.names to see names instead of ids.');
   if (all.names && all.classes.some((c) => c.tenants.some((t) => !t.name))) notes.push('An id stands for a tenant that has called only other nodes.');
   text(byId('tenants-note'), notes.join(' '));
@@ -67,7 +66,7 @@ function updateRow(tr, { c, t }) {
   const [who, ...cells] = tr.children;
   text(who.firstElementChild, label(t));
   attr(who.firstElementChild, 'aria-pressed', String(state.chosen?.id === t.id && state.chosen.class === c.class));
-  [name(c.class), perPeriod(t.rate, c), perPeriod(t.refused_rate, c), grouped(t.nodes), grouped(t.weight), t.limit ? perPeriod(t.limit, c) : '\u2013',
+  [name(c.class), rateIn(t.rate, c), rateIn(t.refused_rate, c), grouped(t.nodes), grouped(t.weight), t.limit ? rateIn(t.limit, c) : '\u2013',
     amount(t.total.used, c.unit), grouped(t.total.refusals)].forEach((value, i) => text(cells[i], value));
 }
 

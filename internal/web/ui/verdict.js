@@ -2,7 +2,7 @@
 // pure; show draws its result.
 
 import { byId, el, keyed, setIcon, text, attr } from './dom.js';
-import { name, names, rate } from './format.js';
+import { name, names, perPeriod, rate } from './format.js';
 
 // Shares are read from rows of different age, so the sum seen may be over the
 // limit for a moment while the sum enforced is not. Only a lasting excess counts.
@@ -73,7 +73,7 @@ function judgeNode(status) {
 
 // Refusals below this part of the traffic are bursts and rounding, not overload.
 const REFUSING = 0.01;
-const refusing = (b) => b.refuses_more || (b.sum_refused >= 0.01 && b.sum_refused > REFUSING * (b.sum_admitted + b.sum_refused));
+const refusing = (b) => b.refuses_more || (perPeriod(b.sum_refused, b.unit) >= 0.01 && b.sum_refused > REFUSING * (b.sum_admitted + b.sum_refused));
 
 // traffic says what becomes of the requests of budget b.
 function traffic(b, several) {

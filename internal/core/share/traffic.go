@@ -1,0 +1,60 @@
+package share
+
+import (
+	"encoding/binary"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/varint"
+)
+
+// Operators see a peer's traffic as an estimate from its demand. That fails where demand
+// follows the bucket, so rows carry the traffic of those budgets. Nothing is decided by it.
+//
+// A row's part is three varints for each class: its place, and the admitted and refused rates.
+
+// trafficMax is the size in bytes from which a part lists no further class.
+const trafficMax = 128
+
+func trafficPlace(b *Budget, class int) uint64 {
+	return uint64(b.Index*allocator.MaxClasses + class)
+}
+
+// AppendTraffic appends this node's traffic to a row's part.
+func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
+	end := len(dst) + trafficMax
+	for _, b := range s.budgets {
+		if !b.Refills() {
+			continue
+		}
+		for k := 0; k < b.Classes() && len(dst) < end; k++ {
+			t := b.Traffic(now, k)
+			for _, x := range [...]uint64{trafficPlace(b, k), uint64(max(t.Admitted, 0)), uint64(max(t.Refused, 0))} {
+				dst = binary.AppendUvarint(dst, x)
+			}
+		}
+	}
+	return dst
+}
+
+// PeerTraffic returns the traffic of a class in a peer's newest row, if the row has it.
+func (s *Set) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
+	row, part := s.node.PeerPart(id, ledger.TagTraffic)
+	if part == nil || row.Epoch != s.node.Epoch.ID {
+		return demand.Traffic{}, false
+	}
+	return findTraffic(part, trafficPlace(b, class))
+}
+
+func findTraffic(part []byte, place uint64) (demand.Traffic, bool) {
+	r := varint.Reader{Rest: part}
+	number := func() uint64 { return r.Uint(uint64(ledger.MaxRate)) }
+	for len(r.Rest) > 0 {
+		at, t := number(), demand.Traffic{Admitted: allocator.Rate(number()), Refused: allocator.Rate(number())}
+		if at == place && !r.Failed {
+			return t, true
+		}
+	}
+	return demand.Traffic{}, false
+}
