@@ -4,7 +4,8 @@ why: >
   The five must keep their hard parts, and the seventeen use all the rest.
 group: takeover
 topology: cities22
-budget: {limit: 660/s, takeover: 50%}
+cluster: {tick: 400ms}   # half the rows, so that two cores carry all 22 nodes
+budget: {limit: 330/s, takeover: 50%}
 load:
   - {class: confirmed, rate: 120%, even: true}
   - {class: uncleared, rate: 100%, even: true}
