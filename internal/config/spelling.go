@@ -13,7 +13,7 @@ import (
 // The ways in which people and other rate limiters spell a rate.
 var (
 	perWord     = regexp.MustCompile(`(?i)/|\sper\s`)
-	shortRate   = regexp.MustCompile(`(?i)^(.*)([rqb])p([sm])$`) // rps, qpm, Mbps
+	shortRate   = regexp.MustCompile(`(?i)^(.*)([rqbt])p([smhd])$`) // rps, qpm, Mbps, TPM
 	requestWord = regexp.MustCompile(`(?i)(r|reqs?|requests?)$`)
 	periodWords = regexp.MustCompile(`^([1-9]\d{0,4})?\s*(\pL+)$`)
 
@@ -31,6 +31,10 @@ func cutRate(s string) (amount, period string, ok bool) {
 	}
 	unit := "r"
 	switch {
+	case strings.EqualFold(m[2]+m[3], "ts"): // transactions or tokens
+		return "", "", false
+	case strings.EqualFold(m[2], "t"):
+		unit = " tokens"
 	case m[2] == "b":
 		unit = "bit"
 	case strings.HasSuffix(m[0], "Bps"):

@@ -99,7 +99,7 @@ func (k *checker) allowances(path string, b *Budget, list []Allowance) {
 		case a.Amount == 0:
 			k.Fault(at, "is empty", "write an amount such as 50000/day")
 		case b.Limit.Unit != "" && a.Unit != b.Limit.Unit:
-			k.Fault(at, fmt.Sprintf("%s is not in the unit of the budget's limit, %v", a.Written, b.Limit), "write it in the same unit")
+			k.Fault(at, fmt.Sprintf("%s is not in the unit of the budget's limit, %v", a.Written, b.Limit), "write it in the same unit, as in 50000/day, 5TB/month or 2M tokens/month")
 		case slices.ContainsFunc(list[:i], func(o Allowance) bool { return o.Per == a.Per }):
 			k.Fault(at, fmt.Sprintf("is a second allowance per %s", a.Per), "keep one of the two")
 		}

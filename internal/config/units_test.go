@@ -31,6 +31,9 @@ func TestAmountsAreReadExactly(t *testing.T) {
 		{"30r/m", u / 2, Requests},
 		{"2k RPS", 2000 * u, Requests},
 		{"120rpm", 2 * u, Requests},
+		{"86400 RPD", u, Requests},
+		{"120k TPM", 2000 * u, " tokens/s"},
+		{"172800tpd", 2 * u, " tokens/s"},
 		{"7200 requests per Hour", 2 * u, Requests},
 		{"60/minute", u, Requests},
 		{"100/10s", 10 * u, Requests},
@@ -64,6 +67,7 @@ func TestAmountsAreReadExactly(t *testing.T) {
 func TestWrongAmountsAreRefusedWithAFix(t *testing.T) {
 	cases := []struct{ text, what string }{
 		{"20000", "no unit"},
+		{"500 TPS", "no unit"},
 		{"20000/parsec", "unknown time"},
 		{"/s", "plain decimal"},
 		{"-5/s", "plain decimal"},
