@@ -22,7 +22,7 @@ type Config struct {
 	Tick    time.Duration
 }
 
-// Meter measures one budget at one node. Call Read, then Claim.
+// Meter measures one budget at one node. Call Read, then Claim unless it is resting.
 type Meter struct {
 	Demand   []allocator.Rate // by class, as of the last Claim
 	Pressure ledger.Pressure  // likewise
@@ -31,6 +31,7 @@ type Meter struct {
 	classes        []*class
 	counts, before []enforce.Counts // the last two readings
 	recent         recent
+	rest           rest
 	first, second  []allocator.Rate // scratch of Claim
 }
 
@@ -52,6 +53,7 @@ func New(cfg Config, now int64) Meter {
 // Continue takes over the estimates of old. Class k was class from[k] there, or is
 // new if that is negative.
 func (m *Meter) Continue(old *Meter, from []int, sameLimiter bool) {
+	old.wake()
 	for k, was := range from {
 		if was >= 0 {
 			m.classes[k], m.Demand[k] = old.classes[was], old.Demand[was]
@@ -81,6 +83,11 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 	m.counts, m.before = m.before, m.counts
 	l.Counts(m.counts)
 	m.recent.note(now, m.counts, m.cfg.Pace)
+	if m.Resting() && slices.Equal(m.counts, m.before) {
+		m.rest.to, m.rest.readings = now, m.rest.readings+1
+		return false, false
+	}
+	m.wake()
 	span := m.claimSpan(cluster)
 	refills := m.refillsAmong(cluster)
 	for k, c := range m.classes {
@@ -103,6 +110,7 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 		m.refill(alloc, pos)
 		p = m.pressureAt(now)
 	}
+	m.restIfSettled(now)
 	if p.Equal(m.Pressure) && slices.Equal(m.first, m.Demand) {
 		return false
 	}

@@ -109,6 +109,9 @@ func (s *Set) Sample(now int64, leaving bool) (r Sampled) {
 	pos := s.node.Pos
 	for _, b := range s.budgets {
 		jumped, busy := b.Read(now, b.Limiter, b.View.Pressures, pos >= 0 && b.Total[pos] < b.View.Ceilings[pos])
+		if b.Resting() {
+			continue
+		}
 		r.Jumped, r.Busy = r.Jumped || jumped && !leaving, r.Busy || busy
 		if b.Claim(now, b.Alloc, pos, leaving) {
 			r.Changed = true
