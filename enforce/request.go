@@ -29,6 +29,14 @@ type Place keyed.Place
 // Fetch prefetches the tenant's bucket. Call it just before reading the clock.
 func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
 
+// Fetch prefetches the bucket of a request's tenant, if it has one. Call it just before reading
+// the clock.
+func (l *Limiter) Fetch(r *Request) {
+	if t := l.tenantsOf(r); t != nil {
+		t.table.Fetch(r.Tenant)
+	}
+}
+
 // DecideAt is DecideRequest for the tenant of p, and faster. p may be nil.
 //
 // It does its loads before the first compare-and-swap, so that their cache misses overlap.

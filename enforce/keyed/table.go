@@ -95,6 +95,9 @@ func (t *Table) home(key uint64) (*set, int) {
 	return &t.sets[hi], int(lo >> (64 - 3))
 }
 
+// Fetch prefetches the first bucket to probe for a key.
+func (t *Table) Fetch(key uint64) { prefetch(unsafe.Pointer(t.First(key))) }
+
 // find returns the bucket of a key, nil if it has none. If there are two, it is the
 // one that everybody else finds.
 func (t *Table) find(key uint64) *Bucket {

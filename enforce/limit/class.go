@@ -142,6 +142,7 @@ func (c *Class) Decide(call Call) (d Decision) {
 			d.limiter, d.now = b.limiter, c.now()
 			d.Verdict = f.Decide(d.now, r)
 		} else {
+			b.limiter.Fetch(r)
 			d.limiter, d.now = b.limiter, c.now()
 			d.Verdict = b.limiter.DecideRequest(d.now, *r)
 		}
