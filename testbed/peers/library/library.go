@@ -60,9 +60,13 @@ func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *s
 	if cfg.Burst == 0 {
 		cfg.Burst = burst
 	}
-	l := enforce.NewLimiter(cfg, now())
+	start := now()
+	if cfg.Fair != nil { // it takes a longer path until its bucket is full; the peers start full too
+		start -= int64(cfg.Burst)
+	}
+	l := enforce.NewLimiter(cfg, start)
 	r := allocator.Rate(perSecond) * allocator.Unit
-	l.SetSchedule(now(), []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/4, r / 4}}})
+	l.SetSchedule(start, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/4, r / 4}}})
 	c, err := limit.NewSet(limit.Config{Limits: one{l}, Now: now}).Class("budget", "class")
 	if err != nil {
 		panic(err) // one finds everything
