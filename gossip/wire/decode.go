@@ -21,6 +21,8 @@ type Message struct {
 	// Epoch is set by the last missing part of a KindEpoch. It stays nil for
 	// other parts and for an epoch that is known already.
 	Epoch *EpochBody
+	// Parcel of a KindParcel.
+	Parcel *Parcel
 }
 
 // EpochBody is an epoch as it travels. The body is opaque here: the caller
@@ -113,6 +115,8 @@ func (d *Decoder) Decode(packet []byte) (Message, error) {
 	case KindRowWanted:
 		m := Message{Kind: h.Kind, Inc: r.uint(1<<64-1, "inc"), Have: r.uint(MaxValue, "seq")}
 		return m, r.rest(fields - (rowWantedFields - headFields))
+	case KindParcel:
+		return r.parcel(fields)
 	case KindVector:
 		return d.vector(r, fields)
 	case KindEpoch:

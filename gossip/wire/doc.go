@@ -10,8 +10,8 @@
 //
 //	format   16*major + minor. Another major is refused, any minor is read.
 //	kind     1 row, 2 vector, 3 vector wanted, 4 epoch, 5 epoch wanted,
-//	         6 lineage wanted, 7 delta, 8 copy, 9 row wanted. Others are skipped
-//	         (KindUnknown), so that new ones can be added.
+//	         6 lineage wanted, 7 delta, 8 copy, 9 row wanted, 10 parcel. Others
+//	         are skipped (KindUnknown), so that new ones can be added.
 //	root     32 bits of the lineage's fingerprint (RootTag): packets of another
 //	         cluster are refused before anything else is read. 0 in a lineage
 //	         wanted of a node that does not know its own yet.
@@ -54,6 +54,7 @@
 //	               and of the optional fields wait, extras, clock, pressure, tagged
 //	row wanted     inc of the asked node, seq of the row that the asker has, or 0
 //	lineage wanted nothing; the answer is the epoch that the asked node works under
+//	parcel         tag, digest of the value, total, offset, part (bin) of ParcelPart bytes
 //
 // A later version may append fields to the array of a kind; this one skips them. A relay
 // forwards the bytes that it received, so unknown fields survive it.
@@ -193,6 +194,7 @@ const (
 	KindDelta
 	KindCopy
 	KindRowWanted
+	KindParcel
 	kindEnd
 )
 
@@ -217,6 +219,8 @@ func (k Kind) String() string {
 		return "copy"
 	case KindRowWanted:
 		return "row_wanted"
+	case KindParcel:
+		return "parcel"
 	default:
 		return "unknown"
 	}

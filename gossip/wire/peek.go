@@ -40,13 +40,14 @@ const (
 	deltaFields         = rowFields + 1
 	copyFields          = rowFields + 4
 	rowWantedFields     = 5
+	parcelFields        = 8
 )
 
 // fieldsLimit bounds the fields of a packet of a later minor.
 const fieldsLimit = 1024
 
 func (k Kind) fields() int {
-	return [kindEnd]int{headFields, rowFields, vectorFields, vectorWantedFields, epochFields, epochWantedFields, lineageWantedFields, deltaFields, copyFields, rowWantedFields}[k]
+	return [kindEnd]int{headFields, rowFields, vectorFields, vectorWantedFields, epochFields, epochWantedFields, lineageWantedFields, deltaFields, copyFields, rowWantedFields, parcelFields}[k]
 }
 
 // header reads the fields that all packets share and returns how many of the

@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/core/share"
 )
 
@@ -100,6 +101,9 @@ func (c *Core) reconfigure(now int64, cfg share.Config) error {
 func (c *Core) ReserveKnown(now int64, former map[string]Former, ttl time.Duration) map[string]allocator.Rate {
 	return c.quotas.ReserveKnown(now, former, ttl)
 }
+
+// Parcels returns what carries values of any size to peers. The next Turn sends them.
+func (c *Core) Parcels() *parcel.Post { return c.parcels }
 
 // TryDisk saves the state now and reports whether that worked.
 func (c *Core) TryDisk() bool { return c.disk.Save() }

@@ -9,6 +9,7 @@
 //	change  changes of configuration: making, adopting and spreading epochs
 //	life    the state file, and other processes with this node's name
 //	rows    packets in and out
+//	parcel  values of any size, for one peer
 //	agree   whether peers see the same facts (for display)
 //	steering  which backend gets the admitted requests
 //	quota   capacity assigned to Envoys (a hook of share)
@@ -35,6 +36,7 @@ import (
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/member"
+	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/core/quota"
 	"github.com/subak-io/subak/internal/core/rows"
 	"github.com/subak-io/subak/internal/core/share"
@@ -122,6 +124,7 @@ type Core struct {
 	agreement *agree.Tracker
 	steering  *steering.Set
 	rows      *rows.Exchange
+	parcels   *parcel.Post
 	disk      *life.Disk
 	identity  *life.Identity
 	lineage   *change.Lineage
@@ -173,8 +176,9 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.shares = share.New(node, share.Config{LargestCost: cfg.LargestCost, TypicalCost: cfg.TypicalCost, Period: cfg.Period, CoarseClock: cfg.CoarseClock}, source, c.quotas)
 	c.agreement = agree.New(node, c.shares)
 	c.steering = steering.New(node, c.shares)
-	c.openUsage()
 	c.rows = rows.New(node, out, c.lineage)
+	c.parcels = parcel.New(c.rows.SendParcel)
+	c.openUsage()
 	c.disk = life.NewDisk(node, out.Save)
 	c.identity = life.NewIdentity(node, cfg.NewLife)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)

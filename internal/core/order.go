@@ -14,7 +14,7 @@ func (c *Core) Turn(now int64, wallMillis uint64, news bool) (next int64) {
 	if tick || news || jumped || now >= min(c.wakeDue, c.node.Until) {
 		c.wakeDue = c.pass(now, wallMillis, tick)
 	}
-	return min(c.sampleDue, c.tickDue, c.wakeDue)
+	return min(c.sampleDue, c.tickDue, c.wakeDue, c.parcels.Flush(now))
 }
 
 // pass brings every decision up to date and returns when the next pass is due.

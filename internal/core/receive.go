@@ -30,6 +30,8 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 		c.rows.AnswerEpoch(now, from, c.lineage.Epoch(m.ID))
 	case wire.KindLineageWanted:
 		c.rows.AnswerEpoch(now, from, c.changes.ForJoiner())
+	case wire.KindParcel:
+		c.parcels.Receive(now, from, m.Parcel)
 	case wire.KindVector, wire.KindUnknown:
 	}
 }

@@ -178,6 +178,9 @@ func (x *Exchange) SendEpoch(to ledger.NodeID, e *ledger.Epoch) {
 	}
 }
 
+// SendParcel sends a part of a value to one peer.
+func (x *Exchange) SendParcel(to string, p wire.Parcel) { x.sendTo(to, x.enc.Parcel(p)) }
+
 func (x *Exchange) encodeEpoch(e *ledger.Epoch) [][]byte {
 	packets, err := x.enc.Epoch(e)
 	if err != nil {
