@@ -169,6 +169,10 @@ docker: build ## five PoPs in containers: up, cut, healed, killed, judged
 scale-test: ## 3 to 30 to 2 real nodes with nodes: auto, under load; needs two free cores
 	@scripts/check.sh scale-test $(GO) test -count=1 -v ./testbed/scaling -nodes 30 -limit 300 -stay 5s
 
+.PHONY: recovery-test
+recovery-test: ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
+	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
+
 chart-test: build ## the Helm chart against a real API server, its pods as processes; as root
 	@SETUP_WITH=kube scripts/setup.sh
 	@PATH="$(CURDIR)/bin:$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh chart-test \
@@ -185,7 +189,7 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, cita
 fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-ci: setup build lint test race api-check upgrade-test install-test package-test chart-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke mutants evaluation-check demo-short demo-changes testbed-ci docker ## what CI runs
+ci: setup build lint test race api-check upgrade-test install-test package-test chart-test recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke mutants evaluation-check demo-short demo-changes testbed-ci docker ## what CI runs
 	@scripts/check.sh bench-once $(GO) test -run '^$$' -bench . -benchtime 1x ./allocator/... ./enforce/... ./gossip/wire/... ./chaos/stories ./internal/core ./internal/node
 	@echo "ci: ok"
 

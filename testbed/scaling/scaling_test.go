@@ -5,18 +5,11 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
-	"regexp"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/child"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 var (
@@ -25,155 +18,93 @@ var (
 	stay  = flag.Duration("stay", 0, "stay at each size for this long, and claim the use of the budget; needs an idle machine")
 )
 
-func TestMain(m *testing.M) {
-	exit := child.BuildSubak()
-	exit(m.Run())
-}
+func TestMain(m *testing.M) { fleet.Main(m) }
 
 // The nodes have random names and no disks, and all get the same command line.
 func TestScalingOutAndInKeepsTheLimit(t *testing.T) {
-	f := newFleet(t)
-	f.start(1)
-	f.start(2)
-	f.awaitShared(3)
-	load := f.flood()
-	calmDown()
-	load.steady(3)
-	load.phase("growing", 90, func() {
-		f.start(*most - 3)
-		f.awaitShared(*most)
-		calmDown()
-	})
-	load.steady(*most)
-	load.phase("shrinking", 80, func() {
-		f.stop(*most - 2)
-		f.awaitShared(2)
-		calmDown()
-	})
-	load.steady(2)
-	load.verify()
-}
-
-type node struct {
-	*child.Process
-	admin        *api.Client
-	gossip, door string
-	ready        atomic.Bool
-}
-
-type fleet struct {
-	*testing.T
-	processes     *child.Supervisor
-	file, founder string
-	noPeer        string // the seed of the first node
-	changed       time.Time
-
-	mu    sync.Mutex // for the flood, which only reads
-	nodes []*node
-}
-
-func newFleet(t *testing.T) *fleet {
-	f := &fleet{T: t, processes: child.New(), file: filepath.Join(t.TempDir(), "subak.yaml"), founder: randomName()}
-	t.Cleanup(func() { f.processes.Close(0) })
-	stranger := httptest.NewServer(nil)
-	t.Cleanup(stranger.Close)
-	f.noPeer = stranger.Listener.Addr().String()
 	// A stalled machine must not look like a crash.
-	f.check(os.WriteFile(f.file, fmt.Appendf(nil, `
-cluster: {name: scaling}
-gossip: {listen: "127.0.0.1:0", keys: [%q]}
-admin: {listen: "127.0.0.1:0"}
+	s := &scaler{T: t, founder: randomName(), fleet: fleet.New(t, fmt.Sprintf(`
+gossip: {profile: wan}
 nodes: auto
 membership: {remove_after: 2m, joins_per_second: 16}
-budgets: [{name: origin, limit: %d/s, burst: 1s}]
-listeners: [{name: door, listen: "127.0.0.1:0", check: {enabled: true, path: /check}, default: {budget: origin}}]
-`, cluster.NewKey(), *limit), 0o600))
-	return f
+budgets: [{name: origin, limit: %d/s, burst: 1s}]`, *limit)+fleet.Door)}
+	s.fleet.Patience = 2 * time.Minute
+	s.fleet.Start(s.options(), s.founder)
+	s.scaleTo(3)
+	s.load = s.fleet.Offer(fleet.Traffic{Rate: 2 * *limit})
+	calmDown()
+	s.steady(3)
+	s.phase("growing", 90, func() { s.scaleTo(*most); calmDown() })
+	s.steady(*most)
+	s.phase("shrinking", 80, func() { s.scaleTo(2); calmDown() })
+	s.steady(2)
+	s.load.End()
+	s.load.CheckBound(float64(*limit), float64(*limit+*most))
+}
+
+type scaler struct {
+	*testing.T
+	fleet   *fleet.Fleet
+	load    *fleet.Load
+	founder string
 }
 
 func randomName() string { return "gateway-7d9f8c6b54-" + rand.Text()[:8] }
 
-func (f *fleet) check(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
+// options give a new node the oldest one as its only seed.
+func (s *scaler) options() fleet.Options {
+	running := s.fleet.Running()
+	return fleet.Options{Seeds: running[:min(1, len(running))], Flags: []string{"--bootstrap", "--founder", s.founder}}
 }
 
-func (f *fleet) await(what string, ok func() bool) {
-	f.Helper()
-	for start := time.Now(); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(start) > 2*time.Minute {
-			for _, n := range f.nodes {
-				f.Log(n.Last(8))
-			}
-			f.Fatalf("waited in vain until %s", what)
-		}
+// scaleTo starts nodes or stops the oldest, all at once, and waits until all have equal parts.
+func (s *scaler) scaleTo(count int) {
+	s.Helper()
+	start, running := time.Now(), s.fleet.Running()
+	var names []string
+	for range count - len(running) {
+		names = append(names, randomName())
 	}
-}
-
-var addresses = regexp.MustCompile(`(?s)listener=door address=(\S+).* gossip=(\S+) admin=(\S+) `)
-
-func (f *fleet) start(count int) {
-	f.changed = time.Now()
-	var started []*child.Process
-	for range count {
-		name, seed := f.founder, f.noPeer
-		if len(f.nodes) > 0 {
-			name, seed = randomName(), f.nodes[0].gossip
-		}
-		p, err := f.processes.Start(child.Launch{Name: name, Path: child.Subak(), Env: child.CleanEnv("SUBAK_"), Args: []string{
-			"run", "--config", f.file, "--node", name, "--gossip-seeds", seed, "--bootstrap", "--founder", f.founder,
-		}})
-		f.check(err)
-		started = append(started, p)
+	s.fleet.Start(s.options(), names...)
+	codes := s.fleet.Stop(time.Minute, running[:max(0, len(running)-count)]...)
+	if slices.ContainsFunc(codes, func(code int) bool { return code != 0 }) {
+		s.Fatalf("the nodes exit with %v", codes)
 	}
-	for _, p := range started {
-		var at []string
-		f.await("a node logs its addresses", func() bool {
-			if ended, _ := p.Ended(); ended {
-				f.Fatal(p.Failure())
-			}
-			at = addresses.FindStringSubmatch(p.Last(1000))
-			return at != nil
-		})
-		admin, err := api.NewClient(api.ClientConfig{Address: at[3], Timeout: 10 * time.Second})
-		f.check(err)
-		f.Cleanup(admin.Close)
-		n := &node{Process: p, admin: admin, gossip: at[2], door: at[1]}
-		go n.probe(f.Context(), "http://"+at[3]+"/readyz")
-		f.mu.Lock()
-		f.nodes = append(f.nodes, n)
-		f.mu.Unlock()
-	}
-}
-
-// stop sends SIGTERM to the oldest nodes, all at once.
-func (f *fleet) stop(count int) {
-	f.mu.Lock()
-	old := f.nodes[:count]
-	f.nodes, f.changed = f.nodes[count:], time.Now()
-	f.mu.Unlock()
-	var stopping sync.WaitGroup
-	for _, n := range old {
-		stopping.Go(func() { n.Stop(time.Minute) })
-	}
-	stopping.Wait()
-	for _, n := range old {
-		if _, err := n.Ended(); err != nil {
-			f.Fatal(n.Failure())
-		}
-	}
-}
-
-func (f *fleet) awaitShared(count int) {
-	f.Helper()
 	what := fmt.Sprintf("%d nodes have equal parts of the limit", count)
-	for _, n := range f.nodes {
-		f.await(what, func() bool {
-			s, err := n.admin.Status(f.Context())
-			return err == nil && n.ready.Load() && s.Ready && s.Membership.Nodes == count && math.Abs(s.Budgets[0].Ceiling*float64(count)-float64(*limit)) < 0.01
+	for _, n := range s.fleet.Running() {
+		s.fleet.Await(what, func() bool {
+			st, err := n.Admin.Status(s.Context())
+			return err == nil && st.Ready && st.Membership.Nodes == count && math.Abs(st.Budgets[0].Ceiling*float64(count)-float64(*limit)) < 0.01
 		})
 	}
-	f.Logf("%s after %.1f s", what, time.Since(f.changed).Seconds())
+	s.Logf("%s after %.1f s", what, time.Since(start).Seconds())
+}
+
+// phase logs how much of the budget is used while run runs. With -stay, that must be at
+// least the given percentage.
+func (s *scaler) phase(name string, least float64, run func()) {
+	s.Helper()
+	start, before := time.Now(), s.load.Counts()
+	run()
+	after := s.load.Counts()
+	percent := time.Since(start).Seconds() * float64(*limit) / 100
+	demand, use := float64(after.Offered-before.Offered)/percent, float64(after.Admitted-before.Admitted)/percent
+	s.Logf("%s: %.1f%% of the budget used, %.0f%% offered", name, use, demand)
+	switch {
+	case *stay == 0:
+	case demand < 180:
+		s.Errorf("%s: the load generator fell behind, so this machine is too busy to measure", name)
+	case use < least:
+		s.Errorf("%s: want at least %.0f%% used", name, least)
+	}
+}
+
+// calmDown waits until saved tokens are spent, which would count as use in the next phase.
+func calmDown() { time.Sleep(min(*stay, 2*time.Second)) }
+
+func (s *scaler) steady(nodes int) {
+	s.Helper()
+	if *stay > 0 {
+		s.phase(fmt.Sprintf("%d nodes", nodes), 97, func() { time.Sleep(*stay) })
+	}
 }

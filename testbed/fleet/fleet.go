@@ -1,0 +1,178 @@
+// Package fleet lets a test run a cluster of real subak processes on loopback, start and end
+// its nodes at will, and measure what they admit. A failure of the rig fails the test, so
+// call it from the test's goroutine. Tests with a fleet each can run in parallel.
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/testbed/cluster"
+)
+
+// Door is the listener that [Node.Check] and [Fleet.Offer] ask, for a budget named origin.
+// In a configuration, $DOOR stands for the node's own address.
+const Door = `
+listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, default: {budget: origin}}]
+`
+
+// defaultBinary is $SUBAK_BINARY, such as an earlier release, or else the one that Main built.
+func defaultBinary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), child.Subak()) }
+
+// Main is the TestMain of a package that uses fleets. It builds subak once, unless
+// $SUBAK_BINARY names the binary to run.
+func Main(m *testing.M) {
+	if os.Getenv("SUBAK_BINARY") != "" {
+		os.Exit(m.Run())
+	}
+	child.BuildSubak()(m.Run())
+}
+
+// Fleet is one cluster. Its processes are killed when the test ends.
+type Fleet struct {
+	// Config is the file of the nodes that start from now on. It overrides a file with the
+	// cluster's name, a gossip key and the profile lan.
+	Config string
+	// Patience bounds each wait.
+	Patience time.Duration
+
+	t         testing.TB
+	processes *child.Supervisor
+	common    string // the path of the file that Config overrides
+	nowhere   string // an address on which nothing listens
+
+	mu    sync.Mutex // for the loads, which only read
+	nodes []*Node
+}
+
+// New returns a fleet without nodes. If the test fails, the end of each node's log is shown.
+func New(t testing.TB, config string) *Fleet {
+	f := &Fleet{Config: config, Patience: time.Minute, t: t, processes: child.New()}
+	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", cluster.NewKey()))
+	f.nowhere = f.FreeAddress()
+	t.Cleanup(func() { f.processes.Close(0) })
+	return f
+}
+
+// Node returns the node with this name. A new name gets addresses, and is not started.
+func (f *Fleet) Node(name string) *Node {
+	f.t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if i := slices.IndexFunc(f.nodes, func(n *Node) bool { return n.Name == name }); i >= 0 {
+		return f.nodes[i]
+	}
+	f.nodes = append(f.nodes, newNode(f, name))
+	return f.nodes[len(f.nodes)-1]
+}
+
+// Start starts the named nodes, or starts them again, and waits until each answers.
+func (f *Fleet) Start(o Options, names ...string) []*Node {
+	f.t.Helper()
+	var nodes []*Node
+	for _, name := range names {
+		nodes = append(nodes, f.Node(name))
+	}
+	for _, n := range nodes {
+		n.Launch(o)
+	}
+	for _, n := range nodes {
+		n.awaitAnswer()
+	}
+	return nodes
+}
+
+// Stop sends SIGTERM to the nodes, all at once, and SIGKILL after grace. It returns their
+// exit codes, with -1 for a node that was killed.
+func (f *Fleet) Stop(grace time.Duration, nodes ...*Node) []int {
+	codes := make([]int, len(nodes))
+	var stopping sync.WaitGroup
+	for i, n := range nodes {
+		stopping.Go(func() { codes[i] = n.Stop(grace) })
+	}
+	stopping.Wait()
+	return codes
+}
+
+// Running returns the nodes that have a process, oldest name first.
+func (f *Fleet) Running() []*Node {
+	return slices.DeleteFunc(f.all(), func(n *Node) bool { return !n.Running() })
+}
+
+func (f *Fleet) all() []*Node {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.nodes)
+}
+
+// Await waits until ok holds, and returns how long that took.
+func (f *Fleet) Await(what string, ok func() bool) time.Duration {
+	f.t.Helper()
+	start := time.Now()
+	for ; !ok(); time.Sleep(100 * time.Millisecond) {
+		if time.Since(start) > f.Patience {
+			for _, n := range f.Running() {
+				_, why := n.Readyz()
+				f.t.Logf("%s says: %s", n.Name, why)
+			}
+			f.t.Fatalf("waited %v in vain until %s", f.Patience, what)
+		}
+	}
+	return time.Since(start)
+}
+
+// AwaitReady waits until each of the nodes is ready.
+func (f *Fleet) AwaitReady(nodes ...*Node) {
+	f.t.Helper()
+	for _, n := range nodes {
+		f.Await(n.Name+" is ready", n.Ready)
+	}
+}
+
+// AwaitShared waits until the nodes are ready, and their ceilings add up to the limit of the
+// first budget. With nodes: auto, they must also be the whole roster.
+func (f *Fleet) AwaitShared(nodes ...*Node) time.Duration {
+	f.t.Helper()
+	return f.Await(fmt.Sprintf("%d nodes share the whole limit", len(nodes)), func() bool {
+		var sum, limit float64
+		for _, n := range nodes {
+			s, err := n.Admin.Status(f.t.Context())
+			if err != nil || !s.Ready || !s.Epoch.Active || s.Membership != nil && s.Membership.Nodes != len(nodes) {
+				return false
+			}
+			sum, limit = sum+s.Budgets[0].Ceiling, s.Budgets[0].Limit
+		}
+		return sum > 0.99*limit
+	})
+}
+
+// File writes text to a new file and returns its path.
+func (f *Fleet) File(text string) string {
+	f.t.Helper()
+	path := filepath.Join(f.t.TempDir(), "subak.yaml")
+	f.check(os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// FreeAddress returns a loopback address that no other test is given.
+func (f *Fleet) FreeAddress() string {
+	f.t.Helper()
+	free, err := cluster.FreePorts("127.0.0.1", 1, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	f.check(err)
+	return free[0]
+}
+
+func (f *Fleet) check(err error) {
+	f.t.Helper()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
