@@ -1,0 +1,169 @@
+// Package witness asks the Kubernetes API which pods of a Subak cluster may be running, and
+// keeps one record there that is changed by compare-and-swap. It does not read the record.
+//
+// The record is in a ConfigMap that the chart creates, beside the label selector of the
+// cluster's pods. The account needs get and patch on that ConfigMap, and list on pods.
+// Every read is consistent: none may be answered from a stale cache.
+//
+// A [Client] is safe for concurrent use.
+package witness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	// RecordMax is the size of the largest record in bytes. A ConfigMap holds 1 MiB.
+	RecordMax = 900 << 10
+
+	podsPerPage = 250
+	pagesMax    = 80 // twice the pods of the largest roster
+
+	// mayRun selects the pods that have a machine and have not ended for good. A terminating
+	// pod is among them, and so is one whose container has exited: the kubelet may have
+	// started it again since its last report.
+	mayRun = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed"
+)
+
+// ErrChanged is returned by [Client.Swap] if the object is no longer of the given version.
+var ErrChanged = errors.New("the witness has changed since it was read")
+
+// Sight is what the API server said.
+type Sight struct {
+	// Version is that of the object. It also changes when Helm or a person edits the object.
+	Version string
+	// Record is nil if none was saved.
+	Record []byte
+	// Pods are the sorted names of the pods that may be running a node, the caller's included.
+	Pods []string
+}
+
+// ObjectName is the name of a cluster's ConfigMap. The chart computes the same.
+func ObjectName(cluster string) string {
+	return strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
+			return r
+		}
+		return '-'
+	}, strings.ToLower(cluster)) + "-witness"
+}
+
+type metadata struct {
+	Name     string `json:"name,omitempty"`
+	Version  string `json:"resourceVersion,omitempty"`
+	Continue string `json:"continue,omitempty"`
+}
+
+type configMap struct {
+	Metadata metadata `json:"metadata"`
+	Data     struct {
+		Selector string `json:"selector"`
+	} `json:"data,omitzero"`
+	BinaryData struct {
+		Record []byte `json:"record"`
+	} `json:"binaryData"`
+}
+
+func (m *configMap) sight() Sight {
+	s := Sight{Version: m.Metadata.Version}
+	if len(m.BinaryData.Record) > 0 {
+		s.Record = m.BinaryData.Record
+	}
+	return s
+}
+
+// Look reads the object and then lists the pods. In this order, a pod that acted on an
+// earlier version is listed or has ended, and one that writes a later version fails the swap.
+func (c *Client) Look(ctx context.Context) (Sight, error) {
+	m, err := c.get(ctx)
+	if err != nil {
+		return Sight{}, err
+	}
+	selector := strings.TrimSpace(m.Data.Selector)
+	if selector == "" {
+		return Sight{}, fmt.Errorf("%s has no entry selector; fix: set it to the labels of this cluster's pods, such as app=subak", c.object())
+	}
+	s := m.sight()
+	if s.Pods, err = c.list(ctx, selector); err != nil {
+		return Sight{}, err
+	}
+	// With a selector that matches nothing, every pod would take itself for the only one.
+	if !slices.Contains(s.Pods, c.pod) {
+		return Sight{}, fmt.Errorf("this pod, %s, is not among the running pods with the labels %s; fix: correct the entry selector of %s", c.pod, selector, c.object())
+	}
+	return s, nil
+}
+
+// Read is [Client.Look] without the pods, for a caller that only saves the record.
+func (c *Client) Read(ctx context.Context) (Sight, error) {
+	m, err := c.get(ctx)
+	if err != nil {
+		return Sight{}, err
+	}
+	return m.sight(), nil
+}
+
+// Swap replaces the record if the object is still of this version. Writing the record that is
+// there already succeeds and keeps the version. After any error but [ErrChanged], the record
+// may have been replaced or not.
+func (c *Client) Swap(ctx context.Context, version string, record []byte) error {
+	if version == "" {
+		return errors.New("a swap needs the version that was read") // the server would not compare
+	}
+	if len(record) > RecordMax {
+		return fmt.Errorf("a record of %d bytes does not fit %s, which holds %d", len(record), c.object(), RecordMax)
+	}
+	// A patch leaves the selector and Helm's labels alone.
+	patch := configMap{Metadata: metadata{Version: version}}
+	patch.BinaryData.Record = record
+	return c.do(ctx, call{
+		verb: "patch", method: http.MethodPatch, resource: "configmaps", name: c.name,
+		query: url.Values{"fieldManager": {"subak"}}, body: patch, only: "PartialObjectMetadata",
+	}, &struct{}{})
+}
+
+func (c *Client) get(ctx context.Context) (*configMap, error) {
+	var m configMap
+	if err := c.do(ctx, call{verb: "get", method: http.MethodGet, resource: "configmaps", name: c.name}, &m); err != nil {
+		return nil, err
+	}
+	if m.Metadata.Version == "" {
+		return nil, fmt.Errorf("%s came without a version: %s is not a Kubernetes API server", c.object(), c.server)
+	}
+	return &m, nil
+}
+
+// list returns the pods of one moment: the server answers all pages from one snapshot.
+func (c *Client) list(ctx context.Context, selector string) ([]string, error) {
+	query := url.Values{"labelSelector": {selector}, "fieldSelector": {mayRun}, "limit": {strconv.Itoa(podsPerPage)}}
+	var names []string
+	for range pagesMax {
+		var page struct {
+			Metadata metadata `json:"metadata"`
+			Items    []struct {
+				Metadata metadata `json:"metadata"`
+			} `json:"items"`
+		}
+		if err := c.do(ctx, call{verb: "list", method: http.MethodGet, resource: "pods", query: query, only: "PartialObjectMetadataList"}, &page); err != nil {
+			return nil, err
+		}
+		for _, item := range page.Items {
+			names = append(names, item.Metadata.Name)
+		}
+		if page.Metadata.Continue == "" {
+			slices.Sort(names)
+			return names, nil
+		}
+		query.Set("continue", page.Metadata.Continue)
+	}
+	return nil, fmt.Errorf("more than %d pods have the labels %s; fix: narrow the entry selector of %s", pagesMax*podsPerPage, selector, c.object())
+}
+
+func (c *Client) object() string { return "ConfigMap " + c.namespace + "/" + c.name }
