@@ -18,8 +18,8 @@ func replica(auto Auto) Config {
 func TestAutoAndTakeoverReachTheConfiguration(t *testing.T) {
 	for auto, want := range map[Auto]config.Membership{
 		{}:                config.Default().Membership,
-		{RemoveAfter: -1}: {MaxNodes: 100, JoinsPerSecond: 8},
-		{"a", 2, 30, 4, time.Minute, time.Second}: {Founder: "a", MaxNodes: 30, JoinsPerSecond: 4, RemoveAfter: time.Minute, WaitForSuccessor: time.Second},
+		{RemoveAfter: -1}: {MaxNodes: 100, JoinsPerSecond: 8, WithoutMajority: config.Refuse},
+		{"a", 2, 30, 4, time.Minute, time.Second}: {Founder: "a", MaxNodes: 30, JoinsPerSecond: 4, RemoveAfter: time.Minute, WaitForSuccessor: time.Second, WithoutMajority: config.Refuse},
 	} {
 		cfg, err := replica(auto).load()
 		if err != nil {

@@ -21,9 +21,7 @@ func RemoveAfterMin(term time.Duration) time.Duration { return 3 * term }
 func (k *checker) membership() {
 	m := &k.c.Membership
 	if !k.c.Nodes.Auto() {
-		if *m != Default().Membership && !k.Bad("nodes") {
-			k.Fault("membership", "applies only to automatic membership", "write nodes: auto, or remove it")
-		}
+		k.listedMembership()
 		return
 	}
 	if m.MaxNodes < 2 || m.MaxNodes > maxAutoNodes {
@@ -35,9 +33,54 @@ func (k *checker) membership() {
 	if m.RemoveAfter < 0 || m.RemoveAfter > maxRemoveAfter {
 		k.Fault("membership.remove_after", fmt.Sprintf("%v is not between 0s and 1h", m.RemoveAfter), "write 10s")
 	}
+	k.recoveryHasADeadline()
 	if i := slices.IndexFunc(k.c.Budgets, func(b Budget) bool { return len(b.Cells) > 0 }); i >= 0 {
 		k.Fault(fmt.Sprintf("budgets[%d].cells", i), "name nodes, which come and go with nodes: auto", "remove the cells, or list the nodes")
 		k.c.Budgets[i].Cells = nil
+	}
+}
+
+// listedMembership checks the two settings that a list of nodes can use.
+func (k *checker) listedMembership() {
+	if k.Bad("nodes") || k.Bad("membership.without_majority") {
+		return
+	}
+	m, unset := k.c.Membership, Default().Membership
+	removeAfter, recovers := m.RemoveAfter, m.WithoutMajority.Recovers()
+	m.RemoveAfter, m.WithoutMajority = unset.RemoveAfter, unset.WithoutMajority
+	switch {
+	case m != unset:
+		k.Fault("membership", "has settings that apply only to automatic membership", "write nodes: auto, or keep only without_majority and remove_after")
+	case !recovers && removeAfter != unset.RemoveAfter:
+		k.Fault("membership.remove_after", "has no effect on a list of nodes with without_majority: refuse", "write nodes: auto, choose regroup or witness, or remove it")
+	case removeAfter < 0 || removeAfter > maxRemoveAfter:
+		k.Fault("membership.remove_after", fmt.Sprintf("%v is not between 3 terms and 1h", removeAfter), "write 10s")
+	default:
+		k.recoveryHasADeadline()
+	}
+}
+
+func (k *checker) recoveryHasADeadline() {
+	if m := &k.c.Membership; m.RemoveAfter == 0 && m.WithoutMajority.Recovers() {
+		k.Fault("membership.remove_after", fmt.Sprintf("0s waits for a missing node for ever, so without_majority: %s could never act", m.WithoutMajority), "write 10s, or without_majority: refuse")
+	}
+}
+
+// withoutMajority refuses the ways to start a cluster that contradict the choice.
+func (k *checker) withoutMajority() {
+	c, m := k.c, &k.c.Membership
+	if m.WithoutMajority.Recovers() && c.Cluster.Single && !c.Nodes.Auto() {
+		k.Fault("membership.without_majority", "has no effect with cluster.single: one node is always a majority", "remove it")
+	}
+	if m.WithoutMajority != Witness {
+		return
+	}
+	const bypass = "would start a cluster without asking the witness"
+	if c.Cluster.State == New {
+		k.Fault("cluster.state", bypass, "remove --bootstrap or cluster.state: with without_majority: witness the first start needs neither")
+	}
+	if m.Founder != "" && c.Nodes.Auto() {
+		k.Fault("membership.founder", bypass, "remove it: with without_majority: witness the first start needs no founder")
 	}
 }
 
@@ -50,6 +93,11 @@ func (k *checker) ownMembership() {
 	case w != 0 && !c.Nodes.Auto():
 		k.Fault("node.weight", "applies only to nodes: auto", "write the weight in this node's entry of nodes")
 	}
+	k.withoutMajority()
+	waits := c.Nodes.Auto() || m.WithoutMajority.Recovers()
+	if least := RemoveAfterMin(c.Gossip.Term); waits && m.RemoveAfter > 0 && m.RemoveAfter < least {
+		k.Fault("membership.remove_after", fmt.Sprintf("%v is less than 3 terms of %v", m.RemoveAfter, c.Gossip.Term), fmt.Sprintf("write at least %v", least))
+	}
 	if !c.Nodes.Auto() {
 		return
 	}
@@ -58,11 +106,8 @@ func (k *checker) ownMembership() {
 	}
 	if m.Founder != "" {
 		k.name("membership.founder", m.Founder)
-	} else if c.Cluster.State == New {
+	} else if c.Cluster.State == New && m.WithoutMajority != Witness {
 		k.Fault("cluster.state", "needs a founder with nodes: auto, or every node would start a cluster with the whole budget", "set membership.founder (--founder) to the same node's name everywhere")
-	}
-	if least := RemoveAfterMin(c.Gossip.Term); m.RemoveAfter > 0 && m.RemoveAfter < least {
-		k.Fault("membership.remove_after", fmt.Sprintf("%v is less than 3 terms of %v", m.RemoveAfter, c.Gossip.Term), fmt.Sprintf("write at least %v", least))
 	}
 	if m.WaitForSuccessor < 0 {
 		k.Fault("membership.wait_for_successor", "is negative", "write 0s or more")

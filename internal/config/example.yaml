@@ -118,14 +118,16 @@ nodes:
   - {name: sin, weight: 30}
 
 # With "nodes: auto" instead of a list, a node joins by starting and leaves by
-# stopping. Only then do these apply. The first three have no flag and no variable.
+# stopping. A list of nodes can use only remove_after and without_majority. The
+# first three have no flag and no variable.
 membership:
   # Further nodes wait without a share. 2 to 1000. Default 100.
   max_nodes: 100
   # How fast the roster may grow. 1 to 16. Default 8.
   joins_per_second: 8
   # A node that is cut off from most members for this long stops admitting requests,
-  # and they remove it. 3 terms to 1h, or 0s for never. Default 10s.
+  # and they remove it. 3 terms to 1h, or 0s for never. With a list of nodes: how long
+  # a majority may be missing before regroup or witness acts. Default 10s.
   remove_after: 10s
   # The one node that may start a new cluster, if it also has --bootstrap (flag
   # --founder). Default empty.
@@ -133,6 +135,14 @@ membership:
   # How long the last member delays its stop, so that a new node can continue the
   # cluster. Default 0s.
   wait_for_successor: 0s
+  # What happens when no majority of the nodes works. Default refuse.
+  #   refuse   The nodes wait for an operator. The limit always holds.
+  #   regroup  The nodes that hear each other go on. Groups that are cut off from
+  #            each other may each use the whole limit.
+  #   witness  They go on once Kubernetes says that no other pod runs. The limit
+  #            always holds.
+  # With regroup and witness the first start needs no --bootstrap.
+  without_majority: refuse
 
 # ---- the capacities to share. Required --------------------------------------
 budgets:

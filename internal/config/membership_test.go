@@ -44,3 +44,64 @@ func TestBadMembershipSettingsGetOneLineOfAdvice(t *testing.T) {
 		}
 	}
 }
+
+const (
+	listed = "[{name: any-name}, {name: b}]"
+	alone  = "[{name: any-name}]"
+)
+
+func withMembership(cluster, nodes, membership string) (*Config, error) {
+	file := strings.NewReplacer("name: c", "name: c"+cluster, "auto", nodes+"\nmembership: {"+membership+"}").Replace(autoFile)
+	return Parse("f", []byte(file))
+}
+
+func TestWithoutMajorityGoesWithListsAndAuto(t *testing.T) {
+	for _, nodes := range []string{"auto", listed} {
+		for membership, want := range map[string]WithoutMajority{
+			"":                          Refuse,
+			"without_majority: refuse":  Refuse,
+			"without_majority: regroup": Regroup,
+			"without_majority: witness, remove_after: 30s": Witness,
+		} {
+			if c, err := withMembership("", nodes, membership); err != nil || c.Membership.WithoutMajority != want {
+				t.Errorf("%s, %s: want %s, got %v", nodes, membership, want, err)
+			}
+		}
+	}
+}
+
+func TestWhatContradictsWithoutMajorityIsRefused(t *testing.T) {
+	for _, tc := range []struct{ cluster, nodes, membership, want string }{
+		{"", "auto", "without_majority: witnes", "witness"},
+		{"", listed, "without_majority: witnes, remove_after: 30s", "witness"},
+		{", single: true", alone, "without_majority: regroup", "always a majority"},
+		{", single: true", alone, "without_majority: witness", "always a majority"},
+		{"", "auto", "without_majority: regroup, remove_after: 0s", "could never act"},
+		{"", listed, "without_majority: witness, remove_after: 0s", "could never act"},
+		{"", listed, "without_majority: witness, remove_after: 5s", "write at least 9s"},
+		{"", listed, "without_majority: regroup, remove_after: 2h", "not between"},
+		{"", listed, "remove_after: 30s", "choose regroup or witness"},
+		{"", listed, "without_majority: witness, founder: b", "keep only without_majority"},
+		{", state: new", "auto", "without_majority: witness", "remove --bootstrap"},
+		{", state: new", listed, "without_majority: witness", "remove --bootstrap"},
+		{"", "auto", "without_majority: witness, founder: a", "needs no founder"},
+	} {
+		_, err := withMembership(tc.cluster, tc.nodes, tc.membership)
+		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("%+v: got %v", tc, err)
+		}
+	}
+}
+
+func TestWithoutMajorityAndTheWaitOfAListNeedARestart(t *testing.T) {
+	for nodes, want := range map[string]string{
+		"auto": "membership.without_majority",
+		listed: "membership.without_majority membership.remove_after",
+	} {
+		was, _ := withMembership("", nodes, "without_majority: regroup")
+		is, _ := withMembership("", nodes, "without_majority: witness, remove_after: 1m")
+		if got := strings.Join(was.NeedRestart(is), " "); got != want {
+			t.Errorf("%s: got %q, want %q", nodes, got, want)
+		}
+	}
+}

@@ -16,5 +16,9 @@ func (c *Config) NeedRestart(next *Config) (paths []string) {
 			paths = append(paths, s.path)
 		}
 	}
+	// With a list it is a setting of the process; with nodes: auto it is in the epoch.
+	if !next.Nodes.Auto() && next.Membership.WithoutMajority.Recovers() && c.Membership.RemoveAfter != next.Membership.RemoveAfter {
+		paths = append(paths, "membership.remove_after")
+	}
 	return paths
 }

@@ -15,6 +15,8 @@ type Summary struct {
 	Auto      bool              `json:"auto,omitempty"` // nodes: auto; Nodes has one entry for all
 	Budgets   []BudgetSummary   `json:"budgets"`
 	Listeners []ListenerSummary `json:"listeners"`
+
+	WithoutMajority WithoutMajority `json:"without_majority,omitempty"` // empty for a list that refuses
 }
 
 // NodeSummary is one node of the roster.
@@ -58,6 +60,9 @@ type ListenerSummary struct {
 // Summary computes what a loaded configuration amounts to.
 func (c *Config) Summary() *Summary {
 	s := &Summary{Cluster: c.Cluster.Name, Auto: c.Nodes.Auto(), Nodes: []NodeSummary{}, Budgets: []BudgetSummary{}, Listeners: []ListenerSummary{}}
+	if w := c.Membership.WithoutMajority; s.Auto || w.Recovers() {
+		s.WithoutMajority = w
+	}
 	for _, n := range c.Roster() {
 		s.Nodes = append(s.Nodes, NodeSummary{n.Name, n.Weight, n.Name == c.Node.Name})
 	}

@@ -29,10 +29,10 @@ func (k *checker) warn() {
 	if slices.ContainsFunc(c.Gossip.Keys, func(key string) bool { return strings.Contains(example, key) }) {
 		say("gossip.keys has the key of the example, which everybody knows: make one with subak keygen")
 	}
-	if c.Cluster.DataDir == "" && len(c.Nodes) > 1 {
+	if c.Cluster.DataDir == "" && len(c.Nodes) > 1 && !c.Membership.WithoutMajority.Recovers() {
 		say("cluster.data_dir is not set: a restarted node has no base until a peer vouches for it, and if all restart at once they need --bootstrap")
 	}
-	if c.Cluster.DataDir == "" && c.countAllowances() > 0 {
+	if c.Cluster.DataDir == "" && c.countAllowances() > 0 && c.Membership.WithoutMajority != Witness {
 		say("allowances without cluster.data_dir start again from 0 if all nodes restart at once")
 	}
 	if c.Cluster.State == New && !strings.HasPrefix(k.Place("cluster.state").File, "flag ") {

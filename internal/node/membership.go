@@ -34,6 +34,9 @@ func (n *Node) checkAuto(d *epoch.Document) error {
 	if least := config.RemoveAfterMin(n.cfg.Gossip.Term); d.Auto.RemoveAfter != 0 && d.Auto.RemoveAfter < least {
 		return fmt.Errorf("membership.remove_after: %v is less than 3 terms; fix: write at least %v", d.Auto.RemoveAfter, least)
 	}
+	if w := n.cfg.Membership.WithoutMajority; d.Auto.RemoveAfter == 0 && w.Recovers() {
+		return fmt.Errorf("membership.remove_after: with 0s, without_majority: %s could never act; fix: write 10s", w)
+	}
 	if n.cfg.Cluster.Single {
 		return errors.New("nodes: auto does not go with cluster.single; fix: restart this node without it, on the same data directory")
 	}

@@ -115,9 +115,25 @@ func rosterPart(p *page, s *config.Summary) {
 	p.table("  ", header, rows)
 }
 
+// withoutMajorityPart is no warning: each of the choices gives something up.
+func withoutMajorityPart(p *page, choice config.WithoutMajority) {
+	switch choice {
+	case config.Refuse:
+		p.line("  without a majority: refuse. If half of the nodes crash at once, requests are refused until an operator acts.")
+		p.line("  To go on without one, set membership.without_majority to witness (in Kubernetes; the limit always holds)")
+		p.line("  or to regroup (anywhere; groups that are cut off from each other may each use the whole limit).")
+	case config.Regroup:
+		p.line("  without a majority: regroup. The nodes that hear each other go on; groups that are cut off")
+		p.line("  from each other may each use the whole limit.")
+	case config.Witness:
+		p.line("  without a majority: witness. The nodes go on once Kubernetes says that no other pod runs.")
+	}
+}
+
 func summaryPart(p *page, s *config.Summary) {
 	p.line("")
 	rosterPart(p, s)
+	withoutMajorityPart(p, s.WithoutMajority)
 	for _, b := range s.Budgets {
 		unit := api.InPeriod(b.Unit, b.PeriodSeconds)
 		p.line("")
