@@ -144,7 +144,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       automountServiceAccountToken: false
-      # After the preStop delay, leaving takes up to 1.5 s and draining up to 10 s.
+      # After the preStop delay, draining takes up to 8 s and leaving a few more.
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname

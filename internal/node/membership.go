@@ -12,7 +12,6 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/core/member"
 	"github.com/subak-io/subak/internal/epoch"
 )
 
@@ -95,29 +94,6 @@ const pollEvery = 50 * time.Millisecond
 
 // automatic reports whether the members change the roster themselves.
 func (n *Node) automatic() bool { return n.force.Load().auto != nil }
-
-// withdraw waits until the members have removed this node. Stopping earlier would count as
-// a crash, and the crash of half of the nodes ends the cluster. The wait allows for the
-// removal of a crashed member, which must come first.
-func (n *Node) withdraw() {
-	auto := n.force.Load().auto
-	if auto == nil {
-		return
-	}
-	linger := n.cfg.Membership.WaitForSuccessor
-	most := linger + auto.RemoveAfter + max(4*n.cfg.Gossip.Term, 12*time.Second)
-	n.log.Info("leaving: waiting for the members to remove this node", "at_most", most)
-	for start := time.Now(); time.Since(start) < most; time.Sleep(pollEvery) {
-		switch d, _ := answered(n, func(now int64) (member.Departure, error) { return n.core.Withdraw(now), nil }); {
-		case d == member.Released:
-			return
-		case d == member.Last && time.Since(start) >= linger:
-			n.log.Warn("leaving: this is the last member; the cluster continues only if it starts again with its data directory")
-			return
-		}
-	}
-	n.log.Warn("leaving: the members did not remove this node in time, and will treat it as crashed")
-}
 
 // rosterPatience is how long an operator's change waits for a change of the roster.
 const rosterPatience = 3 * time.Second

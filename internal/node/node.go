@@ -14,8 +14,8 @@
 //
 // A node starts from the state in its data directory, whatever its file says. Without that
 // state it needs --bootstrap; otherwise it enforces 0, asks its peers for the epoch in
-// force and waits for its proof. When its context ends, it releases its loans, announces
-// that it is leaving, drains its doors and stops. Each stage has a timeout.
+// force and waits for its proof. When its context ends, it closes its doors, gives up
+// its capacity, drains its requests and stops (leave.go). Each stage has a timeout.
 //
 // # Concurrency
 //

@@ -85,9 +85,10 @@ func (m *Manager) Tick(now int64) (moved bool) {
 // Status is what operators see of a manager.
 type Status struct {
 	Joining, Leaving []string
-	Fenced           bool // this node has lost its lease, and has not been heard again
-	Expired          int  // how often it has lost its lease
-	Majority         bool // it hears enough members to remove the others
+	Removed          []string // have left the roster, and are still heard
+	Fenced           bool     // this node has lost its lease, and has not been heard again
+	Expired          int      // how often it has lost its lease
+	Majority         bool     // it hears enough members to remove the others
 	// NeedForget names dead members that only an operator can remove, because all the
 	// others have restarted during the present change.
 	NeedForget []string
@@ -102,7 +103,9 @@ func (m *Manager) Status(now int64) Status {
 		switch listed := m.node.Epoch.Position(id) >= 0; {
 		case ok && listed && n.has(leaving):
 			s.Leaving = append(s.Leaving, m.node.Dir.Name(id))
-		case ok && !listed && !n.has(leaving):
+		case ok && n.has(leaving):
+			s.Removed = append(s.Removed, m.node.Dir.Name(id))
+		case ok && !listed:
 			s.Joining = append(s.Joining, m.node.Dir.Name(id))
 		}
 	}

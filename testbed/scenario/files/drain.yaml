@@ -17,7 +17,7 @@ faults:
 claims:
   - {kind: bound-kept}
   - {kind: leave-seen, fault: stop, within: 2s}
-  - {kind: exit, fault: stop, within: 12s}   # 1.5 s to say so, 10 s to drain
+  - {kind: exit, fault: stop, within: 12s}   # 8 s to drain, and up to 1.5 s to say so
   - {kind: ready, fault: stop}
   - {kind: silence}
   - {kind: errors}

@@ -31,7 +31,7 @@ spec:
     spec:
       {{- include "subak.pod" . | nindent 6 }}
       automountServiceAccountToken: {{ not (empty .Values.serviceAccountName) }}
-      # After the preStop delay, leaving takes up to 1.5 s and draining up to 10 s.
+      # After the preStop delay, draining takes up to 8 s and leaving a few more.
       terminationGracePeriodSeconds: {{ include "subak.grace" . }}
       {{- include "subak.optional" (list 6 (pick .Values "affinity" "topologySpreadConstraints")) }}
       {{- if not (or .Values.topologySpreadConstraints $pop.name) }}

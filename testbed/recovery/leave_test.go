@@ -1,0 +1,115 @@
+//go:build recovery
+
+package recovery
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+// dockerGrace is how long Docker waits between SIGTERM and SIGKILL.
+const dockerGrace = 10 * time.Second
+
+// slowOrigin answers /slow only once it is released.
+type slowOrigin struct {
+	*httptest.Server
+	arrived, release chan struct{}
+}
+
+func newSlowOrigin(t *testing.T) *slowOrigin {
+	o := &slowOrigin{arrived: make(chan struct{}), release: make(chan struct{})}
+	o.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/slow" {
+			return
+		}
+		o.arrived <- struct{}{}
+		select {
+		case <-o.release:
+			w.Header().Set("X-Cost", "7")
+		case <-r.Context().Done():
+		}
+	}))
+	t.Cleanup(o.Close)
+	return o
+}
+
+func (o *slowOrigin) config(budgetFields, listenerFields string) string {
+	return fmt.Sprintf(`
+nodes: auto
+budgets: [{name: origin, limit: 30/s, %s}]
+listeners: [{name: door, listen: "$DOOR", backends: [{url: %q}], default: {budget: origin}, %s}]`, budgetFields, o.URL, listenerFields)
+}
+
+// hold opens a slow request through n, and returns its status code: 0 if it is cut off.
+func (o *slowOrigin) hold(f *fleet.Fleet, n *fleet.Node) <-chan int {
+	var code chan int
+	f.Await("a slow request is admitted", func() bool {
+		code = make(chan int, 1)
+		go func() {
+			req, _ := http.NewRequest(http.MethodGet, "http://"+n.Door+"/slow", nil)
+			req.Header.Set("X-Tenant", "acme")
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				code <- 0
+				return
+			}
+			_, _ = io.Copy(io.Discard, resp.Body)
+			_ = resp.Body.Close()
+			code <- resp.StatusCode
+		}()
+		select {
+		case <-o.arrived:
+			return true
+		case <-code:
+			return false
+		}
+	})
+	return code
+}
+
+// foundCluster starts an automatic cluster, with the first name as its founder.
+func foundCluster(f *fleet.Fleet, disk bool, names ...string) []*fleet.Node {
+	nodes := f.Start(fleet.Options{Disk: disk, Flags: []string{"--bootstrap", "--founder", names[0]}}, names...)
+	f.AwaitShared(nodes...)
+	return nodes
+}
+
+func TestAStopFirstDeployDoesNotWaitForSlowRequests(t *testing.T) {
+	t.Parallel()
+	origin := newSlowOrigin(t)
+	f := fleet.New(t, origin.config("", ""))
+	old := foundCluster(f, false, "a", "b", "c")
+	origin.hold(f, old[0])
+	origin.hold(f, old[1])
+	load := f.Offer(fleet.Traffic{Rate: 60})
+	if codes := f.Stop(dockerGrace, old[:2]...); codes[0] != 0 || codes[1] != 0 {
+		t.Errorf("the nodes exit with %v", codes)
+	}
+	f.AwaitShared(append(f.Start(fleet.Options{}, "d", "e"), old[2])...)
+	load.AwaitRate(27)
+	load.CheckBound(30, 30+5)
+}
+
+func TestARequestOutlastsItsNodesMembership(t *testing.T) {
+	t.Parallel()
+	origin := newSlowOrigin(t)
+	f := fleet.New(t, origin.config("", ""))
+	nodes := foundCluster(f, false, "a", "b")
+	answer := origin.hold(f, nodes[1])
+	exit := make(chan int)
+	go func() { exit <- nodes[1].Stop(dockerGrace) }()
+	t.Logf("the other node has the whole limit after %v", f.AwaitShared(nodes[0]))
+	if code := nodes[1].Check(nil); code != 0 {
+		t.Errorf("a node without a share answers a new request with %d, so no client tries another", code)
+	}
+	close(origin.release)
+	if answer, exit := <-answer, <-exit; answer != http.StatusOK || exit != 0 {
+		t.Errorf("the request ends with %d, and the node with %d", answer, exit)
+	}
+}
