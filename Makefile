@@ -145,17 +145,17 @@ contention: bin/testbed ## the eight contention scenarios on real processes besi
 	@bin/testbed run --group contention --out $(REPORTS)/contention
 
 # The settings of make build, so that these tests use its cache.
-RELEASE_TEST = GOFLAGS="-trimpath $$($(GO) env GOFLAGS)" scripts/check.sh $@ $(GO) test -tags release -count=1 -v
+RELEASE_TEST = GOFLAGS="-trimpath $$($(GO) env GOFLAGS)" scripts/check.sh $@ $(GO) test -tags release -count=1 -parallel 4 -v
 .PHONY: released api-check upgrade-test install-test
 
 released:
 	@scripts/released.sh >/dev/null
 
-api-check: released build ## the released Go API, flags, configuration fields and metrics are all still there
+api-check: released build ## every release's Go API, flags, routes, configuration fields and metrics are still there
 	@scripts/api-check.sh
 	@$(RELEASE_TEST) ./testbed/upgrade -run API
 
-upgrade-test: released build ## upgrade a cluster of the last release under load, and roll it back
+upgrade-test: released build ## upgrade a cluster of each release under load, with all that it stored, and roll it back
 	@$(RELEASE_TEST) ./testbed/upgrade -run Upgrade
 
 install-test: released ## go install, go get and compat/ from a local git URL, run as one cluster

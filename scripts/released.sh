@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Unpacks and builds the commit named in .ci/released, once. Prints the directory that
-# contains the source (src) and the binary (subak).
+# Unpacks and builds each commit named in .ci/released, once. Prints a line for each, oldest
+# first: the directory that contains its source (src) and its binary (subak).
 set -euo pipefail
 cd "$(dirname "$0")/.."
-commit=$(<.ci/released)
-dir=$PWD/bin/released/$commit
-if [[ ! -x $dir/subak ]]; then
+
+build() {
+    local commit=$1 dir=$2 main=./cmd/subak
     if [[ ${CI:-} == true && $(git rev-parse --is-shallow-repository) == true ]]; then
         git fetch --quiet --unshallow >&2 || true # many CI services clone without history
     fi
@@ -16,6 +16,12 @@ if [[ ! -x $dir/subak ]]; then
     echo "building the released commit ${commit:0:7}" >&2
     mkdir -p "$dir/src"
     git archive "$commit" | tar -x -C "$dir/src"
-    CGO_ENABLED=0 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak ./cmd/node
-fi
-echo "$dir"
+    [[ -d $dir/src/$main ]] || main=./cmd/node # v0.1.0
+    CGO_ENABLED=0 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak $main
+}
+
+for commit in $(<.ci/released); do
+    dir=$PWD/bin/released/$commit
+    [[ -x $dir/subak ]] || build "$commit" "$dir"
+    echo "$dir"
+done

@@ -59,7 +59,7 @@ func newUser(t *testing.T) *user {
 	u.must(err)
 	u.env = append(child.CleanEnv("SUBAK_"), "TREE="+tree, "PROGRAM="+tree+"/testbed/install/testdata/main.go")
 	u.env = append(u.env,
-		"RELEASED="+u.sh("", `"$TREE/scripts/released.sh"`),
+		"RELEASES="+u.sh("", `"$TREE/scripts/released.sh"`),
 		// Dependencies come from this machine's module cache, which is only read.
 		"GOPROXY="+u.sh("", `echo "file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY | sed 's/direct$/off/')"`),
 		"GOMODCACHE="+u.home+"/modules", "GOBIN="+u.home+"/bin", "GOPRIVATE=github.com/subak-io", "GOSUMDB=off",
@@ -90,14 +90,20 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 		git init -q; git add -A; git commit -qm service; git tag v1.9.0
 		go build -o ../bin/embedded`)
 
-	t.Log("a program that imports subak: against the release, then against compat")
-	u.sh("old", `go mod init example.com/service; cp "$PROGRAM" .
-		if [ -d "$RELEASED/src/compat" ]; then
-			go mod edit -replace "subak=$RELEASED/src/compat" -replace "`+module+`=$RELEASED/src"
-		else
-			go mod edit -replace "subak=$RELEASED/src"
-		fi
-		go mod tidy; go build -o ../bin/released; go mod edit -dropreplace `+module+` -droprequire `+module)
+	t.Log("a program that imports subak: against each release, then against compat")
+	var released []program
+	for dir := range strings.Lines(u.sh("", `echo "$RELEASES"`)) {
+		name := "released-" + filepath.Base(dir)[:7]
+		released = append(released, program{name: name})
+		u.sh(name, `go mod init example.com/service; cp "$PROGRAM" .; src=$(grep /`+filepath.Base(dir)[:7]+` <<<"$RELEASES")/src
+			if [ -d "$src/compat" ]; then
+				go mod edit -replace "subak=$src/compat" -replace "`+module+`=$src"
+			else
+				go mod edit -replace "subak=$src"
+			fi
+			go mod tidy; go build -o ../bin/`+name)
+	}
+	u.sh("old", `cp ../`+released[0].name+`/* .`) // only the first release had the module path subak
 	out = u.sh("root", `cp ../old/* .; go mod edit -replace subak=../subak; ! go build 2>&1; go mod tidy; ! go build 2>&1`)
 	for _, documented := range []string{"no required module provides package " + module, "use of internal package " + module} {
 		if !strings.Contains(out, documented) {
@@ -109,7 +115,7 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 	u.sh("old", `go mod edit -replace subak=../subak/compat; go mod tidy; go build -o ../bin/compat`)
 
 	fetched := fmt.Sprintf("revision=%q,version=%q", commit, version)
-	u.runCluster([]program{{"subak", fetched}, {"embedded", fetched}, {"released", ""}, {"compat", fetched}, {"checkout", `version="(devel)"`}})
+	u.runCluster(append([]program{{"subak", fetched}, {"embedded", fetched}, {"compat", fetched}, {"checkout", `version="(devel)"`}}, released...))
 }
 
 // program is a file in bin, and the labels that its budget_build_info must have.

@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -32,13 +31,13 @@ type rig struct {
 	load *load
 }
 
-func newRig(t *testing.T) *rig {
+func newRig(t *testing.T, old release) *rig {
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
 	ports, err := cluster.FreePorts("127.0.0.1", 3*nodes, rand.New(rand.NewPCG(rand.Uint64(), 0)))
 	must(t, err)
 	cfg := cluster.Config{
-		Binary: released(t, "subak"), Dir: t.TempDir(), Origin: origin.Listener.Addr().String(),
+		Binary: old.binary, Dir: t.TempDir(), Origin: origin.Listener.Addr().String(),
 		Limit: limit, Burst: burst, Term: term, Tick: term / 10, Profile: "local",
 		Classes: []cluster.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
 	}
@@ -125,7 +124,7 @@ func (r *rig) replace(step string, node int, binary string) (took, stalled time.
 		enough := r.load.count() + limit*2/3
 		r.await(node, "admitted requests", func(api.Status) bool { return r.load.count() >= enough })
 	}
-	fmt.Printf("%-9s %-4s %-4s %9.2f s %8.0f/s %7.0f/s  %s\n", step, s.Node, signal, took.Seconds(), share,
+	r.t.Logf("%-9s %-4s %-4s %9.2f s %8.0f/s %7.0f/s  %s", step, s.Node, signal, took.Seconds(), share,
 		float64(r.load.count()-admitted)/time.Since(began).Seconds(), s.Version)
 	return took, stalled
 }
@@ -142,11 +141,14 @@ func (r *rig) change(node int) {
 	}
 }
 
-func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) {
-	old, r := released(t, "subak"), newRig(t)
+func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) { since(t, v010, nodeByNodeAndBack) }
+
+func nodeByNodeAndBack(t *testing.T, from release) {
+	old, r := from.binary, newRig(t, from)
 	r.startAll()
 	r.load = startLoad(r)
-	fmt.Printf("%d nodes share %d/s, term %s\nstep      node stop   base back  borrows to  admitted  version\n", nodes, limit, term)
+	t.Logf("%d nodes share %d/s, term %s", nodes, limit, term)
+	t.Log("step      node stop   base back  borrows to  admitted  version")
 	restart, _ := r.replace("restart", nodes-1, old)
 	for _, to := range []struct{ step, binary string }{{"upgrade", present}, {"roll back", old}} {
 		var times []time.Duration
@@ -166,21 +168,23 @@ func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) {
 	}
 	r.load.stop()
 	count, window := r.load.worstWindow()
-	fmt.Printf("%d requests admitted; closest to the bound: %d in %.2f s, of %.0f allowed\n", r.load.count(), count, window.Seconds(), bound(window))
+	t.Logf("%d requests admitted; closest to the bound: %d in %.2f s, of %.0f allowed", r.load.count(), count, window.Seconds(), bound(window))
 	if count == 0 || float64(count) > bound(window) {
 		t.Error("the cluster must admit requests, and no more than the bound")
 	}
 }
 
+func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) { since(t, v010, opensStateFiles) }
+
 // With every node down, no peer can make up for a state file that was not read. The first
 // start is mixed, so both versions must derive the same epoch from the same file.
-func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) {
-	r := newRig(t)
+func opensStateFiles(t *testing.T, old release) {
+	r := newRig(t, old)
 	r.Use(0, present)
 	r.startAll()
 	r.change(0)
 	want := r.await(0, "its base", hasBase).Epoch
-	for _, binary := range []string{present, released(t, "subak")} {
+	for _, binary := range []string{present, old.binary} {
 		for i := range nodes {
 			r.Kill(i)
 			r.Use(i, binary)

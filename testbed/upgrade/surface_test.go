@@ -1,12 +1,11 @@
 //go:build release
 
-// Package upgrade tests this tree against the released commit; see docs/upgrading.md.
+// Package upgrade tests this tree against each released commit; see docs/upgrading.md.
 // Run it by make upgrade-test and make api-check, which build bin/subak first.
 package upgrade
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -14,18 +13,41 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
-	"time"
 
 	"github.com/subak-io/subak/testbed/child"
 )
 
 const present = "../../bin/subak"
 
-// released returns a path in the released commit's directory.
-func released(t *testing.T, path string) string {
-	t.Helper()
-	return filepath.Join(strings.TrimSpace(run(t, "../../scripts/released.sh")), path)
+// The releases, by their place in .ci/released.
+const (
+	v010 = iota
+	v020
+)
+
+// release is a released commit, unpacked and built.
+type release struct{ source, binary string }
+
+// since runs a subtest for the given release and for each later one, all in parallel.
+func since(t *testing.T, first int, test func(*testing.T, release)) {
+	t.Parallel()
+	for _, dir := range releases(t)[first:] {
+		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
+			t.Parallel()
+			test(t, release{filepath.Join(dir, "src"), filepath.Join(dir, "subak")})
+		})
+	}
+}
+
+// listing keeps two tests from building a release at once.
+var listing sync.Mutex
+
+func releases(t *testing.T) (dirs []string) {
+	listing.Lock()
+	defer listing.Unlock()
+	return strings.Split(strings.TrimSpace(run(t, "../../scripts/released.sh")), "\n")
 }
 
 func must(t *testing.T, err error) {
@@ -69,7 +91,9 @@ func kept(t *testing.T, what string, old, now []string) {
 	t.Logf("compared %d %s", len(old), what)
 }
 
-func TestAPIKeepsCommandsAndFlags(t *testing.T) {
+func TestAPIKeepsCommandsAndFlags(t *testing.T) { since(t, v010, keepsCommandsAndFlags) }
+
+func keepsCommandsAndFlags(t *testing.T, old release) {
 	flag := regexp.MustCompile(`\\fB(-[\w-]+)\\fP`)
 	list := func(binary string) (names []string) {
 		dir := t.TempDir()
@@ -83,7 +107,7 @@ func TestAPIKeepsCommandsAndFlags(t *testing.T) {
 		}
 		return names
 	}
-	kept(t, "flags of commands", list(released(t, "subak")), list(present))
+	kept(t, "flags of commands", list(old.binary), list(present))
 }
 
 // leaves lists the scalars of a JSON text as path=value.
@@ -110,35 +134,43 @@ func leaves(t *testing.T, text string) (all []string) {
 	return all
 }
 
+func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) { since(t, v010, keepsConfiguration) }
+
 // The example sets every field, and the short file leaves them at their defaults.
-func TestAPIAndUpgradeKeepTheMeaningOfConfigurationFiles(t *testing.T) {
-	old := released(t, "subak")
-	for _, text := range []string{run(t, old, "config", "example"), `
+func keepsConfiguration(t *testing.T, old release) {
+	for _, text := range []string{run(t, old.binary, "config", "example"), `
 cluster: {name: edge, single: true}
 nodes: [{name: ams}]
 budgets: [{name: origin, limit: 1.500/s, classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]}]
 listeners: [{name: edge, listen: "127.0.0.1:8080", check: {enabled: true}, default: {budget: origin, class: low}}]
 `} {
-		file := filepath.Join(t.TempDir(), "subak.yaml")
-		must(t, os.WriteFile(file, []byte(text), 0o600))
-		run(t, present, "config", "check", file)
-		args := []string{"config", "print", "--json", file}
-		kept(t, "configuration values", leaves(t, run(t, old, args...)), leaves(t, run(t, present, args...)))
+		keepsMeaning(t, old, text)
 	}
 }
 
-func TestAPIKeepsMetricsAndTheirLabels(t *testing.T) {
-	r := newRig(t)
-	r.Use(1, present)
-	r.startAll()
+func keepsMeaning(t *testing.T, old release, config string) {
+	file := filepath.Join(t.TempDir(), "subak.yaml")
+	must(t, os.WriteFile(file, []byte(config), 0o600))
+	run(t, present, "config", "check", file)
+	args := []string{"config", "print", "--json", file}
+	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
+}
+
+func TestAPIKeepsMetricsAndRoutes(t *testing.T) {
+	since(t, v010, func(t *testing.T, old release) {
+		r := newRig(t, old)
+		r.Use(1, present)
+		r.startAll()
+		keepsMetrics(t, r.Node(0).Admin, r.Node(1).Admin)
+		keepsRoutes(t, old, r.Node(0).Admin, r.Node(1).Admin)
+	})
+}
+
+// keepsMetrics compares a released node with a present one, given their admin addresses.
+func keepsMetrics(t *testing.T, oldNode, newNode string) {
 	sample, label := regexp.MustCompile(`(?m)^(budget_\w+)(.*)`), regexp.MustCompile(`[{,](\w+)="`)
-	list := func(node int) (names []string) {
-		resp, err := http.Get("http://" + r.Node(node).Admin + "/metrics")
-		must(t, err)
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
-		must(t, err)
-		for _, m := range sample.FindAllStringSubmatch(string(text), -1) {
+	list := func(node string) (names []string) {
+		for _, m := range sample.FindAllStringSubmatch(ask(t, http.MethodGet, node, "/metrics").body, -1) {
 			names = append(names, m[1])
 			for _, l := range label.FindAllStringSubmatch(m[2], -1) {
 				names = append(names, m[1]+"{"+l[1]+"}")
@@ -148,25 +180,28 @@ func TestAPIKeepsMetricsAndTheirLabels(t *testing.T) {
 	}
 	// Many counters appear only with their first event, which one node may have had and the
 	// other not. For those it is enough that the binary contains the name.
-	old, binary := list(0), read(t, present)
+	old, binary := list(oldNode), read(t, present)
 	var now []string
 	missing := func(name string) bool { return !slices.Contains(now, name) }
-	for deadline, poll := time.Now().Add(patience/2), time.Tick(100*time.Millisecond); time.Now().Before(deadline); <-poll {
-		now = list(1)
+	eventually(func() bool {
+		now = list(newNode)
 		old = slices.DeleteFunc(old, func(name string) bool {
 			family, _, _ := strings.Cut(name, "{")
 			return missing(family) && strings.HasSuffix(family, "_total") && strings.Contains(binary, strings.SplitN(family, "_", 3)[2])
 		})
-		if !slices.ContainsFunc(old, missing) { // gauges about peers take a few round trips
-			break
-		}
-	}
+		return subset(old, now) // gauges about peers take a few round trips
+	})
 	kept(t, "metrics and labels", old, now)
 }
 
 // A small cluster does not send every kind of packet. The codec's golden packets cover
 // the others, provided that nobody edits them along with the codec.
 func TestUpgradeKeepsTheGoldenPackets(t *testing.T) {
+	run(t, "go", "test", "-run", "IsStable", "../../gossip/wire")
+	since(t, v010, keepsGoldenPackets)
+}
+
+func keepsGoldenPackets(t *testing.T, old release) {
 	// The array header, the major version, the minor version (which may rise), the rest.
 	packet := regexp.MustCompile(`"((?:9[0-9a-f]|dc00[0-9a-f]{2})[0-9a-f])[0-9a-f]([0-9a-f]{4,})"}`)
 	list := func(dir string) (packets []string) {
@@ -178,9 +213,8 @@ func TestUpgradeKeepsTheGoldenPackets(t *testing.T) {
 		}
 		return packets
 	}
-	kept(t, "golden packets", list(released(t, "src")), list("../.."))
+	kept(t, "golden packets", list(old.source), list("../.."))
 	if t.Failed() {
 		t.Fatal("the wire format has changed: append a field or add a kind of packet instead (docs/upgrading.md)")
 	}
-	run(t, "go", "test", "-run", "IsStable", "../../gossip/wire")
 }

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"path/filepath"
 	"testing"
 
 	"github.com/subak-io/subak/internal/api"
@@ -22,8 +23,11 @@ func (r *rig) eventually(node int, what string, met func(api.Status) bool) api.S
 	return api.Status{}
 }
 
+// v0.1.0 does not know takeover.
 func TestUpgradeThenTakeoverAndBack(t *testing.T) {
-	r := newRig(t)
+	t.Parallel()
+	old := release{binary: filepath.Join(releases(t)[v010], "subak")}
+	r := newRig(t, old)
 	r.startAll()
 	r.load = startLoad(r)
 	r.load.flooded.Store(1<<nodes - 1)
@@ -67,7 +71,7 @@ func TestUpgradeThenTakeoverAndBack(t *testing.T) {
 	must(t, err)
 	allActive(3)
 	termsLater(0, 2)
-	restart(0, released(t, "subak"))
+	restart(0, old.binary)
 	allActive(3)
 
 	r.load.stop()

@@ -1,7 +1,7 @@
 // Command apicheck fails if the public packages of a tree are incompatible with those of
 // a release, or if compat/ lacks an alias for a released name. scripts/api-check.sh runs it.
 //
-//	apicheck [-write] RELEASED TREE
+//	apicheck [-compat [-write]] RELEASED TREE
 package main
 
 import (
@@ -22,15 +22,16 @@ import (
 const module = "github.com/subak-io/subak"
 
 func main() {
+	compat := flag.Bool("compat", false, "the release had the module path subak, so compat/ must forward its names")
 	write := flag.Bool("write", false, "generate compat/ instead of checking it")
 	flag.Parse()
-	if err := check(flag.Arg(0), flag.Arg(1), *write); err != nil {
+	if err := check(flag.Arg(0), flag.Arg(1), *compat, *write); err != nil {
 		fmt.Fprintf(os.Stderr, "%v\napi-check: FAILED\n", err)
 		os.Exit(1)
 	}
 }
 
-func check(released, tree string, write bool) error {
+func check(released, tree string, compat, write bool) error {
 	old, errOld := load(released)
 	now, errNow := load(tree)
 	if err := errors.Join(errOld, errNow); err != nil {
@@ -43,6 +44,15 @@ func check(released, tree string, write bool) error {
 			problems = append(problems, fmt.Errorf("incompatible with the release: %s", c.Message))
 		}
 	}
+	fmt.Printf("compared %d Go packages with the release\n", len(old.Packages))
+	if compat {
+		problems = append(problems, checkAliases(old, tree, write))
+	}
+	return errors.Join(problems...)
+}
+
+func checkAliases(old *apidiff.Module, tree string, write bool) error {
+	var problems []error
 	for _, p := range old.Packages {
 		want, err := aliases(p)
 		if err != nil {
@@ -55,7 +65,6 @@ func check(released, tree string, write bool) error {
 			problems = append(problems, fmt.Errorf("%s is out of date: run scripts/api-check.sh -write", file))
 		}
 	}
-	fmt.Printf("compared %d Go packages with the release\n", len(old.Packages))
 	return errors.Join(problems...)
 }
 

@@ -1,0 +1,120 @@
+//go:build release
+
+package upgrade
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+type answer struct {
+	code              int
+	allow, kind, body string
+}
+
+// ask leaves out the body of an event stream, which never ends.
+func ask(t *testing.T, method, address, path string) answer {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, nil)
+	must(t, err)
+	resp, err := (&http.Client{Timeout: patience}).Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	a := answer{code: resp.StatusCode, allow: resp.Header.Get("Allow"), kind: resp.Header.Get("Content-Type")}
+	if a.kind != "text/event-stream" {
+		body, err := io.ReadAll(resp.Body)
+		must(t, err)
+		a.body = string(body)
+	}
+	return a
+}
+
+// keepsRoutes sends GET to each route that the release's source names, at a released node and a
+// present one. Both must give the same kind of answer, which for other methods names the method.
+func keepsRoutes(t *testing.T, old release, oldNode, newNode string) {
+	var routes []string
+	sources, _ := filepath.Glob(old.source + "/internal/web/*.go")
+	for _, file := range slices.DeleteFunc(sources, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
+		for _, m := range regexp.MustCompile(`"(/v1/\w+|/healthz|/readyz|/metrics)"`).FindAllStringSubmatch(read(t, file), -1) {
+			routes = append(routes, m[1]+"?budget=origin&class=high")
+		}
+	}
+	binary := read(t, old.binary)
+	list := func(node string) (kinds, keys []string) {
+		for _, route := range routes {
+			a := ask(t, http.MethodGet, node, route)
+			kinds = append(kinds, fmt.Sprintf("%s: %d %s %s", route, a.code, a.allow, a.kind))
+			var v any
+			if json.Unmarshal([]byte(a.body), &v) == nil {
+				keys = append(keys, jsonKeys(route, v)...)
+			}
+		}
+		return kinds, keys
+	}
+	oldKinds, oldKeys := list(oldNode)
+	// Keys that are left out when empty differ between nodes. The source vouches for those.
+	oldKeys = slices.DeleteFunc(oldKeys, func(path string) bool {
+		key := path[strings.LastIndex(path, ".")+1:]
+		return !strings.Contains(binary, `json:"`+key+`"`) || strings.Contains(binary, `json:"`+key+`,omit`)
+	})
+	var kinds, keys []string
+	eventually(func() bool {
+		kinds, keys = list(newNode)
+		return subset(oldKinds, kinds) && subset(withParent(oldKeys, keys), keys)
+	})
+	kept(t, "routes", oldKinds, kinds)
+	kept(t, "keys of answers", withParent(oldKeys, keys), keys)
+	kept(t, "JSON keys in the source", sourceKeys(t, old.source), sourceKeys(t, "../.."))
+}
+
+// jsonKeys lists the path of every key below path.
+func jsonKeys(path string, v any) (all []string) {
+	switch v := v.(type) {
+	case map[string]any:
+		for key, inner := range v {
+			all = append(append(all, path+"."+key), jsonKeys(path+"."+key, inner)...)
+		}
+	case []any:
+		for _, inner := range v {
+			all = append(all, jsonKeys(path, inner)...)
+		}
+	}
+	return all
+}
+
+// withParent returns the paths whose object is among the others too: a list may be empty there.
+func withParent(paths, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+		parent := path[:strings.LastIndex(path, ".")+1]
+		return !slices.ContainsFunc(others, func(other string) bool { return strings.HasPrefix(other, parent) })
+	})
+}
+
+func sourceKeys(t *testing.T, source string) (keys []string) {
+	files, _ := filepath.Glob(source + "/internal/api/*.go")
+	for _, file := range files {
+		for _, m := range regexp.MustCompile(`json:"(\w+)`).FindAllStringSubmatch(read(t, file), -1) {
+			keys = append(keys, m[1])
+		}
+	}
+	return keys
+}
+
+func subset(some, all []string) bool {
+	return !slices.ContainsFunc(some, func(name string) bool { return !slices.Contains(all, name) })
+}
+
+// eventually returns once met holds, or after half of patience. The caller reports what is missing.
+func eventually(met func() bool) {
+	for deadline := time.Now().Add(patience / 2); !met() && time.Now().Before(deadline); {
+		time.Sleep(100 * time.Millisecond)
+	}
+}
