@@ -194,13 +194,13 @@ ci: setup build lint test race api-check upgrade-test install-test package-test 
 	@echo "ci: ok"
 
 demo-short: build ## the demo at a third of its length, plain output
-	@scripts/demo.sh $(BIN) --short
+	@$(BIN) demo --plain --short
 
 demo-tokens: build ## three gateways share a provider's requests and tokens: two minutes
 	@$(BIN) demo --tokens
 
 demo-changes: build
-	@scripts/demo.sh $(BIN) --changes
+	@$(BIN) demo --plain --changes
 
 clean: ## remove what was built
 	@rm -rf bin && echo "clean: ok"

@@ -23,10 +23,47 @@ func (o *options) fit(ctx context.Context, s *screen, sc *scenario.Scenario) (ev
 	}
 	if m.Size = o.size; m.Size == 0 {
 		var fits bool
-		if m.Size, fits = machine.Fit(sc, m); !fits {
+		if m.Size, fits = largestSize(sc, m); !fits {
 			s.say("this machine is too slow even for the smallest size: claims about time may break")
 		}
 	}
 	s.say("the machine carries %d bare requests/s at %s of CPU each: size %d %%", m.Rate, m.Cost.Round(100*time.Nanosecond), m.Size)
 	return m, nil
+}
+
+// smallest is the smallest size, in percent, at which scenarios are played.
+const smallest = 30
+
+// largestSize returns the size, in percent, at which m can run s, or smallest and false. A
+// trace is never scaled, because it is compared with the simulator at full size.
+func largestSize(s *scenario.Scenario, m evidence.Machine) (percent int, fits bool) {
+	if s.Trace != nil {
+		return 100, need(*s) <= m.Rate
+	}
+	for percent = 100; percent >= smallest; percent -= 10 {
+		if need(s.Sized(percent)) <= m.Rate {
+			return percent, true
+		}
+	}
+	return smallest, false
+}
+
+// need is what s needs in each second of its busiest phase.
+func need(s scenario.Scenario) int64 {
+	story := s.For(evidence.Subak)
+	rates, err := story.Rates()
+	if err != nil {
+		return 0 // the run reports it
+	}
+	peak := 0.0
+	for phase := range rates[0] {
+		sum := 0.0
+		for _, stream := range rates {
+			sum += stream[phase]
+		}
+		peak = max(peak, sum)
+	}
+	return machine.Work{
+		Offered: int64(peak), Admitted: int64(min(peak, s.Limit())), Nodes: len(rates) / len(s.Budget.Classes), Tick: s.Cluster.Tick,
+	}.Need()
 }

@@ -72,8 +72,8 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	if err := o.validate(); err != nil {
 		return err
 	}
-	if o.size != 0 && (o.size < machine.Smallest || o.size > 100) {
-		return fmt.Errorf("--size %d is outside %d to 100", o.size, machine.Smallest)
+	if o.size != 0 && (o.size < smallest || o.size > 100) {
+		return fmt.Errorf("--size %d is outside %d to 100", o.size, smallest)
 	}
 	picked, err := o.pick(all)
 	if err != nil {

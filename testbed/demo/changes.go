@@ -90,6 +90,7 @@ type StepResult struct {
 	Least  float64 `json:"least"`
 	Floor  float64 `json:"floor"`  // the minimum allowed for Least
 	Errors uint64  `json:"errors"` // requests to live nodes without an answer
+	Late   uint64  `json:"late"`   // requests sent more than 100 ms after they were due
 }
 
 // ChangesResult is the outcome of [RunChanges].
@@ -111,18 +112,15 @@ func RunChanges(ctx context.Context, opt Options) (ChangesResult, error) {
 	}
 	ui := newScreen(opt.progress(), true)
 	defer ui.end()
-	c, err := newCluster(opt, ui, changesPlan(opt.Limit, opt.Scale))
-	if err != nil {
-		return ChangesResult{}, err
-	}
-	defer c.close()
-	if err := c.up(ctx); err != nil {
-		return ChangesResult{}, err
-	}
-	r, err := c.changes(ctx)
+	var r ChangesResult
+	c, err := playSized(ctx, opt, ui, changesPlan, func(c *cluster) (void []string, err error) {
+		r, err = c.changes(ctx)
+		return r.Void, err
+	})
 	if err != nil {
 		return r, err
 	}
+	defer c.close()
 	return r, opt.print(r, changesTable(&r), r.Verdict)
 }
 
@@ -266,6 +264,7 @@ func (c *cluster) judgeChanges(ctx context.Context, r *ChangesResult, steps []st
 			if node := k % len(c.plan.nodes); node != steps[i].kill {
 				cell := l.Streams[k].Cells[i]
 				s.Errors += cell.Failed()
+				s.Late += cell.Late
 			}
 		}
 		before, at = steps[i].limit, at+steps[i].length
@@ -328,7 +327,9 @@ func (r *ChangesResult) judge(l load.Report) {
 				r.Broken = append(r.Broken, fmt.Sprintf("%s, %s: %s requests reached the origin within %s, the bound is %s", s.Name, part, comma(w.Prompt), w.Window, comma(w.Bound)))
 			}
 		}
-		if s.Least < s.Floor {
+		if s.Least < s.Floor && s.Late > 0 { // what was not sent in a half second cannot arrive in it
+			r.Void = append(r.Void, fmt.Sprintf("%s: service fell to %s while the generator was late: this machine is too busy", s.Name, perSecond(s.Least)))
+		} else if s.Least < s.Floor {
 			r.Broken = append(r.Broken, fmt.Sprintf("%s: service fell to %s, at least %s was expected", s.Name, perSecond(s.Least), perSecond(s.Floor)))
 		}
 		if s.Errors > 0 {

@@ -63,6 +63,7 @@ func TestEachFaultOfChangesIsFoundAndNamed(t *testing.T) {
 		"too many in force":      {func(r *ChangesResult, _ *load.Report) { r.Steps[6].Settled[0].Prompt = 9999 }, "BROKEN: forget, in force: 9,999 requests"},
 		"late ones count not":    {func(r *ChangesResult, _ *load.Report) { r.Steps[1].UnderWay[1].Peak = 1 << 20 }, "changes kept"},
 		"service interrupted":    {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least = 699 }, "BROKEN: join: service fell to 699/s, at least 700/s was expected"},
+		"the generator stalls":   {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least, r.Steps[4].Late = 300, 9 }, "no verdict: join: service fell to 300/s while"},
 		"a request lost":         {func(r *ChangesResult, _ *load.Report) { r.Steps[5].Errors = 1 }, "BROKEN: remove: 1 requests to live nodes had no answer"},
 		"nobody watched":         {func(r *ChangesResult, _ *load.Report) { r.Steps[2].Settled = nil }, "BROKEN: restore: the origin did not watch all of it"},
 		"two things":             {func(r *ChangesResult, _ *load.Report) { r.Steps[4].Least, r.Steps[5].Errors = 0, 7 }, "BROKEN: join: service fell to 0/s"},

@@ -24,8 +24,9 @@ type Options struct {
 	Out io.Writer
 	// Err receives the progress when JSON is set (default: discarded).
 	Err io.Writer
-	// Limit is the budget in requests/s (default 1000). The demo offers 2.5 times the limit, and
-	// the run is void if the machine cannot keep up.
+	// Limit is the budget in requests/s. The demo offers 2.5 times the limit, and the run is void
+	// if the machine cannot keep up. By default it is sized to the machine, and a void run is
+	// played again.
 	Limit int64
 	// Scale multiplies the script's length of one minute (0.25 to 60, default 1). Below 0.25, the
 	// killed node's loans would outlast its phase.
@@ -45,9 +46,6 @@ func (o *Options) validate() error {
 	if o.Scale == 0 {
 		o.Scale = 1
 	}
-	if o.Limit == 0 {
-		o.Limit = 1000
-	}
 	if o.Seed == 0 {
 		o.Seed = uint64(time.Now().UnixNano())
 	}
@@ -61,7 +59,7 @@ func (o *Options) validate() error {
 	if !(o.Scale >= 0.25 && o.Scale <= 60) {
 		errs = append(errs, fmt.Errorf("demo: scale %g is outside 0.25..60", o.Scale))
 	}
-	if o.Limit < 100 || o.Limit > 100_000 {
+	if o.Limit != 0 && (o.Limit < 100 || o.Limit > 100_000) {
 		errs = append(errs, fmt.Errorf("demo: limit %d/s is outside 100..100000", o.Limit))
 	}
 	return errors.Join(errs...)
@@ -102,19 +100,21 @@ func Run(ctx context.Context, opt Options) (Verdict, error) {
 	}
 	ui := newScreen(opt.progress(), opt.NoTTY)
 	defer ui.end()
-	c, err := newCluster(opt, ui, script(opt.Limit, opt.Scale))
+	var r Result
+	c, err := playSized(ctx, opt, ui, script, func(c *cluster) (void []string, err error) {
+		e, err := c.play(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if r = conclude(&c.plan, e); len(r.Broken) > 0 {
+			return nil, nil // a broken bound stands, however busy the machine was
+		}
+		return r.Void, nil
+	})
 	if err != nil {
 		return Verdict{}, err
 	}
 	defer c.close()
-	if err := c.up(ctx); err != nil {
-		return Verdict{}, err
-	}
-	e, err := c.play(ctx)
-	if err != nil {
-		return Verdict{}, err
-	}
-	r := conclude(&c.plan, e)
 	v := Verdict{Kept: len(r.Broken) == 0, Meaningful: len(r.Void) == 0, Line: r.Verdict, Result: r}
 	ui.end()
 	if err := opt.print(r, table(&r), r.Verdict); err != nil {

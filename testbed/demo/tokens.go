@@ -115,7 +115,7 @@ type gateways struct {
 }
 
 func (g *gateways) start(opt Options, ui *screen) error {
-	p := script(opt.Limit, 1)
+	p := script(limitMost, 1) // for its nodes and timing; the policy replaces its budget
 	p.nodes = p.nodes[:tokens.Regions]
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -28,6 +28,9 @@ machine, and play about a minute of calm, flood, flash crowd, crash and restart.
 A table then shows what was served. The exit code is 1 if the origin ever got more
 than the budget allows.
 
+Without --limit, the demo first measures this machine and sizes the budget to it. If the
+machine gets too busy for a verdict all the same, it plays again with half the load.
+
 With --changes, the demo changes the cluster under load instead. It cuts and restores
 the budget, changes the reservations, and adds, removes and forgets a node.
 
@@ -45,7 +48,7 @@ The demo picks free ports and leaves no processes or files behind.`,
 	cmd.Flags().BoolVar(&o.short, "short", false, "run in a third of the time")
 	cmd.Flags().BoolVar(&o.changes, "changes", false, "change budget, classes and nodes under load, in place of floods and a crash")
 	cmd.Flags().Uint64Var(&o.seed, "seed", 1, "random seed of the load generator")
-	cmd.Flags().Int64Var(&o.limit, "limit", 1000, "the budget in requests/s; the load grows with it")
+	cmd.Flags().Int64Var(&o.limit, "limit", 0, "the budget in requests/s; the load grows with it (default: what this machine carries, at most 1000)")
 	cmd.Flags().BoolVar(&o.tokens, "tokens", false, "share a provider's requests and tokens among teams, in place of floods and a crash")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "changes")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "limit")

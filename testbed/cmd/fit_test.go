@@ -1,4 +1,6 @@
-package machine
+//go:build linux
+
+package main
 
 import (
 	"testing"
@@ -20,8 +22,8 @@ func TestFitChoosesTheLargestSizeThatTheMachineCarries(t *testing.T) {
 			rate int64
 			size int
 			fits bool
-		}{{need(s), 100, true}, {need(s) - 1, 90, true}, {need(s.Sized(50)), 50, true}, {1, Smallest, false}} {
-			if size, fits := Fit(&s, evidence.Machine{Rate: c.rate}); size != c.size || fits != c.fits {
+		}{{need(s), 100, true}, {need(s) - 1, 90, true}, {need(s.Sized(50)), 50, true}, {1, smallest, false}} {
+			if size, fits := largestSize(&s, evidence.Machine{Rate: c.rate}); size != c.size || fits != c.fits {
 				t.Errorf("%s at %d/s: size %d, fits %v, want %d, %v", s.Name, c.rate, size, fits, c.size, c.fits)
 			}
 		}

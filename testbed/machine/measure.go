@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
-	"net/http/httptest"
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/subak-io/subak/testbed/evidence"
 )
@@ -20,7 +19,12 @@ import (
 // on loopback. No code of the product takes part, so that a product that has become
 // slower does not make its own test easier.
 func Measure(ctx context.Context, length time.Duration) (evidence.Machine, error) {
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return evidence.Machine{}, fmt.Errorf("measure the machine: %w", err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	go func() { _ = server.Serve(listener) }() // until it is closed
 	defer server.Close()
 	var (
 		clients sync.WaitGroup
@@ -31,7 +35,7 @@ func Measure(ctx context.Context, length time.Duration) (evidence.Machine, error
 	for i := range errs {
 		clients.Go(func() {
 			var n int64
-			n, errs[i] = askUntil(ctx, server.URL, start.Add(length))
+			n, errs[i] = askUntil(ctx, "http://"+listener.Addr().String(), start.Add(length))
 			done.Add(n)
 		})
 	}
@@ -64,7 +68,7 @@ func askUntil(ctx context.Context, url string, end time.Time) (n int64, err erro
 }
 
 func cpuUsed() time.Duration {
-	var ts unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &ts) // every process has this clock
-	return time.Duration(ts.Nano())
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // fails only for a wrong argument
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
