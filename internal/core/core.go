@@ -182,7 +182,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.disk = life.NewDisk(node, out.Save)
 	c.identity = life.NewIdentity(node, cfg.NewLife)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
-	c.members = member.New(now, node, c.changes, member.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard})
+	c.members = member.New(now, node, c.changes, member.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.allowances.MayBeRemoved})
 
 	budgets, err := c.shares.Draft(now, rec)
 	if err != nil {

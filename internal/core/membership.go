@@ -28,6 +28,7 @@ func (c *Core) endExpiredLife(now int64) {
 // until the node may stop.
 func (c *Core) Withdraw(now int64) member.Departure {
 	c.members.Withdraw(now)
+	c.allowances.Withdraw()
 	return c.members.Departure(now)
 }
 
@@ -40,5 +41,9 @@ func (c *Core) LeaseEnd() int64 { return c.node.Until }
 // Names returns how many names of nodes this core has met. It keeps memory for each.
 func (c *Core) Names() int { return c.node.Dir.Len() }
 
-// Retire stops the limiters of a core that another one replaces.
-func (c *Core) Retire(now int64) { c.shares.Retire(now) }
+// Retire stops the limiters and closes the allowances of a core that another one replaces.
+// It saves the allowances, so call it before the other one is made.
+func (c *Core) Retire(now int64) {
+	c.shares.Retire(now)
+	c.allowances.Retire()
+}

@@ -1,13 +1,16 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/credits"
 	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/core/tenants"
 	"github.com/subak-io/subak/internal/epoch"
 )
@@ -19,16 +22,32 @@ const WallOrigin = 1_704_067_200_000
 // Usage connects tenants and allowances to the world. Every field may be zero.
 type Usage struct {
 	Record tenants.Recorder
-	// Stored and Save are as in [allowance.Config].
-	Stored *allowance.Stored
-	Save   func(allowance.Stored) error
+	// Stored, Save and SetAside are as in [allowance.Config]. Stored may be of another lineage.
+	Stored   *allowance.Stored
+	Save     func(allowance.Stored) error
+	SetAside func() error
+	// Inherited are results of [Core.Counts], of any processes and lineages, in any order.
+	// Unless it is nil, the node does not count as one that has never run.
+	Inherited [][]byte
 }
 
 func (c *Core) openUsage() {
 	u := c.cfg.Usage
 	c.tenants = tenants.New(c.node, c.shares, u.Record)
 	c.allowances = allowance.New(allowance.Config{
-		Self: c.cfg.Self, Stored: u.Stored, Save: u.Save, First: c.cfg.Bootstrap && c.cfg.Stored == nil && u.Save != nil,
+		Self: c.cfg.Self, Root: c.node.Epoch.Root, Life: c.node.Ledger.Incarnation,
+		Send:   func(peer string, sheet []byte) { c.parcels.Send(peer, parcel.Allowances, sheet) },
+		Stored: u.Stored, Save: u.Save, SetAside: u.SetAside,
+		First: c.cfg.Bootstrap && c.cfg.Stored == nil && u.Save != nil && u.Inherited == nil,
+	})
+	for _, counts := range u.Inherited {
+		c.Inherit(counts)
+	}
+	c.cfg.Usage.Inherited = nil
+	c.parcels.Handle(parcel.Allowances, func(now int64, from string, sheet []byte) {
+		if !c.allowances.ReadSheet(now, from, sheet) {
+			c.node.CountDrop("allowances-malformed")
+		}
 	})
 	c.credits = credits.New(c.node, c.shares)
 	c.node.Attach(ledger.TagCredits, c.credits.AppendPart)
@@ -56,7 +75,7 @@ func (c *Core) replaceBudgets(now int64, budgets []*Budget) {
 	for i, m := range c.node.Epoch.Roster {
 		roster[i] = c.NodeName(m.ID)
 	}
-	c.allowances.Configure(limited, roster)
+	c.allowances.Configure(limited, allowance.Roster{Names: roster, Auto: c.node.Epoch.Auto})
 }
 
 func (c *Core) tickUsage(now int64, wallMillis uint64) {
@@ -96,3 +115,38 @@ func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traff
 
 // Allowances is [allowance.Book.Status].
 func (c *Core) Allowances(now int64) []allowance.Status { return c.allowances.Status(now) }
+
+// Counts is [allowance.Book.Counts]. After [Core.Retire] it has exactly what this node spent.
+func (c *Core) Counts() []byte { return c.allowances.Counts() }
+
+// Inherit is [allowance.Book.Inherit], for counts that arrive after the start.
+func (c *Core) Inherit(counts []byte) {
+	if !c.allowances.Inherit(counts) {
+		c.node.CountDrop("counts-malformed")
+	}
+}
+
+// CountsHandedOver is [allowance.Book.HandedOver]. Ask it after [Core.Leave], and with
+// "nodes: auto" after the node was released.
+func (c *Core) CountsHandedOver() bool { return c.allowances.HandedOver() }
+
+// CountsMissing reports whether the node should not be ready, because it has yet to get its
+// first part of the allowances. If a member is silent, that may last. A node that has a budget
+// without an allowance then serves it.
+func (c *Core) CountsMissing(now int64) bool {
+	unlimited := func(b *Budget) bool { return b.Allowance() == nil && b.Doc.Tenant == nil }
+	return !c.allowances.Stocked() && (!c.allowances.Unheard(now) || !slices.ContainsFunc(c.Budgets(), unlimited))
+}
+
+// CountsDisk is [allowance.Book.Disk].
+func (c *Core) CountsDisk() allowance.Disk { return c.allowances.Disk() }
+
+// CorrectCount is [allowance.Book.Correct].
+func (c *Core) CorrectCount(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
+	return c.allowances.Correct(now, budget, per, used)
+}
+
+// CorrectingCount is [allowance.Book.Correcting].
+func (c *Core) CorrectingCount(budget string, per calendar.Period) bool {
+	return c.allowances.Correcting(budget, per)
+}

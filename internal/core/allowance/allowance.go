@@ -11,9 +11,12 @@
 //   - A node saves a mark before it spends up to it, and continues from it after a crash.
 //   - A node that may have forgotten a table, or whose roster changed, counts towards a
 //     majority only after all members have had the same table.
+//   - An amount falls when an epoch is adopted, and rises when it is in force.
 //
-// table.go has these rules, policy.go decides how much to claim, and part.go exchanges
-// the tables. One goroutine owns a Book. The package is told the time.
+// table.go has these rules, and policy.go decides how much to claim. Tables travel in rows
+// (part.go) and in sheets (sheet.go), to new nodes and from leaving ones (handover.go), and
+// between lineages (counts.go). fold.go keeps them small, and correct.go lets an operator
+// change them. One goroutine owns a Book. The package is told the time.
 package allowance
 
 import (
@@ -33,12 +36,26 @@ import (
 // Config configures a book.
 type Config struct {
 	Self string
+	Root uint64 // of the lineage
+	// Life returns the node's present incarnation.
+	Life func() uint64
+	// Send carries a sheet to a peer's [Book.ReadSheet], best effort.
+	Send func(peer string, sheet []byte)
 	// Stored is what Save was given last, or nil.
 	Stored *Stored
 	// Save returns when the state is durable. It is nil for a node without a disk.
 	Save func(Stored) error
+	// SetAside, if not nil, is called after Save has failed. It returns nil once a restart
+	// will find no saved state, or one that is [Stored].Outdated, until the next Save.
+	SetAside func() error
 	// First says that this node has never run before, so it has forgotten nothing.
 	First bool
+}
+
+// Roster is the members of the adopted epoch.
+type Roster struct {
+	Names []string // sorted
+	Auto  bool     // they come and go by themselves
 }
 
 // Budget is a budget that has allowances.
@@ -55,8 +72,9 @@ type Book struct {
 	cfg     Config
 	self    uint64
 	budgets []Budget
-	members map[uint64]uint64 // the incarnation last heard, by hash of the name
-	roster  uint64            // hash of the members
+	peers   peers
+	roster  uint64 // hash of the members
+	auto    bool
 
 	tables map[uint64]*table // by key
 	open   []*table          // the present and the next window of each allowance
@@ -66,60 +84,77 @@ type Book struct {
 	since      time.Time
 	sinceUnder uint64
 
-	unsaved, failing, leaving bool
+	unsaved bool
+	disk    Disk
+	retryAt int64
 
+	stocked, tidied, leaving, withdrawing bool
+
+	steps               uint64
 	part                []byte
-	nextDue, nextRotate int // positions in open
+	summary             uint64 // the digest of all open tables
+	nextDue, nextRotate int    // positions in open
+	scratch             entry
 }
 
 // New returns a book without budgets.
 func New(cfg Config) *Book {
 	b := &Book{cfg: cfg, self: xxhash.Sum64String(cfg.Self), tables: map[uint64]*table{}}
+	b.peers.heard = map[uint64]*peer{}
 	if cfg.Stored != nil {
-		b.restore(cfg.Stored)
+		b.restore(*cfg.Stored)
 	}
 	return b
 }
 
-// Configure sets the budgets and the sorted roster. The next Step puts them in force.
-func (b *Book) Configure(budgets []Budget, roster []string) {
-	b.budgets, b.day = budgets, time.Time{}
-	b.roster = xxhash.Sum64String(strings.Join(roster, "\x00"))
-	b.members = map[uint64]uint64{}
-	for _, name := range roster {
-		b.members[xxhash.Sum64String(name)] = 0
-	}
+// Configure sets the budgets and the roster. The next Step puts them in force.
+func (b *Book) Configure(budgets []Budget, roster Roster) {
+	b.budgets, b.day, b.auto = budgets, time.Time{}, roster.Auto
+	b.roster = xxhash.Sum64String(strings.Join(roster.Names, "\x00"))
+	b.peers.setRoster(roster.Names)
 	if b.cfg.First && b.sinceUnder == 0 {
 		b.sinceUnder = b.roster
 	}
 	for _, t := range b.tables {
 		clear(t.votes)
+		t.shared, t.left = false, false
 	}
 	b.open, b.part = nil, nil
 }
 
-// Leave returns most of the unspent claims, from the next Step on.
-func (b *Book) Leave() { b.leaving = true }
-
-// Step does one round: it confirms, raises and lowers claims, saves them, fills the purses
-// and prepares the row's part. active says that the roster is in force. Step reports
-// whether peers are waiting for the part.
+// Step does one round: it confirms, raises and lowers claims, saves them, fills the purses,
+// prepares the row's part and sends sheets. active says that the epoch is in force. Step
+// reports whether peers are waiting for the part.
 func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	if len(b.budgets) == 0 {
+		b.stocked = b.stocked || b.peers.members[b.self]
+		clear(b.peers.heard)
 		return false
 	}
+	b.steps++
+	b.followPeers(now)
 	b.followRoster(wall, active)
 	b.openWindows(wall)
-	for _, t := range b.open {
+	for i, t := range b.open {
+		if i%2 == 1 {
+			t.anticipate(b.open[i-1], wall)
+		}
+		b.followAmount(t, active)
 		b.confirm(t)
+		b.fold(t, now, wall)
 		b.plan(t, now, wall)
+		b.noteHandover(t)
 	}
+	b.forgetEndedOnce()
 	b.part = b.part[:0]
-	if b.save() {
+	if b.saveIfDue(now) {
 		for _, t := range b.open {
 			t.fund()
 		}
-		urgent = b.writePart()
+		b.noteStocked()
+		var full bool
+		urgent, full = b.writePart()
+		b.sendSheets(now, full)
 	}
 	b.install(now, wall)
 	return urgent
@@ -168,12 +203,23 @@ func (b *Book) openTable(budget *Budget, a epoch.Allowance, start time.Time) *ta
 		t = newTable(s)
 		b.tables[t.id] = t
 	}
-	if a.Amount < t.Amount {
-		t.lower(0) // the claim was confirmed against the higher amount
-		t.withdraw, b.unsaved = true, true
+	if before := b.tables[(&StoredTable{Budget: s.Budget, Per: s.Per, Start: a.Per.Start(start, -1)}).key()]; t.Amount == 0 && before != nil {
+		t.Amount = before.Amount // a change may be under way for longer than a window
 	}
-	t.budget, t.Amount = budget, a.Amount
+	t.budget, t.wish = budget, a.Amount
 	return t
+}
+
+// followAmount keeps the smaller amount until the epoch is in force, because a change may
+// be abandoned, and what is spent stays spent (rule "amount-rises-last").
+func (b *Book) followAmount(t *table, active bool) {
+	if t.wish < t.Amount {
+		t.lower(0) // the claim was confirmed against the higher amount
+		t.Amount, t.withdraw, b.unsaved = t.wish, true, true
+	}
+	if t.wish > t.Amount && active {
+		t.Amount, b.unsaved = t.wish, true
+	}
 }
 
 // forgetEnded drops the windows that ended before the last day on which a majority agreed
@@ -181,6 +227,15 @@ func (b *Book) openTable(budget *Budget, a epoch.Allowance, start time.Time) *ta
 func (b *Book) forgetEnded() {
 	if slices.ContainsFunc(b.open, func(t *table) bool { return t.synced }) {
 		maps.DeleteFunc(b.tables, func(_ uint64, t *table) bool { return t.end().Before(b.day) })
+	}
+}
+
+// forgetEndedOnce is for lives that never see a midnight, and would pass on every window
+// for ever. It takes a peer's word for the date, because a node alone agrees with any clock.
+func (b *Book) forgetEndedOnce() {
+	if !b.tidied && slices.ContainsFunc(b.open, func(t *table) bool { return t.agreed.majority && t.agreed.others > 0 }) {
+		b.tidied = true
+		b.forgetEnded()
 	}
 }
 

@@ -61,7 +61,7 @@ func (l *lab) start(m *member) {
 }
 
 func (l *lab) configure(m *member) {
-	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6}}, l.roster)
+	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6}}, Roster{Names: l.roster})
 	l.step(m)
 }
 

@@ -3,8 +3,6 @@ package allowance
 import (
 	"encoding/binary"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/subak-io/subak/internal/varint"
 )
 
@@ -14,19 +12,53 @@ import (
 //	claim  node (8 bytes), version, units
 //
 // Numbers without a size are varints. Tables that a node waits for take turns, and so do
-// the claims of a table that differs at some peer.
+// the claims of a table that differs at some peer. What does not fit goes in sheets.
+//
+// The first table is a summary, which older versions skip and do not send. Its key is 0,
+// its digest covers all tables, and it has the number of the step in place of the units.
 const (
 	flagComplete = 1 << iota
 	flagAsking   // answer with your digest
 	flagShort    // lower your claim to what you need
 
-	partBytes = 220 // no further table or claim is begun beyond this
-	claimsPer = 8   // of other nodes, in one table of a row
+	summaryKey = 0
+	partBytes  = 220 // no further table or claim is begun beyond this
+	claimsPer  = 8   // of other nodes, in one table of a row
 )
 
-func (c Claim) append(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, c.Node)
-	return binary.AppendUvarint(binary.AppendUvarint(dst, c.Version), uint64(c.Units))
+// entry is one table of a part or a sheet.
+type entry struct {
+	key, digest, flags, spent uint64
+	claims                    []Claim
+}
+
+// appendHead writes all but the claims and their number.
+func (e entry) appendHead(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, e.key), e.digest)
+	return binary.AppendUvarint(binary.AppendUvarint(dst, e.flags), e.spent)
+}
+
+// read replaces e by the next entry, and reports whether there was one.
+func (e *entry) read(r *varint.Reader, whole bool) bool {
+	if len(r.Rest) == 0 {
+		return false
+	}
+	*e = entry{r.Fixed(8), r.Fixed(8), r.Uint(1 << 32), r.Uint(unitsMax), readClaims(r, e.claims, whole)}
+	return !r.Failed
+}
+
+func (b *Book) entryOf(t *table) entry {
+	e := entry{key: t.id, digest: b.digest(t), spent: uint64(t.spent())}
+	if t.Complete {
+		e.flags |= flagComplete
+	}
+	if b.asking(t) {
+		e.flags |= flagAsking
+	}
+	if t.short {
+		e.flags |= flagShort
+	}
+	return e
 }
 
 // AppendPart appends the part that the last Step prepared. It names only saved tables.
@@ -35,38 +67,43 @@ func (b *Book) AppendPart(_ int64, dst []byte) []byte {
 	return append(dst, b.part...)
 }
 
-func (b *Book) asking(t *table) bool { return !t.Complete || b.unconfirmed(t) }
+// asking reports whether the node waits for its peers' digests of a table.
+func (b *Book) asking(t *table) bool {
+	if !b.peers.members[b.self] && !b.leaving {
+		return false // an observer could wait for ever, and learns from sheets
+	}
+	return !t.Complete && b.peers.members[b.self] || b.unconfirmed(t) || t.correcting || b.handingOver(t)
+}
 
-func (b *Book) writePart() (urgent bool) {
-	for range b.open {
+func (b *Book) pressing(t *table) bool { return t.due || t.short || b.asking(t) }
+
+// writePart reports whether peers wait for the part, and for more than it holds.
+func (b *Book) writePart() (urgent, full bool) {
+	b.summary = 0
+	for _, t := range b.open {
+		b.summary += b.digest(t) * (t.id | 1)
+	}
+	b.part = append(entry{key: summaryKey, digest: b.summary, spent: b.steps}.appendHead(b.part), 0)
+	from := b.nextDue
+	for i := range b.open {
+		at := (from + 1 + i) % len(b.open)
+		if !b.pressing(b.open[at]) {
+			continue
+		}
 		if len(b.part) >= partBytes {
-			break
+			return true, true
 		}
-		b.nextDue = (b.nextDue + 1) % len(b.open)
-		if t := b.open[b.nextDue]; t.due || t.short || b.asking(t) {
-			b.writeTable(t)
-			urgent = true
-		}
+		b.writeTable(b.open[at])
+		b.nextDue, urgent = at, true
 	}
 	if len(b.part) < partBytes { // repairs lost rows that no node waits for
 		b.writeTable(b.open[b.nextRotate%len(b.open)])
 	}
-	return urgent
+	return urgent, false
 }
 
 func (b *Book) writeTable(t *table) {
-	var flags uint64
-	if t.Complete {
-		flags |= flagComplete
-	}
-	if b.asking(t) {
-		flags |= flagAsking
-	}
-	if t.short {
-		flags |= flagShort
-	}
-	p := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b.part, t.id), b.digest(t))
-	p = append(binary.AppendUvarint(binary.AppendUvarint(p, flags), uint64(t.spent())), 0)
+	p := append(b.entryOf(t).appendHead(b.part), 0)
 	count := len(p) - 1
 	if i, ok := t.find(b.self); ok {
 		p = t.Claims[i].append(p)
@@ -74,7 +111,8 @@ func (b *Book) writeTable(t *table) {
 	}
 	for n := 0; t.differs && n < min(claimsPer, len(t.Claims)) && (n == 0 || len(p) < partBytes); n++ {
 		t.nextClaim = (t.nextClaim + 1) % len(t.Claims)
-		if c := t.Claims[t.nextClaim]; c.Node != b.self {
+		// A row has no room for a claim's lineage, so only older versions get foreign claims there.
+		if c := t.Claims[t.nextClaim]; c.Node != b.self && (!c.foreign() || b.peers.mixed) {
 			p = c.append(p)
 			p[count]++
 		}
@@ -85,46 +123,37 @@ func (b *Book) writeTable(t *table) {
 // Read takes the part of a row of life inc of a peer. Rows of one peer must come in order.
 // live says that the row was made after its publisher had heard this life; only then is
 // it a vote. Read reports whether the part was well-formed.
-func (b *Book) Read(now int64, peer string, inc uint64, live bool, part []byte) bool {
-	node := xxhash.Sum64String(peer)
-	known, member := b.members[node]
-	if member && known != inc {
-		b.members[node] = inc
-		for _, t := range b.tables {
-			delete(t.votes, node)
-		}
+func (b *Book) Read(now int64, name string, inc uint64, live bool, part []byte) bool {
+	if len(part) == 0 {
+		return true
 	}
+	node, p := b.hear(now, name, inc)
+	p.older = true
 	r := varint.Reader{Rest: part}
-	for len(r.Rest) > 0 {
-		t, digest, flags, spent := b.tables[r.Fixed(8)], r.Fixed(8), r.Uint(1<<32), int64(r.Uint(unitsMax))
-		var room [1 + claimsPer]Claim
-		claims := room[:r.Uint(1+claimsPer)]
-		for i := range claims {
-			claims[i] = Claim{r.Fixed(8), r.Uint(1 << 62), int64(r.Uint(unitsMax))}
-		}
-		if r.Failed || t == nil || t.budget == nil {
+	for e := &b.scratch; e.read(&r, false); {
+		if e.key != summaryKey {
+			b.take(now, node, live, e)
 			continue
 		}
-		b.learn(t, claims)
-		if live && member {
-			t.votes[node] = vote{digest, flags&flagComplete != 0, spent}
-		}
-		if flags&flagShort != 0 {
-			t.yieldUntil = now + memory
-		}
-		t.differs = t.differs || digest != b.digest(t)
-		t.due = t.due || t.differs || flags&flagAsking != 0
+		p.older, p.step = false, e.spent
+		p.differsSince = sinceWhen(p.differsSince, now, e.digest != b.summary)
 	}
 	return !r.Failed
 }
 
-func (b *Book) learn(t *table, claims []Claim) {
-	for _, c := range claims {
-		if t.merge(c) {
-			b.unsaved = true
-			if c.Node == b.self {
-				t.inherit(c.Units)
-			}
-		}
+// take learns the claims of a peer's entry, and counts it as a vote if it is one.
+func (b *Book) take(now int64, node uint64, isVote bool, e *entry) {
+	t := b.tables[e.key]
+	if t == nil || t.budget == nil {
+		return
 	}
+	b.learn(t, e.claims)
+	if isVote {
+		t.votes[node] = vote{e.digest, e.flags&flagComplete != 0, int64(e.spent)}
+	}
+	if e.flags&flagShort != 0 {
+		t.yieldUntil = now + memory
+	}
+	t.differs = t.differs || e.digest != b.digest(t)
+	t.due = t.due || t.differs || e.flags&flagAsking != 0
 }

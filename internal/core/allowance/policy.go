@@ -14,6 +14,9 @@ const (
 	reserveParts  = 4
 	markParts     = 100
 	leastRequests = 16
+	// A node that may not return keeps only as much as that mark, and leastRequests only
+	// as far as they are within 1/leastParts of the allowance.
+	leastParts = 200
 
 	// advance is how long before a window a node claims of it. A node that is lost earlier
 	// strands nothing of that window.
@@ -39,7 +42,8 @@ type appetite struct {
 }
 
 // need returns the units that the node expects to be asked for within Lookahead.
-func (t *table) need(now, spent int64) int64 {
+// A frugal node takes a single step for the start of a surge only if it refused a request.
+func (t *table) need(now, spent int64, frugal bool) int64 {
 	denied, cost := t.purse.Denied()
 	asked := max(spent-t.counted, 0) + denied
 	t.recent = t.recent*max(0, 1-float64(now-t.countedAt)/float64(Lookahead)) + float64(asked)
@@ -50,15 +54,25 @@ func (t *table) need(now, spent int64) int64 {
 	if now >= t.busyUntil {
 		return 0
 	}
-	const ahead = 8 // steps, for demand that has only just begun
+	ahead := 8.0 // steps, for demand that has only just begun
+	if frugal && denied == 0 {
+		ahead = 1
+	}
 	return max(int64(min(max(t.recent, ahead*float64(asked)), float64(t.budget.Most))), t.cost)
+}
+
+// anticipate makes a window that is about to begin provide for the demand of the present one.
+func (t *table) anticipate(present *table, wall time.Time) {
+	if t.Start.Sub(wall) < time.Duration(memory) {
+		t.recent, t.busyUntil = present.recent, present.busyUntil
+	}
 }
 
 // plan moves the node's claim and its mark.
 func (b *Book) plan(t *table, now int64, wall time.Time) {
 	spent := t.spent()
-	need := t.need(now, spent)
-	stride := max(t.Amount/markParts/int64(len(b.members)), leastRequests*t.budget.Cost, need)
+	need := t.need(now, spent, b.frugal())
+	stride := max(t.Amount/markParts/int64(len(b.peers.members)), leastRequests*t.budget.Cost, need)
 	if t.synced && (t.Start.Sub(wall) < advance || t.withdraw) {
 		b.claim(t, max(b.wanted(t, now, need, stride), spent), wall)
 	}
@@ -67,7 +81,7 @@ func (b *Book) plan(t *table, now int64, wall time.Time) {
 	}
 	within := t.claimOf(b.self).Units - spent + max(t.free(), 0)
 	t.short = need > within
-	t.emptySince = sinceWhen(t.emptySince, now, within < t.cost && (t.short || t.emptySince != 0))
+	t.emptySince = sinceWhen(t.emptySince, now, t.Amount == t.wish && within < t.cost && (t.short || t.emptySince != 0))
 	t.askingSince = sinceWhen(t.askingSince, now, b.unconfirmed(t))
 	t.purse.SetFinal(t.final(now))
 	if spent != t.shown && now-t.shownAt >= int64(time.Second) {
@@ -78,11 +92,11 @@ func (b *Book) plan(t *table, now int64, wall time.Time) {
 // wanted returns the next claim, after it has lowered Granted to that if need be.
 func (b *Book) wanted(t *table, now, need, stride int64) int64 {
 	own, free := t.claimOf(b.self).Units, t.free()
-	_, member := b.members[b.self]
+	reserve, stopping := b.reserve(t), b.leaving && !b.auto
 	switch {
-	case !member || b.leaving && b.cfg.Save == nil:
+	case !b.peers.members[b.self] || stopping && !b.durable():
 		t.lower(0)
-	case b.leaving:
+	case stopping:
 		t.lower(stride) // for the first requests after a restart
 	case t.withdraw:
 		t.withdraw = false
@@ -93,18 +107,34 @@ func (b *Book) wanted(t *table, now, need, stride int64) int64 {
 		return own
 	case now < t.yieldUntil && t.Granted-t.spent() > 2*need:
 		t.lower(need)
+	case b.frugal() && t.Granted-t.spent() > max(2*reserve, 8*need):
+		t.lower(max(reserve, 2*need))
 	case now >= t.pauseUntil && free > 0:
-		return own + t.more(now, own-t.spent(), free, need, int64(len(b.members)))
+		return own + b.more(t, now, need)
 	default:
 		return own
 	}
 	return t.Granted
 }
 
+// frugal reports whether a crash is likely to strand this node's claim. Older versions
+// take seconds to confirm claims, which needs the larger reserve.
+func (b *Book) frugal() bool { return (!b.durable() || b.auto) && !b.peers.mixed }
+
+// reserve returns the unspent units that a node keeps without any demand.
+func (b *Book) reserve(t *table) int64 {
+	nodes, cost := int64(len(b.peers.members)), t.budget.Cost
+	if b.frugal() {
+		return max(t.Amount/markParts/max(nodes, 2), min(leastRequests*cost, t.Amount/leastParts), cost)
+	}
+	return max(t.free()/reserveParts/nodes, leastRequests*cost)
+}
+
 // more returns how many of the free units a node adds to the unspent ones that it has.
-func (t *table) more(now, has, free, need, nodes int64) (more int64) {
-	if reserve := max(free/reserveParts/nodes, leastRequests*t.budget.Cost); 2*has < min(reserve, free/nodes) && now >= t.yieldUntil {
-		more = min(reserve, free/nodes) - has
+func (b *Book) more(t *table, now, need int64) (more int64) {
+	has, free, nodes := t.claimOf(b.self).Units-t.spent(), t.free(), int64(len(b.peers.members))
+	if reserve := min(b.reserve(t), free/nodes); 2*has < reserve && now >= t.yieldUntil {
+		more = reserve - has
 	}
 	if has < need {
 		rivals := min(nodes, 2)

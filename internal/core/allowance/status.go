@@ -1,6 +1,7 @@
 package allowance
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/subak-io/subak/internal/calendar"
@@ -28,17 +29,22 @@ func (b *Book) Status(now int64) (all []Status) {
 	for i := 0; i < len(b.open); i += 2 {
 		t := b.open[i]
 		s := Status{
-			Budget: t.Budget, Per: t.Per, Ends: t.end(), Amount: t.Amount, Here: max(t.Granted-t.spent(), 0),
-			Waiting: t.askingSince != 0 && now-t.askingSince >= patience, Unsaved: b.failing,
-		}
-		for _, c := range t.Claims {
-			if v, ok := t.votes[c.Node]; ok {
-				c.Units = v.spent
-			}
-			s.Used = min(s.Used+c.Units, unitsMax)
+			Budget: t.Budget, Per: t.Per, Ends: t.end(), Amount: cmp.Or(t.Amount, t.wish), Here: max(t.Granted-t.spent(), 0),
+			Waiting: t.askingSince != 0 && now-t.askingSince >= patience, Unsaved: b.disk != Working, Used: t.corrected(b.reported(t)),
 		}
 		s.Spent = t.final(now) || s.Used >= s.Amount
 		all = append(all, s)
 	}
 	return all
+}
+
+// reported returns the sum of what nodes say they have spent, and of the other claims.
+func (b *Book) reported(t *table) (sum int64) {
+	for _, c := range t.Claims {
+		if v, ok := t.votes[c.Node]; ok && b.peers.members[c.Node] {
+			c.Units = v.spent
+		}
+		sum = min(sum+c.Units, unitsMax)
+	}
+	return sum
 }

@@ -1,6 +1,7 @@
 package allowance
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -10,9 +11,14 @@ import (
 
 // Stored is a book's durable state.
 type Stored struct {
+	// Root is the lineage. Files of older versions have none, and count as the book's.
+	Root   uint64        `json:"root,omitempty"`
 	Since  time.Time     `json:"since"`
 	Roster uint64        `json:"roster"`
 	Tables []StoredTable `json:"tables"`
+	// Outdated says that the node may have gone on after it saved this. Then the claims
+	// count, its own as spent, and the node has the standing of one without a disk.
+	Outdated bool `json:"-"`
 }
 
 // StoredTable is the durable state of one window of one allowance.
@@ -20,7 +26,7 @@ type StoredTable struct {
 	Budget string          `json:"budget"`
 	Per    calendar.Period `json:"per"`
 	Start  time.Time       `json:"start"`
-	Amount int64           `json:"amount"`
+	Amount int64           `json:"amount"` // 0 until an epoch that has it is in force
 	Claims []Claim         `json:"claims"` // sorted by node
 	// Complete says that the node has forgotten no claim, so it counts towards a majority.
 	Complete bool `json:"complete"`
@@ -29,14 +35,26 @@ type StoredTable struct {
 	Mark    int64 `json:"mark"`
 }
 
-// Claim is the most that one node spends in a window.
-type Claim struct {
-	Node    uint64 `json:"node"` // hash of the name
-	Version uint64 `json:"version"`
-	Units   int64  `json:"units"`
-}
+// Disk says what has become of the attempts to save.
+type Disk uint8
 
-func (b *Book) restore(s *Stored) {
+// The states of the disk.
+const (
+	Working  Disk = iota // or the node has none
+	Bypassed             // saving fails, and the node goes on like one without a disk
+	Blocking             // saving fails, and the node spends only up to its saved marks
+)
+
+// retryEvery is the time between two attempts to use a bypassed disk.
+const retryEvery = int64(time.Second)
+
+func (b *Book) restore(s Stored) {
+	b.unsaved = s.Root != b.cfg.Root
+	if s.Root = cmp.Or(s.Root, b.cfg.Root); s.Outdated || s.Root != b.cfg.Root {
+		b.cfg.First = false
+		b.join(&s)
+		return
+	}
 	b.since, b.sinceUnder = s.Since, s.Roster
 	for _, t := range s.Tables {
 		t.Claims = slices.Clone(t.Claims)
@@ -44,21 +62,46 @@ func (b *Book) restore(s *Stored) {
 	}
 }
 
-// save reports whether the state is as durable as this node can make it.
+// durable reports whether a restart would remember what the node has spent.
+func (b *Book) durable() bool { return b.cfg.Save != nil && b.disk != Bypassed }
+
+// saveIfDue is save, but spares a bypassed disk.
+func (b *Book) saveIfDue(now int64) bool {
+	if b.disk == Bypassed && now < b.retryAt {
+		return true
+	}
+	b.retryAt = now + retryEvery
+	return b.save()
+}
+
+// save reports whether the node may act on its state: it is durable, or no restart will
+// trust an older one (rule "set-aside-first"). A node without peers never goes on unsaved,
+// because nobody else would remember what it spends.
 func (b *Book) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
 		return true
 	}
-	s := Stored{Since: b.since, Roster: b.sinceUnder}
+	s := Stored{Root: b.cfg.Root, Since: b.since, Roster: b.sinceUnder}
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		t := b.tables[key].StoredTable
 		t.Claims = slices.Clone(t.Claims)
 		s.Tables = append(s.Tables, t)
 	}
-	b.failing = b.cfg.Save(s) != nil
-	b.unsaved = b.failing
-	return !b.failing
+	switch {
+	case b.cfg.Save(s) == nil:
+		b.disk, b.unsaved = Working, false
+	case b.peers.others(b.self) > 0 && b.setAside():
+		b.disk = Bypassed
+	default:
+		b.disk = Blocking
+	}
+	return b.disk != Blocking
 }
+
+func (b *Book) setAside() bool { return b.cfg.SetAside != nil && b.cfg.SetAside() == nil }
+
+// Disk returns the state of the disk.
+func (b *Book) Disk() Disk { return b.disk }
 
 // Close empties the purses and saves exactly what was spent, so that a restart loses nothing.
 func (b *Book) Close() {

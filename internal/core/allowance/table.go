@@ -1,23 +1,12 @@
 package allowance
 
 import (
-	"cmp"
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/epoch"
-)
-
-const (
-	// claimsMax bounds the node names of one window. Beyond it tables cannot become equal,
-	// and no claim rises.
-	claimsMax = 1 << 14
-	// unitsMax bounds a claim with its debts, and the sum of claims.
-	unitsMax = 2 * epoch.MaxAllowance
 )
 
 // table is one window of one allowance.
@@ -25,16 +14,22 @@ type table struct {
 	StoredTable
 	id     uint64
 	budget *Budget // nil unless the window is open
+	wish   int64   // the amount of the adopted epoch, which Amount follows
+	totals totals
 
 	purse     enforce.Purse
 	issued    int64 // spent, plus the content of the purse
 	inherited int64 // counted as spent by former lives
 
 	votes    map[uint64]vote // by node
+	agreed   agreement       // at this step
 	synced   bool            // a majority has had this life's table, so it knows its own last claim
+	claimed  bool            // this life has written a claim
 	withdraw bool            // the claim is to be lowered to Granted
 
 	appetite
+	handover
+	correcting   bool // no majority has the correction that was made here
 	due, differs bool // a peer waits for this node's digest; and for its claims
 	nextClaim    int  // where the rotation of claims in rows continues
 }
@@ -46,88 +41,124 @@ type vote struct {
 	spent    int64 // for display
 }
 
+// agreement says who has the same table as this node.
+type agreement struct {
+	all      bool // all members of the roster in force
+	majority bool // all, or a majority that has forgotten nothing
+	others   int  // members besides this node
+}
+
 func newTable(s StoredTable) *table {
 	t := &table{StoredTable: s, id: s.key(), issued: s.Mark, inherited: s.Mark, votes: map[uint64]vote{}}
-	t.counted = s.Mark
+	t.counted, t.stocked = s.Mark, s.Granted > 0
 	return t
 }
 
 func (t *table) spent() int64 { return min(max(t.issued-t.purse.Left(), 0), unitsMax) }
 
-func (t *table) find(node uint64) (int, bool) {
-	return slices.BinarySearchFunc(t.Claims, node, func(c Claim, node uint64) int { return cmp.Compare(c.Node, node) })
-}
-
-func (t *table) claimOf(node uint64) Claim {
-	if i, ok := t.find(node); ok {
-		return t.Claims[i]
-	}
-	return Claim{Node: node}
-}
-
-// merge keeps the newer of two claims of a node, and reports whether that is c.
-func (t *table) merge(c Claim) bool {
-	switch i, ok := t.find(c.Node); {
-	case !ok && len(t.Claims) < claimsMax:
-		t.Claims = slices.Insert(t.Claims, i, c)
-	case ok && cmp.Or(cmp.Compare(c.Version, t.Claims[i].Version), cmp.Compare(c.Units, t.Claims[i].Units)) > 0:
-		t.Claims[i] = c
-	default:
-		return false
-	}
-	return true
-}
-
-// free returns the units that no node claims. It is negative while claims conflict.
-func (t *table) free() int64 {
-	var sum int64
-	for _, c := range t.Claims {
-		sum = min(sum+c.Units, unitsMax)
-	}
-	return t.Amount - sum
-}
-
 func (b *Book) digest(t *table) uint64 {
+	if t.totals.digest != 0 && t.totals.digestRoster == b.roster {
+		return t.totals.digest
+	}
 	var d xxhash.Digest
 	d.ResetWithSeed(b.roster)
 	var scratch [8 + 2*binary.MaxVarintLen64]byte
 	for _, c := range t.Claims {
 		_, _ = d.Write(c.append(scratch[:0]))
 	}
-	return d.Sum64()
+	t.totals.digest, t.totals.digestRoster = d.Sum64(), b.roster
+	return t.totals.digest
 }
 
-// confirm grants the node's claim if enough members have the same table.
-func (b *Book) confirm(t *table) {
+func (b *Book) countVotes(t *table) (a agreement) {
 	digest, same, complete := b.digest(t), 0, 0
 	t.votes[b.self] = vote{digest, t.Complete, t.spent()}
-	for node := range b.members {
+	for node := range b.peers.members {
 		if v, ok := t.votes[node]; ok && v.digest == digest {
 			same++
 			if v.complete {
 				complete++
 			}
+			if node != b.self {
+				a.others++
+			}
 		}
 	}
-	all := same == len(b.members) && b.sinceUnder == b.roster
-	if !all && 2*complete <= len(b.members) {
+	a.all = same == len(b.peers.members) && b.sinceUnder == b.roster
+	a.majority = a.all || 2*complete > len(b.peers.members)
+	return a
+}
+
+// confirm grants the node's claim if enough members have the same table.
+func (b *Book) confirm(t *table) {
+	if t.agreed = b.countVotes(t); !t.agreed.majority {
 		return
 	}
-	t.synced = true
-	if all && !t.Complete {
+	t.synced, t.correcting = true, false
+	if t.agreed.all && !t.Complete {
 		t.Complete, t.due, b.unsaved = true, true, true
 	}
-	if own := t.claimOf(b.self).Units; own > t.Granted && t.free() >= 0 && !t.withdraw {
-		t.Granted, b.unsaved = own, true
+	own := t.claimOf(b.self)
+	if own.Units <= t.Granted || t.free() < 0 || t.withdraw {
+		return
+	}
+	// A node that is about to be removed cannot know which members will stay.
+	if own.Version >= t.floor() && (t.agreed.all || !b.withdrawing) {
+		t.Granted, b.unsaved = own.Units, true
 	}
 }
 
-// claim changes the node's own claim. Versions follow the wall clock, so that they also
-// exceed those that a forgotten life has sent to only a few peers.
+// claim changes the node's own claim, or renews one that is below the floor. A life's first
+// version follows the wall clock, so that it also exceeds those that a forgotten life has
+// sent to only a few peers.
 func (b *Book) claim(t *table, units int64, wall time.Time) {
-	if own := t.claimOf(b.self); units != own.Units {
-		t.merge(Claim{b.self, max(own.Version+1, uint64(max(wall.UnixMilli(), 0))), units})
-		t.due, b.unsaved = true, true
+	own := t.claimOf(b.self)
+	old := own.Version != 0 && own.Version < t.floor()
+	if old && !t.agreed.majority || !old && units == own.Units {
+		return // an old claim may be in a fold that has not arrived, and would count twice
+	}
+	version := max(own.Version+1, t.floor())
+	if !t.claimed {
+		version = max(version, millis(wall))
+	}
+	t.claimed = true
+	b.write(t, Claim{Node: b.self, Version: version, Units: units})
+}
+
+// write adds a claim that was made here.
+func (b *Book) write(t *table, c Claim) {
+	if t.merge(c) {
+		t.agreed, t.due, b.unsaved = agreement{}, true, true
+		t.differs = t.differs || c.Node != b.self
+	}
+}
+
+func millis(wall time.Time) uint64 { return uint64(max(wall.UnixMilli(), 0)) }
+
+// learn adds claims that were made elsewhere, or by a former life.
+func (b *Book) learn(t *table, claims []Claim) {
+	var sums bool // more than the claims of nodes have changed
+	for _, c := range claims {
+		if !b.peers.mixed && t.folded(c) || !t.merge(c) {
+			continue
+		}
+		b.unsaved, sums = true, sums || !c.ofNode()
+		if c.Node == b.self {
+			t.inherit(c.Units)
+		}
+	}
+	if sums {
+		b.dropFolded(t)
+		t.yieldIfOverdrawn()
+	}
+}
+
+// yieldIfOverdrawn gives up the unspent claim if units that it was not confirmed against
+// leave no room for it.
+func (t *table) yieldIfOverdrawn() {
+	if t.free() < 0 && t.Granted > t.spent() {
+		t.lower(0)
+		t.withdraw = true
 	}
 }
 

@@ -23,6 +23,9 @@ type Config struct {
 	Weight int64 // that this node asks for; 0 keeps the present one, or is 1
 	EpsPPM int64
 	Guard  time.Duration
+	// MayGo reports whether the others can do without what this node knows. Until then a
+	// node that has withdrawn does not say so.
+	MayGo func() bool
 }
 
 // Manager is one node's part in automatic membership. With a listed roster it is idle.

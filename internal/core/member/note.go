@@ -54,7 +54,7 @@ func (m *Manager) ownNote() note {
 	if m.fenced {
 		n.flags |= fenced
 	}
-	if m.leaving {
+	if m.leaving && m.cfg.MayGo() {
 		n.flags |= leaving
 	}
 	return n

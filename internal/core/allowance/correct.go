@@ -1,0 +1,82 @@
+package allowance
+
+import (
+	"errors"
+
+	"github.com/subak-io/subak/internal/calendar"
+)
+
+// An operator's corrections are two sums that only grow: of the units added, and of those
+// removed. So the same correction at two nodes counts once. Older versions count what was
+// added and not what was removed, which keeps their bound.
+
+// Reasons for refusing a correction.
+var (
+	ErrUnknown    = errors.New("no such allowance")
+	ErrOutOfRange = errors.New("the count must be 0 to 10^18")
+	ErrNoMajority = errors.New("this node does not hear enough members to know the count")
+	ErrMixed      = errors.New("a count cannot be lowered until all members are upgraded")
+)
+
+// corrected returns a sum of claims without the units that operators have removed.
+func (t *table) corrected(sum int64) int64 {
+	if sum >= unitsMax {
+		return sum // the true sum is unknown
+	}
+	return max(sum-int64(min(t.claimOf(removedID).Version, unitsMax)), 0)
+}
+
+func (b *Book) present(budget string, per calendar.Period) *table {
+	for i := 0; i < len(b.open); i += 2 {
+		if t := b.open[i]; t.Budget == budget && t.Per == per {
+			return t
+		}
+	}
+	return nil
+}
+
+// Correct sets [Status].Used of an allowance's present window, and returns what it was.
+func (b *Book) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
+	t := b.present(budget, per)
+	if t == nil {
+		return 0, ErrUnknown
+	}
+	sum := b.reported(t)
+	before = t.corrected(sum)
+	added, removed := t.claimOf(addedID), t.claimOf(removedID)
+	change := used - (sum - int64(min(removed.Version, unitsMax)))
+	switch {
+	case used < 0 || used > unitsMax/2 || sum >= unitsMax || change > unitsMax-sum:
+		return before, ErrOutOfRange
+	case !t.synced || !b.hearsMajority(now):
+		return before, ErrNoMajority
+	case change < 0 && b.peers.mixed:
+		return before, ErrMixed
+	case change < 0:
+		removed.Version += uint64(-change)
+		b.write(t, removed)
+	case change > 0:
+		added.Units += change
+		added.Version = uint64(added.Units)
+		b.write(t, added)
+		t.yieldIfOverdrawn()
+	}
+	t.correcting = true
+	return before, nil
+}
+
+// Correcting reports whether a correction that was made here has yet to reach a majority.
+func (b *Book) Correcting(budget string, per calendar.Period) bool {
+	t := b.present(budget, per)
+	return t == nil || t.correcting || b.disk == Blocking
+}
+
+func (b *Book) hearsMajority(now int64) bool {
+	heard := 0
+	for node := range b.peers.members {
+		if node == b.self || b.peers.heard[node].live(now) {
+			heard++
+		}
+	}
+	return 2*heard > len(b.peers.members)
+}

@@ -1,0 +1,139 @@
+package allowance
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/varint"
+)
+
+// Counts carry the tables from one lineage to another. A claim stays that of the lineage
+// in which it was made (rule "count-once"), so joining counts is merging claims: a shared
+// history counts once, and two nodes of one name in two lineages count both.
+//
+//	counts  format, root (8 bytes), tables, hash of all that (8)
+//	table   0 for a day or 1 for a month, start in Unix seconds, length of the budget's
+//	        name, the name, number of claims, whole claims
+const (
+	countsFormat = 1
+	countsMax    = 64 << 20 // bytes
+	tablesMax    = 1 << 14
+	nameMax      = 1 << 10
+)
+
+// Counts returns all that was or may have been spent, or nil if that is nothing. Equal
+// tables give equal bytes.
+func (b *Book) Counts() []byte {
+	p := binary.BigEndian.AppendUint64([]byte{countsFormat}, b.cfg.Root)
+	head := len(p)
+	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
+		t := b.tables[key]
+		if len(t.Claims) == 0 {
+			continue
+		}
+		p = append(p, 0)
+		if t.Per == calendar.Month {
+			p[len(p)-1] = 1
+		}
+		p = binary.AppendUvarint(binary.AppendUvarint(p, uint64(t.Start.Unix())), uint64(len(t.Budget)))
+		p = binary.AppendUvarint(append(p, t.Budget...), uint64(len(t.Claims)))
+		for _, c := range t.Claims {
+			if c.Node == b.self {
+				c.Units = max(c.Units, t.spent()) // debts since the last step
+			}
+			p = c.appendWhole(p)
+		}
+	}
+	if len(p) == head {
+		return nil
+	}
+	return binary.BigEndian.AppendUint64(p, xxhash.Sum64(p))
+}
+
+// Inherit joins the result of any book's Counts to the tables. It reports false, and
+// changes nothing, if the bytes are damaged.
+func (b *Book) Inherit(counts []byte) bool {
+	s, ok := readCounts(counts)
+	if ok {
+		b.join(&s)
+	}
+	return ok || len(counts) == 0
+}
+
+func readCounts(counts []byte) (s Stored, ok bool) {
+	end := len(counts) - 8
+	if end < 0 || end > countsMax || xxhash.Sum64(counts[:end]) != binary.BigEndian.Uint64(counts[end:]) {
+		return s, false
+	}
+	r := varint.Reader{Rest: counts[:end]}
+	format := r.Fixed(1)
+	for s.Root = r.Fixed(8); len(r.Rest) > 0; {
+		t := StoredTable{Per: [...]calendar.Period{calendar.Day, calendar.Month}[r.Uint(1)], Start: time.Unix(int64(r.Uint(1<<37)), 0).UTC()}
+		size := int(r.Uint(nameMax))
+		if size > len(r.Rest) || !t.Per.Start(t.Start, 0).Equal(t.Start) || len(s.Tables) == tablesMax {
+			return s, false
+		}
+		t.Budget, r.Rest = string(r.Rest[:size]), r.Rest[size:]
+		t.Claims = readClaims(&r, nil, true)
+		s.Tables = append(s.Tables, t)
+	}
+	return s, format == countsFormat && !r.Failed
+}
+
+// join takes the claims of s and nothing else, so this node's own count as spent.
+func (b *Book) join(s *Stored) {
+	for _, from := range s.Tables {
+		t := b.tables[from.key()]
+		if t == nil && len(b.tables) >= tablesMax {
+			continue
+		}
+		if t == nil {
+			t = newTable(StoredTable{Budget: from.Budget, Per: from.Per, Start: from.Start})
+			b.tables[t.id] = t
+		}
+		claims := make([]Claim, 0, len(from.Claims))
+		for _, c := range from.Claims {
+			if c.Node != floorID || s.Root == b.cfg.Root {
+				claims = append(claims, c.moved(s.Root, b.cfg.Root))
+			}
+		}
+		b.learn(t, claims)
+	}
+}
+
+// moved returns what a claim in a table of one lineage is in a table of another.
+// Corrections belong to no lineage: one that was made on both sides of a split counts once.
+func (c Claim) moved(from, to uint64) Claim {
+	switch {
+	case from == to || c.correction():
+	case !c.foreign():
+		c.Node, c.Version, c.Lineage = c.Node^from, c.Version|foreignBit, from
+	case c.Lineage == to:
+		c.Node, c.Version, c.Lineage = c.Node^to, c.Version&^foreignBit, 0
+	}
+	return c
+}
+
+// Retire empties the purses for good, and lowers the node's claims to what it has spent.
+// The claims stay if the disk still says that the node may spend them.
+func (b *Book) Retire() {
+	b.budgets, b.open, b.part = nil, nil, nil
+	for _, t := range b.tables {
+		t.lower(0)
+		t.Mark, b.unsaved = t.spent(), true
+	}
+	if !b.save() {
+		return
+	}
+	for _, t := range b.tables {
+		if own := t.claimOf(b.self); own.Units != t.spent() {
+			b.write(t, Claim{Node: b.self, Version: own.Version + 1, Units: t.spent()})
+		}
+	}
+	b.save()
+}

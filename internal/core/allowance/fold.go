@@ -1,0 +1,71 @@
+package allowance
+
+import (
+	"slices"
+	"time"
+)
+
+// The claims of departed nodes are folded into one sum, so that a table does not grow with
+// every name. It takes two rounds, and any member may begin either:
+//
+//  1. The floor is raised above all versions. No claim below it is confirmed any more, and
+//     every running node renews its claim above it.
+//  2. Once all members have the same table with that floor, it contains every claim below
+//     the floor that was ever confirmed. Their sum replaces them (rule "fold-agreed").
+//
+// A node that returns and finds its claim folded counts on from 0. Older versions drop no
+// claim, so nothing is folded or dropped while one of them is a member.
+
+// foldFrom is the number of departed nodes that is worth the two rounds.
+const foldFrom = 8
+
+func (t *table) floor() uint64 { return max(t.claimOf(floorID).Version, t.claimOf(foldID).Version) }
+
+// folded reports whether the fold of c's lineage contains c.
+func (t *table) folded(c Claim) bool {
+	return c.Node > removedID && c.Version < t.claimOf(foldID^c.Lineage).Version
+}
+
+// fold does the next round if one is due.
+func (b *Book) fold(t *table, now int64, wall time.Time) {
+	if !t.agreed.all || b.peers.mixed || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
+		return
+	}
+	floor, fold := t.floor(), t.claimOf(foldID)
+	departed, next := 0, millis(wall)
+	for _, c := range t.Claims {
+		if !c.ofNode() {
+			continue
+		}
+		next = max(next, c.Version+1)
+		switch gone := b.peers.gone(now, c.Node); {
+		case gone && c.Version < floor:
+			fold.Units = min(fold.Units+c.Units, unitsMax)
+		case gone:
+			departed++
+		case c.Version < floor:
+			return // its node has yet to renew it
+		}
+	}
+	if fold.Version < floor {
+		fold.Version = floor
+		b.write(t, fold)
+		b.dropFolded(t)
+	} else if departed >= foldFrom {
+		b.write(t, Claim{Node: floorID, Version: max(next, floor+1)})
+	}
+}
+
+func (b *Book) dropFolded(t *table) {
+	if b.peers.mixed || !slices.ContainsFunc(t.Claims, t.folded) {
+		return
+	}
+	if i, ok := t.find(b.self); ok && t.folded(t.Claims[i]) {
+		t.lower(0)
+		t.issued, t.counted = t.issued-t.spent(), 0
+		t.inherited, t.Granted, t.Mark = 0, 0, 0
+		t.synced = false // its next claim must not replace the old one where the fold is missing
+	}
+	t.Claims = slices.DeleteFunc(slices.Clone(t.Claims), t.folded)
+	t.totals, b.unsaved = totals{}, true
+}

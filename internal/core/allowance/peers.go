@@ -1,0 +1,94 @@
+package allowance
+
+import (
+	"maps"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// goneAfter is how long a node outside the roster must be silent to count as departed.
+const goneAfter = int64(10 * time.Second)
+
+// peers is the roster, and the other nodes that send parts. Nodes go by the hash of their name.
+type peers struct {
+	members map[uint64]bool
+	heard   map[uint64]*peer
+	since   int64 // the first step
+	mixed   bool  // a member has an older version
+}
+
+// peer is what its rows say of a node, and what it is owed.
+type peer struct {
+	name    string
+	inc     uint64
+	step    uint64 // at which it made its newest row
+	heardAt int64
+	older   bool // its version knows neither sheets nor folds
+
+	due          bool  // a sheet
+	sentAt       int64 // the last sheet
+	restUntil    int64 // no sheet before this
+	differsSince int64 // 0 unless its tables differ from this node's
+}
+
+func (p *peers) setRoster(roster []string) {
+	p.members = map[uint64]bool{}
+	for _, name := range roster {
+		p.members[xxhash.Sum64String(name)] = true
+	}
+}
+
+// others returns the number of members besides a node.
+func (p *peers) others(node uint64) int {
+	if p.members[node] {
+		return len(p.members) - 1
+	}
+	return len(p.members)
+}
+
+func (p *peers) gone(now int64, node uint64) bool {
+	return !p.members[node] && p.heard[node] == nil && now-p.since >= goneAfter
+}
+
+func (p *peer) live(now int64) bool { return p != nil && now-p.heardAt < patience }
+
+// hear notes a row of a peer. A new life has none of the votes of the former one.
+func (b *Book) hear(now int64, name string, inc uint64) (node uint64, p *peer) {
+	node = xxhash.Sum64String(name)
+	if p = b.peers.heard[node]; p == nil || p.inc != inc {
+		p = &peer{name: name, inc: inc, due: true}
+		b.peers.heard[node] = p
+		b.dropVotes(node)
+	}
+	p.heardAt = now
+	return node, p
+}
+
+func (b *Book) dropVotes(node uint64) {
+	for _, t := range b.tables {
+		delete(t.votes, node)
+	}
+}
+
+// followPeers forgets departed nodes, and notes whether an older version is a member.
+func (b *Book) followPeers(now int64) {
+	p, mixed := &b.peers, false
+	if p.since == 0 {
+		p.since = now
+	}
+	maps.DeleteFunc(p.heard, func(node uint64, x *peer) bool {
+		mixed = mixed || x.older && p.members[node]
+		gone := !p.members[node] && now-x.heardAt >= goneAfter
+		if gone {
+			b.dropVotes(node)
+		}
+		return gone
+	})
+	was := p.mixed
+	if p.mixed = mixed; was && !mixed {
+		for _, t := range b.tables {
+			b.dropFolded(t)
+		}
+	}
+}
