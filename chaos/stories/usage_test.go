@@ -269,6 +269,7 @@ func TestAnAllowanceHoldsWhateverFailsAndIsRenewed(t *testing.T) {
 		t.Fail()
 	}
 	w.count(1)
+	w.Run(10 * time.Millisecond) // the nodes' midnights differ by a millisecond
 	early := w.got["a"]
 	if sum = w.count(40); sum != w.asked["a"] {
 		t.Errorf("March began with %v of %v admitted", sum, w.asked["a"])
