@@ -72,6 +72,9 @@ func (e *Epoch) Position(id NodeID) int {
 	return -1
 }
 
+// ErrTooManyForced says that an epoch forces out half of its parent's roster or more.
+var ErrTooManyForced = errors.New("fewer than half can be")
+
 // Validate returns all errors that would make e unsafe to read or to adopt, joined: ids
 // outside d, members or budgets named twice, bases that do not match the roster or exceed
 // MaxRate, and half or more of the parent roster forced out.
@@ -101,7 +104,7 @@ func (e *Epoch) Validate(d *Directory) error {
 		}
 	}
 	if forced > 0 && 2*forced >= len(e.ParentRoster) {
-		errs = append(errs, fmt.Errorf("%d of %d members are forced out; fewer than half can be", forced, len(e.ParentRoster)))
+		errs = append(errs, fmt.Errorf("%d of %d members are forced out; %w", forced, len(e.ParentRoster), ErrTooManyForced))
 	}
 	if len(e.Roster) == 0 {
 		errs = append(errs, errors.New("the roster is empty"))

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -109,4 +110,13 @@ func (l *Ledger) PeerRow(k NodeID) *Row {
 		return nil
 	}
 	return l.peers[k].row
+}
+
+// Ceiling returns what this node may use or lend of budget b at now, loans aside.
+func (l *Ledger) Ceiling(now int64, b int) allocator.Rate { return l.ceiling(now, l.books[b]) }
+
+// HasBase reports whether the epochs give this node a part of some budget, whatever its
+// standing and the votes on it.
+func (l *Ledger) HasBase() bool {
+	return slices.ContainsFunc(l.books[:l.listed], func(b *book) bool { return b.ceiling > 0 })
 }

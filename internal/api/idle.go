@@ -35,9 +35,17 @@ const (
 	CauseNoMajority  Cause = "no_majority" // it has only its hard part, or is fenced
 )
 
+// forget is the last sentence of the advice on an absent node; see [Idle.Advise].
+const forget = "If permanently gone: subak forget NODE"
+
+// Advise replaces the advice to forget the nodes, which is not possible in every cluster.
+func (i *Idle) Advise(ifGone string) {
+	fix, _, _ := strings.Cut(i.Fix, ". "+strings.TrimSuffix(forget, "NODE"))
+	i.Fix = strings.TrimSuffix(fix+". "+ifGone, ". ")
+}
+
 // phrases returns the end of "NODE is ..." and the advice for this cause.
 func (c Cause) phrases() (state, fix string) {
-	const forget = "If permanently gone: subak forget NODE"
 	switch c {
 	case CauseDown:
 		return "down", "Start NODE, or check the network: a node that is only cut off still serves its own part. " + forget

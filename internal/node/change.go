@@ -142,9 +142,11 @@ func changeError(err error) error {
 	case errors.Is(err, change.ErrNotMember):
 		fix = "ask another node with --admin"
 	case errors.Is(err, change.ErrNotReady):
-		fix = "wait until this node is ready (subak status), or ask another one with --admin"
+		fix = "see subak health for what this node waits for, or ask another one with --admin"
 	case errors.Is(err, change.ErrAlive):
 		fix = "stop that node permanently, wait for gossip.term, and try again; to remove a running node, delete it from nodes in the file and run subak apply"
+	case errors.Is(err, ledger.ErrTooManyForced):
+		fix = "start them again; subak status says what to do if they are gone"
 	case errors.Is(err, change.ErrUnknownNode):
 		fix = "see subak members for the names"
 	case errors.Is(err, change.ErrNoCanary):
@@ -153,7 +155,7 @@ func changeError(err error) error {
 		fix = "free disk space for cluster.data_dir, then check with subak change whether the change was applied"
 	default:
 		if _, ok := errors.AsType[*change.UnderWayError](err); ok {
-			fix = "wait for it; start the nodes that it waits for, or subak forget those that will not come back; or replace it with --replace"
+			fix = "wait for it, or replace it with --replace; subak status says whether subak forget can remove a node that is gone"
 			break
 		}
 		return fmt.Errorf("%w: %w", web.ErrInvalid, err)

@@ -55,7 +55,7 @@ func TestEveryViewSaysInTheSameWordsWhatADeadNodeLeavesIdle(t *testing.T) {
 func TestIdleCapacityIsPutDownToItsCause(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir()})
-	if got := a.idleBy("2,000/s idle: b, c are missing").Fix; !strings.HasSuffix(got, "subak forget b c") {
+	if got := a.idleBy("2,000/s idle: b, c are missing").Fix; !strings.Contains(got, "Half of the nodes or more cannot be removed") {
 		t.Errorf("the advice is %q", got)
 	}
 	b := begin(t, setup{name: "b", dir: t.TempDir(), seed: a.node.gossip.Addr()})

@@ -6,13 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core/member"
 )
-
-const lostMajority = "If they are cut off, repair the network. If they are gone, start them again with their data directories; " +
-	"or make sure that no node runs anywhere, empty all data directories and found a new cluster"
 
 func few(names []string) string { return strings.Join(api.Few(names, 8), ", ") }
 
@@ -38,7 +34,7 @@ func (n *Node) describeMembership(now int64, s *api.Status) {
 	}
 	m.Words = []string{fmt.Sprintf("automatic, %d of at most %d nodes; %s", m.Nodes, m.MaxNodes, crash)}
 	if !m.Majority && s.Uptime > 2*n.liveFor().Seconds() {
-		m.Words = append(m.Words, "half of the members or more are not heard here, and no node can join or leave without them. "+lostMajority)
+		m.Words = append(m.Words, "half of the members or more are not heard here, and no node can join or leave without them. If they run, repair the network. "+n.remedyWords(now))
 	}
 	if m.NeedForget = state.NeedForget; m.NeedForget != nil {
 		m.Words = append(m.Words, "all members restarted during a change, so they cannot remove silent nodes by themselves. "+
@@ -60,34 +56,6 @@ func (n *Node) describeMembership(now int64, s *api.Status) {
 			x.Note = "joining"
 		}
 	}
-}
-
-// outsideWords says why automatic membership leaves this node without a base, or "".
-func (n *Node) outsideWords(l *ledger.Status) string {
-	if !n.automatic() || l.Superseded {
-		return ""
-	}
-	auto, e := n.core.Document().Auto, n.core.Epoch()
-	var silent []string
-	for _, m := range l.Members {
-		if !m.Live {
-			silent = append(silent, n.core.NodeName(m.Node))
-		}
-	}
-	state := n.core.Membership(n.clock.Now())
-	switch at := n.core.Position(); {
-	case state.Fenced:
-		return fmt.Sprintf("fenced: most members have not heard this node for %v, and may have removed it, so it admits nothing. Not heard here: %s", auto.RemoveAfter, few(silent))
-	case at >= 0 && (l.Active == l.Epoch || slices.Contains(e.ParentRoster, e.Roster[at].ID)):
-		return ""
-	case at < 0 && len(e.Roster) >= auto.MaxNodes:
-		return fmt.Sprintf("not a member yet: the cluster has %d nodes; raise membership.max_nodes, or stop another node", len(e.Roster))
-	case l.Quarantine == 0 && !state.Majority:
-		return "not a member yet: too few members answer. Not heard here: " + few(silent)
-	case l.Quarantine == 0 && len(silent) > 0:
-		return "not a member yet: these members must first answer or be removed: " + few(silent)
-	}
-	return "joining: the members add this node within a few seconds"
 }
 
 // fenced reports whether this node has lost its lease, and has not been heard since. Loop only.

@@ -82,67 +82,6 @@ func (n *Node) join() api.JoinState {
 	return api.NeverJoined
 }
 
-// readiness says whether this node should get traffic, and why.
-func (n *Node) readiness(l *ledger.Status, join api.JoinState) (bool, string) {
-	switch outside := n.outsideWords(l); {
-	case n.leaving.Load():
-		return false, "leaving: requests under way are drained, new ones should go elsewhere"
-	case n.joiner != nil:
-		return false, n.joiner.reason()
-	case outside != "":
-		return false, outside
-	case n.core.Position() < 0:
-		return false, "not a member yet: the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE"
-	case n.core.Twin().Yielded:
-		return false, n.twinWords(n.clock.Now())
-	case l.Superseded:
-		return false, "another process of this name was seen; this one is joining the cluster again"
-	case l.MemoryOld:
-		return false, n.memoryWords(n.clock.Now())
-	case l.Quarantine > 0:
-		return false, fmt.Sprintf("quarantine after the start: waiting %.1f s until any capacity that this node lent before is free again", l.Quarantine.Seconds())
-	case l.Recovering:
-		return false, "restart not confirmed: this node has no saved state, so more than half of all nodes must hear of it first, and other nodes without state do not count; " +
-			"check that they run and that gossip reaches them" + n.duplicateWords()
-	case !l.Proved:
-		return false, "restart not confirmed: about half of the other nodes must hear of it first; check that they run and that gossip reaches them" + n.duplicateWords()
-	case join == api.LostPeers && !n.cfg.Admin.ReadyWhenIsolated:
-		return false, "lost all peers, and admin.ready_when_isolated is off"
-	}
-	return n.serving(l, join)
-}
-
-// serving is the readiness of a proved member.
-func (n *Node) serving(l *ledger.Status, join api.JoinState) (bool, string) {
-	switch ready, noTenure := n.tenureWords(); {
-	case noTenure != "":
-		return ready, noTenure
-	case n.diskWords() != "":
-		return true, n.diskWords()
-	case l.Active != l.Epoch:
-		return true, "a change is not confirmed by all nodes yet: serving on the lower of the old and the new share, or only on loans if this node restarted meanwhile"
-	case n.core.Frozen():
-		return true, "frozen: serving on this node's own part of the limit"
-	case join == api.Alone:
-		return true, "single node: serving on the whole budget"
-	case join == api.NeverJoined:
-		return true, "no peer met yet: serving on the cold-start share, this node's own part of the limit"
-	case join == api.LostPeers:
-		return true, "lost all peers: serving on this node's own part of the limit"
-	}
-	return true, "in the cluster, configuration in force"
-}
-
-// logReadiness says when readiness changes, and why. Loop only.
-func (n *Node) logReadiness(l *ledger.Status) {
-	ready, reason := n.readiness(l, n.join())
-	if n.said != nil && *n.said == ready {
-		return
-	}
-	n.said = &ready
-	n.log.Info("readiness", "ready", ready, "reason", reason)
-}
-
 // Ready implements web.Backend.
 func (n *Node) Ready() (bool, string) {
 	s := n.Status()

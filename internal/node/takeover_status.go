@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -81,19 +80,22 @@ func (n *Node) noteUnheard(s *api.Status, l *ledger.Status) {
 	}
 }
 
-// adviseOnAbsence replaces advice that is meant for a listed roster without takeover.
+// adviseOnAbsence completes the advice on absent nodes with what can be done in this cluster.
 func (n *Node) adviseOnAbsence(b *core.Budget, l *ledger.Status, idle *api.Idle) {
-	switch minority := n.inMinority(l); {
-	case !idle.Cause.Silent() && idle.Cause != api.CauseStopped:
-	case minority && idle.Cause.Silent():
+	if !idle.Cause.Silent() && idle.Cause != api.CauseStopped {
+		return
+	}
+	now := n.clock.Now()
+	switch _, remedy := n.core.Silent(now); {
+	case remedy == core.Removal:
+		idle.Fix = n.remedyWords(now)
+		return
+	case n.inMinority(l) && idle.Cause.Silent():
 		idle.DescribeFromMinority(shownUnit(b), time.Now())
-	case minority:
-		idle.Fix = "Start " + few(idle.Nodes) + " again: too few nodes are heard here to remove any"
-	case n.removeAfter() > 0 && n.core.Membership(n.clock.Now()).NeedForget == nil:
-		idle.Fix = fmt.Sprintf("The members remove a node that most of them have not heard for %v, and use its part about two terms later", n.removeAfter())
 	case b.Doc.TakeoverPPM != nil && *b.Doc.TakeoverPPM < allocator.Whole && idle.Cause.Silent():
 		idle.Fix = fmt.Sprintf("Takeover leaves %g%% of a base to its node. %s", float64(allocator.Whole-*b.Doc.TakeoverPPM)/10_000, idle.Fix)
 	}
+	idle.Advise(n.remedyWords(now))
 }
 
 // outOfPool is how much of the base at roster position i neither that node nor others
@@ -120,22 +122,4 @@ func (n *Node) lacksVotes(m *ledger.MemberStatus) bool {
 		return false
 	}
 	return !t.Held || !m.Self && led.VoteOf(n.core.Epoch().Roster[n.core.Position()].ID, m.Node) != ledger.Alive
-}
-
-// tenureWords says how a node without tenure serves, and is "" for any other. It is not
-// ready if it has nothing and can borrow nothing, nor before its base is back after a start:
-// that paces a rolling restart.
-func (n *Node) tenureWords() (ready bool, words string) {
-	t := n.core.Ledger().Tenure(n.clock.Now())
-	if !t.On || t.Held {
-		return true, ""
-	}
-	if t.Returning {
-		return false, fmt.Sprintf("starting: it has its base once a majority votes for it, which takes about a term (%d of %d votes)", t.Votes, t.Needed)
-	}
-	words = fmt.Sprintf("no majority hears this node (%d of %d votes): ", t.Votes, t.Needed)
-	if slices.ContainsFunc(n.core.Budgets(), func(b *core.Budget) bool { return slices.Max(b.View.Ceilings) > 0 }) {
-		return true, words + "it serves only what takeover leaves to it and to the nodes that it hears"
-	}
-	return false, words + "takeover leaves it nothing; start the other nodes, or repair the network"
 }

@@ -369,7 +369,7 @@ func (c *changer) unfinished(now *api.Change) error {
 	}
 	if c.wait {
 		return &failure{exitBroken, fmt.Errorf("epoch %s is not in force yet: %s", now.Epoch, cmp.Or(now.Reason, string(now.State))),
-			"start the nodes that it waits for, or remove dead ones with subak forget; the change continues, follow it with subak change --wait"}
+			"start the nodes that it waits for; subak status says what to do if they are gone; the change continues, follow it with subak change --wait"}
 	}
 	return c.printLine("the change continues in the background; follow it with subak change --wait")
 }

@@ -88,6 +88,7 @@ func (m *Manager) Tick(now int64) (moved bool) {
 // Status is what operators see of a manager.
 type Status struct {
 	Joining, Leaving []string
+	Unready          []string // members that are heard and may not use their bases, so nobody is added
 	Removed          []string // have left the roster, and are still heard
 	Fenced           bool     // this node has lost its lease, and has not been heard again
 	Expired          int      // how often it has lost its lease
@@ -106,6 +107,8 @@ func (m *Manager) Status(now int64) Status {
 		switch listed := m.node.Epoch.Position(id) >= 0; {
 		case ok && listed && n.has(leaving):
 			s.Leaving = append(s.Leaving, m.node.Dir.Name(id))
+		case ok && listed && id != m.node.ID && !n.has(usable):
+			s.Unready = append(s.Unready, m.node.Dir.Name(id))
 		case ok && n.has(leaving):
 			s.Removed = append(s.Removed, m.node.Dir.Name(id))
 		case ok && !listed:

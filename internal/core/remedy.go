@@ -1,0 +1,54 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
+
+// Remedy is what can end the wait for the nodes that are not heard. All advice follows it.
+type Remedy uint8
+
+// The remedies.
+const (
+	NobodySilent Remedy = iota
+	Removal             // the members remove them
+	Forgetting          // an operator can declare them dead
+	Return              // they are half of a roster or more, so nobody can remove them
+)
+
+// Silent returns the nodes that the adopted epoch depends on and that are not live, and the remedy.
+func (c *Core) Silent(now int64) (names []string, r Remedy) {
+	led, e := c.node.Ledger, c.node.Epoch
+	silent := slices.DeleteFunc(led.Concerned(), func(id ledger.NodeID) bool { return led.Live(now, id) })
+	roster := led.Concerned()
+	if led.Active() != e.ID { // a removal would replace the change
+		roster = e.ParentRoster
+	}
+	lost := 0
+	for _, id := range silent {
+		if slices.Contains(roster, id) {
+			lost++
+		}
+		if e.Forced[id] == 0 {
+			names = append(names, c.NodeName(id))
+		}
+	}
+	slices.Sort(names)
+	if len(names) == 0 {
+		return nil, NobodySilent
+	}
+	if !e.Auto && 2*lost >= len(roster) {
+		return names, Return
+	}
+	if !e.Auto {
+		return names, Forgetting
+	}
+	switch s := c.members.Status(now); {
+	case !s.Majority:
+		return names, Return
+	case s.NeedForget != nil || c.Document().Auto.RemoveAfter == 0:
+		return names, Forgetting
+	}
+	return names, Removal
+}
