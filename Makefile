@@ -56,9 +56,15 @@ demo: build ## five nodes, one origin, a flood: about a minute, ends with the ve
 test: setup ## every test, with short random searches
 	@scripts/check.sh test $(GO) test -short -shuffle=on ./...
 
+SEARCHING = git grep -lE 'testing\.Short|rapid\.Check' -- '*_test.go' ':!testbed/peers' | xargs dirname | sort -u | sed 's,^,./,'
+
 test-long: setup ## the packages with random searches, at full length
-	@scripts/check.sh test-long $(GO) test -shuffle=on \
-	    $$(git grep -lE 'testing\.Short|rapid\.Check' -- '*_test.go' ':!testbed/peers' | xargs dirname | sort -u | sed 's,^,./,')
+	@scripts/check.sh test-long $(GO) test -shuffle=on $$($(SEARCHING))
+
+# With test-long this is all of make test, and no test runs twice.
+.PHONY: test-plain
+test-plain: setup
+	@scripts/check.sh test-plain $(GO) test -short -shuffle=on $$($(GO) list ./... | grep -vxFf <($(GO) list -e $$($(SEARCHING))))
 
 # A pure package starts no goroutine (make lint holds it to that), so that there is
 # nothing to race; their tests are the longest, ten times so under the detector.
@@ -108,6 +114,11 @@ sim-smoke: bin/sim ## a slice of both campaigns, as in CI
 	@bin/sim --seeds 100000 --time 75s
 	@bin/sim --adversary timed --seeds 140 --time 150s
 
+.PHONY: sim-takeover-smoke
+sim-takeover-smoke: bin/sim ## a slice of sim-takeover, as in CI
+	@bin/sim --takeover --seeds 20000 --time 30s
+	@bin/sim --takeover --adversary timed --faults 12 --seeds 40 --time 45s
+
 mutants: ## switch off each rule of the protocol in the simulator: all must be caught
 	@$(GO) run ./chaos/mutants
 
@@ -132,10 +143,10 @@ changes: build ## everything about a running cluster is changed under load: a mi
 bin/testbed: $(shell git ls-files '*.go' '*.yaml' go.mod go.sum)
 	@$(GO) build -ldflags '-s -w' -o $@ ./testbed/cmd
 
-testbed: bin/testbed ## real processes over an emulated WAN, as root: every scenario, or SCENARIO=name; a report
+testbed: bin/testbed ## real processes over an emulated WAN, as root: every scenario but those of contention, or SCENARIO=name; a report
 	@bin/testbed run $(SCENARIO) --out $(REPORTS)/testbed
 
-testbed-ci: bin/testbed ## the four scenarios that CI runs
+testbed-ci: bin/testbed ## the five scenarios that CI runs
 	@bin/testbed run --ci --out $(REPORTS)/testbed-ci
 
 testbed-check: bin/testbed ## what this machine lacks for the testbed
@@ -173,6 +184,11 @@ scale-test: ## 3 to 30 to 2 real nodes with nodes: auto, under load; needs two f
 recovery-test: ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
 
+# Without -stay it claims the limit and the rosters but not the use, which needs an idle machine.
+.PHONY: scale-smoke
+scale-smoke: ## 3 to 20 to 2 real nodes under load, as in CI
+	@scripts/check.sh scale-smoke $(GO) test -count=1 -v ./testbed/scaling -nodes 20 -limit 150
+
 chart-test: build ## the Helm chart against a real API server, its pods as processes; as root
 	@SETUP_WITH=kube scripts/setup.sh
 	@PATH="$(CURDIR)/bin:$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh chart-test \
@@ -189,9 +205,16 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, cita
 fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-ci: setup build lint test race api-check upgrade-test install-test package-test chart-test recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke mutants evaluation-check demo-short demo-changes testbed-ci docker ## what CI runs
-	@scripts/check.sh bench-once $(GO) test -run '^$$' -bench . -benchtime 1x ./allocator/... ./enforce/... ./gossip/wire/... ./chaos/stories ./internal/core ./internal/node
-	@echo "ci: ok"
+CI_STEPS = setup build lint test-plain race api-check upgrade-test install-test package-test chart-test scale-smoke \
+    recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke sim-takeover-smoke mutants \
+    evaluation-check demo-short demo-changes testbed-ci docker bench-once
+
+ci: ## what CI runs, with the time of each step
+	@MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
+
+.PHONY: bench-once
+bench-once:
+	@scripts/check.sh $@ $(GO) test -run '^$$' -bench . -benchtime 1x ./allocator/... ./enforce/... ./gossip/wire/... ./chaos/stories ./internal/core ./internal/node
 
 demo-short: build ## the demo at a third of its length, plain output
 	@$(BIN) demo --plain --short

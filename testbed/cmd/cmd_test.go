@@ -28,20 +28,23 @@ func scenarios(t *testing.T) []scenario.Scenario {
 	return all
 }
 
-func TestWithoutNamesTheListIsEverythingWithoutAGroup(t *testing.T) {
+func TestWithoutNamesTheListIsEverythingButContention(t *testing.T) {
 	all := scenarios(t)
 	list, err := choice{}.pick(all)
 	if err != nil || len(list) < 20 {
 		t.Fatalf("%d scenarios (%v)", len(list), err)
 	}
 	for _, s := range list {
-		if s.Group != "" {
+		if s.Group == "contention" {
 			t.Errorf("%s is of group %s and was not asked for", s.Name, s.Group)
 		}
 	}
+	if got, want := len(list), len(all)-16; got != want {
+		t.Errorf("the list has %d scenarios, want %d with those of takeover and steering", got, want)
+	}
 	ci, err := choice{ci: true}.pick(all)
-	if err != nil || len(ci) != 4 {
-		t.Errorf("the short list is %v (%v), want four", names(ci), err)
+	if err != nil || len(ci) != 5 {
+		t.Errorf("the short list is %v (%v), want five", names(ci), err)
 	}
 	group, err := choice{group: "contention"}.pick(all)
 	if err != nil || len(group) != 16 {

@@ -40,7 +40,7 @@ func (c choice) pick(all []scenario.Scenario) ([]scenario.Scenario, error) {
 		return picked, nil
 	}
 	for _, s := range all {
-		if s.Group == c.group && (s.CI || !c.ci) {
+		if (s.Group == c.group || c.group == "" && byDefault(&s)) && (s.CI || !c.ci) {
 			picked = append(picked, s)
 		}
 	}
@@ -49,6 +49,10 @@ func (c choice) pick(all []scenario.Scenario) ([]scenario.Scenario, error) {
 	}
 	return picked, nil
 }
+
+// byDefault leaves out the contention scenarios, which are a comparison with the simulator and
+// take as long as all others together.
+func byDefault(s *scenario.Scenario) bool { return s.Group != "contention" }
 
 // variants returns the variants of s to run.
 func (c choice) variants(s *scenario.Scenario) (all []evidence.Variant) {
@@ -101,7 +105,7 @@ func listCommand(out io.Writer) *cobra.Command {
 					group = s.Group
 					t = append(t, nil, []string{"--group " + group})
 				}
-				if s.Group == "" {
+				if byDefault(s) {
 					planned += s.Planned()
 				}
 				mark := ""

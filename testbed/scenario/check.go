@@ -64,9 +64,6 @@ func (c *checker) story() {
 	if s.Group != "" {
 		c.name("group", s.Group)
 	}
-	if s.Group != "" && s.CI {
-		c.Fault("ci", "is true in a group of its own", "remove one of the two")
-	}
 	if s.Title == "" {
 		c.Fault("title", "is missing", "say in a line what happens")
 	}

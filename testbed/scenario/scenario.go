@@ -37,7 +37,7 @@ type Scenario struct {
 	Why string `yaml:"why"`
 	// Lessons is unused. It is accepted so that older files still load.
 	Lessons []string `yaml:"lessons"`
-	// Group names a set of scenarios that run together. Empty is the default set.
+	// Group names a set of scenarios that can be run by themselves. It may be empty.
 	Group string `yaml:"group"`
 	// CI puts it into the short list that is run at every change.
 	CI bool `yaml:"ci" default:"false"`

@@ -22,7 +22,7 @@ func TestEveryFileCanBePlayed(t *testing.T) {
 	}
 }
 
-func TestTheWholeListFitsInTwentyMinutes(t *testing.T) {
+func TestTheWholeListFitsInTwentyFiveMinutes(t *testing.T) {
 	all, err := Files()
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestTheWholeListFitsInTwentyMinutes(t *testing.T) {
 	var list, ci time.Duration
 	short := 0
 	for _, s := range all {
-		if s.Group == "" {
+		if s.Group != "contention" {
 			t.Logf("%-20s %v", s.Name, s.Planned())
 			list += s.Planned()
 		}
@@ -39,11 +39,11 @@ func TestTheWholeListFitsInTwentyMinutes(t *testing.T) {
 			ci += s.Planned()
 		}
 	}
-	if list > 19*time.Minute {
-		t.Errorf("the list takes %v, want at most 19m", list)
+	if list > 24*time.Minute {
+		t.Errorf("the list takes %v, want at most 24m", list)
 	}
 	t.Logf("list %v, ci %v", list, ci)
-	if short != 4 || ci > 100*time.Second {
-		t.Errorf("%d scenarios in CI take %v, want exactly 4 and at most 100s", short, ci)
+	if short != 5 || ci > 120*time.Second {
+		t.Errorf("%d scenarios in CI take %v, want exactly 5 and at most 120s", short, ci)
 	}
 }

@@ -3,6 +3,7 @@ title: one of four nodes is killed under twice the load, with a takeover of 50%
 why: >
   The other three must use seven eighths of the budget: the hard part is not theirs.
 group: takeover
+ci: true
 topology: four
 budget: {limit: 600/s, takeover: 50%}
 load:

@@ -2,7 +2,7 @@ name: Mistakes                     # FAULT name: has characters that are not all
 title: ""                          # FAULT title: is missing; in a line
 why: everything that can be wrong with a scenario, once
 group: mine
-ci: true                           # FAULT ci: a group of its own; remove one
+ci: true
 color: red                         # FAULT color: unknown field; write one of
 seed: -1                           # FAULT seed: is negative; from 0
 topology: five
