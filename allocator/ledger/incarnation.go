@@ -51,6 +51,9 @@ func (l *Ledger) NextEvent(now int64) int64 {
 	if l.quarantine {
 		due(l.quarantineEnd())
 	}
+	if !l.proved && l.aloneInPair(l.pairWaitEnd()) {
+		due(l.pairWaitEnd())
+	}
 	if !l.acked {
 		due(l.ackFrom)
 	}

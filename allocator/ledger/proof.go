@@ -140,12 +140,12 @@ func (l *Ledger) mayUseFormerLoan(k NodeID) bool {
 // tryProve proves this node once enough witnesses under the current epoch know this life
 // (rule "proof"). Any later epoch needs a witness's acknowledgement, which then reports
 // this life. The node also learns from its witnesses which lives have ended.
-func (l *Ledger) tryProve() {
+func (l *Ledger) tryProve(now int64) {
 	if l.proved || l.cannotSave {
 		return
 	}
 	witnesses := l.withoutReplaced(l.witnessesHere())
-	if !l.enoughWitnesses(witnesses) {
+	if alone := l.aloneInPair(now) && l.formerRosterKnows(witnesses); !alone && !l.enoughWitnesses(witnesses) {
 		return
 	}
 	for k := range witnesses {
@@ -281,7 +281,7 @@ func (l *Ledger) Control(now int64) {
 	if l.superseded {
 		return
 	}
-	l.tryProve()
+	l.tryProve(now)
 	l.tryEndQuarantine(now)
 	l.controlTakeover(now)
 	l.tryAck(now)

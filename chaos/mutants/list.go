@@ -52,6 +52,7 @@ func Mutants() []Mutant {
 		{"lost-witness/unforced", "an unproved node acknowledges any other change", search("forced-removal", "lost-witnesses", 5000)},
 		{"replaced-witness", "a witness still counts after it has restarted", search("forced-removal", "", 2000)},
 		{"former-roster", "only the new roster hears of a restart", search("forced-removal", "lost-witnesses", 3000)},
+		{"pair-alone", "a member of any roster does without witnesses after a wait", search("all", "", 4000)},
 		{"raise-last", "a higher base is used on adoption", search("all", "", 500)},
 		{"recall-before-ack", "a node acknowledges while too much is lent", search("all", "", 500)},
 		{"recall-before-ack/quarantine", "a node acknowledges in quarantine", search("plain", "plots", 3000)},

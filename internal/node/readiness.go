@@ -70,6 +70,8 @@ func (n *Node) unprovedWords(now int64, l *ledger.Status) string {
 	switch {
 	case n.diskWords() != "":
 		return not + n.diskWords()
+	case !l.Recovering && len(l.Members) == 2 && l.Active == l.Epoch:
+		return not + "one node of two waits four terms for the other, in case its state is an old copy" + n.silentWords(now) + n.duplicateWords()
 	case l.Recovering:
 		return not + "this node has no saved state, so more than half of all nodes must hear of it first, and other nodes without state do not count" +
 			n.silentWords(now) + n.duplicateWords()
