@@ -76,7 +76,7 @@ func (l *Ledger) dropOutsiders(now int64, r *Row) {
 	for k := range NodeID(len(r.Heard)) {
 		switch {
 		case r.Heard[k].Inc == 0 || !l.outsider(k, w):
-		case l.selfPos >= 0 && l.fresh(now, k):
+		case l.selfPos >= 0 && (l.fresh(now, k) || l.refusedLately(now, k)):
 			guests = append(guests, k)
 		default:
 			r.Heard[k] = Heard{}
@@ -97,6 +97,12 @@ func (l *Ledger) dropOutsiders(now int64, r *Row) {
 		s := &r.Sections[i]
 		s.Caps = slices.DeleteFunc(s.Caps, func(c Cap) bool { return r.Heard[c.Lender].Inc == 0 })
 	}
+}
+
+// refusedLately reports whether k sends rows of a life below its floor. Its clock was probably
+// set back, and it restarts above the floor once a row names that.
+func (l *Ledger) refusedLately(now int64, k NodeID) bool {
+	return l.peers[k].refusedUntil != 0 && now < l.peers[k].refusedUntil
 }
 
 // longGone reports whether the state file may leave k out.

@@ -91,6 +91,8 @@ type peer struct {
 	full   *Row    // newest row of the same life that carries Heard, nil if none
 	at     int64   // clock reading when row was merged
 	floor  uint64  // rows of lower incarnations are refused
+	// refusedUntil is until when rows tell it the floor, after one of its rows was below that.
+	refusedUntil int64
 }
 
 // Ledger is the conservation state of one node for all budgets. See

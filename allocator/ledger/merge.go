@@ -67,6 +67,7 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 	}
 	p := &l.peers[r.Node]
 	if r.Inc < p.floor {
+		p.refusedUntil = now + int64(l.cfg.Live)
 		return BelowFloor
 	}
 	//mutant:newest-row set false
