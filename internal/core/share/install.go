@@ -71,6 +71,9 @@ func (s *Set) schedule(now int64, b *Budget) {
 		return
 	}
 	b.steps = s.quotas.Extend(now, b, s.source.Allowed(now, b, b.steps))
+	if b.firstTried {
+		b.steps = append(b.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: b.Doc.Spec.Budget})
+	}
 	for _, step := range b.steps {
 		b.plan = appendStep(b.plan, step, b.Classes())
 		classes := b.plan[len(b.plan)-1].Classes

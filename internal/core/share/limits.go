@@ -27,6 +27,19 @@ func (b *Budget) shapeLimits(old *Budget) {
 	}
 }
 
+// triesFirstLimit reports whether this node is the canary of a limit on a tenant that had none.
+// A new budget has no capacity until it is active, which would shut the tenant out for the whole
+// trial. No other node limits the tenant meanwhile, so the canary allows it the whole limit.
+func (s *Set) triesFirstLimit(rec *epoch.Record, b, old *Budget) bool {
+	if rec.Canary != s.node.Name || b.Doc.Tenant == nil {
+		return false
+	}
+	if old != nil {
+		return old.firstTried
+	}
+	return s.node.Epoch.ID == rec.Epoch.Parent
+}
+
 // sizedLike returns the budget whose requests a budget sees, and the period of its limit.
 func (c Config) sizedLike(doc *epoch.Budget) (name string, period time.Duration) {
 	if doc.Tenant != nil {

@@ -20,7 +20,8 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 		if err != nil {
 			return nil, fmt.Errorf("core: budget %q: %w", doc.Name, err)
 		}
-		if old := Named(s.budgets, b.Name); old != nil {
+		old := Named(s.budgets, b.Name)
+		if b.firstTried = s.triesFirstLimit(rec, b, old); old != nil {
 			b.follow(old)
 		}
 		budgets[i] = b

@@ -72,6 +72,7 @@ type Budget struct {
 	Returning []int
 
 	shape         enforce.LimiterConfig
+	firstTried    bool  // see triesFirstLimit
 	origins       []int // each class's index in the old limiter, while that awaits its successor
 	steps         []ledger.Step
 	plan, applied []enforce.Step
