@@ -14,6 +14,7 @@ const (
 	TagMembership
 	TagCredits
 	TagTraffic
+	TagTrial
 
 	tagCount = 16
 )

@@ -13,14 +13,14 @@ import (
 // The default and the longest duration of a trial.
 const (
 	trialDefault = 10 * time.Second
-	trialMax     = time.Hour
+	trialMax     = change.TrialMax
 )
 
 // trialEvery is the time between two looks at a trial.
 const trialEvery = 250 * time.Millisecond
 
 // trial is a change that one node tries, watched by the node that made it. Should
-// that node go away, any other can promote or abandon the change.
+// that node go away, the members abandon the change.
 type trial struct {
 	epoch     ledger.EpochID
 	canary    string
@@ -87,7 +87,7 @@ func (t *trial) judge(now int64, p *change.Progress, term time.Duration) verdict
 func (n *Node) trialWords(now int64, p *change.Progress) string {
 	t, term := n.trial, n.cfg.Gossip.Term
 	if t.epoch != p.Trial {
-		return "the node that began the trial will end it; to end it now, run subak change promote or subak change abandon"
+		return "the node that began the trial ends it; if that has restarted, the change is rolled back; to end it now, run subak change promote or subak change abandon"
 	}
 	t.judge(now, p, term) // as of now; the verdict itself is for tryCanary
 	if t.healthy == 0 {

@@ -19,6 +19,7 @@ type Tracker struct {
 	prepare Prepare
 	lag     map[ledger.NodeID]lag // neighbours under an older epoch
 	edited  ledger.EpochID        // the newest epoch made here
+	watch   watch
 }
 
 // Peers sends epochs, best effort.
@@ -33,7 +34,9 @@ type Prepare func(now int64, r *epoch.Record) (install func(), err error)
 
 // New returns the tracker of a node.
 func New(node *local.Node, lineage *Lineage, disk *life.Disk, peers Peers, prepare Prepare) *Tracker {
-	return &Tracker{node: node, lineage: lineage, disk: disk, peers: peers, prepare: prepare, lag: map[ledger.NodeID]lag{}}
+	c := &Tracker{node: node, lineage: lineage, disk: disk, peers: peers, prepare: prepare, lag: map[ledger.NodeID]lag{}}
+	node.Attach(ledger.TagTrial, c.appendRole)
+	return c
 }
 
 // Record returns a known epoch, or nil.
@@ -152,12 +155,13 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 	}
 }
 
-// Tick retries a postponed adoption and reminds peers that are behind.
+// Tick retries a postponed adoption, ends a trial without a judge, and reminds peers that are behind.
 func (c *Tracker) Tick(now int64) {
 	if top := c.lineage.top; top != c.lineage.cur && !c.triedElsewhere(top) {
 		if install, err := c.prepare(now, top); err == nil {
 			c.adopt(now, top, install)
 		}
 	}
+	c.endStrayTrial(now)
 	c.remind(now)
 }
