@@ -45,7 +45,7 @@ func treatment() map[string]map[string]string {
 			"supports": "", "goneVotes": "", "leftVotes": "", "goneUntil": recomputed, "leftUntil": recomputed,
 		},
 		"StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
-		"peer":        {"row": "", "full": "", "layout": derived, "at": "", "floor": ""},
+		"peer":        {"row": "", "full": "", "layout": derived, "at": "", "floor": "", "refusedUntil": "no roster changes by itself here"},
 		"book": {
 			"name": "a world has one budget", "grain": derived, "index": "", "ceiling": "", "demand": recomputed, "pressure": shown, "in": "", "caps": "", "out": "",
 			"outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownTold": shown,
