@@ -3,6 +3,10 @@
 // and an OS lock on the directory keeps out a second process of the same node. An old copy
 // of the file looks valid here; the ledger detects it from what peers have heard.
 //
+// The file has a spare, which stands in if it is torn or missing. An older state could give
+// away what a newer one has promised, so the spare is not the state before but the same:
+// a save returns only when both are durable, and a start makes them equal.
+//
 // The first line is a JSON header with the format, the owner and a SHA-256 of the whole
 // file. The memory follows as JSON. Unknown fields of the memory are ignored, so a field
 // that an older version must not ignore needs a new format. The header's fields must never
@@ -44,7 +48,10 @@ var ErrLocked = errors.New("another process holds this data directory")
 
 const (
 	fileName = "state.json"
-	sizeMax  = 8 << 20
+	// Versions that keep no spare remove this name at their start, as they do temporary
+	// files. So they leave no stale spare behind.
+	spareName = fileName + ".spare"
+	sizeMax   = 8 << 20
 	// format of the files written. From 2 on the hash covers the first line too.
 	format = 2
 	// formatVotes is format 2 with the votes of takeover, which an older version would forget.
@@ -63,6 +70,14 @@ type Dir struct {
 	path          string
 	cluster, node string
 	lock          *os.File
+	used          bool // the lock file is not empty, which says that there has been a state
+	fault         Fault
+}
+
+// Fault is what Load found wrong with the files.
+type Fault struct {
+	Err  error // nil if nothing
+	Lost bool  // false if the spare stood in
 }
 
 // Open makes the directory if need be and locks it. The error wraps [ErrLocked]
@@ -83,6 +98,9 @@ func Open(path, cluster, node string) (*Dir, error) {
 		return nil, fmt.Errorf("state: lock %s: %w", path, err)
 	}
 	d := &Dir{path: path, cluster: cluster, node: node, lock: lock}
+	if info, err := lock.Stat(); err == nil {
+		d.used = info.Size() > 0
+	}
 	d.sweep()
 	return d, nil
 }
@@ -92,7 +110,9 @@ func Open(path, cluster, node string) (*Dir, error) {
 func (d *Dir) sweep() {
 	left, _ := filepath.Glob(filepath.Join(d.path, fileName+".*"))
 	for _, f := range left {
-		_ = os.Remove(f)
+		if filepath.Base(f) != spareName {
+			_ = os.Remove(f)
+		}
 	}
 }
 
@@ -100,40 +120,96 @@ func (d *Dir) sweep() {
 func (d *Dir) Close() error { return d.lock.Close() }
 
 // Load reads what was saved last into v. It returns false without an error if
-// nothing was ever saved.
+// there is neither file nor spare.
 func (d *Dir) Load(v any) (bool, error) {
-	f, err := os.Open(filepath.Join(d.path, fileName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	good, other := fileName, spareName
+	raw, err := d.read(good)
+	if damaged(err) {
+		d.fault = Fault{Err: err}
+		good, other = other, good
+		if raw, err = d.read(good); damaged(err) {
+			return false, d.lose(d.fault.Err, err)
+		}
 	}
 	if err != nil {
-		return false, fmt.Errorf("state: %w", err)
+		return false, err
+	}
+	_, payload, _ := bytes.Cut(raw, []byte("\n"))
+	if err := json.Unmarshal(payload, v); err != nil {
+		return false, d.lose(fmt.Errorf("state: %s: %w: %w", d.file(good), ErrTorn, err))
+	}
+	d.noteUse()
+	return true, d.match(other, raw)
+}
+
+// Fault says whether Load found the file torn or missing.
+func (d *Dir) Fault() Fault { return d.fault }
+
+func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
+
+func damaged(err error) bool { return errors.Is(err, ErrTorn) || errors.Is(err, fs.ErrNotExist) }
+
+// lose notes that no state is left, and returns the first error that is about a torn file.
+func (d *Dir) lose(errs ...error) error {
+	for _, err := range errs {
+		if errors.Is(err, ErrTorn) {
+			d.fault = Fault{Err: err, Lost: true}
+			return err
+		}
+	}
+	if d.fault = (Fault{}); d.used {
+		d.fault = Fault{Err: fmt.Errorf("state: %s was deleted", d.file(fileName)), Lost: true}
+	}
+	return nil
+}
+
+// noteUse lets a later start tell a deleted state from none. Only an alarm depends on it.
+func (d *Dir) noteUse() {
+	if !d.used {
+		_, err := d.lock.WriteAt([]byte("used\n"), 0)
+		d.used = err == nil
+	}
+}
+
+// match gives a file this content. If the disk is full, it removes the file instead.
+func (d *Dir) match(name string, data []byte) error {
+	if has, _ := d.read(name); bytes.Equal(has, data) || ReplaceFiles(File{d.file(name), data}) == nil {
+		return nil
+	}
+	if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("state: %w", err)
+	}
+	return nil
+}
+
+// read returns a file that is whole, of a known format, and this node's.
+func (d *Dir) read(name string) ([]byte, error) {
+	f, err := os.Open(d.file(name))
+	if err != nil {
+		return nil, fmt.Errorf("state: %w", err)
 	}
 	defer f.Close()
 	raw, err := io.ReadAll(io.LimitReader(f, sizeMax+1))
 	if err != nil {
-		return false, fmt.Errorf("state: read: %w", err)
+		return nil, fmt.Errorf("state: read: %w", err)
 	}
 	first, payload, ok := bytes.Cut(raw, []byte("\n"))
 	var h header
 	// The hash covers the header as Save writes it, so any other spelling counts as torn.
 	if !ok || len(raw) > sizeMax || json.Unmarshal(first, &h) != nil || !bytes.Equal(first, h.line()) || h.SHA256 != h.sum(payload) {
-		return false, fmt.Errorf("state: %s: %w", f.Name(), ErrTorn)
+		return nil, fmt.Errorf("state: %s: %w", f.Name(), ErrTorn)
 	}
 	if h.Format != format && h.Format != formatVotes {
-		return false, fmt.Errorf("state: %s has format %d, this version knows %d and %d: %w", f.Name(), h.Format, format, formatVotes, ErrFormat)
+		return nil, fmt.Errorf("state: %s has format %d, this version knows %d and %d: %w", f.Name(), h.Format, format, formatVotes, ErrFormat)
 	}
 	if h.Cluster != d.cluster || h.Node != d.node {
-		return false, fmt.Errorf("state: %s is of node %q in cluster %q: %w", f.Name(), h.Node, h.Cluster, ErrForeign)
+		return nil, fmt.Errorf("state: %s is of node %q in cluster %q: %w", f.Name(), h.Node, h.Cluster, ErrForeign)
 	}
-	if err := json.Unmarshal(payload, v); err != nil {
-		return false, fmt.Errorf("state: %s: %w: %w", f.Name(), ErrTorn, err)
-	}
-	return true, nil
+	return raw, nil
 }
 
 // Save makes v durable: when it returns nil, v survives a crash of the machine.
-// On an error the previous file is intact.
+// After an error, Load gives v or what was saved before.
 func (d *Dir) Save(v any) error {
 	payload, err := json.Marshal(v)
 	if err != nil {
@@ -148,36 +224,11 @@ func (d *Dir) Save(v any) error {
 	if len(data) > sizeMax {
 		return fmt.Errorf("state: save %d bytes: %w", len(data), ErrTooLarge)
 	}
-	if err := ReplaceFile(filepath.Join(d.path, fileName), data); err != nil {
+	if err := ReplaceFiles(File{d.file(fileName), data}, File{d.file(spareName), data}); err != nil {
 		return fmt.Errorf("state: save: %w", err)
 	}
+	d.noteUse()
 	return nil
-}
-
-// ReplaceFile writes a file durably. After a crash it has the old or the new content.
-func ReplaceFile(path string, data []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // line returns the first line of the file, without its end.

@@ -41,8 +41,8 @@ func TestSavedStateComesBack(t *testing.T) {
 		t.Fatalf("found %v, err %v, got %+v", found, err, got)
 	}
 	left, _ := filepath.Glob(filepath.Join(path, "*"))
-	if len(left) != 2 {
-		t.Errorf("files left: %v, want state and lock only", left)
+	if len(left) != 3 {
+		t.Errorf("files left: %v, want state, spare and lock only", left)
 	}
 }
 
@@ -55,6 +55,9 @@ func TestEveryTornFileIsRecognised(t *testing.T) {
 	file := filepath.Join(path, fileName)
 	whole, err := os.ReadFile(file)
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(d.file(spareName)); err != nil {
 		t.Fatal(err)
 	}
 	check := func(what string, damaged []byte) {
@@ -145,7 +148,7 @@ func TestWhatACrashedSaveLeftIsRemovedAtTheNextStart(t *testing.T) {
 	var got memory
 	d = open(t, path, "edge", "ams")
 	left, _ := filepath.Glob(filepath.Join(path, "*"))
-	if found, err := d.Load(&got); !found || err != nil || len(left) != 2 {
+	if found, err := d.Load(&got); !found || err != nil || len(left) != 3 {
 		t.Errorf("files left: %v, found %v, err %v", left, found, err)
 	}
 }

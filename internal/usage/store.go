@@ -112,7 +112,7 @@ func (s *Store) write(b *Book) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	if err := state.ReplaceFile(s.path(b.Month), b.CSV(s.node)); err != nil {
+	if err := state.ReplaceFiles(state.File{Path: s.path(b.Month), Data: b.CSV(s.node)}); err != nil {
 		return err
 	}
 	files, err := os.ReadDir(s.dir)
