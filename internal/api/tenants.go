@@ -80,6 +80,13 @@ type Allowance struct {
 // more of an allowance.
 const AlarmAllowance AlarmKind = "allowance"
 
+// The alarms of counts that are in danger, gone or doubted.
+const (
+	AlarmUsage  AlarmKind = "usage"  // the tenants' totals cannot be saved
+	AlarmLoss   AlarmKind = "loss"   // a file is lost with its spare, or counts may be missing
+	AlarmReport AlarmKind = "report" // a proxy reported more than it can have admitted
+)
+
 // TenantQuery selects tenants. Empty names select all.
 type TenantQuery struct {
 	Budget, Class string

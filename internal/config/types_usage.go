@@ -20,9 +20,13 @@ type Usage struct {
 	// Tenants is how many tenants of a class have their own totals in a month; the lightest
 	// are added up as "other". Range 1 to 100000. Default 10000.
 	Tenants int `yaml:"tenants" default:"10000"`
-	// Metrics is how many tenants of a class get three series each. Range 0 to 1000.
+	// Metrics is how many tenants of a class get four series each. Range 0 to 1000.
 	// Default 10.
 	Metrics int `yaml:"metrics" default:"10"`
+	// HandOver says that cluster.data_dir ends with the node, as a pod's emptyDir does. A node
+	// that stops then gives its totals to one that stays, as it does without a directory.
+	// Default false: they stay in its files.
+	HandOver bool `yaml:"hand_over" default:"false"`
 }
 
 func (k *checker) usage() {

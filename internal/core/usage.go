@@ -105,6 +105,9 @@ func (c *Core) CloseUsage(now int64) {
 	c.allowances.Close()
 }
 
+// CollectUsage records the requests so far, without waiting for a tick.
+func (c *Core) CollectUsage(now int64) { c.tenants.Collect(now) }
+
 // Tenants is [tenants.Tracker.Classes].
 func (c *Core) Tenants() []tenants.Class { return c.tenants.Classes() }
 

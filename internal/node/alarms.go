@@ -35,6 +35,8 @@ func (n *Node) alarms(now int64) (list []api.Alarm) {
 		list = append(list, api.Alarm{Kind: api.AlarmDisk, Words: words})
 	}
 	list = append(list, n.allowanceAlarms(now)...)
+	list = append(list, n.usageAlarms()...)
+	list = append(list, n.mishaps.alarms(now)...)
 	if now < n.shortUntil.Load() {
 		list = append(list, api.Alarm{Kind: api.AlarmDescriptors, Words: fmt.Sprintf(
 			"out of file descriptors (the limit is %d): new client connections are closed, and new backend connections may fail. "+

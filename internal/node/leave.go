@@ -43,6 +43,7 @@ func (n *Node) leave() {
 	n.returnCapacity()
 	last := n.withdraw(drained)
 	if !n.accounts.on.Load() { // nothing more to tell the peers
+		n.accounts.courier.finish()
 		n.announceLeave()
 		<-drained
 		return
@@ -50,6 +51,7 @@ func (n *Node) leave() {
 	select {
 	case <-drained:
 	default:
+		n.accounts.courier.passAll()
 		n.handOverCounts() // in case the process is killed before its last request ends
 		<-drained
 	}
@@ -57,6 +59,7 @@ func (n *Node) leave() {
 	if last {
 		n.awaitLeavers(deadline)
 	}
+	n.accounts.courier.finish()
 	n.announceLeave()
 }
 

@@ -105,6 +105,7 @@ type Node struct {
 	steered  steered
 	quotas   quotaNotes
 	accounts accounts
+	mishaps  mishaps
 	now      func() int64        // the reading that decisions use
 	handles  *limit.Set          // for a program that embeds the node
 	tenant   func(string) uint64 // names tenants for all doors
@@ -177,6 +178,7 @@ func (n *Node) openParts(noAdmin bool) error {
 	if err := n.openCore(); err != nil {
 		return err
 	}
+	n.noteFileFaults()
 	n.recallQuotas()
 	n.handles = limit.NewSet(limit.Config{Limits: n.force.Load().budgets, Now: n.now, Tenant: n.tenant})
 	if err := n.openGossip(n.secrets.Keys); err != nil {
@@ -257,6 +259,7 @@ func (n *Node) run(ctx context.Context, opts Options) error {
 	part(n.watch)
 	part(n.steered.run)
 	part(n.keepUsage)
+	part(n.accounts.courier.run)
 	part(n.gossip.Run)
 	if n.web != nil {
 		part(n.web.Run)

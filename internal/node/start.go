@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/state"
 )
@@ -94,6 +95,7 @@ func (n *Node) begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 		return err
 	}
 	n.core, n.namesMost = c, c.Names()+namesToMeet()
+	c.Parcels().Handle(parcel.Usage, n.accounts.courier.receive)
 	c.Steering().Configure(n.clock.Now(), n.steered.listeners)
 	n.putInForce()
 	if n.joiner == nil {

@@ -1,16 +1,14 @@
 package node
 
 import (
-	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/epoch"
@@ -18,16 +16,13 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// usageEvery is the time between two saves of the usage file, and so what a crash can lose.
-const usageEvery = 5 * time.Second
-
 // accounts is the durable side of tenants and allowances. Its directories inside
 // cluster.data_dir are made when they are first needed.
 type accounts struct {
-	on      atomic.Bool   // some budget has a fair class or an allowance
-	begun   chan struct{} // gets a value when on is set
-	store   *usage.Store
-	failing bool // the last flush failed
+	on    atomic.Bool   // some budget has a fair class or an allowance
+	begun chan struct{} // gets a value when on is set
+	totals
+	courier *courier
 
 	// Owned by the loop.
 	allowances *state.Dir
@@ -37,13 +32,9 @@ type accounts struct {
 
 // openUsage reads what former lives have counted. The data directory must be locked.
 func (n *Node) openUsage() error {
-	u, dir := &n.accounts, ""
-	if n.state != nil {
-		dir = filepath.Join(n.cfg.Cluster.DataDir, "usage")
-	}
-	u.store = usage.NewStore(dir, n.cfg.Node.Name, n.cfg.Usage.Tenants, n.cfg.Usage.Names, time.Now())
-	u.begun = make(chan struct{}, 1)
-	n.flushUsage()
+	u := &n.accounts
+	u.begun, u.courier = make(chan struct{}, 1), newCourier(n)
+	n.openTotals()
 	if _, err := os.Stat(n.allowanceDir()); n.state == nil || errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -52,8 +43,7 @@ func (n *Node) openUsage() error {
 		_, err = u.allowances.Load(&u.stored)
 	}
 	if errors.Is(err, state.ErrTorn) {
-		u.stored = nil
-		n.log.Error("cluster.data_dir: this node forgot what it spent of the allowances, and learns it from its peers", "err", err)
+		u.stored = nil // noteFileFaults raises the alarm
 	} else if err != nil {
 		return stateError(err)
 	}
@@ -98,37 +88,17 @@ func (u *accounts) follow(budgets []*core.Budget) {
 	}
 }
 
-// keepUsage saves the usage regularly and at midnight, when a month may end.
-func (n *Node) keepUsage(ctx context.Context) error {
-	var due <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-n.accounts.begun:
-		case <-due:
-		}
-		n.flushUsage()
-		due = time.After(min(usageEvery, time.Until(calendar.Day.Start(time.Now(), 1))))
-	}
-}
-
-func (n *Node) flushUsage() {
-	err := n.accounts.store.Flush(time.Now())
-	if err != nil && !n.accounts.failing {
-		n.log.Error("cannot keep the usage file; counting goes on in memory; check cluster.data_dir", "err", err)
-	}
-	n.accounts.failing = err != nil
-}
-
 // closeUsage saves the last counts. The loop and the doors must have stopped.
 func (n *Node) closeUsage() error {
 	if n.accounts.on.Load() {
 		n.core.CloseUsage(n.clock.Now())
-		n.flushUsage()
+	}
+	err := n.closeTotals()
+	if n.accounts.saveErr != nil {
+		err = errors.Join(err, stateError(fmt.Errorf("the allowances were not saved, so a restart loses as much as after a crash: %w", n.accounts.saveErr)))
 	}
 	if n.accounts.allowances == nil {
-		return nil
+		return err
 	}
-	return n.accounts.allowances.Close()
+	return errors.Join(err, n.accounts.allowances.Close())
 }

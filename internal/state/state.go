@@ -71,6 +71,7 @@ type Dir struct {
 	cluster, node string
 	lock          *os.File
 	used          bool // the lock file is not empty, which says that there has been a state
+	found         bool
 	fault         Fault
 }
 
@@ -138,9 +139,13 @@ func (d *Dir) Load(v any) (bool, error) {
 	if err := json.Unmarshal(payload, v); err != nil {
 		return false, d.lose(fmt.Errorf("state: %s: %w: %w", d.file(good), ErrTorn, err))
 	}
+	d.found = true
 	d.noteUse()
 	return true, d.match(other, raw)
 }
+
+// Found reports whether Load found a state.
+func (d *Dir) Found() bool { return d.found }
 
 // Fault says whether Load found the file torn or missing.
 func (d *Dir) Fault() Fault { return d.fault }

@@ -1,132 +1,230 @@
 package usage
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/state"
 )
 
-const (
-	monthLayout = "2006-01"
-	monthsKept  = 13
-)
-
-// Store keeps the present month's book, and a file for each month. Add and Snapshot are
-// safe for concurrent use and never wait for the disk. One goroutine calls Flush.
-type Store struct {
-	dir, node string // dir is empty for no files
-
-	mu      sync.Mutex
-	book    *Book
-	changed bool
-
-	loaded  bool    // the book includes its month's file
-	unsaved []*Book // oldest first
+// Config configures a store.
+type Config struct {
+	Dir  string // the data directory; empty for no files
+	Node string
+	// Most and Names are as for [New].
+	Most  int
+	Names bool
+	// Notify is told what happens to the files. It must not call the store.
+	Notify func(Notice)
 }
 
-// NewStore returns a store with an empty book. The first Flush adds the month's file to it.
-func NewStore(dir, node string, most int, names bool, now time.Time) *Store {
-	return &Store{dir: dir, node: node, book: New(now.UTC().Format(monthLayout), most, names)}
+// Store keeps the present month's book, and the files of each month. It is safe for
+// concurrent use. Only Flush, Months and Detach wait for the disk.
+type Store struct {
+	cfg Config
+
+	disk sync.Mutex // taken before mu
+
+	mu      sync.Mutex
+	present string
+	months  map[string]*month // the present one, and those that are not saved yet
+}
+
+type month struct {
+	book    *Book // saved plus unsaved
+	unsaved *Book
+	dirty   bool
+	own     *Book // as book, if nothing had passed to or from another node
+
+	// Guarded by Store.disk.
+	saved *Book
+	files *files // nil until they are read
+}
+
+// NewStore returns a store with an empty book. The first Flush adds the month's files to it.
+func NewStore(cfg Config, now time.Time) *Store {
+	return &Store{cfg: cfg, present: now.UTC().Format(monthLayout), months: map[string]*month{}}
+}
+
+func (s *Store) monthLocked(name string) *month {
+	if s.months[name] == nil {
+		b := New(name, s.cfg.Most, s.cfg.Names)
+		s.months[name] = &month{book: b, unsaved: b.blank(), own: b.blank(), saved: b.blank()}
+	}
+	return s.months[name]
 }
 
 // Add is [Book.Add].
 func (s *Store) Add(c Class, id epoch.TenantID, use Account) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.book.Add(c, id, use)
-	s.changed = true
+	m := s.monthLocked(s.present)
+	m.book.Add(c, id, use)
+	m.unsaved.Add(c, id, use)
+	m.own.Add(c, id, use)
+	m.dirty = true
 }
 
-// Snapshot returns a copy of the book.
+// Snapshot returns a copy of the present book.
 func (s *Store) Snapshot() *Book {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.book.Clone()
+	return s.monthLocked(s.present).book.Clone()
+}
+
+// Own returns a tenant's account as if nothing had passed between nodes since the start.
+func (s *Store) Own(c Class, id epoch.TenantID) Account {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.monthLocked(s.present).own.Classes[c][id]
+}
+
+// Unsaved returns the requests that no file counts.
+func (s *Store) Unsaved() (requests int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.months {
+		requests += m.unsaved.Requests()
+	}
+	return requests
 }
 
 // Flush saves what has changed, and begins a new book if the month has. What it cannot
 // save, it tries again at the next call.
-func (s *Store) Flush(now time.Time) error {
-	if err := s.load(); err != nil {
-		return err
+func (s *Store) Flush(now time.Time) (err error) {
+	s.disk.Lock()
+	defer s.disk.Unlock()
+	s.mu.Lock()
+	s.present = now.UTC().Format(monthLayout)
+	s.monthLocked(s.present)
+	months := maps.Clone(s.months)
+	s.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(months)) {
+		if s.cfg.Dir != "" {
+			err = errors.Join(err, s.save(name, months[name]))
+		}
 	}
 	s.mu.Lock()
-	if s.changed && s.dir != "" {
-		if n := len(s.unsaved); n > 0 && s.unsaved[n-1].Month == s.book.Month {
-			s.unsaved = s.unsaved[:n-1]
-		}
-		s.unsaved, s.changed = append(s.unsaved, s.book.Clone()), false
-	}
-	if month := now.UTC().Format(monthLayout); month != s.book.Month {
-		s.book, s.loaded = New(month, s.book.most, s.book.names), false
-	}
-	s.mu.Unlock()
-	for ; len(s.unsaved) > 0; s.unsaved = s.unsaved[1:] {
-		if err := s.write(s.unsaved[0]); err != nil {
-			return err
-		}
-	}
-	return s.load()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.months, func(name string, m *month) bool { return name < s.present && (!m.dirty || s.cfg.Dir == "") })
+	return err
 }
 
-func (s *Store) path(month string) string { return filepath.Join(s.dir, month+".csv") }
-
-// load adds the month's file to the book, once. A damaged file is set aside, because the
-// next save would replace what an operator may still repair.
-func (s *Store) load() error {
-	if s.loaded || s.dir == "" {
+// load adds a month's files to its book, once.
+func (s *Store) load(name string, m *month) error {
+	if m.files != nil || s.cfg.Dir == "" {
 		return nil
 	}
-	path, saved := s.path(s.book.Month), New(s.book.Month, s.book.most, s.book.names)
-	data, err := os.ReadFile(path)
+	f := &files{dir: s.cfg.Dir, node: s.cfg.Node, month: name, notify: s.cfg.Notify}
+	found, exist, err := f.load()
 	if err != nil {
-		if s.loaded = errors.Is(err, fs.ErrNotExist); s.loaded {
-			return nil
-		}
 		return err
 	}
-	if err := saved.Read(bytes.NewReader(data)); err != nil {
-		aside := filepath.Join(s.dir, saved.Month+".damaged")
-		return errors.Join(fmt.Errorf("%s: %w; it is kept as %s, and counting starts from 0", path, err, aside), os.Rename(path, aside))
-	}
-	for c, accounts := range saved.Classes {
-		for id, a := range accounts {
-			s.Add(c, id, a)
-		}
-	}
-	s.loaded = true
+	m.files = f
+	m.saved.merge(found)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m.book.merge(m.saved)
+	m.own.merge(m.saved)
+	m.dirty = m.dirty || exist // to mend them, or to hide the names
 	return nil
 }
 
-// write saves a book, and removes the oldest months and what interrupted saves have left.
-func (s *Store) write(b *Book) error {
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+func (s *Store) save(name string, m *month) error {
+	if err := s.load(name, m); err != nil {
 		return err
 	}
-	if err := state.ReplaceFiles(state.File{Path: s.path(b.Month), Data: b.CSV(s.node)}); err != nil {
-		return err
+	changed := m.files.changed()
+	s.mu.Lock()
+	if !m.dirty && !changed {
+		s.mu.Unlock()
+		return nil
 	}
-	files, err := os.ReadDir(s.dir)
-	kept := 0
-	for i := len(files) - 1; i >= 0; i-- {
-		month, suffix, isCSV := strings.Cut(files[i].Name(), ".csv")
-		if _, bad := time.Parse(monthLayout, month); bad != nil || !isCSV || strings.Trim(suffix, ".0123456789") != "" {
-			continue
-		}
-		if suffix == "" && (kept < monthsKept || month == b.Month) {
-			kept++
-		} else {
-			err = errors.Join(err, os.Remove(filepath.Join(s.dir, files[i].Name())))
-		}
+	book, unsaved := m.book.Clone(), m.unsaved
+	m.unsaved, m.dirty = book.blank(), false
+	s.mu.Unlock()
+	err := m.files.save(book)
+	if err == nil {
+		m.saved = book
+		return nil
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m.unsaved, m.dirty = unsaved.merge(m.unsaved), true
 	return err
+}
+
+// Part selects counts of a month.
+type Part uint8
+
+// The parts. Without files they are the same.
+const (
+	UnsavedPart Part = iota
+	Whole
+)
+
+// Months lists the months in which the part has counts, newest first.
+func (s *Store) Months(part Part) []string {
+	s.disk.Lock()
+	defer s.disk.Unlock()
+	if part == Whole && s.cfg.Dir != "" {
+		for _, name := range monthsIn(s.cfg.Dir) {
+			s.loaded(name)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var names []string
+	for name, m := range s.months {
+		if len(m.unsaved.Classes) > 0 || part == Whole && len(m.book.Classes) > 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	slices.Reverse(names)
+	return names
+}
+
+// loaded returns a month, with its files if they can be read. Flush reports if they cannot.
+func (s *Store) loaded(name string) *month {
+	s.mu.Lock()
+	m := s.monthLocked(name)
+	s.mu.Unlock()
+	_ = s.load(name, m)
+	return m
+}
+
+// Detach removes a part of a month and returns it.
+func (s *Store) Detach(name string, part Part) *Book {
+	s.disk.Lock()
+	defer s.disk.Unlock()
+	m := s.loaded(name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := m.unsaved
+	if part == Whole {
+		out, m.saved, m.dirty = m.book, out.blank(), true
+	}
+	m.book, m.unsaved = m.saved.Clone(), out.blank()
+	return out
+}
+
+// Attach adds what was detached, here or at another node.
+func (s *Store) Attach(b *Book) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m := s.monthLocked(b.Month)
+	m.book.merge(b)
+	m.unsaved.merge(b)
+	m.dirty = true
+}
+
+// Keeps reports whether the store would keep counts of a month. Without files, those of a
+// month that has ended could not be seen. The next one may have begun at another node.
+func (s *Store) Keeps(name string, now time.Time) bool {
+	first, err := time.Parse(monthLayout, name)
+	return err == nil && first.Before(now.Add(24*time.Hour)) && (s.cfg.Dir != "" || name >= now.UTC().Format(monthLayout))
 }

@@ -1,66 +1,203 @@
 package usage
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
 
-func month(n int) time.Time { return time.Date(2026, time.Month(n), 1, 0, 0, 0, 0, time.UTC) }
+func firstOf(n int) time.Time { return time.Date(2026, time.Month(n), 1, 0, 0, 0, 0, time.UTC) }
 
-func flush(t *testing.T, s *Store, n int) (used int64) {
-	t.Helper()
-	if err := s.Flush(month(n)); err != nil {
-		t.Fatal(err)
-	}
-	return s.Snapshot().Classes[gold][7].Used
+// desk is a data directory in December, and the life of a store in it.
+type desk struct {
+	*testing.T
+	*Store
+	dir    string
+	hidden bool
+	losses []string
 }
 
-func TestEachMonthHasItsFileAndOldOnesGo(t *testing.T) {
-	dir := t.TempDir()
-	s := NewStore(dir, "ams", 9, false, month(1))
+func newDesk(t *testing.T) *desk { return (&desk{T: t, dir: t.TempDir()}).restart() }
+
+func (d *desk) restart() *desk {
+	d.losses = nil
+	d.Store = NewStore(Config{Dir: d.dir, Node: "ams", Most: 9, Names: !d.hidden, Notify: func(n Notice) {
+		if n.Loss {
+			d.losses = append(d.losses, n.Words)
+		}
+	}}, firstOf(12))
+	d.flush(12)
+	return d
+}
+
+func (d *desk) must(err error) {
+	d.Helper()
+	if err != nil {
+		d.Fatal(err)
+	}
+}
+
+func (d *desk) count(n int64) { d.Add(gold, 7, Account{Name: "acme", Requests: n, Used: n}) }
+
+func (d *desk) flush(month int) (used int64) {
+	d.Helper()
+	d.must(d.Flush(firstOf(month)))
+	return d.Snapshot().Classes[gold][7].Used
+}
+
+func (d *desk) path(pattern string) string {
+	return (&files{dir: d.dir, month: "2026-12"}).path(pattern)
+}
+
+func (d *desk) read(path string) []byte {
+	d.Helper()
+	data, err := os.ReadFile(path)
+	d.must(err)
+	return data
+}
+
+func (d *desk) write(pattern string, data []byte) {
+	d.must(os.MkdirAll(filepath.Dir(d.path(pattern)), 0o700))
+	d.must(os.WriteFile(d.path(pattern), data, 0o600))
+}
+
+func csvOf(used int64) []byte {
+	b := unbounded("2026-12")
+	b.Add(gold, 7, Account{Name: "acme", Requests: used, Used: used})
+	return b.CSV("ams")
+}
+
+// olderVersion leaves the directory as a version without records does that has counted to used.
+func (d *desk) olderVersion(used int64) {
+	d.write(exportPath, csvOf(used))
+	_ = os.Remove(d.path(sealPath))
+}
+
+func (d *desk) spreadsheet() {
+	d.write(exportPath, []byte("\ufeff"+strings.NewReplacer(",", ";", "2026-12", "2026/12/01").Replace(string(d.read(d.path(exportPath))))))
+}
+
+func TestEachMonthHasItsFilesAndOldOnesGo(t *testing.T) {
+	d := newDesk(t)
+	d.flush(1)
 	for n := 1; n <= 15; n++ {
-		s.Add(gold, 7, Account{Used: int64(n)})
-		if used := flush(t, s, n+1); used != 0 {
+		d.count(int64(n))
+		if used := d.flush(n + 1); used != 0 {
 			t.Fatalf("month %d begins with %d", n+1, used)
 		}
 	}
-	if files, _ := os.ReadDir(dir); len(files) != monthsKept || files[0].Name() != "2026-03.csv" {
-		t.Errorf("files: %v", files)
-	}
-	if used := flush(t, s, 15); used != 15 {
+	d.write(exportPath+".123", nil)
+	if used := d.flush(15); used != 15 {
 		t.Errorf("a clock that went back found %d", used)
 	}
-	again := NewStore(dir, "ams", 9, false, month(14))
-	again.Add(gold, 7, Account{Used: 100})
-	if used := flush(t, again, 14); used != 114 {
-		t.Errorf("a restart found %d", used)
+	if files, _ := filepath.Glob(d.dir + "/*/*"); len(files) != 3*monthsKept || filepath.Base(files[0]) != "2026-03.usage" {
+		t.Errorf("files: %v", files)
 	}
 }
 
 func TestAMonthThatCouldNotBeSavedIsSavedLater(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "usage")
-	s := NewStore(dir, "ams", 9, false, month(1))
-	flush(t, s, 1)
-	s.Add(gold, 7, Account{Used: 5})
-	if os.WriteFile(dir, nil, 0o600) != nil || s.Flush(month(2)) == nil || os.Remove(dir) != nil {
+	d := newDesk(t)
+	d.count(5)
+	obstacle := filepath.Join(d.dir, "usage")
+	if os.WriteFile(obstacle, nil, 0o600) != nil || d.Flush(firstOf(13)) == nil || os.Remove(obstacle) != nil || d.Unsaved() != 5 {
 		t.Fatal("a file in place of the directory did not fail the save")
 	}
-	flush(t, s, 2)
-	if used := flush(t, NewStore(dir, "ams", 9, false, month(1)), 1); used != 5 {
-		t.Errorf("January has %d", used)
+	d.flush(13)
+	if used := d.restart().flush(12); used != 5 {
+		t.Errorf("December has %d", used)
 	}
 }
 
-func TestADamagedFileIsSetAside(t *testing.T) {
-	s := NewStore(t.TempDir(), "ams", 9, false, month(1))
-	if os.WriteFile(s.path("2026-01"), []byte("edited"), 0o600) != nil || s.Flush(month(1)) == nil {
-		t.Fatal("the damage was not reported")
+func TestTheTotalsOutlastWhatHappensToTheFiles(t *testing.T) {
+	tear := func(d *desk) { d.write(recordPath, d.read(d.path(recordPath))[:100]) }
+	cut := func(d *desk) { d.write(exportPath, []byte(header+"\n")) }
+	forget := func(d *desk) { d.must(os.RemoveAll(filepath.Join(d.dir, "records"))) }
+	for name, c := range map[string]struct {
+		event func(*desk)
+		used  int64 // of 100 before
+		loss  string
+		kept  int
+	}{
+		"nothing":                      {func(*desk) {}, 100, "", 0},
+		"a spreadsheet":                {(*desk).spreadsheet, 100, "", 1},
+		"a cut":                        {cut, 100, "", 1},
+		"a higher figure is typed":     {func(d *desk) { d.write(exportPath, csvOf(900)) }, 100, "", 1},
+		"the exports are deleted":      {func(d *desk) { d.must(os.RemoveAll(filepath.Join(d.dir, "usage"))) }, 100, "", 0},
+		"the record is torn":           {tear, 100, "", 1},
+		"the record is deleted":        {forget, 100, "", 0},
+		"both are cut":                 {func(d *desk) { tear(d); cut(d) }, 0, "seems to be cut", 2},
+		"both are deleted":             {func(d *desk) { forget(d); d.must(os.Remove(d.path(exportPath))) }, 0, "neither", 0},
+		"an upgrade":                   {func(d *desk) { forget(d); d.olderVersion(130) }, 130, "", 0},
+		"an upgrade from a sheet":      {func(d *desk) { forget(d); d.olderVersion(130); d.spreadsheet() }, 130, "", 1},
+		"a rollback":                   {func(d *desk) { d.olderVersion(130) }, 130, "", 0},
+		"a rollback, then a sheet":     {func(d *desk) { d.olderVersion(130); d.spreadsheet() }, 130, "", 1},
+		"a rollback, then a cut":       {func(d *desk) { d.olderVersion(130); cut(d) }, 100, "has less than before", 1},
+		"a rollback, then a workbook":  {func(d *desk) { d.olderVersion(130); d.write(exportPath, []byte("PK\x03\x04")) }, 100, "is missing", 1},
+		"a rollback that began from 0": {func(d *desk) { d.write(damagedPath, csvOf(110)); d.olderVersion(30) }, 140, "added again", 2},
+		"and was mended by hand":       {func(d *desk) { d.write(damagedPath, csvOf(110)); d.olderVersion(140) }, 140, "unless you have merged", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDesk(t)
+			d.count(100)
+			d.flush(12)
+			c.event(d)
+			if used := d.restart().flush(12); used != c.used || !strings.Contains(fmt.Sprint(d.losses), c.loss) || c.loss == "" && d.losses != nil {
+				t.Errorf("used %d, losses %q; want %d, %q", used, d.losses, c.used, c.loss)
+			}
+			d.count(1)
+			d.flush(12)
+			kept, _ := filepath.Glob(d.dir + "/*/*.kept-*")
+			if d.restart(); !bytes.Equal(d.read(d.path(exportPath)), csvOf(c.used+1)) || d.losses != nil || len(kept) != c.kept {
+				t.Errorf("at the next start: losses %q, kept %v\n%s", d.losses, kept, d.read(d.path(exportPath)))
+			}
+		})
 	}
-	s.Add(gold, 7, Account{Used: 5})
-	flush(t, s, 1)
-	if kept, _ := os.ReadFile(filepath.Join(s.dir, "2026-01.damaged")); string(kept) != "edited" {
-		t.Errorf("kept %q", kept)
+}
+
+func TestNothingThatWasSetAsideIsOverwritten(t *testing.T) {
+	d := newDesk(t)
+	d.count(5)
+	for i := range 3 {
+		d.flush(12)
+		d.write(exportPath, fmt.Append(nil, "edit ", i))
+	}
+	d.flush(12)
+	for i := range 3 {
+		if kept := d.read(fmt.Sprint(d.dir, "/usage/2026-12.kept-", i+1)); string(kept) != fmt.Sprint("edit ", i) {
+			t.Errorf("kept %q", kept)
+		}
+	}
+}
+
+func TestHidingNamesAlsoHidesThoseOnDisk(t *testing.T) {
+	d := newDesk(t)
+	d.count(5)
+	d.flush(12)
+	d.hidden = true
+	d.restart()
+	if all := append(d.read(d.path(exportPath)), d.read(d.path(recordPath))...); bytes.Contains(all, []byte("acme")) {
+		t.Errorf("%s", all)
+	}
+}
+
+func TestWhatIsDetachedIsInNoFileAndStillTheNodesOwn(t *testing.T) {
+	d := newDesk(t)
+	d.count(100)
+	d.flush(12)
+	d.count(5)
+	if out := d.Detach("2026-12", UnsavedPart); out.Requests() != 5 || d.flush(12) != 100 || d.Own(gold, 7).Requests != 105 {
+		t.Errorf("detached %v, left %v", out, d.Snapshot())
+	}
+	d.flush(13)
+	if months := d.Months(Whole); len(months) != 1 || d.Detach(months[0], Whole).Requests() != 100 {
+		t.Fatalf("months %v", months)
+	}
+	d.flush(13)
+	if used := d.restart().flush(12); used != 0 || d.losses != nil {
+		t.Errorf("the files have %d; %q", used, d.losses)
 	}
 }

@@ -1,5 +1,9 @@
 // Package usage adds up what each tenant used at one node in a calendar month, in bounded
-// memory, and writes and reads that as CSV.
+// memory.
+//
+// A [Store] keeps each month in a record with a checksum, and exports it as CSV for people
+// (files.go). The CSV is read only where there is no record, or an older version has counted
+// on in it (sheet.go). Counts that a node cannot keep pass to another, once (pass.go).
 package usage
 
 import (
@@ -93,4 +97,49 @@ func (b *Book) Clone() *Book {
 		c.Classes[class] = maps.Clone(accounts)
 	}
 	return c
+}
+
+func (b *Book) blank() *Book { return New(b.Month, b.most, b.names) }
+
+func (b *Book) classes() []Class {
+	return slices.SortedFunc(maps.Keys(b.Classes), func(x, y Class) int {
+		return cmp.Or(cmp.Compare(x.Budget, y.Budget), cmp.Compare(x.Name, y.Name))
+	})
+}
+
+// merge adds the accounts of o, and returns b.
+func (b *Book) merge(o *Book) *Book {
+	for c, accounts := range o.Classes {
+		for _, id := range slices.Sorted(maps.Keys(accounts)) { // the order decides who becomes Other
+			b.Add(c, id, accounts[id])
+		}
+	}
+	return b
+}
+
+func (a Accounts) sum() (all Account) {
+	for _, x := range a {
+		all = all.plus(x)
+	}
+	all.Name = ""
+	return all
+}
+
+// Requests returns how many requests the book counts, admitted or refused.
+func (b *Book) Requests() (n int64) {
+	for _, accounts := range b.Classes {
+		all := accounts.sum()
+		n += all.Requests + all.Refusals
+	}
+	return n
+}
+
+// covers reports whether b can have come from o by counting on.
+func (b *Book) covers(o *Book) bool {
+	for c, accounts := range o.Classes {
+		if is, was := b.Classes[c].sum(), accounts.sum(); is.Requests < was.Requests || is.Refusals < was.Refusals {
+			return false
+		}
+	}
+	return true
 }

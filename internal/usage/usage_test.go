@@ -1,10 +1,8 @@
 package usage
 
 import (
-	"bytes"
 	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 
 	"github.com/subak-io/subak/internal/epoch"
@@ -36,27 +34,16 @@ func TestAnyNameIsWrittenHarmlesslyAndReadBack(t *testing.T) {
 		"": "", "other": "other", "zoë@例.jp": "zoë@例.jp", "2001:db8::": "2001:db8::", "-1+1": "%2D1+1", "=A1": "%3DA1",
 		"a,\"b\n": "a%2C%22b%0A", "\x1b[m\xff%": "%1B%5Bm%FF%25", "a\ufeffb": "a%EF%BB%BFb",
 	} {
-		b, again := New("2026-03", 1, true), New("2026-03", 1, true)
+		b := New("2026-03", 1, true)
 		add(b, "evicted", 1)
 		add(b, name, 7)
-		if err := again.Read(bytes.NewReader(b.CSV("ams"))); err != nil || !reflect.DeepEqual(b, again) || field(name) != want {
-			t.Errorf("%q: %v\n%s", name, err, b.CSV("ams"))
+		again, doubt, err := readSheet(b.Month, b.CSV("ams"))
+		if err != nil || doubt != nil || !reflect.DeepEqual(b.Classes, again.Classes) || field(name) != want {
+			t.Errorf("%q: %v, %v\n%s", name, err, doubt, b.CSV("ams"))
 		}
-	}
-}
-
-func TestHidingNamesAlsoHidesThoseOnDisk(t *testing.T) {
-	shown, hidden := New("2026-03", 9, true), New("2026-03", 9, false)
-	add(shown, "secret", 1)
-	if err := hidden.Read(bytes.NewReader(shown.CSV("ams"))); err != nil || bytes.Contains(hidden.CSV("ams"), []byte("secret")) {
-		t.Errorf("%v\n%s", err, hidden.CSV("ams"))
-	}
-}
-
-func TestADamagedFileNamesItsLine(t *testing.T) {
-	for _, line := range []string{"x", "2026-03,n,b,c,12,,1,1,1,1", "2026-03,n,b,c,other,%,1,1,1,1", "2026-03,n,b,c,other,,1,1e3,1,1", "2026-02,n,b,c,other,,1,1,1,1"} {
-		if err := New("2026-03", 9, true).Read(strings.NewReader(header + "\n" + line)); err == nil || !strings.Contains(err.Error(), "line 2") {
-			t.Errorf("%s: %v", line, err)
+		r, _ := decodeRecord(record{packed: b.pack()}.encode())
+		if again, err = r.unpack(); err != nil || !reflect.DeepEqual(b.Classes, again.Classes) {
+			t.Errorf("%q in a record: %v", name, err)
 		}
 	}
 }

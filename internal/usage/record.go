@@ -1,0 +1,103 @@
+package usage
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// A record is a line with the format and the SHA-256 of the rest, and then JSON.
+const recordFormat = "subak usage 1"
+
+type record struct {
+	packed
+	Export string `json:"export"` // digest of the CSV that was written with it
+}
+
+// packed is a book as it is stored and sent.
+type packed struct {
+	Month   string        `json:"month"`
+	Classes []packedClass `json:"classes"`
+}
+
+type packedClass struct {
+	Budget   string          `json:"budget"`
+	Class    string          `json:"class"`
+	Accounts []packedAccount `json:"accounts"`
+}
+
+type packedAccount struct {
+	ID     epoch.TenantID `json:"id"`
+	Name   string         `json:"name,omitempty"` // as in the CSV, since a name need not be UTF-8
+	Counts [4]int64       `json:"n"`              // in the order of the CSV
+}
+
+func digest(data []byte) string { return fmt.Sprintf("%x", sha256.Sum256(data)) }
+
+func (r record) encode() []byte {
+	body := mustMarshal(r)
+	return append(fmt.Appendf(nil, "%s %s\n", recordFormat, digest(body)), body...)
+}
+
+func decodeRecord(data []byte) (r record, err error) {
+	first, body, _ := bytes.Cut(data, []byte("\n"))
+	if string(first) != recordFormat+" "+digest(body) {
+		return r, errors.New("it is torn, was changed by hand, or is of a later version")
+	}
+	return r, json.Unmarshal(body, &r)
+}
+
+func mustMarshal(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // strings and integers
+	}
+	return data
+}
+
+func (b *Book) pack() packed {
+	p := packed{Month: b.Month}
+	for _, c := range b.classes() {
+		class := packedClass{Budget: c.Budget, Class: c.Name}
+		for _, id := range append(b.Classes[c].Heaviest(), Other) {
+			a := b.Classes[c][id]
+			class.Accounts = append(class.Accounts, packedAccount{id, field(a.Name), [4]int64{a.Requests, a.Used, a.Refusals, a.Refused}})
+		}
+		p.Classes = append(p.Classes, class)
+	}
+	return p
+}
+
+// unpack does not trust p: its month becomes the name of a file, and its classes go into a CSV.
+func (p packed) unpack() (*Book, error) {
+	if _, err := time.Parse(monthLayout, p.Month); err != nil {
+		return nil, fmt.Errorf("%q is no month", p.Month)
+	}
+	b := unbounded(p.Month)
+	for _, c := range p.Classes {
+		if !plain(c.Budget) || !plain(c.Class) {
+			return nil, fmt.Errorf("%q of %q is no class", c.Class, c.Budget)
+		}
+		for _, a := range c.Accounts {
+			name, _ := url.PathUnescape(a.Name) // the id is enough without it
+			b.Add(Class{c.Budget, c.Class}, a.ID, Account{name, a.Counts[0], a.Counts[1], a.Counts[2], a.Counts[3]})
+		}
+	}
+	return b, nil
+}
+
+// unbounded returns a book that keeps all that it is given, for reading into.
+func unbounded(month string) *Book { return New(month, 1<<30, true) }
+
+// plain reports whether the name of a budget or class can stand in a CSV as it is.
+func plain(name string) bool {
+	return name != "" && !strings.ContainsFunc(name, func(r rune) bool { return r == ',' || r == '"' || r == ' ' || !unicode.IsPrint(r) })
+}

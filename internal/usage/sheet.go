@@ -1,0 +1,193 @@
+package usage
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/textfile"
+)
+
+// sheet reads a CSV of a book, also after a spreadsheet has saved it: with another separator,
+// titles, totals, other columns, and its own spelling of dates and numbers.
+type sheet struct {
+	book    *Book
+	columns map[string]int
+	seen    map[Class]map[epoch.TenantID]bool
+	doubt   error // the first sign that something is missing
+}
+
+// readSheet returns the book, or an error if it would have to guess. doubt says that the
+// book is right, but may not be all that the file once had.
+func readSheet(month string, data []byte) (b *Book, doubt, err error) {
+	text, err := textfile.Read(bytes.NewReader(data), len(data)+1)
+	if err != nil {
+		return nil, nil, err
+	}
+	s := sheet{book: unbounded(month), seen: map[Class]map[epoch.TenantID]bool{}}
+	rows := s.skipHeader(text)
+	if rows == nil {
+		return nil, nil, fmt.Errorf("no line has the columns %s", header)
+	}
+	for {
+		row, err := rows.Read()
+		if errors.Is(err, io.EOF) {
+			return s.book, cmp.Or(s.doubt, s.cut()), nil
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		line, _ := rows.FieldPos(0)
+		if err := s.read(line, row); err != nil {
+			s.doubt = fmt.Errorf("line %d: %w", line, err)
+			// What a cut leaves of the last line says nothing against the others.
+			if rest := text[rows.InputOffset():]; len(rest) > 0 || !errors.Is(err, errShort) {
+				return nil, nil, s.doubt
+			}
+		}
+	}
+}
+
+// skipHeader finds the separator and the columns, and returns a reader of the rows below them.
+func (s *sheet) skipHeader(text []byte) *csv.Reader {
+	for _, separator := range ",;\t|" {
+		rows := csv.NewReader(bytes.NewReader(text))
+		rows.Comma, rows.FieldsPerRecord, rows.LazyQuotes = separator, -1, true
+		for range 20 { // titles
+			row, _ := rows.Read()
+			s.columns = map[string]int{}
+			for i, name := range slices.Backward(row) {
+				s.columns[strings.ToLower(trim(name))] = i
+			}
+			if !slices.ContainsFunc(strings.Split(header, ","), func(name string) bool { _, ok := s.columns[name]; return !ok }) {
+				return rows
+			}
+		}
+	}
+	return nil
+}
+
+func trim(cell string) string {
+	return strings.TrimFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || r == '"' || r == '\'' })
+}
+
+var errShort = errors.New("it is cut short")
+
+func (s *sheet) read(line int, row []string) error {
+	short := false
+	cell := func(name string) string {
+		if i := s.columns[name]; i < len(row) {
+			return trim(row[i])
+		}
+		short = true
+		return ""
+	}
+	c, tenant := Class{cell("budget"), cell("class")}, strings.ToLower(cell("tenant"))
+	id, known := epoch.ParseID(tenant)
+	if known = known || tenant == "other"; !known && (c.Budget == "" || c.Name == "" || tenant == "") || tenant == "tenant" {
+		return nil // a total, a note, or the header again
+	}
+	var counts [4]int64
+	for i, column := range []string{"requests", "used", "refusals", "refused"} {
+		text, ok := cell(column), false
+		if counts[i], ok = wholeNumber(text); short || text == "" && s.columns[column] == len(row)-1 {
+			return errShort
+		} else if !ok {
+			return fmt.Errorf("%s is %q, which is no whole number with all its digits", column, text)
+		}
+	}
+	name, _ := url.PathUnescape(cell("name"))
+	if !known && name != "" && looksNumeric(tenant) { // the id was taken for a number
+		id, known = epoch.IDOf(name), true
+	}
+	switch {
+	case !known && !looksNumeric(tenant):
+		return fmt.Errorf("tenant is %q, which is no id", tenant)
+	case !sameMonth(cell("month"), s.book.Month):
+		return fmt.Errorf("month is %q, not %s", cell("month"), s.book.Month)
+	case !plain(c.Budget) || !plain(c.Name):
+		return fmt.Errorf("budget and class are %q and %q, which are no names", c.Budget, c.Name)
+	case !known:
+		id, s.doubt = Other, cmp.Or(s.doubt, fmt.Errorf("line %d: the tenant's id has become the number %s, so it counts as other", line, tenant))
+	case s.seen[c][id]:
+		return fmt.Errorf("tenant %s has two lines in one class", tenant)
+	}
+	if s.seen[c] == nil {
+		s.seen[c] = map[epoch.TenantID]bool{}
+	}
+	s.seen[c][id] = s.seen[c][id] || known
+	s.book.Add(c, id, Account{strings.Clone(name), counts[0], counts[1], counts[2], counts[3]})
+	return nil
+}
+
+// cut finds a class without the line that is written last.
+func (s *sheet) cut() error {
+	for _, c := range s.book.classes() {
+		if !s.seen[c][Other] {
+			return fmt.Errorf("it seems to be cut: class %s of %s lacks its last line, with the tenant other", c.Name, c.Budget)
+		}
+	}
+	if len(s.seen) == 0 {
+		return errors.New("it seems to be cut: it has no line below the header")
+	}
+	return nil
+}
+
+var (
+	// Digits may come in groups of three, so three zeros are never taken for decimals.
+	wholePattern   = regexp.MustCompile(`^([-+]?(?:\d+|[1-9]\d{0,2}(?:[,.'’ \x{a0}\x{202f}]\d{3})+|[1-9]\d?(?:,\d\d)+,\d{3}))(?:[.,]00?)?$`)
+	numericPattern = regexp.MustCompile(`^\d[\d.,]*(?:e[-+]?\d+)?$`)
+	digitsPattern  = regexp.MustCompile(`\d+`)
+)
+
+func looksNumeric(cell string) bool { return numericPattern.MatchString(cell) }
+
+func wholeNumber(cell string) (int64, bool) {
+	if n, err := strconv.ParseInt(cell, 10, 64); err == nil {
+		return n, true
+	}
+	m := wholePattern.FindStringSubmatch(cell)
+	if m == nil {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(strings.Map(func(r rune) rune {
+		if r == '-' || unicode.IsDigit(r) {
+			return r
+		}
+		return -1
+	}, m[1]), 10, 64)
+	return n, err == nil
+}
+
+// sameMonth reports whether a cell can mean the month or its first day. The file's name says
+// which month it is, so the order of the parts need not be known.
+func sameMonth(cell, month string) bool {
+	first, _ := time.Parse(monthLayout, month)
+	const serial1970 = 25569 // spreadsheets number the days from 1899-12-30
+	if cell == month || cell == first.Format("20060102") || cell == strconv.FormatInt(first.Unix()/86400+serial1970, 10) {
+		return true
+	}
+	year, number := false, strings.ContainsFunc(strings.ReplaceAll(cell, "T", ""), unicode.IsLetter) // a name, in any language
+	for _, digits := range digitsPattern.FindAllString(cell, -1) {
+		switch n, _ := strconv.Atoi(digits); {
+		case !year && (n == first.Year() || n == first.Year()%100):
+			year = true
+		case n == int(first.Month()):
+			number = true
+		case n > 1 && n != 12: // neither the first day nor midnight
+			return false
+		}
+	}
+	return year && number
+}
