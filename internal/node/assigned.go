@@ -122,6 +122,7 @@ func (n *Node) recallQuotas() {
 // quotaDeps connects the quota service of a name to the node.
 func (n *Node) quotaDeps(name string) quota.Deps {
 	deps := quota.Deps{Limits: n.force.Load().budgets, Now: n.clock.Now, Hash: n.tenant, Log: n.log, AnswerFrom: n.quotas.formerEnd}
+	deps.Limit, deps.OnCut = func(budget string) allocator.Rate { return n.force.Load().limits[budget] }, n.noteCut
 	if n.state == nil {
 		return deps
 	}

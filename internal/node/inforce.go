@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/core"
@@ -19,15 +20,17 @@ type noted struct {
 type inForce struct {
 	budgets gate.Budgets
 	planes  []*share.Plane
-	auto    *epoch.Auto // nil with a listed roster, and while the node is provisional
+	limits  map[string]allocator.Rate // by budget
+	auto    *epoch.Auto               // nil with a listed roster, and while the node is provisional
 }
 
 // putInForce publishes the core's budgets to other goroutines. Loop only, or before it
 // runs.
 func (n *Node) putInForce() {
-	f := &inForce{budgets: n.gateBudgets()}
+	f := &inForce{budgets: n.gateBudgets(), limits: map[string]allocator.Rate{}}
 	for _, b := range n.core.Budgets() {
 		f.planes = append(f.planes, b.Plane)
+		f.limits[b.Name] = b.Doc.Spec.Budget
 	}
 	if n.joiner == nil {
 		f.auto = n.core.Document().Auto

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
 )
@@ -52,6 +53,15 @@ func (m *mishaps) alarms(now int64) (list []api.Alarm) {
 
 func (n *Node) noteLoss(words string) {
 	n.mishaps.note(mishap{api.AlarmLoss, words, words, n.clock.Now() + int64(lossFor)})
+}
+
+// cutFor is how long the alarm outlasts a report that was cut.
+const cutFor = 5 * time.Minute
+
+func (n *Node) noteCut(c quota.Cut) {
+	class := c.Budget + "/" + c.Class
+	n.mishaps.note(mishap{api.AlarmReport, class, fmt.Sprintf("the proxy %+q reported %d admitted units of %s, but its quotas allowed %d, and only those are counted; "+
+		"fix: correct that proxy's reports, or its fallback if it really admitted them", c.Holder, c.Reported, class, c.Believed), n.clock.Now() + int64(cutFor)})
 }
 
 // noteFileFaults reports the files that were torn or missing at the start.

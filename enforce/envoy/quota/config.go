@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
@@ -102,4 +103,8 @@ type Deps struct {
 	// AnswerFrom is when the quotas of a former life have run out. Until then proxies get
 	// an error rather than a rate of 0, and so keep their assignments or their fallback.
 	AnswerFrom int64
+	// Limit returns a budget's limit over all nodes. If it is set, reports are cut to what their
+	// holders could have spent, and OnCut, if set, is told. Neither may call the service.
+	Limit func(budget string) allocator.Rate
+	OnCut func(Cut)
 }

@@ -3,9 +3,9 @@ package quota
 import "github.com/prometheus/client_golang/prometheus"
 
 type collector struct {
-	services                                                         func() []*Service
-	streams, proxies, buckets, held                                  *prometheus.Desc
-	reports, refused, unknown, assignments, late, postponed, resumed *prometheus.Desc
+	services                                                              func() []*Service
+	streams, proxies, buckets, held                                       *prometheus.Desc
+	reports, refused, unknown, assignments, late, postponed, resumed, cut *prometheus.Desc
 }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -27,12 +27,13 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 		assignments: desc("assignments_total", "Assignments sent: a smaller bucket, a larger one, the same renewed, a refusal of everything, or an order to abandon the bucket.", "kind"),
 		late:        desc("late_total", "Batches of assignments that could not be sent in time and were planned again."),
 		resumed:     desc("resumed_total", "Assignments that an Envoy kept over a lost stream or a restart of this node."),
+		cut:         desc("cut_reports_total", "Reports of more admitted units than their holder could have spent."),
 		postponed:   desc("postponed_total", "Plans postponed because the share changed meanwhile."),
 	}
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.streams, c.proxies, c.buckets, c.held, c.reports, c.refused, c.unknown, c.assignments, c.late, c.postponed, c.resumed} {
+	for _, d := range []*prometheus.Desc{c.streams, c.proxies, c.buckets, c.held, c.reports, c.refused, c.unknown, c.assignments, c.late, c.postponed, c.resumed, c.cut} {
 		ch <- d
 	}
 }
@@ -59,6 +60,7 @@ func (s *Service) collect(c *collector, ch chan<- prometheus.Metric) {
 	}
 	for d, n := range map[*prometheus.Desc]uint64{
 		c.reports: p.seen.reports, c.refused: p.seen.refused, c.unknown: p.seen.unknown, c.late: p.seen.late, c.postponed: p.seen.postponed, c.resumed: p.seen.resumed,
+		c.cut: p.seen.cut,
 	} {
 		put(d, prometheus.CounterValue, float64(n))
 	}

@@ -35,6 +35,8 @@ type planner struct {
 	orphans  orphans
 	stopped  bool
 	seen     tally
+	limit    func(budget string) allocator.Rate // as in Deps
+	onCut    func(Cut)
 	out      []action // scratch of turn
 }
 
@@ -50,7 +52,7 @@ type stream struct {
 
 // tally counts what a service did.
 type tally struct {
-	reports, refused, unknown, late       uint64
+	reports, refused, unknown, late, cut  uint64
 	shrinks, growths, renewed             uint64
 	denied, abandoned, postponed, resumed uint64
 }
@@ -157,7 +159,10 @@ func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQ
 			st.returned, st.returnedAt = true, now
 		}
 	}
-	s.meter.report(now, units(u.GetNumRequestsAllowed(), s.cost), units(u.GetNumRequestsDenied(), s.cost), elapsed, s.cost)
+	reported := units(u.GetNumRequestsAllowed(), s.cost)
+	believed := p.believe(now, s, ofClass, reported, true)
+	p.noteCut(s, st.envoy, reported, believed)
+	s.meter.report(now, believed, units(u.GetNumRequestsDenied(), s.cost), elapsed, s.cost)
 }
 
 // identify makes one string of a bucket id, whose order does not matter.
@@ -292,6 +297,9 @@ func (p *planner) evictIdle(now int64, subs []*sub) {
 // planPot plans one pot, carves its new profile and then queues the assignments.
 func (p *planner) planPot(now int64, x *pot) {
 	if x.limiter.Shadow() || p.cfg.Shadow {
+		for _, s := range x.subs {
+			s.credit.shadowAt = now
+		}
 		x.release(now)
 		p.blankets(now, x.subs, true)
 		return
@@ -357,6 +365,7 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 			p.seen.growths++
 		}
 		s.current = s.next.give
+		s.credit.add(int64(s.current.tokens) * s.cost * unit) // Envoy may start it full
 	case !s.next.live:
 		return
 	case s.assigned && now-s.sentAt >= renewal(min(ttl, s.ttl)):
@@ -377,6 +386,7 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 		a.verb = deny
 		p.seen.denied++
 	}
+	s.credit.earn(now, s.holds)
 	s.holds = withHold(dropOver(s.holds, now), enforce.Hold{Until: horizon, Rate: s.current.rate(s.cost)})
 	p.out = append(p.out, a)
 }

@@ -18,10 +18,11 @@ type pot struct {
 	burst        time.Duration
 	subs         []*sub // in order of arrival
 	// left has the unexpired rates of subscriptions that are gone.
-	left []enforce.Hold // Rate ends at Until; Until rises
-	fed  int64          // units of demand fed to the limiter
-	gone backlog        // of subscriptions that are gone
-	own  ownDoors
+	left    []enforce.Hold // Rate ends at Until; Until rises
+	fed     int64          // units of demand fed to the limiter
+	gone    backlog        // of subscriptions that are gone
+	own     ownDoors
+	doubted [2]doubted
 }
 
 // ownDoors estimates the demand that other doors of the node have for the class.

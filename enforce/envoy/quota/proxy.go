@@ -63,8 +63,10 @@ func (p *planner) hear(now int64, q *question) (subs []*sub, ok bool) {
 		b := &q.Buckets[i]
 		s := p.subscribe(now, st, b)
 		if s == nil {
+			b.Tenants = nil
 			continue
 		}
+		p.believeProxy(now, s, q, b)
 		p.seen.reports++
 		s.asks.askedAt = now
 		s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)

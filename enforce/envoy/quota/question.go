@@ -140,14 +140,14 @@ func (s *Service) ask(q *question) (answer, error) {
 	if p.stopped {
 		return answer{}, errors.New("the node is shutting down")
 	}
+	subs, ok := p.hear(now, q)
+	if !ok {
+		return answer{}, fmt.Errorf("the node already serves %d proxies", p.cfg.Streams)
+	}
 	for i := range q.Buckets {
 		s.countTenants(&q.Buckets[i])
 	}
-	subs, ok := p.hear(now, q)
-	switch {
-	case !ok:
-		return answer{}, fmt.Errorf("the node already serves %d proxies", p.cfg.Streams)
-	case now < s.deps.AnswerFrom:
+	if now < s.deps.AnswerFrom {
 		return answer{}, errors.New("the node has just started, and waits until earlier quotas have run out")
 	}
 	if now-s.plannedAt >= planGap || slices.ContainsFunc(subs, func(x *sub) bool { return x.reserved == 0 }) {

@@ -65,6 +65,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		return nil, fmt.Errorf("quota %q: %w", cfg.Name, err)
 	}
 	p := newPlanner(cfg.withDefaults(), deps.Limits)
+	p.limit, p.onCut = deps.Limit, deps.OnCut
 	p.inherit(deps.Former, deps.FormerAt)
 	p.answered = rand.Int64N(1 << 45) // so that the answers of a former life confirm nothing
 	return &Service{

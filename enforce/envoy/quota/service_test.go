@@ -125,7 +125,7 @@ func TestAnEnvoyGetsAssignmentsOverGRPC(t *testing.T) {
 		}
 		reg := prometheus.NewPedanticRegistry()
 		reg.MustRegister(NewCollector(func() []*Service { return []*Service{l.Service} }))
-		if n, err := testutil.GatherAndCount(reg); err != nil || n != 15 {
+		if n, err := testutil.GatherAndCount(reg); err != nil || n != 16 {
 			t.Errorf("%d series, %v", n, err)
 		}
 		// The stream is lost; a new one is another data plane, and the former

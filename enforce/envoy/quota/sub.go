@@ -20,8 +20,9 @@ type sub struct {
 	pot    *pot // nil: it gets only a blanket rule
 	cost   int64
 
-	meter meter
-	asks  *asking // nil for an Envoy's bucket
+	meter  meter
+	credit credit
+	asks   *asking // nil for an Envoy's bucket
 
 	resumeAs  string // see resumeKey
 	bare      bool   // its first report shows that it had no assignment
@@ -54,6 +55,7 @@ type draft struct {
 
 // held returns the highest rate that the data plane may be enforcing.
 func (s *sub) held(now int64) allocator.Rate {
+	s.credit.earn(now, s.holds)
 	s.holds = dropOver(s.holds, now)
 	if len(s.holds) == 0 {
 		return 0
