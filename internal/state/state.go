@@ -144,6 +144,14 @@ func (d *Dir) Load(v any) (bool, error) {
 	return true, d.match(other, raw)
 }
 
+// SetAside renames the state, so that Load finds none.
+func (d *Dir) SetAside(name string) error {
+	if err := os.Remove(d.file(spareName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Rename(d.file(fileName), d.file(name))
+}
+
 // Found reports whether Load found a state.
 func (d *Dir) Found() bool { return d.found }
 
