@@ -106,6 +106,8 @@ usage:
   names: false
   # Tenants per class with their own monthly totals, 1 to 100000. Default 10000.
   tenants: 10000
+  # The data directory ends with the node, so a stop gives the totals to a peer. Default false.
+  hand_over: false
   # Tenants per class in the metrics, 0 to 1000. Default 10.
   metrics: 10
 
