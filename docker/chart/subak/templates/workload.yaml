@@ -62,6 +62,10 @@ spec:
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: SUBAK_GOSSIP_ADVERTISE, value: "[$(POD_IP)]:7946"}
             {{- end }}
+            {{- if and (or $auto (not .Values.persistence.enabled)) (not (hasKey (default dict .Values.config.usage) "hand_over")) }}
+            # The data directory ends with the pod.
+            - {name: SUBAK_USAGE_HAND_OVER, value: "true"}
+            {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           # Listeners are not listed, so that adding one restarts no pod.
           ports:
