@@ -67,6 +67,9 @@ func (n *Node) coreUsage() core.Usage {
 			usage.Account{Name: x.Name, Requests: x.Requests, Used: x.Used, Refusals: x.Refusals, Refused: x.Refused})
 	}}
 	if n.state != nil && n.joiner == nil {
+		if c.SetAside = n.setAllowancesAside; u.stored == nil {
+			u.stored = n.outdatedAllowances()
+		}
 		c.Stored, c.Save = u.stored, func(s allowance.Stored) error {
 			if u.saveErr = n.openAllowances(); u.saveErr == nil {
 				u.stored, u.saveErr = &s, u.allowances.Save(s)

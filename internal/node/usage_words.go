@@ -101,7 +101,7 @@ func allowanceWords(a *api.Allowance) string {
 	case "waiting":
 		return words + "; this node can admit " + api.AmountWords(a.Here, a.Unit) + " more until enough nodes answer; fix: start or remove the missing nodes, and compare their dates"
 	case "unsaved":
-		return words + "; this node cannot save what it spends, and will refuse requests; fix: free or replace the disk of cluster.data_dir"
+		return words + "; this node cannot save what it spends; it goes on like a node without a disk if it can, and else is not ready; fix: free or replace the disk of cluster.data_dir"
 	}
 	return words
 }

@@ -35,6 +35,7 @@ func (s *Server) routes() []route {
 		{"/v1/tenants", http.MethodGet, read, s.serveTenants},
 		{"/v1/freeze", http.MethodPost, write, s.serveFreeze(true)},
 		{"/v1/unfreeze", http.MethodPost, write, s.serveFreeze(false)},
+		{api.CorrectPath, http.MethodPost, write, s.serveCorrect},
 		{"/v1/reach", http.MethodPost, write, s.serveReach},
 		{"/v1/change", http.MethodGet, read, s.serveProgress},
 		{applyPath, http.MethodPost, write, s.serveChange},

@@ -162,7 +162,7 @@ location; together they never admit more than the budget.
 	root.SetOut(p.out)
 	root.SetErr(p.err)
 	root.AddCommand(p.runCommand(), p.demoCommand(),
-		p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), p.explainCommand(), p.freezeCommand(), p.unfreezeCommand(),
+		p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), p.explainCommand(), p.correctCommand(), p.freezeCommand(), p.unfreezeCommand(),
 		p.applyCommand(), p.forgetCommand(), p.changeCommand(), p.simCommand(), p.auditCommand(), p.traceCommand(),
 		p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	return root

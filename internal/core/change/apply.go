@@ -32,6 +32,9 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if doc.Cluster != c.Document().Cluster {
 		return p, fmt.Errorf("%w: %q, not %q", ErrForeign, doc.Cluster, c.Document().Cluster)
 	}
+	if ch.Canary != "" && dropsAllowance(c.Document(), doc) {
+		return p, ErrTrialUncounted
+	}
 	content, err := epoch.ContentOf(doc)
 	if err != nil {
 		return p, err
