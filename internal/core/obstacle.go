@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/allowance"
 )
 
 // Obstacle is why a node should get no traffic.
@@ -23,6 +24,8 @@ const (
 	Returning              // with takeover: no majority has voted for it since its start
 	ChangePending          // it has its base only once the adopted epoch is active
 	NothingLeft            // neither it nor the nodes that it hears have any capacity
+	CountsUnsaved          // it cannot save what it spends of the allowances, nor go on without
+	CountsMissing          // it has yet to get its first part of the allowances
 )
 
 // Obstacle decides whether the node should get traffic. It goes by the capacity that the node
@@ -31,6 +34,18 @@ const (
 // A node that is without its base and could only borrow is not ready either. That halts a
 // rolling restart before it has taken the bases of the lenders too.
 func (c *Core) Obstacle(now int64) Obstacle {
+	switch o := c.rateObstacle(now); {
+	case o != NoObstacle:
+		return o
+	case c.CountsDisk() == allowance.Blocking:
+		return CountsUnsaved
+	case c.CountsMissing(now):
+		return CountsMissing
+	}
+	return NoObstacle
+}
+
+func (c *Core) rateObstacle(now int64) Obstacle {
 	led, e := c.node.Ledger, c.node.Epoch
 	standing, tenure := led.Standing(), led.Tenure(now)
 	pending := led.Active() != e.ID

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
@@ -20,17 +19,6 @@ import (
 )
 
 // This file is the shell's part of keeping the allowances' counts; package allowance decides.
-
-// countsWords says why the allowances keep this node from being ready, if they do. Loop only.
-func (n *Node) countsWords() string {
-	switch {
-	case n.core.CountsDisk() == allowance.Blocking:
-		return "cannot save what it spends of the allowances, so it will refuse their requests; fix: free or replace the disk of cluster.data_dir"
-	case n.core.CountsMissing(n.clock.Now()):
-		return "waiting for the members to confirm what is left of the allowances; if this lasts, check that all members run and have the same date"
-	}
-	return ""
-}
 
 // handOverAllowances waits until the members have this node's last claims, or until a deadline.
 func (n *Node) handOverAllowances(deadline time.Time) {
@@ -49,23 +37,13 @@ const outdatedFile = "outdated.json"
 
 // setAllowancesAside is [allowance.Config].SetAside. It needs no free space.
 func (n *Node) setAllowancesAside() error {
-	dir, err := os.Open(n.allowanceDir())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	} else if err != nil {
+	if n.accounts.allowances == nil {
+		return nil // nothing was ever saved
+	}
+	if err := n.accounts.allowances.SetAside(outdatedFile); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	defer dir.Close()
-	names, err := dir.Readdirnames(0)
-	for _, name := range names {
-		path := filepath.Join(dir.Name(), name)
-		if name == "state.json" {
-			err = errors.Join(err, os.Rename(path, filepath.Join(dir.Name(), outdatedFile)))
-		} else if strings.HasPrefix(name, "state.json.") {
-			err = errors.Join(err, os.Remove(path)) // a copy
-		}
-	}
-	return errors.Join(err, dir.Sync())
+	return nil
 }
 
 // outdatedAllowances returns what setAllowancesAside kept, or nil.

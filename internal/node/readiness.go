@@ -36,6 +36,10 @@ func (n *Node) obstacleWords(now int64, o core.Obstacle, l *ledger.Status) strin
 	switch o {
 	case core.Leaving:
 		return "leaving: requests under way are drained, new ones should go elsewhere"
+	case core.CountsUnsaved:
+		return "cannot save what it spends of the allowances, so it will refuse their requests; fix: free or replace the disk of cluster.data_dir"
+	case core.CountsMissing:
+		return "waiting for the members to confirm what is left of the allowances; if this lasts, check that all members run and have the same date"
 	case core.Yielded:
 		return n.twinWords(now)
 	case core.Superseded:

@@ -149,7 +149,10 @@ func (d *Dir) SetAside(name string) error {
 	if err := os.Remove(d.file(spareName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return os.Rename(d.file(fileName), d.file(name))
+	if err := os.Rename(d.file(fileName), d.file(name)); err != nil {
+		return err
+	}
+	return syncDir(d.path)
 }
 
 // Found reports whether Load found a state.

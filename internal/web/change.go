@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/api"
 )
 
-// applyPath is the only route that reads a body.
+// applyPath is the only route that reads a large body.
 const applyPath = "/v1/apply"
 
 func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -61,12 +62,14 @@ func (p *pods) add() {
 func (p *pods) check(load *fleet.Load, mayLose int) {
 	p.Await("the small allowances are asked for twice", func() bool { return load.Counts().Offered > 200*smallAllowance })
 	load.End()
-	admitted, most := load.ByTenant(), 0
-	admitted["t99"] += p.started
+	admitted, most := map[string]int{epoch.IDOf("t99").String(): p.started}, 0
+	for name, count := range load.ByTenant() {
+		admitted[epoch.IDOf(name).String()] += count
+	}
 	p.Await("the counts are those admitted", func() bool {
 		var all struct {
 			Allowances []struct {
-				Name         string
+				Tenant       string
 				Amount, Used int
 			}
 		}
@@ -76,14 +79,14 @@ func (p *pods) check(load *fleet.Load, mayLose int) {
 		}
 		most = 0
 		for _, a := range all.Allowances {
-			if admitted[a.Name] > a.Amount {
-				p.t.Fatalf("%s got %d of %d", a.Name, admitted[a.Name], a.Amount)
+			if admitted[a.Tenant] > a.Amount {
+				p.t.Fatalf("%s got %d of %d", a.Tenant, admitted[a.Tenant], a.Amount)
 			}
-			if a.Used < admitted[a.Name] {
+			if a.Used < admitted[a.Tenant] {
 				return false
 			}
 			if a.Amount == largeAllowance || mayLose == 0 {
-				most = max(most, a.Used-admitted[a.Name])
+				most = max(most, a.Used-admitted[a.Tenant])
 			}
 		}
 		return most <= mayLose
@@ -150,11 +153,7 @@ func TestACanaryRaisesNoAllowanceAndAnOperatorCorrectsIt(t *testing.T) {
 	f.AwaitShared(nodes...)
 	load := f.Offer(fleet.Traffic{Rate: 50})
 	awaitSpent(t, f, load, 100)
-	raised := f.File("cluster: {name: " + nodes[0].Status().Cluster + "}\n" + allowanceTrio(30_000))
-	_, _ = nodes[0].Run("apply", "-f", raised, "--canary", "a", "--trial", "5m")
-	if nodes[0].Status().Change == "" {
-		t.Fatal(nodes[0].Run("apply", "--help"))
-	}
+	nodes[0].MustRun("apply", "-f", f.File("budgets: [{name: origin, limit: 300/s, allowances: [30000/month]}]"), "--canary", "a", "--trial", "5m")
 	awaitSpent(t, f, load, 100)
 	t.Log(nodes[1].MustRun("correct", "--used", "40"))
 	awaitSpent(t, f, load, 160)

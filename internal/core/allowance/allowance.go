@@ -211,7 +211,7 @@ func (b *Book) openTable(budget *Budget, a epoch.Allowance, start time.Time) *ta
 }
 
 // followAmount keeps the smaller amount until the epoch is in force, because a change may
-// be abandoned, and what is spent stays spent (rule "amount-rises-last").
+// be abandoned, and what is spent stays spent.
 func (b *Book) followAmount(t *table, active bool) {
 	if t.wish < t.Amount {
 		t.lower(0) // the claim was confirmed against the higher amount

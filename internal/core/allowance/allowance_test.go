@@ -19,6 +19,8 @@ type lab struct {
 	amount, spent int64
 	nodes         []*member
 	roster        []string
+	root          uint64
+	sheets        bool // are delivered, at once
 }
 
 type member struct {
@@ -36,7 +38,7 @@ type letter struct {
 }
 
 func newLab(seed uint64, nodes int, amount int64) *lab {
-	l := &lab{Rand: rand.New(rand.NewPCG(seed, 1)), now: 1, amount: amount}
+	l := &lab{Rand: rand.New(rand.NewPCG(seed, 1)), now: 1, root: seed<<32 | 1<<62, amount: amount}
 	for i := range nodes {
 		l.roster = append(l.roster, fmt.Sprint("n", i))
 	}
@@ -50,7 +52,7 @@ func newLab(seed uint64, nodes int, amount int64) *lab {
 
 func (l *lab) start(m *member) {
 	m.inc++
-	m.Book = New(Config{Self: m.name, Stored: m.disk, First: m.inc == 1, Save: func(s Stored) error {
+	m.Book = New(Config{Self: m.name, Root: l.root, Life: func() uint64 { return m.inc }, Send: l.post(m), Stored: m.disk, First: m.inc == 1, Save: func(s Stored) error {
 		if m.diskFull {
 			return errors.New("disk full")
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // Counts carry the tables from one lineage to another. A claim stays that of the lineage
-// in which it was made (rule "count-once"), so joining counts is merging claims: a shared
+// in which it was made, so joining counts is merging claims: a shared
 // history counts once, and two nodes of one name in two lineages count both.
 //
 //	counts  format, root (8 bytes), tables, hash of all that (8)

@@ -33,7 +33,7 @@ func (b *Book) Leave() { b.leaving = true }
 func (b *Book) Withdraw() { b.leaving, b.withdrawing = true, true }
 
 // MayBeRemoved reports whether every member has all claims that this node may spend or has
-// to remember, so that any of them may be the one who stays (rule "tables-before-removal").
+// to remember, so that any of them may be the one who stays.
 func (b *Book) MayBeRemoved() bool {
 	return !b.peers.members[b.self] || b.everyOpen(func(t *table) bool { return t.shared })
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // goneAfter is how long a node outside the roster must be silent to count as departed.
-const goneAfter = int64(10 * time.Second)
+const goneAfter = int64(5 * time.Second)
 
 // peers is the roster, and the other nodes that send parts. Nodes go by the hash of their name.
 type peers struct {

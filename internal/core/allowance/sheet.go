@@ -77,7 +77,7 @@ func (b *Book) sheetFor(p *peer) []byte {
 
 // ReadSheet takes what a peer gave to [Config].Send, and reports whether it was well-formed.
 // Sheets may come late and in any order. One is a vote only between the present lives of
-// the two nodes (rule "sheet-names-lives").
+// the two nodes.
 func (b *Book) ReadSheet(now int64, name string, sheet []byte) bool {
 	r := varint.Reader{Rest: sheet}
 	if r.Fixed(1) != sheetFormat {

@@ -75,7 +75,7 @@ func (b *Book) saveIfDue(now int64) bool {
 }
 
 // save reports whether the node may act on its state: it is durable, or no restart will
-// trust an older one (rule "set-aside-first"). A node without peers never goes on unsaved,
+// trust an older one. A node without peers never goes on unsaved,
 // because nobody else would remember what it spends.
 func (b *Book) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
