@@ -83,6 +83,10 @@ func (w *World) touch(h *Host) {
 // Check runs all checks after an event at h.
 func (h *Host) Check() {
 	w := h.w
+	if w.Judge != nil {
+		w.Judge(h)
+		return
+	}
 	w.followEpoch(h)
 	for i, s := range w.Budgets {
 		now := h.Share(s.Name)

@@ -79,9 +79,14 @@ func (h *Host) Runs() bool { return h.Up && h.Paused == 0 && h.Stalled == 0 }
 
 // Start begins a new life of the node. bootstrap is for the first start of a cluster.
 func (h *Host) Start(bootstrap bool) {
-	w := h.w
 	dir := ledger.NewDirectory()
 	e, doc := h.config(dir)
+	h.Begin(dir, e, doc, bootstrap)
+}
+
+// Begin is Start under an epoch that the caller has found, whose names are in dir.
+func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document, bootstrap bool) {
+	w := h.w
 	now := h.Reading()
 	cfg := core.Config{
 		Self: h.Name, Tick: w.Setup.Tick, GapMin: w.Setup.GapMin, FirstTick: now + h.Rand.Int64N(int64(w.Setup.Tick)),

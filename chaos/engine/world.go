@@ -43,6 +43,8 @@ type World struct {
 
 	Log     func(line string)   // gets each decision of a node; may be nil
 	OnEpoch func(*ledger.Epoch) // gets each epoch once; may be nil
+	// Judge replaces the checks of Host.Check, which know only one lineage. It may be nil.
+	Judge func(*Host)
 
 	Events    int64
 	Hash      chaos.Hash // of all events and changes of shares
