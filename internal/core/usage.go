@@ -135,10 +135,29 @@ func (c *Core) CountsHandedOver() bool { return c.allowances.HandedOver() }
 
 // CountsMissing reports whether the node should not be ready, because it has yet to get its
 // first part of the allowances. If a member is silent, that may last. A node that has a budget
-// without an allowance then serves it.
+// without an allowance then serves it. The same goes for a node that has spent its part of
+// every budget's allowance, while too few members confirm the next one.
 func (c *Core) CountsMissing(now int64) bool {
 	unlimited := func(b *Budget) bool { return b.Allowance() == nil && b.Doc.Tenant == nil }
-	return !c.allowances.Stocked() && (!c.allowances.Unheard(now) || !slices.ContainsFunc(c.Budgets(), unlimited))
+	if slices.ContainsFunc(c.Budgets(), unlimited) {
+		return !c.allowances.Stocked() && !c.allowances.Unheard(now)
+	}
+	return !c.allowances.Stocked() || c.allPursesDry(now)
+}
+
+func (c *Core) allPursesDry(now int64) (dry bool) {
+	all := c.allowances.Status(now)
+	for _, b := range c.Budgets() {
+		if b.Doc.Tenant != nil {
+			continue
+		}
+		if dry = slices.ContainsFunc(all, func(s allowance.Status) bool {
+			return s.Budget == b.Name && s.Waiting && !s.Spent && s.Here < b.LargestCost()
+		}); !dry {
+			break
+		}
+	}
+	return dry
 }
 
 // CountsDisk is [allowance.Book.Disk].
