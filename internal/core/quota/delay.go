@@ -86,6 +86,9 @@ func (g *Guard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bool {
 	if before.Amount == 0 || now >= before.End {
 		return false
 	}
+	if after.Amount < before.Amount || after.End < before.End {
+		b.Limiter.Pin(now) // its schedule has the loan until the next turn, so no quota may grow meanwhile
+	}
 	profile := b.Limiter.CarvedProfile(now)
 	if len(profile) == 0 {
 		return false
