@@ -42,6 +42,8 @@ func (d delegate) NotifyMsg(buf []byte) {
 		g.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
 	case kindUnicast:
 		g.enqueue(&f, Direct)
+	case kindGreeting:
+		g.takeGreeting(&f)
 	case kindLeave:
 		g.peers.leaves(f.from, time.Now())
 	case kindReach:
@@ -92,10 +94,15 @@ func (g *Gossip) passOn(key string, f *frame) {
 func (g *Gossip) open(b []byte, limit int) (frame, bool) {
 	f, err := parseFrame(b)
 	related := relate(g.Fingerprint(), f.fingerprint)
+	if related == provisional && f.fingerprint != 0 {
+		g.overheard.Store(true)
+	}
 	reason := ""
 	switch {
 	case err != nil:
 		reason = reasonMalformed
+	case f.kind == kindGreeting && len(f.packet) <= limit:
+		return f, true
 	case related == foreign:
 		reason = reasonFingerprint
 		if f.kind != kindRelay && f.from != g.cfg.Name {

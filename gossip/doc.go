@@ -29,13 +29,14 @@
 // announces 0 and is provisional until SetFingerprint. Every peer accepts it as a
 // member, so that it can ask for the lineage, but only unicast packets pass (SendTo,
 // SendReliable); the reader of the inbox must check Message.Fingerprint. A provisional
-// node relays nothing, so it cannot bridge two lineages.
+// node relays nothing, so it cannot bridge two lineages. Only greetings (Greet) pass
+// between any two nodes.
 //
 // # Membership
 //
 // memberlist never heals a partition once both sides have declared each other dead. So
 // every 5 to 10 s a node contacts one random seed, resolving its name again, and one
-// peer that it believes dead. It also contacts such a peer as soon as a row arrives
+// peer that it believes dead; a seed that is missing it calls every 1 to 2 s. It also contacts such a peer as soon as a row arrives
 // from it; the peer then learns that it was declared dead and refutes that.
 //
 // Membership only decides where to send. Judge freshness by the rows themselves: a

@@ -22,12 +22,13 @@ const (
 type kind uint8
 
 const (
-	kindRow     kind = iota + 1 // a published row, straight from its publisher
-	kindRelay                   // a published row by way of a broadcast
-	kindUnicast                 // to this node alone: never relayed, never a duplicate
-	kindState                   // the blob of a push/pull
-	kindLeave                   // the sender is shutting down; no packet
-	kindReach                   // a network test, see reach.go
+	kindRow      kind = iota + 1 // a published row, straight from its publisher
+	kindRelay                    // a published row by way of a broadcast
+	kindUnicast                  // to this node alone: never relayed, never a duplicate
+	kindState                    // the blob of a push/pull
+	kindLeave                    // the sender is shutting down; no packet
+	kindReach                    // a network test, see reach.go
+	kindGreeting                 // passes between any lineages, see greeting.go
 )
 
 var (
@@ -85,7 +86,7 @@ func parseFrame(b []byte) (frame, error) {
 		fingerprint: binary.BigEndian.Uint64(b[2:]),
 		counter:     binary.BigEndian.Uint16(b[10:]),
 	}
-	if f.kind < kindRow || f.kind > kindReach {
+	if f.kind < kindRow || f.kind > kindGreeting {
 		return frame{}, errFrameKind
 	}
 	end := frameFixed + int(b[12])
@@ -100,16 +101,19 @@ func parseFrame(b []byte) (frame, error) {
 	return f, nil
 }
 
-// Node metadata, at most 512 bytes in memberlist: version(1) fingerprint(8).
-// Later versions keep these nine bytes and append to them.
+// Node metadata, at most 512 bytes in memberlist: version(1) fingerprint(8) flags(1).
+// Older releases send no flags. Later versions keep these bytes and append to them.
 const (
 	metaVersion = 1
 	metaBytes   = 1 + 8
+	flagGreets  = 1
 )
 
 func encodeMeta(fingerprint uint64) []byte {
-	return binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets)
 }
+
+func metaGreets(b []byte) bool { return len(b) > metaBytes && b[metaBytes]&flagGreets != 0 }
 
 func parseMeta(b []byte) (fingerprint uint64, ok bool) {
 	if len(b) < metaBytes || b[0] < metaVersion {

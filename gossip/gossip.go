@@ -42,12 +42,15 @@ type Via uint8
 
 // The paths.
 const (
-	Direct Via = iota // from the node that made it
-	Relay             // through another node
-	Sync              // the state of a push/pull
+	Direct   Via = iota // from the node that made it
+	Relay               // through another node
+	Sync                // the state of a push/pull
+	Greeting            // from Greet, of any lineage
 )
 
-func (v Via) String() string { return [...]string{"direct", "relay", "sync", "unknown"}[v&3] }
+func (v Via) String() string {
+	return [...]string{"direct", "relay", "sync", "greeting", "unknown"}[min(v, Greeting+1)]
+}
 
 // Message is one received packet; its bytes belong to the receiver. From names the node
 // that made it, and Fingerprint is that node's lineage, or 0 if it is provisional.
@@ -74,6 +77,8 @@ type Gossip struct {
 	coords    *coordinate.Client
 	conflicts conflictTable
 	reach     *reach
+	seeds     seedTable
+	overheard atomic.Bool // see Overheard
 
 	inbox   chan Message
 	state   atomic.Pointer[[]byte]
@@ -212,7 +217,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		g.life.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.rejoinLoop, g.pokeLoop, g.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop} {
+	for _, loop := range []func(){g.rejoinLoop, g.callLoop, g.pokeLoop, g.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop} {
 		g.wg.Go(loop)
 	}
 	g.pingWG.Go(g.pingLoop)

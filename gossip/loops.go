@@ -128,12 +128,15 @@ func (g *Gossip) resolveSeed(seed string) ([]string, error) {
 		return nil, err
 	}
 	self := g.Addr()
+	var all []netip.AddrPort
 	var out []string
 	for _, ip := range ips {
-		if a := netip.AddrPortFrom(ip, port).String(); a != self {
-			out = append(out, a)
+		a := netip.AddrPortFrom(ip, port)
+		if all = append(all, a); a.String() != self {
+			out = append(out, a.String())
 		}
 	}
+	g.seeds.resolved(seed, all)
 	return out, nil
 }
 

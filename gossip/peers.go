@@ -53,6 +53,8 @@ type Member struct {
 	Since       time.Time // of State, without regard to Suspect
 	Fingerprint uint64    // as announced; 0 if unreadable
 	Refused     string    // reason, or "" for a peer we exchange rows with
+	RefusedAt   time.Time // when a refused peer was last met
+	Greets      bool      // its release knows Greet
 	Provisional bool      // it does not know its lineage yet: no rows
 	RTT         time.Duration
 	Estimate    time.Duration // by Vivaldi coordinates; 0 if unknown
@@ -122,7 +124,11 @@ func (t *peerTable) setOwn(fp uint64) (strangers []string, changed bool) {
 		return nil, false
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
-		if p := t.byName[name]; p.member && p.refused == "" && relate(fp, p.fingerprint) == foreign {
+		p := t.byName[name]
+		if p.member && p.refused == reasonFingerprint && relate(fp, p.refusedFP) != foreign {
+			p.refused, p.fingerprint = "", p.refusedFP
+		}
+		if p.member && p.refused == "" && relate(fp, p.fingerprint) == foreign {
 			strangers = append(strangers, name)
 		}
 	}
@@ -389,13 +395,13 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy,
 		}
 		if p.node != nil {
-			m.Addr = p.at().Address()
+			m.Addr, m.Greets = p.at().Address(), metaGreets(p.at().Meta)
 		}
 		if p.successor != nil {
 			m.State = Alive
 		}
 		if p.refused != "" {
-			m.Fingerprint = p.refusedFP
+			m.Fingerprint, m.RefusedAt = p.refusedFP, p.refusedAt
 		}
 		if (p.member || p.successor != nil) && p.pings.streak() >= suspectAfter {
 			m.State = Suspect

@@ -177,6 +177,11 @@ func (g *Gossip) SendReliable(name string, packet []byte) {
 		g.metrics.sendFailed.WithLabelValues(reasonUnknownPeer).Inc()
 		return
 	}
+	g.stream(t, g.unicast(packet))
+}
+
+// stream sends a frame over TCP, in the background.
+func (g *Gossip) stream(t target, f []byte) {
 	g.life.RLock()
 	defer g.life.RUnlock()
 	if g.closed {
@@ -189,11 +194,10 @@ func (g *Gossip) SendReliable(name string, packet []byte) {
 		g.metrics.sendFailed.WithLabelValues(reasonBusy).Inc()
 		return
 	}
-	f := g.unicast(packet)
 	g.wg.Go(func() {
 		defer func() { <-g.streams }()
 		if err := g.ml.Load().SendReliable(t.node, f); err != nil {
-			g.sendFailed(name, err)
+			g.sendFailed(t.name, err)
 			return
 		}
 		g.metrics.sent(viaReliableOut, len(f))

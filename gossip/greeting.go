@@ -1,0 +1,63 @@
+package gossip
+
+import (
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// Greet sends a packet to a peer whatever its lineage, which receives it with Via set to
+// [Greeting]. That is how two lineages of one cluster settle which of them goes on. The packet
+// may be lost. It is not sent unless [Member].Greets is set.
+func (g *Gossip) Greet(name string, packet []byte) {
+	node := g.peers.greetable(name)
+	if node == nil || !g.fits(packet, MaxLong) {
+		return
+	}
+	f := frame{kind: kindGreeting, fingerprint: g.Fingerprint(), from: g.cfg.Name, packet: packet}
+	if to := (target{name: name, node: node}); len(packet) > MaxPacket {
+		g.stream(to, f.encode())
+	} else {
+		g.sendAll(f.encode(), []target{to}, viaUnicastOut)
+	}
+}
+
+// Overheard reports whether a frame of some lineage arrived while this node had none. Peers
+// that have not noticed a restart keep sending rows, and do not call.
+func (g *Gossip) Overheard() bool { return g.overheard.Load() }
+
+// takeGreeting delivers a greeting. If memberlist has missed that the sender or this node
+// changed its lineage, a push/pull mends that.
+func (g *Gossip) takeGreeting(f *frame) {
+	if f.from != g.cfg.Name && g.peers.greeted(f.from, f.fingerprint, time.Now()) {
+		g.askPoke(f.from)
+	}
+	g.enqueue(f, Greeting)
+}
+
+func (t *peerTable) greetable(name string) *memberlist.Node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[name]; p != nil && p.at() != nil && metaGreets(p.at().Meta) {
+		return p.at()
+	}
+	return nil
+}
+
+// greeted notes a greeting, and reports whether the entry of its sender is out of date.
+func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (poke bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.byName[name]
+	switch {
+	case p == nil:
+	case relate(t.own.Load(), fingerprint) == foreign:
+		if p.refused != "" {
+			p.refusedAt = now
+		}
+	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.poked) >= pokeEvery:
+		p.poked = now
+		return true
+	}
+	return false
+}

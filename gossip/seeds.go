@@ -1,0 +1,122 @@
+package gossip
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A seed that has just restarted may know no other node, and may be about to found a cluster.
+// So its peers call it every 1 to 2 s while it is missing.
+
+// maxCalls bounds the calls to missing seeds that are under way.
+const maxCalls = 8
+
+// seedTable holds the addresses that each seed had when it last resolved.
+type seedTable struct {
+	mu    sync.Mutex
+	addrs map[string][]netip.AddrPort
+	// resting are the addresses that are being called, or that have answered and are no
+	// member's, such as a load balancer's. The regular contacts are enough for those.
+	resting map[netip.AddrPort]bool
+	calls   int
+}
+
+func (t *seedTable) resolved(seed string, addrs []netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.addrs == nil {
+		t.addrs, t.resting = map[string][]netip.AddrPort{}, map[netip.AddrPort]bool{}
+	}
+	t.addrs[seed] = addrs
+	maps.DeleteFunc(t.resting, func(a netip.AddrPort, _ bool) bool {
+		for _, known := range t.addrs {
+			if slices.Contains(known, a) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// missing returns the addresses of a seed at which no live node is known.
+func (t *seedTable) missing(seed string, live map[string]bool) (addrs []netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.addrs[seed] {
+		if live[a.String()] {
+			delete(t.resting, a)
+		} else if !t.resting[a] {
+			addrs = append(addrs, a)
+		}
+	}
+	return addrs
+}
+
+func (t *seedTable) beginCall(a netip.AddrPort) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.calls == maxCalls {
+		return false
+	}
+	t.calls, t.resting[a] = t.calls+1, true
+	return true
+}
+
+func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.calls--; !answered {
+		delete(t.resting, a)
+	}
+}
+
+// SeedAddrs returns for each seed the addresses that it had when it last resolved, this node's
+// included. Addresses of the other IP version are left out.
+func (g *Gossip) SeedAddrs() (all [][]string) {
+	self, _ := netip.ParseAddrPort(g.Addr())
+	g.seeds.mu.Lock()
+	defer g.seeds.mu.Unlock()
+	for _, seed := range g.cfg.Seeds {
+		var addrs []string
+		for _, a := range g.seeds.addrs[seed] {
+			if a.Addr().Is4() == self.Addr().Is4() {
+				addrs = append(addrs, a.String())
+			}
+		}
+		all = append(all, addrs)
+	}
+	return all
+}
+
+func (g *Gossip) callLoop() {
+	for g.pause(g.jitter(eagerEvery)) && !g.leaving.Load() {
+		live := map[string]bool{g.Addr(): true}
+		for _, m := range g.Members() {
+			if m.State == Alive && (m.Refused == "" || time.Since(m.RefusedAt) < refusedFor) {
+				live[m.Addr] = true
+			}
+		}
+		for _, seed := range g.cfg.Seeds {
+			if len(g.seeds.missing(seed, live)) > 0 {
+				g.callMissing(seed, live)
+			}
+		}
+	}
+}
+
+func (g *Gossip) callMissing(seed string, live map[string]bool) {
+	if _, err := g.resolveSeed(seed); err != nil { // it may have moved
+		return
+	}
+	for _, a := range g.seeds.missing(seed, live) {
+		if g.seeds.beginCall(a) {
+			g.wg.Go(func() {
+				_, err := g.ml.Load().Join([]string{a.String()}) // the regular contacts report failures
+				g.seeds.endCall(a, err == nil)
+			})
+		}
+	}
+}
