@@ -86,7 +86,7 @@ linters:
         - {pattern: '^(print|println|panic\(err\))$'}
   exclusions:
     rules:
-      - path-except: '(^|/)(allocator|enforce|chaos/(bound|contest|engine|schedule|timed)|gossip/wire|internal/(core|drift|epoch))/'
+      - path-except: '(^|/)(allocator|enforce|chaos/(bound|contest|engine|schedule|timed)|gossip/wire|internal/(core|drift|epoch|lineage))/'
         linters: [forbidigo]
       # The doors are shells: they read clocks and wait.
       - path: 'enforce/(answer|envoy|gate|limit|seats|tlsfiles)/'

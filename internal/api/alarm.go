@@ -20,6 +20,10 @@ const (
 	AlarmMemory AlarmKind = "memory" // the durable state was an old copy
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
+
+	AlarmSplit     AlarmKind = "split"     // a second cluster has this name and key
+	AlarmRegrouped AlarmKind = "regrouped" // nodes without a majority went on, and may not be the only ones
+	AlarmWitness   AlarmKind = "witness"   // requests to the witness fail
 )
 
 // Clock bounds the rate of a peer's lease clock relative to this node's, over the last

@@ -87,6 +87,8 @@ type Config struct {
 	Bootstrap  bool
 	Durable    bool
 	Stored     *ledger.Stored
+	// KeepsBase lets a node that has lost its lease use its base until it hears the others again.
+	KeepsBase bool
 	// NewLife returns an incarnation above floor that no other process of this name uses.
 	NewLife func(floor uint64) (uint64, error)
 	// CarvedBefore is how long Envoys may still spend quotas of a former life. The
@@ -157,7 +159,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	self := dir.Intern(cfg.Self)
 	node := &local.Node{
 		Name: cfg.Self, ID: self, Dir: dir, Epoch: e, Pos: e.Position(self),
-		Tick: cfg.Tick, Term: cfg.Term, Live: cfg.Live, CountDrop: cfg.CountDrop,
+		Tick: cfg.Tick, Term: cfg.Term, Live: cfg.Live, CountDrop: cfg.CountDrop, KeepsBase: cfg.KeepsBase,
 	}
 	node.Ledger, err = ledger.New(ledger.Config{
 		Self: self, Inc: cfg.Inc, Term: cfg.Term, Live: cfg.Live, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard,

@@ -7,7 +7,7 @@ import "github.com/subak-io/subak/internal/core/member"
 // (rule "lease-is-final").
 func (c *Core) endExpiredLife(now int64) {
 	led := c.node.Ledger
-	if now < c.node.Until || led.Standing().Superseded {
+	if now < c.node.Until || led.Standing().Superseded || c.members.Outlives(now) {
 		return
 	}
 	inc, err := c.cfg.NewLife(led.HighestOwn())

@@ -81,7 +81,7 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 // hasCapacity reports whether the node may use a part of some budget. One is enough, because
 // a budget that a pending change adds has no capacity at any node.
 func (c *Core) hasCapacity(now int64) bool {
-	return now < c.node.Until && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
+	return now < c.node.ScheduleEnd() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
 		return b.Doc.Tenant == nil && c.node.Ledger.Ceiling(now, b.Index) > 0
 	})
 }

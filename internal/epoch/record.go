@@ -98,7 +98,7 @@ func (r *Record) Sibling(e Edit, dir *ledger.Directory) (*Record, error) {
 }
 
 // IsRoot reports whether the record is the first of its lineage.
-func (r *Record) IsRoot() bool { return r.Epoch.Parent == (ledger.EpochID{}) }
+func (r *Record) IsRoot() bool { return r.Epoch.Parent.Version == 0 }
 
 // Forced returns the nodes declared dead with the epoch.
 func (r *Record) Forced() map[string]uint64 {

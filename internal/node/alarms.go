@@ -36,6 +36,7 @@ func (n *Node) alarms(now int64) (list []api.Alarm) {
 	}
 	list = append(list, n.allowanceAlarms(now)...)
 	list = append(list, n.usageAlarms()...)
+	list = append(list, n.lineages.alarms(now)...)
 	list = append(list, n.mishaps.alarms(now)...)
 	if now < n.shortUntil.Load() {
 		list = append(list, api.Alarm{Kind: api.AlarmDescriptors, Words: fmt.Sprintf(

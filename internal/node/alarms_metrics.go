@@ -22,7 +22,10 @@ func (d *alarmDescs) collect(gauge emit, s *api.Status) {
 	for _, a := range s.Alarms {
 		stands[a.Kind] = true
 	}
-	for _, k := range []api.AlarmKind{api.AlarmTwin, api.AlarmClock, api.AlarmDisk, api.AlarmMemory, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport} {
+	for _, k := range []api.AlarmKind{
+		api.AlarmSplit, api.AlarmRegrouped, api.AlarmWitness,
+		api.AlarmTwin, api.AlarmClock, api.AlarmDisk, api.AlarmMemory, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport,
+	} {
 		gauge(d.alarm, bit(stands[k]), string(k))
 	}
 	if len(s.Steering) > 0 {

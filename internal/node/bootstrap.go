@@ -6,9 +6,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/textfile"
 )
 
@@ -16,9 +14,8 @@ import (
 // by writing "true" to a file. An orchestrator starts every life of a node with the
 // same command line, so --bootstrap would still be there when a disk is lost.
 type lateBootstrap struct {
-	file    string // "" once the node no longer looks at it
-	granted bool
-	warned  bool
+	file   string // "" once the node no longer looks at it
+	warned bool
 }
 
 // read returns the file's text. A missing or empty file is the normal case.
@@ -42,13 +39,13 @@ func (b *lateBootstrap) requested() (bool, error) {
 func (n *Node) bootstrapIfRequested() {
 	b := &n.bootstrap
 	if n.cfg.Nodes.Auto() {
-		if err := n.foundIfRequested(); err != nil && !b.warned {
+		if err := n.readFounder(); err != nil && !b.warned {
 			b.warned = true
 			n.log.Error("cannot use the bootstrap file", "file", b.file, "err", err)
 		}
 		return
 	}
-	if b.file == "" {
+	if b.file == "" || n.lineages.agent.Status(n.clock.Now()).Pledged {
 		return
 	}
 	if n.joiner == nil && n.core.Ledger().Standing().Proved {
@@ -75,21 +72,19 @@ func (n *Node) bootstrapNow() error {
 	} else if n.joiner.stage != unlearned || !n.majorityMet() {
 		return nil
 	}
-	doc = doc.Clone()
-	dir := ledger.NewDirectory()
-	root, err := epoch.Root(doc, dir)
+	s, err := rootStart(doc)
 	if err != nil {
 		return err
 	}
-	if n.joiner == nil && root.ID != n.core.Epoch().ID {
+	if n.joiner == nil && s.Record.Epoch.ID != n.core.Epoch().ID {
 		n.bootstrap.file = ""
 		n.log.Warn("ignoring the bootstrap file: the cluster exists and has changed since its first start")
 		return nil
 	}
 	n.log.Info("bootstrapping: the file declares the cluster new", "file", n.bootstrap.file)
-	n.bootstrap.granted = true
-	defer func() { n.bootstrap = lateBootstrap{} }()
-	return n.adopt(&epoch.Record{Epoch: root, Doc: doc}, dir)
+	n.bootstrap = lateBootstrap{}
+	s.Bootstrap, s.Above = true, n.core.Ledger().HighestOwn()
+	return n.adopt(s)
 }
 
 // majorityMet reports whether this node and its live peers are most of the file's roster.

@@ -58,9 +58,6 @@ type joiner struct {
 	duplicate string // see duplicateWords
 
 	bootstrapFile string // see lateBootstrap
-
-	auto, founding bool // the file says "nodes: auto"; this node is to found the cluster
-	sawCluster     bool // some peer has had a lineage
 }
 
 func newJoiner(cluster string) *joiner {
@@ -183,7 +180,7 @@ func (j *joiner) look(now int64, members []gossip.Member) {
 		j.stage = asking
 	}
 	if len(j.lineages) > 0 && j.met == 0 {
-		j.met, j.sawCluster = now, true
+		j.met = now
 	}
 }
 
@@ -208,9 +205,6 @@ func (j *joiner) standing() standing { return standing{j.stage, j.err != nil, j.
 // reason says in words what a joiner waits for, with the fix.
 func (j *joiner) reason() string {
 	const none = "no epoch yet: this node remembers none, and "
-	if j.auto && j.stage <= unlearned {
-		return j.foundingAdvice()
-	}
 	switch j.stage {
 	case alone:
 		return none + "it has not reached a peer to ask; check gossip.seeds and that a peer runs (only the first start of a whole cluster takes --bootstrap)"
@@ -267,14 +261,15 @@ const seekEvery = int64(100 * time.Millisecond)
 // act runs the core, or the joiner while the node is provisional. It returns when to call
 // again.
 func (n *Node) act(now int64, news bool) (next int64) {
+	next = n.lineages.turn(now)
 	if n.joiner == nil {
-		return n.core.Turn(now, wallMillis(), news)
+		return min(next, n.core.Turn(n.clock.Now(), wallMillis(), news))
 	}
 	was := n.joiner.standing()
 	n.joiner.duplicate = n.duplicateWords()
-	ask, answer := n.joiner.turn(now, n.gossip.Members())
+	ask, answer := n.joiner.turn(now, n.lineages.acceptable(now))
 	if answer != nil {
-		err := n.adopt(answer, n.joiner.dir)
+		err := n.lineages.agent.Join(now, answer, n.joiner.dir)
 		if err == nil {
 			return now
 		}
@@ -286,9 +281,9 @@ func (n *Node) act(now int64, news bool) (next int64) {
 		}
 	}
 	if n.joiner.standing() != was {
-		n.log.Warn(n.joiner.reason())
+		n.log.Warn(n.lineages.stoppedWords(now))
 	}
-	return now + seekEvery
+	return min(next, now+seekEvery)
 }
 
 // mayReceive reports whether the core may see a packet. A provisional peer may only ask

@@ -86,6 +86,12 @@ func (n *Node) drain(inbox <-chan gossip.Message) {
 
 func (n *Node) receive(m gossip.Message) {
 	defer n.contain()
+	if m.Via == gossip.Greeting {
+		if !n.lineages.agent.Receive(n.clock.Now(), m.From, m.Packet) {
+			n.drops.count("greeting-malformed")
+		}
+		return
+	}
 	if n.joiner != nil {
 		if drop := n.joiner.receive(n.clock.Now(), m); drop != "" {
 			n.drops.count(drop)

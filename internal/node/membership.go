@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/lineage"
 )
 
 // This file is the shell's part of "nodes: auto"; package member makes the decisions.
@@ -46,11 +47,10 @@ func (n *Node) checkAuto(d *epoch.Document) error {
 	return nil
 }
 
-// foundIfRequested starts a new cluster if the operator has named this node as its founder.
-// The request may be left over from an earlier start, so the node first looks for a
-// cluster, for as long as a former life's loans can run. Loop only.
-func (n *Node) foundIfRequested() error {
+// readFounder notes whether the operator has named this node as the founder. Loop only.
+func (n *Node) readFounder() error {
 	if n.joiner == nil {
+		n.lineages.founder = false
 		return nil
 	}
 	founder, err := n.bootstrap.read()
@@ -60,33 +60,8 @@ func (n *Node) foundIfRequested() error {
 	if n.cfg.Cluster.State == config.New && !n.hadMemory {
 		founder = n.cfg.Membership.Founder
 	}
-	n.joiner.founding = founder == n.cfg.Node.Name
-	if err != nil || !n.joiner.founding || n.joiner.sawCluster || time.Since(n.started) < n.cfg.Gossip.Term*3/2 {
-		return err
-	}
-	doc, dir := n.doc.Clone(), ledger.NewDirectory()
-	root, err := epoch.Root(doc, dir)
-	if err != nil {
-		return err
-	}
-	n.log.Info("founding a new cluster: this node is its founder, and has found no other")
-	n.bootstrap.granted = true
-	defer func() { n.bootstrap = lateBootstrap{} }()
-	return n.adopt(&epoch.Record{Epoch: root, Doc: doc}, dir)
-}
-
-// foundingAdvice is the reason why a node that has found no cluster is not ready.
-func (j *joiner) foundingAdvice() string {
-	const none = "no epoch yet: no running cluster was found; check gossip.seeds. If the cluster is new, or all its nodes are gone, "
-	switch {
-	case j.founding && j.sawCluster:
-		return "no epoch yet: the cluster that this node met no longer answers, so it founds none; if all its nodes are gone, restart this one"
-	case j.founding:
-		return "no epoch yet: looking for a running cluster for a few seconds, before founding a new one"
-	case j.bootstrapFile != "":
-		return none + "write one node's name to its " + j.bootstrapFile + " (in Kubernetes: kubectl annotate pod NAME subak.io/bootstrap=NAME)"
-	}
-	return none + "start one node with --bootstrap --founder NAME, where NAME is its own"
+	n.lineages.founder = err == nil && founder == n.cfg.Node.Name
+	return err
 }
 
 // pollEvery is how often a caller that waits for the roster asks the loop.
@@ -118,16 +93,14 @@ func (n *Node) shedNames(now int64) {
 	stored, dir := old.Ledger().Stored(), ledger.NewDirectory()
 	r, err := epoch.Load(&stored, dir)
 	if err == nil {
-		err = n.begin(dir, r.Epoch, r.Doc, &stored, sender{n})
+		old.CollectUsage(now)
+		old.Retire(now) // it saves its counts, so it must come first
+		err = n.begin(lineage.Start{Record: r, Directory: dir, Stored: &stored, Inherited: [][]byte{old.Counts()}}, sender{n})
 	}
 	if err != nil {
 		n.log.Error("cannot drop the names of former nodes; restart this node", "err", err)
 		return
 	}
-	old.Retire(now)
-	n.renewGates()
-	if old.Frozen() {
-		n.core.Freeze(n.clock.Now(), wallMillis(), true)
-	}
+	n.replaced(old)
 	n.log.Info("dropped the names of former nodes; this node borrows for up to a term", "before", old.Names(), "now", n.core.Names())
 }

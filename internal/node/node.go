@@ -99,6 +99,7 @@ type Node struct {
 	state    *state.Dir
 	core     *core.Core // owned by the loop, which may replace it
 	joiner   *joiner    // while the epoch in force is not known, else nil; owned by the loop
+	lineages lineages
 	force    atomic.Pointer[inForce]
 	gossip   *gossip.Gossip
 	doors    doors
@@ -179,6 +180,9 @@ func (n *Node) openParts(noAdmin bool) error {
 		return err
 	}
 	n.noteFileFaults()
+	if err := n.openLineages(); err != nil {
+		return err
+	}
 	n.recallQuotas()
 	n.handles = limit.NewSet(limit.Config{Limits: n.force.Load().budgets, Now: n.now, Tenant: n.tenant})
 	if err := n.openGossip(n.secrets.Keys); err != nil {
@@ -342,6 +346,9 @@ func (n *Node) close() error {
 	}
 	if n.gossip != nil {
 		errs = append(errs, n.gossip.Close())
+	}
+	if w := n.lineages.witness; w != nil {
+		w.close(&n.lineages)
 	}
 	errs = append(errs, n.closeUsage())
 	if n.state != nil {

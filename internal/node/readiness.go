@@ -20,7 +20,7 @@ func (n *Node) readiness(l *ledger.Status, join api.JoinState) (bool, string) {
 	case n.leaving.Load():
 		return false, n.obstacleWords(now, core.Leaving, l)
 	case n.joiner != nil:
-		return false, n.joiner.reason()
+		return false, n.lineages.stoppedWords(now)
 	}
 	if o := n.core.Obstacle(now); o != core.NoObstacle {
 		return false, n.obstacleWords(now, o, l)
@@ -133,18 +133,14 @@ func (n *Node) remedyWords(now int64) string {
 		return "If permanently gone: subak forget " + strings.Join(names, " ")
 	case core.Return:
 	}
+	if n.cfg.Membership.WithoutMajority.Recovers() {
+		return "If they are gone, " + n.lineages.regroupWords(now)
+	}
 	if len(names) == 1 && len(n.core.Epoch().Roster) == 2 && n.core.Position() >= 0 && !n.core.Ledger().Standing().Recovering {
 		return fmt.Sprintf("One node of two cannot be removed. If %s is gone, start a node with that name, on any machine", names[0])
 	}
-	return "Half of the nodes or more cannot be removed. If they are gone, " + n.withoutMajorityWords()
-}
-
-// withoutMajorityWords says how a cluster goes on that has lost half of its nodes.
-func (n *Node) withoutMajorityWords() string {
-	if m := n.cfg.Membership.WithoutMajority; m.Recovers() {
-		return fmt.Sprintf("start nodes in their place; see membership.without_majority: %s", m)
-	}
-	return "start them again with their data directories; or stop all nodes, empty their data directories and repeat the first start. " +
+	return "Half of the nodes or more cannot be removed. If they are gone, start them again with their data directories; " +
+		"or stop all nodes, empty their data directories and repeat the first start. " +
 		"Restarting or adding other nodes does not help. With membership.without_majority, a cluster recovers from this by itself"
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/lineage"
 	"github.com/subak-io/subak/internal/state"
 )
 
@@ -35,7 +36,7 @@ func (n *Node) openCore() error {
 	if err := n.openUsage(); err != nil {
 		return err
 	}
-	if stored != nil || n.hadMemory {
+	if stored != nil || n.hadMemory || n.cfg.Membership.WithoutMajority == config.Witness {
 		n.bootstrap.file = ""
 	}
 	n.watchdog.stallMax = max(time.Second, 5*n.cfg.Gossip.Tick)
@@ -45,40 +46,50 @@ func (n *Node) openCore() error {
 		r, err := epoch.Load(stored, dir)
 		switch {
 		case err == nil:
-			return n.begin(dir, r.Epoch, r.Doc, stored, sender{n})
+			return n.begin(lineage.Start{Record: r, Directory: dir, Stored: stored}, sender{n})
 		case errors.Is(err, epoch.ErrNewer):
 			return fieldError("cluster.data_dir", err, "start the version that wrote it, or a later one")
 		}
 		n.hadMemory = true
 		n.log.Error("starting without memory: the stored epoch cannot be read", "err", err)
 	}
-	doc := n.doc.Clone() // the core keeps it
-	e, err := epoch.Root(doc, dir)
+	if !n.mayBootstrap() {
+		return n.beginProvisional()
+	}
+	s, err := rootStart(n.doc)
 	if err != nil {
 		return err
 	}
-	if n.mayBootstrap() {
-		return n.begin(dir, e, doc, nil, sender{n})
-	}
+	s.Bootstrap = true
+	return n.begin(s, sender{n})
+}
+
+// beginProvisional leaves the node without an epoch. Its core is only for the status, and for
+// limiters that admit nothing.
+func (n *Node) beginProvisional() error {
 	n.joiner = newJoiner(n.cfg.Cluster.Name)
-	n.joiner.bootstrapFile, n.joiner.auto = n.bootstrap.file, n.cfg.Nodes.Auto()
-	return n.begin(dir, e, doc, nil, mute{}) // only for the status, and for limiters that admit nothing
+	n.joiner.bootstrapFile = n.bootstrap.file
+	s, err := rootStart(n.doc)
+	if err != nil {
+		return err
+	}
+	return n.begin(s, mute{})
 }
 
 // mayBootstrap reports the operator's word that no memory can be missing. A file
 // that cannot be read shows that it is wrong: there was a memory.
 func (n *Node) mayBootstrap() bool {
-	return n.cfg.Cluster.State == config.New && !n.hadMemory && !n.cfg.Nodes.Auto() || n.cfg.Cluster.Single || n.bootstrap.granted
+	return n.cfg.Cluster.State == config.New && !n.hadMemory && !n.cfg.Nodes.Auto() || n.cfg.Cluster.Single
 }
 
-// begin makes the core of a life under epoch e and puts it in force.
-func (n *Node) begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document, stored *ledger.Stored, out core.Outbox) error {
-	var floor uint64
-	if stored != nil {
-		floor = stored.Incarnation
-	} else if n.bootstrap.granted {
-		floor = n.core.Ledger().HighestOwn()
+// begin makes the core of a life and puts it in force.
+func (n *Node) begin(s lineage.Start, out core.Outbox) error {
+	floor := s.Above
+	if s.Stored != nil {
+		floor = max(floor, s.Stored.Incarnation)
 	}
+	usage := n.coreUsage()
+	usage.Inherited = s.Inherited
 	inc, err := newIncarnation(floor)
 	if err != nil {
 		return err
@@ -87,10 +98,10 @@ func (n *Node) begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 	c, err := core.New(core.Config{
 		Self: n.cfg.Node.Name, Weight: n.cfg.Node.Weight, Inc: inc, Tick: tick, GapMin: min(gapMin, tick), Term: n.cfg.Gossip.Term,
 		Live: n.liveFor(), EpsPPM: int64(n.cfg.Protocol.Eps), Guard: n.cfg.Protocol.Guard,
-		Bootstrap: n.mayBootstrap(), Durable: n.state != nil, Stored: stored,
+		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
 		NewLife: newIncarnation, Baseline: n.baseline, LargestCost: n.costs, TypicalCost: n.typical, Period: n.periods, CarvedBefore: carvedBefore(n.cfg),
-		CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.count, Installed: n.installed, Usage: n.coreUsage(),
-	}, out, dir, e, doc, n.clock.Now())
+		CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.count, Installed: n.installed, Usage: usage,
+	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {
 		return err
 	}
@@ -104,21 +115,30 @@ func (n *Node) begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 	return nil
 }
 
-// adopt ends the provisional stage with the epoch that the peers sent.
-func (n *Node) adopt(answer *epoch.Record, dir *ledger.Directory) error {
+// adopt begins a life in a lineage, which ends the provisional stage.
+func (n *Node) adopt(s lineage.Start) error {
 	before, j := n.core, n.joiner
 	n.joiner = nil
-	if err := n.begin(dir, answer.Epoch, answer.Doc, nil, sender{n}); err != nil {
+	if err := n.begin(s, sender{n}); err != nil {
 		n.joiner = j
 		return err
 	}
+	n.replaced(before)
+	e, what := s.Record.Epoch, "joined: received the epoch in force from the cluster"
+	if n.noted = (noted{}); s.Bootstrap {
+		what = "founding a new cluster: no other was found"
+	}
+	n.gossip.SetFingerprint(e.Root)
+	n.log.Info(what, "epoch", e.ID.String(), "lineage", fmt.Sprintf("%016x", e.Root))
+	return nil
+}
+
+// replaced switches the doors from an earlier core to the present one.
+func (n *Node) replaced(before *core.Core) {
 	n.renewGates()
 	if before.Frozen() {
 		n.core.Freeze(n.clock.Now(), wallMillis(), true)
 	}
-	n.gossip.SetFingerprint(answer.Epoch.Root)
-	n.log.Info("joined: received the epoch in force from the cluster", "epoch", answer.Epoch.ID.String(), "lineage", fmt.Sprintf("%016x", answer.Epoch.Root))
-	return nil
 }
 
 // openState locks the data directory and reads what it remembers. A damaged

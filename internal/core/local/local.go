@@ -2,6 +2,7 @@
 package local
 
 import (
+	"math"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -24,10 +25,20 @@ type Node struct {
 
 	// Until is when this life ends unless package member extends it. No schedule lasts longer.
 	Until int64
+	// KeepsBase exempts the schedules from that: the operator prefers service to the bound.
+	KeepsBase bool
 
 	Urgent bool // the next row should not wait for the tick
 
 	parts partWriters
+}
+
+// ScheduleEnd returns when all schedules must end.
+func (n *Node) ScheduleEnd() int64 {
+	if n.KeepsBase {
+		return math.MaxInt64
+	}
+	return n.Until
 }
 
 // Base returns the node's base in a budget. The node must be in the roster.

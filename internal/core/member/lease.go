@@ -116,7 +116,7 @@ func (m *Manager) Expired(now int64) {
 // sooner than remove_after from when it was first heard of.
 func (m *Manager) beginLife(now int64) {
 	m.life = m.node.Ledger.Incarnation()
-	m.heardAt, m.silent = map[ledger.NodeID]int64{}, nil
+	m.heardAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
 	if m.node.Until <= now || m.leaseFrom(now) == math.MaxInt64 {
 		m.node.Until = m.leaseFrom(now)
 	}
@@ -139,18 +139,35 @@ func (m *Manager) renew(now int64) (moved bool) {
 		}
 	}
 	m.fenced = m.fenced && !proved
-	end := m.leaseEnd(func(id ledger.NodeID) int64 {
-		if sent, ok := m.heardAt[id]; ok {
-			return sent
-		}
-		return math.MinInt64
-	})
-	if end <= m.node.Until || end-m.node.Until < (m.leaseFrom(now)-now)/renewals {
+	end := m.leaseEnd(m.grantedBy)
+	if m.outliving() || end <= m.node.Until || end-m.node.Until < (m.leaseFrom(now)-now)/renewals {
 		return false
 	}
 	m.node.Until = end
 	return true
 }
+
+// grantedBy returns when a member last granted the lease.
+func (m *Manager) grantedBy(id ledger.NodeID) int64 {
+	if sent, ok := m.heardAt[id]; ok {
+		return sent
+	}
+	return math.MinInt64
+}
+
+// Outlives reports whether a life whose lease has run out goes on for now, because the node
+// keeps its base. It ends as soon as enough members are heard again, or a change is.
+func (m *Manager) Outlives(now int64) bool {
+	if !m.node.KeepsBase || m.node.Pos < 0 || !m.node.Ledger.Usable() {
+		return false
+	}
+	if !m.outliving() {
+		m.lapsedUnder = m.node.Epoch.ID
+	}
+	return m.lapsedUnder == m.node.Epoch.ID && m.leaseEnd(m.grantedBy) <= now
+}
+
+func (m *Manager) outliving() bool { return m.lapsedUnder != ledger.EpochID{} }
 
 // leaseFrom returns the end of a lease that all members granted at that instant.
 func (m *Manager) leaseFrom(at int64) int64 {

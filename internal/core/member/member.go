@@ -48,6 +48,8 @@ type Manager struct {
 	silent  map[ledger.NodeID]*silence
 	expired int  // lives that have lost their lease
 	fenced  bool // the last one did, and this one is not proved yet
+	// lapsedUnder is the epoch under which this life lost its lease and went on; see Outlives.
+	lapsedUnder ledger.EpochID
 
 	leaving  bool
 	leaveAt  int64

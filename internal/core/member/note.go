@@ -51,7 +51,7 @@ func (m *Manager) ownNote() note {
 	if m.mayDeclare() {
 		n.flags |= mayForce
 	}
-	if m.fenced {
+	if m.fenced || m.outliving() {
 		n.flags |= fenced
 	}
 	if m.leaving && m.cfg.MayGo() {

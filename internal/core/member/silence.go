@@ -37,7 +37,7 @@ func (m *Manager) Ignores(row *ledger.Row) bool {
 		return false
 	}
 	_, hears := m.node.Ledger.EchoOf(row)
-	return !hears && m.node.Ledger.Standing().Proved
+	return !hears && m.node.Ledger.Standing().Proved && !m.outliving()
 }
 
 // mayDeclare reports whether this node knows every roster that may be in force.

@@ -52,13 +52,13 @@ func (s *Set) installOne(now int64, b *Budget) {
 func (s *Set) fallBack(now int64, b *Budget) {
 	if s.node.Pos < 0 {
 		clear(b.static)
-		b.Plane.fallBack(0, b.static, now, s.node.Until)
+		b.Plane.fallBack(0, b.static, now, s.node.ScheduleEnd())
 		return
 	}
 	ceiling, from := s.node.Ledger.Fallback(b.Index)
 	b.Alloc.Split(b.static, ceiling, s.node.Pos, b.zero)
 	//mutant:lease-expires/watchdog set 0 at 4
-	b.Plane.fallBack(ceiling, b.static, from, s.node.Until)
+	b.Plane.fallBack(ceiling, b.static, from, s.node.ScheduleEnd())
 }
 
 // schedule computes b.plan: the steps that may be enforced from now on. A node
@@ -86,7 +86,7 @@ func (s *Set) schedule(now int64, b *Budget) {
 	s.lowerPlan(b)
 	s.quotas.Entitle(now, b, b.plan)
 	//mutant:lease-expires drop
-	b.plan = cut(b.plan, s.node.Until)
+	b.plan = cut(b.plan, s.node.ScheduleEnd())
 }
 
 // appendStep grows plan by one step, reusing the memory of an earlier plan.

@@ -1,0 +1,41 @@
+package lineage
+
+// majority follows whether the process's lineage has a majority.
+type majority struct {
+	// since is the wall time from which the lineage has had a majority without a break, as
+	// the first of its processes saw it. It is 0 while this process sees none.
+	since uint64
+	// before is the last such value, which a short break does not end.
+	before uint64
+	lastAt uint64 // the wall time at which this process last saw a majority
+	lostAt int64  // from when it knows of none, in any lineage
+	seenAt int64  // when it last saw that of its own
+}
+
+func (a *Agent) followMajority(now int64) {
+	m, c := &a.majority, a.process.Core()
+	for _, n := range a.neighbours.heard {
+		if n.Since != 0 && n.Welcome {
+			m.lostAt = max(m.lostAt, n.Asked)
+		}
+	}
+	if c == nil || !c.Majority(now) {
+		if m.since = 0; c == nil || now-m.seenAt > int64(a.cfg.RemoveAfter) {
+			m.before = 0
+		}
+		return
+	}
+	m.since = earliest(earliest(m.before, max(a.news.WallMillis, 1)), a.neighbours.since(c.Epoch().Root))
+	m.before, m.lastAt, m.seenAt, m.lostAt = m.since, a.news.WallMillis, now, max(m.lostAt, now)
+}
+
+// without returns for how long the process has known of no majority.
+func (m *majority) without(now int64) int64 { return max(now-m.lostAt, 0) }
+
+// earliest returns the smaller time, where 0 means none.
+func earliest(a, b uint64) uint64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}

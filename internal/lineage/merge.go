@@ -1,0 +1,67 @@
+package lineage
+
+// When two lineages of one cluster meet, each process of the lower rank stops and joins the
+// other as a new node (rule "one-yields"). Stopping only lowers rates, so it is always safe.
+// The process keeps its memory until it has joined: if the winner has gone by then, or has
+// yielded too, it continues where it was.
+
+// rank orders lineages: the longer unbroken majority wins, and then the smaller nonce. All
+// processes compare the same two numbers, so clocks that differ cannot make both yield.
+type rank struct{ since, lineage uint64 }
+
+func (r rank) beats(o rank) bool {
+	if r.since != o.since {
+		return earliest(r.since, o.since) == r.since
+	}
+	return r.lineage < o.lineage
+}
+
+// rival follows a lineage that beats this process's.
+type rival struct {
+	lineage uint64
+	from    int64
+	yielded uint64 // the lineage that the process has stopped for
+	// Until unsureUntil, a founder takes any other lineage for the cluster that it has missed.
+	unsureUntil int64
+}
+
+// yieldTerms is how long a process that has yielded tries to join the winner.
+const yieldTerms = 4
+
+func (a *Agent) merge(now int64) {
+	r := &a.rival
+	if a.process.Core() == nil {
+		if r.yielded != 0 && a.group.pledge == 0 && !a.news.Leaving && a.neighbours.best(0) == nil && now-a.kept.at > yieldTerms*int64(a.cfg.Term) {
+			a.events.Err = a.resume(now)
+		}
+		return
+	}
+	winner := a.winner(now)
+	if winner != r.lineage {
+		r.lineage, r.from = winner, now
+	}
+	// The wait lets the processes of each lineage agree on its rank.
+	//mutant:one-yields set false
+	if winner != 0 && now-r.from >= int64(a.cfg.Term/2) && !a.news.Leaving {
+		a.stop(now)
+		r.yielded = winner
+	}
+}
+
+// winner returns the lineage that this process must yield to, or 0.
+func (a *Agent) winner(now int64) uint64 {
+	if a.cfg.Single {
+		return 0
+	}
+	own := rank{lineage: a.lineage()}
+	own.since = earliest(a.majority.since, a.neighbours.since(own.lineage))
+	if best := a.neighbours.best(0); best != nil && best.Lineage != own.lineage && (rank{best.Since, best.Lineage}).beats(own) {
+		return best.Lineage
+	}
+	for _, p := range a.news.Peers { // a release without an agent can neither yield nor tell its rank
+		if !p.Greets && p.Lineage != 0 && p.Lineage != own.lineage && now < a.rival.unsureUntil {
+			return p.Lineage
+		}
+	}
+	return 0
+}

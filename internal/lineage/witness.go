@@ -1,0 +1,225 @@
+package lineage
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The witness has one record, which is changed by compare-and-swap, and knows which pods may
+// run a process. It makes regrouping strict:
+//
+//   - The leader looks after it has all pledges, and hears the same pledges again afterwards.
+//     If they cover all pods, no process ran at that time (rule "witness-all").
+//   - A process begins a life only if it has just seen the lineage run, or has swapped the
+//     record. Only one leader's swap can follow that look (rule "witness-swap").
+//
+// A running lineage needs nothing of the witness. Its first member saves the epoch and the
+// counts there, for the case that all processes end.
+
+// ErrChanged is the answer to a swap that another writer has preceded.
+var ErrChanged = errors.New("the record has changed")
+
+// Sight is what a look at the witness shows.
+type Sight struct {
+	Version string
+	Record  []byte   // empty at first
+	Pods    []string // that may run a process
+}
+
+// sight is a Sight with the times between which it was true.
+type sight struct {
+	version      string
+	record       snapshot
+	pods         []string
+	asked, heard int64
+}
+
+// witness is a process's exchange with the witness. One request is under way at a time.
+type witness struct {
+	busy     bool
+	asked    int64 // when the last look began
+	next     int64 // no look begins before then
+	withPods bool  // it asked for them
+	sight    *sight
+	recorded uint64 // the lineage that the last look showed
+	err      error  // of the last request
+	// swapErr is that of the last swap. A look that works does not show that a swap would.
+	swapErr error
+	// failingFrom is when requests began to fail.
+	failingFrom int64
+
+	founding *founding // waits for the swap under way
+	saving   []byte    // the record that is to be saved, or is being saved
+	saved    []byte
+	savedOf  uint64 // the hash of the epoch in saved
+}
+
+// look asks the witness, unless that was done within two turns.
+func (a *Agent) look(now int64) {
+	if w := &a.witness; !w.busy && now >= w.next {
+		w.busy, w.asked, w.next = true, now, now+2*int64(a.Interval())
+		// A save needs the pods only to replace the record of another lineage.
+		w.withPods = w.saving == nil || w.recorded != a.lineage()
+		a.process.Look(w.withPods)
+	}
+}
+
+func (w *witness) answered(now int64, err error) {
+	if w.err == nil {
+		w.failingFrom = now
+	}
+	w.busy, w.err = false, cmp.Or(err, w.swapErr)
+}
+
+// Looked takes the answer to [Process.Look].
+func (a *Agent) Looked(now int64, s Sight, err error) {
+	w := &a.witness
+	record, damage := decodeSnapshot(s.Record)
+	switch {
+	case err != nil:
+	case errors.Is(damage, errNewer):
+		err = fmt.Errorf("cannot read the record: %w", damage)
+	case w.withPods && !slices.Contains(s.Pods, a.cfg.Pod):
+		err = fmt.Errorf("it does not list this pod (%s): the pod was deleted by force, or the selector does not match it", a.cfg.Pod)
+	case damage != nil:
+		a.events.RecordsLost++
+	}
+	if w.sight = nil; err != nil {
+		w.answered(now, err)
+		w.saving = nil
+		return
+	}
+	if w.recorded = record.Lineage; w.withPods {
+		w.sight = &sight{s.Version, record, s.Pods, w.asked, now}
+	}
+	if w.saving == nil || !a.saves(now) || !w.withPods && w.recorded != a.lineage() {
+		w.answered(now, nil)
+		w.saving = nil
+		return
+	}
+	a.process.Swap(s.Version, w.saving)
+}
+
+// Swapped takes the answer to [Process.Swap].
+func (a *Agent) Swapped(now int64, err error) {
+	w := &a.witness
+	if w.swapErr = err; errors.Is(err, ErrChanged) {
+		w.swapErr = nil
+	}
+	w.answered(now, nil)
+	f, saved := w.founding, w.saving
+	w.founding, w.saving, w.sight = nil, nil, nil
+	//mutant:witness-swap set nil
+	failure := err
+	switch {
+	case f != nil && failure == nil:
+		a.events.Err = a.beginFounded(now, f)
+	case f != nil:
+		a.group.attempt = nil
+	case err == nil:
+		w.saved = saved
+	}
+}
+
+// unwitnessed returns the pods that may run outside the group.
+func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
+	w := &a.witness
+	// An attempt needs one look of its own. Otherwise the pods are followed as they change.
+	if at := a.group.attempt; at == nil || w.sight == nil || w.sight.asked < at.from {
+		a.look(now)
+	}
+	if w.sight == nil || a.group.attempt == nil && now-w.sight.heard > int64(a.cfg.Term) {
+		return Obstacle{Kind: NoWitness}
+	}
+	var others []string
+	for _, pod := range w.sight.pods {
+		//mutant:witness-all set false
+		if pod != a.cfg.Pod && !slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Pod == pod }) {
+			others = append(others, pod)
+		}
+	}
+	if others != nil {
+		return Obstacle{PodsRun, others}
+	}
+	return Obstacle{}
+}
+
+// witnessed returns when the witness confirmed the pledges that have stood since from. The
+// turn has already checked its pods.
+func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
+	if w := &a.witness; !w.busy && w.sight != nil && w.sight.asked >= from {
+		return w.sight.heard, true
+	}
+	a.look(now)
+	return 0, false
+}
+
+// swapFor makes the witness name a new lineage. The joined counts follow with its first save.
+func (a *Agent) swapFor(f *founding, counts []byte) {
+	w, e := &a.witness, f.start.Record.Epoch
+	w.busy, w.founding, w.saved = true, f, nil
+	record := snapshot{Lineage: e.Root, Version: e.ID.Version, Hash: e.ID.Hash, Body: e.Body, Counts: counts}
+	a.process.Swap(w.sight.version, record.encode())
+}
+
+// saves reports whether this process keeps the record: it is the first live member of a
+// lineage with a majority.
+func (a *Agent) saves(now int64) bool {
+	c := a.process.Core()
+	if a.cfg.Mode != Witness || c == nil || !c.Majority(now) {
+		return false
+	}
+	for i, m := range c.Epoch().Roster {
+		if c.Ledger().Live(now, m.ID) && (i == c.Position() || c.Remembers(m.ID)) {
+			return i == c.Position() && c.Ledger().Standing().Proved
+		}
+	}
+	return false
+}
+
+const (
+	// saveTurns is the number of turns between two saves of counts. A new epoch is saved sooner.
+	saveTurns = 4
+	// saveAgain is when an unchanged record is saved again, in case it was deleted.
+	saveAgain = int64(30 * time.Second)
+)
+
+func (a *Agent) keepRecord(now int64) {
+	w := &a.witness
+	if !a.saves(now) {
+		if w.saved = nil; a.majority.since != 0 {
+			w.err, w.swapErr = nil, nil // it is another process's to report
+		}
+		return
+	}
+	hash := a.process.Core().Epoch().ID.Hash
+	if w.busy || now < w.next || hash == w.savedOf && now-w.asked < saveTurns*int64(a.Interval()) {
+		return
+	}
+	if record := a.Record(now); !bytes.Equal(record, w.saved) || now-w.asked > saveAgain {
+		w.saving, w.savedOf = record, hash
+		a.look(now)
+	}
+}
+
+// Record returns what this process would save at the witness now, or nil if that is not its
+// job. The shell saves it once more after the last request, so that a stop loses no count.
+func (a *Agent) Record(now int64) []byte {
+	if !a.saves(now) {
+		return nil
+	}
+	s := a.snapshotOf(a.process.Core())
+	s.Served = 0 // it would make every record differ
+	return s.encode()
+}
+
+// SameLineage reports whether two records are of one lineage.
+func SameLineage(x, y []byte) bool {
+	a, _ := decodeSnapshot(x)
+	b, _ := decodeSnapshot(y)
+	return a.Lineage != 0 && a.Lineage == b.Lineage
+}
