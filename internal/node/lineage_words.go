@@ -88,6 +88,8 @@ func (l *lineages) stoppedWords(now int64) string {
 		return "no epoch yet: this node has left its cluster for another of the same name, and asks its new peers"
 	case j.stage > unlearned:
 		return j.reason()
+	case s.Pledged:
+		return "no epoch yet: no majority runs; " + l.regroupWords(now)
 	case l.n.cfg.Membership.WithoutMajority.Recovers() && !l.founder:
 		return "no epoch yet: no cluster with a majority was found (check gossip.seeds); " + l.regroupWords(now) + j.duplicate
 	case !l.n.cfg.Nodes.Auto():

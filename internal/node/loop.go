@@ -53,13 +53,13 @@ func (n *Node) turn(at *schedule, news bool) time.Duration {
 	n.noteEpoch()
 	if now >= at.state {
 		at.state = now + stateEvery.Nanoseconds()
+		n.bootstrapIfRequested()
 		n.gossip.SetState(n.core.State())
 		n.core.Status(now, &n.report)
 		n.logReadiness(&n.report)
 		n.noteAbsences(now, &n.report)
 		n.logAlarms(now)
 		n.followUpReload(now)
-		n.bootstrapIfRequested()
 		n.shedNames(now)
 	}
 	if n.trial.canary != "" && now >= at.trial {

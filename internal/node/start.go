@@ -125,8 +125,11 @@ func (n *Node) adopt(s lineage.Start) error {
 	}
 	n.replaced(before)
 	e, what := s.Record.Epoch, "joined: received the epoch in force from the cluster"
-	if n.noted = (noted{}); s.Bootstrap {
+	switch n.noted = (noted{}); {
+	case s.Bootstrap:
 		what = "founding a new cluster: no other was found"
+	case s.Stored != nil:
+		what = "continuing with what this node remembers of its lineage"
 	}
 	n.gossip.SetFingerprint(e.Root)
 	n.log.Info(what, "epoch", e.ID.String(), "lineage", fmt.Sprintf("%016x", e.Root))

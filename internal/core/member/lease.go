@@ -161,10 +161,15 @@ func (m *Manager) Outlives(now int64) bool {
 	if !m.node.KeepsBase || m.node.Pos < 0 || !m.node.Ledger.Usable() {
 		return false
 	}
+	end := m.leaseEnd(m.grantedBy)
 	if !m.outliving() {
+		if end > now { // a renewal that was too small to tell the limiters
+			m.node.Until = end
+			return true
+		}
 		m.lapsedUnder = m.node.Epoch.ID
 	}
-	return m.lapsedUnder == m.node.Epoch.ID && m.leaseEnd(m.grantedBy) <= now
+	return m.lapsedUnder == m.node.Epoch.ID && end <= now
 }
 
 func (m *Manager) outliving() bool { return m.lapsedUnder != ledger.EpochID{} }

@@ -1,0 +1,35 @@
+package gossip
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestGreetingsPassBetweenLineagesAndANodeCanChangeItsOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 41)
+		c.startAll(2)
+		ours := c.nodes[0]
+		other := c.start(2, func(cfg *Config) { cfg.Fingerprint = ours.Fingerprint() + 1 })
+		c.within(15*time.Second, "they refuse each other", func() bool { return slices.Contains(ours.fingerprints("refused"), nameOf(2)) })
+		long := strings.Repeat("\xff", 2) + strings.Repeat("x", 100)
+		c.within(15*time.Second, "a greeting arrives", func() bool {
+			ours.Greet(nameOf(2), []byte(long))
+			return strings.Contains(other.states(), long)
+		})
+		other.SetFingerprint(ours.Fingerprint())
+		c.within(4*time.Second, "the node that has changed its lineage gets rows", func() bool {
+			other.Greet(nameOf(0), []byte(long))
+			return slices.Contains(other.fingerprints("accepted"), nameOf(0)) && slices.Contains(ours.fingerprints("accepted"), nameOf(2))
+		})
+	})
+}
+
+func TestAReleaseWithoutGreetingsIsToldApart(t *testing.T) {
+	if meta := encodeMeta(7); !metaGreets(meta) || metaGreets(meta[:metaBytes]) {
+		t.Error("the flag is misread")
+	}
+}

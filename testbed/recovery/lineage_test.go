@@ -1,0 +1,169 @@
+//go:build recovery
+
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+const (
+	regroup     = "\nmembership: {without_majority: regroup}"
+	threeListed = "nodes: [{name: a}, {name: b}, {name: c}]"
+	// backWithin is how soon after its replacements run a cluster must use its limit again.
+	backWithin = 30 * time.Second
+)
+
+func asFounder(name string) []string { return []string{"--bootstrap", "--founder", name} }
+
+func hasAlarm(n *fleet.Node, kind api.AlarmKind) bool {
+	return slices.ContainsFunc(n.Status().Alarms, func(a api.Alarm) bool { return a.Kind == kind })
+}
+
+func lineageOf(n *fleet.Node) string { return n.Status().Epoch.Fingerprint }
+
+func TestAFounderThatKeepsItsFlagsJoinsItsCluster(t *testing.T) {
+	t.Parallel()
+	f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.Door)
+	a := f.Node("a")
+	founder := fleet.Options{Flags: asFounder("a"), Seeds: []*fleet.Node{a}}
+	nodes := f.Start(founder, "a", "b", "c")
+	f.AwaitShared(nodes...)
+	f.Config = "nodes: auto" + originOf(50) + fleet.Door
+	a.MustRun("apply", "-f", f.File("nodes: auto"+originOf(50)), "--wait")
+	first, load := lineageOf(a), f.Offer(fleet.Traffic{Rate: 120, ToAll: true})
+	for restart := range 6 {
+		if restart == 3 {
+			a.Kill()
+		} else {
+			a.Stop(f.Patience)
+		}
+		a.Start(founder)
+		if f.AwaitReady(a); lineageOf(a) != first {
+			t.Fatalf("restart %d has founded a second cluster", restart)
+		}
+		f.AwaitShared(nodes...)
+	}
+	load.CheckBound(50, 50+3)
+}
+
+func TestLostMachinesThatBootJoinTheClusterThatReplacedThem(t *testing.T) {
+	t.Parallel()
+	for name, limit := range map[string]int{"same file": 60, "edited file": 50} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.Door)
+			old := foundCluster(f, true, "a", "b", "c", "d", "e")
+			for _, n := range old {
+				n.Kill()
+			}
+			old[0].LoseDisk()
+			f.Config = "nodes: auto" + originOf(limit) + fleet.Door
+			fresh := foundCluster(f, true, "a", "x", "y")
+			live := lineageOf(fresh[0])
+
+			all := slices.Concat(fresh, f.Start(fleet.Options{Disk: true}, "b", "c", "d", "e"))
+			t.Logf("one cluster after %v", f.AwaitShared(all...))
+			for _, n := range all {
+				if lineageOf(n) != live {
+					t.Errorf("%s is in the lineage that had been down", n.Name)
+				}
+			}
+			load := f.Offer(fleet.Traffic{Rate: 140, ToAll: true})
+			load.AwaitRate(0.9 * float64(limit))
+			load.Rate(3 * time.Second)
+			load.CheckBound(float64(limit), float64(limit+len(all)))
+		})
+	}
+}
+
+func TestTwoClustersThatMeetMergeAndJoinTheirCounts(t *testing.T) {
+	t.Parallel()
+	f := fleet.New(t, "nodes: auto\nbudgets: [{name: origin, limit: 60/s, allowances: [200/month]}]"+fleet.Door)
+	a, b := f.Node("a"), f.Node("b")
+	for _, n := range []*fleet.Node{a, b} {
+		f.AwaitReady(n.Start(fleet.Options{Flags: asFounder(n.Name), Seeds: []*fleet.Node{n}}))
+		for admitted := 0; admitted < 50; admitted++ {
+			f.Await("a request passes", func() bool { return n.Check(nil) < 300 })
+		}
+	}
+	older := lineageOf(a)
+	c := f.Node("c").Start(fleet.Options{}) // its seeds are in both
+	f.Await("b has a's lineage", func() bool { return lineageOf(b) == older })
+	f.AwaitShared(a, b, c)
+	load := f.Offer(fleet.Traffic{Rate: 120})
+	f.Await("the rest is spent", func() bool { return load.Counts().Admitted >= 98 })
+	if load.Rate(4 * time.Second); load.Counts().Admitted > 100 {
+		t.Errorf("%d more were admitted, after 100 of 200", load.Counts().Admitted)
+	}
+}
+
+func TestNodesWithoutAMajorityRegroup(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name, nodes          string
+		first, lost, replace string
+		stop                 bool
+		limit                int // afterwards: the applied one if any node remembers it, else the file's
+	}{
+		{"two of three", "nodes: auto", "a b c", "a b", "x y", false, 60},
+		{"two of three return without disks", "nodes: auto", "a b c", "a b", "a b", false, 60},
+		{"all", "nodes: auto", "a b c", "a b c", "x y z", false, 40},
+		{"one of two", "nodes: auto", "a b", "a", "x", false, 60},
+		{"scaled to zero", "nodes: auto", "a b c", "a b c", "x y z", true, 40},
+		{"all of a list", threeListed, "a b c", "a b c", "a b c", false, 40},
+		{"two of a list", threeListed, "a b c", "a b", "a b", false, 60},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			f := fleet.New(t, tc.nodes+regroup+originOf(40)+fleet.Door)
+			nodes := f.Start(fleet.Options{}, strings.Fields(tc.first)...) // no founder, no --bootstrap
+			f.AwaitShared(nodes...)
+			nodes[0].MustRun("apply", "-f", f.File(tc.nodes+originOf(60)), "--wait")
+			before, load := lineageOf(nodes[0]), f.Offer(fleet.Traffic{Rate: 120})
+			if tc.stop {
+				f.Stop(f.Patience, nodes...)
+			}
+			for name := range strings.FieldsSeq(tc.lost) {
+				if n := f.Node(name); n.Running() {
+					n.Kill()
+				}
+			}
+			f.Start(fleet.Options{}, strings.Fields(tc.replace)...)
+			start := time.Now()
+			f.AwaitShared(f.Running()...)
+			took := time.Since(start) + load.AwaitRate(0.95*float64(tc.limit))
+			if t.Logf("95 %% of the limit in use after %v", took.Round(100*time.Millisecond)); took > backWithin {
+				t.Errorf("want that within %v", backWithin)
+			}
+			for _, n := range f.Running() {
+				if s := n.Status(); s.Epoch.Fingerprint == before || s.Budgets[0].Limit != float64(tc.limit) || !hasAlarm(n, api.AlarmRegrouped) {
+					t.Errorf("%s: want a new lineage with %d/s and an alarm, got %s, %v, %v", n.Name, tc.limit, s.Epoch.Fingerprint, s.Budgets[0].Limit, s.Alarms)
+				}
+			}
+			load.CheckBound(60, 60+3)
+		})
+	}
+}
+
+func TestANodeThatIsLeftAloneKeepsItsBaseUntilItRegroups(t *testing.T) {
+	t.Parallel()
+	f := fleet.New(t, "nodes: auto"+regroup+originOf(60)+fleet.Door)
+	nodes := foundCluster(f, false, "a", "b", "c")
+	c, before := nodes[2], lineageOf(nodes[2])
+	nodes[0].Kill()
+	nodes[1].Kill()
+	killed := time.Now()
+	f.Await("c stops to regroup", func() bool { return !c.Ready() })
+	if _, why := c.Readyz(); strings.HasPrefix(why, "fenced") || time.Since(killed) < 11*time.Second {
+		t.Errorf("c was not ready after %v, before it regrouped: %s", time.Since(killed), why)
+	}
+	if f.AwaitShared(c); lineageOf(c) == before {
+		t.Error("c has the whole limit in its old lineage")
+	}
+}
