@@ -11,6 +11,7 @@ import (
 func TestGreetingsPassBetweenLineagesAndANodeCanChangeItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 41)
+		defer c.stop()
 		c.startAll(2)
 		ours := c.nodes[0]
 		other := c.start(2, func(cfg *Config) { cfg.Fingerprint = ours.Fingerprint() + 1 })
