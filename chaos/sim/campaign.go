@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/chaos/mixed"
 )
 
 // enough is the number of seeds after which every required counter must be above 0.
@@ -129,7 +131,9 @@ func (c *campaign) add(adversary int, name string, res chaos.Result) {
 	}
 	if v := res.Violation; v != nil {
 		c.failed = append(c.failed, failure{name, res.Seed, res.Mode.String(), res.Profile, v.Checker, v.Step, v.Detail, res.Mode})
-		c.stop()
+		if !c.keepGoing {
+			c.stop()
+		}
 	}
 }
 
@@ -179,7 +183,15 @@ func (c *campaign) report(interrupted bool, out io.Writer) int {
 	if c.verbose {
 		c.printCounters(out)
 	}
-	if len(c.failed) > 0 {
+	if c.adversary == "mixed" {
+		fmt.Fprint(out, mixed.Runner{}.Summary(c.total.seen[0].counts))
+	}
+	if c.keepGoing {
+		for _, f := range c.failed {
+			detail, _, _ := strings.Cut(f.Detail, "\n")
+			fmt.Fprintf(out, "seed %d: %s: %s (%s)\n", f.Seed, f.Checker, detail, f.Profile)
+		}
+	} else if len(c.failed) > 0 {
 		c.explain(out)
 	}
 	for _, name := range missing {

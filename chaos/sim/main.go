@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/chaos/mixed"
 	"github.com/subak-io/subak/chaos/schedule"
 	"github.com/subak-io/subak/chaos/timed"
 )
@@ -40,6 +41,7 @@ type options struct {
 	limit     time.Duration
 	json      bool
 	takeover  bool
+	keepGoing bool
 	verbose   bool
 }
 
@@ -91,11 +93,12 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.Uint64Var(&o.first, "first", 1, "the first seed")
 	f.Uint64Var(&o.one, "seed", 0, "run this seed alone")
 	f.StringVar(&o.mode, "mode", "all", "all, or one of "+modeNames())
-	f.StringVar(&o.adversary, "adversary", "schedule", "schedule, timed or both")
+	f.StringVar(&o.adversary, "adversary", "schedule", "schedule, timed, both of these, or mixed")
 	f.StringVar(&o.profile, "profile", "", "the schedule adversary's only profile: "+profileNames())
 	f.StringVar(&o.replay, "schedule", "", "replay the schedule in this file on --seed and one --mode")
 	f.IntVar(&o.steps, "steps", 1000, "steps of a seed of the schedule adversary")
-	f.IntVar(&o.faults, "faults", 40, "faults of a seed of the timed adversary")
+	f.IntVar(&o.faults, "faults", 40, fmt.Sprintf("faults of a seed of the timed adversary, or of the mixed one, which has %d by default", mixed.Faults))
+	f.BoolVar(&o.keepGoing, "keep-going", false, "list the seeds that fail, and do not stop at the first")
 	f.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds at once")
 	f.DurationVar(&o.limit, "time", 0, "stop after this long; 0 is no limit")
 	f.BoolVar(&o.takeover, "takeover", false, "give budgets a takeover at random, and let nodes hand over")
@@ -103,6 +106,9 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.BoolVarP(&o.verbose, "verbose", "v", false, "with --seed: print every step; otherwise: print the counters")
 	if err := f.Parse(doubleDashed(args)); err != nil {
 		return o, err
+	}
+	if o.adversary == "mixed" && !f.Changed("faults") {
+		o.faults = mixed.Faults
 	}
 	if o.one != 0 {
 		o.first, o.seeds = o.one, 1
@@ -172,6 +178,8 @@ func (o options) runners() ([]adversary, error) {
 		return []adversary{bySchedule}, nil
 	case "timed":
 		return []adversary{byTime}, nil
+	case "mixed":
+		return []adversary{{mixed.Runner{}, o.faults}}, nil
 	case "both":
 		return []adversary{bySchedule, byTime}, nil
 	}

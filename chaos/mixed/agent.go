@@ -1,0 +1,151 @@
+package mixed
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/lineage"
+)
+
+// shell is a process as its agent sees it. It implements [lineage.Process].
+type shell struct{ p *process }
+
+// open gives a new process its core, if it has an epoch, and then its agent.
+func (p *process) open() {
+	w, dir := p.w, ledger.NewDirectory()
+	switch {
+	case p.Disk != nil:
+		p.begin(lineage.Start{Record: must(epoch.Load(p.Disk, dir)), Directory: dir, Stored: p.Disk})
+	case p.bootstrap && (!w.plan.auto || p.existing):
+		doc := w.plan.document(w.file, w.names())
+		p.begin(lineage.Start{Record: &epoch.Record{Epoch: must(epoch.Root(doc, dir)), Doc: doc}, Directory: dir, Bootstrap: true})
+	}
+	if p.released {
+		return
+	}
+	mode := map[feature]lineage.Mode{refuse: lineage.Refuse, regroup: lineage.Regroup, witness: lineage.Witness}[w.plan.policy]
+	p.agent = lineage.New(p.Reading(), lineage.Config{
+		Name: p.Name, Pod: p.Name, Mode: mode, Term: w.plan.term, Wait: w.plan.term + w.plan.term*eps/1_000_000 + guard,
+		RemoveAfter: w.plan.removeAfter, File: p.file, Random: p.Rand.Uint64,
+	}, shell{p})
+}
+
+// names returns those of the replicas.
+func (w *world) names() (names []string) {
+	for _, m := range w.replicas {
+		names = append(names, m.Name)
+	}
+	return names
+}
+
+func (p *process) file() *epoch.Document {
+	if p.document == nil {
+		names := []string{p.Name}
+		if !p.w.plan.auto {
+			names = p.w.names()
+		}
+		p.document = p.w.plan.document(p.w.file, names)
+		p.document.Canonical()
+	}
+	return p.document
+}
+
+// turnAgent tells the agent the news.
+func (p *process) turnAgent() {
+	w := p.w
+	news := lineage.News{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
+	for _, q := range slices.Concat(w.running, w.silent) {
+		if q != p && q.machine != p.machine && (q.process == q || q.process == nil) && p.link(q).met {
+			peer := lineage.Peer{Name: q.Name, Addr: q.Name, Greets: q.agent != nil}
+			if q.lineage != nil {
+				peer.Lineage = q.lineage.root
+			}
+			news.Peers = append(news.Peers, peer)
+		}
+	}
+	if !w.plan.oneSeed && w.plan.service {
+		news.Services = [][]string{w.pods()}
+	}
+	p.agent.Turn(p.Reading(), news)
+	if !p.Up && !p.yielded {
+		p.yielded = p.agent.Status(p.Reading()).Yielded
+	}
+	if w.Log != nil {
+		p.logAgent()
+	}
+}
+
+func (p *process) logAgent() {
+	s := p.agent.Status(p.Reading())
+	if s.Leader != p.logged.Leader || s.Obstacle.Kind != p.logged.Obstacle.Kind || s.Pledged != p.logged.Pledged {
+		p.w.logf("%s: leader %q, obstacle %v, pledged %v", p.Name, s.Leader, s.Obstacle, s.Pledged)
+	}
+	p.logged = s
+}
+
+func (s shell) Core() *core.Core {
+	if !s.p.Up {
+		return nil
+	}
+	return s.p.Core
+}
+
+func (s shell) Stop(int64) {
+	p := s.p
+	p.w.logf("%s stops its core of %v", p.Name, p.lineage)
+	p.lineage, p.foundAt, p.traffic.readyFrom = nil, 0, 0
+	p.Kill()
+}
+
+func (s shell) Begin(_ int64, start lineage.Start) error {
+	p, w := s.p, s.p.w
+	known := len(w.lineages)
+	t := w.lineageOf(start.Record)
+	if len(w.lineages) > known {
+		p.founded(t)
+	}
+	w.logf("%s begins in %v under epoch %v", p.Name, t, start.Record.Epoch.ID)
+	p.begin(start)
+	return nil
+}
+
+// founded notes how a lineage came about, which decides what the checks allow it.
+func (p *process) founded(t *tally) {
+	w := p.w
+	byGroup, since := p.agent.Status(p.Reading()).Pledged, p.born
+	switch {
+	case byGroup:
+		t.origin.add(w.plan.policy, true)
+		t.spent, since = p.groupMemory(), w.Now-w.meetWithin()
+	case p.repeats:
+		t.origin.add(refounded, true)
+	case t.number > 1:
+		t.origin.add(keptFlags, true)
+	}
+	t.rival = w.plan.policy != witness && !slices.ContainsFunc(w.running, func(q *process) bool {
+		return q != p && q.share(api) > 0 && w.inTouchFrom(p, q) <= since
+	})
+	w.logf("%s founds %v: by a group %v, cut off from all that enforce %v, must count %v as spent", p.Name, t, byGroup, t.rival, t.spent)
+}
+
+// Greet carries a greeting as the engine carries rows, but also to a process without a core.
+func (s shell) Greet(peer string, packet []byte) {
+	p, w := s.p, s.p.w
+	for q := range p.peers {
+		if q.Name != peer || q.agent == nil || w.faults.cut(p.ID, q.ID) || p.Rand.Int64N(1_000_000) < w.Net.Loss {
+			continue
+		}
+		took := delay
+		if w.Net.Late > 0 && p.Rand.IntN(10) == 0 {
+			took += p.Rand.Int64N(w.Net.Late)
+		}
+		w.after(time.Duration(took), func() {
+			if q.process == q && q.Paused == 0 && !q.agent.Receive(q.Reading(), p.Name, packet) {
+				w.Fail("greeting", "%s cannot read a greeting of %s", q.Name, p.Name)
+			}
+		})
+	}
+}

@@ -1,0 +1,136 @@
+package mixed
+
+// A lineage must never admit more than an allowance. The docs excuse counts that all their
+// holders have lost, so the check follows what each process, disk and record must know. When a
+// majority loses its memory, or a new lineage begins, it forgets only what no survivor knows.
+
+// count is the allowances of a lineage.
+type count struct {
+	amount  [budgets]int64 // the greatest that was ever in force; 0 for none
+	spent   [budgets]int64
+	history [][budgets]int64 // of spent, for each of the last beats
+}
+
+// memory is what a holder of counts knows to be spent, at least.
+type memory struct {
+	lineage *tally
+	spent   [budgets]int64
+}
+
+func greater(a, b [budgets]int64) [budgets]int64 {
+	return [budgets]int64{max(a[api], b[api]), max(a[acme], b[acme])}
+}
+
+func lesser(a, b [budgets]int64) [budgets]int64 {
+	return [budgets]int64{min(a[api], b[api]), min(a[acme], b[acme])}
+}
+
+// charge counts admitted units, if the process has paid them from an allowance.
+func (p *process) charge(b int, units int64) {
+	w, t := p.w, p.lineage
+	if t.amount[b] == 0 || units == 0 {
+		return
+	}
+	w.effect.add(allowances, true)
+	w.admitted[b] += units
+	if t.spent[b] += units; t.spent[b] > t.amount[b] {
+		w.Fail("allowance", "%s of %v admits unit %d of %d of %s", p.Name, t, t.spent[b], t.amount[b], p.Core.Budgets()[b].Name)
+	}
+}
+
+// lag is the time in which a claim reaches all nodes on a faultless network.
+func (w *world) lag() int64 { return int64(w.plan.term) }
+
+func (w *world) followCounts() {
+	if w.plan.amounts == [budgets]int64{} {
+		return
+	}
+	for _, t := range w.lineages {
+		if t.history = append(t.history, t.spent); int64(len(t.history)-1) > w.lag()/beat {
+			t.history = t.history[1:]
+		}
+	}
+	for _, p := range w.running {
+		if p.traffic.readyFrom == 0 {
+			continue
+		}
+		if p.memory.lineage != p.lineage {
+			p.memory = memory{lineage: p.lineage}
+		}
+		if w.Now-w.disturbedAt > w.lag() {
+			p.memory.spent = p.lineage.history[0]
+		}
+		if p.Durable && !p.DiskFull {
+			p.saved = p.memory
+		}
+	}
+	for _, t := range w.lineages {
+		w.forgive(t)
+	}
+}
+
+// remembered returns the memory of the machine's process, or else of its disk.
+func (m *machine) remembered() *memory {
+	if m.process != nil {
+		return &m.process.memory
+	}
+	return &m.saved
+}
+
+// forgive lowers a lineage's count while a majority of its roster has lost its memory.
+func (w *world) forgive(t *tally) {
+	roster, lost := t.inForce().Nodes, 0
+	var known [budgets]int64
+	for _, m := range w.machines {
+		switch memory := m.remembered(); {
+		case !lists(t.inForce(), m.Name):
+		case memory.lineage == t:
+			known = greater(known, memory.spent)
+		default:
+			lost++
+		}
+	}
+	if known = lesser(known, t.spent); 2*lost > len(roster) && known != t.spent && t.served {
+		w.logf("most of %v has lost its memory: of %v spent, it must know %v", t, t.spent, known)
+		t.spent, t.history = known, append(t.history[:0], known)
+		for _, m := range w.machines {
+			for _, memory := range []*memory{m.remembered(), &m.saved, &w.store.memory} {
+				if memory.lineage == t {
+					memory.spent = lesser(memory.spent, known)
+				}
+			}
+		}
+	}
+}
+
+// groupMemory returns what a lineage must know that p founds with its group.
+func (p *process) groupMemory() [budgets]int64 {
+	known := greater(p.memory.spent, p.w.store.memory.spent)
+	for q := range p.peers {
+		if q.agent != nil && q.agent.Status(q.Reading()).Pledged && p.w.Now-p.link(q).clearFrom > p.w.meetWithin() {
+			known = greater(known, q.memory.spent)
+		}
+	}
+	return known
+}
+
+// countExcess notes why more than an allowance was admitted in all, if it was.
+func (w *world) countExcess() {
+	for b := range budgets {
+		var amount int64
+		for _, t := range w.lineages {
+			amount = max(amount, t.amount[b])
+		}
+		switch all := w.admitted[b]; {
+		case amount == 0 || amount >= ample:
+		case all > amount && w.seen[rivalsRan] > 0:
+			w.seen[excessByRivals] = 1
+		case all > amount:
+			w.seen[excessByLostMemory] = 1
+		case b == api && all+w.spentByProxy > amount:
+			w.seen[excessByProxy] = 1
+		case all > amount*9/10:
+			w.seen[allowanceSpent] = 1
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package mixed
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/chaos"
+)
+
+// disturb begins one fault or one act of the operator. Most end by themselves, a span later.
+func (w *world) disturb() {
+	for _, p := range w.running {
+		p.traffic.light = w.rand.Chance(35)
+	}
+	if len(w.running) == 0 {
+		return
+	}
+	p := chaos.Pick(&w.rand, w.running...)
+	switch w.rand.IntN(22) {
+	case 0, 1:
+		w.crashAndRevive([]*process{p})
+	case 2, 3:
+		w.crashAndRevive(w.some(chaos.Pick(&w.rand, 60, 100)))
+	case 4:
+		for _, p := range w.some(40) {
+			p.stop(func() { w.later(w.reviveAll) })
+		}
+	case 5, 6:
+		w.roll(w.plan.released && w.rand.Chance(40))
+	case 7:
+		w.scaleToZero()
+	case 8, 9, 10:
+		w.split(w.some(40))
+	case 11:
+		w.deafen(p)
+	case 12:
+		w.lose()
+	case 13:
+		w.pause(p)
+	case 14, 15:
+		w.fillDisk(p.machine)
+	case 16:
+		w.change()
+	case 17, 18:
+		w.try()
+	default:
+		w.disturbFounding()
+	}
+}
+
+// span is a moment, or about a term, or about remove_after, or long enough to regroup.
+func (w *world) span() time.Duration {
+	t := w.plan.timing
+	part := time.Duration(w.rand.Int64N(int64(2 * t.term)))
+	return chaos.Pick(&w.rand, part/4, part, part, t.removeAfter-t.term+part, t.removeAfter+t.term+part)
+}
+
+// later runs do after a span, unless the faults are over by then.
+func (w *world) later(do func()) {
+	w.after(w.span(), func() {
+		if !w.healing {
+			do()
+		}
+	})
+}
+
+func (w *world) some(percent int) []*process {
+	return slices.DeleteFunc(slices.Clone(w.running), func(*process) bool { return !w.rand.Chance(percent) })
+}
+
+func (w *world) crashAndRevive(victims []*process) {
+	for _, p := range victims {
+		if p.crash(); w.rand.Chance(30) {
+			p.loseDisk()
+		}
+	}
+	w.later(w.reviveAll)
+}
+
+// split cuts some machines off from the others. It lasts for two spans.
+func (w *world) split(side []*process) {
+	w.faults.side, w.faults.hidesStore = 0, w.rand.Chance(50)
+	var names []string
+	for _, p := range side {
+		w.faults.side, names = w.faults.side|1<<p.ID, append(names, p.Name)
+	}
+	w.logf("%v are cut off, also from the witness: %v", names, w.faults.hidesStore)
+	w.later(func() { w.later(w.mend) })
+}
+
+func (w *world) mend() {
+	w.logf("the partition ends")
+	w.faults = faults{}
+}
+
+func (w *world) deafen(p *process) {
+	w.logf("%s receives nothing", p.Name)
+	w.faults.deaf = p.machine
+	w.later(w.mend)
+}
+
+func (w *world) lose() {
+	w.Net.Loss, w.Net.Late = chaos.Pick[int64](&w.rand, 100_000, 400_000, 700_000), chaos.Pick(&w.rand, 0, int64(2*w.plan.term))
+	w.logf("%d %% of the packets are lost, and some are %v late", w.Net.Loss/10_000, time.Duration(w.Net.Late))
+	w.later(func() {
+		w.logf("the loss ends")
+		w.Net.Loss, w.Net.Late = 0, 0
+	})
+}
+
+func (w *world) pause(p *process) {
+	w.logf("%s is paused", p.Name)
+	p.Paused, p.traffic.readyFrom = 1, 0
+	w.later(p.resume)
+}
+
+func (p *process) resume() {
+	if p.process == p && p.Paused > 0 {
+		p.w.logf("%s resumes", p.Name)
+		if p.Paused = 0; p.Up {
+			p.Turn(p.Reading(), true)
+		}
+	}
+}
+
+func (w *world) fillDisk(m *machine) {
+	if !m.Durable {
+		return
+	}
+	w.logf("the disk of %s is full", m.Name)
+	m.DiskFull = true
+	w.later(func() {
+		w.later(func() {
+			w.logf("the disk of %s has room", m.Name)
+			m.DiskFull = false
+		})
+	})
+}
+
+// disturbFounding is the faults of the plan's way to found a lineage.
+func (w *world) disturbFounding() {
+	switch founder := w.founder.process; {
+	case w.plan.policy == witness:
+		w.store.down, w.store.slow = w.rand.Chance(50), w.span()/4
+		w.logf("the witness is down: %v, and slow by %v", w.store.down, w.store.slow)
+		w.later(func() { w.later(func() { w.store.down, w.store.slow = false, 0 }) })
+	case w.plan.keepsFlags && founder != nil && w.rand.Chance(70):
+		if w.rand.Chance(60) {
+			w.split([]*process{founder})
+		}
+		founder.crash()
+		founder.loseDisk()
+		w.restart(w.founder)
+	case w.plan.policy == refuse && w.plan.auto && w.rand.Chance(50):
+		w.loseMachines()
+	case w.plan.policy == refuse:
+		w.repeatFirstStart()
+	default:
+		w.split(w.some(40))
+	}
+}
+
+// loseMachines has the operator start a new cluster in the belief that all machines but the
+// founder's are gone. Those with a disk then boot again.
+func (w *world) loseMachines() {
+	if len(w.replicas) > w.plan.nodes {
+		return
+	}
+	var lost []*machine
+	for i, m := range w.replicas {
+		if m != w.founder {
+			if w.replace(i); m.Disk != nil {
+				lost = append(lost, m)
+			}
+		}
+	}
+	w.repeatFirstStart()
+	w.after(2*w.plan.term+w.span(), func() {
+		if !w.healing {
+			w.logf("%d lost machines boot", len(lost))
+			w.replicas = append(w.replicas, lost...)
+			w.reviveAll()
+		}
+	})
+}
+
+func (w *world) endFaults() {
+	w.logf("all faults end")
+	w.healing, w.deploy, w.faults = true, nil, faults{}
+	w.Net.Loss, w.Net.Late, w.store.down, w.store.slow = 0, 0, false, 0
+	for _, m := range w.machines {
+		m.DiskFull = false
+	}
+	for _, p := range w.running {
+		p.resume()
+		p.traffic.light = false
+	}
+}

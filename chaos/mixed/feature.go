@@ -1,0 +1,103 @@
+package mixed
+
+import (
+	"math/bits"
+	"slices"
+)
+
+// feature is something that can be in effect at an instant of a run.
+type feature uint8
+
+// Each comment says when the feature counts as in effect.
+const (
+	list       feature = iota // a process of a listed roster runs
+	auto                      // likewise with nodes: auto
+	refuse                    // under refuse, half of a roster is out of a process's reach
+	regroup                   // a lineage runs that a group founded by itself
+	witness                   // a lineage runs that a group founded through the witness
+	allDisks                  // a process runs, and all machines have disks
+	noDisks                   // likewise
+	someDisks                 // likewise
+	lostDisk                  // a process whose disk was lost does not serve yet
+	keptFlags                 // a restarted founder looks for a cluster, or a lineage runs that it founded
+	refounded                 // a lineage runs whose first start was repeated
+	merge                     // a process has given up its lineage, and does not serve yet
+	takeover                  // a node uses part of an absent node's base
+	allowances                // a request is paid from an allowance
+	namedLimit                // a request is admitted under a tenant's limit
+	canary                    // a canary works under the epoch on trial
+	quota                     // a proxy has a quota
+	fullDisk                  // a save fails
+	versions                  // released and new processes run
+	crash                     // within remove_after of a crash
+	stop                      // a process is stopping as planned
+	rolling                   // a rolling deploy is under way
+	zero                      // from a scale to zero until all replacements serve
+	partition                 // two processes are cut off from each other
+	loss                      // packets are lost and late
+	pause                     // a process is paused
+	drift                     // clocks are off by as much as the protocol allows
+	features
+)
+
+func (f feature) String() string {
+	return [features]string{
+		"list", "auto", "refuse", "regroup", "witness", "all disks", "no disks", "some disks", "lost disk",
+		"founder's flags", "repeated first start", "merge", "takeover", "allowance", "named limit", "canary", "quota", "full disk",
+		"mixed versions", "crash", "planned stop", "rolling deploy", "scale to zero", "partition", "loss", "pause", "drift",
+	}[f]
+}
+
+// set is a set of features.
+type set uint32
+
+func (s *set) add(f feature, on bool) {
+	if on {
+		*s |= 1 << f
+	}
+}
+
+func (s set) has(f feature) bool { return s>>f&1 == 1 }
+
+// canMeet reports whether two features can be in effect at once.
+func canMeet(a, b feature) bool {
+	for _, exclusive := range [][]feature{
+		{list, auto},
+		{refuse, regroup, witness},
+		{allDisks, noDisks, someDisks},
+		{noDisks, lostDisk},
+		{noDisks, fullDisk},
+		// Only nodes: auto has a founder, and a witness takes the founder's place.
+		{list, keptFlags},
+		{witness, keptFlags},
+		// A first start is repeated only where no group can found a lineage.
+		{refounded, regroup, witness},
+		// The released version refuses a file with without_majority.
+		{versions, regroup, witness},
+	} {
+		if slices.Contains(exclusive, a) && slices.Contains(exclusive, b) {
+			return false
+		}
+	}
+	return true
+}
+
+// meetings records, for each feature, all that were in effect together with it.
+type meetings [features]set
+
+func (m *meetings) note(now set) {
+	for rest := uint32(now); rest != 0; rest &= rest - 1 {
+		m[bits.TrailingZeros32(rest)] |= now
+	}
+}
+
+// pairs yields each pair of features once, in a fixed order.
+func pairs(yield func(a, b feature) bool) {
+	for a := range features {
+		for b := range a {
+			if !yield(a, b) {
+				return
+			}
+		}
+	}
+}

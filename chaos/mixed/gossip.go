@@ -1,0 +1,162 @@
+package mixed
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/gossip/wire"
+)
+
+// This file stands in for package gossip. A process sends only to peers that it has met. It
+// meets them by calling its seeds and the members that it has lost, at gossip's pace, and
+// loses them soon after they fall silent.
+
+const (
+	callEvery  = int64(7500 * time.Millisecond)
+	eagerEvery = int64(1500 * time.Millisecond) // at first, while a process is alone, and while a seed is missing
+	eagerCalls = 5
+	deadAfter  = int64(4 * time.Second)
+)
+
+// link is the state of two processes' acquaintance. Both share it.
+type link struct {
+	met, lost bool  // they are members to each other; they once were
+	heardAt   int64 // when they last could reach each other
+	clearFrom int64 // since when both have run, on a faultless network
+}
+
+// faults is the state of the network.
+type faults struct {
+	side       set64 // the machines on one side of a partition
+	hidesStore bool  // and they cannot reach the witness
+	deaf       *machine
+}
+
+// set64 is a set of machines, by ID.
+type set64 uint64
+
+func (f *faults) split(a, b int) bool { return f.side>>a&1 != f.side>>b&1 }
+
+func (f *faults) cut(from, to int) bool { return f.split(from, to) || f.deaf != nil && f.deaf.ID == to }
+
+func (w *world) reaches(p, q *process) bool {
+	return p.Paused == 0 && q.Paused == 0 && !w.faults.cut(p.ID, q.ID) && !w.faults.cut(q.ID, p.ID)
+}
+
+// watchLinks ends the acquaintance of processes that have not reached each other for a while.
+func (w *world) watchLinks() {
+	for i, p := range w.running {
+		for _, q := range w.running[:i] {
+			l, reached := p.link(q), w.reaches(p, q)
+			if !reached || w.Net.Loss > 0 {
+				l.clearFrom, w.disturbedAt = w.Now, w.Now
+			}
+			if reached {
+				l.heardAt = w.Now
+			} else if l.met && w.Now-l.heardAt > deadAfter {
+				l.met, l.lost = false, true
+			}
+			w.effect.add(partition, w.faults.cut(p.ID, q.ID) || w.faults.cut(q.ID, p.ID))
+		}
+	}
+}
+
+// link returns the link to another running process.
+func (p *process) link(q *process) *link {
+	if p.serial < q.serial {
+		return &q.links[p.serial]
+	}
+	return &p.links[q.serial]
+}
+
+// peers yields the running processes that p has met.
+func (p *process) peers(yield func(*process) bool) {
+	for _, q := range p.w.running {
+		if q != p && p.link(q).met && !yield(q) {
+			return
+		}
+	}
+}
+
+// call contacts the seeds and the lost members, if that is due.
+func (p *process) call() {
+	w := p.w
+	if w.Now < p.callAt || p.stopping != nil {
+		return
+	}
+	eager := !w.plan.oneSeed || p.machine != w.founder && (w.founder.process == nil || !p.link(w.founder.process).met)
+	alone := true
+	for _, q := range w.running {
+		if q == p {
+			continue
+		}
+		if l := p.link(q); !l.met && (l.lost || w.isSeed(q.machine)) && w.reaches(p, q) {
+			p.meet(q)
+		}
+		alone = alone && !p.link(q).met
+	}
+	mean := callEvery
+	if p.calls++; alone || eager && !p.released || p.calls < eagerCalls {
+		mean = eagerEvery
+	}
+	p.callAt = w.Now + mean*2/3 + p.Rand.Int64N(mean*2/3)
+}
+
+func (w *world) isSeed(m *machine) bool { return !w.plan.oneSeed || m == w.founder }
+
+// meet introduces the members of p and those of q to each other.
+func (p *process) meet(q *process) {
+	all := slices.AppendSeq(slices.AppendSeq([]*process{p, q}, p.peers), q.peers)
+	for i, a := range all {
+		for _, b := range all[:i] {
+			if a != b && p.w.reaches(a, b) {
+				a.link(b).met, a.knew, b.knew = true, a.knew|1<<b.ID, b.knew|1<<a.ID
+			}
+		}
+	}
+}
+
+// The next four methods are the outbox of a process's core.
+
+// Publish sends a row to the peers of the same lineage.
+func (p *process) Publish(packet []byte, _ bool) { p.Spread(slices.Clone(packet)) }
+
+// Spread sends a packet to the peers of the same lineage.
+func (p *process) Spread(packet []byte) {
+	for q := range p.peers {
+		if q.lineage == p.lineage {
+			p.Send(q.Host, packet)
+		}
+	}
+}
+
+var errNoPeer = errors.New("no such peer")
+
+// SendTo sends a packet to one peer of the same lineage.
+func (p *process) SendTo(name string, packet []byte) error {
+	for q := range p.peers {
+		if q.Name == name && q.lineage == p.lineage {
+			p.Send(q.Host, slices.Clone(packet))
+			return nil
+		}
+	}
+	return errNoPeer
+}
+
+// Save writes the ledger's state.
+func (p *process) Save(s ledger.Stored) error {
+	p.w.effect.add(fullDisk, p.DiskFull)
+	return p.Host.Save(s)
+}
+
+// intercept drops the parcels that a released process would skip, or would not have sent.
+func (p *process) intercept(packet engine.Packet) bool {
+	if packet.From == nil || !p.released && !p.w.machines[packet.From.ID].released {
+		return false
+	}
+	head, err := wire.Peek(packet.Data)
+	return err == nil && head.Kind == wire.KindParcel
+}

@@ -1,0 +1,108 @@
+package mixed
+
+import (
+	"slices"
+	"time"
+)
+
+// revive starts a process for a replica that has none.
+func (w *world) revive(i int) {
+	if w.replicas[i].process != nil {
+		return
+	}
+	if m := w.replicas[i]; w.nameless(m) {
+		w.replace(i).released = m.released
+	}
+	w.restart(w.replicas[i])
+}
+
+func (w *world) restart(m *machine) *process { return m.start(flags{bootstrap: w.keepsFlags(m)}) }
+
+// nameless reports whether the machine's successor gets a new name, as in a Deployment.
+func (w *world) nameless(m *machine) bool {
+	return w.plan.auto && !m.Durable && m != w.founder && len(w.machines) < machinesMax
+}
+
+// machinesMax is what a set64 holds, less the machines that a fault may add regardless.
+const machinesMax = 48
+
+func (w *world) replace(i int) *machine {
+	m := w.newMachine()
+	m.Durable, w.replicas[i] = w.replicas[i].Durable, m
+	return m
+}
+
+// deploy is a rolling deploy. It replaces one replica at a time, and halts at one that does not get ready.
+type deploy struct {
+	next     int
+	released bool     // the version that it installs
+	old      *process // which is to end
+	fresh    *process // which is to get ready
+}
+
+func (w *world) roll(released bool) {
+	if w.deploy == nil {
+		w.logf("a rolling deploy begins, of the released version: %v", released)
+		w.deploy = &deploy{released: released}
+	}
+}
+
+// advance takes the next step of the deploy, if it can.
+func (w *world) advance(d *deploy) {
+	switch {
+	case d.fresh != nil && d.fresh.process == d.fresh && d.fresh.traffic.readyFrom == 0:
+	case d.old != nil && d.old.process == d.old:
+		d.old.stop(nil)
+	case d.old != nil && d.fresh == nil && d.old.process == nil:
+		d.fresh = w.install(d.old.machine, d.released)
+	case d.next >= len(w.replicas):
+		w.deploy = nil
+	default:
+		m := w.replicas[d.next]
+		if d.old, d.fresh = m.process, nil; d.old != nil && w.nameless(m) { // the new one comes first
+			d.fresh = w.install(w.replace(d.next), d.released)
+		}
+		d.next++
+	}
+}
+
+// install starts a version on a machine.
+func (w *world) install(m *machine, released bool) *process {
+	m.released = released
+	return w.restart(m)
+}
+
+// scaleToZero stops all processes, and starts the replicas a while after the last has ended.
+func (w *world) scaleToZero() {
+	w.logf("a scale to zero begins")
+	w.deploy = nil
+	w.lasting.add(zero, true)
+	left := len(w.running)
+	for _, p := range w.running {
+		p.stop(func() {
+			if left--; left == 0 {
+				w.after(time.Duration(w.rand.Int64N(int64(w.plan.term))), w.reviveAll)
+			}
+		})
+	}
+}
+
+func (w *world) reviveAll() {
+	for i := range w.replicas {
+		w.revive(i)
+	}
+}
+
+// tend is the orchestrator and the operator once the faults are over: each replica gets a process,
+// others are stopped, and trials are abandoned.
+func (w *world) tend() {
+	w.reviveAll()
+	for _, p := range w.running {
+		if !slices.Contains(w.replicas, p.machine) {
+			p.stop(nil)
+		}
+	}
+	if p := w.anyReady(); p != nil {
+		p.endTrial(false)
+	}
+}

@@ -1,0 +1,140 @@
+package mixed
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// plan is what a run's operator has set up before any fault.
+type plan struct {
+	timing
+	nodes  int
+	auto   bool
+	policy feature // refuse, regroup or witness
+	disks  feature // allDisks, noDisks or someDisks
+
+	fresh      bool // the run begins with the first start, not with a running cluster
+	keepsFlags bool // the founder has --bootstrap at every start
+	oneSeed    bool // the founder is the only seed; otherwise the seeds resolve to all processes
+	service    bool // the seeds resolve to the processes that are alive
+	released   bool // some processes run the released version
+
+	takeoverPPM int64          // 0 for none
+	amounts     [budgets]int64 // of the allowances; 0 for none
+	named       bool           // the tenant has a limit from the start
+	quotas      bool
+	drift       bool // clocks are off by as much as the protocol allows
+}
+
+// timing is the settings that set the pace of a cluster.
+type timing struct{ tick, term, removeAfter time.Duration }
+
+// coarse has the fewest ticks in a term and in remove_after that a file may have, because
+// a run costs by its ticks.
+func coarse() timing { return timing{time.Second, 4 * time.Second, 12 * time.Second} }
+
+// usual is the product's defaults.
+func usual() timing { return timing{200 * time.Millisecond, 3 * time.Second, 10 * time.Second} }
+
+// The budgets of a run, as indexes of the checks' arrays.
+const (
+	api  = iota // what all requests are charged to
+	acme        // the limit of the named tenant
+	budgets
+)
+
+const (
+	limit = 600 // of api, units/s
+	cost  = 20  // of a request
+	// ample is an allowance that no run can spend, not even by crashes.
+	ample = 1_000_000_000_000
+)
+
+func draw(r *chaos.Rand) plan {
+	p := plan{
+		timing: coarse(), nodes: chaos.Pick(r, 2, 3, 3, 3, 3, 3, 4, 5), auto: r.Chance(60),
+		policy: chaos.Pick(r, refuse, regroup, witness), disks: chaos.Pick(r, allDisks, noDisks, someDisks),
+		fresh: r.Chance(25), named: r.Chance(30), quotas: r.Chance(30), drift: r.Chance(50),
+		takeoverPPM: chaos.Pick[int64](r, 0, 0, 0, 500_000, 1_000_000),
+	}
+	if r.IntN(100) == 0 {
+		p.timing = usual()
+	}
+	if p.auto && p.policy != witness {
+		p.keepsFlags, p.oneSeed, p.service = r.Chance(50), r.Chance(30), r.Chance(40)
+	}
+	if p.policy == refuse && r.Chance(40) {
+		p.released, p.fresh = true, false
+	}
+	// A tight allowance is spent during the run, so that a forgotten count shows as an excess.
+	tight := func(rate int64) int64 { return rate * (5 + r.Int64N(40)) }
+	p.amounts[api] = chaos.Pick(r, 0, 0, ample, tight(limit))
+	if p.named {
+		p.amounts[acme] = chaos.Pick(r, 0, ample, tight(limit/4), tight(limit/4))
+	}
+	return p
+}
+
+// settings is the part of the configuration file that the operator edits.
+type settings struct {
+	limit   int64
+	named   bool
+	amounts [budgets]int64
+}
+
+// document returns the content of a file with these settings.
+func (p *plan) document(s settings, names []string) *epoch.Document {
+	rate := allocator.Rate(s.limit) * allocator.Unit
+	class := allocator.ClassSpec{Name: "all", Reservation: rate, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole}
+	b := epoch.Budget{Name: "api", Unit: "/s", Burst: time.Second, Spec: allocator.Spec{Budget: rate, Classes: []allocator.ClassSpec{class}}}
+	d := &epoch.Document{Cluster: "mixed"}
+	for _, name := range names {
+		d.Nodes, b.Spec.Weights = append(d.Nodes, epoch.Node{Name: name, Weight: 1}), append(b.Spec.Weights, 1)
+	}
+	if p.auto {
+		d.Auto = &epoch.Auto{MaxNodes: 100, JoinsPerSecond: 8, RemoveAfter: p.removeAfter}
+	}
+	if p.takeoverPPM > 0 {
+		b.TakeoverPPM = &p.takeoverPPM
+	}
+	if d.Budgets = append(d.Budgets, b); s.named {
+		d.Budgets[api].Tenants = []epoch.Tenants{{Class: "all", Keys: 16, Fair: &epoch.Fair{}}}
+		d.Budgets = append(d.Budgets, b.ForTenant(epoch.TenantOf{Name: "acme", Classes: []string{"all"}}, rate/4))
+	}
+	for i := range d.Budgets {
+		if s.amounts[i] > 0 {
+			d.Budgets[i].Allowances = []epoch.Allowance{{Amount: s.amounts[i], Per: calendar.Month}}
+		}
+	}
+	return d
+}
+
+// String describes the plan in one line.
+func (p *plan) String() string {
+	words := []string{fmt.Sprintf("%d nodes", p.nodes), list.String(), p.policy.String(), p.disks.String(), fmt.Sprintf("tick %v, term %v", p.tick, p.term)}
+	if p.auto {
+		words[1] = auto.String()
+	}
+	add := func(on bool, format string, args ...any) {
+		if on {
+			words = append(words, fmt.Sprintf(format, args...))
+		}
+	}
+	add(p.fresh, "a first start")
+	add(p.keepsFlags, "the founder keeps its flags")
+	add(p.oneSeed, "the founder is the only seed")
+	add(p.service && !p.oneSeed, "the seed is a service")
+	add(p.released, "mixed versions")
+	add(p.takeoverPPM > 0, "takeover %d%%", p.takeoverPPM/10_000)
+	add(p.named, "a named limit")
+	add(p.amounts != [budgets]int64{}, "allowances %v", p.amounts)
+	add(p.quotas, "quotas")
+	add(p.drift, "drift")
+	return strings.Join(words, ", ")
+}

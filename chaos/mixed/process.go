@@ -1,0 +1,298 @@
+package mixed
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/allowance"
+	"github.com/subak-io/subak/internal/core/member"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/lineage"
+)
+
+// machine is what outlasts a process: its name, its clock, its disk and its proxy.
+type machine struct {
+	*engine.Host
+	w       *world
+	process *process // nil while none runs
+
+	counts   *allowance.Stored // on the disk, beside Host.Disk
+	saved    memory            // what counts must cover
+	diskLost bool              // and no process has served since
+	released bool              // the released version is installed
+	proxy    proxy
+	cores    uint64 // begun so far
+}
+
+// process stands in for package node. Host.Up says that it has a core, and so an epoch.
+type process struct {
+	*machine
+	serial int
+	born   int64
+	flags
+	agent    *lineage.Agent // nil in the released version
+	logged   lineage.Status
+	document *epoch.Document // its file
+
+	links  []link // to the processes that were started before, by serial
+	callAt int64
+	calls  int
+	knew   set64 // the machines on which it has met a process
+
+	lineage  *tally // nil while it has no epoch
+	foundAt  int64  // since when it knows a peer with an epoch; 0 for not now
+	yielded  bool   // it gave up a lineage, and has not served since
+	stopping *departure
+
+	shares  [budgets]allocator.Rate // after the last turn
+	memory  memory
+	traffic traffic
+}
+
+// flags is how a process was started.
+type flags struct {
+	bootstrap bool
+	existing  bool // in a cluster that was there before the run
+	repeats   bool // as part of a repeated first start
+}
+
+// start begins a process, under the epoch on the disk if there is one.
+func (m *machine) start(f flags) *process {
+	w := m.w
+	p := &process{machine: m, serial: w.started, born: w.Now, flags: f, links: make([]link, w.started), callAt: w.Now, memory: m.saved}
+	for i := range p.links {
+		p.links[i].clearFrom = w.Now
+	}
+	for _, q := range w.running {
+		p.link(q).lost = q.knew>>m.ID&1 == 1
+	}
+	w.started++
+	m.process, w.running = p, append(w.running, p)
+	m.Outbox, m.Intercept = p, p.intercept
+	w.logf("%s starts: disk %v, memory %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
+	p.open()
+	return p
+}
+
+// begin gives the process a core.
+func (p *process) begin(s lineage.Start) {
+	w := p.w
+	p.lineage, p.proxy.profile = w.lineageOf(s.Record), nil
+	p.cores++
+	p.Configure = func(c *core.Config) {
+		c.Stored, c.LargestCost, c.Usage.Inherited = s.Stored, map[string]int64{"api": cost}, s.Inherited
+		c.Inc = must(c.NewLife(max(s.Above, c.Inc)))
+		c.Installed = func([]*core.Budget) { p.lineage.know(p.Core.Epoch(), p.Core.Document()) }
+		if w.plan.quotas {
+			c.CarvedBefore = w.quotaLasts()
+		}
+		if p.Durable {
+			c.Usage.Stored, c.Usage.Save = p.counts, p.saveCounts
+		}
+	}
+	p.Begin(s.Directory, s.Record.Epoch, s.Record.Doc, s.Bootstrap)
+}
+
+var errDiskFull = errors.New("disk full")
+
+func (p *process) saveCounts(s allowance.Stored) error {
+	if p.DiskFull {
+		p.w.effect.add(fullDisk, true)
+		return errDiskFull
+	}
+	p.counts = &s
+	return nil
+}
+
+// step is one round of the shell.
+func (p *process) step() {
+	p.call()
+	if p.lineage == nil {
+		p.join()
+	}
+	if p.agent != nil {
+		p.turnAgent()
+	}
+	if p.stopping != nil {
+		p.depart()
+	} else {
+		p.serve()
+	}
+}
+
+// join asks a peer for the epoch in force. A released process waits while its peers are of
+// several lineages.
+func (p *process) join() {
+	var asked []*process
+	for q := range p.peers {
+		if q.lineage != nil && (p.agent == nil || p.agent.Accepts(p.Reading(), q.lineage.root)) {
+			asked = append(asked, q)
+		}
+	}
+	if len(asked) == 0 || slices.ContainsFunc(asked, func(q *process) bool { return q.lineage != asked[0].lineage }) {
+		p.foundAt = 0
+		return
+	}
+	if p.foundAt == 0 { // the answer takes a beat
+		p.foundAt = p.w.Now
+		return
+	}
+	q := asked[p.Rand.IntN(len(asked))]
+	if !p.w.reaches(p, q) || p.Rand.Int64N(1_000_000) < p.w.Net.Loss {
+		return
+	}
+	e, dir := q.Core.EpochForJoiner(), ledger.NewDirectory()
+	switch r := must(epoch.Decode(e.ID, e.Body, dir)); {
+	case r.Canary != "":
+	case p.agent == nil:
+		p.begin(lineage.Start{Record: r, Directory: dir})
+	default:
+		if err := p.agent.Join(p.Reading(), r, dir); err != nil {
+			p.w.Fail("join", "%s: %v", p.Name, err)
+		}
+	}
+}
+
+// must is for errors that only a fault of the campaign itself can cause.
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// tries reports whether the process is the canary of a trial.
+func (p *process) tries() bool {
+	return p.Up && p.Core.Active() != p.Core.Epoch().ID && p.Core.Progress(p.Reading()).Canary == p.Name
+}
+
+// command runs f on the core, as the loop does for an operator.
+func (p *process) command(f func(now int64)) {
+	f(p.Reading())
+	p.Turn(p.Reading(), true)
+}
+
+// departure is the state of a planned stop.
+type departure struct {
+	from   int64
+	freeAt int64  // when the roster no longer needed the process; 0 for not yet
+	then   func() // may be nil
+}
+
+// countsMax is how long a process that has left the roster waits for the handover of its counts.
+const countsMax = 5 // ticks
+
+// stop ends the process as SIGTERM does, and then calls then.
+func (p *process) stop(then func()) {
+	if p.stopping != nil {
+		return
+	}
+	p.w.logf("%s is told to stop", p.Name)
+	p.stopping, p.traffic.readyFrom = &departure{from: p.w.Now, then: then}, 0
+}
+
+// depart ends the process once its peers no longer need it, or when its patience is over.
+func (p *process) depart() {
+	if p.Up {
+		if p.needed() {
+			return
+		}
+		p.Core.Retire(p.Reading())
+		p.Core.CloseUsage(p.Reading())
+		if p.agent != nil {
+			p.saveLast()
+		}
+	}
+	p.w.logf("%s has stopped", p.Name)
+	p.end()
+}
+
+// needed takes the steps of a planned stop that are due, and reports whether any is left.
+func (p *process) needed() bool {
+	w, d, now := p.w, p.stopping, p.Reading()
+	t, waited := w.plan.timing, time.Duration(w.Now-d.from)
+	if p.Core.Obstacle(now) != core.Leaving {
+		p.command(func(now int64) { p.Core.Leave(now, p.WallMillis()) })
+	}
+	if waited < t.term+1500*time.Millisecond && p.Core.HandingOver(now) {
+		return true
+	}
+	stage := p.Core.Withdraw(now)
+	if stage == member.Needed && waited < t.removeAfter+5*t.term {
+		return true
+	}
+	if d.freeAt == 0 {
+		d.freeAt = w.Now
+	}
+	if p.released || w.plan.amounts == [budgets]int64{} {
+		return false
+	}
+	since := time.Duration(w.Now - d.freeAt)
+	if stage == member.Last && since < 2*countsMax*t.tick {
+		removed := p.Core.Membership(now).Removed
+		return slices.ContainsFunc(slices.Collect(p.peers), func(q *process) bool { return slices.Contains(removed, q.Name) })
+	}
+	return since < countsMax*t.tick && !p.Core.CountsHandedOver()
+}
+
+// crash ends the process at once.
+func (p *process) crash() {
+	p.w.logf("%s crashes", p.Name)
+	w := p.w
+	w.crashedAt, w.silent = w.Now, append(w.silent, p)
+	w.after(time.Duration(deadAfter), func() { w.silent = w.silent[1:] })
+	p.end()
+}
+
+func (p *process) end() {
+	w := p.w
+	w.running, p.process = slices.DeleteFunc(w.running, func(q *process) bool { return q == p }), nil
+	p.Kill()
+	if p.stopping != nil && p.stopping.then != nil {
+		w.after(0, p.stopping.then)
+	}
+}
+
+func (m *machine) loseDisk() {
+	if m.Disk != nil {
+		m.w.logf("%s loses its disk", m.Name)
+		m.emptyDisk()
+		m.diskLost = true
+	}
+}
+
+func (m *machine) emptyDisk() { m.Disk, m.counts, m.saved = nil, nil, memory{} }
+
+// ready is what /readyz says.
+func (p *process) ready() bool {
+	return p.Up && p.Core.Obstacle(p.Reading()) == core.NoObstacle && !p.Core.CountsMissing(p.Reading()) && p.Core.CountsDisk() != allowance.Blocking
+}
+
+// effects returns the features that are in effect at this process.
+func (p *process) effects() (e set) {
+	e.add(lostDisk, p.diskLost)
+	e.add(merge, p.yielded)
+	e.add(stop, p.stopping != nil)
+	e.add(pause, p.Paused > 0)
+	e.add(keptFlags, p.lineage == nil && p.bootstrap && p.w.plan.keepsFlags && len(p.w.lineages) > 0)
+	if p.lineage == nil {
+		return e
+	}
+	e.add(canary, p.tries())
+	e.add(takeover, p.w.plan.takeoverPPM > 0 && p.Ledger.Parts(p.Reading(), api).Taken > 0)
+	if p.w.plan.policy == refuse {
+		roster, near := p.Core.Document().Nodes, 0
+		for _, q := range p.w.running {
+			if q.lineage == p.lineage && p.w.reaches(p, q) && lists(p.Core.Document(), q.Name) {
+				near++
+			}
+		}
+		e.add(refuse, 2*near <= len(roster))
+	}
+	return e | p.lineage.origin
+}

@@ -1,0 +1,153 @@
+package mixed
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// checkReadiness checks that a process does not count as serving for long while it admits nothing.
+func (p *process) checkReadiness() {
+	w, t := p.w, &p.traffic
+	if !p.ready() {
+		t.readyFrom = 0
+		return
+	}
+	if t.readyFrom == 0 {
+		t.readyFrom = w.Now
+		w.logf("%s is ready", p.Name)
+	}
+	p.diskLost, p.yielded, p.lineage.served = false, false, true
+	if idle := time.Duration(w.Now - max(t.readyFrom, t.admittedAt[api])); idle > w.plan.removeAfter+w.plan.term && !p.spent(api) {
+		w.Fail("readiness", "%s is ready, but has admitted nothing for %v\n%s", p.Name, idle, w)
+	}
+}
+
+// spent reports whether the budget has an allowance that the run may have used up.
+func (p *process) spent(b int) bool {
+	a := p.Core.Budgets()[b].Doc.Allowances
+	return len(a) > 0 && min(a[0].Amount, p.w.plan.amounts[b]) < ample
+}
+
+// serves reports whether the replicas are one cluster, in which all are ready, admit requests, and
+// together enforce 95 % of each limit.
+func (w *world) serves() bool {
+	if len(w.running) != len(w.replicas) || !w.running[0].Up {
+		return false
+	}
+	t := w.running[0].lineage
+	for _, p := range w.running {
+		if p.lineage != t || p.stopping != nil || p.traffic.readyFrom == 0 || p.Core.Active() != t.greatest {
+			return false
+		}
+		for b := range p.Core.Budgets() {
+			if w.Now-p.traffic.admittedAt[b] > int64(w.plan.term) && !p.spent(b) && !p.spent(api) {
+				return false
+			}
+		}
+	}
+	for b, budget := range t.inForce().Budgets {
+		if w.enforced(t, b) < budget.Spec.Budget/100*95 {
+			return false
+		}
+	}
+	return true
+}
+
+// returnsWithin is how long service may take to return. The longest way is a removal that fails,
+// then a regroup, and then the joins.
+func (w *world) returnsWithin() time.Duration { return 3*w.plan.removeAfter + 12*w.plan.term }
+
+// heal ends all faults, and checks that service returns wherever it is promised.
+func (w *world) heal() {
+	w.endFaults()
+	from, lostFrom := w.Now, int64(0)
+	done := func() bool {
+		w.tend()
+		if w.plan.policy != refuse || !w.majorityLost() {
+			lostFrom = w.Now
+		}
+		// Readiness is judged for as long as it may take to go wrong.
+		return w.serves() || time.Duration(w.Now-max(lostFrom, from)) > w.plan.removeAfter+2*w.plan.term
+	}
+	if w.await(w.returnsWithin(), done); w.Violation == nil && !w.serves() && w.rescue() {
+		from = w.Now
+		w.await(w.returnsWithin(), func() bool { w.tend(); return w.serves() })
+	}
+	switch {
+	case w.Violation != nil:
+	case w.serves():
+		w.logf("service has returned after %v", time.Duration(w.Now-from))
+		w.seen[served] = 1
+	default:
+		w.Fail("service", "it has not returned %v after the last fault\n%s", time.Duration(w.Now-from), w)
+	}
+}
+
+// rescue does what the docs ask of an operator, and reports false if they ask nothing.
+func (w *world) rescue() bool {
+	switch {
+	case w.plan.policy == refuse && w.majorityLost():
+		w.seen[neededFirstStart] = 1
+		w.repeatFirstStart()
+	case w.forget():
+		w.seen[neededForget] = 1
+	default:
+		return false
+	}
+	return true
+}
+
+// majorityLost reports whether each lineage has a roster that may be in force, half of which has
+// ended or has no memory.
+func (w *world) majorityLost() bool {
+	for _, t := range w.lineages {
+		if slices.ContainsFunc(w.running, func(p *process) bool { return p.lineage == t }) && !w.halfLost(t) {
+			return false
+		}
+	}
+	return true
+}
+
+func (w *world) halfLost(t *tally) bool {
+	for id, e := range t.epochs {
+		left := 0
+		for _, p := range w.running {
+			if p.lineage == t && !p.Ledger.Standing().Recovering && lists(e.doc, p.Name) {
+				left++
+			}
+		}
+		if !id.Less(t.greatest) && 2*left <= len(e.doc.Nodes) {
+			return true
+		}
+	}
+	return false
+}
+
+func lists(d *epoch.Document, name string) bool {
+	return slices.ContainsFunc(d.Nodes, func(n epoch.Node) bool { return n.Name == name })
+}
+
+// String describes the running processes.
+func (w *world) String() string {
+	var b strings.Builder
+	for _, p := range w.running {
+		fmt.Fprintf(&b, "  %s: ", p.Name)
+		if p.Up {
+			fmt.Fprintf(&b, "%v, ready %v, share %d, epoch %v, active %v, nodes %v, %+v, %+v, allowances %+v", p.lineage, p.ready(), p.share(api)/allocator.Unit,
+				p.Core.Epoch().ID, p.Core.Active(), p.Core.Document().Nodes, p.Ledger.Standing(), p.Core.Membership(p.Reading()), p.Core.Allowances(p.Reading()))
+		} else {
+			b.WriteString("no epoch")
+		}
+		if p.agent != nil {
+			s := p.agent.Status(p.Reading())
+			fmt.Fprintf(&b, "; leader %q, obstacle %v, pledged %v, yielded %v, held %v, error %v", s.Leader, s.Obstacle, s.Pledged, s.Yielded, s.Held, s.Err)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String()
+}

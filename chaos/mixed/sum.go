@@ -1,0 +1,170 @@
+package mixed
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// tally is what the checks know of one lineage.
+type tally struct {
+	number int
+	root   uint64
+	origin set // how it was founded, if that is a feature
+	// rival says that it may run beside an earlier one: a group founded it by itself, or
+	// a founder that was wrongly told that there is no cluster.
+	rival  bool
+	served bool // some process was ready in it
+
+	epochs   map[ledger.EpochID]known
+	greatest ledger.EpochID // ever activated
+	count
+}
+
+// known is an epoch that some process has adopted.
+type known struct {
+	*ledger.Epoch
+	doc *epoch.Document
+}
+
+func (t *tally) String() string { return fmt.Sprintf("lineage %d", t.number) }
+
+func (w *world) lineageOf(r *epoch.Record) *tally {
+	for _, t := range w.lineages {
+		if t.root == r.Epoch.Root {
+			t.know(r.Epoch, r.Doc)
+			return t
+		}
+	}
+	t := &tally{number: len(w.lineages) + 1, root: r.Epoch.Root, epochs: map[ledger.EpochID]known{}}
+	t.know(r.Epoch, r.Doc)
+	t.activate(r.Epoch.ID)
+	w.lineages = append(w.lineages, t)
+	return t
+}
+
+func (t *tally) know(e *ledger.Epoch, doc *epoch.Document) {
+	if _, ok := t.epochs[e.ID]; !ok {
+		t.epochs[e.ID] = known{e, doc}
+	}
+}
+
+func (t *tally) activate(id ledger.EpochID) {
+	t.greatest = id
+	for b, budget := range t.inForce().Budgets {
+		if len(budget.Allowances) > 0 {
+			t.amount[b] = max(t.amount[b], budget.Allowances[0].Amount)
+		}
+	}
+}
+
+func (t *tally) inForce() *epoch.Document { return t.epochs[t.greatest].doc }
+
+// judge runs after each turn of a core. Between turns a share can only fall.
+func (w *world) judge(h *engine.Host) {
+	p := w.machines[h.ID].process
+	if p == nil || !p.Up {
+		return
+	}
+	if active := p.Core.Active(); p.lineage.greatest.Less(active) {
+		p.lineage.activate(active)
+		w.logf("%s activates epoch %v of %v: %v", p.Name, active, p.lineage, p.lineage.inForce().Nodes)
+		w.checkSum()
+	}
+	was := p.shares
+	p.shares = [budgets]allocator.Rate{p.share(api), p.share(acme)}
+	if p.shares == was {
+		return
+	}
+	w.Hash.Add(uint64(p.shares[api]+p.shares[acme])<<8 | uint64(p.ID))
+	if w.Log != nil {
+		p.Logf("enforces %d, and %d for the tenant", p.shares[api]/allocator.Unit, p.shares[acme]/allocator.Unit)
+	}
+	w.checkSum()
+}
+
+// share returns the rate of a budget that the process enforces itself.
+func (p *process) share(b int) allocator.Rate {
+	if !p.Up || b >= len(p.Core.Budgets()) {
+		return 0
+	}
+	return p.Core.Budgets()[b].Limiter.Share(p.Reading(), nil)
+}
+
+// enforced returns the rate of a budget that the processes and proxies of a lineage may admit.
+func (w *world) enforced(t *tally, b int) (sum allocator.Rate) {
+	for _, p := range w.running {
+		if p.lineage == t {
+			sum += p.share(b)
+		}
+	}
+	if b == api && w.plan.quotas {
+		for _, m := range w.machines {
+			sum += m.quota(t)
+		}
+	}
+	return sum
+}
+
+// checkSum checks each lineage against its limits, and all together against the greatest of
+// those limits. Only a rival may add a limit of its own.
+func (w *world) checkSum() {
+	for b := range budgets {
+		var total, greatest allocator.Rate
+		for _, t := range w.lineages {
+			inForce := t.inForce().Budgets
+			if b >= len(inForce) {
+				continue
+			}
+			sum, most := w.enforced(t, b), inForce[b].Spec.Budget
+			if sum == 0 {
+				continue
+			}
+			if w.peak = max(w.peak, int64(sum*1_000_000/most)); sum > most {
+				w.Fail("sum", "%v enforces %d of %s, whose limit is %d", t, sum, inForce[b].Name, most)
+			}
+			if t.rival && total > 0 {
+				w.seen[rivalsRan] = 1
+				continue
+			}
+			if total, greatest = total+sum, max(greatest, most); total > greatest {
+				w.peak = max(w.peak, int64(total*1_000_000/greatest))
+				w.Fail("sum", "%v and an earlier one enforce %d of %s together, whose limit is %d", t, total, inForce[b].Name, greatest)
+			}
+		}
+	}
+}
+
+// meetWithin is how long two processes of different lineages may both enforce on a faultless
+// network. Gossip takes up to 10 s to call a seed, and the lineages then compare their ranks.
+func (w *world) meetWithin() int64 { return int64(10*time.Second + 2*w.plan.term) }
+
+// checkLineages checks that rivals run only while they are cut off from each other.
+func (w *world) checkLineages() {
+	for i, p := range w.running {
+		for _, q := range w.running[:i] {
+			if p.lineage == q.lineage || p.released || q.released || p.share(api) == 0 || q.share(api) == 0 {
+				continue
+			}
+			if from := w.inTouchFrom(p, q); w.Now-from > w.meetWithin() {
+				w.Fail("one cluster", "%s of %v and %s of %v both enforce, and could have met since %v", p.Name, p.lineage, q.Name, q.lineage, time.Duration(from))
+			}
+		}
+	}
+}
+
+// inTouchFrom returns since when gossip could have brought two processes together.
+func (w *world) inTouchFrom(p, q *process) int64 {
+	from, seed := p.link(q).clearFrom, w.founder.process
+	switch {
+	case !w.plan.oneSeed || seed == p || seed == q:
+		return from
+	case seed == nil || seed.stopping != nil:
+		return w.Now
+	}
+	return max(from, p.link(seed).clearFrom, q.link(seed).clearFrom)
+}

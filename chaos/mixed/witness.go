@@ -1,0 +1,127 @@
+package mixed
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/subak-io/subak/internal/lineage"
+)
+
+// store stands in for the API server of Kubernetes.
+type store struct {
+	record  []byte
+	version int
+	memory  memory // what the record must cover
+
+	down bool
+	slow time.Duration // a request takes up to this much longer, each way
+}
+
+var (
+	errUnreachable = errors.New("the API server does not answer")
+	errChanged     = errors.New("the record has changed")
+)
+
+// pods returns the machines on which a process may run. A crash is noticed late.
+func (w *world) pods() (names []string) {
+	for _, p := range slices.Concat(w.running, w.silent) {
+		if !slices.Contains(names, p.Name) {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// reachesStore reports whether the API server answers. It is on the unmarked side of a partition.
+func (p *process) reachesStore() bool {
+	w := p.w
+	return !w.store.down && (w.faults.side>>p.ID&1 == 0 || !w.faults.hidesStore)
+}
+
+// trip runs do after the time that a request or its answer takes.
+func (p *process) trip(do func()) {
+	p.w.after(time.Duration(delay+p.Rand.Int64N(int64(p.w.store.slow)+1)), do)
+}
+
+// answer gives the agent an answer as soon as the process can take it.
+func (p *process) answer(give func(now int64)) {
+	p.trip(func() {
+		switch {
+		case p.process != p:
+		case p.Paused > 0:
+			p.w.after(time.Duration(beat), func() { p.answer(give) })
+		default:
+			give(p.Reading())
+		}
+	})
+}
+
+func (s shell) Look(pods bool) {
+	p, w := s.p, s.p.w
+	p.trip(func() {
+		sight := lineage.Sight{Version: strconv.Itoa(w.store.version), Record: w.store.record}
+		p.trip(func() {
+			var err error
+			if !p.reachesStore() {
+				sight, err = lineage.Sight{}, errUnreachable
+			} else if pods {
+				sight.Pods = w.pods()
+			}
+			p.answer(func(now int64) { p.agent.Looked(now, sight, err) })
+		})
+	})
+}
+
+// Swap may take effect although its process has ended, or its answer is an error.
+func (s shell) Swap(version string, record []byte) {
+	p, w := s.p, s.p.w
+	covers := w.store.memory // a founding record keeps the counts that it replaces
+	if p.Up {
+		covers = p.sentMemory()
+	}
+	p.trip(func() {
+		err := errUnreachable
+		if p.reachesStore() {
+			err = w.store.swap(version, record, covers)
+		}
+		p.trip(func() {
+			if !p.reachesStore() {
+				err = errUnreachable
+			}
+			p.answer(func(now int64) { p.agent.Swapped(now, err) })
+		})
+	})
+}
+
+// sentMemory is what a record covers that the agent made before its last look.
+func (p *process) sentMemory() memory {
+	if p.w.store.slow > 0 || p.w.Now-p.w.disturbedAt < 2*p.w.lag() {
+		return memory{}
+	}
+	return p.memory
+}
+
+func (s *store) swap(version string, record []byte, covers memory) error {
+	if version != strconv.Itoa(s.version) {
+		return errChanged
+	}
+	if !slices.Equal(record, s.record) {
+		s.record, s.memory = record, covers
+		s.version++
+	}
+	return nil
+}
+
+// saveLast saves the record after the last request.
+func (p *process) saveLast() {
+	w := p.w
+	if record := p.agent.Record(p.Reading()); record != nil && p.reachesStore() {
+		covers := p.memory
+		if p.memory.lineage == p.lineage && p.stopping.from-w.disturbedAt > w.lag() && len(w.running) == 1 {
+			covers.spent = p.lineage.spent // a clean scale to zero loses nothing
+		}
+		_ = w.store.swap(strconv.Itoa(w.store.version), record, covers) // the version is the present one
+	}
+}
