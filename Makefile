@@ -110,6 +110,13 @@ sim-takeover: bin/sim ## both campaigns with takeover and planned stops: SEEDS=n
 	@bin/sim --takeover --seeds $(SEEDS)
 	@bin/sim --takeover --adversary timed --faults 12 --seeds $(TIMEDSEEDS)
 
+.PHONY: sim-mixed sim-mixed-smoke
+sim-mixed: bin/sim ## the campaign in which features meet: SEEDS=n runs from the seed FIRST
+	@bin/sim --adversary mixed --first $(or $(FIRST),1) --seeds $(SEEDS)
+
+sim-mixed-smoke: bin/sim ## a slice of it, as in CI
+	@bin/sim --adversary mixed --seeds 3000 --time 60s
+
 sim-smoke: bin/sim ## a slice of both campaigns, as in CI
 	@bin/sim --seeds 100000 --time 75s
 	@bin/sim --adversary timed --seeds 140 --time 150s
@@ -206,7 +213,7 @@ fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
 CI_STEPS = setup build lint test-plain race api-check upgrade-test install-test package-test chart-test scale-smoke \
-    recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke sim-takeover-smoke mutants \
+    recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke sim-mixed-smoke sim-takeover-smoke mutants \
     evaluation-check demo-short demo-changes testbed-ci docker bench-once
 
 ci: ## what CI runs, with the time of each step

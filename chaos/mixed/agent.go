@@ -125,10 +125,16 @@ func (p *process) founded(t *tally) {
 	case t.number > 1:
 		t.origin.add(keptFlags, true)
 	}
-	t.rival = w.plan.policy != witness && !slices.ContainsFunc(w.running, func(q *process) bool {
-		return q != p && q.share(api) > 0 && w.inTouchFrom(p, q) <= since
-	})
-	w.logf("%s founds %v: by a group %v, cut off from all that enforce %v, must count %v as spent", p.Name, t, byGroup, t.rival, t.spent)
+	t.rival = w.plan.auto && w.plan.policy != witness
+	for _, q := range w.running {
+		if q != p && q.share(api) > 0 && (!t.rival || w.inTouchFrom(p, q) <= since) {
+			w.Fail("one cluster", "%s founds %v, while %s enforces in %v", p.Name, t, q.Name, q.lineage)
+		}
+	}
+	if w.plan.policy == witness && !p.swapped {
+		w.Fail("witness", "%s founds %v, which the witness has not recorded", p.Name, t)
+	}
+	w.logf("%s founds %v: by a group %v, must count %v as spent", p.Name, t, byGroup, t.spent)
 }
 
 // Greet carries a greeting as the engine carries rows, but also to a process without a core.
@@ -136,6 +142,9 @@ func (s shell) Greet(peer string, packet []byte) {
 	p, w := s.p, s.p.w
 	for q := range p.peers {
 		if q.Name != peer || q.agent == nil || w.faults.cut(p.ID, q.ID) || p.Rand.Int64N(1_000_000) < w.Net.Loss {
+			continue
+		}
+		if lost := w.faults.losesGreeting; lost != nil && lost(q.machine, packet) {
 			continue
 		}
 		took := delay

@@ -107,7 +107,7 @@ func (w *world) forgive(t *tally) {
 func (p *process) groupMemory() [budgets]int64 {
 	known := greater(p.memory.spent, p.w.store.memory.spent)
 	for q := range p.peers {
-		if q.agent != nil && q.agent.Status(q.Reading()).Pledged && p.w.Now-p.link(q).clearFrom > p.w.meetWithin() {
+		if q.agent != nil && q.agent.Status(q.Reading()).Pledged && p.w.Now-p.link(q).clearFrom > 2*p.w.lag() {
 			known = greater(known, q.memory.spent)
 		}
 	}

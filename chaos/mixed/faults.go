@@ -103,8 +103,10 @@ func (w *world) lose() {
 	w.Net.Loss, w.Net.Late = chaos.Pick[int64](&w.rand, 100_000, 400_000, 700_000), chaos.Pick(&w.rand, 0, int64(2*w.plan.term))
 	w.logf("%d %% of the packets are lost, and some are %v late", w.Net.Loss/10_000, time.Duration(w.Net.Late))
 	w.later(func() {
-		w.logf("the loss ends")
-		w.Net.Loss, w.Net.Late = 0, 0
+		w.later(func() {
+			w.logf("the loss ends")
+			w.Net.Loss, w.Net.Late = 0, 0
+		})
 	})
 }
 
@@ -187,7 +189,7 @@ func (w *world) loseMachines() {
 func (w *world) endFaults() {
 	w.logf("all faults end")
 	w.healing, w.deploy, w.faults = true, nil, faults{}
-	w.Net.Loss, w.Net.Late, w.store.down, w.store.slow = 0, 0, false, 0
+	w.Net.Loss, w.Net.Late, w.store.down, w.store.contended, w.store.slow = 0, 0, false, false, 0
 	for _, m := range w.machines {
 		m.DiskFull = false
 	}

@@ -70,6 +70,9 @@ func canMeet(a, b feature) bool {
 		// Only nodes: auto has a founder, and a witness takes the founder's place.
 		{list, keptFlags},
 		{witness, keptFlags},
+		// Neither a list nor a witness lets two lineages run.
+		{list, merge},
+		{witness, merge},
 		// A first start is repeated only where no group can found a lineage.
 		{refounded, regroup, witness},
 		// The released version refuses a file with without_majority.

@@ -30,9 +30,10 @@ type link struct {
 
 // faults is the state of the network.
 type faults struct {
-	side       set64 // the machines on one side of a partition
-	hidesStore bool  // and they cannot reach the witness
-	deaf       *machine
+	losesGreeting func(to *machine, packet []byte) bool // may be nil
+	side          set64                                 // the machines on one side of a partition
+	hidesStore    bool                                  // and they cannot reach the witness
+	deaf          *machine
 }
 
 // set64 is a set of machines, by ID.

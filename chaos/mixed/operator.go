@@ -142,3 +142,19 @@ func (w *world) forget() (asked bool) {
 	}
 	return false
 }
+
+// upgradeRivals upgrades the released processes, if one of them meets another lineage.
+func (w *world) upgradeRivals() bool {
+	if !slices.ContainsFunc(w.running, func(p *process) bool {
+		return p.released && p.Up && slices.ContainsFunc(w.running, func(q *process) bool { return q.Up && q.lineage != p.lineage })
+	}) {
+		return false
+	}
+	for _, p := range slices.Clone(w.running) {
+		if p.released {
+			p.end()
+			p.released = false
+		}
+	}
+	return true
+}

@@ -32,8 +32,9 @@ type machine struct {
 // process stands in for package node. Host.Up says that it has a core, and so an epoch.
 type process struct {
 	*machine
-	serial int
-	born   int64
+	swapped bool // its last swap at the witness took effect
+	serial  int
+	born    int64
 	flags
 	agent    *lineage.Agent // nil in the released version
 	logged   lineage.Status
@@ -270,7 +271,7 @@ func (m *machine) emptyDisk() { m.Disk, m.counts, m.saved = nil, nil, memory{} }
 
 // ready is what /readyz says.
 func (p *process) ready() bool {
-	return p.Up && p.Core.Obstacle(p.Reading()) == core.NoObstacle && !p.Core.CountsMissing(p.Reading()) && p.Core.CountsDisk() != allowance.Blocking
+	return p.Up && p.Core.Obstacle(p.Reading()) == core.NoObstacle
 }
 
 // effects returns the features that are in effect at this process.

@@ -27,6 +27,7 @@ const (
 	excessByProxy
 	neededFirstStart
 	neededForget
+	neededUpgrade
 	counters
 )
 
@@ -40,6 +41,7 @@ func (Runner) Counters() []chaos.Counter {
 		excessByLostMemory: {Name: "excused: an allowance was exceeded by counts that no survivor knew"},
 		excessByProxy:      {Name: "excused: an allowance was exceeded by a proxy's quota"},
 		neededFirstStart:   {Name: "excused: refuse lost its majority, and the operator repeated the first start", Must: true},
+		neededUpgrade:      {Name: "excused: released nodes cannot merge, and the operator upgraded them"},
 		neededForget:       {Name: "excused: the status asked for subak forget"},
 	}
 	for a, b := range pairs {

@@ -74,7 +74,8 @@ func (w *world) heal() {
 		// Readiness is judged for as long as it may take to go wrong.
 		return w.serves() || time.Duration(w.Now-max(lostFrom, from)) > w.plan.removeAfter+2*w.plan.term
 	}
-	if w.await(w.returnsWithin(), done); w.Violation == nil && !w.serves() && w.rescue() {
+	w.await(w.returnsWithin(), done)
+	for tries := 0; tries < 2 && w.Violation == nil && !w.serves() && w.rescue(); tries++ {
 		from = w.Now
 		w.await(w.returnsWithin(), func() bool { w.tend(); return w.serves() })
 	}
@@ -94,6 +95,8 @@ func (w *world) rescue() bool {
 	case w.plan.policy == refuse && w.majorityLost():
 		w.seen[neededFirstStart] = 1
 		w.repeatFirstStart()
+	case w.upgradeRivals():
+		w.seen[neededUpgrade] = 1
 	case w.forget():
 		w.seen[neededForget] = 1
 	default:

@@ -15,8 +15,9 @@ type store struct {
 	version int
 	memory  memory // what the record must cover
 
-	down bool
-	slow time.Duration // a request takes up to this much longer, each way
+	down      bool
+	contended bool          // every swap loses against another writer
+	slow      time.Duration // a request takes up to this much longer, each way
 }
 
 var (
@@ -86,6 +87,7 @@ func (s shell) Swap(version string, record []byte) {
 		if p.reachesStore() {
 			err = w.store.swap(version, record, covers)
 		}
+		p.swapped = err == nil
 		p.trip(func() {
 			if !p.reachesStore() {
 				err = errUnreachable
@@ -104,7 +106,7 @@ func (p *process) sentMemory() memory {
 }
 
 func (s *store) swap(version string, record []byte, covers memory) error {
-	if version != strconv.Itoa(s.version) {
+	if s.contended || version != strconv.Itoa(s.version) {
 		return errChanged
 	}
 	if !slices.Equal(record, s.record) {

@@ -31,15 +31,17 @@ func newBuilder(dir string) (*builder, error) {
 }
 
 // simulator builds one simulator that contains all mutants, and returns its path. It
-// builds the tests of chaos/churn in the same way.
+// builds the tests of chaos/churn and chaos/mixed in the same way.
 func (b *builder) simulator(ctx context.Context) (string, error) {
 	overlay, err := b.overlay()
 	if err != nil {
 		return "", err
 	}
 	flags := []string{"-ldflags=-s -w", "-overlay", overlay}
-	if err := b.buildChurnTests(ctx, flags); err != nil {
-		return "", err
+	for _, kind := range []string{churn, mixed} {
+		if err := b.buildChurnTests(ctx, kind, flags); err != nil {
+			return "", err
+		}
 	}
 	bin := filepath.Join(b.dir, "sim")
 	return bin, child.Build(ctx, b.root, "./chaos/sim", bin, flags...)

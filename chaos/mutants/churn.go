@@ -13,17 +13,17 @@ import (
 )
 
 // The simulator has listed rosters only. The rules of automatic membership meet the same
-// checkers in the tests of chaos/churn.
+// checkers in the tests of chaos/churn, and those of lineages in the tests of chaos/mixed.
 
 var churnObjection = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
 
-func (b *builder) churnTests() string { return filepath.Join(b.dir, "churn.test") }
+func (b *builder) churnTests(kind string) string { return filepath.Join(b.dir, kind+".test") }
 
-func (b *builder) buildChurnTests(ctx context.Context, flags []string) error {
-	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./chaos/churn", "-c", "-trimpath", "-vet=off", "-o", b.churnTests()}, flags...)...)
+func (b *builder) buildChurnTests(ctx context.Context, kind string, flags []string) error {
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./chaos/" + kind, "-c", "-trimpath", "-vet=off", "-o", b.churnTests(kind)}, flags...)...)
 	cmd.Dir, cmd.Env = b.root, append(cmd.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the tests of chaos/churn: %w\n%s", err, out)
+		return fmt.Errorf("build the tests of chaos/%s: %w\n%s", kind, err, out)
 	}
 	return nil
 }

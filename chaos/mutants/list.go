@@ -9,7 +9,7 @@ func Mutants() []Mutant {
 		return Adversary{Kind: schedule, Mode: mode, Profile: profile, Seeds: seeds, Takeover: true}
 	}
 	wholeNodes := Adversary{Kind: timed, Mode: "plain", Faults: 40, Seeds: 40}
-	stories := Adversary{Kind: churn}
+	stories, lineages := Adversary{Kind: churn}, Adversary{Kind: mixed}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
@@ -94,5 +94,16 @@ func Mutants() []Mutant {
 		{"silence-majority/half", "half of the roster declares a life dead", stories},
 		{"every-roster", "the old roster alone declares a life dead", stories},
 		{"every-roster/lease", "the new roster alone renews a lease", stories},
+		{"fresh-lineage", "every founding has the same nonce", lineages},
+		{"founder-looks", "a founder does not look for a cluster", lineages},
+		{"one-yields", "lineages that meet ignore each other", lineages},
+		{"stop-first", "a leader does not wait for pledges", lineages},
+		{"stop-first/runs-on", "a process pledges without stopping", lineages},
+		{"whole-list", "part of a list regroups", lineages},
+		{"counts-follow", "a process leaves its counts in its old lineage", lineages},
+		{"counts-follow/group", "a leader ignores its group's counts", lineages},
+		{"witness-all", "a group ignores the pods outside it", lineages},
+		{"witness-swap", "a leader ignores that its swap has failed", lineages},
+		{"witness-disk", "a process trusts the lineage on its disk", lineages},
 	}
 }
