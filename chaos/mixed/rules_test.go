@@ -3,6 +3,8 @@ package mixed
 import (
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/chaos/engine"
 )
 
 // chaos/mutants runs these tests with their rule switched off. A checker must then object;
@@ -126,6 +128,7 @@ func TestRuleCountsFollow_ASpentAllowanceStaysSpentAfterARegroup(t *testing.T) {
 		s := tell(t, 2, regroup, func(p *plan) { p.amounts[api] = 5 * limit })
 		s.Run(30 * time.Second)
 		s.replaceSecond(successor)
+		s.replicas[1].Intercept = func(p engine.Packet) bool { return p.From != nil } // so it learns no counts from rows
 		s.expect("the regroup", s.secondLineage)
 		s.cutOff(s.founder) // so that only the leader's counts matter
 		s.Run(2 * s.plan.term)
