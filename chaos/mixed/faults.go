@@ -198,3 +198,18 @@ func (w *world) endFaults() {
 		p.traffic.light = false
 	}
 }
+
+// makeRivals cuts the founder off until it has a lineage of its own, if the plan allows that. The
+// faults that follow then meet a merge, which they rarely would by chance.
+func (w *world) makeRivals() {
+	if !w.plan.keepsFlags {
+		return
+	}
+	known := len(w.lineages)
+	w.faults.side = 1 << w.founder.ID
+	w.founder.process.crash()
+	w.founder.loseDisk()
+	w.restart(w.founder)
+	w.await(w.plan.removeAfter, func() bool { return len(w.lineages) > known })
+	w.mend()
+}

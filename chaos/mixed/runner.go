@@ -71,6 +71,9 @@ func play(seed uint64, faults int, log func(string)) *world {
 	if w.rand.Chance(80) { // otherwise the faults hit the start
 		w.await(w.returnsWithin(), w.serves)
 	}
+	if seed%4 == 3 {
+		w.makeRivals()
+	}
 	for range faults {
 		if w.Violation == nil {
 			w.disturb()
