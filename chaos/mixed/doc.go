@@ -10,7 +10,7 @@
 //	sum.go, allowance.go, service.go          the checks
 //
 // The released version's code cannot run here. A released process is today's core without an
-// agent, greetings or parcels.
+// agent, so it neither greets, yields nor regroups.
 //
 // Times are ns of true time. A world belongs to one goroutine, and a seed always gives the same run.
 package mixed

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos/engine"
-	"github.com/subak-io/subak/gossip/wire"
 )
 
 // This file stands in for package gossip. A process sends only to peers that it has met. It
@@ -151,13 +149,4 @@ func (p *process) SendTo(name string, packet []byte) error {
 func (p *process) Save(s ledger.Stored) error {
 	p.w.effect.add(fullDisk, p.DiskFull)
 	return p.Host.Save(s)
-}
-
-// intercept drops the parcels that a released process would skip, or would not have sent.
-func (p *process) intercept(packet engine.Packet) bool {
-	if packet.From == nil || !p.released && !p.w.machines[packet.From.ID].released {
-		return false
-	}
-	head, err := wire.Peek(packet.Data)
-	return err == nil && head.Kind == wire.KindParcel
 }

@@ -32,9 +32,10 @@ type machine struct {
 // process stands in for package node. Host.Up says that it has a core, and so an epoch.
 type process struct {
 	*machine
-	swapped bool // its last swap at the witness took effect
-	serial  int
-	born    int64
+	swapped   bool // its last swap at the witness took effect
+	doorsOpen bool // the agent has seen the core from the disk, so requests can come
+	serial    int
+	born      int64
 	flags
 	agent    *lineage.Agent // nil in the released version
 	logged   lineage.Status
@@ -74,9 +75,11 @@ func (m *machine) start(f flags) *process {
 	}
 	w.started++
 	m.process, w.running = p, append(w.running, p)
-	m.Outbox, m.Intercept = p, p.intercept
+	m.Outbox = p
 	w.logf("%s starts: disk %v, memory %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
 	p.open()
+	p.doorsOpen = true
+	w.judge(m.Host)
 	return p
 }
 

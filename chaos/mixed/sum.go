@@ -89,7 +89,7 @@ func (w *world) judge(h *engine.Host) {
 
 // share returns the rate of a budget that the process enforces itself.
 func (p *process) share(b int) allocator.Rate {
-	if !p.Up || b >= len(p.Core.Budgets()) {
+	if !p.Up || !p.doorsOpen || b >= len(p.Core.Budgets()) {
 		return 0
 	}
 	return p.Core.Budgets()[b].Limiter.Share(p.Reading(), nil)
@@ -143,11 +143,12 @@ func (w *world) checkSum() {
 // network. Gossip takes up to 10 s to call a seed, and the lineages then compare their ranks.
 func (w *world) meetWithin() int64 { return int64(10*time.Second + 2*w.plan.term) }
 
-// checkLineages checks that rivals run only while they are cut off from each other.
+// checkLineages checks that rivals run only while they are cut off from each other. A released
+// process cannot yield, and a stopping one has closed its doors.
 func (w *world) checkLineages() {
 	for i, p := range w.running {
 		for _, q := range w.running[:i] {
-			if p.lineage == q.lineage || p.released || q.released || p.share(api) == 0 || q.share(api) == 0 {
+			if p.lineage == q.lineage || p.released || q.released || p.stopping != nil || q.stopping != nil || p.share(api) == 0 || q.share(api) == 0 {
 				continue
 			}
 			if from := w.inTouchFrom(p, q); w.Now-from > w.meetWithin() {
