@@ -28,6 +28,8 @@ const (
 	neededFirstStart
 	neededForget
 	neededUpgrade
+	gapTrial
+	gapFormerRoster
 	counters
 )
 
@@ -42,6 +44,8 @@ func (Runner) Counters() []chaos.Counter {
 		excessByProxy:      {Name: "excused: an allowance was exceeded by a proxy's quota"},
 		neededFirstStart:   {Name: "excused: refuse lost its majority, and the operator repeated the first start", Must: true},
 		neededUpgrade:      {Name: "excused: released nodes cannot merge, and the operator upgraded them"},
+		gapTrial:           {Name: "known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"},
+		gapFormerRoster:    {Name: "known gap: nodes without memory stayed unproved until the operator applied a change"},
 		neededForget:       {Name: "excused: the status asked for subak forget"},
 	}
 	for a, b := range pairs {

@@ -95,6 +95,12 @@ func (w *world) rescue() bool {
 	case w.plan.policy == refuse && w.majorityLost():
 		w.seen[neededFirstStart] = 1
 		w.repeatFirstStart()
+	case w.plan.policy == refuse && w.trialProvesNobody():
+		w.seen[gapTrial] = 1
+		w.repeatFirstStart()
+	case w.formerRosterLost():
+		w.seen[gapFormerRoster] = 1
+		w.touchFile()
 	case w.upgradeRivals():
 		w.seen[neededUpgrade] = 1
 	case w.forget():
@@ -129,6 +135,31 @@ func (w *world) halfLost(t *tally) bool {
 		}
 	}
 	return false
+}
+
+// trialProvesNobody is a known gap: a canary and the others cannot prove each other, so if all are
+// unproved, nobody can end the trial.
+func (w *world) trialProvesNobody() bool {
+	return slices.ContainsFunc(w.running, (*process).tries) &&
+		!slices.ContainsFunc(w.running, func(p *process) bool { return p.Up && p.Ledger.Standing().Proved })
+}
+
+// formerRosterLost is a known gap: half of the roster before the last change has no memory, so rule
+// "former-roster" keeps those nodes unproved until the next change.
+func (w *world) formerRosterLost() bool {
+	p := w.anyReady()
+	if p == nil {
+		return false
+	}
+	former, left := p.Core.Epoch().ParentRoster, 0
+	for _, id := range former {
+		if slices.ContainsFunc(w.running, func(q *process) bool {
+			return q.Name == p.Core.NodeName(id) && q.lineage == p.lineage && !q.Ledger.Standing().Recovering
+		}) {
+			left++
+		}
+	}
+	return 2*left <= len(former) && slices.ContainsFunc(w.running, func(q *process) bool { return q.Up && q.Ledger.Standing().Recovering })
 }
 
 func lists(d *epoch.Document, name string) bool {

@@ -20,10 +20,7 @@ type store struct {
 	slow      time.Duration // a request takes up to this much longer, each way
 }
 
-var (
-	errUnreachable = errors.New("the API server does not answer")
-	errChanged     = errors.New("the record has changed")
-)
+var errUnreachable = errors.New("the API server does not answer")
 
 // pods returns the machines on which a process may run. A crash is noticed late.
 func (w *world) pods() (names []string) {
@@ -107,7 +104,7 @@ func (p *process) sentMemory() memory {
 
 func (s *store) swap(version string, record []byte, covers memory) error {
 	if s.contended || version != strconv.Itoa(s.version) {
-		return errChanged
+		return lineage.ErrChanged
 	}
 	if !slices.Equal(record, s.record) {
 		s.record, s.memory = record, covers
