@@ -31,6 +31,8 @@ const (
 	maxResends  = 64
 	// pokeEvery is how often a peer believed dead that sends rows is contacted.
 	pokeEvery = 2 * time.Second
+	// pokeAgain is the time after a contact that failed.
+	pokeAgain = 200 * time.Millisecond
 	maxPokes  = 32
 	// maxStreams bounds SendReliable calls in flight.
 	maxStreams   = 64

@@ -55,9 +55,17 @@ func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (pok
 		if p.refused != "" {
 			p.refusedAt = now
 		}
+	case p.member && p.refused == "" && p.fingerprint != fingerprint && announces(p.node, fingerprint):
+		p.fingerprint = fingerprint // a late row had passed for its present lineage
+		t.publishLocked()
 	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.poked) >= pokeEvery:
 		p.poked = now
 		return true
 	}
 	return false
+}
+
+func announces(n *memberlist.Node, fingerprint uint64) bool {
+	announced, ok := parseMeta(n.Meta)
+	return ok && announced == fingerprint
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 func TestGreetingsPassBetweenLineagesAndANodeCanChangeItsOwn(t *testing.T) {
@@ -32,5 +34,33 @@ func TestGreetingsPassBetweenLineagesAndANodeCanChangeItsOwn(t *testing.T) {
 func TestAReleaseWithoutGreetingsIsToldApart(t *testing.T) {
 	if meta := encodeMeta(7); !metaGreets(meta) || metaGreets(meta[:metaBytes]) {
 		t.Error("the flag is misread")
+	}
+}
+
+func tableWith(fingerprint uint64, now time.Time) *peerTable {
+	table := newPeerTable(7)
+	table.joined(&memberlist.Node{Name: "b", Meta: encodeMeta(fingerprint)}, fingerprint, now)
+	return table
+}
+
+func TestAGreetingUndoesWhatALateRowSaidOfALineage(t *testing.T) {
+	now := time.Now()
+	table := tableWith(0, now)
+	table.rowArrived("b", 1, false, now, pokeEvery)
+	table.greeted("b", 0, now)
+	table.setOwn(8)
+	if _, ok := table.find("b"); !ok {
+		t.Error("a peer without a lineage cannot be given the new one")
+	}
+}
+
+func TestAFailedPokeDoesNotKeepTheNextLifeWaiting(t *testing.T) {
+	now := time.Now()
+	table := tableWith(7, now)
+	table.gone("b", now)
+	table.rowArrived("b", 1, false, now, pokeEvery)
+	table.pokeFailed("b", now)
+	if table.rowArrived("b", 2, false, now.Add(pokeAgain/2), pokeEvery) || !table.rowArrived("b", 1, false, now.Add(pokeAgain), pokeEvery) {
+		t.Errorf("want the next poke after %v", pokeAgain)
 	}
 }

@@ -210,8 +210,8 @@ func (g *Gossip) pokeLoop() {
 		case <-g.ctx.Done():
 			return
 		case name := <-g.pokes:
-			if addr, ok := g.peers.address(name); ok && !g.leaving.Load() {
-				g.contact(name, []string{addr})
+			if addr, ok := g.peers.address(name); ok && !g.leaving.Load() && !g.contact(name, []string{addr}) {
+				g.peers.pokeFailed(name, time.Now())
 			}
 		}
 	}

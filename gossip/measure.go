@@ -31,6 +31,16 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	return true
 }
 
+// pokeFailed lets the next poke come soon. The last row of a node that stops causes a poke
+// that fails, which must not keep its next life waiting.
+func (t *peerTable) pokeFailed(name string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[name]; p != nil {
+		p.poked = now.Add(pokeAgain - pokeEvery)
+	}
+}
+
 // pinged notes the result of a direct ping.
 func (t *peerTable) pinged(name string, rtt time.Duration, ok bool) {
 	t.mu.Lock()

@@ -37,8 +37,9 @@ func (x *Exchange) askFor(now int64, from string, packet []byte, err error) {
 	case errors.As(err, &lost):
 		x.awaitBase(now, packet, lost)
 	case errors.As(err, &vector):
-		if x.mayAsk(now, vector.Digest, askGap) {
-			x.sendTo(from, x.enc.VectorWanted(vector.Digest))
+		// After a restart, rows can arrive before gossip knows where to send. The next one asks again.
+		if x.mayAsk(now, vector.Digest, askGap) && !x.sendTo(from, x.enc.VectorWanted(vector.Digest)) {
+			delete(x.asked, vector.Digest)
 		}
 	case errors.As(err, &unknown):
 		if !x.epochs.Refuses(now, unknown.ID) && x.mayAsk(now, unknown.ID.Hash, epochGap) {

@@ -190,11 +190,13 @@ func (x *Exchange) encodeEpoch(e *ledger.Epoch) [][]byte {
 	return packets
 }
 
-func (x *Exchange) sendTo(name string, packet []byte) {
+func (x *Exchange) sendTo(name string, packet []byte) (sent bool) {
 	if name == "" {
-		return
+		return false
 	}
-	if err := x.out.SendTo(name, slices.Clone(packet)); err != nil {
+	err := x.out.SendTo(name, slices.Clone(packet))
+	if err != nil {
 		x.node.CountDrop("not-sent")
 	}
+	return err == nil
 }
