@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/allowance"
 )
@@ -93,7 +94,9 @@ func (c *Core) keptBase() bool {
 }
 
 func (c *Core) canBorrow() bool {
-	return !c.Frozen() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool { return slices.Max(b.View.Ceilings) > 0 })
+	return !c.Frozen() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
+		return slices.ContainsFunc(b.View.Ceilings, func(r allocator.Rate) bool { return r > 0 }) // empty until the budget's first turn
+	})
 }
 
 // hasLimits is false if the operator wants nothing admitted, or there are no budgets.
