@@ -65,7 +65,7 @@ func (n *Node) leave() {
 
 // handOverCounts gives the counts so far to the nodes that stay, within countsMax.
 func (n *Node) handOverCounts() {
-	defer n.handOverAllowances(time.Now().Add(countsMax))
+	n.handOverAllowances(time.Now().Add(countsMax))
 }
 
 func (n *Node) returnCapacity() {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -112,4 +114,42 @@ func TestARequestOutlastsItsNodesMembership(t *testing.T) {
 	if answer, exit := <-answer, <-exit; answer != http.StatusOK || exit != 0 {
 		t.Errorf("the request ends with %d, and the node with %d", answer, exit)
 	}
+}
+
+func TestAStopFirstDeployOfAllNodesWithDisksFitsIntoTheGrace(t *testing.T) {
+	t.Parallel()
+	t.Run("auto", func(t *testing.T) { deployAllAtOnce(t, "nodes: auto", "--founder", "a") })
+	t.Run("list", func(t *testing.T) { deployAllAtOnce(t, "nodes: [{name: a}, {name: b}, {name: c}]") })
+}
+
+func deployAllAtOnce(t *testing.T, roster string, flags ...string) {
+	t.Parallel()
+	origin := newSlowOrigin(t)
+	config := origin.config("tenants: {fair: true}, allowances: [100000/month]", "tenant: {header: X-Tenant}")
+	f := fleet.New(t, strings.Replace(config, "nodes: auto", roster, 1))
+	nodes := f.Start(fleet.Options{Disk: true, Flags: append(flags, "--bootstrap")}, "a", "b", "c")
+	f.AwaitShared(nodes...)
+	for _, slow := range []*fleet.Node{nodes[0], nodes[2]} { // with nodes: auto, one stays a member and the others leave
+		for _, n := range nodes {
+			admitExactly(f, n, 5)
+		}
+		origin.hold(f, slow)
+		start := time.Now()
+		if codes := f.Stop(dockerGrace, nodes...); !slices.Equal(codes, []int{0, 0, 0}) {
+			t.Errorf("with a slow request at %s, the nodes exit with %v", slow.Name, codes)
+		}
+		stopped := time.Since(start)
+		f.Start(fleet.Options{Disk: true}, "a", "b", "c")
+		t.Logf("stopped in %v, and served again %v after the start", stopped, f.AwaitShared(nodes...))
+	}
+	const admitted = 2 * (3*5 + 1)
+	if bill := billOf(nodes[0]) + billOf(nodes[1]) + billOf(nodes[2]); bill != admitted {
+		t.Errorf("the bill has %d of %d", bill, admitted)
+	}
+	for _, n := range nodes {
+		awaitMetricOf(f, n, "budget_allowance_used", admitted)
+	}
+	load := f.Offer(fleet.Traffic{Rate: 60})
+	load.AwaitRate(27)
+	load.CheckBound(30, 30+5)
 }
