@@ -61,7 +61,7 @@ const cutFor = 5 * time.Minute
 func (n *Node) noteCut(c quota.Cut) {
 	class := c.Budget + "/" + c.Class
 	n.mishaps.note(mishap{api.AlarmReport, class, fmt.Sprintf("the proxy %+q reported %d admitted units of %s, but its quotas allowed %d, and only those are counted; "+
-		"fix: correct that proxy's reports, or its fallback if it really admitted them", c.Holder, c.Reported, class, c.Believed), n.clock.Now() + int64(cutFor)})
+		"fix: correct that proxy's reports", c.Holder, c.Reported, class, c.Believed), n.clock.Now() + int64(cutFor)})
 }
 
 // noteFileFaults reports the files that were torn or missing at the start.

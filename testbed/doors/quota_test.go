@@ -120,9 +120,30 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 				t.Fatalf("status %d for pass and %d for refuse", pass, refuse)
 			}
 		}
+		stop := seen.load(t, d.url("/pass"), 100) // the first report to the new node counts some of these
 		r.launchNode("--bootstrap")
 		withNode()
+		stop()
 		d.seldom("a line in the log", func() bool { return strings.Contains(d.process.Last(50), "assigns quotas again") })
+	})
+}
+
+func TestAFloodInShadowModeIsBelievedAfterARestart(t *testing.T) {
+	eachDecider(t, func(t *testing.T, name string) {
+		r := quotaRig(t, "[{name: b, limit: 1/s, shadow: true}]", "    budget: b\n")
+		d := r.decide(name, 1)
+		d.await("/plain", http.StatusOK)
+		var seen admissions
+		defer seen.load(t, d.url("/plain"), 100)()
+		counted := func() bool { return r.metric(`budget_class_offered_units_total{budget="b"`) > 50 }
+		d.seldom("the counts", counted)
+		r.node.Kill()
+		r.launchNode("--bootstrap")
+		d.seldom("the new node", func() bool {
+			conn, err := net.Dial("unix", r.dir+"/admin.sock")
+			return err == nil && conn.Close() == nil
+		})
+		d.seldom("the counts at the new node", counted)
 	})
 }
 

@@ -133,12 +133,25 @@ func (r *rig) decide(name string, workers int, flags ...string) *decider {
 	}
 	r.t.Cleanup(func() {
 		d.client.CloseIdleConnections()
+		if r.node.EndedAt().IsZero() {
+			r.wantBelieved(slices.ContainsFunc(flags, func(f string) bool { return strings.HasPrefix(f, "--fallback") }))
+		}
 		r.node.Kill() // it would wait until its quotas have run out
 		if r.t.Failed() {
 			r.t.Logf("%s said:\n%s\nthe node said:\n%s", name, d.process.Last(20), r.node.Last(10))
 		}
 	})
 	return d
+}
+
+// wantBelieved fails if the node has doubted a proxy. Only what a fallback admits may be cut.
+func (r *rig) wantBelieved(fallback bool) {
+	if cut := r.metric("budget_quota_cut_reports_total"); cut > 0 && !fallback {
+		r.t.Errorf("%.0f reports of honest proxies were cut", cut)
+	}
+	if r.metric(`budget_node_alarm{kind="report"`) > 0 {
+		r.t.Error("an honest proxy has raised the alarm")
+	}
 }
 
 func (d *decider) get(path string, header ...string) answer {

@@ -28,6 +28,7 @@ type credit struct {
 	left     [2]int64
 	at       int64
 	shadowAt int64 // when it was last told to admit everything; 0 if never
+	bareAt   int64 // when it last had no assignment, and so may have used its fallback
 }
 
 const creditMax = countMax * unit
@@ -39,6 +40,9 @@ func (c *credit) earn(now int64, holds []enforce.Hold) {
 			c.add(earned(h.Rate, until-c.at))
 			c.at = until
 		}
+	}
+	if c.at < now {
+		c.bareAt = now
 	}
 	c.at = now
 }
@@ -65,7 +69,7 @@ func (p *planner) believe(now int64, s *sub, count int, admitted int64, hadQuota
 	}
 	s.credit.earn(now, s.holds)
 	window, left := s.unreportedFor(), &s.credit.left[count]
-	if at := s.credit.shadowAt; at != 0 && now-at < window {
+	if at := s.credit.shadowAt; at != 0 && now-at < window || p.inShadow(s.pot) {
 		return admitted
 	}
 	believed := min(admitted, *left/unit)
@@ -106,15 +110,21 @@ func (p *planner) believeProxy(now int64, s *sub, q *question, b *bucketUse) {
 			reported, believed = sum, all
 		}
 	}
-	p.noteCut(s, q.Holder, reported, believed)
+	p.noteCut(now, s, q.Holder, reported, believed)
 }
 
-func (p *planner) noteCut(s *sub, holder string, reported, believed int64) {
+// fallbackMax is the requests that a fallback is thought to admit between two reports.
+const fallbackMax = 100_000
+
+// noteCut counts a cut. It tells nobody if the holder's fallback explains it, or each restart
+// of the node would raise an alarm.
+func (p *planner) noteCut(now int64, s *sub, holder string, reported, believed int64) {
 	if believed == reported {
 		return
 	}
 	p.seen.cut++
-	if p.onCut != nil {
+	fallback := now-s.credit.bareAt < s.unreportedFor() && (reported-believed)/s.cost <= fallbackMax
+	if p.onCut != nil && !fallback {
 		p.onCut(Cut{holder, s.pot.budget, s.pot.name, reported, believed})
 	}
 }

@@ -104,7 +104,8 @@ type Deps struct {
 	// an error rather than a rate of 0, and so keep their assignments or their fallback.
 	AnswerFrom int64
 	// Limit returns a budget's limit over all nodes. If it is set, reports are cut to what their
-	// holders could have spent, and OnCut, if set, is told. Neither may call the service.
+	// holders could have spent, and OnCut, if set, is told unless a fallback explains the excess.
+	// Neither may call the service.
 	Limit func(budget string) allocator.Rate
 	OnCut func(Cut)
 }

@@ -31,6 +31,7 @@ type fleet struct {
 	transit int64 // of assignments, at most
 	loss    float64
 	share   allocator.Rate
+	limit   allocator.Rate // the highest share so far
 	lease   int64          // how long the part above base is promised; 0 for ever
 	base    allocator.Rate // with lease: what is promised for ever
 
@@ -96,6 +97,7 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 	}
 	cfg := Config{Name: "test", Matcher: matcher(t, 1)}.withDefaults()
 	f.planner = newPlanner(cfg, onlyLimits{f.limiter})
+	f.planner.limit = func(string) allocator.Rate { return f.limit }
 	f.transit = f.planner.t.transit
 	for i := range n {
 		f.envoys = append(f.envoys, &member{
@@ -110,6 +112,7 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 
 // schedule puts the share in force as the core does: what is carved stays.
 func (f *fleet) schedule() {
+	f.limit = max(f.limit, f.share)
 	carved := f.limiter.Carved(f.now, nil)
 	total := max(f.share, carved)
 	entitled := []allocator.Rate{f.share, 0}
@@ -265,6 +268,9 @@ func (f *fleet) enforced() (sum float64) {
 // buckets do add up to no more than the node's total, and the requests admitted
 // in any window to its integral and the burst.
 func (f *fleet) check() {
+	if f.planner.seen.cut > 0 {
+		f.t.Fatalf("at %v: an honest report was cut", time.Duration(f.now))
+	}
 	envoys := f.enforced()
 	var own [2]allocator.Rate
 	mine := f.limiter.Share(f.now, own[:])

@@ -161,7 +161,7 @@ func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQ
 	}
 	reported := units(u.GetNumRequestsAllowed(), s.cost)
 	believed := p.believe(now, s, ofClass, reported, true)
-	p.noteCut(s, st.envoy, reported, believed)
+	p.noteCut(now, s, st.envoy, reported, believed)
 	s.meter.report(now, believed, units(u.GetNumRequestsDenied(), s.cost), elapsed, s.cost)
 }
 
@@ -294,9 +294,11 @@ func (p *planner) evictIdle(now int64, subs []*sub) {
 	}
 }
 
+func (p *planner) inShadow(x *pot) bool { return x.limiter.Shadow() || p.cfg.Shadow }
+
 // planPot plans one pot, carves its new profile and then queues the assignments.
 func (p *planner) planPot(now int64, x *pot) {
-	if x.limiter.Shadow() || p.cfg.Shadow {
+	if p.inShadow(x) {
 		for _, s := range x.subs {
 			s.credit.shadowAt = now
 		}
