@@ -8,9 +8,10 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// A process asks its peers for their state while it has no majority or knows of another
-// lineage, and for a term after that. A healthy cluster sends no greetings. An answer repeats
-// the question's time, so it shows a state that the peer had after that time.
+// A process asks all its peers for their state while it knows of another lineage, or may have
+// to regroup. When it gains a majority, it asks a few in turn how old that is. Otherwise it
+// sends no greetings. An answer repeats the question's time, so it shows a state that the peer
+// had after that time.
 
 // greeting is a question or an answer. Peers skip fields that they do not know.
 type greeting struct {
@@ -70,6 +71,7 @@ type neighbours struct {
 	asker    uint64
 	heard    map[string]*neighbour
 	askUntil int64
+	next     int // the peer that was last asked in turn
 }
 
 func newNeighbours(asker uint64) neighbours {
@@ -120,14 +122,20 @@ func (ns *neighbours) invites(lineage, pledge uint64) bool {
 }
 
 func (a *Agent) askPeers(now int64) {
-	own, ns := a.lineage(), &a.neighbours
-	if a.majority.since == 0 || slices.ContainsFunc(a.news.Peers, func(p Peer) bool { return p.Lineage != 0 && p.Lineage != own }) {
+	own, ns, peers := a.lineage(), &a.neighbours, a.news.Peers
+	if a.majority.since == 0 {
 		ns.askUntil = now + int64(a.cfg.Term)
 	}
-	if now >= ns.askUntil {
+	switch {
+	case slices.ContainsFunc(peers, func(p Peer) bool { return p.Lineage != 0 && p.Lineage != own }):
+	case a.majority.since == 0 && a.cfg.Mode != Refuse:
+	case a.majority.since != 0 && now < ns.askUntil && len(peers) > 0:
+		ns.next = (ns.next + 1) % len(peers)
+		peers = peers[ns.next : ns.next+1]
+	default:
 		return
 	}
-	for _, p := range a.news.Peers {
+	for _, p := range peers {
 		if p.Greets {
 			a.greet(p.Name, &greeting{Asker: ns.asker, Asked: now, Want: a.group.want(p.Name)})
 		}
