@@ -42,3 +42,14 @@ func TestReplicasJoinAndLeaveWithoutAList(t *testing.T) {
 	}
 	eventually(t, "the other has the whole budget", func() bool { return has(second, 3000) && second.Allow() })
 }
+
+func TestAReplicaThatRegroupsNeedsNoFounder(t *testing.T) {
+	t.Parallel()
+	stranger := httptest.NewServer(nil)
+	defer stranger.Close()
+	c := trio(stranger.Listener.Addr().String())
+	c.Nodes, c.Bootstrap, c.WithoutMajority = nil, false, "regroup"
+	c.Gossip.Term, c.Auto = time.Second, &subak.Auto{RemoveAfter: 3 * time.Second}
+	c.Budgets = []subak.Budget{{Name: "origin", Limit: "3000/s"}}
+	eventually(t, "it admits a request", classOf(t, open(t, c, "a"), "default").Allow)
+}

@@ -60,6 +60,10 @@ type Config struct {
 	// Auto replaces Nodes: any node with the cluster's name and key joins by Open and leaves
 	// by Close. It is "nodes: auto" in a file.
 	Auto *Auto
+	// WithoutMajority says what the nodes do when half of them are lost: "refuse" waits for them
+	// or an operator, "regroup" goes on without them, and "witness" first asks Kubernetes. The
+	// last two need no Bootstrap and no founder. "" means "refuse".
+	WithoutMajority string
 }
 
 // Auto configures automatic membership, for replicas that scale by themselves. A node that
@@ -191,9 +195,13 @@ func (c Config) file() map[string]any {
 	if c.Admin != "" {
 		file["admin"] = map[string]any{"listen": c.Admin}
 	}
+	membership := map[string]any{}
 	if c.Auto != nil {
-		file["nodes"], file["membership"] = "auto", c.Auto.file()
+		file["nodes"], membership = "auto", c.Auto.file()
 		set(node, "weight", c.Auto.Weight)
+	}
+	if set(membership, "without_majority", c.WithoutMajority); len(membership) > 0 {
+		file["membership"] = membership
 	}
 	return file
 }
