@@ -18,6 +18,16 @@ spec:
       app.kubernetes.io/component: node
 ---
 apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: subak
+  namespace: "subak"
+  labels:
+    app.kubernetes.io/name: subak
+    app.kubernetes.io/instance: "subak"
+automountServiceAccountToken: false
+---
+apiVersion: v1
 kind: ConfigMap
 metadata:
   name: subak
@@ -49,10 +59,49 @@ data:
         budget: origin
       listen: 0.0.0.0:8080
       name: web
+    membership:
+      without_majority: witness
     nodes:
     - name: subak-0
     - name: subak-1
     - name: subak-2
+---
+# The pods keep their record in binaryData, which no upgrade touches.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: subak-subak-witness
+  namespace: "subak"
+  labels:
+    app.kubernetes.io/name: subak
+    app.kubernetes.io/instance: "subak"
+data:
+  # It must match every pod that runs a node of this Subak cluster, and no other.
+  selector: app.kubernetes.io/component=node,app.kubernetes.io/instance=subak,app.kubernetes.io/name=subak
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: subak
+  namespace: "subak"
+  labels:
+    app.kubernetes.io/name: subak
+    app.kubernetes.io/instance: "subak"
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [subak-subak-witness], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: subak
+  namespace: "subak"
+  labels:
+    app.kubernetes.io/name: subak
+    app.kubernetes.io/instance: "subak"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: subak}
+subjects:
+  - {kind: ServiceAccount, name: "subak", namespace: "subak"}
 ---
 apiVersion: v1
 kind: Service
@@ -143,6 +192,7 @@ spec:
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
+      serviceAccountName: subak
       automountServiceAccountToken: false
       # After the preStop delay, draining takes up to 8 s and leaving a few more.
       terminationGracePeriodSeconds: 30
@@ -180,7 +230,7 @@ spec:
               drop:
               - ALL
             readOnlyRootFilesystem: true
-          args: [run, --watch, --bootstrap-file=/etc/subak-pod/bootstrap]
+          args: [run, --watch]
           env:
             - {name: SUBAK_CONFIG, value: /etc/subak/subak.yaml}
             # For commands run by kubectl exec.
@@ -206,18 +256,20 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/subak, readOnly: true}
             - {name: secret, mountPath: /etc/subak-secret, readOnly: true}
-            - {name: pod, mountPath: /etc/subak-pod, readOnly: true}
+            - {name: subak-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
             - {name: state, mountPath: /var/lib/subak}
       volumes:
         - name: config
           configMap: {name: subak}
         - name: secret
           secret: {secretName: "subak", defaultMode: 288} # 0440
-        # Annotate the first pods by kubectl. In this template the annotation would be unsafe.
-        - name: pod
-          downwardAPI:
-            items:
-              - {path: bootstrap, fieldRef: {fieldPath: "metadata.annotations['subak.io/bootstrap']"}}
+        # What automountServiceAccountToken would give, but to the Subak container only.
+        - name: subak-account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -10,16 +10,9 @@ import (
 	"github.com/subak-io/subak/internal/api"
 )
 
-// founded installs a Deployment, and gives all its pods the name of one as the founder.
-func founded(t *testing.T, namespace string) release {
-	t.Helper()
-	t.Parallel()
-	r := newRelease(t, namespace, "restricted")
-	r.install("autoscaled", "--no-hooks", "--set=config.gossip.term=2s,config.gossip.tick=200ms")
-	r.found()
-	return r
-}
+const slower = "--set=config.gossip.term=2s,config.gossip.tick=200ms"
 
+// found gives all pods of a Deployment without a witness the name of one as the founder.
 func (r release) found() {
 	r.Helper()
 	r.awaitNodes(3, "the pods ask for a founder", func(_ *pod, s api.Status) bool { return strings.Contains(s.Reason, "subak.io/bootstrap=NAME") })
@@ -31,24 +24,23 @@ func (r release) found() {
 
 // There is no metrics server, so the autoscaler is moved by its bounds.
 func TestAnAutoscalerAddsAndRemovesNodes(t *testing.T) {
-	r := founded(t, "autoscaled")
-	verify := flood(30, r)
+	r := started(t, "autoscaled", "autoscaled", "--no-hooks", slower)
+	load := flood(30, r)
 	for _, pods := range []int{7, 3} {
 		r.call("PATCH", "/apis/autoscaling/v2/namespaces/autoscaled/horizontalpodautoscalers/subak",
 			fmt.Sprintf(`{"spec": {"minReplicas": %d, "maxReplicas": %[1]d}}`, pods))
 		r.awaitShared(pods, pods, 30)
 	}
 	crashed := r.nodes()[:1]
-	crashed[0].process.Kill()
-	r.call("DELETE", crashed[0].path(), "")
+	r.crash(crashed...)
 	r.awaitReplaced(crashed, 3)
 	r.awaitShared(3, 3, 30)
-	verify()
+	load.verify()
 }
 
 func TestADeploymentOutlivesAllItsPods(t *testing.T) {
-	r := founded(t, "replaced")
-	old, verify := r.nodes(), flood(30, r)
+	r := started(t, "replaced", "autoscaled", "--no-hooks", slower)
+	old, load := r.nodes(), flood(30, r)
 	r.upgrade(withLimit(24), "--set=config.log.format=json")
 	r.awaitReplaced(old, 3)
 	r.awaitShared(3, 3, 24)
@@ -59,5 +51,5 @@ func TestADeploymentOutlivesAllItsPods(t *testing.T) {
 	}
 	r.awaitReplaced(old, 3)
 	r.awaitShared(3, 3, 24)
-	verify()
+	load.verify()
 }

@@ -25,14 +25,16 @@ import (
 
 const (
 	// Fixed ports are free: the tests have their own network namespace.
-	apiURL  = "https://127.0.0.1:6443"
-	etcdURL = "http://127.0.0.1:2379"
+	apiAddress = "127.0.0.1:6443"
+	apiURL     = "https://" + apiAddress
+	etcdURL    = "http://127.0.0.1:2379"
 	// patience only keeps a broken build from hanging.
 	patience = 3 * time.Minute
 )
 
 var (
 	processes *child.Supervisor
+	apiServer *child.Process
 	machine   *kubelet
 	apiToken  = rand.Text()
 	apiClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
@@ -90,22 +92,22 @@ users: [{name: test, user: {token: %q}}]`, apiURL, at("apiserver.crt"), apiToken
 	}
 	etcd := start("etcd", "--data-dir="+at("etcd"), "--listen-client-urls="+etcdURL, "--advertise-client-urls="+etcdURL,
 		"--heartbeat-interval=20", "--election-timeout=100")
-	server := start("kube-apiserver", "--etcd-servers="+etcdURL, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
+	apiServer = start("kube-apiserver", "--etcd-servers="+etcdURL, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/16", "--cert-dir="+dir,
-		"--token-auth-file="+at("tokens"), "--enable-priority-and-fairness=false", "--service-account-issuer="+apiURL,
+		"--authorization-mode=RBAC", "--token-auth-file="+at("tokens"), "--enable-priority-and-fairness=false", "--service-account-issuer="+apiURL,
 		"--service-account-key-file="+at("apiserver.key"), "--service-account-signing-key-file="+at("apiserver.key"))
 	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
 		if _, err := call("GET", "/readyz", ""); err == nil {
 			break
 		}
-		for _, p := range []*child.Process{server, etcd} {
+		for _, p := range []*child.Process{apiServer, etcd} {
 			if ended, _ := p.Ended(); ended || time.Now().After(deadline) {
 				return p.Failure()
 			}
 		}
 	}
 	start("kube-controller-manager", "--kubeconfig="+at("kubeconfig"), "--leader-elect=false", "--secure-port=0", "--kube-api-qps=500",
-		"--horizontal-pod-autoscaler-sync-period=1s",
+		"--root-ca-file="+at("apiserver.crt"), "--horizontal-pod-autoscaler-sync-period=1s",
 		"--controllers=statefulset,deployment,replicaset,horizontalpodautoscaling,job,endpointslice,disruption,garbagecollector,serviceaccount,root-ca-cert-publisher,pvc-protection")
 	return nil
 }

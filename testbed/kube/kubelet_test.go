@@ -38,7 +38,7 @@ func scratchDir() (dir string, remove func()) {
 	}
 }
 
-// kubelet runs the first container of every pod. It restarts none that exits.
+// kubelet runs the first container of every pod. It restarts one only when a test says so.
 type kubelet struct {
 	dir     string
 	network *network
@@ -60,6 +60,9 @@ func startKubelet(dir string) *kubelet {
 	running.Go(func() {
 		seen := map[string]*pod{}
 		watch(ctx, "/api/v1/pods", func(spec object, _ bool) {
+			if spec.text("spec.schedulerName") != "default-scheduler" {
+				return // a test plays this pod's part
+			}
 			uid := spec.text("metadata.uid")
 			if p := seen[uid]; p != nil {
 				p.latest.Store(&spec)
@@ -91,8 +94,10 @@ type pod struct {
 	latest                     atomic.Pointer[object]
 	host                       *wan.Host
 	client                     *http.Client
-	process                    *child.Process
-	projected                  map[string]map[string]string // files by directory
+	process                    atomic.Pointer[child.Process]
+	// unreachable makes the kubelet report nothing and stop nothing, as if its machine were cut off.
+	unreachable atomic.Bool
+	projected   map[string]map[string]string // files by directory
 }
 
 func (k *kubelet) newPod(o object) *pod {
@@ -113,18 +118,17 @@ func (p *pod) run(ctx context.Context) {
 	}
 	p.makeRoot()
 	p.syncVolumes()
-	var args []string
-	for _, arg := range p.container.list("args") {
-		args = append(args, arg.String())
-	}
-	p.process = p.start(args...)
+	p.startContainer()
 	p.k.mu.Lock()
 	p.k.pods = append(p.k.pods, p)
 	p.k.mu.Unlock()
 
-	for reported := ""; !p.latest.Load().has("metadata.deletionTimestamp"); time.Sleep(syncEvery) {
+	for reported := ""; p.unreachable.Load() || !p.latest.Load().has("metadata.deletionTimestamp"); time.Sleep(syncEvery) {
 		if ctx.Err() != nil {
 			return
+		}
+		if p.unreachable.Load() {
+			continue
 		}
 		if status := p.status(); status != reported {
 			if _, err := call("PATCH", p.path()+"/status", status); err == nil {
@@ -134,14 +138,24 @@ func (p *pod) run(ctx context.Context) {
 		p.syncVolumes()
 	}
 	time.Sleep(time.Duration(p.container.number("lifecycle.preStop.sleep.seconds")) * time.Second)
-	p.process.Stop(time.Duration(p.spec.number("terminationGracePeriodSeconds")) * time.Second)
+	p.process.Load().Stop(time.Duration(p.spec.number("terminationGracePeriodSeconds")) * time.Second)
+	call("PATCH", p.path()+"/status", p.status())
 	call("DELETE", p.path(), fmt.Sprintf("gracePeriodSeconds: 0\npreconditions: {uid: %s}", p.uid))
+}
+
+// startContainer also restarts it, with the pod's address and volumes.
+func (p *pod) startContainer() {
+	var args []string
+	for _, arg := range p.container.list("args") {
+		args = append(args, arg.String())
+	}
+	p.process.Store(p.start(args...))
 }
 
 func (p *pod) status() string {
 	phase, ready := "Running", "False"
-	switch ended, err := p.process.Ended(); {
-	case p.spec.text("restartPolicy") == "Always":
+	switch ended, err := p.process.Load().Ended(); {
+	case p.spec.text("restartPolicy") == "Always" && !p.latest.Load().has("metadata.deletionTimestamp"):
 		if p.probe("readinessProbe") {
 			ready = "True"
 		}
@@ -181,7 +195,7 @@ func (p *pod) get(url, token string) (code int, body string) {
 
 // start runs subak in the container.
 func (p *pod) start(args ...string) *child.Process {
-	env, references := []string{}, []string{}
+	env, references := []string{"KUBERNETES_SERVICE_HOST=" + apiService, "KUBERNETES_SERVICE_PORT=443"}, []string{}
 	for _, e := range p.container.list("env") {
 		value := cmp.Or(p.field(e.at("valueFrom")), strings.NewReplacer(references...).Replace(e.text("value")))
 		env, references = append(env, e.text("name")+"="+value), append(references, "$("+e.text("name")+")", value)
@@ -204,7 +218,7 @@ func (p *pod) field(from object) string {
 	if key, ok := strings.CutPrefix(path, "metadata.annotations["); ok {
 		return p.latest.Load().at("metadata.annotations").fields()[strings.Trim(key, "']")].String()
 	}
-	return map[string]string{"metadata.name": p.name, "status.podIP": p.host.V4.String(), "status.hostIP": p.host.Public.String()}[path]
+	return map[string]string{"metadata.name": p.name, "metadata.namespace": p.namespace, "status.podIP": p.host.V4.String(), "status.hostIP": p.host.Public.String()}[path]
 }
 
 // makeRoot lays out the image. It belongs to root, so the container cannot write it.
@@ -232,7 +246,7 @@ func (p *pod) syncVolumes() {
 func (p *pod) syncVolume(v object, dir string) {
 	check(os.MkdirAll(dir, 0o755))
 	_, prompt := p.k.prompt.Load(p.namespace)
-	started, files := p.process != nil, map[string]string{}
+	started, files := p.process.Load() != nil, map[string]string{}
 	switch {
 	case v.has("downwardAPI"):
 		for _, item := range v.list("downwardAPI.items") {
@@ -250,6 +264,19 @@ func (p *pod) syncVolume(v object, dir string) {
 			files[name] = string(must(base64.StdEncoding.DecodeString(text.String())))
 		}
 		p.project(dir, files, v.number("secret.defaultMode"))
+	case v.has("projected"):
+		for _, source := range v.list("projected.sources") {
+			if path := source.text("serviceAccountToken.path"); path != "" {
+				files[path] = tokenOf(p.namespace, p.spec.text("serviceAccountName"), p.name)
+			}
+			for _, item := range source.list("configMap.items") {
+				files[item.text("path")] = get(core(p.namespace, "configmaps/"+source.text("configMap.name"))).at("data").fields()[item.text("key")].String()
+			}
+			for _, item := range source.list("downwardAPI.items") {
+				files[item.text("path")] = p.field(item)
+			}
+		}
+		p.project(dir, files, v.number("projected.defaultMode"))
 	case v.has("emptyDir"):
 		check(os.Chmod(dir, 0o777))
 	default:
@@ -263,6 +290,12 @@ func (p *pod) syncVolume(v object, dir string) {
 		}
 		check(syscall.Mount(disk, dir, "", syscall.MS_BIND, ""))
 	}
+}
+
+// tokenOf asks for a token that ends with the pod. It is empty if the pod is gone already.
+func tokenOf(namespace, account, pod string) string {
+	answer, _ := call("POST", core(namespace, "serviceaccounts/"+account+"/token"), fmt.Sprintf("spec: {boundObjectRef: {apiVersion: v1, kind: Pod, name: %s}}", pod))
+	return answer.text("status.token")
 }
 
 // project writes files into a new directory and swaps the link ..data, as the kubelet does.

@@ -4,6 +4,7 @@ package kube
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -24,8 +25,12 @@ var pops = []string{"ams", "fra", "sin"}
 
 func publicPort(pop string) int { return 30100 + slices.Index(pops, pop) }
 
-// network has the PoPs' hosts first, then one for DNS, origin and clients, then those of pods.
+// apiService is a name in the API server's certificate. Real pods get a Service's IP address.
+const apiService = "kubernetes.default.svc"
+
+// network has the PoPs' hosts first, then one for DNS, origin and the API, then those of pods.
 type network struct {
+	wire     *wan.Net
 	hosts    []*wan.Host
 	services *wan.Host
 	used     atomic.Int32
@@ -33,7 +38,7 @@ type network struct {
 
 func newNetwork() *network {
 	var cfg wan.Config
-	for i := range 110 {
+	for i := range 250 {
 		cfg.Hosts = append(cfg.Hosts, fmt.Sprint("h", i))
 	}
 	for i, pop := range pops {
@@ -42,11 +47,43 @@ func newNetwork() *network {
 			Ports: []wan.Port{{Public: uint16(publicPort(pop)), Inside: 7946}},
 		})
 	}
-	n := &network{hosts: must(wan.New(cfg)).Hosts()}
+	n := &network{wire: must(wan.New(cfg))}
+	n.hosts = n.wire.Hosts()
 	n.services = n.hosts[len(pops)]
 	go n.serveDNS(must(n.services.ListenPacket("udp", ":53")))
 	go http.Serve(must(n.services.Listen("tcp", ":8080")), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	go forward(must(n.services.Listen("tcp", ":443")), apiAddress)
 	return n
+}
+
+// forward passes connections on as they are, as kube-proxy does.
+func forward(l net.Listener, address string) {
+	for {
+		in := must(l.Accept())
+		go func() {
+			defer in.Close()
+			out, err := net.Dial("tcp", address)
+			if err != nil {
+				return
+			}
+			go func() { io.Copy(out, in); out.Close() }()
+			io.Copy(in, out)
+		}()
+	}
+}
+
+// cut parts some pods from all other pods, present and future, or joins them again. They
+// still reach DNS, the origin and the API server.
+func (n *network) cut(group []*pod, block bool) {
+	inside := make([]bool, len(n.hosts))
+	for _, p := range group {
+		inside[slices.Index(n.hosts, p.host)] = true
+	}
+	n.wire.Set(func(src, dst int, r *wan.Rule) {
+		if inside[src] != inside[dst] && n.hosts[src] != n.services && n.hosts[dst] != n.services {
+			r.Block = block
+		}
+	})
 }
 
 // hostFor gives each pod an address that no pod has had.
@@ -84,7 +121,7 @@ func (n *network) resolve(name string) []netip.Addr {
 	first, rest, _ := strings.Cut(name, ".")
 	namespace, local := strings.CutSuffix(rest, ".svc.cluster.local.")
 	switch {
-	case first == "origin" || first == "partner":
+	case name == apiService+"." || first == "origin" || first == "partner":
 		return []netip.Addr{n.services.V4}
 	case rest == "example.com.":
 		return []netip.Addr{n.hosts[slices.Index(pops, first)].Public}

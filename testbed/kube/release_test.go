@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -50,10 +49,11 @@ func newRelease(t *testing.T, namespace, level string) release {
 	t.Cleanup(func() {
 		for _, p := range machine.podsIn(namespace) {
 			if t.Failed() {
-				_, exit := p.process.Ended()
-				t.Logf("%s/%s at %s, exit %v:\n%s", namespace, p.name, p.host.V4, exit, p.process.Last(12))
+				_, exit := p.process.Load().Ended()
+				s, _ := p.nodeStatus()
+				t.Logf("%s/%s at %s, exit %v, %s:\n%s", namespace, p.name, p.host.V4, exit, s.Reason, p.process.Load().Last(20))
 			}
-			p.process.Kill()
+			p.process.Load().Kill()
 		}
 		machine.prompt.Delete(namespace)
 	})
@@ -92,12 +92,17 @@ func withLimit(perSecond int) string {
 	return fmt.Sprintf("--set=config.budgets[0].name=origin,config.budgets[0].limit=%d/s", perSecond)
 }
 
+func parse(text string) (o object) {
+	check(yaml.Unmarshal([]byte(text), &o.value))
+	return o
+}
+
 // create sends each document of a manifest to the API server, which must know every field.
 func (r release) create(manifest, query string) {
 	r.Helper()
 	for text := range strings.SplitSeq(manifest, "\n---\n") {
-		var o object
-		if check(yaml.Unmarshal([]byte(text), &o.value)); !o.has("kind") {
+		o := parse(text)
+		if !o.has("kind") {
 			continue
 		}
 		group := strings.Replace("/apis/"+o.text("apiVersion"), "/apis/v1", "/api/v1", 1)
@@ -121,7 +126,7 @@ func (r release) await(what string, ok func() bool) {
 // nodes are the running pods of the StatefulSet or Deployment, by name.
 func (r release) nodes() []*pod {
 	nodes := slices.DeleteFunc(machine.podsIn(r.namespace), func(p *pod) bool {
-		ended, _ := p.process.Ended()
+		ended, _ := p.process.Load().Ended()
 		return ended || p.spec.text("restartPolicy") != "Always"
 	})
 	slices.SortFunc(nodes, func(a, b *pod) int { return strings.Compare(a.name, b.name) })
@@ -134,11 +139,15 @@ func (r release) awaitNodes(count int, what string, ok func(*pod, api.Status) bo
 	r.await(what, func() bool {
 		nodes := r.nodes()
 		return len(nodes) == count && !slices.ContainsFunc(nodes, func(p *pod) bool {
-			var s api.Status
-			code, body := p.get("http://127.0.0.1:7947/v1/status", adminToken)
-			return code != http.StatusOK || json.Unmarshal([]byte(body), &s) != nil || !ok(p, s)
+			s, answers := p.nodeStatus()
+			return !answers || !ok(p, s)
 		})
 	})
+}
+
+func (p *pod) nodeStatus() (s api.Status, answers bool) {
+	code, body := p.get("http://127.0.0.1:7947/v1/status", adminToken)
+	return s, code == http.StatusOK && json.Unmarshal([]byte(body), &s) == nil
 }
 
 // awaitShared waits until the nodes of a roster see each other and have the whole limit.
@@ -178,77 +187,27 @@ func (r release) annotate() {
 	}
 }
 
-// crashAll kills all nodes at once. Their successors get other addresses.
-func (r release) crashAll() {
+// crash kills nodes at once. Their successors get other addresses.
+func (r release) crash(nodes ...*pod) {
 	r.Helper()
-	nodes := r.nodes()
 	for _, p := range nodes {
-		p.process.Kill()
+		p.process.Load().Kill()
 	}
 	for _, p := range nodes {
 		r.call("DELETE", p.path(), "")
 	}
 }
 
-// flood offers each node, ready or not, more than the whole limit. The function that it
-// returns ends the flood and checks the limit over every window.
-func flood(limit float64, releases ...release) (verify func()) {
-	type request struct{ sent, answered time.Time }
-	var mu sync.Mutex
-	var admitted []request
-	var refused int
-	var clients sync.WaitGroup
-	r, done := releases[0], make(chan struct{})
-	stop := sync.OnceFunc(func() { close(done); clients.Wait() })
-	r.Cleanup(stop)
-	send := func(p *pod) {
-		sent := time.Now()
-		code, _ := p.get(fmt.Sprint("http://127.0.0.1:8080/", sent.UnixNano()), "")
-		mu.Lock()
-		defer mu.Unlock()
-		switch code {
-		case http.StatusOK:
-			admitted = append(admitted, request{sent, time.Now()})
-		case http.StatusTooManyRequests:
-			refused++
-		}
+// loseVolumes kills pods of the StatefulSet together with their volumes.
+func (r release) loseVolumes(nodes ...*pod) {
+	r.Helper()
+	for _, p := range nodes {
+		p.process.Load().Kill()
 	}
-	for _, r := range releases {
-		clients.Go(func() {
-			for {
-				for _, p := range r.nodes() {
-					clients.Go(func() { send(p) })
-				}
-				select {
-				case <-done:
-					return
-				case <-time.After(time.Duration(0.8e9 / limit)):
-				}
-			}
-		})
-	}
-	return func() {
-		r.Helper()
-		r.await("the flood has outlasted the burst", func() bool {
-			mu.Lock()
-			defer mu.Unlock()
-			return float64(len(admitted)) > 3*limit && refused > 0
-		})
-		stop()
-		// A window counts only requests wholly inside it, so a slow machine cannot inflate it.
-		for _, first := range admitted {
-			count := 0.0
-			for _, last := range admitted {
-				if last.sent.Before(first.sent) {
-					continue
-				}
-				const burst, nodes = 1, 5 // each node's bucket has room for at least one request
-				window := last.answered.Sub(first.sent)
-				if count++; count > limit*(window.Seconds()+burst)+nodes {
-					r.Fatalf("%v requests were admitted in %v under a limit of %v/s", count, window, limit)
-				}
-			}
-		}
-		r.Logf("the limit held: %d admitted, %d refused", len(admitted), refused)
+	for _, p := range nodes {
+		claim := core(r.namespace, "persistentvolumeclaims/state-"+p.name)
+		r.call("DELETE", claim, "")
+		r.call("PATCH", claim, `{"metadata": {"finalizers": null}}`)
+		r.call("DELETE", p.path(), "")
 	}
 }

@@ -51,7 +51,11 @@ spec:
 		if out, err := helm("lint", "--strict", chart, example(name)); err != nil {
 			t.Errorf("helm lint of %s: %v\n%s", name, err, out)
 		}
-		manifest := r.helm("template", chart, example(name), everything, "--api-versions=monitoring.coreos.com/v1")
+		choice := "--set=config.membership.without_majority=witness"
+		if name == "pop" {
+			choice = "--set=config.membership.without_majority=regroup"
+		}
+		manifest := r.helm("template", chart, example(name), everything, choice, "--api-versions=monitoring.coreos.com/v1")
 		r.create(manifest, "&dryRun=All")
 		for _, want := range []string{"enableServiceLinks: false", "grpc-8081", "tls-8443", `budget_node_ready{subak_cluster="`, `",job="subak"}`} {
 			if !strings.Contains(manifest, want) {
@@ -92,6 +96,9 @@ func TestBadValuesGetOneLineOfAdvice(t *testing.T) {
 		{"gateway", "autoscaling.enabled=true", "set config.nodes to auto"},
 		{"autoscaled", "autoscaling.minReplicas=2", "at least 3"},
 		{"autoscaled", "pop.name=ams", "list the PoPs"},
+		{"gateway", "config.membership.without_majority=witnes", "must be one of"},
+		{"gateway", "extraEnv[0].name=SUBAK_MEMBERSHIP_WITHOUT_MAJORITY", "set config.membership.without_majority"},
+		{"pop", "config.membership.without_majority=witness", "only the pods of one Kubernetes cluster"},
 		{"pop", "pop.name=", "remove it, or set pop.name"},
 		{"pop", "pop.name=lhr", "list every PoP"},
 		{"pop", "config.cluster.name=", "give all PoPs the same cluster name"},

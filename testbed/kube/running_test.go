@@ -13,14 +13,12 @@ import (
 	"github.com/subak-io/subak/internal/api"
 )
 
-// started installs three pods and bootstraps them.
+// started installs three pods, which start by themselves.
 func started(t *testing.T, namespace, name string, args ...string) release {
 	t.Helper()
 	t.Parallel()
 	r := newRelease(t, namespace, "restricted")
 	r.install(name, args...)
-	r.awaitUnstarted(3)
-	r.annotate()
 	r.awaitShared(3, 3, 30)
 	return r
 }
@@ -46,7 +44,7 @@ func TestGatewaysFollowTheirConfigMapAndSurviveALostVolume(t *testing.T) {
 		}
 	}
 
-	verify := flood(45, r)
+	load := flood(45, r)
 	machine.prompt.Store(r.namespace, true)
 	r.upgrade("--no-hooks", withLimit(45), "--set=config.log.level=warn")
 	r.awaitShared(3, 3, 45)
@@ -54,14 +52,10 @@ func TestGatewaysFollowTheirConfigMapAndSurviveALostVolume(t *testing.T) {
 		t.Error("a new limit restarted pods")
 	}
 
-	first[0].process.Kill()
-	claim := core(r.namespace, "persistentvolumeclaims/state-subak-0")
-	r.call("DELETE", claim, "")
-	r.call("PATCH", claim, `{"metadata": {"finalizers": null}}`)
-	r.call("DELETE", first[0].path(), "")
+	r.loseVolumes(first[0])
 	r.awaitReplaced(first[:1], 3)
 	r.awaitShared(3, 3, 45)
-	verify()
+	load.verify()
 
 	for values, want := range map[string]string{
 		"config.cluster.name=other": `the volumes belong to cluster "subak.gateway"`,
@@ -80,12 +74,12 @@ func TestGatewaysFollowTheirConfigMapAndSurviveALostVolume(t *testing.T) {
 
 func TestScalingUpAndRollingBackChangeTheRoster(t *testing.T) {
 	r := started(t, "scale", "gateway", "--no-hooks")
-	first, verify := r.nodes(), flood(30, r)
+	first, load := r.nodes(), flood(30, r)
 	r.upgrade("--set=replicas=5")
 	r.awaitShared(5, 5, 30)
 	r.helm("rollback", "1")
 	r.awaitShared(3, 3, 30)
-	verify()
+	load.verify()
 	if !slices.Equal(first, r.nodes()) {
 		t.Error("scaling restarted pods")
 	}
@@ -96,23 +90,28 @@ func TestALimitThatChangesDuringARollingRestartComesIntoForce(t *testing.T) {
 	r.await("the disruption budget allows one eviction", func() bool {
 		return get("/apis/policy/v1/namespaces/roll/poddisruptionbudgets/subak").number("status.disruptionsAllowed") == 1
 	})
-	first, verify := r.nodes(), flood(30, r)
+	first, load := r.nodes(), flood(30, r)
 	r.upgrade(withLimit(24), "--set=config.log.format=json")
 	r.awaitReplaced(first, 3)
 	r.awaitShared(3, 3, 24)
-	verify()
+	load.verify()
 }
 
-func TestSidecarsThatAllLostTheirStateWaitForTheOperator(t *testing.T) {
-	r := started(t, "sidecar", "sidecar", "--no-hooks", "--set=persistence.enabled=false")
-	if get(core(r.namespace, "services/subak")).has("kind") {
-		t.Error("a listener on loopback got a Service")
-	}
-	r.crashAll()
+func TestSidecarsWithoutAWitnessThatAllLostTheirStateWaitForTheOperator(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t, "sidecar", "restricted")
+	r.install("sidecar", "--no-hooks", "--set=persistence.enabled=false,config.membership.without_majority=refuse")
 	r.awaitUnstarted(3)
 	r.annotate()
 	r.awaitShared(3, 3, 30)
-	flood(30, r)()
+	if get(core(r.namespace, "services/subak")).has("kind") {
+		t.Error("a listener on loopback got a Service")
+	}
+	r.crash(r.nodes()...)
+	r.awaitUnstarted(3)
+	r.annotate()
+	r.awaitShared(3, 3, 30)
+	flood(30, r).verify()
 }
 
 func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
@@ -155,7 +154,7 @@ func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
 	for _, r := range all {
 		r.awaitShared(1, 3, 30)
 	}
-	flood(30, all...)()
+	flood(30, all...).verify()
 }
 
 func TestThePlainManifestsRunAndSurviveTheLossOfAllPods(t *testing.T) {
@@ -163,8 +162,6 @@ func TestThePlainManifestsRunAndSurviveTheLossOfAllPods(t *testing.T) {
 	r := newRelease(t, "subak", "restricted")
 	r.create(string(must(os.ReadFile(manifests+"pop.yaml"))), "&dryRun=All")
 	r.create(string(must(os.ReadFile(manifests+"gateway.yaml"))), "")
-	r.awaitUnstarted(3)
-	r.annotate()
 	r.awaitShared(3, 3, 300)
 
 	// Argo CD runs the hooks of helm template, where the chart cannot see the cluster.
@@ -174,10 +171,10 @@ func TestThePlainManifestsRunAndSurviveTheLossOfAllPods(t *testing.T) {
 		}
 	}
 	r.await("the Job refuses to double the roster", func() bool {
-		return slices.ContainsFunc(machine.podsIn(r.namespace), func(p *pod) bool { return strings.Contains(p.process.Last(1), "scale to at most") })
+		return slices.ContainsFunc(machine.podsIn(r.namespace), func(p *pod) bool { return strings.Contains(p.process.Load().Last(1), "scale to at most") })
 	})
 
-	r.crashAll()
+	r.crash(r.nodes()...)
 	r.awaitShared(3, 3, 300)
 }
 
@@ -203,7 +200,7 @@ func TestAFailureInTheClusterEndsWithAdvice(t *testing.T) {
 			}
 			if tc.installs || len(machine.podsIn(tc.name)) > 0 {
 				r.await("the pods exit", func() bool { return len(machine.podsIn(tc.name)) > 0 && len(r.nodes()) == 0 })
-				out = machine.podsIn(tc.name)[0].process.Last(5)
+				out = machine.podsIn(tc.name)[0].process.Load().Last(5)
 			}
 			t.Log(out)
 			if lines := strings.Split(strings.TrimSpace(out), "\n"); !strings.Contains(lines[len(lines)-1], tc.want) {

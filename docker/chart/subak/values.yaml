@@ -33,6 +33,10 @@ secretName: ""
 # Subak's configuration, as `subak config example` explains it. budgets is required.
 # The chart fills in the node's name, addresses and paths and, unless this is a PoP,
 # the roster and the seeds.
+#
+# helm install also sets membership.without_majority to witness, so that the pods start
+# and recover by themselves; helm upgrade keeps a witness, and adds none. Write the field
+# yourself for helm template and Argo CD, which cannot tell a new release from an old one.
 config: {}
 
 # The address that gossip and the admin interface bind to; "::" for IPv6 pods.
@@ -129,8 +133,12 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
-# Subak does not use the Kubernetes API. A token is mounted only if you name an account.
+# An existing account for the pods; all their containers get its token. Default: with a
+# witness the chart makes one, whose token only the Subak container gets.
 serviceAccountName: ""
+rbac:
+  # The Role and RoleBinding that a witness needs. false if somebody else must create them.
+  create: true
 podAnnotations: {}
 podLabels: {}
 priorityClassName: ""

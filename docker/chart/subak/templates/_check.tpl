@@ -12,7 +12,7 @@
   {{- fail "config.budgets is empty: copy the chart's examples/gateway.yaml, edit it and pass it with --values" }}
 {{- end }}
 
-{{- $once := "after the first installation, run kubectl annotate on the pods as helm install shows" }}
+{{- $once := "with config.membership.without_majority: witness a cluster starts by itself; otherwise run kubectl annotate on the pods as helm install shows" }}
 {{- range $path, $advice := dict
   "cluster.state" $once
   "cluster.single" "run at least two nodes"
@@ -35,7 +35,12 @@
 {{- range .Values.extraEnv }}
   {{- if has .name (list "SUBAK_CLUSTER_STATE" "SUBAK_CLUSTER_SINGLE") }}
     {{- fail (print "extraEnv would let every future pod start a second cluster: remove " .name "; " $once) }}
+  {{- else if eq .name "SUBAK_MEMBERSHIP_WITHOUT_MAJORITY" }}
+    {{- fail "the chart must know what extraEnv chooses: remove SUBAK_MEMBERSHIP_WITHOUT_MAJORITY, and set config.membership.without_majority" }}
   {{- end }}
+{{- end }}
+{{- if and $pop.name (include "subak.witness" .) }}
+  {{- fail "a witness knows only the pods of one Kubernetes cluster, and so not the other PoPs: set config.membership.without_majority to regroup, or remove it" }}
 {{- end }}
 
 {{- $ports := dict "7946" "gossip" "7947" "the admin interface" }}
@@ -56,8 +61,8 @@
 {{- if $auto }}
   {{- if $pop.name }}
     {{- fail "a PoP has a fixed name: list the PoPs in config.nodes, or remove pop.name" }}
-  {{- else if lt (int (ternary .Values.replicas $scaling.minReplicas (not $scaling.enabled))) 3 }}
-    {{- fail "fewer than three pods cannot remove one that has crashed: set replicas and autoscaling.minReplicas to at least 3" }}
+  {{- else if and (include "subak.annotated" .) (lt (int (ternary .Values.replicas $scaling.minReplicas (not $scaling.enabled))) 3) }}
+    {{- fail "fewer than three pods cannot remove one that has crashed: set replicas and autoscaling.minReplicas to at least 3, or config.membership.without_majority to witness" }}
   {{- end }}
 {{- else if $scaling.enabled }}
   {{- fail "an autoscaler cannot change a listed roster: set config.nodes to auto, as in examples/autoscaled.yaml" }}

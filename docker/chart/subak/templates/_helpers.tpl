@@ -44,6 +44,51 @@ metadata:
 {{ if eq (toString .Values.config.nodes) "auto" }}true{{ end }}
 {{- end }}
 
+{{/*
+membership.without_majority. Without the field a release keeps a witness that it has, and a
+new one gets one. helm template cannot tell new from old, so there the answer is always refuse.
+*/}}
+{{- define "subak.withoutMajority" -}}
+{{- $membership := default dict .Values.config.membership }}
+{{- $name := include "subak.name" . }}
+{{- $namespace := .Release.Namespace }}
+{{- if $membership.without_majority }}
+  {{- $membership.without_majority }}
+{{- else if or .Values.pop.name (.Values.config.gossip).seeds }}
+  {{- /* Some nodes may be no pods of this release, and the witness would overlook them. */}}
+  {{- "refuse" }}
+{{- else if or $membership.founder (regexMatch "^0+[a-z]*$" (toString $membership.remove_after)) }}
+  {{- "refuse" }}
+{{- else if $old := lookup "v1" "ConfigMap" $namespace $name }}
+  {{- dig "data" "subak.yaml" "" $old | fromYaml | dig "membership" "without_majority" "" | eq "witness" | ternary "witness" "refuse" }}
+{{- else if lookup "v1" "Service" $namespace (print $name "-peers") }}
+  {{- /* Not a new release: somebody has deleted its ConfigMap. */}}
+  {{- lookup "v1" "ConfigMap" $namespace (include "subak.witnessName" .) | empty | ternary "refuse" "witness" }}
+{{- else }}
+  {{- /* A list is not empty even before --create-namespace has acted, if lookup works at all. */}}
+  {{- or (lookup "v1" "ConfigMap" $namespace "kube-root-ca.crt") (lookup "v1" "ConfigMap" $namespace "") | empty | ternary "refuse" "witness" }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the pods ask the Kubernetes API when they have no majority. */}}
+{{- define "subak.witness" -}}
+{{ if eq (include "subak.withoutMajority" .) "witness" }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if only an annotation starts the cluster. */}}
+{{- define "subak.annotated" -}}
+{{ if eq (include "subak.withoutMajority" .) "refuse" }}true{{ end }}
+{{- end }}
+
+{{/* The nodes derive the same name from cluster.name. */}}
+{{- define "subak.witnessName" -}}
+{{ regexReplaceAll "[^a-z0-9]" (include "subak.cluster" . | lower) "-" }}-witness
+{{- end }}
+
+{{- define "subak.account" -}}
+{{ .Values.serviceAccountName | default (include "subak.name" .) }}
+{{- end }}
+
 {{/* The seconds of a duration such as 1m30s. */}}
 {{- define "subak.seconds" -}}
 {{ toDate "2006-01-02Z07" "1970-01-01Z" | dateModify (toString .) | unixEpoch }}
@@ -87,6 +132,17 @@ would be a crash.
   {{- $_ = unset $config "nodes" }}
 {{- end }}
 {{- $config = mergeOverwrite $config (deepCopy .Values.config) }}
+{{- $choice := include "subak.withoutMajority" . }}
+{{- if ne $choice "refuse" }}
+  {{- $membership := set (default dict $config.membership) "without_majority" $choice }}
+  {{- /* The default of 10s must be at least three terms. */}}
+  {{- $term := dig "gossip" "term" "3s" $config }}
+  {{- $least := include "subak.seconds" (repeat 3 (toString $term)) | atoi }}
+  {{- if and (ge $least 10) (not $membership.remove_after) }}
+    {{- $_ := set $membership "remove_after" (print (add1 $least) "s") }}
+  {{- end }}
+  {{- $_ := set $config "membership" $membership }}
+{{- end }}
 {{- /* Helm reads YAML 1.1, in which an unquoted off means false. */}}
 {{- range concat (default list $config.listeners) (default list $config.envoy) }}
   {{- $door := . }}
@@ -100,7 +156,11 @@ would be a crash.
 {{/* A hash of the settings that a node reads only at its start. */}}
 {{- define "subak.restartHash" -}}
 {{- $config := include "subak.config" . | fromYaml }}
-{{- list (omit $config "nodes" "membership" "budgets" "listeners" "envoy" "log") (omit (default dict $config.log) "level") | toJson | sha256sum }}
+{{- $settings := list (omit $config "nodes" "membership" "budgets" "listeners" "envoy" "log") (omit (default dict $config.log) "level") }}
+{{- if has ($config.membership).without_majority (list "regroup" "witness") }}
+  {{- $settings = append $settings (ternary (pick $config.membership "without_majority") $config.membership (kindIs "string" $config.nodes)) }}
+{{- end }}
+{{- toJson $settings | sha256sum }}
 {{- end }}
 
 {{/* The ServicePorts for clients. Service meshes read the protocol from the name. */}}

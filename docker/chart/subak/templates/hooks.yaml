@@ -5,6 +5,10 @@ into force, and upgrading one PoP must not undo that.
 {{- $steps := dict "check" "pre-install" "shrink" "pre-upgrade,pre-rollback" "apply" "post-upgrade,post-rollback" }}
 {{- if include "subak.auto" . }}{{ $steps = dict "check" "pre-install,pre-upgrade" "apply" $steps.apply }}{{ end }}
 {{- if .Values.pop.name }}{{ $steps = dict "check" "pre-install,pre-upgrade" }}{{ end }}
+{{- if and (include "subak.auto" .) (not (.Values.autoscaling).enabled) (eq (int .Values.replicas) 0) }}
+  {{- /* No pod could answer. The upgrade that scales up again applies the file. */}}
+  {{- $_ := unset $steps "apply" }}
+{{- end }}
 {{- range $step, $events := ternary $steps dict .Values.hooks.enabled }}
 ---
 apiVersion: batch/v1

@@ -1,6 +1,8 @@
 {{- include "subak.check" . }}
 {{- $name := include "subak.name" . }}
 {{- $auto := include "subak.auto" . }}
+{{- $witness := include "subak.witness" . }}
+{{- $annotated := include "subak.annotated" . }}
 {{- $pop := .Values.pop -}}
 apiVersion: apps/v1
 kind: {{ if $auto }}Deployment{{ else }}StatefulSet{{ end }}
@@ -30,6 +32,9 @@ spec:
         {{- include "subak.optional" (list 8 .Values.podAnnotations) }}
     spec:
       {{- include "subak.pod" . | nindent 6 }}
+      {{- if and $witness (not .Values.serviceAccountName) }}
+      serviceAccountName: {{ include "subak.account" . }}
+      {{- end }}
       automountServiceAccountToken: {{ not (empty .Values.serviceAccountName) }}
       # After the preStop delay, draining takes up to 8 s and leaving a few more.
       terminationGracePeriodSeconds: {{ include "subak.grace" . }}
@@ -48,7 +53,7 @@ spec:
       containers:
         - name: subak
           {{- include "subak.container" . | nindent 10 }}
-          args: [run, --watch, --bootstrap-file=/etc/subak-pod/bootstrap]
+          args: [run, --watch{{ if $annotated }}, --bootstrap-file=/etc/subak-pod/bootstrap{{ end }}]
           env:
             - {name: SUBAK_CONFIG, value: /etc/subak/subak.yaml}
             # For commands run by kubectl exec.
@@ -92,7 +97,11 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/subak, readOnly: true}
             - {name: secret, mountPath: /etc/subak-secret, readOnly: true}
+            {{- if $annotated }}
             - {name: pod, mountPath: /etc/subak-pod, readOnly: true}
+            {{- else if $witness }}
+            - {name: subak-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            {{- end }}
             - {name: state, mountPath: /var/lib/subak}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -101,11 +110,21 @@ spec:
           configMap: {name: {{ $name }}}
         - name: secret
           secret: {secretName: {{ include "subak.secret" . | quote }}, defaultMode: 288} # 0440
+        {{- if $annotated }}
         # Annotate the first pods by kubectl. In this template the annotation would be unsafe.
         - name: pod
           downwardAPI:
             items:
               - {path: bootstrap, fieldRef: {fieldPath: "metadata.annotations['subak.io/bootstrap']"}}
+        {{- else if $witness }}
+        # What automountServiceAccountToken would give, but to the Subak container only.
+        - name: subak-account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- if or $auto (not .Values.persistence.enabled) }}
         - {name: state, emptyDir: {}}

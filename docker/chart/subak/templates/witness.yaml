@@ -1,0 +1,38 @@
+{{- if include "subak.witness" . }}
+{{- $selector := list }}
+{{- range $label, $value := include "subak.selector" . | fromYaml }}{{ $selector = append $selector (print $label "=" $value) }}{{ end -}}
+# The pods keep their record in binaryData, which no upgrade touches.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "subak.witnessName" . }}
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "subak.release" . | nindent 4 }}
+data:
+  # It must match every pod that runs a node of this Subak cluster, and no other.
+  selector: {{ join "," $selector }}
+{{- if not .Values.serviceAccountName }}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ include "subak.metadata" (list . "") }}
+automountServiceAccountToken: false
+{{- end }}
+{{- if dig "create" true (default dict .Values.rbac) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+{{ include "subak.metadata" (list . "") }}
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ include "subak.witnessName" . }}], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+{{ include "subak.metadata" (list . "") }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "subak.name" . }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ include "subak.account" . | quote }}, namespace: {{ quote .Release.Namespace }}}
+{{- end }}
+{{- end }}

@@ -1,0 +1,116 @@
+//go:build kube
+
+package kube
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+// traffic offers each node, ready or not, more than the whole limit.
+type traffic struct {
+	release
+	limit float64
+	stop  func()
+
+	mu       sync.Mutex
+	admitted []request // in the order of their answers
+	refused  int
+}
+
+type request struct{ sent, answered time.Time }
+
+func flood(limit float64, releases ...release) *traffic {
+	var clients sync.WaitGroup
+	done := make(chan struct{})
+	f := &traffic{release: releases[0], limit: limit, stop: sync.OnceFunc(func() { close(done); clients.Wait() })}
+	f.Cleanup(f.stop)
+	for _, r := range releases {
+		clients.Go(func() {
+			for tick := time.Tick(time.Duration(0.8e9 / limit)); ; {
+				for _, p := range r.nodes() {
+					clients.Go(func() { f.send(p) })
+				}
+				select {
+				case <-done:
+					return
+				case <-tick:
+				}
+			}
+		})
+	}
+	return f
+}
+
+func (f *traffic) send(p *pod) {
+	sent := time.Now()
+	code, _ := p.get(fmt.Sprint("http://127.0.0.1:8080/", sent.UnixNano()), "")
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch code {
+	case http.StatusOK:
+		f.admitted = append(f.admitted, request{sent, time.Now()})
+	case http.StatusTooManyRequests:
+		f.refused++
+	}
+}
+
+// use is the part of the limit that was admitted in a span of time.
+func (f *traffic) use(from time.Time, span time.Duration) float64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	before := func(t time.Time) int {
+		i, _ := slices.BinarySearchFunc(f.admitted, t, func(r request, t time.Time) int { return r.answered.Compare(t) })
+		return i
+	}
+	return float64(before(from.Add(span))-before(from)) / f.limit / span.Seconds()
+}
+
+// awaitFullUse checks that 95 % of the limit is in use within 30 s of a moment. It asks for
+// two spans in a row, since a burst can fill the first.
+func (f *traffic) awaitFullUse(since time.Time) {
+	f.Helper()
+	const span, most = 4 * time.Second, 30 * time.Second
+	from := since
+	f.await("the limit is in use", func() bool {
+		for ; time.Since(from) > 2*span; from = from.Add(100 * time.Millisecond) {
+			if f.use(from, span) >= 0.95 && f.use(from.Add(span), span) >= 0.95 {
+				return true
+			}
+		}
+		return false
+	})
+	f.Logf("%.0f %% of the limit was in use from %v on", 100*f.use(from.Add(span), span), from.Sub(since))
+	if from.Sub(since) > most {
+		f.Errorf("that is later than %v", most)
+	}
+}
+
+// verify ends the flood and checks the limit over every window.
+func (f *traffic) verify() {
+	f.Helper()
+	f.await("the flood has outlasted the burst", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return float64(len(f.admitted)) > 3*f.limit && f.refused > 0
+	})
+	f.stop()
+	// A window counts only requests wholly inside it, so a slow machine cannot inflate it.
+	for _, first := range f.admitted {
+		count := 0.0
+		for _, last := range f.admitted {
+			if last.sent.Before(first.sent) {
+				continue
+			}
+			const burst, nodes = 1, 5 // each node's bucket has room for at least one request
+			window := last.answered.Sub(first.sent)
+			if count++; count > f.limit*(window.Seconds()+burst)+nodes {
+				f.Fatalf("%v requests were admitted in %v under a limit of %v/s", count, window, f.limit)
+			}
+		}
+	}
+	f.Logf("the limit held: %d admitted, %d refused", len(f.admitted), f.refused)
+}
