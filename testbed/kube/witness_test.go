@@ -229,24 +229,33 @@ func TestTheRoleLacksNothingAndHasNothingSpare(t *testing.T) {
 			r.create(text, "")
 		}
 	}
-	var rights, resources, verbs []string
+	type right struct{ verb, resource, rule string }
+	var rights []right
 	for _, rule := range role.list("rules") {
 		for _, resource := range rule.list("resources") {
 			if (resource.String() == "configmaps") != (len(rule.list("resourceNames")) == 1) {
 				t.Errorf("%v is not for one ConfigMap", rule)
 			}
 			for _, verb := range rule.list("verbs") {
-				rights = append(rights, fmt.Sprintf(`{"apiGroups": [""], "resources": [%q], "resourceNames": %q, "verbs": [%q]}`, resource, rule.list("resourceNames"), verb))
-				resources, verbs = append(resources, resource.String()), append(verbs, verb.String())
+				rights = append(rights, right{verb.String(), resource.String(),
+					fmt.Sprintf(`{"apiGroups": [""], "resources": [%q], "resourceNames": %q, "verbs": [%q]}`, resource, rule.list("resourceNames"), verb)})
 			}
 		}
 	}
 	const roles = "/apis/rbac.authorization.k8s.io/v1/namespaces/rights/roles"
 	r.call("POST", roles, "metadata: {name: subak}")
-	grant := func(rights []string) { r.call("PATCH", roles+"/subak", `{"rules": [`+strings.Join(rights, ",")+`]}`) }
-	for i := range rights {
+	grant := func(rights []right) {
+		var rules []string
+		for _, x := range rights {
+			rules = append(rules, x.rule)
+		}
+		r.call("PATCH", roles+"/subak", `{"rules": [`+strings.Join(rules, ",")+`]}`)
+	}
+	// patch is withheld last. Otherwise a pod could look under one Role and swap under the next.
+	slices.SortFunc(rights, func(a, b right) int { return strings.Compare(a.verb, b.verb) })
+	for i, x := range rights {
 		grant(slices.Delete(slices.Clone(rights), i, i+1))
-		want := "allows " + verbs[i] + " on " + resources[i]
+		want := "allows " + x.verb + " on " + x.resource
 		r.await("a pod asks for a Role that "+want, func() bool {
 			return slices.ContainsFunc(r.nodes(), func(p *pod) bool {
 				s, _ := p.nodeStatus()
