@@ -211,12 +211,13 @@ func (b *Book) openTable(budget *Budget, a epoch.Allowance, start time.Time) *ta
 }
 
 // followAmount keeps the smaller amount until the epoch is in force, because a change may
-// be abandoned, and what is spent stays spent.
+// be abandoned, and what is spent stays spent (rule "amount-rises-last").
 func (b *Book) followAmount(t *table, active bool) {
 	if t.wish < t.Amount {
 		t.lower(0) // the claim was confirmed against the higher amount
 		t.Amount, t.withdraw, b.unsaved = t.wish, true, true
 	}
+	//mutant:amount-rises-last set true at 2
 	if t.wish > t.Amount && active {
 		t.Amount, b.unsaved = t.wish, true
 	}

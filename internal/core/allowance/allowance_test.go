@@ -29,6 +29,7 @@ type member struct {
 	inc      uint64
 	disk     *Stored
 	diskFull bool
+	pending  bool // its epoch is not in force
 	inbox    map[string][]letter
 }
 
@@ -69,7 +70,7 @@ func (l *lab) configure(m *member) {
 
 func (l *lab) step(m *member) {
 	l.now += int64(200*time.Millisecond) / int64(len(l.nodes))
-	m.Step(l.now, time.Unix(1_800_000_000, l.now), true)
+	m.Step(l.now, time.Unix(1_800_000_000, l.now), !m.pending)
 	part := m.AppendPart(0, nil)
 	for _, o := range l.nodes {
 		if o != m {

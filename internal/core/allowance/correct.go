@@ -16,6 +16,7 @@ var (
 	ErrOutOfRange = errors.New("the count must be 0 to 10^18")
 	ErrNoMajority = errors.New("this node does not hear enough members to know the count")
 	ErrMixed      = errors.New("a count cannot be lowered until all members are upgraded")
+	ErrUnreported = errors.New("a count cannot be lowered until every member has reported what it spent; try again, or remove the members that are down")
 )
 
 // corrected returns a sum of claims without the units that operators have removed.
@@ -52,6 +53,9 @@ func (b *Book) Correct(now int64, budget string, per calendar.Period, used int64
 		return before, ErrNoMajority
 	case change < 0 && b.peers.mixed:
 		return before, ErrMixed
+	case change < 0 && !b.allReported(t):
+		t.correcting = true // so that they are asked
+		return before, ErrUnreported
 	case change < 0:
 		removed.Version += uint64(-change)
 		b.write(t, removed)
@@ -69,6 +73,17 @@ func (b *Book) Correct(now int64, budget string, per calendar.Period, used int64
 func (b *Book) Correcting(budget string, per calendar.Period) bool {
 	t := b.present(budget, per)
 	return t == nil || t.correcting || b.disk == Blocking
+}
+
+// allReported reports whether the count is free of the members' reserves. To remove one
+// would give it away a second time.
+func (b *Book) allReported(t *table) bool {
+	for node := range b.peers.members {
+		if _, ok := t.votes[node]; !ok && t.claimOf(node).Units > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 func (b *Book) hearsMajority(now int64) bool {

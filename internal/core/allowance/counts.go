@@ -13,7 +13,7 @@ import (
 )
 
 // Counts carry the tables from one lineage to another. A claim stays that of the lineage
-// in which it was made, so joining counts is merging claims: a shared
+// in which it was made (rule "count-once"), so joining counts is merging claims: a shared
 // history counts once, and two nodes of one name in two lineages count both.
 //
 //	counts  format, root (8 bytes), tables, hash of all that (8)
@@ -110,6 +110,7 @@ func (b *Book) join(s *Stored) {
 // Corrections belong to no lineage: one that was made on both sides of a split counts once.
 func (c Claim) moved(from, to uint64) Claim {
 	switch {
+	//mutant:count-once set true at 1
 	case from == to || c.correction():
 	case !c.foreign():
 		c.Node, c.Version, c.Lineage = c.Node^from, c.Version|foreignBit, from

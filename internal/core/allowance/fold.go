@@ -11,7 +11,7 @@ import (
 //  1. The floor is raised above all versions. No claim below it is confirmed any more, and
 //     every running node renews its claim above it.
 //  2. Once all members have the same table with that floor, it contains every claim below
-//     the floor that was ever confirmed. Their sum replaces them.
+//     the floor that was ever confirmed. Their sum replaces them (rule "fold-agreed").
 //
 // A node that returns and finds its claim folded counts on from 0. Older versions drop no
 // claim, so nothing is folded or dropped while one of them is a member.
@@ -28,6 +28,7 @@ func (t *table) folded(c Claim) bool {
 
 // fold does the next round if one is due.
 func (b *Book) fold(t *table, now int64, wall time.Time) {
+	//mutant:fold-agreed set false at 1
 	if !t.agreed.all || b.peers.mixed || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
 		return
 	}

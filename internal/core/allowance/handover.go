@@ -33,8 +33,9 @@ func (b *Book) Leave() { b.leaving = true }
 func (b *Book) Withdraw() { b.leaving, b.withdrawing = true, true }
 
 // MayBeRemoved reports whether every member has all claims that this node may spend or has
-// to remember, so that any of them may be the one who stays.
+// to remember, so that any of them may be the one who stays (rule "tables-before-removal").
 func (b *Book) MayBeRemoved() bool {
+	//mutant:tables-before-removal set true at 1
 	return !b.peers.members[b.self] || b.everyOpen(func(t *table) bool { return t.shared })
 }
 

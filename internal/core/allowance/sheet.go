@@ -77,7 +77,7 @@ func (b *Book) sheetFor(p *peer) []byte {
 
 // ReadSheet takes what a peer gave to [Config].Send, and reports whether it was well-formed.
 // Sheets may come late and in any order. One is a vote only between the present lives of
-// the two nodes.
+// the two nodes (rule "sheet-names-lives").
 func (b *Book) ReadSheet(now int64, name string, sheet []byte) bool {
 	r := varint.Reader{Rest: sheet}
 	if r.Fixed(1) != sheetFormat {
@@ -87,6 +87,7 @@ func (b *Book) ReadSheet(now int64, name string, sheet []byte) bool {
 	node := xxhash.Sum64String(name)
 	p := b.peers.heard[node]
 	isVote := p.live(now) && step+lateSteps >= p.step
+	//mutant:sheet-names-lives set true at 3
 	isVote = isVote && from == p.inc && to == b.cfg.Life()
 	for e := &b.scratch; e.read(&r, true); {
 		b.take(now, node, isVote, e)

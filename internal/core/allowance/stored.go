@@ -75,7 +75,7 @@ func (b *Book) saveIfDue(now int64) bool {
 }
 
 // save reports whether the node may act on its state: it is durable, or no restart will
-// trust an older one. A node without peers never goes on unsaved,
+// trust an older one (rule "set-aside-first"). A node without peers never goes on unsaved,
 // because nobody else would remember what it spends.
 func (b *Book) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
@@ -90,6 +90,8 @@ func (b *Book) save() bool {
 	switch {
 	case b.cfg.Save(s) == nil:
 		b.disk, b.unsaved = Working, false
+	//mutant:set-aside-first set true at 2
+	//mutant:set-aside-first/alone set true at 1
 	case b.peers.others(b.self) > 0 && b.setAside():
 		b.disk = Bypassed
 	default:

@@ -103,6 +103,7 @@ func (b *Book) confirm(t *table) {
 		return
 	}
 	// A node that is about to be removed cannot know which members will stay.
+	//mutant:tables-before-removal/rises set true at 2
 	if own.Version >= t.floor() && (t.agreed.all || !b.withdrawing) {
 		t.Granted, b.unsaved = own.Units, true
 	}

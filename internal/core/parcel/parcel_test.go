@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
 )
@@ -77,6 +79,32 @@ func FuzzADamagedPartGivesNoOtherValue(f *testing.F) {
 		l := newLink()
 		if l.deliver(packet); l.got != nil && string(l.got[0]) != "value" {
 			t.Errorf("got %q", l.got[0])
+		}
+	})
+}
+
+// Each three bytes of the script are a part: which value, where it claims to be, and how
+// long the receiver waits.
+func FuzzPartsInAnyOrderGiveOnlyValuesThatWereSent(f *testing.F) {
+	values := [][]byte{bytes.Repeat([]byte("ab"), wire.ParcelPart), bytes.Repeat([]byte("cde"), wire.ParcelPart-1)}
+	enc := wire.NewEncoder(1, ledger.NewDirectory(), wire.NewVectors())
+	f.Add([]byte{0, 1, 0, 0, 0, 0, 1, 2, 0, 1, 1, 0, 3, 0, 0, 0, 0, 0, 1, 7, 255})
+	f.Fuzz(func(t *testing.T, script []byte) {
+		l := newLink()
+		for s := script[:min(len(script), 60)]; len(s) >= 3; s = s[3:] {
+			value, other, offset := values[s[0]&1], values[(s[0]^s[0]>>1)&1], int(s[1]%8)*wire.ParcelPart/(1+int(s[1]>>7))
+			part := other[min(offset, len(other)):min(offset+wire.ParcelPart, len(other))]
+			l.deliver(enc.Parcel(wire.Parcel{Tag: uint8(Usage), Digest: xxhash.Sum64(value), Total: len(value), Offset: offset, Part: part}))
+			l.now += int64(s[2]) * patience / 200
+			l.to.Flush(l.now)
+		}
+		for _, got := range l.got {
+			if !bytes.Equal(got, values[0]) && !bytes.Equal(got, values[1]) {
+				t.Errorf("%d bytes arrived that were not sent", len(got))
+			}
+		}
+		if l.to.Flush(l.now + 2*patience); l.to.held != 0 {
+			t.Errorf("%d bytes are still held", l.to.held)
 		}
 	})
 }

@@ -1,0 +1,165 @@
+package allowance
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/subak-io/subak/internal/calendar"
+)
+
+// spendAll lets all nodes spend what they can, and requires that the allowance holds and is
+// not wasted. chaos/mutants reads the objection.
+func (l *lab) spendAll(t *testing.T) {
+	t.Helper()
+	l.rounds(200, l.nodes, len(l.nodes))
+	if l.spent > l.amount {
+		t.Fatalf(`checker "allowance" objects at a peak of %d ppm: spent %d of %d`, l.spent*1e6/l.amount, l.spent, l.amount)
+	}
+	if l.spent < l.amount/2 {
+		t.Errorf("only %d of %d were spent, which proves little", l.spent, l.amount)
+	}
+}
+
+// loseMail drops the parts that wait for delivery.
+func (l *lab) loseMail() {
+	for _, m := range l.nodes {
+		clear(m.inbox)
+	}
+}
+
+func TestRuleAmountRisesLast_AnAbandonedRiseAdmitsNothing(t *testing.T) {
+	l := newLab(1, 3, 1000)
+	l.rounds(10, l.nodes, 0)
+	l.amount = 30_000
+	for _, m := range l.nodes {
+		m.pending = true
+		l.configure(m)
+	}
+	l.amount = 1000
+	l.spendAll(t)
+}
+
+func TestRuleCountOnce_OneNameInTwoLineagesCountsTwice(t *testing.T) {
+	heir := newLab(1, 3, 5000)
+	heir.sheets = true
+	for seed := range uint64(2) {
+		l := newLab(2+seed, 3, heir.amount)
+		l.rounds(30, l.nodes, 1)
+		heir.spent += l.spent
+		for _, counts := range l.retire() {
+			heir.nodes[0].Inherit(counts)
+		}
+	}
+	if heir.spendAll(t); heir.spent != heir.amount {
+		t.Errorf("spent %d of %d", heir.spent, heir.amount)
+	}
+}
+
+func TestRuleFoldAgreed_ACutOffNodeFoldsNothing(t *testing.T) {
+	l := newLab(1, 3, 3000)
+	l.sheets = true
+	l.rounds(30, l.nodes[:2], 1)
+	alone := l.nodes[2]
+	for i := range uint64(foldFrom) {
+		alone.learn(alone.open[0], []Claim{{Node: 100 + i, Version: 1, Units: 1}})
+		l.spent++
+	}
+	l.sheets = false
+	l.rounds(150, l.nodes[2:], 0)
+	l.sheets = true
+	if l.spendAll(t); alone.open[0].claimOf(foldID).Units != foldFrom {
+		t.Errorf("the departed were not folded in the end: %v", alone.open[0].Claims)
+	}
+}
+
+func TestRuleSheetNamesLives_AnOldSheetDoesNotVouchForAForgetfulNode(t *testing.T) {
+	l := newLab(1, 2, 3000)
+	m, other := l.nodes[0], l.nodes[1]
+	row, sheet := other.AppendPart(0, nil), other.sheetFor(&peer{name: m.name, inc: m.inc})
+	l.rounds(30, l.nodes, 1)
+	m.disk = nil
+	l.start(m)
+	m.Read(l.now, other.name, other.inc, false, row)
+	m.ReadSheet(l.now, other.name, sheet)
+	l.spendAll(t)
+}
+
+func TestRuleSetAsideFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testing.T) {
+	l := newLab(1, 3, 30_000)
+	l.rounds(10, l.nodes, 0)
+	l.loseMail()
+	m := l.nodes[0]
+	m.diskFull, m.cfg.SetAside = true, func() error { return errors.New("read-only") }
+	l.rounds(30, l.nodes[:1], 1)
+	disk := m.Disk()
+	m.diskFull = false
+	l.start(m)
+	if l.spendAll(t); disk != Blocking {
+		t.Errorf("the disk was in state %d", disk)
+	}
+}
+
+func TestRuleSetAsideFirst_ANodeWithoutPeersStopsAtItsMark(t *testing.T) {
+	l := newLab(1, 1, 5000)
+	l.rounds(10, l.nodes, 0)
+	m := l.nodes[0]
+	m.diskFull, m.cfg.SetAside = true, func() error { m.disk.Outdated = true; return nil }
+	l.rounds(80, l.nodes, 1)
+	m.diskFull = false
+	l.start(m)
+	l.spendAll(t)
+}
+
+// leaveOne lets two of three nodes serve while the third is cut off, removes them as soon as
+// they may go, and lets the third spend the rest.
+func (l *lab) leaveOne(t *testing.T) {
+	t.Helper()
+	two := l.nodes[:2]
+	l.rounds(30, two, 2)
+	for _, m := range two {
+		m.Withdraw()
+	}
+	l.rounds(10, two, 0)
+	l.loseMail()
+	for i := 0; !two[0].MayBeRemoved() || !two[1].MayBeRemoved(); i++ {
+		if l.rounds(1, l.nodes, 0); i == 50 {
+			t.Fatal("the two may never go")
+		}
+	}
+	l.nodes, l.roster = l.nodes[2:], l.roster[2:]
+	l.configure(l.nodes[0])
+	l.spendAll(t)
+}
+
+func TestRuleTablesBeforeRemoval_AMajorityWaitsForTheOneWhoStays(t *testing.T) {
+	newLab(1, 3, 5000).leaveOne(t)
+}
+
+func TestRuleTablesBeforeRemoval_NoClaimRisesUnknownToTheOneWhoStays(t *testing.T) {
+	l := newLab(1, 3, 5000)
+	for _, m := range l.nodes[:2] {
+		m.auto = true
+		m.Withdraw()
+	}
+	l.rounds(10, l.nodes, 0)
+	l.leaveOne(t)
+}
+
+func TestACorrectionGivesNoReserveAwayASecondTime(t *testing.T) {
+	l := newLab(1, 3, 10_000)
+	l.rounds(20, l.nodes, 1)
+	m := l.nodes[0]
+	l.start(m) // it no longer knows how much of its claim the third has spent
+	l.rounds(10, l.nodes[:2], 0)
+	if _, err := m.Correct(l.now, "b", calendar.Month, l.spent); !errors.Is(err, ErrUnreported) {
+		t.Errorf("got %v, want %v", err, ErrUnreported)
+	}
+	l.rounds(10, l.nodes, 0)
+	if _, err := m.Correct(l.now, "b", calendar.Month, 100); err != nil {
+		t.Error(err)
+	}
+	l.spent = 100
+	if l.spendAll(t); l.spent != l.amount {
+		t.Errorf("spent %d of %d", l.spent, l.amount)
+	}
+}
