@@ -1,13 +1,10 @@
 package node
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -44,17 +41,6 @@ func (n *Node) setAllowancesAside() error {
 		return err
 	}
 	return nil
-}
-
-// outdatedAllowances returns what setAllowancesAside kept, or nil.
-func (n *Node) outdatedAllowances() *allowance.Stored {
-	raw, _ := os.ReadFile(filepath.Join(n.allowanceDir(), outdatedFile))
-	_, payload, _ := bytes.Cut(raw, []byte("\n"))
-	s := &allowance.Stored{Outdated: true}
-	if json.Unmarshal(payload, s) != nil {
-		return nil
-	}
-	return s
 }
 
 // correctionPatience bounds the wait for a majority to have a correction.

@@ -85,6 +85,9 @@ func (n *Node) noteFileFaults() {
 	// The allowances of a remembered epoch have been saved, even if their whole directory is gone.
 	remembered := n.state.Found() && slices.ContainsFunc(n.core.Budgets(), func(b *core.Budget) bool { return b.Allowance() != nil })
 	switch {
+	case n.accounts.stored != nil && n.accounts.stored.Outdated:
+		n.noteLoss("this node could not save the allowances before it stopped, and has forgotten what was spent since. " +
+			"Without peers that remember it, that can be spent again; fix: check the counts in `subak top`")
 	case n.accounts.stored == nil && (err != nil || remembered):
 		n.noteLoss(fmt.Sprintf("%v, and no spare is left: this node has forgotten what was spent of the allowances. "+
 			"Without peers that remember it, they can be spent again; fix: check the counts in `subak top`",

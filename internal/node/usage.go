@@ -47,6 +47,9 @@ func (n *Node) openUsage() error {
 	} else if err != nil {
 		return stateError(err)
 	}
+	if s := (&allowance.Stored{Outdated: true}); u.stored == nil && u.allowances.LoadAside(outdatedFile, s) {
+		u.stored = s
+	}
 	return nil
 }
 
@@ -67,13 +70,12 @@ func (n *Node) coreUsage() core.Usage {
 			usage.Account{Name: x.Name, Requests: x.Requests, Used: x.Used, Refusals: x.Refusals, Refused: x.Refused})
 	}}
 	if n.state != nil && n.joiner == nil {
-		if c.SetAside = n.setAllowancesAside; u.stored == nil {
-			u.stored = n.outdatedAllowances()
-		}
+		c.SetAside = n.setAllowancesAside
 		c.Stored, c.Save = u.stored, func(s allowance.Stored) error {
 			if u.saveErr = n.openAllowances(); u.saveErr == nil {
-				u.stored, u.saveErr = &s, u.allowances.Save(s)
+				u.saveErr = u.allowances.Save(s)
 			}
+			u.stored, s.Outdated = &s, u.saveErr != nil // the next core must not take it for saved
 			return u.saveErr
 		}
 	}

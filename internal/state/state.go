@@ -144,15 +144,23 @@ func (d *Dir) Load(v any) (bool, error) {
 	return true, d.match(other, raw)
 }
 
-// SetAside renames the state, so that Load finds none.
+// SetAside renames the state, so that Load finds none, even after a crash of the machine.
 func (d *Dir) SetAside(name string) error {
 	if err := os.Remove(d.file(spareName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := os.Rename(d.file(fileName), d.file(name)); err != nil {
+	// If the file is gone, an earlier call may have renamed it and failed to sync.
+	if err := os.Rename(d.file(fileName), d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return syncDir(d.path)
+}
+
+// LoadAside reads what SetAside has kept into v, and reports whether that is there and whole.
+func (d *Dir) LoadAside(name string, v any) bool {
+	raw, err := d.read(name)
+	_, payload, _ := bytes.Cut(raw, []byte("\n"))
+	return err == nil && json.Unmarshal(payload, v) == nil
 }
 
 // Found reports whether Load found a state.

@@ -1,0 +1,102 @@
+package node
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/state"
+)
+
+// beginCounting starts a node on its own, with an allowance of 1000.
+func beginCounting(t *testing.T, dir string) *live {
+	t.Helper()
+	s := setup{name: "a", dir: dir, roster: []string{"a"}, backend: backend(t)}
+	l := beginText(t, s, strings.NewReplacer("state: new", "single: true", "    limit:", "    allowances: [1000/month]\n    limit:").Replace(s.yaml()))
+	eventually(t, "it is ready", func() bool { return l.status().Ready })
+	return l
+}
+
+func (l *live) admit(requests int) {
+	l.t.Helper()
+	eventually(l.t, "the requests are admitted", func() bool {
+		for requests > 0 && l.as("", "/high") == 200 {
+			requests--
+		}
+		return requests == 0
+	})
+}
+
+func (l *live) used() int64 {
+	used, _ := answered(l.node, func(now int64) (int64, error) { return l.node.core.Allowances(now)[0].Used, nil })
+	return used
+}
+
+func TestANodeOnItsOwnIsNotReadyWhileItCannotSaveItsCounts(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := beginCounting(t, dir)
+	counts, away := filepath.Join(dir, "allowances"), filepath.Join(dir, "away")
+	if err := os.Rename(counts, away); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "it is not ready, and refuses", func() bool { return a.as("", "/high") == 429 && !a.status().Ready })
+	mustSay(t, a.status().Reason, "cannot save what it spends")
+	if err := os.Rename(away, counts); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "it is ready again", func() bool { return a.status().Ready })
+	a.admit(30)
+}
+
+func TestCountsThatWereSetAsideAreReadAsOutdated(t *testing.T) {
+	t.Parallel()
+	for _, torn := range []bool{false, true} {
+		dir := t.TempDir()
+		a := beginCounting(t, dir)
+		a.admit(30)
+		a.end()
+		counts, err := state.Open(filepath.Join(dir, "allowances"), "test", "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := (&Node{accounts: accounts{allowances: counts}}).setAllowancesAside(); err != nil {
+			t.Fatal(err)
+		}
+		_ = counts.Close()
+		if file := filepath.Join(dir, "allowances", outdatedFile); torn {
+			raw, _ := os.ReadFile(file)
+			if err := os.WriteFile(file, bytes.Replace(raw, []byte(`"units":`), []byte(`"units":1`), 1), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a = beginCounting(t, dir)
+		// The whole claim counts, which is more than the node had spent when it saved.
+		if used := a.used(); torn && used != 0 || !torn && used <= 30 {
+			t.Errorf("torn %v: %d count as used", torn, used)
+		}
+		if alarms := a.status().Alarms; !slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss }) {
+			t.Errorf("torn %v: no alarm for the loss in %v", torn, alarms)
+		}
+	}
+}
+
+func TestCountsThatWereNotSavedAreOutdatedForTheNextCore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := beginCounting(t, dir)
+	counts, away := filepath.Join(dir, "allowances"), filepath.Join(dir, "away")
+	outdated := func() bool { return a.node.askCore(func(int64) bool { return a.node.coreUsage().Stored.Outdated }) }
+	if err := os.Rename(counts, away); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "they are outdated", func() bool { return a.as("", "/high") != 0 && outdated() })
+	if err := os.Rename(away, counts); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "they are current", func() bool { return !outdated() })
+}
