@@ -31,14 +31,14 @@ func newBuilder(dir string) (*builder, error) {
 }
 
 // simulator builds one simulator that contains all mutants, and returns its path. It
-// builds the tests of chaos/churn and chaos/mixed in the same way.
+// builds the tests that serve as adversaries in the same way.
 func (b *builder) simulator(ctx context.Context) (string, error) {
 	overlay, err := b.overlay()
 	if err != nil {
 		return "", err
 	}
 	flags := []string{"-ldflags=-s -w", "-overlay", overlay}
-	for _, kind := range []string{churn, mixed} {
+	for _, kind := range []string{churn, mixed, allowance} {
 		if err := b.buildChurnTests(ctx, kind, flags); err != nil {
 			return "", err
 		}

@@ -14,16 +14,28 @@ import (
 
 // The simulator has listed rosters only. The rules of automatic membership meet the same
 // checkers in the tests of chaos/churn, and those of lineages in the tests of chaos/mixed.
+// The rules of allowances meet a check of the amount in their own package.
 
 var churnObjection = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
+
+// testPackage returns the package whose tests are this kind of adversary, or "" for the simulator.
+func testPackage(kind string) string {
+	switch kind {
+	case churn, mixed:
+		return "chaos/" + kind
+	case allowance:
+		return "internal/core/allowance"
+	}
+	return ""
+}
 
 func (b *builder) churnTests(kind string) string { return filepath.Join(b.dir, kind+".test") }
 
 func (b *builder) buildChurnTests(ctx context.Context, kind string, flags []string) error {
-	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./chaos/" + kind, "-c", "-trimpath", "-vet=off", "-o", b.churnTests(kind)}, flags...)...)
+	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "./" + testPackage(kind), "-c", "-trimpath", "-vet=off", "-o", b.churnTests(kind)}, flags...)...)
 	cmd.Dir, cmd.Env = b.root, append(cmd.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the tests of chaos/%s: %w\n%s", kind, err, out)
+		return fmt.Errorf("build the tests of %s: %w\n%s", testPackage(kind), err, out)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func main() {
 func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	f := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	f.SetOutput(errs)
-	only := f.String("only", "", "run only this mutant, or those of this adversary: schedule, timed, churn or mixed")
+	only := f.String("only", "", "run only this mutant, or those of this adversary: schedule, timed, churn, mixed or allowance")
 	seeds := f.Int("seeds", 0, "at most so many seeds for each; 0 means as listed")
 	jobs := f.Int("jobs", 2, "how many at once")
 	asJSON := f.Bool("json", false, "print the outcomes as JSON")

@@ -23,7 +23,7 @@ func (m *Mutant) rule() string {
 
 // Adversary is how the simulator is run to catch a mutant.
 type Adversary struct {
-	Kind    string // schedule, timed, churn or mixed
+	Kind    string // schedule, timed, churn, mixed or allowance
 	Mode    string
 	Profile string // of the schedule adversary; empty, each seed chooses
 	Faults  int    // of a seed of the timed adversary; 0 is the simulator's default
@@ -39,16 +39,17 @@ type Adversary struct {
 
 // The kinds of adversary.
 const (
-	schedule = "schedule"
-	timed    = "timed"
-	churn    = "churn" // the rule's tests in chaos/churn
-	mixed    = "mixed" // likewise in chaos/mixed
+	schedule  = "schedule"
+	timed     = "timed"
+	churn     = "churn"     // the rule's tests in chaos/churn
+	mixed     = "mixed"     // likewise in chaos/mixed
+	allowance = "allowance" // likewise in internal/core/allowance
 )
 
 // String returns the adversary as the table shows it.
 func (a Adversary) String() string {
-	if a.Kind == churn || a.Kind == mixed {
-		return "the rule's tests in chaos/" + a.Kind
+	if pkg := testPackage(a.Kind); pkg != "" {
+		return "the rule's tests in " + pkg
 	}
 	if a.Schedule != "" {
 		return "replay of " + filepath.Base(a.Schedule)

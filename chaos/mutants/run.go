@@ -52,7 +52,7 @@ func (b *builder) hunt(ctx context.Context, m *Mutant, bin string, seeds int) (o
 		a.Schedule = filepath.Join(b.root, a.Schedule)
 	}
 	attack := func(mutant string, seeds int) (report, error) {
-		if a.Kind == churn || a.Kind == mixed {
+		if testPackage(a.Kind) != "" {
 			return runChurnTests(ctx, b.churnTests(a.Kind), mutant, m.rule())
 		}
 		return simulate(ctx, bin, mutant, a, seeds)
