@@ -199,7 +199,7 @@ scale-smoke: ## 3 to 20 to 2 real nodes under load, as in CI
 chart-test: build ## the Helm chart against a real API server, its pods as processes; as root
 	@SETUP_WITH=kube scripts/setup.sh
 	@PATH="$(CURDIR)/bin:$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh chart-test \
-	    $(GO) test -tags kube -count=1 -parallel 8 -timeout 20m -v ./testbed/kube
+	    $(GO) test -tags kube -count=1 -parallel 4 -timeout 20m -v ./testbed/kube
 
 $(GOLANGCI): internal/tools/go.mod
 	@$(GO) build -modfile=internal/tools/go.mod -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
