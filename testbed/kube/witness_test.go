@@ -267,3 +267,29 @@ func TestTheRoleLacksNothingAndHasNothingSpare(t *testing.T) {
 	grant(rights)
 	r.awaitShared(2, 2, 30)
 }
+
+func TestAnUpgradeBringsBackADeletedWitnessAndAnUninstallRemovesIt(t *testing.T) {
+	t.Parallel()
+	r, load := witnessed(t, "deleted", 1, deployment, "--no-hooks")
+	load.verify()
+	r.call("DELETE", r.witnessPath(), "")
+	r.upgrade("--no-hooks")
+	spent := 0
+	r.await("the record is saved again", func() bool {
+		r.spend(&spent, allowance) // so that there is something to save
+		return get(r.witnessPath()).has("binaryData.record")
+	})
+	r.helm("uninstall")
+	if get(r.witnessPath()).has("kind") {
+		t.Error("the witness has outlived its release")
+	}
+}
+
+func TestRegroupNeedsNoRightsAndNoAnnotation(t *testing.T) {
+	t.Parallel()
+	r, load := witnessed(t, "regroup", 2, deployment, "--no-hooks", "--set=config.membership.without_majority=regroup")
+	load.verify()
+	if roles := get("/apis/rbac.authorization.k8s.io/v1/namespaces/" + r.namespace + "/roles").list("items"); len(roles) != 0 {
+		t.Errorf("the release has a Role: %v", roles)
+	}
+}
