@@ -62,7 +62,7 @@ func (g *Gossip) takeRow(f *frame) {
 	via, now := Relay, time.Now()
 	if f.kind == kindRow {
 		via = Direct
-		if f.from != g.cfg.Name && g.peers.rowArrived(f.from, f.counter, f.copied, now, pokeEvery) {
+		if f.from != g.cfg.Name && g.peers.rowArrived(f.from, f.counter, f.copied, now) {
 			g.askPoke(f.from)
 		}
 	}

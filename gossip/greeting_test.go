@@ -46,7 +46,7 @@ func tableWith(fingerprint uint64, now time.Time) *peerTable {
 func TestAGreetingUndoesWhatALateRowSaidOfALineage(t *testing.T) {
 	now := time.Now()
 	table := tableWith(0, now)
-	table.rowArrived("b", 1, false, now, pokeEvery)
+	table.rowArrived("b", 1, false, now)
 	table.greeted("b", 0, now)
 	table.setOwn(8)
 	if _, ok := table.find("b"); !ok {
@@ -58,9 +58,9 @@ func TestAFailedPokeDoesNotKeepTheNextLifeWaiting(t *testing.T) {
 	now := time.Now()
 	table := tableWith(7, now)
 	table.gone("b", now)
-	table.rowArrived("b", 1, false, now, pokeEvery)
+	table.rowArrived("b", 1, false, now)
 	table.pokeFailed("b", now)
-	if table.rowArrived("b", 2, false, now.Add(pokeAgain/2), pokeEvery) || !table.rowArrived("b", 1, false, now.Add(pokeAgain), pokeEvery) {
+	if table.rowArrived("b", 2, false, now.Add(pokeAgain/2)) || !table.rowArrived("b", 1, false, now.Add(pokeAgain)) {
 		t.Errorf("want the next poke after %v", pokeAgain)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // rowArrived updates the loss estimate for a row of our lineage. It returns true, at
 // most once per every, if the sender is believed dead and should be contacted.
-func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now time.Time, every time.Duration) (poke bool) {
+func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now time.Time) (poke bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
@@ -24,7 +24,7 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 		p.rows.add(counter)
 		t.judgeLocked(p)
 	}
-	if p.member || p.node == nil || now.Sub(p.poked) < every {
+	if p.member || p.node == nil || now.Sub(p.poked) < pokeEvery {
 		return false
 	}
 	p.poked = now

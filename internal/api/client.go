@@ -266,7 +266,7 @@ func paragraph(s string) string {
 
 // printable shortens untrusted text and strips terminal control characters.
 func printable(s string) string {
-	const most = 300
+	const most = 1000 // a reason for not being ready ends with its remedy
 	clean := strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return -1

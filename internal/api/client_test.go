@@ -99,7 +99,7 @@ func TestARefusalCarriesStatusAndTheNodesWords(t *testing.T) {
 		{"json", `{"error":"token missing"}`, "token missing"},
 		{"text", "go away\nnow", "go away"},
 		{"control characters", "a\x1b[2Jb\x00", "a[2Jb"},
-		{"long", strings.Repeat("x", 5000), strings.Repeat("x", 300) + "..."},
+		{"long", strings.Repeat("x", 5000), strings.Repeat("x", 1000) + "..."},
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {

@@ -213,7 +213,11 @@ type founding struct {
 	start    Start
 	pledges  map[string]uint64
 	fromFile bool
+	served   uint64 // the wall time at which the group last saw a majority, or 0
 }
+
+// headStartMax bounds how much older than it is a regrouped lineage counts, in ms.
+const headStartMax = 60_000
 
 func (a *Agent) found(now int64, peers []*neighbour) error {
 	all, recorded := []snapshot{a.kept.snapshot}, snapshot{}
@@ -242,6 +246,9 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	}
 	if f.start, err = a.firstEpoch(doc, former); err != nil {
 		return err
+	}
+	for _, s := range all {
+		f.served = max(f.served, s.Served)
 	}
 	for _, s := range all[1:] { // begin adds this process's own
 		//mutant:counts-follow/group drop
@@ -274,6 +281,11 @@ func (a *Agent) beginFounded(now int64, f *founding) error {
 		return err
 	}
 	a.regrouped(now, f.fromFile)
+	// The survivors know the applied changes. So their lineage dates from the loss, and beats one
+	// that a replacement has meanwhile begun from the file.
+	if f.served != 0 {
+		a.majority.before, a.majority.seenAt = max(f.served, a.news.WallMillis-min(a.news.WallMillis, headStartMax)), now
+	}
 	a.group.invited, a.group.inviteUntil = f.pledges, a.majority.lostAt
 	return nil
 }

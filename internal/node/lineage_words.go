@@ -41,7 +41,7 @@ func (l *lineages) alarms(now int64) (list []api.Alarm) {
 				"neither has a majority, or an older release runs there; fix, if this lasts: stop the wrong nodes and empty their data directories, or give them another cluster.name", few(s.Rivals))})
 	}
 	if s.Regroups > 0 && now-s.RegroupedAt < regroupedFor && l.witness == nil {
-		what := "the nodes here had no majority, and went on without the others"
+		what := "the nodes here had no majority, and went on without the others, whose reserves of the allowances count as spent (see subak correct)"
 		if s.FromFile {
 			what = "no node here had an epoch, so they began from the file. Unless this is the first start, changes since the file and the allowances' counts are lost"
 		}
@@ -75,7 +75,7 @@ func (l *lineages) regroupWords(now int64) string {
 	case s.Obstacle.Kind == lineage.PodsRun:
 		return begin + "once these pods answer or have ended: " + names + "; delete them if they cannot run"
 	case s.Pledged:
-		return "the nodes that hear each other have stopped, and begin anew if that stays so for a term"
+		return "this node begins anew after a term, with all that it hears"
 	}
 	return begin + fmt.Sprintf("when no majority has been heard for %v", l.n.cfg.Membership.RemoveAfter)
 }

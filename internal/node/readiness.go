@@ -141,7 +141,7 @@ func (n *Node) remedyWords(now int64) string {
 	}
 	return "Half of the nodes or more cannot be removed. If they are gone, start them again with their data directories; " +
 		"or stop all nodes, empty their data directories and repeat the first start. " +
-		"Restarting or adding other nodes does not help. With membership.without_majority, a cluster recovers from this by itself"
+		"Restarting or adding other nodes does not help. With membership.without_majority: regroup or witness, a cluster recovers from this by itself"
 }
 
 // servingWords says how a ready node serves.

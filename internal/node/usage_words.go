@@ -99,7 +99,7 @@ func allowanceWords(a *api.Allowance) string {
 		}
 		return words + "; requests are refused until " + a.Ends.Format("2006-01-02 15:04 MST") + "; fix: raise it with `subak apply`"
 	case "waiting":
-		return words + "; this node can admit " + api.AmountWords(a.Here, a.Unit) + " more until enough nodes answer; fix: start or remove the missing nodes, and compare their dates"
+		return words + "; this node can admit " + api.AmountWords(a.Here, a.Unit) + " more until enough nodes answer; fix: see subak health for the missing nodes, and compare the nodes' dates"
 	case "unsaved":
 		return words + "; this node cannot save what it spends; it goes on like a node without a disk if it can, and else is not ready; fix: free or replace the disk of cluster.data_dir"
 	}

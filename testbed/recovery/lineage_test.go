@@ -54,9 +54,13 @@ func TestAFounderThatKeepsItsFlagsJoinsItsCluster(t *testing.T) {
 
 func TestLostMachinesThatBootJoinTheClusterThatReplacedThem(t *testing.T) {
 	t.Parallel()
-	for name, limit := range map[string]int{"same file": 60, "edited file": 50} {
-		t.Run(name, func(t *testing.T) {
+	for _, tc := range []struct {
+		name, boot string
+		limit      int
+	}{{"a minority with the same file", "b c", 60}, {"a majority with an older file", "b c d e", 50}} {
+		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
+			limit := tc.limit
 			f := fleet.New(t, "nodes: auto"+originOf(60)+fleet.Door)
 			old := foundCluster(f, true, "a", "b", "c", "d", "e")
 			for _, n := range old {
@@ -67,7 +71,7 @@ func TestLostMachinesThatBootJoinTheClusterThatReplacedThem(t *testing.T) {
 			fresh := foundCluster(f, true, "a", "x", "y")
 			live := lineageOf(fresh[0])
 
-			all := slices.Concat(fresh, f.Start(fleet.Options{Disk: true}, "b", "c", "d", "e"))
+			all := slices.Concat(fresh, f.Start(fleet.Options{Disk: true}, strings.Fields(tc.boot)...))
 			t.Logf("one cluster after %v", f.AwaitShared(all...))
 			for _, n := range all {
 				if lineageOf(n) != live {
@@ -165,5 +169,21 @@ func TestANodeThatIsLeftAloneKeepsItsBaseUntilItRegroups(t *testing.T) {
 	}
 	if f.AwaitShared(c); lineageOf(c) == before {
 		t.Error("c has the whole limit in its old lineage")
+	}
+}
+
+func TestSurvivorsWinAgainstAReplacementThatBeganAlone(t *testing.T) {
+	t.Parallel()
+	f := fleet.New(t, "nodes: auto"+regroup+originOf(60)+fleet.Door)
+	nodes := foundCluster(f, false, "a", "b")
+	nodes[1].MustRun("apply", "-f", f.File("nodes: auto"+originOf(45)), "--wait")
+	before := lineageOf(nodes[1])
+	nodes[0].Kill()
+	x := f.Node("x").Start(fleet.Options{Seeds: nodes[:1]}) // its only seed is dead
+	f.AwaitReady(x)
+	f.Await("b has regrouped", func() bool { return nodes[1].Ready() && lineageOf(nodes[1]) != before })
+	f.Start(fleet.Options{}, "y") // its seeds are in both
+	if f.AwaitShared(f.Running()...); x.Status().Budgets[0].Limit != 45 {
+		t.Error("the applied cut is undone")
 	}
 }
