@@ -55,7 +55,7 @@ func (w *world) followCounts() {
 			continue
 		}
 		if p.memory.lineage != p.lineage {
-			p.memory = memory{lineage: p.lineage}
+			p.memory, p.hadCounts = memory{lineage: p.lineage}, p.lineage
 		}
 		if w.Now-w.disturbedAt > w.lag() {
 			p.memory.spent = p.lineage.history[0]
@@ -86,7 +86,7 @@ func (w *world) forgive(t *tally) {
 		case !lists(t.inForce(), m.Name):
 		case memory.lineage == t:
 			known = greater(known, memory.spent)
-		default:
+		case m.process == nil || m.hadCounts == t: // not a newcomer, which has lost nothing
 			lost++
 		}
 	}

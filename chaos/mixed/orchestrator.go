@@ -102,7 +102,9 @@ func (w *world) tend() {
 			p.stop(nil)
 		}
 	}
-	if p := w.anyReady(); p != nil {
-		p.endTrial(false)
+	for _, p := range w.running { // the admin port answers whether or not the node is ready
+		if p.Up && p.Ledger.Usable() && p.endTrial(false) {
+			return
+		}
 	}
 }

@@ -21,12 +21,13 @@ type machine struct {
 	w       *world
 	process *process // nil while none runs
 
-	counts   *allowance.Stored // on the disk, beside Host.Disk
-	saved    memory            // what counts must cover
-	diskLost bool              // and no process has served since
-	released bool              // the released version is installed
-	proxy    proxy
-	cores    uint64 // begun so far
+	counts    *allowance.Stored // on the disk, beside Host.Disk
+	saved     memory            // what counts must cover
+	hadCounts *tally            // the last lineage in which a process was ready here
+	diskLost  bool              // and no process has served since
+	released  bool              // the released version is installed
+	proxy     proxy
+	cores     uint64 // begun so far
 }
 
 // process stands in for package node. Host.Up says that it has a core, and so an epoch.
