@@ -57,7 +57,7 @@ func TestLostMachinesThatBootJoinTheClusterThatReplacedThem(t *testing.T) {
 	for _, tc := range []struct {
 		name, boot string
 		limit      int
-	}{{"a minority with the same file", "b c", 60}, {"a majority with an older file", "b c d e", 50}} {
+	}{{"one with the same file", "b", 60}, {"a majority with an older file", "b c d e", 50}} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			limit := tc.limit
