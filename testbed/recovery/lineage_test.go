@@ -38,6 +38,7 @@ func TestAFounderThatKeepsItsFlagsJoinsItsCluster(t *testing.T) {
 	a.MustRun("apply", "-f", f.File("nodes: auto"+originOf(50)), "--wait")
 	first, load := lineageOf(a), f.Offer(fleet.Traffic{Rate: 120, ToAll: true})
 	for restart := range 6 {
+		load.AwaitRate(40) // and the peers' next call is no longer in step with the restart
 		if restart == 3 {
 			a.Kill()
 		} else {
