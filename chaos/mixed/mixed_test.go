@@ -22,11 +22,12 @@ func TestPairsCountOnlyWhileBothAreInEffect(t *testing.T) {
 
 func TestSeedsThatHaveFailedPass(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		802:  "a list restarts during a trial and loses a disk: the witness must act",
-		1714: "a canary and its only peer are fenced: the witness must act",
-		8125: "a quota grows between the merge of a recall and the next turn",
-		326:  "a full disk blocks a change of the roster, and the peer's purse runs dry",
-		1924: "a node stops while it is added, and a member's purse runs dry",
+		802:   "a list restarts during a trial and loses a disk: the witness must act",
+		1714:  "a canary and its only peer are fenced: the witness must act",
+		8125:  "a quota grows between the merge of a recall and the next turn",
+		96146: "the canary of a first limit is fenced, and the others promote the trial",
+		326:   "a full disk blocks a change of the roster, and the peer's purse runs dry",
+		1924:  "a node stops while it is added, and a member's purse runs dry",
 	} {
 		if v := (Runner{}).Run(seed, 0, Faults).Violation; v != nil {
 			t.Errorf("seed %d (%s): %s: %s", seed, what, v.Checker, v.Detail)

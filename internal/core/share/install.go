@@ -71,7 +71,7 @@ func (s *Set) schedule(now int64, b *Budget) {
 		return
 	}
 	b.steps = s.quotas.Extend(now, b, s.source.Allowed(now, b, b.steps))
-	if b.firstTried {
+	if b.firstTried && s.node.Ledger.Usable() { // a fenced canary may have been removed, and the limit divided
 		b.steps = append(b.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: b.Doc.Spec.Budget})
 	}
 	for _, step := range b.steps {
