@@ -61,11 +61,6 @@ SEARCHING = git grep -lE 'testing\.Short|rapid\.Check' -- '*_test.go' ':!testbed
 test-long: setup ## the packages with random searches, at full length
 	@scripts/check.sh test-long $(GO) test -shuffle=on $$($(SEARCHING))
 
-# With test-long this is all of make test, and no test runs twice.
-.PHONY: test-plain
-test-plain: setup
-	@scripts/check.sh test-plain $(GO) test -short -shuffle=on $$($(GO) list ./... | grep -vxFf <($(GO) list -e $$($(SEARCHING))))
-
 # A pure package starts no goroutine (make lint holds it to that), so that there is
 # nothing to race; their tests are the longest, ten times so under the detector.
 PURE = allocator|allocator/ledger|allocator/steer|gossip/wire|chaos/(bound|churn|contest|engine|schedule|stories|timed|evaluation/contention)|internal/(core(/.*)?|drift|epoch)
@@ -212,7 +207,7 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, cita
 fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-CI_STEPS = setup build lint test-plain race api-check upgrade-test install-test package-test chart-test scale-smoke \
+CI_STEPS = setup build lint test race api-check upgrade-test install-test package-test chart-test scale-smoke \
     recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke sim-mixed-smoke sim-takeover-smoke mutants \
     evaluation-check demo-short demo-changes testbed-ci docker bench-once
 
