@@ -16,6 +16,7 @@ const (
 	callEvery  = int64(7500 * time.Millisecond)
 	eagerEvery = int64(1500 * time.Millisecond) // at first, while a process is alone, and while a seed is missing
 	eagerCalls = 5
+	pullCalls  = 4 // memberlist exchanges its list with some member every 30 s
 	deadAfter  = int64(4 * time.Second)
 )
 
@@ -96,6 +97,11 @@ func (p *process) call() {
 			p.meet(q)
 		}
 		alone = alone && !p.link(q).met
+	}
+	if peers := slices.Collect(p.peers); p.calls%pullCalls == pullCalls-1 && len(peers) > 0 {
+		if q := peers[int(p.calls/pullCalls)%len(peers)]; q.lineage == p.lineage && w.reaches(p, q) {
+			p.meet(q)
+		}
 	}
 	mean := callEvery
 	if p.calls++; alone || eager && !p.released || p.calls < eagerCalls {
