@@ -141,11 +141,14 @@ func TestNodesWithoutAMajorityRegroup(t *testing.T) {
 			}
 			f.Start(fleet.Options{}, strings.Fields(tc.replace)...)
 			start := time.Now()
-			f.AwaitShared(f.Running()...)
-			took := time.Since(start) + load.AwaitRate(0.95*float64(tc.limit))
-			if t.Logf("95 %% of the limit in use after %v", took.Round(100*time.Millisecond)); took > backWithin {
-				t.Errorf("want that within %v", backWithin)
+			least := 0.95 * float64(tc.limit)
+			t.Logf("%s: 95 %% of the limit first in use after %v", tc.name, load.AwaitRate(least).Round(time.Second))
+			load.Rate(time.Until(start.Add(backWithin)))
+			late := time.Since(start) - backWithin
+			if rate := load.Rate(6 * time.Second); rate < least || late > 3*time.Second {
+				t.Errorf("%.1f/s are admitted from %v after the replacements began", rate, backWithin+late)
 			}
+			f.AwaitShared(f.Running()...)
 			for _, n := range f.Running() {
 				if s := n.Status(); s.Epoch.Fingerprint == before || s.Budgets[0].Limit != float64(tc.limit) || !hasAlarm(n, api.AlarmRegrouped) {
 					t.Errorf("%s: want a new lineage with %d/s and an alarm, got %s, %v, %v", n.Name, tc.limit, s.Epoch.Fingerprint, s.Budgets[0].Limit, s.Alarms)
