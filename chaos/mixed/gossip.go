@@ -99,7 +99,7 @@ func (p *process) call() {
 		alone = alone && !p.link(q).met
 	}
 	if peers := slices.Collect(p.peers); p.calls%pullCalls == pullCalls-1 && len(peers) > 0 {
-		if q := peers[int(p.calls/pullCalls)%len(peers)]; q.lineage == p.lineage && w.reaches(p, q) {
+		if q := peers[p.calls/pullCalls%len(peers)]; q.lineage == p.lineage && w.reaches(p, q) {
 			p.meet(q)
 		}
 	}
