@@ -30,11 +30,11 @@ func quietGossip(t testing.TB) *Gossip {
 
 // drained empties the inbox and checks what a reader may rely on.
 func drained(t *testing.T, g *Gossip) {
-	limit := map[Via]int{Relay: MaxPacket, Direct: MaxLong, Sync: MaxState} // Direct: a unicast may come by stream
+	limit := map[Via]int{Relay: MaxPacket, Direct: MaxLong, Sync: MaxState, Greeting: MaxLong} // Direct: a unicast may come by stream
 	for {
 		select {
 		case m := <-g.inbox:
-			if len(m.Packet) > limit[m.Via] || !validName(m.From) || m.Fingerprint == 0 && m.Via != Direct {
+			if len(m.Packet) > limit[m.Via] || !validName(m.From) || m.Fingerprint == 0 && m.Via != Direct && m.Via != Greeting {
 				t.Fatalf("delivered %d bytes from %q by %v", len(m.Packet), m.From, m.Via)
 			}
 		default:
@@ -55,7 +55,7 @@ func noPanics(t *testing.T, g *Gossip) {
 }
 
 func FuzzMessage(f *testing.F) {
-	for k := kindRow; k <= kindReach; k++ {
+	for k := kindRow; k <= kindGreeting; k++ {
 		fr := frame{kind: k, fingerprint: 42, counter: 7, from: "peer", packet: row("k", 1, 2)}
 		f.Add(fr.encode())
 		fr.packet = make([]byte, MaxPacket+1) // only a unicast may be this long
