@@ -133,7 +133,7 @@ figures: ## reaction, use and healing over 22 cities, simulated with whole nodes
 scale: ## bytes and reaction at 22 nodes x 1000 budgets and up to 1000 nodes: half an hour
 	@$(GO) run ./chaos/scale
 
-evaluation: build ## write the tables in docs/reports/evaluation.md
+evaluation: build ## write the tables in docs/internals/reports/evaluation.md
 	@scripts/evaluation.sh
 
 evaluation-check: build ## the evaluation's tables are what the command prints

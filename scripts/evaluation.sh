@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# evaluation.sh [--check]: runs every command that docs/reports/evaluation.md names in a line
+# evaluation.sh [--check]: runs every command that docs/internals/reports/evaluation.md names in a line
 # "<!-- output of: COMMAND -->" and puts what it prints between that line and
 # "<!-- end of output -->". With --check nothing is written, and a difference fails.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-doc=docs/reports/evaluation.md
+doc=docs/internals/reports/evaluation.md
 fresh=$(mktemp)
 trap 'rm -f "$fresh"' EXIT
 started=$SECONDS commands=0 inside=

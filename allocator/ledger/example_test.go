@@ -41,11 +41,11 @@ func TestTheWorkedExampleOfTheDocs(t *testing.T) {
 			got, last = append(got, fmt.Sprintf("| %d %s", at, shares)), shares
 		}
 	}
-	page, err := os.ReadFile("../../docs/protocol.md")
+	page, err := os.ReadFile("../../docs/internals/protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if want := regexp.MustCompile(`(?m)^(\| \d+ ){4}`).FindAllString(string(page), -1); !slices.Equal(got, want) {
-		t.Errorf("the ledgers give\n%q\ndocs/protocol.md says\n%q", got, want)
+		t.Errorf("the ledgers give\n%q\ndocs/internals/protocol.md says\n%q", got, want)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing/fstest"
 )
 
-const rulesPage = "docs/protocol.md"
+const rulesPage = "docs/internals/protocol.md"
 
 var (
 	ruleRow  = regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|")
@@ -80,7 +80,7 @@ func TestMissingRulesTestsAndMutantsAreReported(t *testing.T) {
 		"a_test.go": {Data: []byte("func TestRuleHasAll_X()\nfunc TestRuleGone_X()\n")},
 	}, []Mutant{{Name: "has-all"}, {Name: "has-all"}, {Name: "has-none/variant"}, {Name: "gone"}})
 	want := []string{
-		`a.go cites "typo", which is not in docs/protocol.md`,
+		`a.go cites "typo", which is not in docs/internals/protocol.md`,
 		"a_test.go: TestRuleGone_ names no rule",
 		"mutant has-all is listed twice",
 		"mutant gone names no rule",
