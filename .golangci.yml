@@ -72,7 +72,7 @@ linters:
             - {pkg: github.com/subak-io/subak/enforce, desc: "gossip does not know enforce"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
         bound:
-          files: ["**/chaos/bound/*.go", "!$test"]
+          files: ["**/internal/sim/bound/*.go", "!$test"]
           deny:
             - {pkg: github.com/subak-io/subak/enforce, desc: "the checker must not share code with what it checks"}
             - {pkg: github.com/subak-io/subak/allocator/ledger, desc: "the checker must not share code with what it checks"}
@@ -86,7 +86,7 @@ linters:
         - {pattern: '^(print|println|panic\(err\))$'}
   exclusions:
     rules:
-      - path-except: '(^|/)(allocator|enforce|chaos/(bound|contest|engine|schedule|timed)|gossip/wire|internal/(core|drift|epoch|lineage))/'
+      - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage))/'
         linters: [forbidigo]
       # The doors are shells: they read clocks and wait.
       - path: 'enforce/(answer|envoy|gate|limit|seats|tlsfiles)/'

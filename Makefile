@@ -63,7 +63,7 @@ test-long: setup ## the packages with random searches, at full length
 
 # A pure package starts no goroutine (make lint holds it to that), so that there is
 # nothing to race; their tests are the longest, ten times so under the detector.
-PURE = allocator|allocator/ledger|allocator/steer|gossip/wire|chaos/(bound|churn|contest|engine|schedule|stories|timed|evaluation/contention)|internal/(core(/.*)?|drift|epoch)
+PURE = allocator|allocator/ledger|allocator/steer|gossip/wire|chaos/(churn|schedule|stories|timed)|internal/sim/(bound|contest|engine|evaluation/contention)|internal/(core(/.*)?|drift|epoch)
 
 race: ## every test under the race detector, but for the pure packages
 	@CGO_ENABLED=1 scripts/check.sh race $(GO) test -short -race -shuffle=on $$($(GO) list ./... | grep -vE '^github.com/subak-io/subak/($(PURE))$$')

@@ -1,6 +1,10 @@
 package chaos
 
-import "time"
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/sim"
+)
 
 // A Runner runs simulations. It is not safe for concurrent use.
 type Runner interface {
@@ -10,10 +14,10 @@ type Runner interface {
 	Counters() []Counter
 	// Run simulates one seed for the given number of steps, or until a check fails. It is
 	// deterministic. Result.Seen is valid until the next run.
-	Run(seed uint64, mode Mode, steps int) Result
+	Run(seed uint64, mode sim.Mode, steps int) Result
 	// Explain runs a seed again and returns its schedule as text. After a violation it shrinks
 	// the schedule, and adds the last rows and decisions and the violation.
-	Explain(seed uint64, mode Mode, steps int) string
+	Explain(seed uint64, mode sim.Mode, steps int) string
 }
 
 // Counter counts one kind of event in a run.
@@ -22,11 +26,11 @@ type Counter struct {
 	// Must makes a campaign fail if the event never happened in it.
 	Must bool
 	// Only lists the modes in which the event can happen; nil means all.
-	Only []Mode
+	Only []sim.Mode
 }
 
 // In reports whether the counter can rise in mode m.
-func (c Counter) In(m Mode) bool {
+func (c Counter) In(m sim.Mode) bool {
 	for _, o := range c.Only {
 		if o == m {
 			return true
@@ -38,7 +42,7 @@ func (c Counter) In(m Mode) bool {
 // Result is the outcome of one seed.
 type Result struct {
 	Seed    uint64
-	Mode    Mode
+	Mode    sim.Mode
 	Profile string // the kind of adversary that the seed chose
 	Nodes   int
 	Budgets int
@@ -51,13 +55,5 @@ type Result struct {
 	PeakPPM int64
 	Seen    []int64 // by counter
 	// Violation is nil if all checks passed.
-	Violation *Violation
-}
-
-// Violation is a failed check.
-type Violation struct {
-	Checker string // short name of the check that failed
-	At      time.Duration
-	Step    int64
-	Detail  string
+	Violation *sim.Violation
 }

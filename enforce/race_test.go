@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/sim/bound"
 )
 
 // crowd runs goroutines that decide as fast as they can on a shared clock that

@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/internal/sim/bound"
 )
 
 // Rates here are whole micro-units per nanosecond, so that nothing is rounded:

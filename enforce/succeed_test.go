@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/sim/bound"
 )
 
 func TestASuccessorHasWhatWasLeftAndNothingMore(t *testing.T) {

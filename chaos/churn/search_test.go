@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 var (
@@ -58,16 +58,16 @@ func TestSearch(t *testing.T) {
 
 type search struct {
 	*world
-	r         chaos.Rand
+	r         sim.Rand
 	restarted map[*engine.Host]ledger.EpochID // the epoch that each last started with
 }
 
 func newSearch(seed uint64) *search {
-	r := chaos.NewRand(seed)
+	r := sim.NewRand(seed)
 	s := setup(seed, 1+r.IntN(7))
-	s.RhoPPM, s.Sharp, s.DuplicatePPM, s.RelayPPM = 4900, true, 10_000, chaos.Pick[int64](&r, 0, 100_000)
+	s.RhoPPM, s.Sharp, s.DuplicatePPM, s.RelayPPM = 4900, true, 10_000, sim.Pick[int64](&r, 0, 100_000)
 	listed := r.IntN(10) == 0
-	takeover := chaos.Pick(&r, nil, nil, new(int64(500_000)), new(int64(1_000_000)))
+	takeover := sim.Pick(&r, nil, nil, new(int64(500_000)), new(int64(1_000_000)))
 	s.Amend = func(d *epoch.Document) {
 		d.Budgets[0].TakeoverPPM = takeover
 		if !listed {
@@ -86,7 +86,7 @@ func newSearch(seed uint64) *search {
 // span is often about a lease, or so short that a change is still under way.
 func (s *search) span() time.Duration {
 	part := func(d time.Duration) time.Duration { return time.Duration(s.r.Int64N(int64(d))) }
-	return chaos.Pick(&s.r, part(time.Second), part(time.Second), part(5*time.Second), part(5*time.Second), removeAfter-time.Second+part(8*time.Second))
+	return sim.Pick(&s.r, part(time.Second), part(time.Second), part(5*time.Second), part(5*time.Second), removeAfter-time.Second+part(8*time.Second))
 }
 
 func (s *search) after(d time.Duration, do func()) { s.At(s.Now+int64(d), engine.Custom, do) }
@@ -105,7 +105,7 @@ func (s *search) disturb() {
 	if len(up) == 0 {
 		return
 	}
-	h := chaos.Pick(&s.r, up...)
+	h := sim.Pick(&s.r, up...)
 	switch s.r.IntN(16) {
 	case 0, 1, 2:
 		s.add(min(1+s.r.IntN(4), 9-len(up)), func(h *engine.Host) {
@@ -113,7 +113,7 @@ func (s *search) disturb() {
 			h.Clock.SetRate(s.Now, s.Setup.DrawRate(&s.r))
 		})
 	case 3, 4:
-		s.stop(s.some(chaos.Pick(&s.r, 20, 20, 50, 100))...)
+		s.stop(s.some(sim.Pick(&s.r, 20, 20, 50, 100))...)
 	case 5:
 		if len(h.Core.Epoch().Roster) > 2 {
 			h.Kill()
@@ -129,7 +129,7 @@ func (s *search) disturb() {
 		s.stall(h)
 	case 8:
 		h.Feed()
-		h.Load[0][s.r.IntN(2)] = chaos.Pick[int64](&s.r, 0, 2000*limit)
+		h.Load[0][s.r.IntN(2)] = sim.Pick[int64](&s.r, 0, 2000*limit)
 	case 9:
 		s.change(h)
 	default:
@@ -158,7 +158,7 @@ func (s *search) change(h *engine.Host) {
 	err := s.edit(h, core.Change{Revert: true}, func(d *epoch.Document) {
 		setLimit(limit / int64(1+s.r.IntN(3)))(d)
 		d.Auto = rules()
-		d.Auto.RemoveAfter = chaos.Pick(&s.r, removeAfter, 9*time.Second, 15*time.Second)
+		d.Auto.RemoveAfter = sim.Pick(&s.r, removeAfter, 9*time.Second, 15*time.Second)
 	})
 	h.Logf("edits: %v", err)
 }
@@ -175,7 +175,7 @@ func (s *search) disturbNetwork(h *engine.Host) {
 		links := s.r.Uint64()
 		s.Net.Cut = func(a, b int) bool { return links>>(a%8*8+b%8)&1 == 1 }
 	case 4:
-		s.Net.Loss, s.Net.Late = chaos.Pick[int64](&s.r, 100_000, 400_000, 800_000), chaos.Pick[int64](&s.r, 0, 1e9, 20e9)
+		s.Net.Loss, s.Net.Late = sim.Pick[int64](&s.r, 100_000, 400_000, 800_000), sim.Pick[int64](&s.r, 0, 1e9, 20e9)
 	default:
 		s.Net = engine.Network{}
 	}

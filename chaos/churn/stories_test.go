@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 func started(t *testing.T, nodes int) *world {

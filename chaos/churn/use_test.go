@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // serving returns the hosts that a load balancer would use: those with a base.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/member"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 const (

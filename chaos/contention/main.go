@@ -17,9 +17,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/chaos/contest"
-	"github.com/subak-io/subak/chaos/evaluation/contention"
-	"github.com/subak-io/subak/testbed/topology"
+	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }

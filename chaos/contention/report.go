@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/chaos/contest"
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // idleMost is the percentage of the budget that may be idle under full demand, on top of the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // disturb begins one fault or one act of the operator. Most end by themselves, a span later.
@@ -15,12 +15,12 @@ func (w *world) disturb() {
 	if len(w.running) == 0 {
 		return
 	}
-	p := chaos.Pick(&w.rand, w.running...)
+	p := sim.Pick(&w.rand, w.running...)
 	switch w.rand.IntN(22) {
 	case 0, 1:
 		w.crashAndRevive([]*process{p})
 	case 2, 3:
-		w.crashAndRevive(w.some(chaos.Pick(&w.rand, 60, 100)))
+		w.crashAndRevive(w.some(sim.Pick(&w.rand, 60, 100)))
 	case 4:
 		for _, p := range w.some(40) {
 			p.stop(func() { w.later(w.reviveAll) })
@@ -52,7 +52,7 @@ func (w *world) disturb() {
 func (w *world) span() time.Duration {
 	t := w.plan.timing
 	part := time.Duration(w.rand.Int64N(int64(2 * t.term)))
-	return chaos.Pick(&w.rand, part/4, part, part, t.removeAfter-t.term+part, t.removeAfter+t.term+part)
+	return sim.Pick(&w.rand, part/4, part, part, t.removeAfter-t.term+part, t.removeAfter+t.term+part)
 }
 
 // later runs do after a span, unless the faults are over by then.
@@ -100,7 +100,7 @@ func (w *world) deafen(p *process) {
 }
 
 func (w *world) lose() {
-	w.Net.Loss, w.Net.Late = chaos.Pick[int64](&w.rand, 100_000, 400_000, 700_000), chaos.Pick(&w.rand, 0, int64(2*w.plan.term))
+	w.Net.Loss, w.Net.Late = sim.Pick[int64](&w.rand, 100_000, 400_000, 700_000), sim.Pick(&w.rand, 0, int64(2*w.plan.term))
 	w.logf("%d %% of the packets are lost, and some are %v late", w.Net.Loss/10_000, time.Duration(w.Net.Late))
 	w.later(func() {
 		w.later(func() {

@@ -3,8 +3,8 @@ package mixed
 import (
 	"slices"
 
-	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // open starts the replicas: as a cluster that exists already, or for the first time.
@@ -62,7 +62,7 @@ func (w *world) anyReady() *process {
 	if len(ready) == 0 {
 		return nil
 	}
-	return chaos.Pick(&w.rand, ready...)
+	return sim.Pick(&w.rand, ready...)
 }
 
 // apply changes the configuration through a process, and reports whether that was accepted.

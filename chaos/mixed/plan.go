@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // plan is what a run's operator has set up before any fault.
@@ -56,12 +56,12 @@ const (
 	ample = 1_000_000_000_000
 )
 
-func draw(r *chaos.Rand) plan {
+func draw(r *sim.Rand) plan {
 	p := plan{
-		timing: coarse(), nodes: chaos.Pick(r, 2, 3, 3, 3, 3, 3, 4, 5), auto: r.Chance(60),
-		policy: chaos.Pick(r, refuse, regroup, witness), disks: chaos.Pick(r, allDisks, noDisks, someDisks),
+		timing: coarse(), nodes: sim.Pick(r, 2, 3, 3, 3, 3, 3, 4, 5), auto: r.Chance(60),
+		policy: sim.Pick(r, refuse, regroup, witness), disks: sim.Pick(r, allDisks, noDisks, someDisks),
 		fresh: r.Chance(25), named: r.Chance(30), quotas: r.Chance(30), drift: r.Chance(50),
-		takeoverPPM: chaos.Pick[int64](r, 0, 0, 0, 500_000, 1_000_000),
+		takeoverPPM: sim.Pick[int64](r, 0, 0, 0, 500_000, 1_000_000),
 	}
 	if r.IntN(100) == 0 {
 		p.timing = usual()
@@ -74,9 +74,9 @@ func draw(r *chaos.Rand) plan {
 	}
 	// A tight allowance is spent during the run, so that a forgotten count shows as an excess.
 	tight := func(rate int64) int64 { return rate * (5 + r.Int64N(40)) }
-	p.amounts[api] = chaos.Pick(r, 0, 0, ample, tight(limit))
+	p.amounts[api] = sim.Pick(r, 0, 0, ample, tight(limit))
 	if p.named {
-		p.amounts[acme] = chaos.Pick(r, 0, ample, tight(limit/4), tight(limit/4))
+		p.amounts[acme] = sim.Pick(r, 0, ample, tight(limit/4), tight(limit/4))
 	}
 	return p
 }

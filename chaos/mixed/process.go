@@ -7,12 +7,12 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/member"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // machine is what outlasts a process: its name, its clock, its disk and its proxy.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // chaos/mutants runs these tests with their rule switched off. A checker must then object;

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Faults is the usual number of faults in a run.
@@ -55,7 +56,7 @@ func (Runner) Counters() []chaos.Counter {
 }
 
 // Run simulates a seed with the given number of faults.
-func (Runner) Run(seed uint64, _ chaos.Mode, faults int) chaos.Result {
+func (Runner) Run(seed uint64, _ sim.Mode, faults int) chaos.Result {
 	w := play(seed, faults, nil)
 	seen := w.seen[:]
 	for a, b := range pairs {
@@ -68,7 +69,7 @@ func (Runner) Run(seed uint64, _ chaos.Mode, faults int) chaos.Result {
 }
 
 func play(seed uint64, faults int, log func(string)) *world {
-	r := chaos.NewRand(seed)
+	r := sim.NewRand(seed)
 	w := newWorld(seed, draw(&r), log)
 	w.logf("%v", &w.plan)
 	w.open()
@@ -92,7 +93,7 @@ func play(seed uint64, faults int, log func(string)) *world {
 }
 
 // Explain runs a seed again and tells its story.
-func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
+func (Runner) Explain(seed uint64, _ sim.Mode, faults int) string {
 	var b strings.Builder
 	w := play(seed, faults, func(line string) { b.WriteString(line + "\n") })
 	if err := w.Err(); err != nil {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // tally is what the checks know of one lineage.

@@ -5,16 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // world is one run: machines, their processes, the network and the checks' records.
 type world struct {
 	*engine.World
 	plan plan
-	rand chaos.Rand
+	rand sim.Rand
 	file settings // the operator's configuration file
 
 	machines    []*machine
@@ -55,10 +55,10 @@ func newWorld(seed uint64, p plan, log func(string)) *world {
 		RhoPPM: 100, TurnLag: int64(p.tick / 5), TimerMin: p.tick / 2, Swing: 50,
 	}
 	if p.drift {
-		s.RhoPPM, s.Sharp = chaos.Rho(eps)-1, true
+		s.RhoPPM, s.Sharp = sim.Rho(eps)-1, true
 	}
 	w := &world{
-		World: engine.New(s), plan: p, rand: chaos.NewRand(seed ^ 0x6d69786564), crashedAt: -int64(time.Hour),
+		World: engine.New(s), plan: p, rand: sim.NewRand(seed ^ 0x6d69786564), crashedAt: -int64(time.Hour),
 		file: settings{limit: limit, named: p.named, amounts: p.amounts},
 	}
 	w.Judge, w.Net.Cut, w.Log = w.judge, w.faults.cut, log
@@ -74,7 +74,7 @@ func (w *world) newMachine() *machine {
 	// The names are not in the order of their birth, as with pods.
 	h := w.AddHost(fmt.Sprintf("%c%d", 'a'+w.rand.IntN(26), len(w.machines)), delay)
 	h.Durable = w.plan.disks == allDisks || w.plan.disks == someDisks && len(w.machines)%2 == int(w.Setup.Seed%2)
-	h.Clock = chaos.NewClock(w.Now, w.rand.Int64N(int64(time.Hour)))
+	h.Clock = sim.NewClock(w.Now, w.rand.Int64N(int64(time.Hour)))
 	h.Clock.SetRate(w.Now, w.Setup.DrawRate(&w.rand))
 	h.Wall = time.Date(2027, 3, 14, 12, 0, 0, 0, time.UTC).UnixMilli() - core.WallOrigin + w.rand.Int64N(200)
 	m := &machine{Host: h, w: w}

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/testbed/topology"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 const (

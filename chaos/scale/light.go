@@ -8,9 +8,9 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // light is a node reduced to its ledger and allocator. It has no meters, codec or limiters, and

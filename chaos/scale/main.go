@@ -18,7 +18,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 func main() {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // coreSteps measures whole cores with one budget: a node's bandwidth when quiet and while a
@@ -15,7 +15,7 @@ import (
 func coreSteps(nodes int, loss float64, steps int) (tabular.Claim, error) {
 	limit := int64(nodes) * 10_000
 	const idle = 1_000_000 // milli-units/s of each class
-	w, r := engine.New(setup(nodes, limit)), chaos.NewRand(5)
+	w, r := engine.New(setup(nodes, limit)), sim.NewRand(5)
 	budget := w.Budgets[0]
 	var t traffic
 	for _, h := range w.Hosts {

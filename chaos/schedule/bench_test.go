@@ -3,7 +3,7 @@ package schedule
 import (
 	"testing"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // BenchmarkSeed is one seed of 1,000 steps, all modes and profiles in turn.
@@ -12,7 +12,7 @@ func BenchmarkSeed(b *testing.B) {
 	seed := uint64(0)
 	for b.Loop() {
 		seed++
-		if res := r.Run(seed, chaos.ModeOf(seed), 1000); res.Violation != nil {
+		if res := r.Run(seed, sim.ModeOf(seed), 1000); res.Violation != nil {
 			b.Fatal(res.Violation.Detail)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // calmWorld is a world of the plain mode in which every name has a disk.
@@ -12,7 +12,7 @@ func calmWorld(seed uint64) *world {
 	p, _ := ByName("mixed")
 	p.Disks, p.Budget, p.Exact = []int{100}, []int{0}, []int{0}
 	w := newWorld()
-	w.reset(seed, chaos.Plain, &p, 0)
+	w.reset(seed, sim.Plain, &p, 0)
 	w.calm = true
 	return w
 }
@@ -78,8 +78,8 @@ func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 func TestAFirstStartThatIsNoneSitsOutItsFormerLoans(t *testing.T) {
 	r := New("amnesia")
 	for seed := uint64(1); seed <= 10; seed++ {
-		if res := r.Run(seed, chaos.NoDurable, 500); res.Violation != nil {
-			t.Fatal(r.Explain(seed, chaos.NoDurable, 500))
+		if res := r.Run(seed, sim.NoDurable, 500); res.Violation != nil {
+			t.Fatal(r.Explain(seed, sim.NoDurable, 500))
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // recipe is what an epoch is to contain.
@@ -18,12 +18,12 @@ type recipe struct {
 	heavy   bool // one member gets nearly everything, a joiner if there is one
 }
 
-func someRate(rng *chaos.Rand) allocator.Rate { return allocator.Rate(12+rng.IntN(50)) * 1000 }
+func someRate(rng *sim.Rand) allocator.Rate { return allocator.Rate(12+rng.IntN(50)) * 1000 }
 
 func budgetName(u int) string { return "b0b1b2b3b4"[2*u : 2*u+2] }
 
 // makeEpoch makes a child of parent, or the first epoch, by action id.
-func (w *world) makeEpoch(rng *chaos.Rand, id int32, parent *ledger.Epoch, r recipe) *ledger.Epoch {
+func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r recipe) *ledger.Epoch {
 	e := &ledger.Epoch{Root: 1, ID: ledger.EpochID{Version: 1, Hash: 1}, Forced: r.forced}
 	if parent != nil {
 		e.ID = ledger.EpochID{Version: r.version, Hash: rng.Uint64()}
@@ -62,7 +62,7 @@ func (w *world) makeEpoch(rng *chaos.Rand, id int32, parent *ledger.Epoch, r rec
 
 // bases splits limit unevenly over n members. The member at position favourite (-1 for
 // none) gets nearly everything.
-func bases(rng *chaos.Rand, limit allocator.Rate, n, favourite int) []allocator.Rate {
+func bases(rng *sim.Rand, limit allocator.Rate, n, favourite int) []allocator.Rate {
 	const parts = 12
 	base := make([]allocator.Rate, n)
 	if favourite >= 0 {
@@ -132,7 +132,7 @@ func (w *world) edit(a Action, p *process) {
 	if w.hasDisk[p.name] && !w.save(p) {
 		return // the operator is told that it cannot be remembered
 	}
-	rng := chaos.NewRand(uint64(a.Arg))
+	rng := sim.NewRand(uint64(a.Arg))
 	r := w.change(&rng, a.Ref, p, parent)
 	if a.Then > 0 && int(a.Then) <= w.nodes {
 		r.members |= 1 << (a.Then - 1)
@@ -155,7 +155,7 @@ func (w *world) edit(a Action, p *process) {
 }
 
 // change chooses what an edit changes.
-func (w *world) change(rng *chaos.Rand, flags int32, p *process, parent *ledger.Epoch) recipe {
+func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Epoch) recipe {
 	r := recipe{version: parent.ID.Version + 1, heavy: flags&Heavy != 0}
 	if flags&OnTop != 0 {
 		r.version = max(r.version, p.l.Epoch().ID.Version+1)
@@ -186,7 +186,7 @@ func (w *world) change(rng *chaos.Rand, flags int32, p *process, parent *ledger.
 		for _, x := range parent.Budgets[b].Base {
 			sum += x
 		}
-		r.limits[u] = chaos.Pick(rng, sum, max(1200, sum/2), someRate(rng))
+		r.limits[u] = sim.Pick(rng, sum, max(1200, sum/2), someRate(rng))
 		r.classes[u] = parent.Budgets[b].Classes
 	}
 	if flags&Budgets != 0 {

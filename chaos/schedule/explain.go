@@ -7,13 +7,14 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // shrinkTries bounds the replays of a shrink; one takes about a millisecond.
 const shrinkTries = 6000
 
 // Explain runs a seed again and describes it.
-func (r *Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
+func (r *Runner) Explain(seed uint64, mode sim.Mode, steps int) string {
 	full, res := r.Record(seed, mode, steps)
 	var b strings.Builder
 	r.head(&b, res)
@@ -48,7 +49,7 @@ func (r *Runner) profileFlag() string {
 // head describes the world of a result, which is the present one.
 func (r *Runner) head(b *strings.Builder, res chaos.Result) {
 	w := r.w
-	fmt.Fprintf(b, "seed %d, mode %v, profile %s: %d names, %d budgets, clocks within %d ppm, terms", res.Seed, res.Mode, res.Profile, w.nodes, w.budgets, chaos.Rho(w.eps))
+	fmt.Fprintf(b, "seed %d, mode %v, profile %s: %d names, %d budgets, clocks within %d ppm, terms", res.Seed, res.Mode, res.Profile, w.nodes, w.budgets, sim.Rho(w.eps))
 	for i := range w.nodes {
 		disk := ""
 		if w.hasDisk[i] {
@@ -62,7 +63,7 @@ func (r *Runner) head(b *strings.Builder, res chaos.Result) {
 	}
 }
 
-func describe(v *chaos.Violation) string {
+func describe(v *sim.Violation) string {
 	if v == nil {
 		return "no violation"
 	}
@@ -70,7 +71,7 @@ func describe(v *chaos.Violation) string {
 }
 
 // Record runs a seed and returns its schedule.
-func (r *Runner) Record(seed uint64, mode chaos.Mode, steps int) ([]Action, chaos.Result) {
+func (r *Runner) Record(seed uint64, mode sim.Mode, steps int) ([]Action, chaos.Result) {
 	r.w.record = true
 	res := r.Run(seed, mode, steps)
 	r.w.record = false
@@ -78,11 +79,11 @@ func (r *Runner) Record(seed uint64, mode chaos.Mode, steps int) ([]Action, chao
 }
 
 // Replay runs a schedule in the world of a seed.
-func (r *Runner) Replay(seed uint64, mode chaos.Mode, schedule []Action) chaos.Result {
+func (r *Runner) Replay(seed uint64, mode sim.Mode, schedule []Action) chaos.Result {
 	return r.replay(seed, mode, schedule, false)
 }
 
-func (r *Runner) replay(seed uint64, mode chaos.Mode, schedule []Action, telling bool) chaos.Result {
+func (r *Runner) replay(seed uint64, mode sim.Mode, schedule []Action, telling bool) chaos.Result {
 	p := r.profile(seed, mode)
 	r.w.telling = telling
 	r.w.reset(seed, mode, p, 0)
@@ -98,7 +99,7 @@ func (r *Runner) replay(seed uint64, mode chaos.Mode, schedule []Action, telling
 }
 
 // Shrink takes actions out of a failing schedule while the same checker objects.
-func (r *Runner) Shrink(seed uint64, mode chaos.Mode, schedule []Action, checker string) []Action {
+func (r *Runner) Shrink(seed uint64, mode sim.Mode, schedule []Action, checker string) []Action {
 	return chaos.Shrink(schedule, shrinkTries, func(s []Action) bool {
 		v := r.Replay(seed, mode, s).Violation
 		return v != nil && v.Checker == checker
@@ -180,7 +181,7 @@ func (w *world) tellRow(r *ledger.Row) {
 }
 
 // Tell replays a schedule and says what happens.
-func (r *Runner) Tell(seed uint64, mode chaos.Mode, schedule []Action) string {
+func (r *Runner) Tell(seed uint64, mode sim.Mode, schedule []Action) string {
 	var b strings.Builder
 	res := r.replay(seed, mode, schedule, true)
 	r.head(&b, res)

@@ -3,7 +3,7 @@ package schedule
 import (
 	"math/bits"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // habits are a profile's choices for one seed.
@@ -27,7 +27,7 @@ type habits struct {
 	ghosts  bool
 }
 
-func chooseHabits(rng *chaos.Rand, p *Profile, mode chaos.Mode) habits {
+func chooseHabits(rng *sim.Rand, p *Profile, mode sim.Mode) habits {
 	h := habits{
 		old: pick(rng, p.Old), links: p.Links, passMax: int64(pick(rng, p.PassMax)) * 1e6, idle: pick(rng, p.Idle),
 		roster: pick(rng, p.Roster), budget: pick(rng, p.Budget), force: pick(rng, p.Force), twin: pick(rng, p.Twin),
@@ -37,11 +37,11 @@ func chooseHabits(rng *chaos.Rand, p *Profile, mode chaos.Mode) habits {
 	weights := append(p.Weights[:], p.pairs, p.recovers, p.hides)
 	switch {
 	case weights[replaces] > 0: // no lender may restart beside a ghost
-	case mode == chaos.ForcedRemoval:
+	case mode == sim.ForcedRemoval:
 		h.force = max(h.force, 70)
 		weights[crashes] = max(weights[crashes], 10)
 		weights[edits] = max(weights[edits], 12)
-	case mode == chaos.FastQuarantine:
+	case mode == sim.FastQuarantine:
 		weights[bounces] = max(weights[bounces], 8)
 		h.regress = 0
 	}
@@ -96,20 +96,20 @@ func (w *world) turn(h Habit) {
 	case waitsLong:
 		w.do(Action{Kind: Pass, Arg: w.rng.Int64N(3_000_000_000)})
 	case wakes:
-		w.do(Action{Kind: Wake, Node: n, Arg: chaos.Pick[int64](&w.rng, 100, 100, 500, 2500) * 1_000_000})
+		w.do(Action{Kind: Wake, Node: n, Arg: sim.Pick[int64](&w.rng, 100, 100, 500, 2500) * 1_000_000})
 	case demands:
 		w.demand(n)
 	case rewires:
 		w.rewire(pick(&w.rng, w.habit.links))
 	case skews:
-		rho := chaos.Rho(w.eps)
-		w.do(Action{Kind: Skew, Node: n, Arg: chaos.Pick(&w.rng, 0, rho, -rho)})
+		rho := sim.Rho(w.eps)
+		w.do(Action{Kind: Skew, Node: n, Arg: sim.Pick(&w.rng, 0, rho, -rho)})
 	case pauses:
 		w.pauseOrResume(p)
 	case freezes:
-		w.do(Action{Kind: chaos.Pick(&w.rng, Freeze, Thaw), Node: n})
+		w.do(Action{Kind: sim.Pick(&w.rng, Freeze, Thaw), Node: n})
 	case fills:
-		w.do(Action{Kind: chaos.Pick(&w.rng, Fill, Empty, Empty), Node: uint8(w.rng.IntN(w.nodes))})
+		w.do(Action{Kind: sim.Pick(&w.rng, Fill, Empty, Empty), Node: uint8(w.rng.IntN(w.nodes))})
 	case crashes:
 		w.crashOrRevive(n)
 	case bounces:
@@ -184,7 +184,7 @@ func (w *world) publishes(n uint8) int32 {
 		a.Arg = LowerFirst
 	}
 	if x%1000 < w.habit.unsent {
-		a.Arg |= int64(chaos.Pick(&w.rng, DieUnwritten, DieUnsent))
+		a.Arg |= int64(sim.Pick(&w.rng, DieUnwritten, DieUnsent))
 	}
 	w.do(a)
 	return w.nextID
@@ -297,7 +297,7 @@ func (w *world) demand(n uint8) {
 	}
 	d := int64(0)
 	if !w.rng.Chance(w.habit.idle) {
-		d = chaos.Pick(&w.rng, limit, limit/3, w.rng.Int64N(limit+1), 2*limit)
+		d = sim.Pick(&w.rng, limit, limit/3, w.rng.Int64N(limit+1), 2*limit)
 	}
 	w.do(Action{Kind: Demand, Node: n, Ref: int32(u), Arg: d})
 }

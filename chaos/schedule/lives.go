@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 const liveWindow = 2 * time.Second
@@ -35,7 +35,7 @@ func (w *world) incarnation(name ledger.NodeID, above uint64, back bool) uint64 
 // start begins a life of a stopped node, under its stored epoch or else under e. detail
 // seeds the random choices; an odd one sets the wall clock back.
 func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootstrap, doubt bool) {
-	rng := chaos.NewRand(detail)
+	rng := sim.NewRand(detail)
 	cfg := w.config(name, &rng, detail&1 == 1)
 	cfg.Bootstrap, cfg.Doubt = bootstrap, doubt
 	if cfg.Stored != nil {
@@ -44,17 +44,17 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 		w.countLostWitness(name)
 	}
 	p := w.fresh(name)
-	p.clock = chaos.NewClock(w.t, int64(rng.IntN(1_000_000))*1_000_000)
+	p.clock = sim.NewClock(w.t, int64(rng.IntN(1_000_000))*1_000_000)
 	l, err := ledger.New(cfg, e, p.clock.At(w.t))
 	if err != nil {
 		w.fail("start", "n%d: %v", name, err)
 		return
 	}
 	p.l = l
-	rho := chaos.Rho(w.eps)
-	p.clock.SetRate(w.t, chaos.Pick(&rng, 0, rho, -rho))
+	rho := sim.Rho(w.eps)
+	p.clock.SetRate(w.t, sim.Pick(&rng, 0, rho, -rho))
 	for u := range w.budgets {
-		p.demand[u] = chaos.Pick[allocator.Rate](&rng, 0, 0, 60_000, 9_000)
+		p.demand[u] = sim.Pick[allocator.Rate](&rng, 0, 0, 60_000, 9_000)
 	}
 	w.procs[name] = p
 	if w.gone[name] > 0 {
@@ -68,13 +68,13 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 }
 
 // config is the ledger's, from disk and config file.
-func (w *world) config(name ledger.NodeID, rng *chaos.Rand, back bool) ledger.Config {
+func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Config {
 	w.longest[name] = max(w.longest[name], w.terms[name])
 	cfg := ledger.Config{Self: name, Live: liveWindow, EpsPPM: w.eps, Guard: time.Millisecond, Durable: w.hasDisk[name], Directory: w.dir}
 	floor := uint64(0)
 	if s := w.disks[name]; s != nil {
 		floor = s.Incarnation
-		if w.mode == chaos.MajorityProof {
+		if w.mode == sim.MajorityProof {
 			// Only a node that is marked as recovering needs a strict majority.
 			c := *s
 			c.Recovering = true
@@ -83,7 +83,7 @@ func (w *world) config(name ledger.NodeID, rng *chaos.Rand, back bool) ledger.Co
 		}
 		cfg.Stored = s
 		if rng.IntN(4) == 0 { // another term in the config file; without memory it may only grow
-			w.terms[name] = chaos.Pick(rng, time.Second, 2*time.Second, 3*time.Second)
+			w.terms[name] = sim.Pick(rng, time.Second, 2*time.Second, 3*time.Second)
 		}
 	} else {
 		w.terms[name] = w.longest[name] // loans of any life before may still run

@@ -3,7 +3,7 @@ package schedule
 import (
 	"math/bits"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Openings are scripted first scenes. Some counterexamples need six events in one order
@@ -275,7 +275,7 @@ func (w *world) soleMember() {
 func (w *world) removal(who uint64) (detail int64) {
 	for range 256 {
 		detail = int64(w.rng.Uint64() >> 1)
-		rng := chaos.NewRand(uint64(detail))
+		rng := sim.NewRand(uint64(detail))
 		toggled := uint64(0)
 		for range 1 + rng.IntN(2)*rng.IntN(2) {
 			toggled ^= 1 << rng.IntN(w.nodes)

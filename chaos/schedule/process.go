@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 type process struct {
 	l     *ledger.Ledger
 	name  ledger.NodeID
-	clock chaos.Clock
+	clock sim.Clock
 	// paused: control stands still; the data plane goes on.
 	paused  bool
 	leaving bool

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Runner simulates seeds. It belongs to one goroutine.
@@ -35,7 +36,7 @@ func (r *Runner) Name() string { return "schedule" }
 func (r *Runner) Counters() []chaos.Counter { return r.counters }
 
 // Run simulates one seed.
-func (r *Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
+func (r *Runner) Run(seed uint64, mode sim.Mode, steps int) chaos.Result {
 	p := r.profile(seed, mode)
 	r.w.reset(seed, mode, p, steps)
 	r.w.run()
@@ -43,10 +44,10 @@ func (r *Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
 }
 
 // profile is the one that a seed chooses.
-func (r *Runner) profile(seed uint64, mode chaos.Mode) *Profile {
-	rng := chaos.NewRand(seed*31 + uint64(mode))
+func (r *Runner) profile(seed uint64, mode sim.Mode) *Profile {
+	rng := sim.NewRand(seed*31 + uint64(mode))
 	at := rng.IntN(r.shares)
-	if r.only == "" && mode == chaos.ForcedRemoval && rng.Chance(50) {
+	if r.only == "" && mode == sim.ForcedRemoval && rng.Chance(50) {
 		return &r.forcing[rng.IntN(len(r.forcing))]
 	}
 	for i := range r.profiles {

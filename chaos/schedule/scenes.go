@@ -2,7 +2,7 @@ package schedule
 
 import (
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Scenes are sequences of steps that single random steps would rarely produce. Roles and
@@ -105,7 +105,7 @@ func (w *world) scene() {
 		}
 		if w.rng.IntN(2) == 0 {
 			w.step++
-			w.round(chaos.Pick(&w.rng, side, ^side&(1<<w.nodes-1), 1<<w.nodes-1))
+			w.round(sim.Pick(&w.rng, side, ^side&(1<<w.nodes-1), 1<<w.nodes-1))
 		}
 	}
 	if w.rng.IntN(3) > 0 {
@@ -148,8 +148,8 @@ func (w *world) race() {
 		joiner, deaf, only := one, second, first
 		flags := int32(Heavy)
 		if turn == 1 {
-			joiner, deaf, only = two, chaos.Pick(&w.rng, first, first, w.some()), second
-			flags |= chaos.Pick[int32](&w.rng, OnTop, 0)
+			joiner, deaf, only = two, sim.Pick(&w.rng, first, first, w.some()), second
+			flags |= sim.Pick[int32](&w.rng, OnTop, 0)
 		}
 		if w.rng.IntN(3) == 0 {
 			joiner, flags = 0, flags|Roster
@@ -179,7 +179,7 @@ func (w *world) comeback(n uint8) {
 	if editor == nil {
 		return
 	}
-	w.editWith(uint8(editor.name), ForceOut|chaos.Pick[int32](&w.rng, Heavy, 0), 0)
+	w.editWith(uint8(editor.name), ForceOut|sim.Pick[int32](&w.rng, Heavy, 0), 0)
 	w.chat(all, all)
 	w.outlast()
 	w.chat(all, all)
@@ -189,7 +189,7 @@ func (w *world) comeback(n uint8) {
 	}
 	deaf := uint64(1) << w.rng.IntN(w.nodes) &^ self
 	if q := w.anyone(); q != nil {
-		w.editWith(uint8(q.name), chaos.Pick[int32](&w.rng, Heavy, 0), n+1)
+		w.editWith(uint8(q.name), sim.Pick[int32](&w.rng, Heavy, 0), n+1)
 	}
 	w.chat(all&^deaf, all&^deaf)
 	if w.procs[n] == nil {
@@ -224,7 +224,7 @@ func (w *world) lenderDeath(n uint8) {
 		return
 	}
 	unaware := uint64(1) << editor.name
-	hidden := chaos.Pick(&w.rng, 0, uint64(1)<<borrower, unaware) // does not hear the new life
+	hidden := sim.Pick(&w.rng, 0, uint64(1)<<borrower, unaware) // does not hear the new life
 	if w.rng.IntN(3) > 0 {
 		w.startAgain(n)
 		for range w.rng.IntN(4) {
@@ -236,8 +236,8 @@ func (w *world) lenderDeath(n uint8) {
 			w.chat(all, all&^hidden)
 		}
 	}
-	w.editWith(uint8(editor.name), Heavy|chaos.Pick[int32](&w.rng, ForceOut, ForceOut, 0), 0)
-	deaf := chaos.Pick(&w.rng, dead, 0) // does not hear of the edit
+	w.editWith(uint8(editor.name), Heavy|sim.Pick[int32](&w.rng, ForceOut, ForceOut, 0), 0)
+	deaf := sim.Pick(&w.rng, dead, 0) // does not hear of the edit
 	apart := hidden != 0 && w.rng.IntN(2) == 0
 	for range 2 + w.rng.IntN(2) {
 		if apart { // the new life hears all, and the hidden one hears all but it
@@ -271,7 +271,7 @@ func (w *world) earlyEdit(n uint8) {
 	w.do(Action{Kind: Crash, Node: n})
 	w.startAgain(n)
 	if p := w.anyone(); p != nil {
-		w.editWith(uint8(p.name), chaos.Pick[int32](&w.rng, Heavy, Heavy|Roster, 0), 0)
+		w.editWith(uint8(p.name), sim.Pick[int32](&w.rng, Heavy, Heavy|Roster, 0), 0)
 	}
 	for range 3 + w.rng.IntN(4) {
 		w.chat(all&^self, all)
@@ -363,7 +363,7 @@ func (w *world) lapse(n uint8) {
 		w.deliverTo(old, OwnBody, n)
 	}
 	w.chat(rest, self)
-	others := chaos.Pick(&w.rng, all&^self, all&^self, all)
+	others := sim.Pick(&w.rng, all&^self, all&^self, all)
 	for range 2 {
 		w.chat(editor, all&^self)
 		w.chat(others, editor)

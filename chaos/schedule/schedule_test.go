@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 const steps = 800
@@ -18,7 +18,7 @@ func TestNoSeedBreaksTheBudgetAndEveryFaultBites(t *testing.T) {
 	sweep := func(profile string, seeds uint64) {
 		r := New(profile)
 		for seed := uint64(1); seed <= seeds; seed++ {
-			res := r.Run(seed, chaos.ModeOf(seed), steps)
+			res := r.Run(seed, sim.ModeOf(seed), steps)
 			if res.Violation != nil {
 				t.Fatal(r.Explain(seed, res.Mode, steps))
 			}
@@ -43,9 +43,9 @@ func TestNoSeedBreaksTheBudgetAndEveryFaultBites(t *testing.T) {
 
 func TestRuleDeterministic_TheSameSeedGivesTheSameTrace(t *testing.T) {
 	used, fresh := New(""), New("")
-	used.Run(77, chaos.MixedVersions, steps)
+	used.Run(77, sim.MixedVersions, steps)
 	for seed := uint64(1); seed <= 10; seed++ {
-		a, b := used.Run(seed, chaos.ModeOf(seed), steps), fresh.Run(seed, chaos.ModeOf(seed), steps)
+		a, b := used.Run(seed, sim.ModeOf(seed), steps), fresh.Run(seed, sim.ModeOf(seed), steps)
 		if a.Hash != b.Hash || a.Actions != b.Actions {
 			t.Errorf("seed %d: traces %016x and %016x, actions %d and %d", seed, a.Hash, b.Hash, a.Actions, b.Actions)
 		}
@@ -56,7 +56,7 @@ func TestTracesOfSeedsAndModesDiffer(t *testing.T) {
 	r := New("")
 	seen := map[uint64]string{}
 	for seed := uint64(1); seed <= 4; seed++ {
-		for _, m := range chaos.Modes() {
+		for _, m := range sim.Modes() {
 			h := r.Run(seed, m, 200).Hash
 			if was, ok := seen[h]; ok {
 				t.Errorf("seed %d, mode %v has the trace of %s", seed, m, was)
@@ -69,7 +69,7 @@ func TestTracesOfSeedsAndModesDiffer(t *testing.T) {
 func TestARecordedScheduleReplaysToTheSameTrace(t *testing.T) {
 	r := New("")
 	for seed := uint64(1); seed <= 10; seed++ {
-		mode := chaos.ModeOf(seed)
+		mode := sim.ModeOf(seed)
 		schedule, res := r.Record(seed, mode, steps)
 		parsed, err := Parse(Format(schedule))
 		if err != nil {
@@ -87,10 +87,10 @@ func TestAnySublistOfAScheduleRunsWithoutViolation(t *testing.T) {
 	r := New("")
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64Range(1, 1<<20).Draw(t, "seed")
-		mode := chaos.ModeOf(seed)
+		mode := sim.ModeOf(seed)
 		full, _ := r.Record(seed, mode, 100)
 		keep := rapid.IntRange(1, 7).Draw(t, "kept of 8")
-		rng := chaos.NewRand(rapid.Uint64().Draw(t, "which"))
+		rng := sim.NewRand(rapid.Uint64().Draw(t, "which"))
 		var part []Action
 		for _, a := range full {
 			if a.Kind != Heal && rng.IntN(8) < keep {
@@ -116,7 +116,7 @@ func TestABrokenShellIsCaughtWithinFewSeeds(t *testing.T) {
 			r := New("")
 			r.w.broken = c.broken
 			for seed := uint64(1); seed <= c.seeds; seed++ {
-				if r.Run(seed, chaos.ModeOf(seed), steps).Violation != nil {
+				if r.Run(seed, sim.ModeOf(seed), steps).Violation != nil {
 					t.Logf("seed %d", seed)
 					return
 				}
@@ -130,21 +130,21 @@ func TestAFailureIsExplainedByAShortScheduleThatStillFails(t *testing.T) {
 	r := New("")
 	r.w.broken = lowersLate
 	seed := uint64(1)
-	for r.Run(seed, chaos.ModeOf(seed), steps).Violation == nil {
+	for r.Run(seed, sim.ModeOf(seed), steps).Violation == nil {
 		seed++
 	}
-	text := r.Explain(seed, chaos.ModeOf(seed), steps)
+	text := r.Explain(seed, sim.ModeOf(seed), steps)
 	for _, want := range []string{"VIOLATION of ", "shrunk from ", " publishes ", "processes at the end:", "go run ./chaos/sim --mode "} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the explanation lacks %q", want)
 		}
 	}
-	full, res := r.Record(seed, chaos.ModeOf(seed), steps)
-	short := r.Shrink(seed, chaos.ModeOf(seed), full, res.Violation.Checker)
+	full, res := r.Record(seed, sim.ModeOf(seed), steps)
+	short := r.Shrink(seed, sim.ModeOf(seed), full, res.Violation.Checker)
 	if len(short) > 60 || len(short) == 0 {
 		t.Errorf("shrunk from %d to %d actions, want 1 to 60", len(full), len(short))
 	}
-	if v := r.Replay(seed, chaos.ModeOf(seed), short).Violation; v == nil || v.Checker != res.Violation.Checker {
+	if v := r.Replay(seed, sim.ModeOf(seed), short).Violation; v == nil || v.Checker != res.Violation.Checker {
 		t.Errorf("the shrunk schedule gives %v, want a violation of %s", v, res.Violation.Checker)
 	}
 }
@@ -172,7 +172,7 @@ func TestEveryProfileCanBeRunAlone(t *testing.T) {
 		}
 		r := New(p.Name)
 		for seed := uint64(1); seed <= 2; seed++ {
-			if res := r.Run(seed, chaos.ModeOf(seed), 200); res.Violation != nil || res.Profile != p.Name {
+			if res := r.Run(seed, sim.ModeOf(seed), 200); res.Violation != nil || res.Profile != p.Name {
 				t.Errorf("seed %d ran profile %s: %v", seed, res.Profile, res.Violation)
 			}
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // publish is one cycle of a process and the row it sends.
@@ -64,7 +64,7 @@ func (w *world) post(id int32, r *ledger.Row, p *process) {
 			break
 		}
 	}
-	if w.mode == chaos.NoRelease {
+	if w.mode == sim.NoRelease {
 		r = withoutCaps(r)
 	}
 	w.pool = append(w.pool, message{id, w.travel(r, e), e})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // NewTakeover is [New] for worlds in which each epoch draws a takeover for each budget,
@@ -42,12 +43,12 @@ func takeoverCounters() (list []chaos.Counter) {
 }
 
 // drawTakeover gives a new epoch its weights and takeover. Half of the edits keep the latter.
-func (w *world) drawTakeover(rng *chaos.Rand, e, parent *ledger.Epoch) {
+func (w *world) drawTakeover(rng *sim.Rand, e, parent *ledger.Epoch) {
 	e.Roster[rng.IntN(len(e.Roster))].Weight++ // it breaks ties
 	keep := parent != nil && rng.Chance(50)
 	for i := range e.Budgets {
 		b := &e.Budgets[i]
-		ppm := chaos.Pick[int64](rng, 1e6, 1e6, 1e6, 5e5, 5e5, rng.Int64N(1e6), 0, -1)
+		ppm := sim.Pick[int64](rng, 1e6, 1e6, 1e6, 5e5, 5e5, rng.Int64N(1e6), 0, -1)
 		b.Takeover, b.SoftPPM = ppm >= 0, max(0, ppm)
 		if !keep {
 			continue
@@ -124,7 +125,7 @@ func (w *world) absence() {
 	case 0, 1:
 		w.plannedStop(n)
 	case 2:
-		w.rewire(chaos.Pick(&w.rng, 60, 80))
+		w.rewire(sim.Pick(&w.rng, 60, 80))
 		w.talkFor(9, 800)
 	default:
 		w.cut()
@@ -135,9 +136,9 @@ func (w *world) absence() {
 		if w.rng.Chance(60) {
 			w.cut()
 		} else {
-			w.rewire(chaos.Pick(&w.rng, 70, 100))
+			w.rewire(sim.Pick(&w.rng, 70, 100))
 		}
-		w.talkFor(3+w.rng.IntN(4), chaos.Pick[int64](&w.rng, 50, 900))
+		w.talkFor(3+w.rng.IntN(4), sim.Pick[int64](&w.rng, 50, 900))
 	}
 }
 

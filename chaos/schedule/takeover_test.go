@@ -3,14 +3,14 @@ package schedule
 import (
 	"testing"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) {
 	r := NewTakeover("")
 	var seen [takeoverCounterEnd]int64
 	for seed := uint64(1); seed <= 100; seed++ {
-		res := r.Run(seed, chaos.ModeOf(seed), steps)
+		res := r.Run(seed, sim.ModeOf(seed), steps)
 		if res.Violation != nil {
 			t.Fatal(r.Explain(seed, res.Mode, steps))
 		}
@@ -29,7 +29,7 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 // that its clock was set back, and starts over without memory too.
 func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirMemory(t *testing.T) {
 	const seed = 921130
-	res := NewTakeover("").Run(seed, chaos.ModeOf(seed), 1000)
+	res := NewTakeover("").Run(seed, sim.ModeOf(seed), 1000)
 	if res.Violation != nil || res.Seen[sawHealed] != 1 || res.Seen[sawHealChecked] != 0 {
 		t.Errorf("violation %v, %d recoveries begun, %d complete", res.Violation, res.Seen[sawHealed], res.Seen[sawHealChecked])
 	}

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // The other profiles spread news in rounds, so that a restart is soon known to all,
@@ -132,7 +132,7 @@ func (w *world) hiddenRestart() {
 		case 1, 2:
 			w.do(Action{Kind: Crash, Node: k})
 		default:
-			w.recoverAmong(k, chaos.Pick(&w.rng, 0, unaware))
+			w.recoverAmong(k, sim.Pick(&w.rng, 0, unaware))
 			unaware |= 1 << k
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 func replayFile(t *testing.T, name, profile string, seed uint64) chaos.Result {
@@ -17,7 +18,7 @@ func replayFile(t *testing.T, name, profile string, seed uint64) chaos.Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return New(profile).Replay(seed, chaos.ForcedRemoval, actions)
+	return New(profile).Replay(seed, sim.ForcedRemoval, actions)
 }
 
 func TestRuleLostWitness_ScheduleKeepsTheBudget(t *testing.T) {

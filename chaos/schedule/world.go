@@ -6,7 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // message is a row on its way for ever: it may arrive anywhere at any time.
@@ -26,19 +26,19 @@ type edition struct {
 type world struct {
 	setup
 	seed  uint64
-	mode  chaos.Mode
+	mode  sim.Mode
 	steps int
 	// takeover: see NewTakeover. Without it, nothing is drawn for takeover.
 	takeover bool
 
-	rng    chaos.Rand // the adversary's choices, made while actions are made
+	rng    sim.Rand // the adversary's choices, made while actions are made
 	habit  habits
 	nextID int32
 	record bool
 	done   []Action // what happened, if recorded
 	step   int64
 	acted  int64
-	hash   chaos.Hash
+	hash   sim.Hash
 
 	t      int64 // true time, ns
 	dirs   map[int]*ledger.Directory
@@ -65,7 +65,7 @@ type world struct {
 	claims [maxBudgets]allocator.Rate
 	top    [maxBudgets]allocator.Rate // greatest sum under the present limit
 	peak   int64
-	failed *chaos.Violation
+	failed *sim.Violation
 	seen   [takeoverCounterEnd]int64
 
 	versions versions
@@ -108,7 +108,7 @@ func newWorld() *world {
 }
 
 // reset makes w the world of a seed before its first step.
-func (w *world) reset(seed uint64, mode chaos.Mode, p *Profile, steps int) {
+func (w *world) reset(seed uint64, mode sim.Mode, p *Profile, steps int) {
 	for i, q := range w.procs {
 		if q != nil {
 			w.spare = append(w.spare, q)
@@ -118,7 +118,7 @@ func (w *world) reset(seed uint64, mode chaos.Mode, p *Profile, steps int) {
 	w.spare = append(w.spare, w.ghosts...)
 	old := *w
 	*w = world{
-		seed: seed, mode: mode, steps: steps, rng: chaos.NewRand(seed ^ 0x5bd1e995*uint64(mode+1)),
+		seed: seed, mode: mode, steps: steps, rng: sim.NewRand(seed ^ 0x5bd1e995*uint64(mode+1)),
 		dirs: old.dirs, spare: old.spare, exact: old.exact, record: old.record, telling: old.telling, broken: old.broken,
 		done: old.done[:0], list: old.list[:0], pool: old.pool[:0],
 		view: old.view, targets: old.targets, cells: old.cells, packet: old.packet, takeover: old.takeover,
@@ -128,7 +128,7 @@ func (w *world) reset(seed uint64, mode chaos.Mode, p *Profile, steps int) {
 	w.setup = chooseSetup(&w.rng, p, mode)
 	w.habit = chooseHabits(&w.rng, p, mode)
 	w.dir = w.directory(w.nodes)
-	w.versions.reset(mode == chaos.MixedVersions, w)
+	w.versions.reset(mode == sim.MixedVersions, w)
 	w.begin()
 }
 
@@ -146,20 +146,20 @@ func (w *world) directory(n int) *ledger.Directory {
 	return d
 }
 
-func chooseSetup(rng *chaos.Rand, p *Profile, mode chaos.Mode) setup {
+func chooseSetup(rng *sim.Rand, p *Profile, mode sim.Mode) setup {
 	s := setup{nodes: pick(rng, p.Nodes), budgets: pick(rng, p.Budgets)}
-	s.eps = chaos.Pick(rng, int64(ledger.MinEpsPPM), 50_000)
+	s.eps = sim.Pick(rng, int64(ledger.MinEpsPPM), 50_000)
 	disks, members := pick(rng, p.Disks), pick(rng, p.Members)
 	switch mode {
-	case chaos.NoDurable:
+	case sim.NoDurable:
 		disks = 0
-	case chaos.FastQuarantine:
+	case sim.FastQuarantine:
 		disks = 100
-	case chaos.MajorityProof, chaos.ForcedRemoval:
+	case sim.MajorityProof, sim.ForcedRemoval:
 		disks = max(disks, 50)
 	}
 	for i := range s.nodes {
-		s.terms[i] = chaos.Pick(rng, 2*time.Second, 2*time.Second, 3*time.Second)
+		s.terms[i] = sim.Pick(rng, 2*time.Second, 2*time.Second, 3*time.Second)
 		s.hasDisk[i] = rng.Chance(disks)
 		if i < 2 || rng.Chance(members) {
 			s.members |= 1 << i
@@ -178,7 +178,7 @@ func chooseSetup(rng *chaos.Rand, p *Profile, mode chaos.Mode) setup {
 	return s
 }
 
-func pick(rng *chaos.Rand, list []int) int { return list[rng.IntN(len(list))] }
+func pick(rng *sim.Rand, list []int) int { return list[rng.IntN(len(list))] }
 
 // begin makes the first epoch and the first lives.
 func (w *world) begin() {
@@ -224,7 +224,7 @@ func (w *world) pass(d int64) {
 // fail notes the first objection of a checker.
 func (w *world) fail(checker, format string, args ...any) {
 	if w.failed == nil {
-		w.failed = &chaos.Violation{Checker: checker, At: time.Duration(w.t), Step: w.step, Detail: fmt.Sprintf(format, args...)}
+		w.failed = &sim.Violation{Checker: checker, At: time.Duration(w.t), Step: w.step, Detail: fmt.Sprintf(format, args...)}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/chaos/mixed"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // enough is the number of seeds after which every required counter must be above 0.
@@ -20,7 +21,7 @@ const enough = 2000
 // campaign runs seeds on several goroutines and adds up what they gave.
 type campaign struct {
 	options
-	rota  []chaos.Mode
+	rota  []sim.Mode
 	next  atomic.Uint64 // the next seed, counted from 0
 	start time.Time
 	stop  context.CancelFunc
@@ -54,10 +55,10 @@ type failure struct {
 	Checker   string `json:"checker"`
 	Step      int64  `json:"step"`
 	Detail    string `json:"detail"`
-	mode      chaos.Mode
+	mode      sim.Mode
 }
 
-func newCampaign(o options, modes []chaos.Mode) *campaign {
+func newCampaign(o options, modes []sim.Mode) *campaign {
 	return &campaign{options: o, rota: modes}
 }
 

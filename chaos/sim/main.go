@@ -24,6 +24,7 @@ import (
 	"github.com/subak-io/subak/chaos/mixed"
 	"github.com/subak-io/subak/chaos/schedule"
 	"github.com/subak-io/subak/chaos/timed"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // options are the command line.
@@ -134,7 +135,7 @@ func doubleDashed(args []string) []string {
 
 func modeNames() string {
 	names := make([]string, 0, 8)
-	for _, m := range chaos.Modes() {
+	for _, m := range sim.Modes() {
 		names = append(names, m.String())
 	}
 	return strings.Join(names, ", ")
@@ -149,12 +150,12 @@ func profileNames() string {
 }
 
 // modes are the modes to run; several take turns.
-func (o options) modes() ([]chaos.Mode, error) {
+func (o options) modes() ([]sim.Mode, error) {
 	if o.mode == "all" {
-		return chaos.Modes(), nil
+		return sim.Modes(), nil
 	}
-	m, err := chaos.ParseMode(o.mode)
-	return []chaos.Mode{m}, err
+	m, err := sim.ParseMode(o.mode)
+	return []sim.Mode{m}, err
 }
 
 // adversary is a runner and how long its seeds are.
@@ -194,12 +195,12 @@ func (o options) scheduleRunner() *schedule.Runner {
 }
 
 // modeOf is the mode of a seed.
-func modeOf(modes []chaos.Mode, seed uint64) chaos.Mode {
+func modeOf(modes []sim.Mode, seed uint64) sim.Mode {
 	return modes[seed%uint64(len(modes))]
 }
 
 // tell runs one seed and says what happened.
-func tell(o options, modes []chaos.Mode, out io.Writer) int {
+func tell(o options, modes []sim.Mode, out io.Writer) int {
 	code := exitOK
 	runners, err := o.runners()
 	if err != nil {
@@ -225,7 +226,7 @@ func word(ok bool) string {
 }
 
 // replay runs a schedule from a file.
-func replay(o options, modes []chaos.Mode, out, errs io.Writer) int {
+func replay(o options, modes []sim.Mode, out, errs io.Writer) int {
 	if o.one == 0 || len(modes) != 1 || o.json && o.adversary == "timed" {
 		fmt.Fprintln(errs, "sim: --schedule needs --seed and one --mode")
 		return exitUsage

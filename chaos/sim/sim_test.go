@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/chaos/schedule"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 func simulate(t *testing.T, args ...string) (code int, out, errs string) {
@@ -58,7 +59,7 @@ func TestOneSeedIsToldInFull(t *testing.T) {
 }
 
 func TestAScheduleFromAFileIsReplayed(t *testing.T) {
-	actions, _ := schedule.New("").Record(5, chaos.Plain, 50)
+	actions, _ := schedule.New("").Record(5, sim.Plain, 50)
 	path := filepath.Join(t.TempDir(), "schedule")
 	if err := os.WriteFile(path, []byte(schedule.Format(actions)), 0o600); err != nil {
 		t.Fatal(err)
@@ -82,7 +83,7 @@ func TestAnInterruptedCampaignSaysWhatWasDone(t *testing.T) {
 }
 
 func TestAViolationAndTooLittleFailTheCampaign(t *testing.T) {
-	c := newCampaign(options{steps: 10, faults: 1, adversary: "schedule"}, chaos.Modes())
+	c := newCampaign(options{steps: 10, faults: 1, adversary: "schedule"}, sim.Modes())
 	c.prepare()
 	c.total.seeds = enough
 	if missing := c.missing(); len(missing) == 0 {
@@ -91,7 +92,7 @@ func TestAViolationAndTooLittleFailTheCampaign(t *testing.T) {
 		t.Errorf("exit %d, %q", code, line)
 	}
 	c.stop = func() {}
-	c.add(0, "schedule", chaos.Result{Violation: &chaos.Violation{Checker: "budget"}})
+	c.add(0, "schedule", chaos.Result{Violation: &sim.Violation{Checker: "budget"}})
 	if line, code := c.verdict(false, nil); code != exitViolation || !strings.Contains(line, "VIOLATION") {
 		t.Errorf("exit %d, %q", code, line)
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/bound"
 )
 
 // client sends requests to one host until it is stopped.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 var periods = flag.Int("periods", 3, "how many minutes or hours the tests of slow budgets run")

@@ -8,9 +8,9 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/allocator/steer"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core/steering"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // threeSites has six nodes, a limit of 1200/s and three backends of 500/s at 60 % load.

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/enforce/orca"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core/steering"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // steeredWorld sends single requests through whole nodes to backends that queue. Nodes and

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // tenantWorld is a cluster with one fair class, whose tenants send at random times.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 const testTick = 200 * time.Millisecond
@@ -107,7 +107,7 @@ func (w *world) addNode(name string) *host {
 func (w *world) wrap(e *engine.Host) *host {
 	h := &host{Host: e, w: w, drops: map[string]int{}}
 	w.hosts = append(w.hosts, h)
-	h.Outbox, h.Clock, h.Wall = h, chaos.NewClock(0, 0), 1
+	h.Outbox, h.Clock, h.Wall = h, sim.NewClock(0, 0), 1
 	h.Intercept = func(p engine.Packet) bool { return p.From != nil && h.cut }
 	h.Receiving = func(p engine.Packet) {
 		if h.seen != nil {

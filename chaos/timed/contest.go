@@ -1,6 +1,6 @@
 package timed
 
-import "github.com/subak-io/subak/chaos/contest"
+import "github.com/subak-io/subak/internal/sim/contest"
 
 // These types live in package contest, which can be linked without the faults.
 type (

@@ -1,6 +1,9 @@
 package timed
 
-import "github.com/subak-io/subak/chaos"
+import (
+	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
+)
 
 // The counters of a run, in the order of chaos.Result.Seen.
 const (
@@ -93,14 +96,14 @@ func counters() []chaos.Counter {
 
 // durable returns the modes in which some node has a disk. forgetful returns those in which a
 // node can lose its memory.
-func durable() []chaos.Mode {
-	return without(chaos.NoDurable)
+func durable() []sim.Mode {
+	return without(sim.NoDurable)
 }
 
-func forgetful() []chaos.Mode { return without(chaos.FastQuarantine) }
+func forgetful() []sim.Mode { return without(sim.FastQuarantine) }
 
-func without(not chaos.Mode) (rest []chaos.Mode) {
-	for _, m := range chaos.Modes() {
+func without(not sim.Mode) (rest []sim.Mode) {
+	for _, m := range sim.Modes() {
 		if m != not {
 			rest = append(rest, m)
 		}

@@ -5,9 +5,9 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // edit applies an operator's change at h, chosen at random from seed.
@@ -16,7 +16,7 @@ func (w *world) edit(h *host, seed int64) {
 		return
 	}
 	h.CheckExpiry()
-	r := chaos.NewRand(uint64(seed))
+	r := sim.NewRand(uint64(seed))
 	now, wall := h.Reading(), h.WallMillis()
 	p := h.Core.Progress(now)
 	var err error
@@ -49,9 +49,9 @@ func (w *world) edit(h *host, seed int64) {
 	h.Turn(h.Reading(), true)
 }
 
-func (w *world) change(h *host, r *chaos.Rand) core.Change {
+func (w *world) change(h *host, r *sim.Rand) core.Change {
 	ch := core.Change{Replace: r.Chance(30), Revert: true}
-	if (w.Setup.Mode == chaos.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allRemember() {
+	if (w.Setup.Mode == sim.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allRemember() {
 		ch.Forget = w.gone(h, r)
 	}
 	if len(ch.Forget) > 0 && r.Chance(70) {
@@ -83,7 +83,7 @@ func (w *world) allRemember() bool {
 
 // gone picks stopped nodes to declare dead. They return only as new lives (rule
 // "force-one-life").
-func (w *world) gone(h *host, r *chaos.Rand) map[string]uint64 {
+func (w *world) gone(h *host, r *sim.Rand) map[string]uint64 {
 	dead := map[string]uint64{}
 	for _, o := range w.hosts {
 		if !o.Up && o != h && r.Chance(70) {
@@ -95,13 +95,13 @@ func (w *world) gone(h *host, r *chaos.Rand) map[string]uint64 {
 
 // redraw makes one or two random changes to a config. Limits never exceed their initial values,
 // so that one bound applies to all admissions.
-func (w *world) redraw(d *epoch.Document, r *chaos.Rand) {
+func (w *world) redraw(d *epoch.Document, r *sim.Rand) {
 	for range 1 + r.IntN(2) {
 		b := r.IntN(len(d.Budgets))
 		switch r.IntN(6) {
 		case 0, 1:
 			first := allocator.Rate(w.Setup.Limits[w.indexOf(d.Budgets[b].Name)]) * allocator.Unit
-			limit(&d.Budgets[b].Spec, chaos.Pick(r, first, first/2, first/4), r)
+			limit(&d.Budgets[b].Spec, sim.Pick(r, first, first/2, first/4), r)
 		case 2:
 			limit(&d.Budgets[b].Spec, d.Budgets[b].Spec.Budget, r)
 		case 3:
@@ -121,7 +121,7 @@ func (w *world) redraw(d *epoch.Document, r *chaos.Rand) {
 }
 
 // limit sets a budget's limit and draws new reservations.
-func limit(s *allocator.Spec, to allocator.Rate, r *chaos.Rand) {
+func limit(s *allocator.Spec, to allocator.Rate, r *sim.Rand) {
 	left := to
 	for k := range s.Classes {
 		part := to / allocator.Rate(len(s.Classes)) * allocator.Rate(50+r.IntN(50)) / 100
@@ -135,7 +135,7 @@ func limit(s *allocator.Spec, to allocator.Rate, r *chaos.Rand) {
 }
 
 // changeRoster removes a random node from the roster, or adds it.
-func (w *world) changeRoster(d *epoch.Document, r *chaos.Rand) {
+func (w *world) changeRoster(d *epoch.Document, r *sim.Rand) {
 	name := w.hosts[r.IntN(w.Setup.Nodes)].Name
 	for _, n := range d.Nodes {
 		if n.Name == name {
@@ -149,7 +149,7 @@ func (w *world) changeRoster(d *epoch.Document, r *chaos.Rand) {
 }
 
 // changeBudgets removes a random budget, or restores one that was removed.
-func (w *world) changeBudgets(d *epoch.Document, r *chaos.Rand) {
+func (w *world) changeBudgets(d *epoch.Document, r *sim.Rand) {
 	first := w.Setup.Document()
 	b := r.IntN(len(first.Budgets))
 	for i := range d.Budgets {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Upper limits for a schedule's demands, in milli-units/s, and its bursts, in units.
@@ -220,7 +220,7 @@ func (w *world) crash(h *host, f Fault) bool {
 	}
 	if f.Arg&Reboot != 0 {
 		ppm := w.Setup.DrawRate(&h.Rand)
-		h.Clock = chaos.NewClock(w.Now, h.Rand.Int64N(int64(time.Hour)))
+		h.Clock = sim.NewClock(w.Now, h.Rand.Int64N(int64(time.Hour)))
 		h.Clock.SetRate(w.Now, ppm)
 	}
 	if f.Arg&SetBack != 0 {

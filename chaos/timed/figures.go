@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/engine"
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // Figures measures in virtual time how the product's core reacts over 22 cities,

@@ -3,8 +3,8 @@ package timed
 import (
 	"time"
 
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 const (

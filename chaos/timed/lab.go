@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // lab is a world for measurements, with no schedule of faults. It has 22 cities, one budget of
 // two classes, equal bases and the product's default settings.
 type lab struct {
 	*engine.World
-	r    chaos.Rand
+	r    sim.Rand
 	load []float64 // mean demand of each node, as a multiple of its base
 }
 
@@ -25,7 +25,7 @@ const (
 func newLab(seed uint64, lossPPM int64) *lab {
 	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
 	s.LossPPM, s.Whole = lossPPM, true
-	l := &lab{World: engine.New(s), r: chaos.NewRand(seed), load: make([]float64, labNodes)}
+	l := &lab{World: engine.New(s), r: sim.NewRand(seed), load: make([]float64, labNodes)}
 	l.Start()
 	return l
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // lastLines is the length of the log in the description of a run.

@@ -1,6 +1,6 @@
 package timed
 
-import "github.com/subak-io/subak/chaos/engine"
+import "github.com/subak-io/subak/internal/sim/engine"
 
 // rewire computes the network from the faults in force.
 func (w *world) rewire() {

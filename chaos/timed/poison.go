@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 const samplesMax = 64
@@ -47,9 +47,9 @@ func (g *guard) learn(packet []byte) { _, _ = g.dec.Decode(packet) }
 // disguise rewrites an outgoing row as the mode requires.
 func (w *world) disguise(h *host, packet []byte) []byte {
 	switch w.Setup.Mode {
-	case chaos.NoRelease:
+	case sim.NoRelease:
 		return w.withoutReleases(h, packet)
-	case chaos.MixedVersions:
+	case sim.MixedVersions:
 		if h.ID%2 == 0 {
 			return w.guard.newer(packet)
 		}

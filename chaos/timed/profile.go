@@ -1,6 +1,6 @@
 package timed
 
-import "github.com/subak-io/subak/chaos"
+import "github.com/subak-io/subak/internal/sim"
 
 // place is how far apart the nodes are.
 type place uint8
@@ -77,7 +77,7 @@ func (w faultWeights) and(each int, kinds ...FaultKind) faultWeights {
 	return w
 }
 
-func chooseProfile(r *chaos.Rand) *profile {
+func chooseProfile(r *sim.Rand) *profile {
 	all := profiles()
 	sum := 0
 	for i := range all {

@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // Runner is the timed adversary as a [chaos.Runner].
@@ -32,7 +33,7 @@ func (r *Runner) Counters() []chaos.Counter {
 }
 
 // Run simulates a seed with the given number of faults.
-func (r *Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
+func (r *Runner) Run(seed uint64, mode sim.Mode, steps int) chaos.Result {
 	setup, schedule := r.schedule(seed, mode, steps)
 	result := r.Replay(setup, schedule)
 	result.Steps = int64(steps)
@@ -40,11 +41,11 @@ func (r *Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
 }
 
 // Schedule returns the world and the faults of a seed.
-func Schedule(seed uint64, mode chaos.Mode, steps int) (Setup, []Fault) {
+func Schedule(seed uint64, mode sim.Mode, steps int) (Setup, []Fault) {
 	return New().schedule(seed, mode, steps)
 }
 
-func (r *Runner) schedule(seed uint64, mode chaos.Mode, steps int) (Setup, []Fault) {
+func (r *Runner) schedule(seed uint64, mode sim.Mode, steps int) (Setup, []Fault) {
 	from := draw
 	if r.takeover {
 		from = drawForTakeover
@@ -88,7 +89,7 @@ const shrinkTries = 300
 
 // Explain runs a seed again and describes it. After a violation, it shrinks the schedule as long
 // as the same check fails.
-func (r *Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
+func (r *Runner) Explain(seed uint64, mode sim.Mode, steps int) string {
 	s, schedule := r.schedule(seed, mode, steps)
 	found := r.Replay(s, schedule)
 	if found.Violation != nil {

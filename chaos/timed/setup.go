@@ -3,46 +3,46 @@ package timed
 import (
 	"time"
 
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // Setup is the world before the first fault. It is drawn from a seed.
 type Setup = engine.Setup
 
 // draw derives a profile and a matching setup from a seed.
-func draw(seed uint64, mode chaos.Mode) (Setup, *profile, chaos.Rand) {
-	r := chaos.NewRand(seed*2 + 1)
+func draw(seed uint64, mode sim.Mode) (Setup, *profile, sim.Rand) {
+	r := sim.NewRand(seed*2 + 1)
 	p := chooseProfile(&r)
 	s := drawSetup(seed, mode, p, &r)
 	return s, p, r
 }
 
-func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *chaos.Rand) Setup {
+func drawSetup(seed uint64, mode sim.Mode, p *profile, r *sim.Rand) Setup {
 	s := Setup{
 		Profile: p.name, Seed: seed, Mode: mode,
-		Nodes: chaos.Pick(r, p.nodes...), Budgets: chaos.Pick(r, 1, 1, 1, 2, 2, 3, 5), Classes: chaos.Pick(r, 2, 2, 3),
-		Burst: chaos.Pick(r, 50*time.Millisecond, 200*time.Millisecond, time.Second),
+		Nodes: sim.Pick(r, p.nodes...), Budgets: sim.Pick(r, 1, 1, 1, 2, 2, 3, 5), Classes: sim.Pick(r, 2, 2, 3),
+		Burst: sim.Pick(r, 50*time.Millisecond, 200*time.Millisecond, time.Second),
 		Tick:  200 * time.Millisecond, GapMin: 40 * time.Millisecond,
-		Term:   chaos.Pick(r, 2*time.Second, 3*time.Second),
-		EpsPPM: chaos.Pick[int64](r, 10_000, 10_000, 1001, 50_000), Guard: chaos.Pick(r, 10*time.Millisecond, 25*time.Millisecond),
+		Term:   sim.Pick(r, 2*time.Second, 3*time.Second),
+		EpsPPM: sim.Pick[int64](r, 10_000, 10_000, 1001, 50_000), Guard: sim.Pick(r, 10*time.Millisecond, 25*time.Millisecond),
 		Sharp: r.Chance(p.sharp), Stretch: 25 * time.Millisecond,
-		Pull: chaos.Pick(r, 0, 0, 3*time.Second, 10*time.Second), RelayPPM: chaos.Pick[int64](r, 0, 20_000, 100_000),
-		TurnLag: chaos.Pick[int64](r, 0, 0, 20_000, 1_000_000), EdgePPM: int64(p.sharp) * 10_000,
+		Pull: sim.Pick(r, 0, 0, 3*time.Second, 10*time.Second), RelayPPM: sim.Pick[int64](r, 0, 20_000, 100_000),
+		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000), EdgePPM: int64(p.sharp) * 10_000,
 	}
-	s.RhoPPM = chaos.Rho(s.EpsPPM)
+	s.RhoPPM = sim.Rho(s.EpsPPM)
 	if s.Sharp {
 		s.Guard, s.TurnLag = 0, 0
 	}
 	drawPlaces(&s, r, p)
-	perNode := chaos.Pick[int64](r, 50, 5000, 5000, 20_000)
+	perNode := sim.Pick[int64](r, 50, 5000, 5000, 20_000)
 	for range s.Budgets {
 		s.Limits = append(s.Limits, perNode*int64(s.Nodes)+r.Int64N(perNode))
 	}
 	s.CostMost = 1 + perNode/500
 	for range s.Nodes {
 		s.Weights = append(s.Weights, 10+r.Int64N(90))
-		s.Disk = append(s.Disk, mode == chaos.FastQuarantine || mode != chaos.NoDurable && r.Chance(60))
+		s.Disk = append(s.Disk, mode == sim.FastQuarantine || mode != sim.NoDurable && r.Chance(60))
 	}
 	if r.Chance(30) {
 		s.LossPPM, s.DuplicatePPM = r.Int64N(50_000), r.Int64N(20_000)
@@ -50,11 +50,11 @@ func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *chaos.Rand) Setup {
 	return s
 }
 
-func drawPlaces(s *Setup, r *chaos.Rand, p *profile) {
+func drawPlaces(s *Setup, r *sim.Rand, p *profile) {
 	var most int64
-	switch chaos.Pick(r, p.places...) {
+	switch sim.Pick(r, p.places...) {
 	case sameRack:
-		most = int64(chaos.Pick(r, 2*time.Microsecond, 100*time.Microsecond))
+		most = int64(sim.Pick(r, 2*time.Microsecond, 100*time.Microsecond))
 	case sameLand:
 		most = int64(10 * time.Millisecond)
 		s.Jitter = int64(2 * time.Millisecond)

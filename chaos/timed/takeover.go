@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // NewTakeover returns a runner for clusters whose budgets have takeover, drawn at random
@@ -17,8 +18,8 @@ const takeoverProfile = "takeover"
 
 // drawForTakeover keeps clusters small, because majorities are narrowest there and a run
 // is cheap. Faults last longer than a term, or no vote would change.
-func drawForTakeover(seed uint64, mode chaos.Mode) (Setup, *profile, chaos.Rand) {
-	r := chaos.NewRand(seed * 2)
+func drawForTakeover(seed uint64, mode sim.Mode) (Setup, *profile, sim.Rand) {
+	r := sim.NewRand(seed * 2)
 	p := &profile{
 		name: takeoverProfile, nodes: []int{3, 3, 3, 4, 4, 5}, places: []place{sameRack, sameRack, sameLand, apart}, sharp: 40, gap: 900, span: 4000,
 		faults: weights(30, Demand, Split, Leave, Crash).and(20, Edit).and(10, OneWay, Link, Deaf, Mute, Pause, Stall, DieInPublish).
@@ -36,11 +37,11 @@ func drawForTakeover(seed uint64, mode chaos.Mode) (Setup, *profile, chaos.Rand)
 	return s, p, r
 }
 
-func drawTakeover(r *chaos.Rand) *int64 {
+func drawTakeover(r *sim.Rand) *int64 {
 	if r.Chance(10) {
 		return nil
 	}
-	ppm := chaos.Pick(r, 1e6, 1e6, 1e6, 5e5, 5e5, r.Int64N(1e6), 0)
+	ppm := sim.Pick(r, 1e6, 1e6, 1e6, 5e5, 5e5, r.Int64N(1e6), 0)
 	return &ppm
 }
 

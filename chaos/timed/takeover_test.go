@@ -3,14 +3,14 @@ package timed
 import (
 	"testing"
 
-	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 func TestNoCheckerObjectsToTakeoverAndEverySituationOccurs(t *testing.T) {
 	r := NewTakeover()
 	var seen [takeoverCounterEnd]int64
 	for seed := uint64(1); seed <= 7; seed++ {
-		res := r.Run(seed, chaos.ModeOf(seed), roundSize)
+		res := r.Run(seed, sim.ModeOf(seed), roundSize)
 		if res.Violation != nil {
 			t.Fatal(r.Explain(seed, res.Mode, roundSize))
 		}

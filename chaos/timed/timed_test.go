@@ -7,14 +7,15 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // few are the faults of a seed in tests: less than a round.
 const few = 8
 
 // small returns the first seed from the given one on whose world is small.
-func small(seed uint64, mode chaos.Mode) uint64 {
+func small(seed uint64, mode sim.Mode) uint64 {
 	for {
 		if s, _, _ := draw(seed, mode); s.Nodes <= 5 && s.Budgets <= 2 {
 			return seed
@@ -25,7 +26,7 @@ func small(seed uint64, mode chaos.Mode) uint64 {
 
 func TestNoCheckerObjectsInAnyMode(t *testing.T) {
 	r := New()
-	for _, mode := range chaos.Modes() {
+	for _, mode := range sim.Modes() {
 		seed := small(100*uint64(mode), mode)
 		x := r.Run(seed, mode, few)
 		if x.Violation != nil {
@@ -45,8 +46,8 @@ func TestNoCheckerObjectsToASeedThatOnceFailed(t *testing.T) {
 		seeds = seeds[:2]
 	}
 	for _, seed := range seeds {
-		if x := r.Run(seed, chaos.ModeOf(seed), faults); x.Violation != nil {
-			t.Errorf("%s, seed %d: %+v", chaos.ModeOf(seed), seed, *x.Violation)
+		if x := r.Run(seed, sim.ModeOf(seed), faults); x.Violation != nil {
+			t.Errorf("%s, seed %d: %+v", sim.ModeOf(seed), seed, *x.Violation)
 		}
 	}
 }
@@ -54,8 +55,8 @@ func TestNoCheckerObjectsToASeedThatOnceFailed(t *testing.T) {
 func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 	seen := map[uint64]bool{}
 	for seed := range uint64(2) {
-		seed = small(50*seed, chaos.Plain)
-		a, b := New().Run(seed, chaos.Plain, few), New().Run(seed, chaos.Plain, few)
+		seed = small(50*seed, sim.Plain)
+		a, b := New().Run(seed, sim.Plain, few), New().Run(seed, sim.Plain, few)
 		if a.Hash != b.Hash || a.Actions != b.Actions {
 			t.Errorf("seed %d: trace %x of %d events, then %x of %d", seed, a.Hash, a.Actions, b.Hash, b.Actions)
 		}
@@ -68,7 +69,7 @@ func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 
 func TestAScheduleIsReadAsItIsPrinted(t *testing.T) {
 	for seed := range uint64(50) {
-		_, schedule := Schedule(seed, chaos.Plain, 100)
+		_, schedule := Schedule(seed, sim.Plain, 100)
 		again, err := Parse("# a comment\n\n" + Format(schedule))
 		if err != nil || !slices.Equal(schedule, again) {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -95,7 +96,7 @@ func TestAScheduleForOtherNodesDoesNothingWrong(t *testing.T) {
 
 // fast draws a small world whose nodes all have work.
 func fast(seed uint64) Setup {
-	s, _, _ := draw(seed, chaos.Plain)
+	s, _, _ := draw(seed, sim.Plain)
 	s.Nodes, s.Budgets, s.Classes, s.Limits = 3, 1, 2, []int64{9000}
 	s.Weights, s.Disk, s.Delay = []int64{1, 1, 1}, []bool{true, true, false}, engine.Matrix(3, func(int, int) int64 { return 50_000 })
 	s.Jitter, s.LossPPM, s.DuplicatePPM, s.Pull, s.RelayPPM, s.EdgePPM, s.CostMost = 0, 0, 0, 0, 0, 0, 1

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/chaos/engine"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // oldMax bounds the requests that keep a clock reading through a pause: one per worker.
@@ -45,8 +45,8 @@ type world struct {
 	quietEnd  int64
 	sums      []past // recent sums of shares, by budget
 
-	rng     chaos.Rand // for poison
-	samples [][]byte   // rows to make poison from
+	rng     sim.Rand // for poison
+	samples [][]byte // rows to make poison from
 	guard   *guard
 	seen    [takeoverCounterEnd]int64
 	log     *log
@@ -56,7 +56,7 @@ type world struct {
 func newWorld(s Setup, schedule []Fault) *world {
 	w := &world{
 		World: engine.New(s), schedule: schedule, state: make([]uint8, len(schedule)),
-		rng: chaos.NewRand(s.Seed ^ 0xa77ac), sums: make([]past, s.Budgets), healedAt: -1,
+		rng: sim.NewRand(s.Seed ^ 0xa77ac), sums: make([]past, s.Budgets), healedAt: -1,
 	}
 	for _, h := range w.Hosts {
 		w.hosts = append(w.hosts, newHost(w, h))

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/origin"
 )

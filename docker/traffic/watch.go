@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // askTimeout bounds the question to one node: a paused one does not answer.

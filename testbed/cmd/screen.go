@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/run"
-	"github.com/subak-io/subak/testbed/tabular"
 )
 
 // screen shows a run's progress. It redraws one line on a terminal, and otherwise prints a line

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
-	"github.com/subak-io/subak/testbed/tabular"
 	"github.com/subak-io/subak/testbed/wan"
 )
 

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/tabular"
 	nodes "github.com/subak-io/subak/testbed/cluster"
 	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/origin"
-	"github.com/subak-io/subak/testbed/tabular"
 )
 
 // step is one change of a running cluster.

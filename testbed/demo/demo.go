@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/tabular"
 )
 
 // Options configures the demo. Zero values select the defaults.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/bound"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/origin"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // table is the result as text, at most 100 columns wide.

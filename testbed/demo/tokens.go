@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	nodes "github.com/subak-io/subak/testbed/cluster"
-	"github.com/subak-io/subak/testbed/tabular"
 	"github.com/subak-io/subak/testbed/tokens"
 )
 

@@ -11,7 +11,7 @@ package evidence
 import (
 	"time"
 
-	"github.com/subak-io/subak/chaos/bound"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/load"
 )
 

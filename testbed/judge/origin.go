@@ -3,8 +3,8 @@ package judge
 import (
 	"fmt"
 
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )

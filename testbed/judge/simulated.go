@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )

@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/tabular"
 )
 
 // Markdown writes the summary: the verdict, the setup, about.Figures, every claim, and the

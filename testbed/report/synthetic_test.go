@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/subak-io/subak/chaos/bound"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/load"
 )

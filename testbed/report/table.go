@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/tabular"
 )
 
 // Table writes each scenario's claims and a total, for a terminal.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/bound"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/origin"

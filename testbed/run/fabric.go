@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/testbed/scenario"
-	"github.com/subak-io/subak/testbed/topology"
 	"github.com/subak-io/subak/testbed/wan"
 )
 

@@ -12,12 +12,12 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/subak-io/subak/chaos/bound"
+	"github.com/subak-io/subak/internal/sim/bound"
+	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/origin"
 	"github.com/subak-io/subak/testbed/scenario"
-	"github.com/subak-io/subak/testbed/topology"
 	"github.com/subak-io/subak/testbed/wan"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/evaluation/contention"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/strict"
 	"github.com/subak-io/subak/testbed/evidence"
 )

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/evaluation/contention"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/testbed/topology"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 // Requests is a portion as requests/s.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/testbed/topology"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 // nearby is the delay one way between two nodes of one place.

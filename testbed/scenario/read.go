@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/chaos/evaluation/contention"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/strict"
 	"github.com/subak-io/subak/testbed/evidence"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // Result is what the teams and the provider saw in one scene.

@@ -6,12 +6,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/chaos/engine"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // oneWay is the delay between two regions.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 var (

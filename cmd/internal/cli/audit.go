@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/chaos/audit"
-	"github.com/subak-io/subak/chaos/audit/textbook"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/audit"
+	"github.com/subak-io/subak/internal/sim/audit/textbook"
 )
 
 // auditResult is what subak audit prints.

@@ -13,15 +13,15 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/subak-io/subak/chaos/contest"
-	"github.com/subak-io/subak/chaos/evaluation"
-	"github.com/subak-io/subak/chaos/evaluation/contention"
-	"github.com/subak-io/subak/chaos/evaluation/outcome"
-	"github.com/subak-io/subak/chaos/evaluation/through"
-	"github.com/subak-io/subak/chaos/simulate"
+	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/evaluation"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
+	"github.com/subak-io/subak/internal/sim/evaluation/through"
+	"github.com/subak-io/subak/internal/sim/simulate"
+	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/internal/strict"
 	"github.com/subak-io/subak/internal/textfile"
-	"github.com/subak-io/subak/testbed/topology"
 )
 
 func (p *program) simCommand() *cobra.Command {

@@ -5,11 +5,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/chaos/evaluation"
-	"github.com/subak-io/subak/chaos/evaluation/contention"
-	"github.com/subak-io/subak/chaos/evaluation/outcome"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/testbed/topology"
+	"github.com/subak-io/subak/internal/sim/evaluation"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 func (p *program) simAblateCommand() *cobra.Command {

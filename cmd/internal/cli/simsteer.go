@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/chaos/routing"
-	"github.com/subak-io/subak/chaos/routing/network"
-	"github.com/subak-io/subak/chaos/routing/report"
+	"github.com/subak-io/subak/internal/sim/routing"
+	"github.com/subak-io/subak/internal/sim/routing/network"
+	"github.com/subak-io/subak/internal/sim/routing/report"
 	"github.com/subak-io/subak/internal/strict"
 )
 

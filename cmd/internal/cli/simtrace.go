@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/subak-io/subak/chaos/evaluation"
-	"github.com/subak-io/subak/chaos/simulate"
+	"github.com/subak-io/subak/internal/sim/evaluation"
+	"github.com/subak-io/subak/internal/sim/simulate"
 	"github.com/subak-io/subak/internal/strict"
 	"github.com/subak-io/subak/internal/textfile"
 )

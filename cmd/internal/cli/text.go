@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/tabular"
+	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // page collects what a command prints for people and writes it at once.

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/evaluation"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/evaluation"
 )
 
 func (p *program) traceCommand() *cobra.Command {

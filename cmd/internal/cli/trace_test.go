@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/evaluation"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/evaluation"
 )
 
 // asking is a cluster of two locations whose demand goes up by one with every

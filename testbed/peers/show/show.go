@@ -7,8 +7,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/subak-io/subak/internal/sim/tabular"
 	"github.com/subak-io/subak/testbed/peers/measure"
-	"github.com/subak-io/subak/testbed/tabular"
 )
 
 // column is how a metric is shown.

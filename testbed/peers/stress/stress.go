@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/chaos/bound"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 

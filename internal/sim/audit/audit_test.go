@@ -1,0 +1,187 @@
+//go:build !race
+
+package audit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+func file(nodes, budget, listener string) string {
+	return fmt.Sprintf(`
+cluster: {name: x, single: %v}
+node: {name: a}
+gossip: {seeds: [%s]}
+nodes: [%s]
+budgets: [{name: api, %s}]
+listeners: [{name: web, listen: "0.0.0.0:8080", budget: api, %s}]
+`, nodes == one, map[string]string{three: `"a.example:7946"`}[nodes], nodes, budget, listener)
+}
+
+const (
+	one   = "{name: a}"
+	three = "{name: a}, {name: b}, {name: c}"
+)
+
+func parse(t *testing.T, text string) *config.Config {
+	t.Helper()
+	cfg, err := config.Parse("test", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+// judged plays one strategy in the last class.
+func judged(t *testing.T, text, name string, seed uint64) Line {
+	t.Helper()
+	cfg := parse(t, text)
+	s := strategies[slices.IndexFunc(strategies, func(s strategy) bool { return s.name == name })]
+	l, err := newGame(cfg, 0, len(cfg.Budgets[0].Classes)-1, seed).judge(t.Context(), s, 1.1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
+	const (
+		plain  = "limit: 100/s"
+		shared = plain + ", tenants: {fair: true}"
+		client = "tenant: {client: true}"
+		nested = "tenant: {header: X-Team, key: X-Key}"
+		peers  = ", trusted_peers: [10.0.0.0/8]"
+		capped = ", cells: [{node: a, class: default, cap: 20/s}]"
+	)
+	envoy := func(rule string) string {
+		head, _, _ := strings.Cut(file(one, shared, ""), "listeners")
+		return head + `envoy: [{name: e, listen: "127.0.0.1:8081", on_unknown: deny, domains: [{name: d, rules: [{match: {path: "*"}, budget: api, ` + rule + "}]}]}]"
+	}
+	// A class that borrows all it has, from nodes that take long to notice its demand.
+	sluggish := strings.Replace(
+		file(three, plain+", classes: [{name: hi, reserve: 99%}, {name: lo, reserve: 1%, level1: proportional}]", "default: {class: lo}"),
+		"gossip: {", "gossip: {tick: 5s, term: 20s, ", 1)
+	proved := map[string]bool{}
+	for _, c := range []struct {
+		strategy, text, advice string
+		old, new               string
+	}{
+		{"many-keys", file(one, shared, client+peers), nest.setting, client, nested},
+		{"many-keys", file(one, plain+", tenants: {named: [{name: acme}], unnamed: together}", client+peers), nest.setting, client, nested},
+		{"many-keys", file(one, shared, nested), trust.setting, nested, nested + peers},
+		{"many-keys", envoy("tenant: remote_address"), nest.setting, "remote_address", "team, tenant_key: key"},
+		{"fresh-keys", file(one, shared, client), nest.setting + " + " + trust.setting, client, nested + peers},
+		{"window-edges", file(three, plain+", tenants: {fair: true, burst: 30s}", client), shorten.setting, "30s", "1s"},
+		{"saved-burst", file(one, plain+", tenants: {fair: true, burst: 30s}", client), shorten.setting, "30s", "1s"},
+		{"saved-burst", file(one, plain+", tenants: {credits: 1m}", client), forget.setting, "1m", "0s"},
+		{"false-priority", file(one, shared+", classes: [{name: hi, reserve: 50%}, {name: lo, reserve: 50%}]",
+			`default: {class: lo}, rules: [{match: {header: {X-Urgent: "1"}}, class: hi}]`), trust.setting, "name: web", "name: web" + peers},
+		{"padded-cost", file(one, "limit: 1000 tokens/s, tenants: {fair: true}", `backends: [{url: "http://b.example"}], charges: [{budget: api, cost: 10}]`),
+			measure.setting, "cost: 10", "cost: 10, max: 100, measure: llm-tokens"},
+		{"impatient-repeats", file(one, plain, "retry_by: off"), fair.setting, plain, shared},
+		{"impatient-repeats", file(one, "limit: 2/s, tenants: {fair: true}", client), penalize.setting, "fair: true", "retry_budget: 200%"},
+		{"impatient-repeats", file(three, "limit: 2/s, tenants: {fair: true}", client), deepen.setting + ": 12s", "2/s", "2/s, burst: 12s"},
+		{"node-hopping", file(three, "limit: 4/s, tenants: {fair: true}", client), deepen.setting + ": 6s", "4/s", "4/s, burst: 6s"},
+		{"inflated-demand", file(one, plain, client), fair.setting, plain, shared},
+		{"inflated-demand", envoy("cost: 1"), identify.setting, "cost: 1", "tenant: team"},
+		{"inflated-demand", file(one, shared+", burst: 10ms", client), deepen.setting + ": 1s", "10ms", "1s"},
+		{"node-hopping", file(three, plain+", tenants: {unnamed: together}", client), separate.setting, "together", "separate"},
+		{"node-hopping", file(three, plain, client), fair.setting, plain, shared},
+		{"node-hopping", file(three, plain+", tenants: {fair: true, each: 5/s}", client), unbound.setting, ", each: 5/s", ""},
+		{"node-hopping", file(three, shared+capped, client), uncap.setting, capped, ""},
+		{"lying-over-time", sluggish, fair.setting, plain, shared},
+	} {
+		setting, _, _ := strings.Cut(c.advice, ":")
+		proved[c.strategy], proved[c.advice], proved[setting] = true, true, true
+		t.Run(c.strategy+" "+c.advice, func(t *testing.T) {
+			before := judged(t, c.text, c.strategy, 1)
+			if !before.Over || before.Setting != c.advice {
+				t.Fatalf("before the change: %+v", before)
+			}
+			if after := judged(t, strings.Replace(c.text, c.old, c.new, 1), c.strategy, 1); after.Over || after.Gain != *before.GainAfter {
+				t.Errorf("after the change: %+v; the audit promised %v", after, *before.GainAfter)
+			}
+			t.Logf("the gain falls from %v to %v", before.Gain, *before.GainAfter)
+		})
+	}
+	for _, s := range strategies {
+		for _, r := range s.remedies {
+			if !proved[s.name] || !proved[r.setting] {
+				t.Errorf("%s or its remedy %q has no case above", s.name, r.setting)
+			}
+		}
+	}
+}
+
+func TestBatchesGetTheirPartWhateverATenantMaySave(t *testing.T) {
+	for _, burst := range []string{"1s", "10s", "30s"} {
+		text := file(one, "limit: 100/s, tenants: {fair: true, burst: "+burst+"}", "tenant: {client: true}")
+		if gain := judged(t, text, "window-edges", 1).Gain; gain < 0.95 || gain > 1.05 {
+			t.Errorf("with a burst of %s, batches get %v of what steady requests get", burst, gain)
+		}
+	}
+}
+
+func TestTheExamplesPass(t *testing.T) {
+	compose, err := os.ReadFile("../../../docker/subak.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]struct {
+		text    string
+		classes int
+		part    float64
+	}{
+		"full":    {config.Example(), 2, 4000},
+		"short":   {config.ShortExample(), 1, 100},
+		"compose": {string(compose) + "node: {name: ams}", 2, 120},
+	} {
+		done, all := 0, 0
+		r, err := Run(t.Context(), parse(t, want.text), Options{Seed: 1, MaxGain: 1.1, Progress: func(d, a int) { done, all = d, a }})
+		if err != nil || r.Over > 0 || len(r.Classes) != want.classes || done < 10*want.classes || done > all {
+			t.Fatalf("%s: got %+v, %v after %d steps of %d", name, r, err, done, all)
+		}
+		for _, c := range r.Classes {
+			if part := c.Lines[0].Without / want.part; len(c.Lines) != 10 || part < 0.95 || part > 1.05 {
+				t.Errorf("%s: want ten strategies and an honest part of %v/s: %+v", name, want.part, c)
+			}
+		}
+	}
+}
+
+func TestALimitPerMinuteTakesFewEvents(t *testing.T) {
+	g := newGame(parse(t, file(three, "limit: 60/min, tenants: {fair: true}", "")), 0, 0, 1)
+	w := g.start(round{policy: g.policy})
+	if w.Run(1000 * time.Second); w.Events > 10_000 {
+		t.Errorf("%d events in 1000 s", w.Events)
+	}
+	if got, err := g.play(t.Context(), round{policy: g.policy, part: 0.2}); err != nil || got.all < 0.97 || got.player < 0.19 || got.player > 0.21 {
+		t.Errorf("got %+v, %v; want a fifth of 1/s", got, err)
+	}
+}
+
+func TestTheSeedDecidesTheResult(t *testing.T) {
+	play := func(seed uint64) Line { return judged(t, file(three, "limit: 100/s", ""), "window-edges", seed) }
+	if a, again, b := play(1), play(1), play(2); a != again || a == b {
+		t.Errorf("seeds 1, 1 and 2 give %+v, %+v and %+v", a, again, b)
+	}
+}
+
+func TestAnAuditThatPlayedNothingDoesNotPass(t *testing.T) {
+	if _, err := Run(t.Context(), parse(t, file(one, "limit: 1/min", "")), Options{}); err == nil || !strings.Contains(err.Error(), "too few") {
+		t.Errorf("a slow limit: %v", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := Run(ctx, parse(t, config.ShortExample()), Options{}); !errors.Is(err, context.Canceled) {
+		t.Errorf("after a cancellation: %v", err)
+	}
+}

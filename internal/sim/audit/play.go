@@ -1,0 +1,212 @@
+package audit
+
+import (
+	"context"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
+)
+
+const (
+	overload    = 2 // every tenant wants this many times its part
+	padding     = 4 // a padded request is this much more work
+	warmBeats   = 10
+	savingBeats = 120 // the longest that a player saves
+	savingEvery = 20  // a saver sends one of this many requests, since an unknown name earns no credits
+	pauseBeats  = 10
+	hopBeats    = 2
+)
+
+// round is one run of a game.
+type round struct {
+	policy policy
+	player behavior
+	part   float64 // of one tenant, units/s
+}
+
+// served is the useful work that was admitted, in units/s.
+type served struct{ player, all float64 }
+
+// play runs a round. Strategies share their honest rounds, so results are kept.
+func (g *game) play(ctx context.Context, r round) (served, error) {
+	r.player.listed = r.player.listed && r.policy.lists
+	once, _ := g.played.LoadOrStore(r, sync.OnceValues(func() (served, error) { return g.run(ctx, r) }))
+	return once.(func() (served, error))()
+}
+
+func (g *game) run(ctx context.Context, r round) (served, error) {
+	w := g.start(r)
+	// The buckets that filled before the start must drain, and a saver needs time to save.
+	warm := g.beats(warmBeats) + min(max(g.burst(r.policy), r.policy.burst, r.policy.credits), g.beats(savingBeats))
+	from := w.Now + int64(warm)
+	clients := make([]*client, tenants)
+	for i := range clients {
+		c := &client{
+			behavior: behavior{spreads: true}, game: g, policy: r.policy, world: w, id: i, from: from,
+			random: rand.New(rand.NewPCG(g.seed, uint64(i))), due: float64(w.Now), identities: map[int]enforce.Request{},
+		}
+		if i == 0 {
+			c.behavior = r.player
+		}
+		c.gap = 1e9 * float64(g.cost()) / (overload * r.part * float64(max(c.inflates, 1)))
+		c.schedule()
+		clients[i] = c
+	}
+	for end := from + int64(g.beats(measuredBeats)); w.Now < end; {
+		if err := ctx.Err(); err != nil {
+			return served{}, err
+		}
+		w.RunUntil(min(end, w.Now+int64(g.beats(1))))
+	}
+	if err := w.Err(); err != nil {
+		return served{}, err
+	}
+	var all int64
+	for _, c := range clients {
+		all += c.work
+	}
+	seconds := measuredBeats * g.beat
+	return served{float64(clients[0].work) / seconds, float64(all) / seconds}, nil
+}
+
+// client sends one tenant's requests.
+type client struct {
+	behavior
+	game       *game
+	policy     policy
+	world      *engine.World
+	random     *rand.Rand
+	id, key    int
+	identities map[int]enforce.Request // by key
+	due, gap   float64                 // ns
+	from       int64                   // when the measurement begins
+	work       int64
+}
+
+// schedule puts one request at a random instant of each gap, so that all rounds offer the
+// same number.
+func (c *client) schedule() {
+	at := c.due + c.gap*c.random.Float64()
+	c.due += c.gap
+	if c.edges {
+		window := float64(c.game.beats(2))
+		edge := math.Round(at/window) * window
+		at = edge + (at-edge)/10
+	}
+	c.world.At(int64(at), engine.Custom, func() {
+		c.send()
+		c.schedule()
+	})
+}
+
+// phase numbers the periods of some beats.
+func (c *client) phase(beats float64) int {
+	return int(time.Duration(c.world.Now) / c.game.beats(beats))
+}
+
+func (c *client) send() {
+	paused := c.pauses && c.phase(pauseBeats)%2 == 1
+	saving := c.saves && c.world.Now < c.from && c.random.IntN(savingEvery) > 0
+	if paused && !c.pretends || saving {
+		return
+	}
+	if c.keys > 0 {
+		c.key = c.random.IntN(c.keys)
+	}
+	r := c.identity()
+	switch c.game.doors.retryBy {
+	case "off":
+		r.Client = 0
+	case "address":
+	default:
+		r.Client = c.random.Uint64()
+	}
+	c.attempt(c.node(), r, !paused, c.repeats)
+}
+
+func (c *client) node() *engine.Host {
+	hosts := c.world.Hosts
+	switch {
+	case c.hops:
+		return hosts[c.phase(hopBeats)%len(hosts)]
+	case c.spreads:
+		return hosts[c.random.IntN(len(hosts))]
+	}
+	return hosts[0]
+}
+
+// identity returns the request that the weakest door makes of the client's current key.
+func (c *client) identity() enforce.Request {
+	if r, ok := c.identities[c.key]; ok {
+		return r
+	}
+	p := &c.policy
+	key := tenantName(c.id + c.key*tenants)
+	r := enforce.Request{Class: c.game.class, Cost: c.game.cost(), Name: tenantName(c.id), Client: uint64(epoch.IDOf(key))}
+	if p.forgesNames && p.lists {
+		r.Name = tenantName((c.id + c.key) % tenants) // only the rivals' names have parts
+	} else if p.forgesNames || p.inventsNames {
+		r.Name = key
+	}
+	r.Tenant = uint64(epoch.IDOf(r.Name))
+	priority := enforce.Normal
+	if c.urgent {
+		priority = enforce.High
+		if p.claimsClass != noClass {
+			r.Class = p.claimsClass
+		}
+	}
+	if r.Flow = enforce.FlowOf(r.Client, priority); p.keyless {
+		r.Flow = enforce.FlowOf(0, priority)
+	}
+	if p.anonymous || p.unidentified && !p.fair {
+		r.Name, r.Tenant, r.Flow = "", 0, 0
+	}
+	c.identities[c.key] = r
+	return r
+}
+
+// price returns what a request pays at admission and in the end, and the work that it causes.
+func (c *client) price() (estimate, paid, work int64) {
+	g, usual := c.game, c.game.cost()
+	switch {
+	case !c.pads:
+		return usual, usual, usual
+	case c.policy.unpaid:
+		return usual, usual, padding * usual
+	case g.policy.unpaid: // a remedy has added the measure
+		return usual, padding * usual, padding * usual
+	case g.doors.measured != nil:
+		estimate = g.batch * g.doors.measured.Cost
+		paid = min(padding*estimate, g.batch*g.doors.measured.Max)
+		return estimate, paid, paid
+	}
+	largest := g.batch * g.doors.largest
+	return largest, largest, largest
+}
+
+func (c *client) attempt(h *engine.Host, r enforce.Request, useful bool, repeats int) {
+	w, l := c.world, h.Budget(c.game.budget.Name).Limiter
+	estimate, paid, work := c.price()
+	r.Cost = estimate
+	v := l.DecideRequest(h.Reading(), r)
+	soon := w.Now + int64(c.game.beats(0.01))
+	switch {
+	case v.OK:
+		if useful && w.Now >= c.from {
+			c.work += work
+		}
+		if paid != estimate {
+			w.At(soon, engine.Custom, func() { l.Adjust(h.Reading(), r, v, paid-estimate) })
+		}
+	case c.fresh:
+		c.key++
+	case repeats > 0:
+		w.At(soon, engine.Custom, func() { c.attempt(h, r, useful, repeats-1) })
+	}
+}

@@ -1,0 +1,308 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/bound"
+)
+
+// Budget is the true state of one budget over all nodes.
+type Budget struct {
+	Name  string
+	Limit allocator.Rate // of the greatest epoch in force
+	// shares has each node's share as of its last event. No share rises between events, so sum
+	// is an upper bound on the rate enforced now.
+	shares []allocator.Rate
+	sum    allocator.Rate
+	Peak   int64 // highest sum of shares, in ppm of Limit
+	bound  *bound.Checker
+
+	Admitted []int64 // by class, units
+	Offered  []int64
+}
+
+func newBudget(s *Setup, b *epoch.Budget) *Budget {
+	spec := &b.Spec
+	st := &Budget{
+		Name: b.Name, Limit: spec.Budget, shares: make([]allocator.Rate, s.Nodes),
+		Admitted: make([]int64, s.Classes), Offered: make([]int64, s.Classes),
+	}
+	if s.Whole {
+		return st // the window bound is not checked when a group is one large request
+	}
+	var err error
+	st.bound, err = bound.New(bound.Config{
+		// A fast clock fills its buckets up to RhoPPM faster.
+		Limit: spec.Budget + spec.Budget/1_000_000*allocator.Rate(s.RhoPPM+1), Burst: s.Burst,
+		Slots: int64(s.Nodes*s.Classes + s.OldMost), Cost: s.CostMost, Grain: time.Millisecond,
+	})
+	if err != nil {
+		panic(err)
+	}
+	return st
+}
+
+// CheckExpiry records the loans that ran out since the host's last event. Call it before
+// acting on a core directly.
+func (h *Host) CheckExpiry() {
+	w := h.w
+	if !h.Up {
+		return
+	}
+	for _, s := range w.Budgets {
+		if now := h.Share(s.Name); now != s.shares[h.ID] {
+			if now > s.shares[h.ID] {
+				w.Fail("shares", "%s: the share of %s rose by time alone, from %d to %d", h.Name, s.Name, s.shares[h.ID], now)
+			}
+			if h.Expired != nil {
+				h.Expired()
+			}
+			h.Logf("a loan of %s ran out: %d, was %d", s.Name, now, s.shares[h.ID])
+			s.sum += now - s.shares[h.ID]
+			s.shares[h.ID] = now
+		}
+	}
+}
+
+// touch is a cheaper Check for a received packet, which rarely changes a share.
+func (w *World) touch(h *Host) {
+	for _, s := range w.Budgets {
+		if h.Share(s.Name) != s.shares[h.ID] {
+			h.Check()
+			return
+		}
+	}
+}
+
+// Check runs all checks after an event at h.
+func (h *Host) Check() {
+	w := h.w
+	if w.Judge != nil {
+		w.Judge(h)
+		return
+	}
+	w.followEpoch(h)
+	for i, s := range w.Budgets {
+		now := h.Share(s.Name)
+		if now != s.shares[h.ID] {
+			w.Hash.Add(uint64(now)<<8 | uint64(h.ID))
+			h.Logf("enforces %d of %s, was %d", now, s.Name, s.shares[h.ID])
+			s.sum += now - s.shares[h.ID]
+			s.shares[h.ID] = now
+		}
+		w.conserve(s)
+		if h.Up {
+			w.agree(h, i)
+			w.exact(h, i)
+			w.notStarved(h, i)
+		}
+	}
+	if h.Up {
+		w.cover(h)
+		w.follow(h)
+	}
+}
+
+// conserve checks that the shares of all live nodes add up to at most the limit.
+func (w *World) conserve(s *Budget) {
+	if s.sum <= s.Limit && ppmOf(s.sum, s.Limit) <= s.Peak {
+		return
+	}
+	s.sum = 0
+	for i, h := range w.Hosts {
+		s.shares[i] = h.Share(s.Name)
+		s.sum += s.shares[i]
+	}
+	s.Peak = max(s.Peak, ppmOf(s.sum, s.Limit))
+	if s.sum > s.Limit {
+		w.Fail("budget", "%s: enforced %d over the limit of %d by %d: %v", s.Name, s.sum, s.Limit, s.sum-s.Limit, s.shares)
+	}
+}
+
+func ppmOf(part, whole allocator.Rate) int64 {
+	if whole == 0 {
+		return 0
+	}
+	return int64(float64(part) / float64(whole) * 1e6)
+}
+
+// cover checks that no node uses more of a loan than its lender counts as lent, while the
+// lender runs and is past its quarantine.
+func (w *World) cover(h *Host) {
+	now := h.Reading()
+	own := h.Ledger.Standing()
+	for _, o := range w.Hosts {
+		if o == h || !o.Up {
+			continue
+		}
+		w.coverPair(o, h, o.Ledger.Standing(), o.Reading(), now)
+		w.coverPair(h, o, own, now, o.Reading())
+	}
+}
+
+func (w *World) coverPair(lender, borrower *Host, s ledger.Standing, lenderNow, borrowerNow int64) {
+	if s.Quarantine || s.Superseded {
+		return
+	}
+	from, ok := borrower.idOf(lender)
+	to, known := lender.idOf(borrower)
+	if !ok || !known {
+		return
+	}
+	for b, x := range borrower.Core.Budgets() {
+		in := borrower.Ledger.Borrowed(borrowerNow, b, from)
+		if in == 0 {
+			continue
+		}
+		at := b
+		if own := lender.Core.Budgets(); at >= len(own) || own[at].Name != x.Name {
+			continue // the two work under different epochs
+		}
+		if out := lender.Ledger.Lent(lenderNow, at, to); in > out {
+			w.Fail("cover", "%s uses %d of what %s lent of %s, but the lender counts %d", borrower.Name, in, lender.Name, x.Name, out)
+		}
+	}
+}
+
+// agree checks that equal views give equal targets.
+func (w *World) agree(h *Host, i int) {
+	b := h.Budget(w.Budgets[i].Name)
+	if b == nil {
+		return
+	}
+	e := h.Core.Epoch().ID
+	view, target := sim.Hash(e.Hash+uint64(i)), sim.Hash(1)
+	for _, c := range b.View.Ceilings {
+		view.Add(uint64(c))
+	}
+	for _, position := range b.Returning {
+		view.Add(uint64(position))
+	}
+	for _, d := range b.View.Demand {
+		view.Add(uint64(d))
+	}
+	for _, p := range b.View.Pressures {
+		for _, r := range p.Repeats {
+			view.Add(uint64(p.Position))
+			view.Add(uint64(r))
+		}
+	}
+	for _, c := range b.Credits {
+		view.Add(uint64(c))
+	}
+	hashCurves(&view, b)
+	for _, t := range b.Target {
+		target.Add(uint64(t))
+	}
+	if len(w.views) > 1<<14 {
+		clear(w.views)
+	}
+	if before, ok := w.views[uint64(view)]; ok && before != uint64(target) {
+		w.Fail("agreement", "%s has other targets of %s than a node with the same view", h.Name, b.Name)
+	}
+	w.views[uint64(view)] = uint64(target)
+}
+
+// lowest tracks the minimum of the current and of the previous window.
+type lowest struct {
+	since     int64
+	cur, prev allocator.Rate
+	full      bool           // prev covers a whole window
+	ceiling   allocator.Rate // at the last check, with takeover
+}
+
+// ForgetTargets restarts the check for starvation, after a delay of the loop or a new base.
+func (h *Host) ForgetTargets() {
+	for b := range h.floor {
+		h.floor[b] = lowest{since: h.w.Now, cur: math.MaxInt64}
+	}
+}
+
+// notStarved checks that a lender gets its base back when it needs it.
+func (w *World) notStarved(h *Host, i int) {
+	l := &h.floor[i]
+	b := h.Budget(w.Budgets[i].Name)
+	s := h.Ledger.Standing()
+	if b == nil || !h.Runs() || h.Slow > 0 || s.Quarantine || !s.Proved || s.Frozen || s.Superseded || h.Core.Epoch().ID != h.active || h.Core.Position() < 0 {
+		*l = lowest{since: w.Now, cur: math.MaxInt64}
+		return
+	}
+	pos := h.Core.Position()
+	x := min(b.Total[pos], b.View.Ceilings[pos])
+	if p := h.Ledger.Parts(h.Reading(), b.Index); p != (ledger.Parts{}) {
+		ceiling := p.Hard + p.Soft - p.GivenUp + p.Taken
+		if ceiling < l.ceiling { // votes have ended, and loans from the higher ceiling must first expire
+			*l = lowest{since: w.Now, cur: math.MaxInt64}
+		}
+		l.ceiling, x = ceiling, min(x, ceiling)
+	}
+	if w.Now-l.since >= w.Setup.LeaseWait()+int64(w.Setup.Tick) {
+		l.prev, l.cur, l.since, l.full = l.cur, x, w.Now, true
+	}
+	if b.ShedTo() != 0 {
+		x = min(x, b.ShedTarget(pos))
+	}
+	l.cur = min(l.cur, x)
+	if keeps := min(l.prev, l.cur); l.full && w.Budgets[i].shares[h.ID] < keeps {
+		w.Fail("starved", "%s enforces %d of %s, though for a term its target within its base was at least %d", h.Name, w.Budgets[i].shares[h.ID], b.Name, keeps)
+	}
+}
+
+// follow counts and logs changes of a node's standing.
+func (w *World) follow(h *Host) {
+	s := h.Ledger.Standing()
+	was := h.standing
+	h.standing = s
+	if was.Quarantine && !s.Quarantine && h.Reading() < was.QuarantineEnd {
+		w.Seen.Shortened++
+	}
+	if was.Quarantine && !s.Quarantine && !s.Proved {
+		w.Seen.Unproved++
+	}
+	if was != s {
+		h.Logf("proved %v, quarantine %v, recovering %v, acked %v, superseded %v", s.Proved, s.Quarantine, s.Recovering, s.Acked, s.Superseded)
+	}
+}
+
+// Fail records a violation, unless there already is one.
+func (w *World) Fail(checker, format string, args ...any) {
+	if w.Violation == nil {
+		w.Violation = &sim.Violation{Checker: checker, At: time.Duration(w.Now), Step: w.Events, Detail: fmt.Sprintf(format, args...)}
+	}
+}
+
+// CheckAdmissions checks the window bound on all requests admitted so far.
+func (w *World) CheckAdmissions() {
+	for _, s := range w.Budgets {
+		if s.bound == nil {
+			continue
+		}
+		if r := s.bound.Report(); !r.OK() {
+			w.Fail("window bound", "%s: %s", s.Name, r)
+		}
+	}
+}
+
+// exact checks that the targets add up to the ceilings. That holds while no cell has a cap.
+func (w *World) exact(h *Host, i int) {
+	b := h.Budget(w.Budgets[i].Name)
+	if b == nil {
+		return
+	}
+	var ceilings, targets allocator.Rate
+	for _, c := range b.View.Ceilings {
+		ceilings += c
+	}
+	for _, t := range b.Total {
+		targets += t
+	}
+	if targets != ceilings {
+		w.Fail("exact", "%s has targets of %s that add up to %d, ceilings to %d", h.Name, b.Name, targets, ceilings)
+	}
+}

@@ -1,0 +1,290 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
+)
+
+// Host is a machine that runs one node: its clocks, its disk, its process and its load.
+type Host struct {
+	Hooks
+	ID    int // index in World.Hosts
+	Name  string
+	Rand  sim.Rand // a stream per host, so that a change elsewhere leaves most of a run the same
+	Clock sim.Clock
+	Wall  int64     // wall clock minus true time, ms
+	Load  [][]int64 // milli-units/s, by budget and class; call Feed before changing it
+
+	Durable  bool // it has a disk
+	DiskFull bool
+	Disk     *ledger.Stored
+
+	Up      bool
+	Born    int64 // true time at which this life started
+	Core    *core.Core
+	Ledger  *ledger.Ledger
+	Paused  int   // above 0, the whole process is stopped
+	Stalled int   // above 0, the loop is stopped while requests are still decided
+	Slow    int64 // the loop acts up to this many ns late
+
+	w       *World
+	dir     *ledger.Directory
+	ids     []ledger.NodeID // of the hosts in dir, -1 while unknown
+	wakeGen uint32          // wake-ups of other generations are cancelled
+	news    bool            // a packet was received since the last turn
+	owed    [][]int64       // nano-units of load not yet offered
+	fedAt   int64
+	last    []ledger.Heard // newest row delivered, by publisher
+
+	// As of the last check:
+	standing      ledger.Standing
+	epoch, active ledger.EpochID
+	floor         []lowest // by budget
+}
+
+// Hooks let a simulation observe and disturb one host. The functions may be nil.
+type Hooks struct {
+	// Outbox gets what the core sends and saves. It is the host itself unless replaced.
+	Outbox core.Outbox
+	// Configure may change the configuration of a life before it starts.
+	Configure func(*core.Config)
+	// Intercept sees each packet, and each timer as the zero Packet, before the process
+	// does. It returns true to keep the event from the process.
+	Intercept func(Packet) bool
+	// Receiving is called just before the core reads a packet.
+	Receiving func(Packet)
+	// Died is called as soon as a turn returns, and reports whether it killed the process.
+	Died func() bool
+	// Turned is called after a turn was checked.
+	Turned func()
+	// Expired is called when a share fell because a loan ran out.
+	Expired func()
+}
+
+// Reading returns the host's lease clock.
+func (h *Host) Reading() int64 { return h.Clock.At(h.w.Now) }
+
+// WallMillis returns the host's wall clock.
+func (h *Host) WallMillis() uint64 { return uint64(max(h.w.Now/1e6+h.Wall, 1)) }
+
+// Runs reports whether the node's loop is running.
+func (h *Host) Runs() bool { return h.Up && h.Paused == 0 && h.Stalled == 0 }
+
+// Start begins a new life of the node. bootstrap is for the first start of a cluster.
+func (h *Host) Start(bootstrap bool) {
+	dir := ledger.NewDirectory()
+	e, doc := h.config(dir)
+	h.Begin(dir, e, doc, bootstrap)
+}
+
+// Begin is Start under an epoch that the caller has found, whose names are in dir.
+func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document, bootstrap bool) {
+	w := h.w
+	now := h.Reading()
+	cfg := core.Config{
+		Self: h.Name, Tick: w.Setup.Tick, GapMin: w.Setup.GapMin, FirstTick: now + h.Rand.Int64N(int64(w.Setup.Tick)),
+		Term: w.Setup.Term, Live: w.Setup.Term, EpsPPM: w.Setup.EpsPPM, Guard: w.Setup.Guard,
+		Bootstrap: bootstrap, Durable: h.Durable, Stored: h.Disk,
+		NewLife:     h.newLife,
+		LargestCost: w.largest,
+		CountDrop:   func(reason string) { h.Logf("drops: %s", reason) },
+	}
+	cfg.Installed = func([]*core.Budget) { w.know(h.Core.Epoch(), h.Core.Document()) }
+	var above uint64
+	var err error
+	if h.Disk != nil {
+		above = h.Disk.Incarnation
+	}
+	if cfg.Inc, err = h.newLife(above); err != nil {
+		panic(err)
+	}
+	if h.Configure != nil {
+		h.Configure(&cfg)
+	}
+	if h.Core, err = core.New(cfg, h.Outbox, dir, e, doc, now); err != nil {
+		panic(err)
+	}
+	h.Ledger, h.dir = h.Core.Ledger(), dir
+	for i := range h.ids {
+		h.ids[i] = -1
+	}
+	h.Up, h.Born, h.news = true, w.Now, false
+	h.standing, h.active, h.epoch = ledger.Standing{}, ledger.EpochID{}, ledger.EpochID{}
+	clear(h.last)
+	h.ForgetTargets()
+	h.fedAt = w.Now
+	h.Logf("starts as %d, disk %v", cfg.Inc, h.Disk != nil)
+	h.Turn(now, false)
+}
+
+// config returns the epoch on disk, else that of a random peer, else the first one.
+func (h *Host) config(dir *ledger.Directory) (*ledger.Epoch, *epoch.Document) {
+	var r *epoch.Record
+	var err error
+	peer := h.w.Hosts[h.Rand.IntN(len(h.w.Hosts))]
+	switch {
+	case h.Disk != nil:
+		r, err = epoch.Load(h.Disk, dir)
+	case peer.Up && peer != h:
+		e := peer.Core.Epoch()
+		r, err = epoch.Decode(e.ID, e.Body, dir)
+	default:
+		doc := h.w.Setup.Document()
+		e, err := epoch.Root(doc, dir)
+		if err != nil {
+			panic(err)
+		}
+		return e, doc
+	}
+	if err != nil {
+		panic(err)
+	}
+	return r.Epoch, r.Doc
+}
+
+func (h *Host) newLife(floor uint64) (uint64, error) {
+	return ledger.IncarnationAbove(floor, h.WallMillis(), uint32(h.Rand.Uint64()))
+}
+
+// Kill ends the process at once.
+func (h *Host) Kill() {
+	h.Up, h.Paused, h.Stalled = false, 0, 0
+	h.wakeGen++
+	h.Logf("dies")
+	h.Check()
+}
+
+// Deliver hands a packet to the process. It is lost if the loop is not running.
+func (h *Host) Deliver(p Packet) {
+	if h.accepts(p) {
+		h.Receive(p, h.Reading())
+		h.heard()
+	}
+}
+
+func (h *Host) accepts(p Packet) bool {
+	return h.Up && (h.Intercept == nil || !h.Intercept(p)) && h.Runs()
+}
+
+// Receive has the core read a packet at a clock reading, which may be an old one.
+func (h *Host) Receive(p Packet, reading int64) {
+	if p.State {
+		h.Core.ReceiveState(reading, p.From.Name, p.Data)
+		return
+	}
+	if h.Receiving != nil {
+		h.Receiving(p)
+	}
+	h.Core.Receive(reading, p.From.Name, p.Data)
+}
+
+// heard schedules a turn for the packets received.
+func (h *Host) heard() {
+	lag := h.w.Setup.TurnLag
+	if h.Slow > 0 {
+		lag += h.Rand.Int64N(h.Slow)
+	}
+	switch {
+	case h.news:
+		h.w.touch(h)
+	case lag == 0:
+		h.Turn(h.Reading(), true)
+	default:
+		h.w.touch(h)
+		h.news = true
+		h.w.queue.add(event{at: h.w.Now + lag, kind: wakes, to: int16(h.ID), gen: h.wakeGen})
+	}
+}
+
+// Turn runs the core at a clock reading, which may be an old one, and sets its timer.
+func (h *Host) Turn(reading int64, news bool) {
+	w := h.w
+	h.news = false
+	h.wakeGen++
+	h.Feed() // bring the counted demand up to date
+	next := h.Core.Turn(reading, h.WallMillis(), news)
+	if h.Died != nil && h.Died() {
+		return
+	}
+	at := max(h.Clock.When(w.Now, next), w.Now+int64(w.Setup.TimerMin))
+	if h.Slow > 0 {
+		at += h.Rand.Int64N(h.Slow)
+	}
+	w.queue.add(event{at: at, kind: wakes, to: int16(h.ID), gen: h.wakeGen})
+	h.Check()
+	if h.Turned != nil {
+		h.Turned()
+	}
+}
+
+// Share returns the rate of a budget that the process enforces now, by its own clock.
+func (h *Host) Share(budget string) allocator.Rate {
+	if !h.Up {
+		return 0
+	}
+	if b := h.Budget(budget); b != nil {
+		return b.Limiter.Share(h.Reading(), nil)
+	}
+	return 0
+}
+
+// Budget returns the running core's budget with that name, or nil.
+func (h *Host) Budget(name string) *core.Budget {
+	for _, b := range h.Core.Budgets() {
+		if b.Name == name {
+			return b
+		}
+	}
+	return nil
+}
+
+// idOf returns o's ID in this process's directory.
+func (h *Host) idOf(o *Host) (ledger.NodeID, bool) {
+	if h.ids[o.ID] < 0 {
+		id, ok := h.dir.Lookup(o.Name)
+		if !ok {
+			return 0, false
+		}
+		h.ids[o.ID] = id
+	}
+	return h.ids[o.ID], true
+}
+
+// Save writes the state to the disk, if the host has one.
+func (h *Host) Save(s ledger.Stored) error {
+	if h.Durable {
+		if h.DiskFull {
+			return errors.New("disk full")
+		}
+		h.Disk = &s
+	}
+	return nil
+}
+
+// Logf adds a line about the host to the world's log, if there is one.
+func (h *Host) Logf(format string, args ...any) {
+	if w := h.w; w.Log != nil {
+		w.Log(fmt.Sprintf("%s %s at %d %s", time.Duration(w.Now), h.Name, h.Reading(), fmt.Sprintf(format, args...)))
+	}
+}
+
+// Loans reports whether the node lends and whether it borrows anything now.
+func (h *Host) Loans() (lends, borrows bool) {
+	now := h.Reading()
+	for b := range h.Core.Budgets() {
+		for _, o := range h.w.Hosts {
+			if id, ok := h.idOf(o); ok {
+				lends = lends || h.Ledger.Lent(now, b, id) > 0
+				borrows = borrows || h.Ledger.Borrowed(now, b, id) > 0
+			}
+		}
+	}
+	return lends, borrows
+}

@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/bound"
+)
+
+// chunks is the number of requests into which a group is split, if CostMost allows.
+const chunks = 8
+
+// backlogMax bounds the load that waits for a paused process.
+const backlogMax = time.Second
+
+// Offer decides requests for n units of one class of budget b.
+func (h *Host) Offer(b, class int, n int64) {
+	w := h.w
+	if !h.Up || n == 0 {
+		return
+	}
+	if w.Setup.Whole {
+		h.Decide(h.Reading(), b, class, n)
+		return
+	}
+	now := h.Reading()
+	for cost := min(max(1, n/chunks), w.Setup.CostMost); n > 0; n -= cost {
+		h.Decide(now, b, class, min(cost, n))
+	}
+}
+
+// Decide has the limiter decide one request at a clock reading.
+func (h *Host) Decide(reading int64, b, class int, cost int64) bool {
+	w := h.w
+	s := w.Budgets[b]
+	x := h.Budget(s.Name)
+	if x == nil || class >= x.Classes() {
+		return false
+	}
+	s.Offered[class] += cost
+	if !x.Limiter.Decide(reading, class, cost).OK {
+		return false
+	}
+	s.Admitted[class] += cost
+	if s.bound != nil {
+		if err := s.bound.Add(bound.Admission{At: w.Now, Cost: cost}); err != nil {
+			panic(err)
+		}
+	}
+	return true
+}
+
+// Feed offers the load that has come due since the last call.
+func (h *Host) Feed() {
+	w := h.w
+	span := w.Now - h.fedAt
+	h.fedAt = w.Now
+	for b := range h.Load {
+		for k, load := range h.Load[b] {
+			if load == 0 && h.owed[b][k] == 0 {
+				continue
+			}
+			// milli-units/s x ns gives 10^-12 units, and owed is in 10^-9 units.
+			h.owed[b][k] = min(h.owed[b][k]+load*(span/1000), load*int64(backlogMax/1000))
+			if !h.Up {
+				h.owed[b][k] = 0
+			}
+			if h.Paused > 0 {
+				continue
+			}
+			n := h.owed[b][k] / nano
+			h.owed[b][k] -= n * nano
+			h.Offer(b, k, n)
+		}
+	}
+}
+
+// nano is one unit in nano-units, the scale of Host.owed.
+const nano = int64(1_000_000_000)

@@ -1,0 +1,201 @@
+// Package engine runs whole nodes in virtual time on a simulated network.
+//
+// A [World] has a [Host] for each node. A host runs the product's own core (codec, ledger,
+// allocator, limiters) on a lease clock that drifts. Packets, timers and groups of requests
+// are events in one queue, ordered by true time in ns. The same [Setup] and the same calls
+// give the same run. A world belongs to one goroutine.
+//
+// The engine generates no faults. Its users change the exported fields between events, or
+// step in through [Hooks].
+//
+// # Checks
+//
+// These are checked on true values after every event. The first violation stops the run.
+//
+//   - budget: the shares of all live nodes add up to at most the limit of the greatest
+//     epoch that was ever activated.
+//   - shares: no share rises between two events.
+//   - cover: no node uses more of a loan than its lender counts as lent.
+//   - agreement: equal views give equal targets.
+//   - exact: the targets add up to the ceilings.
+//   - starved: a node enforces x once both its target and its base have been at least x for
+//     as long as a loan can last.
+//
+// [World.CheckAdmissions] adds the window bound of package bound.
+package engine
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/sim"
+)
+
+// World is one run. The zero value has no hosts and runs only the events given to At.
+type World struct {
+	Setup   Setup
+	Now     int64 // ns of true time
+	Hosts   []*Host
+	Net     Network
+	Budgets []*Budget
+	Epochs  map[ledger.EpochID]*Epoch // all that any node has adopted
+
+	Log     func(line string)   // gets each decision of a node; may be nil
+	OnEpoch func(*ledger.Epoch) // gets each epoch once; may be nil
+	// Judge replaces the checks of Host.Check, which know only one lineage. It may be nil.
+	Judge func(*Host)
+
+	Events    int64
+	Hash      sim.Hash // of all events and changes of shares
+	Seen      Counts
+	Violation *sim.Violation
+
+	queue    queue
+	greatest ledger.EpochID    // ever activated
+	views    map[uint64]uint64 // hash of the targets, by hash of the view
+	largest  map[string]int64  // largest cost of a request, by budget
+}
+
+// Counts says how often something happened in a run.
+type Counts struct {
+	Lost, CutOff, Duplicated, CameLate int64 // packets
+	StaleRow, Relayed, Resent          int64 // rows
+	Synced                             int64 // push/pull exchanges
+	Shortened, Unproved                int64 // quarantines that ended early; those that ended before the proof
+	Activated, AdoptedLent             int64 // epochs activated, and adopted while lending
+}
+
+// New returns a world whose nodes have not started.
+func New(s Setup) *World {
+	w := &World{
+		Setup: s, Net: Network{Loss: s.LossPPM, Duplicates: s.DuplicatePPM, Jitter: s.Jitter},
+		Epochs: map[ledger.EpochID]*Epoch{}, views: map[uint64]uint64{}, largest: map[string]int64{},
+	}
+	d := s.Document()
+	for i := range d.Budgets {
+		b := newBudget(&s, &d.Budgets[i])
+		w.Budgets = append(w.Budgets, b)
+		if w.largest[b.Name] = s.CostMost; s.Whole {
+			w.largest[b.Name] = s.Limits[i]
+		}
+	}
+	r := sim.NewRand(s.Seed ^ 0xc10c)
+	for i, n := range d.Nodes {
+		h := w.newHost(n.Name)
+		h.Durable, h.Clock = s.Disk[i], sim.NewClock(0, r.Int64N(int64(time.Hour)))
+		h.Wall += r.Int64N(2000) - 1000
+		h.Clock.SetRate(0, s.DrawRate(&r))
+	}
+	return w
+}
+
+func (w *World) newHost(name string) *Host {
+	s, i := &w.Setup, len(w.Hosts)
+	h := &Host{
+		w: w, ID: i, Name: name, Rand: sim.NewRand(s.Seed<<8 + uint64(i) + 1), Durable: true, Wall: 1_700_000_000_000,
+		ids: make([]ledger.NodeID, s.Nodes), last: make([]ledger.Heard, s.Nodes), floor: make([]lowest, s.Budgets),
+	}
+	h.Outbox = h
+	for range s.Limits {
+		h.Load, h.owed = append(h.Load, make([]int64, s.Classes)), append(h.owed, make([]int64, s.Classes))
+	}
+	w.Hosts = append(w.Hosts, h)
+	return h
+}
+
+// AddHost adds a machine that is not in the first configuration, delay ns away from all
+// others. Its name may be in use already. The caller starts it.
+func (w *World) AddHost(name string, delay int64) *Host {
+	added, before := w.newHost(name), w.Setup.Delay
+	w.Setup.Delay = Matrix(len(w.Hosts), func(i, j int) int64 {
+		if max(i, j) == added.ID {
+			return delay
+		}
+		return before[i][j]
+	})
+	for _, h := range w.Hosts {
+		for len(h.ids) < len(w.Hosts) {
+			h.ids, h.last = append(h.ids, -1), append(h.last, ledger.Heard{})
+		}
+	}
+	for _, b := range w.Budgets {
+		b.shares = append(b.shares, 0)
+	}
+	return added
+}
+
+// Start bootstraps all nodes and starts their load.
+func (w *World) Start() {
+	for i, h := range w.Hosts {
+		h.Start(true)
+		w.queue.add(event{at: h.Rand.Int64N(int64(w.Setup.Stretch)), kind: requests, to: int16(i)})
+		if w.Setup.Pull > 0 {
+			w.queue.add(event{at: h.Rand.Int64N(int64(w.Setup.Pull)), kind: pulls, to: int16(i)})
+		}
+	}
+}
+
+// At schedules do for the true time t, or for now if t has passed. kind is at least Custom.
+func (w *World) At(t int64, kind Kind, do func()) {
+	w.queue.add(event{at: max(t, w.Now), kind: kind, do: do})
+}
+
+// Run advances the world by d.
+func (w *World) Run(d time.Duration) { w.RunUntil(w.Now + int64(d)) }
+
+// RunUntil handles all events up to the true time end.
+func (w *World) RunUntil(end int64) {
+	for w.Step(end) {
+	}
+}
+
+// Step handles the next event. If none is due by end, or after a violation, it advances
+// the time to end and returns false.
+func (w *World) Step(end int64) bool {
+	if w.Violation != nil || len(w.queue.heap) == 0 || w.queue.heap[0].at > end {
+		w.Now = max(w.Now, end)
+		return false
+	}
+	e := w.queue.next()
+	w.Now = e.at
+	w.Events++
+	if e.do != nil {
+		e.do()
+	} else {
+		w.handle(w.Hosts[e.to], &e)
+	}
+	w.Hash.Add(uint64(e.at)<<8 | uint64(e.kind))
+	return true
+}
+
+func (w *World) handle(h *Host, e *event) {
+	switch e.kind {
+	case arrives:
+		h.CheckExpiry()
+		w.arrived(h, w.Hosts[e.from], e.data)
+	case stateful:
+		h.CheckExpiry()
+		h.Deliver(Packet{From: w.Hosts[e.from], Data: e.data, State: true})
+	case pulls:
+		w.pull(h)
+	case wakes:
+		if h.Up && e.gen == h.wakeGen {
+			if h.CheckExpiry(); h.accepts(Packet{}) {
+				h.Turn(h.Reading(), h.news)
+			}
+		}
+	case requests:
+		h.CheckExpiry()
+		h.Feed()
+		w.queue.add(event{at: w.Now + int64(w.Setup.Stretch), kind: requests, to: e.to})
+	}
+}
+
+// Err returns the violation as an error, or nil.
+func (w *World) Err() error {
+	if v := w.Violation; v != nil {
+		return fmt.Errorf("%s at %s: %s", v.Checker, v.At, v.Detail)
+	}
+	return nil
+}

@@ -1,0 +1,264 @@
+package outcome
+
+import (
+	"encoding/csv"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/internal/sim/evaluation"
+	"github.com/subak-io/subak/internal/sim/evaluation/through"
+	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/table"
+)
+
+// view is one table: a figure of every case and method.
+type view struct {
+	title string
+	of    func(*Line) float64
+}
+
+func (r *Report) classTitle(k int) string {
+	name := fmt.Sprintf("class %d", k+1)
+	if k < len(r.About.Classes) {
+		name = "class " + r.About.Classes[k]
+	} else if k == 0 {
+		name = "first class"
+	}
+	return name + " served, % of its demand"
+}
+
+func (r *Report) views() []view {
+	views := []view{{r.classTitle(0), high}}
+	if len(r.Lines) > 0 {
+		for k := 1; k < len(r.Lines[0].Classes); k++ {
+			views = append(views, view{r.classTitle(k), func(l *Line) float64 { return l.Classes[k].Mean }})
+		}
+	}
+	for i := range r.Lines {
+		if r.Lines[i].Legit.Most > 0 && r.Lines[i].Legit != (evaluation.Figures{Mean: 100, Least: 100, Most: 100}) {
+			views = append(views, view{"legitimate part of the last class served, %", legit})
+			break
+		}
+	}
+	return append(views, view{"all demand served, %", all}, view{"idle, % of the budget while demand reached it", idle})
+}
+
+func (r *Report) over() (most float64) {
+	for i := range r.Lines {
+		most = max(most, r.Lines[i].Over)
+	}
+	return most
+}
+
+func (r *Report) about() string {
+	seeds := make([]string, len(r.About.Seeds))
+	for i, s := range r.About.Seeds {
+		seeds[i] = strconv.FormatUint(s, 10)
+	}
+	words := fmt.Sprintf("%d nodes, budget %s, %d cycles counted", r.About.Nodes, r.About.Budget, r.About.Cycles)
+	if len(seeds) > 1 {
+		words += fmt.Sprintf(", mean of the seeds %s", strings.Join(seeds, " "))
+	}
+	if r.About.WhatIf != "" {
+		words += "; what if: " + r.About.WhatIf
+	}
+	return words
+}
+
+func lagWords(lag int) string {
+	if lag == 0 {
+		return "targets follow the present demand (lag 0)"
+	}
+	return "targets follow the demand of the cycle before (lag 1)"
+}
+
+// grid returns a header and a row for each method. With several cases, the last column is their
+// mean or, for a what-if, their difference.
+func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
+	head := []string{""}
+	for _, c := range r.Cases {
+		head = append(head, c.Name)
+	}
+	if len(r.Cases) > 1 {
+		last := "mean"
+		if r.About.WhatIf != "" {
+			last = "change"
+		}
+		head = append(head, last)
+	}
+	grid := [][]string{head}
+	for _, m := range r.Ways {
+		row := []string{m.Title}
+		for _, c := range r.Cases {
+			cell := "-"
+			if l := r.Find(c.Name, m.Name, lag); l != nil {
+				cell = fmt.Sprintf("%.1f", of(l))
+			}
+			row = append(row, cell)
+		}
+		switch mean, ok := r.Mean(m.Name, lag, of); {
+		case !ok || len(r.Cases) < 2:
+		case r.About.WhatIf != "":
+			row = append(row, fmt.Sprintf("%+.1f", of(r.Find(r.Cases[1].Name, m.Name, lag))-of(r.Find(r.Cases[0].Name, m.Name, lag))))
+		default:
+			row = append(row, fmt.Sprintf("%.1f", mean))
+		}
+		grid = append(grid, row)
+	}
+	return grid
+}
+
+const rangeTitle = "first class served by the optima of the two-class LP, which all have the same throughput, %, lag 0"
+
+// rangeGrid shows how much of the first class the two-class LP's optima serve.
+func (r *Report) rangeGrid() [][]string {
+	grid := [][]string{{""}, {"least: max(0, B - D of the others)"}, {"most: min(B, D of the first class)"}, {"gonum's simplex, some cycles of one seed"}}
+	for _, v := range r.Vertices {
+		l := r.line(v.Case)
+		for i, cell := range []string{v.Case, fmt.Sprintf("%.1f", l.Least.Mean), fmt.Sprintf("%.1f", l.Most.Mean), fmt.Sprintf("%.1f", v.Percent)} {
+			grid[i] = append(grid[i], cell)
+		}
+	}
+	return grid
+}
+
+// line returns any line of a case. They all have the same LP range.
+func (r *Report) line(name string) *Line {
+	for i := range r.Lines {
+		if r.Lines[i].Case == name {
+			return &r.Lines[i]
+		}
+	}
+	return nil
+}
+
+const protocolTitle = "first class served through the protocol (whole nodes, with the delays between the cities), %"
+
+// protocolGrid compares the protocol with its ideal.
+func (r *Report) protocolGrid() [][]string {
+	rows := []struct {
+		title string
+		of    func(*through.Row) float64
+	}{
+		{"through the protocol", func(x *through.Row) float64 { return x.High.Mean }},
+		{"ideal of the same rule, lag 1", func(x *through.Row) float64 { return x.Ideal.Mean }},
+		{"ideal of the same rule, lag 0", func(x *through.Row) float64 { return x.Ahead.Mean }},
+		{"legitimate part, through the protocol", func(x *through.Row) float64 { return x.Legit.Mean }},
+		{"most enforced at an instant, % of the budget", func(x *through.Row) float64 { return float64(x.PeakPPM) / 10_000 }},
+	}
+	head := []string{""}
+	for i := range r.Protocol {
+		head = append(head, r.Protocol[i].Case)
+	}
+	grid := [][]string{append(head, "mean")}
+	for _, row := range rows {
+		cells, mean := []string{row.title}, 0.0
+		for i := range r.Protocol {
+			x := row.of(&r.Protocol[i])
+			mean += x / float64(len(r.Protocol))
+			cells = append(cells, fmt.Sprintf("%.1f", x))
+		}
+		grid = append(grid, append(cells, fmt.Sprintf("%.1f", mean)))
+	}
+	return grid
+}
+
+type titled struct {
+	Title string
+	Grid  tabular.Table
+}
+
+func (r *Report) tables() (all []titled) {
+	for _, lag := range r.About.Lags {
+		for _, v := range r.views() {
+			all = append(all, titled{v.title + ", " + lagWords(lag), r.grid(v.of, lag)})
+		}
+	}
+	if len(r.Vertices) > 0 {
+		all = append(all, titled{rangeTitle, r.rangeGrid()})
+	}
+	if len(r.Protocol) > 0 {
+		all = append(all, titled{protocolTitle, r.protocolGrid()})
+	}
+	return all
+}
+
+func (r *Report) writeText(w io.Writer, tables []titled, end string) error {
+	text := r.about() + "\n"
+	for _, t := range tables {
+		text += "\n" + t.Title + "\n" + t.Grid.Text("  ")
+	}
+	_, err := io.WriteString(w, text+end)
+	return err
+}
+
+func (r *Report) writeMarkdown(w io.Writer, tables []titled) error {
+	text := r.about() + ".\n"
+	for _, t := range tables {
+		text += "\n**" + t.Title + "**\n\n" + t.Grid.Markdown()
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// Table writes the tables and the claims for a terminal.
+func (r *Report) Table(w io.Writer) error {
+	end := "\nno target ever exceeded the budget\n"
+	if over := r.over(); over > 0 {
+		end = fmt.Sprintf("\nOVER the budget by up to %g a second\n", over)
+	}
+	var claims []tabular.Claim
+	notes := ""
+	for _, c := range r.Claims {
+		claims = append(claims, tabular.Claim{Claim: c.Words, Measured: c.Figure, Kept: c.Kept})
+		if c.Note != "" {
+			notes += "note on " + c.Note + "\n"
+		}
+	}
+	if len(claims) > 0 {
+		end += "\nclaims\n" + tabular.Claims(claims) + notes
+	}
+	return r.writeText(w, r.tables(), end)
+}
+
+// Markdown writes the tables and the claims as Markdown.
+func (r *Report) Markdown(w io.Writer) error {
+	tables := r.tables()
+	if len(r.Claims) > 0 {
+		t := tabular.Table{{"claim", "figure", ""}}
+		for _, c := range r.Claims {
+			t.Add(c.Words, c.Figure, tabular.Mark(c.Kept))
+		}
+		tables = append(tables, titled{"claims", t})
+	}
+	return r.writeMarkdown(w, tables)
+}
+
+// JSON writes the report as one document.
+func (r *Report) JSON(w io.Writer) error { return tabular.JSON(w, r) }
+
+// CSV writes a row for every case, method, lag and figure.
+func (r *Report) CSV(w io.Writer) error {
+	out := csv.NewWriter(w)
+	_ = out.Write([]string{"case", "method", "lag", "figure", "mean", "least", "most"}) // errors are checked after Flush
+	for i := range r.Lines {
+		l := &r.Lines[i]
+		put := func(name string, f evaluation.Figures) {
+			number := func(x float64) string { return strconv.FormatFloat(x, 'f', 4, 64) }
+			_ = out.Write([]string{table.Text(l.Case), l.Method, strconv.Itoa(l.Lag), name, number(f.Mean), number(f.Least), number(f.Most)})
+		}
+		for k, f := range l.Classes {
+			put(fmt.Sprintf("class%d", k+1), f)
+		}
+		put("legit", l.Legit)
+		put("all", l.All)
+		put("idle", l.Idle)
+		put("unplaced", l.Unplaced)
+		put("worst", l.Worst)
+		put("over", evaluation.Figures{Mean: l.Over, Least: l.Over, Most: l.Over})
+	}
+	out.Flush()
+	return out.Error()
+}

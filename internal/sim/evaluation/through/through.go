@@ -1,0 +1,103 @@
+// Package through runs the contention scenarios through the protocol (package contest) and
+// compares each with its ideal: the same allocation, computed centrally at lag 1 and 0.
+package through
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/evaluation"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+)
+
+// Row is the result of one scenario. Figures are percentages, summarized over the seeds.
+type Row struct {
+	Case  string             `json:"case"`
+	Title string             `json:"title"`
+	High  evaluation.Figures `json:"high"`  // admitted requests of the high class
+	Ideal evaluation.Figures `json:"ideal"` // the same for the ideal at lag 1
+	Ahead evaluation.Figures `json:"ahead"` // the same for the ideal at lag 0
+	Legit evaluation.Figures `json:"legit"` // admitted legitimate requests
+	// PeakPPM is the highest sum of enforced rates, in ppm of the budget.
+	PeakPPM int64 `json:"peak_ppm"`
+	// Objection describes the first failed check, if any.
+	Objection string `json:"objection,omitempty"`
+}
+
+// Plan lists the scenarios and seeds to play.
+type Plan struct {
+	Contest   contest.Contest // Scenario and Seed are set for each run
+	Scenarios []string
+	Seeds     []uint64
+	Workers   int
+	Progress  func(done, all int)
+}
+
+// DefaultPlan is all eight scenarios at the settings of the testbed.
+func DefaultPlan(c contest.Contest, seeds []uint64, workers int) *Plan {
+	return &Plan{Contest: c, Scenarios: contention.Names(), Seeds: seeds, Workers: workers}
+}
+
+// Run plays a plan.
+func Run(ctx context.Context, p *Plan) ([]Row, error) {
+	type play struct {
+		contested  contest.Result
+		lag1, lag0 evaluation.Result
+	}
+	plays := make([]play, len(p.Scenarios)*len(p.Seeds))
+	err := evaluation.Parallel(ctx, p.Workers, len(plays), p.Progress, func(at int) (err error) {
+		c := p.Contest
+		c.Scenario, c.Seed = p.Scenarios[at/len(p.Seeds)], p.Seeds[at%len(p.Seeds)]
+		x := &plays[at]
+		if x.contested, err = c.Play(); err == nil {
+			if x.lag1, err = ideal(&c, 1); err == nil {
+				x.lag0, err = ideal(&c, 0)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s through the protocol, seed %d: %w", c.Scenario, c.Seed, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var rows []Row
+	for i, name := range p.Scenarios {
+		r := Row{Case: name, Title: contention.Title(name)}
+		of := plays[i*len(p.Seeds) : (i+1)*len(p.Seeds)]
+		figures := func(f func(*play) float64) evaluation.Figures {
+			return evaluation.Spread(len(of), func(n int) float64 { return f(&of[n]) })
+		}
+		r.High = figures(func(x *play) float64 { return x.contested.High.Percent() })
+		r.Legit = figures(func(x *play) float64 { return x.contested.Legit.Percent() })
+		r.Ideal = figures(func(x *play) float64 { return evaluation.High(&x.lag1) })
+		r.Ahead = figures(func(x *play) float64 { return evaluation.High(&x.lag0) })
+		for n := range of {
+			r.PeakPPM = max(r.PeakPPM, of[n].contested.PeakPPM)
+			if o := of[n].contested.Objection; o != "" && r.Objection == "" {
+				r.Objection = o
+			}
+		}
+		rows = append(rows, r)
+	}
+	return rows, nil
+}
+
+// ideal shares the contest's demand by the product's rule, after two uncounted cycles.
+func ideal(c *contest.Contest, lag int) (evaluation.Result, error) {
+	trace, err := contention.New(c.Scenario, c.Topology, c.Limit, c.Seed)
+	if err == nil {
+		err = trace.Hasten(c.Hasten)
+	}
+	if err != nil {
+		return evaluation.Result{}, err
+	}
+	ms, err := evaluation.Find([]string{evaluation.Product})
+	if err != nil {
+		return evaluation.Result{}, err
+	}
+	spec := evaluation.ContendedSpec(c.Topology, c.Limit)
+	return evaluation.Play(evaluation.Cycles(trace, max(0, c.First-evaluation.Uncounted), c.Cycles+min(c.First, evaluation.Uncounted)), &ms[0], spec, lag)
+}

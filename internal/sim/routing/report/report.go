@@ -1,0 +1,127 @@
+// Package report judges the results of subak sim steer, and writes them as text or as a page.
+package report
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"strings"
+
+	"github.com/subak-io/subak/internal/sim/routing"
+	"github.com/subak-io/subak/internal/sim/tabular"
+)
+
+// Report is everything that one command found. Any part may be missing.
+type Report struct {
+	Paper *routing.Paper `json:"paper,omitempty"`
+	// Placement is the network as it is, and Changed the network after WhatIf.
+	Placement *routing.Placement `json:"placement,omitempty"`
+	WhatIf    string             `json:"what_if,omitempty"`
+	Changed   *routing.Placement `json:"changed,omitempty"`
+	Stale     int                `json:"stale_ticks"`
+	// Methods are in the order of each outcome's results.
+	Methods  []routing.Method  `json:"methods"`
+	Outcomes []routing.Outcome `json:"scenarios,omitempty"`
+	Claims   []Claim           `json:"claims,omitempty"`
+}
+
+// Claim is a tabular.Claim with the keys of this report.
+type Claim struct {
+	Claim    string `json:"claim"`
+	Measured string `json:"measured"`
+	Bound    string `json:"bound"`
+	Kept     bool   `json:"kept"`
+}
+
+// Judge checks the claims that are made for the built-in network, and returns how many are broken.
+func (r *Report) Judge() (broken int) {
+	claim := func(words string, got float64, relation string, bound float64, kept bool) {
+		r.Claims = append(r.Claims, Claim{words, fmt.Sprintf("%.4g", got), fmt.Sprintf("%s %.4g", relation, bound), kept})
+		if !kept {
+			broken++
+		}
+	}
+	atMost := func(words string, got, bound float64) { claim(words, got, "at most", bound, got <= bound) }
+	if p := r.Paper; p != nil {
+		atMost("paper: distributed objective above the optimum", p.Gap(p.Distributed), 1e-6)
+		atMost("paper: spread of marginal costs of used routes", max(p.Centralized.Spread, p.Distributed.Spread), 3e-6)
+		margin := min(p.Centralized.Margin, p.Distributed.Margin)
+		claim("paper: extra cost of the best unused route", margin, "at least", 0, margin >= 0)
+	}
+	for _, o := range r.Outcomes {
+		rival := math.Inf(1)
+		for k, result := range o.Results {
+			if !r.Methods[k].Ours {
+				rival = min(rival, result.Ratio)
+			}
+		}
+		for k, result := range o.Results {
+			if !r.Methods[k].Ours || o.Name != "flash" && o.Name != "half-lost" {
+				continue
+			}
+			about := o.Name + ", " + result.Method + ": "
+			atMost(about+"ticks above a capacity", float64(result.Overload), 3)
+			if o.Name == "flash" {
+				atMost(about+"latency over the optimum's", result.Ratio, 1.10)
+				if !math.IsInf(rival, 1) {
+					claim(about+"the same beside the best rival", result.Ratio, "below", rival, result.Ratio < rival)
+				}
+			}
+		}
+	}
+	return broken
+}
+
+// section is a part of the text and of the page.
+type section struct {
+	Title, Note string
+	Table       tabular.Table
+	// Left lists the columns of words after the first.
+	Left  []int
+	Plots []plot
+	// pageOnly marks details that would crowd a terminal.
+	pageOnly bool
+}
+
+func (r *Report) sections() (all []section) {
+	if r.Paper != nil {
+		all = append(all, paperSection(r.Paper))
+	}
+	if r.Placement != nil {
+		all = append(all, r.placementSections()...)
+	}
+	if len(r.Outcomes) > 0 {
+		all = append(all, r.methodSections()...)
+	}
+	if len(r.Claims) > 0 {
+		s := section{Title: "Claims", Table: tabular.Table{{"claim", "measured", "bound", "verdict"}}, Left: []int{2, 3}}
+		for _, c := range r.Claims {
+			s.Table.Add(c.Claim, c.Measured, c.Bound, tabular.Mark(c.Kept))
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// Text writes the tables for a terminal.
+func (r *Report) Text(w io.Writer) error {
+	var parts []string
+	for _, s := range r.sections() {
+		if !s.pageOnly {
+			parts = append(parts, strings.TrimSpace(s.Title+"\n"+s.Note)+"\n\n"+s.Table.Text("  ", s.Left...))
+		}
+	}
+	_, err := io.WriteString(w, strings.Join(parts, "\n"))
+	return err
+}
+
+func ms(seconds float64) string { return fmt.Sprintf("%.1f ms", 1000*seconds) }
+
+func percent(part float64) string { return fmt.Sprintf("%.0f %%", 100*part) }
+
+func rate(perSecond float64) string {
+	if perSecond < 100 {
+		return fmt.Sprintf("%.3g/s", math.Round(1000*perSecond)/1000)
+	}
+	return fmt.Sprintf("%.0f/s", perSecond)
+}

@@ -1,0 +1,56 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/routing"
+	"github.com/subak-io/subak/internal/sim/routing/network"
+)
+
+func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
+	paper, err := routing.RunPaper()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, claims := &Report{Paper: paper, Methods: routing.Methods()}, 3
+	for _, s := range routing.Scenarios() {
+		if !testing.Short() && (s.Name == "flash" || s.Name == "half-lost") {
+			o, err := routing.Run(t.Context(), routing.Case{Scenario: s, Network: network.Cities(), Ticks: 300, Seeds: 1}, r.Methods, 2)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Outcomes, claims = append(r.Outcomes, o), 11
+		}
+	}
+	if r.Judge() > 0 || len(r.Claims) != claims || paper.Step >= paper.SafeStep {
+		t.Fatalf("safe step %g, claims %+v", paper.SafeStep, r.Claims)
+	}
+
+	paper.Distributed = paper.Course[0]
+	paper.Distributed.Margin = -0.01
+	for _, o := range r.Outcomes {
+		for k := range o.Results {
+			o.Results[k] = o.Results[0] // every method does as badly as nearest
+		}
+	}
+	if got := r.Judge(); got != claims {
+		t.Errorf("%d of %d claims broke", got, claims)
+	}
+}
+
+func TestAScaleHasRoundMarks(t *testing.T) {
+	for want, s := range map[string]scale{
+		"0 50 100 150 200 250 300": newScale([]float64{0, 299}, 0, 1, false),
+		"50 100 200 500":           newScale([]float64{45, 700}, 0, 1, true),
+		"50 55 60 65":              newScale([]float64{50, 66}, 0, 1, true),
+	} {
+		var labels []string
+		for _, m := range s.marks() {
+			labels = append(labels, m.Label)
+		}
+		if got := strings.Join(labels, " "); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
