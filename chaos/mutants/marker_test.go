@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 func moduleTree(t *testing.T) fs.FS {

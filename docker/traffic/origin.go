@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // logMax arrivals are judged, 24 bytes each: an hour and a half at 800/s. What

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // phase is a part of a cycle. Its extra load, as fractions of the limit, is a flood of the

@@ -9,7 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 const (

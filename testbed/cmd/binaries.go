@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 	"github.com/subak-io/subak/testbed/run"
 	"github.com/subak-io/subak/testbed/scenario"
 )

@@ -6,8 +6,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/machine"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/machine"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 

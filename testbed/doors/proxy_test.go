@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 // proxy is a way to put another proxy in front of the origin.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 const quotaNode = `

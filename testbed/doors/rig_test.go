@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // The addresses in the files that users are shown.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 func caddyOnSnippet(t *testing.T, r *rig, text, added string) *child.Process {

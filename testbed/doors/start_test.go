@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 // policy is which of its file's failure policies a proxy has.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // Variant is how the nodes of a run share the budget.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // Door is the listener that [Node.Check] and [Fleet.Offer] ask, for a budget named origin.

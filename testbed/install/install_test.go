@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 const module = "github.com/subak-io/subak"

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 

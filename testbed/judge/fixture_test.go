@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"testing"
 
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 	"github.com/subak-io/subak/testbed/wan"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/testbed/machine"
+	"github.com/subak-io/subak/internal/sim/machine"
 	"github.com/subak-io/subak/testbed/peers/counters"
 	"github.com/subak-io/subak/testbed/peers/doors"
 	"github.com/subak-io/subak/testbed/peers/library"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
 )
 
 // simulation is a document as chaos/contention prints it.

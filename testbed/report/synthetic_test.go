@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
 )
 
 // synthetic is a run of n nodes with a flood at the first, a partition from a

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/origin"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/origin"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
 )

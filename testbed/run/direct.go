@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // direct advances the origin through the phases and reports progress until the last phase and

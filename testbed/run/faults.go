@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )

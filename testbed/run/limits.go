@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/origin"
 )
 
 // limitChanges returns the effective limit over time, given the initial limit first. During a

@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/cluster"
-	"github.com/subak-io/subak/testbed/cluster/poison"
+	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/testbed/poison"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/load"
 )
 
 // strain measures how late a sleeping goroutine wakes up. The nodes share the same processors,

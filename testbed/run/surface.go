@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // stream opens an endless response at each node, which delays the node's drain.

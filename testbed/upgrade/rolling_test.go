@@ -13,7 +13,7 @@ import (
 
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 const (

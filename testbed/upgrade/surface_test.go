@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 const present = "../../bin/subak"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // eventually is await for a cluster in which some node is down or cannot read its peers.

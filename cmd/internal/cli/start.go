@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/logs"
 	"github.com/subak-io/subak/internal/node"
-	"github.com/subak-io/subak/testbed/demo"
+	"github.com/subak-io/subak/internal/sim/demo"
 )
 
 // startNode runs a node until ctx ends. SIGHUP makes it read its configuration

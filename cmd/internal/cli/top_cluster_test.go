@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 const tenantNode = `cluster: {name: tenants, data_dir: %q}

@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // httpConn has one request of HTTP/1.1 in flight.

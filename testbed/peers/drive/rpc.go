@@ -12,7 +12,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // rpcConn is an HTTP/2 connection with several unary calls in flight. Like a busy client,

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/subak-io/subak/testbed/machine"
+	"github.com/subak-io/subak/internal/sim/machine"
 )
 
 // Find looks at the cores that this process may use.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
-	nodes "github.com/subak-io/subak/testbed/cluster"
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/child"
+	nodes "github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // cluster is the demo's running nodes and origin. Only Run's goroutine starts, kills and closes

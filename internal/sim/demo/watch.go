@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // asker is the part of [api.Client] that a watcher needs.

@@ -17,7 +17,7 @@ import (
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/testbed/machine"
+	"github.com/subak-io/subak/internal/sim/machine"
 )
 
 // The limits that the demo chooses from, in requests/s. Below limitLeast, chance decides how

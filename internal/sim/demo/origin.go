@@ -4,7 +4,7 @@ import (
 	"context"
 	"os"
 
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // ServeOrigin implements the hidden command that [Options.OriginArgs] names. It runs the

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/tabular"
-	"github.com/subak-io/subak/testbed/load"
 )
 
 // Options configures the demo. Zero values select the defaults.

@@ -32,7 +32,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 // Host is where a node runs, such as a host of an emulated network.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // play runs the script against the cluster and collects the evidence.

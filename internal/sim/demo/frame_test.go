@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 func testScene() scene {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 func sum(rates []float64) (s float64) {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 // span is a period. Its end is zero while it lasts.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim/bound"
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // Report is what has arrived so far.

@@ -23,7 +23,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // Config says what to look at. Zero values stand for the defaults named.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // goodChanges is what a run gives in which all goes as it should.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
-	nodes "github.com/subak-io/subak/testbed/cluster"
+	nodes "github.com/subak-io/subak/internal/sim/cluster"
 )
 
 func testAddresses() []address {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
-	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/origin"
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // goodEvidence is a run in which all goes as it should, at a tenth of a second to

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/child"
+	"github.com/subak-io/subak/internal/sim/child"
 )
 
 // watched samples a cluster until the test ends.

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // request is an admin request that every node must refuse.

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
+	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/tabular"
-	nodes "github.com/subak-io/subak/testbed/cluster"
-	"github.com/subak-io/subak/testbed/tokens"
+	"github.com/subak-io/subak/internal/sim/tokens"
 )
 
 // TokensResult is the outcome of [RunTokens].

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/testbed/load"
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // The demo's two classes, in order of priority. Both the nodes and the origin take the class

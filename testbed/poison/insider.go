@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // memberName is the insider's name in gossip.

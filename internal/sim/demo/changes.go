@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	nodes "github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/tabular"
-	nodes "github.com/subak-io/subak/testbed/cluster"
-	"github.com/subak-io/subak/testbed/load"
-	"github.com/subak-io/subak/testbed/origin"
 )
 
 // step is one change of a running cluster.

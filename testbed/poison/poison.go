@@ -19,7 +19,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // Sent counts what was sent. The nodes' metrics show what became of it.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/testbed/child"
-	"github.com/subak-io/subak/testbed/cluster"
+	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 func TestMain(m *testing.M) {
