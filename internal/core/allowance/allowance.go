@@ -10,7 +10,9 @@
 //   - A node empties its purse before it lowers its claim.
 //   - A node saves a mark before it spends up to it, and continues from it after a crash.
 //   - A node that may have forgotten a table, or whose roster changed, counts towards a
-//     majority only after all members have had the same table.
+//     majority only after it has had the table of each member.
+//   - While a change of the roster is pending, the members that stay confirm claims by a
+//     majority of the old roster.
 //   - An amount falls when an epoch is adopted, and rises when it is in force.
 //
 // table.go has these rules, and policy.go decides how much to claim. Tables travel in rows
@@ -58,6 +60,8 @@ type Roster struct {
 	Auto  bool     // they come and go by themselves
 }
 
+func (r Roster) hash() uint64 { return xxhash.Sum64String(strings.Join(r.Names, "\x00")) }
+
 // Budget is a budget that has allowances.
 type Budget struct {
 	Name       string
@@ -73,7 +77,8 @@ type Book struct {
 	self    uint64
 	budgets []Budget
 	peers   peers
-	roster  uint64 // hash of the members
+	roster  uint64  // hash of the members
+	adopted *Roster // which replaces the members once it is in force; nil for none
 	auto    bool
 
 	tables map[uint64]*table // by key
@@ -110,22 +115,43 @@ func New(cfg Config) *Book {
 // Configure sets the budgets and the roster. The next Step puts them in force.
 func (b *Book) Configure(budgets []Budget, roster Roster) {
 	b.budgets, b.day, b.auto = budgets, time.Time{}, roster.Auto
-	b.roster = xxhash.Sum64String(strings.Join(roster.Names, "\x00"))
-	b.peers.setRoster(roster.Names)
+	b.open, b.part = nil, nil
+	// A change may wait long for a node that has crashed, and claims must rise meanwhile.
+	stays := b.peers.members[b.self] && slices.Contains(roster.Names, b.cfg.Self)
+	if stays && b.sinceUnder == b.roster && roster.hash() != b.roster {
+		b.adopted, b.peers.staying = &roster, setOf(roster.Names)
+		b.forgetVotes()
+		return
+	}
+	b.enter(roster)
 	if b.cfg.First && b.sinceUnder == 0 {
 		b.sinceUnder = b.roster
 	}
+}
+
+// enter makes the roster's nodes the members.
+func (b *Book) enter(roster Roster) {
+	b.roster, b.adopted = roster.hash(), nil
+	b.peers.members = setOf(roster.Names)
+	b.peers.staying = b.peers.members
+	b.forgetVotes()
+}
+
+func (b *Book) forgetVotes() {
 	for _, t := range b.tables {
 		clear(t.votes)
+		clear(t.matched)
 		t.shared, t.left = false, false
 	}
-	b.open, b.part = nil, nil
 }
 
 // Step does one round: it confirms, raises and lowers claims, saves them, fills the purses,
 // prepares the row's part and sends sheets. active says that the epoch is in force. Step
 // reports whether peers are waiting for the part.
 func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
+	if b.adopted != nil && active {
+		b.enter(*b.adopted)
+	}
 	if len(b.budgets) == 0 {
 		b.stocked = b.stocked || b.peers.members[b.self]
 		clear(b.peers.heard)

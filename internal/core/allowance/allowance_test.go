@@ -283,3 +283,52 @@ func TestTheCountOutlivesAllNodesThatAreReplacedInTurn(t *testing.T) {
 		t.Errorf("spent %d of %d", l.spent, l.amount)
 	}
 }
+
+func TestNodesThatClaimTheLastUnitsTogetherDoNotCollideForEver(t *testing.T) {
+	for seed := range uint64(20) {
+		l := newLab(seed, 3, 1000)
+		for round := 0; l.spent < l.amount; round++ {
+			if round == 300 {
+				t.Fatalf("seed %d: only %d were spent", seed, l.spent)
+			}
+			l.now += int64(time.Second) // a slow tick
+			for _, m := range l.nodes { // all step before any hears the others
+				for range 50 {
+					l.spend(m, 1)
+				}
+				l.step(m)
+			}
+			for _, from := range l.nodes {
+				for _, to := range l.nodes {
+					l.deliver(from, to, 1<<30)
+				}
+			}
+		}
+	}
+}
+
+func TestClaimsRiseWhileAChangeOfTheRosterIsPending(t *testing.T) {
+	l := newLab(1, 3, 100_000)
+	l.rounds(10, l.nodes, 0)
+	l.roster = l.roster[:2]
+	for _, m := range l.nodes[:2] {
+		m.pending, m.cfg.Save = true, nil
+		l.configure(m)
+	}
+	const rounds = 200
+	if l.rounds(rounds, l.nodes[:2], 2); l.spent < rounds*100*95/100 {
+		t.Errorf("%d of %d requests passed", l.spent, rounds*100)
+	}
+}
+
+func TestAMemberThatIsBeingRemovedConfirmsNothing(t *testing.T) {
+	l := newLab(1, 3, 10_000)
+	l.rounds(10, l.nodes, 0)
+	m := l.nodes[0]
+	l.roster, m.pending = []string{"n0", "n2"}, true
+	l.configure(m)
+	granted := m.open[0].Granted
+	if l.rounds(100, l.nodes[:2], 1); l.spent > granted {
+		t.Errorf("%d were spent, of which the other member that stays knows %d", l.spent, granted)
+	}
+}

@@ -13,6 +13,7 @@ const goneAfter = int64(5 * time.Second)
 // peers is the roster, and the other nodes that send parts. Nodes go by the hash of their name.
 type peers struct {
 	members map[uint64]bool
+	staying map[uint64]bool // the roster of the adopted epoch; a member that it lacks has no vote
 	heard   map[uint64]*peer
 	since   int64 // the first step
 	mixed   bool  // a member has an older version
@@ -32,11 +33,12 @@ type peer struct {
 	differsSince int64 // 0 unless its tables differ from this node's
 }
 
-func (p *peers) setRoster(roster []string) {
-	p.members = map[uint64]bool{}
-	for _, name := range roster {
-		p.members[xxhash.Sum64String(name)] = true
+func setOf(names []string) map[uint64]bool {
+	set := map[uint64]bool{}
+	for _, name := range names {
+		set[xxhash.Sum64String(name)] = true
 	}
+	return set
 }
 
 // others returns the number of members besides a node.
@@ -68,6 +70,9 @@ func (b *Book) hear(now int64, name string, inc uint64) (node uint64, p *peer) {
 func (b *Book) dropVotes(node uint64) {
 	for _, t := range b.tables {
 		delete(t.votes, node)
+		if b.peers.members[node] { // it may have passed a claim to a member that was matched before
+			clear(t.matched)
+		}
 	}
 }
 

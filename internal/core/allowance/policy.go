@@ -24,6 +24,9 @@ const (
 
 	// memory is how long a request, a conflict or a peer's shortage affects the claims.
 	memory = int64(5 * time.Second)
+	// pauseSteps bounds the pause after a conflict. It counts steps, because a pause that is
+	// shorter than a step would let the same nodes collide for ever.
+	pauseSteps = 6
 	// patience is how long peers get to answer before a node reports that they do not.
 	patience = int64(3 * time.Second)
 )
@@ -34,7 +37,8 @@ type appetite struct {
 	recent             float64 // units asked for, fading over Lookahead
 	cost               int64   // of the last refused request
 
-	busyUntil, yieldUntil, carefulUntil, pauseUntil int64
+	busyUntil, yieldUntil, carefulUntil int64
+	pauseUntil                          uint64 // a step
 
 	short                   bool  // the unclaimed units do not cover this node's need
 	emptySince, askingSince int64 // 0 unless that is so
@@ -102,14 +106,14 @@ func (b *Book) wanted(t *table, now, need, stride int64) int64 {
 		t.withdraw = false
 	case b.unconfirmed(t) && free < 0:
 		// Several nodes claimed the same units. Each pauses for a different time.
-		t.pauseUntil, t.carefulUntil = now+int64((b.digest(t)^b.self)%uint64(time.Second)), now+memory
+		t.pauseUntil, t.carefulUntil = b.steps+1+(b.digest(t)^b.self)%pauseSteps, now+memory
 	case b.unconfirmed(t):
 		return own
 	case now < t.yieldUntil && t.Granted-t.spent() > 2*need:
 		t.lower(need)
 	case b.frugal() && t.Granted-t.spent() > max(2*reserve, 8*need):
 		t.lower(max(reserve, 2*need))
-	case now >= t.pauseUntil && free > 0:
+	case b.steps >= t.pauseUntil && free > 0:
 		return own + b.more(t, now, need)
 	default:
 		return own

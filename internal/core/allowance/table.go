@@ -22,6 +22,7 @@ type table struct {
 	inherited int64 // counted as spent by former lives
 
 	votes    map[uint64]vote // by node
+	matched  map[uint64]bool // the nodes whose table this one has equalled at some time
 	agreed   agreement       // at this step
 	synced   bool            // a majority has had this life's table, so it knows its own last claim
 	claimed  bool            // this life has written a claim
@@ -49,7 +50,7 @@ type agreement struct {
 }
 
 func newTable(s StoredTable) *table {
-	t := &table{StoredTable: s, id: s.key(), issued: s.Mark, inherited: s.Mark, votes: map[uint64]vote{}}
+	t := &table{StoredTable: s, id: s.key(), issued: s.Mark, inherited: s.Mark, votes: map[uint64]vote{}, matched: map[uint64]bool{}}
 	t.counted, t.stocked = s.Mark, s.Granted > 0
 	return t
 }
@@ -74,7 +75,8 @@ func (b *Book) countVotes(t *table) (a agreement) {
 	digest, same, complete := b.digest(t), 0, 0
 	t.votes[b.self] = vote{digest, t.Complete, t.spent()}
 	for node := range b.peers.members {
-		if v, ok := t.votes[node]; ok && v.digest == digest {
+		if v, ok := t.votes[node]; ok && v.digest == digest && b.peers.staying[node] {
+			t.matched[node] = true
 			same++
 			if v.complete {
 				complete++
@@ -84,20 +86,35 @@ func (b *Book) countVotes(t *table) (a agreement) {
 			}
 		}
 	}
-	a.all = same == len(b.peers.members) && b.sinceUnder == b.roster
+	a.all = same == len(b.peers.members) && b.settled()
 	a.majority = a.all || 2*complete > len(b.peers.members)
 	return a
 }
 
+// settled reports whether the members are in force, and no other roster is adopted.
+func (b *Book) settled() bool { return b.sinceUnder == b.roster && b.adopted == nil }
+
+// hasAllTables reports whether the table contains what each member knew at some time under this
+// roster. They need not agree at one instant, which busy nodes may never do.
+func (b *Book) hasAllTables(t *table) bool {
+	for node := range b.peers.members {
+		if !t.matched[node] {
+			return false
+		}
+	}
+	return b.settled()
+}
+
 // confirm grants the node's claim if enough members have the same table.
 func (b *Book) confirm(t *table) {
-	if t.agreed = b.countVotes(t); !t.agreed.majority {
+	t.agreed = b.countVotes(t)
+	if !t.Complete && b.hasAllTables(t) {
+		t.Complete, t.due, b.unsaved = true, true, true
+	}
+	if !t.agreed.majority {
 		return
 	}
 	t.synced, t.correcting = true, false
-	if t.agreed.all && !t.Complete {
-		t.Complete, t.due, b.unsaved = true, true, true
-	}
 	own := t.claimOf(b.self)
 	if own.Units <= t.Granted || t.free() < 0 || t.withdraw {
 		return
