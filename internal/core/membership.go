@@ -29,7 +29,20 @@ func (c *Core) endExpiredLife(now int64) {
 func (c *Core) Withdraw(now int64) member.Departure {
 	c.members.Withdraw(now)
 	c.allowances.Withdraw()
-	return c.members.Departure(now)
+	stage := c.members.Departure(now)
+	if stage == member.Last && c.disk.Behind() {
+		c.disk.Save() // or its next life would wait for the members that it has seen leave
+	}
+	return stage
+}
+
+// StandAside says whether the node admits nothing for now. It goes on with the protocol, so that
+// its lineage can regain a majority.
+func (c *Core) StandAside(now int64, aside bool) {
+	if c.node.Aside != aside {
+		c.node.Aside = aside
+		c.shares.InstallAll(now)
+	}
 }
 
 // Membership is [member.Manager.Status].

@@ -17,6 +17,7 @@ const (
 	Leaving                // it is stopping
 	Yielded                // to another process of its name
 	Superseded             // by a later life
+	Aside                  // its lineage has no majority, and another one serves
 	Fenced                 // it has lost its lease
 	Outside                // the roster does not list it, or the change that does is pending
 	MemoryOld              // its state file was an old copy
@@ -53,12 +54,14 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 	switch {
 	case c.leaving:
 		return Leaving
-	case c.hasCapacity(now):
+	case c.HasCapacity(now):
 		return NoObstacle
 	case c.Twin().Yielded:
 		return Yielded
 	case standing.Superseded:
 		return Superseded
+	case c.node.Aside:
+		return Aside
 	case now >= c.node.Until || e.Auto && c.members.Status(now).Fenced:
 		return Fenced
 	case c.node.Pos < 0 || pending && e.Auto && !slices.Contains(e.ParentRoster, c.node.ID):
@@ -79,9 +82,9 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 	return NothingLeft
 }
 
-// hasCapacity reports whether the node may use a part of some budget. One is enough, because
+// HasCapacity reports whether the node may use a part of some budget. One is enough, because
 // a budget that a pending change adds has no capacity at any node.
-func (c *Core) hasCapacity(now int64) bool {
+func (c *Core) HasCapacity(now int64) bool {
 	return now < c.node.ScheduleEnd() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
 		return b.Doc.Tenant == nil && c.node.Ledger.Ceiling(now, b.Index) > 0
 	})

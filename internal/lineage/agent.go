@@ -160,6 +160,7 @@ func (a *Agent) Turn(now int64, news News) {
 	a.followMajority(now)
 	a.founder.look(&news)
 	a.merge(now)
+	a.standAside(now)
 	a.regroup(now)
 	a.foundIfAsked(now)
 	a.keepRecord(now)

@@ -21,6 +21,7 @@ type rival struct {
 	lineage uint64
 	from    int64
 	yielded uint64 // the lineage that the process has stopped for
+	aside   bool   // it admits nothing, and keeps its lineage
 	// Until unsureUntil, a founder takes any other lineage for the cluster that it has missed.
 	unsureUntil int64
 }
@@ -64,4 +65,23 @@ func (a *Agent) winner(now int64) uint64 {
 		}
 	}
 	return 0
+}
+
+// standAside is rule "one-yields" where neither lineage has a majority, so that nobody can join
+// the winner. The process keeps its lineage, which may yet regain its majority and win.
+// The nodes of a list keep their bases, as do those that regroup.
+func (a *Agent) standAside(now int64) {
+	c := a.process.Core()
+	if c == nil {
+		return
+	}
+	own, aside := rank{lineage: a.lineage()}, false
+	lost := a.majority.since == 0 && a.majority.without(now) >= int64(a.cfg.RemoveAfter)
+	for _, n := range a.neighbours.heard {
+		if n.Serves && n.Lineage != own.lineage { // once aside, it waits for the other to stop
+			aside = aside || a.rival.aside || lost && (rank{n.Since, n.Lineage}).beats(own)
+		}
+	}
+	a.rival.aside = aside && c.Document().Auto != nil && a.cfg.Mode != Regroup
+	c.StandAside(now, a.rival.aside)
 }

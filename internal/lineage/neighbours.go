@@ -37,6 +37,7 @@ type answer struct {
 	Without int64  `msgpack:"w"` // see majority.without
 	// Welcome says that the lineage has a place for the asker.
 	Welcome bool `msgpack:"h,omitempty"`
+	Serves  bool `msgpack:"v,omitempty"` // it may use a part of some budget
 
 	Leader  string `msgpack:"r,omitempty"`
 	Calling bool   `msgpack:"c,omitempty"`
@@ -177,7 +178,7 @@ func (a *Agent) answer(now int64, asker string, w *want) *answer {
 		s.Obstacle = &Obstacle{o.Kind, o.Names[:min(len(o.Names), namesTold)]}
 	}
 	if c := a.process.Core(); c != nil {
-		s.Lineage, s.Since = c.Epoch().Root, a.majority.since
+		s.Lineage, s.Since, s.Serves = c.Epoch().Root, a.majority.since, c.HasCapacity(now)
 		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || lists(c.Document(), asker))
 		if now < a.group.inviteUntil && c.Epoch().Parent.Version == 0 {
 			s.Invites, s.FromFile = a.group.invited[asker], a.events.FromFile

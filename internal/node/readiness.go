@@ -44,6 +44,8 @@ func (n *Node) obstacleWords(now int64, o core.Obstacle, l *ledger.Status) strin
 		return n.twinWords(now)
 	case core.Superseded:
 		return "another process of this name was seen; this one is joining the cluster again"
+	case core.Aside:
+		return "a second cluster of this name serves, and this one has lost its majority, so this node admits nothing" + n.silentWords(now)
 	case core.Fenced:
 		return fmt.Sprintf("fenced: most members have not heard this node for %v, and may have removed it, so it admits nothing", n.removeAfter()) + n.silentWords(now)
 	case core.Outside:

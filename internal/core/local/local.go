@@ -27,6 +27,8 @@ type Node struct {
 	Until int64
 	// KeepsBase exempts the schedules from that: the operator prefers service to the bound.
 	KeepsBase bool
+	// Aside ends the schedules at once, while another lineage serves.
+	Aside bool
 
 	Urgent bool // the next row should not wait for the tick
 
@@ -35,7 +37,10 @@ type Node struct {
 
 // ScheduleEnd returns when all schedules must end.
 func (n *Node) ScheduleEnd() int64 {
-	if n.KeepsBase {
+	switch {
+	case n.Aside:
+		return 1 // long ago; 0 would mean no end
+	case n.KeepsBase:
 		return math.MaxInt64
 	}
 	return n.Until
