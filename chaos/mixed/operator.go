@@ -88,13 +88,6 @@ func (w *world) change() {
 	}
 }
 
-// touchFile applies a change that hardly matters.
-func (w *world) touchFile() {
-	s := w.file
-	s.limit -= 4
-	w.anyReady().apply(s, "")
-}
-
 // try begins a trial that raises the allowances, or gives the tenant its first limit. The operator
 // may never come back to it.
 func (w *world) try() {

@@ -30,7 +30,6 @@ const (
 	neededForget
 	neededUpgrade
 	gapTrial
-	gapFormerRoster
 	counters
 )
 
@@ -46,7 +45,6 @@ func (Runner) Counters() []chaos.Counter {
 		neededFirstStart:   {Name: "excused: refuse lost its majority, and the operator repeated the first start", Must: true},
 		neededUpgrade:      {Name: "excused: released nodes cannot merge, and the operator upgraded them"},
 		gapTrial:           {Name: "known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"},
-		gapFormerRoster:    {Name: "known gap: nodes without memory stayed unproved until the operator applied a change"},
 		neededForget:       {Name: "excused: the status asked for subak forget"},
 	}
 	for a, b := range pairs {

@@ -1,12 +1,14 @@
 package mixed
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/epoch"
 )
 
@@ -98,9 +100,6 @@ func (w *world) rescue() bool {
 	case w.plan.policy == refuse && w.trialProvesNobody():
 		w.seen[gapTrial] = 1
 		w.repeatFirstStart()
-	case w.formerRosterLost():
-		w.seen[gapFormerRoster] = 1
-		w.touchFile()
 	case w.upgradeRivals():
 		w.seen[neededUpgrade] = 1
 	case w.forget():
@@ -122,7 +121,16 @@ func (w *world) majorityLost() bool {
 	return true
 }
 
+// halfLost goes by the newest epoch that a survivor has activated. To them, an activation that
+// only the dead know of has not happened.
 func (w *world) halfLost(t *tally) bool {
+	var from ledger.EpochID
+	for _, p := range w.running {
+		if p.lineage == t && from.Less(p.Core.Active()) {
+			from = p.Core.Active()
+		}
+	}
+	from = cmp.Or(from, t.greatest)
 	for id, e := range t.epochs {
 		left := 0
 		for _, p := range w.running {
@@ -130,7 +138,7 @@ func (w *world) halfLost(t *tally) bool {
 				left++
 			}
 		}
-		if !id.Less(t.greatest) && 2*left <= len(e.doc.Nodes) {
+		if !id.Less(from) && 2*left <= len(e.doc.Nodes) {
 			return true
 		}
 	}
@@ -142,24 +150,6 @@ func (w *world) halfLost(t *tally) bool {
 func (w *world) trialProvesNobody() bool {
 	return slices.ContainsFunc(w.running, (*process).tries) &&
 		!slices.ContainsFunc(w.running, func(p *process) bool { return p.Up && p.Ledger.Standing().Proved })
-}
-
-// formerRosterLost is a known gap: half of the roster before the last change has no memory, so rule
-// "former-roster" keeps those nodes unproved until the next change.
-func (w *world) formerRosterLost() bool {
-	p := w.anyReady()
-	if p == nil {
-		return false
-	}
-	former, left := p.Core.Epoch().ParentRoster, 0
-	for _, id := range former {
-		if slices.ContainsFunc(w.running, func(q *process) bool {
-			return q.Name == p.Core.NodeName(id) && q.lineage == p.lineage && !q.Ledger.Standing().Recovering
-		}) {
-			left++
-		}
-	}
-	return 2*left <= len(former) && slices.ContainsFunc(w.running, func(q *process) bool { return q.Up && q.Ledger.Standing().Recovering })
 }
 
 func lists(d *epoch.Document, name string) bool {

@@ -20,6 +20,7 @@ type Tracker struct {
 	lag     map[ledger.NodeID]lag // neighbours under an older epoch
 	edited  ledger.EpochID        // the newest epoch made here
 	watch   watch
+	stalled stalled
 }
 
 // Peers sends epochs, best effort.
@@ -155,7 +156,7 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 	}
 }
 
-// Tick retries a postponed adoption, ends a trial without a judge, and reminds peers that are behind.
+// Tick retries a postponed adoption, ends a trial without a judge or a stalled proof, and reminds peers that are behind.
 func (c *Tracker) Tick(now int64) {
 	if top := c.lineage.top; top != c.lineage.cur && !c.triedElsewhere(top) {
 		if install, err := c.prepare(now, top); err == nil {
@@ -163,5 +164,6 @@ func (c *Tracker) Tick(now int64) {
 		}
 	}
 	c.endStrayTrial(now)
+	c.repeatIfStalled(now)
 	c.remind(now)
 }

@@ -102,8 +102,7 @@ type Status struct {
 
 // Status returns the present state.
 func (m *Manager) Status(now int64) Status {
-	s := Status{Fenced: m.fenced, Expired: m.expired, NeedForget: m.undeclared}
-	s.Majority = m.majority(func(id ledger.NodeID) bool { return m.node.Ledger.Live(now, id) })
+	s := Status{Fenced: m.fenced, Expired: m.expired, NeedForget: m.undeclared, Majority: m.hearsMajority(now)}
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, ok := m.noteOf(now, id)
 		switch listed := m.node.Epoch.Position(id) >= 0; {

@@ -31,6 +31,11 @@ func (m *Manager) changeRoster(now int64) {
 		return
 	}
 	dead := m.dead(now)
+	if m.changes.OnTrial() && m.missesMember(now) {
+		// The canary's rows are no evidence against a silent node, so the trial must end first.
+		_, _ = m.changes.Abandon(now) // another member may be able to, and this one tries again
+		return
+	}
 	var nodes []epoch.Node
 	if len(dead) == 0 {
 		nodes = m.wanted(now)

@@ -70,6 +70,22 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 	return dead
 }
 
+// missesMember reports whether this node hears a majority, and has not heard some member for
+// as long as a lease lasts.
+func (m *Manager) missesMember(now int64) bool {
+	limit := int64(m.changes.Document().Auto.RemoveAfter)
+	for _, s := range m.silent {
+		if limit > 0 && now-s.since >= limit {
+			return m.hearsMajority(now)
+		}
+	}
+	return false
+}
+
+func (m *Manager) hearsMajority(now int64) bool {
+	return m.majority(func(id ledger.NodeID) bool { return m.node.Ledger.Live(now, id) })
+}
+
 func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
 	for _, r := range m.rosters {
 		for _, id := range r.members {
