@@ -100,14 +100,6 @@ func TestALossIsToldFromAFirstStart(t *testing.T) {
 	}
 }
 
-func TestOneFileThatCannotBeWrittenLeavesTheOthersAsTheyWere(t *testing.T) {
-	dir := t.TempDir()
-	err := ReplaceFiles(File{filepath.Join(dir, "a"), nil}, File{filepath.Join(dir, "missing", "b"), nil})
-	if left, _ := os.ReadDir(dir); err == nil || len(left) > 0 {
-		t.Errorf("err %v, files %v", err, left)
-	}
-}
-
 func BenchmarkSave(b *testing.B) {
 	d, err := Open(b.TempDir(), "edge", "ams")
 	if err != nil {

@@ -29,6 +29,7 @@ import (
 	"syscall"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/atomicfile"
 )
 
 // Errors of Load. After ErrTorn a node starts without memory, which is safe but slower.
@@ -153,7 +154,7 @@ func (d *Dir) SetAside(name string) error {
 	if err := os.Rename(d.file(fileName), d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return syncDir(d.path)
+	return atomicfile.SyncDir(d.path)
 }
 
 // LoadAside reads what SetAside has kept into v, and reports whether that is there and whole.
@@ -197,7 +198,7 @@ func (d *Dir) noteUse() {
 
 // match gives a file this content. If the disk is full, it removes the file instead.
 func (d *Dir) match(name string, data []byte) error {
-	if has, _ := d.read(name); bytes.Equal(has, data) || ReplaceFiles(File{d.file(name), data}) == nil {
+	if has, _ := d.read(name); bytes.Equal(has, data) || atomicfile.Replace(atomicfile.File{Path: d.file(name), Data: data}) == nil {
 		return nil
 	}
 	if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -248,7 +249,7 @@ func (d *Dir) Save(v any) error {
 	if len(data) > sizeMax {
 		return fmt.Errorf("state: save %d bytes: %w", len(data), ErrTooLarge)
 	}
-	if err := ReplaceFiles(File{d.file(fileName), data}, File{d.file(spareName), data}); err != nil {
+	if err := atomicfile.Replace(atomicfile.File{Path: d.file(fileName), Data: data}, atomicfile.File{Path: d.file(spareName), Data: data}); err != nil {
 		return fmt.Errorf("state: save: %w", err)
 	}
 	d.noteUse()

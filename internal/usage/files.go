@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/atomicfile"
 )
 
 // The files of a month, in the data directory.
@@ -145,24 +145,24 @@ func (f *files) save(b *Book) error {
 			return err
 		}
 	}
-	var list []state.File
+	var list []atomicfile.File
 	if f.torn != nil {
-		list = append(list, state.File{Path: aside(f.path(recordPath)), Data: f.torn})
+		list = append(list, atomicfile.File{Path: aside(f.path(recordPath)), Data: f.torn})
 	}
 	var kept string
 	if data, err := os.ReadFile(f.path(exportPath)); err == nil && digest(data) != f.export {
 		kept = aside(f.path(exportPath))
-		list = append(list, state.File{Path: kept, Data: data})
+		list = append(list, atomicfile.File{Path: kept, Data: data})
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	export := b.CSV(f.node)
 	r := record{b.pack(), digest(export)}
-	list = append(list, state.File{Path: f.path(exportPath), Data: export}, state.File{Path: f.path(recordPath), Data: r.encode()})
+	list = append(list, atomicfile.File{Path: f.path(exportPath), Data: export}, atomicfile.File{Path: f.path(recordPath), Data: r.encode()})
 	if _, err := os.Lstat(f.path(sealPath)); err != nil {
-		list = append(list, state.File{Path: f.path(sealPath)})
+		list = append(list, atomicfile.File{Path: f.path(sealPath)})
 	}
-	if err := state.ReplaceFiles(list...); err != nil {
+	if err := atomicfile.Replace(list...); err != nil {
 		return err
 	}
 	f.export, f.torn = r.Export, nil

@@ -5,14 +5,14 @@ package weights
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/internal/atomicfile"
 )
 
 const (
@@ -97,21 +97,8 @@ func replace(path string, content []byte) (changed bool, err error) {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return false, nil
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".subak-*")
-	if err == nil {
-		_, err = f.Write(content)
-		if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err == nil {
-			err = os.Rename(f.Name(), path)
-		}
-		if err != nil {
-			_ = os.Remove(f.Name())
-		}
-	}
-	if cause, ok := errors.AsType[*os.PathError](err); ok {
-		err = cause.Err // without the temporary name
-	}
-	if err != nil {
-		return false, fmt.Errorf("write %s: %w; fix: let the node's user create files in that directory", path, err)
+	if err := atomicfile.Publish(path, atomicfile.Bytes(content)); err != nil {
+		return false, fmt.Errorf("%w; fix: let the node's user create files in that directory", err)
 	}
 	return true, nil
 }

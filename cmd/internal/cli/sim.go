@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/subak-io/subak/internal/atomicfile"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
@@ -422,7 +423,7 @@ func (p *program) progress(what string, quiet bool) (tell func(done, all int), s
 
 func (s *simRun) print(r *outcome.Report) error {
 	if s.report != "" {
-		if err := writeWhole(s.report, r.HTML); err != nil {
+		if err := atomicfile.Publish(s.report, r.HTML); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/atomicfile"
 	"github.com/subak-io/subak/internal/sim/routing"
 	"github.com/subak-io/subak/internal/sim/routing/network"
 	"github.com/subak-io/subak/internal/sim/routing/report"
@@ -110,7 +111,7 @@ func (s *simSteer) run(ctx context.Context, args []string) error {
 		err = r.Text(s.out)
 	}
 	if err == nil && s.report != "" {
-		err = writeWhole(s.report, r.HTML)
+		err = atomicfile.Publish(s.report, r.HTML)
 	}
 	if err == nil && broken > 0 {
 		err = &failure{exitBroken, fmt.Errorf("%s of %d not kept", count(broken, "claim", "claims"), len(r.Claims)), ""}

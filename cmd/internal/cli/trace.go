@@ -16,6 +16,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/atomicfile"
 	"github.com/subak-io/subak/internal/sim/evaluation"
 )
 
@@ -106,7 +107,7 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 		defer stop()
 	}
 	sum := recorded{File: r.out, Budget: b.Name}
-	err = writeWhole(r.out, func(w io.Writer) error {
+	err = atomicfile.Publish(r.out, func(w io.Writer) error {
 		trace, err := evaluation.NewCSVWriter(w, names)
 		if err != nil {
 			return err

@@ -1,0 +1,119 @@
+// Package atomicfile replaces files so that a reader sees the old content or the new, never a
+// part. Each file is written beside its place and renamed into it. The functions differ in who
+// may read the file and in what a crash of the machine leaves.
+//
+// All functions are safe for concurrent use on different paths.
+package atomicfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// File is a path and its content.
+type File struct {
+	Path string
+	Data []byte
+}
+
+// Replace writes files durably, for their owner alone. All are written before any is renamed
+// into place, so a full disk changes none. They are synced at the same time, which lets a
+// journal commit them together. A crash may leave files named PATH.DIGITS behind.
+func Replace(files ...File) error {
+	written, errs := make([]string, len(files)), make([]error, len(files))
+	var writers sync.WaitGroup
+	for i, f := range files {
+		writers.Go(func() {
+			written[i], errs[i] = writeBeside(f.Path+".*", 0o600, Bytes(f.Data))
+		})
+	}
+	writers.Wait()
+	var err error
+	if i := slices.IndexFunc(errs, func(e error) bool { return e != nil }); i >= 0 {
+		err = errs[i]
+	}
+	var dirs []string
+	for i, f := range files {
+		if err == nil {
+			err = os.Rename(written[i], f.Path)
+		}
+		if err != nil && written[i] != "" {
+			_ = os.Remove(written[i]) // else a later sweep does
+		}
+		dirs = append(dirs, filepath.Dir(f.Path))
+	}
+	for _, dir := range slices.Compact(dirs) {
+		if err == nil {
+			err = SyncDir(dir)
+		}
+	}
+	return err
+}
+
+// SyncDir makes the renames and removals in a directory durable.
+func SyncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// Publish writes a file that other users may read. The temporary file is hidden, so that a
+// program that reads the whole directory skips it. After a crash of the machine the file may
+// have its old content.
+func Publish(path string, write func(io.Writer) error) error {
+	written, err := writeBeside(filepath.Join(filepath.Dir(path), ".subak-*"), 0o644, write)
+	if err == nil {
+		err = os.Rename(written, path)
+	}
+	if err == nil {
+		return nil
+	}
+	if written != "" {
+		_ = os.Remove(written)
+	}
+	if cause, ok := errors.AsType[*os.PathError](err); ok && strings.HasPrefix(filepath.Base(cause.Path), ".subak-") {
+		err = cause.Err // the temporary name means nothing to a user
+	}
+	return fmt.Errorf("write %s: %w", path, err)
+}
+
+// ReplaceUnsynced does not wait for the disk: the file outlives the process, but a crash of
+// the machine may tear it. Only one process may write the path.
+func ReplaceUnsynced(f File) error {
+	if err := os.WriteFile(f.Path+".new", f.Data, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(f.Path+".new", f.Path)
+}
+
+// Bytes is content for [Publish] that is already in memory.
+func Bytes(data []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}
+}
+
+// writeBeside writes and syncs a temporary file. It returns the path even after an error,
+// unless no file was made.
+func writeBeside(pattern string, mode os.FileMode, write func(io.Writer) error) (path string, err error) {
+	out, err := os.CreateTemp(filepath.Dir(pattern), filepath.Base(pattern))
+	if err != nil {
+		return "", err
+	}
+	if err = write(out); err == nil && mode != 0o600 { // some volumes for state refuse any chmod
+		err = out.Chmod(mode)
+	}
+	if err == nil {
+		err = out.Sync()
+	}
+	return out.Name(), errors.Join(err, out.Close())
+}
