@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/contest"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	tabular "github.com/subak-io/subak/internal/sim/report"
 )
 
 // idleMost is the percentage of the budget that may be idle under full demand, on top of the

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // light is a node reduced to its ledger and allocator. It has no meters, codec or limiters, and
@@ -221,10 +221,10 @@ func (w *lights) bundles() {
 
 // lightSteps raises one node's demand far above the budget and measures the time until the node
 // enforces 99 % of its new target.
-func lightSteps(nodes int, tiers bool, loss float64, steps int) (tabular.Claim, error) {
+func lightSteps(nodes int, tiers bool, loss float64, steps int) (report.Claim, error) {
 	w, err := newLights(nodes, tiers, loss, 3)
 	if err != nil {
-		return tabular.Claim{}, err
+		return report.Claim{}, err
 	}
 	w.least = w.limit
 	w.RunUntil(int64(1500 * time.Millisecond))
@@ -241,7 +241,7 @@ func lightSteps(nodes int, tiers bool, loss float64, steps int) (tabular.Claim, 
 		busy.urgent = true
 		busy.soon(w.Now)
 		if !await(&w.World, func() bool { return busy.share() >= want }) {
-			return tabular.Claim{}, fmt.Errorf("%d nodes: the busy one got %d of %d", nodes, busy.share(), want)
+			return report.Claim{}, fmt.Errorf("%d nodes: the busy one got %d of %d", nodes, busy.share(), want)
 		}
 		took = append(took, float64(w.Now-start)/1e6)
 		busy.led.SetDemand(0, quiet)
@@ -256,7 +256,7 @@ func lightSteps(nodes int, tiers bool, loss float64, steps int) (tabular.Claim, 
 	span := time.Duration(w.Now - began).Seconds()
 	fmt.Printf("%4d nodes, %-9s, loss %.0f %%, ledgers only: 99 %% of the target after %s, %.0f datagrams/s per node, %d rows in a bundle, sum of shares %.2f (loans under way) to %.4f of the budget\n",
 		nodes, how, loss*100, spread(took), float64(w.sent)/float64(nodes)/span, w.largest, part(w.least, w.limit), part(w.peak, w.limit))
-	return tabular.AtMost("sum of shares over the budget", part(w.peak, w.limit), 1), nil
+	return report.AtMost("sum of shares over the budget", part(w.peak, w.limit), 1), nil
 }
 
 func part(a, b allocator.Rate) float64 { return float64(a) / float64(b) }

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 func main() {
@@ -32,13 +32,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, "scale:", err)
 		os.Exit(1)
 	}
-	if !tabular.Conclude(os.Stdout, "scale", figures) {
+	if !report.Conclude(os.Stdout, "scale", figures) {
 		os.Exit(1)
 	}
 }
 
-func run(parts []string, least, most, steps int) (figures []tabular.Claim, err error) {
-	add := func(f tabular.Claim, e error) {
+func run(parts []string, least, most, steps int) (figures []report.Claim, err error) {
+	add := func(f report.Claim, e error) {
 		figures = append(figures, f)
 		if err == nil {
 			err = e

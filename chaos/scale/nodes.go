@@ -7,12 +7,12 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // coreSteps measures whole cores with one budget: a node's bandwidth when quiet and while a
 // flood moves from node to node, and the time until the flooded node has 99 % of its new target.
-func coreSteps(nodes int, loss float64, steps int) (tabular.Claim, error) {
+func coreSteps(nodes int, loss float64, steps int) (report.Claim, error) {
 	limit := int64(nodes) * 10_000
 	const idle = 1_000_000 // milli-units/s of each class
 	w, r := engine.New(setup(nodes, limit)), sim.NewRand(5)
@@ -37,7 +37,7 @@ func coreSteps(nodes int, loss float64, steps int) (tabular.Claim, error) {
 		busy.Feed()
 		busy.Load[0][1] = 3 * limit * 1000
 		if !await(w, func() bool { return busy.Share(budget.Name) >= want }) && w.Err() == nil {
-			return tabular.Claim{}, fmt.Errorf("%d nodes: the busy one enforces %d of %d", nodes, busy.Share(budget.Name), want)
+			return report.Claim{}, fmt.Errorf("%d nodes: the busy one enforces %d of %d", nodes, busy.Share(budget.Name), want)
 		}
 		took = append(took, float64(w.Now-start)/1e6)
 		busy.Feed()
@@ -45,12 +45,12 @@ func coreSteps(nodes int, loss float64, steps int) (tabular.Claim, error) {
 		w.Run(1500 * time.Millisecond)
 	}
 	if err := w.Err(); err != nil {
-		return tabular.Claim{}, fmt.Errorf("%d nodes: %w", nodes, err)
+		return report.Claim{}, fmt.Errorf("%d nodes: %w", nodes, err)
 	}
 	span := time.Duration(w.Now - began).Seconds()
 	fmt.Printf("%4d nodes x 1 budget, whole cores, loss %.0f %%: %.2f Mbit/s out per node when quiet (%.2f with UDP/IP headers), %.2f (%.2f) with a flood every %.1f s, largest datagram %d B; 99 %% of the target after %s; sum of shares at most %.4f of the budget\n",
 		nodes, loss*100, quiet, quietUDP, t.mbit(nodes, span), t.mbitUDP(nodes, span), span/float64(steps), t.largest, spread(took), float64(budget.Peak)/1e6)
-	return tabular.AtMost(fmt.Sprintf("Mbit/s out per node, %d nodes without floods", nodes), quiet, 1.5), nil
+	return report.AtMost(fmt.Sprintf("Mbit/s out per node, %d nodes without floods", nodes), quiet, 1.5), nil
 }
 
 // mbit returns the mean outgoing Mbit/s per node.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim/engine"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // Figures measures in virtual time how the product's core reacts over 22 cities,
@@ -17,13 +17,13 @@ import (
 // claims hold. It takes about a minute.
 func Figures(out io.Writer) bool {
 	fmt.Fprintf(out, "%d cities, longest round trip %s, tick 200ms, term 3s; all in virtual time\n", labNodes, engine.LongestRoundTrip(engine.CityDelays(labNodes)).Round(time.Millisecond))
-	return tabular.Conclude(out, "figures", append(slices.Concat(reactions(out), enforcedSums()), healing(), hottestCrash()))
+	return report.Conclude(out, "figures", append(slices.Concat(reactions(out), enforcedSums()), healing(), hottestCrash()))
 }
 
 // reactions measures the reaction to demand steps. Each node in turn raises its demand by 1.5
 // times its base, at a total load of 0.8 and of 1.1 times the budget.
-func reactions(out io.Writer) []tabular.Claim {
-	var all []tabular.Claim
+func reactions(out io.Writer) []report.Claim {
+	var all []report.Claim
 	for _, c := range []struct {
 		loss      int64
 		mean, p95 float64
@@ -40,12 +40,12 @@ func reactions(out io.Writer) []tabular.Claim {
 			c.loss/10_000, mean*1e3, p95*1e3, took[len(took)-1]*1e3, len(took), never)
 		name := fmt.Sprintf("demand step to 99 %% of target at %d %% loss, ", c.loss/10_000)
 		if !math.IsInf(c.mean, 1) {
-			all = append(all, tabular.AtMost(name+"mean (s)", mean, c.mean))
+			all = append(all, report.AtMost(name+"mean (s)", mean, c.mean))
 		}
 		if !math.IsInf(c.p95, 1) {
-			all = append(all, tabular.AtMost(name+"p95 (s)", p95, c.p95))
+			all = append(all, report.AtMost(name+"p95 (s)", p95, c.p95))
 		}
-		all = append(all, tabular.AtMost(name+"steps never served", float64(never), 0))
+		all = append(all, report.AtMost(name+"steps never served", float64(never), 0))
 	}
 	return all
 }
@@ -83,7 +83,7 @@ func meanOf(xs []float64) float64 {
 
 // enforcedSums measures how much of the budget is enforced somewhere, on
 // average, while demand moves.
-func enforcedSums() []tabular.Claim {
+func enforcedSums() []report.Claim {
 	var sums []float64
 	for seed := range uint64(5) { // runs differ by about a thousandth
 		l := newLab(40+seed, 0)
@@ -96,9 +96,9 @@ func enforcedSums() []tabular.Claim {
 			}
 		})...)
 	}
-	all := []tabular.Claim{
-		tabular.AtLeast("part of the budget enforced, demands that flip at random, mean", meanOf(sums), 0.995),
-		tabular.AtMost("part of the budget enforced, demands that flip at random, max", slices.Max(sums), 1),
+	all := []report.Claim{
+		report.AtLeast("part of the budget enforced, demands that flip at random, mean", meanOf(sums), 0.995),
+		report.AtMost("part of the budget enforced, demands that flip at random, max", slices.Max(sums), 1),
 	}
 	for _, load := range []float64{0.95, 1.1} {
 		l := newLab(3, 0)
@@ -113,7 +113,7 @@ func enforcedSums() []tabular.Claim {
 				}
 			}
 		})
-		all = append(all, tabular.AtLeast(fmt.Sprintf("part of the budget enforced at 5 %% demand noise, load %.2f, mean", load), meanOf(sums), 0.99))
+		all = append(all, report.AtLeast(fmt.Sprintf("part of the budget enforced at 5 %% demand noise, load %.2f, mean", load), meanOf(sums), 0.99))
 	}
 	return all
 }
@@ -140,7 +140,7 @@ func (l *lab) normal() float64 {
 
 // healing measures the time from the end of a partition, during which demand
 // moved, to 99 % of the ideal everywhere.
-func healing() tabular.Claim {
+func healing() report.Claim {
 	worst := 0.0
 	for seed := range uint64(2) {
 		for _, side := range []int{11, 5} {
@@ -149,7 +149,7 @@ func healing() tabular.Claim {
 			}
 		}
 	}
-	return tabular.AtMost("heal of a partition to 99 % of the ideal, worst of 8 (s)", worst, 1)
+	return report.AtMost("heal of a partition to 99 % of the ideal, worst of 8 (s)", worst, 1)
 }
 
 // healOnce partitions the cluster, with side as the size of one part, and moves the demand. It
@@ -194,7 +194,7 @@ func healOnce(seed uint64, side int, load float64) time.Duration {
 
 // hottestCrash kills the largest borrower and measures the idle capacity once its loans have
 // ended.
-func hottestCrash() tabular.Claim {
+func hottestCrash() report.Claim {
 	l := newLab(5, 0)
 	l.Run(4 * time.Second)
 	l.spread(0.9)
@@ -207,5 +207,5 @@ func hottestCrash() tabular.Claim {
 	l.set(3, 0)
 	l.Run(time.Duration(l.Setup.LeaseWait()) + engine.LongestRoundTrip(l.Setup.Delay)*11/20)
 	l.mustBeValid()
-	return tabular.AtMost("idle a term after the hottest node was last heard, in bases", (1-l.sum())*labNodes, 1.001)
+	return report.AtMost("idle a term after the hottest node was last heard, in bases", (1-l.sum())*labNodes, 1.001)
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // askTimeout bounds the question to one node: a paused one does not answer.
@@ -69,7 +69,7 @@ func admitted(s *api.Status) (n uint64) {
 
 func printStatus(ctx context.Context, s *scene) error {
 	replies := ask(ctx, s.names())
-	var t tabular.Table
+	var t report.Table
 	whole := func(v float64) string { return fmt.Sprintf("%.0f", v) }
 	sum := 0.0
 	for _, name := range s.names() {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	tabular "github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/run"
 )

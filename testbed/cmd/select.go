@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	tabular "github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"

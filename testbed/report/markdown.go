@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	tabular "github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	tabular "github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 

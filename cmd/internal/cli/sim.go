@@ -429,11 +429,11 @@ func (s *simRun) print(r *outcome.Report) error {
 	}
 	switch {
 	case s.json:
-		return r.JSON(s.out)
+		return printJSON(s.out, r)
 	case s.csv:
 		return r.CSV(s.out)
 	case s.markdown:
-		return r.Markdown(s.out)
+		return r.Document().Markdown(s.out)
 	}
-	return r.Table(s.out)
+	return r.Document().Text(s.out)
 }

@@ -30,9 +30,9 @@ borrowing adds, depending on how far the low class's demand drops between floods
 			case s.json:
 				return printJSON(p.out, a)
 			case s.markdown:
-				return a.Markdown(p.out)
+				return a.Document().Markdown(p.out)
 			}
-			return a.Table(p.out)
+			return a.Document().Text(p.out)
 		},
 	}
 	f := cmd.Flags()

@@ -10,8 +10,8 @@ import (
 
 	"github.com/subak-io/subak/internal/atomicfile"
 	"github.com/subak-io/subak/internal/sim/routing"
+	"github.com/subak-io/subak/internal/sim/routing/findings"
 	"github.com/subak-io/subak/internal/sim/routing/network"
-	"github.com/subak-io/subak/internal/sim/routing/report"
 	"github.com/subak-io/subak/internal/strict"
 )
 
@@ -93,7 +93,7 @@ func (s *simSteer) run(ctx context.Context, args []string) error {
 	if err := s.checkFlags(); err != nil {
 		return err
 	}
-	r := &report.Report{Stale: s.stale, WhatIf: s.change.Words(), Methods: routing.Methods()}
+	r := &findings.Report{Stale: s.stale, WhatIf: s.change.Words(), Methods: routing.Methods()}
 	if len(s.methods) > 0 {
 		r.Methods = slices.DeleteFunc(r.Methods, func(m routing.Method) bool { return !slices.Contains(s.methods, m.Name) })
 	}
@@ -108,10 +108,10 @@ func (s *simSteer) run(ctx context.Context, args []string) error {
 	if s.json {
 		err = printJSON(s.out, r)
 	} else {
-		err = r.Text(s.out)
+		err = r.Document().Text(s.out)
 	}
 	if err == nil && s.report != "" {
-		err = atomicfile.Publish(s.report, r.HTML)
+		err = atomicfile.Publish(s.report, r.Document().HTML)
 	}
 	if err == nil && broken > 0 {
 		err = &failure{exitBroken, fmt.Errorf("%s of %d not kept", count(broken, "claim", "claims"), len(r.Claims)), ""}
@@ -173,7 +173,7 @@ func (s *simSteer) chosen(args []string, n *network.Network) ([]string, error) {
 	return []string{"placement", "steady", "flash", "half-lost"}, nil
 }
 
-func (s *simSteer) simulate(ctx context.Context, r *report.Report, args []string) error {
+func (s *simSteer) simulate(ctx context.Context, r *findings.Report, args []string) error {
 	given, warnings, err := s.input.Load()
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func (s *simSteer) simulate(ctx context.Context, r *report.Report, args []string
 }
 
 // compare runs the methods in the named scenarios.
-func (s *simSteer) compare(ctx context.Context, r *report.Report, names []string, n *network.Network) error {
+func (s *simSteer) compare(ctx context.Context, r *findings.Report, names []string, n *network.Network) error {
 	var cases []routing.Case
 	for _, one := range routing.Scenarios() {
 		if slices.Contains(names, one.Name) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // page collects what a command prints for people and writes it at once.
@@ -29,7 +29,7 @@ func (p *page) fact(label string, lines ...string) {
 // table writes aligned columns. A header that starts with > aligns its column to the
 // right.
 func (p *page) table(indent string, header []string, rows [][]string) {
-	p.text.WriteString(tabular.Table(rows).Headed(indent, header...))
+	p.text.WriteString(report.Table(rows).Headed(indent, header...))
 }
 
 // writeTo strips control characters: names and reasons come from another process, which

@@ -11,7 +11,7 @@ import (
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // step is one change of a running cluster.
@@ -368,7 +368,7 @@ func (r *ChangesResult) leastServed() float64 {
 }
 
 func changesTable(r *ChangesResult) string {
-	t := tabular.Table{{"step", "", "took", "peak during", "peak after", "least", "lost"}}
+	t := report.Table{{"step", "", "took", "peak during", "peak after", "least", "lost"}}
 	for _, s := range r.Steps {
 		took := "-"
 		if s.InForce > 0 {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/load"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // Options configures the demo. Zero values select the defaults.
@@ -74,7 +74,7 @@ func (o *Options) progress() io.Writer {
 
 func (o *Options) print(result any, table, verdict string) error {
 	if o.JSON {
-		return tabular.JSON(o.Out, result)
+		return report.JSON(o.Out, result)
 	}
 	_, err := fmt.Fprintf(o.Out, "%s\n%s\n", table, verdict)
 	return err

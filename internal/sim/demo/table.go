@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // table is the result as text, at most 100 columns wide.
 func table(r *Result) string {
 	tenths := func(percent float64) string { return fmt.Sprintf("%.1f %%", percent) }
-	served := tabular.Table{{"phase", "class", "offered", "admitted", "refused", "lost", "served", "static", "ideal"}}
-	peaks := tabular.Table{nil}
+	served := report.Table{{"phase", "class", "offered", "admitted", "refused", "lost", "served", "static", "ideal"}}
+	peaks := report.Table{nil}
 	for _, ph := range r.Phases {
 		name := ph.Name
 		for _, c := range ph.Classes {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/tokens"
 )
 
@@ -22,7 +22,7 @@ type TokensResult struct {
 	// in which the tokens saved at the start hardly count.
 	Real      tokens.Comparison `json:"real"`
 	Simulated tokens.Comparison `json:"simulated"`
-	Claims    []tabular.Claim   `json:"claims"`
+	Claims    []report.Claim    `json:"claims"`
 	OK        bool              `json:"ok"`
 }
 
@@ -102,7 +102,7 @@ func compare(ctx context.Context, scene tokens.Scene, with, without *gateways) (
 func (r *TokensResult) conclude(opt *Options) error {
 	r.Seed, r.Claims = opt.Seed, append(r.Real.Claims("real: "), r.Simulated.Claims("simulated: ")...)
 	var verdict strings.Builder
-	r.OK = tabular.Conclude(&verdict, "demo", r.Claims)
+	r.OK = report.Conclude(&verdict, "demo", r.Claims)
 	return opt.print(r, fmt.Sprintf("\nReal nodes, %.0f s:\n%s\nVirtual time, an hour:\n%s\n%s\n", r.Real.With.Seconds, r.Real.Table(), r.Simulated.Table(),
 		"Use above 100 % is the tokens that the buckets had saved at the start."), strings.TrimRight(verdict.String(), "\n"))
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // Result is what the teams and the provider saw in one scene.
@@ -66,21 +66,21 @@ type Comparison struct {
 }
 
 // Claims are what the gateway promises, each beginning with label.
-func (c *Comparison) Claims(label string) []tabular.Claim {
+func (c *Comparison) Claims(label string) []report.Claim {
 	longer := 0.0
 	for name, alone := range c.Without.Teams {
 		longer = max(longer, c.With.Teams[name].meanWait()-alone.meanWait())
 	}
-	return []tabular.Claim{
-		tabular.AtMost(label+"calls that the provider refused", float64(c.With.ProviderRefusals+c.Without.ProviderRefusals), 0),
-		tabular.AtLeast(label+"tokens used, % of the limit", c.With.UsedPercent(), 97),
-		tabular.AtMost(label+"wait that the greedy team adds to a small team's call, s", longer, 0.1),
+	return []report.Claim{
+		report.AtMost(label+"calls that the provider refused", float64(c.With.ProviderRefusals+c.Without.ProviderRefusals), 0),
+		report.AtLeast(label+"tokens used, % of the limit", c.With.UsedPercent(), 97),
+		report.AtMost(label+"wait that the greedy team adds to a small team's call, s", longer, 0.1),
 	}
 }
 
 // Table has a line for each team.
 func (c *Comparison) Table() string {
-	table := tabular.Table{{"team", "calls", "tokens", "429s", "mean wait", "without " + GreedyTeam}}
+	table := report.Table{{"team", "calls", "tokens", "429s", "mean wait", "without " + GreedyTeam}}
 	for _, name := range slices.Sorted(maps.Keys(c.With.Teams)) {
 		t, alone := c.With.Teams[name], "-"
 		if name != GreedyTeam {

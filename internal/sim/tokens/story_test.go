@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 var (
@@ -28,8 +28,8 @@ func TestTeamsShareOneKeyBesideAGreedyOne(t *testing.T) {
 			s.Seed, s.Length = seed+1, length
 			t.Run(fmt.Sprintf("seed %d, greedy in %d regions, polite %v", s.Seed, s.GreedyRegions, s.Polite), func(t *testing.T) {
 				c := Comparison{mustSimulate(t, s, nil), alone}
-				t.Logf("\n%s%s", c.Table(), tabular.Claims(c.Claims("")))
-				if !tabular.Conclude(io.Discard, "", c.Claims("")) {
+				t.Logf("\n%s%s", c.Table(), report.Claims(c.Claims("")))
+				if !report.Conclude(io.Discard, "", c.Claims("")) {
 					t.Fail()
 				}
 			})

@@ -7,7 +7,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
@@ -42,7 +42,7 @@ func columnOf(m measure.Metric, unit string) column {
 
 // Case writes the medians of a case's sides and the results of its claims.
 func Case(w io.Writer, c *measure.Case, f measure.Figures, results []measure.Result) {
-	var t tabular.Table
+	var t report.Table
 	for i, s := range c.Sides {
 		row := []string{"  " + s.Name}
 		for _, m := range c.Show {
@@ -55,7 +55,7 @@ func Case(w io.Writer, c *measure.Case, f measure.Figures, results []measure.Res
 		head = append(head, columnOf(m, "").head)
 	}
 	if strings.Join(head, "") != "" {
-		t = append(tabular.Table{head}, t...)
+		t = append(report.Table{head}, t...)
 	}
 	fmt.Fprint(w, t.Text(""))
 	Claims(w, results)
@@ -85,7 +85,7 @@ func Summary(w io.Writer, results []measure.Result) {
 
 // Claims writes a table of claims.
 func Claims(w io.Writer, results []measure.Result) {
-	var t tabular.Table
+	var t report.Table
 	for _, r := range results {
 		spread := ""
 		if low, high := r.Spread(); len(r.Rounds) > 1 && !math.IsNaN(low) {

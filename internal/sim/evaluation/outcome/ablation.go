@@ -2,7 +2,8 @@ package outcome
 
 import (
 	"fmt"
-	"io"
+
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // Ablation shows how much each part of the product's rule contributes at lag 1, and how the gain
@@ -57,15 +58,10 @@ func (a *Ablation) troughs() [][]string {
 	return grid
 }
 
-func (a *Ablation) tables() []titled {
-	return []titled{
-		{"one thing changed at a time, lag 1: means over the scenarios, in percent", a.grid()},
-		{"what borrowing adds to the first class, by how deep the low class's trough is (S6, lag 1)", a.troughs()},
-	}
+// Document returns the ablation for people to read.
+func (a *Ablation) Document() report.Document {
+	return a.Report.document(
+		report.Section{Title: "one thing changed at a time, lag 1: means over the scenarios, in percent", Table: a.grid()},
+		report.Section{Title: "what borrowing adds to the first class, by how deep the low class's trough is (S6, lag 1)", Table: a.troughs()},
+	)
 }
-
-// Table writes the ablation for a terminal.
-func (a *Ablation) Table(w io.Writer) error { return a.Report.writeText(w, a.tables(), "") }
-
-// Markdown writes the ablation for a document.
-func (a *Ablation) Markdown(w io.Writer) error { return a.Report.writeMarkdown(w, a.tables()) }

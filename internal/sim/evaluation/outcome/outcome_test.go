@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation/through"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
@@ -47,7 +48,7 @@ func played(t *testing.T, scenarios, methods []string) *Report {
 func TestEveryFormSaysTheSameFigures(t *testing.T) {
 	r := played(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
 	var table, markdown, text, rows bytes.Buffer
-	for _, err := range []error{r.Table(&table), r.Markdown(&markdown), r.JSON(&text), r.CSV(&rows)} {
+	for _, err := range []error{r.Document().Text(&table), r.Document().Markdown(&markdown), report.JSON(&text, r), r.CSV(&rows)} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +83,7 @@ func (full) Write([]byte) (int, error) { return 0, errors.New("disk full") }
 func TestAReportThatCannotBeWrittenSaysSo(t *testing.T) {
 	r := played(t, []string{"S2"}, []string{"paper"})
 	a := NewAblation(r, &Report{})
-	for name, err := range map[string]error{"table": r.Table(full{}), "markdown": r.Markdown(full{}), "json": r.JSON(full{}), "csv": r.CSV(full{}), "ablation": a.Table(full{})} {
+	for name, err := range map[string]error{"table": r.Document().Text(full{}), "markdown": r.Document().Markdown(full{}), "json": report.JSON(full{}, r), "csv": r.CSV(full{}), "ablation": a.Document().Text(full{})} {
 		if err == nil {
 			t.Errorf("%s: no error", name)
 		}
@@ -215,7 +216,7 @@ func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
 			t.Errorf("the page lacks %q", cell)
 		}
 	}
-	if strings.Contains(text, "<b>") || strings.Contains(text, "http-equiv") || strings.Contains(text, "src=") || strings.Contains(text, "<link") || strings.Count(text, "<svg") != 2 {
+	if strings.Contains(text, "<b>") || strings.Contains(text, "src=") || strings.Contains(text, "<link") || strings.Count(text, "<svg") != 2 {
 		t.Error("the page holds a name as markup, wants something from elsewhere, or lacks a plot")
 	}
 	if err := r.HTML(full{}); err == nil {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/through"
-	"github.com/subak-io/subak/internal/sim/tabular"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/table"
 )
 
@@ -165,79 +165,46 @@ func (r *Report) protocolGrid() [][]string {
 	return grid
 }
 
-type titled struct {
-	Title string
-	Grid  tabular.Table
-}
-
-func (r *Report) tables() (all []titled) {
+func (r *Report) tables() (all []report.Section) {
 	for _, lag := range r.About.Lags {
 		for _, v := range r.views() {
-			all = append(all, titled{v.title + ", " + lagWords(lag), r.grid(v.of, lag)})
+			all = append(all, report.Section{Title: v.title + ", " + lagWords(lag), Table: r.grid(v.of, lag)})
 		}
 	}
 	if len(r.Vertices) > 0 {
-		all = append(all, titled{rangeTitle, r.rangeGrid()})
+		all = append(all, report.Section{Title: rangeTitle, Table: r.rangeGrid()})
 	}
 	if len(r.Protocol) > 0 {
-		all = append(all, titled{protocolTitle, r.protocolGrid()})
+		all = append(all, report.Section{Title: protocolTitle, Table: r.protocolGrid()})
 	}
 	return all
 }
 
-func (r *Report) writeText(w io.Writer, tables []titled, end string) error {
-	text := r.about() + "\n"
-	for _, t := range tables {
-		text += "\n" + t.Title + "\n" + t.Grid.Text("  ")
-	}
-	_, err := io.WriteString(w, text+end)
-	return err
+// document puts the settings before the sections.
+func (r *Report) document(sections ...report.Section) report.Document {
+	return report.Document{Sections: append([]report.Section{{Note: r.about()}}, sections...)}
 }
 
-func (r *Report) writeMarkdown(w io.Writer, tables []titled) error {
-	text := r.about() + ".\n"
-	for _, t := range tables {
-		text += "\n**" + t.Title + "**\n\n" + t.Grid.Markdown()
-	}
-	_, err := io.WriteString(w, text)
-	return err
-}
-
-// Table writes the tables and the claims for a terminal.
-func (r *Report) Table(w io.Writer) error {
-	end := "\nno target ever exceeded the budget\n"
+// verdict says whether the budget held, and lists the claims with their notes.
+func (r *Report) verdict() []report.Section {
+	all := []report.Section{{Note: "no target ever exceeded the budget"}}
 	if over := r.over(); over > 0 {
-		end = fmt.Sprintf("\nOVER the budget by up to %g a second\n", over)
+		all[0].Note = fmt.Sprintf("OVER the budget by up to %g a second", over)
 	}
-	var claims []tabular.Claim
-	notes := ""
-	for _, c := range r.Claims {
-		claims = append(claims, tabular.Claim{Claim: c.Words, Measured: c.Figure, Kept: c.Kept})
-		if c.Note != "" {
-			notes += "note on " + c.Note + "\n"
-		}
-	}
-	if len(claims) > 0 {
-		end += "\nclaims\n" + tabular.Claims(claims) + notes
-	}
-	return r.writeText(w, r.tables(), end)
-}
-
-// Markdown writes the tables and the claims as Markdown.
-func (r *Report) Markdown(w io.Writer) error {
-	tables := r.tables()
 	if len(r.Claims) > 0 {
-		t := tabular.Table{{"claim", "figure", ""}}
-		for _, c := range r.Claims {
-			t.Add(c.Words, c.Figure, tabular.Mark(c.Kept))
-		}
-		tables = append(tables, titled{"claims", t})
+		all = append(all, report.Section{Title: "claims"})
 	}
-	return r.writeMarkdown(w, tables)
+	for _, c := range r.Claims {
+		all[1].Claims = append(all[1].Claims, report.Claim{Claim: c.Words, Measured: c.Figure, Kept: c.Kept})
+		if c.Note != "" {
+			all = append(all, report.Section{Note: "note on " + c.Note})
+		}
+	}
+	return all
 }
 
-// JSON writes the report as one document.
-func (r *Report) JSON(w io.Writer) error { return tabular.JSON(w, r) }
+// Document returns the tables and the claims for people to read.
+func (r *Report) Document() report.Document { return r.document(append(r.tables(), r.verdict()...)...) }
 
 // CSV writes a row for every case, method, lag and figure.
 func (r *Report) CSV(w io.Writer) error {

@@ -1,14 +1,14 @@
-package report
+package findings
 
 import (
 	"fmt"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/routing"
-	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
-func (r *Report) methodSections() []section {
-	ratios := section{
+func (r *Report) methodSections() []report.Section {
+	ratios := report.Section{
 		Title: "Mean latency as a multiple of the central optimum's",
 		Note:  fmt.Sprintf("Age of rows in ticks: %d. Each rival has its best setting. A refusal counts as a timeout.", r.Stale),
 		Table: r.grid(func(x routing.Result) string { return fmt.Sprintf("%.3f", x.Ratio) }),
@@ -21,12 +21,12 @@ func (r *Report) methodSections() []section {
 		optimum = append(optimum, ms(o.Optimum.Latency))
 	}
 	ratios.Table.Add(optimum...)
-	overload := section{Title: "Most ticks in a row with a backend above its capacity", Table: r.grid(func(x routing.Result) string { return fmt.Sprint(x.Overload) })}
-	methods := section{Title: "Methods", Table: tabular.Table{{"method", "how it chooses"}}, Left: []int{1}, pageOnly: true}
+	overload := report.Section{Title: "Most ticks in a row with a backend above its capacity", Table: r.grid(func(x routing.Result) string { return fmt.Sprint(x.Overload) })}
+	methods := report.Section{Title: "Methods", Table: report.Table{{"method", "how it chooses"}}, Left: []int{1}, PageOnly: true}
 	for _, m := range r.Methods {
 		methods.Table.Add(m.Name, m.Title)
 	}
-	all := []section{ratios, overload, methods}
+	all := []report.Section{ratios, overload, methods}
 	for _, o := range r.Outcomes {
 		all = append(all, r.scenario(o))
 	}
@@ -34,8 +34,8 @@ func (r *Report) methodSections() []section {
 }
 
 // grid has a row for each method and a column for each scenario.
-func (r *Report) grid(cell func(routing.Result) string) tabular.Table {
-	t := tabular.Table{{"method"}}
+func (r *Report) grid(cell func(routing.Result) string) report.Table {
+	t := report.Table{{"method"}}
 	for _, m := range r.Methods {
 		t.Add(m.Name)
 	}
@@ -48,30 +48,30 @@ func (r *Report) grid(cell func(routing.Result) string) tabular.Table {
 	return t
 }
 
-func (r *Report) scenario(o routing.Outcome) section {
-	s := section{
-		Title: o.Name + ": " + o.Title, Left: []int{5}, pageOnly: len(r.Outcomes) > 1,
+func (r *Report) scenario(o routing.Outcome) report.Section {
+	s := report.Section{
+		Title: o.Name + ": " + o.Title, Left: []int{5}, PageOnly: len(r.Outcomes) > 1,
 		Note: fmt.Sprintf("Locations: %d. Backends: %d. Seeds: %d. The budget refuses %.1f %% before any method.",
 			len(o.Network.Locations), len(o.Network.Backends), o.Seeds, 100*o.Shed),
-		Table: tabular.Table{{"method", "latency", "multiple", "peak utilization", "refused", "best setting"}},
+		Table: report.Table{{"method", "latency", "multiple", "peak utilization", "refused", "best setting"}},
 	}
 	const axis = "tick of 200 ms, first seed"
-	latency, peak := plot{Title: "Mean latency, ms", Axis: axis, log: true}, plot{Title: "Utilization of the fullest backend", Axis: axis}
-	add := func(x routing.Result, line series) {
+	latency, peak := report.Plot{Title: "Mean latency, ms", X: report.Axis{Title: axis}, Y: report.Axis{Log: true}}, report.Plot{Title: "Utilization of the fullest backend", X: report.Axis{Title: axis}}
+	add := func(x routing.Result, line report.Series) {
 		s.Table.Add(x.Method, ms(x.Latency), fmt.Sprintf("%.3f", x.Ratio), percent(x.Peak), fmt.Sprintf("%.2f %%", 100*x.Refused), x.Setting)
-		line.Name, line.points = x.Method, along(x.Latencies, func(seconds float64) float64 { return 1000 * seconds })
+		line.Name, line.Points = x.Method, report.Along(x.Latencies, func(seconds float64) float64 { return 1000 * seconds })
 		latency.Series = append(latency.Series, line)
-		line.points = along(x.Peaks, func(u float64) float64 { return u })
+		line.Points = report.Along(x.Peaks, func(u float64) float64 { return u })
 		peak.Series = append(peak.Series, line)
 	}
 	for k, x := range o.Results {
-		line := series{Ink: len(o.Results) - k, Style: "thin"}
+		line := report.Series{Ink: report.Ink(len(o.Results) - k), Style: report.Thin}
 		if r.Methods[k].Ours {
-			line.Style = ""
+			line.Style = report.Line
 		}
 		add(x, line)
 	}
-	add(o.Optimum, series{Style: "dashed"})
-	s.Plots = []plot{latency, peak}
+	add(o.Optimum, report.Series{Style: report.Dashed})
+	s.Plots = []report.Plot{latency, peak}
 	return s
 }

@@ -1,4 +1,4 @@
-package report
+package findings
 
 import (
 	"cmp"
@@ -7,22 +7,22 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/allocator/steer"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/routing"
-	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
-func (r *Report) placementSections() []section {
+func (r *Report) placementSections() []report.Section {
 	now := backends("Backends at the optimum", r.Placement)
 	if r.Changed == nil {
-		s := section{Title: "Where each location sends", Table: tabular.Table{{"location", "admitted", "latency", "split"}}, Left: []int{3}}
+		s := report.Section{Title: "Where each location sends", Table: report.Table{{"location", "admitted", "latency", "split"}}, Left: []int{3}}
 		for _, l := range r.Placement.Locations {
 			s.Table.Add(l.Name, rate(l.Admitted), latency(l), split(r.Placement, l))
 		}
-		return []section{now, s}
+		return []report.Section{now, s}
 	}
 	changed := backends("What if: "+r.WhatIf, r.Changed)
 	changed.Note += fmt.Sprintf("\nThe mean latency changes by %+.1f ms.", 1000*(r.Changed.Latency-r.Placement.Latency))
-	s := section{Title: "Where each location sends", Table: tabular.Table{{"location", "latency", "what if", "split", "what if"}}, Left: []int{3, 4}}
+	s := report.Section{Title: "Where each location sends", Table: report.Table{{"location", "latency", "what if", "split", "what if"}}, Left: []int{3, 4}}
 	for i, was := range r.Placement.Locations {
 		is := r.Changed.Locations[i]
 		before, after := split(r.Placement, was), split(r.Changed, is)
@@ -31,13 +31,13 @@ func (r *Report) placementSections() []section {
 		}
 		s.Table.Add(was.Name, latency(was), latency(is), before, after)
 	}
-	return []section{now, changed, s}
+	return []report.Section{now, changed, s}
 }
 
-func backends(title string, p *routing.Placement) section {
-	s := section{
+func backends(title string, p *routing.Placement) report.Section {
+	s := report.Section{
 		Title: title, Note: fmt.Sprintf("Demand %s, mean latency %s.", rate(p.Demand), ms(p.Latency)),
-		Table: tabular.Table{{"backend", "capacity", "load", "utilization", "time there", "price"}},
+		Table: report.Table{{"backend", "capacity", "load", "utilization", "time there", "price"}},
 	}
 	if shed := p.Demand - p.Admitted; shed > 1e-9*p.Demand {
 		s.Note += fmt.Sprintf("\n%s (%s) is refused, because only %s of the capacity may be admitted.", rate(shed), percent(shed/p.Demand), percent(steer.MaxUtilization))

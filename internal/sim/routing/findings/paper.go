@@ -1,36 +1,36 @@
-package report
+package findings
 
 import (
 	"fmt"
 	"slices"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/routing"
-	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // earlyIterations is how many iterations show any movement on a linear scale.
 const earlyIterations = 100
 
-func paperSection(p *routing.Paper) section {
-	s := section{
+func paperSection(p *routing.Paper) report.Section {
+	s := report.Section{
 		Title: "The paper's price iteration: 4 sources, 3 servers, load 0.7",
 		Note: fmt.Sprintf("%d iterations with step %g (safe below %.3f); within 1e-6 of the optimum after %d.", len(p.Course)-1, p.Step, p.SafeStep,
 			slices.IndexFunc(p.Course, func(s routing.State) bool { return p.Gap(s) <= 1e-6 })),
-		Table: tabular.Table{{"", "centralized", "distributed"}},
+		Table: report.Table{{"", "centralized", "distributed"}},
 	}
 	row := func(name, format string, of func(routing.State) float64) {
 		s.Table.Add(name, fmt.Sprintf(format, of(p.Centralized)), fmt.Sprintf(format, of(p.Distributed)))
 	}
 	// course adds a figure to the table and to a plot, with the optimum as a dashed line.
-	course := func(to *plot, name, label string, of func(routing.State) float64) {
+	course := func(to *report.Plot, name, label string, of func(routing.State) float64) {
 		row(name, "%.6f", of)
-		ink, best := len(to.Series)/2+1, of(p.Centralized)
+		ink, best := report.Colour(len(to.Series)/2), of(p.Centralized)
 		to.Series = append(to.Series,
-			series{Name: label, Ink: ink, points: along(p.Course[:earlyIterations+1], of)},
-			series{Ink: ink, Style: "dashed", points: []point{{0, best}, {earlyIterations, best}}})
+			report.Series{Name: label, Ink: ink, Points: report.Along(p.Course[:earlyIterations+1], of)},
+			report.Series{Ink: ink, Style: report.Dashed, Points: []report.Point{{Y: best}, {X: earlyIterations, Y: best}}})
 	}
 	const axis = "iteration (dashed: centralized)"
-	objective, load, delay := plot{Title: "Objective", Axis: axis}, plot{Title: "Utilization", Axis: axis}, plot{Title: "Mean delay, s", Axis: axis}
+	objective, load, delay := report.Plot{Title: "Objective", X: report.Axis{Title: axis}}, report.Plot{Title: "Utilization", X: report.Axis{Title: axis}}, report.Plot{Title: "Mean delay, s", X: report.Axis{Title: axis}}
 	course(&objective, "objective", "distributed", func(s routing.State) float64 { return s.Objective })
 	row("above the dual bound by", "%.1e", p.Gap)
 	for j := range p.Centralized.Utilization {
@@ -43,21 +43,21 @@ func paperSection(p *routing.Paper) section {
 	}
 	row("spread of marginal costs of used routes", "%.1e", func(s routing.State) float64 { return s.Spread })
 	row("extra cost of the best unused route", "%.4f", func(s routing.State) float64 { return s.Margin })
-	gap := plot{Title: "Objective above the dual bound, relative", Axis: "iteration", log: true, Series: []series{{Name: "distributed", Ink: 1, points: along(p.Course, p.Gap)}}}
-	s.Plots = []plot{objective, gap, load, delay, wardrop("centralized", p.Centralized), wardrop("distributed", p.Distributed)}
+	gap := report.Plot{Title: "Objective above the dual bound, relative", X: report.Axis{Title: "iteration"}, Y: report.Axis{Log: true}, Series: []report.Series{{Name: "distributed", Ink: 1, Points: report.Along(p.Course, p.Gap)}}}
+	s.Plots = []report.Plot{objective, gap, load, delay, wardrop("centralized", p.Centralized), wardrop("distributed", p.Distributed)}
 	return s
 }
 
-func wardrop(name string, s routing.State) plot {
-	p := plot{Title: "Wardrop check, " + name + ": marginal cost, s", Axis: "source (filled: used route; hollow: unused)"}
+func wardrop(name string, s routing.State) report.Plot {
+	p := report.Plot{Title: "Wardrop check, " + name + ": marginal cost, s", X: report.Axis{Title: "source (filled: used route; hollow: unused)"}}
 	for j := range s.Utilization {
-		used, unused := series{Name: fmt.Sprint("server ", j+1), Ink: j + 1, Style: "filled"}, series{Ink: j + 1, Style: "hollow"}
+		used, unused := report.Series{Name: fmt.Sprint("server ", j+1), Ink: report.Colour(j), Style: report.Dots}, report.Series{Ink: report.Colour(j), Style: report.Rings}
 		for i, costs := range s.Cost {
 			to := &unused
 			if s.Used[i][j] {
 				to = &used
 			}
-			to.points = append(to.points, point{float64(i+1) + 0.12*float64(j-1), costs[j]})
+			to.Points = append(to.Points, report.Point{X: float64(i+1) + 0.12*float64(j-1), Y: costs[j]})
 		}
 		p.Series = append(p.Series, used, unused)
 	}

@@ -1,7 +1,6 @@
-package report
+package findings
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/routing"
@@ -36,21 +35,5 @@ func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
 	}
 	if got := r.Judge(); got != claims {
 		t.Errorf("%d of %d claims broke", got, claims)
-	}
-}
-
-func TestAScaleHasRoundMarks(t *testing.T) {
-	for want, s := range map[string]scale{
-		"0 50 100 150 200 250 300": newScale([]float64{0, 299}, 0, 1, false),
-		"50 100 200 500":           newScale([]float64{45, 700}, 0, 1, true),
-		"50 55 60 65":              newScale([]float64{50, 66}, 0, 1, true),
-	} {
-		var labels []string
-		for _, m := range s.marks() {
-			labels = append(labels, m.Label)
-		}
-		if got := strings.Join(labels, " "); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
 	}
 }

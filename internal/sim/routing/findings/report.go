@@ -1,14 +1,12 @@
-// Package report judges the results of subak sim steer, and writes them as text or as a page.
-package report
+// Package findings judges the results of subak sim steer, and writes them as text or as a page.
+package findings
 
 import (
 	"fmt"
-	"io"
 	"math"
-	"strings"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/routing"
-	"github.com/subak-io/subak/internal/sim/tabular"
 )
 
 // Report is everything that one command found. Any part may be missing.
@@ -25,7 +23,7 @@ type Report struct {
 	Claims   []Claim           `json:"claims,omitempty"`
 }
 
-// Claim is a tabular.Claim with the keys of this report.
+// Claim is a report.Claim with the keys of this report.
 type Claim struct {
 	Claim    string `json:"claim"`
 	Measured string `json:"measured"`
@@ -72,47 +70,26 @@ func (r *Report) Judge() (broken int) {
 	return broken
 }
 
-// section is a part of the text and of the page.
-type section struct {
-	Title, Note string
-	Table       tabular.Table
-	// Left lists the columns of words after the first.
-	Left  []int
-	Plots []plot
-	// pageOnly marks details that would crowd a terminal.
-	pageOnly bool
-}
-
-func (r *Report) sections() (all []section) {
+// Document returns the report for people to read.
+func (r *Report) Document() report.Document {
+	d := report.Document{Title: "Where traffic goes, and how long it takes"}
 	if r.Paper != nil {
-		all = append(all, paperSection(r.Paper))
+		d.Add(paperSection(r.Paper))
 	}
 	if r.Placement != nil {
-		all = append(all, r.placementSections()...)
+		d.Add(r.placementSections()...)
 	}
 	if len(r.Outcomes) > 0 {
-		all = append(all, r.methodSections()...)
+		d.Add(r.methodSections()...)
 	}
 	if len(r.Claims) > 0 {
-		s := section{Title: "Claims", Table: tabular.Table{{"claim", "measured", "bound", "verdict"}}, Left: []int{2, 3}}
+		s := report.Section{Title: "Claims"}
 		for _, c := range r.Claims {
-			s.Table.Add(c.Claim, c.Measured, c.Bound, tabular.Mark(c.Kept))
+			s.Claims = append(s.Claims, report.Claim(c))
 		}
-		all = append(all, s)
+		d.Add(s)
 	}
-	return all
-}
-
-// Text writes the tables for a terminal.
-func (r *Report) Text(w io.Writer) error {
-	var parts []string
-	for _, s := range r.sections() {
-		if !s.pageOnly {
-			parts = append(parts, strings.TrimSpace(s.Title+"\n"+s.Note)+"\n\n"+s.Table.Text("  ", s.Left...))
-		}
-	}
-	_, err := io.WriteString(w, strings.Join(parts, "\n"))
-	return err
+	return d
 }
 
 func ms(seconds float64) string { return fmt.Sprintf("%.1f ms", 1000*seconds) }

@@ -1,0 +1,64 @@
+package report
+
+import (
+	"fmt"
+	"io"
+)
+
+// Claim is a statement, what was measured for it and the bound that applies.
+type Claim struct {
+	Claim, Measured, Bound string
+	Kept                   bool
+}
+
+// AtMost claims that got does not exceed bound.
+func AtMost(claim string, got, bound float64) Claim {
+	return Claim{claim, fmt.Sprintf("%.3f", got), fmt.Sprintf("at most %g", bound), got <= bound}
+}
+
+// AtLeast claims that got reaches bound.
+func AtLeast(claim string, got, bound float64) Claim {
+	return Claim{claim, fmt.Sprintf("%.3f", got), fmt.Sprintf("at least %g", bound), got >= bound}
+}
+
+// Mark is the verdict on a claim in one word.
+func Mark(kept bool) string {
+	if kept {
+		return "kept"
+	}
+	return "BROKEN"
+}
+
+// Claims returns a line for each claim.
+func Claims(claims []Claim) string {
+	var t Table
+	for _, c := range claims {
+		t.Add(fmt.Sprintf("%-6s", Mark(c.Kept)), c.Claim, c.Measured, c.Bound)
+	}
+	return t.Text("  ", 1, 2, 3)
+}
+
+// Conclude writes the claims and the verdict of the named command, and reports whether
+// all claims were kept.
+func Conclude(w io.Writer, name string, claims []Claim) bool {
+	kept, verdict := len(claims), "ok"
+	for _, c := range claims {
+		if !c.Kept {
+			kept, verdict = kept-1, "FAILED"
+		}
+	}
+	fmt.Fprintf(w, "%s%s: %s, %d of %d claims kept\n", Claims(claims), name, verdict, kept, len(claims))
+	return kept == len(claims)
+}
+
+// claimTable returns claims under a header, or nothing if there are none.
+func claimTable(claims []Claim) Table {
+	if len(claims) == 0 {
+		return nil
+	}
+	t := Table{{"claim", "measured", "bound", ""}}
+	for _, c := range claims {
+		t.Add(c.Claim, c.Measured, c.Bound, Mark(c.Kept))
+	}
+	return t
+}
