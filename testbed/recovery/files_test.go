@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -71,9 +72,9 @@ func TestAWrongReportSpendsNoAllowance(t *testing.T) {
 		}
 		r.Body.Close()
 	}
+	admitExactly(f, a, 30)
 	awaitMetricOf(f, a, "budget_quota_cut_reports_total", 2)
 	awaitMetricOf(f, a, `budget_node_alarm{kind="report"`, 1)
-	admitExactly(f, a, 30)
 }
 
 func TestTornFilesForgetNothingAndLostOnesRaiseAnAlarm(t *testing.T) {
@@ -111,15 +112,27 @@ func TestASpreadsheetDoesNotResetTheMonth(t *testing.T) {
 	}
 }
 
+// smallDisk mounts a file system of 1 MiB, which needs root, and returns what fills it.
+func smallDisk(t *testing.T, dir string) (fill func()) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(dir, 0o700), syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m,mode=700")); err != nil {
+		t.Fatal("mount a small disk, as root: ", err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	return func() {
+		if err := os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 2<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatal("the disk is not full: ", err)
+		}
+	}
+}
+
 func TestCountsThatADiskRefusesAreSavedAtAPeer(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, "nodes: [{name: a}, {name: b}]"+billed)
-	nodes := f.Start(firstWithDisk(), "a", "b")
-	a, b := nodes[0], nodes[1]
-	f.AwaitShared(nodes...)
-	if err := os.WriteFile(filepath.Dir(usageCSV(a)), nil, 0o600); err != nil { // fails each save, also for root
-		t.Fatal(err)
-	}
+	a, b := f.Node("a"), f.Node("b")
+	fill := smallDisk(t, a.DataDir)
+	f.AwaitShared(f.Start(firstWithDisk(), "a", "b")...)
+	fill()
 	admitExactly(f, a, 30)
 	awaitMetricOf(f, a, `budget_node_alarm{kind="usage"`, 1)
 	admitExactly(f, a, 20)
