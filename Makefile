@@ -53,20 +53,29 @@ release: ## test the tag VERSION=vX.Y.Z, then write its packages, chart and note
 demo: build ## five nodes, one origin, a flood: about a minute, ends with the verdict
 	@$(BIN) demo
 
-test: setup ## every test, with short random searches
+test: setup ## every test, with short random searches; RACE=1 as in CI
+ifdef RACE
+	@$(MAKE) --no-print-directory race
+	@scripts/check.sh test-pure $(GO) test -short -shuffle=on $(NOT_LONG) $$($(GO) list ./... | grep -E $(IS_PURE))
+	@scripts/check.sh test $(GO) test -short -shuffle=on $(NOT_LONG) $$($(call NAMES,norace) | tr ' ' '\n' | grep -vE $(IS_PURE))
+else
 	@scripts/check.sh test $(GO) test -short -shuffle=on ./...
+endif
 
-SEARCHING = git grep -lE 'testing\.Short|rapid\.Check' -- '*_test.go' ':!testbed/peers' | xargs dirname | sort -u | sed 's,^,./,'
+# CI runs a test once: under the race detector if it can, and a search at full length.
+NAMES    = git ls-files '*_test.go' ':!testbed/peers' | $(GO) run internal/tools/testnames/main.go $(1)
+NOT_LONG = -skip "$$($(call NAMES,long) | cut -d' ' -f2)"
 
-test-long: setup ## the packages with random searches, at full length
-	@scripts/check.sh test-long $(GO) test -shuffle=on $$($(SEARCHING))
+test-long: setup ## the random searches, at full length
+	@scripts/check.sh test-long $(GO) test -shuffle=on $$($(call NAMES,long))
 
 # A pure package starts no goroutine (make lint holds it to that), so that there is
 # nothing to race; their tests are the longest, ten times so under the detector.
 PURE = allocator|allocator/ledger|allocator/steer|gossip/wire|chaos/(churn|schedule|stories|timed)|internal/sim/(bound|contest|engine|evaluation/contention)|internal/(core(/.*)?|drift|epoch)
+IS_PURE = '^(github.com/subak-io/subak|\.)/($(PURE))$$'
 
 race: ## every test under the race detector, but for the pure packages
-	@CGO_ENABLED=1 scripts/check.sh race $(GO) test -short -race -shuffle=on $$($(GO) list ./... | grep -vE '^github.com/subak-io/subak/($(PURE))$$')
+	@CGO_ENABLED=1 scripts/check.sh race $(GO) test -short -race -shuffle=on $$($(GO) list ./... | grep -vE $(IS_PURE))
 
 baseline: ## the build that is compared with: its code is not in the shipped one
 	@$(GO) vet -tags baseline ./cmd/internal/cli ./chaos/stories ./internal/core ./internal/node
@@ -207,12 +216,12 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, cita
 fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-CI_STEPS = setup build lint test race api-check upgrade-test install-test package-test chart-test scale-smoke \
+CI_STEPS = setup build lint test api-check upgrade-test install-test package-test chart-test scale-smoke \
     recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke sim-mixed-smoke sim-takeover-smoke mutants \
     evaluation-check demo-short demo-changes testbed-ci docker bench-once
 
 ci: ## what CI runs, with the time of each step
-	@MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
+	@RACE=1 MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
 
 .PHONY: bench-once
 bench-once:
