@@ -213,6 +213,10 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, cita
 	@scripts/citations.sh
 	@$(GOLANGCI) run ./... && echo "lint: ok"
 
+.PHONY: reference
+reference: ## write the pages on fields, commands and metrics in docs/reference from the source
+	@$(GO) run ./cmd/internal/reference && echo "reference: ok"
+
 fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 

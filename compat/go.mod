@@ -1,4 +1,4 @@
-// Deprecated: import github.com/subak-io/subak. See docs/library.md.
+// Deprecated: import github.com/subak-io/subak. See docs/reference/library.md.
 module subak
 
 go 1.26.0

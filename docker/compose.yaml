@@ -12,7 +12,7 @@
 x-node: &node
   image: ${SUBAK_IMAGE:-subak-cluster}
   # The flag is for the first start. With its volume a node ignores it afterwards;
-  # see docs/operating.md for what it means without.
+  # see docs/operate/run.md for what it means without.
   command: ["run", "--bootstrap"]
   depends_on: [origin]
   stop_grace_period: 15s

@@ -1,41 +1,63 @@
 #!/usr/bin/env bash
-# Fails when a file refers to something that a reader of the repository does not have:
-# a page or heading that does not exist, or a numbered item of some outside list.
-# Public papers, specifications and URLs are fine.
+# Checks the docs. Fails when a file refers to something that a reader of the repository does
+# not have: a page, file or heading that does not exist, or a numbered item of some outside list.
+# Public papers, specifications and URLs are fine. Also fails when users have too much to read.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Pages that a command writes.
-generated='report.md|NOTES.md'
+# Pages that a command writes, or that a package installs.
+generated='report.md|summary.md|NOTES.md|install.md'
+# Details belong in docs/reference or docs/internals, which do not count.
+words_max=20000
+words=$(cat README.md docs/README.md docs/{start,guides,operate}/*.md | wc -w)
 
 numbered_items() {
     git grep -nIE '\b([Tt]raps? [0-9]|[Ll]essons? [A-Z]?[0-9]|[Ii]ssue #?[0-9]{1,2}\b)|(^|[^%[:alnum:]_])[LEO][0-9]{1,2}\b' -- ':!*.sum' ':!*.svg' || true
 }
 
-# anchors FILE...: the link targets that Markdown makes of their headings.
+# anchors FILE: the link targets that Markdown makes of its headings.
 anchors() {
-    sed -nE 's/^#+ +//p' "$@" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'
+    sed -nE '/^```/,/^```/d; s/^#+ +//p' "$1" | tr 'A-Z ' 'a-z-' | tr -cd 'a-z0-9_\n-'
 }
 
-missing_pages() {
-    git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*_test.go' |
-        while IFS=: read -r file line cited; do
-            name=${cited##*/}
-            page=${name%#*}
-            [[ $cited == *://* || $page =~ ^($generated)$ ]] && continue
-            mapfile -t pages < <(git ls-files "$page" "*/$page")
-            if ((${#pages[@]} == 0)); then
-                echo "$file:$line: there is no page $page"
-            elif [[ $name == *#* ]] && ! grep -qxF -- "${name#*#}" <(anchors "${pages[@]}"); then
-                echo "$file:$line: there is no heading $name"
-            fi
+# check WHERE PATH[#HEADING]
+check() {
+    local path=${2%#*}
+    if [[ ! -e $path ]]; then
+        echo "$1: there is no $path"
+    elif [[ $2 == *#* ]] && ! grep -qxF -- "${2#*#}" <(anchors "$path"); then
+        echo "$1: there is no heading $2"
+    fi
+}
+
+# A link in Markdown starts from its page.
+broken_links() {
+    git grep -nIoE '\]\([^): ]+\)' -- '*.md' ':!*/testdata/*' |
+        while IFS=: read -r file line link; do
+            link=${link:2:-1}
+            link=${link//[<>]/}
+            [[ $link == \#* ]] && link=${file##*/}$link
+            check "$file:$line" "$(dirname "$file")/$link"
         done
 }
 
-found=$(numbered_items && missing_pages)
+# Other text names a page from the top of the repository.
+missing_pages() {
+    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go'
+      git grep -nIoP '(?<![\w./])docs/[\w./-]+\.md\b(#[a-z0-9_-]+)?' -- '*.md' '*_test.go'; } |
+        while IFS=: read -r file line cited; do
+            [[ $cited == *://* || ${cited##*/} =~ ^($generated)$ ]] || check "$file:$line" "$cited"
+        done
+}
+
+found=$(numbered_items && broken_links && missing_pages)
 if [[ -n $found ]]; then
     echo "$found"
     echo "citations: FAILED, state the fact in place or link to a page in docs/"
     exit 1
 fi
-echo "citations: ok"
+if ((words >= words_max)); then
+    echo "citations: FAILED, users have $words words to read, and $words_max is too many; move details to docs/reference"
+    exit 1
+fi
+echo "citations: ok, users have $words words to read"

@@ -30,11 +30,11 @@ func TestUnitsMayBeAnyPlural(t *testing.T) {
 }
 
 func TestTheGatewayOfTheDocsLoads(t *testing.T) {
-	page, err := os.ReadFile("../../docs/costs.md")
+	page, err := os.ReadFile("../../docs/guides/tokens.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := Parse("costs.md", []byte(oneNode+strings.TrimPrefix(strings.Split(string(page), "```")[1], "yaml")))
+	c, err := Parse("tokens.md", []byte(strings.TrimPrefix(strings.Split(string(page), "```")[1], "yaml")))
 	if err != nil {
 		t.Fatal(err)
 	}

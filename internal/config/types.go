@@ -17,19 +17,27 @@ type Config struct {
 	// Format is the version of the file's format. It has no flag and no variable. Default 1.
 	Format FileFormat `yaml:"format" default:"1" flag:"-"`
 
-	Cluster  Cluster  `yaml:"cluster"`
-	Node     Self     `yaml:"node"`
-	Gossip   Gossip   `yaml:"gossip"`
+	// Cluster names the cluster, and says where the node keeps its state.
+	Cluster Cluster `yaml:"cluster"`
+	// Node says which node this process is.
+	Node Self `yaml:"node"`
+	// Gossip is how nodes talk to each other.
+	Gossip Gossip `yaml:"gossip"`
+	// Protocol has the margins of loans, which rarely need a change.
 	Protocol Protocol `yaml:"protocol"`
-	Admin    Admin    `yaml:"admin"`
-	Log      Log      `yaml:"log"`
-	Usage    Usage    `yaml:"usage"`
+	// Admin is the interface for operators: status, metrics and dashboard.
+	Admin Admin `yaml:"admin"`
+	// Log says what is written to standard error.
+	Log Log `yaml:"log"`
+	// Usage says what the node records and shows about tenants.
+	Usage Usage `yaml:"usage"`
 
 	// Nodes is the roster: every node of the cluster, this one included, in any
 	// order. Required; two nodes at least unless cluster.single is set. Each node sends
-	// its row to every other one each tick, which is cheap to about 100 nodes and acceptable
-	// to about 300. With the word auto, nodes join by starting and leave by stopping.
-	Nodes      NodeList   `yaml:"nodes"`
+	// its row to every other one each tick, which is cheap up to about 100 nodes and acceptable
+	// up to about 300. With the word auto, nodes join by starting and leave by stopping.
+	Nodes NodeList `yaml:"nodes"`
+	// Membership says how nodes come and go, and what they do without a majority.
 	Membership Membership `yaml:"membership"`
 	// Budgets are the capacities to share. Required. Each adds bytes to every row; about
 	// forty budgets of two classes fit one packet.
@@ -53,22 +61,18 @@ type Cluster struct {
 	// that two clusters never merge after an address is reused.
 	// Letters, digits, dots, dashes and underscores. Required.
 	Name string `yaml:"name"`
-	// State says whether this is the first start of the whole cluster ("new")
-	// or not ("existing"). With "new" a node without stored state takes its
-	// base without witnesses; use it once, for all nodes, as etcd's
-	// initial-cluster-state (flag --bootstrap). The node still waits one term, in case
-	// loans of a forgotten life are running. It is unsafe if the peers run with other
-	// budgets or nodes. Default existing.
+	// State is "new" at the first start of the whole cluster, on all nodes; --bootstrap sets
+	// that. A node without stored state then needs no peer to confirm it. It still waits one
+	// term, in case loans of a forgotten life are running. "new" is unsafe if the peers run
+	// with other budgets or nodes. Default existing.
 	State State `yaml:"state" default:"existing"`
 	// Single confirms that the cluster has one node only, which
 	// then may spend the whole budget without ever meeting a peer. Default
 	// false: a node that has never met its peers keeps to its own base.
 	Single bool `yaml:"single" default:"false"`
-	// DataDir is the directory of the durable state, a few hundred bytes that
-	// let a restarted node use its own base again without waiting for
-	// witnesses. Default empty: no durable state; a restarted node then lives
-	// on loans until a peer vouches for it, and if all nodes restart at once
-	// they need --bootstrap.
+	// DataDir is the directory for the node's state, its counts of allowances and its usage
+	// files. Default empty: nothing is saved. A restarted node then only borrows until a
+	// majority confirms it, and a restart of all nodes at once is a first start.
 	DataDir string `yaml:"data_dir"`
 }
 
@@ -108,17 +112,16 @@ type Gossip struct {
 	// Listen is the IP address and port for gossip, UDP and TCP. Port 0 takes a
 	// free one. Default 0.0.0.0:7946.
 	Listen netip.AddrPort `yaml:"listen" default:"0.0.0.0:7946"`
-	// Advertise is the host:port, name or IP, that peers reach this node at
-	// when it differs from listen (NAT, containers). Default empty: the listen
+	// Advertise is the host:port at which peers reach this node behind NAT or in a
+	// container. The host may be a name. Default empty: the listen
 	// address, or the machine's private address when listen is 0.0.0.0.
 	Advertise string `yaml:"advertise"`
 	// Seeds are host:port addresses of about three nodes. The node keeps retrying them,
 	// and resolves the names each time. Required unless cluster.single; naming the node
 	// itself does no harm.
 	Seeds []string `yaml:"seeds"`
-	// Keys are base64 texts of 32 bytes (subak keygen) for AES-256. The first
-	// one encrypts, all of them decrypt: to change keys add the new one last
-	// everywhere, then move it first everywhere, then remove the old one.
+	// Keys are base64 texts of 32 bytes (subak keygen) for AES-256. The first one encrypts,
+	// and all of them decrypt, so that keys can be changed node by node.
 	// Default none: anyone who reaches the port can read and forge gossip.
 	Keys []string `yaml:"keys" secret:"true"`
 	// KeyFile is a file with one key on each line, instead of keys. Default
@@ -156,7 +159,7 @@ type Protocol struct {
 	// Drift is the largest rate error declared for any node's clock. Default
 	// 0.1%, twice what NTP slews by at most. Range 0% to 10%.
 	Drift Percent `yaml:"drift" default:"0.1%"`
-	// Eps is by how much longer than the term a lender waits. It must be at
+	// Eps is how much longer than the term a lender waits. It must be at
 	// least 2*drift/(1-drift), or the two ends of a loan could overlap. Default
 	// 1%. Raising it delays the return of loans to dead nodes.
 	Eps Percent `yaml:"eps" default:"1%"`
@@ -187,8 +190,8 @@ type Admin struct {
 	// work, so that a web page cannot reach the node through DNS rebinding.
 	Hosts []string `yaml:"hosts"`
 	// ReadyWhenIsolated keeps a node ready after it lost its peers: it then
-	// serves on its own base, the safe share. Default true. False takes it out
-	// of a load balancer, and all nodes at once when the network splits badly.
+	// serves on its own base. Default true. False takes such a node out of a load
+	// balancer; if gossip fails everywhere, that takes out all nodes at once.
 	ReadyWhenIsolated bool `yaml:"ready_when_isolated" default:"true"`
 }
 

@@ -29,8 +29,8 @@ type Budget struct {
 	// (it stays where it is: busy nodes get no slack) or by-demand. Default
 	// by-base.
 	Headroom Headroom `yaml:"headroom" default:"by-base"`
-	// Insurance is headroom for the first class, as a percentage of its demand,
-	// served after all its demand and before the unmet demand of lower classes. Range 0%
+	// Insurance is extra room for the first class, as a percentage of its demand. The class
+	// gets it before lower classes may borrow, even if it then stays unused. Range 0%
 	// to 100%. Default 0%: none. Raising it takes from lower classes.
 	Insurance Percent `yaml:"insurance" default:"0%"`
 	// Credits is for how long loans between classes are remembered. A class that has lent
@@ -97,10 +97,10 @@ type Class struct {
 	// add up to the limit exactly. May be 0%: the class then lives on what
 	// others leave. Required, unless it is the budget's only class.
 	Reserve Portion `yaml:"reserve"`
-	// Level1 is how nodes share within the class: proportional to what they
-	// lack, or maxmin (a node gains nothing by overstating its demand). Default
-	// proportional for the first class and maxmin for the others; in mode paper
-	// with three classes or more (insurance counts as one), proportional for all.
+	// Level1 is how nodes share the class when they want more than it has: proportional to
+	// what each lacks, or maxmin, under which a node gains nothing by overstating its demand.
+	// Default proportional for the first class and maxmin for the others. In mode paper with
+	// three classes or more, it is proportional for all; insurance counts as a class there.
 	Level1 Rule `yaml:"level1"`
 	// Lend is how much of its reservation the class may lend to others. Range
 	// 0% to 100%. Default 100%. Lowering it leaves capacity idle.

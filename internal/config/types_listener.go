@@ -27,7 +27,7 @@ type Listener struct {
 	Probe *Probe `yaml:"probe,omitempty"`
 	// ExportWeights gives the split to a proxy that sends the requests itself. Default none.
 	ExportWeights *ExportWeights `yaml:"export_weights,omitempty"`
-	// Check is the forward-auth door for nginx, Traefik and Caddy.
+	// Check is the forward-auth door for nginx, HAProxy, Traefik and Caddy.
 	Check Check `yaml:"check"`
 	// Quota lets nginx and HAProxy decide by themselves; see subak snippet.
 	Quota ListenerQuota `yaml:"quota,omitempty"`
@@ -72,7 +72,7 @@ type Listener struct {
 	// one class, the listener needs neither default nor rules. Default none.
 	Budget string `yaml:"budget,omitempty"`
 	// Default is where requests go that match no rule. Required unless
-	// on_unknown is deny or allow, or budget names a budget with one class.
+	// on_unknown is deny or allow, or the listener's budget has only one class.
 	Default Target `yaml:"default,omitempty"`
 	// Rules are tried in order; the first match decides. Default none.
 	Rules []ClassRule `yaml:"rules"`
@@ -164,17 +164,17 @@ type Retry struct {
 
 // TenantSource says who the tenant of a request is, by either header or client.
 type TenantSource struct {
-	// Header is the name of a field whose value names the tenant, such as
-	// X-Api-Key. Requests without it are one tenant together, as are those whose
+	// Header is the name of a header whose value names the tenant, such as
+	// X-Tenant. Requests without it are one tenant together, as are those whose
 	// peer is not in trusted_peers. Default none.
 	Header string `yaml:"header,omitempty"`
 	// Client makes the client's address the tenant, an IPv6 one by its first 64
 	// bits. Default false.
 	Client bool `yaml:"client,omitempty" default:"false"`
-	// Key is the name of a field whose values share a tenant's part of a fair class equally,
+	// Key is the name of a header whose values share a tenant's part of a fair class equally,
 	// such as X-Api-Key. Default none: the tenant's client addresses share it.
 	Key string `yaml:"key,omitempty"`
-	// Priority is the name of a field (high, low, or u=0 to u=7) by which a client orders the
+	// Priority is the name of a header (high, low, or u=0 to u=7) by which a client orders the
 	// requests of its own tenant in a fair class. Default none.
 	Priority string `yaml:"priority,omitempty"`
 }
@@ -250,8 +250,8 @@ type ClassRule struct {
 	Class string `yaml:"class"`
 	// Cost is what one request takes from the budget, in whole units: requests,
 	// or bytes for a budget in bytes. From 1 to 1,000,000,000. Default 1. Every
-	// bucket has room for one request of the largest cost, or it could never pass:
-	// a cost above a node's rate * burst lets that much more through at once.
+	// bucket has room for one request of the largest cost. So a cost above a node's
+	// rate * burst enlarges its bucket, and lets that much more through at once.
 	Cost int64 `yaml:"cost" default:"1"`
 	// Tenant identifies the tenant of this rule's requests. Default none: as the
 	// listener says.

@@ -20,11 +20,10 @@ type Tenants struct {
 	// Credits is for how long a tenant's unused part is remembered; its weight is doubled
 	// until it has caught up. Range 10s to 24h. Default 0s: no such memory.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
-	// Each is the most that one tenant gets: a percentage of what the class could get at the
-	// node or of the class's base there, whichever is more, so that over all nodes it
-	// gets about that part of the class at most; or a rate at each node, in the
-	// unit of the limit. A class without a reservation has no base and takes
-	// a rate only. Above 0. Required, unless the class is fair.
+	// Each is the most that one tenant gets at each node, as a rate or a percentage. A
+	// percentage is of what the class could get at the node, or of its base there if that is
+	// more. Over all nodes, a tenant then gets about that part of the class. A class with a
+	// reserve of 0 has no base, and needs a rate. Above 0. Required, unless the class is fair.
 	Each Portion `yaml:"each,omitzero"`
 	// Burst is how many seconds of its rate or fair part a tenant can save up, at least
 	// two requests. Range 10ms to 1h. Default 0s, which means the budget's burst.
@@ -38,7 +37,7 @@ type Tenants struct {
 // NamedTenant is the settings of one tenant.
 type NamedTenant struct {
 	// Name is the tenant as a door finds it: the value of the header or descriptor, or an
-	// address. At most 64 bytes. All nodes and the admin API see it. Required, unique.
+	// address. At most 64 bytes. All nodes store it, so it should be no secret. Required, unique.
 	Name string `yaml:"name"`
 	// Weight is the tenant's part relative to others, a whole number from 1 to 1000.
 	// Default 1.

@@ -27,5 +27,5 @@ for proxy in nginx haproxy; do
     fi >"$to/share/subak/$proxy.lua"
 done
 sed "s|=/usr/bin/subak|=\"$prefix/bin/subak\"|" "$here/subak.service" >"$to/lib/systemd/system/subak.service"
-install -m 644 "$here"/subak.{yaml,env} "$here"/../../docs/{installing,operating}.md "$to/share/doc/subak"
+install -m 644 "$here"/subak.{yaml,env} "$here"/../../docs/operate/*.md "$to/share/doc/subak"
 echo "install: ok, $to/bin/subak"

@@ -6,7 +6,7 @@
 ##
 ## Every field:  subak config example
 ## Check:        sudo subak config check /etc/subak/subak.yaml
-## First start:  see installing.md in /usr/share/doc/subak
+## First start:  see install.md in /usr/share/doc/subak
 
 #cluster:
 #  name: edge

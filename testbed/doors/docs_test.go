@@ -7,46 +7,34 @@ import (
 	"testing"
 )
 
+// The test in docs checks the reverse: the guides show no file that nothing runs.
 func TestUsersAreShownTheFilesThatAreTested(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../docs/doors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	blocks := map[string]bool{}
-	for rest := string(text); ; {
-		_, after, ok := strings.Cut(rest, "\n```")
-		if !ok {
-			break
-		}
-		_, after, _ = strings.Cut(after, "\n") // the language
-		body, after, ok := strings.Cut(after, "\n```\n")
-		if !ok {
-			t.Fatal("a block of docs/doors.md does not end")
-		}
-		blocks[body+"\n"] = true
-		rest = "\n" + after
-	}
-	files, err := filepath.Glob("*")
-	if err != nil {
-		t.Fatal(err)
-	}
-	shown := 0
-	for _, name := range files {
-		if filepath.Ext(name) == ".go" {
-			continue
-		}
-		file, err := os.ReadFile(name)
+	read := func(pattern string) map[string]string {
+		paths, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !blocks[string(file)] {
-			t.Errorf("docs/doors.md does not show %s as it is", name)
-			continue
+		texts := map[string]string{}
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			texts[path] = string(text)
 		}
-		shown++
+		return texts
 	}
-	if shown != len(blocks) {
-		t.Errorf("docs/doors.md has %d blocks, of which %d are files that are tested", len(blocks), shown)
+	blocks := map[string]bool{}
+	for _, page := range read("../../docs/*/*.md") {
+		for part := range strings.SplitSeq(page, "\n```") {
+			_, body, _ := strings.Cut(part, "\n") // after the language
+			blocks[body+"\n"] = true
+		}
+	}
+	for name, text := range read("*") {
+		if filepath.Ext(name) != ".go" && !blocks[text] {
+			t.Errorf("no page of the manual shows %s as it is", name)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-# The door that Envoys ask, in a node's configuration file.
+# envoy-node.yaml
 envoy:
   - name: envoys
     listen: 127.0.0.1:8083

@@ -1,4 +1,4 @@
-# The listeners that proxies ask, in a node's configuration file.
+# listeners.yaml
 listeners:
   - name: nginx
     listen: 127.0.0.1:8081

@@ -70,6 +70,9 @@ token for admin.token_file.`,
 	return cmd
 }
 
+// Commands returns the tree of commands, for the reference in the manual.
+func Commands() *cobra.Command { return (&program{}).root() }
+
 func (p *program) manCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "man [DIR]",

@@ -1,4 +1,4 @@
-# docs/kubernetes.md is the manual; examples/ has complete values files.
+# docs/operate/kubernetes.md is the manual; examples/ has complete values files.
 
 image:
   # There is no public image. Load the release's image tarball on your machines, or
@@ -87,7 +87,7 @@ hooks:
   # For example, to keep a service mesh from adding a sidecar that never exits.
   podAnnotations: {}
 
-# Sized from docs/measured.md for a lightly loaded node. There is no CPU limit, because
+# Sized from docs/reference/measurements.md for a lightly loaded node. There is no CPU limit, because
 # a throttled node is late to renew its loans.
 resources:
   requests: {cpu: 100m, memory: 96Mi}

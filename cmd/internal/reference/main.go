@@ -1,0 +1,65 @@
+// Command reference writes the generated pages of docs/reference: configuration fields, commands
+// and metrics. Run it from the top of the repository, as make reference does.
+//
+// It has no descriptions of its own. They are the doc comments in internal/config, the commands'
+// help and the metrics' help. Whatever lacks one is an error.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+func main() {
+	pages, err := generate(".")
+	for path, text := range pages {
+		if err == nil {
+			err = os.WriteFile(path, []byte(text), 0o644) //nolint:gosec // everybody may read the manual
+		}
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// generate returns the pages by their paths, for the repository at root.
+func generate(root string) (map[string]string, error) {
+	pages := map[string]string{}
+	var faults []error
+	for name, p := range map[string]*page{
+		"configuration": configuration(filepath.Join(root, "internal/config")),
+		"commands":      commands(),
+		"metrics":       metrics(),
+	} {
+		pages[filepath.Join(root, "docs/reference", name+".md")] = p.text.String()
+		faults = append(faults, p.faults...)
+	}
+	return pages, errors.Join(faults...)
+}
+
+// page is Markdown in the making, and what went wrong with it.
+type page struct {
+	text   strings.Builder
+	faults []error
+}
+
+func newPage(title, source, introduction string) *page {
+	p := &page{}
+	p.printf("<!-- Written by make reference. To change it, edit %s. -->\n\n# %s\n\n%s\n", source, title, introduction)
+	return p
+}
+
+func (p *page) printf(format string, args ...any) { fmt.Fprintf(&p.text, format, args...) }
+
+// describe returns the description of what as one line of Markdown. An empty one is a fault.
+func (p *page) describe(what, description string) string {
+	words := strings.Fields(description)
+	if len(words) == 0 {
+		p.faults = append(p.faults, fmt.Errorf("%s has no description", what))
+	}
+	return strings.NewReplacer("*", `\*`, "|", `\|`, "<", `\<`).Replace(strings.Join(words, " "))
+}

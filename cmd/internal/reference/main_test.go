@@ -1,0 +1,50 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
+)
+
+const root = "../../.."
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestTheReferenceIsCompleteAndCurrent(t *testing.T) {
+	pages, err := generate(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range pages {
+		if diff := cmp.Diff(read(t, path), want); diff != "" {
+			t.Errorf("%s is out of date; run make reference:\n%s", filepath.Base(path), diff)
+		}
+	}
+}
+
+func TestWhatLacksADescriptionIsNamed(t *testing.T) {
+	cmd := &cobra.Command{Use: "bare"}
+	cmd.Flags().Bool("quiet", false, "")
+	p := configuration(t.TempDir())
+	p.command(cmd)
+	named := map[string]bool{}
+	for _, err := range p.faults {
+		named[strings.TrimSuffix(err.Error(), " has no description")] = true
+	}
+	for _, want := range []string{"field budgets[].limit", "bare", "bare --quiet"} {
+		if !named[want] {
+			t.Errorf("%s is not named", want)
+		}
+	}
+}

@@ -1,0 +1,272 @@
+package docs
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/cluster"
+)
+
+const (
+	service      = "127.0.0.1:9000"
+	defaultAdmin = "127.0.0.1:7947"
+	patience     = 90 * time.Second        // for one session, on a very busy machine
+	refill       = 1100 * time.Millisecond // between two tries: the slowest limit earns a request
+)
+
+var (
+	fenced   = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
+	fileName = regexp.MustCompile(`^(?:#|//) ([\w-]+\.\w+)\n`)
+	loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+)
+
+func TestMain(m *testing.M) {
+	exit := child.BuildSubak()
+	exit(m.Run())
+}
+
+func TestEveryExampleDoesWhatItShows(t *testing.T) {
+	// The pages mostly wait, so all run at once, however few cores there are.
+	var wg sync.WaitGroup
+	for _, path := range slices.Concat([]string{"../README.md"}, glob(t, "start/*.md"), glob(t, "guides/*.md")) {
+		wg.Go(func() {
+			t.Run(strings.TrimSuffix(filepath.Base(path), ".md"), func(t *testing.T) { follow(t, read(t, path)) })
+		})
+	}
+	wg.Wait()
+}
+
+func follow(t *testing.T, page string) {
+	r := newReader(t, page)
+	var unused []string
+	for _, block := range fenced.FindAllStringSubmatch(page, -1) {
+		language, text := block[1], block[2]
+		switch name := fileName.FindStringSubmatch(text); {
+		case language == "console":
+			r.session(r.addressed(text))
+			unused = slices.DeleteFunc(unused, func(name string) bool { return strings.Contains(text, name) })
+		case name != nil:
+			r.save(name[1], text)
+			unused = append(unused, name[1])
+		case !slices.ContainsFunc(glob(t, "../testbed/doors/*"), func(path string) bool { return read(t, path) == text }):
+			t.Errorf("no test runs this block:\n%s", text)
+		}
+	}
+	// The program of the guide for Go names its file itself.
+	for _, name := range unused {
+		if !strings.Contains(page, `subak.File("`+name+`")`) {
+			t.Errorf("no command uses %s", name)
+		}
+	}
+}
+
+// reader is somebody's terminal.
+type reader struct {
+	t          *testing.T
+	dir        string
+	env        []string
+	addresses  map[string]string // for those on the page
+	supervisor *child.Supervisor
+	jobs       []*child.Process
+}
+
+func newReader(t *testing.T, page string) *reader {
+	r := &reader{t: t, dir: t.TempDir(), addresses: map[string]string{}, supervisor: child.New()}
+	t.Cleanup(func() { r.supervisor.Close(0) })
+	shown := slices.Compact(slices.Sorted(slices.Values(append(loopback.FindAllString(page, -1), service, defaultAdmin))))
+	free, err := cluster.FreePorts("127.0.0.1", len(shown), rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, a := range shown {
+		r.addresses[a] = free[i]
+	}
+	serve(t, r.addresses[service])
+
+	// The workspace lets "go run" find this tree.
+	root, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	version, _, _ := strings.Cut(strings.TrimPrefix(runtime.Version(), "go"), "-")
+	r.save("go.work", fmt.Sprintf("go %s\nuse %q\n", strings.Fields(version)[0], root))
+	r.env = append(child.CleanEnv("SUBAK_"), "SUBAK_ADMIN="+r.addresses[defaultAdmin], "no_proxy=127.0.0.1",
+		"GOWORK="+filepath.Join(r.dir, "go.work"), "CGO_ENABLED=0", "GOFLAGS=-trimpath",
+		"PATH="+filepath.Dir(child.Subak())+string(os.PathListSeparator)+os.Getenv("PATH"))
+	return r
+}
+
+// serve is the reader's service. It answers everything as a language model would.
+func serve(t *testing.T, address string) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &http.Server{ReadHeaderTimeout: patience, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = io.WriteString(w, `{"usage":{"prompt_tokens":12,"completion_tokens":30,"total_tokens":42}}`+"\n")
+	})}
+	go func() { _ = s.Serve(l) }()
+	t.Cleanup(func() { _ = s.Close() })
+}
+
+func (r *reader) addressed(text string) string {
+	return loopback.ReplaceAllStringFunc(text, func(a string) string { return r.addresses[a] })
+}
+
+func (r *reader) save(name, text string) {
+	if name == "subak.yaml" { // the default admin port may be taken
+		text += "admin: {listen: \"" + defaultAdmin + "\"}\n"
+	}
+	if err := os.WriteFile(filepath.Join(r.dir, name), []byte(r.addressed(text)), 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// step is a command and what the page shows below it.
+type step struct {
+	command string
+	shown   []string
+}
+
+func (r *reader) session(text string) {
+	var steps []step
+	for _, part := range strings.Split("\n"+strings.TrimSpace(text), "\n$ ")[1:] {
+		lines := strings.Split(part, "\n")
+		command, background := strings.CutSuffix(lines[0], " &")
+		jobs, kill := strings.CutPrefix(command, "kill ")
+		if !background && !kill {
+			steps = append(steps, step{command, lines[1:]})
+			continue
+		}
+		r.repeat(steps)
+		steps = nil
+		if kill {
+			r.stop(jobs)
+		} else {
+			r.start(command)
+		}
+	}
+	r.repeat(steps)
+}
+
+func (r *reader) start(command string) {
+	p, err := r.supervisor.Start(child.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec ` + command, r.dir}})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.jobs = append(r.jobs, p)
+}
+
+func (r *reader) stop(jobs string) {
+	for job := range strings.FieldsSeq(jobs) {
+		n, err := strconv.Atoi(strings.TrimPrefix(job, "%"))
+		if err != nil || n < 1 || n > len(r.jobs) {
+			r.t.Fatalf("there is no job %s", job)
+		}
+		r.jobs[n-1].Stop(patience)
+		if _, err := r.jobs[n-1].Ended(); err != nil {
+			r.t.Fatalf("%s: %v\n%s", r.jobs[n-1].Name(), err, r.logs())
+		}
+	}
+}
+
+func (r *reader) repeat(steps []step) {
+	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	defer cancel()
+	for {
+		err := r.try(steps)
+		if err == nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			r.t.Fatalf("%v\n%s", err, r.logs())
+		case <-time.After(refill):
+		}
+	}
+}
+
+func (r *reader) try(steps []step) error {
+	for _, s := range steps {
+		cmd := exec.CommandContext(r.t.Context(), "/bin/sh", "-c", s.command)
+		cmd.Dir, cmd.Env = r.dir, r.env
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("$ %s: %w\n%s", s.command, err, out)
+		}
+		if line := missing(s.shown, string(out)); line != "" {
+			return fmt.Errorf("$ %s\ndoes not print\n%s\nbut\n%s", s.command, line, out)
+		}
+	}
+	return nil
+}
+
+func (r *reader) logs() (all string) {
+	for _, path := range glob(r.t, filepath.Join(r.dir, "*.log")) {
+		all += filepath.Base(path) + ":\n" + read(r.t, path)
+	}
+	return all
+}
+
+// missing returns the first shown line that does not follow in out, or "". The width of columns
+// makes no difference.
+func missing(shown []string, out string) string {
+	tidy := func(s string) string { return strings.Join(strings.Fields(s), " ") }
+	rest := strings.Split(out, "\n")
+	for _, line := range shown {
+		pattern := regexp.MustCompile("^" + regexp.MustCompile(` ?\\\.\\\.\\\. ?`).ReplaceAllString(regexp.QuoteMeta(tidy(line)), ".*") + "$")
+		i := slices.IndexFunc(rest, func(s string) bool { return pattern.MatchString(tidy(s)) })
+		if i < 0 {
+			return line
+		}
+		rest = rest[i+1:]
+	}
+	return ""
+}
+
+func TestOutputMustHaveTheShownLinesWholeAndInOrder(t *testing.T) {
+	const out = "200\n429\nrate   10/s of 30/s\n"
+	for shown, want := range map[string]string{
+		"200\nrate ... of 30/s": "",
+		"429\n200":              "200",
+		"429\n429":              "429",
+		"rate 10/s":             "rate 10/s",
+	} {
+		if got := missing(strings.Split(shown, "\n"), out); got != want {
+			t.Errorf("%q: got %q, want %q", shown, got, want)
+		}
+	}
+}
+
+func glob(t *testing.T, pattern string) []string {
+	paths, err := filepath.Glob(pattern)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return paths
+}
+
+func read(t *testing.T, path string) string {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
