@@ -180,9 +180,9 @@ func (r *reader) stop(jobs string) {
 		if err != nil || n < 1 || n > len(r.jobs) {
 			r.t.Fatalf("there is no job %s", job)
 		}
-		r.jobs[n-1].Stop(patience)
-		if _, err := r.jobs[n-1].Ended(); err != nil {
-			r.t.Fatalf("%s: %v\n%s", r.jobs[n-1].Name(), err, r.logs())
+		p := r.jobs[n-1]
+		if ended, err := p.Ended(); ended || p.Stop(patience) {
+			r.t.Fatalf("%s did not run until it was stopped: %v\n%s", p.Name(), err, r.logs())
 		}
 	}
 }
