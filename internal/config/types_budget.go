@@ -35,7 +35,7 @@ type Budget struct {
 	Insurance Percent `yaml:"insurance" default:"0%"`
 	// Credits is for how long loans between classes are remembered. A class that has lent
 	// then gets spare capacity first, whatever its priority, and is repaid from the part of
-	// a borrower's reservation that is not protected. Range 10s to 24h. Default 0s: off.
+	// a borrower's reserve that is not protected. Range 10s to 24h. Default 0s: off.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
 	// Takeover is the part of a node's base that the others use once it has been silent for
 	// a term. In return, a node that no majority hears gives up that part. With any value,
@@ -102,17 +102,17 @@ type Class struct {
 	// Default proportional for the first class and maxmin for the others. In mode paper with
 	// three classes or more, it is proportional for all; insurance counts as a class there.
 	Level1 Rule `yaml:"level1"`
-	// Lend is how much of its reservation the class may lend to others. Range
+	// Lend is how much of its reserve the class may lend to others. Range
 	// 0% to 100%. Default 100%. Lowering it leaves capacity idle.
 	Lend Percent `yaml:"lend" default:"100%"`
 	// Borrow is the most the class may borrow, as a percentage of its
-	// reservation, or unlimited. 0% never borrows. Default unlimited.
+	// reserve, or unlimited. 0% never borrows. Default unlimited.
 	Borrow Percent `yaml:"borrow" default:"unlimited"`
-	// Protect is the part of the reservation that credits, and higher classes with preempts,
+	// Protect is the part of the reserve that credits, and higher classes with preempts,
 	// cannot take away. Range 0% to 100%. Default 100%: all of it.
 	Protect Percent `yaml:"protect" default:"100%"`
 	// Preempts lets the class take the unprotected part of lower classes, even while they
-	// use it. Default false. True gives up the promise that a reservation is kept.
+	// use it. Default false. True gives up the promise that a reserve is kept.
 	Preempts bool `yaml:"preempts" default:"false"`
 	// Tenants shares the class fairly among tenants (customers, teams or client addresses),
 	// or bounds each of them. Default none: as the budget says.
@@ -137,7 +137,7 @@ type Cell struct {
 	// Class is the name of a class of this budget. Required.
 	Class string `yaml:"class"`
 	// Floor is what the cell keeps even without demand. Default 0/s: none. The
-	// floors of a class must fit its reservation. Raising it idles capacity.
+	// floors of a class must fit its reserve. Raising it idles capacity.
 	Floor *Amount `yaml:"floor,omitempty"`
 	// Cap is the most the cell may get. Not below floor; 0/s means nothing.
 	// Default none. Capacity above all caps stays unused.
