@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/node"
+	"github.com/subak-io/subak/internal/remedy"
 )
 
 // door is one address that the node opens for requests.
@@ -72,7 +72,7 @@ func (x *examination) checkDoors(ctx context.Context) {
 	for _, e := range doors(x.cfg) {
 		l, err := envoy.Listen(ctx, e.listen)
 		if err != nil {
-			x.fail("door", node.ListenFix(err), "%s.listen: %v", e.field, err)
+			x.fail("door", remedy.ListenFix(err), "%s.listen: %v", e.field, err)
 			continue
 		}
 		_ = l.Close()

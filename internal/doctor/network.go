@@ -11,7 +11,7 @@ import (
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/node"
+	"github.com/subak-io/subak/internal/status"
 )
 
 const advertiseFix = "set gossip.advertise to the host:port at which the other nodes reach this machine"
@@ -142,7 +142,7 @@ func (x *examination) visit(ctx context.Context) {
 	go func() { _ = visitor.Run(life); close(done) }() // it fails only when misused
 	r, err := visitor.Reach(ctx)
 	if err == nil {
-		found := node.ReachOf(r)
+		found := status.ReachOf(r)
 		x.judgeReach(&found)
 	} else {
 		x.fail("network", "try again", "%v", err)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/drift"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // alarmed returns the words of a standing alarm, empty if there is none.
@@ -69,9 +69,8 @@ func TestOfTwoProcessesOfOneNameOneGivesWayAndBothSaySo(t *testing.T) {
 }
 
 // yielded asks the loop.
-func (n *Node) yielded() (yes bool) {
-	n.ask(func() { yes = n.core.Twin().Yielded })
-	return yes
+func (n *Node) yielded() bool {
+	return n.calls.Is(func(t loop.Turn) bool { return t.Core.Twin().Yielded })
 }
 
 // A flag that is left on must not begin a second history.
@@ -141,25 +140,6 @@ func TestAnOldCopyOfTheMemoryIsToldAndNotUsed(t *testing.T) {
 		return strings.Contains(c.logged.String(), "msg=alarm kind=memory") && strings.Contains(c.logged.String(), "was an old copy")
 	})
 	eventually(t, "c has its base again, and the alarm still tells", func() bool { return c.status().Ready && c.alarmed(api.AlarmMemory) != "" })
-}
-
-func TestClockWordsNameThePeerTheFiguresAndTheFix(t *testing.T) {
-	t.Parallel()
-	a := begin(t, setup{name: "a", dir: t.TempDir()})
-	for _, c := range []struct {
-		b    drift.Bounds
-		want string
-	}{
-		{drift.Bounds{LowPPM: 19_500, HighPPM: 21_000, Verdict: drift.Fast}, "the clock of b runs at least 1.95 % fast"},
-		{drift.Bounds{LowPPM: -21_000, HighPPM: -19_500, Verdict: drift.Slow}, "the clock of b runs at least 1.95 % slow"},
-	} {
-		got := a.node.clockWords("b", c.b)
-		for _, want := range []string{c.want, "protocol.eps allows 1%", "fix: "} {
-			if !strings.Contains(got, want) {
-				t.Errorf("%q lacks %q", got, want)
-			}
-		}
-	}
 }
 
 func TestPeersClocksAreBoundedInStatusAndMetrics(t *testing.T) {

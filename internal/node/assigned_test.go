@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
 
@@ -67,7 +66,7 @@ func TestALeavingNodeRefusesNewEnvoysWhileQuotasRunOut(t *testing.T) {
 	t.Parallel()
 	a := quotaNode(t, t.TempDir(), "2s", "3s")
 	a.firstQuota(t, 0, 1000)
-	address, limiter := a.node.doors.envoys[0].listener.Addr().String(), a.node.force.Load().budgets[0].Limiter
+	address, limiter := a.envoyAddr().String(), a.node.force.Load().budgets[0].Limiter
 	a.stop()
 	eventually(t, "a connection is refused", func() bool {
 		c, err := net.Dial("tcp", address)
@@ -78,38 +77,5 @@ func TestALeavingNodeRefusesNewEnvoysWhileQuotasRunOut(t *testing.T) {
 	})
 	if limiter.Carved(a.node.clock.Now(), nil) == 0 {
 		t.Error("connections were taken until the drain had ended")
-	}
-}
-
-func TestANoteOfQuotasCountsOnlyMomentsLaterAndInTheSameBoot(t *testing.T) {
-	a := assigned{At: int64(time.Hour), Wall: time.Now(), TTL: quota.TTLMax}
-	for name, c := range map[string]struct {
-		lease, wall time.Duration
-		want        bool
-	}{
-		"a restart":       {3 * time.Second, 3 * time.Second, true},
-		"an old copy":     {time.Minute, time.Minute, false},
-		"a reboot":        {-59 * time.Minute, 8 * time.Second, false},
-		"another machine": {time.Second, 5 * time.Second, false},
-	} {
-		if got := a.fresh(a.At+int64(c.lease), a.Wall.Add(c.wall)); got != c.want {
-			t.Errorf("after %s: counts = %v, want %v", name, got, c.want)
-		}
-	}
-}
-
-func TestQuotasThatRestedOnLoansAreResumedWithinTheBase(t *testing.T) {
-	list := []quota.Assignment{
-		{Budget: "api", Rate: 900, Demand: 2000, TTL: quota.TTLMax},
-		{Budget: "api", Rate: 900, Demand: 160, TTL: quota.TTLMax},
-		{Budget: "api", Rate: 900, Demand: 900, TTL: time.Second},
-		{Budget: "gone", Rate: 900, Demand: 900, TTL: quota.TTLMax},
-	}
-	a := assigned{TTL: quota.TTLMax, Doors: map[string][]quota.Assignment{"envoys": list}}
-	a.fit(map[string]allocator.Rate{"api": 1000})
-	for i, want := range []allocator.Rate{830, 170, 0, 0} {
-		if list[i].Rate != want {
-			t.Errorf("assignment %d is %d, want %d", i, list[i].Rate, want)
-		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // beginWithBootstrapFile starts a node without memory. The function that it returns
@@ -18,7 +19,7 @@ func beginWithBootstrapFile(t *testing.T, s setup) (*live, func(string)) {
 		if err := os.WriteFile(s.bootstrapFile, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the loop answers", func() bool { return l.node.ask(l.node.bootstrapIfRequested) })
+		eventually(t, "the loop answers", func() bool { return l.node.calls.Ask(func(loop.Turn) { l.node.joining.BootstrapIfRequested() }) })
 	}
 }
 
@@ -54,7 +55,7 @@ func TestABootstrapFileIsIgnoredInAClusterThatHasChanged(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir()})
 	eventually(t, "a lowers the limit", func() bool {
-		_, err := a.node.Change(api.ChangeRequest{File: setup{name: "a", limit: 30}.yaml()})
+		_, err := a.node.changes.Change(api.ChangeRequest{File: setup{name: "a", limit: 30}.yaml()})
 		return err == nil
 	})
 	b, write := beginWithBootstrapFile(t, setup{name: "b", seed: a.node.gossip.Addr()})

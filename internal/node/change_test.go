@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // These tests change clusters of real nodes through their admin interface.
@@ -183,10 +184,10 @@ func TestOfTwoEditsAtOnceOneWinsEverywhereAndTheOtherIsTold(t *testing.T) {
 		doc.Budgets[0].Spec.Classes[1].Reservation = limit - limit/2
 		done.Go(func() {
 			var err error
-			made[i], err = answered(l.node, func(now int64) (api.Change, error) {
+			made[i], err = loop.Answer(l.node.calls, func(turn loop.Turn) (api.Change, error) {
 				both.Done()
 				both.Wait()
-				return l.node.apply(now, core.Change{Document: doc}, 0)
+				return l.node.changes.Apply(turn, core.Change{Document: doc}, 0)
 			})
 			if err != nil {
 				t.Error(err)

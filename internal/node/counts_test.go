@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // beginCounting starts a node on its own, with an allowance of 1000.
@@ -32,7 +32,7 @@ func (l *live) admit(requests int) {
 }
 
 func (l *live) used() int64 {
-	used, _ := answered(l.node, func(now int64) (int64, error) { return l.node.core.Allowances(now)[0].Used, nil })
+	used, _ := loop.Answer(l.node.calls, func(t loop.Turn) (int64, error) { return t.Core.Allowances(t.Now)[0].Used, nil })
 	return used
 }
 
@@ -60,15 +60,10 @@ func TestCountsThatWereSetAsideAreReadAsOutdated(t *testing.T) {
 		a := beginCounting(t, dir)
 		a.admit(30)
 		a.end()
-		counts, err := state.Open(filepath.Join(dir, "allowances"), "test", "a")
-		if err != nil {
+		if err := a.node.accounts.ForCore(false).SetAside(); err != nil {
 			t.Fatal(err)
 		}
-		if err := (&Node{accounts: accounts{allowances: counts}}).setAllowancesAside(); err != nil {
-			t.Fatal(err)
-		}
-		_ = counts.Close()
-		if file := filepath.Join(dir, "allowances", outdatedFile); torn {
+		if file := filepath.Join(dir, "allowances", "outdated.json"); torn {
 			raw, _ := os.ReadFile(file)
 			if err := os.WriteFile(file, bytes.Replace(raw, []byte(`"units":`), []byte(`"units":1`), 1), 0o600); err != nil {
 				t.Fatal(err)
@@ -90,7 +85,9 @@ func TestCountsThatWereNotSavedAreOutdatedForTheNextCore(t *testing.T) {
 	dir := t.TempDir()
 	a := beginCounting(t, dir)
 	counts, away := filepath.Join(dir, "allowances"), filepath.Join(dir, "away")
-	outdated := func() bool { return a.node.askCore(func(int64) bool { return a.node.coreUsage().Stored.Outdated }) }
+	outdated := func() bool {
+		return a.node.calls.Is(func(loop.Turn) bool { return a.node.accounts.ForCore(false).Stored.Outdated })
+	}
 	if err := os.Rename(counts, away); err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,6 @@ listeners:
 envoy: [{name: rls, listen: "127.0.0.1:0", default: {budget: origin, class: low}}]
 `)
 	eventually(t, "it is ready", func() bool { return l.status().Ready })
-	doors := &l.node.doors
-	sockets := []*socket{doors.list[0].socket, doors.list[1].socket, doors.envoys[0].socket}
 	status := make(chan int, 1)
 	go func() {
 		defer close(status)
@@ -50,9 +48,9 @@ envoy: [{name: rls, listen: "127.0.0.1:0", default: {budget: origin, class: low}
 		t.Fatalf("status %d before the backend was asked", got)
 	}
 	l.stop()
-	for _, s := range sockets {
-		eventually(t, s.name+" refuses connections", func() bool {
-			c, err := net.Dial("tcp", s.listener.Addr().String())
+	for _, addr := range l.node.doors.Addrs() {
+		eventually(t, addr.String()+" refuses connections", func() bool {
+			c, err := net.Dial("tcp", addr.String())
 			if err == nil {
 				c.Close()
 			}

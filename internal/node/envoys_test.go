@@ -54,10 +54,16 @@ func envoyLines(address, more string) string {
 // patient gives leases a term that an assignment fits in.
 func patient(text string) string { return strings.Replace(text, "term: 1s", "term: 2s", 1) }
 
-// dialEnvoy connects to the first Envoy door of a node.
+// envoyAddr is where the only Envoy door of a node accepts.
+func (l *live) envoyAddr() net.Addr {
+	addrs := l.node.doors.Addrs()
+	return addrs[len(addrs)-1]
+}
+
+// dialEnvoy connects to it.
 func (l *live) dialEnvoy(t *testing.T, creds credentials.TransportCredentials) *grpc.ClientConn {
 	t.Helper()
-	at := l.node.doors.envoys[0].listener.Addr()
+	at := l.envoyAddr()
 	target := "passthrough:" + at.String()
 	if at.Network() == "unix" {
 		target = "unix:" + at.String()
@@ -406,7 +412,7 @@ func TestAnEnvoyDoorWantsTheCertificatesThatItsFileSays(t *testing.T) {
 			t.Errorf("a client %s: %v", who, err)
 		}
 	}
-	address := a.node.doors.envoys[0].listener.Addr().String()
+	address := a.envoyAddr().String()
 	if got := serial(t, address, ca.client(true)); got != first {
 		t.Errorf("serial %d, want %d", got, first)
 	}
@@ -424,7 +430,7 @@ func TestAListenerTurnsToTLSAtTheSameAddressAndFollowsItsFiles(t *testing.T) {
 	s := setup{name: "a", dir: t.TempDir(), backend: backend(t)}
 	a := begin(t, s)
 	eventually(t, "it serves in clear text", func() bool { return a.get("/high") == 200 })
-	address := a.node.doors.list[0].listener.Addr().String()
+	address := a.node.doors.Addrs()[0].String()
 	secure := strings.Replace(s.yaml(), "edge, ", fmt.Sprintf("edge, tls: {cert_file: %q, key_file: %q}, ", ca.path("cert.pem"), ca.path("key.pem")), 1)
 	mustSay(t, a.reload(secure), "listener restarted", "listeners are as in the file")
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.client(false), ForceAttemptHTTP2: true}}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // idleBy waits until a node's status has an idle part whose words begin so.
@@ -31,7 +32,7 @@ func TestEveryViewSaysInTheSameWordsWhatADeadNodeLeavesIdle(t *testing.T) {
 
 	wake := make(chan struct{})
 	defer close(wake)
-	c.node.calls <- func() { <-wake } // silent, without a goodbye
+	c.node.calls <- func(loop.Turn) { <-wake } // silent, without a goodbye
 	idle := a.idleBy("1,000/s idle: c is down since ")
 	if idle.Since.Before(began) || time.Since(idle.Since) < 500*time.Millisecond || !strings.HasSuffix(idle.Fix, "subak forget c") {
 		t.Errorf("got %+v, want the time of its last row and the command", idle)

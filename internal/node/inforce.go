@@ -1,19 +1,16 @@
 package node
 
 import (
+	"errors"
+
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/node/loop"
 )
-
-// noted is the epoch that was logged last.
-type noted struct {
-	id     ledger.EpochID
-	active bool
-}
 
 // inForce is an immutable copy of the limiters (for the doors) and planes (for the
 // watchdog). The loop replaces it when the core or its budgets change.
@@ -24,19 +21,23 @@ type inForce struct {
 	auto    *epoch.Auto               // nil with a listed roster, and while the node is provisional
 }
 
-// putInForce publishes the core's budgets to other goroutines. Loop only, or before it
-// runs.
+// putInForce publishes the core's budgets to other goroutines. Loop only, or before it runs.
 func (n *Node) putInForce() {
-	f := &inForce{budgets: n.gateBudgets(), limits: map[string]allocator.Rate{}}
-	for _, b := range n.core.Budgets() {
+	t, f := n.turn(), &inForce{limits: map[string]allocator.Rate{}}
+	for _, b := range t.Core.Budgets() {
+		var classes []string
+		for _, c := range b.Doc.Spec.Classes {
+			classes = append(classes, c.Name)
+		}
+		f.budgets = append(f.budgets, gate.Budget{Name: b.Name, Classes: classes, Limiter: b.Limiter})
 		f.planes = append(f.planes, b.Plane)
 		f.limits[b.Name] = b.Doc.Spec.Budget
 	}
-	if n.joiner == nil {
-		f.auto = n.core.Document().Auto
+	if t.Automatic() {
+		f.auto = t.Core.Document().Auto
 	}
 	n.force.Store(f)
-	n.accounts.follow(n.core.Budgets())
+	n.accounts.Follow(t)
 }
 
 // installed switches the doors to new limiters, because the old ones admit nothing now.
@@ -44,29 +45,38 @@ func (n *Node) putInForce() {
 func (n *Node) installed([]*core.Budget) {
 	n.putInForce()
 	if !n.reloading {
-		n.renewGates()
+		n.renewDoors()
 	}
-	n.noteEpoch()
+	n.changes.NoteEpoch(n.turn())
 }
 
-// noteEpoch logs, once each, that another epoch was adopted and that it is in
-// force here. Loop only.
-func (n *Node) noteEpoch() {
-	if n.joiner != nil {
-		return
+// renewDoors points the doors and the handles to the limiters in force.
+func (n *Node) renewDoors() {
+	n.handles.Renew(n.force.Load().budgets)
+	n.doors.Renew()
+}
+
+// setDoors applies a file to the doors, and has the core plan for those that steer.
+func (n *Node) setDoors(cfg *config.Config) error {
+	if err := n.doors.Set(cfg); err != nil {
+		return err
 	}
-	id, active := n.core.Epoch().ID, n.core.Active() == n.core.Epoch().ID
-	if n.noted.id == (ledger.EpochID{}) { // already logged at startup
-		n.noted = noted{id, active}
+	n.core.Steering().Configure(n.clock.Now(), n.doors.Steered())
+	return nil
+}
+
+// swapFile is [reload.Deps].Swap. The doors are renewed only at its end, so that the old
+// rules never meet the new budgets.
+func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) error {
+	n.reloading = true
+	defer func() {
+		n.reloading = false
+		n.renewDoors()
+	}()
+	changeBudgets()
+	if err := n.setDoors(cfg); err != nil {
+		return err
 	}
-	if id != n.noted.id {
-		n.log.Info("epoch adopted: lower bases apply now, higher ones when all nodes have acknowledged it", "epoch", id.String(), "before", n.noted.id.String())
-		n.logRoster()
-		n.noted = noted{id: id}
-		n.knownFor(n.clock.Now(), id)
-	}
-	if active && !n.noted.active {
-		n.log.Info("epoch in force here", "epoch", id.String())
-	}
-	n.noted.active = n.noted.active || active
+	n.costs = cfg
+	return errors.Join(t.Core.SetLargestCosts(t.Now, cfg.LargestCosts()), t.Core.SetTypicalCosts(t.Now, cfg.TypicalCosts()), t.Core.SetPeriods(t.Now, cfg.Periods()))
 }

@@ -1,28 +1,23 @@
 package node
 
 import (
-	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/core/member"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/node/accounts"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // leaveMax bounds how long the announcement of a leave may take.
 const leaveMax = 1500 * time.Millisecond
 
-const handoverPoll = 10 * time.Millisecond
-
 // DefaultDrain bounds how long requests under way may delay shutdown. It leaves time to hand
 // over and save the counts before Docker kills the process, after 10 s.
 const DefaultDrain = 8 * time.Second
-
-// countsMax bounds one handover of the counts.
-const countsMax = time.Second
 
 // leave stops the node in this order:
 //
@@ -32,18 +27,19 @@ const countsMax = time.Second
 //  3. It waits for the requests under way, whose costs are still counted.
 //  4. It hands over its counts, and tells gossip that it has left.
 func (n *Node) leave() {
-	deadline := time.Now().Add(n.drainMax + countsMax)
+	deadline := time.Now().Add(n.opts.DrainMax + accounts.CountsMax)
 	n.leaving.Store(true)
-	n.suspendQuotas()
+	n.doors.SuspendQuotas()
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
-		n.drainDoors()
+		n.log.Info("leaving: draining requests", "at_most", n.opts.DrainMax)
+		n.doors.Drain()
 	}()
 	n.returnCapacity()
 	last := n.withdraw(drained)
-	if !n.accounts.on.Load() { // nothing more to tell the peers
-		n.accounts.courier.finish()
+	if !n.accounts.InUse() { // nothing more to tell the peers
+		n.accounts.Finish()
 		n.announceLeave()
 		<-drained
 		return
@@ -51,29 +47,24 @@ func (n *Node) leave() {
 	select {
 	case <-drained:
 	default:
-		n.accounts.courier.passAll()
-		n.handOverCounts() // in case the process is killed before its last request ends
+		n.accounts.PassTotals()
+		n.accounts.HandOverCounts() // in case the process is killed before its last request ends
 		<-drained
 	}
-	n.handOverCounts()
+	n.accounts.HandOverCounts()
 	if last {
 		n.awaitLeavers(deadline)
 	}
-	n.accounts.courier.finish()
+	n.accounts.Finish()
 	n.announceLeave()
-}
-
-// handOverCounts gives the counts so far to the nodes that stay, within countsMax.
-func (n *Node) handOverCounts() {
-	n.handOverAllowances(time.Now().Add(countsMax))
 }
 
 func (n *Node) returnCapacity() {
 	n.log.Info("leaving: returning borrowed capacity")
 	var takeover atomic.Bool
-	if !n.ask(func() {
-		n.core.Leave(n.clock.Now(), wallMillis())
-		takeover.Store(n.core.Ledger().Tenure(n.clock.Now()).On)
+	if !n.calls.Ask(func(t loop.Turn) {
+		t.Core.Leave(t.Now, loop.WallMillis())
+		takeover.Store(t.Core.Ledger().Tenure(t.Now).On)
 	}) {
 		n.log.Warn("leaving: the loop did not answer; loans will expire instead")
 	}
@@ -94,14 +85,14 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	if n.drainNeedsShare() {
 		select {
 		case <-drained:
-		case <-time.After(n.drainMax / 2):
+		case <-time.After(n.opts.DrainMax / 2):
 		}
 	}
 	linger := n.cfg.Membership.WaitForSuccessor
 	most := linger + auto.RemoveAfter + max(4*n.cfg.Gossip.Term, 12*time.Second)
 	n.log.Info("leaving: waiting for the members to remove this node", "at_most", most)
-	for start := time.Now(); time.Since(start) < most; time.Sleep(pollEvery) {
-		switch d, _ := answered(n, func(now int64) (member.Departure, error) { return n.core.Withdraw(now), nil }); {
+	for start := time.Now(); time.Since(start) < most; time.Sleep(loop.PollEvery) {
+		switch d, _ := loop.Answer(n.calls, func(t loop.Turn) (member.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
 		case d == member.Released:
 			return false
 		case d == member.Last && time.Since(start) >= linger:
@@ -116,20 +107,20 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 // drainNeedsShare reports whether work under way may still ask the limiters: a body is paid for
 // piece by piece, and a door for Envoys stays open until its quotas have ended.
 func (n *Node) drainNeedsShare() bool {
-	return len(n.quotaServices()) > 0 || n.askCore(func(int64) bool {
-		return slices.ContainsFunc(n.core.Document().Budgets, func(b epoch.Budget) bool { return b.Unit == "B/s" })
+	return n.doors.AssignQuotas() || n.calls.Is(func(t loop.Turn) bool {
+		return slices.ContainsFunc(t.Core.Document().Budgets, func(b epoch.Budget) bool { return b.Unit == "B/s" })
 	})
 }
 
 // awaitLeavers keeps the last member running until the former ones have handed over their counts.
 func (n *Node) awaitLeavers(deadline time.Time) {
-	for time.Now().Before(deadline) && n.askCore(func(now int64) bool {
-		leavers := n.core.Membership(now).Removed
+	for time.Now().Before(deadline) && n.calls.Is(func(t loop.Turn) bool {
+		leavers := t.Core.Membership(t.Now).Removed
 		return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool {
 			return m.State == gossip.Alive && slices.Contains(leavers, m.Name)
 		})
 	}) {
-		time.Sleep(pollEvery)
+		time.Sleep(loop.PollEvery)
 	}
 }
 
@@ -137,42 +128,19 @@ func (n *Node) announceLeave() {
 	if err := n.gossip.Leave(leaveMax); err != nil {
 		n.log.Warn("leaving: the announcement may not have reached all peers", "err", err)
 	}
-	n.muted.Store(true)
-}
-
-// askCore returns the answer of the decision loop, or false if there is none.
-func (n *Node) askCore(question func(now int64) bool) bool {
-	var yes atomic.Bool
-	return n.ask(func() { yes.Store(question(n.clock.Now())) }) && yes.Load()
+	n.outbox.muted.Store(true)
 }
 
 // awaitHandover keeps the node running until its peers have taken over its base. That
 // takes two round trips, or a term if a borrower is unreachable.
 func (n *Node) awaitHandover() {
 	limit := n.clock.Now() + int64(n.cfg.Gossip.Term+leaveMax)
-	for n.askCore(func(now int64) bool { return now < limit && n.core.HandingOver(now) }) {
-		time.Sleep(handoverPoll)
+	for n.calls.Is(func(t loop.Turn) bool { return t.Now < limit && t.Core.HandingOver(t.Now) }) {
+		time.Sleep(loop.HandoverPoll)
 	}
-	if n.askCore(func(now int64) bool { return n.core.Ledger().Tenure(now).HandedOver }) {
+	if n.calls.Is(func(t loop.Turn) bool { return t.Core.Ledger().Tenure(t.Now).HandedOver }) {
 		n.log.Info("leaving: the base is handed over")
 	} else {
 		n.log.Warn("leaving: the base is not handed over; a majority can still take over its soft part after a term")
 	}
-}
-
-func (n *Node) drainDoors() {
-	n.log.Info("leaving: draining requests", "at_most", n.drainMax)
-	ctx, cancel := context.WithTimeout(context.Background(), n.drainMax)
-	defer cancel()
-	var doors sync.WaitGroup
-	for _, d := range n.doors.end() {
-		doors.Go(func() {
-			if d.drain(ctx) {
-				n.log.Warn("leaving: requests still under way were cut off", "listener", d.name)
-			}
-		})
-	}
-	doors.Wait()
-	n.doors.retiring.Wait() // each within its own drainMax, begun earlier
-	n.noteNoQuotas()
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 const (
@@ -14,8 +14,8 @@ const (
 	statusEvery = 250 * time.Millisecond // between two snapshots, at the least
 )
 
-// loop owns the core: everything that reads or changes it happens here.
-func (n *Node) loop(ctx context.Context) {
+// runLoop owns the core: everything that reads or changes it happens here.
+func (n *Node) runLoop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var at schedule
@@ -25,50 +25,54 @@ func (n *Node) loop(ctx context.Context) {
 		news := false
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case m := <-inbox:
 			n.receive(m)
 			n.drain(inbox)
 			news = true
 		case call := <-n.calls:
-			call()
+			call(n.turn())
 			news = true
 		case <-timer.C:
 		}
-		timer.Reset(n.turn(&at, news))
+		timer.Reset(n.work(&at, news))
 	}
 }
 
 // schedule holds when the shell's own periodic work is due, on the lease clock.
-type schedule struct{ state, status, trial int64 }
+type schedule struct{ state, status int64 }
 
-// turn does what is due and returns how long to wait for the next.
-func (n *Node) turn(at *schedule, news bool) time.Duration {
+// turn returns what the parts may use just now. Loop only, or before it runs.
+func (n *Node) turn() loop.Turn {
+	return loop.Turn{Now: n.clock.Now(), Core: n.core, Provisional: n.joining.Provisional()}
+}
+
+// work does what is due and returns how long to wait for the next. Some steps can replace
+// the core, so those after them take a new turn.
+func (n *Node) work(at *schedule, news bool) time.Duration {
 	now := n.clock.Now()
 	if stall := n.watchdog.beat(now); stall > 0 {
 		n.log.Error("the decision loop stalled: too little CPU, or the process was paused", "for", stall)
 	}
-	n.feedQuotas()
-	next := n.act(now, news)
-	n.noteEpoch()
+	n.doors.FeedQuotas()
+	next := n.joining.Turn(now)
+	if !n.joining.Provisional() {
+		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), news))
+	}
+	t := n.turn()
+	n.changes.NoteEpoch(t)
+	n.changes.WatchTrial(t)
 	if now >= at.state {
 		at.state = now + stateEvery.Nanoseconds()
-		n.bootstrapIfRequested()
+		n.joining.BootstrapIfRequested()
 		n.gossip.SetState(n.core.State())
-		n.core.Status(now, &n.report)
-		n.logReadiness(&n.report)
-		n.noteAbsences(now, &n.report)
-		n.logAlarms(now)
-		n.followUpReload(now)
-		n.shedNames(now)
-	}
-	if n.trial.canary != "" && now >= at.trial {
-		at.trial = now + trialEvery.Nanoseconds()
-		n.tryCanary(now)
+		n.board.Watch(n.facts(n.turn()))
+		n.file.FollowUp(n.turn())
+		n.shedNames(n.turn())
 	}
 	if now >= at.status && n.wanted.Swap(false) {
 		at.status = now + statusEvery.Nanoseconds()
-		n.snapshot(now)
+		n.snapshot(n.turn())
 	}
 	return time.Duration(max(next-n.clock.Now(), 0))
 }
@@ -86,27 +90,13 @@ func (n *Node) drain(inbox <-chan gossip.Message) {
 
 func (n *Node) receive(m gossip.Message) {
 	defer n.contain()
-	if m.Via == gossip.Greeting {
-		if !n.lineages.agent.Receive(n.clock.Now(), m.From, m.Packet) {
-			n.drops.count("greeting-malformed")
-		}
-		return
+	switch now := n.clock.Now(); {
+	case n.joining.Receive(now, m):
+	case m.Via == gossip.Sync:
+		n.core.ReceiveState(now, m.From, m.Packet)
+	default:
+		n.core.Receive(now, m.From, m.Packet)
 	}
-	if n.joiner != nil {
-		if drop := n.joiner.receive(n.clock.Now(), m); drop != "" {
-			n.drops.count(drop)
-		}
-		return
-	}
-	if !n.mayReceive(m) {
-		n.drops.count("provisional")
-		return
-	}
-	if m.Via == gossip.Sync {
-		n.core.ReceiveState(n.clock.Now(), m.From, m.Packet)
-		return
-	}
-	n.core.Receive(n.clock.Now(), m.From, m.Packet)
 }
 
 // contain turns a panic over a peer's bytes into a counted drop: one poisoned
@@ -114,41 +104,7 @@ func (n *Node) receive(m gossip.Message) {
 // the ledger validate before they change anything.
 func (n *Node) contain() {
 	if r := recover(); r != nil {
-		n.drops.count("panic")
+		n.drops.Count("panic")
 		n.log.Error("a packet made the decoder panic; it was dropped", "panic", r)
 	}
 }
-
-// ask runs f on the loop and waits for it, for at most patience.
-func (n *Node) ask(f func()) bool {
-	done := make(chan struct{})
-	limit := time.NewTimer(patience)
-	defer limit.Stop()
-	select {
-	case n.calls <- func() { f(); close(done) }:
-	case <-limit.C:
-		return false
-	}
-	select {
-	case <-done:
-		return true
-	case <-limit.C:
-		return false
-	}
-}
-
-// answered runs f on the loop and returns what it returns, or ErrBusy.
-func answered[T any](n *Node, f func(now int64) (T, error)) (T, error) {
-	var v T
-	var err error
-	if !n.ask(func() { v, err = f(n.clock.Now()) }) {
-		var none T
-		return none, ErrBusy // v may still be written
-	}
-	return v, err
-}
-
-// patience bounds how long an admin request waits for the loop.
-const patience = 2 * time.Second
-
-func wallMillis() uint64 { return uint64(max(time.Now().UnixMilli()-core.WallOrigin, 1)) }

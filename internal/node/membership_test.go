@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // autoFile is the file of a cluster that a founds. No stall is taken for a crash.
@@ -59,11 +60,11 @@ func TestAListBecomesAutomaticAndFollowsItsFile(t *testing.T) {
 	awaitCeiling(t, 1000, a, b, c)
 	apply := func(file string) {
 		eventually(t, "the change is accepted", func() bool {
-			_, err := a.node.Change(api.ChangeRequest{File: file})
+			_, err := a.node.changes.Change(api.ChangeRequest{File: file})
 			return err == nil
 		})
 	}
-	if _, err := a.node.Change(api.ChangeRequest{File: "nodes: auto\nmembership: {remove_after: 1s}"}); err == nil {
+	if _, err := a.node.changes.Change(api.ChangeRequest{File: "nodes: auto\nmembership: {remove_after: 1s}"}); err == nil {
 		t.Error("a lease of one term was accepted")
 	}
 	apply("nodes: auto\nmembership: {remove_after: 1m}")
@@ -84,7 +85,7 @@ func TestAListBecomesAutomaticAndFollowsItsFile(t *testing.T) {
 	awaitCeiling(t, 50, a, d)
 
 	eventually(t, "d drops the names of former nodes", func() bool {
-		d.node.ask(func() { d.node.namesMost = 0; d.node.shedNames(d.node.clock.Now()) })
+		d.node.calls.Ask(func(t loop.Turn) { d.node.namesMost = 0; d.node.shedNames(t) })
 		return strings.Contains(d.logged.String(), "dropped the names")
 	})
 	a.end()

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // startFault returns why a node with a configuration did not start.
@@ -81,7 +82,7 @@ func TestAStateThatCannotBeSavedIsSaidOnce(t *testing.T) {
 	a := begin(t, setup{name: "a", dir: dir})
 	eventually(t, "it is ready", func() bool { return strings.Contains(a.logged.String(), "ready=true") })
 	save := func() {
-		eventually(t, "the loop tries the disk", func() bool { return a.node.ask(func() { a.node.core.TryDisk() }) })
+		eventually(t, "the loop tries the disk", func() bool { return a.node.calls.Ask(func(loop.Turn) { a.node.core.TryDisk() }) })
 	}
 	save() // the end of quarantine changed the state, which is otherwise saved only with the next row
 	away := dir + ".away"

@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
@@ -67,13 +69,16 @@ func TestAfterAPlannedStopTheNextLifeAssignsAtOnce(t *testing.T) {
 	a := beginText(t, s, proxyNode(s.dir, ""))
 	a.awaitQuota(t, 500, 1000)
 	a.end()
-	var note assigned
-	raw, _ := os.ReadFile(a.node.assignedPath())
+	var note struct {
+		At int64 `json:"at_ns"`
+	}
+	raw, _ := os.ReadFile(filepath.Join(s.dir, "quotas.json"))
 	if err := json.Unmarshal(raw, &note); err != nil {
 		t.Fatalf("no note: %v", err)
 	}
 	a = beginText(t, s, proxyNode(s.dir, ""))
-	if status, _ := a.askQuota(t); status != http.StatusOK && a.node.clock.Now()-note.At < int64(note.lasts()) {
+	lasts := quota.Config{TTL: quota.ReportInterval}.Hold() + time.Second
+	if status, _ := a.askQuota(t); status != http.StatusOK && a.node.clock.Now()-note.At < int64(lasts) {
 		t.Errorf("status %d", status)
 	}
 }

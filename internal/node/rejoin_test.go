@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // These tests start whole nodes with files that are not what is in force.
@@ -101,7 +102,7 @@ func TestANodeOutsideTheRosterWaitsUntilAnEpochTakesItIn(t *testing.T) {
 			t.Errorf("%s counts %d live members with an observer about, want 3", l.name, n)
 		}
 	}
-	if _, err := nodes[1].node.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "b", roster: all}.yaml()}); err != nil {
+	if _, err := nodes[1].node.changes.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "b", roster: all}.yaml()}); err != nil {
 		t.Fatal(err)
 	}
 	underTheCluster(t, d, nodes[0], 750)
@@ -116,7 +117,7 @@ func TestANodeComesBackUnderTheClustersEpochWhateverItsFileAndMemory(t *testing.
 	nodes := clusterIn(t, dirs)
 	seed, addr := nodes[0].node.gossip.Addr(), nodes[2].node.gossip.Addr()
 	raise := func() {
-		if _, err := nodes[0].node.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "a", limit: 6000}.yaml()}); err != nil {
+		if _, err := nodes[0].node.changes.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "a", limit: 6000}.yaml()}); err != nil {
 			t.Fatal(err)
 		}
 		for _, l := range nodes {
@@ -151,7 +152,7 @@ func TestANodeThatWasTakenOutRemembersThatItIsNoMember(t *testing.T) {
 	t.Parallel()
 	dirs := map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}
 	nodes := clusterIn(t, dirs)
-	if _, err := nodes[0].node.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "a", roster: []string{"a", "b"}}.yaml()}); err != nil {
+	if _, err := nodes[0].node.changes.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "a", roster: []string{"a", "b"}}.yaml()}); err != nil {
 		t.Fatal(err)
 	}
 	for _, l := range nodes[:2] {
@@ -200,8 +201,8 @@ func TestANodeThatRemembersAnotherLineageIsRefusedBothWays(t *testing.T) {
 	if got := nodes[0].status().Budgets[0].Share; got != before || nodes[0].liveMembers() != 3 {
 		t.Errorf("share %v of %d live members, was %v of 3", got, nodes[0].liveMembers(), before)
 	}
-	core := nodes[0].node
-	root := core.gossip.Fingerprint()
+	n := nodes[0].node
+	root := n.gossip.Fingerprint()
 	row := []byte{0x93, 0x10, byte(wire.KindRow), 0}
 	question := wire.NewEncoder(0, ledger.NewDirectory(), wire.NewVectors()).LineageWanted()
 	for _, tc := range []struct {
@@ -214,8 +215,7 @@ func TestANodeThatRemembersAnotherLineageIsRefusedBothWays(t *testing.T) {
 		{"a row of a node without one", gossip.Message{Packet: row}, false},
 		{"its question", gossip.Message{Packet: question}, true},
 	} {
-		var got bool
-		if !core.ask(func() { got = core.mayReceive(tc.m) }) || got != tc.want {
+		if got := n.calls.Is(func(t loop.Turn) bool { return !n.joining.Receive(t.Now, tc.m) }); got != tc.want {
 			t.Errorf("%s may reach the core: %v, want %v", tc.name, got, tc.want)
 		}
 	}
@@ -238,7 +238,7 @@ func TestAProvisionalNodeRefusesCleanlyAndIsNotReady(t *testing.T) {
 	if !s.Provisional || s.Member || s.Epoch != (api.Epoch{}) || s.Budgets[0].Share != 0 {
 		t.Errorf("status %+v", s)
 	}
-	if _, err := a.node.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "a", limit: 1}.yaml()}); err == nil {
+	if _, err := a.node.changes.Change(api.ChangeRequest{Name: "new.yaml", File: setup{name: "a", limit: 1}.yaml()}); err == nil {
 		t.Error("a node that does not know what is in force changed it")
 	}
 	if err := a.node.Freeze(true); err != nil {

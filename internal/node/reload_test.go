@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -76,7 +77,7 @@ func metric(t *testing.T, l *live, name string, values ...string) (sum float64, 
 func steady(t *testing.T, l *live, paths ...string) (stop func()) {
 	t.Helper()
 	over := make(chan struct{})
-	address := l.node.doors.list[0].listener.Addr().String()
+	address := l.node.doors.Addrs()[0].String()
 	client := &http.Client{Transport: &http.Transport{}}
 	var load sync.WaitGroup
 	answers := map[int]int{}
@@ -212,7 +213,7 @@ func TestAReloadOpensAndClosesDoorsOrChangesNothing(t *testing.T) {
 	withSecond := plain + fmt.Sprintf("  - {name: second, listen: %q, backends: [{url: %q}], default: {budget: origin, class: low}}\n", second, slow.URL)
 
 	mustSay(t, a.reload(withSecond), "listeners stay as they are", "listeners[1].listen", "address already in use", "another port")
-	if n := len(a.node.gates()); n != 1 {
+	if n := len(a.node.doors.Addrs()); n != 1 {
 		t.Errorf("%d doors, want the one from before", n)
 	}
 	free.Close()
@@ -249,9 +250,10 @@ func TestAReloadOpensAndClosesDoorsOrChangesNothing(t *testing.T) {
 		"unknown class":    {strings.Replace(plain, "class: high}]", "class: higher}]", 1), "higher"},
 		"a tick of no use": {strings.Replace(plain, "tick: 100ms", "tick: 100h", 1), "gossip.tick"},
 	} {
-		before, gates := a.status().Epoch, a.node.gates()[0]
-		mustSay(t, a.reload(tc.text), tc.says, "nothing is changed")
-		if a.status().Epoch != before || a.node.gates()[0] != gates {
+		before, doors := a.status().Epoch, a.node.doors.Addrs()
+		said := a.reload(tc.text)
+		mustSay(t, said, tc.says, "nothing is changed")
+		if a.status().Epoch != before || !slices.Equal(a.node.doors.Addrs(), doors) || strings.Contains(said, "reload: listeners") {
 			t.Errorf("%s: something changed", name)
 		}
 	}

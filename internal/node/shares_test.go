@@ -3,13 +3,15 @@ package node
 import (
 	"math"
 	"testing"
+
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 func TestSharesAreToldWithoutTheLoop(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	held, release := make(chan struct{}), make(chan struct{})
-	go nodes[0].node.ask(func() { close(held); <-release })
+	go nodes[0].node.calls.Ask(func(loop.Turn) { close(held); <-release })
 	<-held
 	got := nodes[0].node.Shares()
 	close(release)

@@ -6,16 +6,17 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/loop"
 )
 
 func TestTheHistorysSumsAreThoseOfTheStatus(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	both := func(l *live) [2][]api.Sum {
-		sums, err := answered(l.node, func(now int64) (both [2][]api.Sum, _ error) {
-			l.node.snapshot(now)
+		sums, err := loop.Answer(l.node.calls, func(t loop.Turn) (both [2][]api.Sum, _ error) {
+			l.node.snapshot(t)
 			st := l.node.last.Load()
-			return [2][]api.Sum{l.node.sums(now), st.Sums()}, nil
+			return [2][]api.Sum{l.node.board.Sums(t), st.Sums()}, nil
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -7,9 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc/credentials/insecure"
-
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/api"
@@ -108,8 +107,8 @@ func TestCoarseClockIsThatOfANodesLimiters(t *testing.T) {
 		a := beginText(t, s, strings.Replace(s.yaml(), "node: {name: a}\n", "", 1))
 		leased := func(l *enforce.Limiter, class int) (prepaid bool) {
 			for range 1000 { // so busy, in units, that this core gets tokens of its own
-				l.Decide(a.node.now(), class, 5000)
-				l.Decide(a.node.now(), class, 1)
+				l.Decide(a.node.clock.Relaxed(), class, 5000)
+				l.Decide(a.node.clock.Relaxed(), class, 1)
 				prepaid = prepaid || l.Prepaid(class, 1)
 			}
 			return prepaid
@@ -118,7 +117,7 @@ func TestCoarseClockIsThatOfANodesLimiters(t *testing.T) {
 		if !ok {
 			t.Fatal("no limiter")
 		}
-		eventually(t, "it has a share", func() bool { return l.Quota(a.node.now(), class).Tokens > 100_000_000 })
+		eventually(t, "it has a share", func() bool { return l.Quota(a.node.clock.Relaxed(), class).Tokens > 100_000_000 })
 		if coarse {
 			eventually(t, "tokens are prepaid", func() bool { return leased(l, class) })
 		} else if leased(l, class) {

@@ -1,0 +1,85 @@
+package config
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// Document is the part of a configuration that all nodes must agree on.
+func (c *Config) Document() *epoch.Document {
+	d := &epoch.Document{Cluster: c.Cluster.Name}
+	for _, n := range c.Roster() {
+		d.Nodes = append(d.Nodes, epoch.Node{Name: n.Name, Weight: n.Weight})
+	}
+	for i, spec := range c.Specs() {
+		b := &c.Budgets[i]
+		d.Budgets = append(d.Budgets, epoch.Budget{
+			Name: b.Name, Unit: string(b.Limit.Unit), Burst: b.BurstInEpoch(), Revocable: b.Revocable, Shadow: b.Shadow, Spec: spec,
+			Tenants: b.EpochTenants(), TakeoverPPM: (*int64)(b.Takeover), Credits: b.Credits,
+		})
+	}
+	c.AddLimits(d)
+	if c.Nodes.Auto() {
+		return makeAuto(d, c)
+	}
+	return d
+}
+
+// Over applies a file from [ParseChange] to the present document. Sections that
+// the file omits stay as they are.
+func (c *Config) Over(present *epoch.Document) *epoch.Document {
+	d := c.Document()
+	if d.Cluster == "" {
+		d.Cluster = present.Cluster
+	}
+	auto := d.Auto
+	if c.KeepsNodes() {
+		auto = present.Auto
+	}
+	if d = d.Over(present); len(d.Budgets) == 0 {
+		d = present.WithNodes(d.Nodes)
+	}
+	d.Auto = auto
+	return d
+}
+
+// RosterOf is the present document's nodes in the form of a configuration.
+func RosterOf(present *epoch.Document) []Node {
+	nodes := make([]Node, len(present.Nodes))
+	for i, n := range present.Nodes {
+		nodes[i] = Node{Name: n.Name, Weight: n.Weight}
+	}
+	return nodes
+}
+
+// LiveFor is the age up to which a peer's row counts.
+func (c *Config) LiveFor() time.Duration { return cmp.Or(c.Protocol.Live, c.Gossip.Term) }
+
+// makeAuto turns the document of a file with "nodes: auto" into the first epoch of a
+// cluster that this node founds. Running clusters use [epoch.Document.Over].
+func makeAuto(d *epoch.Document, c *Config) *epoch.Document {
+	m := &c.Membership
+	d.Auto = &epoch.Auto{MaxNodes: m.MaxNodes, JoinsPerSecond: m.JoinsPerSecond, RemoveAfter: m.RemoveAfter}
+	return d.WithNodes([]epoch.Node{{Name: c.Node.Name, Weight: cmp.Or(c.Node.Weight, 1)}})
+}
+
+// LargestCosts is the cost of the most expensive request that rules name, by budget.
+func (c *Config) LargestCosts() map[string]int64 {
+	costs := map[string]int64{}
+	note := func(budget string, cost int64) { costs[budget] = max(costs[budget], cost) }
+	for _, l := range c.Listeners {
+		for _, r := range l.Rules {
+			note(r.Budget, r.Cost)
+		}
+	}
+	for _, e := range c.Envoy {
+		for _, d := range e.Domains {
+			for _, r := range d.Rules {
+				note(cmp.Or(r.Budget, d.Budget), r.Cost)
+			}
+		}
+	}
+	return costs
+}

@@ -1,0 +1,168 @@
+package accounts
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/usage"
+)
+
+const (
+	lettersMax = 64 // that wait; more are dropped, and repeated by their senders
+	// closeMax bounds how long a node that stops waits for its givers.
+	closeMax = 3 * time.Second
+	// refusalsMax bounds the takers that one month is tried with.
+	refusalsMax = 3
+)
+
+// courier passes the tenants' totals to and from other nodes; internal/usage/pass.go has the
+// rules. It works beside the loop, because a taker waits for its disk.
+type courier struct {
+	deps               Deps
+	totals             *totals
+	forTaker, forGiver chan letter
+
+	giving sync.Mutex // held during a handover
+
+	taking sync.Mutex // guards taker
+	taker  *usage.Taker
+}
+
+type letter struct {
+	from string
+	usage.Letter
+}
+
+func newCourier(deps Deps, t *totals) *courier {
+	c := &courier{deps: deps, totals: t, forTaker: make(chan letter, lettersMax), forGiver: make(chan letter, lettersMax)}
+	c.taker = usage.NewTaker(rand.Uint64(), c, c.send)
+	return c
+}
+
+func (c *courier) send(to string, data []byte) {
+	c.deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, parcel.Usage, data) })
+}
+
+// receive is called on the loop.
+func (c *courier) receive(_ int64, from string, data []byte) {
+	l, err := usage.ReadLetter(data)
+	if err != nil {
+		c.deps.Drops.Count("usage-malformed")
+		return
+	}
+	queue := c.forTaker
+	if l.ForGiver() {
+		queue = c.forGiver
+	}
+	select {
+	case queue <- letter{from, l}:
+	default:
+	}
+}
+
+// run answers the givers.
+func (c *courier) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case l := <-c.forTaker:
+			c.taking.Lock()
+			c.taker.Hear(c.deps.Now(), l.from, l.Letter)
+			c.taking.Unlock()
+		}
+	}
+}
+
+// Wants implements usage.Keeper.
+func (c *courier) Wants(offer usage.Letter) (yes, leaving bool) {
+	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.Keeps(offer.Month, time.Now()), c.deps.Leaving()
+}
+
+// Keep implements usage.Keeper.
+func (c *courier) Keep(from string, id uint64, b *usage.Book) {
+	c.totals.store.Attach(b)
+	c.totals.taken.Add(b.Requests())
+	_ = c.totals.flush() // if it fails, these counts are passed on with the node's own
+	c.deps.Log.Info("usage taken over", "from", from, "month", b.Month, "requests", b.Requests(), "handover", handoverName(id))
+}
+
+func handoverName(id uint64) string { return fmt.Sprintf("%016x", id) }
+
+// stopTaking waits for the handovers to this node, and refuses later ones.
+func (c *courier) stopTaking() {
+	for start := time.Now(); ; time.Sleep(loop.HandoverPoll) {
+		c.taking.Lock()
+		closed := c.taker.Close(c.deps.Now(), time.Since(start) > closeMax)
+		c.taking.Unlock()
+		if closed {
+			return
+		}
+	}
+}
+
+// pass gives a part of each month away. What nobody takes stays in the store.
+func (c *courier) pass(ctx context.Context, part usage.Part, toDisk bool) {
+	c.giving.Lock()
+	defer c.giving.Unlock()
+	store := c.totals.store
+	for _, month := range store.Months(part) {
+		outcome := usage.Refused
+		for try := 0; outcome == usage.Refused && try < refusalsMax; try++ {
+			outcome = c.give(ctx, usage.Offer{
+				ID: rand.Uint64(), Month: month, ToDisk: toDisk, Peers: c.peers(),
+				Detach: func() *usage.Book { return store.Detach(month, part) },
+			})
+		}
+		if outcome != usage.Taken {
+			return // older months would fare no better
+		}
+		if part == usage.Whole {
+			_ = c.totals.flush() // at once, or a crash would leave the counts in two nodes' files
+		}
+	}
+}
+
+func (c *courier) give(ctx context.Context, o usage.Offer) usage.Outcome {
+	g := usage.NewGiver(c.deps.Now(), o, c.send)
+	tick := time.NewTicker(loop.HandoverPoll)
+	defer tick.Stop()
+	for g.Step(c.deps.Now()); g.Outcome == usage.UnderWay && ctx.Err() == nil; g.Step(c.deps.Now()) {
+		select {
+		case l := <-c.forGiver:
+			g.Hear(c.deps.Now(), l.from, l.Letter)
+		case <-tick.C:
+		}
+	}
+	switch {
+	case g.Book == nil:
+	case g.Outcome == usage.Taken:
+		c.totals.given.Add(g.Book.Requests())
+		c.deps.Log.Info("usage handed over", "to", g.Taker, "month", o.Month, "requests", g.Book.Requests(), "handover", handoverName(o.ID))
+	case g.Outcome == usage.Refused:
+		c.totals.store.Attach(g.Book)
+	default:
+		c.totals.log(slog.LevelError, "this usage was sent but not confirmed; add it to the bill, unless the peer has logged the handover",
+			g.Book, "to", g.Taker, "handover", handoverName(o.ID))
+		c.deps.Mishaps.Loss(fmt.Sprintf("%s did not confirm the counts of %d requests; they are in this node's log under the handover %s", g.Taker, g.Book.Requests(), handoverName(o.ID)))
+	}
+	return g.Outcome
+}
+
+// peers returns those that can be asked, in random order.
+func (c *courier) peers() (names []string) {
+	for _, m := range c.deps.Peers() {
+		if m.Refused == "" && !m.Provisional && m.State == gossip.Alive && m.Name != c.deps.Config.Node.Name {
+			names = append(names, m.Name)
+		}
+	}
+	rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	return names
+}

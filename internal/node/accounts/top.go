@@ -1,0 +1,141 @@
+package accounts
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/core/share"
+	"github.com/subak-io/subak/internal/core/tenants"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/usage"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// Tenants implements web.TenantBackend. The loop only copies the figures.
+func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
+	var classes []tenants.Class
+	periods := map[string]time.Duration{}
+	allowances, err := loop.Answer(a.deps.Calls, func(t loop.Turn) ([]api.Allowance, error) {
+		classes = t.Core.Tenants()
+		for _, b := range t.Core.Budgets() {
+			periods[b.Name] = b.Pace().Period
+		}
+		return a.allowances(t), checkNames(t, q)
+	})
+	if err != nil {
+		return api.Tenants{}, err
+	}
+	book := a.totals.store.Snapshot()
+	all := api.Tenants{Node: a.deps.Config.Node.Name, Month: book.Month, Names: a.deps.Config.Usage.Names, Classes: []api.TenantClass{}}
+	all.Allowances = slices.DeleteFunc(allowances, func(x api.Allowance) bool {
+		return !selects(q.Budget, x.Budget) || x.Tenant != "" && !selects(q.ID, x.Tenant)
+	})
+	for _, c := range classes {
+		if !selects(q.Budget, c.Budget) || !selects(q.Class, c.Name) {
+			continue
+		}
+		shown := a.tenantClass(&c, book.Classes[usage.Class{Budget: c.Budget, Name: c.Name}], q)
+		shown.PeriodSeconds = int64(periods[c.Budget] / time.Second)
+		if id, one := epoch.ParseID(q.ID); one {
+			if len(shown.Tenants) == 0 {
+				continue
+			}
+			shown.Tenants[0].Words = tenantWords(&all, &shown, c.Tenants[id])
+		}
+		all.Classes = append(all.Classes, shown)
+	}
+	return all, nil
+}
+
+func selects(wanted, name string) bool { return wanted == "" || wanted == name }
+
+func checkNames(t loop.Turn, q api.TenantQuery) error {
+	switch b := share.Named(t.Core.Budgets(), q.Budget); {
+	case q.Budget == "":
+	case b == nil:
+		return fmt.Errorf("%w: no budget %q", web.ErrNotFound, q.Budget)
+	case !slices.ContainsFunc(b.Doc.Spec.Classes, func(c allocator.ClassSpec) bool { return selects(q.Class, c.Name) }):
+		return fmt.Errorf("%w: budget %q has no class %q", web.ErrNotFound, q.Budget, q.Class)
+	}
+	return nil
+}
+
+func (a *Accounts) tenantClass(c *tenants.Class, accounts usage.Accounts, q api.TenantQuery) api.TenantClass {
+	out := api.TenantClass{Budget: c.Budget, Class: c.Name, Unit: c.Unit, Part: c.Level, Tenants: []api.Tenant{}}
+	for id, x := range accounts {
+		out.Total = addTotals(out.Total, x)
+		if _, ok := c.Tenants[id]; !ok && id != usage.Other {
+			c.Tenants[id] = tenants.Tenant{Weight: 1}
+		}
+	}
+	out.Known = len(c.Tenants)
+	for id, y := range c.Tenants {
+		t := api.Tenant{ID: id.String(), Name: cmp.Or(y.Name, accounts[id].Name), Weight: y.Weight, Limit: y.Limit, Nodes: len(y.Places), Total: addTotals(api.Totals{}, accounts[id])}
+		for _, p := range y.Places {
+			t.Rate, t.RefusedRate = t.Rate+p.Used, t.RefusedRate+p.Refused
+		}
+		if selects(q.ID, t.ID) {
+			out.Tenants = append(out.Tenants, t)
+		}
+	}
+	slices.SortFunc(out.Tenants, func(x, y api.Tenant) int { return cmp.Or(compareTenants(&y, &x, q.By), cmp.Compare(x.ID, y.ID)) })
+	out.Tenants = out.Tenants[:min(len(out.Tenants), q.Top)]
+	for i := range out.Tenants {
+		out.Tenants[i].Name = a.shownName(out.Tenants[i].ID, out.Tenants[i].Name)
+	}
+	return out
+}
+
+// shownName is the only way by which a tenant's name reaches the admin interface.
+func (a *Accounts) shownName(id, name string) string {
+	switch {
+	case id == epoch.IDOf("").String():
+		return api.Unnamed
+	case a.deps.Config.Usage.Names:
+		return usage.Printable(name)
+	}
+	return ""
+}
+
+// allowances lists the present windows.
+func (a *Accounts) allowances(t loop.Turn) []api.Allowance {
+	list := []api.Allowance{}
+	for _, s := range t.Core.Allowances(t.Now) {
+		doc := share.Named(t.Core.Budgets(), s.Budget).Doc
+		x := api.Allowance{Budget: s.Budget, Unit: doc.Unit, Per: string(s.Per), Ends: s.Ends, Amount: s.Amount, Used: s.Used, Here: s.Here, State: "ok"}
+		if of := doc.Tenant; of != nil {
+			x.Budget, x.Tenant = of.Budget, epoch.IDOf(of.Name).String()
+			x.Name = a.shownName(x.Tenant, of.Name)
+		}
+		switch {
+		case s.Unsaved:
+			x.State = "unsaved"
+		case s.Waiting:
+			x.State = "waiting"
+		case s.Spent:
+			x.State = "spent"
+		}
+		list = append(list, x)
+	}
+	return list
+}
+func addTotals(t api.Totals, a usage.Account) api.Totals {
+	return api.Totals{Requests: t.Requests + a.Requests, Used: t.Used + a.Used, Refusals: t.Refusals + a.Refusals, Refused: t.Refused + a.Refused}
+}
+
+func compareTenants(a, b *api.Tenant, by string) int {
+	switch by {
+	case "refusals":
+		return cmp.Or(cmp.Compare(a.RefusedRate, b.RefusedRate), cmp.Compare(a.Total.Refusals, b.Total.Refusals))
+	case "cost":
+		return cmp.Compare(a.Total.Used, b.Total.Used)
+	case "requests":
+		return cmp.Compare(a.Total.Requests, b.Total.Requests)
+	}
+	return cmp.Or(cmp.Compare(a.Rate, b.Rate), cmp.Compare(a.Total.Used, b.Total.Used))
+}

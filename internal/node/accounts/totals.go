@@ -1,0 +1,104 @@
+package accounts
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/remedy"
+	"github.com/subak-io/subak/internal/usage"
+)
+
+// usageEvery is the time between two saves of the totals, and so what a crash can lose.
+const usageEvery = 5 * time.Second
+
+// loggedEach is how many accounts share a line of the log. With one each, a journal would
+// drop lines.
+const loggedEach = 50
+
+// totals is what the tenants have used. It is safe for concurrent use.
+type totals struct {
+	deps                 Deps
+	store                *usage.Store
+	flushErr             atomic.Pointer[error] // nil while the disk works
+	taken, given, logged atomic.Int64          // requests
+}
+
+func (t *totals) failure() error {
+	if err := t.flushErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// endangered returns the requests whose counts a failing disk has not taken.
+func (t *totals) endangered() int64 {
+	if t.failure() == nil {
+		return 0
+	}
+	return t.store.Unsaved()
+}
+
+func openTotals(deps Deps) *totals {
+	t := &totals{deps: deps}
+	t.store = usage.NewStore(usage.Config{
+		Dir: t.deps.Config.Cluster.DataDir, Node: t.deps.Config.Node.Name, Most: t.deps.Config.Usage.Tenants, Names: t.deps.Config.Usage.Names,
+		Notify: func(x usage.Notice) {
+			if t.deps.Log.Warn("usage files", "what", x.Words); x.Loss {
+				deps.Mishaps.Loss(x.Words)
+			}
+		},
+	}, time.Now())
+	_ = t.flush() // it raises an alarm
+	return t
+}
+
+func (t *totals) flush() error {
+	err := t.store.Flush(time.Now())
+	if err == nil {
+		t.flushErr.Store(nil)
+	} else {
+		t.flushErr.Store(&err)
+	}
+	return err
+}
+
+// close saves the totals for the last time, and logs those that would end with the process.
+func (t *totals) close() error {
+	err := t.flush()
+	level, why := slog.LevelWarn, "no other node has taken this usage; add it to the bill"
+	switch {
+	case err != nil:
+		level, why = slog.LevelError, "this usage could not be saved; add it to the bill"
+	case t.deps.hasDisk():
+		why = "no other node has taken this usage; add it to the bill, unless this node starts again with its files"
+	}
+	for _, month := range t.store.Months(t.fleeting()) {
+		t.log(level, why, t.store.Detach(month, t.fleeting()))
+	}
+	if err != nil {
+		return remedy.DataDir(fmt.Errorf("cannot save the tenants' usage; the counts of %d requests went to other nodes, and those of %d to the log: %w",
+			t.given.Load(), t.logged.Load(), err))
+	}
+	return nil
+}
+
+// fleeting is the part of the totals that ends with the node.
+func (t *totals) fleeting() usage.Part {
+	if t.deps.Config.Usage.HandOver {
+		return usage.Whole
+	}
+	return usage.UnsavedPart
+}
+
+// log writes the lines that the CSV would have, separated by spaces.
+func (t *totals) log(level slog.Level, why string, b *usage.Book, args ...any) {
+	t.logged.Add(b.Requests())
+	for lines := range slices.Chunk(strings.Fields(string(b.CSV(t.deps.Config.Node.Name)))[1:], loggedEach) {
+		t.deps.Log.Log(context.Background(), level, why, append(slices.Clone(args), "csv", strings.Join(lines, " "))...)
+	}
+}

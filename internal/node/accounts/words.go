@@ -1,0 +1,107 @@
+package accounts
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/core/tenants"
+)
+
+// tenantWords explains the only tenant of c.
+func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words []string) {
+	t := &c.Tenants[0]
+	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
+	rate := c.RateWords
+	slices.SortFunc(x.Places, func(a, b tenants.Place) int { return cmp.Compare(b.Used, a.Used) })
+	var places []string
+	for _, p := range x.Places {
+		places = append(places, rate(p.Used)+" at "+p.Node)
+	}
+	if len(places) == 0 {
+		say("No node reports recent requests of it.")
+	} else {
+		say("It asks for %s and gets %s: %s.", rate(t.Rate+t.RefusedRate), rate(t.Rate), strings.Join(api.Few(places, 10), ", "))
+	}
+	if x.Credits >= 1 {
+		say("It has credits of %s.", api.AmountWords(int64(x.Credits), c.Unit))
+	}
+	part := explainPart(c, x, say)
+	if t.Limit > 0 {
+		say("Its limit over all nodes is %s; `subak explain %s` shows this node's share of that.", rate(t.Limit), x.LimitName)
+	}
+	allowed := true
+	for _, a := range all.Allowances {
+		if a.Budget == c.Budget {
+			say("The %s.", allowanceWords(&a))
+			allowed = allowed && a.State == "ok"
+		}
+	}
+	if t.RefusedRate > t.Rate/100 {
+		say("Requests are refused %s.", refusalCause(t, part, allowed))
+	}
+	say("In %s, %s admitted %s of its requests at a cost of %s, and refused %s.", all.Month, all.Node,
+		api.AmountWords(t.Total.Requests, ""), api.AmountWords(t.Total.Used, c.Unit), api.AmountWords(t.Total.Refusals, ""))
+	return words
+}
+
+// explainPart returns the rate that a tenant's part gives it, or 0 without overload.
+func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any)) float64 {
+	const slight = 0.05
+	t := &c.Tenants[0]
+	if c.Part == 0 {
+		say("The class is not overloaded, so its weight of %s does not bound it.", api.NumberWords(t.Weight))
+		return 0
+	}
+	part, counted := t.Weight*c.Part, 0.0
+	say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), c.RateWords(part))
+	if part *= 1 + x.Boost; x.Boost > slight && x.Credits > 0 {
+		say("Credits make its part %s for now.", c.RateWords(part))
+	} else if math.Abs(x.Boost) > slight {
+		say("It moves between nodes, which makes its part %s for now.", c.RateWords(part))
+	}
+	for _, p := range x.Places {
+		counted += p.Counted
+	}
+	if counted > (1+slight)*t.Rate {
+		part *= t.Rate / counted
+		say("Its requests take more of another budget and count %s times their cost here, so that part gives it %s.",
+			api.NumberWords(counted/t.Rate), c.RateWords(part))
+	}
+	return part
+}
+
+func refusalCause(t *api.Tenant, part float64, allowed bool) string {
+	switch asked := t.Rate + t.RefusedRate; {
+	case !allowed:
+		return "because of an allowance"
+	case t.Limit > 0 && asked > t.Limit && (part == 0 || t.Limit < part):
+		return "because it asks for more than its limit"
+	case part > 0 && asked > part:
+		return "because it asks for more than its part"
+	}
+	return "by another budget that they are charged to, by tenants.each, or because they come in bursts"
+}
+
+func allowanceWords(a *api.Allowance) string {
+	of := "budget " + a.Budget
+	if a.Tenant != "" {
+		of = "tenant " + cmp.Or(a.Name, a.Tenant) + " in " + of
+	}
+	words := fmt.Sprintf("allowance of %s is %s per %s, of which %s is used", of, api.AmountWords(a.Amount, a.Unit), a.Per, api.AmountWords(a.Used, a.Unit))
+	switch a.State {
+	case "spent":
+		if a.Used < a.Amount {
+			words += "; the rest is too little for a request, or is claimed by nodes that do not answer"
+		}
+		return words + "; requests are refused until " + a.Ends.Format("2006-01-02 15:04 MST") + "; fix: raise it with `subak apply`"
+	case "waiting":
+		return words + "; this node can admit " + api.AmountWords(a.Here, a.Unit) + " more until enough nodes answer; fix: see subak health for the missing nodes, and compare the nodes' dates"
+	case "unsaved":
+		return words + "; this node cannot save what it spends; it goes on like a node without a disk if it can, and else is not ready; fix: free or replace the disk of cluster.data_dir"
+	}
+	return words
+}

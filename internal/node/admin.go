@@ -1,0 +1,120 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/accounts"
+	"github.com/subak-io/subak/internal/node/changes"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// admin is the node as the admin interface sees it.
+type admin struct {
+	*Node
+	*changes.Desk
+	*accounts.Accounts
+}
+
+// The admin interface finds these by assertion, and would silently serve nothing without them.
+var _ interface {
+	web.Steerer
+	web.Corrector
+	web.TenantBackend
+} = admin{}
+
+// facts gathers what the parts know for the status.
+func (n *Node) facts(t loop.Turn) status.Facts {
+	return status.Facts{
+		Turn: t, Config: n.cfg, Gossip: n.gossip, Leaving: n.leaving.Load(), Lineage: n.joining.Words(t.Now), Change: n.changes.Summary(t),
+		Alarms: slices.Concat(n.accounts.Alarms(t), n.joining.Alarms(t.Now), n.mishaps.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.doors.Alarms()),
+		Given: api.Status{
+			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
+			FileDiffers: n.file.Differs(t), Reload: n.file.Status(t), Tenants: n.accounts.InUse(),
+		},
+	}
+}
+
+func (n *Node) snapshot(t loop.Turn) { n.last.Store(n.board.Status(n.facts(t))) }
+
+// Status returns a snapshot that is at most a second old, unless the loop is stalled.
+// Frequent callers get four new ones a second.
+func (n *Node) Status() api.Status {
+	switch age := time.Since(n.last.Load().Time); {
+	case age >= time.Second:
+		n.calls.Ask(n.snapshot)
+	case age >= statusEvery/2:
+		n.wanted.Store(true)
+	}
+	return *n.last.Load()
+}
+
+func (n *Node) scrape() *status.Scrape {
+	s := &status.Scrape{Status: n.Status()}
+	s.Stalls, s.Silent = n.watchdog.stalls.Load(), n.watchdog.silent(n.clock.Now())
+	s.Dropped, s.Limiters = n.drops.Counts(), n.force.Load().budgets
+	_, s.Suspended = n.clock.Jumps()
+	return s
+}
+
+// Ready implements web.Backend.
+func (n *Node) Ready() (bool, string) {
+	s := n.Status()
+	return s.Ready, s.Reason
+}
+
+// Healthy implements web.Backend: only a loop that stalls for ten seconds
+// is a reason to restart the process.
+func (n *Node) Healthy() (bool, string) {
+	if silent := n.watchdog.silent(n.clock.Now()); silent > 10*time.Second {
+		return false, fmt.Sprintf("the decision loop has been stalled for %.0f s", silent.Seconds())
+	}
+	return true, "the decision loop runs"
+}
+
+// Freeze implements web.Backend: the kill switch returns the node to its own
+// base with no peer's help.
+func (n *Node) Freeze(on bool) error {
+	if !n.calls.Ask(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.snapshot(t) }) {
+		return loop.ErrBusy
+	}
+	return nil
+}
+
+// Sums implements web.Backend. A loop that does not answer leaves a gap in the history.
+func (n *Node) Sums() []api.Sum {
+	sums, _ := loop.Answer(n.calls, func(t loop.Turn) ([]api.Sum, error) { return n.board.Sums(t), nil })
+	return sums
+}
+
+// Shares implements web.Backend.
+func (n *Node) Shares() api.Shares { return status.Shares(n.clock.Now(), n.force.Load().budgets) }
+
+// Explain implements web.Backend.
+func (n *Node) Explain(budget, class, node string) (api.Explanation, error) {
+	return loop.Answer(n.calls, func(t loop.Turn) (api.Explanation, error) { return n.board.Explain(n.facts(t), budget, class, node) })
+}
+
+// Steering implements web.Steerer.
+func (n *Node) Steering() (api.Steering, error) {
+	return loop.Answer(n.calls, func(t loop.Turn) (api.Steering, error) {
+		return api.Steering{Node: n.cfg.Node.Name, Listeners: append([]api.SteeredListener{}, t.Core.Steering().Status(t.Now, true)...)}, nil
+	})
+}
+
+// Reach implements web.Backend: it probes the seeds and asks peers to probe this node. It
+// does not need the loop.
+func (n *Node) Reach(ctx context.Context) (api.Reach, error) {
+	r, err := n.gossip.Reach(ctx)
+	if errors.Is(err, gossip.ErrBusy) {
+		return api.Reach{}, fmt.Errorf("%w: another connectivity check is running; ask again in ten seconds", web.ErrConflict)
+	}
+	return status.ReachOf(r), err
+}

@@ -1,0 +1,206 @@
+package changes
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// Progress implements web.Backend.
+func (d *Desk) Progress(text string) (api.Change, error) {
+	var id ledger.EpochID
+	if text != "" {
+		var err error
+		if id, err = parseEpoch(text); err != nil {
+			return api.Change{}, err
+		}
+	}
+	out, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
+		switch {
+		case t.Provisional:
+			return api.Change{}, change.ErrNotReady
+		case text != "" && !t.Core.Knows(id):
+			return api.Change{}, fmt.Errorf("%w: epoch %s is not known here; it is too old, or has not arrived yet; fix: see subak change for the newest", web.ErrNotFound, text)
+		}
+		return d.describe(t, id), nil
+	})
+	if err != nil && !errors.Is(err, web.ErrNotFound) {
+		err = changeError(err)
+	}
+	return out, err
+}
+
+// describe says how far an epoch that is known here has come, zero for the
+// newest.
+func (d *Desk) describe(t loop.Turn, id ledger.EpochID) api.Change {
+	p := t.Core.Progress(t.Now)
+	if id == (ledger.EpochID{}) {
+		if id = p.Epoch; p.Trial != (ledger.EpochID{}) {
+			id = p.Trial
+		}
+	}
+	lost, superseded := t.Core.SupersededBy(id)
+	if superseded && len(lost.Differs) == 0 { // promoted, or the same wish of another node
+		return d.describe(t, lost.Winner)
+	}
+	out := api.Change{Epoch: id.String(), Plan: []string{}, Nodes: []api.ChangeNode{}, Seconds: d.knownFor(t, id)}
+	switch {
+	case superseded && lost.Undone:
+		out.State, out.Reason = api.ChangeAbandoned, fmt.Sprintf("epoch %v restored the previous configuration", lost.Winner)
+	case superseded:
+		out.State, out.Reason = api.ChangeSuperseded, fmt.Sprintf("epoch %v won", lost.Winner)
+		for _, d := range lost.Differs {
+			out.Plan = append(out.Plan, "it differs in "+d.String())
+		}
+	case id == p.Trial:
+		out.State, out.Canary, out.Reason = api.ChangeCanary, p.Canary, d.trialWords(t, &p)
+		out.Nodes, _ = d.nodesOf(&p)
+	case p.Epoch.Less(id):
+		out.State, out.Reason = api.ChangeSpreading, cmp.Or(status.DiskWords(t.Core, d.deps.Config), "this node has not adopted it yet")
+	case id != p.Epoch:
+		out.State, out.Reason = api.ChangeInForce, fmt.Sprintf("epoch %v follows it", p.Epoch)
+	case p.Trial != (ledger.EpochID{}):
+		out.State, out.Reason = api.ChangeInForce, fmt.Sprintf("epoch %v is on trial at %s", p.Trial, p.Canary)
+	default:
+		var waits []string
+		if out.Nodes, waits = d.nodesOf(&p); len(waits) == 0 {
+			out.State = api.ChangeInForce
+		} else {
+			out.State, out.Reason = api.ChangeSpreading, "waits for "+strings.Join(waits, ", ")
+		}
+	}
+	return out
+}
+
+// nodesOf lists the nodes of the newest change and those that it waits for. It waits for
+// none once it is in force at every node that is heard.
+func (d *Desk) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []string) {
+	var dead, late []string // declared dead, whose loans run out; have acknowledged, and wait themselves
+	for _, x := range p.Nodes {
+		age := -1.0
+		if x.Heard >= 0 {
+			age = status.Millis(x.Heard)
+		}
+		nodes = append(nodes, api.ChangeNode{Name: x.Node, Adopted: x.Adopted, Acked: x.Acked, InForce: x.InForce, AgeMillis: age, Waits: x.Why})
+		silent := !x.Self && (x.Heard < 0 || x.Heard > 2*d.deps.Config.Gossip.Term)
+		switch {
+		case x.InForce, p.InForce && (silent || x.Forced):
+		case x.Forced:
+			dead = append(dead, x.Node)
+		case x.Acked, x.Deferred:
+			late = append(late, x.Node)
+		default:
+			waits = append(waits, x.Node)
+		}
+	}
+	for _, others := range [][]string{dead, late} {
+		if len(waits) == 0 {
+			waits = others
+		}
+	}
+	return nodes, waits
+}
+
+// knownFor is how long an epoch has been known here.
+func (d *Desk) knownFor(t loop.Turn, id ledger.EpochID) float64 {
+	at, ok := d.known[id]
+	if !ok {
+		if len(d.known) > 16 {
+			clear(d.known)
+		}
+		d.known[id], at = t.Now, t.Now
+	}
+	return time.Duration(t.Now - at).Seconds()
+}
+
+// Summary says what changes just now, for the status.
+func (d *Desk) Summary(t loop.Turn) (s status.Change) {
+	if t.Provisional {
+		return s
+	}
+	p := t.Core.Progress(t.Now)
+	if p.Trial == (ledger.EpochID{}) && p.Active == p.Epoch {
+		return s
+	}
+	c := d.describe(t, ledger.EpochID{})
+	if s.Reason = c.Reason; p.Active != p.Epoch {
+		_, s.Awaited = d.nodesOf(&p)
+	}
+	switch {
+	case p.Trial == (ledger.EpochID{}) && p.Epoch.Version == 1: // the first epoch changes nothing
+	case c.State == api.ChangeCanary:
+		s.Words = fmt.Sprintf("epoch %s is on trial at %s; %s", c.Epoch, c.Canary, c.Reason)
+	case c.State == api.ChangeInForce: // at all members, and this node is none
+	case strings.HasPrefix(c.Reason, "waits for"):
+		s.Words = fmt.Sprintf("epoch %s is not in force here yet; it %s", c.Epoch, c.Reason)
+	default:
+		s.Words = fmt.Sprintf("epoch %s is not in force here yet; %s", c.Epoch, c.Reason)
+	}
+	return s
+}
+
+// noted is the epoch that was logged last.
+type noted struct {
+	id     ledger.EpochID
+	active bool
+}
+
+// NoteEpoch logs, once each, that another epoch was adopted and that it is in
+// force here.
+func (d *Desk) NoteEpoch(t loop.Turn) {
+	if t.Provisional {
+		return
+	}
+	id, active := t.Core.Epoch().ID, t.Core.Active() == t.Core.Epoch().ID
+	if d.noted.id == (ledger.EpochID{}) { // already logged at startup
+		d.noted = noted{id, active}
+	}
+	if id != d.noted.id {
+		d.deps.Log.Info("epoch adopted: lower bases apply now, higher ones when all nodes have acknowledged it", "epoch", id.String(), "before", d.noted.id.String())
+		d.logRoster(t)
+		d.noted = noted{id: id}
+		d.knownFor(t, id)
+	}
+	if active && !d.noted.active {
+		d.deps.Log.Info("epoch in force here", "epoch", id.String())
+	}
+	d.noted.active = d.noted.active || active
+}
+
+// logRoster says whom an automatic epoch adds and removes.
+func (d *Desk) logRoster(t loop.Turn) {
+	e := t.Core.Epoch()
+	silent := status.RemovedAsSilent(t.Core)
+	var joins, leaves []string
+	for _, m := range e.Roster {
+		if !slices.Contains(e.ParentRoster, m.ID) {
+			joins = append(joins, t.Core.NodeName(m.ID))
+		}
+	}
+	for _, id := range e.ParentRoster {
+		if e.Forced[id] == 0 && e.Position(id) < 0 {
+			leaves = append(leaves, t.Core.NodeName(id))
+		}
+	}
+	if e.Auto && len(joins)+len(leaves)+len(silent) > 0 {
+		d.deps.Log.Info("the roster changes", "nodes", len(e.Roster), "joining", status.Names(joins), "leaving", status.Names(leaves), "silent", status.Names(silent))
+	}
+}
+
+// NewLife forgets the last epoch, when the node enters or leaves a lineage. A node that has
+// left one watches no trial.
+func (d *Desk) NewLife(provisional bool) {
+	if d.noted = (noted{}); provisional {
+		d.trial = trial{}
+	}
+}

@@ -1,0 +1,159 @@
+package changes
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// The default and the longest duration of a trial.
+const (
+	trialDefault = 10 * time.Second
+	trialMax     = change.TrialMax
+)
+
+// trialEvery is the time between two looks at a trial.
+const trialEvery = 250 * time.Millisecond
+
+// trial is a change that one node tries, watched by the node that made it. Should
+// that node go away, the members abandon the change.
+type trial struct {
+	epoch     ledger.EpochID
+	canary    string
+	span      time.Duration // how long the canary must stay healthy
+	healthy   int64         // since when it has been healthy, lease clock; 0 while it is not
+	unhealthy int64         // since when it has not, or since the trial began
+	due       int64         // of the next look
+	failed    bool          // the trial could not be ended; that is logged
+}
+
+// trialOf is how long the canary of a request must stay healthy.
+func trialOf(r *api.ChangeRequest) (time.Duration, error) {
+	switch s := r.CanarySeconds; {
+	case s < 0 || s > trialMax.Seconds():
+		return 0, fmt.Errorf("%w: canary_seconds is %v; fix: a trial takes up to %v", web.ErrInvalid, s, trialMax)
+	case s == 0:
+		return trialDefault, nil
+	default:
+		return time.Duration(s * float64(time.Second)), nil
+	}
+}
+
+// verdict is what becomes of a trial.
+type verdict uint8
+
+const (
+	goesOn verdict = iota
+	promoted
+	failed
+)
+
+// unhealthyMax is how many terms in a row a canary may be unhealthy. Recalling its loans
+// takes one, and it may restart meanwhile.
+const unhealthyMax = 3
+
+// isHealthy reports whether the canary is heard under the epoch and has acknowledged it.
+func (t *trial) isHealthy(p *change.Progress, term time.Duration) bool {
+	for _, x := range p.Nodes {
+		if x.Node == t.canary {
+			return x.Adopted && x.Acked && (x.Self || x.Heard >= 0 && x.Heard < term)
+		}
+	}
+	return false
+}
+
+// judge looks at a trial.
+func (t *trial) judge(now int64, p *change.Progress, term time.Duration) verdict {
+	well := t.isHealthy(p, term)
+	switch {
+	case !well && t.unhealthy == 0:
+		t.healthy, t.unhealthy = 0, now
+	case well && t.healthy == 0:
+		t.healthy, t.unhealthy = now, 0
+	}
+	switch {
+	case well && now-t.healthy >= t.span.Nanoseconds():
+		return promoted
+	case !well && now-t.unhealthy >= unhealthyMax*term.Nanoseconds():
+		return failed
+	}
+	return goesOn
+}
+
+// trialWords says who ends the trial under way, and when.
+func (d *Desk) trialWords(t loop.Turn, p *change.Progress) string {
+	tr, term := d.trial, d.deps.Config.Gossip.Term
+	if tr.epoch != p.Trial {
+		return "the node that began the trial ends it; if that has restarted, the change is rolled back; to end it now, run subak change promote or subak change abandon"
+	}
+	tr.judge(t.Now, p, term) // as of now; the verdict itself is for WatchTrial
+	if tr.healthy == 0 {
+		return fmt.Sprintf("it is rolled back in %s unless %s adopts it", status.Seconds(tr.unhealthy+unhealthyMax*term.Nanoseconds()-t.Now), tr.canary)
+	}
+	return fmt.Sprintf("it goes to all nodes in %s if %s stays healthy", status.Seconds(tr.healthy+tr.span.Nanoseconds()-t.Now), tr.canary)
+}
+
+// WatchTrial ends the trial that this node watches when its time has come.
+func (d *Desk) WatchTrial(t loop.Turn) {
+	if d.trial.canary == "" || t.Now < d.trial.due {
+		return
+	}
+	d.trial.due = t.Now + trialEvery.Nanoseconds()
+	p := t.Core.Progress(t.Now)
+	if p.Trial != d.trial.epoch {
+		d.trial = trial{} // ended by another node
+		return
+	}
+	v := d.trial.judge(t.Now, &p, d.deps.Config.Gossip.Term)
+	if v == goesOn {
+		return
+	}
+	canary, id, said := d.trial.canary, d.trial.epoch, d.trial.failed
+	end, err := d.endTrial(t, v == promoted)
+	switch {
+	case err != nil && !said:
+		d.deps.Log.Error("cannot end the trial of a change, and will retry; you can also run subak change promote or subak change abandon at another node", "epoch", id.String(), "err", err)
+		d.trial.failed = true
+	case err != nil:
+	case v == promoted:
+		d.deps.Log.Info("the canary stayed healthy: the change goes to all nodes", "canary", canary, "trial", id.String(), "epoch", end.Epoch)
+	default:
+		d.deps.Log.Error("the canary did not adopt the change or stopped responding: the change is rolled back", "canary", canary, "trial", id.String(), "epoch", end.Epoch)
+	}
+}
+
+// EndTrial implements web.Backend.
+func (d *Desk) EndTrial(promote bool) (api.Change, error) {
+	out, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (api.Change, error) { return d.endTrial(t, promote) })
+	if err != nil {
+		return api.Change{}, changeError(err)
+	}
+	return out, nil
+}
+
+func (d *Desk) endTrial(t loop.Turn, promote bool) (api.Change, error) {
+	var id ledger.EpochID
+	var err error
+	if t.Provisional {
+		return api.Change{}, change.ErrNotReady
+	}
+	if promote {
+		id, err = t.Core.Promote(t.Now, loop.WallMillis())
+	} else {
+		var plan core.Plan
+		plan, err = t.Core.Abandon(t.Now, loop.WallMillis())
+		id = plan.Epoch
+	}
+	if err != nil {
+		return api.Change{}, err
+	}
+	d.trial = trial{}
+	return d.describe(t, id), nil
+}

@@ -1,0 +1,129 @@
+package joining
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/textfile"
+)
+
+// lateBootstrap lets the operator declare a cluster new after its nodes have started,
+// by writing "true" to a file. An orchestrator starts every life of a node with the
+// same command line, so --bootstrap would still be there when a disk is lost.
+type lateBootstrap struct {
+	file   string // "" once the node no longer looks at it
+	warned bool
+}
+
+// read returns the file's text. A missing or empty file is the normal case.
+func (b *lateBootstrap) read() (string, error) {
+	data, err := textfile.ReadFile(b.file, 128)
+	if b.file == "" || errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return strings.TrimSpace(string(data)), err
+}
+
+func (b *lateBootstrap) requested() (bool, error) {
+	text, err := b.read()
+	if text != "" && text != "true" && text != "false" {
+		return false, fmt.Errorf("it contains %q", text)
+	}
+	return text == "true", err
+}
+
+// BootstrapIfRequested looks at the bootstrap file. It may replace the core.
+func (l *Shell) BootstrapIfRequested() {
+	b := &l.bootstrap
+	if l.deps.Config.Nodes.Auto() {
+		if err := l.readFounder(); err != nil && !b.warned {
+			b.warned = true
+			l.deps.Log.Error("cannot use the bootstrap file", "file", b.file, "err", err)
+		}
+		return
+	}
+	if b.file == "" || l.agent.Status(l.deps.Now()).Pledged {
+		return
+	}
+	if l.joiner == nil && l.deps.Core().Ledger().Standing().Proved {
+		b.file = ""
+		return
+	}
+	requested, err := b.requested()
+	if requested {
+		err = l.bootstrapNow()
+	}
+	if err != nil && !b.warned {
+		b.warned = true
+		l.deps.Log.Error("cannot use the bootstrap file: it must be readable and contain true or nothing", "file", b.file, "err", err)
+	}
+}
+
+// bootstrapNow starts a life as --bootstrap would, unless the cluster may not be new.
+func (l *Shell) bootstrapNow() error {
+	doc := l.deps.File()
+	if l.joiner == nil {
+		// A peer got the request first, and this node has joined it. That one peer
+		// is no majority that could confirm this node, so it bootstraps too.
+		doc = l.deps.Core().Document()
+	} else if l.joiner.stage != unlearned || !l.majorityMet() {
+		return nil
+	}
+	s, err := rootStart(doc)
+	if err != nil {
+		return err
+	}
+	if l.joiner == nil && s.Record.Epoch.ID != l.deps.Core().Epoch().ID {
+		l.bootstrap.file = ""
+		l.deps.Log.Warn("ignoring the bootstrap file: the cluster exists and has changed since its first start")
+		return nil
+	}
+	l.deps.Log.Info("bootstrapping: the file declares the cluster new", "file", l.bootstrap.file)
+	l.bootstrap = lateBootstrap{}
+	s.Bootstrap, s.Above = true, l.deps.Core().Ledger().HighestOwn()
+	return l.adopt(s)
+}
+
+// majorityMet reports whether this node and its live peers are most of the file's roster.
+func (l *Shell) majorityMet() bool {
+	live := map[string]bool{l.deps.Config.Node.Name: true}
+	for _, m := range l.gossip.Members() {
+		if m.Refused == "" && m.State == gossip.Alive {
+			live[m.Name] = true
+		}
+	}
+	met := 0
+	for _, listed := range l.deps.File().Nodes {
+		if live[listed.Name] {
+			met++
+		}
+	}
+	return 2*met > len(l.deps.File().Nodes)
+}
+
+// bootstrapAdvice is the reason for which a node that waits for its file is not ready.
+func bootstrapAdvice(file string) string {
+	return "no epoch yet: neither this node nor its peers remember one; if the cluster is new, start most of its nodes and write true to " +
+		file + " on each (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
+}
+
+// readFounder notes whether the operator has named this node as the founder.
+func (l *Shell) readFounder() error {
+	if l.joiner == nil {
+		l.founder = false
+		return nil
+	}
+	founder, err := l.bootstrap.read()
+	if founder == "true" {
+		err = errors.New("with nodes: auto it must contain the name of one node, the founder")
+	}
+	if l.deps.Config.Cluster.State == config.New && !l.hadMemory {
+		founder = l.deps.Config.Membership.Founder
+	}
+	l.founder = err == nil && founder == l.deps.Config.Node.Name
+	return err
+}

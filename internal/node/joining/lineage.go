@@ -1,0 +1,114 @@
+package joining
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/node/loop"
+)
+
+// strangerFor is how long a peer of another lineage counts as present after it was met. Its
+// greetings and calls renew that.
+const strangerFor = 30 * time.Second
+
+// OpenAgent makes the agent, which may stop the first life at once.
+func (l *Shell) OpenAgent() (err error) {
+	cfg := l.deps.Config
+	c := lineage.Config{
+		Name: cfg.Node.Name, Term: cfg.Gossip.Term, RemoveAfter: cfg.Membership.RemoveAfter, Single: cfg.Cluster.Single,
+		Wait: cfg.Gossip.Term + cfg.Gossip.Term*time.Duration(cfg.Protocol.Eps)/1_000_000 + cfg.Protocol.Guard,
+		File: l.deps.File, Random: rand.Uint64,
+	}
+	switch cfg.Membership.WithoutMajority {
+	case config.Regroup:
+		c.Mode = lineage.Regroup
+	case config.Witness:
+		if l.witness, err = openWitness(l.deps); err != nil {
+			return err
+		}
+		c.Mode, c.Pod = lineage.Witness, l.witness.client.Pod()
+	}
+	l.agent = lineage.New(l.deps.Now(), c, process{l})
+	return nil
+}
+
+// runAgent runs the agent if that is due, and returns when it is due next.
+func (l *Shell) runAgent(now int64) (next int64) {
+	if now < l.due {
+		return l.due
+	}
+	l.due = now + int64(l.agent.Interval())
+	g := l.gossip
+	news := lineage.News{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, Overheard: g.Overheard(), Leaving: l.deps.Leaving()}
+	for _, m := range g.Members() {
+		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) || m.Refused != "" && time.Since(m.RefusedAt) < strangerFor {
+			news.Peers = append(news.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, Greets: m.Greets})
+		}
+	}
+	for _, addrs := range g.SeedAddrs() {
+		if len(addrs) > 1 {
+			news.Services = append(news.Services, addrs)
+		}
+	}
+	l.agent.Turn(now, news)
+	l.logEvents(now)
+	return l.due
+}
+
+// process is the shell as a [lineage.Process].
+type process struct{ *Shell }
+
+func (l process) Core() *core.Core {
+	if l.joiner != nil {
+		return nil
+	}
+	return l.deps.Core()
+}
+
+func (l process) Stop(now int64) {
+	before := l.deps.Core()
+	before.CollectUsage(now)
+	l.bootstrap.file = ""
+	if err := l.beginProvisional(); err != nil { // the retired core stays, and admits nothing
+		l.deps.Log.Error("cannot use the configuration file while this node has no epoch", "err", err)
+	}
+	if l.gossip == nil {
+		return
+	}
+	l.gossip.SetFingerprint(0)
+	l.deps.Log.Warn("leaving the lineage: this node admits nothing until it is in another", "lineage", fmt.Sprintf("%016x", before.Epoch().Root))
+}
+
+func (l process) Begin(_ int64, s lineage.Start) error { return l.adopt(s) }
+
+func (l process) Greet(peer string, packet []byte) { l.gossip.Greet(peer, packet) }
+
+func (l process) Look(pods bool) { l.witness.look(l.agent, pods) }
+
+func (l process) Swap(version string, record []byte) { l.witness.swap(l.agent, version, record) }
+
+// acceptable returns the members that a provisional node may ask for the epoch.
+func (l *Shell) acceptable(now int64) (members []gossip.Member) {
+	accepts := map[uint64]bool{0: true}
+	for _, m := range l.gossip.Members() {
+		if _, known := accepts[m.Fingerprint]; !known {
+			accepts[m.Fingerprint] = l.agent.Accepts(now, m.Fingerprint)
+		}
+		if accepts[m.Fingerprint] {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+// Close ends the requests to the witness. The loop and the doors must have stopped.
+func (l *Shell) Close() {
+	if l.witness != nil {
+		l.witness.close(l.agent)
+	}
+}

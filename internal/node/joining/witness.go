@@ -1,0 +1,84 @@
+package joining
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/witness"
+)
+
+// lastSaveMax bounds how long the last save of the record may delay a stop.
+const lastSaveMax = 2 * time.Second
+
+// witnessCalls makes the agent's requests to the witness beside the loop, which never waits
+// for the API server.
+type witnessCalls struct {
+	deps    Deps
+	client  *witness.Client
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func openWitness(deps Deps) (*witnessCalls, error) {
+	client, err := witness.Open(deps.Config.Cluster.Name)
+	if err != nil {
+		return nil, err
+	}
+	w := &witnessCalls{deps: deps, client: client}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	return w, nil
+}
+
+// call makes a request, and has the loop run what it returns.
+func (w *witnessCalls) call(request func() (answer func(loop.Turn))) {
+	w.running.Go(func() { w.deps.Calls.Send(w.ctx, request()) })
+}
+
+func (w *witnessCalls) look(agent *lineage.Agent, pods bool) {
+	read := w.client.Read
+	if pods {
+		read = w.client.Look
+	}
+	w.call(func() func(loop.Turn) {
+		s, err := read(w.ctx)
+		return func(t loop.Turn) { agent.Looked(t.Now, lineage.Sight(s), err) }
+	})
+}
+
+func (w *witnessCalls) swap(agent *lineage.Agent, version string, record []byte) {
+	w.call(func() func(loop.Turn) {
+		err := w.client.Swap(w.ctx, version, record)
+		if errors.Is(err, witness.ErrChanged) {
+			err = lineage.ErrChanged
+		}
+		return func(t loop.Turn) { agent.Swapped(t.Now, err) }
+	})
+}
+
+// close ends the requests, and saves the exact counts if this node keeps the record. The loop
+// and the doors must have stopped.
+func (w *witnessCalls) close(agent *lineage.Agent) {
+	defer w.client.Close()
+	w.cancel()
+	w.running.Wait()
+	now := w.deps.Now()
+	if agent == nil || agent.Record(now) == nil {
+		return
+	}
+	w.deps.Core().Retire(now)
+	ctx, cancel := context.WithTimeout(context.Background(), lastSaveMax)
+	defer cancel()
+	record := agent.Record(now)
+	s, err := w.client.Read(ctx)
+	if err == nil && lineage.SameLineage(s.Record, record) {
+		err = w.client.Swap(ctx, s.Version, record)
+	}
+	if err != nil {
+		w.deps.Log.Error("cannot save the last counts at the witness; it has those of a few seconds ago", "err", err)
+	}
+}

@@ -1,0 +1,130 @@
+package joining
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/status"
+)
+
+const (
+	// regroupedFor is how long the alarm for a regrouping lasts.
+	regroupedFor = int64(10 * time.Minute)
+	// witnessPatience is how long the witness may fail before that is an alarm.
+	witnessPatience = time.Minute
+)
+
+func (l *Shell) logEvents(now int64) {
+	e, log := l.agent.Status(now).Events, l.deps.Log
+	if e.Merges > l.logged.Merges {
+		log.Warn("two clusters of this name have met: this node has left its own, and brought its counts to the other")
+	}
+	if e.Regroups > l.logged.Regroups {
+		log.Warn("no majority was running: the nodes that hear each other have begun a new lineage", "from_the_file", e.FromFile)
+	}
+	if e.RecordsLost > 0 && l.logged.RecordsLost == 0 {
+		log.Error("the record at the witness is damaged, and is replaced by what the running nodes know")
+	}
+	if e.Err != nil && l.logged.Err == nil {
+		log.Error("cannot begin a new lineage", "err", e.Err)
+	}
+	l.logged = e
+}
+
+// Alarms tells of a second cluster, a recent regrouping and a failing witness.
+func (l *Shell) Alarms(now int64) (list []api.Alarm) {
+	s := l.agent.Status(now)
+	if s.Rivals != nil {
+		list = append(list, api.Alarm{Kind: api.AlarmSplit, Words: fmt.Sprintf(
+			"a second cluster has this name and key, and a limit of its own: %s. The two merge by themselves, unless the one that wins does not list the other's nodes, "+
+				"neither has a majority, or an older release runs there; fix, if this lasts: stop the wrong nodes and empty their data directories, or give them another cluster.name", status.Names(s.Rivals))})
+	}
+	if s.Regroups > 0 && now-s.RegroupedAt < regroupedFor && l.witness == nil {
+		what := "the nodes here had no majority, and went on without the others, whose reserves of the allowances count as spent (see subak correct)"
+		if s.FromFile {
+			what = "no node here had an epoch, so they began from the file. Unless this is the first start, changes since the file and the allowances' counts are lost"
+		}
+		list = append(list, api.Alarm{Kind: api.AlarmRegrouped, Words: fmt.Sprintf(
+			"%s ago %s. If other nodes still run behind a partition, they have a second limit until they are heard again; fix: check that they are gone", status.Seconds(now-s.RegroupedAt), what)})
+	}
+	if s.WitnessErr != nil && s.WitnessFor >= witnessPatience {
+		list = append(list, api.Alarm{Kind: api.AlarmWitness, Words: fmt.Sprintf(
+			"the witness has failed for %s. The limit holds, but a lost majority cannot be replaced: %v", status.Seconds(int64(s.WitnessFor)), s.WitnessErr)})
+	}
+	return list
+}
+
+// regroupWords says what the nodes without a majority wait for.
+func (l *Shell) regroupWords(now int64) string {
+	s := l.agent.Status(now)
+	const begin = "the nodes that hear each other begin anew "
+	switch names := status.Names(s.Obstacle.Names); {
+	case s.WitnessErr != nil:
+		return begin + "once the witness works: " + s.WitnessErr.Error()
+	case s.Err != nil:
+		return "a new lineage cannot begin: " + s.Err.Error()
+	case s.Obstacle.Kind == lineage.Unlike:
+		return begin + "once all have this release and the same membership.without_majority; these do not: " + names
+	case s.Obstacle.Kind == lineage.Absent:
+		return begin + "once all listed nodes run; start these: " + names
+	case s.Obstacle.Kind == lineage.Outnumbered:
+		return begin + "once they are more than half of the addresses of gossip.seeds; not heard: " + names
+	case s.Obstacle.Kind == lineage.NoWitness:
+		return begin + "once the witness answers " + s.Leader
+	case s.Obstacle.Kind == lineage.PodsRun:
+		return begin + "once these pods answer or have ended: " + names + "; delete them if they cannot run"
+	case s.Pledged:
+		return "this node begins anew after a term, with all that it hears"
+	}
+	return begin + fmt.Sprintf("when no majority has been heard for %v", l.deps.Config.Membership.RemoveAfter)
+}
+
+// stoppedWords is the reason why a provisional node is not ready.
+func (l *Shell) stoppedWords(now int64) string {
+	s, j := l.agent.Status(now), l.joiner
+	switch {
+	case s.Yielded && !s.Pledged:
+		return "no epoch yet: this node has left its cluster for another of the same name, and asks its new peers"
+	case j.stage > unlearned:
+		return j.reason()
+	case s.Pledged:
+		return "no epoch yet: no majority runs; " + l.regroupWords(now)
+	case l.deps.Config.Membership.WithoutMajority.Recovers() && !l.founder:
+		return "no epoch yet: no cluster with a majority was found (check gossip.seeds); " + l.regroupWords(now) + j.duplicate
+	case !l.deps.Config.Nodes.Auto():
+		return j.reason()
+	case l.founder && s.MetCluster:
+		return "no epoch yet: the cluster that this node met no longer answers, so it founds none; if all its nodes are gone, restart this one"
+	case l.founder:
+		return "no epoch yet: looking for a running cluster for a few seconds, before founding a new one"
+	}
+	const none = "no epoch yet: no running cluster was found; check gossip.seeds. If the cluster is new, or all its nodes are gone, "
+	if j.bootstrapFile != "" {
+		return none + "write one node's name to its " + j.bootstrapFile + " (in Kubernetes: kubectl annotate pod NAME subak.io/bootstrap=NAME)"
+	}
+	return none + "start one node with --bootstrap --founder NAME, where NAME is its own; or set membership.without_majority: " + string(config.Regroup)
+}
+
+// duplicateWords is what to add to the reason why this node is not ready if its peers know
+// its name at another address, and "" otherwise.
+func (l *Shell) duplicateWords() string {
+	for _, c := range l.gossip.Conflicts() {
+		if c.Name == l.deps.Config.Node.Name && time.Since(c.Last) < 30*time.Second { // every contact with a seed renews it
+			return fmt.Sprintf("; the cluster already knows a node named %s at %s. If that one is dead, this one takes its place in a few seconds; "+
+				"if it is running, stop one of the two or give this one another name", c.Name, c.Other)
+		}
+	}
+	return ""
+}
+
+// Words says what this node waits for, for the status.
+func (l *Shell) Words(now int64) status.Lineage {
+	w := status.Lineage{Regroup: l.regroupWords(now), Duplicate: l.duplicateWords()}
+	if l.joiner != nil {
+		w.Stopped = l.stoppedWords(now)
+	}
+	return w
+}

@@ -1,0 +1,164 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"hash/maphash"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/buildinfo"
+	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/node/changes"
+	"github.com/subak-io/subak/internal/node/joining"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/node/reload"
+	"github.com/subak-io/subak/internal/remedy"
+	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// open acquires all resources, and releases them again if it fails.
+func open(cfg *config.Config, opts Options) (*Node, error) {
+	secrets, err := cfg.Secrets()
+	if err != nil {
+		return nil, err
+	}
+	opts.DrainMax = cmp.Or(opts.DrainMax, DefaultDrain)
+	n := &Node{
+		cfg: cfg, costs: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: clock.NewBoot(), reg: prometheus.NewRegistry(),
+		calls: make(loop.Calls), board: status.NewBoard(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
+	}
+	if err := n.openParts(secrets); err != nil {
+		return nil, errors.Join(err, n.close())
+	}
+	return n, nil
+}
+
+// wire makes the parts that hold no resources yet. tenant names tenants for all doors.
+func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
+	cfg, opts := n.cfg, n.opts
+	n.mishaps = status.NewMishaps(n.clock.Now)
+	n.outbox = &outbox{log: n.log, drops: &n.drops}
+	n.doors = doors.New(cfg, doors.Deps{
+		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
+		Budgets: func() gate.Budgets { return n.force.Load().budgets },
+		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },
+	})
+	n.changes = changes.New(changes.Deps{Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays})
+	n.file = reload.New(reload.Deps{
+		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
+		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, Swap: n.swapFile, Done: n.snapshot,
+	})
+	n.joining = joining.New(joining.Deps{
+		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, BootstrapFile: opts.BootstrapFile,
+		File: n.file.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
+		Begin: func(s lineage.Start, provisional bool) error {
+			n.changes.NewLife(provisional)
+			return n.begin(s, provisional)
+		},
+	})
+}
+
+func (n *Node) openParts(secrets config.Secrets) error {
+	seed := maphash.MakeSeed()
+	tenant := func(name string) uint64 { return keyed.Hash(seed, name) }
+	n.wire(secrets, tenant)
+	if err := n.openCore(); err != nil {
+		return err
+	}
+	n.handles = limit.NewSet(limit.Config{Limits: n.force.Load().budgets, Now: n.clock.Relaxed, Tenant: tenant})
+	if err := n.openGossip(secrets.Keys); err != nil {
+		return err
+	}
+	if err := n.setDoors(n.cfg); err != nil {
+		return err
+	}
+	n.snapshot(n.turn()) // until the loop runs, it is what status says
+	if !n.opts.NoAdmin {
+		server, err := web.New(web.Config{
+			Listen: n.cfg.Admin.Listen.String(), Token: secrets.Token, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log,
+		}, admin{n, n.changes, n.accounts})
+		if err != nil {
+			return remedy.Listen("admin.listen", err)
+		}
+		n.web = server
+	}
+	for _, c := range append(n.doors.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(),
+		buildinfo.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) {
+		if err := n.reg.Register(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openGossip opens the network. A node that does not know the epoch in force does
+// not know its lineage either.
+func (n *Node) openGossip(keys [][]byte) error {
+	c := n.cfg.Gossip
+	profile, err := gossip.ParseProfile(string(c.Profile))
+	if err != nil {
+		return err
+	}
+	root := n.core.Epoch().Root
+	if n.joining.Provisional() {
+		root = 0
+	}
+	n.gossip, err = gossip.New(gossip.Config{
+		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, Listen: c.Listen.String(), Advertise: c.Advertise,
+		Seeds: c.Seeds, Keys: keys, Profile: profile, Fingerprint: root, Key: rowKey,
+	}, n.log, n.reg)
+	n.outbox.gossip = n.gossip
+	n.joining.Connect(n.gossip)
+	return remedy.Listen("gossip.listen", err)
+}
+
+// rowKey tells gossip which rows replace each other.
+func rowKey(packet []byte) (key string, order [2]uint64, ok bool) {
+	h, err := wire.Peek(packet)
+	if err != nil || !h.Kind.ForAll() {
+		return "", order, false
+	}
+	b := strconv.AppendUint(make([]byte, 0, 48), h.Epoch.Hash, 16)
+	b = strconv.AppendUint(append(b, '/'), uint64(h.Ref), 10)
+	b = strconv.AppendUint(append(b, '/'), h.Inc, 36) // nodes outside the roster share refs
+	return string(b), [2]uint64{h.Inc, h.Seq}, true
+}
+
+// close releases the resources of open, however far that got.
+func (n *Node) close() error {
+	var errs []error
+	if n.handles != nil {
+		n.handles.Close()
+	}
+	errs = append(errs, n.doors.Close())
+	if n.web != nil {
+		errs = append(errs, n.web.Close())
+	}
+	if n.gossip != nil {
+		errs = append(errs, n.gossip.Close())
+	}
+	n.joining.Close()
+	if n.accounts != nil {
+		errs = append(errs, n.accounts.Close(n.core))
+	}
+	if n.state != nil {
+		errs = append(errs, n.state.Close())
+	}
+	return errors.Join(errs...)
+}

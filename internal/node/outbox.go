@@ -1,0 +1,107 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/status"
+)
+
+// outbox is the core's way to the network and the disk. The loop owns it.
+type outbox struct {
+	log     *slog.Logger
+	drops   *status.Drops
+	gossip  *gossip.Gossip
+	state   *state.Dir  // nil without a data directory
+	muted   atomic.Bool // nothing is published any more
+	unsaved time.Time   // when it was logged last that saving fails; zero while it works
+}
+
+func (o *outbox) Publish(packet []byte, changed bool) {
+	switch {
+	case o.muted.Load():
+	case len(packet) > wire.MaxPacket:
+		o.drops.Count("row-by-stream") // whole, but slower: not a loss
+		o.each(func(name string) { o.gossip.SendReliable(name, packet) })
+	default:
+		o.gossip.Publish(packet, changed)
+	}
+}
+
+func (o *outbox) Spread(packet []byte) {
+	o.each(func(name string) {
+		if err := o.gossip.SendTo(name, packet); err != nil {
+			o.drops.Count("not-sent")
+		}
+	})
+}
+
+func (o *outbox) each(send func(name string)) {
+	if o.muted.Load() {
+		return
+	}
+	for _, m := range o.gossip.Members() {
+		if m.Refused == "" && !m.Provisional && (m.State == gossip.Alive || m.State == gossip.Suspect) {
+			send(m.Name)
+		}
+	}
+}
+
+// PublishEach implements core.EachOutbox.
+func (o *outbox) PublishEach(changed bool, packet func(name string, lossy bool) []byte) {
+	if !o.muted.Load() {
+		o.gossip.PublishEach(changed, packet)
+	}
+}
+
+// Lossy implements core.EachOutbox.
+func (o *outbox) Lossy() bool { return o.gossip.Lossy() }
+
+func (o *outbox) SendTo(name string, packet []byte) error {
+	if len(packet) > wire.MaxPacket {
+		o.gossip.SendReliable(name, packet)
+		return nil
+	}
+	return o.gossip.SendTo(name, packet)
+}
+
+// Save writes the durable state. Without a data directory nothing is promised.
+func (o *outbox) Save(st ledger.Stored) error {
+	if o.state == nil {
+		return nil
+	}
+	err := o.state.Save(st)
+	o.logSaving(err)
+	return err
+}
+
+// logSaving says once that the durable state cannot be saved, again each minute,
+// and when it is over.
+func (o *outbox) logSaving(err error) {
+	switch {
+	case err == nil && o.unsaved.IsZero():
+	case err == nil:
+		o.unsaved = time.Time{}
+		o.log.Info("the durable state is saved again")
+	case time.Since(o.unsaved) >= time.Minute:
+		o.unsaved = time.Now()
+		o.log.Error("cannot save the durable state; free or replace the disk of cluster.data_dir", "err", err)
+	}
+}
+
+// mute is the outbox of a provisional node, whose decisions must be neither sent nor
+// saved.
+type mute struct{}
+
+var errProvisional = errors.New("no epoch yet")
+
+func (mute) Publish([]byte, bool)        {}
+func (mute) Spread([]byte)               {}
+func (mute) SendTo(string, []byte) error { return errProvisional }
+func (mute) Save(ledger.Stored) error    { return nil }

@@ -1,0 +1,290 @@
+// Package reload reads a node's configuration again, on a signal or when a watched file
+// changes, and puts it in force: listeners at this node, nodes and budgets in the whole
+// cluster. It remembers what was refused, tries again where that can help, and says how the
+// file differs from what is in force.
+//
+// Run reads the files beside the loop. All other methods of [File] belong to the loop.
+package reload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/filewatch"
+	"github.com/subak-io/subak/internal/node/changes"
+	"github.com/subak-io/subak/internal/node/loop"
+)
+
+// lookEvery is the polling interval for watched files. A change counts once two polls have
+// seen it.
+const lookEvery = 500 * time.Millisecond
+
+// Deps is what a reload needs of its node.
+type Deps struct {
+	Config  *config.Config // as at the start
+	Secrets config.Secrets // likewise
+	Log     *slog.Logger
+	Level   *slog.LevelVar // of Log, or nil
+	Calls   loop.Calls
+	// Load, if set, reads Files again when Signals receives a value, or when they change.
+	Load      func() (*config.Config, error)
+	Files     []string
+	Signals   <-chan os.Signal
+	Changes   *changes.Desk
+	ReloadTLS func()
+	// Swap calls changeBudgets, and then puts the file's listeners in force. It returns why
+	// those stay as they are.
+	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func()) error
+	// Done is called after each reload, whatever came of it.
+	Done func(loop.Turn)
+}
+
+// File is a node's configuration file, and how much of it is in force.
+type File struct {
+	deps     Deps
+	doc      *epoch.Document
+	compared compared
+	outcome  api.Reload // but for Problems, which are made of the three errors
+	// Why the whole file, its listeners, and its nodes and budgets are not in force.
+	file, doors, shared error
+	// pending is a change that the node could not make yet, and over is what was in
+	// force then (nil if that was not known).
+	pending *core.Change
+	over    *epoch.Document
+}
+
+// errAtStart: a node begins with what the cluster has in force, not with its file.
+var errAtStart = errors.New("the cluster had a different configuration when this node started")
+
+// New returns the file as it was at the start.
+func New(deps Deps) *File {
+	r := &File{deps: deps, doc: canonical(deps.Config)}
+	if r.watching() { // a watched file is expected to be in force
+		r.shared = errAtStart
+	}
+	return r
+}
+
+func canonical(cfg *config.Config) *epoch.Document {
+	doc := cfg.Document()
+	doc.Canonical()
+	return doc
+}
+
+// Document returns the file's nodes and budgets, which must not be changed.
+func (r *File) Document() *epoch.Document { return r.doc }
+
+// Run reads the configuration again when it is told to or a watched file has
+// changed, until ctx ends.
+func (r *File) Run(ctx context.Context) error {
+	files := filewatch.New()
+	var looks <-chan time.Time
+	if r.watching() {
+		files = filewatch.New(append([]string{r.deps.Config.Gossip.KeyFile, r.deps.Config.Admin.TokenFile}, r.deps.Files...)...)
+		ticker := time.NewTicker(lookEvery)
+		defer ticker.Stop()
+		looks = ticker.C
+		if cfg, err := r.deps.Load(); err != nil || !reflect.DeepEqual(cfg, r.deps.Config) { // changed while the node started
+			r.reloadOnce(ctx)
+		}
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.deps.Signals:
+			files.Mark()
+			r.reloadOnce(ctx)
+		case <-looks:
+			if files.Changed() {
+				r.reloadOnce(ctx)
+			}
+		}
+	}
+}
+
+func (r *File) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
+
+// reloadOnce reads the TLS files and the configuration, and hands that to the loop.
+// It waits for a loop that is busy: a watched change comes only once.
+func (r *File) reloadOnce(ctx context.Context) {
+	r.deps.ReloadTLS()
+	if r.deps.Load == nil {
+		return
+	}
+	cfg, err := r.deps.Load()
+	var restart []string
+	if err == nil {
+		restart = r.needRestart(cfg)
+		if r.deps.Level != nil {
+			r.deps.Level.Set(cfg.Log.Level.Level())
+		}
+	}
+	r.deps.Calls.Send(ctx, func(t loop.Turn) {
+		r.outcome.Time, r.file = time.Now(), err
+		if err != nil {
+			r.deps.Log.Error("reload: the configuration has errors; nothing is changed", "err", err)
+		} else {
+			r.take(t, cfg, restart)
+		}
+		if errors.Join(r.file, r.doors, r.shared) == nil {
+			r.outcome.Succeeded++
+		} else {
+			r.outcome.Failed++
+		}
+		r.deps.Done(t)
+	})
+}
+
+// needRestart lists the changed settings that a reload cannot apply.
+func (r *File) needRestart(cfg *config.Config) []string {
+	paths := r.deps.Config.NeedRestart(cfg)
+	if secrets, err := r.deps.Config.Secrets(); err == nil {
+		if !reflect.DeepEqual(secrets.Keys, r.deps.Secrets.Keys) {
+			paths = append(paths, "gossip.key_file")
+		}
+		if secrets.Token != r.deps.Secrets.Token {
+			paths = append(paths, "admin.token_file")
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// take puts a checked configuration in force: listeners here, nodes and budgets in
+// the cluster. Either may fail without the other. It is one turn of the loop, so
+// that no request meets the rules of one file with the budgets of another.
+func (r *File) take(t loop.Turn, cfg *config.Config, restart []string) {
+	if r.outcome.NeedRestart = restart; len(restart) > 0 {
+		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
+	}
+	// A file that said what is in force, and now says something older, was restored
+	// on purpose. One that already differed may only lag behind the cluster.
+	inStep := !t.Provisional && len(r.Differs(t)) == 0
+	doc := canonical(cfg)
+	r.doc = doc.Clone()
+
+	r.doors = r.deps.Swap(t, cfg, func() {
+		if r.applyFile(t, core.Change{Document: doc, Revert: inStep}); r.shared != nil {
+			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", r.sharedProblem())
+		}
+	})
+	if r.doors != nil {
+		r.deps.Log.Error("reload: listeners stay as they are", "err", r.doors)
+		return
+	}
+	r.deps.Log.Info("reload: listeners are as in the file", "listeners", len(cfg.Listeners), "envoy", len(cfg.Envoy))
+}
+
+// applyFile tries to put the file's nodes and budgets in force.
+func (r *File) applyFile(t loop.Turn, ch core.Change) {
+	c, err := r.deps.Changes.Apply(t, ch, 0)
+	r.shared, r.pending, r.over = err, nil, nil
+	switch {
+	case err == nil && c.State == api.ChangeNone:
+		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)
+	case err == nil:
+		r.deps.Log.Info("reload: nodes and budgets change", "epoch", c.Epoch, "plan", strings.Join(c.Plan, "; "))
+	case changes.UnderWay(err) && t.Automatic(), r.watching() && (changes.UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)):
+		r.pending = &ch
+		if !t.Provisional {
+			r.over = t.Core.Document()
+		}
+	}
+}
+
+// FollowUp drops a refusal once the cluster has the file's content after all,
+// and tries a pending change again.
+func (r *File) FollowUp(t loop.Turn) {
+	switch {
+	case r.shared == nil || t.Provisional:
+	case len(r.Differs(t)) == 0:
+		r.shared, r.pending = nil, nil
+	case r.pending == nil:
+	case r.over != nil && len(epoch.Diff(r.over.Over(t.Core.Document()), t.Core.Document())) > 0: // such as a forget, which the file would undo
+		r.shared, r.pending = errors.New("somebody made another change while this one waited"), nil
+	default:
+		r.applyFile(t, *r.pending)
+	}
+}
+
+// Status says what came of the reloads.
+func (r *File) Status(t loop.Turn) api.Reload {
+	s := r.outcome
+	s.Watching = r.watching()
+	if r.file != nil {
+		s.Problems = append(s.Problems, fmt.Sprintf("the reload at %s failed; the last good configuration stays in force", api.TimeWords(r.outcome.Time, time.Now())))
+		s.Problems = append(s.Problems, api.Few(strings.Split(r.file.Error(), "\n"), 5)...)
+	}
+	if r.doors != nil {
+		s.Problems = append(s.Problems, "the file's listeners are not in force, the last good ones stay: "+r.doors.Error())
+	}
+	if r.shared != nil && len(r.Differs(t)) > 0 {
+		s.Problems = append(s.Problems, "the file's nodes and budgets are not in force: "+r.sharedProblem())
+	}
+	return s
+}
+
+// sharedProblem says why the file's nodes and budgets were refused, and what to type.
+func (r *File) sharedProblem() string {
+	command := "subak apply -f FILE --revert"
+	if len(r.deps.Files) == 1 {
+		command = "subak apply -f " + r.deps.Files[0] + " --revert"
+	}
+	err := r.shared
+	if changes.UnderWay(err) {
+		command += " --replace"
+	}
+	switch {
+	case errors.Is(err, change.ErrOlder):
+		return "they are older than what the cluster has. Update the file, or go back to it: " + command
+	case errors.Is(err, change.ErrForeign):
+		return fmt.Sprintf("%v. Correct cluster.name in the file", err)
+	case r.pending != nil:
+		return fmt.Sprintf("%v. This node keeps trying; or, at a node that is ready: %s", err, command)
+	}
+	return fmt.Sprintf("%v. Update the file, or put it in force at a node that is ready: %s", err, command)
+}
+
+// Differs says in words what the file would change in the epoch that this
+// node works under.
+func (r *File) Differs(t loop.Turn) []string {
+	if t.Provisional {
+		return nil // unknown yet
+	}
+	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
+		r.compared = compared{inForce: d, file: r.doc}
+		for _, x := range epoch.Diff(d, r.doc.Over(d)) {
+			r.compared.words = append(r.compared.words, x.String())
+		}
+	}
+	return r.compared.words
+}
+
+// compared caches the difference between two immutable documents.
+type compared struct {
+	inForce, file *epoch.Document
+	words         []string // read only
+}
+
+// WarnIfDiffers says that the file is not what is in force.
+func (r *File) WarnIfDiffers(t loop.Turn) {
+	words := api.Few(r.Differs(t), 5)
+	if len(words) == 0 {
+		return
+	}
+	r.deps.Log.Warn("the file differs from the epoch in force and is not applied; `subak apply -f FILE` or SIGHUP puts the file in force",
+		"epoch", t.Core.Epoch().ID.String(), "differs", strings.Join(words, "; "))
+}
