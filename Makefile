@@ -139,8 +139,8 @@ explore: ## every interleaving of small worlds, some minutes for each
 figures: ## reaction, use and healing over 22 cities, simulated with whole nodes
 	@$(GO) run ./chaos/figures
 
-scale: ## bytes and reaction at 22 nodes x 1000 budgets and up to 1000 nodes: half an hour
-	@$(GO) run ./chaos/scale
+scale: ## bytes and reaction of 22, 100 and 330 simulated nodes: some minutes
+	@$(GO) run ./chaos/figures scale
 
 evaluation: build ## write the tables in docs/internals/reports/evaluation.md
 	@scripts/evaluation.sh

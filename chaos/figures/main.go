@@ -1,18 +1,74 @@
-// Command figures measures, in virtual time, how fast the cores of 22 cities
-// react and how much of the budget they keep in use, beside what is claimed for
-// that. It exits with 1 where a claim falls short.
+// Command figures measures whole nodes in virtual time, and prints each figure beside what is
+// claimed for it. It exits with 1 if a claim is broken.
 //
-//	go run ./chaos/figures
+//	go run ./chaos/figures              reaction, use and healing over 22 cities: a minute
+//	go run ./chaos/figures contention   the eight scenarios, shared and static: a minute
+//	go run ./chaos/figures scale        bytes and reaction of 22, 100 and 330 nodes
+//
+// For the bytes of rows with many budgets, see BenchmarkScaleBytes.
 package main
 
 import (
+	"flag"
+	"fmt"
+	"log"
 	"os"
+	"slices"
+	"time"
 
-	"github.com/subak-io/subak/chaos/timed"
+	"github.com/subak-io/subak/chaos/contention"
+	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/engine"
+	scenarios "github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 func main() {
-	if !timed.Figures(os.Stdout) {
+	most := flag.Int("nodes", 330, "the largest cluster that scale measures; 100 takes about a minute")
+	flag.Parse()
+	var claims []report.Claim
+	switch flag.Arg(0) {
+	case "":
+		fmt.Printf("%d cities, longest round trip %s, tick %v, term %v; all in virtual time\n",
+			labNodes, engine.LongestRoundTrip(engine.CityDelays(labNodes)).Round(time.Millisecond), tick, term)
+		claims = append(slices.Concat(reactions(), enforcedSums()), healing(), hottestCrash())
+	case "contention":
+		claims = append(contests(topology.Five(), 2000), contests(topology.Cities22(), 1100)...)
+	case "scale":
+		for _, nodes := range []int{22, 100, 330} {
+			if nodes <= *most {
+				claims = append(claims, scale(nodes, 0, floods), scale(nodes, 50_000, floods))
+			}
+		}
+	default:
+		log.Fatalf("figures: %q is neither contention nor scale", flag.Arg(0))
+	}
+	if !report.Conclude(os.Stdout, "figures", claims) {
 		os.Exit(1)
+	}
+}
+
+// contests plays the contention scenarios as the testbed does on real processes.
+func contests(places topology.Topology, limit int64) (claims []report.Claim) {
+	c := contest.Default()
+	c.Topology, c.Limit = places, limit
+	t := report.Table{{places.Name + ", served in %, subak | static", "high class", "legitimate", "all", "idle"}}
+	pair := func(a, b float64) string { return fmt.Sprintf("%5.1f |%5.1f", a, b) }
+	for _, c.Scenario = range scenarios.Names() {
+		r, err := contention.Play(c)
+		must(err)
+		a, b := r.Subak, r.Static
+		t.Add(r.Scenario+" "+r.Title, pair(a.High, b.High), pair(a.Legit, b.Legit), pair(a.Total, b.Total), pair(a.Idle, b.Idle))
+		claims = append(claims, r.Claims(c)...)
+	}
+	fmt.Print(t.Text(""))
+	return claims
+}
+
+// must ends the command after an error, such as a violation, which makes the figures meaningless.
+func must(err error) {
+	if err != nil {
+		log.Fatal("figures: ", err)
 	}
 }

@@ -179,15 +179,3 @@ func TestEachCheckerSeesWhatItIsFor(t *testing.T) {
 		}
 	}
 }
-
-func TestADemandStepOverCitiesIsServedWithinTwoRoundTrips(t *testing.T) {
-	l := newLab(1, 0)
-	l.Run(4 * time.Second)
-	l.spread(0.8)
-	l.Run(2 * time.Second)
-	l.set(7, l.load[7]+1.5)
-	want := l.ideal()[7] / 100 * 99
-	if took, ok := l.reached(time.Second, func() bool { return l.enforced(7) >= want }); !ok || took > 2*engine.LongestRoundTrip(l.Setup.Delay) {
-		t.Errorf("served after %s (ever: %v)", took, ok)
-	}
-}

@@ -67,11 +67,6 @@ func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) 
 			}
 		}
 	}
-	if len(contentions(all)) > 0 {
-		if err := child.Build(ctx, b.root, "./chaos/contention", b.simulator()); err != nil {
-			return err
-		}
-	}
 	for commit, path := range bins.Older {
 		if err := b.older(ctx, commit, path); err != nil {
 			return err

@@ -156,14 +156,11 @@ func TestTheSimulatorIsAskedForTheSameTrace(t *testing.T) {
 		t.Fatalf("%d groups", len(groups))
 	}
 	for _, g := range groups {
-		got := strings.Join((&options{}).simulatorArgs(g), " ")
-		s := &g[0]
-		for _, want := range []string{
-			"--nodes " + s.Topology, "--scenario S1,S2,S3,S4,S5,S6,S7,S8", fmt.Sprintf("--limit %.0f", s.Limit()),
-			"--cycle " + s.Trace.Cycle.String(), fmt.Sprintf("--cycles %d", s.Trace.Cycles), fmt.Sprintf("--hasten %d", s.Trace.Hasten), "--insurance 10",
-		} {
-			if !strings.Contains(got, want) {
-				t.Errorf("asked %q, want %q in it", got, want)
+		for i, s := range g {
+			c, err := (&options{}).contest(s)
+			if err != nil || c.Topology.Name != s.Topology || c.Scenario != fmt.Sprint("S", i+1) || c.Limit != int64(s.Limit()) ||
+				c.Cycle != s.Trace.Cycle || c.Cycles != int(s.Trace.Cycles) || c.Hasten != int(s.Trace.Hasten) || c.InsurancePPM != 100_000 {
+				t.Errorf("%s is simulated as %+v, %v", s.Name, c, err)
 			}
 		}
 	}

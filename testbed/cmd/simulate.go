@@ -4,17 +4,18 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/chaos/contention"
+	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/testbed/report"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -22,19 +23,27 @@ import (
 // simulatedPrefix starts the names of the simulator's result files, one per topology.
 const simulatedPrefix = "simulated-"
 
-// simulator is the executable that plays contention scenarios in virtual time.
-func (b *builder) simulator() string { return filepath.Join(b.bin, "contention") }
-
 // simulate plays the contention scenarios in virtual time, once per topology, and stores the
 // results next to the outcomes.
-func (o *options) simulate(ctx context.Context, out io.Writer, b *builder, picked []scenario.Scenario) error {
+func (o *options) simulate(ctx context.Context, out io.Writer, picked []scenario.Scenario) error {
 	for _, group := range contentions(picked) {
 		fmt.Fprintf(out, "testbed: %d contention scenarios on %s in the simulator\n", len(group), group[0].Topology)
-		said, err := exec.CommandContext(ctx, b.simulator(), o.simulatorArgs(group)...).Output()
-		if err != nil && len(said) == 0 {
-			return fmt.Errorf("simulate contention on %s: %w", group[0].Topology, err)
+		var rows []contention.Row
+		for _, s := range group {
+			c, err := o.contest(s)
+			if err = cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			row, err := contention.Play(c)
+			if err != nil {
+				return fmt.Errorf("simulate %s: %w", s.Name, err)
+			}
+			rows = append(rows, row)
 		}
-		// A failed verdict of the simulator is part of its output, and no error here.
+		said, err := json.Marshal(map[string]any{"settings": map[string]string{"topology": group[0].Topology}, "results": rows})
+		if err != nil {
+			return err
+		}
 		name := simulatedPrefix + filepath.Base(group[0].Topology) + ".json"
 		if err := os.WriteFile(filepath.Join(o.out, name), said, 0o644); err != nil {
 			return err
@@ -58,24 +67,15 @@ func contentions(picked []scenario.Scenario) (groups [][]scenario.Scenario) {
 	return groups
 }
 
-// simulatorArgs gives the simulator the same budget, traces and seed as the real runs.
-func (o *options) simulatorArgs(group []scenario.Scenario) []string {
-	s := group[0].Sized(o.size)
-	var traces []string
-	for _, g := range group {
-		traces = append(traces, g.Trace.Name)
-	}
-	seed := uint64(s.Seed)
-	if o.seed != 0 {
-		seed = o.seed
-	}
-	number := func(n int64) string { return strconv.FormatInt(n, 10) }
-	return []string{
-		"--json", "--nodes", s.Topology, "--scenario", strings.Join(traces, ","),
-		"--limit", number(int64(s.Limit())), "--cycle", s.Trace.Cycle.String(), "--cycles", number(int64(s.Trace.Cycles)),
-		"--first", number(int64(s.Trace.First)), "--hasten", number(int64(max(1, s.Trace.Hasten))),
-		"--seed", strconv.FormatUint(seed, 10), "--insurance", number(int64(s.Budget.Insurance * 100 / config.Whole)),
-	}
+// contest gives the simulator the same budget, trace and seed as the real run.
+func (o *options) contest(whole scenario.Scenario) (c contest.Contest, err error) {
+	s := whole.Sized(o.size)
+	c = contest.Default()
+	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, uint64(s.Seed))
+	c.Cycle, c.Cycles, c.First, c.Hasten = s.Trace.Cycle, int(s.Trace.Cycles), int(s.Trace.First), int(max(1, s.Trace.Hasten))
+	c.InsurancePPM = int64(s.Budget.Insurance)
+	c.Topology, err = topology.Find(s.Topology)
+	return c, err
 }
 
 // simulations reads the simulator's results from dir.

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Simulation is what `go run ./chaos/contention --json` prints: the contention
+// Simulation is what package chaos/contention found: the contention
 // scenarios in virtual time, on one topology.
 type Simulation struct {
 	Settings struct {

@@ -1,28 +1,21 @@
-package timed
+package main
 
 import (
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"time"
+
+	"gonum.org/v1/gonum/floats"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// Figures measures in virtual time how the product's core reacts over 22 cities,
-// prints each figure beside its claim and a verdict, and reports whether all
-// claims hold. It takes about a minute.
-func Figures(out io.Writer) bool {
-	fmt.Fprintf(out, "%d cities, longest round trip %s, tick 200ms, term 3s; all in virtual time\n", labNodes, engine.LongestRoundTrip(engine.CityDelays(labNodes)).Round(time.Millisecond))
-	return report.Conclude(out, "figures", append(slices.Concat(reactions(out), enforcedSums()), healing(), hottestCrash()))
-}
-
 // reactions measures the reaction to demand steps. Each node in turn raises its demand by 1.5
 // times its base, at a total load of 0.8 and of 1.1 times the budget.
-func reactions(out io.Writer) []report.Claim {
+func reactions() []report.Claim {
 	var all []report.Claim
 	for _, c := range []struct {
 		loss      int64
@@ -36,7 +29,7 @@ func reactions(out io.Writer) []report.Claim {
 		}
 		slices.Sort(took)
 		mean, p95 := meanOf(took), took[len(took)*95/100]
-		fmt.Fprintf(out, "demand step at %2d %% loss: mean %.0f ms, p95 %.0f ms, max %.0f ms, %d steps, %d never served\n",
+		fmt.Printf("demand step at %2d %% loss: mean %.0f ms, p95 %.0f ms, max %.0f ms, %d steps, %d never served\n",
 			c.loss/10_000, mean*1e3, p95*1e3, took[len(took)-1]*1e3, len(took), never)
 		name := fmt.Sprintf("demand step to 99 %% of target at %d %% loss, ", c.loss/10_000)
 		if !math.IsInf(c.mean, 1) {
@@ -52,9 +45,7 @@ func reactions(out io.Writer) []report.Claim {
 
 // steps returns the seconds from each step until the share stays at 99 % of its target.
 func steps(load float64, loss int64) (took []float64, never int) {
-	l := newLab(1+uint64(loss), loss)
-	l.Run(4 * time.Second)
-	l.spread(load)
+	l := newLab(1+uint64(loss), loss, load)
 	l.Run(8 * time.Second)
 	for x := range labNodes {
 		i := x * 7 % labNodes
@@ -73,22 +64,14 @@ func steps(load float64, loss int64) (took []float64, never int) {
 	return took, never
 }
 
-func meanOf(xs []float64) float64 {
-	sum := 0.0
-	for _, x := range xs {
-		sum += x
-	}
-	return sum / float64(len(xs))
-}
+func meanOf(xs []float64) float64 { return floats.Sum(xs) / float64(len(xs)) }
 
 // enforcedSums measures how much of the budget is enforced somewhere, on
 // average, while demand moves.
 func enforcedSums() []report.Claim {
 	var sums []float64
 	for seed := range uint64(5) { // runs differ by about a thousandth
-		l := newLab(40+seed, 0)
-		l.Run(4 * time.Second)
-		l.spread(1)
+		l := newLab(40+seed, 0, 1)
 		l.Run(6 * time.Second)
 		sums = append(sums, l.observe(60*time.Second, func() {
 			if l.r.IntN(100) == 0 { // each second, on average
@@ -101,9 +84,7 @@ func enforcedSums() []report.Claim {
 		report.AtMost("part of the budget enforced, demands that flip at random, max", slices.Max(sums), 1),
 	}
 	for _, load := range []float64{0.95, 1.1} {
-		l := newLab(3, 0)
-		l.Run(4 * time.Second)
-		l.spread(load)
+		l := newLab(3, 0, load)
 		l.Run(6 * time.Second)
 		tick := 0
 		sums := l.observe(40*time.Second, func() {
@@ -125,7 +106,7 @@ func (l *lab) observe(d time.Duration, change func()) (sums []float64) {
 		l.Run(10 * time.Millisecond)
 		sums = append(sums, l.sum())
 	}
-	l.mustBeValid()
+	must(l.Err())
 	return sums
 }
 
@@ -156,9 +137,7 @@ func healing() report.Claim {
 // returns the time from the end of the partition until all shares are ideal, or an hour if they
 // never are.
 func healOnce(seed uint64, side int, load float64) time.Duration {
-	l := newLab(seed, 0)
-	l.Run(4 * time.Second)
-	l.spread(load)
+	l := newLab(seed, 0, load)
 	l.Run(6 * time.Second)
 	var mask int64
 	for i := range labNodes {
@@ -195,9 +174,7 @@ func healOnce(seed uint64, side int, load float64) time.Duration {
 // hottestCrash kills the largest borrower and measures the idle capacity once its loans have
 // ended.
 func hottestCrash() report.Claim {
-	l := newLab(5, 0)
-	l.Run(4 * time.Second)
-	l.spread(0.9)
+	l := newLab(5, 0, 0.9)
 	l.set(3, 8)
 	l.Run(6 * time.Second)
 	if l.enforced(3) < 4*allocator.Rate(labBase)*allocator.Unit {
@@ -206,6 +183,6 @@ func hottestCrash() report.Claim {
 	l.Hosts[3].Kill()
 	l.set(3, 0)
 	l.Run(time.Duration(l.Setup.LeaseWait()) + engine.LongestRoundTrip(l.Setup.Delay)*11/20)
-	l.mustBeValid()
+	must(l.Err())
 	return report.AtMost("idle a term after the hottest node was last heard, in bases", (1-l.sum())*labNodes, 1.001)
 }

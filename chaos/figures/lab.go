@@ -1,7 +1,7 @@
-package timed
+package main
 
 import (
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -22,11 +22,14 @@ const (
 	labBase  = 1_000_000 // units/s per node, high enough to make counting noise negligible
 )
 
-func newLab(seed uint64, lossPPM int64) *lab {
+// newLab returns a cluster that has left its first quarantine, and whose load is total times the budget.
+func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
 	s.LossPPM, s.Whole = lossPPM, true
 	l := &lab{World: engine.New(s), r: sim.NewRand(seed), load: make([]float64, labNodes)}
 	l.Start()
+	l.Run(4 * time.Second)
+	l.spread(total)
 	return l
 }
 
@@ -62,9 +65,7 @@ func (l *lab) offer(i int, load float64) {
 func (l *lab) ideal() []allocator.Rate {
 	d := l.Setup.Document()
 	a, err := allocator.New(d.Budgets[0].Spec)
-	if err != nil {
-		panic(err)
-	}
+	must(err)
 	ceilings, demand := make([]allocator.Rate, labNodes), make([]allocator.Rate, 2*labNodes)
 	for i, x := range l.load {
 		all := allocator.Rate(x * float64(labBase) * 1e6)
@@ -72,12 +73,7 @@ func (l *lab) ideal() []allocator.Rate {
 		demand[i], demand[labNodes+i] = all*6/10, all-all*6/10
 	}
 	target := make([]allocator.Rate, 2*labNodes)
-	if err := a.SetCeilings(ceilings); err == nil {
-		err = a.Allocate(target, demand)
-		if err != nil {
-			panic(err)
-		}
-	}
+	must(errors.Join(a.SetCeilings(ceilings), a.Allocate(target, demand)))
 	total := make([]allocator.Rate, labNodes)
 	for i := range total {
 		total[i] = target[i] + target[labNodes+i]
@@ -96,13 +92,6 @@ func (l *lab) sum() float64 {
 	return float64(sum) / float64(l.Budgets[0].Limit)
 }
 
-// mustBeValid panics after a violation, which makes the figures meaningless.
-func (l *lab) mustBeValid() {
-	if l.Violation != nil {
-		panic(fmt.Sprintf("figures: %s: %s", l.Violation.Checker, l.Violation.Detail))
-	}
-}
-
 // reached runs for d and returns how long ok took to become true and stay true. It returns false
 // if ok is false at the end.
 func (l *lab) reached(d time.Duration, ok func() bool) (time.Duration, bool) {
@@ -116,6 +105,6 @@ func (l *lab) reached(d time.Duration, ok func() bool) (time.Duration, bool) {
 			since = l.Now
 		}
 	}
-	l.mustBeValid()
+	must(l.Err())
 	return time.Duration(since - begun), since >= 0
 }

@@ -1,20 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 const (
-	tick   = 200 * time.Millisecond
-	gapMin = 40 * time.Millisecond
-	term   = 3 * time.Second
+	tick = 200 * time.Millisecond
+	term = 3 * time.Second
 	// Typical lengths of a node name and a cluster name.
 	nameBytes    = 6
 	clusterBytes = 5
@@ -24,6 +27,8 @@ const (
 	overhead = 2 + clusterBytes + 29 + 5 + 1 + 13 + nameBytes
 	// udp is the size of the IPv4 and UDP headers, which are reported separately.
 	udp = 28
+	// floods is the number of reactions behind each figure.
+	floods = 6
 )
 
 // sender is a node's outbox that counts bytes. Like the gossip layer, it sends each peer a
@@ -45,7 +50,10 @@ type traffic struct {
 func setup(nodes int, limit int64) engine.Setup {
 	d := delays()
 	s := engine.DefaultSetup(5, limit, engine.Matrix(nodes, func(i, j int) int64 { return int64(d[i%len(d)][j%len(d)]) }))
-	s.Jitter, s.Swing, s.RhoPPM, s.TurnLag = int64(2*time.Millisecond), 0, 0, int64(batch(nodes))
+	s.Jitter, s.Swing, s.RhoPPM, s.TurnLag = int64(2*time.Millisecond), 0, 0, int64(2*time.Millisecond)
+	if nodes > 100 {
+		s.TurnLag = int64(10 * time.Millisecond)
+	}
 	s.Whole, s.Stretch = true, tick
 	for i := range nodes {
 		s.Weights[i] = int64(20 + i*37%75)
@@ -56,14 +64,6 @@ func setup(nodes int, limit int64) engine.Setup {
 		}
 	}
 	return s
-}
-
-// batch is how long a node collects packets before it acts on them.
-func batch(nodes int) time.Duration {
-	if nodes > 100 {
-		return 10 * time.Millisecond
-	}
-	return 2 * time.Millisecond
 }
 
 // await runs w for up to ten seconds, polls done once a millisecond, and reports whether it
@@ -77,6 +77,56 @@ func await(w *engine.World, done func() bool) bool {
 		}
 	}
 	return false
+}
+
+// scale measures whole cores with one budget: a node's bandwidth when quiet and while a
+// flood moves from node to node, and the time until the flooded node has 99 % of its new target.
+// Bandwidth is claimed only for a cluster without floods.
+func scale(nodes int, lossPPM int64, floods int) report.Claim {
+	limit := int64(nodes) * 10_000
+	const idle = 1_000_000 // milli-units/s of each class
+	w, r := engine.New(setup(nodes, limit)), sim.NewRand(5)
+	budget := w.Budgets[0]
+	var t traffic
+	for _, h := range w.Hosts {
+		h.Outbox, h.Load[0] = &sender{h, w.Hosts, &t}, []int64{idle, idle}
+	}
+	// mbit returns the mean outgoing Mbit/s of a node since the last call, without and with UDP/IP headers.
+	var since int64
+	mbit := func() (bare, whole float64) {
+		each := 8 / 1e6 / float64(nodes) / time.Duration(w.Now-since).Seconds()
+		bare, whole = float64(t.bytes)*each, float64(t.bytes+t.datagrams*udp)*each
+		t, since = traffic{}, w.Now
+		return bare, whole
+	}
+	w.Start()
+	w.Run(2*term + 1500*time.Millisecond) // until start-up no longer affects the rows
+	t, since, w.Net.Loss = traffic{}, w.Now, lossPPM
+	w.Run(2400 * time.Millisecond)
+	quiet, quietUDP := mbit()
+	want := (budget.Limit - allocator.Rate(nodes-1)*2000*allocator.Unit) * 99 / 100
+	var took []float64
+	for range floods {
+		busy := w.Hosts[r.IntN(nodes)]
+		w.RunUntil(w.Now + r.Int64N(int64(tick)))
+		start := w.Now
+		busy.Feed()
+		busy.Load[0][1] = 3 * limit * 1000
+		if !await(w, func() bool { return busy.Share(budget.Name) >= want }) {
+			must(cmp.Or(w.Err(), fmt.Errorf("%d nodes: the busy one enforces %d of %d", nodes, busy.Share(budget.Name), want)))
+		}
+		took = append(took, float64(w.Now-start)/1e6)
+		busy.Feed()
+		busy.Load[0][1] = idle
+		w.Run(1500 * time.Millisecond)
+	}
+	must(w.Err())
+	largest := t.largest
+	flooded, floodedUDP := mbit()
+	fmt.Printf("%4d nodes, loss %d %%: %.2f Mbit/s out per node when quiet (%.2f with UDP/IP headers), %.2f (%.2f) with %d floods, largest datagram %d B; "+
+		"99 %% of the target after %.0f ms mean, %.0f at most; sum of shares at most %.4f of the budget\n",
+		nodes, lossPPM/10_000, quiet, quietUDP, flooded, floodedUDP, floods, largest, meanOf(took), slices.Max(took), float64(budget.Peak)/1e6)
+	return report.AtMost(fmt.Sprintf("Mbit/s out per node, %d nodes without floods", nodes), quiet, 1.5)
 }
 
 func (s *sender) Lossy() bool { return false }
