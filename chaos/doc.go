@@ -1,7 +1,7 @@
-// Package chaos has what the fault campaigns share: runners, their results, and the
-// shrinking of failing schedules.
+// Package chaos has what the fault campaigns share: modes, runners, their results and
+// counters, and the shrinking and telling of failing schedules.
 //
-// A [Runner] turns a seed and a [sim.Mode] into a [Result], deterministically and in virtual
+// A [Runner] turns a seed and a [Mode] into a [Result], deterministically and in virtual
 // time. Package schedule has no model of timing: any message ever sent may arrive anywhere
 // at any step. Package timed has delays, loss and partitions.
 //

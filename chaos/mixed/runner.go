@@ -54,7 +54,7 @@ func (Runner) Counters() []chaos.Counter {
 }
 
 // Run simulates a seed with the given number of faults.
-func (Runner) Run(seed uint64, _ sim.Mode, faults int) chaos.Result {
+func (Runner) Run(seed uint64, _ chaos.Mode, faults int) chaos.Result {
 	w := play(seed, faults, nil)
 	seen := w.seen[:]
 	for a, b := range pairs {
@@ -91,7 +91,7 @@ func play(seed uint64, faults int, log func(string)) *world {
 }
 
 // Explain runs a seed again and tells its story.
-func (Runner) Explain(seed uint64, _ sim.Mode, faults int) string {
+func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
 	var b strings.Builder
 	w := play(seed, faults, func(line string) { b.WriteString(line + "\n") })
 	if err := w.Err(); err != nil {

@@ -3,7 +3,6 @@ package schedule
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 )
 
@@ -132,58 +131,25 @@ func (a Action) String() string {
 	return fmt.Sprintf("%d %s n%d %d %d %d", a.ID, a.Kind, a.Node, a.Ref, a.Arg, a.Then)
 }
 
-// Format returns a schedule as text, one action a line.
-func Format(schedule []Action) string {
-	var b strings.Builder
-	for _, a := range schedule {
-		b.WriteString(a.String())
-		b.WriteByte('\n')
-	}
-	return b.String()
-}
-
-// Parse reads what Format wrote. Empty lines and lines that start with # are
+// Parse reads what [chaos.Format] wrote. Empty lines and lines that start with # are
 // skipped. The error names the line.
-func Parse(text string) ([]Action, error) {
-	var schedule []Action
+func Parse(text string) (schedule []Action, err error) {
 	for i, line := range strings.Split(text, "\n") {
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		a, err := parseAction(line)
+		var a Action
+		var kind string
+		_, err := fmt.Sscanf(line+"\n", "%d %s n%d %d %d %d\n", &a.ID, &kind, &a.Node, &a.Ref, &a.Arg, &a.Then)
+		for ; err == nil && a.Kind.String() != kind; a.Kind++ {
+			if a.Kind == kindCount {
+				err = errors.New("unknown kind")
+			}
+		}
 		if err != nil {
-			return nil, fmt.Errorf("line %d, %q: %w", i+1, line, err)
+			return nil, fmt.Errorf("line %d, %q, is not the six fields of an action: %w", i+1, line, err)
 		}
 		schedule = append(schedule, a)
 	}
 	return schedule, nil
-}
-
-func parseAction(line string) (a Action, err error) {
-	f := strings.Fields(line)
-	if len(f) != 6 {
-		return a, errors.New("not six fields")
-	}
-	for a.Kind.String() != f[1] {
-		if a.Kind++; a.Kind == kindCount {
-			return a, errors.New("unknown kind")
-		}
-	}
-	number := func(s string, bits int) int64 {
-		v, e := strconv.ParseInt(s, 10, bits)
-		err = errors.Join(err, e)
-		return v
-	}
-	small := func(s string) uint8 {
-		v, e := strconv.ParseUint(s, 10, 8)
-		err = errors.Join(err, e)
-		return uint8(v)
-	}
-	a.ID = int32(number(f[0], 32))
-	a.Node = small(strings.TrimPrefix(f[2], "n"))
-	a.Ref = int32(number(f[3], 32))
-	a.Arg = number(f[4], 64)
-	a.Then = small(f[5])
-	return a, err
 }

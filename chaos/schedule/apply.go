@@ -1,6 +1,12 @@
 package schedule
 
-import "github.com/subak-io/subak/allocator/ledger"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+)
 
 // do makes an action happen now and records it.
 func (w *world) do(a Action) {
@@ -60,7 +66,7 @@ func (w *world) apply(a Action) {
 	}
 	switch a.Kind {
 	case Demand:
-		p.demand[uint(a.Ref)%maxBudgets] = rateOf(a.Arg)
+		p.demand[uint(a.Ref)%maxBudgets] = allocator.Rate(max(0, a.Arg))
 	case Skew:
 		p.clock.SetRate(w.t, a.Arg)
 		w.advance(p)
@@ -101,8 +107,8 @@ func (w *world) applyAwake(a Action, p *process) {
 	case Publish:
 		w.publish(a, p)
 	case Deliver:
-		if m := w.messageOf(a.Ref); m != nil {
-			w.deliver(m, a, p)
+		if at, ok := slices.BinarySearchFunc(w.pool, a.Ref, func(m message, id int32) int { return cmp.Compare(m.id, id) }); ok {
+			w.deliver(&w.pool[at], a, p)
 		}
 	case Wake:
 		w.wake(p, a.Arg)
@@ -110,27 +116,14 @@ func (w *world) applyAwake(a Action, p *process) {
 		w.control(p)
 		w.install(p)
 	case Freeze:
-		w.freeze(p)
+		if w.lending(p) {
+			w.seen.Frozen++
+		}
+		p.l.Freeze(true)
 	case Leave:
 		p.leaving = true
 		p.l.Leave()
 	case Thaw:
 		p.l.Freeze(false)
 	}
-}
-
-// messageOf finds the row published by action id, nil if none was.
-func (w *world) messageOf(id int32) *message {
-	lo, hi := 0, len(w.pool)
-	for lo < hi {
-		if mid := (lo + hi) / 2; w.pool[mid].id < id {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	if lo < len(w.pool) && w.pool[lo].id == id {
-		return &w.pool[lo]
-	}
-	return nil
 }

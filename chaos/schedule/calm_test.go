@@ -4,15 +4,14 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/chaos"
 )
 
 // calmWorld is a world of the plain mode in which every name has a disk.
 func calmWorld(seed uint64) *world {
 	p, _ := ByName("mixed")
 	p.Disks, p.Budget, p.Exact = []int{100}, []int{0}, []int{0}
-	w := newWorld()
-	w.reset(seed, sim.Plain, &p, 0)
+	w := Options{}.newWorld(seed, chaos.Plain, &p, nil)
 	w.calm = true
 	return w
 }
@@ -76,10 +75,10 @@ func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 
 // A start that wrongly claims to be the first is safe while there was no edit.
 func TestAFirstStartThatIsNoneSitsOutItsFormerLoans(t *testing.T) {
-	r := New("amnesia")
+	r := New(Options{Profile: "amnesia"})
 	for seed := uint64(1); seed <= 10; seed++ {
-		if res := r.Run(seed, sim.NoDurable, 500); res.Violation != nil {
-			t.Fatal(r.Explain(seed, sim.NoDurable, 500))
+		if res := r.Run(seed, chaos.NoDurable, 500); res.Violation != nil {
+			t.Fatal(r.Explain(seed, chaos.NoDurable, 500))
 		}
 	}
 }

@@ -1,126 +1,66 @@
 package schedule
 
-import (
-	"slices"
+// seen counts what a run met. See [chaos.Counters].
+type seen struct {
+	Published         int64 `must:"row published"`
+	Lent              int64 `must:"row with a loan published"`
+	Applied           int64 `must:"row applied"`
+	Stale             int64 `must:"stale row after a newer one"`
+	BelowFloor        int64 `must:"row of a life that is over refused"`
+	UnknownEpoch      int64 `must:"row of an unknown epoch"`
+	Malformed         int64 `may:"row refused as malformed"`
+	OwnHigher         int64 `must:"own name seen higher"`
+	Lapsed            int64 `must:"lease lapsed with a loan out"`
+	Whole             int64 `must:"sum was the whole budget"`
+	Released          int64 `must:"loan released"`
+	ReleaseInFlight   int64 `must:"release met loans in flight" not:"no-release"`
+	EpochWithLoans    int64 `must:"epoch changed with loans out"`
+	Sibling           int64 `must:"epoch refused for a greater one"`
+	Activated         int64 `must:"epoch activated"`
+	Forced            int64 `must:"activated with a member forced out"`
+	ForcedBack        int64 `must:"forced-out name came back"`
+	AckWithheld       int64 `must:"acknowledgement withheld while lent over base"`
+	ProvedMemory      int64 `must:"proved with memory" not:"no-durable,majority-proof"`
+	ProvedAmnesia     int64 `must:"proved without memory" not:"fast-quarantine"`
+	RefusedRecovering int64 `must:"witness refused: without memory itself"`
+	RefusedEpoch      int64 `must:"witness refused: at another epoch"`
+	QuarantineCut     int64 `must:"quarantine cut short" not:"no-durable"`
+	QuarantineFull    int64 `must:"quarantine sat out"`
+	Unwritten         int64 `must:"crashed before state was written"`
+	Unsent            int64 `must:"crashed before the row left"`
+	LentRestart       int64 `must:"crashed with loans out"`
+	Fallback          int64 `must:"fallback enforced by a watchdog"`
+	Frozen            int64 `must:"frozen with loans"`
+	Regress           int64 `must:"started with a lower incarnation" not:"fast-quarantine"`
+	Woke              int64 `must:"woke at the very instant"`
+	Extra             int64 `must:"wait set beyond both rosters"`
+	BudgetAdded       int64 `must:"budget added"`
+	BudgetDropped     int64 `must:"budget dropped with loans out"`
+	Joined            int64 `must:"base received by activation"`
+	Amnesia           int64 `must:"first start claimed wrongly" not:"fast-quarantine"`
+	DiskLost          int64 `must:"disk lost" not:"no-durable"`
+	TwinEdit          int64 `must:"two operators at once"`
+	Unsaved           int64 `must:"row kept back by a full disk" not:"no-durable"`
+	UnknownLife       int64 `must:"new life not heard, for a full disk" not:"no-durable"`
+	Healed            int64 `must:"healed"`
+	HealChecked       int64 `must:"healed and served in full"`
+	Hung              int64 `must:"hung with loans and was replaced"`
+	WitnessLost       int64 `must:"runs: a witness lost its memory after the proof" only:"forced-removal"`
+	WitnessLostEarly  int64 `must:"runs: a witness lost its memory during the proof" only:"forced-removal"`
+	ForcedRunning     int64 `must:"runs: forced out while its next life serves" only:"forced-removal"`
+	ForcedHidden      int64 `must:"runs: forced out, next life unknown to all, acknowledged without memory" only:"forced-removal"`
+	AckedHidden       int64 `must:"runs: former life acknowledged, next life unknown to all, acknowledged without memory" only:"forced-removal"`
+}
 
-	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/internal/sim"
-)
-
-// What a run may meet.
-const (
-	sawPublished = iota
-	sawLent
-	sawApplied
-	sawStale
-	sawBelowFloor
-	sawUnknownEpoch
-	sawMalformed
-	sawOwnHigher
-	sawLapsed
-	sawWhole
-	sawReleased
-	sawReleaseInFlight
-	sawEpochWithLoans
-	sawSibling
-	sawActivated
-	sawForced
-	sawForcedBack
-	sawAckWithheld
-	sawProvedMemory
-	sawProvedAmnesia
-	sawRefusedRecovering
-	sawRefusedEpoch
-	sawQuarantineCut
-	sawQuarantineFull
-	sawUnwritten
-	sawUnsent
-	sawLentRestart
-	sawFallback
-	sawFrozen
-	sawRegress
-	sawWoke
-	sawExtra
-	sawBudgetAdded
-	sawBudgetDropped
-	sawJoined
-	sawAmnesia
-	sawDiskLost
-	sawTwinEdit
-	sawUnsaved
-	sawUnknownLife
-	sawHealed
-	sawHealChecked
-	sawHung
-	sawWitnessLost
-	sawWitnessLostEarly
-	sawForcedRunning
-	sawForcedHidden
-	sawAckedHidden
-
-	counterCount
-)
-
-func counters() []chaos.Counter {
-	must := func(name string) chaos.Counter {
-		return chaos.Counter{Name: name, Must: true}
-	}
-	except := func(name string, not ...sim.Mode) chaos.Counter {
-		only := slices.DeleteFunc(sim.Modes(), func(m sim.Mode) bool { return slices.Contains(not, m) })
-		return chaos.Counter{Name: name, Must: true, Only: only}
-	}
-	whenForcing := func(name string) chaos.Counter {
-		return chaos.Counter{Name: name, Must: true, Only: []sim.Mode{sim.ForcedRemoval}}
-	}
-	list := [counterCount]chaos.Counter{
-		sawPublished:         must("row published"),
-		sawLent:              must("row with a loan published"),
-		sawApplied:           must("row applied"),
-		sawStale:             must("stale row after a newer one"),
-		sawBelowFloor:        must("row of a life that is over refused"),
-		sawUnknownEpoch:      must("row of an unknown epoch"),
-		sawMalformed:         {Name: "row refused as malformed"},
-		sawOwnHigher:         must("own name seen higher"),
-		sawLapsed:            must("lease lapsed with a loan out"),
-		sawWhole:             must("sum was the whole budget"),
-		sawReleased:          must("loan released"),
-		sawReleaseInFlight:   except("release met loans in flight", sim.NoRelease),
-		sawEpochWithLoans:    must("epoch changed with loans out"),
-		sawSibling:           must("epoch refused for a greater one"),
-		sawActivated:         must("epoch activated"),
-		sawForced:            must("activated with a member forced out"),
-		sawForcedBack:        must("forced-out name came back"),
-		sawAckWithheld:       must("acknowledgement withheld while lent over base"),
-		sawProvedMemory:      except("proved with memory", sim.NoDurable, sim.MajorityProof),
-		sawProvedAmnesia:     except("proved without memory", sim.FastQuarantine),
-		sawRefusedRecovering: must("witness refused: without memory itself"),
-		sawRefusedEpoch:      must("witness refused: at another epoch"),
-		sawQuarantineCut:     except("quarantine cut short", sim.NoDurable),
-		sawQuarantineFull:    must("quarantine sat out"),
-		sawUnwritten:         must("crashed before state was written"),
-		sawUnsent:            must("crashed before the row left"),
-		sawLentRestart:       must("crashed with loans out"),
-		sawFallback:          must("fallback enforced by a watchdog"),
-		sawFrozen:            must("frozen with loans"),
-		sawRegress:           except("started with a lower incarnation", sim.FastQuarantine),
-		sawWoke:              must("woke at the very instant"),
-		sawExtra:             must("wait set beyond both rosters"),
-		sawBudgetAdded:       must("budget added"),
-		sawBudgetDropped:     must("budget dropped with loans out"),
-		sawJoined:            must("base received by activation"),
-		sawAmnesia:           except("first start claimed wrongly", sim.FastQuarantine),
-		sawDiskLost:          except("disk lost", sim.NoDurable),
-		sawTwinEdit:          must("two operators at once"),
-		sawUnsaved:           except("row kept back by a full disk", sim.NoDurable),
-		sawUnknownLife:       except("new life not heard, for a full disk", sim.NoDurable),
-		sawHealed:            must("healed"),
-		sawHealChecked:       must("healed and served in full"),
-		sawHung:              must("hung with loans and was replaced"),
-		sawWitnessLost:       whenForcing("runs: a witness lost its memory after the proof"),
-		sawWitnessLostEarly:  whenForcing("runs: a witness lost its memory during the proof"),
-		sawForcedRunning:     whenForcing("runs: forced out while its next life serves"),
-		sawForcedHidden:      whenForcing("runs: forced out, next life unknown to all, acknowledged without memory"),
-		sawAckedHidden:       whenForcing("runs: former life acknowledged, next life unknown to all, acknowledged without memory"),
-	}
-	return list[:]
+// seenTakeover is what a run with takeover counts in addition. Each counts a run once.
+type seenTakeover struct {
+	Portion         int64 `must:"runs: a portion in use"`
+	PortionLent     int64 `must:"runs: a portion lent on"`
+	PortionInChange int64 `must:"runs: a portion in use during a change"`
+	TenureLost      int64 `must:"runs: soft part given up"`
+	HandedOver      int64 `must:"runs: handed over"`
+	WholeBase       int64 `must:"runs: a whole base divided"`
+	Returned        int64 `must:"runs: a running node's base in use elsewhere"`
+	TurnedOn        int64 `must:"runs: takeover turned on"`
+	TurnedOff       int64 `must:"runs: takeover turned off"`
 }

@@ -1,6 +1,8 @@
 package schedule
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 )
@@ -31,7 +33,7 @@ func (w *world) cycle(p *process) {
 			digest ^= allocator.Digest(w.targets, v.Demand)
 		}
 		if _, released := p.l.Settle(now, b, w.targets); released > 0 {
-			w.seen[sawReleased]++
+			w.seen.Released++
 		}
 	}
 	p.digest = digest
@@ -117,13 +119,7 @@ func (w *world) allocate(e *ledger.Epoch, b int, v *ledger.View) {
 // spec describes budget b of e to the allocator; classes differ in their rules.
 func spec(e *ledger.Epoch, b int) allocator.Spec {
 	x := &e.Budgets[b]
-	s := allocator.Spec{Weights: make([]int64, len(e.Roster)), Classes: make([]allocator.ClassSpec, x.Classes)}
-	for i := range s.Weights {
-		s.Weights[i] = 1
-	}
-	for _, r := range x.Base {
-		s.Budget += r
-	}
+	s := allocator.Spec{Budget: sumOf(x.Base), Weights: slices.Repeat([]int64{1}, len(e.Roster)), Classes: make([]allocator.ClassSpec, x.Classes)}
 	left := s.Budget
 	for k := range s.Classes {
 		c := &s.Classes[k]
@@ -138,10 +134,5 @@ func spec(e *ledger.Epoch, b int) allocator.Spec {
 
 // sized returns s with length n and zero elements, reusing its memory.
 func sized(s []allocator.Rate, n int) []allocator.Rate {
-	if cap(s) < n {
-		return make([]allocator.Rate, n)
-	}
-	s = s[:n]
-	clear(s)
-	return s
+	return append(s[:0], make([]allocator.Rate, n)...)
 }

@@ -33,5 +33,5 @@
 //
 // # Concurrency
 //
-// A Runner belongs to one goroutine; it reuses its world.
+// A Runner is safe for concurrent use; each run has a world of its own.
 package schedule

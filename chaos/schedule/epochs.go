@@ -53,7 +53,7 @@ func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r recip
 			e.Budgets = append(e.Budgets, ledger.BudgetBase{Name: budgetName(u), Classes: r.classes[u], Base: bases(rng, r.limits[u], len(e.Roster), favourite)})
 		}
 	}
-	if w.takeover {
+	if w.Takeover {
 		w.drawTakeover(rng, e, parent)
 	}
 	w.list = append(w.list, edition{id, e})
@@ -146,7 +146,7 @@ func (w *world) edit(a Action, p *process) {
 	for k, inc := range r.forced {
 		w.gone[k] = max(w.gone[k], inc)
 	}
-	if w.telling {
+	if w.story != nil {
 		w.tell("n%d edits %v from %v: roster %v, forced %v, budgets %v", p.name, e.ID, parent.ID, e.Roster, e.Forced, e.Budgets)
 	}
 	w.adopt(p, e)
@@ -182,17 +182,14 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 	}
 	for b := range parent.Budgets {
 		u := budgetOf(parent, b)
-		var sum allocator.Rate
-		for _, x := range parent.Budgets[b].Base {
-			sum += x
-		}
+		sum := sumOf(parent.Budgets[b].Base)
 		r.limits[u] = sim.Pick(rng, sum, max(1200, sum/2), someRate(rng))
 		r.classes[u] = parent.Budgets[b].Classes
 	}
 	if flags&Budgets != 0 {
 		if u := rng.IntN(w.budgets); r.limits[u] == 0 {
 			r.limits[u], r.classes[u] = someRate(rng), w.classes[u]
-			w.seen[sawBudgetAdded]++
+			w.seen.BudgetAdded++
 		} else if r.limits != onlyBudget(r.limits, u) {
 			r.limits[u] = 0
 		}
@@ -223,4 +220,11 @@ func (w *world) force(p *process, parent *ledger.Epoch) map[ledger.NodeID]uint64
 		forced[m.ID] = known.Inc
 	}
 	return forced
+}
+
+func sumOf(rates []allocator.Rate) (sum allocator.Rate) {
+	for _, r := range rates {
+		sum += r
+	}
+	return sum
 }

@@ -1,8 +1,7 @@
 package schedule
 
 import (
-	"math/bits"
-
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 )
 
@@ -27,21 +26,21 @@ type habits struct {
 	ghosts  bool
 }
 
-func chooseHabits(rng *sim.Rand, p *Profile, mode sim.Mode) habits {
+func chooseHabits(rng *sim.Rand, p *Profile, mode chaos.Mode) habits {
 	h := habits{
-		old: pick(rng, p.Old), links: p.Links, passMax: int64(pick(rng, p.PassMax)) * 1e6, idle: pick(rng, p.Idle),
-		roster: pick(rng, p.Roster), budget: pick(rng, p.Budget), force: pick(rng, p.Force), twin: pick(rng, p.Twin),
-		rush: pick(rng, p.Rush), back: pick(rng, p.Back), regress: pick(rng, p.Regress), unsent: pick(rng, p.Unsent),
-		heal: rng.Chance(pick(rng, p.Heal)), heavy: pick(rng, p.Heavy), opening: p.Opening, ghosts: p.Weights[replaces] > 0,
+		old: sim.Pick(rng, p.Old...), links: p.Links, passMax: int64(sim.Pick(rng, p.PassMax...)) * 1e6, idle: sim.Pick(rng, p.Idle...),
+		roster: sim.Pick(rng, p.Roster...), budget: sim.Pick(rng, p.Budget...), force: sim.Pick(rng, p.Force...), twin: sim.Pick(rng, p.Twin...),
+		rush: sim.Pick(rng, p.Rush...), back: sim.Pick(rng, p.Back...), regress: sim.Pick(rng, p.Regress...), unsent: sim.Pick(rng, p.Unsent...),
+		heal: rng.Chance(sim.Pick(rng, p.Heal...)), heavy: sim.Pick(rng, p.Heavy...), opening: p.Opening, ghosts: p.Weights[replaces] > 0,
 	}
-	weights := append(p.Weights[:], p.pairs, p.recovers, p.hides)
+	weights := p.Weights
 	switch {
 	case weights[replaces] > 0: // no lender may restart beside a ghost
-	case mode == sim.ForcedRemoval:
+	case mode == chaos.ForcedRemoval:
 		h.force = max(h.force, 70)
 		weights[crashes] = max(weights[crashes], 10)
 		weights[edits] = max(weights[edits], 12)
-	case mode == sim.FastQuarantine:
+	case mode == chaos.FastQuarantine:
 		weights[bounces] = max(weights[bounces], 8)
 		h.regress = 0
 	}
@@ -60,12 +59,12 @@ func chooseHabits(rng *sim.Rand, p *Profile, mode sim.Mode) habits {
 }
 
 // run lets the adversary take its steps, or stops at the first objection.
-func (w *world) run() {
+func (w *world) run(steps int) {
 	if w.habit.opening != nil {
 		w.habit.opening(w)
 	}
-	for w.step < int64(w.steps) && w.failed == nil {
-		if w.takeover && !w.habit.ghosts && (w.step == 0 || w.rng.IntN(150) == 0) {
+	for w.step < int64(steps) && w.failed == nil {
+		if w.Takeover && !w.habit.ghosts && (w.step == 0 || w.rng.IntN(150) == 0) {
 			w.absence()
 		}
 		w.step++
@@ -100,7 +99,7 @@ func (w *world) turn(h Habit) {
 	case demands:
 		w.demand(n)
 	case rewires:
-		w.rewire(pick(&w.rng, w.habit.links))
+		w.rewire(sim.Pick(&w.rng, w.habit.links...))
 	case skews:
 		rho := sim.Rho(w.eps)
 		w.do(Action{Kind: Skew, Node: n, Arg: sim.Pick(&w.rng, 0, rho, -rho)})
@@ -177,7 +176,7 @@ func (w *world) anyone() *process {
 	return nil
 }
 
-func (w *world) publishes(n uint8) int32 {
+func (w *world) publishes(n uint8) {
 	a := Action{Kind: Publish, Node: n}
 	x := w.rng.IntN(3000)
 	if x < 1000 {
@@ -187,14 +186,12 @@ func (w *world) publishes(n uint8) int32 {
 		a.Arg |= int64(sim.Pick(&w.rng, DieUnwritten, DieUnsent))
 	}
 	w.do(a)
-	return w.nextID
 }
 
 // names are all names, or some of them where there are many.
 func (w *world) names() uint64 {
-	all := uint64(1)<<w.nodes - 1
 	if w.nodes <= 8 {
-		return all
+		return w.everybody()
 	}
 	some := uint64(0)
 	for range 6 {
@@ -206,21 +203,18 @@ func (w *world) names() uint64 {
 // round lets the given nodes publish, and delivers their rows over the links that are up.
 func (w *world) round(who uint64) {
 	var sent [maxNodes]int32
-	for m := who; m != 0; m &= m - 1 {
-		i := bits.TrailingZeros64(m)
-		if p := w.procs[i]; p != nil && !p.paused {
-			w.do(Action{Kind: Publish, Node: uint8(i)})
-			sent[i] = w.nextID
+	for n := range each(who) {
+		if p := w.procs[n]; p != nil && !p.paused {
+			w.do(Action{Kind: Publish, Node: n})
+			sent[n] = w.nextID
 		}
 	}
 	w.do(Action{Kind: Pass, Arg: w.rng.Int64N(w.habit.passMax/3 + 1)})
-	for m := who; m != 0; m &= m - 1 {
-		i := bits.TrailingZeros64(m)
-		if sent[i] == 0 {
-			continue
-		}
-		for to := w.up[i] &^ (1 << i); to != 0; to &= to - 1 {
-			w.deliverTo(sent[i], OwnBody, uint8(bits.TrailingZeros64(to)))
+	for n := range each(who) {
+		if sent[n] != 0 {
+			for to := range each(w.up[n] &^ (1 << n)) {
+				w.deliverTo(sent[n], OwnBody, to)
+			}
 		}
 	}
 }
@@ -284,13 +278,9 @@ func (w *world) demand(n uint8) {
 	u := w.rng.IntN(w.budgets)
 	limit := int64(w.limits[u])
 	if w.rng.IntN(3) == 0 {
-		for i := range w.nodes {
-			d := int64(0)
-			if i == int(n) {
-				d = limit
-			}
-			if p := w.procs[i]; p != nil && int64(p.demand[u]) != d {
-				w.do(Action{Kind: Demand, Node: uint8(i), Ref: int32(u), Arg: d})
+		for p := range w.running {
+			if d := w.hotDemand(p, n, u); int64(p.demand[u]) != d {
+				w.do(Action{Kind: Demand, Node: uint8(p.name), Ref: int32(u), Arg: d})
 			}
 		}
 		return
@@ -316,17 +306,14 @@ func (w *world) rewire(percent int) {
 
 // cut splits the names in two sides; sometimes one of them still hears the other.
 func (w *world) cut() (side uint64) {
-	side = w.rng.Uint64() & (1<<w.nodes - 1)
-	oneWay := w.rng.IntN(4) == 0
+	side = w.some()
+	other := w.everybody() &^ side
+	if oneWay := w.rng.IntN(4) == 0; oneWay {
+		other = w.everybody()
+	}
 	for i := range w.nodes {
-		in := side>>i&1 == 1
-		switch {
-		case in:
+		if w.up[i] = other; side>>i&1 == 1 {
 			w.up[i] = side
-		case oneWay:
-			w.up[i] = 1<<w.nodes - 1
-		default:
-			w.up[i] = ^side & (1<<w.nodes - 1)
 		}
 	}
 	return side

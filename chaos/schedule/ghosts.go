@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"math"
+	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
 )
@@ -18,7 +19,7 @@ func (w *world) hang(p *process) {
 		return
 	}
 	w.tell("n%d (%d) hangs", p.name, p.l.Incarnation())
-	w.seen[sawHung]++
+	w.seen.Hung++
 	w.procs[p.name] = nil
 	w.ghosts = append(w.ghosts, p)
 }
@@ -29,7 +30,7 @@ func (w *world) mayHang(p *process) bool {
 	borrows := false
 	for u := range w.budgets {
 		pl := &p.planes[u]
-		if n := len(pl.steps); n > 0 && pl.steps[n-1].Rate > 0 || w.takeover && (p.claims[u] > 0 || p.l.Parts(now, 0) != ledger.Parts{}) {
+		if n := len(pl.steps); n > 0 && pl.steps[n-1].Rate > 0 || w.Takeover && (p.claims[u] > 0 || p.l.Parts(now, 0) != ledger.Parts{}) {
 			return false
 		}
 		borrows = borrows || pl.rate > 0
@@ -45,29 +46,23 @@ func (w *world) mayHang(p *process) bool {
 // fade lets the planes of the ghosts step down by their clocks. A ghost that has
 // nothing left is gone.
 func (w *world) fade() {
-	kept := w.ghosts[:0]
-	for _, g := range w.ghosts {
-		w.advance(g)
-		if g.next < math.MaxInt64 {
-			kept = append(kept, g)
-		} else {
-			w.stop(g)
-			w.spare = append(w.spare, g)
+	w.ghosts = slices.DeleteFunc(w.ghosts, func(g *process) bool {
+		if w.advance(g); g.next < math.MaxInt64 {
+			return false
 		}
-	}
-	w.ghosts = kept
+		w.stop(g)
+		return true
+	})
 }
 
 // replaces makes one process a ghost, starts its successor and spreads the news.
 func (w *world) replaces() {
-	for i := range w.nodes {
-		p := w.procs[i]
-		if p == nil || p.paused || !w.mayHang(p) {
-			continue
+	for p := range w.running {
+		if !p.paused && w.mayHang(p) {
+			w.do(Action{Kind: Hang, Node: uint8(p.name)})
+			w.startAgain(uint8(p.name))
+			w.rush()
+			return
 		}
-		w.do(Action{Kind: Hang, Node: uint8(i)})
-		w.startAgain(uint8(i))
-		w.rush()
-		return
 	}
 }

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
@@ -24,7 +25,7 @@ func (w *world) heal() {
 	if !w.stopLeavers() {
 		return
 	}
-	w.seen[sawHealed]++
+	w.seen.Healed++
 	w.calm = true
 	for i := range w.nodes {
 		if w.procs[i] == nil {
@@ -55,7 +56,7 @@ func (w *world) heal() {
 	}
 	who.demand = w.limits
 	if w.talkUntil(serveRounds, func() bool { return w.served(who) }) {
-		w.seen[sawHealChecked]++
+		w.seen.HealChecked++
 	} else if sure {
 		w.fail("heal", "n%d, with the only demand, does not enforce the budgets %d after %d rounds, or digests differ: %s", who.name, w.limits[:w.budgets], serveRounds, w.describeProcesses())
 	}
@@ -90,7 +91,7 @@ func (w *world) manyRemember(e *ledger.Epoch) bool {
 
 // talkUntil lets everybody talk to everybody, 100 ms a round, until done.
 func (w *world) talkUntil(rounds int, done func() bool) bool {
-	if w.takeover {
+	if w.Takeover {
 		rounds *= 2 // a vote may have to expire as well
 	}
 	for range rounds {
@@ -150,30 +151,19 @@ func (w *world) served(who *process) bool {
 			return false
 		}
 	}
-	first := uint32(0)
-	for i, m := range w.greatest.Roster {
-		d := w.procs[m.ID].digest
-		if i == 0 {
-			first = d
-		}
-		if d != first {
-			return false
-		}
-	}
-	return true
+	roster := w.greatest.Roster
+	return !slices.ContainsFunc(roster, func(m ledger.Member) bool { return w.procs[m.ID].digest != w.procs[roster[0].ID].digest })
 }
 
 // describeProcesses describes where every process stands.
 func (w *world) describeProcesses() string {
 	var b strings.Builder
-	for i := range w.nodes {
-		if p := w.procs[i]; p != nil {
-			s := p.l.Standing()
-			fmt.Fprintf(&b, "\n  n%d (%d): epoch %v, active %v, proved %v, recovering %v, quarantine %v, acked %v, digest %08x, enforces",
-				i, p.l.Incarnation(), p.l.Epoch().ID, p.l.Active(), s.Proved, s.Recovering, s.Quarantine, s.Acked, p.digest)
-			for u := range w.budgets {
-				fmt.Fprintf(&b, " %d", p.planes[u].rate)
-			}
+	for p := range w.running {
+		s := p.l.Standing()
+		fmt.Fprintf(&b, "\n  n%d (%d): epoch %v, active %v, proved %v, recovering %v, quarantine %v, acked %v, digest %08x, enforces",
+			p.name, p.l.Incarnation(), p.l.Epoch().ID, p.l.Active(), s.Proved, s.Recovering, s.Quarantine, s.Acked, p.digest)
+		for u := range w.budgets {
+			fmt.Fprintf(&b, " %d", p.planes[u].rate)
 		}
 	}
 	return b.String()

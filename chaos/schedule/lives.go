@@ -5,12 +5,11 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 )
 
 const liveWindow = 2 * time.Second
-
-func rateOf(x int64) allocator.Rate { return allocator.Rate(max(0, x)) }
 
 // incarnation returns an unused incarnation above the given one, and above any that an
 // operator declared dead. With back (the wall clock was set back) it is below the last
@@ -23,7 +22,7 @@ func (w *world) incarnation(name ledger.NodeID, above uint64, back bool) uint64 
 	if back && last >= 2*stride {
 		// Between the last life's and the one before; incs makes it unique.
 		if inc := last - stride + w.incs; inc > above {
-			w.seen[sawRegress]++
+			w.seen.Regress++
 			return inc
 		}
 	}
@@ -43,7 +42,7 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 	} else {
 		w.countLostWitness(name)
 	}
-	p := w.fresh(name)
+	p := &process{name: name}
 	p.clock = sim.NewClock(w.t, int64(rng.IntN(1_000_000))*1_000_000)
 	l, err := ledger.New(cfg, e, p.clock.At(w.t))
 	if err != nil {
@@ -58,7 +57,7 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 	}
 	w.procs[name] = p
 	if w.gone[name] > 0 {
-		w.seen[sawForcedBack]++
+		w.seen.ForcedBack++
 	}
 	w.tell("n%d starts as %d under %v, stored %v, bootstrap %v", name, cfg.Inc, e.ID, cfg.Stored != nil, bootstrap)
 	if bootstrap {
@@ -74,7 +73,7 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 	floor := uint64(0)
 	if s := w.disks[name]; s != nil {
 		floor = s.Incarnation
-		if w.mode == sim.MajorityProof {
+		if w.mode == chaos.MajorityProof {
 			// Only a node that is marked as recovering needs a strict majority.
 			c := *s
 			c.Recovering = true
@@ -100,31 +99,11 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 // kill ends a life.
 func (w *world) kill(p *process) {
 	w.tell("n%d (%d) dies", p.name, p.l.Incarnation())
-	now := p.clock.At(w.t)
-	for b := range p.l.Budgets() {
-		if _, until := p.l.Fallback(b); until > now {
-			w.seen[sawLentRestart]++
-			break
-		}
+	if w.lending(p) {
+		w.seen.LentRestart++
 	}
 	w.stop(p)
 	w.procs[p.name] = nil
-	w.spare = append(w.spare, p)
-}
-
-// fresh returns an empty process.
-func (w *world) fresh(name ledger.NodeID) *process {
-	if n := len(w.spare); n > 0 {
-		p := w.spare[n-1]
-		w.spare = w.spare[:n-1]
-		planes := p.planes
-		*p = process{name: name}
-		for u := range planes {
-			p.planes[u].steps = planes[u].steps[:0]
-		}
-		return p
-	}
-	return &process{name: name}
 }
 
 // amnesia is a start that wrongly claims to be the first. The quarantine (Config.Doubt)
@@ -133,7 +112,7 @@ func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 	if w.procs[name] != nil || w.disks[name] != nil || len(w.list) > 1 || w.members>>name&1 == 0 {
 		return
 	}
-	w.seen[sawAmnesia]++
+	w.seen.Amnesia++
 	w.start(name, w.list[0].epoch, detail, true, true)
 }
 
@@ -141,7 +120,7 @@ func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 func (w *world) lose(name ledger.NodeID) {
 	if w.procs[name] == nil && w.disks[name] != nil && w.mayForget(name, true) {
 		w.tell("n%d loses its disk", name)
-		w.seen[sawDiskLost]++
+		w.seen.DiskLost++
 		w.disks[name] = nil
 	}
 }

@@ -1,7 +1,7 @@
 package schedule
 
 import (
-	"math/bits"
+	"slices"
 
 	"github.com/subak-io/subak/internal/sim"
 )
@@ -64,9 +64,9 @@ func openings(b Profile) []Profile {
 // is on trial: it reads rows under it and does not adopt it.
 func (w *world) trial() {
 	s := w.cast()
-	m, k := s.names[0], s.names[1]
-	rest := w.everybody() &^ s.set(0, 1)
-	w.meet(uint64(1)<<w.nodes-1, 2)
+	m, k := s[0], s[1]
+	rest := w.everybody() &^ (1<<s[0] | 1<<s[1])
+	w.meet(w.everybody(), 2)
 	w.do(Action{Kind: Edit, Node: m, Arg: int64(w.rng.Uint64() >> 1)})
 	w.do(Action{Kind: Edit, Node: k, Arg: int64(w.rng.Uint64() >> 1)})
 	for range 2 {
@@ -87,12 +87,7 @@ func (w *world) outsideWord() {
 		return
 	}
 	y := joiner - 1
-	var m []uint8
-	for _, n := range s.names {
-		if w.members>>n&1 == 1 {
-			m = append(m, n)
-		}
-	}
+	m := slices.DeleteFunc(s, func(n uint8) bool { return w.members>>n&1 == 0 })
 	if len(m) < 3 {
 		return
 	}
@@ -119,7 +114,7 @@ func (w *world) outsideWord() {
 // from the roster. Then a lender restarts, and everybody else has heard of that.
 func (w *world) movedOut() {
 	s := w.cast()
-	lender, j := s.names[0], s.names[1]
+	lender, j := s[0], s[1]
 	others := w.everybody() &^ (1 << j)
 	w.meet(w.everybody(), 2)
 	w.hot(j)
@@ -131,28 +126,14 @@ func (w *world) movedOut() {
 	w.meet(others, 4)
 }
 
-// story lists the nodes in the order of their roles.
-type story struct{ names []uint8 }
-
-// cast gives everybody a part.
-func (w *world) cast() story {
-	s := story{names: make([]uint8, w.nodes)}
-	for i := range s.names {
-		s.names[i] = uint8(i)
-	}
-	for i := len(s.names) - 1; i > 0; i-- {
+// cast returns all names, in the order of their roles.
+func (w *world) cast() []uint8 {
+	names := slices.Collect(each(w.everybody()))
+	for i := len(names) - 1; i > 0; i-- {
 		j := w.rng.IntN(i + 1)
-		s.names[i], s.names[j] = s.names[j], s.names[i]
+		names[i], names[j] = names[j], names[i]
 	}
-	return s
-}
-
-// set of the names at the given places.
-func (s story) set(places ...int) (m uint64) {
-	for _, i := range places {
-		m |= 1 << s.names[i]
-	}
-	return m
+	return names
 }
 
 // meet lets the given names, and nobody else, publish and hear one another.
@@ -167,8 +148,8 @@ func (w *world) meet(who uint64, times int) {
 	for range times {
 		w.step++
 		w.round(who)
-		for m := who; m != 0; m &= m - 1 {
-			w.do(Action{Kind: Control, Node: uint8(bits.TrailingZeros64(m))})
+		for n := range each(who) {
+			w.do(Action{Kind: Control, Node: n})
 		}
 	}
 	w.up = links
@@ -196,9 +177,8 @@ func (w *world) meetForATerm(who uint64) {
 // x's acknowledgement in hand.
 func (w *world) staleAck() {
 	s := w.cast()
-	m, x, rest := s.names[0], s.names[1], w.everybody()&^s.set(0, 1)
-	everybody := uint64(1)<<w.nodes - 1
-	w.meet(everybody, 3)
+	m, x, rest := s[0], s[1], w.everybody()&^(1<<s[0]|1<<s[1])
+	w.meet(w.everybody(), 3)
 	old := w.sendRow(m, x) // m's last row under the first epoch
 	w.do(Action{Kind: Edit, Node: m, Arg: int64(w.rng.Uint64() >> 1)})
 	for range 2 {
@@ -212,8 +192,7 @@ func (w *world) staleAck() {
 	w.do(Action{Kind: Deliver, Node: x, Ref: old, Arg: NoBody, Then: thenControl | thenInstall})
 	w.meet(rest|1<<x, 2)
 	for range 3 {
-		for k := rest; k != 0; k &= k - 1 {
-			n := uint8(bits.TrailingZeros64(k))
+		for n := range each(rest) {
 			w.sendRow(m, n)
 			w.sendRow(n, m)
 		}
@@ -224,14 +203,14 @@ func (w *world) staleAck() {
 // remaining nodes, none of which has heard of a's new life.
 func (w *world) forgotten() (c uint8, rest uint64) {
 	s := w.cast()
-	a, b := s.names[0], s.names[1]
-	rest = w.everybody() &^ s.set(0, 1)
+	a, b := s[0], s[1]
+	rest = w.everybody() &^ (1<<s[0] | 1<<s[1])
 	w.meet(w.everybody(), 3)
 	w.do(Action{Kind: Crash, Node: a})
 	w.do(Action{Kind: Start, Node: a, Arg: int64(w.rng.Uint64() &^ 1)})
 	w.meetForATerm(1<<a | 1<<b)
 	w.do(Action{Kind: Crash, Node: b})
-	return s.names[2], rest
+	return s[2], rest
 }
 
 // chainedEdits: the operator has a forgotten node's former life and its witness
@@ -257,17 +236,17 @@ func (w *world) loneWitness() {
 // others hear of that. A second edit forces it out. Then it returns and needs no witness.
 func (w *world) soleMember() {
 	s := w.cast()
-	a, b, c := s.names[0], s.names[1], s.names[2]
+	a, b, c := s[0], s[1], s[2]
 	w.meet(w.everybody(), 2)
-	w.do(Action{Kind: Edit, Node: b, Ref: Roster, Arg: w.removal(s.set(1, 2))})
+	w.do(Action{Kind: Edit, Node: b, Ref: Roster, Arg: w.removal(1<<b | 1<<c)})
 	w.sendRow(b, c)
 	w.sendRow(c, a)
 	w.sendRow(b, a)
 	w.do(Action{Kind: Crash, Node: a})
 	w.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced | OnTop, Arg: int64(w.rng.Uint64() >> 1)})
-	w.meetForATerm(s.set(1, 2))
+	w.meetForATerm(1<<b | 1<<c)
 	w.do(Action{Kind: Start, Node: a, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meetForATerm(s.set(0))
+	w.meetForATerm(1 << s[0])
 }
 
 // removal searches for an Action.Arg with which a roster edit removes exactly these

@@ -130,7 +130,7 @@ func (w *world) advance(p *process) {
 			rate := pl.steps[pl.at].Rate
 			w.sum[u] += rate - pl.rate
 			pl.rate = rate
-			w.seen[sawLapsed]++
+			w.seen.Lapsed++
 		}
 	}
 	p.schedule(w.budgets)
@@ -146,7 +146,7 @@ func (w *world) takeOver(p *process) {
 		}
 		w.sum[u] += pl.static - pl.rate
 		if pl.static > pl.rate {
-			w.seen[sawFallback]++
+			w.seen.Fallback++
 		}
 		pl.rate = pl.static
 		pl.at, pl.steps = 0, append(pl.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: pl.static})
@@ -162,4 +162,14 @@ func (w *world) stop(p *process) {
 		p.planes[u].rate, p.claims[u] = 0, 0
 		p.planes[u].steps = p.planes[u].steps[:0]
 	}
+}
+
+// lending reports whether p has loans out.
+func (w *world) lending(p *process) bool {
+	for b := range p.l.Budgets() {
+		if _, until := p.l.Fallback(b); until > p.clock.At(w.t) {
+			return true
+		}
+	}
+	return false
 }

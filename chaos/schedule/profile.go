@@ -41,11 +41,9 @@ const (
 	pairs                     // two nodes hear each other
 	recovers                  // a node loses its memory and talks to some of the others
 	hides                     // a restart whose witnesses are lost, and an edit
-)
 
-// habitCount is the length of Profile.Weights. Habits from pairs on have their weights in
-// other fields, so that the exported type stays the same.
-const habitCount = pairs
+	habitCount
+)
 
 // Profile is how an adversary behaves. Weights are relative to one another.
 // Lists are choices of which a seed takes one; a choice listed twice is twice as
@@ -93,8 +91,6 @@ type Profile struct {
 	Heal []int
 	// Opening, if any, is a scripted scene that comes first.
 	Opening func(*world)
-
-	pairs, recovers, hides int // weights
 }
 
 // base is what most profiles share.
@@ -231,10 +227,7 @@ func Profiles() []Profile {
 
 // ByName returns the profile of that name.
 func ByName(name string) (Profile, bool) {
-	for _, p := range Profiles() {
-		if p.Name == name {
-			return p, true
-		}
-	}
-	return Profile{}, false
+	all := Profiles()
+	at := slices.IndexFunc(all, func(p Profile) bool { return p.Name == name })
+	return all[max(at, 0)], at >= 0
 }

@@ -7,24 +7,34 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// Runner simulates seeds. It belongs to one goroutine.
-type Runner struct {
-	w        *world
-	profiles []Profile
-	forcing  []Profile // get half of the seeds of the mode forced-removal
-	shares   int
-	counters []chaos.Counter
-	only     string
+// Options select the worlds of a runner.
+type Options struct {
+	// Profile is the name of the only profile to use. If it is empty, each seed chooses one.
+	Profile string
+	// Takeover lets each epoch draw a takeover for each budget, and nodes also stop as planned.
+	// Without it, nothing is drawn for takeover.
+	Takeover bool
+
+	broken breakage // a rule of the shell that a test breaks on purpose
 }
 
-var _ chaos.Runner = (*Runner)(nil)
+// Runner is the schedule adversary as a [chaos.Runner].
+type Runner struct {
+	Options
+	profiles []Profile
+	shares   []int     // of the profiles
+	forcing  []Profile // get half of the seeds of the mode forced-removal
+}
 
-// New returns a runner. profile is the name of the only profile to use; empty,
-// each seed chooses one.
-func New(profile string) *Runner {
-	r := &Runner{w: newWorld(), profiles: Profiles(), forcing: witnessProfiles(base()), counters: counters(), only: profile}
+// New returns a runner.
+func New(o Options) *Runner {
+	r := &Runner{Options: o, profiles: Profiles(), forcing: witnessProfiles(base())}
+	if p, ok := ByName(o.Profile); ok {
+		r.profiles, r.shares, r.forcing = []Profile{p}, []int{1}, nil
+		return r
+	}
 	for _, p := range r.profiles {
-		r.shares += p.Share
+		r.shares = append(r.shares, p.Share)
 	}
 	return r
 }
@@ -33,38 +43,59 @@ func New(profile string) *Runner {
 func (r *Runner) Name() string { return "schedule" }
 
 // Counters returns what a run counts.
-func (r *Runner) Counters() []chaos.Counter { return r.counters }
+func (r *Runner) Counters() []chaos.Counter {
+	return chaos.Counters((&world{Options: r.Options}).counted()...)
+}
+
+func (w *world) counted() []any {
+	if w.Takeover {
+		return []any{w.seen, w.seenTakeover}
+	}
+	return []any{w.seen}
+}
 
 // Run simulates one seed.
-func (r *Runner) Run(seed uint64, mode sim.Mode, steps int) chaos.Result {
-	p := r.profile(seed, mode)
-	r.w.reset(seed, mode, p, steps)
-	r.w.run()
-	return r.result(p)
+func (r *Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
+	w := r.world(seed, mode, nil)
+	w.run(steps)
+	return w.result()
 }
 
-// profile is the one that a seed chooses.
-func (r *Runner) profile(seed uint64, mode sim.Mode) *Profile {
+// Record runs a seed and returns its schedule.
+func (r *Runner) Record(seed uint64, mode chaos.Mode, steps int) ([]Action, chaos.Result) {
+	w := r.world(seed, mode, nil)
+	w.record = true
+	w.run(steps)
+	return w.done, w.result()
+}
+
+// Replay runs a schedule in the world of a seed.
+func (r *Runner) Replay(seed uint64, mode chaos.Mode, schedule []Action) chaos.Result {
+	return r.world(seed, mode, nil).play(schedule).result()
+}
+
+// world returns the world of a seed, with the profile that the seed chooses.
+func (r *Runner) world(seed uint64, mode chaos.Mode, story *chaos.Story) *world {
 	rng := sim.NewRand(seed*31 + uint64(mode))
-	at := rng.IntN(r.shares)
-	if r.only == "" && mode == sim.ForcedRemoval && rng.Chance(50) {
-		return &r.forcing[rng.IntN(len(r.forcing))]
+	p := &r.profiles[rng.Weighted(r.shares)]
+	if r.forcing != nil && mode == chaos.ForcedRemoval && rng.Chance(50) {
+		p = &r.forcing[rng.IntN(len(r.forcing))]
 	}
-	for i := range r.profiles {
-		p := &r.profiles[i]
-		at -= p.Share
-		if r.only == p.Name || r.only == "" && at < 0 {
-			return p
-		}
-	}
-	return &r.profiles[0]
+	return r.newWorld(seed, mode, p, story)
 }
 
-func (r *Runner) result(p *Profile) chaos.Result {
-	w := r.w
+// play makes the actions of a schedule happen, and returns w.
+func (w *world) play(schedule []Action) *world {
+	for _, a := range schedule {
+		w.nextID = a.ID
+		w.act(a)
+	}
+	return w
+}
+
+func (w *world) result() chaos.Result {
 	return chaos.Result{
-		Seed: w.seed, Mode: w.mode, Profile: p.Name, Nodes: w.nodes, Budgets: w.budgets,
-		Steps: w.step, Actions: w.acted, Virtual: time.Duration(w.t), Hash: uint64(w.hash),
-		PeakPPM: w.peak, Seen: w.seen[:len(r.counters)], Violation: w.failed,
+		Seed: w.seed, Mode: w.mode, Profile: w.profile, Nodes: w.nodes, Steps: w.step, Actions: w.acted, Virtual: time.Duration(w.t),
+		Hash: uint64(w.hash), PeakPPM: w.peak, Seen: chaos.Counts(w.counted()...), Violation: w.failed,
 	}
 }

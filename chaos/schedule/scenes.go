@@ -1,6 +1,10 @@
 package schedule
 
 import (
+	"iter"
+	"math/bits"
+	"slices"
+
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/sim"
 )
@@ -14,54 +18,58 @@ func (w *world) everybody() uint64 { return 1<<w.nodes - 1 }
 // some is a random set of names.
 func (w *world) some() uint64 { return w.rng.Uint64() & w.everybody() }
 
-// chat is one step in which the nodes in who publish to those in hearers. One row in ten
+// chat is some steps in which the nodes in who publish to those in hearers. One row in ten
 // misses one of them.
-func (w *world) chat(who, hearers uint64) {
-	if w.failed != nil {
-		return
-	}
-	w.step++
+func (w *world) chat(steps int, who, hearers uint64) {
 	old := w.up
-	for i := range w.nodes {
-		w.up[i] = hearers
-		if w.rng.IntN(10) == 0 {
-			w.up[i] &^= 1 << w.rng.IntN(w.nodes)
+	for ; steps > 0 && w.failed == nil; steps-- {
+		w.step++
+		for i := range w.nodes {
+			w.up[i] = hearers
+			if w.rng.IntN(10) == 0 {
+				w.up[i] &^= 1 << w.rng.IntN(w.nodes)
+			}
 		}
+		w.round(who)
 	}
-	w.round(who)
 	w.up = old
 }
 
 // hot lets one name want everything of every budget, and the others nothing.
 func (w *world) hot(n uint8) {
 	for u := range w.budgets {
-		for i := range w.nodes {
-			if w.procs[i] == nil {
-				continue
-			}
-			d := int64(0)
-			if i == int(n) {
-				d = int64(w.limits[u])
-			}
-			w.do(Action{Kind: Demand, Node: uint8(i), Ref: int32(u), Arg: d})
+		for p := range w.running {
+			w.do(Action{Kind: Demand, Node: uint8(p.name), Ref: int32(u), Arg: w.hotDemand(p, n, u)})
 		}
 	}
+}
+
+func (w *world) hotDemand(p *process, hot uint8, u int) int64 {
+	if uint8(p.name) != hot {
+		return 0
+	}
+	return int64(w.limits[u])
+}
+
+// lendTo calms everybody down, and lets n borrow all it can in some steps.
+func (w *world) lendTo(n uint8, steps int) {
+	w.calmDown()
+	w.hot(n)
+	w.chat(steps, w.everybody(), w.everybody())
 }
 
 // calmDown lets everybody know everything, and often somebody borrow.
 func (w *world) calmDown() {
 	all := w.everybody()
-	for i := range w.nodes {
-		if p := w.procs[i]; p != nil && p.paused {
-			w.do(Action{Kind: Resume, Node: uint8(i)})
+	for p := range w.running {
+		if p.paused {
+			w.do(Action{Kind: Resume, Node: uint8(p.name)})
 		}
 	}
 	if q := w.anyone(); q != nil && w.rng.IntN(2) == 0 {
 		w.hot(uint8(q.name))
 	}
-	for range 1 + w.rng.IntN(3) {
-		w.chat(all, all)
-	}
+	w.chat(1+w.rng.IntN(3), all, all)
 }
 
 // outlast lets a quarantine and every loan run out.
@@ -105,11 +113,11 @@ func (w *world) scene() {
 		}
 		if w.rng.IntN(2) == 0 {
 			w.step++
-			w.round(sim.Pick(&w.rng, side, ^side&(1<<w.nodes-1), 1<<w.nodes-1))
+			w.round(sim.Pick(&w.rng, side, w.everybody()&^side, w.everybody()))
 		}
 	}
 	if w.rng.IntN(3) > 0 {
-		w.rewire(pick(&w.rng, w.habit.links))
+		w.rewire(sim.Pick(&w.rng, w.habit.links...))
 		w.rush()
 	}
 }
@@ -156,14 +164,14 @@ func (w *world) race() {
 		}
 		w.editWith(uint8(p.name), flags, joiner)
 		hearers := all &^ deaf
-		w.chat(hearers, hearers)
-		w.chat(hearers, only)
+		w.chat(1, hearers, hearers)
+		w.chat(1, hearers, only)
 		if w.rng.IntN(2) == 0 {
-			w.chat(hearers|only, hearers|only)
-			w.chat(hearers|only, only)
+			w.chat(1, hearers|only, hearers|only)
+			w.chat(1, hearers|only, only)
 		}
 	}
-	w.chat(all, all)
+	w.chat(1, all, all)
 }
 
 // comeback adds a forced-out node again and restarts it with its memory, while the node
@@ -180,10 +188,9 @@ func (w *world) comeback(n uint8) {
 		return
 	}
 	w.editWith(uint8(editor.name), ForceOut|sim.Pick[int32](&w.rng, Heavy, 0), 0)
-	w.chat(all, all)
+	w.chat(1, all, all)
 	w.outlast()
-	w.chat(all, all)
-	w.chat(all, all)
+	w.chat(2, all, all)
 	if w.rng.IntN(3) == 0 {
 		w.startAgain(n)
 	}
@@ -191,17 +198,14 @@ func (w *world) comeback(n uint8) {
 	if q := w.anyone(); q != nil {
 		w.editWith(uint8(q.name), sim.Pick[int32](&w.rng, Heavy, 0), n+1)
 	}
-	w.chat(all&^deaf, all&^deaf)
+	w.chat(1, all&^deaf, all&^deaf)
 	if w.procs[n] == nil {
 		w.startAgain(n)
 	}
-	for range 3 {
-		w.chat(all&^deaf, all&^deaf)
-	}
+	w.chat(3, all&^deaf, all&^deaf)
 	w.outlast()
-	w.chat(all&^deaf, all&^deaf)
-	w.chat(all&^deaf, all&^deaf)
-	w.chat(all, all)
+	w.chat(2, all&^deaf, all&^deaf)
+	w.chat(1, all, all)
 }
 
 // lenderDeath: a lender dies while its loans are in use; it comes back or not; an
@@ -214,10 +218,7 @@ func (w *world) lenderDeath(n uint8) {
 		return
 	}
 	borrower := uint8(q.name)
-	w.calmDown()
-	w.hot(borrower)
-	w.chat(all, all)
-	w.chat(all, all)
+	w.lendTo(borrower, 2)
 	w.do(Action{Kind: Crash, Node: n})
 	editor := w.anyone()
 	if editor == nil {
@@ -228,12 +229,12 @@ func (w *world) lenderDeath(n uint8) {
 	if w.rng.IntN(3) > 0 {
 		w.startAgain(n)
 		for range w.rng.IntN(4) {
-			w.chat(all, all&^hidden)
-			w.chat(all&^dead, unaware)
+			w.chat(1, all, all&^hidden)
+			w.chat(1, all&^dead, unaware)
 		}
 		if w.rng.IntN(3) == 0 {
 			w.outlast()
-			w.chat(all, all&^hidden)
+			w.chat(1, all, all&^hidden)
 		}
 	}
 	w.editWith(uint8(editor.name), Heavy|sim.Pick[int32](&w.rng, ForceOut, ForceOut, 0), 0)
@@ -241,17 +242,17 @@ func (w *world) lenderDeath(n uint8) {
 	apart := hidden != 0 && w.rng.IntN(2) == 0
 	for range 2 + w.rng.IntN(2) {
 		if apart { // the new life hears all, and the hidden one hears all but it
-			w.chat(all&^dead, all)
-			w.chat(dead, all&^hidden)
+			w.chat(1, all&^dead, all)
+			w.chat(1, dead, all&^hidden)
 		} else {
-			w.chat(all&^deaf, all&^deaf)
+			w.chat(1, all&^deaf, all&^deaf)
 		}
 	}
 	if w.rng.IntN(3) == 0 {
 		w.outlast()
-		w.chat(all&^deaf, all&^deaf)
+		w.chat(1, all&^deaf, all&^deaf)
 	}
-	w.chat(all, all)
+	w.chat(1, all, all)
 }
 
 // earlyEdit restarts a lender and edits the epoch while a borrower, unaware of the restart,
@@ -263,21 +264,17 @@ func (w *world) earlyEdit(n uint8) {
 		return
 	}
 	borrower := uint64(1) << q.name
-	w.calmDown()
-	w.hot(uint8(q.name))
-	w.chat(all, all)
-	w.chat(all, all)
-	w.chat(all, all)
+	w.lendTo(uint8(q.name), 3)
 	w.do(Action{Kind: Crash, Node: n})
 	w.startAgain(n)
 	if p := w.anyone(); p != nil {
 		w.editWith(uint8(p.name), sim.Pick[int32](&w.rng, Heavy, Heavy|Roster, 0), 0)
 	}
 	for range 3 + w.rng.IntN(4) {
-		w.chat(all&^self, all)
-		w.chat(self, all&^borrower)
+		w.chat(1, all&^self, all)
+		w.chat(1, self, all&^borrower)
 	}
-	w.chat(all, all)
+	w.chat(1, all, all)
 }
 
 // namesake restarts a node with its memory. An operator forces the former life out at a
@@ -293,18 +290,15 @@ func (w *world) namesake(n uint8) {
 	w.do(Action{Kind: Crash, Node: n})
 	w.startAgain(n)
 	rest := all &^ editor
-	w.chat(rest, rest)
+	w.chat(1, rest, rest)
 	w.outlast()
-	w.chat(rest, rest)
-	w.chat(rest, rest)
+	w.chat(2, rest, rest)
 	w.editWith(uint8(p.name), ForceOut|Heavy, 0)
 	others := all &^ self
-	w.chat(others, others)
-	w.chat(others, others)
+	w.chat(2, others, others)
 	w.outlast()
-	w.chat(others, others)
-	w.chat(others, others)
-	w.chat(all, all)
+	w.chat(2, others, others)
+	w.chat(1, all, all)
 }
 
 // leaver: a borrower leaves the roster, and its lender restarts before the loan
@@ -316,22 +310,17 @@ func (w *world) leaver(n uint8) {
 		return
 	}
 	borrower := uint64(1) << q.name
-	w.calmDown()
-	w.hot(uint8(q.name))
-	w.chat(all, all)
-	w.chat(all, all)
+	w.lendTo(uint8(q.name), 2)
 	w.editWith(n, 0, leaves+uint8(q.name))
-	for range w.rng.IntN(3) {
-		w.chat(all, all)
-	}
+	w.chat(w.rng.IntN(3), all, all)
 	w.do(Action{Kind: Publish, Node: n})
 	w.do(Action{Kind: Crash, Node: n})
 	w.startAgain(n)
 	for range 3 {
-		w.chat(self, all&^borrower)
-		w.chat(all, all&^borrower)
+		w.chat(1, self, all&^borrower)
+		w.chat(1, all, all&^borrower)
 	}
-	w.chat(all, all)
+	w.chat(1, all, all)
 }
 
 // lapse lets a node acknowledge an edit to the editor alone, forget it, and restart among
@@ -346,8 +335,8 @@ func (w *world) lapse(n uint8) {
 	editor := uint64(1) << p.name
 	old, before := w.lastOf(uint8(p.name)), w.greatest
 	w.editWith(uint8(p.name), Heavy, 0)
-	w.chat(editor, self)
-	w.chat(self, editor)
+	w.chat(1, editor, self)
+	w.chat(1, self, editor)
 	w.do(Action{Kind: Crash, Node: n})
 	if w.rng.IntN(2) == 0 && !w.spoilsDisk(n) {
 		w.do(Action{Kind: Lose, Node: n})
@@ -359,23 +348,23 @@ func (w *world) lapse(n uint8) {
 	rest := all &^ editor
 	w.outlast()
 	for range 3 {
-		w.chat(rest, rest)
+		w.chat(1, rest, rest)
 		w.deliverTo(old, OwnBody, n)
 	}
-	w.chat(rest, self)
+	w.chat(1, rest, self)
 	others := sim.Pick(&w.rng, all&^self, all&^self, all)
 	for range 2 {
-		w.chat(editor, all&^self)
-		w.chat(others, editor)
+		w.chat(1, editor, all&^self)
+		w.chat(1, others, editor)
 	}
-	w.chat(all, all)
+	w.chat(1, all, all)
 }
 
 // lastOf returns the newest row of a name, 0 if none is left.
 func (w *world) lastOf(n uint8) int32 {
-	for k := len(w.pool) - 1; k >= 0 && k > len(w.pool)-100; k-- {
-		if uint8(w.pool[k].row.Node) == n {
-			return w.pool[k].id
+	for _, m := range slices.Backward(w.pool[max(0, len(w.pool)-99):]) {
+		if uint8(m.row.Node) == n {
+			return m.id
 		}
 	}
 	return 0
@@ -390,9 +379,7 @@ func (w *world) oblivion(n uint8) {
 	w.calmDown()
 	old := w.lastOf(n)
 	w.editWith(n, Heavy, 0)
-	w.chat(all, all)
-	w.chat(all, all)
-	w.chat(all, all)
+	w.chat(3, all, all)
 	for i := range w.nodes {
 		if i == int(n) || w.rng.IntN(12) == 0 {
 			continue
@@ -404,7 +391,7 @@ func (w *world) oblivion(n uint8) {
 	rest := all &^ keeper
 	w.outlast()
 	for range 3 {
-		w.chat(rest, rest)
+		w.chat(1, rest, rest)
 		for i := range w.nodes {
 			if i != int(n) {
 				w.deliverTo(old, OwnBody, uint8(i))
@@ -412,7 +399,14 @@ func (w *world) oblivion(n uint8) {
 		}
 	}
 	w.outlast()
-	w.chat(rest, rest)
-	w.chat(rest, rest)
-	w.chat(all, all)
+	w.chat(2, rest, rest)
+	w.chat(1, all, all)
+}
+
+// each yields the names in a set.
+func each(set uint64) iter.Seq[uint8] {
+	return func(yield func(uint8) bool) {
+		for m := set; m != 0 && yield(uint8(bits.TrailingZeros64(m))); m &= m - 1 {
+		}
+	}
 }

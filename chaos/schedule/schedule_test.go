@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 )
 
@@ -14,11 +15,12 @@ const steps = 800
 // The law. A failure prints its seed, its shrunk schedule and the command that
 // replays it; chaos/sim runs as many seeds as one likes.
 func TestNoSeedBreaksTheBudgetAndEveryFaultBites(t *testing.T) {
-	seen := make([]int64, counterCount)
+	counters := New(Options{}).Counters()
+	seen := make([]int64, len(counters))
 	sweep := func(profile string, seeds uint64) {
-		r := New(profile)
+		r := New(Options{Profile: profile})
 		for seed := uint64(1); seed <= seeds; seed++ {
-			res := r.Run(seed, sim.ModeOf(seed), steps)
+			res := r.Run(seed, chaos.ModeOf(seed), steps)
 			if res.Violation != nil {
 				t.Fatal(r.Explain(seed, res.Mode, steps))
 			}
@@ -34,7 +36,7 @@ func TestNoSeedBreaksTheBudgetAndEveryFaultBites(t *testing.T) {
 			sweep(p.Name, 5)
 		}
 	}
-	for i, c := range counters() {
+	for i, c := range counters {
 		if c.Must && seen[i] == 0 {
 			t.Errorf("never happened: %s", c.Name)
 		}
@@ -42,10 +44,10 @@ func TestNoSeedBreaksTheBudgetAndEveryFaultBites(t *testing.T) {
 }
 
 func TestRuleDeterministic_TheSameSeedGivesTheSameTrace(t *testing.T) {
-	used, fresh := New(""), New("")
-	used.Run(77, sim.MixedVersions, steps)
+	used, fresh := New(Options{}), New(Options{})
+	used.Run(77, chaos.MixedVersions, steps)
 	for seed := uint64(1); seed <= 10; seed++ {
-		a, b := used.Run(seed, sim.ModeOf(seed), steps), fresh.Run(seed, sim.ModeOf(seed), steps)
+		a, b := used.Run(seed, chaos.ModeOf(seed), steps), fresh.Run(seed, chaos.ModeOf(seed), steps)
 		if a.Hash != b.Hash || a.Actions != b.Actions {
 			t.Errorf("seed %d: traces %016x and %016x, actions %d and %d", seed, a.Hash, b.Hash, a.Actions, b.Actions)
 		}
@@ -53,10 +55,10 @@ func TestRuleDeterministic_TheSameSeedGivesTheSameTrace(t *testing.T) {
 }
 
 func TestTracesOfSeedsAndModesDiffer(t *testing.T) {
-	r := New("")
+	r := New(Options{})
 	seen := map[uint64]string{}
 	for seed := uint64(1); seed <= 4; seed++ {
-		for _, m := range sim.Modes() {
+		for _, m := range chaos.Modes() {
 			h := r.Run(seed, m, 200).Hash
 			if was, ok := seen[h]; ok {
 				t.Errorf("seed %d, mode %v has the trace of %s", seed, m, was)
@@ -67,11 +69,11 @@ func TestTracesOfSeedsAndModesDiffer(t *testing.T) {
 }
 
 func TestARecordedScheduleReplaysToTheSameTrace(t *testing.T) {
-	r := New("")
+	r := New(Options{})
 	for seed := uint64(1); seed <= 10; seed++ {
-		mode := sim.ModeOf(seed)
+		mode := chaos.ModeOf(seed)
 		schedule, res := r.Record(seed, mode, steps)
-		parsed, err := Parse(Format(schedule))
+		parsed, err := Parse(chaos.Format(schedule))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,10 +86,10 @@ func TestARecordedScheduleReplaysToTheSameTrace(t *testing.T) {
 // What shrinking needs: actions whose objects are gone do nothing, and no
 // assumption is broken by leaving actions out.
 func TestAnySublistOfAScheduleRunsWithoutViolation(t *testing.T) {
-	r := New("")
+	r := New(Options{})
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64Range(1, 1<<20).Draw(t, "seed")
-		mode := sim.ModeOf(seed)
+		mode := chaos.ModeOf(seed)
 		full, _ := r.Record(seed, mode, 100)
 		keep := rapid.IntRange(1, 7).Draw(t, "kept of 8")
 		rng := sim.NewRand(rapid.Uint64().Draw(t, "which"))
@@ -113,10 +115,10 @@ func TestABrokenShellIsCaughtWithinFewSeeds(t *testing.T) {
 		"clock that stops in a pause":           {jumpsClock, 40},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := New("")
-			r.w.broken = c.broken
+			r := New(Options{})
+			r.broken = c.broken
 			for seed := uint64(1); seed <= c.seeds; seed++ {
-				if r.Run(seed, sim.ModeOf(seed), steps).Violation != nil {
+				if r.Run(seed, chaos.ModeOf(seed), steps).Violation != nil {
 					t.Logf("seed %d", seed)
 					return
 				}
@@ -127,24 +129,24 @@ func TestABrokenShellIsCaughtWithinFewSeeds(t *testing.T) {
 }
 
 func TestAFailureIsExplainedByAShortScheduleThatStillFails(t *testing.T) {
-	r := New("")
-	r.w.broken = lowersLate
+	r := New(Options{})
+	r.broken = lowersLate
 	seed := uint64(1)
-	for r.Run(seed, sim.ModeOf(seed), steps).Violation == nil {
+	for r.Run(seed, chaos.ModeOf(seed), steps).Violation == nil {
 		seed++
 	}
-	text := r.Explain(seed, sim.ModeOf(seed), steps)
+	text := r.Explain(seed, chaos.ModeOf(seed), steps)
 	for _, want := range []string{"VIOLATION of ", "shrunk from ", " publishes ", "processes at the end:", "go run ./chaos/sim --mode "} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the explanation lacks %q", want)
 		}
 	}
-	full, res := r.Record(seed, sim.ModeOf(seed), steps)
-	short := r.Shrink(seed, sim.ModeOf(seed), full, res.Violation.Checker)
+	full, res := r.Record(seed, chaos.ModeOf(seed), steps)
+	short := r.Shrink(seed, chaos.ModeOf(seed), full, res.Violation.Checker)
 	if len(short) > 60 || len(short) == 0 {
 		t.Errorf("shrunk from %d to %d actions, want 1 to 60", len(full), len(short))
 	}
-	if v := r.Replay(seed, sim.ModeOf(seed), short).Violation; v == nil || v.Checker != res.Violation.Checker {
+	if v := r.Replay(seed, chaos.ModeOf(seed), short).Violation; v == nil || v.Checker != res.Violation.Checker {
 		t.Errorf("the shrunk schedule gives %v, want a violation of %s", v, res.Violation.Checker)
 	}
 }
@@ -154,7 +156,7 @@ func TestParseNamesTheLineThatIsWrong(t *testing.T) {
 		"1 publish n0 0 0":              "six fields",
 		"1 dance n0 0 0 0":              "unknown kind",
 		"1 publish n0 0 0 0\n2 pass x1": "line 2",
-		"1 publish n900 0 0 0":          "out of range",
+		"1 publish n900 0 0 0":          "overflow",
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: error %v, want one with %q", text, err, want)
@@ -170,9 +172,9 @@ func TestEveryProfileCanBeRunAlone(t *testing.T) {
 		if _, ok := ByName(p.Name); !ok {
 			t.Errorf("profile %s is not found by its name", p.Name)
 		}
-		r := New(p.Name)
+		r := New(Options{Profile: p.Name})
 		for seed := uint64(1); seed <= 2; seed++ {
-			if res := r.Run(seed, sim.ModeOf(seed), 200); res.Violation != nil || res.Profile != p.Name {
+			if res := r.Run(seed, chaos.ModeOf(seed), 200); res.Violation != nil || res.Profile != p.Name {
 				t.Errorf("seed %d ran profile %s: %v", seed, res.Profile, res.Violation)
 			}
 		}

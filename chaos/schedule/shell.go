@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/chaos"
 )
 
 // publish is one cycle of a process and the row it sends.
@@ -24,7 +24,7 @@ func (w *world) publish(a Action, p *process) {
 		return
 	}
 	if a.Arg&DieUnwritten != 0 && w.mayForget(p.name, false) {
-		w.seen[sawUnwritten]++
+		w.seen.Unwritten++
 		w.kill(p)
 		return
 	}
@@ -33,11 +33,11 @@ func (w *world) publish(a Action, p *process) {
 		w.install(p)
 	}
 	if !saved {
-		w.seen[sawUnsaved]++
+		w.seen.Unsaved++
 		return
 	}
 	if a.Arg&DieUnsent != 0 && w.mayForget(p.name, false) {
-		w.seen[sawUnsent]++
+		w.seen.Unsent++
 		w.kill(p)
 		return
 	}
@@ -46,25 +46,19 @@ func (w *world) publish(a Action, p *process) {
 
 // post puts a row on its way.
 func (w *world) post(id int32, r *ledger.Row, p *process) {
-	w.seen[sawPublished]++
+	w.seen.Published++
 	w.tellRow(r)
-	if w.takeover {
+	if w.Takeover {
 		w.countTakeover(p)
 	}
 	e := p.l.Epoch()
-	for i := range r.Sections {
-		if len(r.Sections[i].Loans) > 0 {
-			w.seen[sawLent]++
-			break
-		}
+	if slices.ContainsFunc(r.Sections, func(s ledger.Section) bool { return len(s.Loans) > 0 }) {
+		w.seen.Lent++
 	}
-	for _, x := range r.Extra {
-		if e.Position(x) < 0 && !isParent(e, x) {
-			w.seen[sawExtra]++
-			break
-		}
+	if slices.ContainsFunc(r.Extra, func(x ledger.NodeID) bool { return e.Position(x) < 0 && !isParent(e, x) }) {
+		w.seen.Extra++
 	}
-	if w.mode == sim.NoRelease {
+	if w.mode == chaos.NoRelease {
 		r = withoutCaps(r)
 	}
 	w.pool = append(w.pool, message{id, w.travel(r, e), e})
@@ -111,26 +105,26 @@ func (w *world) merge(m *message, a Action, p *process) {
 	}
 	got := p.l.Merge(p.clock.At(w.t), r)
 	w.hash.Add(uint64(got))
-	if w.telling {
+	if w.story != nil {
 		w.tell("n%d: %v; enforced in all %d", p.name, got, w.sum[:w.budgets])
 	}
 	switch got {
 	case ledger.Applied:
-		w.seen[sawApplied]++
+		w.seen.Applied++
 		w.applied(r, p)
 	case ledger.Stale:
-		w.seen[sawStale]++
+		w.seen.Stale++
 	case ledger.BelowFloor:
-		w.seen[sawBelowFloor]++
+		w.seen.BelowFloor++
 	case ledger.UnknownEpoch:
-		w.seen[sawUnknownEpoch]++
+		w.seen.UnknownEpoch++
 	case ledger.Unsaved:
-		w.seen[sawUnknownLife]++
+		w.seen.UnknownLife++
 	case ledger.Malformed:
-		w.seen[sawMalformed]++
+		w.seen.Malformed++
 		w.fail("well-formed", "n%d refuses row %d/%d of n%d, published by action %d", p.name, r.Inc, r.Seq, r.Node, m.id)
 	case ledger.OwnNameHigher:
-		w.seen[sawOwnHigher]++
+		w.seen.OwnHigher++
 		w.tell("n%d (%d) sees its name higher", p.name, p.l.Incarnation())
 		if err := p.l.Restart(p.clock.At(w.t), w.incarnation(p.name, p.l.HighestOwn(), false)); err != nil {
 			w.fail("restart", "n%d: %v", p.name, err)
@@ -158,15 +152,15 @@ func (w *world) applied(r *ledger.Row, p *process) {
 	s := p.l.Standing()
 	if !s.Proved && int(p.name) < len(r.Heard) && r.Heard[p.name].Inc == p.l.Incarnation() {
 		if r.Recovering {
-			w.seen[sawRefusedRecovering]++
+			w.seen.RefusedRecovering++
 		} else if r.Epoch != p.l.Epoch().ID {
-			w.seen[sawRefusedEpoch]++
+			w.seen.RefusedEpoch++
 		}
 	}
 	for i := range r.Sections {
 		for _, c := range r.Sections[i].Caps {
 			if c.Lender == p.name {
-				w.seen[sawReleaseInFlight]++
+				w.seen.ReleaseInFlight++
 			}
 		}
 	}
@@ -184,7 +178,7 @@ func (w *world) adopt(p *process, e *ledger.Epoch) {
 		if _, until := p.l.Fallback(b); until > now {
 			lent = true
 			if placeOf(e, before.Budgets[b].Name) < 0 && before.ID.Less(e.ID) {
-				w.seen[sawBudgetDropped]++
+				w.seen.BudgetDropped++
 			}
 		}
 	}
@@ -194,11 +188,11 @@ func (w *world) adopt(p *process, e *ledger.Epoch) {
 	}
 	switch {
 	case err == nil && lent:
-		w.seen[sawEpochWithLoans]++
+		w.seen.EpochWithLoans++
 	case errors.Is(err, ledger.ErrNotGreater):
 		p.noteRefusal(e)
 		if e.ID.Version == before.ID.Version {
-			w.seen[sawSibling]++
+			w.seen.Sibling++
 		}
 	case err != nil && !errors.Is(err, ledger.ErrHeld):
 		w.fail("adopt", "n%d: %v", p.name, err)
@@ -216,9 +210,9 @@ func (w *world) control(p *process) {
 	n := p.l.Standing()
 	if s.Quarantine && !n.Quarantine {
 		if now < s.QuarantineEnd {
-			w.seen[sawQuarantineCut]++
+			w.seen.QuarantineCut++
 		} else {
-			w.seen[sawQuarantineFull]++
+			w.seen.QuarantineFull++
 		}
 		w.coverAll(p)
 	}
@@ -226,22 +220,22 @@ func (w *world) control(p *process) {
 		w.tell("n%d (%d) is proved at %v", p.name, p.l.Incarnation(), p.l.Epoch().ID)
 		w.noteWitnesses(p)
 		if s.Recovering {
-			w.seen[sawProvedAmnesia]++
+			w.seen.ProvedAmnesia++
 		} else {
-			w.seen[sawProvedMemory]++
+			w.seen.ProvedMemory++
 		}
 	}
 	if !n.Acked && !n.Quarantine && !n.Superseded {
-		w.seen[sawAckWithheld]++
+		w.seen.AckWithheld++
 	}
 	if p.l.Active() != act {
 		w.tell("n%d (%d) activates %v", p.name, p.l.Incarnation(), p.l.Active())
-		w.seen[sawActivated]++
+		w.seen.Activated++
 		if len(p.l.Epoch().Forced) > 0 {
-			w.seen[sawForced]++
+			w.seen.Forced++
 		}
 		if act == (ledger.EpochID{}) {
-			w.seen[sawJoined]++
+			w.seen.Joined++
 		}
 	}
 }
@@ -296,19 +290,8 @@ func (w *world) wake(p *process, limit int64) {
 		return
 	}
 	w.pass(p.clock.When(w.t, next) - w.t)
-	w.seen[sawWoke]++
+	w.seen.Woke++
 	w.control(p)
 	w.install(p)
 	w.coverAll(p)
-}
-
-func (w *world) freeze(p *process) {
-	now := p.clock.At(w.t)
-	for b := range p.l.Budgets() {
-		if _, until := p.l.Fallback(b); until > now {
-			w.seen[sawFrozen]++
-			break
-		}
-	}
-	p.l.Freeze(true)
 }

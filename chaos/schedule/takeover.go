@@ -1,46 +1,9 @@
 package schedule
 
 import (
-	"slices"
-
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 )
-
-// NewTakeover is [New] for worlds in which each epoch draws a takeover for each budget,
-// and nodes also stop as planned.
-func NewTakeover(profile string) *Runner {
-	r := New(profile)
-	r.w.takeover = true
-	r.counters = append(r.counters, takeoverCounters()...)
-	return r
-}
-
-// What a run with takeover may meet in addition. Each counts runs.
-const (
-	sawPortion = counterCount + iota
-	sawPortionLent
-	sawPortionInChange
-	sawTenureLost
-	sawHandedOver
-	sawWholeBase
-	sawReturned
-	sawTurnedOn
-	sawTurnedOff
-
-	takeoverCounterEnd
-)
-
-func takeoverCounters() (list []chaos.Counter) {
-	for _, name := range []string{
-		"a portion in use", "a portion lent on", "a portion in use during a change", "soft part given up", "handed over",
-		"a whole base divided", "a running node's base in use elsewhere", "takeover turned on", "takeover turned off",
-	} {
-		list = append(list, chaos.Counter{Name: "runs: " + name, Must: true})
-	}
-	return list
-}
 
 // drawTakeover gives a new epoch its weights and takeover. Half of the edits keep the latter.
 func (w *world) drawTakeover(rng *sim.Rand, e, parent *ledger.Epoch) {
@@ -61,40 +24,37 @@ func (w *world) drawTakeover(rng *sim.Rand, e, parent *ledger.Epoch) {
 
 // countTakeover notes what p is doing as it publishes.
 func (w *world) countTakeover(p *process) {
-	saw := func(counter int, is bool) {
+	saw := func(counter *int64, is bool) {
 		if is {
-			w.seen[counter] = 1
+			*counter = 1
 		}
 	}
 	now, e := p.clock.At(w.t), p.l.Epoch()
 	parts := p.l.Parts(now, 0)
-	saw(sawTenureLost, parts.GivenUp > 0)
-	saw(sawHandedOver, p.leaving && p.l.Tenure(now).HandedOver)
+	saw(&w.seenTakeover.TenureLost, parts.GivenUp > 0)
+	saw(&w.seenTakeover.HandedOver, p.leaving && p.l.Tenure(now).HandedOver)
 	if first := w.list[0].epoch; p.l.Active() == e.ID && e != first {
-		saw(sawTurnedOn, e.HasTakeover() && !first.HasTakeover())
-		saw(sawTurnedOff, !e.HasTakeover() && first.HasTakeover())
+		saw(&w.seenTakeover.TurnedOn, e.HasTakeover() && !first.HasTakeover())
+		saw(&w.seenTakeover.TurnedOff, !e.HasTakeover() && first.HasTakeover())
 	}
 	if parts.Taken == 0 {
 		return
 	}
 	_, unlent := p.l.Own(now, 0)
-	saw(sawPortion, true)
-	saw(sawPortionLent, unlent < parts.Taken)
-	saw(sawPortionInChange, p.l.Active() != e.ID)
+	saw(&w.seenTakeover.Portion, true)
+	saw(&w.seenTakeover.PortionLent, unlent < parts.Taken)
+	saw(&w.seenTakeover.PortionInChange, p.l.Active() != e.ID)
 	for _, m := range e.Roster {
 		v, q := p.l.Verdict(now, m.ID), w.procs[m.ID]
-		saw(sawWholeBase, v == ledger.Left)
-		saw(sawReturned, v != ledger.NoVote && q != nil && !q.leaving)
+		saw(&w.seenTakeover.WholeBase, v == ledger.Left)
+		saw(&w.seenTakeover.Returned, v != ledger.NoVote && q != nil && !q.leaving)
 	}
 }
 
 // expireClaims drops the claims on budget u that have ended by time alone since each
 // process last installed its schedule.
 func (w *world) expireClaims(u int) {
-	for _, p := range w.procs[:w.nodes] {
-		if p == nil {
-			continue
-		}
+	for p := range w.running {
 		claim := p.planes[u].rate
 		if b := p.place(u); b >= 0 {
 			claim = p.l.Claim(p.clock.At(w.t), b)
@@ -259,11 +219,14 @@ func (w *world) repeatHandover(n uint8) {
 }
 
 // stopLeavers ends the processes that are leaving, and reports whether all of them could end.
-func (w *world) stopLeavers() bool {
-	for _, p := range w.procs[:w.nodes] {
-		if p != nil && p.leaving && w.mayForget(p.name, false) {
+func (w *world) stopLeavers() (all bool) {
+	all = true
+	for p := range w.running {
+		if p.leaving && w.mayForget(p.name, false) {
 			w.kill(p)
+		} else if p.leaving {
+			all = false
 		}
 	}
-	return !slices.ContainsFunc(w.procs[:w.nodes], func(p *process) bool { return p != nil && p.leaving })
+	return all
 }

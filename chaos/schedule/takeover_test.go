@@ -3,14 +3,14 @@ package schedule
 import (
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/chaos"
 )
 
 func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) {
-	r := NewTakeover("")
-	var seen [takeoverCounterEnd]int64
+	r := New(Options{Takeover: true})
+	seen, own := make([]int64, len(r.Counters())), chaos.Counters(seenTakeover{})
 	for seed := uint64(1); seed <= 100; seed++ {
-		res := r.Run(seed, sim.ModeOf(seed), steps)
+		res := r.Run(seed, chaos.ModeOf(seed), steps)
 		if res.Violation != nil {
 			t.Fatal(r.Explain(seed, res.Mode, steps))
 		}
@@ -18,8 +18,8 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 			seen[i] += n
 		}
 	}
-	for i, c := range takeoverCounters() {
-		if seen[counterCount+i] == 0 {
+	for i, c := range own {
+		if seen[len(seen)-len(own)+i] == 0 {
 			t.Errorf("never happened: %s", c.Name)
 		}
 	}
@@ -29,8 +29,9 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 // that its clock was set back, and starts over without memory too.
 func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirMemory(t *testing.T) {
 	const seed = 921130
-	res := NewTakeover("").Run(seed, sim.ModeOf(seed), 1000)
-	if res.Violation != nil || res.Seen[sawHealed] != 1 || res.Seen[sawHealChecked] != 0 {
-		t.Errorf("violation %v, %d recoveries begun, %d complete", res.Violation, res.Seen[sawHealed], res.Seen[sawHealChecked])
+	w := New(Options{Takeover: true}).world(seed, chaos.ModeOf(seed), nil)
+	w.run(1000)
+	if w.failed != nil || w.seen.Healed != 1 || w.seen.HealChecked != 0 {
+		t.Errorf("violation %v, %d recoveries begun, %d complete", w.failed, w.seen.Healed, w.seen.HealChecked)
 	}
 }

@@ -1,6 +1,10 @@
 package schedule
 
-import "github.com/subak-io/subak/allocator/ledger"
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
 
 // startAgain starts a name with any config file that ever was.
 func (w *world) startAgain(n uint8) {
@@ -100,14 +104,9 @@ func (w *world) deliverFormerLoans(n uint8) {
 }
 
 func lends(r *ledger.Row, to ledger.NodeID) bool {
-	for i := range r.Sections {
-		for _, x := range r.Sections[i].Loans {
-			if x.To == to {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Sections, func(s ledger.Section) bool {
+		return slices.ContainsFunc(s.Loans, func(x ledger.Loan) bool { return x.To == to })
+	})
 }
 
 // aftermath is what follows a crash: an operator acts on it at times, and the
@@ -150,7 +149,7 @@ func (w *world) operators(n uint8) {
 			before := len(w.list)
 			w.editBy(uint8(q.name))
 			if uint8(q.name) != n && len(w.list) > before {
-				w.seen[sawTwinEdit]++
+				w.seen.TwinEdit++
 			}
 		}
 	}
@@ -199,11 +198,9 @@ func (w *world) replay() {
 
 // shuffle restarts everybody within a short time.
 func (w *world) shuffle() {
-	for i := range w.nodes {
-		if w.procs[i] != nil {
-			w.do(Action{Kind: Crash, Node: uint8(i)})
-			w.startAgain(uint8(i))
-		}
+	for p := range w.running {
+		w.do(Action{Kind: Crash, Node: uint8(p.name)})
+		w.startAgain(uint8(p.name))
 	}
 	w.rush()
 }

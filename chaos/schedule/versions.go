@@ -2,53 +2,33 @@ package schedule
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// versions is the mode MixedVersions: rows travel as packets, and every second
-// name runs a later version, whose rows have fields that ours does not know.
-type versions struct {
-	on  bool
-	enc *wire.Encoder
-	dec *wire.Decoder
-}
-
-// reset makes the codecs of a world. One encoder and one decoder serve all
-// names: they translate, and keep nothing that decides.
-func (v *versions) reset(on bool, w *world) {
-	*v = versions{on: on}
-	if on {
-		vectors := wire.NewVectors()
-		v.enc = wire.NewEncoder(1, w.dir, vectors)
-		v.dec = wire.NewDecoder(1, w.dir, vectors, w.epochOf)
-	}
-}
-
-// travel encodes and decodes a row. The result is the same for every reader.
+// travel encodes and decodes a row in the mode MixedVersions. Every second name runs a later
+// version, whose rows have fields that ours does not know. The result is the same for every reader.
 func (w *world) travel(r *ledger.Row, e *ledger.Epoch) *ledger.Row {
-	v := &w.versions
-	if !v.on {
+	if w.enc == nil {
 		return r
 	}
-	packet, extra, err := v.enc.Row(r, e)
+	packet, extra, err := w.enc.Row(r, e)
 	var long *wire.TooLargeError
 	if err != nil && (packet == nil || !errors.As(err, &long)) {
 		w.fail("codec", "row %d/%d of n%d: %v", r.Inc, r.Seq, r.Node, err)
 		return r
 	}
-	packet = append(w.packet[:0], packet...)
 	if r.Node%2 == 1 {
-		packet = ofLaterVersion(packet)
+		packet = ofLaterVersion(slices.Clone(packet))
 	}
-	w.packet = packet
 	for _, part := range extra {
-		if _, err := v.dec.Decode(part); err != nil {
+		if _, err := w.dec.Decode(part); err != nil {
 			w.fail("codec", "vector of row %d/%d of n%d: %v", r.Inc, r.Seq, r.Node, err)
 		}
 	}
-	got, err := v.dec.Decode(packet)
+	got, err := w.dec.Decode(packet)
 	if err != nil || got.Row == nil {
 		w.fail("codec", "row %d/%d of n%d: %v", r.Inc, r.Seq, r.Node, err)
 		return r

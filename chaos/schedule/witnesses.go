@@ -1,8 +1,6 @@
 package schedule
 
 import (
-	"math/bits"
-
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/sim"
 )
@@ -19,12 +17,11 @@ func witnessProfiles(b Profile) []Profile {
 		// One story, with every part of it left to chance.
 		b.with("lost-witnesses", 0, func(p *Profile) {
 			p.Opening = (*world).hiddenRestart
-			p.hides, p.Weights[rounds] = 4, 10
+			p.Weights[hides], p.Weights[rounds] = 4, 10
 		}),
 		// The same events without a story: news travels between two nodes at a time.
 		b.with("pairs", 0, func(p *Profile) {
-			p.pairs, p.recovers = 300, 25
-			p.Weights = [habitCount]int{bounces: 20, crashes: 10, edits: 15, waitsLong: 60,
+			p.Weights = [habitCount]int{pairs: 300, recovers: 25, bounces: 20, crashes: 10, edits: 15, waitsLong: 60,
 				publishes: 100, delivers: 150, replays: 20, wakes: 60, demands: 20, rewires: 10}
 			p.Links, p.Rush = []int{0, 30}, []int{0}
 		}),
@@ -46,11 +43,9 @@ func (w *world) restartUnder(n uint8, file int32, loseDisk bool) {
 		w.do(Action{Kind: Lose, Node: n})
 	}
 	regress := w.habit.regress
-	for _, p := range w.procs[:w.nodes] {
-		if p != nil {
-			if r := p.l.PeerRow(ledger.NodeID(n)); r == nil || r.Inc < w.lastIn[n] {
-				regress = 0
-			}
+	for p := range w.running {
+		if r := p.l.PeerRow(ledger.NodeID(n)); r == nil || r.Inc < w.lastIn[n] {
+			regress = 0
 		}
 	}
 	w.startWith(n, file, regress)
@@ -67,8 +62,8 @@ func (w *world) mayRestart(n uint8, file int32) {
 // recoverAmong restarts n without memory and lets it talk to the given names.
 func (w *world) recoverAmong(n uint8, peers uint64) {
 	w.restartUnder(n, w.idOf(w.greatest), true)
-	for m := peers &^ (1 << n); m != 0; m &= m - 1 {
-		w.exchange(n, uint8(bits.TrailingZeros64(m)))
+	for peer := range each(peers &^ (1 << n)) {
+		w.exchange(n, peer)
 	}
 }
 
@@ -90,7 +85,7 @@ func (w *world) hiddenRestart() {
 		w.step++
 	}
 	w.calmDown()
-	names := w.cast().names
+	names := w.cast()
 	editor, x := names[0], names[1]
 	if w.rng.Chance(40) {
 		w.changeRosterFor(editor, x)

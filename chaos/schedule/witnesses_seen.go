@@ -21,13 +21,12 @@ func vouchesFor(r *ledger.Row, p *process) bool {
 
 // countLostWitness is called when name starts without memory.
 func (w *world) countLostWitness(name ledger.NodeID) {
-	for _, p := range w.procs[:w.nodes] {
+	for p := range w.running {
 		switch {
-		case p == nil:
 		case p.witnesses>>name&1 == 1:
-			w.seen[sawWitnessLost] = 1
+			w.seen.WitnessLost = 1
 		case !p.l.Standing().Proved && vouchesFor(p.l.PeerRow(name), p):
-			w.seen[sawWitnessLostEarly] = 1
+			w.seen.WitnessLostEarly = 1
 		}
 	}
 }
@@ -38,29 +37,29 @@ func (w *world) countHiddenLife(r *ledger.Row, p *process) {
 	if !r.Acked || r.Epoch != e.ID || p.l.Active() == e.ID {
 		return
 	}
-	for _, x := range w.procs[:w.nodes] {
-		if x == nil || x.witnesses == 0 || !x.l.Usable() || !x.l.Epoch().ID.Less(e.ID) {
+	for x := range w.running {
+		if x.witnesses == 0 || !x.l.Usable() || !x.l.Epoch().ID.Less(e.ID) {
 			continue
 		}
 		_, forced := e.Forced[x.name]
 		if forced {
-			w.seen[sawForcedRunning] = 1
+			w.seen.ForcedRunning = 1
 		}
 		if !r.Recovering || !w.unknown(x) {
 			continue
 		}
 		if former := p.l.PeerRow(x.name); forced {
-			w.seen[sawForcedHidden] = 1
+			w.seen.ForcedHidden = 1
 		} else if former != nil && former.Acked && former.Epoch == e.ID {
-			w.seen[sawAckedHidden] = 1
+			w.seen.AckedHidden = 1
 		}
 	}
 }
 
 // unknown reports that no other running process knows of x's life.
 func (w *world) unknown(x *process) bool {
-	for _, p := range w.procs[:w.nodes] {
-		if p != nil && p != x && p.l.HighestOf(x.name) >= x.l.Incarnation() {
+	for p := range w.running {
+		if p != x && p.l.HighestOf(x.name) >= x.l.Incarnation() {
 			return false
 		}
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/sim"
 )
 
@@ -24,12 +26,11 @@ type edition struct {
 
 // world is the true state of everything, and the adversary.
 type world struct {
+	Options
 	setup
-	seed  uint64
-	mode  sim.Mode
-	steps int
-	// takeover: see NewTakeover. Without it, nothing is drawn for takeover.
-	takeover bool
+	seed    uint64
+	mode    chaos.Mode
+	profile string
 
 	rng    sim.Rand // the adversary's choices, made while actions are made
 	habit  habits
@@ -40,11 +41,9 @@ type world struct {
 	acted  int64
 	hash   sim.Hash
 
-	t      int64 // true time, ns
-	dirs   map[int]*ledger.Directory
-	dir    *ledger.Directory
+	t      int64              // true time, ns
+	dir    *ledger.Directory  // shared by all processes, which never learn other names
 	procs  [maxNodes]*process // by name; nil is not running
-	spare  []*process
 	ghosts []*process
 	disks  [maxNodes]*ledger.Stored
 	full   uint64 // disks that refuse writes
@@ -61,23 +60,25 @@ type world struct {
 	pool []message
 	up   [maxNodes]uint64 // links that are up, by sender
 
-	sum    [maxBudgets]allocator.Rate // enforced
-	claims [maxBudgets]allocator.Rate
-	top    [maxBudgets]allocator.Rate // greatest sum under the present limit
-	peak   int64
-	failed *sim.Violation
-	seen   [takeoverCounterEnd]int64
+	sum          [maxBudgets]allocator.Rate // enforced
+	claims       [maxBudgets]allocator.Rate
+	top          [maxBudgets]allocator.Rate // greatest sum under the present limit
+	peak         int64
+	failed       *sim.Violation
+	seen         seen
+	seenTakeover seenTakeover
 
-	versions versions
-	packet   []byte
-	exact    map[exactKey]*allocator.Allocator
-	view     ledger.View
-	targets  []allocator.Rate
-	cells    []allocator.Rate
-	parts    [maxClasses]allocator.Rate
-	story    []string // what happened to lives and epochs, while telling
-	telling  bool
-	broken   breakage // a rule of the shell that a test breaks on purpose
+	// enc and dec are nil unless rows travel as packets. One of each serves all names: they
+	// translate, and keep nothing that decides.
+	enc *wire.Encoder
+	dec *wire.Decoder
+
+	exact   map[exactKey]*allocator.Allocator
+	view    ledger.View
+	targets []allocator.Rate
+	cells   []allocator.Rate
+	parts   [maxClasses]allocator.Rate
+	story   *chaos.Story // what happened to lives and epochs; nil unless the run is told
 }
 
 // breakage is a fault of the shell that tests put in.
@@ -103,59 +104,44 @@ type setup struct {
 	exactly bool // the product's allocator computes the targets
 }
 
-func newWorld() *world {
-	return &world{dirs: map[int]*ledger.Directory{}, exact: map[exactKey]*allocator.Allocator{}}
-}
-
-// reset makes w the world of a seed before its first step.
-func (w *world) reset(seed uint64, mode sim.Mode, p *Profile, steps int) {
-	for i, q := range w.procs {
-		if q != nil {
-			w.spare = append(w.spare, q)
-			w.procs[i] = nil
-		}
+// newWorld returns the world of a seed before its first step. story may be nil.
+func (o Options) newWorld(seed uint64, mode chaos.Mode, p *Profile, story *chaos.Story) *world {
+	w := &world{
+		Options: o, seed: seed, mode: mode, profile: p.Name, rng: sim.NewRand(seed ^ 0x5bd1e995*uint64(mode+1)),
+		dir: ledger.NewDirectory(), exact: map[exactKey]*allocator.Allocator{}, story: story,
 	}
-	w.spare = append(w.spare, w.ghosts...)
-	old := *w
-	*w = world{
-		seed: seed, mode: mode, steps: steps, rng: sim.NewRand(seed ^ 0x5bd1e995*uint64(mode+1)),
-		dirs: old.dirs, spare: old.spare, exact: old.exact, record: old.record, telling: old.telling, broken: old.broken,
-		done: old.done[:0], list: old.list[:0], pool: old.pool[:0],
-		view: old.view, targets: old.targets, cells: old.cells, packet: old.packet, takeover: old.takeover,
-	}
-	clear(w.exact)
-	clear(old.pool[:cap(old.pool)])
 	w.setup = chooseSetup(&w.rng, p, mode)
 	w.habit = chooseHabits(&w.rng, p, mode)
-	w.dir = w.directory(w.nodes)
-	w.versions.reset(mode == sim.MixedVersions, w)
-	w.begin()
-}
-
-// directory returns the directory of n names; it is shared by all worlds of that
-// size, and all processes, which never learn other names.
-func (w *world) directory(n int) *ledger.Directory {
-	d := w.dirs[n]
-	if d == nil {
-		d = ledger.NewDirectory()
-		for i := range n {
-			d.Intern(fmt.Sprintf("n%d", i))
-		}
-		w.dirs[n] = d
+	for i := range w.nodes {
+		w.dir.Intern(fmt.Sprintf("n%d", i))
 	}
-	return d
+	if mode == chaos.MixedVersions {
+		vectors := wire.NewVectors()
+		w.enc, w.dec = wire.NewEncoder(1, w.dir, vectors), wire.NewDecoder(1, w.dir, vectors, w.epochOf)
+	}
+	w.begin()
+	return w
 }
 
-func chooseSetup(rng *sim.Rand, p *Profile, mode sim.Mode) setup {
-	s := setup{nodes: pick(rng, p.Nodes), budgets: pick(rng, p.Budgets)}
+// running yields the processes that run, by name.
+func (w *world) running(yield func(*process) bool) {
+	for i := range w.nodes {
+		if p := w.procs[i]; p != nil && !yield(p) {
+			return
+		}
+	}
+}
+
+func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
+	s := setup{nodes: sim.Pick(rng, p.Nodes...), budgets: sim.Pick(rng, p.Budgets...)}
 	s.eps = sim.Pick(rng, int64(ledger.MinEpsPPM), 50_000)
-	disks, members := pick(rng, p.Disks), pick(rng, p.Members)
+	disks, members := sim.Pick(rng, p.Disks...), sim.Pick(rng, p.Members...)
 	switch mode {
-	case sim.NoDurable:
+	case chaos.NoDurable:
 		disks = 0
-	case sim.FastQuarantine:
+	case chaos.FastQuarantine:
 		disks = 100
-	case sim.MajorityProof, sim.ForcedRemoval:
+	case chaos.MajorityProof, chaos.ForcedRemoval:
 		disks = max(disks, 50)
 	}
 	for i := range s.nodes {
@@ -165,20 +151,15 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode sim.Mode) setup {
 			s.members |= 1 << i
 		}
 	}
+	s.exactly = rng.Chance(sim.Pick(rng, p.Exact...))
 	for u := range s.budgets {
-		s.classes[u] = 1
-	}
-	s.exactly = rng.Chance(pick(rng, p.Exact))
-	for u := range s.budgets {
-		if s.exactly {
+		if s.classes[u] = 1; s.exactly {
 			s.classes[u] = 1 + rng.IntN(maxClasses)
 		}
 	}
 	s.doubt = rng.Chance(25)
 	return s
 }
-
-func pick(rng *sim.Rand, list []int) int { return list[rng.IntN(len(list))] }
 
 // begin makes the first epoch and the first lives.
 func (w *world) begin() {
@@ -201,9 +182,7 @@ func (w *world) begin() {
 func (w *world) limit() {
 	w.limits = [maxBudgets]allocator.Rate{}
 	for b := range w.greatest.Budgets {
-		for _, x := range w.greatest.Budgets[b].Base {
-			w.limits[budgetOf(w.greatest, b)] += x
-		}
+		w.limits[budgetOf(w.greatest, b)] = sumOf(w.greatest.Budgets[b].Base)
 	}
 	w.top = [maxBudgets]allocator.Rate{}
 }
@@ -211,14 +190,10 @@ func (w *world) limit() {
 // pass lets d ns of true time pass.
 func (w *world) pass(d int64) {
 	w.t += d
-	for i := range w.nodes {
-		if p := w.procs[i]; p != nil {
-			w.advance(p)
-		}
+	for p := range w.running {
+		w.advance(p)
 	}
-	if len(w.ghosts) > 0 {
-		w.fade()
-	}
+	w.fade()
 }
 
 // fail notes the first objection of a checker.
@@ -230,8 +205,8 @@ func (w *world) fail(checker, format string, args ...any) {
 
 // tell notes something for the reader of a failure.
 func (w *world) tell(format string, args ...any) {
-	if w.telling {
-		w.story = append(w.story, fmt.Sprintf("%9.3fs #%d ", float64(w.t)/1e9, w.nextID)+fmt.Sprintf(format, args...))
+	if w.story != nil {
+		w.story.Add(fmt.Sprintf("%9.3fs #%d ", float64(w.t)/1e9, w.nextID) + fmt.Sprintf(format, args...))
 	}
 }
 
@@ -249,9 +224,9 @@ func (w *world) check() {
 		if sum > w.limits[u] {
 			w.fail("budget", "budget b%d: enforced %d over %d of epoch %v", u, sum, w.limits[u], w.greatest.ID)
 		} else if sum == w.limits[u] {
-			w.seen[sawWhole]++
+			w.seen.Whole++
 		}
-		if w.takeover && w.claims[u] > w.limits[u] {
+		if w.Takeover && w.claims[u] > w.limits[u] {
 			w.expireClaims(u)
 		}
 		if w.claims[u] > w.limits[u] {
@@ -286,8 +261,8 @@ func (w *world) cover(lender, borrower *process) {
 
 // coverAll checks all loans of one lender.
 func (w *world) coverAll(p *process) {
-	for i := range w.nodes {
-		if q := w.procs[i]; q != nil && q != p {
+	for q := range w.running {
+		if q != p {
 			w.cover(p, q)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/chaos/schedule"
-	"github.com/subak-io/subak/internal/sim"
 )
 
 func simulate(t *testing.T, args ...string) (code int, out, errs string) {
@@ -36,12 +36,12 @@ func TestTheTraceOfACampaignDoesNotDependOnTheNumberOfJobs(t *testing.T) {
 			OK    bool
 			Seeds int
 			Trace string
-			Seen  map[string]map[string]int64
+			Seen  map[string]int64
 		}
 		if err := json.Unmarshal([]byte(out), &got); err != nil || code != exitOK || !got.OK || got.Seeds != 20 {
 			t.Fatalf("exit %d, error %v, output %s", code, err, out)
 		}
-		if got.Seen["schedule"]["row published"] == 0 {
+		if got.Seen["row published"] == 0 {
 			t.Error("the counters are missing")
 		}
 		traces[got.Trace] = true
@@ -59,13 +59,13 @@ func TestOneSeedIsToldInFull(t *testing.T) {
 }
 
 func TestAScheduleFromAFileIsReplayed(t *testing.T) {
-	actions, _ := schedule.New("").Record(5, sim.Plain, 50)
+	actions, _ := schedule.New(schedule.Options{}).Record(5, chaos.Plain, 50)
 	path := filepath.Join(t.TempDir(), "schedule")
-	if err := os.WriteFile(path, []byte(schedule.Format(actions)), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(chaos.Format(actions)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	code, out, errs := simulate(t, "--seed", "5", "--mode", "plain", "--schedule", path)
-	if code != exitOK || !strings.HasSuffix(out, "sim: ok\n") {
+	if code != exitOK || !strings.Contains(out, " publishes ") || !strings.Contains(out, "\nsim: ok, 1 seeds") {
 		t.Errorf("exit %d, output %q, errors %q", code, out, errs)
 	}
 }
@@ -83,18 +83,14 @@ func TestAnInterruptedCampaignSaysWhatWasDone(t *testing.T) {
 }
 
 func TestAViolationAndTooLittleFailTheCampaign(t *testing.T) {
-	c := newCampaign(options{steps: 10, faults: 1, adversary: "schedule"}, sim.Modes())
-	c.prepare()
-	c.total.seeds = enough
-	if missing := c.missing(); len(missing) == 0 {
-		t.Error("nothing was met, and nothing is missed")
-	} else if line, code := c.verdict(false, missing); code != exitTooLittle || !strings.Contains(line, "TOO LITTLE MET") {
-		t.Errorf("exit %d, %q", code, line)
+	c := &campaign{runner: schedule.New(schedule.Options{}), modes: chaos.Modes()}
+	c.total = totals{Seeds: enough, counts: make([]int64, len(c.runner.Counters()))}
+	if code := c.judge(false, time.Second); code != exitTooLittle || !strings.Contains(c.total.Verdict, "TOO LITTLE MET") {
+		t.Errorf("exit %d, %+v", code, c.total)
 	}
-	c.stop = func() {}
-	c.add(0, "schedule", chaos.Result{Violation: &sim.Violation{Checker: "budget"}})
-	if line, code := c.verdict(false, nil); code != exitViolation || !strings.Contains(line, "VIOLATION") {
-		t.Errorf("exit %d, %q", code, line)
+	code, out, _ := simulate(t, "--seed", "1283", "--mode", "forced-removal", "--profile", "lost-witnesses", "--schedule", "../schedule/testdata/clock-set-back.txt")
+	if code != exitViolation || !strings.Contains(out, "VIOLATION of ") || !strings.Contains(out, "sim: VIOLATION") {
+		t.Errorf("exit %d, %s", code, out)
 	}
 }
 

@@ -1,7 +1,7 @@
 // Package timed injects faults into whole nodes that run on package engine.
 //
 // A seed draws a cluster of 3 to 60 nodes and a schedule of [Fault] values. A schedule can
-// be printed, parsed, shrunk and replayed. Each round of faults ends with a Heal, after
+// be printed, shrunk and replayed. Each round of faults ends with a Heal, after
 // which only requests arrive for some seconds: the quiet time.
 //
 // Faults that would break an assumption of the protocol are skipped. No node loses its

@@ -2,12 +2,15 @@ package timed
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // edit applies an operator's change at h, chosen at random from seed.
@@ -34,7 +37,7 @@ func (w *world) edit(h *host, seed int64) {
 		plan, err = h.Core.Apply(now, wall, ch)
 		made = plan.Epoch
 		if err == nil {
-			w.seen[forced] += int64(len(ch.Forget))
+			w.seen.Forced += int64(len(ch.Forget))
 		}
 		h.Logf("edits: epoch %v, forgets %v, canary %q: %v", made, ch.Forget, ch.Canary, err)
 	}
@@ -42,16 +45,16 @@ func (w *world) edit(h *host, seed int64) {
 	case h.died():
 		return
 	case err == nil:
-		w.seen[edited]++
+		w.seen.Edited++
 	case !errors.Is(err, core.ErrNotSaved):
-		w.seen[editRefused]++
+		w.seen.EditRefused++
 	}
 	h.Turn(h.Reading(), true)
 }
 
 func (w *world) change(h *host, r *sim.Rand) core.Change {
 	ch := core.Change{Replace: r.Chance(30), Revert: true}
-	if (w.Setup.Mode == sim.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allRemember() {
+	if (w.drawn.Mode == chaos.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allRemember() {
 		ch.Forget = w.gone(h, r)
 	}
 	if len(ch.Forget) > 0 && r.Chance(70) {
@@ -73,12 +76,7 @@ func (w *world) change(h *host, r *sim.Rand) core.Change {
 // such a node with too few witnesses (rule "former-roster"). It would then wait for another
 // change, which is safe but fails the heal check.
 func (w *world) allRemember() bool {
-	for _, h := range w.hosts {
-		if h.Up && !h.remembers() {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && !h.remembers() })
 }
 
 // gone picks stopped nodes to declare dead. They return only as new lives (rule
@@ -100,7 +98,8 @@ func (w *world) redraw(d *epoch.Document, r *sim.Rand) {
 		b := r.IntN(len(d.Budgets))
 		switch r.IntN(6) {
 		case 0, 1:
-			first := allocator.Rate(w.Setup.Limits[w.indexOf(d.Budgets[b].Name)]) * allocator.Unit
+			at := slices.IndexFunc(w.Budgets, func(s *engine.Budget) bool { return s.Name == d.Budgets[b].Name })
+			first := allocator.Rate(w.Setup.Limits[at]) * allocator.Unit
 			limit(&d.Budgets[b].Spec, sim.Pick(r, first, first/2, first/4), r)
 		case 2:
 			limit(&d.Budgets[b].Spec, d.Budgets[b].Spec.Budget, r)
@@ -162,15 +161,6 @@ func (w *world) changeBudgets(d *epoch.Document, r *sim.Rand) {
 	}
 	all := first.WithNodes(d.Nodes)
 	d.Budgets = append(d.Budgets, all.Budgets[b])
-}
-
-func (w *world) indexOf(budget string) int {
-	for i, s := range w.Budgets {
-		if s.Name == budget {
-			return i
-		}
-	}
-	return 0
 }
 
 // oneEpochInForce reports whether all nodes run under one epoch and its members have activated

@@ -1,10 +1,7 @@
 package timed
 
 import (
-	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -121,62 +118,4 @@ type Fault struct {
 // String returns the fault as one line: instant, kind, who, with, duration, size.
 func (f Fault) String() string {
 	return fmt.Sprintf("%s %s n%d %d %s %d", time.Duration(f.At), f.Kind, f.Who, f.With, time.Duration(f.For), f.Arg)
-}
-
-// Format returns a schedule as text, one fault a line.
-func Format(schedule []Fault) string {
-	var b strings.Builder
-	for _, f := range schedule {
-		b.WriteString(f.String())
-		b.WriteByte('\n')
-	}
-	return b.String()
-}
-
-// Parse reads what Format wrote. Empty lines and lines that start with # are
-// skipped. The error names the line.
-func Parse(text string) ([]Fault, error) {
-	var schedule []Fault
-	for i, line := range strings.Split(text, "\n") {
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		f, err := parseFault(line)
-		if err != nil {
-			return nil, fmt.Errorf("line %d, %q: %w", i+1, line, err)
-		}
-		schedule = append(schedule, f)
-	}
-	return schedule, nil
-}
-
-func parseFault(line string) (f Fault, err error) {
-	w := strings.Fields(line)
-	if len(w) != 6 {
-		return f, errors.New("not six fields")
-	}
-	f.Kind = faultKinds
-	for k, name := range faultNames {
-		if w[1] == name {
-			f.Kind = FaultKind(k)
-		}
-	}
-	if f.Kind == faultKinds {
-		return f, errors.New("unknown kind")
-	}
-	number := func(s string, size int) int64 {
-		v, e := strconv.ParseInt(s, 10, size)
-		err = errors.Join(err, e)
-		return v
-	}
-	span := func(s string) int64 {
-		d, e := time.ParseDuration(s)
-		err = errors.Join(err, e)
-		return int64(d)
-	}
-	f.At, f.For = span(w[0]), span(w[4])
-	f.Who, f.With = int16(number(strings.TrimPrefix(w[2], "n"), 16)), int16(number(w[3], 16))
-	f.Arg = number(w[5], 64)
-	return f, err
 }

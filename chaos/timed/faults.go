@@ -170,7 +170,7 @@ func (w *world) finish(i int) {
 
 func (w *world) freeze(h *host, on bool) {
 	if on {
-		w.seen[froze]++
+		w.seen.Froze++
 	}
 	h.CheckExpiry()
 	h.Core.Freeze(h.Reading(), h.WallMillis(), on)
@@ -181,7 +181,7 @@ func (w *world) freeze(h *host, on bool) {
 }
 
 func (w *world) stall(h *host, i int) {
-	w.seen[stalled]++
+	w.seen.Stalled++
 	h.Stalled++
 	h.Logf("its loop stands still")
 	if after := w.schedule[i].Arg; after > 0 {
@@ -194,7 +194,7 @@ func (w *world) leave(h *host, i int) bool {
 	if !h.Runs() || h.leaving || !w.mayDie(h, false) {
 		return false
 	}
-	w.seen[left]++
+	w.seen.Left++
 	h.CheckExpiry()
 	h.Core.Leave(h.Reading(), h.WallMillis())
 	if h.died() {
@@ -276,11 +276,11 @@ func (w *world) restart(h *host) {
 	if h.Up {
 		return
 	}
-	w.seen[quarantined]++
+	w.seen.Quarantined++
 	if h.remembers() {
-		w.seen[restored]++
+		w.seen.Restored++
 	} else {
-		w.seen[forgot]++
+		w.seen.Forgot++
 	}
 	h.Start(false)
 }

@@ -3,6 +3,7 @@ package timed
 import (
 	"time"
 
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 )
 
@@ -28,19 +29,11 @@ func generate(s *Setup, p *profile, r *sim.Rand, count int) []Fault {
 		}
 	}
 	often := p.faults
-	if s.Mode == sim.ForcedRemoval {
+	if s.Mode == chaos.ForcedRemoval {
 		often = often.and(30, Edit, Crash)
 	}
-	sum := 0
-	for _, w := range often {
-		sum += w
-	}
 	for n := range count {
-		k := 0
-		for x := r.IntN(sum) - often[0]; x >= 0; x -= often[k] {
-			k++
-		}
-		f := drawFault(s, p, r, FaultKind(k))
+		f := drawFault(s, p, r, FaultKind(r.Weighted(often[:])))
 		f.At = t
 		list = append(list, f)
 		t += r.Int64N(2 * p.gap * int64(time.Millisecond))
@@ -76,13 +69,13 @@ func drawFault(s *Setup, p *profile, r *sim.Rand, k FaultKind) Fault {
 	case Crash:
 		f.For = sim.Pick(r, 0, 50*ms, f.For, int64(s.Term)*3)
 		f.Arg = r.Int64N(8)
-		if s.Mode == sim.FastQuarantine || r.Chance(50) {
+		if s.Mode == chaos.FastQuarantine || r.Chance(50) {
 			f.Arg &^= LoseDisk
 		}
 		switch s.Mode {
-		case sim.FastQuarantine:
+		case chaos.FastQuarantine:
 			f.For = sim.Pick(r, 0, 50*ms, 500*ms)
-		case sim.ForcedRemoval: // down long enough to be declared dead
+		case chaos.ForcedRemoval: // down long enough to be declared dead
 			f.For = int64(s.Term) * sim.Pick[int64](r, 2, 3, 4)
 		}
 	case DieInPublish:

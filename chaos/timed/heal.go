@@ -27,7 +27,7 @@ func (w *world) heal(f Fault) {
 		w.healLimit = w.Setup.LeaseWait() + restartLimit
 	}
 	if w.hasTakeover() {
-		w.healLimit = takeoverHealLimit(&w.Setup)
+		w.healLimit = takeoverHealLimit(&w.drawn)
 	}
 	for len(w.active) > 0 {
 		w.finish(w.active[0])
@@ -95,7 +95,7 @@ func (w *world) judgeQuiet() {
 	if w.hasTakeover() && w.trialStuck() {
 		return
 	}
-	w.seen[healed]++
+	w.seen.Healed++
 	took := w.unhealed - w.healedAt
 	if took > w.healLimit {
 		for i := range w.Budgets {
@@ -147,7 +147,7 @@ func (w *world) reserved(i, k int) (units int64) {
 
 // logShares logs the state of budget i at every node.
 func (w *world) logShares(i int) {
-	if w.log == nil {
+	if w.Log == nil {
 		return
 	}
 	s := w.Budgets[i]
@@ -201,7 +201,7 @@ func (w *world) problem() (wrong string) {
 				wrong = h.Name + " is not proved, or in quarantine"
 			case share < least*99/100-grain:
 				wrong = fmt.Sprintf("%s enforces %d of %s, its target has been %d or more for a second", h.Name, share, s.Name, least)
-			case share == 0 && h.demands(i) && least > 0:
+			case share == 0 && slices.Max(h.Load[i]) > 0 && least > 0:
 				wrong = h.Name + " enforces nothing of " + s.Name
 			}
 		}
@@ -210,13 +210,4 @@ func (w *world) problem() (wrong string) {
 		}
 	}
 	return wrong
-}
-
-func (h *host) demands(b int) bool {
-	for _, l := range h.Load[b] {
-		if l > 0 {
-			return true
-		}
-	}
-	return false
 }

@@ -52,9 +52,9 @@ func newHost(w *world, e *engine.Host) *host {
 
 // kill ends the process at once. Packets and requests that wait for it are lost.
 func (h *host) kill() {
-	h.w.seen[crashed]++
+	h.w.seen.Crashed++
 	if lends, borrows := h.Loans(); lends || borrows {
-		h.w.seen[crashedWithLoans]++
+		h.w.seen.CrashedWithLoans++
 	}
 	h.dying, h.leaving, h.stage, h.armed = false, false, -1, -1
 	h.inbox, h.pending, h.old = h.inbox[:0], nil, h.old[:0]
@@ -76,20 +76,20 @@ func (h *host) intercept(p engine.Packet) bool {
 }
 
 func (h *host) countExpiry() {
-	h.w.seen[lapsed]++
+	h.w.seen.Lapsed++
 	if !h.Runs() || h.pending != nil {
-		h.w.seen[lapsedWhilePaused]++
+		h.w.seen.LapsedWhilePaused++
 	}
 }
 
 func (h *host) countDrop(reason string) {
 	switch reason {
 	case "own-name-higher":
-		h.w.seen[superseded]++
+		h.w.seen.Superseded++
 	case "state-not-saved":
-		h.w.seen[notSaved]++
+		h.w.seen.NotSaved++
 	default:
-		h.w.seen[refused]++
+		h.w.seen.Refused++
 	}
 	h.Logf("drops: %s", reason)
 }
@@ -113,7 +113,7 @@ func (h *host) turned() {
 // edges sometimes schedules requests and a turn for the instants around a loan's end.
 func (h *host) edges() {
 	w := h.w
-	if w.Setup.EdgePPM == 0 || h.Rand.Int64N(1_000_000) >= w.Setup.EdgePPM/8 {
+	if w.drawn.EdgePPM == 0 || h.Rand.Int64N(1_000_000) >= w.drawn.EdgePPM/8 {
 		return
 	}
 	now := h.Reading()
@@ -139,7 +139,7 @@ func (h *host) interrupt(p interrupted) {
 	w, i := h.w, h.armed
 	h.armed = -1
 	h.pending = &p
-	w.seen[cutInTwo]++
+	w.seen.CutInTwo++
 	w.finishAfter(w.schedule[i].For, i)
 	h.pause(i)
 }
@@ -147,7 +147,7 @@ func (h *host) interrupt(p interrupted) {
 func (h *host) pause(i int) {
 	h.w.state[i] = inForce
 	h.Paused++
-	h.w.seen[paused]++
+	h.w.seen.Paused++
 	now := h.Reading()
 	for b := range h.Load {
 		for k := range h.Load[b] {
@@ -176,9 +176,9 @@ func (h *host) resume(f *Fault) {
 	h.ForgetTargets()
 	h.CheckExpiry()
 	for _, o := range h.old {
-		w.seen[oldReading]++
+		w.seen.OldReading++
 		if h.Decide(o.reading, o.budget, o.class, 1) {
-			w.seen[oldAdmitted]++
+			w.seen.OldAdmitted++
 		}
 	}
 	h.old = h.old[:0]
@@ -208,7 +208,7 @@ func (h *host) died() bool {
 		return false
 	}
 	w, i := h.w, h.killer
-	w.seen[diedInSave+h.stage]++
+	*[dieStages]*int64{&w.seen.DiedInSave, &w.seen.DiedUnsent, &w.seen.DiedHalfSent}[h.stage]++
 	h.kill()
 	w.state[i] = inForce
 	w.finishAfter(w.schedule[i].For, i)

@@ -34,8 +34,8 @@ func (h *host) Spread(packet []byte) {
 
 func (h *host) spread(packet []byte) {
 	h.w.guard.learn(packet)
-	if h.w.log != nil {
-		h.w.log.reader.learn(packet)
+	if h.w.reader != nil {
+		h.w.reader.learn(packet)
 	}
 	h.Host.Spread(packet)
 }

@@ -9,41 +9,16 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// lastLines is the length of the log in the description of a run.
-const lastLines = 150
-
-// log keeps the last lines of a run. Only Describe has one.
-type log struct {
-	lines []string // a ring
-	n     int
-	// reader is a separate decoder, so that logging does not change the run.
-	reader *guard
-}
-
-func (l *log) add(line string) {
-	l.lines[l.n%len(l.lines)] = line
-	l.n++
-}
-
-func (l *log) String() string {
-	var b strings.Builder
-	for i := max(0, l.n-len(l.lines)); i < l.n; i++ {
-		b.WriteString(l.lines[i%len(l.lines)])
-		b.WriteByte('\n')
-	}
-	return b.String()
-}
-
 func (w *world) noteFault(what string, f Fault) {
-	if w.log != nil {
-		w.log.add(fmt.Sprintf("%s %s: %s", time.Duration(w.Now), what, f))
+	if w.Log != nil {
+		w.Log(fmt.Sprintf("%s %s: %s", time.Duration(w.Now), what, f))
 	}
 }
 
 // noteRow logs a row that h receives.
 func (h *host) noteRow(p engine.Packet) {
 	w := h.w
-	if w.log == nil {
+	if w.Log == nil {
 		return
 	}
 	head, err := wire.Peek(p.Data)
@@ -51,13 +26,13 @@ func (h *host) noteRow(p engine.Packet) {
 		h.Logf("takes a packet of kind %v from %s (%v)", head.Kind, p.From.Name, err)
 		return
 	}
-	m, err := w.log.reader.dec.Decode(p.Data)
+	m, err := w.reader.dec.Decode(p.Data)
 	if err != nil || m.Row == nil {
 		h.Logf("takes a row (%d,%d) from %s: %v", head.Inc, head.Seq, p.From.Name, err)
 		return
 	}
 	var b strings.Builder
-	if id, ok := w.log.reader.dir.Lookup(h.Name); ok && int(id) < len(m.Row.Heard) {
+	if id, ok := w.reader.dir.Lookup(h.Name); ok && int(id) < len(m.Row.Heard) {
 		fmt.Fprintf(&b, " heard (%d,%d)", m.Row.Heard[id].Inc, m.Row.Heard[id].Seq)
 	}
 	fmt.Fprintf(&b, " epoch %v acked %v", m.Row.Epoch, m.Row.Acked)

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -46,10 +46,10 @@ func (g *guard) learn(packet []byte) { _, _ = g.dec.Decode(packet) }
 
 // disguise rewrites an outgoing row as the mode requires.
 func (w *world) disguise(h *host, packet []byte) []byte {
-	switch w.Setup.Mode {
-	case sim.NoRelease:
+	switch w.drawn.Mode {
+	case chaos.NoRelease:
 		return w.withoutReleases(h, packet)
-	case sim.MixedVersions:
+	case chaos.MixedVersions:
 		if h.ID%2 == 0 {
 			return w.guard.newer(packet)
 		}
@@ -103,15 +103,8 @@ func (g *guard) newer(packet []byte) []byte {
 }
 
 func sameRow(a, b *ledger.Row) bool {
-	if a.Node != b.Node || a.Inc != b.Inc || a.Seq != b.Seq || len(a.Heard) != len(b.Heard) || len(a.Extra) != len(b.Extra) || len(a.Sections) != len(b.Sections) {
-		return false
-	}
-	for i := range a.Heard {
-		if a.Heard[i] != b.Heard[i] {
-			return false
-		}
-	}
-	return a.Clock == b.Clock
+	return a.Node == b.Node && a.Inc == b.Inc && a.Seq == b.Seq && a.Clock == b.Clock &&
+		slices.Equal(a.Heard, b.Heard) && len(a.Extra) == len(b.Extra) && len(a.Sections) == len(b.Sections)
 }
 
 // sample keeps some sent packets to make poison from.
@@ -135,7 +128,7 @@ func (w *world) poison(i int) {
 	if p == nil {
 		return
 	}
-	w.seen[poisoned]++
+	w.seen.Poisoned++
 	h.CheckExpiry()
 	h.Deliver(engine.Packet{From: w.Hosts[w.rng.IntN(len(w.hosts))], Data: p})
 }

@@ -79,15 +79,9 @@ func (w faultWeights) and(each int, kinds ...FaultKind) faultWeights {
 
 func chooseProfile(r *sim.Rand) *profile {
 	all := profiles()
-	sum := 0
-	for i := range all {
-		sum += all[i].share
+	shares := make([]int, len(all))
+	for i, p := range all {
+		shares[i] = p.share
 	}
-	x := r.IntN(sum)
-	for i := range all {
-		if x -= all[i].share; x < 0 {
-			return &all[i]
-		}
-	}
-	return &all[0]
+	return &all[r.Weighted(shares)]
 }

@@ -3,24 +3,30 @@ package timed
 import (
 	"time"
 
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // Setup is the world before the first fault. It is drawn from a seed.
-type Setup = engine.Setup
+type Setup struct {
+	engine.Setup
+	Profile string
+	Mode    chaos.Mode
+	EdgePPM int64 // how often events are aimed at the instant at which a loan ends
+}
 
 // draw derives a profile and a matching setup from a seed.
-func draw(seed uint64, mode sim.Mode) (Setup, *profile, sim.Rand) {
+func draw(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 	r := sim.NewRand(seed*2 + 1)
 	p := chooseProfile(&r)
 	s := drawSetup(seed, mode, p, &r)
 	return s, p, r
 }
 
-func drawSetup(seed uint64, mode sim.Mode, p *profile, r *sim.Rand) Setup {
-	s := Setup{
-		Profile: p.name, Seed: seed, Mode: mode,
+func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *sim.Rand) Setup {
+	s := Setup{Profile: p.name, Mode: mode, EdgePPM: int64(p.sharp) * 10_000, Setup: engine.Setup{
+		Seed:  seed,
 		Nodes: sim.Pick(r, p.nodes...), Budgets: sim.Pick(r, 1, 1, 1, 2, 2, 3, 5), Classes: sim.Pick(r, 2, 2, 3),
 		Burst: sim.Pick(r, 50*time.Millisecond, 200*time.Millisecond, time.Second),
 		Tick:  200 * time.Millisecond, GapMin: 40 * time.Millisecond,
@@ -28,8 +34,8 @@ func drawSetup(seed uint64, mode sim.Mode, p *profile, r *sim.Rand) Setup {
 		EpsPPM: sim.Pick[int64](r, 10_000, 10_000, 1001, 50_000), Guard: sim.Pick(r, 10*time.Millisecond, 25*time.Millisecond),
 		Sharp: r.Chance(p.sharp), Stretch: 25 * time.Millisecond,
 		Pull: sim.Pick(r, 0, 0, 3*time.Second, 10*time.Second), RelayPPM: sim.Pick[int64](r, 0, 20_000, 100_000),
-		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000), EdgePPM: int64(p.sharp) * 10_000,
-	}
+		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000),
+	}}
 	s.RhoPPM = sim.Rho(s.EpsPPM)
 	if s.Sharp {
 		s.Guard, s.TurnLag = 0, 0
@@ -42,7 +48,7 @@ func drawSetup(seed uint64, mode sim.Mode, p *profile, r *sim.Rand) Setup {
 	s.CostMost = 1 + perNode/500
 	for range s.Nodes {
 		s.Weights = append(s.Weights, 10+r.Int64N(90))
-		s.Disk = append(s.Disk, mode == sim.FastQuarantine || mode != sim.NoDurable && r.Chance(60))
+		s.Disk = append(s.Disk, mode == chaos.FastQuarantine || mode != chaos.NoDurable && r.Chance(60))
 	}
 	if r.Chance(30) {
 		s.LossPPM, s.DuplicatePPM = r.Int64N(50_000), r.Int64N(20_000)

@@ -10,15 +10,11 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// NewTakeover returns a runner for clusters whose budgets have takeover, drawn at random
-// and changed by edits.
-func NewTakeover() *Runner { return &Runner{takeover: true} }
-
 const takeoverProfile = "takeover"
 
 // drawForTakeover keeps clusters small, because majorities are narrowest there and a run
 // is cheap. Faults last longer than a term, or no vote would change.
-func drawForTakeover(seed uint64, mode sim.Mode) (Setup, *profile, sim.Rand) {
+func drawForTakeover(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 	r := sim.NewRand(seed * 2)
 	p := &profile{
 		name: takeoverProfile, nodes: []int{3, 3, 3, 4, 4, 5}, places: []place{sameRack, sameRack, sameLand, apart}, sharp: 40, gap: 900, span: 4000,
@@ -45,7 +41,7 @@ func drawTakeover(r *sim.Rand) *int64 {
 	return &ppm
 }
 
-func (w *world) hasTakeover() bool { return w.Setup.Profile == takeoverProfile }
+func (w *world) hasTakeover() bool { return w.drawn.Profile == takeoverProfile }
 
 // stoppedWithoutMemory extends allRemember to stopped nodes in runs with takeover, which
 // keep nodes down for longer.
@@ -64,41 +60,23 @@ func (w *world) trialStuck() bool {
 // was cast just before its end, and for the news.
 func takeoverHealLimit(s *Setup) int64 { return 2*s.LeaseWait() + int64(time.Second) }
 
-// The counters that runs with takeover have in addition. Each counts runs.
-const (
-	portionUsed = counterCount + iota
-	portionLent
-	softGivenUp
-	wholeBaseUsed
-	takeoverCounterEnd
-)
-
-func takeoverCounters() []chaos.Counter {
-	return []chaos.Counter{
-		{Name: "runs: a portion in use", Must: true},
-		{Name: "runs: a portion lent on", Must: true},
-		{Name: "runs: soft part given up", Must: true},
-		{Name: "runs: a whole base divided", Must: true},
-	}
-}
-
 // countTakeover notes what h does with the first budget.
 func (h *host) countTakeover() {
-	now, seen := h.Reading(), &h.w.seen
+	now, seen := h.Reading(), &h.w.seenTakeover
 	parts := h.Ledger.Parts(now, 0)
 	if parts.GivenUp > 0 && !h.leaving && !h.Ledger.Tenure(now).Returning {
-		seen[softGivenUp] = 1
+		seen.SoftGivenUp = 1
 	}
 	if parts.Taken == 0 {
 		return
 	}
-	seen[portionUsed] = 1
+	seen.PortionUsed = 1
 	if _, unlent := h.Ledger.Own(now, 0); unlent < parts.Taken {
-		seen[portionLent] = 1
+		seen.PortionLent = 1
 	}
 	for _, m := range h.Core.Epoch().Roster {
 		if h.Ledger.Verdict(now, m.ID) == ledger.Left {
-			seen[wholeBaseUsed] = 1
+			seen.WholeBaseUsed = 1
 		}
 	}
 }

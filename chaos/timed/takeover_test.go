@@ -3,14 +3,14 @@ package timed
 import (
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/chaos"
 )
 
 func TestNoCheckerObjectsToTakeoverAndEverySituationOccurs(t *testing.T) {
-	r := NewTakeover()
-	var seen [takeoverCounterEnd]int64
+	r := Runner{Takeover: true}
+	seen, own := make([]int64, len(r.Counters())), chaos.Counters(seenTakeover{})
 	for seed := uint64(1); seed <= 7; seed++ {
-		res := r.Run(seed, sim.ModeOf(seed), roundSize)
+		res := r.Run(seed, chaos.ModeOf(seed), roundSize)
 		if res.Violation != nil {
 			t.Fatal(r.Explain(seed, res.Mode, roundSize))
 		}
@@ -18,8 +18,8 @@ func TestNoCheckerObjectsToTakeoverAndEverySituationOccurs(t *testing.T) {
 			seen[i] += n
 		}
 	}
-	for i, c := range takeoverCounters() {
-		if seen[counterCount+i] == 0 {
+	for i, c := range own {
+		if seen[len(seen)-len(own)+i] == 0 {
 			t.Errorf("never happened: %s", c.Name)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos"
-	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -15,7 +14,7 @@ import (
 const few = 8
 
 // small returns the first seed from the given one on whose world is small.
-func small(seed uint64, mode sim.Mode) uint64 {
+func small(seed uint64, mode chaos.Mode) uint64 {
 	for {
 		if s, _, _ := draw(seed, mode); s.Nodes <= 5 && s.Budgets <= 2 {
 			return seed
@@ -25,29 +24,30 @@ func small(seed uint64, mode sim.Mode) uint64 {
 }
 
 func TestNoCheckerObjectsInAnyMode(t *testing.T) {
-	r := New()
-	for _, mode := range sim.Modes() {
+	r := Runner{}
+	for _, mode := range chaos.Modes() {
 		seed := small(100*uint64(mode), mode)
 		x := r.Run(seed, mode, few)
 		if x.Violation != nil {
 			t.Errorf("%s, seed %d: %+v\n%s", mode, seed, *x.Violation, r.Explain(seed, mode, few))
 		}
-		if x.PeakPPM < 999_000 || x.Seen[healed] == 0 {
-			t.Errorf("%s, seed %d: peak %d ppm of the budget, %d heals: it was never tight", mode, seed, x.PeakPPM, x.Seen[healed])
+		healed := x.Seen[slices.IndexFunc(r.Counters(), func(c chaos.Counter) bool { return c.Name == "heals judged" })]
+		if x.PeakPPM < 999_000 || healed == 0 {
+			t.Errorf("%s, seed %d: peak %d ppm of the budget, %d heals: it was never tight", mode, seed, x.PeakPPM, healed)
 		}
 	}
 }
 
 func TestNoCheckerObjectsToASeedThatOnceFailed(t *testing.T) {
 	const faults = 40 // as in the campaign
-	r := New()
+	r := Runner{}
 	seeds := []uint64{1075, 1090, 1110, 1200, 1224, 1695, 1736}
 	if testing.Short() {
 		seeds = seeds[:2]
 	}
 	for _, seed := range seeds {
-		if x := r.Run(seed, sim.ModeOf(seed), faults); x.Violation != nil {
-			t.Errorf("%s, seed %d: %+v", sim.ModeOf(seed), seed, *x.Violation)
+		if x := r.Run(seed, chaos.ModeOf(seed), faults); x.Violation != nil {
+			t.Errorf("%s, seed %d: %+v", chaos.ModeOf(seed), seed, *x.Violation)
 		}
 	}
 }
@@ -55,8 +55,8 @@ func TestNoCheckerObjectsToASeedThatOnceFailed(t *testing.T) {
 func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 	seen := map[uint64]bool{}
 	for seed := range uint64(2) {
-		seed = small(50*seed, sim.Plain)
-		a, b := New().Run(seed, sim.Plain, few), New().Run(seed, sim.Plain, few)
+		seed = small(50*seed, chaos.Plain)
+		a, b := Runner{}.Run(seed, chaos.Plain, few), Runner{}.Run(seed, chaos.Plain, few)
 		if a.Hash != b.Hash || a.Actions != b.Actions {
 			t.Errorf("seed %d: trace %x of %d events, then %x of %d", seed, a.Hash, a.Actions, b.Hash, b.Actions)
 		}
@@ -67,21 +67,6 @@ func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 	}
 }
 
-func TestAScheduleIsReadAsItIsPrinted(t *testing.T) {
-	for seed := range uint64(50) {
-		_, schedule := Schedule(seed, sim.Plain, 100)
-		again, err := Parse("# a comment\n\n" + Format(schedule))
-		if err != nil || !slices.Equal(schedule, again) {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
-	}
-	for _, bad := range []string{"1s", "1s crash n1 0 1s 0 7", "1s flood n1 0 1s 0", "1 crash n1 0 1s 0", "1s crash nx 0 1s 0"} {
-		if _, err := Parse(bad); err == nil || !strings.Contains(err.Error(), "line 1") {
-			t.Errorf("%q: error %v, want one that names the line", bad, err)
-		}
-	}
-}
-
 func TestAScheduleForOtherNodesDoesNothingWrong(t *testing.T) {
 	s := fast(1)
 	var odd []Fault
@@ -89,14 +74,14 @@ func TestAScheduleForOtherNodesDoesNothingWrong(t *testing.T) {
 		odd = append(odd, Fault{At: warmUp, For: 1e9, Kind: k, Who: 1000, With: 1000, Arg: 1 << 40}, Fault{At: warmUp, For: -1, Kind: k, Who: -7, With: -7, Arg: -1},
 			Fault{At: warmUp, For: -1, Kind: k, Who: 1, With: -7, Arg: -1})
 	}
-	if v := New().Replay(s, odd).Violation; v != nil && v.Checker != "heal" {
+	if v := play(s, odd).Violation; v != nil && v.Checker != "heal" {
 		t.Error(*v)
 	}
 }
 
 // fast draws a small world whose nodes all have work.
 func fast(seed uint64) Setup {
-	s, _, _ := draw(seed, sim.Plain)
+	s, _, _ := draw(seed, chaos.Plain)
 	s.Nodes, s.Budgets, s.Classes, s.Limits = 3, 1, 2, []int64{9000}
 	s.Weights, s.Disk, s.Delay = []int64{1, 1, 1}, []bool{true, true, false}, engine.Matrix(3, func(int, int) int64 { return 50_000 })
 	s.Jitter, s.LossPPM, s.DuplicatePPM, s.Pull, s.RelayPPM, s.EdgePPM, s.CostMost = 0, 0, 0, 0, 0, 0, 1
@@ -126,7 +111,7 @@ func TestClocksBeyondTheirAllowanceAreFoundOut(t *testing.T) {
 		broken bool
 	}{{4950, false}, {5200, true}} {
 		schedule := append(busy(), Fault{At: 1, Kind: Drift, Who: 0, Arg: -c.ppm}, Fault{At: 1, Kind: Drift, Who: 1, Arg: c.ppm}, Fault{At: 1, Kind: Drift, Who: 2, Arg: c.ppm})
-		v := New().Replay(fast(7), append(schedule, Fault{At: 9e9, Kind: Burst, Who: 0})).Violation
+		v := play(fast(7), append(schedule, Fault{At: 9e9, Kind: Burst, Who: 0})).Violation
 		if (v != nil) != c.broken {
 			t.Errorf("clocks off by %d ppm: violation %v, want one: %v", c.ppm, v, c.broken)
 		}
@@ -136,8 +121,7 @@ func TestClocksBeyondTheirAllowanceAreFoundOut(t *testing.T) {
 func TestAFailingScheduleIsShrunkToWhatMatters(t *testing.T) {
 	schedule := append(busy(), Fault{At: 1, Kind: Drift, Who: 0, Arg: -5200}, Fault{At: 1, Kind: Drift, Who: 1, Arg: 5200}, Fault{At: 4e9, For: 1e9, Kind: Loss, Who: -1, Arg: 100_000},
 		Fault{At: 5e9, Kind: Wall, Who: 2, Arg: 5000}, Fault{At: 8e9, Kind: Wall, Who: 2, Arg: 5000})
-	r := New()
-	fails := func(part []Fault) bool { return r.Replay(fast(7), part).Violation != nil }
+	fails := func(part []Fault) bool { return play(fast(7), part).Violation != nil }
 	if !fails(schedule) {
 		t.Fatal("the schedule does not fail: the test does not test")
 	}
@@ -147,7 +131,7 @@ func TestAFailingScheduleIsShrunkToWhatMatters(t *testing.T) {
 			t.Errorf("%s is not needed", f)
 		}
 	}
-	text := r.Describe(fast(7), short, lastLines)
+	text := describe(fast(7), short)
 	for _, want := range []string{"VIOLATION of", "takes the row", "split n-1", "drift n0"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the report lacks %q:\n%s", want, text)

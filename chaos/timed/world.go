@@ -32,6 +32,7 @@ const (
 // world is one run of the engine under a schedule of faults.
 type world struct {
 	*engine.World
+	drawn    Setup
 	hosts    []*host
 	schedule []Fault
 	state    []uint8 // of each fault
@@ -45,17 +46,18 @@ type world struct {
 	quietEnd  int64
 	sums      []past // recent sums of shares, by budget
 
-	rng     sim.Rand // for poison
-	samples [][]byte // rows to make poison from
-	guard   *guard
-	seen    [takeoverCounterEnd]int64
-	log     *log
-	steps   []ledger.Step // scratch
+	rng          sim.Rand // for poison
+	samples      [][]byte // rows to make poison from
+	guard        *guard
+	seen         seen
+	seenTakeover seenTakeover
+	reader       *guard        // decodes rows for the log, so that logging does not change the run; nil without a log
+	steps        []ledger.Step // scratch
 }
 
 func newWorld(s Setup, schedule []Fault) *world {
 	w := &world{
-		World: engine.New(s), schedule: schedule, state: make([]uint8, len(schedule)),
+		World: engine.New(s.Setup), drawn: s, schedule: schedule, state: make([]uint8, len(schedule)),
 		rng: sim.NewRand(s.Seed ^ 0xa77ac), sums: make([]past, s.Budgets), healedAt: -1,
 	}
 	for _, h := range w.Hosts {
@@ -64,8 +66,8 @@ func newWorld(s Setup, schedule []Fault) *world {
 	w.guard = newGuard(w)
 	w.OnEpoch = func(e *ledger.Epoch) {
 		w.guard.know(e)
-		if w.log != nil {
-			w.log.reader.know(e)
+		if w.reader != nil {
+			w.reader.know(e)
 		}
 	}
 	return w
@@ -96,7 +98,7 @@ func (w *world) edge(h *host, side int64) {
 	if !h.Up || h.Paused > 0 {
 		return
 	}
-	w.seen[edgeUsed]++
+	w.seen.EdgeUsed++
 	h.CheckExpiry()
 	if w.Now >= w.quietEnd { // a quiet time gets no extra requests
 		for b := range h.Load {
@@ -124,7 +126,7 @@ func (w *world) watch(h *host, i int) {
 			before := b.Limiter.Share(h.Reading(), nil)
 			b.Plane.TakeOver(h.Reading(), func() bool { return true })
 			if b.Limiter.Share(h.Reading(), nil) > before {
-				w.seen[tookOver]++
+				w.seen.TookOver++
 				h.Logf("the watchdog gives back the base of %s", s.Name)
 			}
 		}

@@ -40,3 +40,15 @@ type Hash uint64
 func (h *Hash) Add(x uint64) {
 	*h = Hash(bits.RotateLeft64(uint64(*h)^x*0x9e3779b97f4a7c15, 27) * 0xff51afd7ed558ccd)
 }
+
+// Weighted returns an index with a probability in proportion to its weight. Some weight must be above 0.
+func (r *Rand) Weighted(weights []int) (at int) {
+	sum := 0
+	for _, w := range weights {
+		sum += w
+	}
+	for x := r.IntN(sum); x >= weights[at]; at++ {
+		x -= weights[at]
+	}
+	return at
+}

@@ -39,22 +39,6 @@ func TestRhoIsWhatEpsAllowsFor(t *testing.T) {
 	}
 }
 
-func TestModesAreReadByTheirNamesAndTakeTurns(t *testing.T) {
-	turns := map[Mode]bool{}
-	for i, m := range Modes() {
-		if got, err := ParseMode(m.String()); err != nil || got != m {
-			t.Errorf("mode %v is read as %v, %v", m, got, err)
-		}
-		turns[ModeOf(uint64(i)+1_000_000)] = true
-	}
-	if len(turns) != len(Modes()) {
-		t.Errorf("%d modes had a turn, want %d", len(turns), len(Modes()))
-	}
-	if _, err := ParseMode("nonsense"); err == nil {
-		t.Error("a mode of no such name is read")
-	}
-}
-
 func TestNumbersAreWithinTheirBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := NewRand(rapid.Uint64().Draw(t, "seed"))

@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // Violation is a failed check.
 type Violation struct {
@@ -8,4 +11,12 @@ type Violation struct {
 	At      time.Duration
 	Step    int64
 	Detail  string
+}
+
+// String describes the violation, or says that there is none.
+func (v *Violation) String() string {
+	if v == nil {
+		return "no violation"
+	}
+	return fmt.Sprintf("VIOLATION of %s at %v, step %d: %s", v.Checker, v.At, v.Step, v.Detail)
 }

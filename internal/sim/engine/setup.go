@@ -44,11 +44,6 @@ type Setup struct {
 	Whole    bool          // a group is one large request: fast, but admissions are not checked
 	CostMost int64         // largest cost of a request
 	OldMost  int           // most requests in a run that may be decided with an old clock reading
-
-	// The engine ignores the rest. It is for a simulation that injects faults.
-	Profile string
-	Mode    sim.Mode
-	EdgePPM int64 // how often events are aimed at the instant at which a loan ends
 }
 
 // DefaultSetup returns equal nodes with disks and the product's default timing, which

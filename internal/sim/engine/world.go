@@ -57,13 +57,20 @@ type World struct {
 	largest  map[string]int64  // largest cost of a request, by budget
 }
 
-// Counts says how often something happened in a run.
+// Counts says how often something happened in a run. The tags are those of a campaign's counters.
 type Counts struct {
-	Lost, CutOff, Duplicated, CameLate int64 // packets
-	StaleRow, Relayed, Resent          int64 // rows
-	Synced                             int64 // push/pull exchanges
-	Shortened, Unproved                int64 // quarantines that ended early; those that ended before the proof
-	Activated, AdoptedLent             int64 // epochs activated, and adopted while lending
+	Lost        int64 `must:"packets lost"`
+	CutOff      int64 `must:"packets between nodes that are cut off"`
+	Duplicated  int64 `must:"packets doubled"`
+	CameLate    int64 `must:"packets late"`
+	StaleRow    int64 `must:"rows after a newer one"`
+	Relayed     int64 `must:"rows by a detour"`
+	Synced      int64 `must:"states by push/pull"`
+	Resent      int64 `must:"changed rows sent twice"`
+	Shortened   int64 `must:"quarantines ended early" not:"no-durable"`
+	Unproved    int64 `must:"quarantines over before the proof" not:"fast-quarantine"`
+	AdoptedLent int64 `may:"epochs adopted with loans out"`
+	Activated   int64 `may:"epochs activated"`
 }
 
 // New returns a world whose nodes have not started.

@@ -1,7 +1,8 @@
-package sim
+package chaos
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -29,26 +30,11 @@ const (
 	modeCount
 )
 
-// String returns the mode's name on the command line.
-func (m Mode) String() string {
-	switch m {
-	case Plain:
-		return "plain"
-	case NoRelease:
-		return "no-release"
-	case NoDurable:
-		return "no-durable"
-	case FastQuarantine:
-		return "fast-quarantine"
-	case MajorityProof:
-		return "majority-proof"
-	case ForcedRemoval:
-		return "forced-removal"
-	case MixedVersions:
-		return "mixed-versions"
-	}
-	return fmt.Sprintf("mode(%d)", uint8(m))
-}
+// ModeNames are the names of the modes on the command line, in their order.
+const ModeNames = "plain, no-release, no-durable, fast-quarantine, majority-proof, forced-removal, mixed-versions"
+
+// String returns the mode's name.
+func (m Mode) String() string { return strings.Split(ModeNames, ", ")[m] }
 
 // Modes returns all modes.
 func Modes() []Mode {
@@ -61,14 +47,10 @@ func Modes() []Mode {
 
 // ParseMode reads a mode's name.
 func ParseMode(s string) (Mode, error) {
-	var names []string
-	for _, m := range Modes() {
-		if m.String() == s {
-			return m, nil
-		}
-		names = append(names, m.String())
+	if m := slices.Index(strings.Split(ModeNames, ", "), s); m >= 0 {
+		return Mode(m), nil
 	}
-	return 0, fmt.Errorf("mode %q is none of %s", s, strings.Join(names, ", "))
+	return 0, fmt.Errorf("mode %q is none of %s", s, ModeNames)
 }
 
 // ModeOf returns the mode of a seed in a campaign that rotates through all modes.

@@ -1,7 +1,10 @@
 package chaos
 
 import (
+	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -51,4 +54,45 @@ func make99() []int {
 		items[i] = i
 	}
 	return items
+}
+
+func TestModesAreReadByTheirNamesAndTakeTurns(t *testing.T) {
+	turns := map[Mode]bool{}
+	for i, m := range Modes() {
+		if got, err := ParseMode(m.String()); err != nil || got != m {
+			t.Errorf("mode %v is read as %v, %v", m, got, err)
+		}
+		turns[ModeOf(uint64(i)+1_000_000)] = true
+	}
+	if len(turns) != len(Modes()) {
+		t.Errorf("%d modes had a turn, want %d", len(turns), len(Modes()))
+	}
+	if _, err := ParseMode("nonsense"); err == nil {
+		t.Error("a mode of no such name is read")
+	}
+}
+
+func TestCountersAreReadFromTheirTags(t *testing.T) {
+	seen := struct {
+		A int64 `must:"a"`
+		B int64 `may:"b" only:"plain"`
+		C int64 `must:"c" not:"plain,no-release"`
+	}{1, 2, 3}
+	want := []Counter{{"a", true, Modes()}, {"b", false, Modes()[:1]}, {"c", true, Modes()[2:]}}
+	if got := Counters(seen); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	if got := Counts(seen, seen); !slices.Equal(got, []int64{1, 2, 3, 1, 2, 3}) {
+		t.Errorf("got the counts %v", got)
+	}
+}
+
+func TestAStoryKeepsItsEnd(t *testing.T) {
+	var s Story
+	for i := range storyLines + 5 {
+		s.Add(fmt.Sprint(i))
+	}
+	if got := s.String(); !strings.HasPrefix(got, "... 5 lines\n5\n6\n") || !strings.HasSuffix(got, fmt.Sprintln(storyLines+4)) {
+		t.Errorf("got %q", got)
+	}
 }

@@ -1,0 +1,45 @@
+package chaos
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Counter counts one kind of event in a run.
+type Counter struct {
+	Name string
+	// Must makes a campaign fail if the event never happened in it.
+	Must bool
+	// Only lists the modes in which the event can happen; nil means all.
+	Only []Mode
+}
+
+// In reports whether the counter can rise in mode m.
+func (c Counter) In(m Mode) bool { return c.Only == nil || slices.Contains(c.Only, m) }
+
+// Counters describes the fields of structs that hold only int64 counts. A field has the tag
+// must or may, with the counter's name. The tag only lists the modes in which it can rise, and
+// the tag not those in which it cannot.
+func Counters(structs ...any) (all []Counter) {
+	for _, s := range structs {
+		for field := range reflect.TypeOf(s).Fields() {
+			must, only, not := field.Tag.Get("must"), field.Tag.Get("only"), field.Tag.Get("not")
+			modes := slices.DeleteFunc(Modes(), func(m Mode) bool {
+				return strings.Contains(not, m.String()) || only != "" && !strings.Contains(only, m.String())
+			})
+			all = append(all, Counter{must + field.Tag.Get("may"), must != "", modes})
+		}
+	}
+	return all
+}
+
+// Counts returns the values of such structs, in the order of [Counters].
+func Counts(structs ...any) (all []int64) {
+	for _, s := range structs {
+		for _, count := range reflect.ValueOf(s).Fields() {
+			all = append(all, count.Int())
+		}
+	}
+	return all
+}

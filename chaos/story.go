@@ -1,0 +1,39 @@
+package chaos
+
+import (
+	"fmt"
+	"strings"
+)
+
+// storyLines is how much of a run is told. A run of whole nodes has millions of lines.
+const storyLines = 400
+
+// Story is the end of what happened in a run. The zero value is empty.
+type Story struct {
+	lines   []string
+	dropped int
+}
+
+// Add appends a line.
+func (s *Story) Add(line string) {
+	if s.lines = append(s.lines, line+"\n"); len(s.lines) > storyLines {
+		s.lines, s.dropped = s.lines[1:], s.dropped+1
+	}
+}
+
+// String returns the lines.
+func (s *Story) String() string {
+	if s.dropped > 0 {
+		return fmt.Sprintf("... %d lines\n%s", s.dropped, strings.Join(s.lines, ""))
+	}
+	return strings.Join(s.lines, "")
+}
+
+// Format returns a schedule as text, one element a line.
+func Format[T fmt.Stringer](schedule []T) string {
+	var b strings.Builder
+	for _, x := range schedule {
+		fmt.Fprintln(&b, x)
+	}
+	return b.String()
+}

@@ -1,0 +1,35 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"sync/atomic"
+)
+
+// Parallel calls do for 0 to n-1 on a pool of workers. It stops at the first error or when ctx is
+// done. After each call it tells progress, which may be nil, on one goroutine at a time.
+func Parallel(ctx context.Context, workers, n int, progress func(done, all int), do func(int) error) error {
+	running, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var next atomic.Int64
+	var group sync.WaitGroup
+	var mu sync.Mutex // guards done
+	done := 0
+	for range max(workers, 1) {
+		group.Go(func() {
+			for at := int(next.Add(1) - 1); at < n && running.Err() == nil; at = int(next.Add(1) - 1) {
+				if err := do(at); err != nil {
+					stop(err)
+				}
+				mu.Lock()
+				if done++; progress != nil {
+					progress(done, n)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	group.Wait()
+	return cmp.Or(ctx.Err(), context.Cause(running))
+}
