@@ -89,7 +89,7 @@ linters:
       - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage))/'
         linters: [forbidigo]
       # The doors are shells: they read clocks and wait.
-      - path: 'enforce/(answer|envoy|gate|limit|seats|tlsfiles)/'
+      - path: 'enforce/(answer|envoy|gate|internal/(billing|httpserver|proxy)|limit|seats|tlsfiles)/'
         linters: [forbidigo]
       - path: '_test\.go$'
         linters: [forbidigo, errcheck, bodyclose, unparam]

@@ -18,17 +18,13 @@ type Bill struct {
 }
 
 // Admit charges all estimates, or nothing. bodyBytes is negative if the size is unknown.
-//
-// The buckets must contain an estimate only up to Rule.Cost. The rest becomes a debt, so
-// that no request is too large for a node's share.
 func (b *Bill) Admit(now, bodyBytes int64) bool {
 	n := len(b.Charges)
 	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, n), make([]*Meter, n), make([]int64, n)
 	for i, t := range b.Tariffs {
 		r := &b.Charges[i].Request
 		if b.paid[i] = r.Cost; t != nil {
-			b.paid[i] = t.estimate(r.Tenant, bodyBytes)
-			r.Cost = min(b.paid[i], t.rule.Cost)
+			b.paid[i], r.Cost = t.Estimate(r.Tenant, bodyBytes)
 		}
 	}
 	if !enforce.DecideAll(now, b.Charges, b.Verdicts) {
@@ -36,11 +32,11 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 	}
 	for i, t := range b.Tariffs {
 		if t != nil {
-			m := &Meter{tariff: t, bill: b, index: i, start: now, estimate: b.paid[i]}
-			m.report.init(&t.rule)
-			m.body = &m.report.scan
-			m.pay(now, m.estimate)
-			b.Meters[i] = m
+			c := &b.Charges[i]
+			b.Meters[i] = t.Start(now, b.paid[i], Payer{c.Request.Tenant, c.Limiter.Shadow(), func(now, cost int64) {
+				b.paid[i] = cost
+				enforce.AdjustAll(now, b.Charges, b.Verdicts, b.paid)
+			}})
 		}
 	}
 	return true

@@ -4,16 +4,13 @@ import (
 	"net/http"
 	"strings"
 	"time"
-
-	"github.com/subak-io/subak/enforce"
 )
 
 // Meter keeps the charge of one admitted request in step with its answer. Call Head, then
 // Count, Write and Progress for each piece of the body, and End in any case.
 type Meter struct {
 	tariff   *Tariff
-	bill     *Bill
-	index    int // of its charge
+	payer    Payer
 	start    int64
 	estimate int64
 	paid     int64
@@ -25,12 +22,27 @@ type Meter struct {
 	beyond int64                        // the document after the one that took the cost above Max
 }
 
-// pay sets the whole charge.
+// Payer is the charge that a Meter corrects.
+type Payer struct {
+	Tenant uint64
+	Shadow bool                  // its answer is never cut
+	Pay    func(now, cost int64) // sets the whole charge
+}
+
+// Start charges the whole estimate of a request that was admitted at its part up front, and
+// returns its meter. [Bill.Admit] does that for callers that need no other way to decide.
+func (t *Tariff) Start(now, estimate int64, p Payer) *Meter {
+	m := &Meter{tariff: t, payer: p, start: now, estimate: estimate}
+	m.report.init(&t.rule)
+	m.body = &m.report.scan
+	m.pay(now, estimate)
+	return m
+}
+
 func (m *Meter) pay(now, cost int64) {
-	b := m.bill
 	if cost = min(max(cost, 1), m.tariff.rule.Max); cost != m.paid {
-		m.paid, b.paid[m.index] = cost, cost
-		enforce.AdjustAll(now, b.Charges, b.Verdicts, b.paid)
+		m.paid = cost
+		m.payer.Pay(now, cost)
 	}
 }
 
@@ -62,7 +74,7 @@ func (m *Meter) Progress(now int64) bool {
 	rule, cost := &m.tariff.rule, m.running(now)
 	m.pay(now, max(cost, m.paid))
 	switch {
-	case cost <= rule.Max || m.bill.Charges[m.index].Limiter.Shadow():
+	case cost <= rule.Max || m.payer.Shadow:
 		return true
 	case rule.Measure == Bytes || rule.Measure == Time:
 		return false
@@ -126,7 +138,7 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 	}
 	m.pay(now, cost)
 	if o != Unserved {
-		m.tariff.learn(m.bill.Charges[m.index].Request.Tenant, m.paid)
+		m.tariff.learn(m.payer.Tenant, m.paid)
 	}
 	return m.paid, o
 }

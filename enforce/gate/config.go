@@ -13,6 +13,8 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
 )
@@ -91,6 +93,9 @@ type Backend struct {
 	Weight int
 }
 
+// Address returns the backend's host and port, with the scheme's port as the default.
+func (b Backend) Address() string { return proxy.Backend(b).Address() }
+
 // Check configures the forward-auth endpoint.
 //
 // The request to judge is described by X-Original-Method and X-Original-URI
@@ -112,6 +117,20 @@ type Check struct {
 type Target struct {
 	Budget, Class string
 	Cost          int64
+}
+
+// Charge is what a request pays to one more class. All charges of a request are made, or
+// none. A Charge that names the request's own target replaces that target's cost.
+//
+// A forward-auth check sees no body and no answer, so it pays Cost.
+type Charge struct {
+	Budget, Class string
+	cost.Rule
+	// Timeout cuts a measured request that takes longer in all. 0 means never.
+	Timeout time.Duration
+	// AskUsage makes OpenAI's completion streams report their usage, and hides the event
+	// that this adds.
+	AskUsage bool
 }
 
 // Rule sends the requests that Match describes to a target.
@@ -277,8 +296,8 @@ func (b Backend) validate() error {
 		return errors.New("url without a host")
 	case b.URL.Scheme != "http" && b.URL.Scheme != "https" && b.URL.Scheme != "h2c":
 		return fmt.Errorf("scheme %q: want http, https or h2c", b.URL.Scheme)
-	case b.Weight < 0 || b.Weight > maxWeight:
-		return fmt.Errorf("weight %d: want 1..%d", b.Weight, maxWeight)
+	case b.Weight < 0 || b.Weight > proxy.WeightMax:
+		return fmt.Errorf("weight %d: want 1..%d", b.Weight, proxy.WeightMax)
 	}
 	return nil
 }

@@ -47,9 +47,7 @@ func TestRequestsInFlightAreLimitedByTenantAndBackend(t *testing.T) {
 				present := g
 				clients.Go(func() { got[i] = statusFor(present, "/", string(team)) })
 				time.Sleep(time.Millisecond)
-				if tc.down == "" { // a new gate knows nothing of the backends' health
-					g, _ = g.Renew(cfg, w.limits)
-				}
+				g, _ = g.Renew(cfg, w.limits)
 				if tc.want[i] == 200 {
 					served++
 				}

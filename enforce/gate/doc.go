@@ -1,31 +1,34 @@
 // Package gate is the HTTP door: a reverse proxy, and the forward-auth endpoint for nginx,
-// Caddy, HAProxy and Traefik.
+// Caddy, HAProxy and Traefik. It matches a request, has it decided, and answers.
 //
-// # The path of a request
+// # The way of a request
 //
-//   - [Server] accepts the connection (intake.go), rejects ambiguous HTTP/1 framing
-//     (framing.go) and decides when a request ends (guarded.go). A listener without
-//     backends answers plain checks without net/http's server (fastpath.go).
-//   - [Gate.ServeHTTP] (serve.go) is the handler. It identifies the client (classify.go),
-//     finds every reading of the path (path.go, alias.go) and matches rules (bill.go).
-//   - crowd.go sheds load and limits the requests in flight, if that is configured.
-//   - Gate.decide (serve.go) calls [enforce.Limiter.DecideRequest], which admits or
-//     refuses.
-//   - refuse.go answers a refused request, and check.go a forward-auth request.
-//   - forward.go sends an admitted request to a backend (pool.go, health.go, steer.go), and
-//     response.go relays the response, paced by egress.go.
-//   - metering.go corrects the charges whose cost shows in the response (charges.go).
+// Read these files under enforce/ in this order. What they call elsewhere can be taken by
+// its name.
+//
+//  1. internal/httpserver/server.go accepts the connection, and net/http calls the handler.
+//  2. gate/serve.go is that handler. It names every step that follows.
+//  3. internal/match/match.go reads client, host and path, and finds the rules.
+//  4. internal/billing/bill.go writes a ticket for each of their charges, and hands them in.
+//  5. request.go and decide.go admit or refuse.
+//  6. gate/answer.go writes the refusal, or the quota fields and passes the request on.
+//  7. internal/proxy/forward.go sends it to a backend.
+//  8. internal/proxy/relay.go brings the answer back.
+//
+// Three steps exist only where they are configured: seats and shedding before the charge
+// (internal/proxy/crowd.go), costs that show in the answer (internal/billing/measure.go),
+// and pacing by egress (internal/billing/egress.go).
 //
 // # Adding a header
 //
 //   - A fixed header on the gate's own responses needs no code: set [Config].AddHeaders
 //     (add_headers in the file).
-//   - On refusals, or for quotas: package [answer], called from refuse.go. Envoy's are in
+//   - On refusals, or for quotas: package [answer], called from answer.go. Envoy's are in
 //     enforce/envoy/respond.go, and the snippets in docs/doors.md copy them by name.
-//   - On requests to backends: exchange.header in rewrite.go.
-//   - On relayed responses: exchange.copyFields in response.go.
+//   - On requests to backends: Exchange.header in internal/proxy/forward.go.
+//   - On relayed responses: Gate.pass in answer.go.
 //   - To classify by a header, set [Match].Headers or [TenantSource].Header. The forwarding
-//     headers are read by Gate.identify and facts.describe.
+//     headers are read in internal/match/match.go.
 //
 // # Guarantees
 //

@@ -1,209 +1,204 @@
 package gate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"hash/maphash"
+	"log/slog"
 	"net/http"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
 // Gate is the handler of one listener.
 type Gate struct {
-	cfg      Config
-	limits   Limits // with defaults filled in
-	retries  int
-	deps     Deps
-	seed     maphash.Seed
-	rules    []rule
-	fallback charge // for requests that no rule matches; to is nil without one
-	targets  []*target
-	pacers   []*pacer
-	judged   []string               // canonical names of the fields that rules and tenants read
-	added    http.Header            // to the gate's own answers, by canonical name
-	costs    map[string]*costCounts // by budget
-	shedder  *shed.Shedder          // nil without Config.Shed
-	openRoom func()                 // nil without Config.Shed and Config.Concurrency
-	pool     *pool                  // nil without backends
-	style    answer.Style
-	tally    *tally
-	via      *via // the same in its successors
+	cfg       Config
+	deps      Deps
+	bodyStall time.Duration // 0 means no limit
+	added     http.Header   // to the gate's own answers, by canonical name
+	style     answer.Style
+
+	trust    match.Trust
+	rules    match.Rules
+	charges  [][]billing.Charge // of each rule
+	fallback []billing.Charge   // for requests that no rule matches; nil without a default
+
+	// Renew derives these from those of the gate before.
+	biller *billing.Biller
+	proxy  *proxy.Proxy
+	tally  *tally
 }
 
-// counts are decisions by reason.
-type counts [enforce.Reasons]atomic.Int64
-
-// tally has the counters, which survive Renew.
+// tally counts the requests that no rule decides.
 type tally struct {
 	unknown    atomic.Int64
-	gone       atomic.Int64 // clients that left before their answer
 	forged     atomic.Int64 // check requests that contradict themselves
 	preflights atomic.Int64 // that passed uncharged
-	// malformed are requests whose target or host cannot be judged.
-	malformed atomic.Int64
-	inFlight  atomic.Int64
-	shed      atomic.Int64 // requests beyond Limits.InFlight
-	retried   atomic.Int64 // attempts after the first
-	loops     atomic.Int64 // requests that came back to this listener
-	declined  atomic.Int64 // offers to upgrade that were not forwarded
-	badBodies atomic.Int64 // bodies too large, too slow or malformed
-	// Responses cut short, by cause.
-	cutByClient, cutByBackend, cutByEgress, cutByIdle, cutByCharge atomic.Int64
-	paced                                                          atomic.Int64 // waits for egress
-	// Keyed by budget and class, and by backend. Only New and Renew use the maps.
-	decisions map[[2]string]*counts
-	failures  map[string]*atomic.Int64
-	costs     map[string]*costCounts
-	tariffs   map[string]*tariff
-
-	crowd crowd
-}
-
-// entry returns the counter of key, making it on first use.
-func entry[K comparable, C any](m map[K]*C, key K) *C {
-	c := m[key]
-	if c == nil {
-		c = new(C)
-		m[key] = c
-	}
-	return c
-}
-
-// target is one class of one budget, as this listener uses it.
-type target struct {
-	budget, class string
-	limiter       *enforce.Limiter
-	index         int
-	answers       *answer.Class
-	counts        *counts
+	malformed  atomic.Int64 // their target or host cannot be judged
 }
 
 // New compiles a configuration against the limiters. It returns every error.
 func New(cfg Config, deps Deps) (*Gate, error) {
-	return compileGate(cfg, deps, newVia(), &tally{
-		decisions: map[[2]string]*counts{}, failures: map[string]*atomic.Int64{},
-		costs: map[string]*costCounts{}, tariffs: map[string]*tariff{}, crowd: crowd{at: map[string]int{}},
-	})
+	empty := &Gate{
+		deps: deps, tally: &tally{}, biller: billing.New(deps.Now, deps.Hash),
+		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport}),
+	}
+	return empty.Renew(cfg, deps.Limits)
 }
 
-// Renew returns a gate for another configuration or other limiters, with the same counters.
-// g finishes its requests; close it once it gets no new ones. Renew must not be called
+// Renew returns a gate for another configuration or other limiters. It goes on with g's
+// counters, estimates, seats and shedding, and with the health and idle connections of the
+// backends that stay.
+//
+// g finishes its requests; close it once it gets no new ones. To go on with g instead, close
+// the new gate: it changes nothing before its first request. Renew must not be called
 // concurrently.
 func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
-	deps := g.deps
-	deps.Limits = limits
-	return compileGate(cfg, deps, g.via, g.tally)
-}
-
-func compileGate(cfg Config, deps Deps, v *via, t *tally) (*Gate, error) {
-	if cfg.Check.Path == "" {
-		cfg.Check.Path = "/v1/check"
+	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
+	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
+	next := &Gate{
+		cfg: cfg, deps: g.deps, bodyStall: cfg.Limits.filled().BodyStall, added: http.Header{}, style: cfg.style(),
+		trust: match.Trust{Hops: cfg.TrustedHops, Peers: cfg.TrustedPeers}, tally: g.tally,
 	}
-	if cfg.Check.RefusalStatus == 0 {
-		cfg.Check.RefusalStatus = http.StatusTooManyRequests
-	}
-	g := &Gate{cfg: cfg, limits: cfg.Limits.filled(), retries: cfg.Retry.more(), deps: deps, seed: maphash.MakeSeed(), tally: t, via: v}
-	if g.deps.Hash == nil {
-		g.deps.Hash = hashOf(g.seed)
-	}
+	next.deps.Limits = limits
 	for name, value := range cfg.AddHeaders {
-		if g.added == nil {
-			g.added = http.Header{}
-		}
-		g.added[http.CanonicalHeaderKey(name)] = []string{value}
+		next.added.Set(name, value)
 	}
-	g.costs, g.style = map[string]*costCounts{}, styleOf(&cfg)
-	errs := []error{cfg.Validate()}
-	for i, r := range cfg.Rules {
-		c, err := g.charge(r.Target, r.Egress, r.Tenant)
-		if err == nil {
-			c, err = g.withCharges(c, r.Charges)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
-			continue
-		}
-		g.rules = append(g.rules, compile(r.Match, c))
-		for name := range r.Match.Headers {
-			g.judged = append(g.judged, http.CanonicalHeaderKey(name))
-		}
-		g.judged = append(g.judged, r.Tenant.trusted()...)
-	}
-	g.judged = append(g.judged, cfg.Tenant.trusted()...)
-	if cfg.OnUnknown == UnknownDefault {
-		c, err := g.charge(cfg.Default, Target{}, TenantSource{})
-		if err == nil {
-			c, err = g.withCharges(c, nil)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("default: %w", err))
-		}
-		g.fallback = c
-	}
-	if err := errors.Join(errs...); err != nil {
+	log := logOf(g.deps.Log, cfg.Name)
+	next.biller = g.biller.Renew(billing.Config{
+		Style: next.style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log,
+	})
+	if err := errors.Join(cfg.Validate(), next.compileRules()); err != nil {
 		return nil, err
 	}
-	if len(cfg.Backends) > 0 {
-		g.pool = newPool(g)
-		g.limitCrowd()
-	}
-	return g, nil
+	next.proxy = g.proxy.Renew(cfg.proxy(), log)
+	return next, nil
 }
 
-// charge compiles a rule's target, egress and tenant, using the listener's as defaults. It
-// returns the zero charge if either budget is missing.
-func (g *Gate) charge(t, egress Target, tenant TenantSource) (charge, error) {
-	to, err := g.target(t)
-	if to == nil {
-		return charge{}, err
-	}
-	if tenant == (TenantSource{}) {
-		tenant = g.cfg.Tenant
-	}
-	c := charge{to: to, cost: max(t.Cost, 1), tenant: tenant.canonical()}
-	if egress.Budget == "" {
-		egress = g.cfg.Egress
-	}
-	if egress.Budget != "" {
-		paced, err := g.target(egress)
-		if paced == nil {
-			return charge{}, err
-		}
-		c.egress = g.pacer(paced)
-	}
-	return c, nil
+// Close drops the idle connections to backends, but for those that an open gate from Renew
+// shares.
+func (g *Gate) Close() { g.proxy.Close() }
+
+func logOf(log *slog.Logger, listener string) *slog.Logger {
+	return cmp.Or(log, slog.New(slog.DiscardHandler)).With("listener", listener)
 }
 
-// target finds or makes the target of a budget and class; nil if it is missing.
-func (g *Gate) target(t Target) (*target, error) {
-	for _, have := range g.targets {
-		if have.budget == t.Budget && have.class == t.Class {
-			return have, nil
+func (g *Gate) compileRules() error {
+	var errs []error
+	for i, r := range g.cfg.Rules {
+		charges, err := g.chargesOf(r)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
+		}
+		g.rules, g.charges = append(g.rules, match.Compile(match.Pattern(r.Match))), append(g.charges, charges)
+	}
+	if g.cfg.OnUnknown == UnknownDefault {
+		var err error
+		if g.fallback, err = g.chargesOf(Rule{Target: g.cfg.Default}); err != nil {
+			errs = append(errs, fmt.Errorf("default: %w", err))
 		}
 	}
-	lim, k, ok := g.deps.Limits.Limiter(t.Budget, t.Class)
+	for i, charges := range g.charges {
+		g.rules[i].Void = charges == nil
+		g.rules[i].Cheap = charges != nil && g.fallback != nil && charges[0].Cost < g.fallback[0].Cost
+	}
+	return errors.Join(errs...)
+}
+
+// chargesOf returns all that a rule's requests pay, with the listener's settings as defaults.
+// It returns nil if one of the budgets is missing.
+func (g *Gate) chargesOf(r Rule) ([]billing.Charge, error) {
+	first := billing.Charge{Cost: max(r.Target.Cost, 1), Tenant: cmp.Or(r.Tenant, g.cfg.Tenant).canonical()}
+	var err error
+	if first.To, err = g.class(r.Target); first.To == nil {
+		return nil, err
+	}
+	if r.Egress.Budget == "" {
+		r.Egress = g.cfg.Egress
+	}
+	if r.Egress.Budget != "" {
+		if first.Egress, err = g.class(r.Egress); first.Egress == nil {
+			return nil, err
+		}
+	}
+	if r.Charges == nil {
+		r.Charges = g.cfg.Charges
+	}
+	var more []billing.Charge
+	for i, c := range r.Charges {
+		to, err := g.class(Target{Budget: c.Budget, Class: c.Class})
+		if err := errors.Join(err, c.Validate()); err != nil {
+			return nil, fmt.Errorf("charges[%d]: %w", i, err)
+		}
+		switch units, tariff := max(c.Cost, 1), g.biller.Tariff(billing.Terms(c)); to {
+		case nil:
+			return nil, nil
+		case first.To:
+			first.Cost, first.Tariff = units, tariff
+		default:
+			more = append(more, billing.Charge{To: to, Cost: units, Tariff: tariff, Tenant: first.Tenant})
+		}
+	}
+	return billing.Merge([]billing.Charge{first}, more), nil
+}
+
+// class returns the class of a target, or nil if it is missing.
+func (g *Gate) class(t Target) (*billing.Class, error) {
+	limiter, index, ok := g.deps.Limits.Limiter(t.Budget, t.Class)
 	if !ok && g.deps.Missing != nil {
 		g.deps.Missing(t)
 		return nil, nil
 	}
-	if !ok || lim == nil {
+	if !ok || limiter == nil {
 		return nil, fmt.Errorf("no class %q in budget %q", t.Class, t.Budget)
 	}
-	nt := &target{
-		budget: t.Budget, class: t.Class, limiter: lim, index: k,
-		answers: g.style.NewClass(t.Budget, t.Class), counts: entry(g.tally.decisions, [2]string{t.Budget, t.Class}),
-	}
-	g.targets = append(g.targets, nt)
-	return nt, nil
+	return g.biller.Class(t.Budget, t.Class, limiter, index), nil
 }
 
-// Close drops idle backend connections.
-func (g *Gate) Close() {
-	if g.pool != nil {
-		g.pool.close()
+func (t TenantSource) canonical() billing.TenantSource {
+	t.Header, t.Key, t.Priority = http.CanonicalHeaderKey(t.Header), http.CanonicalHeaderKey(t.Key), http.CanonicalHeaderKey(t.Priority)
+	return billing.TenantSource(t)
+}
+
+// style returns the problem documents that a listener's clients can read.
+func (c *Config) style() answer.Style {
+	forModel := func(list []Charge) bool {
+		return slices.ContainsFunc(list, func(c Charge) bool { return c.Measure.CountsTokens() })
 	}
+	if forModel(c.Charges) || slices.ContainsFunc(c.Rules, func(r Rule) bool { return forModel(r.Charges) }) {
+		return answer.WithError
+	}
+	return answer.Plain
+}
+
+// proxy returns the proxy's part of a valid configuration, with the defaults filled in.
+func (c *Config) proxy() proxy.Config {
+	l, tenant := c.Limits.filled(), c.Tenant.canonical()
+	p := proxy.Config{
+		Retries: max(cmp.Or(c.Retry.Attempts, 1), 0), RewriteHost: c.RewriteHost, Judged: []string{tenant.Header, tenant.Key},
+		ResponseTimeout: max(cmp.Or(c.ResponseTimeout, time.Minute), 0), StreamIdle: l.StreamIdle,
+		BodyBytes: l.BodyBytes, BodyStall: l.BodyStall, WriteStall: l.WriteStall,
+		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed,
+	}
+	for _, b := range c.Backends {
+		p.Backends = append(p.Backends, proxy.Backend(b))
+	}
+	if s := c.Steering; s != nil {
+		p.Steering = &proxy.Steering{Table: s.Table, Sticky: proxy.Sticky(s.Sticky), Metric: s.Metric}
+	}
+	for _, r := range c.Rules {
+		tenant := r.Tenant.canonical()
+		p.Judged = append(p.Judged, tenant.Header, tenant.Key)
+		for name := range r.Match.Headers {
+			p.Judged = append(p.Judged, http.CanonicalHeaderKey(name))
+		}
+	}
+	return p
 }

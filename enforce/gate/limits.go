@@ -1,10 +1,12 @@
 package gate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/tlsfiles"
 )
 
@@ -54,13 +56,10 @@ const (
 	DefaultIdleTimeout   = 2 * time.Minute
 )
 
-// headerBytesMax is the largest HeaderBytes.
-const headerBytesMax = 16 << 20
-
 func (l Limits) validate() error {
 	var errs []error
-	if l.HeaderBytes < 0 || l.HeaderBytes > headerBytesMax {
-		errs = append(errs, fmt.Errorf("limits.header_bytes: %d: want 1..%d", l.HeaderBytes, headerBytesMax))
+	if l.HeaderBytes < 0 || l.HeaderBytes > httpserver.HeaderBytesMax {
+		errs = append(errs, fmt.Errorf("limits.header_bytes: %d: want 1..%d", l.HeaderBytes, httpserver.HeaderBytesMax))
 	}
 	if l.BodyBytes < 0 || l.InFlight < 0 || l.Connections < 0 {
 		errs = append(errs, errors.New("limits: body_bytes, in_flight and connections must not be negative"))
@@ -73,21 +72,12 @@ func (l Limits) validate() error {
 
 // filled replaces zeros by defaults, and "no limit" by 0.
 func (l Limits) filled() Limits {
-	if l.HeaderBytes == 0 {
-		l.HeaderBytes = DefaultHeaderBytes
-	}
-	for _, f := range []struct {
-		field *time.Duration
-		value time.Duration
-	}{
-		{&l.HeaderTimeout, DefaultHeaderTimeout}, {&l.BodyStall, DefaultBodyStall},
-		{&l.WriteStall, DefaultWriteStall}, {&l.IdleTimeout, DefaultIdleTimeout},
-	} {
-		if *f.field == 0 {
-			*f.field = f.value
-		}
-		*f.field = max(*f.field, 0)
-	}
+	l.HeaderBytes = cmp.Or(l.HeaderBytes, DefaultHeaderBytes)
+	l.HeaderTimeout = cmp.Or(l.HeaderTimeout, DefaultHeaderTimeout)
+	l.IdleTimeout = cmp.Or(l.IdleTimeout, DefaultIdleTimeout)
+	l.BodyStall = max(cmp.Or(l.BodyStall, DefaultBodyStall), 0)
+	l.WriteStall = max(cmp.Or(l.WriteStall, DefaultWriteStall), 0)
+	l.StreamIdle = max(l.StreamIdle, 0)
 	return l
 }
 
@@ -109,14 +99,6 @@ type Retry struct {
 }
 
 const attemptsMax = 10
-
-// more is Attempts without special values.
-func (r Retry) more() int {
-	if r.Attempts == 0 {
-		return 1
-	}
-	return max(r.Attempts, 0)
-}
 
 // TenantSource says how to identify a request's tenant. The zero value means no tenant, or
 // in a fair class the client's address.

@@ -2,117 +2,118 @@ package gate
 
 import (
 	"net/http"
-	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
 // ServeHTTP judges and then forwards or refuses one request.
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path {
+	switch {
+	case g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path:
 		g.serveCheck(w, r)
+	case len(g.cfg.Backends) == 0:
+		g.writeProblem(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "this listener only serves " + g.cfg.Check.Path})
+	default:
+		g.serveProxy(w, r)
+	}
+}
+
+func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request) {
+	if problem := g.proxy.Arrive(r); problem != nil {
+		g.turnAway(w, r, problem)
 		return
 	}
-	if g.pool == nil {
-		g.writeProblem(w, r, http.StatusNotFound, "this listener only serves "+g.cfg.Check.Path)
-		return
-	}
-	if r.Method == http.MethodConnect {
-		g.writeProblem(w, r, http.StatusMethodNotAllowed, "this proxy does not support CONNECT")
-		return
-	}
-	if g.via.signed(r.Header) {
-		g.tally.loops.Add(1)
-		g.unread(w, r)
-		g.writeProblem(w, r, http.StatusLoopDetected, "the request has passed this proxy before: a backend leads back to it")
-		return
-	}
-	defer g.tally.inFlight.Add(-1)
-	if n := g.tally.inFlight.Add(1); g.limits.InFlight > 0 && n > int64(g.limits.InFlight) {
-		g.unread(w, r)
-		g.shed(w, r)
-		return
-	}
-	if r.ContentLength > g.limits.BodyBytes && g.limits.BodyBytes > 0 {
-		g.tally.badBodies.Add(1)
-		g.unread(w, r)
-		w.Header()["Connection"] = []string{"close"}
-		g.writeProblem(w, r, http.StatusRequestEntityTooLarge, "the body is too large")
-		return
-	}
-	f, trusted := g.facts(r)
-	f.proxied = r
-	var s *seat
-	if g.openRoom != nil && f.problem == "" {
-		if s = g.enter(w, r, &f); s == nil {
+	defer g.proxy.Depart()
+
+	var c call
+	c.request.Read(r, &g.trust)
+	g.match(&c)
+	if g.proxy.HasSeats() && c.request.Problem == "" {
+		tenant, class, classes := c.bill.Rank()
+		var problem *proxy.Problem
+		if c.seat, problem = g.proxy.TakeSeat(r.Context(), tenant, class, classes); problem != nil {
+			g.turnAway(w, r, problem)
 			return
 		}
-		defer g.tally.crowd.leave(s)
+		defer c.seat.Leave()
 	}
-	d := g.decide(&f)
-	d.seat = s
-	if !d.verdict.OK {
-		g.unread(w, r)
-		g.refuse(w, r, d)
+	switch g.decide(&c, r) {
+	case http.StatusOK:
+		g.pass(w, r, &c)
+	case http.StatusTooManyRequests:
+		g.refuse(w, r, &c.bill)
+	case http.StatusForbidden:
+		g.turnAway(w, r, errNoRule)
+	default:
+		g.turnAway(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.request.Problem})
+	}
+}
+
+// serveCheck judges the request that a forward-auth request describes.
+func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request) {
+	var c call
+	if !c.request.ReadCheck(r, &g.trust) {
+		g.tally.forged.Add(1)
+		g.refuseCheck(w, r, http.StatusForbidden)
 		return
 	}
-	g.pool.forward(w, r, &f, d, trusted)
+	g.match(&c)
+	g.answerCheck(w, r, &c.bill, g.decide(&c, nil))
 }
 
-// decision is the outcome for one request. to is nil when nothing was charged:
-// unknown and allowed, or unknown and denied.
-type decision struct {
-	charge
-	request enforce.Request
-	verdict enforce.Verdict
-	now     int64
-	problem string // why the request was not judged at all
-
-	moreEgress []*pacer  // of the other charges, if there are several
-	metering   *metering // nil if all costs are fixed
-	seat       *seat     // nil without Config.Concurrency and Config.Shed
+// call is one request on its way through the gate. It stays on the stack.
+type call struct {
+	request match.Request
+	bill    billing.Bill
+	// unmatched says that some reading of the path matches no rule, and ruled that some
+	// rule is charged.
+	unmatched, ruled bool
+	seat             *proxy.Seat          // nil unless the proxy has seats
+	measurement      *billing.Measurement // nil if all costs are fixed
 }
 
-// decide admits or refuses a request, for the proxy and for checks.
-// It allocates nothing for a plain path in lower case.
-func (g *Gate) decide(f *facts) decision {
-	if f.problem != "" {
+// match writes the bill of the rules that match. The default comes last, so that an answer's
+// quota fields are those of a rule.
+func (g *Gate) match(c *call) {
+	if c.request.Problem != "" {
+		return
+	}
+	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // room on the stack
+	var charges []billing.Charge
+	for _, i := range rules {
+		charges = billing.Merge(charges, g.charges[i])
+	}
+	if c.unmatched, c.ruled = unmatched, len(rules) > 0; unmatched {
+		charges = billing.Merge(charges, g.fallback)
+	}
+	g.biller.Write(&c.bill, &c.request, charges)
+}
+
+// decide admits or refuses a request, and returns the status that stands for that. proxied is
+// nil for a check.
+func (g *Gate) decide(c *call, proxied *http.Request) (status int) {
+	if c.request.Problem != "" {
 		g.tally.malformed.Add(1)
-		return decision{problem: f.problem}
+		return http.StatusBadRequest
 	}
-	if g.cfg.FreePreflights && preflight(f) {
+	if g.cfg.FreePreflights && c.request.Preflight() {
 		g.tally.preflights.Add(1)
-		return decision{verdict: enforce.Verdict{OK: true, From: -1}}
+		c.bill = billing.Bill{}
+		return http.StatusOK
 	}
-	c := g.find(f)
-	denied := c.unmatched && g.fallback.to == nil && g.cfg.OnUnknown != UnknownAllow
-	if denied || !c.ruled {
+	if c.unmatched && g.fallback == nil && g.cfg.OnUnknown != UnknownAllow {
+		g.tally.unknown.Add(1)
+		c.bill = billing.Bill{}
+		return http.StatusForbidden
+	}
+	if !c.ruled {
 		g.tally.unknown.Add(1)
 	}
-	if denied || c.to == nil {
-		return decision{verdict: enforce.Verdict{OK: !denied, From: -1}}
+	var admitted bool
+	if c.measurement, admitted = g.biller.Pay(&c.bill, proxied); !admitted {
+		return http.StatusTooManyRequests
 	}
-	now := g.deps.Now()
-	if len(c.more) > 0 || c.tariff != nil {
-		return g.decideAll(f, &c, now)
-	}
-	r := g.request(f, &c.charge)
-	v := c.to.limiter.DecideRequest(now, r)
-	c.to.counts[v.Reason].Add(1)
-	return decision{charge: c.charge, request: r, verdict: v, now: now}
-}
-
-// shed answers 503 without charging: the node is overloaded, but the client is not over a
-// limit.
-func (g *Gate) shed(w http.ResponseWriter, r *http.Request) {
-	g.tally.shed.Add(1)
-	w.Header()["Retry-After"] = []string{"1"}
-	g.writeProblem(w, r, http.StatusServiceUnavailable, "the proxy has too many requests in flight; try again later")
-}
-
-// unread bounds how long net/http drains an unwanted body in order to reuse the connection.
-func (g *Gate) unread(w http.ResponseWriter, r *http.Request) {
-	if r.ContentLength != 0 && g.limits.BodyStall > 0 {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(g.limits.BodyStall))
-	}
+	return http.StatusOK
 }

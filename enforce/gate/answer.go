@@ -1,0 +1,161 @@
+package gate
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+)
+
+const (
+	statusField   = "X-Subak-Status"   // the status a proxy should give the client
+	decisionField = "X-Subak-Decision" // debug: why
+)
+
+var errNoRule = &proxy.Problem{Status: http.StatusForbidden, Detail: "no rule matches this request"}
+
+// refuse answers a request that a limit has refused.
+func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, bill *billing.Bill) {
+	g.unread(w, r)
+	g.addOwn(w.Header(), r)
+	g.explain(w.Header(), bill)
+	no := g.refusal(bill)
+	no.Request = r
+	bill.Answers().Refuse(w, no)
+}
+
+func (g *Gate) refusal(bill *billing.Bill) answer.Refusal {
+	r := answer.Refusal{Fields: g.cfg.Headers}
+	r.Wait, r.Never = bill.Wait()
+	if most := uint64(g.cfg.RetryJitter / time.Second); most > 0 && g.deps.Rand != nil {
+		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
+	}
+	if r.Fields != HeadersOff {
+		r.Quota = bill.Quota()
+	}
+	return r
+}
+
+// pass gives an admitted request the answer of a backend.
+func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
+	x := g.proxy.Prepare(w, r, &c.request, proxy.Call{Seat: c.seat, Cuttable: c.measurement != nil})
+	defer x.End()
+	c.measurement.Begin(x, r.URL.Path)
+	defer c.measurement.End()
+	res, problem := x.Send()
+	if problem == nil {
+		c.measurement.Answered(res)
+		h := x.Head()
+		if !g.cfg.QuietAdmitted {
+			g.addQuota(h, &c.bill)
+		}
+		g.explain(h, &c.bill)
+		problem = x.Relay(c.bill.Pacer())
+	}
+	if problem != nil {
+		g.writeProblem(w, r, problem)
+	}
+}
+
+// addQuota writes the quota fields of a request that was admitted. RateLimit is a list, so a
+// backend's entries stay.
+func (g *Gate) addQuota(h http.Header, bill *billing.Bill) {
+	if g.cfg.Headers == HeadersOff || bill.Free() {
+		return
+	}
+	policy, limit := h["Ratelimit-Policy"], h["Ratelimit"]
+	bill.Answers().Admit(h, g.cfg.Headers, bill.Quota())
+	if g.cfg.Headers == HeadersIETF && len(policy)+len(limit) > 0 {
+		h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], policy...)
+		h["Ratelimit"] = append(h["Ratelimit"], limit...)
+	}
+}
+
+func (g *Gate) explain(h http.Header, bill *billing.Bill) {
+	switch {
+	case !g.cfg.Debug:
+	case bill.Free():
+		h[decisionField] = []string{"reason=unknown"}
+	default:
+		h[decisionField] = []string{bill.Explain()}
+	}
+}
+
+// answerCheck answers a forward-auth request: 200 to let the original request through, the
+// configured refusal status otherwise.
+//
+// No response has a body: nginx and Caddy would close the connection after it, and their
+// clients get the proxy's body anyway. Optional headers are left out for speed.
+func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, bill *billing.Bill, status int) {
+	if g.cfg.Debug && status != http.StatusBadRequest {
+		g.explain(w.Header(), bill)
+	}
+	if status == http.StatusTooManyRequests {
+		bill.Answers().Deny(w.Header(), g.refusal(bill))
+	}
+	if status != http.StatusOK {
+		g.refuseCheck(w, r, status)
+		return
+	}
+	if g.cfg.Check.AdmittedFields {
+		g.addQuota(w.Header(), bill)
+	}
+	w.WriteHeader(http.StatusOK) // as cheap as 204, and every proxy accepts it
+}
+
+// refuseCheck refuses with the configured status. If that is not 429, X-Subak-Status
+// carries the status for the client, and lets the proxy tell a refusal from its own errors.
+func (g *Gate) refuseCheck(w http.ResponseWriter, r *http.Request, status int) {
+	h := w.Header()
+	g.addOwn(h, r)
+	if g.cfg.Check.RefusalStatus != http.StatusTooManyRequests {
+		h[statusField] = []string{strconv.Itoa(status)}
+		status = g.cfg.Check.RefusalStatus
+	}
+	h["Cache-Control"] = []string{"no-store"}
+	w.WriteHeader(status)
+}
+
+// turnAway answers a request that goes to no backend.
+func (g *Gate) turnAway(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
+	g.unread(w, r)
+	g.writeProblem(w, r, p)
+}
+
+// unread bounds how long net/http drains an unwanted body in order to reuse the connection.
+func (g *Gate) unread(w http.ResponseWriter, r *http.Request) {
+	if r.ContentLength != 0 && g.bodyStall > 0 {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(g.bodyStall))
+	}
+}
+
+// writeProblem sends an error response other than a rate limit refusal.
+func (g *Gate) writeProblem(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
+	h := w.Header()
+	if p.Retry {
+		h["Retry-After"] = []string{"1"}
+	}
+	if p.Last {
+		h["Connection"] = []string{"close"}
+	}
+	g.addOwn(h, r)
+	g.style.ProblemTo(w, r, p.Status, p.Detail)
+}
+
+// requestOrigin is the value of an added field that stands for the request's Origin.
+const requestOrigin = "$http_origin"
+
+// addOwn adds Config.AddHeaders to a response that the gate makes itself.
+func (g *Gate) addOwn(h http.Header, r *http.Request) {
+	for name, value := range g.added {
+		if value[0] == requestOrigin {
+			if value = r.Header["Origin"]; len(value) != 1 {
+				continue
+			}
+		}
+		h[name] = value[:1:1]
+	}
+}

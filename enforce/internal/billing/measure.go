@@ -1,0 +1,249 @@
+package billing
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+)
+
+var (
+	errCostly  = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the max of its charge"}
+	errTimeout = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the timeout of its charge"}
+)
+
+// timeChargedEvery is how often a request pays for its time while the backend is silent.
+const timeChargedEvery = time.Second
+
+// Measurement shows one exchange to the tariffs of its charges, which correct what it pays.
+// It is nil if all costs are fixed, and its exported methods then do nothing.
+type Measurement struct {
+	gauges   []gauge
+	now      func() int64
+	log      *slog.Logger
+	x        *proxy.Exchange
+	path     string
+	asked    bool // the client did not ask for the usage, but the gate did
+	response *http.Response
+	inflater *inflater // nil unless the body is compressed
+
+	mu     sync.Mutex // guards the gauges and what follows against the timers and the transport
+	prompt cost.Prompt
+	timers []*time.Timer
+	ended  bool
+}
+
+// gauge measures the cost of one charge.
+type gauge struct {
+	*cost.Meter
+	tariff *Tariff
+}
+
+// measure charges the whole estimates, which are in costs, and keeps the tickets to correct
+// them. They are corrected together, because a tenant's dominant resource depends on all.
+func (b *Biller) measure(now int64, charges []Charge, tickets []ticket, costs []int64) *Measurement {
+	m := &Measurement{now: b.now, log: b.cfg.Log}
+	all, verdicts := split(tickets)
+	for i, c := range charges {
+		if c.Tariff == nil {
+			continue
+		}
+		payer := cost.Payer{Tenant: tickets[i].Request.Tenant, Shadow: tickets[i].Limiter.Shadow(), Pay: func(now, units int64) {
+			costs[i] = units
+			enforce.AdjustAll(now, all, verdicts, costs)
+		}}
+		m.gauges = append(m.gauges, gauge{c.Tariff.estimates.Start(now, costs[i], payer), c.Tariff})
+	}
+	return m
+}
+
+func (m *Measurement) any(is func(*Terms) bool) bool {
+	return slices.ContainsFunc(m.gauges, func(one gauge) bool { return is(&one.tariff.terms) })
+}
+
+func readsBody(c *Terms) bool { return c.Measure.ReadsBody() }
+
+func countsTokens(c *Terms) bool { return c.Measure.CountsTokens() }
+
+// Begin starts the timers, and changes the outgoing request so that its answer can be read.
+func (m *Measurement) Begin(x *proxy.Exchange, path string) {
+	if m == nil {
+		return
+	}
+	m.x, m.path = x, path
+	m.startTimers()
+	m.asked = m.any(func(c *Terms) bool { return c.AskUsage }) && askUsage(x, path)
+	out := x.Out()
+	if out.Body != nil && m.any(countsTokens) {
+		out.Body = promptBody{out.Body, m}
+	}
+	if m.any(readsBody) {
+		// Otherwise a client could hide the cost behind an encoding that the gate cannot read.
+		accepted := "identity"
+		if !m.asked && acceptsGzip(out.Header["Accept-Encoding"]) {
+			accepted = "gzip"
+		}
+		out.Header.Set("Accept-Encoding", accepted)
+	}
+}
+
+func (m *Measurement) startTimers() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, one := range m.gauges {
+		if c := &one.tariff.terms; c.Timeout > 0 && c.Measure != cost.None {
+			m.timers = append(m.timers, time.AfterFunc(c.Timeout, func() { m.x.Cut(errTimeout) }))
+		}
+	}
+	if !m.any(func(c *Terms) bool { return c.Measure == cost.Time }) {
+		return
+	}
+	var tick *time.Timer
+	tick = time.AfterFunc(timeChargedEvery, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if !m.ended && m.progressLocked() {
+			tick.Reset(timeChargedEvery)
+		}
+	})
+	m.timers = append(m.timers, tick)
+}
+
+// Answered reads the head of the answer, and puts the gauges into its body.
+func (m *Measurement) Answered(res *http.Response) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.response = res
+	for _, one := range m.gauges {
+		one.Head(res.StatusCode, res.Header)
+	}
+	if res.StatusCode == http.StatusSwitchingProtocols {
+		res.Body = measuredBody{res.Body, m}
+		return
+	}
+	if res.ContentLength == 0 || m.x.Out().Method == http.MethodHead {
+		m.endLocked(true)
+		return
+	}
+	m.progressLocked()
+	encoding := res.Header.Get("Content-Encoding")
+	if m.any(readsBody) {
+		m.inflater = newInflater(encoding, m.writeLocked)
+	}
+	res.Body = measuredBody{res.Body, m}
+	if m.asked && encoding == "" && proxy.IsEventStream(res.Header) {
+		hideUsage(res)
+	}
+}
+
+type promptBody struct {
+	io.ReadCloser
+	m *Measurement
+}
+
+func (b promptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.m.mu.Lock()
+	defer b.m.mu.Unlock()
+	b.m.prompt.Write(p[:n])
+	return n, err
+}
+
+type measuredBody struct {
+	io.ReadCloser
+	m *Measurement
+}
+
+func (b measuredBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	return n, b.m.saw(p[:n], err)
+}
+
+// saw measures the result of one read, and returns the error to go on with. The final charge
+// is made before the client has the last byte, so its next request finds it.
+func (m *Measurement) saw(p []byte, err error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ended {
+		return err
+	}
+	for _, one := range m.gauges {
+		one.Count(len(p))
+	}
+	if m.inflater != nil {
+		m.inflater.write(p)
+	} else if m.response.StatusCode != http.StatusSwitchingProtocols {
+		m.writeLocked(p)
+	}
+	if errors.Is(err, io.EOF) {
+		m.endLocked(true)
+	} else if !m.progressLocked() {
+		return errCostly
+	}
+	return err
+}
+
+func (m *Measurement) writeLocked(p []byte) {
+	for _, one := range m.gauges {
+		one.Write(p)
+	}
+}
+
+// progressLocked makes the running charges. It returns false if it has cut the exchange.
+func (m *Measurement) progressLocked() bool {
+	now, goOn := m.now(), true
+	for _, one := range m.gauges {
+		goOn = one.Progress(now) && goOn
+	}
+	if !goOn {
+		m.x.Cut(errCostly)
+	}
+	return goOn
+}
+
+// End makes the final charges, unless the end of the body has done so.
+func (m *Measurement) End() {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.ended {
+		m.endLocked(false)
+	}
+}
+
+func (m *Measurement) endLocked(whole bool) {
+	m.ended = true
+	for _, t := range m.timers {
+		t.Stop()
+	}
+	if m.inflater != nil {
+		whole = m.inflater.close() && whole
+	}
+	e := cost.Ending{Sent: m.x.Sent(), Whole: whole, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()}
+	if whole {
+		e.Trailer = m.response.Trailer
+	}
+	now := m.now()
+	for _, one := range m.gauges {
+		paid, outcome := one.End(now, e)
+		counts := &one.tariff.outcomes[outcome]
+		counts.units.Add(paid)
+		if counts.requests.Add(1) == 1 && outcome == cost.Unreported {
+			m.log.Warn("an answer did not state its cost and paid an estimate; further ones are only counted",
+				"budget", one.tariff.terms.Budget, "path", m.path, "status", m.response.StatusCode,
+				"fix", "check measure and fields; OpenAI's chat streams need ask_usage: true")
+		}
+	}
+}

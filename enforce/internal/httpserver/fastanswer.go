@@ -1,0 +1,84 @@
+package httpserver
+
+import (
+	"bytes"
+	"net/http"
+	"strconv"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+)
+
+// fastAnswer is the http.ResponseWriter of the fast path. It buffers the whole response and
+// sets Content-Length and Date. It sends no 1xx response and guesses no content type.
+type fastAnswer struct {
+	header http.Header
+	status int
+	text   bytes.Buffer // the head; after finish, the whole response
+	body   bytes.Buffer
+	last   bool // the connection is to be closed
+	date   []byte
+	second int64 // of date
+}
+
+// ownFields are those that only the server can know.
+var ownFields = map[string]bool{"Connection": true, "Content-Length": true, "Date": true, "Trailer": true, "Transfer-Encoding": true}
+
+func (a *fastAnswer) reset() {
+	clear(a.header)
+	a.text.Reset()
+	a.body.Reset()
+	a.status, a.last = 0, false
+}
+
+func (a *fastAnswer) Header() http.Header { return a.header }
+
+func (a *fastAnswer) WriteHeader(status int) {
+	if a.status != 0 || status < http.StatusOK {
+		return
+	}
+	a.status = status
+	a.text.WriteString("HTTP/1.1 ")
+	a.number(status)
+	a.text.WriteByte(' ')
+	a.text.WriteString(http.StatusText(status))
+	a.text.WriteString("\r\n")
+	if len(a.header) > 0 {
+		a.last = httpguts.HeaderValuesContainsToken(a.header["Connection"], "close")
+		_ = a.header.WriteSubset(&a.text, ownFields) // a bytes.Buffer never fails
+	}
+}
+
+func (a *fastAnswer) Write(p []byte) (int, error) {
+	a.WriteHeader(http.StatusOK)
+	if !a.mayHaveBody() {
+		return 0, http.ErrBodyNotAllowed
+	}
+	return a.body.Write(p)
+}
+
+func (a *fastAnswer) mayHaveBody() bool {
+	return a.status != http.StatusNoContent && a.status != http.StatusNotModified
+}
+
+func (a *fastAnswer) number(n int) {
+	a.text.Write(strconv.AppendInt(a.text.AvailableBuffer(), int64(n), 10))
+}
+
+func (a *fastAnswer) finish(now time.Time, last bool) {
+	a.WriteHeader(http.StatusOK)
+	if s := now.Unix(); s != a.second {
+		a.second, a.date = s, now.UTC().AppendFormat(a.date[:0], http.TimeFormat)
+	}
+	a.text.WriteString("Date: ")
+	a.text.Write(a.date)
+	if a.last = a.last || last; a.last {
+		a.text.WriteString("\r\nConnection: close")
+	}
+	if a.mayHaveBody() {
+		a.text.WriteString("\r\nContent-Length: ")
+		a.number(a.body.Len())
+	}
+	a.text.WriteString("\r\n\r\n")
+	a.text.Write(a.body.Bytes())
+}

@@ -1,0 +1,167 @@
+package httpserver
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+)
+
+// fastConn serves plain requests (see plain) on a listener that only answers checks. It
+// avoids the goroutine, contexts, buffers and maps that net/http prepares for each request
+// in case the handler waits, streams or hijacks.
+//
+// At the first other request, net/http gets the connection permanently, with that request's
+// bytes. So the fast path rejects nothing, and unusual input is handled as on any listener.
+type fastConn struct {
+	net.Conn
+	cfg     *Config
+	http    *http.Server // for its handler and its log
+	conns   *conns
+	tls     *tls.ConnectionState // nil in clear text
+	peer    string
+	in      *bufio.Reader
+	out     fastAnswer
+	framing framing // of the heads so far
+	state   atomic.Uint32
+}
+
+// The states of a fastConn. The reader and Shutdown compete to leave fastWaiting; the
+// winner owns the connection.
+const (
+	fastWaiting uint32 = iota // for a request, or the rest of one
+	fastBusy
+	fastOver
+)
+
+// fastHeadMax is the largest head of a plain request. It equals net/http's two buffers.
+const fastHeadMax = 8 << 10
+
+var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fastHeadMax) }}
+
+// serveFast answers plain requests. It returns the connection for net/http at the first
+// other request, or nil when the connection has ended.
+func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *guarded) {
+	c := &fastConn{Conn: conn, cfg: &s.cfg, http: s.http, conns: s.conns, tls: state, peer: conn.RemoteAddr().String()}
+	if !s.conns.keep(c) {
+		conn.Close()
+		return nil
+	}
+	defer s.conns.forget(c)
+	c.in = fastReaders.Get().(*bufio.Reader)
+	c.in.Reset(conn)
+	defer func() {
+		c.in.Reset(nil)
+		fastReaders.Put(c.in)
+		c.logPanic(recover())
+		if rest == nil {
+			conn.Close()
+		}
+	}()
+	c.out.header = http.Header{}
+	c.readWithin(s.cfg.HeaderTimeout)
+	for {
+		buffered, whole, err := c.head()
+		if err != nil {
+			return nil
+		}
+		second := c.framing.second
+		r := c.plain(buffered[:whole])
+		if !c.state.CompareAndSwap(fastWaiting, fastBusy) {
+			return nil
+		}
+		if r == nil { // buffered is unchanged, except for the case of header names
+			rest = s.conns.guard(conn)
+			rest.ahead, rest.framing.second = bytes.Clone(buffered), second
+			return rest
+		}
+		if !c.answer(r) {
+			return nil
+		}
+	}
+}
+
+func (c *fastConn) readWithin(d time.Duration) { _ = c.SetReadDeadline(time.Now().Add(d)) }
+
+// head waits for a request head. It returns the buffered bytes and the head's length, which
+// is 0 if the head is too large, truncated or follows a stray line end.
+func (c *fastConn) head() (buffered []byte, whole int, err error) {
+	for begun := false; ; _, err = c.in.Peek(len(buffered) + 1) {
+		buffered, _ = c.in.Peek(c.in.Buffered()) // reading may have moved the buffer's contents
+		end := bytes.Index(buffered, []byte("\r\n\r\n"))
+		switch {
+		case len(buffered) > 0 && lineEnd(buffered[0]):
+			return buffered, 0, nil
+		case end >= 0:
+			return buffered, end + 4, nil
+		case errors.Is(err, bufio.ErrBufferFull), errors.Is(err, io.EOF) && len(buffered) > 0:
+			return buffered, 0, nil
+		case err != nil:
+			return nil, 0, err
+		}
+		if len(buffered) > 0 && !begun {
+			begun = true
+			c.readWithin(c.cfg.HeaderTimeout)
+		}
+	}
+}
+
+// plain parses a keep-alive HTTP/1.1 request with one valid Host, a path, no body and no
+// Expect. For anything else it returns nil. It is at least as strict as net/http.
+func (c *fastConn) plain(head []byte) *http.Request {
+	if len(head) == 0 || len(head) > c.cfg.HeaderBytes || c.framing.check(head) < len(head) || !c.framing.between() {
+		return nil
+	}
+	r, err := http.ReadRequest(c.in)
+	if err != nil || r.ProtoMajor != 1 || r.ProtoMinor != 1 || r.Method == http.MethodHead ||
+		r.RequestURI[0] != '/' || r.Host == "" || !httpguts.ValidHostHeader(r.Host) || len(r.Header["Expect"]) > 0 {
+		return nil
+	}
+	if keep := r.Header["Connection"]; len(keep) > 1 || len(keep) == 1 && !strings.EqualFold(keep[0], "keep-alive") {
+		return nil
+	}
+	for name := range r.Header {
+		if !httpguts.ValidHeaderFieldName(name) {
+			return nil
+		}
+	}
+	r.RemoteAddr, r.TLS = c.peer, c.tls
+	return r
+}
+
+// answer serves one request, and reports whether there may be another.
+func (c *fastConn) answer(r *http.Request) (more bool) {
+	c.out.reset()
+	c.http.Handler.ServeHTTP(&c.out, r)
+	now := time.Now()
+	c.out.finish(now, c.conns.shuttingDown())
+	if _, err := c.Write(c.out.text.Bytes()); err != nil || c.out.last {
+		return false
+	}
+	_ = c.SetReadDeadline(now.Add(c.cfg.IdleTimeout))
+	c.state.Store(fastWaiting)
+	return !c.conns.shuttingDown() // else Shutdown may have looked while this was busy
+}
+
+// logPanic logs a panic of the handler; it ends this connection and nothing else.
+func (c *fastConn) logPanic(cause any) {
+	if err, _ := cause.(error); cause != nil && !errors.Is(err, http.ErrAbortHandler) {
+		c.http.ErrorLog.Printf("panic serving %s: %v\n%s", c.peer, cause, debug.Stack())
+	}
+}
+
+func (c *fastConn) closeIfIdle() {
+	if c.state.CompareAndSwap(fastWaiting, fastOver) {
+		_ = c.Close()
+	}
+}

@@ -1,0 +1,280 @@
+package httpserver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+// script is a connection whose client sends pieces, then nothing more, and keeps
+// what it is sent.
+type script struct {
+	pieces [][]byte
+	mu     sync.Mutex
+	got    bytes.Buffer // guarded by mu
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (s *script) Read(p []byte) (int, error) {
+	if len(s.pieces) == 0 {
+		return 0, io.EOF
+	}
+	n := copy(p, s.pieces[0])
+	if s.pieces[0] = s.pieces[0][n:]; len(s.pieces[0]) == 0 {
+		s.pieces = s.pieces[1:]
+	}
+	return n, nil
+}
+
+func (s *script) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.got.Write(p)
+}
+
+func (s *script) Close() error {
+	s.once.Do(func() { close(s.closed) })
+	return nil
+}
+
+func (*script) LocalAddr() net.Addr              { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2), Port: 80} }
+func (*script) RemoteAddr() net.Addr             { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1234} }
+func (*script) SetDeadline(time.Time) error      { return nil }
+func (*script) SetReadDeadline(time.Time) error  { return nil }
+func (*script) SetWriteDeadline(time.Time) error { return nil }
+
+// scripts is a listener for them.
+type scripts struct {
+	conns chan net.Conn
+	over  context.Context
+	close context.CancelFunc
+}
+
+func (l *scripts) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.over.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *scripts) Close() error { l.close(); return nil }
+func (*scripts) Addr() net.Addr { return &net.TCPAddr{} }
+
+// fastAnswers counts the requests that did not come by way of net/http's server.
+var fastAnswers atomic.Int64
+
+// tell answers with all that a handler can see of a request, and in several ways.
+func tell(w http.ResponseWriter, r *http.Request) {
+	if r.Context().Value(http.ServerContextKey) == nil {
+		fastAnswers.Add(1)
+	}
+	body, err := io.ReadAll(r.Body)
+	var fields []string
+	for name, v := range r.Header {
+		fields = append(fields, fmt.Sprintf("%q=%q", name, v))
+	}
+	slices.Sort(fields)
+	seen := fmt.Sprintf("%q %q %q %q %q %q %v %v %v %d %v %q %v %q", r.Method, r.RequestURI, r.URL, r.Proto, r.Host, r.RemoteAddr,
+		r.Close, r.TransferEncoding, r.TLS, r.ContentLength, r.Trailer, body, err != nil, fields)
+	h := fnv.New64()
+	io.WriteString(h, seen)
+	w.Header()["X-Seen"] = []string{fmt.Sprintf("%x", h.Sum64())}
+	switch r.URL.Path {
+	case "/empty":
+	case "/204":
+		w.WriteHeader(http.StatusNoContent)
+	case "/403":
+		w.WriteHeader(http.StatusForbidden)
+		w.Header()["X-Late"] = []string{"must not be sent"}
+	case "/last":
+		w.Header()["Connection"] = []string{"close"}
+	case "/abort":
+		panic(http.ErrAbortHandler)
+	default:
+		w.Header()["Content-Type"] = []string{"text/plain"}
+		w.Header()["X-Lines"] = []string{"a\r\nb", "c"}
+		fmt.Fprintf(w, "%.1000s", seen)
+	}
+}
+
+// twins are a server that answers checks alone, and one that leaves it all to net/http.
+type twins struct{ fast, plain *scripts }
+
+func newTwins(t testing.TB) twins {
+	start := func(cfg Config) *scripts {
+		cfg.HeaderBytes, cfg.HeaderTimeout, cfg.IdleTimeout, cfg.WriteStall = 5000, time.Minute, time.Minute, time.Minute
+		s, err := New(cfg, http.HandlerFunc(tell), slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, done := &scripts{conns: make(chan net.Conn)}, make(chan error, 1)
+		l.over, l.close = context.WithCancel(context.Background())
+		go func() { done <- s.Serve(l) }()
+		t.Cleanup(func() {
+			s.Close()
+			if err := <-done; !errors.Is(err, http.ErrServerClosed) {
+				t.Error(err)
+			}
+		})
+		return l
+	}
+	return twins{fast: start(Config{Fast: true}), plain: start(Config{})}
+}
+
+// ask returns all that a server has to say to pieces.
+func (l *scripts) ask(pieces [][]byte) string {
+	c := &script{pieces: slices.Clone(pieces), closed: make(chan struct{})}
+	l.conns <- c
+	<-c.closed
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.got.String()
+}
+
+// normalAnswers puts the fields of every answer in order, and takes their date away.
+func normalAnswers(text string) string {
+	parts := strings.Split(text, "\r\n\r\n")
+	for i, p := range parts {
+		lines := slices.DeleteFunc(strings.Split(p, "\r\n"), func(l string) bool { return strings.HasPrefix(l, "Date: ") })
+		slices.Sort(lines)
+		parts[i] = strings.Join(lines, "\r\n")
+	}
+	return strings.Join(parts, "\r\n\r\n")
+}
+
+// badRequest is net/http's last word to what it cannot read.
+const badRequest = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
+
+// same wants the same answers from both, up to the connection's end. One thing
+// differs on purpose: where an answered request is followed by something that breaks
+// off or is misframed at its very begin, net/http closes without a word, and the
+// fast path says 400 before.
+func (tw twins) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte) {
+	whole := bytes.Join(pieces, nil)
+	if bytes.HasPrefix(whole, []byte("PRI ")) {
+		return // HTTP/2 sends frames when it likes
+	}
+	got, want := tw.fast.ask(pieces), tw.plain.ask(pieces)
+	if normalAnswers(got) == normalAnswers(want) {
+		return
+	}
+	if cut, ok := strings.CutSuffix(got, badRequest); ok && want != "" && normalAnswers(cut) == normalAnswers(want) {
+		return
+	}
+	t.Fatalf("to %q in %d pieces:\n%q\nwant\n%q", whole, len(pieces), got, want)
+}
+
+// plainHeads is how many of the heads are plain requests.
+const plainHeads = 9
+
+var heads = []string{
+	"GET / HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET /empty?x;y HTTP/1.1\r\nHost: a.example:80\r\nX-Original-URI: /a\r\nx-original-uri: /b\r\nAccept: */*\r\n\r\n",
+	"POST /204 HTTP/1.1\r\nHost: [::1]\r\nContent-Length: 0\r\nConnection: Keep-Alive\r\n\r\n",
+	"DELETE /403 HTTP/1.1\r\nHost: a\r\nPragma: no-cache\r\nTrailer: X\r\n\r\n",
+	"GET /last HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET /abort HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET //b/c HTTP/1.1\r\nHost: a\r\nUpgrade: h2c\r\n\r\n",
+	"CONNECT /x HTTP/1.1\r\nHost: a:80\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX: \xff\t \r\n\r\n",
+	"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
+	"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n5\r\nhello\r\n0\r\nX: y\r\n\r\n",
+	"POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\nhello",
+	"GET / HTTP/1.1\r\nHost: a\r\nExpect: a cake\r\n\r\n",
+	"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n",
+	"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n",
+	"CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n",
+	"GET http://b/ HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nConnection: x\r\nConnection: close\r\n\r\n",
+	"GET / HTTP/1.0\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
+	"GET / HTTP/1.2\r\nHost: a\r\n\r\n",
+	"GET / HTTP/2.0\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.1\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost:\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a b\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX y: z\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX : z\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\n: z\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX: \x01\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n",
+	"GET /%zz HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET /\x7f HTTP/1.1\r\nHost: a\r\n\r\n",
+	"G?T / HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.1\nHost: a\n\n",
+	"GET / HTTP/1.1\r\nHost: a\r\n b\r\n\r\n",
+	"\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n",
+	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 4990) + "\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 7000) + "\r\n\r\n",
+	"nonsense", "G", "",
+	// Behind the first of these heads: where its end and its middle are taken for each other, it is whole.
+	strings.Repeat("x", 27) + "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 20) + "\r\n",
+}
+
+func TestPlainRequestsAloneTakeTheFastPath(t *testing.T) {
+	tw := newTwins(t)
+	for i, h := range heads {
+		before := fastAnswers.Load()
+		tw.fast.ask([][]byte{[]byte(h)})
+		if got := fastAnswers.Load() - before; (got == 1) != (i < plainHeads) {
+			t.Errorf("%q: %d by the fast path", h, got)
+		}
+	}
+}
+
+func TestTheFastPathAnswersLikeNetHTTP(t *testing.T) {
+	tw := newTwins(t)
+	for _, h := range heads {
+		tw.same(t, [][]byte{[]byte(h)})
+		tw.same(t, [][]byte{[]byte(heads[0] + h)})
+		tw.same(t, [][]byte{[]byte(heads[0] + h + heads[1])})
+		tw.same(t, [][]byte{[]byte(heads[0]), []byte(h[:len(h)/2]), []byte(h[len(h)/2:] + heads[1])})
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		text := []byte(strings.Join(rapid.SliceOfN(rapid.SampledFrom(heads), 1, 5).Draw(t, "heads"), ""))
+		if at := rapid.IntRange(0, 4*len(text)).Draw(t, "at"); at < len(text) {
+			text[at] = rapid.SampledFrom([]byte("\r\n :,;/%x1\x00\xff")).Draw(t, "byte")
+		}
+		var pieces [][]byte
+		for len(text) > 0 {
+			n := rapid.IntRange(1, len(text)).Draw(t, "n")
+			pieces, text = append(pieces, text[:n]), text[n:]
+		}
+		tw.same(t, pieces)
+	})
+}
+
+// FuzzFastPath wants whatever comes in to get the same answers as from net/http.
+func FuzzFastPath(f *testing.F) {
+	for _, h := range heads {
+		f.Add([]byte(heads[1]+h+heads[0]), uint16(len(heads[1])+len(h)/2))
+		f.Add([]byte(h), uint16(0))
+	}
+	tw := newTwins(f)
+	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
+		at := min(int(cut), len(data))
+		pieces := [][]byte{data[:at], data[at:]}
+		tw.same(t, slices.DeleteFunc(pieces, func(p []byte) bool { return len(p) == 0 }))
+	})
+}

@@ -1,0 +1,338 @@
+package httpserver
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// When a request ends. This holds for every connection of a Server.
+//
+// A request ends when its answer has been sent. It ends earlier only if
+//
+//  1. it cannot be completed: its head or body is malformed, too large or cut off, or
+//     an upload stalls (proxy/inbound.go);
+//  2. the client cannot get the answer: the connection is reset, a write fails or
+//     stalls, or the client cancels in HTTP/2. Closing either half of an HTTP/2
+//     connection cancels, because flow control needs both;
+//  3. the backend fails, or does not begin its answer in time (proxy/forward.go);
+//  4. neither side of a stream sends for Limits.StreamIdle, if that is set (proxy/idle.go);
+//  5. the Server is closed. Shutdown alone ends no request.
+//
+// Nothing that an HTTP/1 client sends, or stops sending, after a complete request
+// ends it. net/http cancels a request at any read error, EOF included, so guarded
+// shows it nothing that follows a request until that request is answered. The fast
+// path does not read while it answers. A tunnel passes EOF on to the backend.
+//
+// A client that has left and one that only closed its sending half both send a FIN.
+// Only a write tells them apart: the one that has left replies with a reset. Every
+// answer begins with the same byte, so that byte is sent early when the backend is
+// slow. Once the answer has begun, its next piece or TCP keep-alive causes the reset.
+const (
+	probeAfter = time.Second // most answers come sooner, and stay in one piece
+	probeEvery = 250 * time.Millisecond
+	firstByte  = "H" // of "HTTP/1.x"
+
+	watchAfter = 50 * time.Millisecond // saves a quick answer on a kept connection one read
+	aheadMax   = 4 << 10               // beyond this, what follows a request stays with the kernel
+	lingerMax  = 500 * time.Millisecond
+)
+
+var errFraming = errors.New("the connection's framing is ambiguous")
+
+// guarded is an HTTP/1 connection that gives net/http one request at a time, with its
+// framing checked, until it is hijacked. In clear text it may turn out to be HTTP/2.
+type guarded struct {
+	net.Conn
+	conns *conns
+
+	// Used by one reader at a time.
+	framing framing
+	ahead   []byte // received, not yet checked
+	timer   *time.Timer
+
+	complete    atomic.Bool // a whole request was handed on and is not yet answered
+	surplus     atomic.Bool // the client may have sent more than was read
+	reused      atomic.Bool // a request was answered before
+	hijacked    atomic.Bool
+	closed      atomic.Bool
+	pausing     atomic.Bool
+	interrupted atomic.Bool   // net/http wants its pending Read back
+	wake        chan struct{} // closed or interrupted may have changed
+
+	writing   sync.Mutex
+	answering bool // the final answer has begun; guarded by writing
+	probed    bool // firstByte of the next write is sent already; guarded by writing
+}
+
+func (s *conns) guard(c net.Conn) *guarded {
+	return &guarded{Conn: c, conns: s, wake: make(chan struct{}, 1)}
+}
+
+// Read returns the bytes before a framing error, and then only errFraming, which net/http
+// answers with 400.
+func (c *guarded) Read(p []byte) (int, error) {
+	switch {
+	case len(p) == 0 || c.hijacked.Load() || c.framing.state == opaque:
+		return c.next(p)
+	case c.complete.Load():
+		return 0, c.watchClient(p)
+	}
+	for c.framing.problem == "" {
+		n, err := c.next(p)
+		if n = c.pass(p[:n]); n > 0 {
+			return n, nil // an error comes again with the next read
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 0, errFraming
+}
+
+// next reads from c.ahead, or else from the client.
+func (c *guarded) next(p []byte) (int, error) {
+	if len(c.ahead) == 0 {
+		c.ahead = nil
+		return c.Conn.Read(p)
+	}
+	n := copy(p, c.ahead)
+	c.ahead = c.ahead[n:]
+	return n, nil
+}
+
+// pass moves the bytes of the present request to the front of p and returns their
+// number. It keeps what follows that request.
+func (c *guarded) pass(p []byte) int {
+	if len(p) == 0 {
+		return 0
+	}
+	if blank := c.framing.skip(p); blank > 0 {
+		p = p[:copy(p, p[blank:])]
+	}
+	n := c.framing.check(p)
+	switch {
+	case c.framing.problem != "":
+		c.conns.misframed.Add(1)
+		c.conns.log.Debug("connection refused for its framing", "peer", c.RemoteAddr().String(), "fault", c.framing.problem)
+	case n > 0 && c.framing.between():
+		if n < len(p) {
+			c.ahead = slices.Concat(p[n:], c.ahead)
+		}
+		c.complete.Store(true)
+	}
+	c.surplus.Store(c.framing.state != opaque && (len(c.ahead) > 0 || !c.framing.between()))
+	return n
+}
+
+// watchClient is the read by which net/http watches the client during an answer. It returns
+// when the client is gone, or when net/http interrupts it.
+func (c *guarded) watchClient(buf []byte) error {
+	if c.reused.Load() {
+		if err := c.pause(watchAfter); err != nil {
+			return err
+		}
+	}
+	for len(c.ahead) < aheadMax {
+		n, err := c.Conn.Read(buf)
+		if n > 0 {
+			c.surplus.Store(true)
+			c.ahead = slices.Grow(append(c.ahead, buf[:n]...), 512)
+			buf = c.ahead[len(c.ahead):cap(c.ahead)] // net/http's has room for one byte
+		}
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.AwaitReset()
+}
+
+// pause waits for d. It ends early, with an error, where a read would.
+func (c *guarded) pause(d time.Duration) error {
+	if c.timer == nil {
+		c.timer = time.NewTimer(d)
+	}
+	c.timer.Reset(d)
+	c.pausing.Store(true)
+	for over := false; !over && !c.closed.Load() && !c.interrupted.Load(); {
+		select {
+		case <-c.wake:
+		case <-c.timer.C:
+			over = true
+		}
+	}
+	c.pausing.Store(false) // first: an interruption is seen below, or reaches the socket
+	switch {
+	case c.closed.Load():
+		return net.ErrClosed
+	case c.interrupted.Load():
+		return os.ErrDeadlineExceeded
+	}
+	return nil
+}
+
+// AwaitReset watches a client from which nothing more can be read.
+func (c *guarded) AwaitReset() error {
+	for wait := probeAfter; ; wait = probeEvery {
+		if err := c.pause(wait); err != nil {
+			return err
+		}
+		if err := c.probe(); err != nil {
+			return err
+		}
+	}
+}
+
+// probe returns an error if the client is known to be gone.
+func (c *guarded) probe() (err error) {
+	if !c.writing.TryLock() {
+		return nil // the write under way will find out
+	}
+	defer c.writing.Unlock()
+	if c.answering || c.probed || c.hijacked.Load() {
+		_, err = c.socket().Write(nil) // sends nothing, but fails after a reset
+		return err
+	}
+	c.probed = true
+	_, err = io.WriteString(c.Conn, firstByte)
+	return err
+}
+
+// socket is the connection below TLS.
+func (c *guarded) socket() net.Conn {
+	if t, ok := c.Conn.(*tls.Conn); ok {
+		return t.NetConn()
+	}
+	return c.Conn
+}
+
+func (c *guarded) Write(p []byte) (int, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.answering = c.answering || !interim(p)
+	sent := 0
+	if c.probed && len(p) > 0 {
+		c.probed, sent = false, len(firstByte)
+	}
+	n, err := c.Conn.Write(p[sent:])
+	return sent + n, err
+}
+
+// interim reports whether p is a whole 1xx answer, so that another head follows it.
+func interim(p []byte) bool {
+	return bytes.HasPrefix(p, []byte("HTTP/1.1 1")) && bytes.HasSuffix(p, []byte("\r\n\r\n"))
+}
+
+// answered lets the next request through.
+func (c *guarded) answered() {
+	if !c.complete.Swap(false) {
+		return // HTTP/2, whose loop must not wait for a write
+	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.answering = false
+	c.reused.Store(true)
+}
+
+// SetReadDeadline implements net.Conn. net/http interrupts a read by a time long past.
+func (c *guarded) SetReadDeadline(t time.Time) error {
+	past := !t.IsZero() && t.Before(c.conns.begin)
+	c.interrupted.Store(past)
+	if past && c.pausing.Load() {
+		c.signal()
+		return nil
+	}
+	return c.Conn.SetReadDeadline(t)
+}
+
+func (c *guarded) signal() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// CloseWrite lets net/http half-close the connection.
+func (c *guarded) CloseWrite() error { return CloseWrite(c.Conn) }
+
+func (c *guarded) Close() error {
+	if c.closed.Swap(true) {
+		return nil
+	}
+	c.signal()
+	unread := c.surplus.Load() || c.reused.Load() && c.complete.Load() // watchClient may not have read yet
+	if c.hijacked.Load() {
+		c.conns.forget(c)
+	} else if unread && c.conns.adopt(c.socket()) {
+		go c.linger()
+		return nil
+	}
+	return c.Conn.Close()
+}
+
+// linger reads what the client still sends, and then closes. Closing a socket with
+// unread bytes resets it, and the client loses the end of its answer (RFC 9112, 9.6).
+func (c *guarded) linger() {
+	socket := c.socket()
+	defer c.conns.forget(socket)
+	defer socket.Close()
+	if c.CloseWrite() == nil && socket.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
+		_, _ = io.Copy(io.Discard, socket) // any end will do
+	}
+}
+
+// guardedTLS also tells net/http about the TLS below.
+type guardedTLS struct {
+	*guarded
+	tls *tls.Conn
+}
+
+// ConnectionState tells net/http what Request.TLS is.
+func (c *guardedTLS) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
+
+// guardOf returns the guard of a connection, nil if it has none.
+func guardOf(c net.Conn) *guarded {
+	if t, ok := c.(*guardedTLS); ok {
+		return t.guarded
+	}
+	g, _ := c.(*guarded)
+	return g
+}
+
+// follow tells a connection what net/http does with it.
+func follow(c net.Conn, state http.ConnState) {
+	switch g := guardOf(c); {
+	case g == nil:
+	case state == http.StateIdle:
+		g.answered()
+	case state == http.StateHijacked:
+		g.hijacked.Store(true)
+		if !g.conns.adopt(g) {
+			_ = g.Close()
+		}
+	}
+}
+
+// Hijacked is what a handler gets if it takes over a connection of a Server.
+type Hijacked interface {
+	// Draining is closed when Shutdown begins.
+	Draining() <-chan struct{}
+	// AwaitReset returns when a client that has stopped sending is gone, or the connection
+	// is closed.
+	AwaitReset() error
+}
+
+var _ Hijacked = (*guarded)(nil)
+
+func (c *guarded) Draining() <-chan struct{} { return c.conns.draining }

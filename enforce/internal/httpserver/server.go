@@ -1,0 +1,230 @@
+// Package httpserver serves the connections of one listener: HTTP/1.1, HTTP/2 over TLS, and
+// HTTP/2 in clear text with prior knowledge. It knows nothing of rules or backends.
+//
+// net/http parses the requests and calls the handler. Below it, each connection is wrapped
+// to bound a client that stalls (conn.go, deadlines.go), and in HTTP/1 to refuse ambiguous
+// framing (framing.go) and to decide when a request ends (guarded.go). A handler that
+// answers at once gets plain requests without net/http's server (fastpath.go).
+//
+// A Server is safe for concurrent use. Its goroutines end with Serve, except those of
+// connections, which end with Shutdown or Close.
+package httpserver
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/tlsfiles"
+)
+
+// Config describes a server. It has no defaults; the fields are those of gate.Limits.
+type Config struct {
+	HeaderBytes                int
+	Connections                int // 0 means no limit
+	HeaderTimeout, IdleTimeout time.Duration
+	WriteStall                 time.Duration    // 0 means no limit
+	TLS                        *tlsfiles.Config // nil in clear text
+	// Fast lets plain requests bypass net/http's server. The handler must neither wait nor
+	// stream.
+	Fast bool
+}
+
+// HeaderBytesMax is the largest Config.HeaderBytes.
+const HeaderBytesMax = 16 << 20
+
+// Server serves one listener.
+type Server struct {
+	cfg       Config
+	http      *http.Server
+	files     *tlsfiles.Files // nil without TLS
+	tls       *tls.Config     // likewise
+	log       *slog.Logger
+	conns     *conns
+	deadlines lazyDeadlines
+
+	refused, handshakes atomic.Int64
+
+	stop    context.CancelFunc // ends handshakes, and the watch over files
+	stopped context.Context
+}
+
+// New returns a server for h, and reads the TLS files.
+func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
+	s := &Server{cfg: cfg, log: log, conns: newConns(log)}
+	s.deadlines.begin = s.conns.begin
+	s.stopped, s.stop = context.WithCancel(context.Background())
+	s.http = &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: cfg.HeaderTimeout,
+		IdleTimeout:       cfg.IdleTimeout,
+		MaxHeaderBytes:    cfg.HeaderBytes,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Protocols:         new(http.Protocols),
+		ConnState:         follow,
+	}
+	// Pings detect a dead client while its streams are idle.
+	s.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second}
+	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetHTTP2(true)
+	s.http.Protocols.SetUnencryptedHTTP2(cfg.TLS == nil)
+	if cfg.TLS != nil {
+		files, err := tlsfiles.Open(*cfg.TLS, "h2", "http/1.1")
+		if err != nil {
+			return nil, fmt.Errorf("tls: %w", err)
+		}
+		s.files, s.tls = files, files.TLS()
+	}
+	return s, nil
+}
+
+// Serve accepts from ln until Shutdown or Close, and then returns
+// http.ErrServerClosed. It may be called once.
+func (s *Server) Serve(ln net.Listener) error {
+	if s.files != nil {
+		var watch sync.WaitGroup
+		defer watch.Wait()
+		serving, stop := context.WithCancel(s.stopped)
+		defer stop()
+		watch.Go(func() { s.files.Watch(serving, s.log) })
+	}
+	return s.http.Serve(&intake{ln, s.accept})
+}
+
+// intake is the listener that net/http accepts from.
+type intake struct {
+	net.Listener
+	accept func(net.Listener) (net.Conn, error)
+}
+
+func (in *intake) Accept() (net.Conn, error) { return in.accept(in.Listener) }
+
+// accept counts, limits and wraps connections. Those that need a TLS handshake or take the
+// fast path reach net/http later, through handOver.
+func (s *Server) accept(ln net.Listener) (net.Conn, error) {
+	for {
+		raw, err := ln.Accept()
+		if err != nil {
+			return nil, err
+		}
+		if n := s.conns.open.Add(1); s.cfg.Connections > 0 && n > int64(s.cfg.Connections) {
+			s.conns.open.Add(-1)
+			s.refused.Add(1)
+			raw.Close()
+			continue
+		}
+		c := &stallConn{Conn: s.deadlines.keep(raw), conns: s.conns, stall: s.cfg.WriteStall}
+		if s.files == nil && !s.cfg.Fast {
+			return s.conns.guard(c), nil
+		}
+		go s.place(c)
+	}
+}
+
+// place runs the TLS handshake and the fast path, where they apply.
+func (s *Server) place(c *stallConn) {
+	if s.files == nil {
+		if g := s.serveFast(c, nil); g != nil {
+			s.handOver(g)
+		}
+		return
+	}
+	t := s.handshake(c)
+	if t == nil {
+		return
+	}
+	state := t.ConnectionState()
+	if state.NegotiatedProtocol == "h2" {
+		s.handOver(t)
+		return
+	}
+	g := s.conns.guard(t)
+	if s.cfg.Fast {
+		g = s.serveFast(t, &state)
+	}
+	if g != nil {
+		s.handOver(&guardedTLS{g, t})
+	}
+}
+
+// handshake closes c and returns nil if it fails.
+func (s *Server) handshake(c *stallConn) *tls.Conn {
+	ctx, cancel := context.WithTimeout(s.stopped, s.cfg.HeaderTimeout)
+	defer cancel()
+	t := tls.Server(c, s.tls)
+	err := t.HandshakeContext(ctx)
+	if err == nil {
+		return t
+	}
+	s.handshakes.Add(1)
+	s.log.Debug("TLS handshake failed", "peer", c.RemoteAddr().String(), "err", err)
+	var plain tls.RecordHeaderError
+	if errors.As(err, &plain) && plain.Conn != nil && 'A' <= plain.RecordHeader[0] && plain.RecordHeader[0] <= 'Z' {
+		_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+	}
+	_ = c.Close()
+	return nil
+}
+
+// handOver passes a connection to net/http, or closes it if the server is closed.
+func (s *Server) handOver(c net.Conn) {
+	one := &single{Conn: c}
+	_ = s.http.Serve(one) // returns at once
+	if !one.taken {
+		_ = c.Close()
+	}
+}
+
+// single is a listener with one connection.
+type single struct {
+	net.Conn
+	taken bool
+}
+
+func (l *single) Accept() (net.Conn, error) {
+	if l.taken {
+		return nil, net.ErrClosed
+	}
+	l.taken = true
+	return l.Conn, nil
+}
+
+func (l *single) Addr() net.Addr { return l.LocalAddr() }
+
+// Close implements net.Listener; the connection stays open.
+func (l *single) Close() error { return nil }
+
+// Shutdown accepts nothing more, tells the clients, and waits for them until ctx ends.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.conns.drain()
+	s.stop()
+	return errors.Join(s.http.Shutdown(ctx), s.conns.wait(ctx))
+}
+
+// Close cuts everything off.
+func (s *Server) Close() error {
+	s.stop()
+	defer s.conns.close()
+	return s.http.Close()
+}
+
+// Counts are what a server has seen of connections.
+type Counts struct {
+	Open, Refused, Misframed, FailedHandshakes int64
+}
+
+// Counts returns the present figures.
+func (s *Server) Counts() Counts {
+	return Counts{s.conns.open.Load(), s.refused.Load(), s.conns.misframed.Load(), s.handshakes.Load()}
+}
+
+// Files returns the certificate files, or nil without TLS.
+func (s *Server) Files() *tlsfiles.Files { return s.files }

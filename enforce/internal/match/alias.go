@@ -1,0 +1,138 @@
+package match
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/subak-io/subak/enforce/glob"
+)
+
+// pathPattern is the path of a rule, for readings and for their aliases; see path.go.
+type pathPattern struct {
+	text    string
+	written glob.Pattern
+	folded  glob.Pattern
+	parent  glob.Pattern // /api for /api/*; folded for any other
+	exact   bool         // it has no *
+}
+
+func newPathPattern(p string) pathPattern {
+	p = mergeSlashes(p)
+	folded := fold(p)
+	parent := strings.TrimSuffix(folded, "/*")
+	if strings.HasSuffix(folded, "*") && !strings.HasSuffix(p, "*") || strings.Contains(p, ";") {
+		// Folding has cut off what the rule is about, and it would match far more.
+		folded = strings.ToLower(p)
+		parent = folded
+	}
+	return pathPattern{
+		text: p, written: glob.New(p), folded: glob.New(folded), parent: glob.New(parent),
+		exact: p != "" && !strings.Contains(p, "*"),
+	}
+}
+
+// aliases are the paths that a tolerant router may take a reading for.
+type aliases struct {
+	folded string
+	// related are other paths that often lead to the same handler; unused ones are empty.
+	// They do not count where a rule names the reading exactly: rules for both /report and
+	// /report.pdf show that the two differ.
+	related [6]string
+	named   bool
+}
+
+// aliasesOf allocates nothing for a path in lower case. sent is the path as it came.
+func aliasesOf(reading, sent string, named bool) aliases {
+	p := fold(reading)
+	a := aliases{folded: p, named: named}
+	if strings.HasPrefix(sent, "//") { // to a URL parser, //x/login is /login at host x
+		a.related[0] = p[1+strings.IndexByte(p[1:], '/'):]
+	}
+	if named || strings.IndexByte(p, '.') < 0 {
+		return a
+	}
+	slash := strings.LastIndexByte(p, '/')
+	if dot := strings.LastIndexByte(p, '.'); dot > slash {
+		a.related[1] = trimSlash(p[:dot])                          // /login.json: Rails
+		a.related[2] = p[:slash+strings.IndexByte(p[slash:], '.')] // /login.a.b: Spring's suffix patterns
+		if stem := p[slash+1 : dot]; (stem == "index" || stem == "default") && isPage(p[dot:]) {
+			a.related[3] = p[:max(slash, 1)] // /login/index.php
+		}
+	}
+	for _, script := range [...]string{".php/", ".aspx/", ".ashx/", ".cgi/"} {
+		if at := strings.Index(p, script); at >= 0 {
+			end := at + len(script) - 1
+			a.related[4], a.related[5] = p[:end], p[end:] // /login.php/x, /index.php/login
+			break
+		}
+	}
+	return a
+}
+
+func isPage(suffix string) bool {
+	switch suffix {
+	case ".html", ".htm", ".php", ".jsp", ".asp", ".aspx", ".cgi":
+		return true
+	}
+	return false
+}
+
+func (a *aliases) match(p *pathPattern) bool {
+	if p.folded.Matches(a.folded) || !a.named && p.parent.Matches(a.folded) {
+		return true
+	}
+	for _, other := range &a.related {
+		if other != "" && (p.folded.Matches(other) || p.parent.Matches(other)) {
+			return true
+		}
+	}
+	return false
+}
+
+// fold drops from a path what some router ignores: case (Express, IIS), a trailing
+// slash, parameters and blanks around a segment (Spring), dots and ::$DATA at its end
+// (Windows), and segments that carry a session, such as (S(id)) (ASP.NET).
+func fold(p string) string {
+	switch simple, lower := foldsEasily(p); {
+	case simple && lower:
+		return trimSlash(p)
+	case simple:
+		return strings.ToLower(trimSlash(p))
+	}
+	// By way of upper case, so that the dotless i and the long s fold too.
+	names := strings.Split(strings.ToLower(strings.ToUpper(p)), "/")
+	for i, name := range names {
+		name, _, _ = strings.Cut(name, ";")
+		name, _, _ = strings.Cut(name, "::$")
+		name = strings.TrimRightFunc(name, func(r rune) bool { return r == '.' || unicode.IsSpace(r) })
+		if strings.HasPrefix(name, "(") && strings.HasSuffix(name, "))") {
+			name = ""
+		}
+		names[i] = strings.TrimSpace(name)
+	}
+	return trimSlash(mergeSlashes(strings.Join(names, "/")))
+}
+
+// foldsEasily reports whether fold has only case and a trailing slash to see to, and
+// whether the path is in lower case already.
+func foldsEasily(p string) (simple, lower bool) {
+	lower = true
+	for i := range len(p) {
+		switch c := p[i]; {
+		case 'a' <= c && c <= 'z':
+		case 'A' <= c && c <= 'Z':
+			lower = false
+		case c >= utf8.RuneSelf, c == ' ', c == ';', c == '$', c == '(', c == '.' && (i+1 == len(p) || p[i+1] == '/'):
+			return false, false
+		}
+	}
+	return true, lower
+}
+
+func trimSlash(p string) string {
+	if p == "/" {
+		return p
+	}
+	return strings.TrimSuffix(p, "/")
+}

@@ -1,0 +1,249 @@
+// Package match reads who sends a request and what it asks for, and finds the rules that
+// describe it. It knows nothing of budgets.
+//
+// A request is read as every origin may read it, so that no spelling escapes a rule
+// (address.go, path.go, alias.go). Only trusted peers are believed about clients and header
+// values (client.go). A usual request is read and matched without an allocation.
+//
+// Everything here is a pure function. Rules are immutable, and safe for concurrent use.
+package match
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/enforce/glob"
+)
+
+// Request has the properties by which a request is classified.
+type Request struct {
+	Method, URI string
+	Address
+	Header  http.Header // without the fields that Connection names
+	Client  netip.Addr  // invalid when unknown
+	Trusted bool        // its forwarding headers count
+	Problem string      // why the request cannot be judged, if it cannot
+
+	vouched bool // Header comes from a peer that may set it
+}
+
+// Trust says whose headers are believed; see TrustedHops and TrustedPeers in gate.Config.
+type Trust struct {
+	Hops  int
+	Peers []netip.Prefix
+}
+
+// Read fills a zero Request from r.
+func (f *Request) Read(r *http.Request, t *Trust) {
+	f.identify(r, t)
+	f.locate(r)
+}
+
+// identify fills in the method, headers and client.
+func (f *Request) identify(r *http.Request, t *Trust) {
+	f.Method, f.Header = r.Method, EndToEnd(r.Header)
+	if ap, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
+		f.Client = ap.Addr().Unmap().WithZone("")
+	}
+	f.vouched = len(t.Peers) == 0 || within(t.Peers, f.Client)
+	if f.Trusted = f.vouched && t.Hops > 0; f.Trusted {
+		f.Client = fromRight(r.Header["X-Forwarded-For"], t.Hops, f.Client)
+	}
+}
+
+// locate fills in the host and path.
+func (f *Request) locate(r *http.Request) {
+	f.URI = r.RequestURI
+	f.Address, f.Problem = addressOf(r)
+}
+
+// ReadCheck is Read for the request that a forward-auth check asks about. nginx describes it
+// in one family of fields, Traefik and Caddy in the other. Whichever the proxy does not set,
+// it passes on from the client, so a check with both is forged, and not ok. Without either,
+// or without a trusted hop, the check stands for itself.
+func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
+	if f.identify(r, t); !f.Trusted {
+		f.locate(r)
+		return true
+	}
+	uri, fwd := r.Header["X-Original-Uri"], r.Header["X-Forwarded-Uri"]
+	method, host := r.Header["X-Original-Method"], r.Host
+	switch {
+	case len(uri) > 0 && len(fwd) > 0, len(uri) > 1, len(fwd) > 1:
+		return false
+	case len(fwd) > 0:
+		if len(method) > 0 {
+			return false
+		}
+		uri, method = fwd, r.Header["X-Forwarded-Method"]
+		if h := r.Header["X-Forwarded-Host"]; len(h) > 0 {
+			host = h[len(h)-1]
+		}
+	case len(uri) == 0:
+		f.locate(r)
+		return true
+	}
+	if len(method) > 1 {
+		return false
+	}
+	if len(method) == 1 {
+		f.Method = method[0]
+	}
+	f.URI, f.Problem = uri[0], f.set(uri[0], host)
+	return true
+}
+
+// Pattern is a gate.Match, which explains the fields.
+type Pattern struct {
+	Methods []string
+	Path    string
+	Host    string
+	Headers map[string]string
+	Network []netip.Prefix
+}
+
+// Rule is a compiled Pattern.
+type Rule struct {
+	// Void rules leave their requests unmatched, because their budget is not in force.
+	Void bool
+	// Cheap rules cost less than the default. A path that reaches one only by losing its
+	// trailing slash is unmatched as well, so that the slash saves nothing.
+	Cheap bool
+
+	methods []string
+	path    pathPattern
+	host    glob.Pattern
+	headers []headerGlob
+	network []netip.Prefix
+}
+
+type headerGlob struct {
+	name string // canonical
+	want glob.Pattern
+}
+
+// Compile returns the rule of a pattern.
+func Compile(m Pattern) Rule {
+	r := Rule{
+		methods: m.Methods, path: newPathPattern(m.Path),
+		host: glob.New(strings.ToLower(m.Host)), network: m.Network,
+	}
+	for name, want := range m.Headers {
+		r.headers = append(r.headers, headerGlob{http.CanonicalHeaderKey(name), glob.New(want)})
+	}
+	return r
+}
+
+// Rules are tried in order.
+type Rules []Rule
+
+// Match appends to found the index of each rule that a request is charged by: nearly always
+// one or none, and path.go says why there can be more. unmatched says that the default
+// applies too, because some reading of the path matches no rule.
+func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
+	found, unmatched = rs.matchReading(f, f.text, found)
+	for _, path := range f.also {
+		var missed bool
+		found, missed = rs.matchReading(f, path, found)
+		unmatched = unmatched || missed
+	}
+	return found, unmatched
+}
+
+// matchReading adds the first rule that matches one reading of the path, and the rules
+// that match only an alias of it.
+func (rs Rules) matchReading(f *Request, path string, found []int) (_ []int, unmatched bool) {
+	first := rs.first(f, path)
+	if bare := trimSlash(path); first < 0 && bare != path {
+		first, path = rs.first(f, bare), bare
+		unmatched = first >= 0 && rs[first].Cheap
+	}
+	if first < 0 || rs[first].Void {
+		unmatched = true
+	} else {
+		found = append(found, first)
+	}
+	var names aliases
+	for i := range rs {
+		r := &rs[i]
+		if i == first || r.Void {
+			continue
+		}
+		if names.folded == "" {
+			names = aliasesOf(path, f.Path, first >= 0 && rs[first].path.exact)
+		}
+		if names.match(&r.path) && !r.path.written.Matches(path) && r.matchesRest(f) && !rs.shadowed(i, f) {
+			found = append(found, i)
+		}
+	}
+	return found, unmatched
+}
+
+// first returns the first rule that matches with this path, or -1.
+func (rs Rules) first(f *Request, path string) int {
+	for i := range rs {
+		if r := &rs[i]; r.path.written.Matches(path) && r.matchesRest(f) {
+			return i
+		}
+	}
+	return -1
+}
+
+// shadowed reports whether an earlier rule takes all paths of rule i for this request, such
+// as one for the same path and verified clients: no spelling would reach rule i.
+func (rs Rules) shadowed(i int, f *Request) bool {
+	return rs.first(f, rs[i].path.text) != i // only a * matches a *
+}
+
+// matchesRest reports whether all but the path matches.
+func (r *Rule) matchesRest(f *Request) bool {
+	if len(r.methods) > 0 && !slices.Contains(r.methods, f.Method) {
+		return false
+	}
+	if !r.host.Matches(f.Hostname) {
+		return false
+	}
+	for i := range r.headers {
+		if !r.headers[i].matches(f) {
+			return false
+		}
+	}
+	return len(r.network) == 0 || within(r.network, f.Client)
+}
+
+// matches requires every value to match: a client must not be able to add a value beside
+// the one a trusted proxy has set. From a peer outside TrustedPeers no value matches.
+func (h *headerGlob) matches(f *Request) bool {
+	if h.name == "Host" {
+		return h.want.Matches(f.Hostname)
+	}
+	if !f.vouched {
+		return false
+	}
+	values := f.Header[h.name]
+	for _, v := range values {
+		if !h.want.Matches(v) {
+			return false
+		}
+	}
+	return len(values) > 0
+}
+
+// TrustedValue returns the value of a field, or "" if it is missing, repeated or untrusted.
+// All such requests thus share one name.
+func (f *Request) TrustedValue(name string) string {
+	if name == "Host" {
+		return f.Hostname
+	}
+	if values := f.Header[name]; f.vouched && len(values) == 1 {
+		return values[0]
+	}
+	return ""
+}
+
+// Preflight reports whether a request is a CORS preflight.
+func (f *Request) Preflight() bool {
+	return f.Method == http.MethodOptions && len(f.Header["Origin"]) > 0 && len(f.Header["Access-Control-Request-Method"]) > 0
+}

@@ -1,0 +1,234 @@
+package match
+
+import (
+	"slices"
+	"strings"
+)
+
+// What a path means.
+//
+// A path goes to the backend as it was sent, and is charged as every resource that an
+// origin may take it for. Origins differ in two steps:
+//
+//   - They split and decode a path differently. Each way gives a reading (this file).
+//     Every reading is charged to its first matching rule, or else to the default.
+//   - Their routers are tolerant of case, format suffixes and more (alias.go). A rule
+//     that matches only with such tolerance is charged too, but replaces nothing.
+//
+// So a respelling can add a charge and never drops one. Slashes are the exception:
+// repeated ones count as one, and /a/ is /a unless a rule names it.
+//
+// A path that no honest client sends is refused: one that leaves the root, hides a dot
+// segment behind %2F, %5C or a ;parameter, or has a control character, a backslash, a
+// fragment or a malformed escape.
+
+// habits are the ways in which an origin's reading differs from the usual one, which
+// decodes all but %2F and %5C, merges slashes and resolves dot segments.
+type habits uint8
+
+const (
+	splitsAtSlash     habits = 1 << iota // %2F separates segments: nginx, WSGI
+	splitsAtBackslash                    // so does %5C: IIS
+	cutsParameters                       // ;x=1 is no part of a segment: Tomcat, Spring
+	keepsEscapes                         // %61 is not a: Express, Rails
+	keepsParents                         // .. is a name: Express, object stores
+	countsEmpty                          // .. removes an empty segment too: RFC 3986
+)
+
+const (
+	// The bytes that stand for themselves in every reading of a path, one bit
+	// each: letters, digits and -._~!$&'()*+,=:@/ .
+	plainLow  = uint64(0x27ffffd200000000) // bytes 0 to 63
+	plainHigh = uint64(0x47fffffe87ffffff) // bytes 64 to 127
+
+	upperHex = "0123456789ABCDEF"
+
+	// readingsBytesMax bounds the work for the other readings of one path.
+	readingsBytesMax = 256 << 10
+)
+
+func plain(c byte) bool {
+	switch {
+	case c < 64:
+		return plainLow>>c&1 != 0
+	case c < 128:
+		return plainHigh>>(c-64)&1 != 0
+	}
+	return false
+}
+
+func unreserved(c byte) bool {
+	return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '.' || c == '_' || c == '~'
+}
+
+func unhex(c byte) byte {
+	switch {
+	case '0' <= c && c <= '9':
+		return c - '0'
+	case 'a' <= c|0x20 && c|0x20 <= 'f':
+		return c | 0x20 - 'a' + 10
+	}
+	return 16
+}
+
+// setPath takes a path as it was sent.
+func (a *Address) setPath(raw string) (problem string) {
+	if raw == "" || raw[0] != '/' {
+		return "the path does not begin with a slash"
+	}
+	a.Path, a.text = raw, raw
+	if isNormal(raw) {
+		return ""
+	}
+	open, problem := relevantHabits(raw)
+	if problem != "" {
+		return problem
+	}
+	if a.text, problem = reading(raw, 0); problem != "" {
+		return problem
+	}
+	for how, work := open, 0; how != 0; how = (how - 1) & open { // every subset
+		if work += len(raw); work > readingsBytesMax {
+			return "the path is too long and too ambiguous; remove needless escapes and dot segments"
+		}
+		text, problem := reading(raw, how)
+		if problem != "" {
+			return problem
+		}
+		if text != a.text && !slices.Contains(a.also, text) {
+			a.also = append(a.also, text)
+		}
+	}
+	return ""
+}
+
+// isNormal reports whether a path is its own only reading.
+func isNormal(p string) bool {
+	for i := range len(p) {
+		c := p[i]
+		if !plain(c) {
+			return false
+		}
+		if c == '/' && i+1 < len(p) && (p[i+1] == '/' || p[i+1] == '.') {
+			return false // includes .well-known, which the slow path accepts
+		}
+	}
+	return true
+}
+
+// relevantHabits checks the bytes of a path, and returns the habits that may change
+// its reading.
+func relevantHabits(raw string) (open habits, problem string) {
+	var before byte
+	for i := 0; i < len(raw); i++ {
+		c := raw[i]
+		escaped := c == '%'
+		if escaped {
+			if i+2 >= len(raw) || unhex(raw[i+1]) > 15 || unhex(raw[i+2]) > 15 {
+				return 0, "the path has a malformed escape"
+			}
+			c = unhex(raw[i+1])<<4 | unhex(raw[i+2])
+			i += 2
+		}
+		switch {
+		case c < 0x20 || c == 0x7f:
+			return 0, "the path has a control character"
+		case !escaped && (c == '\\' || c == '#'):
+			return 0, "the path has a backslash or a fragment"
+		case !escaped && c == ';':
+			open |= cutsParameters
+		case escaped && c == '/':
+			open |= splitsAtSlash
+		case escaped && c == '\\':
+			open |= splitsAtBackslash
+		case escaped && neverEscaped(c):
+			open |= keepsEscapes
+		}
+		if c == '.' && before == '.' {
+			open |= keepsParents | countsEmpty
+		}
+		before = c
+	}
+	return open, ""
+}
+
+// neverEscaped reports whether URL libraries leave a byte as it is; some escape ~.
+func neverEscaped(c byte) bool { return unreserved(c) && c != '~' }
+
+// reading returns what an origin with these habits takes a checked path for.
+func reading(raw string, how habits) (text, problem string) {
+	names := make([]string, 0, 16)
+	directory := false
+	for segment := range strings.SplitSeq(raw[1:], "/") {
+		cut := false
+		if how&cutsParameters != 0 {
+			segment, _, cut = strings.Cut(segment, ";")
+		}
+		segment = decode(segment, how)
+		for name := range strings.SplitSeq(segment, "/") {
+			directory = true
+			switch {
+			case (name == "." || name == "..") && (cut || name != segment):
+				return "", "the path hides a dot segment"
+			case name == ".", name == "" && how&countsEmpty == 0:
+			case name != ".." || how&keepsParents != 0:
+				names, directory = append(names, name), false
+			case len(names) == 0:
+				return "", "the path leaves the root"
+			default:
+				names = names[:len(names)-1]
+			}
+		}
+	}
+	if directory {
+		names = append(names, "")
+	}
+	return mergeSlashes("/" + strings.Join(names, "/")), ""
+}
+
+func mergeSlashes(p string) string {
+	for strings.Contains(p, "//") {
+		p = strings.ReplaceAll(p, "//", "/")
+	}
+	return p
+}
+
+// decode resolves the escapes of a segment; those that stay are in upper case.
+func decode(segment string, how habits) string {
+	if strings.IndexByte(segment, '%') < 0 {
+		return segment
+	}
+	out := make([]byte, 0, len(segment))
+	for i := 0; i < len(segment); i++ {
+		if segment[i] != '%' {
+			out = append(out, segment[i])
+			continue
+		}
+		switch c := unhex(segment[i+1])<<4 | unhex(segment[i+2]); {
+		case c == '/' && how&splitsAtSlash != 0, c == '\\' && how&splitsAtBackslash != 0:
+			out = append(out, '/')
+		case c == '/', c == '\\', neverEscaped(c) && how&keepsEscapes != 0:
+			out = appendEscape(out, c)
+		default:
+			out = append(out, c)
+		}
+		i += 2
+	}
+	return string(out)
+}
+
+func appendEscape(to []byte, c byte) []byte { return append(to, '%', upperHex[c>>4], upperHex[c&15]) }
+
+// EscapeInvalid escapes the bytes that no URL may have. With one of them in RawPath,
+// net/url would spell the whole path its own way.
+func EscapeInvalid(path string) string {
+	var out []byte
+	for _, c := range []byte(path) {
+		if plain(c) || strings.IndexByte("%;[]", c) >= 0 {
+			out = append(out, c)
+		} else {
+			out = appendEscape(out, c)
+		}
+	}
+	return string(out)
+}

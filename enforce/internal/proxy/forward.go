@@ -1,0 +1,302 @@
+package proxy
+
+import (
+	"cmp"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
+	"net/url"
+	"strings"
+	"sync"
+
+	"github.com/subak-io/subak/enforce/internal/match"
+)
+
+// Exchange is one admitted request on its way to a backend and back. It is one allocation,
+// and is not reused: the transport may still use parts of it after the response.
+type Exchange struct {
+	proxy *Proxy
+	w     http.ResponseWriter
+	in    *http.Request
+	path  string // as the client sent it
+	seat  *Seat  // nil unless the proxy has seats
+
+	out     *http.Request
+	url     url.URL
+	body    inbound
+	trace   httptrace.ClientTrace
+	fields  [3]string // values of the forwarding fields
+	offers  []string  // protocols that the backend may switch to
+	idle    *idleTimer
+	steered *steered // nil without steering
+
+	// Send sets these.
+	sent    bool
+	backend *backend // that has answered
+	res     *http.Response
+	back    io.Writer // to the backend, if it has switched protocols
+
+	mu    sync.Mutex // guards w against an informational answer that comes late
+	final bool       // the attempt is over, guarded by mu
+}
+
+// Call has the options of an exchange.
+type Call struct {
+	Seat     *Seat // nil unless the proxy has seats
+	Cuttable bool  // Exchange.Cut may be called
+}
+
+// Prepare makes the outgoing request, all but the backend's address. Call End in any case.
+func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
+	x := &Exchange{proxy: p, w: w, in: r, path: f.Path, seat: c.Seat}
+	x.trace.Got1xxResponse = x.informational
+	ctx := r.Context()
+	if p.cfg.StreamIdle > 0 || c.Cuttable {
+		x.idle, ctx = newIdleTimer(ctx, cmp.Or(p.cfg.StreamIdle, math.MaxInt64), &x.body)
+	}
+	out := r.WithContext(httptrace.WithClientTrace(ctx, &x.trace))
+	out.Header, out.Host = p.via.sign(x.header(f), r), f.Host
+	out.RequestURI, out.Pattern, out.TransferEncoding, out.Close = "", "", nil, false
+	out.Body, out.Trailer = nil, nil
+	if r.ContentLength != 0 && r.Body != nil && r.Body != http.NoBody {
+		x.body.init(w, r, &p.cfg, x.idle)
+		out.Body = &x.body
+		if len(r.Trailer) > 0 {
+			out.Trailer = x.body.trailers(&p.cfg, r.Trailer)
+		}
+	}
+	x.out = out
+	if p.cfg.Steering != nil {
+		x.steer(p.cfg.Steering, f)
+	}
+	return x
+}
+
+// End releases the client's body and the timers.
+func (x *Exchange) End() {
+	x.body.end()
+	x.idle.stop()
+}
+
+// header returns the headers for the backend: the end-to-end ones plus X-Forwarded-*.
+// Earlier forwarding headers are kept only from a trusted hop. It modifies the incoming
+// map, because a copy is expensive and nothing reads it afterwards.
+func (x *Exchange) header(f *match.Request) http.Header {
+	h := f.Header
+	te, prior := h["Te"], h["X-Forwarded-For"]
+	told := [...][]string{1: h["X-Forwarded-Host"], 2: h["X-Forwarded-Proto"]}
+	x.offers = x.upgrades()
+	for name := range h {
+		if match.HopByHop(name) || strings.IndexByte(name, '_') >= 0 && x.proxy.cfg.twin(name) {
+			delete(h, name)
+		}
+	}
+	delete(h, "Forwarded")
+	if !x.in.ProtoAtLeast(1, 1) {
+		delete(h, "Expect") // the body comes unasked (RFC 9110, 10.1.1)
+	}
+	if _, ok := h["User-Agent"]; !ok {
+		h["User-Agent"] = nil // or the transport adds its own
+	}
+	if len(te) > 0 && hasToken(te, "trailers") {
+		h["Te"] = []string{"trailers"}
+	}
+	x.fields = [...]string{peerAddress(x.in.RemoteAddr), f.Host, "http"}
+	if x.in.TLS != nil {
+		x.fields[2] = "https"
+	}
+	if f.Trusted && len(prior) > 0 {
+		x.fields[0] = strings.Join(prior, ", ") + ", " + x.fields[0]
+	}
+	for i, name := range [...]string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"} {
+		h[name] = x.fields[i : i+1 : i+1]
+		if f.Trusted && len(told[i]) > 0 {
+			h[name] = told[i]
+		}
+	}
+	if len(x.offers) > 0 {
+		h["Connection"] = []string{"Upgrade"}
+		h["Upgrade"] = []string{strings.Join(x.offers, ", ")}
+	}
+	return h
+}
+
+// Send sends the request to the backend whose turn it is, and to another if that cannot be
+// reached. It returns the head of the answer or a problem. After an answer, call Head and
+// then Relay; its body may be wrapped before.
+func (x *Exchange) Send() (*http.Response, *Problem) {
+	b := x.choose(nil)
+	if b == nil {
+		x.body.answering(x.w)
+		return nil, errNoBackend
+	}
+	for left := x.proxy.cfg.Retries; ; left-- {
+		res, err := x.attempt(b)
+		if err == nil {
+			return x.answered(b, res)
+		}
+		next := b
+		if again := x.failed(b, err); again && left > 0 {
+			next = x.choose(b)
+		}
+		if next == b || next == nil { // a refused connection is refused again
+			return nil, x.problem(err)
+		}
+		b = next
+		x.body.aborted.Store(false) // the failed attempt has closed it, unread
+		x.proxy.counts[Retried].Add(1)
+	}
+}
+
+// choose returns the backend for an attempt and seats the request there, or returns nil.
+func (x *Exchange) choose(failed *backend) *backend {
+	return x.seat.moveTo(x.pick(failed), x.proxy.pool, x.proxy.cfg.Concurrency.PerBackend)
+}
+
+// attempt passes on informational answers while it waits.
+func (x *Exchange) attempt(b *backend) (*http.Response, error) {
+	x.target(b)
+	x.setFinal(false)
+	transport := b.link.transport
+	if len(x.offers) > 0 {
+		transport = b.link.upgrades
+	}
+	res, err := transport.RoundTrip(x.out)
+	x.setFinal(true)
+	x.sent = err == nil || !neverConnected(err) && x.BodyBytes() >= x.in.ContentLength
+	return res, err
+}
+
+// target points the outgoing request to a backend. Path and query go out as they were
+// sent, but for blanks: HTTP/2 lets those in, and they would split a request line.
+func (x *Exchange) target(b *backend) {
+	x.url.Scheme, x.url.Host = b.scheme, b.name
+	x.url.Opaque = b.base + escapeBlanks(x.path)
+	if strings.HasPrefix(x.url.Opaque, "//") { // net/url would take that for a host
+		x.url.Opaque, x.url.RawPath = "", match.EscapeInvalid(x.url.Opaque)
+		x.url.Path, _ = url.PathUnescape(x.url.RawPath) // its escapes are checked
+	}
+	x.url.RawQuery, x.url.ForceQuery = escapeBlanks(x.in.URL.RawQuery), x.in.URL.ForceQuery
+	if b.query != "" {
+		x.url.RawQuery = strings.TrimSuffix(b.query+"&"+x.url.RawQuery, "&")
+	}
+	x.out.URL = &x.url
+	if x.proxy.cfg.RewriteHost {
+		x.out.Host = b.name
+	}
+}
+
+func escapeBlanks(s string) string { return strings.ReplaceAll(s, " ", "%20") }
+
+// setFinal sets whether informational responses are dropped.
+func (x *Exchange) setFinal(yes bool) {
+	x.mu.Lock()
+	x.final = yes
+	x.mu.Unlock()
+}
+
+// informational passes on a 1xx answer. It runs on the transport's goroutine.
+//
+// The 100 that a client waits for is not among them: net/http sends it when the
+// backend's has made the transport read the body, on another goroutine.
+func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
+	if !x.in.ProtoAtLeast(1, 1) {
+		return nil // HTTP/1.0 would take it for the answer (RFC 9110, 15.2)
+	}
+	if code == http.StatusContinue && hasToken(x.in.Header["Expect"], "100-continue") {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.final {
+		return nil // the handler may be gone
+	}
+	h := x.w.Header()
+	if code != http.StatusContinue { // a 100 is sent without headers
+		for name, v := range header {
+			if !match.HopByHop(name) {
+				h[name] = v
+			}
+		}
+	}
+	x.w.WriteHeader(code)
+	clear(h)
+	return nil
+}
+
+// answered records the head of an answer.
+func (x *Exchange) answered(b *backend, res *http.Response) (*http.Response, *Problem) {
+	x.proxy.pool.answered(b, res.StatusCode)
+	x.measure(b, res)
+	x.backend, x.res = b, res
+	if res.StatusCode != http.StatusSwitchingProtocols {
+		return res, nil
+	}
+	if x.back, _ = res.Body.(io.Writer); x.back == nil || !hasToken(x.offers, res.Header.Get("Upgrade")) {
+		res.Body.Close()
+		x.proxy.pool.warn(b, "backend gives no answer", "it switches to a protocol that was not offered", nil)
+		return nil, &Problem{Status: http.StatusBadGateway, Detail: "the backend switched to another protocol"}
+	}
+	return res, nil
+}
+
+// failed records a failed attempt and reports whether another backend may be tried. That
+// requires that no connection was made, so that the backend saw nothing. (The transport
+// itself resends an idempotent request without a body if an idle connection was closed.)
+func (x *Exchange) failed(b *backend, err error) (again bool) {
+	gone := x.in.Context().Err() != nil
+	if gone {
+		x.body.awaitRead()
+	}
+	if gone || x.idle.expired() || x.body.failure() != nil {
+		return false
+	}
+	b.host.failures.Add(1)
+	x.proxy.pool.log.Debug("backend failed", "backend", b.name, "err", err)
+	if neverConnected(err) {
+		x.proxy.pool.unreachable(b, err)
+		return !x.body.begun()
+	}
+	if x.steered != nil {
+		x.steered.Table.Failed(b.index)
+	}
+	x.proxy.pool.warn(b, "backend gives no answer", causeOf(err), err)
+	x.proxy.pool.soft(b, "it does not answer")
+	return false
+}
+
+// problem says why a request got no answer from a backend.
+func (x *Exchange) problem(err error) *Problem {
+	if problem := x.body.failure(); problem != nil {
+		x.proxy.counts[BadBody].Add(1)
+		return problem
+	}
+	if x.in.Context().Err() != nil {
+		x.proxy.counts[Gone].Add(1)
+		return &Problem{Status: http.StatusBadGateway, Detail: "the client has left"}
+	}
+	x.body.answering(x.w)
+	switch {
+	case x.idle.expired():
+		x.countCut(x.idle.cause)
+		return &Problem{Status: http.StatusGatewayTimeout, Detail: x.idle.cause.Why}
+	case timedOut(err) && !isA[*net.OpError](err):
+		return &Problem{Status: http.StatusGatewayTimeout, Detail: "the backend did not answer in time"}
+	}
+	return &Problem{Status: http.StatusBadGateway, Detail: "the backend could not be reached"}
+}
+
+// Out returns the outgoing request, whose fields and body may be changed before Send.
+func (x *Exchange) Out() *http.Request { return x.out }
+
+// Sent reports whether a backend may have seen the whole request.
+func (x *Exchange) Sent() bool { return x.sent }
+
+// BodyBytes returns how much of the client's body was read. Any goroutine may call it.
+func (x *Exchange) BodyBytes() int64 { return x.body.read.Load() }
+
+// Cut ends an exchange that was prepared for it. Any goroutine may call it.
+func (x *Exchange) Cut(why *Cut) { x.idle.end(why) }

@@ -1,0 +1,275 @@
+package proxy
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"math"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// inbound is a client's body on its way to the backend. The transport reads it on
+// a goroutine of its own, which may outlive the handler.
+type inbound struct {
+	src     io.ReadCloser // nil without a body
+	control *http.ResponseController
+	http2   bool
+	sized   bool          // its length is known
+	stall   time.Duration // 0 means no limit
+	idle    *idleTimer
+	most    int64 // bytes allowed
+	read    atomic.Int64
+	started atomic.Bool
+	aborted atomic.Bool // the wait for the client was ended from this side
+	bad     atomic.Pointer[Problem]
+
+	reading sync.Mutex // held while src is read
+
+	mu      sync.Mutex // guards ended, and deadlines after the handler's return
+	ended   bool
+	whole   bool      // all of it was read
+	stream  bool      // it is no upload: the client may be silent
+	renewal time.Time // when to extend the deadline; HTTP/1 only
+
+	from, to http.Header // trailers: the client's, and those passed on
+}
+
+// What can be wrong with a client's body.
+var (
+	errTooLarge  = &Problem{Status: http.StatusRequestEntityTooLarge, Detail: "the body is too large", Last: true}
+	errBodyStall = &Problem{Status: http.StatusRequestTimeout, Detail: "timed out waiting for the request body", Last: true}
+	errBadBody   = &Problem{Status: http.StatusBadRequest, Detail: "the body is malformed or was cut off", Last: true}
+)
+
+func (b *inbound) init(w http.ResponseWriter, r *http.Request, cfg *Config, idle *idleTimer) {
+	b.src, b.http2, b.sized = r.Body, r.ProtoMajor >= 2, r.ContentLength >= 0
+	b.stall, b.most, b.idle = cfg.BodyStall, cmp.Or(cfg.BodyBytes, math.MaxInt64), idle
+	if b.stream = isCall(r); b.stream {
+		b.idle.start()
+	}
+	b.control = http.NewResponseController(w)
+	// An answer may come before the body ends, and must not wait for it.
+	_ = b.control.EnableFullDuplex() // HTTP/2 always is
+}
+
+// ChangeBody keeps the client's body in memory and sends what change makes of it, unless
+// the body has more than most bytes. Call it before Send.
+func (x *Exchange) ChangeBody(most int64, change func([]byte) []byte) {
+	if x.out.Body == nil || x.in.ContentLength > most {
+		return
+	}
+	body, err := io.ReadAll(io.LimitReader(&x.body, most+1))
+	if err != nil || int64(len(body)) > most {
+		x.out.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.MultiReader(bytes.NewReader(body), &x.body), &x.body}
+		return
+	}
+	body = change(body)
+	x.out.Body, x.out.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	x.body.started.Store(false) // another backend can still get the whole body
+}
+
+// isCall reports whether a request is a call of gRPC or Connect that may stream. Both
+// sides of one can be silent before the answer has begun.
+func isCall(r *http.Request) bool {
+	if r.ProtoMajor < 2 || r.ContentLength >= 0 {
+		return false
+	}
+	kind := r.Header.Get("Content-Type")
+	return strings.HasPrefix(kind, "application/grpc") || strings.HasPrefix(kind, "application/connect+")
+}
+
+// answering is called before the head of the answer is written. A body of unknown
+// length that is still open is one half of a two-way stream from now on.
+func (b *inbound) answering(w http.ResponseWriter) {
+	if b.src == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.whole {
+		return
+	}
+	if !b.http2 {
+		// net/http drops a full-duplex connection whose body outlasts the handler.
+		// The client must know, or it loses the next request that it sends there.
+		w.Header()["Connection"] = []string{"close"}
+	}
+	if !b.sized && !b.stream {
+		b.stream = true
+		_ = b.control.SetReadDeadline(time.Time{})
+	}
+}
+
+// begun reports whether Read has been called.
+func (b *inbound) begun() bool { return b.started.Load() }
+
+func (b *inbound) failure() *Problem { return b.bad.Load() }
+
+func (b *inbound) Read(p []byte) (int, error) {
+	b.started.Store(true)
+	b.reading.Lock()
+	defer b.reading.Unlock()
+	if b.over() || b.aborted.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	if failure := b.failure(); failure != nil {
+		return 0, failure
+	}
+	b.deadline(true)
+	n, err := b.src.Read(p)
+	b.idle.touch()
+	if b.read.Add(int64(n)) > b.most {
+		return 0, b.fail(errTooLarge)
+	}
+	if err == nil {
+		if b.http2 {
+			b.deadline(false)
+		}
+		return n, nil
+	}
+	switch {
+	case err == io.EOF:
+		b.deadline(false)
+		b.finish()
+		b.mu.Lock()
+		b.whole = true
+		b.mu.Unlock()
+		return n, err
+	case b.aborted.Load() && (b.http2 || errors.Is(err, os.ErrDeadlineExceeded)):
+		return n, err
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return n, b.fail(errBodyStall)
+	case errors.Is(err, http.ErrBodyReadAfterClose):
+		return n, err
+	}
+	return n, b.fail(errBadBody)
+}
+
+// Close unblocks a pending HTTP/2 read, for which the transport would otherwise wait. It
+// leaves an unread body open for another attempt. In HTTP/1 it does nothing, because
+// closing would drain the body.
+func (b *inbound) Close() error {
+	if !b.http2 {
+		return nil
+	}
+	b.aborted.Store(true) // before begun is asked: a first read that comes now sees it
+	if !b.begun() {
+		return nil
+	}
+	return b.src.Close()
+}
+
+// release ends the wait for an HTTP/1 client whose answer from an HTTP/2 backend is
+// over; see Close.
+func (b *inbound) release() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.src != nil && !b.http2 && !b.whole && !b.ended {
+		b.ended = true
+		b.aborted.Store(true)
+		_ = b.control.SetReadDeadline(longAgo())
+	}
+}
+
+// end forbids further reads and deadlines once the handler returns. It bounds net/http's
+// draining of the rest, and skips that for a bad body. Closing the body here would drain it
+// too, and delay an early response.
+func (b *inbound) end() {
+	if b.src == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.ended = true
+	switch {
+	case b.whole:
+	case b.failure() != nil:
+		_ = b.control.SetReadDeadline(longAgo())
+	case b.stall > 0:
+		_ = b.control.SetReadDeadline(time.Now().Add(b.stall))
+	}
+}
+
+func (b *inbound) over() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.ended
+}
+
+func longAgo() time.Time { return time.Unix(1, 0) }
+
+// awaitRead interrupts a pending read and waits for it. A broken connection cancels the
+// request's context before the failed read has recorded its error.
+func (b *inbound) awaitRead() {
+	if !b.begun() {
+		return
+	}
+	if !b.reading.TryLock() {
+		b.aborted.Store(true)
+		_ = b.control.SetReadDeadline(longAgo())
+		b.reading.Lock()
+	}
+	b.reading.Unlock()
+}
+
+func (b *inbound) fail(f *Problem) error {
+	b.bad.CompareAndSwap(nil, f)
+	return f
+}
+
+// deadline sets or clears the read deadline. HTTP/1 sets 1.5 times the stall limit and
+// extends it after a third, so that a busy body rarely sets a timer. HTTP/2 sets it for
+// each read, because a deadline that expires between reads would end the stream.
+func (b *inbound) deadline(on bool) {
+	if b.stall <= 0 {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case b.ended, b.stream:
+	case !on:
+		b.renewal = time.Time{}
+		_ = b.control.SetReadDeadline(time.Time{})
+	case b.http2:
+		_ = b.control.SetReadDeadline(time.Now().Add(b.stall))
+	default:
+		if now := time.Now(); now.After(b.renewal) {
+			b.renewal = now.Add(b.stall / 2)
+			_ = b.control.SetReadDeadline(now.Add(b.stall + b.stall/2))
+		}
+	}
+}
+
+// trailers prepares the trailers to pass on: those that were announced and cannot be
+// mistaken for a header that rules read (RFC 9110, 6.5.1). Their values come with the end
+// of the body.
+func (b *inbound) trailers(cfg *Config, announced http.Header) http.Header {
+	b.from, b.to = announced, make(http.Header, len(announced))
+	for name := range announced {
+		if trailing(name) && !slices.Contains(cfg.Judged, name) && !cfg.twin(name) {
+			b.to[name] = nil
+		}
+	}
+	if len(b.to) == 0 {
+		return nil
+	}
+	return b.to
+}
+
+// finish fills the trailers in, on the goroutine that will send them.
+func (b *inbound) finish() {
+	for name := range b.to {
+		b.to[name] = b.from[name]
+	}
+}

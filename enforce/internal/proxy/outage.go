@@ -1,0 +1,124 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// outageEvery keeps a backend that comes and goes to few lines of log.
+const outageEvery = int64(10 * time.Second)
+
+// outageLog decides which failures of a backend are logged: each cause once until the
+// backend answers again, and at most once in outageEvery.
+type outageLog struct {
+	open atomic.Bool // a failure was logged, and no recovery since
+
+	mu      sync.Mutex
+	last    map[string]int64 // when each cause was logged, by the lease clock; guarded by mu
+	present map[string]bool  // the causes logged in this outage; guarded by mu
+}
+
+// failed reports whether a failure is to be logged. Causes come from a fixed set.
+func (o *outageLog) failed(now int64, cause string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if at, ok := o.last[cause]; o.present[cause] || ok && now-at < outageEvery {
+		return false
+	}
+	if o.last == nil {
+		o.last, o.present = map[string]int64{}, map[string]bool{}
+	}
+	o.last[cause], o.present[cause] = now, true
+	o.open.Store(true)
+	return true
+}
+
+// recovered reports whether a good answer ends an outage that was logged.
+func (o *outageLog) recovered() bool {
+	if !o.open.Load() {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	clear(o.present)
+	return o.open.Swap(false)
+}
+
+// warn logs a failure of a backend, unless the log has it already.
+func (p *pool) warn(b *backend, msg, cause string, err error) {
+	if !b.health.outage.failed(p.Now(), msg+cause) {
+		return
+	}
+	args := []any{"backend", b.name, "cause", cause}
+	if err != nil {
+		args = append(args, "err", err)
+	}
+	p.log.Warn(msg, args...)
+}
+
+// served notes that a backend has given a whole answer.
+func (p *pool) served(b *backend, status int) {
+	if !unavailable(status) && b.health.outage.recovered() {
+		p.log.Info("backend answers again", "backend", b.name)
+	}
+}
+
+func isA[E error](err error) bool {
+	var target E
+	return errors.As(err, &target)
+}
+
+// failedIn reports whether err comes from the network operation of that name.
+func failedIn(err error, op string) bool {
+	e, ok := errors.AsType[*net.OpError](err)
+	return ok && e.Op == op
+}
+
+// neverConnected reports whether an attempt failed before any of the request was sent.
+func neverConnected(err error) bool {
+	return failedIn(err, "dial") || isA[*tls.CertificateVerificationError](err)
+}
+
+func timedOut(err error) bool {
+	e, ok := errors.AsType[net.Error](err)
+	return ok && e.Timeout()
+}
+
+// causeOf names the kind of a failure. The error's own text has ports and times in
+// it, so it differs from request to request.
+func causeOf(err error) string {
+	switch {
+	case isA[x509.UnknownAuthorityError](err), isA[x509.SystemRootsError](err):
+		return "its certificate is signed by an unknown CA; set SSL_CERT_FILE to that CA's certificate and restart the node"
+	case isA[x509.HostnameError](err):
+		return "its certificate is not for the host in its url"
+	case isA[*tls.CertificateVerificationError](err):
+		return "its certificate has expired or is not valid"
+	case isA[tls.RecordHeaderError](err):
+		return "it does not speak TLS; check the scheme and port of its url"
+	case failedIn(err, "remote error"):
+		return "it refuses the TLS handshake"
+	case isA[*net.DNSError](err):
+		return "its name does not resolve"
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		return "this node has run out of file descriptors"
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "nothing listens at its address"
+	case failedIn(err, "dial"):
+		return "no connection to it can be opened"
+	case timedOut(err):
+		return "it does not answer in time"
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), isA[*net.OpError](err),
+		strings.Contains(err.Error(), "server closed idle connection"): // net/http does not export it
+		return "it closes the connection"
+	}
+	return "it sends no valid answer"
+}

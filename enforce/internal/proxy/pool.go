@@ -1,0 +1,248 @@
+package proxy
+
+import (
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/descriptors"
+	"github.com/subak-io/subak/enforce/route"
+)
+
+const (
+	// WeightMax is the largest weight of a backend.
+	WeightMax = 1_000_000
+	slotsMax  = 4096 // entries of the round-robin table at most
+)
+
+// Backend is one upstream. Weight 0 means 1.
+type Backend struct {
+	URL    *url.URL // scheme http, https or h2c
+	Weight int
+}
+
+// Address returns the backend's host and port, with the scheme's port as the default.
+func (b Backend) Address() string {
+	switch {
+	case b.URL.Port() != "":
+		return b.URL.Host
+	case b.URL.Scheme == "https":
+		return net.JoinHostPort(b.URL.Hostname(), "443")
+	}
+	return net.JoinHostPort(b.URL.Hostname(), "80")
+}
+
+// pool spreads requests over the backends of one configuration, and follows their health.
+type pool struct {
+	Deps
+	log      *slog.Logger
+	backends []*backend
+	table    []uint16     // smooth weighted round robin, one period
+	routes   *route.Table // nil without steering
+	closing  sync.Once
+
+	// These are shared with the pools before and after.
+	turn  *atomic.Uint64
+	hosts map[string]*host // only renew uses the map
+}
+
+// backend is an upstream in one pool. What it points to outlives the pool.
+type backend struct {
+	index  int    // in the pool
+	url    string // as configured
+	name   string // its host and port
+	scheme string
+	base   string // path prefix, escaped, without a slash at its end
+	query  string // of the configured URL, sent before the client's
+
+	health *health
+	host   *host
+	link   *link
+}
+
+// host is what all backends of one name count together.
+type host struct {
+	failures atomic.Int64
+	seated   int // guarded by crowd.mu
+}
+
+// link has the connections to a backend.
+type link struct {
+	linkKey
+	transport http.RoundTripper
+	upgrades  http.RoundTripper // HTTP/1.1 only: HTTP/2 has no Upgrade
+	closeIdle func()
+	users     atomic.Int64 // backends of open pools
+}
+
+// linkKey is all that a link's connections depend on.
+type linkKey struct {
+	scheme, host string
+	timeout      time.Duration
+}
+
+func emptyPool(deps Deps) *pool {
+	return &pool{Deps: deps, turn: new(atomic.Uint64), hosts: map[string]*host{}}
+}
+
+// renew returns the pool of another configuration.
+func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
+	next := &pool{Deps: p.Deps, log: log, turn: p.turn, hosts: p.hosts}
+	if cfg.Steering != nil {
+		next.routes = cfg.Steering.Table
+	}
+	weights := make([]int, len(cfg.Backends))
+	for i, c := range cfg.Backends {
+		b := p.inherit(c.URL, cfg.ResponseTimeout)
+		b.index, weights[i] = i, max(c.Weight, 1)
+		b.link.users.Add(1)
+		next.backends = append(next.backends, b)
+	}
+	if len(weights) > 0 {
+		next.table = roundRobin(weights)
+	}
+	return next
+}
+
+// inherit returns a backend for the next pool, with all that p knows of it.
+func (p *pool) inherit(u *url.URL, timeout time.Duration) *backend {
+	if p.hosts[u.Host] == nil {
+		p.hosts[u.Host] = &host{}
+	}
+	b := &backend{
+		url: u.String(), name: u.Host, scheme: wireScheme(u), base: strings.TrimSuffix(u.EscapedPath(), "/"), query: u.RawQuery,
+		health: &health{}, host: p.hosts[u.Host],
+	}
+	key := linkKey{u.Scheme, u.Host, timeout}
+	for _, old := range p.backends {
+		if old.url == b.url {
+			b.health = old.health
+		}
+		if old.link.linkKey == key {
+			b.link = old.link
+		}
+	}
+	if b.link == nil {
+		b.link = newLink(key, p.Transport)
+	}
+	return b
+}
+
+func wireScheme(u *url.URL) string {
+	if u.Scheme == "h2c" {
+		return "http"
+	}
+	return u.Scheme
+}
+
+// close may be called again: it then drops what has become idle since.
+func (p *pool) close() {
+	p.closing.Do(func() {
+		for _, b := range p.backends {
+			b.link.users.Add(-1)
+		}
+	})
+	for _, b := range p.backends {
+		if b.link.users.Load() == 0 {
+			b.link.closeIdle()
+		}
+	}
+}
+
+// newLink uses given, unless that is nil.
+func newLink(key linkKey, given http.RoundTripper) *link {
+	if given != nil {
+		return &link{linkKey: key, transport: given, upgrades: given, closeIdle: func() {}}
+	}
+	t, up := newTransport(key.timeout, key.scheme == "h2c"), newTransport(key.timeout, false)
+	up.Protocols = new(http.Protocols)
+	up.Protocols.SetHTTP1(true)
+	return &link{linkKey: key, transport: t, upgrades: up, closeIdle: func() {
+		t.CloseIdleConnections()
+		up.CloseIdleConnections()
+	}}
+}
+
+// newTransport is tuned for a proxy: no environment proxies, many idle
+// connections, bodies passed on as they are.
+func newTransport(response time.Duration, h2c bool) *http.Transport {
+	t := &http.Transport{
+		DialContext:           (&net.Dialer{Timeout: 3 * time.Second, KeepAlive: 30 * time.Second, Control: descriptors.DialControl}).DialContext,
+		MaxIdleConnsPerHost:   1024,
+		IdleConnTimeout:       90 * time.Second,
+		TLSHandshakeTimeout:   5 * time.Second,
+		ExpectContinueTimeout: time.Second,
+		ResponseHeaderTimeout: response,
+		DisableCompression:    true,
+		ForceAttemptHTTP2:     true,
+	}
+	if h2c {
+		t.Protocols = new(http.Protocols)
+		t.Protocols.SetUnencryptedHTTP2(true)
+	}
+	return t
+}
+
+// pick returns the next healthy backend, skipping not. If all are out it still returns one,
+// because requests are the only probes.
+func (p *pool) pick(not *backend) *backend {
+	if len(p.backends) == 1 {
+		return p.backends[0]
+	}
+	now := p.Now()
+	turn := p.turn.Add(1) - 1
+	n := uint64(len(p.table))
+	last := p.backends[p.table[turn%n]]
+	for i := range n {
+		b := p.backends[p.table[(turn+i)%n]]
+		if b == not {
+			continue
+		}
+		if last == not {
+			last = b
+		}
+		if b.health.admits(now) {
+			return b
+		}
+	}
+	return last
+}
+
+// roundRobin lays out one period of smooth weighted round robin: in each step every backend
+// gains its weight, and the highest is chosen and loses the total.
+func roundRobin(weights []int) []uint16 {
+	g, total := 0, 0
+	for _, w := range weights {
+		for a := w; a != 0; {
+			g, a = a, g%a
+		}
+		total += w
+	}
+	scaled := make([]int, len(weights))
+	n := 0
+	for i, w := range weights {
+		if scaled[i] = w / g; total/g > slotsMax {
+			scaled[i] = max(1, int(int64(w)*slotsMax/int64(total)))
+		}
+		n += scaled[i]
+	}
+	table := make([]uint16, n)
+	have := make([]int, len(weights))
+	for s := range table {
+		best := 0
+		for i := range have {
+			have[i] += scaled[i]
+			if have[i] > have[best] {
+				best = i
+			}
+		}
+		have[best] -= n
+		table[s] = uint16(best)
+	}
+	return table
+}

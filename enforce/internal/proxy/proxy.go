@@ -1,0 +1,132 @@
+// Package proxy carries one listener's admitted requests to its backends, and their answers
+// back. It knows nothing of rules or budgets, and writes no answer of its own: it returns a
+// [Problem].
+//
+// A request counts as in flight from [Proxy.Arrive], takes a [Seat] if seats are limited
+// (crowd.go), and then becomes an [Exchange] (forward.go, relay.go).
+//
+// # What outlives a change
+//
+// A Proxy is one configuration, and never changes. [Proxy.Renew] makes the next, and the two
+// share all that still applies:
+//
+//   - the counters, the seats, the shedder's level and the turn among the backends;
+//   - a backend's health, while its URL is the same;
+//   - its idle connections, while its scheme, host and the response timeout are the same.
+//
+// Probes and ejections are in the routing table, which its owner passes on.
+//
+// A Proxy is safe for concurrent use, but for Renew. An Exchange belongs to its handler.
+package proxy
+
+import (
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/shed"
+)
+
+// Config describes a proxy. It has no defaults; gate.Config and gate.Limits explain the fields.
+type Config struct {
+	Backends    []Backend
+	Steering    *Steering // nil chooses by weight
+	Retries     int       // attempts after the first
+	RewriteHost bool
+	// Judged are the canonical names of the fields that rules and tenants read. A client
+	// must not get them to the backend under another spelling, or as trailers.
+	Judged []string
+
+	// From here on, 0 means no limit.
+	BodyBytes                                          int64
+	ResponseTimeout, BodyStall, WriteStall, StreamIdle time.Duration
+	InFlight                                           int
+	Concurrency                                        Concurrency
+	Shed                                               shed.Load
+}
+
+// Deps are a proxy's dependencies, which Renew keeps.
+type Deps struct {
+	Now       func() int64      // the lease clock
+	Transport http.RoundTripper // nil means a tuned one for each backend
+}
+
+// Proxy is a listener's backends under one configuration.
+type Proxy struct {
+	cfg   Config
+	pool  *pool
+	usher *usher // nil unless the configuration limits seats or sheds
+	*lasting
+}
+
+// lasting is what all proxies of a listener share, whatever their configurations.
+type lasting struct {
+	via     *via
+	crowd   crowd
+	counts  [events]atomic.Int64
+	buffers sync.Pool // of *[bufferBytes]byte
+}
+
+// New returns a proxy that has no backends yet. Renew gives it some.
+func New(deps Deps) *Proxy {
+	return &Proxy{pool: emptyPool(deps), lasting: &lasting{via: newVia()}}
+}
+
+// Renew returns the proxy for another configuration. That changes nothing for p until the
+// new one gets a request, so it may still be discarded. Both must be closed.
+func (p *Proxy) Renew(cfg Config, log *slog.Logger) *Proxy {
+	next := &Proxy{cfg: cfg, pool: p.pool.renew(&cfg, log), lasting: p.lasting}
+	next.usher = p.crowd.newUsher(&cfg, next.pool, p.usher)
+	return next
+}
+
+// Close drops the idle connections that no open proxy can use. Requests in flight go on.
+func (p *Proxy) Close() { p.pool.close() }
+
+// Problem is why a request gets an answer of ours.
+type Problem struct {
+	Status int
+	Detail string
+	Retry  bool // the client may try again in a moment
+	Last   bool // its connection is to be closed
+}
+
+func (p *Problem) Error() string { return p.Detail }
+
+// Event is something that a proxy counts.
+type Event uint8
+
+// The events.
+const (
+	Gone     Event = iota // a client left before its answer
+	Retried               // an attempt after the first
+	Looped                // a request came back to this listener
+	Declined              // an offer to upgrade was not forwarded
+	BadBody               // too large, too slow or malformed
+	// A request was turned away.
+	OverInFlight
+	TenantFull
+	BackendsFull
+	Overloaded
+	// An answer was cut short.
+	CutByClient
+	CutByBackend
+	CutByEgress
+	CutByIdle
+	CutByCharge
+	events
+)
+
+// Count returns how often an event has happened at the listener.
+func (p *Proxy) Count(e Event) int64 { return p.counts[e].Load() }
+
+// Failures returns the attempts that got no answer, by the host of each present backend.
+func (p *Proxy) Failures() map[string]int64 {
+	byHost := map[string]int64{}
+	for _, b := range p.pool.backends {
+		byHost[b.name] = b.host.failures.Load()
+	}
+	return byHost
+}

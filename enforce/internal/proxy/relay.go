@@ -1,0 +1,226 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/match"
+)
+
+// Head copies the answer's end-to-end fields to the client's, and returns those, so that the
+// caller can add its own.
+func (x *Exchange) Head() http.Header {
+	h := x.w.Header()
+	for name, v := range match.EndToEnd(x.res.Header) {
+		if !match.HopByHop(name) {
+			h[name] = v
+		}
+	}
+	return h
+}
+
+// Pacer pays for the bytes of an answer before they are sent.
+type Pacer interface {
+	// Piece returns how many of n bytes to pay for at once, one at least.
+	Piece(n int) int
+	// Take pays for a piece of up to n bytes and returns its length. It waits for at most
+	// stall, or with 0 as long as ctx, and then fails with a *Cut.
+	Take(ctx context.Context, n int, stall time.Duration) (int, error)
+}
+
+// Relay sends the answer to the client. pacer may be nil. A problem means that nothing was
+// sent. If the body breaks off, Relay aborts the handler, so that the client sees that.
+func (x *Exchange) Relay(pacer Pacer) *Problem {
+	res, h := x.res, x.w.Header()
+	defer res.Body.Close()
+	x.idle.start()
+	out := outlet{ctx: x.in.Context(), to: x.w, idle: x.idle, pacer: pacer, patience: x.proxy.cfg.WriteStall}
+	if res.StatusCode == http.StatusSwitchingProtocols {
+		return x.tunnel(out)
+	}
+	if res.ProtoMajor >= 2 {
+		defer x.body.release()
+	}
+	announced := announce(h, res.Trailer)
+	if announced > 0 && x.in.ProtoMajor < 2 && x.in.Method != http.MethodHead {
+		delete(h, "Content-Length") // HTTP/1 has trailers after chunks only
+	}
+	if _, ok := h["Content-Type"]; !ok {
+		h["Content-Type"] = nil // or net/http guesses one from the body
+	}
+	x.body.answering(x.w)
+	x.w.WriteHeader(res.StatusCode)
+	if err := x.relayBody(&out, announced > 0); err != nil {
+		x.countCut(err)
+		panic(http.ErrAbortHandler)
+	}
+	out.deadline(true) // for the bytes that net/http has buffered
+	x.takeLoadReport(x.backend, res.Trailer)
+	trail(h, res.Trailer, announced)
+	x.proxy.pool.served(x.backend, res.StatusCode)
+	return nil
+}
+
+// announce names the trailers that will follow, and returns how many.
+func announce(h http.Header, trailer http.Header) int {
+	if len(trailer) == 0 {
+		return 0
+	}
+	names := make([]string, 0, len(trailer))
+	for name := range trailer {
+		names = append(names, name)
+	}
+	h["Trailer"] = []string{strings.Join(names, ", ")}
+	return len(names)
+}
+
+// trail sends the trailers, the unannounced ones too.
+func trail(h, trailer http.Header, announced int) {
+	for name, v := range trailer {
+		if len(trailer) != announced {
+			name = http.TrailerPrefix + name
+		}
+		h[name] = v
+	}
+}
+
+// relayBody copies the body. One of unknown length is a stream: what comes is flushed at once.
+func (x *Exchange) relayBody(out *outlet, trailers bool) error {
+	out.stream = x.res.ContentLength < 0 || IsEventStream(x.res.Header)
+	if x.in.ProtoMajor >= 2 {
+		out.stall = x.proxy.cfg.WriteStall
+	}
+	if out.stream || trailers || out.stall > 0 {
+		out.control = http.NewResponseController(x.w)
+	}
+	if (out.stream || trailers) && out.control.Flush() != nil { // the head, and chunks rather than a length
+		return ErrClient
+	}
+	if x.res.ContentLength == 0 || x.in.Method == http.MethodHead {
+		return nil
+	}
+	readErr, writeErr := out.copy(x.res.Body, &x.proxy.buffers)
+	switch {
+	case readErr == nil:
+		return writeErr
+	case x.idle.expired():
+		return x.idle.cause
+	case x.in.Context().Err() != nil || x.body.failure() != nil:
+		return ErrClient
+	}
+	return readErr
+}
+
+// IsEventStream reports whether h is the head of server-sent events.
+func IsEventStream(h http.Header) bool {
+	ct := h["Content-Type"]
+	return len(ct) > 0 && strings.HasPrefix(ct[0], "text/event-stream")
+}
+
+// Cut is a reason for ending an answer early that is not the backend's fault.
+type Cut struct {
+	Counts Event
+	Why    string
+}
+
+func (c *Cut) Error() string { return c.Why }
+
+// The cuts that a proxy makes by itself.
+var (
+	ErrClient = &Cut{CutByClient, "the client is gone or has stopped reading"}
+	errIdle   = &Cut{CutByIdle, "neither side sent anything for limits.stream_idle"}
+)
+
+// countCut counts an answer that ends too early.
+func (x *Exchange) countCut(err error) {
+	if cut, ok := errors.AsType[*Cut](err); ok {
+		x.proxy.counts[cut.Counts].Add(1)
+		return
+	}
+	x.proxy.counts[CutByBackend].Add(1)
+	x.proxy.pool.warn(x.backend, "backend broke off its answer", causeOf(err), err)
+}
+
+// bufferBytes is the size of a copy buffer, and so the most that a client must read within
+// WriteStall.
+const bufferBytes = 32 << 10
+
+// outlet writes a response body, paced by the egress budget and bounded by WriteStall. In
+// HTTP/1, the server's connection sets the deadlines. An HTTP/2 stream can also block on flow
+// control, so it needs its own.
+type outlet struct {
+	ctx      context.Context // ends a wait for the pacer
+	to       io.Writer
+	idle     *idleTimer
+	pacer    Pacer         // nil without
+	patience time.Duration // for the pacer
+	stream   bool          // flush every piece
+	stall    time.Duration // 0 where the connection's own is enough
+	control  *http.ResponseController
+}
+
+// copy writes all of from. At most one of the errors is not nil.
+func (o *outlet) copy(from io.Reader, buffers *sync.Pool) (readErr, writeErr error) {
+	buf, ok := buffers.Get().(*[bufferBytes]byte)
+	if !ok {
+		buf = new([bufferBytes]byte)
+	}
+	defer buffers.Put(buf)
+	for {
+		room := bufferBytes
+		if o.pacer != nil {
+			room = o.pacer.Piece(room)
+		}
+		n, err := from.Read(buf[:room])
+		if n > 0 {
+			if err := o.write(buf[:n]); err != nil {
+				return nil, err
+			}
+		}
+		if err == io.EOF {
+			return nil, nil
+		}
+		if err != nil {
+			return err, nil
+		}
+	}
+}
+
+func (o *outlet) write(p []byte) error {
+	for len(p) > 0 {
+		n := len(p)
+		if o.pacer != nil {
+			var err error
+			if n, err = o.pacer.Take(o.ctx, n, o.patience); err != nil {
+				return err
+			}
+		}
+		o.deadline(true)
+		if _, err := o.to.Write(p[:n]); err != nil {
+			return ErrClient
+		}
+		o.idle.touch()
+		p = p[n:]
+	}
+	if o.stream && o.control.Flush() != nil {
+		return ErrClient
+	}
+	o.deadline(false)
+	return nil
+}
+
+func (o *outlet) deadline(on bool) {
+	if o.stall <= 0 {
+		return
+	}
+	var t time.Time
+	if on {
+		t = time.Now().Add(o.stall)
+	}
+	_ = o.control.SetWriteDeadline(t)
+}

@@ -1,0 +1,102 @@
+package proxy
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/subak-io/subak/enforce/internal/httpserver"
+)
+
+// upgrades returns the protocols that a client offers to switch to, without those that
+// carry HTTP: any number of requests would pass uncharged in such a tunnel. Their offer
+// is declined as RFC 9110, 7.8 says, by answering in HTTP/1.1. An error would shut out
+// the clients that offer h2c or TLS with every request, as Java's do.
+func (x *Exchange) upgrades() (offers []string) {
+	r := x.in
+	lines := r.Header["Upgrade"]
+	if len(lines) == 0 || r.ProtoMajor != 1 || r.ProtoMinor == 0 || !hasToken(r.Header["Connection"], "upgrade") {
+		return nil
+	}
+	for offer := range strings.SplitSeq(strings.Join(lines, ","), ",") {
+		offer = strings.TrimSpace(offer)
+		name, _, _ := strings.Cut(strings.ToLower(offer), "/")
+		name, _, _ = strings.Cut(name, "-") // drafts, such as h2c-14
+		if name == "h2c" || name == "h2" || name == "http" || name == "tls" || !httpguts.ValidHeaderFieldName(name) {
+			x.proxy.counts[Declined].Add(1)
+			continue
+		}
+		offers = append(offers, offer)
+	}
+	return offers
+}
+
+// tunnel joins client and backend after a 101. The whole of it is one request, and what
+// flows to the client goes through out.
+func (x *Exchange) tunnel(out outlet) *Problem {
+	res, h := x.res, x.w.Header()
+	x.proxy.pool.served(x.backend, res.StatusCode)
+	h["Connection"] = []string{"Upgrade"}
+	h["Upgrade"] = res.Header["Upgrade"]
+	client, buffered, err := http.NewResponseController(x.w).Hijack()
+	if err != nil {
+		clear(h)
+		return &Problem{Status: http.StatusInternalServerError, Detail: "this connection cannot be upgraded"}
+	}
+	defer client.Close()
+	head := http.Response{
+		StatusCode: res.StatusCode, Status: res.Status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: h,
+	}
+	if head.Write(client) == nil {
+		x.join(client, buffered, out)
+	}
+	return nil
+}
+
+// join copies both ways until the backend ends or the client is gone. from has what the
+// client sent before the switch, and then the rest.
+func (x *Exchange) join(client net.Conn, from io.Reader, out outlet) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(x.in.Context()))
+	var copying sync.WaitGroup
+	defer func() {
+		cancel()
+		client.Close()
+		x.res.Body.Close()
+		copying.Wait()
+	}()
+	out.ctx, out.to = ctx, client
+	closer := &closeSender{to: client}
+	ours, _ := client.(httpserver.Hijacked) // nil under another server
+	var draining <-chan struct{}
+	if ours != nil && strings.EqualFold(x.res.Header.Get("Upgrade"), "websocket") { // we know no other close frame
+		out.to, draining = closer, ours.Draining()
+	}
+	copying.Go(func() {
+		defer cancel()
+		_, err := io.Copy(x.back, io.TeeReader(from, x.idle))
+		if err == nil && ours != nil && httpserver.CloseWrite(x.back) == nil {
+			_ = ours.AwaitReset() // the backend may have more to say
+		}
+	})
+	copying.Go(func() {
+		defer cancel()
+		_, _ = out.copy(x.res.Body, &x.proxy.buffers)
+	})
+	for {
+		select {
+		case <-draining:
+			closer.requestClose()
+			draining = nil
+		case <-x.idle.done():
+			x.countCut(x.idle.cause)
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package proxy
+
+import (
+	"crypto/rand"
+	"maps"
+	"net/http"
+	"strings"
+)
+
+// via is how a listener signs the requests that it forwards (RFC 9110, 7.6.3). Its
+// name is random: nodes share their listeners' names, and a chain of them is no loop.
+type via struct {
+	name    string
+	entries [3]string // for HTTP/1.0, 1.1 and 2
+}
+
+func newVia() *via {
+	name := "subak-" + strings.ToLower(rand.Text()[:8])
+	return &via{name, [...]string{"1.0 " + name, "1.1 " + name, "2 " + name}}
+}
+
+// prior returns what the hops before have written. The proxy forwards a request's own
+// map of fields, so a Go program that serves one Request twice brings our entry back.
+func (v *via) prior(h http.Header) []string {
+	lines := h["Via"]
+	for i := range v.entries {
+		if len(lines) == 1 && &lines[0] == &v.entries[i] {
+			return nil
+		}
+	}
+	return lines
+}
+
+// signed reports whether a request has passed this listener before.
+func (v *via) signed(h http.Header) bool {
+	for _, line := range v.prior(h) {
+		if strings.Contains(line, v.name) {
+			return true
+		}
+	}
+	return false
+}
+
+// sign returns the fields h of r with this listener's entry.
+func (v *via) sign(h http.Header, r *http.Request) http.Header {
+	i := min(r.ProtoMinor, 1)
+	if r.ProtoMajor >= 2 {
+		i = 2
+	}
+	entry := v.entries[i : i+1 : i+1]
+	if prior := v.prior(h); len(prior) > 0 {
+		h, entry = maps.Clone(h), []string{strings.Join(prior, ", ") + ", " + entry[0]}
+	}
+	h["Via"] = entry
+	return h
+}
