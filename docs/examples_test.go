@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -19,8 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 const (
@@ -37,7 +35,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	exit := child.BuildSubak()
+	exit := rig.BuildSubak()
 	exit(m.Run())
 }
 
@@ -82,15 +80,15 @@ type reader struct {
 	dir        string
 	env        []string
 	addresses  map[string]string // for those on the page
-	supervisor *child.Supervisor
-	jobs       []*child.Process
+	supervisor *rig.Rig
+	jobs       []*rig.Process
 }
 
 func newReader(t *testing.T, page string) *reader {
-	r := &reader{t: t, dir: t.TempDir(), addresses: map[string]string{}, supervisor: child.New()}
+	r := &reader{t: t, dir: t.TempDir(), addresses: map[string]string{}, supervisor: rig.New()}
 	t.Cleanup(func() { r.supervisor.Close(0) })
 	shown := slices.Compact(slices.Sorted(slices.Values(append(loopback.FindAllString(page, -1), service, defaultAdmin))))
-	free, err := cluster.FreePorts("127.0.0.1", len(shown), rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	free, err := rig.FreePorts("127.0.0.1", len(shown))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,9 +104,9 @@ func newReader(t *testing.T, page string) *reader {
 	}
 	version, _, _ := strings.Cut(strings.TrimPrefix(runtime.Version(), "go"), "-")
 	r.save("go.work", fmt.Sprintf("go %s\nuse %q\n", strings.Fields(version)[0], root))
-	r.env = append(child.CleanEnv("SUBAK_"), "SUBAK_ADMIN="+r.addresses[defaultAdmin], "no_proxy=127.0.0.1",
+	r.env = append(rig.CleanEnv(), "SUBAK_ADMIN="+r.addresses[defaultAdmin], "no_proxy=127.0.0.1",
 		"GOWORK="+filepath.Join(r.dir, "go.work"), "CGO_ENABLED=0", "GOFLAGS=-trimpath",
-		"PATH="+filepath.Dir(child.Subak())+string(os.PathListSeparator)+os.Getenv("PATH"))
+		"PATH="+filepath.Dir(rig.Subak())+string(os.PathListSeparator)+os.Getenv("PATH"))
 	return r
 }
 
@@ -167,7 +165,7 @@ func (r *reader) session(text string) {
 }
 
 func (r *reader) start(command string) {
-	p, err := r.supervisor.Start(child.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec ` + command, r.dir}})
+	p, err := r.supervisor.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec ` + command, r.dir}})
 	if err != nil {
 		r.t.Fatal(err)
 	}

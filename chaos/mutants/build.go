@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // builder builds the simulator in dir.
@@ -18,7 +18,7 @@ type builder struct {
 
 // newBuilder builds below dir; empty means a temporary directory.
 func newBuilder(dir string) (*builder, error) {
-	root, err := child.ModuleRoot()
+	root, err := rig.ModuleRoot()
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (b *builder) simulator(ctx context.Context) (string, error) {
 		}
 	}
 	bin := filepath.Join(b.dir, "sim")
-	return bin, child.Build(ctx, b.root, "./chaos/sim", bin, flags...)
+	return bin, rig.Build(ctx, b.root, "./chaos/sim", bin, flags...)
 }
 
 // overlay writes the patched files and returns the path of their list for go build.

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 func moduleTree(t *testing.T) fs.FS {
 	t.Helper()
-	root, err := child.ModuleRoot()
+	root, err := rig.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/run"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -23,7 +23,7 @@ type builder struct {
 }
 
 func newBuilder() (*builder, error) {
-	root, err := child.ModuleRoot()
+	root, err := rig.ModuleRoot()
 	return &builder{root: root, bin: filepath.Join(root, "bin")}, err
 }
 
@@ -77,7 +77,7 @@ func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) 
 
 func (b *builder) compile(ctx context.Context, dir, path, version string, flags ...string) error {
 	// Older commits have no cmd/subak.
-	return child.Build(ctx, dir, "./cmd/node", path, append(flags, "-ldflags", "-s -w -X main.version="+version)...)
+	return rig.Build(ctx, dir, "./cmd/node", path, append(flags, "-ldflags", "-s -w -X main.version="+version)...)
 }
 
 // older builds another commit from its archive, once.

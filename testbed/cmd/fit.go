@@ -17,7 +17,8 @@ const measureFor = 700 * time.Millisecond
 // fit measures the machine and chooses one size for all variants of sc. It runs before each
 // scenario, because the speed of shared cores changes within minutes.
 func (o *options) fit(ctx context.Context, s *screen, sc *scenario.Scenario) (evidence.Machine, error) {
-	m, err := machine.Measure(ctx, measureFor)
+	carries, err := machine.Measure(ctx, measureFor)
+	m := evidence.Machine{Rate: carries.Rate, Cost: carries.Cost}
 	if err != nil {
 		return m, err
 	}

@@ -13,7 +13,7 @@ import (
 
 // certify writes a certificate for 127.0.0.1 that has signed itself, and its key: a
 // server's, a client's, and the authority that both are asked for.
-func (r *rig) certify() (cert, key string) {
+func (r *stage) certify() (cert, key string) {
 	r.t.Helper()
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

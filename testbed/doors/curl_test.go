@@ -40,7 +40,7 @@ func TestCurlGetsTheSameThroughEveryProxy(t *testing.T) {
 
 func TestCurlAsksTheNodeItself(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newStage(t)
 	for _, version := range []string{"--http1.0", "--http1.1", "--http2-prior-knowledge"} {
 		for door, want := range map[string]int{nginxDoor: 403, proxyDoor: 429} {
 			url := "http://" + r.doors[door] + "/v1/check"

@@ -114,9 +114,9 @@ func flat(t *testing.T, name string) map[string]string {
 }
 
 // prepareEnvoyRig is a node, not started, with the door that Envoys ask.
-func prepareEnvoyRig(t *testing.T) *rig {
+func prepareEnvoyRig(t *testing.T) *stage {
 	t.Helper()
-	r := prepareRig(t)
+	r := prepareStage(t)
 	r.doors[envoyAddr] = freePorts(t, 1)[0]
 	r.configure(func(text string) string {
 		return once(t, text, "term: 200ms", "term: 3s") + r.envoyDoor()
@@ -125,12 +125,12 @@ func prepareEnvoyRig(t *testing.T) *rig {
 }
 
 // envoyDoor is the documented door with a shorter ttl, which a first start has to wait for.
-func (r *rig) envoyDoor() string {
+func (r *stage) envoyDoor() string {
 	return once(r.t, r.addressed("envoy-node.yaml"), "ttl: 10s", "ttl: 2s")
 }
 
 // connect is a connection to the door that Envoys ask.
-func connect(t *testing.T, r *rig) (*grpc.ClientConn, context.Context) {
+func connect(t *testing.T, r *stage) (*grpc.ClientConn, context.Context) {
 	t.Helper()
 	c, err := grpc.NewClient(r.doors[envoyAddr], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

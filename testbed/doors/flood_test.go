@@ -11,60 +11,42 @@ import (
 
 // These measure real time, so they need a quiet machine: make quota-floods.
 
-func floodRig(t *testing.T) *rig {
-	return quotaRig(t, "[{name: b, limit: 1000/s, burst: 100ms}]", "    budget: b\n")
-}
-
-func (a *admissions) wantBound(t *testing.T, workers int) {
-	t.Helper()
-	worst := a.worst(1000)
-	t.Logf("%d admitted, %d refused; the worst window has %.0f above the rate, the bound is %d", len(a.spans), a.refused, worst, 100+workers)
-	if worst > float64(100+workers) {
-		t.Fail()
-	}
-}
-
-// rate measures the admissions per second from now on.
-func (a *admissions) rate(span time.Duration) float64 {
-	before, _ := a.counts()
-	start := time.Now()
-	time.Sleep(span)
-	after, _ := a.counts()
-	return float64(after-before) / time.Since(start).Seconds()
+func floodStage(t *testing.T) *stage {
+	return quotaStage(t, "[{name: b, limit: 1000/s, burst: 100ms}]", "    budget: b\n")
 }
 
 func TestFloodOfOneProxy(t *testing.T) {
 	for _, name := range []string{"nginx", "haproxy"} {
 		for _, workers := range []int{1, 4} {
 			t.Run(fmt.Sprint(name, "/", workers), func(t *testing.T) {
-				d := floodRig(t).decide(name, workers)
+				d := floodStage(t).decide(name, workers)
 				d.await("/plain", http.StatusOK)
 				time.Sleep(time.Second) // the bucket fills
 				var seen admissions
 				stop := seen.load(t, d.url("/plain"), 11_000)
-				if got := seen.rate(10 * time.Second); got < 950 {
+				if got := seen.Rate(10 * time.Second); got < 950 {
 					t.Errorf("%.0f/s of 1000/s", got)
 				}
-				if stop(); len(seen.spans)+seen.refused < 100_000 {
+				if stop(); seen.Admitted()+seen.Refused() < 100_000 {
 					t.Error("the machine is too busy to offer ten times the limit")
 				}
-				seen.wantBound(t, workers)
+				seen.CheckBound(t, 1000, float64(100+workers))
 			})
 		}
 	}
 }
 
 func TestFloodOfTwoProxies(t *testing.T) {
-	r := floodRig(t)
+	r := floodStage(t)
 	nginx, haproxy := r.decide("nginx", 4), r.decide("haproxy", 4)
 	haproxy.await("/plain", http.StatusOK)
 	var seen admissions
 	for _, d := range []*decider{nginx, haproxy, nginx, haproxy, nginx} {
 		start, stop := time.Now(), seen.load(t, d.url("/plain"), 10_000)
-		for seen.rate(100*time.Millisecond) < 850 && time.Since(start) < 5*time.Second {
+		for seen.Rate(100*time.Millisecond) < 850 && time.Since(start) < 5*time.Second {
 		}
 		took := time.Since(start).Round(10 * time.Millisecond)
-		rate := seen.rate(time.Second)
+		rate := seen.Rate(time.Second)
 		if t.Logf("the capacity is at %s after %v: %.0f/s", d.name, took, rate); took > time.Second || rate < 900 {
 			t.Fail()
 		}
@@ -86,7 +68,7 @@ func TestFloodOfTwoProxies(t *testing.T) {
 		{"node killed and started 4 s ago", func() { r.node.Kill(); r.launchNode("--bootstrap"); time.Sleep(4 * time.Second) }, 900, 1100},
 	} {
 		step.do()
-		rate := seen.rate(2 * time.Second)
+		rate := seen.Rate(2 * time.Second)
 		if t.Logf("%s: %.0f/s", step.what, rate); rate < step.least || rate > step.most {
 			t.Errorf("want %.0f to %.0f", step.least, step.most)
 		}
@@ -94,12 +76,12 @@ func TestFloodOfTwoProxies(t *testing.T) {
 	for _, stop := range stops {
 		stop()
 	}
-	seen.wantBound(t, 8)
+	seen.CheckBound(t, 1000, float64(100+8))
 }
 
 func TestFloodlessReloadsRefuseNothing(t *testing.T) {
 	eachDecider(t, func(t *testing.T, name string) {
-		d := quotaRig(t, "[{name: b, limit: 1000/s}]", "    budget: b\n").decide(name, 2)
+		d := quotaStage(t, "[{name: b, limit: 1000/s}]", "    budget: b\n").decide(name, 2)
 		d.await("/plain", http.StatusOK)
 		time.Sleep(time.Second)
 		var seen admissions
@@ -109,7 +91,7 @@ func TestFloodlessReloadsRefuseNothing(t *testing.T) {
 			time.Sleep(1500 * time.Millisecond)
 		}
 		stop()
-		if t.Logf("at 60%% of the limit, with 4 reloads: %d admitted, %d refused", len(seen.spans), seen.refused); seen.refused > 0 {
+		if t.Logf("at 60%% of the limit, with 4 reloads: %d admitted, %d refused", seen.Admitted(), seen.Refused()); seen.Refused() > 0 {
 			t.Fail()
 		}
 	})

@@ -15,7 +15,7 @@ const rateLimitService = "envoy.service.ratelimit.v3.RateLimitService"
 
 // moreEnvoyDoors adds the same door at a unix socket and with mutual TLS. It returns
 // what grpcurl has to be told to come by each of the three.
-func (r *rig) moreEnvoyDoors() map[string][]string {
+func (r *stage) moreEnvoyDoors() map[string][]string {
 	r.t.Helper()
 	tcp, socket, secure := r.doors[envoyAddr], "unix:"+r.dir+"/envoy.sock", freePorts(r.t, 1)[0]
 	cert, key := r.certify()

@@ -12,15 +12,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // proxy is a way to put another proxy in front of the origin.
 type proxy struct {
 	name string
 	door string // the listener that it asks, as in its file
-	// start runs it with the rig's addresses.
-	start func(t *testing.T, r *rig, p policy) *child.Process
+	// start runs it with the stage's addresses.
+	start func(t *testing.T, r *stage, p policy) *rig.Process
 	// keeps is whether it uses connections to the node again.
 	keeps bool
 	// slow and down are the statuses of a request when the node does not answer
@@ -48,15 +48,15 @@ func each(t *testing.T, f func(t *testing.T, p proxy)) {
 	}
 }
 
-// within starts a rig with the proxy in it.
-func within(t *testing.T, p proxy) *rig {
+// within starts a stage with the proxy in it.
+func within(t *testing.T, p proxy) *stage {
 	t.Helper()
-	r := newRig(t)
+	r := newStage(t)
 	p.start(t, r, patient)
 	return r
 }
 
-func (r *rig) url(path string) string { return "http://" + r.site + path }
+func (r *stage) url(path string) string { return "http://" + r.site + path }
 
 // wantAdmitted checks that a request reached the origin.
 func wantAdmitted(t *testing.T, a answer, want string) {
@@ -173,7 +173,7 @@ func TestAClientsForgeriesChangeNothing(t *testing.T) {
 // Or all clients would be one to the node.
 func TestTheNodeIsToldOfTheClientsAddress(t *testing.T) {
 	each(t, func(t *testing.T, p proxy) {
-		r := prepareRig(t)
+		r := prepareStage(t)
 		r.configure(func(text string) string {
 			return strings.ReplaceAll(text, `path: "/api/*"`, `path: "/api/*", network: [127.0.0.0/31]`)
 		})
@@ -191,9 +191,9 @@ func TestTheNodeIsToldOfTheClientsAddress(t *testing.T) {
 }
 
 // relayed is within, with a relay between the proxy and the node.
-func relayed(t *testing.T, p proxy) (*rig, *relay) {
+func relayed(t *testing.T, p proxy) (*stage, *relay) {
 	t.Helper()
-	r := newRig(t)
+	r := newStage(t)
 	relay := newRelay(t, r.doors[p.door])
 	r.doors[p.door] = relay.addr
 	p.start(t, r, patient)
@@ -283,7 +283,7 @@ func TestWithoutTheNodeAProxyDoesWhatItsFileSays(t *testing.T) {
 	each(t, func(t *testing.T, p proxy) {
 		for name, choice := range map[string]policy{"lets through": open, "refuses": closed} {
 			t.Run(name, func(t *testing.T) {
-				r := newRig(t)
+				r := newStage(t)
 				p.start(t, r, choice)
 				wantSilent := func(refusal int) {
 					t.Helper()

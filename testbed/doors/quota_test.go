@@ -40,7 +40,7 @@ const (
 
 func TestAProxyThatDecidesFollowsTheListenersRules(t *testing.T) {
 	eachDecider(t, func(t *testing.T, name string) {
-		d := quotaRig(t, emptyBudgets, manyRules).decide(name, 1)
+		d := quotaStage(t, emptyBudgets, manyRules).decide(name, 1)
 		d.await("/shadow", http.StatusOK)
 		for request, want := range map[string]string{
 			"POST|/api/a/x/b.json": "post", "PURGE|//%41pi/": "post", "GET|/api/a": "403", "GET|/api/a/x/b_json": "403",
@@ -71,7 +71,7 @@ func TestAProxyThatDecidesFollowsTheListenersRules(t *testing.T) {
 
 func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 	t.Parallel()
-	r := quotaRig(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n")
+	r := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n")
 	nginx, haproxy := r.decide("nginx", 4), r.decide("haproxy", 4)
 	var seen admissions
 	flood := func(during ...func()) {
@@ -82,20 +82,18 @@ func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 		for _, f := range during {
 			f()
 		}
-		before, _ := seen.counts()
-		nginx.seldom("admissions", func() bool { n, _ := seen.counts(); return n > before+40 })
+		before := seen.Admitted()
+		nginx.seldom("admissions", func() bool { return seen.Admitted() > before+40 })
 	}
 	flood(nginx.reload, haproxy.reload)
 	flood(r.node.Kill, func() { r.launchNode("--bootstrap") })
 	// The burst, a request for each worker, and the bucket of an HAProxy that was stalled.
-	if worst := seen.worst(40); worst > 10+8+10 {
-		t.Errorf("a window has %.1f requests above the rate", worst)
-	}
+	seen.CheckBound(t, 40, 10+8+10)
 }
 
 func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 	eachDecider(t, func(t *testing.T, name string) {
-		r := quotaRig(t, "[{name: refuse, limit: 1000/s}, {name: rate, limit: 0.001/s}, {name: pass, limit: 0.001/s, classes: [{name: all, reserve: 100%}]}]", `
+		r := quotaStage(t, "[{name: refuse, limit: 1000/s}, {name: rate, limit: 0.001/s}, {name: pass, limit: 0.001/s, classes: [{name: all, reserve: 100%}]}]", `
     budget: refuse
     rules: [{match: {path: /rate}, budget: rate, cost: 2}, {match: {path: /pass}, budget: pass}]
 `)
@@ -110,10 +108,8 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 		r.node.Kill()
 		d.await("/pass", http.StatusOK)
 		var seen admissions
-		d.until(d.process, "the stated rate", func() bool { seen.try(d.client, d.url("/rate")); return len(seen.spans) > 25 })
-		if worst := seen.worst(10); worst > 10+1 {
-			t.Errorf("a window has %.1f requests above the stated rate", worst)
-		}
+		d.until(d.process, "the stated rate", func() bool { seen.Ask(d.client, d.url("/rate"), nil); return seen.Admitted() > 25 })
+		seen.CheckBound(t, 10, 10+1)
 		d.await("/", http.StatusTooManyRequests)
 		for range 20 {
 			if pass, refuse := d.get("/pass").StatusCode, d.get("/").StatusCode; pass != 200 || refuse != 429 {
@@ -130,7 +126,7 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 
 func TestAFloodInShadowModeIsBelievedAfterARestart(t *testing.T) {
 	eachDecider(t, func(t *testing.T, name string) {
-		r := quotaRig(t, "[{name: b, limit: 1/s, shadow: true}]", "    budget: b\n")
+		r := quotaStage(t, "[{name: b, limit: 1/s, shadow: true}]", "    budget: b\n")
 		d := r.decide(name, 1)
 		d.await("/plain", http.StatusOK)
 		var seen admissions
@@ -149,7 +145,7 @@ func TestAFloodInShadowModeIsBelievedAfterARestart(t *testing.T) {
 
 func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 	eachDecider(t, func(t *testing.T, name string) {
-		r := quotaRig(t, `[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]},
+		r := quotaStage(t, `[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]},
     {name: empty, limit: 0.001/s}, {name: other, limit: 1000/s}]`, `
     budget: other
     rules:
@@ -194,7 +190,7 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 }
 
 // usage returns the totals of all tenants by their ids.
-func (r *rig) usage() map[string]api.Totals {
+func (r *stage) usage() map[string]api.Totals {
 	var all struct{ Classes [1]api.TenantClass }
 	if err := json.Unmarshal([]byte(r.admin("/v1/tenants")), &all); err != nil {
 		r.t.Fatal(err)
@@ -214,7 +210,7 @@ func (d *decider) lostCounts() bool {
 // At 50,000 requests a second, a counter wraps once a day.
 func TestHAProxysCountersMayWrapAndBeCleared(t *testing.T) {
 	t.Parallel()
-	d := quotaRig(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n").decide("haproxy", 1)
+	d := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n").decide("haproxy", 1)
 	d.await("/plain", http.StatusOK)
 	for _, command := range []string{"set table subak_buckets key 1410065408 data.gpc0 4294967290 data.gpc1 4294967280", "clear table subak_buckets"} {
 		conn, err := net.Dial("unix", d.dir+"/stats")
@@ -227,16 +223,14 @@ func TestHAProxysCountersMayWrapAndBeCleared(t *testing.T) {
 			t.Fatalf("%s: %s", command, said)
 		}
 		var seen admissions
-		d.until(d.process, "admissions", func() bool { seen.try(d.client, d.url("/plain")); return len(seen.spans) > 30 })
-		if worst := seen.worst(40); worst > 2*10+1 {
-			t.Errorf("%s: a window has %.1f requests above the rate", command, worst)
-		}
+		d.until(d.process, "admissions", func() bool { seen.Ask(d.client, d.url("/plain"), nil); return seen.Admitted() > 30 })
+		seen.CheckBound(t, 40, 2*10+1)
 	}
 }
 
 func TestOnlyTrustedPeersGetQuotas(t *testing.T) {
 	t.Parallel()
-	d := quotaRig(t, "[{name: b, limit: 40/s}]", "    budget: b\n    trusted_peers: [127.0.0.2/32]\n").decide("nginx", 1)
+	d := quotaStage(t, "[{name: b, limit: 40/s}]", "    budget: b\n    trusted_peers: [127.0.0.2/32]\n").decide("nginx", 1)
 	d.seldom("the reason in the log", func() bool {
 		return strings.Contains(d.process.Last(20), "status 403: 127.0.0.1 is not in the listener's trusted_peers")
 	})
@@ -245,7 +239,7 @@ func TestOnlyTrustedPeersGetQuotas(t *testing.T) {
 // HAProxy runs a Lua file while it checks its configuration.
 func TestTheLuaBucketsInVirtualTime(t *testing.T) {
 	t.Parallel()
-	r := &rig{t: t, dir: t.TempDir()}
+	r := &stage{t: t, dir: t.TempDir()}
 	var script string
 	for _, name := range []string{"lua/common.lua", "testdata/common_test.lua"} {
 		text, err := os.ReadFile("../../internal/snippet/" + name)

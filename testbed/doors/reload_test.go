@@ -13,7 +13,7 @@ func TestHAProxySurvivesEveryUsualReload(t *testing.T) {
 	for _, way := range []string{"-sf", "-x", "-W"} {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			path, r := program(t, "haproxy"), newRig(t)
+			path, r := program(t, "haproxy"), newStage(t)
 			stats := r.dir + "/stats"
 			text := once(t, haproxyFile(t, r, patient), "global\n", "global\n    stats socket "+stats+" level admin expose-fd listeners\n")
 			args := []string{"-db", "-f", r.write("haproxy.cfg", text)}

@@ -7,16 +7,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-func caddyOnSnippet(t *testing.T, r *rig, text, added string) *child.Process {
+func caddyOnSnippet(t *testing.T, r *stage, text, added string) *rig.Process {
 	conf := fmt.Sprintf("{\n\tadmin off\n\tauto_https off\n}\nimport %s\nhttp://%s {\n%s}\n",
 		r.write("subak.caddy", text), r.site, strings.Replace(added, "ORIGIN", r.origin.addr, 1))
 	return r.startProxy(program(t, "caddy"), "run", "--adapter", "caddyfile", "--config", r.write("Caddyfile", conf))
 }
 
-func traefikOnSnippet(t *testing.T, r *rig, text, added string) *child.Process {
+func traefikOnSnippet(t *testing.T, r *stage, text, added string) *rig.Process {
 	free := strings.NewReplacer(traefikAddr, freePorts(t, 1)[0])
 	if err := os.Mkdir(r.dir+"/dynamic", 0o755); err != nil {
 		t.Fatal(err)
@@ -29,11 +29,11 @@ func traefikOnSnippet(t *testing.T, r *rig, text, added string) *child.Process {
 
 func TestCaddyAndTraefikRunTheirSnippets(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(*testing.T, *rig, string, string) *child.Process{"caddy": caddyOnSnippet, "traefik": traefikOnSnippet} {
+	for name, start := range map[string]func(*testing.T, *stage, string, string) *rig.Process{"caddy": caddyOnSnippet, "traefik": traefikOnSnippet} {
 		for fallback, without := range map[string]int{"pass": http.StatusOK, "refuse": http.StatusBadGateway} {
 			t.Run(name+"/"+fallback, func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t)
+				r := newStage(t)
 				text, added := r.snippet(name, "--fallback", fallback)
 				proxy := start(t, r, text, added)
 				want := func(path string, status int) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // policy is which of its file's failure policies a proxy has.
@@ -48,7 +48,7 @@ func once(t *testing.T, text, old, with string) string {
 	return strings.Replace(text, old, with, 1)
 }
 
-func startNginx(t *testing.T, r *rig, p policy) *child.Process {
+func startNginx(t *testing.T, r *stage, p policy) *rig.Process {
 	text := once(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";")
 	if p == closed {
 		text = once(t, text, "return 204;", "return 403;")
@@ -58,9 +58,9 @@ func startNginx(t *testing.T, r *rig, p policy) *child.Process {
 }
 
 // runNginx starts nginx with head at the top of its file and text in its http block.
-func runNginx(r *rig, head string, workers int, text string) *child.Process {
+func runNginx(r *stage, head string, workers int, text string) *rig.Process {
 	if os.Geteuid() == 0 {
-		head += "user root;" // the rig's directory is ours alone
+		head += "user root;" // the stage's directory is ours alone
 	}
 	conf := r.write("main.conf", fmt.Sprintf(`%s
 worker_processes %[4]d;
@@ -81,7 +81,7 @@ http {
 	return r.startProxy(program(r.t, "nginx"), "-e", "stderr", "-p", r.dir, "-c", conf)
 }
 
-func startCaddy(t *testing.T, r *rig, p policy) *child.Process {
+func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
 	text := once(t, r.addressed("Caddyfile"), "example.com {", "http://"+r.site+" {")
 	if p == closed {
 		at := strings.Index(text, "\n\t# Subak did not answer")
@@ -95,11 +95,11 @@ func startCaddy(t *testing.T, r *rig, p policy) *child.Process {
 	return r.startProxy(program(t, "caddy"), "run", "--adapter", "caddyfile", "--config", conf)
 }
 
-func startHAProxy(t *testing.T, r *rig, p policy) *child.Process {
+func startHAProxy(t *testing.T, r *stage, p policy) *rig.Process {
 	return r.startProxy(program(t, "haproxy"), "-db", "-f", r.write("haproxy.cfg", haproxyFile(t, r, p)))
 }
 
-func haproxyFile(t *testing.T, r *rig, p policy) string {
+func haproxyFile(t *testing.T, r *stage, p policy) string {
 	r.doors[haproxyAddr] = freePorts(t, 1)[0]
 	text := once(t, r.addressed("haproxy.cfg"), "bind :80", "bind "+r.site)
 	lua, err := filepath.Abs("subak.lua")
@@ -113,7 +113,7 @@ func haproxyFile(t *testing.T, r *rig, p policy) string {
 	return p.waits(t, text, "timeout connect", "timeout server")
 }
 
-func startTraefik(t *testing.T, r *rig, p policy) *child.Process {
+func startTraefik(t *testing.T, r *stage, p policy) *rig.Process {
 	r.doors[traefikAddr] = freePorts(t, 1)[0]
 	site := once(t, r.addressed("traefik-site.yaml"), "`example.com`", "`127.0.0.1`")
 	if p == closed {
@@ -125,7 +125,7 @@ func startTraefik(t *testing.T, r *rig, p policy) *child.Process {
 	return runTraefik(t, r, static)
 }
 
-func runTraefik(t *testing.T, r *rig, static string) *child.Process {
+func runTraefik(t *testing.T, r *stage, static string) *rig.Process {
 	static = once(t, static, "providers:", "providers:\n  providersThrottleDuration: 1ms")
 	static += "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
 	proxy := r.startProxy(program(t, "traefik"), "--configFile="+r.write("traefik.yaml", static))

@@ -12,13 +12,13 @@ import (
 // steeredRig is a node that exports the weights of two backends. A penalty decides which one
 // is better, because latencies on a busy machine do not.
 type steeredRig struct {
-	*rig
+	*stage
 	near, far string
 	sick      atomic.Bool // near fails its probes, which only the node can know
 }
 
 func newSteeredRig(t *testing.T, export func(dir string) string) *steeredRig {
-	r := &steeredRig{rig: prepareRig(t)}
+	r := &steeredRig{stage: prepareStage(t)}
 	serve := func(name string) string {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			if name == "near" && req.URL.Path == "/healthz" && r.sick.Load() {
@@ -74,14 +74,14 @@ func TestNginxFollowsExportedWeights(t *testing.T) {
 	})
 	site := once(t, once(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";"), r.origin.addr, "site")
 	servers := r.write("servers.conf", fmt.Sprintf("server %s;\nserver %s;\n", r.near, r.far))
-	runNginx(r.rig, "", 1, patient.waits(t, site, "proxy_connect_timeout", "proxy_read_timeout")+"upstream site { include "+servers+"; }\n")
+	runNginx(r.stage, "", 1, patient.waits(t, site, "proxy_connect_timeout", "proxy_read_timeout")+"upstream site { include "+servers+"; }\n")
 	r.failsOverAndBack()
 }
 
 func TestHAProxyFollowsExportedWeightsAfterItsRestartToo(t *testing.T) {
 	t.Parallel()
 	r := newSteeredRig(t, func(dir string) string { return "haproxy: {socket: " + dir + "/haproxy.sock, backend: site}" })
-	text := once(t, haproxyFile(t, r.rig, patient), "server origin "+r.origin.addr, fmt.Sprintf("balance roundrobin\n    server near %s\n    server far %s", r.near, r.far))
+	text := once(t, haproxyFile(t, r.stage, patient), "server origin "+r.origin.addr, fmt.Sprintf("balance roundrobin\n    server near %s\n    server far %s", r.near, r.far))
 	conf := r.write("haproxy.cfg", once(t, text, "global\n", "global\n    stats socket "+r.dir+"/haproxy.sock level admin\n"))
 	proxy := r.startProxy(program(t, "haproxy"), "-db", "-f", conf)
 	r.failsOverAndBack()

@@ -1,12 +1,11 @@
-// Package fleet lets a test run a cluster of real subak processes on loopback, start and end
-// its nodes at will, and measure what they admit. A failure of the rig fails the test, so
+// Package fleet is package rig for tests. A test runs a cluster on loopback with it, starts and
+// ends nodes at will, and measures what they admit. A failure of the rig fails the test, so
 // call it from the test's goroutine. Tests with a fleet each can run in parallel.
 package fleet
 
 import (
 	"cmp"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,8 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Door is the listener that [Node.Check] and [Fleet.Offer] ask, for a budget named origin.
@@ -25,7 +23,7 @@ listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, 
 `
 
 // defaultBinary is $SUBAK_BINARY, such as an earlier release, or else the one that Main built.
-func defaultBinary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), child.Subak()) }
+func defaultBinary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
 
 // Main is the TestMain of a package that uses fleets. It builds subak once, unless
 // $SUBAK_BINARY names the binary to run.
@@ -33,7 +31,7 @@ func Main(m *testing.M) {
 	if os.Getenv("SUBAK_BINARY") != "" {
 		os.Exit(m.Run())
 	}
-	child.BuildSubak()(m.Run())
+	rig.BuildSubak()(m.Run())
 }
 
 // Fleet is one cluster. Its processes are killed when the test ends.
@@ -44,21 +42,37 @@ type Fleet struct {
 	// Patience bounds each wait.
 	Patience time.Duration
 
-	t         testing.TB
-	processes *child.Supervisor
-	common    string // the path of the file that Config overrides
-	nowhere   string // an address on which nothing listens
+	t       testing.TB
+	rig     *rig.Rig
+	common  string // the path of the file that Config overrides
+	nowhere string // an address on which nothing listens
 
 	mu    sync.Mutex // for the loads, which only read
 	nodes []*Node
 }
 
+// Rig returns a rig whose processes are killed when the test ends.
+func Rig(t testing.TB) *rig.Rig {
+	r, err := rig.New("sbk")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close(0) })
+	return r
+}
+
 // New returns a fleet without nodes. If the test fails, the end of each node's log is shown.
 func New(t testing.TB, config string) *Fleet {
-	f := &Fleet{Config: config, Patience: time.Minute, t: t, processes: child.New()}
-	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", cluster.NewKey()))
+	f := &Fleet{Config: config, Patience: time.Minute, t: t, rig: Rig(t)}
+	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", rig.NewKey()))
 	f.nowhere = f.FreeAddress()
-	t.Cleanup(func() { f.processes.Close(0) })
+	t.Cleanup(func() {
+		for _, n := range f.all() {
+			if n.Kill(); t.Failed() && n.Process() != nil {
+				t.Logf("the log of %s ends with:\n%s", n.Name, n.Process().Last(15))
+			}
+		}
+	})
 	return f
 }
 
@@ -70,7 +84,9 @@ func (f *Fleet) Node(name string) *Node {
 	if i := slices.IndexFunc(f.nodes, func(n *Node) bool { return n.Name == name }); i >= 0 {
 		return f.nodes[i]
 	}
-	f.nodes = append(f.nodes, newNode(f, name))
+	n, err := f.rig.Node(name, f.FreeAddress(), web.Timeout)
+	f.check(err)
+	f.nodes = append(f.nodes, &Node{Node: n, Gossip: f.FreeAddress(), Door: f.FreeAddress(), fleet: f})
 	return f.nodes[len(f.nodes)-1]
 }
 
@@ -85,7 +101,10 @@ func (f *Fleet) Start(o Options, names ...string) []*Node {
 		n.Launch(o)
 	}
 	for _, n := range nodes {
-		n.awaitAnswer()
+		f.check(n.Process().Await(f.t.Context(), "an answer", func() bool {
+			code, _ := n.Get("/readyz")
+			return code != 0
+		}))
 	}
 	return nodes
 }
@@ -165,7 +184,7 @@ func (f *Fleet) File(text string) string {
 // FreeAddress returns a loopback address that no other test is given.
 func (f *Fleet) FreeAddress() string {
 	f.t.Helper()
-	free, err := cluster.FreePorts("127.0.0.1", 1, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	free, err := rig.FreePorts("127.0.0.1", 1)
 	f.check(err)
 	return free[0]
 }

@@ -3,10 +3,15 @@ package fleet
 import (
 	"context"
 	"fmt"
+	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
+	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/bound"
 )
 
 // clients is how many requests may be under way, so that a slow node delays no others.
@@ -26,26 +31,98 @@ type Traffic struct {
 // Counts are the requests of a load. Offered and Refused leave out the tenth on top.
 type Counts struct{ Offered, Admitted, Refused int }
 
-type request struct {
-	tenant         string
-	sent, answered time.Time
+var web = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
+
+// Ask sends a GET and returns the status code, or 0 without an answer. The header may be nil.
+func Ask(c *http.Client, url string, header http.Header) int {
+	req, err := http.NewRequest(http.MethodGet, url, nil)
+	if err != nil {
+		return 0
+	}
+	maps.Copy(req.Header, header)
+	resp, err := c.Do(req)
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	_, _ = io.Copy(io.Discard, resp.Body) // the code is the answer
+	return resp.StatusCode
+}
+
+// Admissions records which requests were admitted, and when. The zero value is ready, and is
+// safe for concurrent use.
+type Admissions struct {
+	mu       sync.Mutex // guards all
+	admitted []bound.Answer
+	refused  int
+}
+
+// Ask is the function [Ask], and records the answer.
+func (a *Admissions) Ask(c *http.Client, url string, header http.Header) int {
+	sent := time.Now()
+	code := Ask(c, url, header)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if code/100 == 2 {
+		a.admitted = append(a.admitted, bound.Answer{Sent: sent, Received: time.Now()})
+	} else if code != 0 {
+		a.refused++
+	}
+	return code
+}
+
+// Admitted counts the answers of 2xx so far.
+func (a *Admissions) Admitted() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.admitted)
+}
+
+// Refused counts the other answers.
+func (a *Admissions) Refused() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.refused
+}
+
+// Rate waits for the window to pass, and returns the requests admitted per second in it.
+func (a *Admissions) Rate(window time.Duration) float64 {
+	start, before := time.Now(), a.Admitted()
+	time.Sleep(window)
+	return float64(a.Admitted()-before) / time.Since(start).Seconds()
+}
+
+// CheckBound fails the test if nothing was admitted, or if any window so far has more than the
+// rate allows, plus burst. Each bucket has room for at least one request, so add the number of
+// buckets to the budget's burst.
+func (a *Admissions) CheckBound(t testing.TB, rate, burst float64) {
+	t.Helper()
+	a.mu.Lock()
+	admitted := slices.Clone(a.admitted)
+	a.mu.Unlock()
+	excess, window := bound.Excess(admitted, rate)
+	t.Logf("%d requests were admitted; the worst window, of %v, has %.1f above %g/s, and %g are allowed", len(admitted), window, excess, rate, burst)
+	if len(admitted) == 0 || excess > burst {
+		t.Fatal("some requests must be admitted, and no more than the bound")
+	}
 }
 
 // Load sends requests to the [Door] of the running nodes, until it or the test ends.
 type Load struct {
 	fleet *Fleet
 	end   func()
+	seen  Admissions
 
-	mu               sync.Mutex // guards what follows
-	offered, refused int
-	admitted         []request // in the order of their answers
+	mu       sync.Mutex // guards what follows
+	counts   Counts
+	byTenant map[string]int
 }
 
 // Offer starts a load.
 func (f *Fleet) Offer(traffic Traffic) *Load {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var running sync.WaitGroup
-	l := &Load{fleet: f, end: func() { cancel(); running.Wait() }}
+	l := &Load{fleet: f, byTenant: map[string]int{}, end: func() { cancel(); running.Wait() }}
 	f.t.Cleanup(l.end)
 	turns := make(chan int)
 	running.Go(func() {
@@ -69,9 +146,9 @@ func (f *Fleet) Offer(traffic Traffic) *Load {
 func (l *Load) take(turn int, traffic Traffic) {
 	var balanced, others []*Node
 	for _, n := range l.fleet.Running() {
-		switch now := n.life.Load(); {
-		case now.gone.Load():
-		case traffic.ToAll || now.ready.Load():
+		switch {
+		case !n.Alive():
+		case traffic.ToAll || n.ready.Load():
 			balanced = append(balanced, n)
 		default:
 			others = append(others, n)
@@ -94,17 +171,17 @@ func (l *Load) send(n *Node, tenant string, balanced bool) {
 	if tenant != "" {
 		header.Set("X-Tenant", tenant)
 	}
-	sent := time.Now()
-	code := n.Check(header)
+	code := l.seen.Ask(web, "http://"+n.Door+"/check", header)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if balanced {
-		l.offered++
+		l.counts.Offered++
 	}
 	if code/100 == 2 {
-		l.admitted = append(l.admitted, request{tenant, sent, time.Now()})
+		l.counts.Admitted++
+		l.byTenant[tenant]++
 	} else if balanced && code != 0 {
-		l.refused++
+		l.counts.Refused++
 	}
 }
 
@@ -115,26 +192,18 @@ func (l *Load) End() { l.end() }
 func (l *Load) Counts() Counts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Counts{l.offered, len(l.admitted), l.refused}
+	return l.counts
 }
 
 // ByTenant returns how many requests of each tenant were admitted so far.
 func (l *Load) ByTenant() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	counts := map[string]int{}
-	for _, r := range l.admitted {
-		counts[r.tenant]++
-	}
-	return counts
+	return maps.Clone(l.byTenant)
 }
 
-// Rate waits for the window to pass, and returns the requests admitted per second in it.
-func (l *Load) Rate(window time.Duration) float64 {
-	start, before := time.Now(), l.Counts()
-	time.Sleep(window)
-	return float64(l.Counts().Admitted-before.Admitted) / time.Since(start).Seconds()
-}
+// Rate is [Admissions.Rate].
+func (l *Load) Rate(window time.Duration) float64 { return l.seen.Rate(window) }
 
 // AwaitRate waits for 3 s in which at least this rate is admitted. It returns how long it
 // took until they began.
@@ -150,28 +219,8 @@ func (l *Load) AwaitRate(least float64) time.Duration {
 	}) - window
 }
 
-// CheckBound fails the test if any window so far has more admitted requests than the rate
-// allows, plus burst. Each node's bucket has room for at least one request, so add the number
-// of nodes to the budget's burst.
+// CheckBound is [Admissions.CheckBound].
 func (l *Load) CheckBound(rate, burst float64) {
-	t := l.fleet.t
-	t.Helper()
-	l.mu.Lock()
-	admitted := slices.Clone(l.admitted)
-	l.mu.Unlock()
-	if len(admitted) == 0 {
-		t.Fatal("nothing was admitted")
-	}
-	for i, first := range admitted {
-		from := first.sent
-		for j, last := range admitted[i:] {
-			if last.sent.Before(from) {
-				from = last.sent
-			}
-			if window := last.answered.Sub(from); float64(j+1) > rate*window.Seconds()+burst {
-				t.Fatalf("%d requests were admitted in %v, with a limit of %g/s", j+1, window, rate)
-			}
-		}
-	}
-	t.Logf("the limit of %g/s held in every window", rate)
+	l.fleet.t.Helper()
+	l.seen.CheckBound(l.fleet.t, rate, burst)
 }

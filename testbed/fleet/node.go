@@ -2,17 +2,16 @@ package fleet
 
 import (
 	"cmp"
-	"errors"
+	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Options say how a node starts. They hold for one start only.
@@ -21,53 +20,20 @@ type Options struct {
 	Disk bool
 	// Seeds default to all other nodes that the fleet has named so far.
 	Seeds []*Node
-	// Flags and Env are added to those of the rig, and override them.
+	// Flags and Env are added to those of the fleet, and override them.
 	Flags, Env []string
 	// Binary replaces the fleet's.
 	Binary string
 }
 
-// Node is a name with addresses and a directory, which all last over restarts.
+// Node is a node of the rig with addresses, which last over restarts.
 type Node struct {
-	Name                       string
-	Gossip, AdminAddress, Door string
-	// DataDir is used with [Options.Disk]. File is the configuration that the node reads.
-	DataDir, File string
-	Admin         *api.Client
+	*rig.Node
+	Gossip, Door string
 
-	fleet   *Fleet
-	logFile string
-	life    atomic.Pointer[life]
-}
-
-// life is one run of a node.
-type life struct {
-	*child.Process
-	binary string
+	fleet  *Fleet
+	binary string      // of the latest start
 	ready  atomic.Bool // as last probed
-	gone   atomic.Bool // the test is stopping it, so it gets no more load
-}
-
-func newNode(f *Fleet, name string) *Node {
-	dir := f.t.TempDir()
-	n := &Node{
-		Name: name, Gossip: f.FreeAddress(), AdminAddress: f.FreeAddress(), Door: f.FreeAddress(),
-		DataDir: filepath.Join(dir, "data"), File: filepath.Join(dir, "subak.yaml"),
-		fleet: f, logFile: filepath.Join(dir, "log"),
-	}
-	var err error
-	n.Admin, err = api.NewClient(api.ClientConfig{Address: n.AdminAddress, Timeout: web.Timeout})
-	f.check(err)
-	f.t.Cleanup(func() {
-		n.Admin.Close()
-		if l := n.life.Load(); l != nil {
-			l.Kill() // before its directory is removed
-			if f.t.Failed() {
-				f.t.Logf("the log of %s ends with:\n%s", name, l.Last(15))
-			}
-		}
-	})
-	return n
 }
 
 // Start starts the node and waits until its admin address answers.
@@ -80,9 +46,6 @@ func (n *Node) Start(o Options) *Node {
 func (n *Node) Launch(o Options) {
 	f := n.fleet
 	f.t.Helper()
-	if n.Running() {
-		f.t.Fatalf("%s is already running", n.Name)
-	}
 	n.Configure(f.Config)
 	args := []string{
 		"run", "--config", f.common, "--config", n.File, "--node", n.Name,
@@ -92,14 +55,10 @@ func (n *Node) Launch(o Options) {
 		f.check(os.MkdirAll(n.DataDir, 0o700))
 		args = append(args, "--cluster-data-dir", n.DataDir)
 	}
-	l := &life{binary: cmp.Or(o.Binary, defaultBinary())}
-	var err error
-	l.Process, err = f.processes.Start(child.Launch{
-		Name: n.Name, Path: l.binary, Args: append(args, o.Flags...), Env: append(child.CleanEnv("SUBAK_"), o.Env...), LogFile: n.logFile,
-	})
-	f.check(err)
-	n.life.Store(l)
-	go n.probe(l)
+	n.binary = cmp.Or(o.Binary, defaultBinary())
+	n.ready.Store(false)
+	f.check(n.Node.Launch(rig.Launch{Path: n.binary, Args: append(args, o.Flags...), Env: o.Env}))
+	go n.probe(n.Process())
 }
 
 func (n *Node) seeds(chosen []*Node) string {
@@ -116,68 +75,72 @@ func (n *Node) seeds(chosen []*Node) string {
 // Configure rewrites the node's file. A running node reads it at SIGHUP.
 func (n *Node) Configure(text string) {
 	n.fleet.t.Helper()
-	n.fleet.check(os.WriteFile(n.File, []byte(strings.ReplaceAll(text, "$DOOR", n.Door)), 0o600))
+	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$DOOR", n.Door)))
 }
 
-func (n *Node) awaitAnswer() {
-	n.fleet.t.Helper()
-	n.fleet.Await(n.Name+" answers", func() bool {
-		if !n.Running() {
-			n.fleet.t.Fatal(n.Process().Failure())
-		}
-		code, _ := n.Get("/readyz")
-		return code != 0
-	})
-}
-
-// probe follows the node's readiness, as a load balancer does.
-func (n *Node) probe(l *life) {
+// probe follows the readiness of a process, as a load balancer does.
+func (n *Node) probe(p *rig.Process) {
 	for {
-		l.ready.Store(n.Ready())
+		n.ready.Store(n.Ready())
 		select {
-		case <-l.Done():
+		case <-p.Done():
 			return
 		case <-time.After(250 * time.Millisecond):
 		}
 	}
 }
 
-// Process is the latest process, to pause, resume or signal it.
-func (n *Node) Process() *child.Process { return n.life.Load().Process }
-
-// Running reports whether the node has a process, paused or not.
-func (n *Node) Running() bool {
-	l := n.life.Load()
-	return l != nil && l.EndedAt().IsZero()
-}
-
 // Stop takes the node out of the load, and sends SIGTERM and after grace SIGKILL. It returns
 // the exit code, or -1 if the node was killed.
 func (n *Node) Stop(grace time.Duration) int {
-	l := n.life.Load()
-	l.gone.Store(true)
-	l.Stop(grace)
-	return n.Wait()
+	p := n.Process()
+	p.Stop(grace)
+	return p.Wait()
 }
-
-// Kill sends SIGKILL and waits for the end.
-func (n *Node) Kill() { n.Process().Kill() }
 
 // Wait waits until the process ends, and returns its exit code, or -1 if it was killed.
-func (n *Node) Wait() int {
-	<-n.Process().Done()
-	_, err := n.Process().Ended()
-	return exitCode(err)
-}
+func (n *Node) Wait() int { return n.Process().Wait() }
 
 // LoseDisk deletes the data directory.
 func (n *Node) LoseDisk() { n.fleet.check(os.RemoveAll(n.DataDir)) }
 
-func exitCode(err error) int {
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
-		return exit.ExitCode()
-	} else if err != nil {
-		return -1
+// Check sends one request to the [Door], and returns the status code, or 0 without an answer.
+// The header may be nil.
+func (n *Node) Check(header http.Header) int { return Ask(web, "http://"+n.Door+"/check", header) }
+
+// Status returns the node's status. The node must answer.
+func (n *Node) Status() api.Status {
+	n.fleet.t.Helper()
+	s, err := n.Admin.Status(n.fleet.t.Context())
+	n.fleet.check(err)
+	return s
+}
+
+// Metric is [rig.Metrics.Sum] of the node's metrics now.
+func (n *Node) Metric(selector string) (sum float64, found bool) { return n.Metrics().Sum(selector) }
+
+// Log returns all that the node has logged, over all its starts.
+func (n *Node) Log() string {
+	text, err := os.ReadFile(n.LogFile)
+	n.fleet.check(err)
+	return string(text)
+}
+
+// Run runs a subak command against the node, with the node's binary. It returns both outputs
+// and the exit code.
+func (n *Node) Run(args ...string) (output string, code int) {
+	cmd := exec.CommandContext(n.fleet.t.Context(), n.binary, args...)
+	cmd.Env = append(rig.CleanEnv(), "SUBAK_ADMIN="+n.AdminAddress)
+	out, _ := cmd.CombinedOutput() // the code tells of an error
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+// MustRun is [Node.Run] for a command that must succeed.
+func (n *Node) MustRun(args ...string) string {
+	n.fleet.t.Helper()
+	out, code := n.Run(args...)
+	if code != 0 {
+		n.fleet.t.Fatalf("subak %s at %s exits with %d:\n%s", strings.Join(args, " "), n.Name, code, out)
 	}
-	return 0
+	return out
 }

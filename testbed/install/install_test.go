@@ -6,7 +6,6 @@ package install
 
 import (
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
@@ -14,13 +13,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const module = "github.com/subak-io/subak"
@@ -57,7 +55,7 @@ func newUser(t *testing.T) *user {
 	u := &user{t: t, home: t.TempDir()}
 	tree, err := filepath.Abs("../..")
 	u.must(err)
-	u.env = append(child.CleanEnv("SUBAK_"), "TREE="+tree, "PROGRAM="+tree+"/testbed/install/testdata/main.go")
+	u.env = append(rig.CleanEnv(), "TREE="+tree, "PROGRAM="+tree+"/testbed/install/testdata/main.go")
 	u.env = append(u.env,
 		"RELEASES="+u.sh("", `"$TREE/scripts/released.sh"`),
 		// Dependencies come from this machine's module cache, which is only read.
@@ -126,19 +124,20 @@ type program struct{ name, build string }
 func (u *user) runCluster(programs []program) {
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer origin.Close()
-	children := child.New()
-	defer children.Close(0)
+	r := fleet.Rig(u.t)
 	n := len(programs)
-	ports, err := cluster.FreePorts("127.0.0.1", 3*n, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	ports, err := rig.FreePorts("127.0.0.1", 3*n)
 	u.must(err)
 	gossip, admin, door := ports[:n], ports[n:2*n], ports[2*n:]
 	var roster []string
 	for _, p := range programs {
 		roster = append(roster, "{name: "+p.name+"}")
 	}
-	processes := make([]*child.Process, n)
+	nodes := make([]*rig.Node, n)
 	for i, p := range programs {
-		file := filepath.Join(u.home, p.name+".yaml")
+		nodes[i], err = r.Node(p.name, admin[i], time.Minute)
+		u.must(err)
+		file := nodes[i].File
 		args := []string{file, p.name, door[i]}
 		text := fmt.Appendf(nil, `cluster: {name: install, state: new}
 gossip: {listen: %q, seeds: ["%s"], profile: local, tick: 100ms, term: 1s}
@@ -150,42 +149,26 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 90%%}, {na
 			args = []string{"run", "--config", file, "--node", p.name}
 			text = fmt.Appendf(text, "listeners: [{name: edge, listen: %q, backends: [{url: %q}], default: {budget: origin, class: high}}]", door[i], origin.URL)
 		}
-		u.must(os.WriteFile(file, text, 0o600))
-		processes[i], err = children.Start(child.Launch{Name: p.name, Path: u.home + "/bin/" + p.name, Args: args, Env: u.env})
-		u.must(err)
+		u.must(nodes[i].Configure(string(text)))
+		u.must(nodes[i].Launch(rig.Launch{Path: u.home + "/bin/" + p.name, Args: args}))
 	}
-	shareRate := regexp.MustCompile(`\nbudget_share_rate\S+ (\S+)`)
 	for i, p := range programs {
-		answers, share, metrics := map[int]int{}, 0.0, ""
+		answers, share, metrics := map[int]int{}, 0.0, rig.Metrics("")
 		deadline := time.Now().Add(time.Minute)
 		for pace := time.Tick(50 * time.Millisecond); answers[200] == 0 || answers[429] == 0 || share < 5; <-pace {
-			if ended, _ := processes[i].Ended(); ended || time.Now().After(deadline) {
-				u.t.Fatalf("%s: answers %v, share %v/s\n%s", p.name, answers, share, processes[i].Last(10))
+			if !nodes[i].Running() || time.Now().After(deadline) {
+				u.t.Fatalf("%s: answers %v, share %v/s\n%s", p.name, answers, share, nodes[i].Process().Last(10))
 			}
 			for range 5 {
-				status, _ := get(fmt.Sprint(door[i], "/", rand.Uint64()))
-				answers[status]++
+				answers[fleet.Ask(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", door[i], "/", rand.Uint64()), nil)]++
 			}
-			_, metrics = get(admin[i] + "/metrics")
-			if m := shareRate.FindStringSubmatch(metrics); m != nil {
-				share, _ = strconv.ParseFloat(m[1], 64)
-			}
+			metrics = nodes[i].Metrics()
+			share, _ = metrics.Sum("budget_share_rate")
 		}
-		build := regexp.MustCompile(`(?m)^budget_build_info.*`).FindString(metrics)
+		build := regexp.MustCompile(`(?m)^budget_build_info.*`).FindString(string(metrics))
 		u.t.Logf("%-8s admitted %d, refused %d, share %.1f of 10/s %s", p.name, answers[200], answers[429], share, build)
 		if !strings.Contains(build, p.build) {
 			u.t.Errorf("%s: budget_build_info lacks %s", p.name, p.build)
 		}
 	}
-}
-
-// get returns status 0 if there is no answer.
-func get(url string) (status int, body string) {
-	resp, err := (&http.Client{Timeout: time.Minute}).Get("http://" + url)
-	if err != nil {
-		return 0, ""
-	}
-	defer resp.Body.Close()
-	text, _ := io.ReadAll(resp.Body)
-	return resp.StatusCode, string(text)
 }

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -33,8 +33,8 @@ const (
 )
 
 var (
-	processes *child.Supervisor
-	apiServer *child.Process
+	processes *rig.Rig
+	apiServer *rig.Process
 	machine   *kubelet
 	apiToken  = rand.Text()
 	apiClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
@@ -62,7 +62,7 @@ func run(m *testing.M) error {
 	syscall.Umask(0o022)
 	dir, remove := scratchDir()
 	defer remove()
-	processes = child.New()
+	processes = must(rig.New("sbk"))
 	defer processes.Close(0)
 	if err := startControlPlane(dir); err != nil {
 		return err
@@ -87,8 +87,8 @@ users: [{name: test, user: {token: %q}}]`, apiURL, at("apiserver.crt"), apiToken
 	os.Setenv("HOME", dir) // for helm's caches
 	os.Setenv("GOGC", "400")
 
-	start := func(name string, args ...string) *child.Process {
-		return must(processes.Start(child.Launch{Name: name, Path: name, Args: args}))
+	start := func(name string, args ...string) *rig.Process {
+		return must(processes.Start(rig.Launch{Name: name, Path: name, Args: args}))
 	}
 	etcd := start("etcd", "--data-dir="+at("etcd"), "--listen-client-urls="+etcdURL, "--advertise-client-urls="+etcdURL,
 		"--heartbeat-interval=20", "--election-timeout=100")
@@ -100,7 +100,7 @@ users: [{name: test, user: {token: %q}}]`, apiURL, at("apiserver.crt"), apiToken
 		if _, err := call("GET", "/readyz", ""); err == nil {
 			break
 		}
-		for _, p := range []*child.Process{apiServer, etcd} {
+		for _, p := range []*rig.Process{apiServer, etcd} {
 			if ended, _ := p.Ended(); ended || time.Now().After(deadline) {
 				return p.Failure()
 			}

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -94,7 +94,7 @@ type pod struct {
 	latest                     atomic.Pointer[object]
 	host                       *wan.Host
 	client                     *http.Client
-	process                    atomic.Pointer[child.Process]
+	process                    atomic.Pointer[rig.Process]
 	// unreachable makes the kubelet report nothing and stop nothing, as if its machine were cut off.
 	unreachable atomic.Bool
 	projected   map[string]map[string]string // files by directory
@@ -194,7 +194,7 @@ func (p *pod) get(url, token string) (code int, body string) {
 }
 
 // start runs subak in the container.
-func (p *pod) start(args ...string) *child.Process {
+func (p *pod) start(args ...string) *rig.Process {
 	env, references := []string{"KUBERNETES_SERVICE_HOST=" + apiService, "KUBERNETES_SERVICE_PORT=443"}, []string{}
 	for _, e := range p.container.list("env") {
 		value := cmp.Or(p.field(e.at("valueFrom")), strings.NewReplacer(references...).Replace(e.text("value")))
@@ -205,7 +205,7 @@ func (p *pod) start(args ...string) *child.Process {
 	if group := id("fsGroup"); group != 0 {
 		user.Groups = []uint32{group}
 	}
-	return must(processes.Start(child.Launch{Name: p.name, Path: entrypoint, Args: args, Env: env, Start: func(cmd *exec.Cmd) error {
+	return must(processes.Start(rig.Launch{Name: p.name, Path: entrypoint, Args: args, Env: env, Start: func(cmd *exec.Cmd) error {
 		cmd.Dir, cmd.SysProcAttr.Chroot, cmd.SysProcAttr.Credential = "/", p.root, user
 		cmd.WaitDelay = 0 // on a busy machine it would turn exit status 0 into an error
 		return p.host.Start(cmd)

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // request is an admin request that every node must refuse.
@@ -44,14 +44,10 @@ func requests() []request {
 }
 
 // ask sends random bytes on one connection and an invalid request on another.
-func ask(ctx context.Context, rng *rand.Rand, from cluster.Host, admin string) (requestsSent, refused int) {
-	network, to := "tcp", admin
-	if path, ok := strings.CutPrefix(admin, "unix:"); ok {
-		network, to = "unix", path
-	}
+func ask(ctx context.Context, rng *rand.Rand, n *rig.Node) (requestsSent, refused int) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return dialAdmin(ctx, from, network, to) }
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return n.Dial(ctx) }
 	conn, err := dial(ctx, "", "")
 	if err != nil {
 		return 0, 0

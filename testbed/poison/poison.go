@@ -12,11 +12,11 @@
 package poison
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/cluster"
@@ -59,7 +59,7 @@ func Send(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []in
 			n := c.Node(i)
 			sent.Datagrams += outside.datagram(ctx, rng, address(n))
 			sent.Streams += outside.stream(ctx, rng, address(n))
-			requests, refused := ask(ctx, rng, from, n.Admin)
+			requests, refused := ask(ctx, rng, c.Nodes[i])
 			sent.Requests, sent.Refused = sent.Requests+requests, sent.Refused+refused
 			packets, spoilt := inside.speak(rng, n.Name)
 			sent.Packets, sent.Spoilt = sent.Packets+packets, sent.Spoilt+spoilt
@@ -71,14 +71,6 @@ func Send(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []in
 		}
 	}
 	return sent, nil
-}
-
-// address is where peers reach a node.
-func address(n cluster.Node) string {
-	if n.Advertise != "" {
-		return n.Advertise
-	}
-	return n.Gossip
 }
 
 // outsider has no key.
@@ -133,11 +125,5 @@ func (o outsider) write(ctx context.Context, network, to string, b []byte) int {
 	return 1
 }
 
-// dialAdmin connects to an admin interface. Unix sockets are reachable from any host, so it
-// dials them directly.
-func dialAdmin(ctx context.Context, from cluster.Host, network, to string) (net.Conn, error) {
-	if network == "unix" {
-		return (&net.Dialer{}).DialContext(ctx, network, to)
-	}
-	return from.DialContext(ctx, network, to)
-}
+// address is where peers reach a node.
+func address(n cluster.Node) string { return cmp.Or(n.Advertise, n.Gossip) }

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,12 +14,12 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/sim/child"
 	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.Cleanup(child.BuildSubak()))
+	goleak.VerifyTestMain(m, goleak.Cleanup(rig.BuildSubak()))
 }
 
 func must(t *testing.T, err error) {
@@ -31,26 +30,23 @@ func must(t *testing.T, err error) {
 }
 
 // three is a cluster of three nodes that is up.
-func three(t *testing.T, ctx context.Context, counters ...string) *cluster.Cluster {
+func three(t *testing.T, ctx context.Context) *cluster.Cluster {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "sbk") // short, for the sockets
+	r, err := rig.New("sbk")
 	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	t.Cleanup(func() { r.Close(0) })
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
 	cfg := cluster.Config{
-		Binary: child.Subak(), Dir: dir, Origin: origin.Listener.Addr().String(), Limit: 1000,
+		Binary: rig.Subak(), Origin: origin.Listener.Addr().String(), Limit: 1000,
 		Classes: []cluster.Class{{Name: "confirmed", Reserve: 600_000}, {Name: "uncleared", Reserve: 400_000}},
-		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local", Counters: counters,
+		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local",
 	}
-	ports, err := cluster.FreePorts("127.0.0.1", 6, rand.New(rand.NewPCG(uint64(os.Getpid()), uint64(time.Now().UnixNano()))))
-	must(t, err)
 	for i := range 3 {
-		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: fmt.Sprintf("n%d", i), Weight: 1, Gossip: ports[2*i], Proxy: ports[2*i+1]})
+		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: fmt.Sprintf("n%d", i), Weight: 1})
 	}
-	c, err := cluster.New(cfg)
+	c, err := cluster.New(r, cfg)
 	must(t, err)
-	t.Cleanup(c.Close)
 	for i := range 3 {
 		must(t, c.Start(i))
 	}
@@ -62,17 +58,18 @@ func TestPoisonIsRefusedCountedAndHarmsNobody(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	const malformed, panics = "budget_node_dropped_total", `budget_gossip_inbox_dropped_total{reason="panic"}`
-	c := three(t, ctx, malformed, panics)
+	c := three(t, ctx)
 	sent, err := Send(ctx, c, nil, []int{0, 1, 2}, 30, 7)
 	must(t, err)
 	if sent.Datagrams < 80 || sent.Streams < 80 || sent.Packets < 300 || sent.Spoilt < 20 || sent.Requests < 80 || sent.Accepted() != 0 {
 		t.Errorf("sent %+v, %d requests accepted", sent, sent.Accepted())
 	}
 	must(t, c.AwaitReady(ctx, nil, nil)) // nobody crashed either
-	c.Scrape(ctx)
-	for i, s := range c.Series(time.Now(), time.Second, 1) {
-		if s.Counters[malformed] < 50 || s.Counters[panics] != 0 {
-			t.Errorf("node %d: counters %v", i, s.Counters)
+	for _, n := range c.Nodes {
+		page := n.Metrics()
+		dropped, _ := page.Sum(malformed)
+		if panicked, _ := page.Sum(panics); dropped < 50 || panicked != 0 {
+			t.Errorf("%s dropped %v packets and panicked at %v", n.Name, dropped, panicked)
 		}
 	}
 	if _, err := Send(ctx, c, nil, nil, 1, 1); err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/sample"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
 )
@@ -107,10 +108,9 @@ func (r *session) classNames() (names []string) {
 func (r *session) newCluster() error {
 	s := &r.story
 	cfg := cluster.Config{
-		Binary: r.opt.Binaries.Subak, Dir: r.dir, Origin: r.at(r.nodes, originPort),
+		Binary: r.opt.Binaries.Subak, Origin: r.at(r.nodes, originPort),
 		Limit: int64(math.Round(s.Limit())), Burst: s.Budget.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
 		Tick: s.Cluster.Tick, Term: s.Cluster.Term, Profile: string(s.Cluster.Profile),
-		Counters: counters(s.Claims),
 	}
 	if v := r.opt.Variant; v.NeedsBaseline() {
 		cfg.Binary, cfg.Args = r.opt.Binaries.Baseline, []string{"--baseline", string(v)}
@@ -135,9 +135,10 @@ func (r *session) newCluster() error {
 		cfg.Nodes = append(cfg.Nodes, n)
 	}
 	var err error
-	if r.cluster, err = cluster.New(cfg); err != nil {
+	if r.cluster, err = cluster.New(r.rig, cfg); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
+	r.sampler = sample.New(r.cluster.Nodes, r.pace(), counters(s.Claims))
 	return nil
 }
 
@@ -232,10 +233,10 @@ func (r *session) away(i int, away bool) {
 // Above manyNodes, nodes are sampled less often, so that sampling does not load the machine.
 const manyNodes = 8
 
-func (r *session) pace() cluster.Pace {
-	p := cluster.Pace{Status: 100 * time.Millisecond, Usage: time.Second, Metrics: 2 * time.Second}
+func (r *session) pace() sample.Pace {
+	p := sample.Pace{Status: 100 * time.Millisecond, Usage: time.Second, Metrics: 2 * time.Second}
 	if r.nodes > manyNodes {
-		p = cluster.Pace{Status: 250 * time.Millisecond, Usage: 2 * time.Second, Metrics: 5 * time.Second}
+		p = sample.Pace{Status: 250 * time.Millisecond, Usage: 2 * time.Second, Metrics: 5 * time.Second}
 	}
 	if w := r.story.Watch; w > 0 {
 		p.Status, p.Metrics = w, max(min(w, 10*time.Second), p.Metrics)

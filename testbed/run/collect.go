@@ -63,7 +63,7 @@ func (r *session) collect() evidence.Run {
 	out.Length = min(out.Length, r.record.now().Round(scenario.Bin)) // shorter only if the run was aborted
 	r.record.fill(&out)
 	out.Load = r.gen.Report()
-	out.Series = r.cluster.Series(r.record.start, scenario.Bin, int(out.Length/scenario.Bin))
+	out.Series = r.sampler.Series(r.record.start, scenario.Bin, int(out.Length/scenario.Bin), len(out.Classes))
 	r.addLoad(&out)
 	r.addLegit(&out)
 	r.addOrigin(&out)

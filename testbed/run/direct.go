@@ -54,9 +54,9 @@ func (r *session) progress(phase int) Progress {
 		p.Phase = r.story.Phases[phase].Name
 	}
 	for i := range r.nodes {
-		last, ok := r.cluster.Latest(i)
+		last, ok := r.sampler.Latest(i)
 		switch {
-		case !r.cluster.Alive(i):
+		case !r.cluster.Nodes[i].Alive():
 			p.Down = append(p.Down, r.name(i))
 		case ok && time.Since(last.Got) < 2*time.Second:
 			p.Shares += last.Share

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 )
@@ -20,7 +19,7 @@ func (d *activeFault) doctor(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, doctorWait)
 		defer cancel()
 		var said bytes.Buffer
-		cmd := exec.CommandContext(ctx, d.opt.Binaries.Subak, "doctor", "--config", filepath.Join(d.dir, d.name(i)+".yaml"))
+		cmd := exec.CommandContext(ctx, d.opt.Binaries.Subak, "doctor", "--config", d.cluster.Nodes[i].File)
 		cmd.Stdout, cmd.Stderr = &said, &said
 		if err := d.host(i).Start(cmd); err != nil {
 			return err

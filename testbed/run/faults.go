@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -62,7 +62,7 @@ func (d *activeFault) String() string {
 
 // until sleeps until the given time since the start of the load.
 func (r *session) until(ctx context.Context, at time.Duration) error {
-	return cluster.Sleep(ctx, time.Until(r.record.start.Add(at)))
+	return rig.Sleep(ctx, time.Until(r.record.start.Add(at)))
 }
 
 // lasting waits for the fault's planned end and reports whether the run continues after it.
@@ -85,9 +85,9 @@ func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	case scenario.Restart:
 		return d.restart(ctx, band)
 	case scenario.Pause:
-		return d.pause(ctx)
+		return d.during(ctx, pause)
 	case scenario.Slow:
-		return d.slow(ctx)
+		return d.during(ctx, d.slow)
 	case scenario.Join:
 		return d.join(ctx, band)
 	case scenario.Leave:

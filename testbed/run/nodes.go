@@ -6,19 +6,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
+	"github.com/subak-io/subak/testbed/starve"
 )
 
-// Polling intervals for a starting node.
-const (
-	doorEvery  = 20 * time.Millisecond
-	readyEvery = 20 * time.Millisecond
-)
+// startEvery is how often a starting node is polled.
+const startEvery = 20 * time.Millisecond
 
 // each calls f for all nodes concurrently and joins the errors.
 func each(nodes []int, f func(k, i int) error) error {
@@ -63,27 +63,20 @@ func (d *activeFault) begin(ctx context.Context, i int) error {
 // awaitUp waits until the door of a node is open, sends its clients back, and
 // waits until it is ready.
 func (d *activeFault) awaitUp(ctx context.Context, i int) error {
-	for {
+	err := rig.Await(ctx, startEvery, func() bool {
 		conn, err := d.host(i).DialContext(ctx, "tcp", d.at(i, proxyPort))
-		if err == nil {
-			_ = conn.Close()
-			break
-		}
-		if err := cluster.Sleep(ctx, doorEvery); err != nil {
-			return err
-		}
+		return err == nil && conn.Close() == nil
+	})
+	if err != nil {
+		return err
 	}
 	d.away(i, false)
 	d.record.event(d.Name, i, "open", "")
-	for {
-		if ready, _, err := d.cluster.Client(i).Ready(ctx); err == nil && ready {
-			d.record.event(d.Name, i, "ready", "")
-			return nil
-		}
-		if err := cluster.Sleep(ctx, readyEvery); err != nil {
-			return err
-		}
+	if err := rig.Await(ctx, startEvery, d.cluster.Nodes[i].Ready); err != nil {
+		return err
 	}
+	d.record.event(d.Name, i, "ready", "")
+	return nil
 }
 
 // down kills or stops the nodes and restarts them when the fault ends.
@@ -106,11 +99,11 @@ func (d *activeFault) down(ctx context.Context, band *evidence.Band) error {
 func (d *activeFault) restart(ctx context.Context, band *evidence.Band) error {
 	var mu sync.Mutex // guards band
 	return each(d.nodes, func(k, i int) error {
-		if err := cluster.Sleep(ctx, time.Duration(k)*d.Every); err != nil {
+		if err := rig.Sleep(ctx, time.Duration(k)*d.Every); err != nil {
 			return err
 		}
 		d.end(i, d.Signal)
-		if err := cluster.Sleep(ctx, d.Rest); err != nil {
+		if err := rig.Sleep(ctx, d.Rest); err != nil {
 			return err
 		}
 		mu.Lock()
@@ -120,21 +113,28 @@ func (d *activeFault) restart(ctx context.Context, band *evidence.Band) error {
 	})
 }
 
-func (d *activeFault) pause(ctx context.Context) error {
-	err := each(d.nodes, func(_, i int) error { return d.cluster.Pause(i) })
-	d.lasting(ctx)
-	return errors.Join(err, each(d.nodes, func(_, i int) error { return d.cluster.Resume(i) }))
+// during applies a fault to the process of each node, and undoes it when the fault ends.
+func (d *activeFault) during(ctx context.Context, do func(i int, p *rig.Process) (undo func() error, err error)) error {
+	return each(d.nodes, func(_, i int) error {
+		if !d.cluster.Nodes[i].Alive() {
+			return fmt.Errorf("%s does not run", d.name(i))
+		}
+		undo, err := do(i, d.cluster.Nodes[i].Process())
+		if err != nil {
+			return err
+		}
+		d.lasting(ctx)
+		return undo()
+	})
 }
 
-func (d *activeFault) slow(ctx context.Context) error {
+func pause(_ int, p *rig.Process) (undo func() error, err error) { return p.Resume, p.Pause() }
+
+func (d *activeFault) slow(i int, p *rig.Process) (undo func() error, err error) {
 	percent := int(ppm(d.CPU) / 10_000)
-	err := each(d.nodes, func(_, i int) error {
-		how, err := d.cluster.Limit(i, percent)
-		d.record.event(d.Name, i, "slow", "%d %% of a core, %v", percent, how)
-		return err
-	})
-	d.lasting(ctx)
-	return errors.Join(err, each(d.nodes, func(_, i int) error { _, err := d.cluster.Limit(i, 0); return err }))
+	how, lift, err := starve.Limit(p, percent)
+	d.record.event(d.Name, i, "slow", "%d %% of a core, %v", percent, how)
+	return lift, err
 }
 
 // asked returns the node that receives admin requests: Via, or else the first running node of
@@ -143,12 +143,8 @@ func (d *activeFault) asked() (int, error) {
 	if d.Via != "" {
 		return d.top.Index(d.Via), nil
 	}
-	for _, i := range d.cluster.Roster() {
-		own := false
-		for _, k := range d.nodes {
-			own = own || k == i
-		}
-		if !own && d.cluster.Alive(i) {
+	for _, i := range d.without() {
+		if d.cluster.Nodes[i].Alive() {
 			return i, nil
 		}
 	}
@@ -228,17 +224,8 @@ func (d *activeFault) leave(ctx context.Context, band *evidence.Band) error {
 }
 
 // without is the roster without the fault's nodes.
-func (d *activeFault) without() (rest []int) {
-	for _, i := range d.cluster.Roster() {
-		keep := true
-		for _, k := range d.nodes {
-			keep = keep && i != k
-		}
-		if keep {
-			rest = append(rest, i)
-		}
-	}
-	return rest
+func (d *activeFault) without() []int {
+	return slices.DeleteFunc(d.cluster.Roster(), func(i int) bool { return slices.Contains(d.nodes, i) })
 }
 
 func (d *activeFault) forget(ctx context.Context) error {
@@ -255,11 +242,11 @@ func (d *activeFault) rotate(ctx context.Context, band *evidence.Band) error {
 		d.nodes = d.cluster.Roster()
 	}
 	band.Nodes = d.nodes
-	old, fresh := d.cluster.Keys(), cluster.NewKey()
+	old, fresh := d.cluster.Keys(), rig.NewKey()
 	steps := [][]string{append(append([]string{}, old...), fresh), append([]string{fresh}, old...), {fresh}}
 	for k, keys := range steps {
 		if k > 0 {
-			if err := cluster.Sleep(ctx, d.Every); err != nil {
+			if err := rig.Sleep(ctx, d.Every); err != nil {
 				return err
 			}
 		}

@@ -166,7 +166,7 @@ func TestTheLimitThatBindsIsNeverBelowOneThatMayBeEnforced(t *testing.T) {
 
 func TestAStepIsReachedByTheFirstShareNearItsTarget(t *testing.T) {
 	ms := time.Millisecond
-	all := []sample{{90 * ms, 100}, {100 * ms, 200}, {110 * ms, 300}, {400 * ms, 494}, {410 * ms, 496}, {420 * ms, 480}}
+	all := []reading{{90 * ms, 100}, {100 * ms, 200}, {110 * ms, 300}, {400 * ms, 494}, {410 * ms, 496}, {420 * ms, 480}}
 	if got, want := stepOf(3, 100*ms, 500, all), (evidence.Step{Node: 3, At: 100 * ms, Before: 200, Target: 500, Took: 310 * ms}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}

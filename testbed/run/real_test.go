@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
@@ -19,7 +19,7 @@ import (
 // The process outside builds, then runs itself again inside namespaces; see
 // package wan. What it made is removed by the inner one.
 func TestMain(m *testing.M) {
-	exit := child.BuildSubak()
+	exit := rig.BuildSubak()
 	if err := wan.Isolate(); err != nil {
 		// The test that needs a network says so by itself.
 		fmt.Fprintln(os.Stderr, err)
@@ -67,7 +67,7 @@ func TestAStoryIsPlayedAndTakenDown(t *testing.T) {
 	}
 	logs, asked := t.TempDir(), false
 	r, err := Run(t.Context(), &s, Options{
-		Binaries: Binaries{Subak: child.Subak(), Version: "test"}, Logs: logs,
+		Binaries: Binaries{Subak: rig.Subak(), Version: "test"}, Logs: logs,
 		Keep: func(*evidence.Run) bool { asked = true; return true },
 	})
 	if err != nil {

@@ -27,7 +27,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
@@ -35,8 +34,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/sample"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
 )
@@ -99,13 +100,14 @@ type session struct {
 	nodes int
 	seed  uint64
 
-	dir      string
+	rig      *rig.Rig
 	net      *wan.Net
 	fabric   *fabric
 	origin   *origin.Origin
 	backends []*origin.Queue
 	servers  []*http.Server
 	cluster  *cluster.Cluster
+	sampler  *sample.Sampler
 	gen      *load.Generator
 	record   *recorder
 	strain   *strain
@@ -147,7 +149,7 @@ func newSession(s *scenario.Scenario, opt Options) (*session, error) {
 		return nil, fmt.Errorf("run: %w", err)
 	}
 	r.nodes = len(r.top.Places)
-	if r.dir, err = os.MkdirTemp("", "sb-"); err != nil {
+	if r.rig, err = rig.New("sb-"); err != nil {
 		return nil, fmt.Errorf("run: %w", err)
 	}
 	return r, nil
@@ -181,16 +183,16 @@ func (r *session) up(ctx context.Context) error {
 
 // play offers the load and injects the faults.
 func (r *session) play(ctx context.Context) (evidence.Run, error) {
-	if err := cluster.Sleep(ctx, warmUp); err != nil {
+	if err := rig.Sleep(ctx, warmUp); err != nil {
 		return r.outline(), err
 	}
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var all sync.WaitGroup
-	all.Go(func() { r.cluster.Watch(inner, r.pace()) })
+	all.Go(func() { r.sampler.Watch(inner) })
 	r.strain = newStrain()
 	all.Go(func() { r.strain.watch(inner) })
-	if err := cluster.Sleep(ctx, warmUp); err != nil { // a few samples before the load
+	if err := rig.Sleep(ctx, warmUp); err != nil { // a few samples before the load
 		cancel(err)
 		all.Wait()
 		return r.outline(), err
@@ -205,7 +207,7 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 		defer close(loaded)
 		_ = r.gen.Run(inner) // fails only if the context ends
 		// The generator returns after its last request, which may be long before the run ends.
-		_ = cluster.Sleep(inner, time.Until(r.gen.Start().Add(r.length())))
+		_ = rig.Sleep(inner, time.Until(r.gen.Start().Add(r.length())))
 	})
 	<-r.gen.Started()
 	r.record.begin(r.gen.Start())
@@ -227,9 +229,7 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 
 // close ends everything and removes every file.
 func (r *session) close() {
-	if r.cluster != nil {
-		r.cluster.Close()
-	}
+	r.rig.Close(0) // a graceful stop takes seconds
 	for _, s := range r.servers {
 		_ = s.Close() // an error at shutdown does not affect the run
 	}
@@ -238,9 +238,6 @@ func (r *session) close() {
 		if err := r.net.Close(); err != nil {
 			r.opt.Say("network: %v", err)
 		}
-	}
-	if err := os.RemoveAll(r.dir); err != nil {
-		r.opt.Say("%v", err)
 	}
 }
 
@@ -251,7 +248,7 @@ func (r *session) keepLogs(out *evidence.Run, err error) error {
 		return err
 	}
 	dir := filepath.Join(r.opt.Logs, r.whole.Name+"-"+string(r.opt.Variant))
-	if kept := r.cluster.Keep(dir); kept != nil {
+	if kept := r.rig.Keep(dir); kept != nil {
 		return errors.Join(err, kept)
 	}
 	if out != nil {

@@ -47,7 +47,7 @@ func (r *session) timeSteps(ctx context.Context) {
 	}
 }
 
-type sample struct {
+type reading struct {
 	at    time.Duration
 	share float64
 }
@@ -58,7 +58,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		return evidence.Step{}, err
 	}
 	client := r.cluster.Client(i)
-	var all []sample
+	var all []reading
 	ticker := time.NewTicker(stepEvery)
 	defer ticker.Stop()
 	woken := false
@@ -71,7 +71,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		// seems faster than it was.
 		if s, err := client.Shares(ctx); err == nil {
 			if share, ok := mainShare(&s); ok {
-				all = append(all, sample{r.record.now(), share})
+				all = append(all, reading{r.record.now(), share})
 			}
 		}
 		select {
@@ -90,7 +90,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 }
 
 // rise describes when the share reached various percentages of its target.
-func rise(s evidence.Step, all []sample) string {
+func rise(s evidence.Step, all []reading) string {
 	var parts []string
 	for _, percent := range []float64{50, 80, 90, 95, 98, 99} {
 		at := "never"
@@ -124,7 +124,7 @@ func mainShare(s *api.Shares) (float64, bool) {
 }
 
 // stepOf finds the first sample in which the share reached its target.
-func stepOf(i int, from time.Duration, target float64, all []sample) evidence.Step {
+func stepOf(i int, from time.Duration, target float64, all []reading) evidence.Step {
 	s := evidence.Step{Node: i, At: from, Target: target, Took: -1}
 	for _, x := range all {
 		if x.at <= from {

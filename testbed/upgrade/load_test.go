@@ -5,12 +5,14 @@ package upgrade
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // load floods chosen nodes with twice the limit each. It records when each admitted
@@ -21,13 +23,10 @@ type load struct {
 	stalled atomic.Int64  // ns by which this process's timers were late, in total
 	stop    func()
 
-	mu       sync.Mutex
-	admitted []request // in the order of their answers
+	fleet.Admissions
 }
 
-type request struct{ sent, answered time.Time }
-
-func startLoad(r *rig) *load {
+func startLoad(r *trio) *load {
 	const clients = 30 // for each node
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var wg sync.WaitGroup
@@ -57,47 +56,17 @@ func startLoad(r *rig) *load {
 
 // send repeats one request in ten, so that rows report repeats as well as new demand.
 func (l *load) send(client *http.Client, address string) {
-	sent, page := time.Now(), rand.Uint64()
+	page := rand.Uint64()
 	if page%10 == 0 {
 		page = 0
 	}
-	resp, err := client.Get(fmt.Sprintf("http://%s/high/%d", address, page))
-	if err != nil {
-		return // the node is being replaced
-	}
-	io.Copy(io.Discard, resp.Body)
-	resp.Body.Close()
-	if resp.StatusCode == http.StatusOK {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.admitted = append(l.admitted, request{sent, time.Now()})
-	}
+	l.Ask(client, fmt.Sprintf("http://%s/high/%d", address, page), nil)
 }
 
-func (l *load) count() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.admitted)
-}
-
-// bound is the most that a window may admit. Each node has two classes, whose buckets
-// may be smaller than one request.
-func bound(window time.Duration) float64 { return limit*(window+burst).Seconds() + 2*nodes }
-
-// worstWindow returns, of windows of every length, the one closest to the bound or
-// furthest over it. Call it after stop.
-func (l *load) worstWindow() (count int, window time.Duration) {
-	for _, first := range l.admitted {
-		n := 0
-		for _, last := range l.admitted {
-			if last.sent.Before(first.sent) {
-				continue
-			}
-			n++
-			if w := last.answered.Sub(first.sent); count == 0 || float64(n)-bound(w) > float64(count)-bound(window) {
-				count, window = n, w
-			}
-		}
-	}
-	return count, window
+// finish stops the load and checks the bound. Each node has two classes, whose buckets may be
+// smaller than one request.
+func (l *load) finish(t *testing.T) {
+	t.Helper()
+	l.stop()
+	l.CheckBound(t, limit, limit*burst.Seconds()+2*nodes)
 }

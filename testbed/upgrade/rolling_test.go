@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"context"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const (
@@ -24,35 +24,32 @@ const (
 	patience = time.Minute
 )
 
-// rig is a cluster whose nodes run the released binary unless they are given another.
-type rig struct {
+// trio is a cluster whose nodes run the released binary unless they are given another.
+type trio struct {
 	*cluster.Cluster
 	t    *testing.T
 	load *load
 }
 
-func newRig(t *testing.T, old release) *rig {
+func newRig(t *testing.T, old release) *trio {
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
-	ports, err := cluster.FreePorts("127.0.0.1", 3*nodes, rand.New(rand.NewPCG(rand.Uint64(), 0)))
-	must(t, err)
 	cfg := cluster.Config{
-		Binary: old.binary, Dir: t.TempDir(), Origin: origin.Listener.Addr().String(),
+		Binary: old.binary, Origin: origin.Listener.Addr().String(),
 		Limit: limit, Burst: burst, Term: term, Tick: term / 10, Profile: "local",
 		Classes: []cluster.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
 	}
-	for i, name := range [nodes]string{"ams", "fra", "sin"} {
-		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: name, Weight: 1, Gossip: ports[3*i], Proxy: ports[3*i+1], Admin: ports[3*i+2]})
+	for _, name := range [nodes]string{"ams", "fra", "sin"} {
+		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: name})
 	}
-	c, err := cluster.New(cfg)
+	c, err := cluster.New(fleet.Rig(t), cfg)
 	must(t, err)
-	t.Cleanup(c.Close)
-	return &rig{Cluster: c, t: t}
+	return &trio{Cluster: c, t: t}
 }
 
 // await polls a node until it is ready, sees all peers and meets the condition. It fails
 // at once if the node could not read a message.
-func (r *rig) await(node int, what string, met func(api.Status) bool) api.Status {
+func (r *trio) await(node int, what string, met func(api.Status) bool) api.Status {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
 	defer cancel()
@@ -78,7 +75,7 @@ func (r *rig) await(node int, what string, met func(api.Status) bool) api.Status
 
 func hasBase(s api.Status) bool { return s.Epoch.Active && s.Budgets[0].Ceiling == limit/nodes }
 
-func (r *rig) startAll() {
+func (r *trio) startAll() {
 	r.t.Helper()
 	for i := range nodes {
 		must(r.t, r.Start(i))
@@ -89,7 +86,7 @@ func (r *rig) startAll() {
 }
 
 // borrow floods one node until its share is so large that both peers must be lending.
-func (r *rig) borrow(node int) float64 {
+func (r *trio) borrow(node int) float64 {
 	r.t.Helper()
 	r.load.flooded.Store(1 << node)
 	return r.await(node, "loans from both peers", func(s api.Status) bool { return s.Budgets[0].Share > 0.7*limit }).Budgets[0].Share
@@ -99,9 +96,9 @@ func (r *rig) borrow(node int) float64 {
 // borrower are flooded, so a base that is used twice shows in the requests admitted.
 // It returns how long the new process was without its base, and how long the machine
 // stalled in that time.
-func (r *rig) replace(step string, node int, binary string) (took, stalled time.Duration) {
+func (r *trio) replace(step string, node int, binary string) (took, stalled time.Duration) {
 	r.t.Helper()
-	began, admitted := time.Now(), r.load.count()
+	began, admitted := time.Now(), r.load.Admitted()
 	r.borrow((node + nodes - 1) % nodes)
 	r.load.flooded.Or(1 << node)
 	signal := "TERM"
@@ -121,16 +118,16 @@ func (r *rig) replace(step string, node int, binary string) (took, stalled time.
 	// loans, then while the lenders take them back.
 	for _, flooded := range []uint32{1 << node, 1<<nodes - 1} {
 		r.load.flooded.Store(flooded)
-		enough := r.load.count() + limit*2/3
-		r.await(node, "admitted requests", func(api.Status) bool { return r.load.count() >= enough })
+		enough := r.load.Admitted() + limit*2/3
+		r.await(node, "admitted requests", func(api.Status) bool { return r.load.Admitted() >= enough })
 	}
 	r.t.Logf("%-9s %-4s %-4s %9.2f s %8.0f/s %7.0f/s  %s", step, s.Node, signal, took.Seconds(), share,
-		float64(r.load.count()-admitted)/time.Since(began).Seconds(), s.Version)
+		float64(r.load.Admitted()-admitted)/time.Since(began).Seconds(), s.Version)
 	return took, stalled
 }
 
 // change has a node change the reservations, and waits until that is in force everywhere.
-func (r *rig) change(node int) {
+func (r *trio) change(node int) {
 	r.t.Helper()
 	version := r.await(node, "its base", hasBase).Epoch.Version
 	high := int64(version) * 100_000
@@ -166,12 +163,7 @@ func nodeByNodeAndBack(t *testing.T, from release) {
 			t.Errorf("%s: nodes were without their base for %v; a restart takes %v, and %v is allowed", to.step, times, restart, allowed)
 		}
 	}
-	r.load.stop()
-	count, window := r.load.worstWindow()
-	t.Logf("%d requests admitted; closest to the bound: %d in %.2f s, of %.0f allowed", r.load.count(), count, window.Seconds(), bound(window))
-	if count == 0 || float64(count) > bound(window) {
-		t.Error("the cluster must admit requests, and no more than the bound")
-	}
+	r.load.finish(t)
 }
 
 func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) { since(t, v010, opensStateFiles) }

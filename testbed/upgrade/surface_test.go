@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 const present = "../../bin/subak"
@@ -61,7 +61,7 @@ func run(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.Command(program, args...)
-	cmd.Env, cmd.Stderr = child.CleanEnv("SUBAK_"), &stderr
+	cmd.Env, cmd.Stderr = rig.CleanEnv(), &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &stderr)

@@ -8,16 +8,17 @@ import (
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // eventually is await for a cluster in which some node is down or cannot read its peers.
-func (r *rig) eventually(node int, what string, met func(api.Status) bool) api.Status {
+func (r *trio) eventually(node int, what string, met func(api.Status) bool) api.Status {
 	r.t.Helper()
 	for range patience / (term / 20) {
 		if s, err := r.Client(node).Status(r.t.Context()); err == nil && met(s) {
 			return s
 		}
-		must(r.t, cluster.Sleep(r.t.Context(), term/20))
+		must(r.t, rig.Sleep(r.t.Context(), term/20))
 	}
 	r.t.Fatalf("%s waited %s for %s\n%s", r.Node(node).Name, patience, what, r.LastLines(10))
 	return api.Status{}
@@ -74,8 +75,5 @@ func TestUpgradeThenTakeoverAndBack(t *testing.T) {
 	restart(0, old.binary)
 	allActive(3)
 
-	r.load.stop()
-	if count, window := r.load.worstWindow(); count == 0 || float64(count) > bound(window) {
-		t.Errorf("%d requests admitted in %v; want some, and at most %.0f", count, window, bound(window))
-	}
+	r.load.finish(t)
 }

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 const tenantNode = `cluster: {name: tenants, data_dir: %q}
@@ -70,7 +69,7 @@ func offer(t *testing.T, warm, counted time.Duration, loads ...tenantLoad) map[s
 
 // This test measures real time, so it needs a quiet machine.
 func TestTenantsOverFiveProcesses(t *testing.T) {
-	ports, err := cluster.FreePorts("127.0.0.1", 10, rand.New(rand.NewPCG(rand.Uint64(), 0)))
+	ports, err := rig.FreePorts("127.0.0.1", 10)
 	if err != nil {
 		t.Fatal(err)
 	}

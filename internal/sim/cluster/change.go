@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Edit is a change to the shared configuration. Zero values change nothing.
@@ -21,9 +21,6 @@ type Edit struct {
 	Forget []int
 	// Revert allows content that was in force before.
 	Revert bool
-	// Canary, if set, names the node that tries the change first, for the duration Trial.
-	Canary string
-	Trial  time.Duration
 }
 
 // NoTakeover turns takeover off in an [Edit].
@@ -34,15 +31,15 @@ const NoTakeover = "off"
 // Apply retries a refused Forget until ctx ends.
 func (c *Cluster) Apply(ctx context.Context, ask int, e Edit) (api.Change, error) {
 	r, next := c.request(e)
-	made, err := c.nodes[ask].client.Change(ctx, r)
+	made, err := c.Client(ask).Change(ctx, r)
 	for err != nil && len(e.Forget) > 0 {
 		if _, refused := errors.AsType[*api.Refused](err); !refused {
 			break
 		}
-		if Sleep(ctx, 2*pollEvery) != nil {
+		if rig.Sleep(ctx, 2*pollEvery) != nil {
 			break // the refusal says more than the context's error
 		}
-		made, err = c.nodes[ask].client.Change(ctx, r)
+		made, err = c.Client(ask).Change(ctx, r)
 	}
 	if err != nil {
 		return made, fmt.Errorf("cluster: %w", err)
@@ -58,7 +55,7 @@ func (c *Cluster) request(e Edit) (api.ChangeRequest, content) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next := c.now.edited(e)
-	r := api.ChangeRequest{Revert: e.Revert, Canary: e.Canary, CanarySeconds: e.Trial.Seconds()}
+	r := api.ChangeRequest{Revert: e.Revert}
 	for _, i := range e.Forget {
 		r.Forget = append(r.Forget, c.cfg.Nodes[i].Name)
 	}
@@ -90,27 +87,15 @@ func (now content) edited(e Edit) content {
 // AwaitChange waits until a change is in force at every node, as node ask sees it.
 func (c *Cluster) AwaitChange(ctx context.Context, ask int, epoch string) (api.Change, error) {
 	for {
-		now, err := c.nodes[ask].client.Progress(ctx, epoch)
+		now, err := c.Client(ask).Progress(ctx, epoch)
 		switch {
 		case err == nil && now.State == api.ChangeInForce:
 			return now, nil
 		case err == nil && now.State.Done():
 			return now, fmt.Errorf("cluster: epoch %s is %s: %s", epoch, now.State, now.Reason)
 		}
-		if cause := Sleep(ctx, pollEvery/2); cause != nil {
+		if cause := rig.Sleep(ctx, pollEvery/2); cause != nil {
 			return now, fmt.Errorf("cluster: epoch %s is not in force, but %s: %s: %w", epoch, now.State, now.Reason, errors.Join(cause, err))
 		}
 	}
-}
-
-// Reload writes a change to the nodes' files and sends them SIGHUP, which applies it to the
-// whole cluster.
-func (c *Cluster) Reload(nodes []int, e Edit) error {
-	c.mu.Lock()
-	c.now = c.now.edited(e)
-	c.mu.Unlock()
-	if err := c.each(nodes, func(i int) error { return c.write(i, "existing") }); err != nil {
-		return err
-	}
-	return c.hangup(nodes)
 }

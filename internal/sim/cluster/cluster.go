@@ -1,38 +1,29 @@
-// Package cluster runs the nodes of one Subak cluster as real processes. It configures, starts
-// and samples them, and applies faults and changes: SIGKILL, SIGTERM, pauses, CPU starvation,
-// restarts, joins, leaves, new configuration and invalid input.
+// Package cluster configures and starts the nodes of one Subak cluster on a [rig.Rig], waits
+// until they agree, and changes their roster and budget as an operator would.
 //
 // Nodes are identified by their index in [Config.Nodes]. Those that are not Absent form the
-// initial roster; [Cluster.Apply] changes the roster and the budget. By default a node's admin
-// interface is a unix socket in [Config.Dir], so it still answers during a partition. Any exit
-// that this package did not request is a crash; see [Cluster.Crashed].
+// initial roster. By default a node's admin interface is a unix socket, so it still answers
+// during a partition.
 //
-// Units: rates in whole requests/s, parts in millionths (ppm), times as
-// time.Duration; sampled times count from an instant that the caller gives.
-//
-// All methods are safe for concurrent use. Calls that start or stop the same node are
-// serialized. A paused node does not delay sampling. [Cluster.Close] ends all processes and
-// goroutines but keeps the files.
+// Rates are whole requests/s, and parts are millionths (ppm). All methods are safe for concurrent
+// use, but not two that start the same node. Closing the rig ends the cluster.
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Host is where a node runs, such as a host of an emulated network.
@@ -49,13 +40,12 @@ type Host interface {
 type Node struct {
 	Name   string
 	Weight int64
-	// Gossip is the IP:port on which the node listens for peers. Advertise is the address they
-	// dial (default Gossip).
-	Gossip    string
+	// Gossip is the IP:port on which it listens for peers, and Proxy the one where it takes
+	// requests. Without them it gets free ports on Loopback (default 127.0.0.1), and one for Admin.
+	Gossip, Proxy, Loopback string
+	// Advertise is the address that peers dial (default Gossip).
 	Advertise string
-	// Proxy is the IP:port where it takes requests.
-	Proxy string
-	// Admin is host:port or unix:/path (default: a socket in [Config.Dir]).
+	// Admin is host:port or unix:/path (default: a socket in the rig's directory).
 	Admin string
 	// Host is where the node runs; nil means directly on this machine.
 	Host Host
@@ -81,11 +71,7 @@ type Config struct {
 	// Binary is the subak executable. Required, unless every node names its own.
 	Binary string
 	// Args are added to "run --config FILE" of every node.
-	Args []string
-	// Dir gets all files: NAME.yaml, NAME.log, NAME.sock and the data directory
-	// NAME of every node. Required; it must exist, and be short enough for the
-	// path of a unix socket.
-	Dir   string
+	Args  []string
 	Nodes []Node
 	// Origin is the host:port where admitted requests go.
 	Origin string
@@ -103,30 +89,19 @@ type Config struct {
 	Tick    time.Duration // default 200 ms
 	Term    time.Duration // default 3 s
 	Profile string        // of gossip: wan (default), lan or local
-	// Keys are the gossip keys, each 32 bytes in base64 (default: one random key). The first one
-	// encrypts.
-	Keys []string
-
-	// Children starts the processes, and the caller must close it. If it is nil, the cluster uses
-	// its own supervisor.
-	Children *child.Supervisor
-	// Grace is how long a node has to stop before it is killed (default 15 s).
-	Grace time.Duration
-	// Counters selects the Prometheus series to record, such as budget_node_dropped_total (summed
-	// over all labels) or budget_node_dropped_total{reason="oversize"}.
-	Counters []string
 }
 
 // Cluster is a set of nodes. Create it with [New].
 type Cluster struct {
-	cfg      Config
-	children *child.Supervisor
-	nodes    []*node
+	// Nodes can be asked, signalled and killed. [Cluster.Start] starts them.
+	Nodes []*rig.Node
 
-	mu   sync.Mutex // guards what follows
-	keys []string
-	now  content
-	pace Pace
+	cfg Config
+
+	mu       sync.Mutex // guards what follows
+	keys     []string
+	binaries []string
+	now      content
 }
 
 // content is the configuration that all nodes share, except for the class names.
@@ -137,119 +112,56 @@ type content struct {
 	reserve  []int64 // ppm, by class
 }
 
-// node is one node over all its lives.
-type node struct {
-	Node
-	file, data, log string
-	client          *api.Client
-	metrics         *http.Client
-
-	control sync.Mutex // held while it is being started or ended
-
-	mu      sync.Mutex // guards what follows
-	binary  string
-	process *child.Process // nil before the first start and when ended by us
-	started bool           // has been started at least once
-	lives   []life
-	pauses  []span
-	points  []Point
-	usage   []usagePoint
-	meters  []meterPoint
-	// counters has the values of [Config.Counters], by selector.
-	counters map[string]counter
-	page     []byte // the last metrics
-}
-
-// New prepares the file paths and the clients. It starts no node.
-func New(cfg Config) (*Cluster, error) {
-	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
-		return nil, err
-	}
-	c := &Cluster{cfg: cfg, children: cfg.Children, keys: cfg.Keys}
-	c.now.limit = cfg.Limit
+// New prepares the nodes and starts none.
+func New(r *rig.Rig, cfg Config) (*Cluster, error) {
+	cfg.Name, cfg.Profile, cfg.Burst = cmp.Or(cfg.Name, "testbed"), cmp.Or(cfg.Profile, "wan"), cmp.Or(cfg.Burst, time.Second)
+	cfg.Tick, cfg.Term = cmp.Or(cfg.Tick, 200*time.Millisecond), cmp.Or(cfg.Term, 3*time.Second)
+	cfg.Nodes = slices.Clone(cfg.Nodes)
+	c := &Cluster{cfg: cfg, keys: []string{rig.NewKey()}, now: content{limit: cfg.Limit}}
 	for _, k := range cfg.Classes {
 		c.now.reserve = append(c.now.reserve, k.Reserve)
 	}
-	for i, n := range cfg.Nodes {
-		client, err := api.NewClient(api.ClientConfig{Address: n.Admin, Timeout: askTimeout})
-		if err != nil {
-			return nil, fmt.Errorf("cluster: node %s: %w", n.Name, err)
+	for i := range cfg.Nodes {
+		n := &cfg.Nodes[i]
+		if n.Gossip == "" {
+			ports, err := rig.FreePorts(cmp.Or(n.Loopback, "127.0.0.1"), 3)
+			if err != nil {
+				return nil, err
+			}
+			n.Gossip, n.Proxy, n.Admin = ports[0], ports[1], ports[2]
 		}
-		at := func(suffix string) string { return filepath.Join(cfg.Dir, n.Name+suffix) }
-		c.nodes = append(c.nodes, &node{
-			Node: n, binary: n.Binary, client: client, metrics: scraper(n.Admin), counters: map[string]counter{},
-			file: at(".yaml"), data: at(""), log: at(".log"),
-		})
+		node, err := r.Node(n.Name, n.Admin, askTimeout)
+		if err != nil {
+			return nil, err
+		}
+		n.Admin, n.Weight = node.AdminAddress, cmp.Or(n.Weight, 1)
+		c.Nodes, c.binaries = append(c.Nodes, node), append(c.binaries, cmp.Or(n.Binary, cfg.Binary))
 		if !n.Absent {
 			c.now.roster = append(c.now.roster, i)
 		}
 	}
-	if c.children == nil {
-		c.children = child.New()
-	}
-	return c, nil
+	return c, c.validate()
 }
 
 const (
 	askTimeout = 2 * time.Second // for one request to a node
 	pollEvery  = 50 * time.Millisecond
+	grace      = 15 * time.Second // for a node to stop before it is killed
 )
-
-func (c Config) withDefaults() Config {
-	if c.Name == "" {
-		c.Name = "testbed"
-	}
-	if c.Burst == 0 {
-		c.Burst = time.Second
-	}
-	if c.Tick == 0 {
-		c.Tick = 200 * time.Millisecond
-	}
-	if c.Term == 0 {
-		c.Term = 3 * time.Second
-	}
-	if c.Profile == "" {
-		c.Profile = "wan"
-	}
-	if c.Grace == 0 {
-		c.Grace = 15 * time.Second
-	}
-	if len(c.Keys) == 0 {
-		c.Keys = []string{NewKey()}
-	}
-	c.Nodes = slices.Clone(c.Nodes)
-	for i := range c.Nodes {
-		n := &c.Nodes[i]
-		if n.Admin == "" {
-			n.Admin = "unix:" + filepath.Join(c.Dir, n.Name+".sock")
-		}
-		if n.Binary == "" {
-			n.Binary = c.Binary
-		}
-		if n.Weight == 0 {
-			n.Weight = 1
-		}
-	}
-	return c
-}
 
 // socketMax is the longest path of a unix socket, in bytes.
 const socketMax = 107
 
 // validate leaves out the errors that a node reports about its own configuration.
-func (c *Config) validate() error {
+func (c *Cluster) validate() error {
 	var errs []error
 	add := func(format string, args ...any) { errs = append(errs, fmt.Errorf("cluster: "+format, args...)) }
-	if info, err := os.Stat(c.Dir); err != nil || !info.IsDir() {
-		add("directory %q does not exist", c.Dir)
-	}
-	if len(c.Nodes) == 0 || len(c.Classes) < 2 || c.Limit <= 0 || c.Origin == "" {
+	if len(c.Nodes) == 0 || len(c.cfg.Classes) < 2 || c.cfg.Limit <= 0 || c.cfg.Origin == "" {
 		add("nodes, two classes, a limit and an origin are required")
 	}
 	names := map[string]bool{}
-	for _, n := range c.Nodes {
-		if n.Name == "" || n.Gossip == "" || n.Proxy == "" || n.Binary == "" || names[n.Name] {
+	for i, n := range c.cfg.Nodes {
+		if n.Name == "" || n.Proxy == "" || c.binaries[i] == "" || names[n.Name] {
 			add("node %q needs a name of its own, a binary, and addresses for gossip and requests", n.Name)
 		}
 		names[n.Name] = true
@@ -259,30 +171,6 @@ func (c *Config) validate() error {
 	}
 	return errors.Join(errs...)
 }
-
-// NewKey makes a key for gossip.
-func NewKey() string {
-	key := make([]byte, 32)
-	_, _ = rand.Read(key) // never fails
-	return base64.StdEncoding.EncodeToString(key)
-}
-
-// Close kills all nodes, since a graceful stop takes seconds, and closes its own supervisor.
-func (c *Cluster) Close() {
-	for i := range c.nodes {
-		c.Kill(i)
-	}
-	if c.cfg.Children == nil {
-		c.children.Close(c.cfg.Grace)
-	}
-	for _, n := range c.nodes {
-		n.client.Close()
-		n.metrics.CloseIdleConnections()
-	}
-}
-
-// Client talks to the admin interface of node i.
-func (c *Cluster) Client(i int) *api.Client { return c.nodes[i].client }
 
 // Keys returns the current gossip keys. The first one encrypts.
 func (c *Cluster) Keys() []string {
@@ -301,7 +189,52 @@ func (c *Cluster) SetKeys(keys []string) {
 }
 
 // Node is node i as configured, with the defaults filled in.
-func (c *Cluster) Node(i int) Node { return c.nodes[i].Node }
+func (c *Cluster) Node(i int) Node { return c.cfg.Nodes[i] }
 
 // Name returns the cluster's name.
 func (c *Cluster) Name() string { return c.cfg.Name }
+
+// Client talks to the admin interface of node i.
+func (c *Cluster) Client(i int) *api.Client { return c.Nodes[i].Admin }
+
+// Start writes the current configuration of node i and starts it. The cluster state is "new"
+// for the first start of a node in the initial roster, and "existing" otherwise.
+func (c *Cluster) Start(i int) error {
+	n, state := c.Nodes[i], "existing"
+	if n.Process() == nil && !c.Node(i).Absent {
+		state = "new"
+	}
+	if err := errors.Join(os.MkdirAll(n.DataDir, 0o700), n.Configure(c.File(i, state))); err != nil {
+		return fmt.Errorf("start node %s: %w", n.Name, err)
+	}
+	c.mu.Lock()
+	l := rig.Launch{Path: c.binaries[i], Args: append([]string{"run", "--config", n.File}, c.cfg.Args...)}
+	c.mu.Unlock()
+	if host := c.Node(i).Host; host != nil {
+		l.Start = host.Start
+	}
+	return n.Launch(l)
+}
+
+// Kill sends SIGKILL to node i and waits for it to exit.
+func (c *Cluster) Kill(i int) { c.Nodes[i].Kill() }
+
+// Stop sends SIGTERM to node i and waits for it to exit. It reports whether the node had to be
+// killed after the grace period.
+func (c *Cluster) Stop(i int) (killed bool) {
+	return c.Nodes[i].Running() && c.Nodes[i].Process().Stop(grace)
+}
+
+// Use sets the binary for future starts of node i.
+func (c *Cluster) Use(i int, binary string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.binaries[i] = binary
+}
+
+// Roster returns the indexes of the nodes in the current roster.
+func (c *Cluster) Roster() []int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.now.roster)
+}

@@ -1,32 +1,24 @@
 package cluster
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-func (c *Cluster) write(i int, state string) error {
-	if err := os.WriteFile(c.nodes[i].file, c.File(i, state), 0o600); err != nil {
-		return fmt.Errorf("cluster: %w", err)
-	}
-	return nil
-}
-
 // File returns the current configuration of node i. The nodes' files differ only in name and
 // addresses, except that a node outside the roster adds itself to it. state is "new" or
 // "existing".
-func (c *Cluster) File(i int, state string) []byte {
+func (c *Cluster) File(i int, state string) string {
 	c.mu.Lock()
 	now, keys := c.now, c.keys
 	c.mu.Unlock()
-	var b bytes.Buffer
+	var b strings.Builder
 	f := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	n := c.nodes[i]
-	f("cluster: {name: %s, state: %s, data_dir: %q}", c.cfg.Name, state, n.data)
+	n := c.Node(i)
+	f("cluster: {name: %s, state: %s, data_dir: %q}", c.cfg.Name, state, c.Nodes[i].DataDir)
 	f("node: {name: %s}", n.Name)
 	f("gossip:")
 	f("  listen: %q", n.Gossip)
@@ -40,31 +32,23 @@ func (c *Cluster) File(i int, state string) []byte {
 	f("  term: %s", c.cfg.Term)
 	f("admin: {listen: %q}", n.Admin)
 	roster := now.roster
-	listed := false
-	for _, k := range roster {
-		listed = listed || k == i
-	}
-	if !listed {
+	if !slices.Contains(roster, i) {
 		roster = append(roster[:len(roster):len(roster)], i)
 	}
 	b.WriteString(c.cfg.roster(roster))
 	if c.cfg.Policy != nil {
-		return append(b.Bytes(), c.cfg.Policy(n.Node)...)
+		return b.String() + c.cfg.Policy(n)
 	}
 	b.WriteString(c.cfg.budgets(now))
 	b.WriteString(c.cfg.listener(n.Proxy, n.Routing))
-	return b.Bytes()
+	return b.String()
 }
 
 // seeds are the addresses of the first roster. An absent seed would delay every start.
 func (c *Config) seeds() (all []string) {
 	for _, n := range c.Nodes {
-		switch {
-		case n.Absent:
-		case n.Advertise != "":
-			all = append(all, n.Advertise)
-		default:
-			all = append(all, n.Gossip)
+		if !n.Absent {
+			all = append(all, cmp.Or(n.Advertise, n.Gossip))
 		}
 	}
 	return all

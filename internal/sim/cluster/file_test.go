@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,7 +12,7 @@ import (
 func parse(t *testing.T, c *Cluster, i int) *config.Config {
 	t.Helper()
 	text := c.File(i, "existing")
-	cfg, err := config.Parse("test.yaml", text)
+	cfg, err := config.Parse("test.yaml", []byte(text))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
@@ -28,7 +27,7 @@ func TestEveryNodeGetsAValidFileThatSaysWhatWasAskedFor(t *testing.T) {
 	for i := range in.Nodes {
 		f := parse(t, c, i)
 		if f.Node.Name != in.Nodes[i].Name || f.Gossip.Seeds[2] != "n2.example:1234" || len(f.Gossip.Seeds) != 3 || len(f.Gossip.Keys) != 1 ||
-			len(f.Budgets) != 100 || f.Budgets[99].Name != "idle-099" || f.Admin.Listen.String() != "unix:"+in.Dir+"/"+in.Nodes[i].Name+".sock" {
+			len(f.Budgets) != 100 || f.Budgets[99].Name != "idle-099" || f.Admin.Listen.String() != c.Nodes[i].AdminAddress {
 			t.Errorf("node %d: %+v", i, f)
 		}
 		if got := f.Specs()[0]; int64(got.Budget) != 1000e6 || int64(got.Classes[2].Reservation) != 333_334_000 || got.InsurancePPM != 100_000 {
@@ -47,10 +46,10 @@ func TestTheNodesAgreeOnAllButTheirOwnPlace(t *testing.T) {
 	in := testConfig(t, 4)
 	c := newCluster(t, in)
 	own := func(i int) string {
-		s := string(c.File(i, "new"))
-		n := in.Nodes[i]
+		s := c.File(i, "new")
+		n := c.Node(i)
 		for _, part := range []string{
-			"node: {name: " + n.Name + "}", filepath.Join(in.Dir, n.Name+".sock"), filepath.Join(in.Dir, n.Name) + `"`,
+			"node: {name: " + n.Name + "}", fmt.Sprintf("listen: %q", n.Admin), c.Nodes[i].DataDir + `"`,
 			fmt.Sprintf("listen: %q", n.Gossip), fmt.Sprintf("listen: %q", n.Proxy),
 		} {
 			if strings.Count(s, part) != 1 {
@@ -77,7 +76,7 @@ func TestAnEditSaysWhatChangesAndNoMore(t *testing.T) {
 		"limit":  {Limit: 500},
 		"split":  {Reserve: []int64{300_000, 700_000}},
 		"roster": {Roster: []int{0, 3}},
-		"all":    {Limit: 700, Reserve: []int64{500_000, 500_000}, Roster: []int{0, 1, 2, 3}, Revert: true, Canary: "n1"},
+		"all":    {Limit: 700, Reserve: []int64{500_000, 500_000}, Roster: []int{0, 1, 2, 3}, Revert: true},
 	} {
 		r, next := c.request(e)
 		f, err := config.ParseChange("edit.yaml", []byte(r.File), roster)
@@ -85,7 +84,7 @@ func TestAnEditSaysWhatChangesAndNoMore(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", name, err, r.File)
 		}
 		if strings.Contains(r.File, "nodes:") != (e.Roster != nil) || strings.Contains(r.File, "budgets:") != (e.Limit+int64(len(e.Reserve)) > 0) ||
-			r.Revert != e.Revert || r.Canary != e.Canary {
+			r.Revert != e.Revert {
 			t.Errorf("%s: request %+v", name, r)
 		}
 		if e.Roster != nil && len(f.Nodes) != len(e.Roster) {
@@ -104,8 +103,8 @@ func TestAnEditSaysWhatChangesAndNoMore(t *testing.T) {
 }
 
 func TestFaultsOfTheSetupAreAllNamed(t *testing.T) {
-	_, err := New(Config{Dir: "/no/such/place", Nodes: []Node{{Name: "a"}, {Name: "a", Admin: "unix:/" + strings.Repeat("x", 200)}}})
-	for _, want := range []string{"/no/such/place", "two classes", `node "a"`, "shorter directory"} {
+	_, err := New(newRig(t), Config{Nodes: []Node{{Name: "a"}, {Name: "a", Gossip: "127.0.0.1:1", Admin: "unix:/" + strings.Repeat("x", 200)}}})
+	for _, want := range []string{"two classes", `node "a"`, "shorter directory"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("no word of %s in: %v", want, err)
 		}
@@ -113,7 +112,7 @@ func TestFaultsOfTheSetupAreAllNamed(t *testing.T) {
 	in := testConfig(t, 1)
 	in.Nodes[0].Binary = os.DevNull
 	c := newCluster(t, in)
-	if err := c.Start(0); err == nil || !strings.Contains(err.Error(), "n0") || c.Alive(0) {
+	if err := c.Start(0); err == nil || !strings.Contains(err.Error(), "n0") || c.Nodes[0].Alive() {
 		t.Errorf("started a file that is no program: %v", err)
 	}
 }

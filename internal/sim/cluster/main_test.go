@@ -3,59 +3,51 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.Cleanup(child.BuildSubak()))
+	goleak.VerifyTestMain(m, goleak.Cleanup(rig.BuildSubak()))
 }
 
 // testConfig is a cluster of quick nodes on loopback: all but the last are its
 // first roster.
 func testConfig(t *testing.T, nodes int) Config {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "sbk") // short, for the sockets
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
 	cfg := Config{
-		Binary: child.Subak(), Dir: dir, Origin: origin.Listener.Addr().String(),
+		Binary: rig.Subak(), Origin: origin.Listener.Addr().String(),
 		Limit: 1000, Burst: 500 * time.Millisecond, Insurance: 100_000,
 		Classes: []Class{{"confirmed", 600_000}, {"uncleared", 400_000}},
 		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local",
-		Counters: []string{"budget_gossip_inbox_queued_total", `budget_gossip_inbox_queued_total{via="direct"}`, "no_such_metric"},
-	}
-	ports, err := FreePorts("127.0.0.1", 2*nodes, rand.New(rand.NewPCG(uint64(os.Getpid()), uint64(time.Now().UnixNano()))))
-	if err != nil {
-		t.Fatal(err)
 	}
 	for i := range nodes {
 		cfg.Nodes = append(cfg.Nodes, Node{
-			Name: fmt.Sprintf("n%d", i), Weight: int64(i + 1), Gossip: ports[2*i], Proxy: ports[2*i+1], Absent: i > 0 && i == nodes-1,
+			Name: fmt.Sprintf("n%d", i), Weight: int64(i + 1), Absent: i > 0 && i == nodes-1,
 		})
 	}
 	return cfg
 }
 
+func newRig(t *testing.T) *rig.Rig {
+	r, err := rig.New("sbk")
+	must(t, err)
+	t.Cleanup(func() { r.Close(0) })
+	return r
+}
+
 func newCluster(t *testing.T, cfg Config) *Cluster {
 	t.Helper()
-	c, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
+	c, err := New(newRig(t), cfg)
+	must(t, err)
 	return c
 }
 
@@ -67,10 +59,13 @@ func soon(t *testing.T) context.Context {
 }
 
 // run is a cluster whose first roster is up.
-func run(t *testing.T, cfg Config) *Cluster {
+func run(t *testing.T, cfg Config) *Cluster { return up(t, newCluster(t, cfg)) }
+
+func up(t *testing.T, c *Cluster) *Cluster {
 	t.Helper()
-	c := newCluster(t, cfg)
-	must(t, c.each(c.Roster(), c.Start))
+	for _, i := range c.Roster() {
+		must(t, c.Start(i))
+	}
 	must(t, c.AwaitReady(soon(t), nil, nil))
 	return c
 }
@@ -87,7 +82,7 @@ func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	ctx := soon(t)
 	for !holds() {
-		if Sleep(ctx, 10*time.Millisecond) != nil {
+		if rig.Sleep(ctx, 10*time.Millisecond) != nil {
 			t.Fatalf("never: %s", what)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // AwaitReady waits until nodes (nil for the roster) are ready, see each other, agree on their
@@ -27,7 +28,7 @@ func (c *Cluster) AwaitReady(ctx context.Context, nodes []int, say func(waiting 
 		if say != nil && ctx.Err() == nil {
 			say(waiting)
 		}
-		if err := Sleep(ctx, 2*pollEvery); err != nil {
+		if err := rig.Sleep(ctx, 2*pollEvery); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
 				return fmt.Errorf("cluster: not ready in time: %s\n%s: %w", strings.Join(waiting, ", "), c.LastLines(8), err)
 			}
@@ -46,14 +47,14 @@ func (c *Cluster) unready(ctx context.Context, nodes []int) (waiting []string) {
 	wg.Wait()
 	for k, why := range reasons {
 		if why != "" {
-			waiting = append(waiting, fmt.Sprintf("%s (%s)", c.nodes[nodes[k]].Name, why))
+			waiting = append(waiting, fmt.Sprintf("%s (%s)", c.Nodes[nodes[k]].Name, why))
 		}
 	}
 	return waiting
 }
 
 func (c *Cluster) unreadyReason(ctx context.Context, i int, nodes []int) string {
-	s, err := c.nodes[i].client.Status(ctx)
+	s, err := c.Client(i).Status(ctx)
 	if err != nil {
 		return "no answer yet"
 	}
@@ -66,7 +67,7 @@ func (c *Cluster) unreadyReason(ctx context.Context, i int, nodes []int) string 
 	}
 	seen := 0
 	for _, k := range nodes {
-		if live[c.nodes[k].Name] {
+		if live[c.Nodes[k].Name] {
 			seen++
 		}
 	}
@@ -87,27 +88,23 @@ func (c *Cluster) AwaitMet(ctx context.Context, i, by int) error {
 		if err := c.Crashed(); err != nil {
 			return err
 		}
-		members, err := c.nodes[by].client.Members(ctx)
+		members, err := c.Client(by).Members(ctx)
 		for _, m := range members {
-			if m.Name == c.nodes[i].Name && m.Gossip == "alive" && m.Refused == "" {
+			if m.Name == c.Nodes[i].Name && m.Gossip == "alive" && m.Refused == "" {
 				return nil
 			}
 		}
-		if cause := Sleep(ctx, pollEvery); cause != nil {
-			return fmt.Errorf("cluster: %s has not met %s: %w", c.nodes[by].Name, c.nodes[i].Name, errors.Join(cause, err))
+		if cause := rig.Sleep(ctx, pollEvery); cause != nil {
+			return fmt.Errorf("cluster: %s has not met %s: %w", c.Nodes[by].Name, c.Nodes[i].Name, errors.Join(cause, err))
 		}
 	}
 }
 
 // Crashed returns an error if a process ended unexpectedly.
 func (c *Cluster) Crashed() error {
-	for _, n := range c.nodes {
-		p := n.running()
-		if p == nil {
-			continue
-		}
-		if gone, _ := p.Ended(); gone {
-			return fmt.Errorf("cluster: %w", p.Failure())
+	for _, n := range c.Nodes {
+		if err := n.Crashed(); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -116,22 +113,10 @@ func (c *Cluster) Crashed() error {
 // LastLines are the last lines of the log of every node that runs.
 func (c *Cluster) LastLines(lines int) string {
 	var b strings.Builder
-	for _, n := range c.nodes {
-		if p := n.running(); p != nil {
+	for _, n := range c.Nodes {
+		if p := n.Process(); n.Alive() || n.Crashed() != nil {
 			fmt.Fprintf(&b, "%s:\n%s\n", p.Name(), p.Last(lines))
 		}
 	}
 	return b.String()
-}
-
-// Sleep waits for d. If ctx ends first, it returns the cause.
-func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-t.C:
-		return nil
-	}
 }

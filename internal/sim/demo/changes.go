@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // step is one change of a running cluster.
@@ -193,7 +194,7 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 		return r, err
 	}
 	if s.start >= 0 {
-		if err := c.startNode(s.start); err != nil {
+		if err := c.nodes.Start(s.start); err != nil {
 			return r, err
 		}
 		if err := c.nodes.AwaitMet(ctx, s.start, s.ask); err != nil {
@@ -212,7 +213,7 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 		r.Epoch, r.InForce = change.Epoch, time.Since(began)
 		c.ui.say("            in force at every node after %s", short(r.InForce))
 	}
-	if err := nodes.Sleep(ctx, min(overlap, time.Until(end))); err != nil {
+	if err := rig.Sleep(ctx, min(overlap, time.Until(end))); err != nil {
 		return r, err
 	}
 	if err := c.origin.Enter(ctx, s.name+", settled"); err != nil {
@@ -222,7 +223,7 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 		if err := c.crashed(); err != nil {
 			return r, err
 		}
-		if err := nodes.Sleep(ctx, min(100*time.Millisecond, time.Until(end))); err != nil {
+		if err := rig.Sleep(ctx, min(100*time.Millisecond, time.Until(end))); err != nil {
 			return r, err
 		}
 	}

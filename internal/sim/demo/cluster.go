@@ -4,15 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	mathrand "math/rand/v2"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // cluster is the demo's running nodes and origin. Only Run's goroutine starts, kills and closes
@@ -21,55 +19,29 @@ type cluster struct {
 	opt    Options
 	plan   plan
 	ui     *screen
-	dir    string
-	sup    *child.Supervisor
-	at     []address
+	rig    *rig.Rig
 	nodes  *nodes.Cluster // nil until the origin has reported its address
 	origin *origin.Client
-	source *child.Process
+	source *rig.Process
 }
 
-// address is where one node listens.
-type address struct {
-	proxy, admin, gossip string // host:port
-}
+// readyWait is how long the nodes may take to become one cluster.
+const readyWait = 45 * time.Second
 
-// How long things may take before the demo gives up.
-const (
-	originWait = 10 * time.Second
-	readyWait  = 45 * time.Second
-	stopGrace  = 3 * time.Second
-)
-
-// newCluster prepares addresses and a directory; nothing runs yet.
-func newCluster(opt Options, ui *screen, p plan) (c *cluster, err error) {
-	c = &cluster{opt: opt, plan: p, ui: ui}
-	rng := mathrand.New(mathrand.NewPCG(uint64(os.Getpid()), uint64(time.Now().UnixNano())))
-	for _, n := range c.plan.nodes {
-		ports, err := nodes.FreePorts(n.host, 3, rng)
-		if err != nil {
-			return nil, fmt.Errorf("demo: %w", err)
-		}
-		c.at = append(c.at, address{proxy: ports[0], admin: ports[1], gossip: ports[2]})
+// newCluster prepares a directory; nothing runs yet.
+func newCluster(opt Options, ui *screen, p plan) (*cluster, error) {
+	r, err := rig.New("subak-demo-")
+	if err != nil {
+		return nil, err
 	}
-	if c.dir, err = os.MkdirTemp("", "subak-demo-"); err != nil {
-		return nil, fmt.Errorf("demo: %w", err)
-	}
-	c.sup = child.New()
-	return c, nil
+	return &cluster{opt: opt, plan: p, ui: ui, rig: r}, nil
 }
 
-// close stops every process and removes every file.
+// close ends every process and removes every file.
 func (c *cluster) close() {
-	if c.nodes != nil {
-		c.nodes.Close()
-	}
-	c.sup.Close(stopGrace)
+	c.rig.Close(0) // a graceful stop takes seconds
 	if c.origin != nil {
 		c.origin.HTTP.CloseIdleConnections()
-	}
-	if err := os.RemoveAll(c.dir); err != nil {
-		c.ui.say("demo: %v", err)
 	}
 }
 
@@ -80,48 +52,39 @@ func (c *cluster) up(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := c.plan.setup(c.at, data)
-	cfg.Binary, cfg.Dir, cfg.Children, cfg.Grace = c.opt.Exe, c.dir, c.sup, stopGrace
-	if c.nodes, err = nodes.New(cfg); err != nil {
-		return fmt.Errorf("demo: %w", err)
-	}
-	for i := range c.plan.founders() {
-		if err := c.startNode(i); err != nil {
-			return err
-		}
+	if err := c.startNodes(c.plan.setup(data)); err != nil {
+		return err
 	}
 	return c.awaitReady(ctx)
 }
 
-// startOrigin starts the origin; data is its address for requests.
-func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
-	line := child.NewFirstLine()
-	p, err := c.sup.Start(child.Launch{Name: "origin", Path: c.opt.Exe, Args: c.opt.OriginArgs, Env: child.CleanEnv("SUBAK_"), Stdin: true, Stdout: line})
-	if err != nil {
-		return "", fmt.Errorf("demo: %w", err)
+// startNodes starts the first roster.
+func (c *cluster) startNodes(cfg nodes.Config) (err error) {
+	cfg.Binary = c.opt.Exe
+	c.nodes, err = nodes.New(c.rig, cfg)
+	for i := 0; i < c.plan.founders() && err == nil; i++ {
+		err = c.nodes.Start(i)
 	}
-	c.source = p
-	timer := time.NewTimer(originWait)
-	defer timer.Stop()
-	select {
-	case text := <-line.Ready():
-		var a origin.Addresses
-		if err := json.Unmarshal(text, &a); err != nil || a.Data == "" || a.Control == "" {
-			return "", fmt.Errorf("demo: the origin printed %q instead of its addresses", text)
-		}
-		c.origin = &origin.Client{Address: a.Control, HTTP: &http.Client{Transport: &http.Transport{}, Timeout: 10 * time.Second}}
-		return a.Data, nil
-	case <-p.Done():
-		return "", fmt.Errorf("demo: %w", p.Failure())
-	case <-timer.C:
-		return "", fmt.Errorf("demo: the origin did not start within %s", originWait)
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
-	}
+	return err
 }
 
-// setup returns the plan's cluster configuration, without the binary and the directory.
-func (p *plan) setup(at []address, origin string) nodes.Config {
+// startOrigin starts the origin; data is its address for requests.
+func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
+	var line string
+	c.source, line, err = c.rig.Greet(ctx, rig.Launch{Name: "origin", Path: c.opt.Exe, Args: c.opt.OriginArgs, Env: rig.CleanEnv(), Stdin: true})
+	if err != nil {
+		return "", err
+	}
+	var a origin.Addresses
+	if err := json.Unmarshal([]byte(line), &a); err != nil || a.Data == "" || a.Control == "" {
+		return "", fmt.Errorf("the origin printed %q instead of its addresses", line)
+	}
+	c.origin = &origin.Client{Address: a.Control, HTTP: &http.Client{Transport: &http.Transport{}, Timeout: 10 * time.Second}}
+	return a.Data, nil
+}
+
+// setup returns the plan's cluster configuration, without the binary .
+func (p *plan) setup(origin string) nodes.Config {
 	cfg := nodes.Config{
 		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst, Insurance: 10_000 * p.insurance,
 		Tick: p.tick, Term: p.term, Profile: "local",
@@ -130,24 +93,15 @@ func (p *plan) setup(at []address, origin string) nodes.Config {
 		cfg.Classes = append(cfg.Classes, nodes.Class{Name: k.name, Reserve: 10_000 * k.percent})
 	}
 	for i, n := range p.nodes {
-		cfg.Nodes = append(cfg.Nodes, nodes.Node{
-			Name: n.name, Weight: n.weight, Gossip: at[i].gossip, Proxy: at[i].proxy, Admin: at[i].admin, Absent: i >= p.founders(),
-		})
+		cfg.Nodes = append(cfg.Nodes, nodes.Node{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.founders()})
 	}
 	return cfg
 }
 
-func (c *cluster) startNode(i int) error {
-	if err := c.nodes.Start(i); err != nil {
-		return fmt.Errorf("demo: %w", err)
-	}
-	return nil
-}
-
 func (c *cluster) proxies() []string {
 	var all []string
-	for _, a := range c.at {
-		all = append(all, a.proxy)
+	for i := range c.plan.nodes {
+		all = append(all, c.nodes.Node(i).Proxy)
 	}
 	return all
 }
@@ -173,7 +127,7 @@ func (c *cluster) awaitReady(ctx context.Context) error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("demo: %w", err)
+		return err
 	}
 	c.ui.say("%d of %d nodes ready", founders, founders)
 	return nil
@@ -182,10 +136,7 @@ func (c *cluster) awaitReady(ctx context.Context) error {
 // crashed returns an error if a process exited unexpectedly.
 func (c *cluster) crashed() error {
 	if gone, _ := c.source.Ended(); gone {
-		return fmt.Errorf("demo: %w", c.source.Failure())
+		return c.source.Failure()
 	}
-	if err := c.nodes.Crashed(); err != nil {
-		return fmt.Errorf("demo: %w", err)
-	}
-	return nil
+	return c.nodes.Crashed()
 }

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -8,29 +9,26 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
-
-func testAddresses() []address {
-	var at []address
-	for _, n := range script(1000, 1).nodes {
-		at = append(at, address{proxy: n.host + ":10001", admin: n.host + ":10002", gossip: n.host + ":10003"})
-	}
-	return at
-}
 
 // parse is the configuration of node i.
 func parse(t *testing.T, i int) *config.Config {
 	t.Helper()
 	p := script(1000, 1)
-	cfg := p.setup(testAddresses(), "127.0.0.1:9999")
-	cfg.Binary, cfg.Dir = "subak", t.TempDir()
-	c, err := nodes.New(cfg)
+	cfg := p.setup("127.0.0.1:9999")
+	cfg.Binary = "subak"
+	r, err := rig.New("demo-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Close)
+	defer r.Close(0)
+	c, err := nodes.New(r, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
 	text := c.File(i, "existing")
-	parsed, err := config.Parse(p.nodes[i].name+".yaml", text)
+	parsed, err := config.Parse(p.nodes[i].name+".yaml", []byte(text))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
@@ -41,8 +39,8 @@ func TestEveryNodeGetsAConfigurationThatIsValid(t *testing.T) {
 	for i, n := range script(1000, 1).nodes {
 		c := parse(t, i)
 		if c.Node.Name != n.name || len(c.Nodes) != 5 || c.Gossip.Profile != "local" || c.Budgets[0].Insurance != 100_000 ||
-			c.Gossip.Listen.String() != n.host+":10003" || c.Admin.Listen.String() != n.host+":10002" ||
-			len(c.Gossip.Seeds) != 5 || c.Listeners[0].Listen.String() != n.host+":10001" || c.Listeners[0].TrustedHops != 1 {
+			!strings.HasPrefix(c.Gossip.Listen.String(), n.host+":") || !strings.HasPrefix(c.Admin.Listen.String(), n.host+":") ||
+			len(c.Gossip.Seeds) != 5 || !strings.HasPrefix(c.Listeners[0].Listen.String(), n.host+":") || c.Listeners[0].TrustedHops != 1 {
 			t.Errorf("%s: %+v", n.name, c)
 		}
 		if w := c.Warnings(); len(w) > 0 {

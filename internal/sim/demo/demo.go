@@ -129,10 +129,10 @@ func Run(ctx context.Context, opt Options) (Verdict, error) {
 // keep repeats the load of the first three phases until ctx ends.
 func (c *cluster) keep(ctx context.Context) error {
 	c.ui.say("\nThe cluster stays up under load until Ctrl-C. Dashboards:")
-	for i, a := range c.at {
-		c.ui.say("  %s  http://%s/", c.plan.nodes[i].name, a.admin)
+	for _, n := range c.nodes.Nodes {
+		c.ui.say("  %s  http://%s/", n.Name, n.AdminAddress)
 	}
-	c.ui.say("Files: %s", c.dir)
+	c.ui.say("Files: %s", c.rig.Dir)
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { c.watchOver(ctx, cancel) })

@@ -42,7 +42,7 @@ func (c *cluster) play(ctx context.Context) (evidence, error) {
 
 func (c *cluster) askers() []asker {
 	var all []asker
-	for i := range c.at {
+	for i := range c.plan.nodes {
 		all = append(all, c.nodes.Client(i))
 	}
 	return all
@@ -103,7 +103,7 @@ func (c *cluster) enter(ctx context.Context, w *watcher, phase int, start time.T
 		return err
 	}
 	if i := ph.start; i >= 0 {
-		if err := c.startNode(i); err != nil {
+		if err := c.nodes.Start(i); err != nil {
 			return err
 		}
 		w.startedNode(i)

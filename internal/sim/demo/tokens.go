@@ -48,10 +48,10 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		}
 	}
 	scene := tokens.Scene{Seed: opt.Seed, Warmup: tokensWarmup, Length: time.Duration(opt.Scale * float64(tokensLength)).Round(time.Second), GreedyRegions: 2}
-	ui.say("\n%s", tokens.Policy(with.at[0].proxy, with.server.Addr))
+	ui.say("\n%s", tokens.Policy(with.nodes.Node(0).Proxy, with.server.Addr))
 	ui.say("Each region has a small team. Team %s calls without pause in two of them.", tokens.GreedyTeam)
 	ui.say("A second cluster gets the same calls without that team's. The buckets fill for %v first.", scene.Warmup)
-	ui.say("Dashboard: http://%s/", with.at[0].admin)
+	ui.say("Dashboard: http://%s/", with.nodes.Node(0).Admin)
 	if r.Real, err = compare(ctx, scene, &with, &without); err != nil {
 		return r, err
 	}
@@ -64,7 +64,7 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		return r, err
 	}
 	without.close()
-	ui.say("\nThe cluster stays up under load until Ctrl-C. Dashboard: http://%s/", with.at[0].admin)
+	ui.say("\nThe cluster stays up under load until Ctrl-C. Dashboard: http://%s/", with.nodes.Node(0).Admin)
 	for scene.Warmup = 0; err == nil; scene.Seed++ {
 		_, err = with.play(ctx, scene, noProgress)
 	}
@@ -126,17 +126,12 @@ func (g *gateways) start(opt Options, ui *screen) error {
 	if g.cluster, err = newCluster(opt, ui, p); err != nil {
 		return err
 	}
-	cfg := p.setup(g.at, g.server.Addr)
-	cfg.Binary, cfg.Dir, cfg.Children, cfg.Grace = opt.Exe, g.dir, g.sup, stopGrace
+	cfg := p.setup(g.server.Addr)
 	cfg.Policy = func(n nodes.Node) string { return tokens.Policy(n.Proxy, g.server.Addr) }
 	for i := range cfg.Nodes {
 		cfg.Nodes[i].Weight = 1
 	}
-	g.nodes, err = nodes.New(cfg)
-	for i := 0; i < tokens.Regions && err == nil; i++ {
-		err = g.startNode(i)
-	}
-	return err
+	return g.startNodes(cfg)
 }
 
 func (g *gateways) play(ctx context.Context, scene tokens.Scene, progress func(time.Duration, *tokens.Result)) (r tokens.Result, err error) {

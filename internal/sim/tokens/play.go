@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 const progressEvery = 10 * time.Second
@@ -107,10 +109,4 @@ func (p *play) try(ctx context.Context, c *caller, next call) (pause time.Durati
 }
 
 // sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
+func sleep(ctx context.Context, d time.Duration) bool { return rig.Sleep(ctx, d) == nil }

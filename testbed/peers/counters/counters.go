@@ -9,13 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
@@ -49,18 +48,13 @@ func (s Scale) of(repo, id, what string, goroutines int) measure.Case {
 	probes := make([]*probe, 2)
 	c := measure.Case{ID: id, What: what, Show: []measure.Metric{measure.Nanos}, Batches: s.Batches}
 	c.Open = func(ctx context.Context) (func(), error) {
-		dir, err := os.MkdirTemp("", "bench-peers-")
+		r, err := rig.New("bench-peers-")
 		if err != nil {
 			return nil, err
 		}
-		closed := func() {
-			for _, p := range probes {
-				p.close()
-			}
-			_ = os.RemoveAll(dir) // scratch
-		}
+		closed := func() { r.Close(time.Second) }
 		for i := range probes {
-			if probes[i], err = start(ctx, repo, dir, i == 0); err != nil {
+			if probes[i], err = start(ctx, r, repo, i == 0); err != nil {
 				closed()
 				return nil, err
 			}
@@ -76,39 +70,30 @@ func (s Scale) of(repo, id, what string, goroutines int) measure.Case {
 }
 
 type probe struct {
-	sup *child.Supervisor
 	in  io.WriteCloser
 	out *bufio.Scanner
 	n   int // decisions in a batch; 0 before it was calibrated
 }
 
 // start builds and starts a probe.
-func start(ctx context.Context, repo, dir string, counting bool) (*probe, error) {
-	path := filepath.Join(dir, "probe-"+strconv.FormatBool(counting))
+func start(ctx context.Context, r *rig.Rig, repo string, counting bool) (*probe, error) {
+	path := filepath.Join(r.Dir, "probe-"+strconv.FormatBool(counting))
 	var args []string
 	if !counting {
-		overlay, err := without(repo, dir)
+		overlay, err := without(repo, r.Dir)
 		if err != nil {
 			return nil, err
 		}
 		args = append(args, "-overlay", overlay)
 	}
-	if err := child.Build(ctx, filepath.Join(repo, "testbed/peers"), "./probe", path, args...); err != nil {
+	if err := rig.Build(ctx, filepath.Join(repo, "testbed/peers"), "./probe", path, args...); err != nil {
 		return nil, err
 	}
-	sup := child.New()
-	in, out, err := sup.Pipe(child.Launch{Name: "the probe", Path: path})
+	in, out, err := r.Pipe(rig.Launch{Name: "the probe", Path: path})
 	if err != nil {
-		sup.Close(0)
 		return nil, err
 	}
-	return &probe{sup: sup, in: in, out: bufio.NewScanner(out)}, nil
-}
-
-func (p *probe) close() {
-	if p != nil {
-		p.sup.Close(time.Second)
-	}
+	return &probe{in: in, out: bufio.NewScanner(out)}, nil
 }
 
 // batch decides for about span. It reports the operations of one goroutine, which gives

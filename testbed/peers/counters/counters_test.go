@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const plain = `package enforce
@@ -79,11 +81,10 @@ func TestAPackageWithoutCountersIsAnError(t *testing.T) {
 // The package as it is: every build of the probe compiles.
 func TestTheProbeIsBuiltEitherWay(t *testing.T) {
 	for _, counting := range []bool{true, false} {
-		p, err := start(t.Context(), "../../..", t.TempDir(), counting)
+		p, err := start(t.Context(), fleet.Rig(t), "../../..", counting)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer p.close()
 		for _, goroutines := range []int{1, 2} {
 			if took, err := p.decide(1000, goroutines); err != nil || took <= 0 {
 				t.Errorf("counting %v: %v, %v", counting, took, err)

@@ -57,12 +57,12 @@ type Scale struct {
 // rival is one side of a door's case.
 type rival struct {
 	name  string
-	start func(context.Context, *rig) (server, error)
+	start func(context.Context, *stage) (server, error)
 }
 
 // ofFloor is a rival that this program serves.
 func ofFloor(name, kind string, more ...string) rival {
-	return rival{name, func(_ context.Context, r *rig) (server, error) { return r.floor(kind, more...) }}
+	return rival{name, func(ctx context.Context, r *stage) (server, error) { return r.floor(ctx, kind, more...) }}
 }
 
 // roomy makes a floor collect garbage as rarely as a busy node. Claims use Go's default;
@@ -71,7 +71,7 @@ const roomy = "--gogc=400"
 
 // ofNode is a node with a door.
 func ofNode(text string) rival {
-	return rival{"subak run", func(ctx context.Context, r *rig) (server, error) { return r.node(ctx, text) }}
+	return rival{"subak run", func(ctx context.Context, r *stage) (server, error) { return r.node(ctx, text) }}
 }
 
 // door is a case of rivals that get the same requests.
@@ -80,34 +80,46 @@ func (b *Bench) door(id, what string, t drive.Target, claims []measure.Claim, ri
 		ID: id, What: what, Batches: b.Scale.Batches, Claims: claims,
 		Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 	}
-	var r *rig
-	servers, index := make([]server, len(rivals)), make([]int, len(rivals))
-	c.Open = func(ctx context.Context) (closed func(), err error) {
-		if r, err = b.open(); err != nil {
-			return nil, err
-		}
-		for i, v := range rivals {
-			servers[i], err = v.start(ctx, r)
-			if err == nil {
-				index[i], err = r.meet(t, servers[i])
-			}
-			if err != nil {
-				r.close()
-				return nil, fmt.Errorf("%s: %w", v.name, err)
-			}
-		}
-		return r.close, nil
-	}
+	m := &match{rivals: rivals}
+	c.Open = m.opener(b, t)
 	for i, v := range rivals {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (measure.Reading, error) {
-			return r.batch(servers[i], index[i])
+			return m.batch(m.servers[i], m.targets[i])
 		}})
 	}
 	return c
 }
 
+// match is the rivals of a case while it is measured.
+type match struct {
+	*stage
+	rivals  []rival
+	servers []server
+	targets []int // of the generator, by rival
+}
+
+// opener returns the Open of the case. It starts the rivals, and prepares each for t.
+func (m *match) opener(b *Bench, t drive.Target) func(context.Context) (func(), error) {
+	return func(ctx context.Context) (closed func(), err error) {
+		if m.stage, err = b.open(); err != nil {
+			return nil, err
+		}
+		m.servers, m.targets = make([]server, len(m.rivals)), make([]int, len(m.rivals))
+		for i, v := range m.rivals {
+			if m.servers[i], err = v.start(ctx, m.stage); err == nil {
+				m.targets[i], err = m.meet(t, m.servers[i])
+			}
+			if err != nil {
+				m.close()
+				return nil, fmt.Errorf("%s: %w", v.name, err)
+			}
+		}
+		return m.close, nil
+	}
+}
+
 // meet connects the generator to a server and warms both.
-func (r *rig) meet(t drive.Target, s server) (int, error) {
+func (r *stage) meet(t drive.Target, s server) (int, error) {
 	t.Addr = s.addr
 	i, err := r.gen.Dial(t)
 	if err != nil {
@@ -118,7 +130,7 @@ func (r *rig) meet(t drive.Target, s server) (int, error) {
 }
 
 // batch drives one server for a while.
-func (r *rig) batch(s server, index int) (measure.Reading, error) {
+func (r *stage) batch(s server, index int) (measure.Reading, error) {
 	before, err := s.cpu()
 	if err != nil {
 		return measure.Reading{}, err

@@ -66,9 +66,9 @@ func (b *Bench) check() measure.Case {
 }
 
 // behind makes a rival that needs a backend of its own.
-func behind(name string, start func(ctx context.Context, r *rig, backend string) (server, error)) rival {
-	return rival{name, func(ctx context.Context, r *rig) (server, error) {
-		back, err := r.floor("backend")
+func behind(name string, start func(ctx context.Context, r *stage, backend string) (server, error)) rival {
+	return rival{name, func(ctx context.Context, r *stage) (server, error) {
+		back, err := r.floor(ctx, "backend")
 		if err != nil {
 			return server{}, err
 		}
@@ -90,14 +90,14 @@ func (b *Bench) proxy() measure.Case {
 // proxies are the node and its floor, each with a backend.
 func proxies() []rival {
 	return []rival{
-		behind("subak run", func(ctx context.Context, r *rig, back string) (server, error) { return r.node(ctx, proxyDoor(back)) }),
+		behind("subak run", func(ctx context.Context, r *stage, back string) (server, error) { return r.node(ctx, proxyDoor(back)) }),
 		proxyFloor("ReverseProxy, tuned", "proxy-tuned"),
 	}
 }
 
 func proxyFloor(name, kind string, more ...string) rival {
-	return behind(name, func(_ context.Context, r *rig, back string) (server, error) {
-		return r.floor(kind, append([]string{"http://" + back}, more...)...)
+	return behind(name, func(ctx context.Context, r *stage, back string) (server, error) {
+		return r.floor(ctx, kind, append([]string{"http://" + back}, more...)...)
 	})
 }
 
@@ -122,10 +122,10 @@ func (b *Bench) Floors() []measure.Case {
 func (b *Bench) Cases() []measure.Case {
 	all := []measure.Case{b.rls(), b.check(), b.proxy()}
 	all = append(all, b.quotaCases()...)
-	if c, ok := b.wrk("wrk/check", "forward-auth", "/v1/check", checkFields(), checks()...); ok {
+	if c, ok := b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...); ok {
 		all = append(all, c)
 	}
-	if c, ok := b.wrk("wrk/proxy", "reverse proxy", proxyPath, nil, proxies()...); ok {
+	if c, ok := b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...); ok {
 		all = append(all, c)
 	}
 	return append(all, b.keyCases()...)

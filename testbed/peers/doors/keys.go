@@ -1,14 +1,11 @@
 package doors
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
-	"time"
 
 	"github.com/subak-io/subak/testbed/peers/drive"
 	"github.com/subak-io/subak/testbed/peers/measure"
@@ -28,9 +25,7 @@ type grown struct {
 
 // keys sends a door a number of distinct keys, each the name of a tenant.
 func (b *Bench) keys(id, what string, t drive.Target, v rival) measure.Case {
-	var r *rig
-	var s server
-	var index int
+	m := &match{rivals: []rival{v}}
 	var g grown
 	value := func(v func() float64) func(context.Context) (measure.Reading, error) {
 		return func(context.Context) (measure.Reading, error) { return measure.Reading{Value: v()}, nil }
@@ -40,24 +35,12 @@ func (b *Bench) keys(id, what string, t drive.Target, v rival) measure.Case {
 	}
 	return measure.Case{
 		ID: id, What: fmt.Sprintf("%d distinct %s", b.Scale.Keys, what), Show: []measure.Metric{measure.Value}, Once: true,
-		Open: func(ctx context.Context) (closed func(), err error) {
-			if r, err = b.open(); err != nil {
-				return nil, err
-			}
-			if s, err = v.start(ctx, r); err == nil {
-				index, err = r.meet(t, s)
-			}
-			if err != nil {
-				r.close()
-				return nil, err
-			}
-			return r.close, nil
-		},
+		Open: m.opener(b, t),
 		Sides: []measure.Side{
-			{Name: "memory grew by", Batch: func(ctx context.Context) (measure.Reading, error) {
+			{Name: "memory grew by", Batch: func(context.Context) (measure.Reading, error) {
 				var err error
-				if g, err = r.grow(ctx, s, index); err == nil {
-					err = r.apart(t, s)
+				if g, err = m.grow(m.servers[0], m.targets[0]); err == nil {
+					err = m.apart(t, m.servers[0])
 				}
 				return measure.Reading{Value: g.memory}, err
 			}},
@@ -73,8 +56,8 @@ func (b *Bench) keys(id, what string, t drive.Target, v rival) measure.Case {
 }
 
 // grow sends the keys and compares before with after.
-func (r *rig) grow(ctx context.Context, s server, index int) (grown, error) {
-	before, seriesBefore, err := s.size(ctx)
+func (r *stage) grow(s server, index int) (grown, error) {
+	before, seriesBefore, err := s.size()
 	if err != nil {
 		return grown{}, err
 	}
@@ -82,12 +65,12 @@ func (r *rig) grow(ctx context.Context, s server, index int) (grown, error) {
 	if err != nil {
 		return grown{}, err
 	}
-	after, seriesAfter, err := s.size(ctx)
+	after, seriesAfter, err := s.size()
 	return grown{keys: batch.Ops, memory: float64(after-before) / 1e6, series: seriesAfter - seriesBefore}, err
 }
 
 // apart checks that the node distinguishes tenants: a frequent key must be refused.
-func (r *rig) apart(t drive.Target, s server) error {
+func (r *stage) apart(t drive.Target, s server) error {
 	t.Addr, t.Keys = s.addr, 1
 	i, err := r.gen.Dial(t)
 	if err != nil {
@@ -100,29 +83,14 @@ func (r *rig) apart(t drive.Target, s server) error {
 }
 
 // size is a node's resident memory, bytes, and how many metric series it has.
-func (s server) size(ctx context.Context) (memory int64, series int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.admin+"/metrics", nil)
-	if err != nil {
-		return 0, 0, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, 0, fmt.Errorf("metrics: %w", err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return 0, 0, fmt.Errorf("metrics: %s", resp.Status)
-	}
-	lines := bufio.NewScanner(resp.Body)
-	for lines.Scan() {
-		if !strings.HasPrefix(lines.Text(), "#") {
+func (s server) size() (memory int64, series int, err error) {
+	for line := range strings.Lines(string(s.node.Metrics())) {
+		if !strings.HasPrefix(line, "#") {
 			series++
 		}
 	}
-	if err := lines.Err(); err != nil {
-		return 0, 0, fmt.Errorf("metrics: %w", err)
+	if series == 0 {
+		return 0, 0, errors.New("the node shows no metrics")
 	}
 	u, err := s.process.Usage()
 	return u.RSS, series, err
@@ -146,7 +114,7 @@ func (b *Bench) keyCases() []measure.Case {
 	t.Request = request("/v1/check", append(checkFields(), "X-Api-Key: "+placeholder)...)
 	t.Vary = bytes.Index(t.Request, []byte(placeholder))
 	tenants := func(settings, text string) rival {
-		return rival{"subak run", func(ctx context.Context, r *rig) (server, error) { return r.nodeOf(ctx, settings, text) }}
+		return rival{"subak run", func(ctx context.Context, r *stage) (server, error) { return r.nodeOf(ctx, settings, text) }}
 	}
 	return []measure.Case{
 		b.keys("keys/check", "API keys at the forward-auth door", t, tenants(keyTenants, tenantDoor)),

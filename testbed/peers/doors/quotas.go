@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
@@ -94,21 +91,21 @@ func (b *Bench) quotaCases() (cases []measure.Case) {
 	return cases
 }
 
-func (p otherProxy) withOwn(ctx context.Context, r *rig) (server, error) {
+func (p otherProxy) withOwn(ctx context.Context, r *stage) (server, error) {
 	return p.start(ctx, r, p.own, nil)
 }
 
-func (p otherProxy) withQuotas(ctx context.Context, r *rig) (server, error) {
+func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
 	node, err := r.node(ctx, checkDoor+"    quota: {enabled: true}\n")
 	if err != nil {
 		return server{}, err
 	}
-	module, fallback := filepath.Join(r.dir, "module.lua"), "refuse"
+	module, fallback := filepath.Join(r.rig.Dir, "module.lua"), "refuse"
 	if r.bench.Scale.Smoke {
 		fallback = "pass"
 	}
 	lua, err1 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, "--lua").Output()
-	text, err2 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, filepath.Join(r.dir, "node.yaml"), "--module", module, "--fallback", fallback).Output()
+	text, err2 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, node.node.File, "--module", module, "--fallback", fallback).Output()
 	if err := errors.Join(err1, err2, os.WriteFile(module, lua, 0o600)); err != nil {
 		return server{}, fmt.Errorf("subak snippet: %w", err)
 	}
@@ -121,7 +118,7 @@ func (p otherProxy) withQuotas(ctx context.Context, r *rig) (server, error) {
 	return p.start(ctx, r, string(text)+fmt.Sprintf(p.site, added), &node)
 }
 
-func (p otherProxy) withChecks(ctx context.Context, r *rig) (server, error) {
+func (p otherProxy) withChecks(ctx context.Context, r *stage) (server, error) {
 	dir, err1 := filepath.Abs(filepath.Join(r.bench.Repo, "testbed/doors"))
 	text, err2 := os.ReadFile(filepath.Join(dir, p.asking))
 	node, err3 := r.node(ctx, checkDoor)
@@ -134,9 +131,9 @@ func (p otherProxy) withChecks(ctx context.Context, r *rig) (server, error) {
 	).Replace(string(text)), &node)
 }
 
-// start runs the proxy before the rig's backend. That is an nginx, which is fast enough
+// start runs the proxy before the stage's backend. That is an nginx, which is fast enough
 // to leave the proxy as the bottleneck.
-func (p otherProxy) start(ctx context.Context, r *rig, text string, node *server) (s server, err error) {
+func (p otherProxy) start(ctx context.Context, r *stage, text string, node *server) (s server, err error) {
 	if r.backend == "" {
 		if s, err = nginx.launch(ctx, r, "server { listen SITE; return 200 ok; }", true); err != nil {
 			return s, err
@@ -148,15 +145,15 @@ func (p otherProxy) start(ctx context.Context, r *rig, text string, node *server
 	return s, err
 }
 
-func (p otherProxy) launch(ctx context.Context, r *rig, text string, isBackend bool) (server, error) {
+func (p otherProxy) launch(ctx context.Context, r *stage, text string, isBackend bool) (server, error) {
 	program, err := exec.LookPath(p.name)
 	if err != nil {
 		if program, err = exec.LookPath("/usr/sbin/" + p.name); err != nil {
 			return server{}, fmt.Errorf("%s is not installed; run make setup", p.name)
 		}
 	}
-	ports, err1 := cluster.FreePorts(host, 2, rand.New(rand.NewPCG(rand.Uint64(), 1)))
-	dir, err2 := os.MkdirTemp(r.dir, "")
+	ports, err1 := rig.FreePorts(host, 2)
+	dir, err2 := os.MkdirTemp(r.rig.Dir, "")
 	if err := errors.Join(err1, err2); err != nil {
 		return server{}, err
 	}
@@ -172,23 +169,12 @@ func (p otherProxy) launch(ctx context.Context, r *rig, text string, isBackend b
 	if p.name == "nginx" {
 		args = []string{"-e", "stderr", "-p", dir, "-c", file}
 	}
-	if s.process, err = r.launch(p.name, isBackend, nil, program, args...); err != nil {
+	if s.process, err = r.rig.Start(r.bench.launch(p.name, r.bench.cores(isBackend), program, args...)); err != nil {
 		return server{}, err
 	}
-	return s, awaitSuccess(ctx, s.process, "http://"+s.addr+proxyPath)
-}
-
-func awaitSuccess(ctx context.Context, p *child.Process, url string) error {
-	client := &http.Client{Timeout: start, Transport: &http.Transport{DisableKeepAlives: true}}
-	for deadline := time.Now().Add(start); time.Now().Before(deadline) && ctx.Err() == nil; {
-		if res, err := client.Get(url); err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK {
-			return nil
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-p.Done():
-			return p.Failure()
-		}
-	}
-	return fmt.Errorf("%s admits no request: %s", p.Name(), p.Last(5))
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	return s, s.process.Await(ctx, "an admitted request", func() bool {
+		res, err := client.Get("http://" + s.addr + proxyPath)
+		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+	})
 }

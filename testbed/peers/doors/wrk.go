@@ -9,36 +9,25 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/subak-io/subak/testbed/peers/drive"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
 // wrk cross-checks our load generator, if wrk is installed: the ratios should agree.
-func (b *Bench) wrk(id, what, path string, fields []string, rivals ...rival) (measure.Case, bool) {
+func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []string, rivals ...rival) (measure.Case, bool) {
 	program, err := exec.LookPath("wrk")
 	if err != nil {
 		return measure.Case{}, false
 	}
-	var r *rig
-	servers := make([]server, len(rivals))
+	m := &match{rivals: rivals}
 	c := measure.Case{
 		ID: id, What: what + ", by wrk", Show: []measure.Metric{measure.Rate, measure.CPU}, Batches: 4, Once: true,
-		Open: func(ctx context.Context) (closed func(), err error) {
-			if r, err = b.open(); err != nil {
-				return nil, err
-			}
-			for i, v := range rivals {
-				if servers[i], err = v.start(ctx, r); err != nil {
-					r.close()
-					return nil, fmt.Errorf("%s: %w", v.name, err)
-				}
-			}
-			return r.close, nil
-		},
+		Open:   m.opener(b, t),
 		Claims: []measure.Claim{noted(atLeast(id, "the same by wrk, as a check of the generator", 0, 1, 0))},
 	}
 	for i, v := range rivals {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(ctx context.Context) (measure.Reading, error) {
-			return b.wrkBatch(ctx, program, servers[i], path, fields)
+			return b.wrkBatch(ctx, program, m.servers[i], path, fields)
 		}})
 	}
 	return c, true

@@ -1,4 +1,4 @@
-package child
+package rig
 
 import (
 	"bytes"
@@ -71,4 +71,12 @@ func (t *tail) last(n int) string {
 		}
 	}
 	return "    " + strings.Join(lines[from:min(from+n, len(lines))], "\n    ")
+}
+
+// first returns the first line that is kept, and whether it has ended.
+func (t *tail) first() (line string, whole bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	line, _, whole = strings.Cut(string(t.text), "\n")
+	return line, whole
 }

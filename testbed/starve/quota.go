@@ -1,4 +1,6 @@
-package child
+//go:build linux
+
+package starve
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package cluster
+package rig
 
 import (
 	"errors"
@@ -17,13 +17,13 @@ import (
 // FreePorts finds n host:port addresses that are free for both TCP and UDP. The ports are below
 // the ephemeral range, so no outgoing connection takes a node's port while it is down. If
 // another process binds one first, the node reports that and exits.
-func FreePorts(host string, n int, rng *rand.Rand) ([]string, error) {
+func FreePorts(host string, n int) ([]string, error) {
 	const first = 10_000
 	end := ephemeralStart()
 	var found []string
 	var last error
 	for range 200 {
-		a := net.JoinHostPort(host, strconv.Itoa(first+rng.IntN(end-first)))
+		a := net.JoinHostPort(host, strconv.Itoa(first+rand.IntN(end-first)))
 		if slices.Contains(found, a) {
 			continue
 		}
@@ -34,7 +34,7 @@ func FreePorts(host string, n int, rng *rand.Rand) ([]string, error) {
 			return found, nil
 		}
 	}
-	return nil, fmt.Errorf("cluster: no %d free ports on %s: %w", n, host, last)
+	return nil, fmt.Errorf("no %d free ports on %s: %w", n, host, last)
 }
 
 // reserve checks that an address is free. On Linux it also keeps FreePorts, in any process,

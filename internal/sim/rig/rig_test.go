@@ -1,4 +1,4 @@
-package child
+package rig
 
 import (
 	"bufio"
@@ -14,7 +14,7 @@ import (
 )
 
 func TestAChildThatFailsIsReportedWithItsLastLines(t *testing.T) {
-	p, err := withSupervisor(t).Start(role("fails"))
+	p, err := newRig(t).Start(role("fails"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,13 +24,13 @@ func TestAChildThatFailsIsReportedWithItsLastLines(t *testing.T) {
 		!strings.Contains(text, "line 39") || strings.Contains(text, "line 20\n") {
 		t.Errorf("failure reads:\n%s", text)
 	}
-	if p.EndedAt().IsZero() {
-		t.Error("its end has no time")
+	if p.Wait() != 3 || p.RanAt(time.Now()) {
+		t.Error("its end has no code or no time")
 	}
 }
 
 func TestTheWholeLogGoesToAFileOverSeveralLives(t *testing.T) {
-	s := withSupervisor(t)
+	s := newRig(t)
 	l := role("fails")
 	l.LogFile = filepath.Join(t.TempDir(), "log")
 	for range 2 {
@@ -49,13 +49,16 @@ func TestTheWholeLogGoesToAFileOverSeveralLives(t *testing.T) {
 func TestALogFileThatCannotBeMadeIsAnError(t *testing.T) {
 	l := role("fails")
 	l.LogFile = filepath.Join(t.TempDir(), "no", "log")
-	if _, err := withSupervisor(t).Start(l); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "fails") {
+	if _, err := newRig(t).Start(l); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "fails") {
 		t.Errorf("error %v, want one that names the child and the file", err)
 	}
 }
 
 func TestClosingEndsEveryChildByItself(t *testing.T) {
-	s := New()
+	s, err := New("rig-")
+	if err != nil {
+		t.Fatal(err)
+	}
 	var all []*Process
 	for range 3 {
 		p := started(t, s, "hangs")
@@ -68,6 +71,9 @@ func TestClosingEndsEveryChildByItself(t *testing.T) {
 		t.Error(err)
 	}
 	s.Close(time.Minute)
+	if _, err := os.Stat(s.Dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the directory is left (%v)", err)
+	}
 	for _, p := range all {
 		if gone, err := p.Ended(); !gone || err != nil {
 			t.Errorf("%s: ended %v with %v, want yes and by itself, also the paused one", p.Name(), gone, err)
@@ -79,8 +85,8 @@ func TestClosingEndsEveryChildByItself(t *testing.T) {
 }
 
 func TestKillIsAtOnceAndSeenAsSuch(t *testing.T) {
-	p := started(t, withSupervisor(t), "hangs")
-	if gone, _ := p.Ended(); gone || !p.EndedAt().IsZero() {
+	p := started(t, newRig(t), "hangs")
+	if gone, _ := p.Ended(); gone || !p.RanAt(time.Now()) {
 		t.Error("ended before it was killed")
 	}
 	p.Kill()
@@ -100,7 +106,7 @@ func killed(p *Process) bool {
 }
 
 func TestWhoDoesNotStopInTimeIsKilled(t *testing.T) {
-	s := withSupervisor(t)
+	s := newRig(t)
 	if p := started(t, s, "stubborn"); !p.Stop(time.Millisecond) || !killed(p) {
 		t.Error("one that ignores TERM was not killed")
 	}
@@ -116,7 +122,7 @@ func TestChildrenDieWithAParentThatIsKilled(t *testing.T) {
 	}
 	l := role("parent")
 	l.Stdout = w
-	p, err := withSupervisor(t).Start(l)
+	p, err := newRig(t).Start(l)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +138,7 @@ func TestChildrenDieWithAParentThatIsKilled(t *testing.T) {
 }
 
 func TestAHookMakesTheStartAndUnbindsTheChildFromItsThread(t *testing.T) {
-	s := withSupervisor(t)
+	s := newRig(t)
 	var death syscall.Signal = -1
 	l := role("hangs")
 	l.Start = func(cmd *exec.Cmd) error {
@@ -149,10 +155,10 @@ func TestAHookMakesTheStartAndUnbindsTheChildFromItsThread(t *testing.T) {
 }
 
 func TestTheEnvironmentIsCleanOfAPrefix(t *testing.T) {
-	t.Setenv("CHILD_TEST_X", "1")
-	t.Setenv("CHILDLESS", "2")
-	env := strings.Join(CleanEnv("CHILD_"), "\n") + "\n"
-	if strings.Contains(env, "CHILD_TEST_X") || !strings.Contains(env, "CHILDLESS=2\n") {
+	t.Setenv("SUBAK_TEST_X", "1")
+	t.Setenv("SUBAKS", "2")
+	env := strings.Join(CleanEnv(), "\n") + "\n"
+	if strings.Contains(env, "SUBAK_TEST_X") || !strings.Contains(env, "SUBAKS=2\n") {
 		t.Errorf("environment:\n%s", env)
 	}
 }
@@ -175,17 +181,23 @@ func TestOfAPanicTheFirstLinesAreShown(t *testing.T) {
 	}
 }
 
-func TestTheFirstLineIsHandedOverAndTheRestForgotten(t *testing.T) {
-	for _, c := range []struct{ in, want string }{
-		{"{\"a\":1}\nand\nmore", `{"a":1}`},
-		{strings.Repeat("x", 5000), strings.Repeat("x", 5000)}, // without an end: as far as it came
+func TestTheFirstLineIsHandedOverUnlessTheChildEnds(t *testing.T) {
+	r := newRig(t)
+	if _, line, err := r.Greet(t.Context(), role("hangs")); err != nil || line != "hanging" {
+		t.Errorf("first line %q (%v)", line, err)
+	}
+	if _, _, err := r.Greet(t.Context(), role("fails")); err == nil || !strings.Contains(err.Error(), "the reason") {
+		t.Errorf("of a child that writes only errors: %v", err)
+	}
+}
+
+func TestSeriesAreSelectedByNameAndLabels(t *testing.T) {
+	const page Metrics = "# TYPE a_total counter\na_total{via=\"x\",to=\"y\"} 3\na_total{via=\"z\",to=\"y\"} 4\n# TYPE g gauge\ng 1.5\ng_more 9"
+	for selector, want := range map[string]float64{
+		"a_total": 7, `a_total{via="x"}`: 3, `a_total{to="y"`: 7, `a_total{via="x",to="y"}`: 3, `a_total{via="x",to="z"}`: 0, `a_total{o="y"}`: 0, "g": 1.5, "b": 0,
 	} {
-		f := NewFirstLine()
-		for i := 0; i < len(c.in); i += 1000 {
-			_, _ = f.Write([]byte(c.in[i:min(i+1000, len(c.in))]))
-		}
-		if got := string(<-f.Ready()); got != c.want {
-			t.Errorf("first line %.20q, want %.20q", got, c.want)
+		if got, found := page.Sum(selector); got != want || found != (want > 0) {
+			t.Errorf("%s: %v, %v, want %v", selector, got, found, want)
 		}
 	}
 }

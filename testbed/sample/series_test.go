@@ -1,4 +1,4 @@
-package cluster
+package sample
 
 import (
 	"fmt"
@@ -7,29 +7,29 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 func TestASeriesHasTheLastValueOfEachBinAndKnowsWhenANodeWasDown(t *testing.T) {
 	start := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
-	forever := func() time.Time { return time.Time{} }
+	ran := func(t time.Time) bool {
+		return t.Before(at(150)) || t.After(at(250)) && t.Before(at(450)) || t.After(at(650))
+	}
 	n := &node{
-		lives:  []life{{at(-500), func() time.Time { return at(450) }}, {at(650), forever}},
-		pauses: []span{{at(150), at(250)}},
 		points: []Point{
 			{At: at(-50), Got: at(-40), Share: 1, Digest: "a", Ready: true, Live: 3, Epoch: 1, Demand: []float64{5, 6}},
 			{At: at(120), Got: at(450), Share: 2, Digest: "b", Ready: true, Live: 3, Epoch: 1, Demand: []float64{7, 8}},
 			{At: at(690), Got: at(695), Share: 3, Digest: "c", Live: 1},
 		},
 		usage:    []usagePoint{{at(250), 100, 7}},
-		meters:   []meterPoint{{at(10), 20, 30}, {at(660), 1, 2}},
-		counters: map[string]counter{"x": {earlier: 2, now: 3}},
+		traffic:  []trafficPoint{{at(10), 20, 30}, {at(660), 1, 2}},
+		counters: map[string]counter{"x": {earlier: 2, now: 3, of: &rig.Process{}}},
 	}
-	s := n.series(start, 100*time.Millisecond, 9, 2, 200*time.Millisecond)
+	s := blank(9, 2)
+	n.fill(&s, start, 100*time.Millisecond, 200*time.Millisecond, ran)
 	for name, c := range map[string]struct{ got, want any }{
 		// Paused at 200, down from 450 to 650, no answer within 200 ms at 900.
 		"up":       {s.Up, []uint8{1, 0, 1, 1, 0, 0, 1, 1, 0}},
@@ -54,7 +54,7 @@ func TestAnAnswerIsOfTheInstantItNamesUnlessThatCannotBe(t *testing.T) {
 		return &api.Status{
 			Time: at, Ready: true, Epoch: api.Epoch{Version: 4, Active: true},
 			Members: []api.Member{{Name: "a", Self: true, Digest: "d"}, {Name: "b", Live: true}, {Name: "c"}, {Name: "d", Live: true, Gossip: "left"}},
-			Budgets: []api.Budget{{Name: "idle-001", Share: 99}, {Name: BudgetName, Share: 10, Target: 11, Classes: []api.Class{{Demand: 5}, {Demand: 6}}}},
+			Budgets: []api.Budget{{Name: "idle-001", Share: 99}, {Name: cluster.BudgetName, Share: 10, Target: 11, Classes: []api.Class{{Demand: 5}, {Demand: 6}}}},
 		}
 	}
 	n := &node{}
@@ -84,28 +84,10 @@ func TestAnAnswerIsOfTheInstantItNamesUnlessThatCannotBe(t *testing.T) {
 	}
 }
 
-func TestCountersAreAddedOverLivesAndSelectedByLabels(t *testing.T) {
-	const page = "# TYPE a_total counter\na_total{via=\"x\",to=\"y\"} 3\na_total{via=\"z\",to=\"y\"} 4\n# TYPE g gauge\ng 1.5\n"
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(strings.NewReader(page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for selector, want := range map[string]float64{
-		"a_total": 7, `a_total{via="x"}`: 3, `a_total{to="y"}`: 7, `a_total{via="x",to="y"}`: 3, `a_total{via="x",to="z"}`: 0, "g": 1.5, "b": 0,
-	} {
-		if got := read(families, selector); got != want {
-			t.Errorf("%s: %v, want %v", selector, got, want)
-		}
-	}
-	n := &node{counters: map[string]counter{}}
-	for _, c := range []struct {
-		value float64
-		life  int
-	}{{3, 1}, {5, 1}, {2, 2}, {4, 2}, {1, 3}} {
-		n.countLocked("c", c.value, c.life)
-	}
-	if k := n.counters["c"]; k.earlier+k.now != 10 {
+func TestCountersAreAddedOverProcesses(t *testing.T) {
+	var first, second, third rig.Process
+	k := counter{}.with(3, &first).with(5, &first).with(2, &second).with(4, &second).with(1, &third)
+	if k.earlier+k.now != 10 {
 		t.Errorf("counter %+v, want 5+4+1", k)
 	}
 }

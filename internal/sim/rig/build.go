@@ -1,4 +1,4 @@
-package child
+package rig
 
 import (
 	"bytes"

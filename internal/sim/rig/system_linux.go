@@ -1,11 +1,21 @@
-package child
+package rig
 
 import (
 	"errors"
 	"fmt"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
+
+// attributes gives a child its own process group. If bound, it dies with the starting thread.
+func attributes(bound bool) *syscall.SysProcAttr {
+	a := &syscall.SysProcAttr{Setpgid: true}
+	if bound {
+		a.Pdeathsig = syscall.SIGKILL
+	}
+	return a
+}
 
 // awaitStopped waits until every thread is stopped or the process has exited. It does not
 // consume the status, so other waiters still see it.

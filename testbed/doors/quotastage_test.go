@@ -3,20 +3,18 @@ package doors
 import (
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const quotaNode = `
@@ -32,20 +30,20 @@ listeners:
     quota: {enabled: true}
 `
 
-// quotaRig starts a node whose listener assigns quotas, and has the given further fields.
-func quotaRig(t *testing.T, budgets, listener string) *rig {
+// quotaStage starts a node whose listener assigns quotas, and has the given further fields.
+func quotaStage(t *testing.T, budgets, listener string) *stage {
 	t.Helper()
-	r := prepareRig(t)
+	r := prepareStage(t)
 	r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.doors[nginxDoor], r.dir+"/admin.sock", budgets, r.doors[proxyDoor])+listener)
 	r.launchNode("--bootstrap")
 	return r
 }
 
-func (r *rig) subak(args ...string) string {
+func (r *stage) subak(args ...string) string {
 	r.t.Helper()
 	var problems strings.Builder
-	cmd := exec.CommandContext(r.t.Context(), child.Subak(), args...)
-	cmd.Env, cmd.Stderr = child.CleanEnv("SUBAK_"), &problems
+	cmd := exec.CommandContext(r.t.Context(), rig.Subak(), args...)
+	cmd.Env, cmd.Stderr = rig.CleanEnv(), &problems
 	out, err := cmd.Output()
 	if err != nil {
 		r.t.Fatalf("subak %v: %v\n%s", args, err, &problems)
@@ -54,7 +52,7 @@ func (r *rig) subak(args ...string) string {
 }
 
 // snippet returns what subak snippet prints, and the lines that it tells the operator to add.
-func (r *rig) snippet(proxy string, flags ...string) (text, added string) {
+func (r *stage) snippet(proxy string, flags ...string) (text, added string) {
 	r.t.Helper()
 	text = r.subak(append([]string{"snippet", proxy, r.dir + "/subak.yaml"}, flags...)...)
 	for line := range strings.Lines(text) {
@@ -67,9 +65,9 @@ func (r *rig) snippet(proxy string, flags ...string) (text, added string) {
 
 // decider is a proxy that decides by itself, with a directory and an address of its own.
 type decider struct {
-	*rig
+	*stage
 	name    string
-	process *child.Process
+	process *rig.Process
 	client  *http.Client
 }
 
@@ -115,7 +113,7 @@ backend site
 `
 
 // decide starts nginx or HAProxy on the unchanged output of subak snippet.
-func (r *rig) decide(name string, workers int, flags ...string) *decider {
+func (r *stage) decide(name string, workers int, flags ...string) *decider {
 	r.t.Helper()
 	own := *r
 	own.site = freePorts(r.t, 1)[0]
@@ -123,17 +121,17 @@ func (r *rig) decide(name string, workers int, flags ...string) *decider {
 	if own.dir, err = os.MkdirTemp(r.dir, ""); err != nil {
 		r.t.Fatal(err)
 	}
-	d := &decider{rig: &own, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+	d := &decider{stage: &own, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	text, added := r.snippet(name, append(flags, "--module", d.write("module.lua", r.subak("snippet", name, "--lua")))...)
 	if name == "nginx" {
-		d.process = runNginx(d.rig, luaModules, workers, text+fmt.Sprintf(nginxSite, d.site, added, r.origin.addr))
+		d.process = runNginx(d.stage, luaModules, workers, text+fmt.Sprintf(nginxSite, d.site, added, r.origin.addr))
 	} else {
 		site := fmt.Sprintf(haproxySite, workers, d.dir, added, d.site, r.origin.addr)
 		d.process = d.startProxy(program(r.t, name), "-W", "-db", "-f", d.write("subak.cfg", text), "-f", d.write("site.cfg", site))
 	}
 	r.t.Cleanup(func() {
 		d.client.CloseIdleConnections()
-		if r.node.EndedAt().IsZero() {
+		if r.server.Running() {
 			r.wantBelieved(slices.ContainsFunc(flags, func(f string) bool { return strings.HasPrefix(f, "--fallback") }))
 		}
 		r.node.Kill() // it would wait until its quotas have run out
@@ -145,7 +143,7 @@ func (r *rig) decide(name string, workers int, flags ...string) *decider {
 }
 
 // wantBelieved fails if the node has doubted a proxy. Only what a fallback admits may be cut.
-func (r *rig) wantBelieved(fallback bool) {
+func (r *stage) wantBelieved(fallback bool) {
 	if cut := r.metric("budget_quota_cut_reports_total"); cut > 0 && !fallback {
 		r.t.Errorf("%.0f reports of honest proxies were cut", cut)
 	}
@@ -205,35 +203,22 @@ func (d *decider) reload() {
 	})
 }
 
-func (r *rig) admin(path string) string {
+func (r *stage) admin(path string) string {
 	r.t.Helper()
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "unix", r.dir+"/admin.sock")
+	code, body := r.server.Get(path)
+	if code == 0 {
+		r.t.Fatal(body)
 	}
-	a, err := request(&http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}, "GET", "http://subak"+path, "")
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return a.body
+	return body
 }
 
-// metric returns the value of the first series that begins with prefix.
-func (r *rig) metric(prefix string) float64 {
-	for line := range strings.Lines(r.admin("/metrics")) {
-		if strings.HasPrefix(line, prefix) {
-			v, _ := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
-			return v
-		}
-	}
-	return 0
+// metric is [rig.Metrics.Sum]. The node must answer.
+func (r *stage) metric(selector string) float64 {
+	sum, _ := rig.Metrics(r.admin("/metrics")).Sum(selector)
+	return sum
 }
 
-// admissions records between which instants each request was admitted.
-type admissions struct {
-	mu      sync.Mutex
-	spans   [][2]time.Time // by their ends
-	refused int
-}
+type admissions struct{ fleet.Admissions }
 
 // load offers up to a rate of requests until stop is called.
 func (a *admissions) load(t *testing.T, url string, rate int) (stop func()) {
@@ -247,7 +232,7 @@ func (a *admissions) load(t *testing.T, url string, rate int) (stop func()) {
 			defer c.CloseIdleConnections()
 			for tick := time.Tick(every); ctx.Err() == nil; <-tick {
 				for range rate / 50 / clients {
-					a.try(c, url)
+					a.Ask(c, url, nil)
 				}
 			}
 		})
@@ -255,44 +240,4 @@ func (a *admissions) load(t *testing.T, url string, rate int) (stop func()) {
 	stop = func() { cancel(); all.Wait() }
 	t.Cleanup(stop)
 	return stop
-}
-
-func (a *admissions) try(c *http.Client, url string) {
-	sent := time.Now()
-	res, err := c.Get(url)
-	if err != nil {
-		return // tests kill and reload servers
-	}
-	_, _ = io.Copy(io.Discard, res.Body)
-	_ = res.Body.Close()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if res.StatusCode == http.StatusOK {
-		a.spans = append(a.spans, [2]time.Time{sent, time.Now()})
-	} else {
-		a.refused++
-	}
-}
-
-func (a *admissions) counts() (admitted, refused int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.spans), a.refused
-}
-
-// worst returns the most that any window has above a rate. A request counts only in windows
-// that contain it whole, so a slow client cannot raise the result.
-func (a *admissions) worst(rate float64) (most float64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, first := range a.spans {
-		n := 0.0
-		for _, s := range a.spans {
-			if !s[0].Before(first[0]) {
-				n++
-				most = max(most, n-rate*s[1].Sub(first[0]).Seconds())
-			}
-		}
-	}
-	return most
 }

@@ -1,15 +1,13 @@
-package cluster
+package rig
 
 import (
-	"math/rand/v2"
 	"net"
 	"runtime"
 	"testing"
-	"time"
 )
 
 func TestFreePortsAreFreeForBothProtocolsAndOutOfTheWay(t *testing.T) {
-	ports, err := FreePorts("127.0.0.3", 5, rand.New(rand.NewPCG(1, uint64(time.Now().UnixNano()))))
+	ports, err := FreePorts("127.0.0.3", 5)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,12 +33,11 @@ func TestFreePortsAreFreeForBothProtocolsAndOutOfTheWay(t *testing.T) {
 }
 
 func TestAPortIsNotHandedOutTwice(t *testing.T) {
-	seed := rand.Uint64()
-	first, err := FreePorts("127.0.0.1", 1, rand.New(rand.NewPCG(seed, 0)))
-	must(t, err)
-	second, err := FreePorts("127.0.0.1", 1, rand.New(rand.NewPCG(seed, 0)))
-	must(t, err)
-	if runtime.GOOS == "linux" && first[0] == second[0] {
+	first, err := FreePorts("127.0.0.1", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if runtime.GOOS == "linux" && reserve(first[0]) == nil {
 		t.Errorf("got %s twice", first[0])
 	}
 }

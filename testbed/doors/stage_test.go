@@ -2,10 +2,8 @@ package doors
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,8 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/child"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // The addresses in the files that users are shown.
@@ -31,13 +28,14 @@ const (
 	originAddr  = "127.0.0.1:9000"
 )
 
-// rig is a node, an origin and, once started, a proxy.
-type rig struct {
+// stage is a node, an origin and, once started, a proxy.
+type stage struct {
 	t      *testing.T
 	dir    string
-	kids   *child.Supervisor
+	rig    *rig.Rig
+	server *rig.Node
 	origin *origin
-	node   *child.Process
+	node   *rig.Process      // the latest of server
 	doors  map[string]string // where the node listens, by the address in the files
 	site   string            // where the proxy listens
 }
@@ -49,24 +47,26 @@ type origin struct {
 	checks   atomic.Int64 // of those, the ones that the node should have got
 }
 
-// newRig starts a node and an origin.
-func newRig(t *testing.T) *rig {
+// newStage starts a node and an origin.
+func newStage(t *testing.T) *stage {
 	t.Helper()
-	r := prepareRig(t)
+	r := prepareStage(t)
 	r.startNode()
 	return r
 }
 
-// prepareRig is newRig before the node starts.
-func prepareRig(t *testing.T) *rig {
+// prepareStage is newStage before the node starts.
+func prepareStage(t *testing.T) *stage {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "sbk") // short, for sockets
+	kids, err := rig.New("sbk")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	r := &rig{t: t, dir: dir, kids: child.New(), origin: serveOrigin(t)}
-	t.Cleanup(func() { r.kids.Close(10 * time.Second) })
+	r := &stage{t: t, dir: kids.Dir, rig: kids, origin: serveOrigin(t)}
+	t.Cleanup(func() { kids.Close(10 * time.Second) }) // a proxy that is killed leaves its workers
+	if r.server, err = kids.Node("subak", "unix:"+r.dir+"/admin.sock", time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	ports := freePorts(t, 4)
 	r.site, r.doors = ports[0], map[string]string{nginxDoor: ports[1], proxyDoor: ports[2]}
 	r.write("subak.yaml", fmt.Sprintf(clusterPart, r.dir+"/data", ports[3], r.dir+"/admin.sock")+r.addressed("listeners.yaml"))
@@ -112,15 +112,15 @@ func serveOrigin(t *testing.T) *origin {
 
 func freePorts(t *testing.T, n int) []string {
 	t.Helper()
-	ports, err := cluster.FreePorts("127.0.0.1", n, rand.New(rand.NewPCG(uint64(os.Getpid()), uint64(time.Now().UnixNano()))))
+	ports, err := rig.FreePorts("127.0.0.1", n)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return ports
 }
 
-// addressed is a file of this directory with the rig's addresses.
-func (r *rig) addressed(name string) string {
+// addressed is a file of this directory with the stage's addresses.
+func (r *stage) addressed(name string) string {
 	r.t.Helper()
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -135,8 +135,8 @@ func (r *rig) addressed(name string) string {
 	return strings.NewReplacer(from...).Replace(string(text))
 }
 
-// write puts a file into the rig's directory and returns its path.
-func (r *rig) write(name, text string) string {
+// write puts a file into the stage's directory and returns its path.
+func (r *stage) write(name, text string) string {
 	r.t.Helper()
 	path := filepath.Join(r.dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
@@ -146,7 +146,7 @@ func (r *rig) write(name, text string) string {
 }
 
 // configure changes the node's file.
-func (r *rig) configure(change func(text string) string) {
+func (r *stage) configure(change func(text string) string) {
 	r.t.Helper()
 	text, err := os.ReadFile(filepath.Join(r.dir, "subak.yaml"))
 	if err != nil {
@@ -156,32 +156,22 @@ func (r *rig) configure(change func(text string) string) {
 }
 
 // launchNode starts the node and does not wait for it.
-func (r *rig) launchNode(args ...string) {
+func (r *stage) launchNode(args ...string) {
 	r.t.Helper()
-	r.node = r.start(child.Launch{
-		Name: "subak", Path: child.Subak(), Args: append([]string{"run", "--config", filepath.Join(r.dir, "subak.yaml")}, args...),
-		Env: child.CleanEnv("SUBAK_"),
-	})
+	if err := r.server.Launch(rig.Launch{Path: rig.Subak(), Args: append([]string{"run", "--config", r.server.File}, args...)}); err != nil {
+		r.t.Fatal(err)
+	}
+	r.node = r.server.Process()
 }
 
 // readyz is the status that the node's readiness has, 0 when nothing answers.
-func (r *rig) readyz() int {
-	admin := &http.Client{Transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "unix", r.dir+"/admin.sock")
-		},
-	}}
-	res, err := admin.Get("http://subak/readyz")
-	if err != nil {
-		return 0
-	}
-	_ = res.Body.Close()
-	return res.StatusCode
+func (r *stage) readyz() int {
+	code, _ := r.server.Get("/readyz")
+	return code
 }
 
 // startNode starts the node, or starts it again, and waits until it is ready.
-func (r *rig) startNode() {
+func (r *stage) startNode() {
 	r.t.Helper()
 	r.launchNode("--bootstrap")
 	r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
@@ -195,9 +185,9 @@ func ask(t *testing.T, url string) int {
 	return send(t, "GET", url, "", "X-Original-Method: POST", "X-Original-URI: /api/x").StatusCode
 }
 
-func (r *rig) start(l child.Launch) *child.Process {
+func (r *stage) start(l rig.Launch) *rig.Process {
 	r.t.Helper()
-	p, err := r.kids.Start(l)
+	p, err := r.rig.Start(l)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -205,9 +195,9 @@ func (r *rig) start(l child.Launch) *child.Process {
 }
 
 // startProxy starts a proxy and waits until it listens at the site's address.
-func (r *rig) startProxy(path string, args ...string) *child.Process {
+func (r *stage) startProxy(path string, args ...string) *rig.Process {
 	r.t.Helper()
-	p := r.start(child.Launch{
+	p := r.start(rig.Launch{
 		Name: filepath.Base(path), Path: path, Args: args,
 		Env: append(os.Environ(), "XDG_DATA_HOME="+r.dir, "XDG_CONFIG_HOME="+r.dir, "HOME="+r.dir),
 	})
@@ -222,20 +212,10 @@ func (r *rig) startProxy(path string, args ...string) *child.Process {
 }
 
 // until waits for what a process does.
-func (r *rig) until(p *child.Process, what string, holds func() bool) {
+func (r *stage) until(p *rig.Process, what string, holds func() bool) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
-	defer cancel()
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for !holds() {
-		select {
-		case <-p.Done():
-			r.t.Fatal(p.Failure())
-		case <-ctx.Done():
-			r.t.Fatalf("never: %s of %s; its last lines:\n%s", what, p.Name(), p.Last(20))
-		case <-look.C:
-		}
+	if err := p.Await(r.t.Context(), what, holds); err != nil {
+		r.t.Fatal(err)
 	}
 }
 

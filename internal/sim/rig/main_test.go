@@ -1,4 +1,4 @@
-package child
+package rig
 
 import (
 	"fmt"
@@ -46,7 +46,12 @@ func helper(role string) int {
 		fmt.Fprintln(os.Stderr, "the reason")
 		return 3
 	case "parent": // starts a child that shares its output, and hangs
-		s, wait := New(), terminated()
+		s, err := New("rig-")
+		if err != nil {
+			return 1
+		}
+		_ = os.Remove(s.Dir) // this process is about to be killed
+		wait := terminated()
 		if _, err := s.Start(Launch{Name: "child", Path: os.Args[0], Env: []string{helperEnv + "=hangs"}, Stdout: os.Stdout}); err != nil {
 			return 1
 		}
@@ -69,26 +74,22 @@ func role(name string) Launch {
 	return Launch{Name: name, Path: os.Args[0], Env: []string{helperEnv + "=" + name, "GOCOVERDIR=" + os.TempDir(), "GORACE=atexit_sleep_ms=0"}}
 }
 
-// withSupervisor closes the supervisor at the end of the test.
-func withSupervisor(t *testing.T) *Supervisor {
-	s := New()
-	t.Cleanup(func() { s.Close(time.Minute) })
-	return s
-}
-
-// started is a child in a role that has said its first line.
-func started(t *testing.T, s *Supervisor, name string) *Process {
-	t.Helper()
-	l, line := role(name), NewFirstLine()
-	l.Stdout = line
-	p, err := s.Start(l)
+// newRig returns a rig that is closed at the end of the test.
+func newRig(t *testing.T) *Rig {
+	r, err := New("rig-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case <-line.Ready():
-	case <-p.Done():
-		t.Fatal(p.Failure())
+	t.Cleanup(func() { r.Close(time.Minute) })
+	return r
+}
+
+// started is a child in a role that has said its first line.
+func started(t *testing.T, r *Rig, name string) *Process {
+	t.Helper()
+	p, _, err := r.Greet(t.Context(), role(name))
+	if err != nil {
+		t.Fatal(err)
 	}
 	return p
 }

@@ -1,0 +1,190 @@
+package rig
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sort"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// Process is one child.
+type Process struct {
+	name    string
+	cmd     *exec.Cmd
+	log     tail
+	began   time.Time
+	told    atomic.Bool   // to end, by Kill or Stop
+	done    chan struct{} // closed when it has ended and been waited for
+	err     error         // valid after done, as is endedAt
+	endedAt time.Time
+
+	mu sync.Mutex // guards switches
+	// switches are the instants at which it was paused and resumed, in turn.
+	switches []time.Time
+}
+
+func (p *Process) wait() {
+	p.err = p.cmd.Wait()
+	p.endedAt = time.Now()
+	_ = p.log.close() // the log's tail is also in memory
+	close(p.done)
+}
+
+// Name returns [Launch.Name].
+func (p *Process) Name() string { return p.name }
+
+// PID returns the process ID.
+func (p *Process) PID() int { return p.cmd.Process.Pid }
+
+// Done is closed when the child has ended.
+func (p *Process) Done() <-chan struct{} { return p.done }
+
+// Ended reports whether the child has exited. The error is nil for exit status 0.
+func (p *Process) Ended() (bool, error) {
+	select {
+	case <-p.done:
+		return true, p.err
+	default:
+		return false, nil
+	}
+}
+
+// Wait waits until the child ends, and returns its exit code, or -1 if a signal ended it.
+func (p *Process) Wait() int {
+	<-p.done
+	return p.cmd.ProcessState.ExitCode()
+}
+
+// RanAt reports whether the child had started, had not ended and was not paused at an instant.
+func (p *Process) RanAt(at time.Time) bool {
+	if gone, _ := p.Ended(); at.Before(p.began) || gone && !at.Before(p.endedAt) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return sort.Search(len(p.switches), func(i int) bool { return p.switches[i].After(at) })%2 == 0
+}
+
+// How [Process.Await] waits. Only a child that hangs takes as long as patience.
+const (
+	lookEvery = 5 * time.Millisecond
+	patience  = time.Minute
+)
+
+// Await waits until something holds that the child brings about. It fails if the child ends, ctx
+// ends or a minute passes.
+func (p *Process) Await(ctx context.Context, what string, holds func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for !holds() {
+		if gone, _ := p.Ended(); gone {
+			return p.Failure()
+		}
+		if err := Sleep(ctx, lookEvery); err != nil {
+			return fmt.Errorf("%s: waited in vain for %s: %w; its last lines:\n%s", p.name, what, err, p.Last(15))
+		}
+	}
+	return nil
+}
+
+// Kill sends SIGKILL and waits for the child to exit.
+func (p *Process) Kill() {
+	p.told.Store(true)
+	_ = p.cmd.Process.Kill() // it may have exited already
+	<-p.done
+}
+
+// Stop sends SIGTERM, resumes a paused child and waits for it to exit. It reports whether the
+// child had to be killed after the grace period.
+func (p *Process) Stop(grace time.Duration) (killed bool) {
+	p.told.Store(true)
+	_ = p.Signal(syscall.SIGTERM) // it may have exited already
+	_ = p.Resume()
+
+	select {
+	case <-p.done:
+		return false
+	case <-time.After(grace):
+		p.Kill()
+		return true
+	}
+}
+
+// Signal sends a signal. It fails when the child has ended.
+func (p *Process) Signal(sig os.Signal) error {
+	if err := p.cmd.Process.Signal(sig); err != nil {
+		return fmt.Errorf("signal %v to %s: %w", sig, p.name, err)
+	}
+	return nil
+}
+
+// Failure describes a child that ended when it should not have, with the last
+// lines it wrote.
+func (p *Process) Failure() error {
+	_, err := p.Ended()
+	if err == nil {
+		err = errors.New("ended")
+	}
+	return fmt.Errorf("%s: %w; its last lines:\n%s", p.name, err, p.log.last(15))
+}
+
+// Last returns the last n lines of the log, indented. After a Go panic it returns n lines from
+// the start of the panic, which are more useful.
+func (p *Process) Last(n int) string { return p.log.last(n) }
+
+// Pause stops every thread of the child (SIGSTOP), and returns when they are
+// stopped. It fails when the child has ended.
+func (p *Process) Pause() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.pausedLocked() {
+		p.switches = append(p.switches, time.Now())
+	}
+	if err := p.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	return p.awaitStopped()
+}
+
+// Resume ends a pause. It does nothing to a child that is not paused.
+func (p *Process) Resume() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.pausedLocked() {
+		return nil
+	}
+	p.switches = append(p.switches, time.Now())
+	return p.Signal(syscall.SIGCONT)
+}
+
+func (p *Process) pausedLocked() bool { return len(p.switches)%2 == 1 }
+
+// Usage is a child's memory and CPU use.
+type Usage struct {
+	RSS int64 // bytes
+	CPU int64 // ns of CPU time since it started, in steps of 10 ms
+}
+
+// Usage reads /proc. It fails when the child has ended.
+func (p *Process) Usage() (Usage, error) {
+	if gone, _ := p.Ended(); gone {
+		return Usage{}, fmt.Errorf("usage of %s: it has ended", p.name)
+	}
+	proc, err := procfs.NewProc(p.PID())
+	if err != nil {
+		return Usage{}, fmt.Errorf("usage of %s: %w", p.name, err)
+	}
+	stat, err := proc.Stat()
+	if err != nil {
+		return Usage{}, fmt.Errorf("usage of %s: %w", p.name, err)
+	}
+	return Usage{RSS: int64(stat.ResidentMemory()), CPU: int64(stat.CPUTime() * 1e9)}, nil
+}

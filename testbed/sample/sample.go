@@ -1,0 +1,238 @@
+// Package sample polls the nodes of a cluster while a scenario runs, and turns the answers into
+// the series of its evidence. Each node is polled on its own, so one that hangs delays no other.
+// All methods are safe for concurrent use.
+package sample
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+// Pace gives the sampling intervals.
+type Pace struct {
+	// Status is the interval for node status. Nodes refresh it four times a second, so polling
+	// twice as often misses nothing. A response is tens of KB in a large cluster, and far more
+	// with many budgets.
+	Status time.Duration
+	// Usage is the interval for memory and CPU use, which are cheap to read.
+	Usage time.Duration
+	// Metrics is for gossip's bytes and the counters.
+	Metrics time.Duration
+}
+
+// Sampler keeps what the nodes have answered.
+type Sampler struct {
+	pace  Pace
+	nodes []*node
+}
+
+// node is the samples of one node over all its processes.
+type node struct {
+	*rig.Node
+
+	mu       sync.Mutex // guards what follows
+	points   []Point
+	usage    []usagePoint
+	traffic  []trafficPoint
+	counters map[string]counter // by selector
+	page     rig.Metrics        // the last one
+}
+
+// New returns a sampler without samples. counters are the selectors (see [rig.Metrics.Sum]) whose
+// last values it records.
+func New(nodes []*rig.Node, pace Pace, counters []string) *Sampler {
+	s := &Sampler{pace: pace}
+	for _, rigged := range nodes {
+		n := &node{Node: rigged, counters: map[string]counter{}}
+		for _, name := range counters {
+			n.counters[name] = counter{}
+		}
+		s.nodes = append(s.nodes, n)
+	}
+	return s
+}
+
+// Point is one sample of a node's status.
+type Point struct {
+	At      time.Time // when the snapshot was taken
+	Got     time.Time // when it was last received
+	Ready   bool
+	Share   float64 // requests/s of the main budget, like Target, Ceiling and Demand
+	Target  float64
+	Ceiling float64
+	Demand  []float64 // by class
+	Live    int       // live members that are not leaving, including this node
+	Digest  string    // of its view
+	Epoch   uint64    // version of the active epoch
+}
+
+// usagePoint is what a process used at one instant.
+type usagePoint struct {
+	at       time.Time
+	rss, cpu int64
+}
+
+// snapshotAge is the age above which a snapshot's timestamp is not trusted. Nodes refresh their
+// snapshot within a second.
+const snapshotAge = 2 * time.Second
+
+// Watch samples all running nodes until ctx ends. Then it writes the last metrics of each beside
+// its log. Call it once.
+func (s *Sampler) Watch(ctx context.Context) {
+	var wg sync.WaitGroup
+	for k, n := range s.nodes {
+		every := func(d time.Duration, f func()) {
+			repeat(ctx, d*time.Duration(k)/time.Duration(len(s.nodes)), d, f)
+		}
+		wg.Go(func() { every(s.pace.Status, func() { n.askStatus(ctx) }) })
+		wg.Go(func() { every(s.pace.Usage, n.readUsage) })
+		wg.Go(func() {
+			every(s.pace.Metrics, n.scrape)
+			if n.scrape(); n.page != "" {
+				_ = os.WriteFile(strings.TrimSuffix(n.LogFile, "log")+"metrics", []byte(n.page+"\n"), 0o600) // only for people
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// repeat calls f after first and then every period, until ctx ends.
+func repeat(ctx context.Context, first, period time.Duration, f func()) {
+	if rig.Sleep(ctx, first) != nil {
+		return
+	}
+	ticker := time.NewTicker(period)
+	defer ticker.Stop()
+	for {
+		f()
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// askable reports whether the node is alive and not paused.
+func (n *node) askable() bool { return n.Alive() && n.Process().RanAt(time.Now()) }
+
+func (n *node) askStatus(ctx context.Context) {
+	if !n.askable() {
+		return
+	}
+	if s, err := n.Admin.Status(ctx); err == nil {
+		n.take(&s, time.Now())
+	}
+}
+
+// take records a status response.
+func (n *node) take(s *api.Status, got time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var last Point
+	if k := len(n.points); k > 0 {
+		last = n.points[k-1]
+		if last.At.Equal(s.Time) { // the same snapshot as before
+			n.points[k-1].Got = got
+			return
+		}
+	}
+	p := Point{At: s.Time, Got: got, Ready: s.Ready, Epoch: last.Epoch}
+	if age := got.Sub(p.At); age < 0 || age > snapshotAge || p.At.Before(last.At) {
+		p.At = got // its wall clock was set, or it is stuck
+	}
+	for _, m := range s.Members {
+		// Skip a member that has announced its leave, although its last rows stay fresh for the
+		// length of a lease.
+		if m.Self || m.Live && m.Gossip != gossip.Left.String() {
+			p.Live++
+		}
+		if m.Self {
+			p.Digest = m.Digest
+		}
+	}
+	if s.Epoch.Active {
+		p.Epoch = s.Epoch.Version
+	}
+	k := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == cluster.BudgetName })
+	switch {
+	case k >= 0:
+		b := &s.Budgets[k]
+		p.Share, p.Target, p.Ceiling = b.Share, b.Target, b.Ceiling
+		for _, class := range b.Classes {
+			p.Demand = append(p.Demand, class.Demand)
+		}
+	case !s.Provisional: // the node's loop was too busy to report
+		p.Share, p.Target, p.Ceiling, p.Demand = last.Share, last.Target, last.Ceiling, last.Demand
+	}
+	n.points = append(n.points, p)
+}
+
+func (n *node) readUsage() {
+	if !n.Alive() {
+		return
+	}
+	if u, err := n.Process().Usage(); err == nil { // an error means that it has just exited
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.usage = append(n.usage, usagePoint{time.Now(), u.RSS, u.CPU})
+	}
+}
+
+// Latest is the newest sample of node i; ok is false before the first.
+func (s *Sampler) Latest(i int) (p Point, ok bool) {
+	n := s.nodes[i]
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if k := len(n.points); k > 0 {
+		return n.points[k-1], true
+	}
+	return Point{}, false
+}
+
+// trafficPoint is the bytes of gossip since the process started.
+type trafficPoint struct {
+	at             time.Time
+	sent, received int64
+}
+
+// counter is one counter over all processes of a node.
+type counter struct {
+	earlier, now float64      // earlier is the sum of the last values of earlier processes
+	of           *rig.Process // that now was read from; nil before the first reading
+}
+
+func (k counter) with(value float64, of *rig.Process) counter {
+	if k.of != of {
+		k.earlier += k.now
+	}
+	return counter{k.earlier, value, of}
+}
+
+func (n *node) scrape() {
+	if !n.askable() {
+		return
+	}
+	of, page := n.Process(), n.Metrics()
+	if page == "" {
+		return // keep the previous sample
+	}
+	sent, _ := page.Sum(`budget_gossip_wire_bytes_total{direction="out"}`)
+	received, _ := page.Sum(`budget_gossip_wire_bytes_total{direction="in"}`)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.page, n.traffic = page, append(n.traffic, trafficPoint{time.Now(), int64(sent), int64(received)})
+	for name, k := range n.counters {
+		value, _ := page.Sum(name)
+		n.counters[name] = k.with(value, of)
+	}
+}
