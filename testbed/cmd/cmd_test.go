@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/report"
 	"github.com/subak-io/subak/testbed/run"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -84,7 +85,7 @@ func TestAVariantIsRunAloneAndMustExist(t *testing.T) {
 func outcome(name string, kept ...bool) evidence.Outcome {
 	o := evidence.Outcome{Run: evidence.Run{Scenario: name, Variant: evidence.Subak}}
 	for i, k := range kept {
-		o.Verdicts = append(o.Verdicts, evidence.Verdict{Claim: fmt.Sprint(i), Kept: k})
+		o.Verdicts = append(o.Verdicts, report.Claim{Claim: fmt.Sprint(i), Kept: k})
 	}
 	return o
 }
@@ -132,11 +133,11 @@ func TestTheSummaryLinksThePicturesThatThereAre(t *testing.T) {
 	steps := outcome("reaction", true)
 	steps.Run.Nodes = []string{"ams"}
 	steps.Run.Steps = []evidence.Step{{At: time.Second, Before: 1, Target: 2, Took: time.Second / 2}}
-	if _, err := writeReport(dir, []evidence.Outcome{steps}, report.About{}); err != nil {
+	if err := conclude(io.Discard, dir, []evidence.Outcome{steps}, ""); err != nil {
 		t.Fatal(err)
 	}
 	summary, err := os.ReadFile(filepath.Join(dir, "summary.md"))
-	if err != nil || !strings.Contains(string(summary), "testbed-reaction.svg") || strings.Contains(string(summary), shown) {
+	if err != nil || !strings.Contains(string(summary), "testbed-reaction.svg") || strings.Contains(string(summary), "partition") {
 		t.Errorf("%v:\n%s", err, summary)
 	}
 	for _, name := range []string{"report.html", "testbed-reaction.svg"} {
@@ -151,18 +152,17 @@ func TestTheSimulatorIsAskedForTheSameTrace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	groups := contentions(picked)
-	if len(groups) != 2 || len(groups[0]) != 8 {
-		t.Fatalf("%d groups", len(groups))
-	}
-	for _, g := range groups {
-		for i, s := range g {
-			c, err := (&options{}).contest(s)
-			if err != nil || c.Topology.Name != s.Topology || c.Scenario != fmt.Sprint("S", i+1) || c.Limit != int64(s.Limit()) ||
-				c.Cycle != s.Trace.Cycle || c.Cycles != int(s.Trace.Cycles) || c.Hasten != int(s.Trace.Hasten) || c.InsurancePPM != 100_000 {
-				t.Errorf("%s is simulated as %+v, %v", s.Name, c, err)
-			}
+	for _, s := range picked {
+		c, err := (&options{}).contest(s)
+		if err != nil || c.Topology.Name != s.Topology || !strings.HasSuffix(s.Name, strings.ToLower(c.Scenario)) || float64(c.Limit) != s.Limit() ||
+			c.Cycle != s.Trace.Cycle || c.Cycles != s.Trace.Cycles || c.Hasten != s.Trace.Hasten || c.InsurancePPM != 100_000 {
+			t.Errorf("%s: asked for %+v (%v)", s.Name, c, err)
 		}
+	}
+	s, o := picked[len(picked)-1], outcome("x")
+	s.Trace.Cycles = 1
+	if err := (&options{}).simulate(&s, &o); err != nil || o.Simulated == nil || o.Simulated.High == 0 {
+		t.Errorf("simulated %+v (%v)", o.Simulated, err)
 	}
 }
 

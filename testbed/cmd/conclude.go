@@ -3,137 +3,48 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/judge"
-	"github.com/subak-io/subak/testbed/report"
+	"github.com/subak-io/subak/testbed/present"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 // verdict returns the summary line and whether every claim was kept.
 func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool) {
-	claims, good, busy, smaller := 0, 0, 0, 0
-	for _, o := range all {
-		for _, v := range o.Verdicts {
-			claims++
-			if v.Kept {
-				good++
-			}
-		}
-		if o.Run.Machine.Reduced() {
-			smaller++
-		}
-		if len(o.Run.Busy) > 0 {
-			busy++
-		}
-	}
-	kept = good == claims
-	word := "kept"
-	if !kept {
+	t, word := present.Count(all), "kept"
+	if kept = t.Kept == t.Claims; !kept {
 		word = "BROKEN"
 	}
-	line = fmt.Sprintf("testbed %s: %d of %d claims kept in %d runs, %.1f minutes", word, good, claims, len(all), took.Minutes())
-	if smaller > 0 {
-		line += fmt.Sprintf("; %d at a reduced size", smaller)
+	line = fmt.Sprintf("testbed %s: %d of %d claims kept in %d runs, %.1f minutes", word, t.Kept, t.Claims, len(all), took.Minutes())
+	if t.Reduced > 0 {
+		line += fmt.Sprintf("; %d at a reduced size", t.Reduced)
 	}
-	if busy > 0 {
-		line += fmt.Sprintf("; the machine was too busy in %d of them", busy)
+	if t.Busy > 0 {
+		line += fmt.Sprintf("; the machine was too busy in %d of them", t.Busy)
 	}
 	return line, kept
 }
 
-// conclude prints the table and writes the report.
-func (o *options) conclude(out io.Writer, all []evidence.Outcome) error {
-	fmt.Fprintln(out)
-	if err := report.Table(out, all); err != nil {
+// conclude prints the claims and writes the report into dir.
+func conclude(out io.Writer, dir string, all []evidence.Outcome, command string) error {
+	about := present.About{Machine: hardware(), Command: command}
+	if err := errors.Join(present.Document(all, about).Text(out), present.Write(dir, all, about)); err != nil {
 		return err
 	}
-	about, err := about(o.out, all, "testbed run "+strings.Join(os.Args[min(2, len(os.Args)):], " "))
-	if err != nil {
-		return err
-	}
-	path, err := writeReport(o.out, all, about)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "report: %s\n", path)
+	fmt.Fprintf(out, "\nreport: %s\n", filepath.Join(dir, "report.html"))
 	return nil
-}
-
-// writeReport writes report.html, and summary.md with its pictures beside it.
-func writeReport(dir string, all []evidence.Outcome, about report.About) (path string, err error) {
-	path = filepath.Join(dir, "report.html")
-	if err := write(path, func(w io.Writer) error { return report.HTML(w, all, about) }); err != nil {
-		return path, err
-	}
-	if about.Figures, err = drawFigures(dir, all); err != nil {
-		return path, err
-	}
-	return path, write(filepath.Join(dir, "summary.md"), func(w io.Writer) error { return report.Markdown(w, all, about) })
-}
-
-// shown is the scenario whose variants the summary shows.
-const shown = "partition-11-11"
-
-// drawFigures writes the summary's figures, skipping those without data.
-func drawFigures(dir string, all []evidence.Outcome) (figures []report.Figure, err error) {
-	ofShown := slices.DeleteFunc(slices.Clone(all), func(o evidence.Outcome) bool { return o.Run.Scenario != shown })
-	for _, f := range []struct {
-		report.Figure
-		draw func(io.Writer, []evidence.Outcome) error
-		of   []evidence.Outcome
-	}{
-		{report.Figure{Path: "testbed-" + shown + ".svg", Caption: "Arrivals at the origin while eleven cities are cut off from eleven, by variant"}, report.Origins, ofShown},
-		{report.Figure{Path: "testbed-reaction.svg", Caption: "Time from a demand step to 99 % of its target"}, report.Reactions, all},
-	} {
-		var text bytes.Buffer
-		switch err := f.draw(&text, f.of); {
-		case errors.Is(err, report.ErrNothing):
-			continue
-		case err != nil:
-			return nil, err
-		}
-		if err := os.WriteFile(filepath.Join(dir, f.Path), text.Bytes(), 0o644); err != nil {
-			return nil, err
-		}
-		figures = append(figures, f.Figure)
-	}
-	return figures, nil
-}
-
-func write(path string, f func(io.Writer) error) (err error) {
-	w, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, w.Close()) }()
-	return f(w)
-}
-
-func about(dir string, all []evidence.Outcome, command string) (report.About, error) {
-	a := report.About{Machine: hardware(), Command: command, Date: time.Now()}
-	simulated, err := simulations(dir)
-	if err != nil {
-		return a, err
-	}
-	a.Comparisons = report.Compare(all, simulated)
-	if len(all) > 0 {
-		a.Version, a.Date = all[0].Run.Version, all[0].Run.Started
-	}
-	return a, nil
 }
 
 // hardware describes this machine.
@@ -164,19 +75,7 @@ with those of the claims as they are now.`,
 			if err != nil {
 				return err
 			}
-			about, err := about(args[0], all, "testbed run; written again by testbed report")
-			if err != nil {
-				return err
-			}
-			path, err := writeReport(args[0], all, about)
-			if err != nil {
-				return err
-			}
-			if err := report.Table(out, all); err != nil {
-				return err
-			}
-			fmt.Fprintf(out, "report: %s\n", path)
-			return nil
+			return conclude(out, args[0], all, "testbed report")
 		},
 	}
 	cmd.Flags().BoolVar(&again, "judge", false, "judge the stored runs again, and store that")
@@ -193,7 +92,7 @@ func rejudge(dir string, outcomes []evidence.Outcome) error {
 	for i := range outcomes {
 		o := &outcomes[i]
 		k := slices.IndexFunc(all, func(s scenario.Scenario) bool { return s.Name == o.Run.Scenario })
-		if k < 0 || slices.ContainsFunc(o.Verdicts, func(v evidence.Verdict) bool { return v.Claim == wentThrough }) {
+		if k < 0 || slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return v.Claim == wentThrough }) {
 			continue
 		}
 		o.Verdicts = judge.Judge(&all[k], &o.Run)

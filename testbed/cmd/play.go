@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +11,15 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/chaos/contention"
+	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/machine"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/judge"
 	"github.com/subak-io/subak/testbed/run"
@@ -89,11 +94,9 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	defer machine.Favour()()
 	started := time.Now()
 	outcomes, err := o.playAll(ctx, out, picked, b.names(picked))
-	if err == nil {
-		err = o.simulate(ctx, out, picked)
-	}
 	if len(outcomes) > 0 {
-		err = errors.Join(err, o.conclude(out, outcomes))
+		fmt.Fprintln(out)
+		err = errors.Join(err, conclude(out, o.out, outcomes, "testbed "+strings.Join(os.Args[1:], " ")))
 	}
 	if err != nil {
 		return &failure{exitBroken, err}
@@ -156,7 +159,7 @@ func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.
 				return all, errors.New("broken off")
 			}
 			s.conclude(&outcome)
-			if err := store(o.out, &outcome); err != nil {
+			if err := errors.Join(o.simulate(&picked[i], &outcome), store(o.out, &outcome)); err != nil {
 				return all, err
 			}
 			all = append(all, outcome)
@@ -167,7 +170,7 @@ func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.
 
 // playOne plays and judges one run. An incomplete run counts as a broken claim.
 func (o *options) playOne(ctx context.Context, s *screen, sc *scenario.Scenario, opt run.Options) evidence.Outcome {
-	var verdicts []evidence.Verdict
+	var verdicts []report.Claim
 	opt.Seed, opt.Say, opt.Progress, opt.Logs = o.seed, s.say, s.progress, filepath.Join(o.out, "logs")
 	opt.Keep = func(r *evidence.Run) bool {
 		verdicts = judge.Judge(sc, r)
@@ -179,7 +182,34 @@ func (o *options) playOne(ctx context.Context, s *screen, sc *scenario.Scenario,
 		if r.Scenario == "" {
 			r.Scenario, r.Title, r.Variant, r.Started = sc.Name, sc.Title, opt.Variant, time.Now()
 		}
-		verdicts = append(verdicts, evidence.Verdict{Claim: wentThrough, Measured: err.Error(), Bound: "no failure"})
+		verdicts = append(verdicts, report.Claim{Claim: wentThrough, Measured: err.Error(), Bound: "no failure"})
 	}
 	return evidence.Outcome{Run: r, Verdicts: verdicts}
+}
+
+// simulate plays the trace of a run in virtual time, if it has one, for the report to compare.
+func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) error {
+	v := outcome.Run.Variant
+	if sc.Trace == nil || v != evidence.Subak && v != evidence.Static {
+		return nil
+	}
+	c, err := o.contest(sc.Sized(o.size))
+	if err != nil {
+		return err
+	}
+	row, err := contention.Play(c)
+	if outcome.Simulated = &row.Subak; v == evidence.Static {
+		outcome.Simulated = &row.Static
+	}
+	return err
+}
+
+// contest gives the simulator the same budget, trace and seed as the real run.
+func (o *options) contest(s scenario.Scenario) (c contest.Contest, err error) {
+	c = contest.Default()
+	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, uint64(s.Seed))
+	c.Cycle, c.Cycles, c.First, c.Hasten = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)
+	c.InsurancePPM = int64(s.Budget.Insurance)
+	c.Topology, err = s.Net()
+	return c, err
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	tabular "github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/run"
 )
@@ -88,7 +88,7 @@ func progressLine(p run.Progress) string {
 // conclude prints the verdicts.
 func (s *screen) conclude(o *evidence.Outcome) {
 	for _, v := range o.Verdicts {
-		s.say("%-6s %s: %s (%s)", tabular.Mark(v.Kept), v.Claim, v.Measured, v.Bound)
+		s.say("%-6s %s: %s (%s)", report.Mark(v.Kept), v.Claim, v.Measured, v.Bound)
 	}
 	for _, b := range o.Run.Busy {
 		s.say("machine too busy: %s", b)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	tabular "github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
@@ -97,7 +97,7 @@ func listCommand(out io.Writer) *cobra.Command {
 				return err
 			}
 			slices.SortStableFunc(all, func(a, b scenario.Scenario) int { return cmp.Compare(a.Group, b.Group) })
-			var t tabular.Table
+			var t report.Table
 			group, planned := "", time.Duration(0)
 			for i := range all {
 				s := &all[i]

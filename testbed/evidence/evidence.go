@@ -9,10 +9,13 @@
 package evidence
 
 import (
+	"slices"
 	"time"
 
+	"github.com/subak-io/subak/chaos/contention"
 	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // Variant is how the nodes of a run share the budget.
@@ -163,10 +166,8 @@ type Series struct {
 	Share  []float64 `json:"share"`
 	Target []float64 `json:"target"`
 	// Ceiling is what the node may use or lend without borrowing.
-	Ceiling []float64 `json:"ceiling,omitempty"`
-	// Shares split Share over the classes, as the node's status says.
-	Shares [][]float64 `json:"shares,omitempty"` // [class][bin]
-	Demand [][]float64 `json:"demand"`           // [class][bin], the product's own estimate
+	Ceiling []float64   `json:"ceiling,omitempty"`
+	Demand  [][]float64 `json:"demand"` // [class][bin], the product's own estimate
 	// Offered, Admitted and Refused are the generator's counts, by scheduled send time. Errors
 	// counts requests with no response or a status of 500 or above. Requests meant for a node
 	// without a process count only as Away in Load.
@@ -196,26 +197,18 @@ type Step struct {
 	Took   time.Duration `json:"took_ns"` // -1: never
 }
 
-// Verdict is one claim judged.
-type Verdict struct {
-	Claim    string `json:"claim"`    // in words
-	Measured string `json:"measured"` // figure with unit
-	Bound    string `json:"bound"`    // required value, with unit
-	Kept     bool   `json:"kept"`
-}
+// StepClaim begins each claim about the time that demand steps take.
+const StepClaim = "a demand step reaches 99 % of its target, "
 
 // Outcome is a run with its verdicts.
 type Outcome struct {
-	Run      Run       `json:"run"`
-	Verdicts []Verdict `json:"verdicts"`
+	Run      Run            `json:"run"`
+	Verdicts []report.Claim `json:"verdicts"`
+	// Simulated is what the simulator gives on the same trace, if the run offered one.
+	Simulated *contention.Score `json:"simulated,omitempty"`
 }
 
 // Kept reports whether every claim was kept.
 func (o *Outcome) Kept() bool {
-	for _, v := range o.Verdicts {
-		if !v.Kept {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return !v.Kept })
 }

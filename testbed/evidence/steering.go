@@ -24,12 +24,8 @@ type Backend struct {
 func (r *Run) MeanLatencies() map[string]time.Duration {
 	means := map[string]time.Duration{}
 	for p, phase := range r.Load.Phases {
-		var sum, count time.Duration
-		for _, s := range r.Load.Streams {
-			sum, count = sum+s.Cells[p].AdmittedTime, count+time.Duration(s.Cells[p].Admitted)
-		}
-		if count > 0 {
-			means[phase] = sum / count
+		if sum := r.Load.Sum(0, len(r.Load.Streams), p); sum.Admitted > 0 {
+			means[phase] = sum.AdmittedTime / time.Duration(sum.Admitted)
 		}
 	}
 	return means

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 // reaction judges the timed demand steps.
-func (j *judge) reaction(c *scenario.Claim) []evidence.Verdict {
-	claim, limit := "a demand step reaches 99 % of its target, mean", "at most "+duration(c.Within)
+func (j *judge) reaction(c *scenario.Claim) []report.Claim {
+	claim, limit := evidence.StepClaim+"mean", "at most "+duration(c.Within)
 	planned := 0
 	for _, p := range j.s.Phases {
 		if strings.HasPrefix(p.Name, "step ") {
@@ -38,7 +39,7 @@ func (j *judge) reaction(c *scenario.Claim) []evidence.Verdict {
 		return one(untested(claim, limit, "%d of %d steps were timed", len(j.r.Steps), planned))
 	}
 	if never > 0 {
-		return one(evidence.Verdict{Claim: claim, Bound: limit, Measured: fmt.Sprintf("%d of %d never did", never, planned)})
+		return one(report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("%d of %d never did", never, planned)})
 	}
 	slices.Sort(took)
 	var sum time.Duration
@@ -46,13 +47,13 @@ func (j *judge) reaction(c *scenario.Claim) []evidence.Verdict {
 		sum += d
 	}
 	mean, p95 := sum/time.Duration(len(took)), quantile(took, 95)
-	out := one(evidence.Verdict{
+	out := one(report.Claim{
 		Claim: claim, Bound: limit, Kept: mean <= c.Within,
 		Measured: fmt.Sprintf("%s over %d steps, the slowest %s", duration(mean), len(took), duration(took[len(took)-1])),
 	})
 	if c.P95 > 0 {
-		out = append(out, evidence.Verdict{
-			Claim: "a demand step reaches 99 % of its target, 95th percentile", Measured: duration(p95),
+		out = append(out, report.Claim{
+			Claim: evidence.StepClaim + "95th percentile", Measured: duration(p95),
 			Bound: "at most " + duration(c.P95), Kept: p95 <= c.P95,
 		})
 	}
@@ -65,7 +66,7 @@ func quantile(d []time.Duration, q int) time.Duration {
 }
 
 // steady judges how far shares stray from their medians.
-func (j *judge) steady(c *scenario.Claim) evidence.Verdict {
+func (j *judge) steady(c *scenario.Claim) report.Claim {
 	claim, limit := "shares stay near their medians"+during(c.Phase), "within "+part(c.Most)
 	w := j.phase(c.Phase)
 	worst, far, seen := 0, 0.0, false
@@ -92,14 +93,14 @@ func (j *judge) steady(c *scenario.Claim) evidence.Verdict {
 	if !seen {
 		return untested(claim, limit, "no node had a share")
 	}
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: percent(far) + " at " + j.r.Nodes[worst], Kept: far <= fraction(c.Most)}
+	return report.Claim{Claim: claim, Bound: limit, Measured: percent(far) + " at " + j.r.Nodes[worst], Kept: far <= fraction(c.Most)}
 }
 
 // changeLeast is the fraction of its base by which a share must move to count as changed.
 const changeLeast = 0.01
 
 // changes judges how often shares change.
-func (j *judge) changes(c *scenario.Claim) evidence.Verdict {
+func (j *judge) changes(c *scenario.Claim) report.Claim {
 	claim, limit := "changes of a share by more than 1 % of its base"+during(c.Phase), "at most "+count(c.Count)
 	w := j.phase(c.Phase)
 	if w.len() < 2 {
@@ -115,14 +116,14 @@ func (j *judge) changes(c *scenario.Claim) evidence.Verdict {
 		}
 	}
 	worst := j.most(by)
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Measured: fmt.Sprintf("%s at %s", count(int64(by[worst])), j.r.Nodes[worst]), Kept: by[worst] <= float64(c.Count),
 	}
 }
 
 // latency judges the p99 response time in a phase. No overall distribution is kept, so it
 // averages the streams' p99, weighted by requests.
-func (j *judge) latency(c *scenario.Claim) evidence.Verdict {
+func (j *judge) latency(c *scenario.Claim) report.Claim {
 	claim := "99th percentile of answers" + during(c.Phase)
 	limit := "at most " + duration(c.Within)
 	got, n := j.p99(c.Phase)
@@ -130,13 +131,13 @@ func (j *judge) latency(c *scenario.Claim) evidence.Verdict {
 		return untested(claim, limit, "nothing was answered")
 	}
 	if c.Versus == "" {
-		return evidence.Verdict{Claim: claim, Bound: limit, Measured: duration(got), Kept: got <= c.Within}
+		return report.Claim{Claim: claim, Bound: limit, Measured: duration(got), Kept: got <= c.Within}
 	}
 	was, n := j.p99(c.Versus)
 	if n == 0 {
 		return untested(claim, limit, "nothing was answered during %s", c.Versus)
 	}
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim + " is what it was" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
 		Measured: fmt.Sprintf("%s against %s", duration(got), duration(was)), Kept: got <= was+c.Within,
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -20,7 +21,7 @@ const (
 )
 
 // happened is the verdict that everything planned was done and had an effect.
-func (j *judge) happened() []evidence.Verdict {
+func (j *judge) happened() []report.Claim {
 	if len(j.s.Faults) == 0 && j.s.Links == (scenario.Rule{}) {
 		return nil
 	}
@@ -48,7 +49,7 @@ func (j *judge) happened() []evidence.Verdict {
 	if j.s.Links.Loss > 0 && j.r.Network["lost"] == 0 {
 		say("no packet was lost")
 	}
-	v := evidence.Verdict{
+	v := report.Claim{
 		Claim: "every fault happened and had an effect", Bound: "as planned",
 		Measured: fmt.Sprintf("%d of %d", len(j.s.Faults), len(j.s.Faults)), Kept: len(wrong) == 0,
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -16,7 +17,7 @@ const stableFor = 500 * time.Millisecond
 const convergedLeast = 0.99
 
 // healed judges how soon after the end of a fault a condition holds.
-func (j *judge) healed(c *scenario.Claim) evidence.Verdict {
+func (j *judge) healed(c *scenario.Claim) report.Claim {
 	claim, holds := j.condition(c)
 	limit := "within " + duration(c.Within)
 	b, ok := j.band(c.Fault)
@@ -28,7 +29,7 @@ func (j *judge) healed(c *scenario.Claim) evidence.Verdict {
 		return untested(claim, limit, "%s", why)
 	}
 	if !j.allUp(c, b) {
-		return evidence.Verdict{Claim: claim, Bound: limit, Measured: "not all nodes were up again"}
+		return report.Claim{Claim: claim, Bound: limit, Measured: "not all nodes were up again"}
 	}
 	need := 1
 	if c.Kind != scenario.Digest {
@@ -40,10 +41,10 @@ func (j *judge) healed(c *scenario.Claim) evidence.Verdict {
 		}
 		if run == need {
 			took := j.since(b.To, k-need+1)
-			return evidence.Verdict{Claim: claim, Bound: limit, Measured: duration(took), Kept: took <= c.Within}
+			return report.Claim{Claim: claim, Bound: limit, Measured: duration(took), Kept: took <= c.Within}
 		}
 	}
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: fmt.Sprintf("not within %s", duration(j.r.Length-b.To))}
+	return report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("not within %s", duration(j.r.Length-b.To))}
 }
 
 // condition returns the wording of a recovery claim and its test for bin k.

@@ -24,13 +24,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 // Judge returns the verdicts on every claim about the run's variant: first that
 // the faults happened, then the claims in the scenario's order.
-func Judge(s *scenario.Scenario, r *evidence.Run) []evidence.Verdict {
+func Judge(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 	sized := s.Sized(r.Machine.Size)
 	j := judge{s: sized.For(r.Variant), r: r}
 	if v := j.unusable(); v != nil {
@@ -49,7 +50,7 @@ type judge struct {
 }
 
 // unusable returns a single failing verdict if the evidence is incomplete, otherwise nil.
-func (j *judge) unusable() []evidence.Verdict {
+func (j *judge) unusable() []report.Claim {
 	what := ""
 	switch n := len(j.r.Nodes); {
 	case j.r.Bin <= 0 || n == 0:
@@ -61,10 +62,10 @@ func (j *judge) unusable() []evidence.Verdict {
 	default:
 		return nil
 	}
-	return []evidence.Verdict{{Claim: "the run left its evidence", Measured: what, Bound: "all of it"}}
+	return []report.Claim{{Claim: "the run left its evidence", Measured: what, Bound: "all of it"}}
 }
 
-func (j *judge) claim(c *scenario.Claim) []evidence.Verdict {
+func (j *judge) claim(c *scenario.Claim) []report.Claim {
 	switch c.Kind {
 	case scenario.BoundKept:
 		return j.boundKept()
@@ -131,14 +132,14 @@ func (j *judge) claim(c *scenario.Claim) []evidence.Verdict {
 	case scenario.Gossip:
 		return one(j.gossip(c))
 	}
-	return one(evidence.Verdict{Claim: string(c.Kind), Measured: "this kind of claim is not known", Bound: "a kind that is"})
+	return one(report.Claim{Claim: string(c.Kind), Measured: "this kind of claim is not known", Bound: "a kind that is"})
 }
 
-func one(v evidence.Verdict) []evidence.Verdict { return []evidence.Verdict{v} }
+func one(v report.Claim) []report.Claim { return []report.Claim{v} }
 
 // untested is the verdict on a claim whose premise was not met.
-func untested(claim, bound, format string, args ...any) evidence.Verdict {
-	return evidence.Verdict{Claim: claim, Measured: "not tested: " + fmt.Sprintf(format, args...), Bound: bound}
+func untested(claim, bound, format string, args ...any) report.Claim {
+	return report.Claim{Claim: claim, Measured: "not tested: " + fmt.Sprintf(format, args...), Bound: bound}
 }
 
 // span is the range of bins [from, to).

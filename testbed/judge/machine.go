@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 const megabyte = 1_000_000
 
 // counter judges the sum of a Prometheus counter over nodes.
-func (j *judge) counter(c *scenario.Claim) evidence.Verdict {
+func (j *judge) counter(c *scenario.Claim) report.Claim {
 	claim, limit := c.Counter, "at most "+count(c.Count)
 	if c.Kind == scenario.CounterAtLeast {
 		limit = "at least " + count(c.Count)
@@ -29,11 +29,11 @@ func (j *judge) counter(c *scenario.Claim) evidence.Verdict {
 	if c.Kind == scenario.CounterAtLeast {
 		kept = sum >= float64(c.Count)
 	}
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: count(int64(sum)), Kept: kept}
+	return report.Claim{Claim: claim, Bound: limit, Measured: count(int64(sum)), Kept: kept}
 }
 
 // memory judges the resident memory of the largest node.
-func (j *judge) memory(c *scenario.Claim) evidence.Verdict {
+func (j *judge) memory(c *scenario.Claim) report.Claim {
 	claim, limit := "resident memory of a node", fmt.Sprintf("at most %d MB", c.Count)
 	worst, most := 0, int64(0)
 	for i := range j.r.Nodes {
@@ -44,7 +44,7 @@ func (j *judge) memory(c *scenario.Claim) evidence.Verdict {
 	if most == 0 {
 		return untested(claim, limit, "none was measured")
 	}
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Measured: fmt.Sprintf("%.1f MB at %s", float64(most)/megabyte, j.r.Nodes[worst]),
 		Kept: most <= c.Count*megabyte,
 	}
@@ -55,7 +55,7 @@ func (j *judge) memory(c *scenario.Claim) evidence.Verdict {
 const referenceCost = 60 * time.Microsecond
 
 // cpu judges the busiest node.
-func (j *judge) cpu(c *scenario.Claim) evidence.Verdict {
+func (j *judge) cpu(c *scenario.Claim) report.Claim {
 	claim, limit := "part of a core used by a node"+during(c.Phase), "at most "+part(c.Most)
 	worst, most := 0, 0.0
 	for i := range j.r.Nodes {
@@ -71,12 +71,12 @@ func (j *judge) cpu(c *scenario.Claim) evidence.Verdict {
 		most *= float64(referenceCost) / float64(cost)
 		measured += fmt.Sprintf(", which is %.2f %% of the reference core", 100*most)
 	}
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: measured, Kept: most <= fraction(c.Most)}
+	return report.Claim{Claim: claim, Bound: limit, Measured: measured, Kept: most <= fraction(c.Most)}
 }
 
 // gossip judges the bytes/s that a node sends to its peers. If c.Count is 0, it only reports
 // them.
-func (j *judge) gossip(c *scenario.Claim) evidence.Verdict {
+func (j *judge) gossip(c *scenario.Claim) report.Claim {
 	claim, limit := "gossip sent by a node"+during(c.Phase), "reported"
 	if c.Count > 0 {
 		limit = fmt.Sprintf("at most %s bytes/s", count(c.Count))
@@ -96,7 +96,7 @@ func (j *judge) gossip(c *scenario.Claim) evidence.Verdict {
 	if most == 0 {
 		return untested(claim, limit, "none was measured")
 	}
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Kept: c.Count == 0 || most <= float64(c.Count),
 		Measured: fmt.Sprintf("%s bytes/s, mean %s; most at %s", count(int64(most)), count(int64(sum/float64(len(j.r.Nodes)))), j.r.Nodes[worst]),
 	}

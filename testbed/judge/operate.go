@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
@@ -32,7 +32,7 @@ func (j *judge) gaps(fault, from, to string) (all []gap) {
 }
 
 // slowest judges the longest of some gaps.
-func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing string) evidence.Verdict {
+func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing string) report.Claim {
 	limit := "within " + duration(within)
 	if len(all) == 0 {
 		return untested(claim, limit, "%s", nothing)
@@ -43,7 +43,7 @@ func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing s
 			worst = g
 		}
 	}
-	v := evidence.Verdict{Claim: claim, Bound: limit, Kept: !worst.never && worst.took <= within}
+	v := report.Claim{Claim: claim, Bound: limit, Kept: !worst.never && worst.took <= within}
 	switch where := " at " + j.r.Nodes[max(0, worst.node)]; {
 	case worst.never:
 		v.Measured = "never" + where
@@ -56,7 +56,7 @@ func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing s
 }
 
 // ready judges how soon restarted nodes are ready.
-func (j *judge) ready(c *scenario.Claim) evidence.Verdict {
+func (j *judge) ready(c *scenario.Claim) report.Claim {
 	within := c.Within
 	if within == 0 {
 		within = j.comeback()
@@ -65,12 +65,12 @@ func (j *judge) ready(c *scenario.Claim) evidence.Verdict {
 }
 
 // exit judges how soon a process told to stop has ended.
-func (j *judge) exit(c *scenario.Claim) evidence.Verdict {
+func (j *judge) exit(c *scenario.Claim) report.Claim {
 	return j.slowest("a node stopped by "+c.Fault+" has ended", j.gaps(c.Fault, "stop", "exit"), c.Within, "nothing was stopped")
 }
 
 // inForce judges how soon a change is in force at every node.
-func (j *judge) inForce(c *scenario.Claim) evidence.Verdict {
+func (j *judge) inForce(c *scenario.Claim) report.Claim {
 	var all []gap
 	for _, a := range j.events(c.Fault, "apply") {
 		g := gap{node: a.Node, never: true}
@@ -85,7 +85,7 @@ func (j *judge) inForce(c *scenario.Claim) evidence.Verdict {
 }
 
 // leaveSeen judges how soon the others stop counting a node that was told to stop.
-func (j *judge) leaveSeen(c *scenario.Claim) evidence.Verdict {
+func (j *judge) leaveSeen(c *scenario.Claim) report.Claim {
 	var all []gap
 	for _, e := range j.events(c.Fault, "stop") {
 		g := gap{node: e.Node, never: true}
@@ -123,7 +123,7 @@ const reuseSlack = 0.01
 
 // reuse judges when the others use what a killed node had borrowed: not before
 // its leases have run out everywhere, and soon after.
-func (j *judge) reuse(c *scenario.Claim) []evidence.Verdict {
+func (j *judge) reuse(c *scenario.Claim) []report.Claim {
 	const not, after = "what a killed node borrowed is not used before its lease is over", "and is used soon after"
 	b, ok := j.band(c.Fault)
 	// The last row that a lender received was sent up to a tick before the kill.
@@ -154,12 +154,12 @@ func (j *judge) reuse(c *scenario.Claim) []evidence.Verdict {
 	}
 	most := j.fullestShares(dead, first)
 	allowed := limit - held
-	early := evidence.Verdict{
+	early := report.Claim{
 		Claim: not, Measured: "others at most " + rate(most), Kept: most <= allowed+reuseSlack*limit,
 		Bound: fmt.Sprintf("at most %s for %s", rate(allowed+reuseSlack*limit), duration(j.lease()-j.r.Tick)),
 	}
 	full := (limit - base) * convergedLeast
-	late := evidence.Verdict{Claim: after, Bound: fmt.Sprintf("others at %s within %s", rate(full), duration(within)), Measured: "never"}
+	late := report.Claim{Claim: after, Bound: fmt.Sprintf("others at %s within %s", rate(full), duration(within)), Measured: "never"}
 	for m := first.from; m < j.bin(b.To); m++ {
 		if j.others(dead, m) >= full {
 			took := j.since(b.From, m)
@@ -167,7 +167,7 @@ func (j *judge) reuse(c *scenario.Claim) []evidence.Verdict {
 			break
 		}
 	}
-	return []evidence.Verdict{early, late}
+	return []report.Claim{early, late}
 }
 
 // sampled is the period over which a sum of shares is averaged. Nodes are polled at different
@@ -198,14 +198,14 @@ func (j *judge) others(but map[int]bool, k int) (sum float64) {
 }
 
 // refused checks that all invalid input was refused and that the nodes end on the same epoch.
-func (j *judge) refused(c *scenario.Claim) []evidence.Verdict {
+func (j *judge) refused(c *scenario.Claim) []report.Claim {
 	claim, limit := "everything that "+c.Fault+" sent was refused", "all of it"
 	f, _ := j.s.FaultNamed(c.Fault)
 	no, yes := j.events(c.Fault, "refused"), j.events(c.Fault, "accepted")
 	if len(no)+len(yes) < len(f.Poison) {
 		return one(untested(claim, limit, "%d of %d were sent", len(no)+len(yes), len(f.Poison)))
 	}
-	v := evidence.Verdict{Claim: claim, Bound: limit, Measured: fmt.Sprintf("%d of %d", len(no), len(no)+len(yes)), Kept: len(yes) == 0}
+	v := report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("%d of %d", len(no), len(no)+len(yes)), Kept: len(yes) == 0}
 	for _, e := range yes {
 		v.Measured += ", not " + strings.TrimSpace(strings.TrimPrefix(e.Text, c.Fault))
 	}
@@ -216,14 +216,14 @@ func (j *judge) refused(c *scenario.Claim) []evidence.Verdict {
 			epochs[at(j.r.Series[i].Epoch, last)] = true
 		}
 	}
-	return []evidence.Verdict{v, {
+	return []report.Claim{v, {
 		Claim: "one configuration is in force at the end", Bound: "1",
 		Measured: fmt.Sprint(len(epochs)), Kept: len(epochs) == 1,
 	}}
 }
 
 // doctored judges what subak doctor said.
-func (j *judge) doctored(c *scenario.Claim) evidence.Verdict {
+func (j *judge) doctored(c *scenario.Claim) report.Claim {
 	const claim, limit = "subak doctor finds no problem", "ok at every node asked"
 	said := j.events(c.Fault, "doctor")
 	if len(said) == 0 {
@@ -235,7 +235,7 @@ func (j *judge) doctored(c *scenario.Claim) evidence.Verdict {
 			sick = append(sick, j.r.Nodes[max(0, e.Node)]+": "+words)
 		}
 	}
-	v := evidence.Verdict{Claim: claim, Bound: limit, Measured: fmt.Sprintf("ok at %d of %d", len(said)-len(sick), len(said)), Kept: len(sick) == 0}
+	v := report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("ok at %d of %d", len(said)-len(sick), len(said)), Kept: len(sick) == 0}
 	if len(sick) > 0 {
 		v.Measured += "; " + strings.Join(sick, "; ")
 	}

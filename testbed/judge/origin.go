@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/bound"
-	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
@@ -31,7 +31,7 @@ func (j *judge) fullest() float64 {
 }
 
 // boundKept judges the arrivals at the origin, in windows of all lengths.
-func (j *judge) boundKept() []evidence.Verdict {
+func (j *judge) boundKept() []report.Claim {
 	const claim = "the origin never got more than the bound"
 	o := &j.r.Origin
 	worst := o.Bound.Worst()
@@ -42,12 +42,12 @@ func (j *judge) boundKept() []evidence.Verdict {
 	case fullest <= float64(j.r.Limit):
 		return one(untested(claim, limit, "at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(float64(j.r.Limit))))
 	case o.Slower*slowerMost > uint64(o.Bound.Total):
-		return one(evidence.Verdict{
+		return one(report.Claim{
 			Claim: claim, Bound: limit,
 			Measured: fmt.Sprintf("cannot be told: %s of %s arrivals were under way for more than %s", count(int64(o.Slower)), count(o.Bound.Total+int64(o.Slower)), duration(o.Spread)),
 		})
 	}
-	v := evidence.Verdict{Claim: claim, Measured: fmt.Sprintf("%s in the fullest %v", count(worst.Peak), worst.Window), Bound: limit, Kept: o.Bound.OK()}
+	v := report.Claim{Claim: claim, Measured: fmt.Sprintf("%s in the fullest %v", count(worst.Peak), worst.Window), Bound: limit, Kept: o.Bound.OK()}
 	if worst.OK() && !o.Bound.LevelOK {
 		v.Measured = fmt.Sprintf("a window of another length has %s more than its part of the limit", count(o.Bound.Level))
 		v.Bound = "at most " + count(o.Bound.LevelMax)
@@ -56,14 +56,14 @@ func (j *judge) boundKept() []evidence.Verdict {
 }
 
 // boundBroken judges by how much a baseline exceeded the bound in its worst window.
-func (j *judge) boundBroken(c *scenario.Claim) []evidence.Verdict {
+func (j *judge) boundBroken(c *scenario.Claim) []report.Claim {
 	claim := fmt.Sprintf("%s lets more than the bound through", j.r.Variant)
 	limit := "above the bound by at least " + part(c.Least)
 	if fullest, most := j.fullest(), float64(j.r.Limit); fullest <= most*(1+fraction(c.Least)) {
 		return one(untested(claim, limit, "at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(most)))
 	}
 	worst := furthest(j.r.Origin.Bound.Results)
-	v := evidence.Verdict{Claim: claim, Bound: limit, Kept: worst.Bound > 0 && beyond(worst, int64(c.Least))}
+	v := report.Claim{Claim: claim, Bound: limit, Kept: worst.Bound > 0 && beyond(worst, int64(c.Least))}
 	above := float64(worst.Peak-worst.Bound) / max(1, float64(worst.Bound))
 	v.Measured = fmt.Sprintf("%s above: %s in %v where %s are allowed", percent(above), count(worst.Peak), worst.Window, count(worst.Bound))
 	if worst.OK() {

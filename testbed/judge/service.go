@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -23,7 +24,7 @@ func (j *judge) who(c *scenario.Claim) string {
 }
 
 // served judges what part of the requests to nodes that were up was admitted.
-func (j *judge) served(c *scenario.Claim) evidence.Verdict {
+func (j *judge) served(c *scenario.Claim) report.Claim {
 	claim := j.who(c) + " served" + during(c.Phase)
 	limit := "at least " + part(c.Least)
 	offered, admitted := j.service(c.Nodes, c.Class, j.phase(c.Phase))
@@ -31,7 +32,7 @@ func (j *judge) served(c *scenario.Claim) evidence.Verdict {
 		return untested(claim, limit, "nothing was offered")
 	}
 	got := admitted / offered
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Kept: got >= fraction(c.Least),
 		Measured: fmt.Sprintf("%s of %s", percent(got), count(int64(offered))),
 	}
@@ -53,7 +54,7 @@ func (j *judge) service(nodes []string, class string, w span) (offered, admitted
 
 // idle judges the unused part of the limit in seconds whose demand reached it. Insurance is
 // unused on purpose and does not count.
-func (j *judge) idle(c *scenario.Claim) evidence.Verdict {
+func (j *judge) idle(c *scenario.Claim) report.Claim {
 	claim := "part of the limit left unused" + during(c.Phase) + " while more was asked for"
 	limit := "at most " + part(c.Most)
 	insured := fraction(j.s.Budget.Insurance)
@@ -78,7 +79,7 @@ func (j *judge) idle(c *scenario.Claim) evidence.Verdict {
 		return untested(claim, limit, "in no second more than the limit was offered")
 	}
 	got := 1 - used/could
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: percent(got), Kept: got <= fraction(c.Most)}
+	return report.Claim{Claim: claim, Bound: limit, Measured: percent(got), Kept: got <= fraction(c.Most)}
 }
 
 // quiet is a period in which a running node admitted none of its requests.
@@ -152,7 +153,7 @@ func (j *judge) serves(i, b int) bool {
 const silenceMost = time.Second
 
 // silence judges how long any node was without service.
-func (j *judge) silence(c *scenario.Claim) evidence.Verdict {
+func (j *judge) silence(c *scenario.Claim) report.Claim {
 	most := silenceMost
 	if c.Within > 0 {
 		most = c.Within
@@ -174,7 +175,7 @@ func (j *judge) silence(c *scenario.Claim) evidence.Verdict {
 	if start.length > 0 {
 		said = append(said, fmt.Sprintf("%s after the start of %s", duration(start.length), j.r.Nodes[start.node]))
 	}
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Measured: strings.Join(said, "; "),
 		Kept: worst.length <= most && start.length <= j.comeback(),
 	}
@@ -189,7 +190,7 @@ func longer(a, b quiet) quiet {
 
 // errors judges the requests that got no response or a status of 500 or above. A bin counts
 // only if the node was also up in the bins before and after it.
-func (j *judge) errors(c *scenario.Claim) evidence.Verdict {
+func (j *judge) errors(c *scenario.Claim) report.Claim {
 	claim := "requests to nodes that are up fail" + during(c.Phase)
 	limit := "none"
 	if c.Count > 0 {
@@ -212,7 +213,7 @@ func (j *judge) errors(c *scenario.Claim) evidence.Verdict {
 	if offered == 0 {
 		return untested(claim, limit, "nothing was offered")
 	}
-	v := evidence.Verdict{Claim: claim, Bound: limit, Kept: failed <= float64(c.Count)}
+	v := report.Claim{Claim: claim, Bound: limit, Kept: failed <= float64(c.Count)}
 	v.Measured = fmt.Sprintf("%s of %s", count(int64(failed)), count(int64(offered)))
 	if worst := j.most(by); failed > 0 {
 		v.Measured += ", most at " + j.r.Nodes[worst]

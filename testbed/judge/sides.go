@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -39,7 +40,7 @@ type side struct {
 
 // used judges what each side of a cut served and enforced. With more than two sides, it
 // reports only the worst.
-func (j *judge) used(c *scenario.Claim) []evidence.Verdict {
+func (j *judge) used(c *scenario.Claim) []report.Claim {
 	least := usedLeast
 	if c.Least > 0 {
 		least = fraction(c.Least)
@@ -65,9 +66,9 @@ func (j *judge) used(c *scenario.Claim) []evidence.Verdict {
 		slices.SortStableFunc(all, func(a, b side) int { return int(1e6*a.reached) - int(1e6*b.reached) })
 		all = all[:1]
 	}
-	var out []evidence.Verdict
+	var out []report.Claim
 	for _, s := range all {
-		out = append(out, evidence.Verdict{
+		out = append(out, report.Claim{
 			Claim: fmt.Sprintf("cut off, %s use what they can reach", j.list(s.nodes)), Bound: limit,
 			Measured: fmt.Sprintf("%s of %s; bases enforced to %s", percent(s.reached), rate(s.could), percent(s.share/s.base)),
 			Kept:     s.reached >= least && s.share >= baseLeast*s.base,
@@ -105,7 +106,7 @@ func (j *judge) side(nodes []int, w span) side {
 
 // ownBase judges that nodes that are cut off enforce no more than their own base
 // once what they borrowed has run out.
-func (j *judge) ownBase(c *scenario.Claim) evidence.Verdict {
+func (j *judge) ownBase(c *scenario.Claim) report.Claim {
 	const rounding = 1.001
 	nodes := j.nodes(c.Nodes)
 	claim := "cut off, " + j.list(nodes) + " keeps to its own base"
@@ -127,11 +128,11 @@ func (j *judge) ownBase(c *scenario.Claim) evidence.Verdict {
 			}
 		}
 	}
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: percent(most), Kept: most <= rounding}
+	return report.Claim{Claim: claim, Bound: limit, Measured: percent(most), Kept: most <= rounding}
 }
 
 // unseen judges how soon nodes that are cut off stop counting one another.
-func (j *judge) unseen(c *scenario.Claim) evidence.Verdict {
+func (j *judge) unseen(c *scenario.Claim) report.Claim {
 	within := c.Within
 	if within == 0 { // a peer counts as live for one term; add the time until the next sample
 		within = j.r.Term + j.news() + 3*j.r.Bin
@@ -161,8 +162,8 @@ func (j *judge) unseen(c *scenario.Claim) evidence.Verdict {
 		last--
 	}
 	if last == w.to {
-		return evidence.Verdict{Claim: claim, Bound: limit, Measured: "never while it lasted"}
+		return report.Claim{Claim: claim, Bound: limit, Measured: "never while it lasted"}
 	}
 	took := j.since(b.From, last)
-	return evidence.Verdict{Claim: claim, Bound: limit, Measured: duration(took), Kept: took <= within}
+	return report.Claim{Claim: claim, Bound: limit, Measured: duration(took), Kept: took <= within}
 }

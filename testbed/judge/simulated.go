@@ -5,13 +5,13 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
-	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 // simulated compares the demand served for a class with what the allocator alone serves on the
 // same trace, one cycle late. Processes, network and loans may cost up to c.Most.
-func (j *judge) simulated(c *scenario.Claim) evidence.Verdict {
+func (j *judge) simulated(c *scenario.Claim) report.Claim {
 	claim := c.Class + " served beside the simulated allocation, one cycle late"
 	limit := "at most " + part(c.Most) + " of its demand less"
 	want, err := j.simulate(j.classes(c.Class))
@@ -23,7 +23,7 @@ func (j *judge) simulated(c *scenario.Claim) evidence.Verdict {
 		return untested(claim, limit, "nothing was offered")
 	}
 	got := admitted / offered
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Measured: fmt.Sprintf("%s against %s", percent(got), percent(want)), Kept: got >= want-fraction(c.Most),
 	}
 }

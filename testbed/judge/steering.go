@@ -5,18 +5,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-func (j *judge) faster(c *scenario.Claim) evidence.Verdict {
+func (j *judge) faster(c *scenario.Claim) report.Claim {
 	claim, bound := fmt.Sprintf("the mean latency%s is below that of %s", during(c.Phase), c.Than), "at most "+part(c.Most)
 	own, other := j.r.MeanLatencies()[c.Phase], j.r.Earlier[evidence.Variant(c.Than)][c.Phase]
 	if own == 0 || other == 0 {
 		return untested(claim, bound, "it needs answers in this run and in a run of %s before it", c.Than)
 	}
 	ratio := float64(own) / float64(other)
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: bound, Kept: ratio <= fraction(c.Most),
 		Measured: fmt.Sprintf("%s: %s against %s", percent(ratio), duration(own), duration(other)),
 	}
@@ -24,7 +25,7 @@ func (j *judge) faster(c *scenario.Claim) evidence.Verdict {
 
 func arrivals(b *evidence.Backend, w span) float64 { return total([][]uint32{b.Arrivals}, []int{0}, w) }
 
-func (j *judge) capacityKept(c *scenario.Claim) evidence.Verdict {
+func (j *judge) capacityKept(c *scenario.Claim) report.Claim {
 	claim, bound := fmt.Sprintf("no backend got more than its capacity in any %v%s", c.Within, during(c.Phase)), "at most 100 %"
 	phase, bins := j.phase(c.Phase), max(1, j.bin(c.Within))
 	highest, where := 0.0, ""
@@ -38,10 +39,10 @@ func (j *judge) capacityKept(c *scenario.Claim) evidence.Verdict {
 	if highest == 0 {
 		return untested(claim, bound, "nothing reached a backend")
 	}
-	return evidence.Verdict{Claim: claim, Bound: bound, Measured: percent(highest) + " at " + where, Kept: highest <= 1}
+	return report.Claim{Claim: claim, Bound: bound, Measured: percent(highest) + " at " + where, Kept: highest <= 1}
 }
 
-func (j *judge) ejected(c *scenario.Claim) evidence.Verdict {
+func (j *judge) ejected(c *scenario.Claim) report.Claim {
 	claim, bound := "requests to the dead backend stop until it is back", "within "+duration(c.Within)
 	f, _ := j.s.FaultNamed(c.Fault)
 	band, _ := j.band(c.Fault)
@@ -61,7 +62,7 @@ func (j *judge) ejected(c *scenario.Claim) evidence.Verdict {
 	if before == 0 {
 		return untested(claim, bound, "it had no requests before")
 	}
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: bound, Kept: last <= c.Within && (after > 0 || f.End() >= j.r.Length),
 		Measured: fmt.Sprintf("none after %s, %s since its return", duration(last), count(int64(after))),
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -17,7 +18,7 @@ const (
 )
 
 // takenOver judges what each side enforces and serves while a fault lasts.
-func (j *judge) takenOver(c *scenario.Claim) (out []evidence.Verdict) {
+func (j *judge) takenOver(c *scenario.Claim) (out []report.Claim) {
 	f, _ := j.s.FaultNamed(c.Fault)
 	b, sides, ok := j.cut(c)
 	rest := j.spanOf(b.From+c.Within+j.s.Budget.Burst, b.To)
@@ -45,7 +46,7 @@ func (j *judge) takenOver(c *scenario.Claim) (out []evidence.Verdict) {
 			first++
 		}
 		took := j.since(b.From, first)
-		out = append(out, evidence.Verdict{
+		out = append(out, report.Claim{
 			Claim:    fmt.Sprintf("during %s, %s use %s of the limit", c.Fault, j.list(nodes), percent(want)),
 			Bound:    fmt.Sprintf("enforced within %s, served to %s of the limit", duration(c.Within), percent(servedWithin)),
 			Measured: fmt.Sprintf("enforced after %s, served %s", duration(took), percent(served)),
@@ -80,7 +81,7 @@ func (j *judge) enforced(nodes []int, k int) (sum float64) {
 }
 
 // baseBack judges the nodes that start again at the end of a fault. They need demand.
-func (j *judge) baseBack(c *scenario.Claim) evidence.Verdict {
+func (j *judge) baseBack(c *scenario.Claim) report.Claim {
 	f, _ := j.s.FaultNamed(c.Fault)
 	nodes := j.nodes(f.Nodes)
 	claim := fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))
@@ -100,14 +101,14 @@ func (j *judge) baseBack(c *scenario.Claim) evidence.Verdict {
 	}
 	borrowed := from(func(s *evidence.Series) []float64 { return s.Share })
 	back := from(func(s *evidence.Series) []float64 { return s.Ceiling })
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: claim, Bound: limit, Measured: fmt.Sprintf("borrowed after %s, back after %s", duration(borrowed), duration(back)),
 		Kept: borrowed < j.r.Term/2 && back <= c.Within,
 	}
 }
 
 // oneShort judges for how long the shares lack more than the largest base.
-func (j *judge) oneShort(c *scenario.Claim) evidence.Verdict {
+func (j *judge) oneShort(c *scenario.Claim) report.Claim {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
 	run, longest := 0, 0
 	for k := w.from; k < w.to; k++ {
@@ -118,7 +119,7 @@ func (j *judge) oneShort(c *scenario.Claim) evidence.Verdict {
 		longest = max(longest, run)
 	}
 	took := time.Duration(longest) * j.r.Bin
-	return evidence.Verdict{
+	return report.Claim{
 		Claim: "no more than one base is missing" + during(c.Phase), Bound: "except for " + duration(c.Within),
 		Measured: "except for " + duration(took), Kept: w.len() > 0 && took <= c.Within,
 	}

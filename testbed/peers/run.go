@@ -215,7 +215,7 @@ func (r *run) save(text string) error {
 		return err
 	}
 	m := r.report.Machine
-	title := fmt.Sprintf("Ours beside others: measured ratio (bar), all rounds (line) and bound (mark); %d cores of %s", m.Cores, m.CPU)
+	title := fmt.Sprintf("Ours beside others: measured ratio (bar), all rounds (line) and bound (ring); %d cores of %s", m.Cores, m.CPU)
 	for name, write := range map[string]func(io.Writer) error{
 		"report.txt":  func(w io.Writer) error { _, err := io.WriteString(w, text); return err },
 		"report.json": r.report.JSON,

@@ -51,6 +51,41 @@ func (c *Cell) Failed() uint64 {
 	return n
 }
 
+// AllPhases stands for every phase in [Report.Sum].
+const AllPhases = -1
+
+// Sum adds up the streams from first to before end, in one phase. Quantiles cannot be added, so
+// of the latencies it has only the worst P99.
+func (r *Report) Sum(first, end, phase int) Cell {
+	sum := Cell{Errors: map[string]uint64{}}
+	for i := max(first, 0); i < min(end, len(r.Streams)); i++ {
+		for p, c := range r.Streams[i].Cells {
+			if phase == AllPhases || phase == p {
+				sum.add(&c)
+			}
+		}
+	}
+	return sum
+}
+
+// Total adds up all streams in all phases.
+func (r *Report) Total() Cell { return r.Sum(0, len(r.Streams), AllPhases) }
+
+func (c *Cell) add(more *Cell) {
+	c.Offered += more.Offered
+	c.Admitted += more.Admitted
+	c.Refused += more.Refused
+	c.Away += more.Away
+	c.Overflow += more.Overflow
+	c.Late += more.Late
+	c.AdmittedTime += more.AdmittedTime
+	c.AdmittedLatency.P99 = max(c.AdmittedLatency.P99, more.AdmittedLatency.P99)
+	c.RefusedLatency.P99 = max(c.RefusedLatency.P99, more.RefusedLatency.P99)
+	for kind, n := range more.Errors {
+		c.Errors[kind] += n
+	}
+}
+
 // Latency is a distribution in nanoseconds; quantiles are at most 1/32 high.
 type Latency struct {
 	P50  time.Duration `json:"p50_ns"`

@@ -2,11 +2,11 @@ package show
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"math"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
@@ -110,11 +110,4 @@ func (r *Report) AddClaims(all []measure.Result) {
 }
 
 // JSON writes the report.
-func (r *Report) JSON(w io.Writer) error {
-	e := json.NewEncoder(w)
-	e.SetIndent("", "  ")
-	if err := e.Encode(r); err != nil {
-		return fmt.Errorf("report: %w", err)
-	}
-	return nil
-}
+func (r *Report) JSON(w io.Writer) error { return report.JSON(w, r) }

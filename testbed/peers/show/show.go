@@ -102,3 +102,30 @@ func because(why string) string {
 	}
 	return ": " + why
 }
+
+// Chart draws the claims that are ratios and have a bound: a bar for what was measured, a line
+// over all rounds, and a ring at the bound.
+func Chart(w io.Writer, title string, results []measure.Result) error {
+	const width, rowHeight = 900, 26 // pixels
+	p := report.Plot{Title: title, Width: width, X: report.Axis{Max: 1}}
+	kept, short := report.Series{Name: "ok", Style: report.Bars, Ink: report.Colour(2)}, report.Series{Name: "short", Style: report.Bars, Ink: report.Red}
+	bounds := report.Series{Name: "bound", Style: report.Rings}
+	for _, r := range results {
+		if r.Claim.Relation != measure.Ratio || r.Claim.Sense == measure.NoBound || r.State == measure.Missing {
+			continue
+		}
+		row, bars := float64(len(p.Y.Names)), &kept
+		if r.State == measure.Short {
+			bars = &short
+		}
+		low, high := r.Spread()
+		bars.Points = append(bars.Points, report.Point{X: r.Value, Y: row})
+		bounds.Points = append(bounds.Points, report.Point{X: r.Claim.Bound, Y: row})
+		p.Series = append(p.Series, report.Series{Points: []report.Point{{X: low, Y: row}, {X: high, Y: row}}})
+		p.Y.Names = append(p.Y.Names, fmt.Sprintf("%s (%s) %s", measure.Figure(r.Value, ""), r.Claim.BoundText(), r.Claim.ID))
+		p.X.Max = max(p.X.Max, 1.05*high, 1.05*r.Claim.Bound)
+	}
+	p.Series, p.Height = append([]report.Series{kept, short, bounds}, p.Series...), rowHeight*float64(len(p.Y.Names))
+	_, err := io.WriteString(w, p.SVG())
+	return err
+}

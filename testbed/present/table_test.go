@@ -1,7 +1,6 @@
-package report
+package present
 
 import (
-	"bytes"
 	"flag"
 	"os"
 	"path/filepath"
@@ -31,48 +30,32 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-func TestTableIsAsOnFile(t *testing.T) {
-	var b bytes.Buffer
-	if err := Table(&b, campaign(5, 60*time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	golden(t, "table.txt", b.String())
-}
-
-func TestSummaryIsAsOnFile(t *testing.T) {
-	about := someAbout
-	about.Comparisons = someComparisons()
-	about.Figures = []Figure{{Path: "partition.svg", Caption: "Arrivals at the origin, 11/11 partition"}}
-	var b bytes.Buffer
-	if err := Markdown(&b, campaign(5, 60*time.Second), about); err != nil {
-		t.Fatal(err)
-	}
-	golden(t, "summary.md", b.String())
+func TestTableAndSummaryAreAsOnFile(t *testing.T) {
+	table, summary := forms(t, append(campaign(5, 60*time.Second), simulated("five")), someAbout)
+	golden(t, "table.txt", table)
+	golden(t, "summary.md", summary)
 }
 
 func TestHostileNamesMoveNoTerminalAndAddNoMarkup(t *testing.T) {
-	for _, name := range hostile() {
+	o, about := spoilt("plain")
+	plain, _ := forms(t, []evidence.Outcome{o}, about)
+	lines := strings.Count(plain, "\n")
+	for _, name := range slices.DeleteFunc(hostile(), func(name string) bool { return name == "" }) {
 		o, about := spoilt(name)
-		var table, summary bytes.Buffer
-		if err := Table(&table, []evidence.Outcome{o}); err != nil {
-			t.Fatal(err)
-		}
-		if err := Markdown(&summary, []evidence.Outcome{o}, about); err != nil {
-			t.Fatal(err)
-		}
-		for _, r := range table.String() + summary.String() {
+		table, summary := forms(t, []evidence.Outcome{o}, about)
+		for _, r := range table + summary {
 			if r < ' ' && r != '\n' || r == 0x7f || r == 0x202e || r == 0x2066 {
 				t.Errorf("%q: %U is written", name, r)
 			}
 		}
-		if got := strings.Count(table.String(), "\n"); got != len(o.Verdicts)+4 {
+		if got := strings.Count(table, "\n"); got != lines {
 			t.Errorf("%q: the table has %d lines", name, got)
 		}
-		for _, l := range strings.Split(summary.String(), "\n") {
-			if strings.HasPrefix(l, "|") && strings.Count(strings.ReplaceAll(l, `\|`, ""), "|") < 6 {
+		for _, l := range strings.Split(summary, "\n") {
+			if strings.HasPrefix(l, "|") && strings.Count(strings.ReplaceAll(l, `\|`, ""), "|") < 5 {
 				t.Errorf("%q: a row lost a cell: %s", name, l)
 			}
-			if plain := strings.ReplaceAll(l, `\<`, ""); !strings.HasPrefix(l, "* ") && !strings.HasPrefix(l, "![") && strings.Contains(plain, "<") {
+			if plain := strings.ReplaceAll(l, `\<`, ""); strings.Contains(plain, "<") {
 				t.Errorf("%q: markup in %s", name, l)
 			}
 		}

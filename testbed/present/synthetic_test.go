@@ -1,13 +1,17 @@
-package report
+package present
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"time"
 
+	"github.com/subak-io/subak/chaos/contention"
 	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -53,7 +57,7 @@ func synthetic(name string, variant evidence.Variant, n int, length time.Duratio
 
 func syntheticNode(r *evidence.Run, i, n, bins int, rnd *rand.Rand) evidence.Series {
 	s := evidence.Series{
-		Offered: make([][]uint32, 2), Admitted: make([][]uint32, 2), Refused: make([][]uint32, 2), Shares: make([][]float64, 2),
+		Offered: make([][]uint32, 2), Admitted: make([][]uint32, 2), Refused: make([][]uint32, 2),
 	}
 	base := float64(r.Limit) / float64(n)
 	gossip := int64(0)
@@ -94,7 +98,6 @@ func syntheticNode(r *evidence.Run, i, n, bins int, rnd *rand.Rand) evidence.Ser
 			}
 			s.Offered[k], s.Admitted[k] = append(s.Offered[k], o), append(s.Admitted[k], a)
 			s.Refused[k] = append(s.Refused[k], o-a)
-			s.Shares[k] = append(s.Shares[k], share*part)
 			r.Origin.Arrivals[k][b] += a
 		}
 	}
@@ -119,11 +122,11 @@ func fillLoad(r *evidence.Run, i, n int, s *evidence.Series) {
 
 // judge fills in the origin's judgement from the arrivals by bin.
 func judge(r *evidence.Run) {
-	sum := total(arrivals(r, r.Bin))
-	report := bound.Report{LevelOK: true, LevelMax: int64(float64(r.Limit) * (r.Burst + r.Origin.Spread).Seconds())}
+	sum := arrivals(r, r.Bin)
+	judged := bound.Report{LevelOK: true, LevelMax: int64(float64(r.Limit) * (r.Burst + r.Origin.Spread).Seconds())}
 	for _, w := range []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second} {
 		b := bound.Result{Window: w, Bound: int64(float64(r.Limit) * (w + r.Burst + r.Origin.Spread).Seconds())}
-		sums := total(arrivals(r, w))
+		sums := arrivals(r, w)
 		for i, v := range sums.values {
 			peak := int64(math.Round(v * w.Seconds()))
 			if peak > b.Bound && len(r.Origin.Over) < 100 {
@@ -133,13 +136,13 @@ func judge(r *evidence.Run) {
 			b.Peak = max(b.Peak, peak)
 		}
 		b.Margin = b.Bound - b.Peak
-		report.LevelOK = report.LevelOK && b.Margin >= 0
-		report.Results = append(report.Results, b)
+		judged.LevelOK = judged.LevelOK && b.Margin >= 0
+		judged.Results = append(judged.Results, b)
 	}
 	for _, v := range sum.values {
-		report.Total += int64(math.Round(v * r.Bin.Seconds()))
+		judged.Total += int64(math.Round(v * r.Bin.Seconds()))
 	}
-	r.Origin.Bound = report
+	r.Origin.Bound = judged
 }
 
 func poisson(rnd *rand.Rand, mean float64) uint32 {
@@ -153,7 +156,7 @@ func poisson(rnd *rand.Rand, mean float64) uint32 {
 // outcome judges a run by a few claims of the usual wording.
 func outcome(r evidence.Run) evidence.Outcome {
 	w := r.Origin.Bound.Worst()
-	o := evidence.Outcome{Run: r, Verdicts: []evidence.Verdict{{
+	o := evidence.Outcome{Run: r, Verdicts: []report.Claim{{
 		Claim: "the origin never sees more than the bound allows", Measured: fmt.Sprintf("%d in %v", w.Peak, w.Window),
 		Bound: fmt.Sprintf("at most %d", w.Bound), Kept: r.Origin.Bound.OK(),
 	}}}
@@ -161,9 +164,9 @@ func outcome(r evidence.Run) evidence.Outcome {
 		o.Verdicts[0].Claim, o.Verdicts[0].Kept = "naive nodes break the bound", !r.Origin.Bound.OK()
 	}
 	if len(r.Steps) > 0 {
-		o.Verdicts = append(o.Verdicts, evidence.Verdict{
+		o.Verdicts = append(o.Verdicts, report.Claim{
 			Claim: "a demand step reaches 99 % of its target, mean", Measured: "374ms over 20 steps, the slowest 611ms", Bound: "at most 500ms", Kept: true,
-		}, evidence.Verdict{
+		}, report.Claim{
 			Claim: "a demand step reaches 99 % of its target, 95th percentile", Measured: "574ms", Bound: "at most 800ms", Kept: true,
 		})
 	}
@@ -182,20 +185,30 @@ func campaign(n int, length time.Duration) []evidence.Outcome {
 	return append(out, lost)
 }
 
-func someComparisons() []Comparison {
-	var out []Comparison
-	for i, name := range []string{"S1", "S2", "S3", "S4", "S5", "S6", "S7", "S8"} {
-		v := 90 - 3*float64(i)
-		out = append(out, Comparison{
-			Scenario: name, Title: "uniform <flood>", Topology: "five",
-			Real:      Score{High: v, Legit: -1, Low: 15, Total: v / 2, Idle: 0.4, Over: 0},
-			Simulated: Score{High: v + 1.5, Legit: 21, Low: 15.5, Total: v/2 + 1, Idle: 0.1, Over: 0},
-		})
-	}
-	return out
+// simulated is a run of a contention scenario.
+func simulated(topology string) evidence.Outcome {
+	o := outcome(synthetic("contention-"+topology+"-s2", evidence.Static, 2, 12*time.Second))
+	o.Run.Title, o.Run.Topology = "uniform <flood>", topology
+	o.Simulated = &contention.Score{High: 91.5, Legit: 21, Low: 15.5, Total: 46, Idle: 0.1}
+	return o
 }
 
-var someAbout = About{
-	Version: "v0.4.0-12-gabcdef0", Machine: "2 cores, 8 GB, Linux 6.18", Command: "make testbed",
-	Date: time.Date(2026, 11, 30, 20, 15, 0, 0, time.UTC),
+func page(t interface{ Fatal(...any) }, outcomes []evidence.Outcome, about About) string {
+	var b strings.Builder
+	if err := Document(outcomes, about).HTML(&b); err != nil {
+		t.Fatal(err)
+	}
+	return b.String()
 }
+
+// forms returns the report for a terminal and as Markdown.
+func forms(t interface{ Fatal(...any) }, outcomes []evidence.Outcome, about About) (table, summary string) {
+	var a, b strings.Builder
+	d := Document(outcomes, about)
+	if err := errors.Join(d.Text(&a), d.Markdown(&b)); err != nil {
+		t.Fatal(err)
+	}
+	return a.String(), b.String()
+}
+
+var someAbout = About{Machine: "2 cores, 8 GB, Linux 6.18", Command: "make testbed"}

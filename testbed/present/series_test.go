@@ -1,6 +1,7 @@
-package report
+package present
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/internal/sim/bound"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -22,12 +24,12 @@ func TestAnEnvelopeHidesNoPeak(t *testing.T) {
 		}
 		var ys []float64
 		for i, p := range got {
-			ys = append(ys, p.y)
-			if i > 0 && p.x <= got[i-1].x {
-				t.Fatalf("point %d at %v s is not after the one at %v s", i, p.x, got[i-1].x)
+			ys = append(ys, p.Y)
+			if i > 0 && p.X <= got[i-1].X {
+				t.Fatalf("point %d at %v s is not after the one at %v s", i, p.X, got[i-1].X)
 			}
-			if n := int(math.Round(p.x/s.bin)) - 1; s.values[n] != p.y {
-				t.Fatalf("%v at %v s, recorded was %v", p.y, p.x, s.values[n])
+			if n := int(math.Round(p.X/s.bin)) - 1; s.values[n] != p.Y {
+				t.Fatalf("%v at %v s, recorded was %v", p.Y, p.X, s.values[n])
 			}
 		}
 		if slices.Max(ys) != slices.Max(s.values) || slices.Min(ys) != slices.Min(s.values) {
@@ -40,7 +42,7 @@ func TestAWindowCountsWhatAMeterOfItsWidthWould(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		counts := rapid.SliceOfN(rapid.Uint32Range(0, 1000), 0, 100).Draw(t, "counts")
 		n := rapid.IntRange(1, 20).Draw(t, "bins")
-		s := newSeries(100*time.Millisecond, 0)
+		s := newSeries(100 * time.Millisecond)
 		s.add(counts)
 		got := s.window(time.Duration(n) * 100 * time.Millisecond)
 		if want := max(0, len(counts)-n+1); len(got.values) != want {
@@ -101,7 +103,7 @@ func TestOnlyWhatTheOriginJudgedBrokenIsMarkedSo(t *testing.T) {
 		t.Fatal("naive nodes broke the bound and nothing is marked")
 	}
 	for i := 1; i < len(spans); i++ {
-		if spans[i].x <= spans[i-1].y {
+		if spans[i].From <= spans[i-1].To {
 			t.Errorf("spans %v and %v overlap", spans[i-1], spans[i])
 		}
 	}
@@ -143,30 +145,19 @@ func TestACounterMayRestartWithItsProcess(t *testing.T) {
 	}
 }
 
-func TestClaimsLinesAreReadFromTheirWords(t *testing.T) {
-	for _, c := range []struct {
-		claim, bound string
-		want         []target
-	}{
-		{"reaction to demand steps", "mean ≤ 500 ms, p95 ≤ 800 ms", []target{{"mean at most 500 ms", 0.5}, {"p95 at most 800 ms", 0.8}}},
-		{"mean reaction of 20 steps", "at most 900ms", []target{{"mean at most 900 ms", 0.9}}},
-		{"p95 of 20 steps", "at most 1.2s", []target{{"p95 at most 1.2 s", 1.2}}},
-		{"95th percentile of 20 demand steps", "at most 1.2s", []target{{"p95 at most 1.2 s", 1.2}}},
-		{"the origin never got more", "at most 682 in 100ms", nil},
-		{"reaction", "fast", nil},
-	} {
-		got := targets([]evidence.Verdict{{Claim: c.claim, Bound: c.bound}})
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s, %s: got %v, want %v", c.claim, c.bound, got, c.want)
-		}
+func TestClaimedTimesOfStepsAreDrawn(t *testing.T) {
+	got := targets(outcome(synthetic("x", evidence.Subak, 2, 12*time.Second)).Verdicts)
+	want := []report.Span{{Name: "mean at most 500ms", From: 0.5, To: 0.5}, {Name: "95th percentile at most 800ms", From: 0.8, To: 0.8}}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
 func TestStepsThatNeverEndedAreCountedAndSaid(t *testing.T) {
-	r := reactionOf(&evidence.Run{Scenario: "x", Steps: []evidence.Step{
+	r := reaction(&evidence.Run{Scenario: "x", Steps: []evidence.Step{
 		{Took: 300 * time.Millisecond}, {Took: -1}, {Took: 100 * time.Millisecond},
 	}})
-	if got, want := r.words(), "3 steps, mean 200 ms, p95 300 ms, 1 never"; got != want {
+	if got, want := fmt.Sprintf("%s; %.1f", r.Name, r.Points[len(r.Points)-1]), "x: 3 steps, 1 never ended; {0.3 66.7}"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -1,8 +1,8 @@
-package report
+package present
 
 import (
-	"bytes"
 	"encoding/json"
+	"encoding/xml"
 	"math"
 	"strings"
 	"testing"
@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/html"
 	"pgregory.net/rapid"
 
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -40,11 +41,10 @@ func spoilt(name string) (evidence.Outcome, About) {
 	r.Events[0].Kind, r.Events[0].Text = name, name
 	r.Network = map[string]int64{name: 1}
 	for i := range o.Verdicts {
-		o.Verdicts[i] = evidence.Verdict{Claim: name, Measured: name, Bound: name}
+		o.Verdicts[i] = report.Claim{Claim: name, Measured: name, Bound: name}
 	}
-	about := About{Version: name, Machine: name, Command: name, Figures: []Figure{{Path: name, Caption: name}}}
-	about.Comparisons = []Comparison{{Scenario: name, Title: name, Topology: name}}
-	return o, about
+	o.Simulated = simulated(name).Simulated
+	return o, About{Machine: name, Command: name}
 }
 
 // elements calls with every element of the page.
@@ -62,38 +62,25 @@ func elements(t testing.TB, page string, with func(*html.Node)) {
 }
 
 func TestThePageRunsNothingAndLoadsNothingWhateverNamesAre(t *testing.T) {
-	const known = " html head meta title style body header main footer section h1 h2 h3 p dl div dt dd table thead tbody tr th td a span figure figcaption svg g path text details summary code b "
+	const known = " html head meta title style body h1 h2 h3 p div table tbody tr th td svg g path text details summary "
 	for _, name := range hostile() {
 		a, about := spoilt(name)
 		b, c := outcome(synthetic(name, evidence.Naive, 1, 12*time.Second)), evidence.Outcome{}
 		b.Run.Scenario, c.Run.Scenario = a.Run.Scenario, name+"!" // of another scenario, but much the same name
-		var page bytes.Buffer
-		if err := HTML(&page, []evidence.Outcome{a, b, c}, about); err != nil {
-			t.Fatalf("%q: %v", name, err)
-		}
-		ids := map[string]int{}
-		elements(t, page.String(), func(n *html.Node) {
+		text := page(t, []evidence.Outcome{a, b, c}, about)
+		elements(t, text, func(n *html.Node) {
 			if !strings.Contains(known, " "+n.Data+" ") {
 				t.Errorf("%q: element %s", name, n.Data)
 			}
 			for _, at := range n.Attr {
 				switch {
-				case strings.HasPrefix(at.Key, "on"), at.Key == "src", at.Key == "style", at.Key == "href" && !strings.HasPrefix(at.Val, "#"):
+				case strings.HasPrefix(at.Key, "on"), at.Key == "src", at.Key == "style", at.Key == "href":
 					t.Errorf("%q: attribute %s=%q of %s", name, at.Key, at.Val, n.Data)
-				case at.Key == "id":
-					ids[at.Val]++
-				}
-			}
-		})
-		elements(t, page.String(), func(n *html.Node) {
-			for _, at := range n.Attr {
-				if at.Key == "href" && ids[strings.TrimPrefix(at.Val, "#")] != 1 {
-					t.Errorf("%q: %s leads to %d places", name, at.Val, ids[at.Val[1:]])
 				}
 			}
 		})
 		for _, never := range []string{"url(", "@import", "<script", "\x00", "\x1b", "\u202e"} {
-			if strings.Contains(page.String(), never) {
+			if strings.Contains(text, never) {
 				t.Errorf("%q: the page has %q", name, never)
 			}
 		}
@@ -109,7 +96,7 @@ func TestOddEvidenceIsShownAndDoesNotStopTheReport(t *testing.T) {
 		r.Series = r.Series[:cut("series", 2)]
 		for i := range r.Series {
 			s := &r.Series[i]
-			s.Up, s.Share, s.Shares = s.Up[:cut("up", 60)], s.Share[:cut("share", 60)], s.Shares[:cut("shares", 2)]
+			s.Up, s.Share = s.Up[:cut("up", 60)], s.Share[:cut("share", 60)]
 			s.Offered, s.GossipSent, s.CPU = s.Offered[:cut("offered", 2)], s.GossipSent[:cut("gossip", 60)], s.CPU[:cut("cpu", 1)]
 			if len(s.Share) > 0 {
 				s.Share[0] = rapid.SampledFrom([]float64{math.NaN(), math.Inf(1), -5, 1e300}).Draw(t, "odd")
@@ -122,13 +109,7 @@ func TestOddEvidenceIsShownAndDoesNotStopTheReport(t *testing.T) {
 		r.Limit = rapid.SampledFrom([]int64{0, -7, 1100, math.MaxInt64}).Draw(t, "limit")
 		r.Length = rapid.SampledFrom([]time.Duration{0, -time.Hour, 6 * time.Second, math.MaxInt64}).Draw(t, "length")
 		all := []evidence.Outcome{o, {}}
-		var b bytes.Buffer
-		for what, err := range map[string]error{"page": HTML(&b, all, About{}), "table": Table(&b, all), "summary": Markdown(&b, all, About{})} {
-			if err != nil {
-				t.Fatalf("%s: %v", what, err)
-			}
-		}
-		if strings.Contains(b.String(), "NaN") {
+		if table, summary := forms(t, all, About{}); strings.Contains(page(t, all, About{})+table+summary, "NaN") {
 			t.Fatal("NaN is shown")
 		}
 	})
@@ -143,28 +124,14 @@ func someOutcomes(n int) []evidence.Outcome {
 }
 
 func TestTheSameOutcomesGiveTheSameBytes(t *testing.T) {
-	about := someAbout
-	about.Comparisons = someComparisons()
-	var a, b bytes.Buffer
-	if err := HTML(&a, someOutcomes(4), about); err != nil {
-		t.Fatal(err)
-	}
-	if err := HTML(&b, someOutcomes(4), about); err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(a.Bytes(), b.Bytes()) {
+	all := func() []evidence.Outcome { return append(someOutcomes(4), simulated("five")) }
+	if first := page(t, all(), someAbout); first != page(t, all(), someAbout) {
 		t.Error("two pages of the same outcomes differ")
 	}
 }
 
 func TestARunOfManyPlacesStaysSmall(t *testing.T) {
-	size := func(outcomes []evidence.Outcome) int {
-		var b bytes.Buffer
-		if err := HTML(&b, outcomes, About{}); err != nil {
-			t.Fatal(err)
-		}
-		return b.Len()
-	}
+	size := func(outcomes []evidence.Outcome) int { return len(page(t, outcomes, About{})) }
 	o := outcome(synthetic("x", evidence.Subak, 22, 150*time.Second))
 	grew := size([]evidence.Outcome{o}) - size(nil)
 	if most := 6_000_000 / 35; grew > most {
@@ -173,31 +140,25 @@ func TestARunOfManyPlacesStaysSmall(t *testing.T) {
 }
 
 func TestTheVerdictCountsEveryClaim(t *testing.T) {
-	var b bytes.Buffer
-	if err := HTML(&b, campaign(5, 60*time.Second), someAbout); err != nil {
-		t.Fatal(err)
-	}
-	page := b.String()
-	for _, want := range []string{"7 of 8 claims kept, 1 BROKEN", "Broken in flood.", "v0.4.0-12-gabcdef0", "30 November 2026, 20:15 UTC", "make testbed"} {
+	page := page(t, campaign(5, 60*time.Second), someAbout)
+	for _, want := range []string{"7 of 8 claims kept, 1 BROKEN", "Broken in flood.", "v0.4.0-12-gabcdef0", "30 November 2026, 20:00 UTC", "make testbed"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page does not say %q", want)
 		}
 	}
-	if kept, broken := strings.Count(page, "✓ kept"), strings.Count(page, "✗ BROKEN"); kept != 14 || broken != 2 {
-		t.Errorf("%d kept and %d broken claims on the page, want each of 8 twice", kept, broken)
+	if kept, broken := strings.Count(page, `class="kept"`), strings.Count(page, `class="BROKEN"`); kept != 7 || broken != 1 {
+		t.Errorf("%d kept and %d broken claims on the page, want 7 and 1", kept, broken)
 	}
 	for _, c := range []struct {
-		verdicts []evidence.Verdict
+		verdicts []report.Claim
 		want     string
-		ok       bool
 	}{
-		{nil, "Nothing was claimed", false},
-		{[]evidence.Verdict{{Kept: true}, {Kept: true}}, "All 2 claims kept", true},
-		{[]evidence.Verdict{{Kept: true}, {}}, "1 of 2 claims kept, 1 BROKEN", false},
+		{nil, "Nothing was claimed"},
+		{[]report.Claim{{Kept: true}, {Kept: true}}, "All 2 claims kept"},
+		{[]report.Claim{{Kept: true}, {}}, "1 of 2 claims kept, 1 BROKEN"},
 	} {
-		s := tally([]evidence.Outcome{{Verdicts: c.verdicts}})
-		if s.words() != c.want || s.ok() != c.ok {
-			t.Errorf("%v: %q, %v", c.verdicts, s.words(), s.ok())
+		if got := Count([]evidence.Outcome{{Verdicts: c.verdicts}}).String(); got != c.want {
+			t.Errorf("%v: %q", c.verdicts, got)
 		}
 	}
 }
@@ -212,14 +173,26 @@ func TestEvidenceFromAFileIsShownAsEvidenceFromARun(t *testing.T) {
 	if err := json.Unmarshal(text, &again); err != nil {
 		t.Fatal(err)
 	}
-	var a, b bytes.Buffer
-	if err := HTML(&a, all, someAbout); err != nil {
-		t.Fatal(err)
-	}
-	if err := HTML(&b, again, someAbout); err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(a.Bytes(), b.Bytes()) {
+	if page(t, all, someAbout) != page(t, again, someAbout) {
 		t.Error("the pages differ")
+	}
+}
+
+func TestPicturesAreWellFormedWhateverNamesAre(t *testing.T) {
+	for _, name := range hostile() {
+		o, _ := spoilt(name)
+		o.Run.Scenario = shown
+		files := pictures([]evidence.Outcome{o})
+		for _, p := range files {
+			if err := xml.Unmarshal([]byte(p.SVG()), new(struct{})); err != nil {
+				t.Errorf("%q: %v", name, err)
+			}
+		}
+		if len(files) != 2 {
+			t.Errorf("%q: %d pictures, want the origin and the reaction", name, len(files))
+		}
+	}
+	if files := pictures([]evidence.Outcome{{}}); len(files) > 0 {
+		t.Errorf("%d pictures of nothing", len(files))
 	}
 }
