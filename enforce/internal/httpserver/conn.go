@@ -1,10 +1,8 @@
 package httpserver
 
 import (
-	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -13,126 +11,137 @@ import (
 	"time"
 )
 
-// conns is what the connections of one server share. It also keeps those that net/http does
-// not: the hijacked, the lingering and the fast ones.
+// conns are the open connections of one server, whoever serves them: net/http, the fast
+// path, or a handler that has taken one over.
+//
+// It also delays setting their read deadlines. net/http sets and clears two distant ones
+// for every request, and their timers cost about 5 % of a small response's CPU. So a
+// distant deadline is only recorded. A sweep every second arms those due within two
+// seconds. Deadlines stay exact, except that a paused process may be one sweep late.
+// Sweeps run only while there are connections.
 type conns struct {
-	begin           time.Time
-	log             *slog.Logger
-	open, misframed atomic.Int64
-	draining        chan struct{} // closed when Shutdown begins
+	begin  time.Time
+	coarse atomic.Int64 // time of the last sweep, nanoseconds after begin
 
-	mu       sync.Mutex // guards what follows
-	detached map[net.Conn]struct{}
-	none     chan struct{} // closed when detached gets empty, if not nil
-	closed   bool
+	mu   sync.Mutex // guards the following; locked before a connection's
+	all  map[*conn]struct{}
+	none chan struct{} // closed with the last connection; nil while there are none
 }
 
-func newConns(log *slog.Logger) *conns {
-	return &conns{begin: time.Now(), log: log, draining: make(chan struct{}), detached: map[net.Conn]struct{}{}}
-}
+const sweepEvery = time.Second
 
-// drain begins the shutdown, and closes the fast connections that wait for a request.
-func (s *conns) drain() {
+func newConns() *conns { return &conns{begin: time.Now(), all: map[*conn]struct{}{}} }
+
+// keep tracks a connection until it is closed. It returns nil if there is no room.
+func (s *conns) keep(raw net.Conn, cfg *Config) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.shuttingDown() {
-		close(s.draining)
+	if cfg.Connections > 0 && len(s.all) >= cfg.Connections {
+		return nil
 	}
-	for c := range s.detached {
-		if f, ok := c.(*fastConn); ok {
-			f.closeIfIdle()
+	c := &conn{Conn: raw, of: s, stall: cfg.WriteStall}
+	s.all[c] = struct{}{}
+	if s.none == nil {
+		s.none = make(chan struct{})
+		s.coarse.Store(int64(time.Since(s.begin)))
+		go s.sweep(s.none)
+	}
+	return c
+}
+
+func (s *conns) sweep(none <-chan struct{}) {
+	tick := time.NewTicker(sweepEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-none:
+			return
+		case <-tick.C:
 		}
+		s.coarse.Store(int64(time.Since(s.begin)))
+		s.mu.Lock()
+		for c := range s.all {
+			c.mu.Lock()
+			_ = c.arm() // fails on one that is being closed
+			c.mu.Unlock()
+		}
+		s.mu.Unlock()
 	}
 }
 
-func (s *conns) close() {
-	s.mu.Lock()
-	s.closed = true
-	left := slices.Collect(maps.Keys(s.detached))
-	s.mu.Unlock()
-	for _, c := range left {
-		_ = c.Close() // fails on one that has just been closed
-	}
-}
-
-// shuttingDown reports whether Shutdown has begun.
-func (s *conns) shuttingDown() bool {
-	select {
-	case <-s.draining:
-		return true
-	default:
-		return false
-	}
-}
-
-// adopt takes note of a connection that net/http has let go, unless the server is closed.
-func (s *conns) adopt(c net.Conn) bool {
+// drop forgets a connection, and ends the sweeps with the last.
+func (s *conns) drop(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.closed {
-		s.detached[c] = struct{}{}
-	}
-	return !s.closed
-}
-
-// keep takes note of a fast connection, unless it comes too late.
-func (s *conns) keep(c *fastConn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed || s.shuttingDown() {
-		return false
-	}
-	s.detached[c] = struct{}{}
-	return true
-}
-
-func (s *conns) forget(c net.Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.detached, c)
-	if len(s.detached) == 0 && s.none != nil {
+	delete(s.all, c)
+	if len(s.all) == 0 && s.none != nil {
 		close(s.none)
 		s.none = nil
 	}
 }
 
-// wait waits for the connections that net/http does not keep.
-func (s *conns) wait(ctx context.Context) error {
+// open returns the connections of this moment, and a channel that is closed when none is left.
+func (s *conns) open() (all []*conn, none <-chan struct{}) {
 	s.mu.Lock()
-	if len(s.detached) == 0 {
-		s.mu.Unlock()
-		return nil
-	}
-	if s.none == nil {
-		s.none = make(chan struct{})
-	}
-	none := s.none
-	s.mu.Unlock()
-	select {
-	case <-none:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.all)), s.none
 }
 
-// stallConn bounds how long a write waits for the client. It ignores net/http's clearing of
-// the write deadline after each response, so that a busy connection rarely sets a timer.
-type stallConn struct {
+func (s *conns) count() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return int64(len(s.all))
+}
+
+// conn is a client's socket, below TLS. Several goroutines may set its deadlines.
+//
+// It bounds how long a write waits for the client. It ignores net/http's clearing of the
+// write deadline after each response, so that a busy connection rarely sets a timer.
+type conn struct {
 	net.Conn
-	conns   *conns
+	of      *conns
 	stall   time.Duration // 0 means no limit
-	renewal atomic.Int64  // nanoseconds after conns.begin
-	closed  atomic.Bool
+	renewal atomic.Int64  // of the write deadline, in nanoseconds after begin
+
+	mu sync.Mutex
+	// want and armed are the read deadline that was set, and the one that the poller has,
+	// in nanoseconds after begin; 0 is none. Guarded by mu.
+	want, armed int64
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.want = 0
+	if !t.IsZero() {
+		c.want = max(1, int64(t.Sub(c.of.begin)))
+	}
+	return c.arm()
+}
+
+// arm sets the real deadline if it is due within two sweeps. c.mu must be held.
+func (c *conn) arm() error {
+	soon := c.want
+	if soon > c.of.coarse.Load()+2*int64(sweepEvery) {
+		soon = 0
+	}
+	if soon == c.armed {
+		return nil
+	}
+	c.armed = soon
+	if soon == 0 {
+		return c.Conn.SetReadDeadline(time.Time{})
+	}
+	return c.Conn.SetReadDeadline(c.of.begin.Add(time.Duration(soon)))
 }
 
 // Write fails if the client has not taken all of p after 1 to 1.5 times the stall limit.
-func (c *stallConn) Write(p []byte) (int, error) {
+func (c *conn) Write(p []byte) (int, error) {
 	if c.stall > 0 {
-		now := time.Since(c.conns.begin)
+		now := time.Since(c.of.begin)
 		if int64(now) >= c.renewal.Load() {
 			c.renewal.Store(int64(now + c.stall/2))
-			if err := c.Conn.SetWriteDeadline(c.conns.begin.Add(now + c.stall + c.stall/2)); err != nil {
+			if err := c.Conn.SetWriteDeadline(c.of.begin.Add(now + c.stall + c.stall/2)); err != nil {
 				return 0, err
 			}
 		}
@@ -141,7 +150,7 @@ func (c *stallConn) Write(p []byte) (int, error) {
 }
 
 // SetWriteDeadline ignores the zero time while there is a stall limit.
-func (c *stallConn) SetWriteDeadline(t time.Time) error {
+func (c *conn) SetWriteDeadline(t time.Time) error {
 	if t.IsZero() && c.stall > 0 {
 		return nil
 	}
@@ -149,17 +158,15 @@ func (c *stallConn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(t)
 }
 
-func (c *stallConn) SetDeadline(t time.Time) error {
+func (c *conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
 // CloseWrite lets net/http half-close the connection.
-func (c *stallConn) CloseWrite() error { return CloseWrite(c.Conn) }
+func (c *conn) CloseWrite() error { return CloseWrite(c.Conn) }
 
-func (c *stallConn) Close() error {
-	if !c.closed.Swap(true) {
-		c.conns.open.Add(-1)
-	}
+func (c *conn) Close() error {
+	c.of.drop(c)
 	return c.Conn.Close()
 }
 

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -27,7 +28,7 @@ type fastConn struct {
 	net.Conn
 	cfg     *Config
 	http    *http.Server // for its handler and its log
-	conns   *conns
+	stopped context.Context
 	tls     *tls.ConnectionState // nil in clear text
 	peer    string
 	in      *bufio.Reader
@@ -52,12 +53,8 @@ var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fa
 // serveFast answers plain requests. It returns the connection for net/http at the first
 // other request, or nil when the connection has ended.
 func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *guarded) {
-	c := &fastConn{Conn: conn, cfg: &s.cfg, http: s.http, conns: s.conns, tls: state, peer: conn.RemoteAddr().String()}
-	if !s.conns.keep(c) {
-		conn.Close()
-		return nil
-	}
-	defer s.conns.forget(c)
+	c := &fastConn{Conn: conn, cfg: &s.cfg, http: s.http, stopped: s.stopped, tls: state, peer: conn.RemoteAddr().String()}
+	defer context.AfterFunc(s.stopped, c.closeIfIdle)()
 	c.in = fastReaders.Get().(*bufio.Reader)
 	c.in.Reset(conn)
 	defer func() {
@@ -81,7 +78,7 @@ func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *gua
 			return nil
 		}
 		if r == nil { // buffered is unchanged, except for the case of header names
-			rest = s.conns.guard(conn)
+			rest = s.guard(conn)
 			rest.ahead, rest.framing.second = bytes.Clone(buffered), second
 			return rest
 		}
@@ -144,13 +141,13 @@ func (c *fastConn) answer(r *http.Request) (more bool) {
 	c.out.reset()
 	c.http.Handler.ServeHTTP(&c.out, r)
 	now := time.Now()
-	c.out.finish(now, c.conns.shuttingDown())
+	c.out.finish(now, c.stopped.Err() != nil)
 	if _, err := c.Write(c.out.text.Bytes()); err != nil || c.out.last {
 		return false
 	}
 	_ = c.SetReadDeadline(now.Add(c.cfg.IdleTimeout))
 	c.state.Store(fastWaiting)
-	return !c.conns.shuttingDown() // else Shutdown may have looked while this was busy
+	return c.stopped.Err() == nil // else Shutdown may have looked while this was busy
 }
 
 // logPanic logs a panic of the handler; it ends this connection and nothing else.

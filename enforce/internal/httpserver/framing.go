@@ -172,11 +172,12 @@ func (f *framing) field(text []byte) (problem string) {
 	case folded(text):
 		return "a field is folded over two lines"
 	case isField(text, "content-length"):
-		n, ok := decimal(trim(text[len("content-length:"):]))
-		if f.length >= 0 || !ok {
+		v := trim(text[len("content-length:"):])
+		n, err := strconv.ParseUint(string(v), 10, 63) // takes no sign
+		if f.length >= 0 || err != nil || len(v) > 18 {
 			return "Content-Length is given twice, or is not a number"
 		}
-		f.length = n
+		f.length = int64(n)
 	case isField(text, "transfer-encoding"):
 		v := trim(text[len("transfer-encoding:"):])
 		if f.chunked || f.http10 || !bytes.EqualFold(v, []byte("chunked")) {
@@ -232,16 +233,3 @@ func isField(text []byte, name string) bool {
 }
 
 func trim(v []byte) []byte { return bytes.Trim(v, " \t") }
-
-func decimal(v []byte) (n int64, ok bool) {
-	if len(v) == 0 || len(v) > 18 {
-		return 0, false
-	}
-	for _, c := range v {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-		n = 10*n + int64(c-'0')
-	}
-	return n, true
-}

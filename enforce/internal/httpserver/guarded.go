@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -52,7 +53,10 @@ var errFraming = errors.New("the connection's framing is ambiguous")
 // framing checked, until it is hijacked. In clear text it may turn out to be HTTP/2.
 type guarded struct {
 	net.Conn
-	conns *conns
+	begin     time.Time // of the server
+	draining  <-chan struct{}
+	misframed *atomic.Int64
+	log       *slog.Logger
 
 	// Used by one reader at a time.
 	framing framing
@@ -71,10 +75,6 @@ type guarded struct {
 	writing   sync.Mutex
 	answering bool // the final answer has begun; guarded by writing
 	probed    bool // firstByte of the next write is sent already; guarded by writing
-}
-
-func (s *conns) guard(c net.Conn) *guarded {
-	return &guarded{Conn: c, conns: s, wake: make(chan struct{}, 1)}
 }
 
 // Read returns the bytes before a framing error, and then only errFraming, which net/http
@@ -121,8 +121,8 @@ func (c *guarded) pass(p []byte) int {
 	n := c.framing.check(p)
 	switch {
 	case c.framing.problem != "":
-		c.conns.misframed.Add(1)
-		c.conns.log.Debug("connection refused for its framing", "peer", c.RemoteAddr().String(), "fault", c.framing.problem)
+		c.misframed.Add(1)
+		c.log.Debug("connection refused for its framing", "peer", c.RemoteAddr().String(), "fault", c.framing.problem)
 	case n > 0 && c.framing.between():
 		if n < len(p) {
 			c.ahead = slices.Concat(p[n:], c.ahead)
@@ -247,7 +247,7 @@ func (c *guarded) answered() {
 
 // SetReadDeadline implements net.Conn. net/http interrupts a read by a time long past.
 func (c *guarded) SetReadDeadline(t time.Time) error {
-	past := !t.IsZero() && t.Before(c.conns.begin)
+	past := !t.IsZero() && t.Before(c.begin)
 	c.interrupted.Store(past)
 	if past && c.pausing.Load() {
 		c.signal()
@@ -272,9 +272,7 @@ func (c *guarded) Close() error {
 	}
 	c.signal()
 	unread := c.surplus.Load() || c.reused.Load() && c.complete.Load() // watchClient may not have read yet
-	if c.hijacked.Load() {
-		c.conns.forget(c)
-	} else if unread && c.conns.adopt(c.socket()) {
+	if unread && !c.hijacked.Load() {
 		go c.linger()
 		return nil
 	}
@@ -285,7 +283,6 @@ func (c *guarded) Close() error {
 // unread bytes resets it, and the client loses the end of its answer (RFC 9112, 9.6).
 func (c *guarded) linger() {
 	socket := c.socket()
-	defer c.conns.forget(socket)
 	defer socket.Close()
 	if c.CloseWrite() == nil && socket.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
 		_, _ = io.Copy(io.Discard, socket) // any end will do
@@ -301,32 +298,25 @@ type guardedTLS struct {
 // ConnectionState tells net/http what Request.TLS is.
 func (c *guardedTLS) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
 
-// guardOf returns the guard of a connection, nil if it has none.
-func guardOf(c net.Conn) *guarded {
-	if t, ok := c.(*guardedTLS); ok {
-		return t.guarded
-	}
-	g, _ := c.(*guarded)
-	return g
-}
-
 // follow tells a connection what net/http does with it.
 func follow(c net.Conn, state http.ConnState) {
-	switch g := guardOf(c); {
-	case g == nil:
-	case state == http.StateIdle:
-		g.answered()
-	case state == http.StateHijacked:
-		g.hijacked.Store(true)
-		if !g.conns.adopt(g) {
-			_ = g.Close()
-		}
+	if g, ok := c.(interface{ follow(http.ConnState) }); ok { // not HTTP/2 over TLS
+		g.follow(state)
+	}
+}
+
+func (c *guarded) follow(state http.ConnState) {
+	switch state {
+	case http.StateIdle:
+		c.answered()
+	case http.StateHijacked:
+		c.hijacked.Store(true)
 	}
 }
 
 // Hijacked is what a handler gets if it takes over a connection of a Server.
 type Hijacked interface {
-	// Draining is closed when Shutdown begins.
+	// Draining is closed when Shutdown or Close begins.
 	Draining() <-chan struct{}
 	// AwaitReset returns when a client that has stopped sending is gone, or the connection
 	// is closed.
@@ -335,4 +325,4 @@ type Hijacked interface {
 
 var _ Hijacked = (*guarded)(nil)
 
-func (c *guarded) Draining() <-chan struct{} { return c.conns.draining }
+func (c *guarded) Draining() <-chan struct{} { return c.draining }

@@ -2,7 +2,7 @@
 // HTTP/2 in clear text with prior knowledge. It knows nothing of rules or backends.
 //
 // net/http parses the requests and calls the handler. Below it, each connection is wrapped
-// to bound a client that stalls (conn.go, deadlines.go), and in HTTP/1 to refuse ambiguous
+// to bound a client that stalls (conn.go), and in HTTP/1 to refuse ambiguous
 // framing (framing.go) and to decide when a request ends (guarded.go). A handler that
 // answers at once gets plain requests without net/http's server (fastpath.go).
 //
@@ -43,24 +43,22 @@ const HeaderBytesMax = 16 << 20
 
 // Server serves one listener.
 type Server struct {
-	cfg       Config
-	http      *http.Server
-	files     *tlsfiles.Files // nil without TLS
-	tls       *tls.Config     // likewise
-	log       *slog.Logger
-	conns     *conns
-	deadlines lazyDeadlines
+	cfg   Config
+	http  *http.Server
+	files *tlsfiles.Files // nil without TLS
+	tls   *tls.Config     // likewise
+	log   *slog.Logger
+	conns *conns
 
-	refused, handshakes atomic.Int64
+	refused, misframed, handshakes atomic.Int64
 
-	stop    context.CancelFunc // ends handshakes, and the watch over files
+	stop    context.CancelFunc // ends handshakes, idle fast connections and the watch over files
 	stopped context.Context
 }
 
 // New returns a server for h, and reads the TLS files.
 func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
-	s := &Server{cfg: cfg, log: log, conns: newConns(log)}
-	s.deadlines.begin = s.conns.begin
+	s := &Server{cfg: cfg, log: log, conns: newConns()}
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	s.http = &http.Server{
 		Handler:           h,
@@ -115,22 +113,25 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if n := s.conns.open.Add(1); s.cfg.Connections > 0 && n > int64(s.cfg.Connections) {
-			s.conns.open.Add(-1)
+		switch c := s.conns.keep(raw, &s.cfg); {
+		case c == nil:
 			s.refused.Add(1)
 			raw.Close()
-			continue
+		case s.files == nil && !s.cfg.Fast:
+			return s.guard(c), nil
+		default:
+			go s.place(c)
 		}
-		c := &stallConn{Conn: s.deadlines.keep(raw), conns: s.conns, stall: s.cfg.WriteStall}
-		if s.files == nil && !s.cfg.Fast {
-			return s.conns.guard(c), nil
-		}
-		go s.place(c)
 	}
 }
 
+// guard wraps an HTTP/1 connection for net/http.
+func (s *Server) guard(c net.Conn) *guarded {
+	return &guarded{Conn: c, begin: s.conns.begin, draining: s.stopped.Done(), misframed: &s.misframed, log: s.log, wake: make(chan struct{}, 1)}
+}
+
 // place runs the TLS handshake and the fast path, where they apply.
-func (s *Server) place(c *stallConn) {
+func (s *Server) place(c *conn) {
 	if s.files == nil {
 		if g := s.serveFast(c, nil); g != nil {
 			s.handOver(g)
@@ -146,7 +147,7 @@ func (s *Server) place(c *stallConn) {
 		s.handOver(t)
 		return
 	}
-	g := s.conns.guard(t)
+	g := s.guard(t)
 	if s.cfg.Fast {
 		g = s.serveFast(t, &state)
 	}
@@ -156,7 +157,7 @@ func (s *Server) place(c *stallConn) {
 }
 
 // handshake closes c and returns nil if it fails.
-func (s *Server) handshake(c *stallConn) *tls.Conn {
+func (s *Server) handshake(c *conn) *tls.Conn {
 	ctx, cancel := context.WithTimeout(s.stopped, s.cfg.HeaderTimeout)
 	defer cancel()
 	t := tls.Server(c, s.tls)
@@ -204,16 +205,27 @@ func (l *single) Close() error { return nil }
 
 // Shutdown accepts nothing more, tells the clients, and waits for them until ctx ends.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.conns.drain()
 	s.stop()
-	return errors.Join(s.http.Shutdown(ctx), s.conns.wait(ctx))
+	err := s.http.Shutdown(ctx)
+	if _, none := s.conns.open(); none != nil { // those that net/http does not keep
+		select {
+		case <-none:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return err
 }
 
 // Close cuts everything off.
 func (s *Server) Close() error {
 	s.stop()
-	defer s.conns.close()
-	return s.http.Close()
+	err := s.http.Close()
+	left, _ := s.conns.open()
+	for _, c := range left {
+		_ = c.Close() // fails on one that has just been closed
+	}
+	return err
 }
 
 // Counts are what a server has seen of connections.
@@ -223,7 +235,7 @@ type Counts struct {
 
 // Counts returns the present figures.
 func (s *Server) Counts() Counts {
-	return Counts{s.conns.open.Load(), s.refused.Load(), s.conns.misframed.Load(), s.handshakes.Load()}
+	return Counts{s.conns.count(), s.refused.Load(), s.misframed.Load(), s.handshakes.Load()}
 }
 
 // Files returns the certificate files, or nil without TLS.

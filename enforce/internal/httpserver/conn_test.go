@@ -22,11 +22,17 @@ func (a *armings) SetReadDeadline(t time.Time) error {
 	return a.Conn.SetReadDeadline(t)
 }
 
+func oldConns() *conns {
+	s := newConns()
+	s.begin = s.begin.Add(-time.Minute)
+	return s
+}
+
 // kept returns a connection that brings nothing, and closes it at the test's end.
-func kept(p *lazyDeadlines) (c *lazyConn, below *armings, end func()) {
+func kept(p *conns) (c *conn, below *armings, end func()) {
 	near, far := net.Pipe()
 	below = &armings{Conn: near}
-	c = p.keep(below)
+	c = p.keep(below, &Config{})
 	return c, below, func() { _ = c.Close(); _ = far.Close() }
 }
 
@@ -35,7 +41,7 @@ func TestAReadDeadlineIsMetToTheInstantHoweverFarOff(t *testing.T) {
 		waits := rapid.SliceOfN(rapid.Int64Range(-2000, 130_000), 1, 4).Draw(rt, "deadlines in ms")
 		pauses := rapid.SliceOfN(rapid.Int64Range(0, 3500), len(waits), len(waits)).Draw(rt, "pauses in ms")
 		synctest.Test(t, func(t *testing.T) {
-			p := &lazyDeadlines{begin: time.Now().Add(-time.Minute)}
+			p := oldConns()
 			c, _, end := kept(p)
 			for i, wait := range waits {
 				time.Sleep(time.Duration(pauses[i]) * time.Millisecond)
@@ -55,7 +61,7 @@ func TestAReadDeadlineIsMetToTheInstantHoweverFarOff(t *testing.T) {
 
 func TestADeadlineThatIsClearedDoesNotEndARead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &lazyDeadlines{begin: time.Now().Add(-time.Minute)}
+		p := oldConns()
 		c, _, end := kept(p)
 		for _, wait := range []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond, time.Minute} {
 			_ = c.SetReadDeadline(time.Now().Add(wait))
@@ -80,7 +86,7 @@ func TestADeadlineThatIsClearedDoesNotEndARead(t *testing.T) {
 
 func TestADeadlineThatIsSetBeforeEveryRequestIsNotHandedOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &lazyDeadlines{begin: time.Now().Add(-time.Minute)}
+		p := oldConns()
 		c, below, end := kept(p)
 		for range 1000 {
 			_ = c.SetReadDeadline(time.Now().Add(2 * time.Minute))
@@ -100,7 +106,7 @@ func TestADeadlineThatIsSetBeforeEveryRequestIsNotHandedOn(t *testing.T) {
 // connection, and begin again with the next.
 func TestSweepsRunWhileThereAreConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &lazyDeadlines{begin: time.Now().Add(-time.Minute)}
+		p := oldConns()
 		for range 3 {
 			c, _, end := kept(p)
 			_, _, endOther := kept(p)
