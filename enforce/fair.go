@@ -25,13 +25,14 @@ import (
 //   - fair_nest.go: keys, addresses and priorities inside a tenant.
 //   - fair_bound.go: the same, where the tenant's own bucket is the bottleneck.
 //   - fair_front.go: the front, and what is measured once per round.
-//   - fair_reserve.go: how many tokens a request must leave; fair_trim.go and
-//     fair_shallow.go correct that.
+//   - fair_reserve.go: how many tokens a request must leave; fair_trim.go measures what
+//     the others need, and fair_shallow.go adds to it in a deep bucket.
 //   - fair_decide.go: the decision; fair_quick.go is its fast path.
 //   - fair_refusal.go: what a refusal counts as, and when the request could pass.
 //   - fair_retry.go: the fee on repeats, the retry budget, staggered Retry-After.
 //   - fair_account.go: counters by name.
 //   - fair_rule.go: weights and limits by name.
+//   - fair_tuning.go: the constants, with their reasons.
 
 // Weight is a tenant's weight in thousandths, 1..MaxWeight.
 type Weight int64

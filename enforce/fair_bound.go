@@ -20,16 +20,14 @@ func (f *Fair) merges(r *Request) bool {
 }
 
 // requiredInside returns the micro-units that a bucket of the tenant must contain for a
-// request to pass. The busiest flows leave four requests, or half of a small bucket.
+// request to pass. The busiest flows leave four requests, or half of a small bucket. That falls
+// to nothing within half a window, and a lead of as much doubles it.
 func (f *Fair) requiredInside(st *standing, size, need int64) int64 {
 	if size <= need {
 		return need
 	}
-	mark, half := min((size-need)/2, 4*max(need, f.owner.shape.largest*unit)), st.window/2
-	if lead := -st.bonus; lead > 0 {
-		return need + mark + scale(mark, lead, lead+half/4+1)
-	}
-	return need + scale(mark-mark/8, max(half-st.bonus, 0), half) + scale(mark/16, max(2*half-st.bonus, 0), half)
+	mark, half := min((size-need)/2, reserveRequests*max(need, f.owner.shape.largest*unit)), st.window/2
+	return need + scale(mark, half-within(st.bonus, half), half)
 }
 
 // yieldInside returns how long a request must wait because the tokens in its tenant's buckets

@@ -43,7 +43,6 @@ type front struct {
 	rounds   atomic.Uint32
 	peak     atomic.Int64 // units that all tenants but one at the front need in a round
 	trim     atomic.Int64 // micro-units by which the reserve is corrected
-	brief    atomic.Bool  // clients wait, and the bucket stores little more than the second that they sleep
 	admitted atomic.Int64 // the class's units when the round began
 	tokens   atomic.Int64 // the micro-units in its bucket then
 
@@ -55,8 +54,8 @@ type front struct {
 	inside     atomic.Int64 // units admitted in this round to small flows of tenants at the front
 	claim      claim
 
-	contending, contended atomic.Int64 // the weight of the tenants refused in this round, and in the last
-	waitingUntil          atomic.Int64 // a round; see waiting
+	contending   atomic.Int64 // the weight of the tenants refused in this round
+	waitingUntil atomic.Int64 // a round; see waiting
 }
 
 func newFront(now int64) *front {
@@ -73,17 +72,19 @@ func newFront(now int64) *front {
 // large is the step of a large request of the tenant.
 func (v *front) window(at uint64, large int64) int64 {
 	pace := min(max(v.pace.Load(), int64(at-v.atRound.Load())), leadMax)
-	return pace + pace/4 + 3*max(v.stride.Load(), large) + 9*large
+	return pace + pace/windowMarginParts + windowStrides*max(v.stride.Load(), large) + windowRequests*large
 }
 
 // push moves the front towards a tenant that was admitted although it was lead ahead. A
 // lead from debts or penalties is closed gradually, or a single spare token would cancel it.
 func (v *front) push(at uint64, lead, step, cost int64) {
-	v.widen(step)
+	if step > v.stride.Load() {
+		v.stride.Store(step)
+	}
 	if per := max(step/cost, 1); per != v.perUnit.Load() {
 		v.perUnit.Store(per)
 	}
-	v.at.CompareAndSwap(at, at+uint64(min(lead, 2*v.stride.Load())))
+	v.at.CompareAndSwap(at, at+uint64(min(lead, pushStrides*v.stride.Load())))
 }
 
 // shrink drops the figures that a tenant has inflated with a weight that it no longer has.
@@ -98,12 +99,6 @@ func (v *front) shrink(was, is int64) {
 func (v *front) noteRound(in *atomic.Int64) {
 	if began := v.began.Load(); in.Load() != began {
 		in.Store(began)
-	}
-}
-
-func (v *front) widen(step int64) {
-	if step > v.stride.Load() {
-		v.stride.Store(step)
 	}
 }
 
@@ -125,10 +120,10 @@ func (f *Fair) endRound(now int64) {
 	moved := min(max(int64(at-v.atRound.Swap(at)), 0), leadMax)
 	f.measureOthers(began, now, rounds, moved)
 	f.rest(began, now)
-	v.contended.Store(v.contending.Swap(0) / rounds)
+	v.contending.Store(0)
 	v.rounds.Add(1)
-	v.pace.Store(max(moved/rounds, fade(v.pace.Load(), rounds, 2)))
-	v.stride.Store(fade(v.stride.Load(), 1, 8))
+	v.pace.Store(max(moved/rounds, fade(v.pace.Load(), rounds, paceFadeParts)))
+	v.stride.Store(fade(v.stride.Load(), 1, strideFadeParts))
 }
 
 // fade returns x without n of its parts.
@@ -138,5 +133,5 @@ func fade(x, n, parts int64) int64 { return scale(x, max(parts-n, 0), parts) }
 // refusing lends none: what is in its bucket is kept for its small tenants.
 func (l *Limiter) lendsNow(k int, now int64) bool {
 	f := l.Fair(k)
-	return l.lends[k] && (f == nil || now-f.front.refusedAt.Load() > 3*int64(f.cfg.Burst))
+	return l.lends[k] && (f == nil || now-f.front.refusedAt.Load() > lendPauseRounds*int64(f.cfg.Burst))
 }

@@ -47,8 +47,8 @@ func (a *account) mixed(r *Request) bool {
 func (f *Fair) rank(st *standing, r *Request, repeat bool) {
 	priority, n := int64(r.Flow.priority())*st.window, &st.nest
 	if st.account == nil || !st.account.mixed(r) {
-		if st.bonus = priority / 3; repeat {
-			st.bonus -= st.window / 3
+		if st.bonus = priority / priorityParts; repeat {
+			st.bonus -= st.window / priorityParts
 		}
 		return
 	}
@@ -66,16 +66,15 @@ func (f *Fair) rank(st *standing, r *Request, repeat bool) {
 		if i == 0 && strangers { // a priority must not count against other strangers
 			n.lag, priority = n.lag+priority/2, 0
 		}
-		// A batch uses up the lag of every level at once. Doubled, it still lasts for half a round.
-		n.levels[i].shift = within(2*n.lag, st.window)
+		n.levels[i].shift = within(innerLagGain*n.lag, st.window)
 		n.lag = f.lagAt(&n.levels[i], st.window)
 	}
 	n.lag = within(n.lag, st.window/2)
 	switch { // the priorities are far enough apart that no lag makes up for a lower one
 	case priority > 0:
-		st.bonus = st.window*5/8 + n.lag/3
+		st.bonus = st.window*highEighths/8 + n.lag/highLagParts
 	case priority < 0:
-		st.bonus = -st.window/2 + n.lag/2
+		st.bonus = -st.window*lowEighths/8 + n.lag/lowLagParts
 	default:
 		st.bonus = n.lag
 	}

@@ -62,7 +62,7 @@ func (f *Fair) noteShortage(st *standing, now, cost int64, v Verdict) (starved b
 	if st.lag < f.grade(st) {
 		return false
 	}
-	if st.lag >= st.window/3 {
+	if st.lag >= st.window/deprivedParts {
 		f.front.noteRound(&f.front.deprivedAt)
 	}
 	f.stakeClaim(st, now, cost)

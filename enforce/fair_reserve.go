@@ -1,18 +1,14 @@
 package enforce
 
-import (
-	"sync/atomic"
-	"time"
-)
+import "sync/atomic"
 
-// grade returns the lag from which a tenant counts as far behind: four requests. Busy
-// tenants take turns at the front, and so stay closer than that.
+// grade returns the lag from which a tenant counts as far behind.
 func (f *Fair) grade(st *standing) int64 {
-	return min(4*max(f.front.stride.Load(), st.step), st.window/2)
+	return min(gradeStrides*max(f.front.stride.Load(), st.step), st.window/2)
 }
 
 // reserve returns the micro-units that a request must leave in a bucket of some size. It is
-// below 31/32 of the room above the request, so no token overflows while it is refused.
+// below the full mark, so no token overflows while the request is refused.
 //
 // At the front, it is what the other tenants have needed in a round, and a little more. It
 // falls to nearly nothing within the grade, and to nothing at the end of the window. A lead
@@ -24,25 +20,21 @@ func (f *Fair) reserve(st *standing, size, need int64) int64 {
 	}
 	large := max(need, f.owner.shape.largest*unit)
 	usual, least := f.usualMark(size, need)
-	mark, grade := min(max(usual+f.front.trim.Load(), least), room-room/8), f.grade(st)
+	mark, grade := min(max(usual+f.front.trim.Load(), least), room-room/headroomParts), f.grade(st)
 	if lead := -st.lag; lead > 0 {
-		return mark + scale(min((room-mark)/4*3, 6*large, 2*mark), lead, lead+grade)
+		return mark + scale(min((room-mark)/leadSpareParts*(leadSpareParts-1), leadRequests*large), lead, lead+grade)
 	}
-	run := f.runReserve(st, size, mark)
+	run := f.runReserve(st, mark)
 	mark -= run
-	return run + scale(mark-mark/32, max(grade-st.lag, 0), grade) + scale(mark/32, st.window-st.lag, st.window)
+	return run + scale(mark-mark/tailParts, max(grade-st.lag, 0), grade) + scale(mark/tailParts, st.window-st.lag, st.window)
 }
 
 // usualMark returns the reserve at the front before it is trimmed, and its minimum.
 func (f *Fair) usualMark(size, need int64) (usual, least int64) {
 	room, large := max(size-need, 0), max(need, f.owner.shape.largest*unit)
-	most := max(room/2, min(room-room/8, room-6*need)) // random arrivals need room above it
-	least = min(max(room/32, 4*large), most)
-	usual = min(least+f.front.peak.Load()*unit, most)
-	if f.front.brief.Load() {
-		least /= 8 // what a client leaves overflows while it sleeps
-	}
-	return usual, least
+	most := max(room/2, min(room-room/headroomParts, room-headroomRequests*need))
+	least = min(max(room/reserveLeastParts, reserveRequests*large), most)
+	return min(least+f.front.peak.Load()*unit, most), least
 }
 
 // plenty reports whether the buckets are so full that no reserve can refuse a request, and
@@ -52,7 +44,7 @@ func (f *Fair) plenty(s *segment, dt int64, need uint64) bool {
 		return false
 	}
 	ln, cells := &s.lines[1+f.class], f.owner.cells
-	need += ln.cap - ln.cap/32
+	need += ln.cap - ln.cap/fullParts
 	return ln.has(&cells[1+f.class], dt, need) && s.lines[0].has(&cells[0], dt, need)
 }
 
@@ -96,12 +88,6 @@ type claim struct {
 	step   atomic.Int64
 }
 
-const (
-	claimParts = 4 // a request may claim if it needs more than this part of the bucket
-	// claimGrace allows for a Retry-After that is rounded up to seconds, and for the network.
-	claimGrace = int64(1250 * time.Millisecond)
-)
-
 // against returns the micro-units that the claim keeps from a request.
 func (c *claim) against(st *standing, now int64) int64 {
 	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
@@ -123,7 +109,7 @@ func (c *claim) release(key uint64) {
 // used wastes at most the request's cost, which its tenant is then charged.
 func (f *Fair) stakeClaim(st *standing, now, cost int64) {
 	c, s := &f.front.claim, f.owner.at(now)
-	if cost*unit <= s.size(f.class)/claimParts {
+	if cost*unit <= s.size(f.class)/holdParts {
 		return
 	}
 	old := c.key.Load()
@@ -140,5 +126,5 @@ func (f *Fair) stakeClaim(st *standing, now, cost int64) {
 	c.need.Store(cost * unit)
 	c.lag.Store(st.lag)
 	c.step.Store(st.step)
-	c.until.Store(now + int64(wait) + min(timeFor(cost*unit, mult), claimGrace))
+	c.until.Store(now + int64(wait) + min(timeFor(cost*unit, mult), holdGrace))
 }

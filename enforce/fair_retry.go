@@ -12,21 +12,12 @@ import (
 //
 // Parallel calls to one URL look like repeats even if each of them waits. So a sender hammers
 // only if its refused repeats exceed a multiple of its tenant's part.
-const (
-	feeParts      = 4
-	waitingRounds = 16 // for how long a client that has waited is remembered
-
-	freeRepeats      = 4
-	freeRepeatsBrief = 1 // see front.brief: there, waiting costs most
-)
 
 func (st *standing) repeatBudget() uint64 { return mix(st.sender, 2) }
 
 // noteRepeat records a refused repeat.
 func (f *Fair) noteRepeat(st *standing) {
-	if f.front.brief.Load() {
-		f.spend(st, st.repeatBudget(), st.step/freeRepeatsBrief)
-	} else if f.front.waiting() {
+	if f.front.waiting() {
 		f.spend(st, st.repeatBudget(), st.step/freeRepeats)
 	}
 }
@@ -49,9 +40,6 @@ func (v *front) waiting() bool { return int64(v.rounds.Load()) < v.waitingUntil.
 // of another. The budget is a tag that refusals move. Once it is ahead of the front, the
 // sender stands no better than it. The lead is bounded, so a sender that stops hammering has
 // its part again within a few bursts.
-
-// retryWindows is how many windows of its retry budget a sender can save up.
-const retryWindows = 4
 
 func (st *standing) retryBudget() uint64 { return mix(st.sender, 1) }
 
@@ -83,23 +71,18 @@ func (f *Fair) overspent(st *standing, budget uint64) int64 {
 	return 0
 }
 
-// retryHorizon is how far retries are spread, unless the node takes longer to earn four.
-const retryHorizon = int64(10 * time.Second)
-
-// retryGap returns the time between two retries that share a rate. Fast ones come at 1.5 times
-// that rate, so that it is used even if some clients give up. Slow ones come at the rate: the
-// bucket stores what is not used, and a client has few attempts.
+// retryGap returns the time between two retries that share a rate.
 func retryGap(cost, rate int64) int64 {
-	gap := min(scale(cost*unit, int64(time.Second), max(rate, 1)), int64(time.Minute))
-	return gap - min(gap/3, int64(20*time.Millisecond))
+	gap := min(scale(cost*unit, int64(time.Second), max(rate, 1)), retryGapMax)
+	return gap - min(gap/retryEarlyParts, retryEarlyMax)
 }
 
 // bookRetry gives a refused request a time to come back: first, when its tokens will be there,
 // unless other requests of its tenant are still waiting.
 func (f *Fair) bookRetry(st *standing, now, first, cost int64) {
 	rate := int64(f.owner.at(now).lines[0].rate)
-	horizon := max(retryHorizon, 4*retryGap(cost, rate))
-	gap := min(retryGap(cost, scale(rate, int64(st.weight), f.contenders(st))), horizon/4)
+	horizon := max(retryHorizon, horizonRequests*retryGap(cost, rate))
+	gap := retryGap(cost, scale(rate, int64(st.weight), f.contenders(st)))
 	next := func(last *atomic.Uint64) uint64 {
 		at := int64(last.Add(uint64(gap)))
 		if at-gap <= now || at < first || at > first+horizon {
@@ -117,13 +100,13 @@ func (f *Fair) bookRetry(st *standing, now, first, cost int64) {
 }
 
 // contenders notes a tenant that was refused. It returns the weight of all such tenants in
-// this round or the last. That gives a tenant's part from its first refusal.
+// this round. That gives a tenant's part from its first refusal.
 func (f *Fair) contenders(st *standing) int64 {
 	v, weight := f.front, int64(st.weight)
 	if round := v.rounds.Load() + 1; st.account.refusedIn.Load() != round && st.account.refusedIn.Swap(round) != round {
 		v.contending.Add(weight)
 	}
-	return max(v.contending.Load(), v.contended.Load(), weight)
+	return max(v.contending.Load(), weight)
 }
 
 // StaggeredRetryAfter is RetryAfterRequest for the client of a request that was just refused.

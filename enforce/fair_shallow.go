@@ -2,21 +2,9 @@ package enforce
 
 import "time"
 
-// A new tenant stands a dozen requests behind the front. If the bucket has room for fewer, it
+// A new tenant stands a dozen requests behind the front. A deep bucket has room for fewer, so it
 // could empty the bucket and keep it empty until it has caught up. Under a limit per minute
 // that takes a minute. So in such a bucket a tenant's last few requests count as well.
-
-const (
-	shallowRequests = 2 * DeepRequests
-	// A tenant leaves nothing more after shortRun requests in a row, and most of the reserve
-	// after longRun.
-	shortRun, longRun = 2, 4
-)
-
-// shallow reports whether a bucket has room for few requests, and takes long to earn them.
-func (f *Fair) shallow(size int64) bool {
-	return f.owner.deep.Load() && size/unit <= shallowRequests*f.owner.shape.largest
-}
 
 // run returns by how many units a tenant was lately served more than all others together.
 func (f *Fair) run(a *account) int64 { return max(a.runUntil.Load()-f.front.served.Load(), 0) }
@@ -30,14 +18,14 @@ func (f *Fair) noteRun(a *account, units int64) {
 }
 
 // runReserve returns the part of mark that a tenant leaves because of its run.
-func (f *Fair) runReserve(st *standing, size, mark int64) int64 {
+func (f *Fair) runReserve(st *standing, mark int64) int64 {
 	a := st.account
-	if a == nil || !f.shallow(size) || f.smallInside(st) {
+	if a == nil || !f.owner.deep.Load() || f.smallInside(st) {
 		return 0
 	}
 	large := f.owner.shape.largest
 	span := (longRun - shortRun) * large
-	return scale(mark-mark/8, min(max(f.run(a)-shortRun*large, 0), span), span)
+	return scale(mark-mark/runSpareParts, min(max(f.run(a)-shortRun*large, 0), span), span)
 }
 
 // rest moves the front on after a round without shortage, by what the class could have
@@ -45,7 +33,7 @@ func (f *Fair) runReserve(st *standing, size, mark int64) int64 {
 func (f *Fair) rest(began, now int64) {
 	v, s := f.front, f.owner.at(now)
 	size := s.size(f.class)
-	if !f.shallow(size) || v.refusedAt.Load() == began || f.owner.tokens(s, 1+f.class, max(now-s.t0, 0)) < size-size/32 {
+	if !f.owner.deep.Load() || v.refusedAt.Load() == began || f.owner.tokens(s, 1+f.class, max(now-s.t0, 0)) < size-size/fullParts {
 		return
 	}
 	micro := scale(int64(f.cfg.Capacity), now-began, int64(time.Second))

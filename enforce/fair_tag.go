@@ -87,7 +87,7 @@ func (f *Fair) reweigh(st *standing, cost int64) {
 	if was == 0 {
 		return
 	}
-	if int64(st.weight) > 4*was && f.front.stride.Load() > 4*stepOf(cost, st.weight) {
+	if int64(st.weight) > reweighFactor*was && f.front.stride.Load() > reweighFactor*stepOf(cost, st.weight) {
 		f.front.shrink(was, int64(st.weight))
 	}
 	if lead := -lagOf(tag, st.front, 0); lead > 0 {
@@ -130,13 +130,10 @@ func (st *standing) charge(step int64) int64 {
 
 // recharge corrects the tags of an admitted request whose dominant cost has changed.
 func (f *Fair) recharge(st *standing, was, is int64) {
-	step := microStep(is, st.weight)
-	more := step - microStep(was, st.weight)
+	more := microStep(is, st.weight) - microStep(was, st.weight)
 	f.chargeNest(st, more, false)
 	if more > 0 {
-		if st.charge(more) < more {
-			f.front.widen(step)
-		}
+		st.charge(more)
 		return
 	}
 	st.tag.Value.Add(uint64(more))

@@ -7,70 +7,43 @@ import "time"
 // raise it. Tokens that overflow in a round with refusals lower it, or tenants that send their
 // batches together would each wait for the other.
 
-// round is what happened to the class's bucket in one round, in micro-units.
-type round struct {
-	size, large    int64 // of the bucket, and of a large request
-	earned, tokens int64 // in the round, and in the bucket at its end
-	lost           int64 // overflow, if there were refusals
-	missed         int64 // refused to tenants far behind, at most an eighth of size
-
-	refused, deprived bool // see front.refusedAt and front.deprivedAt
-}
-
 // measureOthers updates the peak and the trim.
 func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	v, l := f.front, f.owner
 	s, total, starved := l.at(now), l.admittedOf(f.class), v.starved.Swap(0)
-	rate := int64(s.lines[1+f.class].rate)
-	r := round{
-		size: max(s.size(f.class), 1), large: l.shape.largest * unit,
-		earned: scale(rate, now-began, int64(time.Second)), tokens: l.tokens(s, 1+f.class, max(now-s.t0, 0)),
-		refused: v.refusedAt.Load() == began, deprived: v.deprivedAt.Load() == began,
-	}
-	admitted, saved := total-v.admitted.Swap(total), r.tokens-v.tokens.Swap(r.tokens)
-	if lost := r.earned - boundCost(admitted)*unit - saved; r.refused && lost > r.size/256 {
-		// Count one burst of the bucket. A round of many would always lose the whole reserve.
-		r.lost = min(lost/int64(max(f.cfg.Burst/l.shape.burst, 1)), r.size)
-	}
-	r.missed = min(boundCost(starved)*unit, r.size/8)
+	size, large := max(s.size(f.class), 1), l.shape.largest*unit
+	rate, tokens := int64(s.lines[1+f.class].rate), l.tokens(s, 1+f.class, max(now-s.t0, 0))
+	admitted, saved := total-v.admitted.Swap(total), tokens-v.tokens.Swap(tokens)
 
-	was, _ := f.usualMark(r.size, r.large)
+	earned := scale(rate, now-began, int64(time.Second))
+	lost := earned - boundCost(admitted)*unit - saved
+	if v.refusedAt.Load() != began || lost <= size/noiseParts {
+		lost = 0
+	}
+	// Count one burst of the bucket. A round of many would always lose the whole reserve.
+	lost = min(lost/int64(max(f.cfg.Burst/l.shape.burst, 1)), size)
+
+	was, _ := f.usualMark(size, large)
 	others := (max(admitted-moved/v.perUnit.Load(), 0) + starved + v.inside.Swap(0)) / rounds
-	v.peak.Store(min(max(others, fade(v.peak.Load(), rounds, 16)), int64(s.lines[0].cap)/unit))
-	v.brief.Store(r.size <= rate+rate/2 && v.waiting())
-	usual, least := f.usualMark(r.size, r.large)
+	v.peak.Store(min(max(others, fade(v.peak.Load(), rounds, peakFadeParts)), int64(s.lines[0].cap)/unit))
+	usual, least := f.usualMark(size, large)
 
-	trim := v.trim.Load()
-	if v.brief.Load() && (trim < 0 || r.lost > 0) {
-		trim = min(r.briefMark(was+trim)-usual, max(trim, 0))
-	} else {
-		trim = r.nextTrim(trim)
-	}
-	v.trim.Store(min(max(trim, least-usual), 3*r.large))
-}
-
-func (r *round) nextTrim(trim int64) int64 {
-	switch {
+	trim, missed := v.trim.Load(), min(boundCost(starved)*unit, size/missedParts)
+	switch faded := earned / trimFadeBuckets; {
+	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
+		// The bucket fills while a refused client sleeps. If all clients sleep, the whole
+		// reserve overflows. So it falls fast, and does not follow the peak back up.
+		change := -sleepGain * lost
+		if v.deprivedAt.Load() == began { // fairness comes before the last few tokens
+			change = size / sleepRaiseParts
+		}
+		trim = min(was+trim+change-usual, max(trim, 0))
 	case trim >= 0:
-		return fade(trim, r.earned/64, r.size) + r.missed - r.lost
-	case r.missed > 0:
-		return trim/2 + r.missed - r.lost
+		trim = fade(trim, faded, size) + missed - lost
+	case missed > 0: // the lower reserve has begun to hurt
+		trim = trim/2 + missed - lost
+	default:
+		trim = -fade(-trim, faded, size) - lost
 	}
-	return -fade(-trim, r.earned/16, r.size) - r.lost
-}
-
-// briefMark returns the next reserve where the bucket fills while a refused client sleeps.
-// If all clients sleep, the whole reserve overflows, so it falls fast and stays low.
-func (r *round) briefMark(mark int64) int64 {
-	switch {
-	case r.deprived: // fairness comes before the last few tokens
-		return mark + r.size/6
-	case r.lost > 0:
-		return mark + min(r.missed, r.large/2) - 2*r.lost
-	case r.refused && r.tokens > 2*mark+r.size/4: // nobody takes the tokens as they come
-		return mark
-	case r.missed > 0:
-		return 2*mark + r.missed
-	}
-	return mark + mark/4
+	v.trim.Store(min(max(trim, least-usual), trimRequests*large))
 }

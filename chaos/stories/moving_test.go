@@ -65,3 +65,12 @@ func TestTenantsWithOtherNodesMakeRoomUnderACap(t *testing.T) {
 	w.count(25)
 	w.expect(30, 0.04, map[string]float64{"bound": 200, "0": 200, "3": 200})
 }
+
+func TestWhatATenantAsksBeyondItsLimitBringsItsNodeNoShare(t *testing.T) {
+	w := newTenantWorld(t, 2, 210, limitAcme(10))
+	w.send("acme", 200, 0)
+	w.send("beside", 200, 0)
+	w.send("apart", 200, 1)
+	w.count(12)
+	w.expect(20, 0.03, map[string]float64{"beside": 100, "apart": 100})
+}

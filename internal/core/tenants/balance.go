@@ -16,22 +16,6 @@ import (
 // Nodes need not agree. Each applies its figure to its own piece of the weight, and publishes
 // the result in its curve, so all still compute the same targets.
 
-// These are in multiples of a class's memory.
-const (
-	// A tenant that is owed its part for ramp has twice its weight. The rise is gradual, so
-	// that a nearly even balance does not flip the weight.
-	ramp = 1
-	// Without credits, a balance fades over balanceMemory.
-	balanceMemory = 16
-	// A tenant counts as moving for movingFor after it left a node.
-	movingFor = 4
-)
-
-const (
-	slightMove  = 0.1  // a move up to this changes no balance
-	wastedTicks = 1.25 // for how long a share stays where its tenant was
-)
-
 // balance is how a tenant has fared over all nodes. Service is in units for each unit of
 // weight, counted by dominant resource.
 type balance struct {
@@ -86,7 +70,7 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 	}
 	x.owed = min(max(x.owed+due*elapsed-got, least), most)
 	if x.boost = min(max(x.owed/full, 0), 1); x.moving > 0 && x.owed < 0 {
-		x.boost = 0.75 * x.owed / full
+		x.boost = debtCut * x.owed / full
 	}
 }
 

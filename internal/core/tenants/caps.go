@@ -13,14 +13,6 @@ import (
 // logarithm. Only nodes at their cap have an entry.
 type crowding map[ledger.NodeID]float64
 
-const (
-	crowdingMax = 4
-	// Crowding fades, so that nodes come to agree on it. That leaves tenants at a cap short by
-	// 1/crowdingFade of the crowding.
-	crowdingFade = 128
-	crowdingGain = 0.5 // per tick
-)
-
 func (c crowding) discount(node ledger.NodeID) float64 {
 	if len(c) == 0 {
 		return 1
@@ -32,7 +24,7 @@ func (c *class) updateCrowding(roster []ledger.Member) {
 	var next crowding
 	for i, m := range roster {
 		over, was := c.budget.Divisions[c.index].OverCap(i), c.crowding[m.ID]
-		if is := was + crowdingGain*(min(over, 2)-1-was/crowdingFade); is > 0 {
+		if is := was + crowdingGain*(min(over, overCapMax)-1-was/crowdingFade); is > 0 {
 			if next == nil {
 				next = crowding{}
 			}

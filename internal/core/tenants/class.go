@@ -13,21 +13,11 @@ import (
 	"github.com/subak-io/subak/internal/epoch"
 )
 
+// A class remembers the heaviest hereMax tenants of this node, and at most knownMax with those
+// of its peers.
 const (
-	// A class remembers the heaviest hereMax tenants of this node, and at most knownMax
-	// with those of its peers.
 	hereMax  = 4096
 	knownMax = 4 * hereMax
-
-	// Rates are averaged over the time in which the budget earns memoryRequests.
-	memoryRequests       = 64
-	memoryMin, memoryMax = 2 * time.Second, time.Hour
-
-	// askedMax bounds a tenant's demand, as a multiple of its part. More changes nothing,
-	// and would take long to fade.
-	askedMax = 2
-	// faint is the weight of past requests below which a tenant counts as gone.
-	faint = 0.02
 )
 
 // class is one fair class.
@@ -149,7 +139,7 @@ func (c *class) collect(now int64, record Recorder) {
 			x.left += x.counted(x.asked)
 		}
 		if x.silent = x.stopped(); level > 0 {
-			x.asked = min(x.asked, askedMax*max(x.present()*level/x.counted(1), 2*float64(c.budget.LargestCost())/span))
+			x.asked = min(x.asked, askedMax*max(x.present()*level/x.counted(1), askedRequests*float64(c.budget.LargestCost())/span))
 		}
 	}
 	for name, limit := range c.limits {

@@ -4,10 +4,6 @@ package tenants
 // no longer sends. So a node reports when a tenant's requests have stopped, and that demand
 // then counts at the nodes where they go on.
 
-// silentRequests is how many expected requests must fail to come. Random arrivals leave such
-// a gap once in nine million times. Half as many suffice for a tenant that is moving already.
-const silentRequests = 16
-
 // presence tells a tenant that has left this node from one that sends in batches.
 type presence struct {
 	silence float64 // seconds since the last reading with requests
@@ -24,7 +20,7 @@ func (p *presence) wait(seconds, perSecond float64) {
 // tenant's part meanwhile.
 func (p *presence) resume(burst float64, wasSilent bool) {
 	if wasSilent {
-		if p.pause = p.silence; p.pause > 1.5*burst {
+		if p.pause = p.silence; p.pause > pauseBursts*burst {
 			p.pause = 0
 		}
 	}
@@ -32,7 +28,7 @@ func (p *presence) resume(burst float64, wasSilent bool) {
 }
 
 func (x *tenant) stopped() bool {
-	return (x.missed >= silentRequests || x.moving > 0 && x.missed >= silentRequests/2) && x.silence > 1.25*x.pause
+	return (x.missed >= silentRequests || x.moving > 0 && x.missed >= silentRequests/2) && x.silence > pauseMargin*x.pause
 }
 
 // move is a tenant's demand at the nodes that it has left, as a multiple of that at the

@@ -5,7 +5,7 @@
 // (weights.go). The split weights go to the local limiter and, summed up as a curve, to
 // all nodes, which divide the class by those curves (package share). Parts count by
 // dominant resource. A weight follows a tenant that moves (moving.go), and is raised while
-// the tenant is owed service (balance.go).
+// the tenant is owed service (balance.go). The constants and their reasons are in tuning.go.
 //
 // All of this only advises the allocation: a lost or wrong figure costs fairness, never
 // the bound. The limit of a named tenant is a budget of the ledger, which this package
@@ -68,9 +68,6 @@ func (t *Tracker) Collect(now int64) {
 	}
 }
 
-// toAllBelow is the roster size below which news of tenants is worth a row to every peer.
-const toAllBelow = 64
-
 // Tick measures the tenants, prepares the row's part and updates weights and curves.
 func (t *Tracker) Tick(now int64) {
 	t.Collect(now)
@@ -84,11 +81,6 @@ func (t *Tracker) Tick(now int64) {
 }
 
 func (t *Tracker) update(now int64) {
-	for _, c := range t.classes {
-		if c.level() > 0 && len(c.here) > 0 && len(t.node.Epoch.Roster) < toAllBelow {
-			t.node.Urgent = true
-		}
-	}
 	t.writePart(now)
 	for _, c := range t.classes {
 		t.apply(c)

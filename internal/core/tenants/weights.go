@@ -30,10 +30,6 @@ func (c *class) localWeight(x *tenant, m move) float64 {
 	return x.present() * (1 - elsewhere/max(here+elsewhere, part))
 }
 
-// A tenant keeps 1/returning of its weight at a node that it has left, for its first requests
-// when it comes back. With more, it would take them from the tenants there.
-const returning = 2
-
 func (c *class) setRules() error {
 	rules := make(map[string]enforce.TenantRule, len(c.rules))
 	for name, limit := range c.limits {
@@ -57,20 +53,13 @@ func (c *class) setRules() error {
 	return c.fair.SetRules(rules)
 }
 
-const (
-	groupsMax = 6
-	// A tenant that other budgets refuse keeps 1/blockedMargin of its weight beyond its use,
-	// so that capacity which nobody else wants is ready for it.
-	blockedMargin = 64
-)
-
 // usable returns about the most that other budgets let a tenant use here. It rises as more of
 // the refusals are this budget's own, and allows for the error of counting few requests.
 func (c *class) usable(x *tenant) float64 {
 	if x.blocked <= x.refused/2 {
 		return math.Inf(1)
 	}
-	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.memory, x.used/4)
+	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.memory, x.used/usableErrorParts)
 }
 
 // curve groups the tenants by their demand for their weight. One edge between groups is
@@ -80,9 +69,9 @@ func (c *class) curve() (curve share.Curve) {
 	level := c.level()
 	around := level
 	if level == 0 && len(c.here) > 0 {
-		around = c.here[0].asked / c.here[0].weight / 4
+		around = c.here[0].asked / c.here[0].weight / edgeFar
 	}
-	edges := [groupsMax - 1]float64{around / 16, around / 4, around / 1.5, around, 1.5 * around}
+	edges := edgesAround(around)
 	var demand, weight [groupsMax]float64
 	add := func(d, w float64) {
 		if d > 0 {

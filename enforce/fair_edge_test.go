@@ -1,0 +1,156 @@
+// These tests decide on one goroutine, so the race detector would only slow them down.
+//go:build !race
+
+package enforce_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+)
+
+// batch sends n requests at once every few seconds, and returns the part that passes.
+func (g *rig) batch(r enforce.Request, n, times int, every int64, others ...*sender) float64 {
+	passed := 0
+	for range times {
+		g.run(every, others...)
+		for range n {
+			if g.l.DecideRequest(g.now, r).OK {
+				passed++
+			}
+		}
+	}
+	return float64(passed) / float64(n*times)
+}
+
+func TestFairForgetsLargeRequestsThatHaveStopped(t *testing.T) {
+	g, others, idle := hundred(t, enforce.FairConfig{}), honest(), &sender{name: "idle", rate: 2000}
+	g.run(20, append(others, &sender{name: "large", rate: 10, cost: 40})...)
+	g.run(100, others...)
+	g.run(10, append(others, idle)...)
+	g.between("requests beyond its part", float64(idle.served-200), 0, 1.25*25+12)
+}
+
+func TestFairTenantKeepsItsNameInAFullTable(t *testing.T) {
+	g, named := hundred(t, enforce.FairConfig{Keys: 8000}), int64(0)
+	all := []*sender{{name: "steady", rate: 1}, {name: "greedy", rate: 200}, {rate: 20_000, decide: func(now int64, _ enforce.Request) bool {
+		return g.l.DecideRequest(now, requestOf(fmt.Sprint(now), 1)).OK
+	}}}
+	g.l.SetSchedule(0, perSecond(100_000))
+	sent := 0
+	for range 20 {
+		g.run(1, all...)
+		sent += all[0].sent
+		g.l.Fair(0).Collect(func(u enforce.TenantUse) {
+			if u.Name == "steady" {
+				named += u.Requests + u.Refusals
+			}
+		})
+	}
+	g.between("part counted by name", float64(named)/float64(sent), 0.9, 1)
+}
+
+func TestFairTokensKeptInVainCountAgainstTheTenant(t *testing.T) {
+	g := newRig(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
+	greedy, fickle := &sender{name: "greedy", rate: 20}, &sender{name: "fickle", rate: 1, flow: func(n int) enforce.Flow { return at(uint64(n), 0)(n) }}
+	g.measure(3000, greedy, fickle)
+	g.between("greedy, of its part", 6*greedy.got, 1.2, 2)
+}
+
+func TestFairSendersTakeOnePlaceEachInTheirTenantsLine(t *testing.T) {
+	g := hundred(t, enforce.FairConfig{})
+	g.run(20, honest()...)
+	told := func(key uint64) float64 {
+		r := requestOf("e", 1)
+		for r.Flow = at(key, 0)(0); g.l.DecideRequest(g.now, r).OK; {
+		}
+		return g.l.StaggeredRetryAfter(g.now, r).Seconds()
+	}
+	told(1)
+	for range 200 {
+		told(2)
+	}
+	g.between("seconds told to a sender beside a flood", told(3), 0, 1)
+	for key := range uint64(200) {
+		told(4 + key)
+	}
+	g.between("seconds told to a sender after 200 others", told(1000), 4, 10)
+}
+
+func TestFairRepeatsYieldToNewRequests(t *testing.T) {
+	// In a tenant with several keys, a repeat may yield only a little, or it would yield to them too.
+	for keys, least := range map[int]float64{1: 0.99, 2: 0.3} {
+		g := hundred(t, enforce.FairConfig{})
+		fresh := &sender{name: "e", rate: 4}
+		all := append(honest(), fresh, &sender{name: "e", rate: 400, client: 7}, &sender{name: "e", rate: 40, flow: at(1, 0)})
+		g.measure(100, all[:5+keys]...)
+		g.passes(least, fresh)
+	}
+}
+
+func TestFairPriorityCountsInATenantWithoutAnAccount(t *testing.T) {
+	g := hundred(t, enforce.FairConfig{Keys: 10_000})
+	for i := range 5000 {
+		g.l.DecideRequest(0, requestOf(fmt.Sprint(i), 1))
+	}
+	urgent := &sender{name: "e", rate: 12, flow: fixedFlow(0, enforce.High)}
+	g.measure(100, append(honest(), urgent, &sender{name: "e", rate: 400})...)
+	g.passes(0.95, urgent)
+}
+
+func TestFairSmallTenantIsShownTokensBesideAGreedyOne(t *testing.T) {
+	g := hundred(t, enforce.FairConfig{})
+	g.run(20, &sender{name: "greedy", rate: 400})
+	g.between("tokens shown", float64(g.l.QuotaRequest(g.now, requestOf("small", 1)).Tokens), 3, 100)
+}
+
+func TestFairSmallTenantsThatWereAloneStandLikeNewOnes(t *testing.T) {
+	passed, sent := 0, 0
+	forPaces(t, func(t *testing.T, p pace) {
+		g, small := p.rig(t), &sender{name: "small", rate: p.rate / 5}
+		for i := range 10 {
+			g.run(int64(300/p.rate)+1, small)
+			g.run(int64(30/p.rate)+1, small, &sender{name: fmt.Sprint(i), rate: 10 * p.rate})
+			passed, sent = passed+small.served, sent+small.sent
+		}
+	})
+	(&rig{T: t}).between("part admitted while a new flood begins", float64(passed)/float64(sent), 0.9, 1)
+}
+
+func TestFairFirstBatchOfASmallTenantPassesInALargeClass(t *testing.T) {
+	g := newRig(t, fairClass(enforce.FairConfig{}), perSecond(5000))
+	g.between("part of the batch", g.batch(requestOf("small", 1), 100, 1, 5, &sender{name: "greedy", rate: 10_000}), 1, 1)
+}
+
+func TestFairBatchesOfAKeyOrAnAddressPassBesideTheirTenantsFlood(t *testing.T) {
+	for _, flow := range []enforce.Flow{at(1, 1)(0), at(0, 1)(0)} {
+		g, r := hundred(t, enforce.FairConfig{}), requestOf("flood", 1)
+		r.Flow = flow
+		g.between("part of the batches", g.batch(r, 40, 40, 1, &sender{name: "flood", rate: 300}), 0.9, 1)
+	}
+}
+
+func TestFairPartsFollowWeightsThatAreFarApart(t *testing.T) {
+	g := hundred(t, enforce.FairConfig{Weights: map[string]enforce.Weight{"heavy": 500 * enforce.UnitWeight}})
+	light := &sender{name: "light", rate: 20}
+	g.measure(300, light, &sender{name: "heavy", rate: 200})
+	g.gets(0.2, 5, light)
+}
+
+func TestFairPartsAreEqualBesideRequestsThatTurnOutHuge(t *testing.T) {
+	g, small, other := hundred(t, enforce.FairConfig{}), &sender{name: "small", rate: 200}, limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
+	huge := twoBudgets(g.l, other, [2]int64{1, 1}, func() []int64 { return []int64{300, 1} })
+	g.measure(300, small, &sender{name: "huge", rate: 20, decide: huge})
+	g.gets(50, 5, small)
+}
+
+func TestFairTokensAreKeptNoLongerThanTheyTakeToEarn(t *testing.T) {
+	cfg := fairClass(enforce.FairConfig{})
+	cfg.Burst = 10 * time.Millisecond
+	g, all := newRig(t, cfg, perSecond(100)), []*sender{{name: "greedy", rate: 1000}, {name: "rare", rate: 0.5}}
+	g.measure(40, all...)
+	g.between("total", total(all...), 85, 101)
+}
