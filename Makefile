@@ -157,6 +157,13 @@ bin/testbed: $(shell git ls-files '*.go' '*.yaml' go.mod go.sum)
 testbed: bin/testbed ## real processes over an emulated WAN, as root: every scenario but those of contention, or SCENARIO=name; a report
 	@bin/testbed run $(SCENARIO) --out $(REPORTS)/testbed
 
+.PHONY: testbed-report
+testbed-report: override SCENARIO =
+testbed-report: testbed ## the same, and write docs/internals/reports/testbed.md and its pictures
+	@rm -f docs/internals/reports/testbed*
+	@cp $(REPORTS)/testbed/testbed-*.svg docs/internals/reports/
+	@cp $(REPORTS)/testbed/summary.md docs/internals/reports/testbed.md
+
 testbed-ci: bin/testbed ## the five scenarios that CI runs
 	@bin/testbed run --ci --out $(REPORTS)/testbed-ci
 

@@ -62,16 +62,8 @@ func (l *loading) run(ctx context.Context, s *scene) error {
 func summary(r load.Report) string {
 	var b strings.Builder
 	for p, name := range r.Phases {
-		var c load.Cell
-		var failed uint64
-		for i := range r.Streams {
-			cell := &r.Streams[i].Cells[p]
-			c.Offered += cell.Offered
-			c.Admitted += cell.Admitted
-			c.Refused += cell.Refused
-			failed += cell.Failed()
-		}
-		fmt.Fprintf(&b, "%s: offered %d, admitted %d, refused %d, failed %d; ", name, c.Offered, c.Admitted, c.Refused, failed)
+		c := r.Sum(0, len(r.Streams), p)
+		fmt.Fprintf(&b, "%s: offered %d, admitted %d, refused %d, failed %d; ", name, c.Offered, c.Admitted, c.Refused, c.Failed())
 	}
 	return strings.TrimSuffix(b.String(), "; ")
 }
@@ -116,15 +108,8 @@ func (t *totals) end(g *load.Generator) {
 
 // outcomes counts one stream over all phases.
 func outcomes(s *load.StreamReport) map[string]uint64 {
-	counts := map[string]uint64{}
-	for i := range s.Cells {
-		c := &s.Cells[i]
-		counts["offered"] += c.Offered
-		counts["admitted"] += c.Admitted
-		counts["refused"] += c.Refused
-		counts["failed"] += c.Failed()
-	}
-	return counts
+	c := (&load.Report{Streams: []load.StreamReport{*s}}).Total()
+	return map[string]uint64{"offered": c.Offered, "admitted": c.Admitted, "refused": c.Refused, "failed": c.Failed()}
 }
 
 func (t *totals) Describe(ch chan<- *prometheus.Desc) {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // Ports inside of the containers. The nodes' are those of docker/subak.yaml.
@@ -144,3 +146,16 @@ func command(started *bool) *cobra.Command {
 }
 
 func at(name, port string) string { return net.JoinHostPort(name, port) }
+
+// serve serves each handler on its port of all addresses until ctx ends.
+func serve(ctx context.Context, byPort map[string]http.Handler) error {
+	handlers := map[net.Listener]http.Handler{}
+	for port, h := range byPort {
+		l, err := net.Listen("tcp", at("", port))
+		if err != nil {
+			return err // the process ends
+		}
+		handlers[l] = h
+	}
+	return origin.ServeAll(ctx, handlers)
+}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/load"
@@ -23,52 +22,28 @@ func phases() []phase {
 	}
 }
 
-// Calm is offered all the time, spread over the nodes by weight.
-const (
-	calmHigh = 0.35
-	calmLow  = 0.20
-	conns    = 16 // of each stream
-)
-
 // plan is one cycle of load: a stream for each class at each node, in the order
 // class*nodes + node. The classes in between offer nothing.
 func plan(s *scene, seed uint64, cycle time.Duration) load.Config {
 	cfg := load.Config{Seed: seed, Bin: time.Second}
+	var weights []int64
+	for _, n := range s.nodes {
+		weights = append(weights, n.Weight)
+	}
+	for _, class := range s.classes {
+		for _, n := range s.nodes {
+			cfg.Streams = append(cfg.Streams, load.Visitors(n.Name, class, at(n.Name, edgePort)))
+		}
+	}
 	for _, p := range phases() {
 		length := time.Duration(p.part * float64(cycle)).Round(time.Millisecond)
 		cfg.Phases = append(cfg.Phases, load.Phase{Name: p.name, Length: length})
-	}
-	var weights int64
-	for _, n := range s.nodes {
-		weights += n.Weight
-	}
-	for k, class := range s.classes {
-		for i, n := range s.nodes {
-			st := load.Stream{
-				Name: n.Name + "/" + class,
-				URL:  fmt.Sprintf("http://%s/%s/item", at(n.Name, edgePort), class),
-				// Distinct clients, so that none comes back within a Retry-After.
-				Clients: 1 << 22,
-				Conns:   conns,
-			}
-			for _, p := range phases() {
-				fraction := 0.0
-				part := float64(n.Weight) / float64(weights)
-				switch k {
-				case 0:
-					fraction = calmHigh * part
-					if i == len(s.nodes)-1 {
-						fraction += p.crowd
-					}
-				case len(s.classes) - 1:
-					fraction = calmLow * part
-					if i == 0 {
-						fraction += p.flood
-					}
-				}
-				st.Rates = append(st.Rates, fraction*float64(s.limit))
-			}
-			cfg.Streams = append(cfg.Streams, st)
+		high, low := load.Surge(s.limit, weights, p.flood, p.crowd)
+		rates := make([]float64, len(cfg.Streams))
+		copy(rates[len(rates)-len(low):], low)
+		copy(rates, high)
+		for i, rate := range rates {
+			cfg.Streams[i].Rates = append(cfg.Streams[i].Rates, rate)
 		}
 	}
 	return cfg

@@ -42,12 +42,7 @@ func printVerdict(ctx context.Context, s *scene) error {
 // conclude prints the evidence and the verdict as the last line. Its error, if
 // any, is an [answer].
 func conclude(w io.Writer, r origin.Report, j origin.Judgement) error {
-	var all, slower uint64
-	for _, p := range r.Phases {
-		for _, n := range p.Arrivals {
-			all += n
-		}
-	}
+	all, slower := r.Arrived(), uint64(0)
 	for _, n := range j.Slower {
 		slower += n
 	}

@@ -9,9 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/run"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -55,16 +57,17 @@ func (b *builder) version() string {
 
 func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) error {
 	bins := b.names(all)
-	if err := b.compile(ctx, b.root, bins.Subak, bins.Version); err != nil {
+	// With the flags of make build, an executable that is up to date is not linked again.
+	flags := []string{"-ldflags", "-s -w -X main.version=" + bins.Version}
+	if err := rig.Build(ctx, b.root, "./cmd/subak", bins.Subak, flags...); err != nil {
 		return err
 	}
-	for i := range all {
-		for _, v := range c.variants(&all[i]) {
-			if v.NeedsBaseline() {
-				if err := b.compile(ctx, b.root, bins.Baseline, bins.Version, "-tags", "baseline"); err != nil {
-					return err
-				}
-			}
+	needsBaseline := func(s scenario.Scenario) bool {
+		return slices.ContainsFunc(c.variants(&s), evidence.Variant.NeedsBaseline)
+	}
+	if slices.ContainsFunc(all, needsBaseline) {
+		if err := rig.Build(ctx, b.root, "./cmd/subak", bins.Baseline, append(flags, "-tags", "baseline")...); err != nil {
+			return err
 		}
 	}
 	for commit, path := range bins.Older {
@@ -73,11 +76,6 @@ func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) 
 		}
 	}
 	return nil
-}
-
-func (b *builder) compile(ctx context.Context, dir, path, version string, flags ...string) error {
-	// Older commits have no cmd/subak.
-	return rig.Build(ctx, dir, "./cmd/node", path, append(flags, "-ldflags", "-s -w -X main.version="+version)...)
 }
 
 // older builds another commit from its archive, once.
@@ -97,7 +95,8 @@ func (b *builder) older(ctx context.Context, commit, path string) error {
 	if said, err := b.command(ctx, dir, "tar", "-xf", archive).CombinedOutput(); err != nil {
 		return fmt.Errorf("unpack %s: %w\n%s", commit, err, said)
 	}
-	return b.compile(ctx, dir, path, commit)
+	// The oldest commits have no cmd/subak.
+	return rig.Build(ctx, dir, "./cmd/node", path, "-ldflags", "-s -w -X main.version="+commit)
 }
 
 func (b *builder) command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {

@@ -148,14 +148,13 @@ func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.
 			s.say("%s", picked[i].Title)
 			if k == 0 {
 				if m, err = o.fit(ctx, s, &picked[i]); err != nil {
-					s.end()
 					return all, err
 				}
 			}
 			outcome := o.playOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
+			s.End()
 			earlier[v] = outcome.Run.MeanLatencies()
 			if ctx.Err() != nil {
-				s.end()
 				return all, errors.New("broken off")
 			}
 			s.conclude(&outcome)

@@ -5,12 +5,8 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -20,61 +16,30 @@ import (
 // screen shows a run's progress. It redraws one line on a terminal, and otherwise prints a line
 // periodically.
 type screen struct {
-	out  io.Writer
-	live bool
-	name string
-
-	mu    sync.Mutex // guards what follows
-	shown time.Time
-	line  bool // a progress line is on the terminal
+	*report.Screen
+	name  string
+	shown time.Time // of the last progress line; progress is called by one goroutine
 }
 
 // plainEvery is the interval between progress lines without a terminal.
 const plainEvery = 10 * time.Second
 
 func newScreen(out io.Writer, name string) *screen {
-	s := &screen{out: out, name: name, shown: time.Now()}
-	if f, ok := out.(*os.File); ok {
-		s.live = term.IsTerminal(int(f.Fd()))
-	}
-	return s
+	return &screen{report.NewScreen(out, false), name, time.Now()}
 }
 
 // say prints a permanent line.
 func (s *screen) say(format string, args ...any) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clearLocked()
-	fmt.Fprintf(s.out, "%s: %s\n", s.name, fmt.Sprintf(format, args...))
-}
-
-func (s *screen) clearLocked() {
-	if s.line {
-		fmt.Fprint(s.out, "\r\033[K")
-		s.line = false
-	}
-}
-
-func (s *screen) end() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clearLocked()
+	s.Say("%s: %s", s.name, fmt.Sprintf(format, args...))
 }
 
 func (s *screen) progress(p run.Progress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.live && time.Since(s.shown) < plainEvery {
-		return
+	if s.Live() {
+		s.Draw([]string{s.name + ": " + progressLine(p)})
+	} else if time.Since(s.shown) >= plainEvery {
+		s.shown = time.Now()
+		s.say("%s", progressLine(p))
 	}
-	s.shown = time.Now()
-	s.clearLocked()
-	fmt.Fprintf(s.out, "%s: %s", s.name, progressLine(p))
-	if s.live {
-		s.line = true
-		return
-	}
-	fmt.Fprintln(s.out)
 }
 
 func progressLine(p run.Progress) string {

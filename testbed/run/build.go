@@ -3,6 +3,7 @@
 package run
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -81,11 +82,11 @@ func (r *session) serve(host int, h http.Handler) error {
 	if err != nil {
 		return fmt.Errorf("run: origin: %w", err)
 	}
-	server := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute}
-	r.servers = append(r.servers, server)
+	ctx, stop := context.WithCancel(context.Background())
+	r.servers = append(r.servers, stop)
 	r.served.Go(func() {
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
-			r.opt.Say("origin: %v", err)
+		if err := origin.ServeAll(ctx, map[net.Listener]http.Handler{listener: h}); err != nil {
+			r.opt.Say("%v", err)
 		}
 	})
 	return nil
@@ -173,8 +174,7 @@ func connsFor(rates []float64) int {
 	return min(max(connsLeast, int(math.Ceil(peak*requestTime.Seconds()))+connsLeast), connsMost)
 }
 
-// newLoad prepares one stream per class and node, at index class*nodes + node. Each has so many
-// clients that they rarely recur.
+// newLoad prepares one stream per class and node, at index class*nodes + node.
 func (r *session) newLoad() error {
 	rates, err := r.story.Rates()
 	if err != nil {
@@ -186,10 +186,8 @@ func (r *session) newLoad() error {
 	}
 	for k, class := range r.classNames() {
 		for i := range r.nodes {
-			s := load.Stream{
-				Name: r.name(i) + "/" + class, URL: r.url(i, class, "item"), Clients: 1 << 22,
-				Rates: rates[k*r.nodes+i], Every: r.story.Every(), Dial: r.host(i).DialContext,
-			}
+			s := load.Visitors(r.name(i), class, r.at(i, proxyPort))
+			s.Rates, s.Every, s.Dial = rates[k*r.nodes+i], r.story.Every(), r.host(i).DialContext
 			s.Conns = connsFor(s.Rates)
 			if len(r.backends) > 0 {
 				s.Conns += int(slices.Max(s.Rates) * queuedTime.Seconds())
@@ -217,10 +215,6 @@ func (r *session) even(class string) bool {
 		return true
 	}
 	return slices.ContainsFunc(r.story.Phases, func(p scenario.Phase) bool { return slices.ContainsFunc(p.Load, is) })
-}
-
-func (r *session) url(i int, class, item string) string {
-	return "http://" + r.at(i, proxyPort) + "/" + class + "/" + item
 }
 
 // away pauses or resumes the clients of node i.

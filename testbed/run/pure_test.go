@@ -209,7 +209,7 @@ func TestABusyMachineIsToldInWords(t *testing.T) {
 
 func TestStrainIsHowLateASleeperIsWoken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStrain()
+		s := &strain{}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { s.watch(ctx); close(done) }()
@@ -239,7 +239,7 @@ func TestTheLegitimatePartIsThatOfTheTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := slices.IndexFunc(all, func(s scenario.Scenario) bool { return s.Name == "contention-five-s2" })
-	r := &session{story: all[i].For(evidence.Subak), top: five(), nodes: 5, record: newRecorder()}
+	r := &session{story: all[i].For(evidence.Subak), top: five(), nodes: 5, record: &recorder{}}
 	rates, err := r.story.Rates()
 	if err != nil {
 		t.Fatal(err)

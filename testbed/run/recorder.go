@@ -18,10 +18,7 @@ type recorder struct {
 	events []evidence.Event
 	limits []evidence.Limit
 	steps  []evidence.Step
-	failed []string
 }
-
-func newRecorder() *recorder { return &recorder{} }
 
 // begin sets time 0.
 func (r *recorder) begin(start time.Time) { r.start = start }
@@ -42,9 +39,6 @@ func (r *recorder) eventAt(at time.Duration, fault string, node int, kind, forma
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events = append(r.events, evidence.Event{At: at, Node: node, Kind: kind, Text: text})
-	if kind == failedKind {
-		r.failed = append(r.failed, text)
-	}
 }
 
 // failedKind marks an event for an action that failed.

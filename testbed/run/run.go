@@ -23,10 +23,10 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"sync"
 	"time"
@@ -105,7 +105,7 @@ type session struct {
 	fabric   *fabric
 	origin   *origin.Origin
 	backends []*origin.Queue
-	servers  []*http.Server
+	servers  []context.CancelFunc
 	cluster  *cluster.Cluster
 	sampler  *sample.Sampler
 	gen      *load.Generator
@@ -140,7 +140,7 @@ func newSession(s *scenario.Scenario, opt Options) (*session, error) {
 		opt.Progress = func(Progress) {}
 	}
 	sized := s.Sized(opt.Machine.Size)
-	r := &session{opt: opt, whole: &sized, story: sized.For(opt.Variant), seed: uint64(s.Seed), record: newRecorder()}
+	r := &session{opt: opt, whole: &sized, story: sized.For(opt.Variant), seed: uint64(s.Seed), record: &recorder{}, strain: &strain{}}
 	if opt.Seed != 0 {
 		r.seed = opt.Seed
 	}
@@ -186,21 +186,15 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 	if err := rig.Sleep(ctx, warmUp); err != nil {
 		return r.outline(), err
 	}
+	var all sync.WaitGroup
+	defer all.Wait()
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var all sync.WaitGroup
 	all.Go(func() { r.sampler.Watch(inner) })
-	r.strain = newStrain()
 	all.Go(func() { r.strain.watch(inner) })
-	if err := rig.Sleep(ctx, warmUp); err != nil { // a few samples before the load
-		cancel(err)
-		all.Wait()
+	// Take a few samples before the load.
+	if err := cmp.Or(rig.Sleep(ctx, warmUp), r.origin.Reset(r.originConfig())); err != nil {
 		return r.outline(), err
-	}
-	if err := r.origin.Reset(r.originConfig()); err != nil {
-		cancel(err)
-		all.Wait()
-		return r.outline(), fmt.Errorf("run: %w", err)
 	}
 	loaded := make(chan struct{})
 	all.Go(func() {
@@ -221,17 +215,14 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 		cancel(err)
 	}
 	acts.Wait() // faults that last to the end have ended with the load
-	out := r.collect()
-	cancel(nil)
-	all.Wait()
-	return out, err
+	return r.collect(), err
 }
 
 // close ends everything and removes every file.
 func (r *session) close() {
 	r.rig.Close(0) // a graceful stop takes seconds
-	for _, s := range r.servers {
-		_ = s.Close() // an error at shutdown does not affect the run
+	for _, stop := range r.servers {
+		stop()
 	}
 	r.served.Wait()
 	if r.net != nil {

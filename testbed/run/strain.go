@@ -17,8 +17,6 @@ type strain struct {
 	late load.Histogram
 }
 
-func newStrain() *strain { return &strain{} }
-
 const strainEvery = 5 * time.Millisecond
 
 // watch measures until ctx ends.
@@ -62,13 +60,8 @@ func busy(out *evidence.Run, wake load.Latency, transit load.Latency) (all []str
 	if n, late := out.Network["delivered"], out.Network["late"]; n > 0 && float64(late) > packetsMost*float64(n) {
 		add("%.1f %% of the packets were more than 1 ms late (at most %.0f %%)", 100*float64(late)/float64(n), 100*packetsMost)
 	}
-	var offered, late uint64
-	for _, s := range out.Load.Streams {
-		for _, c := range s.Cells {
-			offered += c.Offered - c.Away
-			late += c.Late
-		}
-	}
+	sent := out.Load.Total()
+	offered, late := sent.Offered-sent.Away, sent.Late
 	if offered > 0 && float64(late) > lateMost*float64(offered) {
 		add("the generator sent %.1f %% of the requests more than %s late (at most %.0f %%)", 100*float64(late)/float64(offered), lateAfter, 100*lateMost)
 	}

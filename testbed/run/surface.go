@@ -20,7 +20,7 @@ func (d *activeFault) stream(ctx context.Context) error {
 	go func() {
 		ended <- each(d.nodes, func(_, i int) error {
 			at := d.record.now()
-			status, n, err := load.Endless(inner, d.host(i).DialContext, d.url(i, d.Class, origin.EndlessSuffix[1:]))
+			status, n, err := load.Endless(inner, d.host(i).DialContext, "http://"+d.at(i, proxyPort)+"/"+d.Class+origin.EndlessSuffix)
 			if inner.Err() != nil {
 				return nil // we closed it because the fault ended
 			}

@@ -35,8 +35,6 @@ type Scenario struct {
 	Title string `yaml:"title"`
 	// Why says what could go wrong here. Required.
 	Why string `yaml:"why"`
-	// Lessons is unused. It is accepted so that older files still load.
-	Lessons []string `yaml:"lessons"`
 	// Group names a set of scenarios that can be run by themselves. It may be empty.
 	Group string `yaml:"group"`
 	// CI puts it into the short list that is run at every change.

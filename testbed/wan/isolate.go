@@ -24,8 +24,8 @@ const (
 	stageVariable = "SUBAK_WAN_STAGE"
 	stageInit     = "init"
 	stageInside   = "inside"
-	reportFD      = 3 // the init says through it whether all went well
-	reportOK      = "ok"
+	outcomeFD     = 3 // the init says through it whether all went well
+	outcomeOK     = "ok"
 )
 
 const namespaces = syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID |
@@ -80,27 +80,27 @@ func Isolate() error {
 
 // startInit starts the init of the namespaces and waits until it has set them up.
 func startInit(user bool) (*exec.Cmd, error) {
-	report, reporter, err := os.Pipe()
+	outcome, teller, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer report.Close()
+	defer outcome.Close()
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), stageVariable+"="+stageInit)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	cmd.ExtraFiles = []*os.File{reporter} // becomes reportFD
+	cmd.ExtraFiles = []*os.File{teller} // becomes outcomeFD
 	cmd.SysProcAttr = newNamespaces(user)
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	// In a new session, Ctrl-C arrives only once, forwarded by the caller.
 	cmd.SysProcAttr.Setsid = true
 	err = cmd.Start()
-	reporter.Close()
+	teller.Close()
 	if err != nil {
 		return nil, fmt.Errorf("make namespaces: %w", err)
 	}
-	said, err := io.ReadAll(report)
-	if err == nil && string(said) == reportOK {
+	said, err := io.ReadAll(outcome)
+	if err == nil && string(said) == outcomeOK {
 		return cmd, nil
 	}
 	ended := cmd.Wait()
@@ -124,16 +124,16 @@ func newNamespaces(user bool) *syscall.SysProcAttr {
 
 // beInit runs the init. When it exits, the kernel kills all processes in its namespace.
 func beInit() int {
-	unix.CloseOnExec(reportFD)
-	report := os.NewFile(reportFD, "report")
+	unix.CloseOnExec(outcomeFD)
+	outcome := os.NewFile(outcomeFD, "outcome")
 	signals := passedOn()
 	inner, err := setUpAndStart()
 	if err != nil {
-		fmt.Fprint(report, err)
+		fmt.Fprint(outcome, err)
 		return 125
 	}
-	fmt.Fprint(report, reportOK)
-	report.Close()
+	fmt.Fprint(outcome, outcomeOK)
+	outcome.Close()
 	go forward(signals, inner)
 	return reap(inner.Pid)
 }

@@ -111,8 +111,8 @@ func RunChanges(ctx context.Context, opt Options) (ChangesResult, error) {
 	if err := opt.validate(); err != nil {
 		return ChangesResult{}, err
 	}
-	ui := newScreen(opt.progress(), true)
-	defer ui.end()
+	ui := report.NewScreen(opt.progress(), true)
+	defer ui.End()
 	var r ChangesResult
 	c, err := playSized(ctx, opt, ui, changesPlan, func(c *cluster) (void []string, err error) {
 		r, err = c.changes(ctx)
@@ -201,17 +201,17 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 			return r, fmt.Errorf("demo: %w", err)
 		}
 	}
-	c.ui.say("%-9s %s", s.name, s.title)
+	c.ui.Say("%-9s %s", s.name, s.title)
 	if s.edit != nil {
 		change, err := c.applyStep(ctx, s, end)
 		if err != nil {
 			return r, fmt.Errorf("demo: %s: %w\n%s", s.name, err, c.nodes.LastLines(8))
 		}
 		for _, line := range change.Plan {
-			c.ui.say("            %s", line)
+			c.ui.Say("            %s", line)
 		}
 		r.Epoch, r.InForce = change.Epoch, time.Since(began)
-		c.ui.say("            in force at every node after %s", short(r.InForce))
+		c.ui.Say("            in force at every node after %s", short(r.InForce))
 	}
 	if err := rig.Sleep(ctx, min(overlap, time.Until(end))); err != nil {
 		return r, err
@@ -305,14 +305,8 @@ func leastHalf(r origin.Report, from, to time.Duration) float64 {
 
 // judge fills in Broken, Void and Verdict.
 func (r *ChangesResult) judge(l load.Report) {
-	var offered, late uint64
-	for _, s := range l.Streams {
-		for _, c := range s.Cells {
-			offered += c.Offered
-			late += c.Late + c.Overflow
-		}
-	}
-	r.Void = append(r.Void, tooBusy(late, offered, r.Spread)...)
+	all := l.Total()
+	r.Void = append(r.Void, tooBusy(all.Late+all.Overflow, all.Offered, r.Spread)...)
 	fullest := 0.0
 	for _, s := range r.Steps {
 		if len(s.UnderWay) != len(changeWindows) || len(s.Settled) != len(changeWindows) {

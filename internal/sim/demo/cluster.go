@@ -10,6 +10,7 @@ import (
 
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -18,7 +19,7 @@ import (
 type cluster struct {
 	opt    Options
 	plan   plan
-	ui     *screen
+	ui     *report.Screen
 	rig    *rig.Rig
 	nodes  *nodes.Cluster // nil until the origin has reported its address
 	origin *origin.Client
@@ -29,7 +30,7 @@ type cluster struct {
 const readyWait = 45 * time.Second
 
 // newCluster prepares a directory; nothing runs yet.
-func newCluster(opt Options, ui *screen, p plan) (*cluster, error) {
+func newCluster(opt Options, ui *report.Screen, p plan) (*cluster, error) {
 	r, err := rig.New("subak-demo-")
 	if err != nil {
 		return nil, err
@@ -47,7 +48,7 @@ func (c *cluster) close() {
 
 // up starts the origin and all nodes, and waits until they are one cluster.
 func (c *cluster) up(ctx context.Context) error {
-	c.ui.say("subak demo: %d nodes share %s requests/s to one origin (seed %d)", c.plan.founders(), comma(int(c.plan.limit)), c.opt.Seed)
+	c.ui.Say("subak demo: %d nodes share %s requests/s to one origin (seed %d)", c.plan.founders(), comma(int(c.plan.limit)), c.opt.Seed)
 	data, err := c.startOrigin(ctx)
 	if err != nil {
 		return err
@@ -119,17 +120,17 @@ func (c *cluster) awaitReady(ctx context.Context) error {
 	founders, said := c.plan.founders(), ""
 	err := c.nodes.AwaitReady(ctx, nil, func(waiting []string) {
 		text := fmt.Sprintf("%d of %d nodes ready; waiting for %s", founders-len(waiting), founders, strings.Join(waiting, ", "))
-		if c.ui.live() {
-			c.ui.draw([]string{text})
+		if c.ui.Live() {
+			c.ui.Draw([]string{text})
 		} else if news := strings.Map(noDigit, text); news != said { // skip updates in which only numbers change
-			c.ui.say("%s", text)
+			c.ui.Say("%s", text)
 			said = news
 		}
 	})
 	if err != nil {
 		return err
 	}
-	c.ui.say("%d of %d nodes ready", founders, founders)
+	c.ui.Say("%d of %d nodes ready", founders, founders)
 	return nil
 }
 

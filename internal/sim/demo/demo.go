@@ -98,8 +98,8 @@ func Run(ctx context.Context, opt Options) (Verdict, error) {
 	if err := opt.validate(); err != nil {
 		return Verdict{}, err
 	}
-	ui := newScreen(opt.progress(), opt.NoTTY)
-	defer ui.end()
+	ui := report.NewScreen(opt.progress(), opt.NoTTY)
+	defer ui.End()
 	var r Result
 	c, err := playSized(ctx, opt, ui, script, func(c *cluster) (void []string, err error) {
 		e, err := c.play(ctx)
@@ -116,7 +116,7 @@ func Run(ctx context.Context, opt Options) (Verdict, error) {
 	}
 	defer c.close()
 	v := Verdict{Kept: len(r.Broken) == 0, Meaningful: len(r.Void) == 0, Line: r.Verdict, Result: r}
-	ui.end()
+	ui.End()
 	if err := opt.print(r, table(&r), r.Verdict); err != nil {
 		return v, err
 	}
@@ -128,11 +128,11 @@ func Run(ctx context.Context, opt Options) (Verdict, error) {
 
 // keep repeats the load of the first three phases until ctx ends.
 func (c *cluster) keep(ctx context.Context) error {
-	c.ui.say("\nThe cluster stays up under load until Ctrl-C. Dashboards:")
+	c.ui.Say("\nThe cluster stays up under load until Ctrl-C. Dashboards:")
 	for _, n := range c.nodes.Nodes {
-		c.ui.say("  %s  http://%s/", n.Name, n.AdminAddress)
+		c.ui.Say("  %s  http://%s/", n.Name, n.AdminAddress)
 	}
-	c.ui.say("Files: %s", c.rig.Dir)
+	c.ui.Say("Files: %s", c.rig.Dir)
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { c.watchOver(ctx, cancel) })

@@ -1,7 +1,6 @@
 package demo
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 	"time"
@@ -54,16 +53,5 @@ func TestTheSeriesIsAddedUpByHalfSeconds(t *testing.T) {
 	got := halfSeconds(r)
 	if len(got) != 2 || got[0] != 30 || got[1] != 8 {
 		t.Errorf("half seconds %v, want 30/s and 8/s", got)
-	}
-}
-
-func TestWithoutATerminalNothingIsDrawn(t *testing.T) {
-	var b bytes.Buffer
-	s := newScreen(&b, false)
-	s.draw([]string{"frame"})
-	s.say("%s", "line")
-	s.end()
-	if b.String() != "line\n" || s.live() {
-		t.Errorf("output %q", b.String())
 	}
 }

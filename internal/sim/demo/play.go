@@ -80,12 +80,12 @@ func (c *cluster) direct(ctx context.Context, w *watcher, start time.Time, loade
 				continue
 			}
 			s := w.scene(phase, end)
-			if c.ui.live() {
-				width, _ := c.ui.size()
-				c.ui.draw(frame(s, width))
+			if c.ui.Live() {
+				width, _ := c.ui.Size()
+				c.ui.Draw(frame(s, width))
 			} else if now.Sub(shown) >= 4*time.Second {
 				shown = now
-				c.ui.say("%s", progress(s))
+				c.ui.Say("%s", progress(s))
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func (c *cluster) enter(ctx context.Context, w *watcher, phase int, start time.T
 		}
 		w.startedNode(i)
 	}
-	c.ui.say("%5.1f s  %-6s %s", time.Since(start).Seconds(), ph.name, ph.title)
+	c.ui.Say("%5.1f s  %-6s %s", time.Since(start).Seconds(), ph.name, ph.title)
 	return nil
 }
 

@@ -7,10 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // Result contains the demo's measurements and verdict.
@@ -126,7 +125,8 @@ func conclude(p *plan, e evidence) Result {
 		}
 		begin += ph.length
 	}
-	total(&r, e)
+	all := e.load.Total()
+	r.Offered, r.Admitted, r.Late, r.Overflow, r.Arrived = all.Offered, all.Admitted, all.Late, all.Overflow, e.origin.Arrived()
 	judge(&r, p, e)
 	return r
 }
@@ -163,17 +163,10 @@ func refer(p *plan, l load.Report) (static, ideal [][]float64) {
 }
 
 func classResult(p *plan, l load.Report, phase, k int, static, ideal float64) ClassResult {
-	c := ClassResult{Name: p.classes[k].name, Errors: map[string]uint64{}}
-	for i := range p.nodes {
-		cell := l.Streams[k*len(p.nodes)+i].Cells[phase]
-		c.Offered += cell.Offered
-		c.Admitted += cell.Admitted
-		c.Refused += cell.Refused
-		c.Lost += cell.Failed()
-		c.P99 = max(c.P99, cell.AdmittedLatency.P99)
-		for kind, n := range cell.Errors {
-			c.Errors[kind] += n
-		}
+	sum := l.Sum(k*len(p.nodes), (k+1)*len(p.nodes), phase)
+	c := ClassResult{
+		Name: p.classes[k].name, Offered: sum.Offered, Admitted: sum.Admitted, Refused: sum.Refused,
+		Lost: sum.Failed(), Errors: sum.Errors, P99: sum.AdmittedLatency.P99,
 	}
 	c.Served = percent(float64(c.Admitted), c.Offered)
 	c.Static = percent(static, c.Offered)
@@ -203,22 +196,6 @@ func addObserved(pr *PhaseResult, p *plan, e evidence, i int) {
 		w := e.watched[i]
 		pr.SharesPeak, pr.SharesSteady, pr.Polls, pr.PollsFull = w.sharesPeak, w.sharesSteady, w.polls, w.complete
 		pr.Counters = WindowResult{w.nearest.between, w.nearest.admitted, w.nearest.admitted, w.nearest.bound}
-	}
-}
-
-func total(r *Result, e evidence) {
-	for _, s := range e.load.Streams {
-		for _, c := range s.Cells {
-			r.Offered += c.Offered
-			r.Admitted += c.Admitted
-			r.Late += c.Late
-			r.Overflow += c.Overflow
-		}
-	}
-	for _, ph := range e.origin.Phases {
-		for _, n := range ph.Arrivals {
-			r.Arrived += n
-		}
 	}
 }
 
@@ -291,7 +268,7 @@ func more(n int) string {
 	return fmt.Sprintf(" (and %d more)", n)
 }
 
-func comma(n int) string { return humanize.Comma(int64(n)) }
+func comma(n int) string { return report.Count(float64(n)) }
 
 // kinds lists errors as "3 timeout, 1 status 5xx", by name.
 func kinds(errs map[string]uint64) string {

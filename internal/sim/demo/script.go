@@ -1,9 +1,10 @@
 package demo
 
 import (
-	"fmt"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
@@ -78,13 +79,16 @@ func script(limit int64, scale float64) plan {
 			{"gru", 45, "127.0.0.4"}, {"sin", 45, "127.0.0.5"},
 		},
 	}
-	flood, crowd := 1.5*float64(limit), 0.5*float64(limit)
+	const flood, crowd = 1.5, 0.5
+	var weights []int64
+	for _, n := range p.nodes {
+		weights = append(weights, n.weight)
+	}
 	add := func(name, title string, seconds, flood, crowd float64) *phasePlan {
 		length := time.Duration(seconds * scale * float64(time.Second)).Round(seriesBin)
 		ph := phasePlan{name: name, title: title, length: length, kill: -1, start: -1, flood: flood > 0}
-		ph.rates = [][]float64{p.byWeight(0.35), p.byWeight(0.20)}
-		ph.rates[uncleared][floodAt] += flood
-		ph.rates[confirmed][crowdAt] += crowd
+		high, low := load.Surge(limit, weights, flood, crowd)
+		ph.rates = [][]float64{high, low}
 		p.phases = append(p.phases, ph)
 		return &p.phases[len(p.phases)-1]
 	}
@@ -105,15 +109,6 @@ func (p *plan) founders() int {
 		return p.first
 	}
 	return len(p.nodes)
-}
-
-// byWeight splits a fraction of the limit over the nodes by weight.
-func (p *plan) byWeight(fraction float64) []float64 {
-	rates := make([]float64, len(p.nodes))
-	for i, n := range p.nodes {
-		rates[i] = fraction * float64(p.limit) * float64(n.weight) / float64(p.weights())
-	}
-	return rates
 }
 
 func (p *plan) weights() (sum int64) {
@@ -142,21 +137,16 @@ func (p *plan) extra() int { return len(p.nodes) * len(p.classes) }
 // bound is how many requests may be admitted in any window of length w, in
 // whole requests.
 func (p *plan) bound(w, spread time.Duration) int {
-	return int(float64(p.limit)*(w+spread+p.burst).Seconds()) + p.extra()
+	return int(bound.Config{Limit: allocator.Rate(p.limit) * allocator.Unit, Burst: p.burst, Slots: int64(p.extra()), Spread: spread}.Bound(w))
 }
 
-// streams returns one stream per class and node, at index class*nodes + node. Each has so many
-// clients that they rarely recur.
+// streams returns one stream per class and node, at index class*nodes + node.
 func (p *plan) streams(addresses []string) []load.Stream {
 	var all []load.Stream
 	for k, c := range p.classes {
 		for i, n := range p.nodes {
-			s := load.Stream{
-				Name:    n.name + "/" + c.name,
-				URL:     fmt.Sprintf("http://%s/%s/item", addresses[i], c.name),
-				Clients: 1 << 22,
-				Conns:   24,
-			}
+			s := load.Visitors(n.name, c.name, addresses[i])
+			s.Conns = 24
 			for _, ph := range p.phases {
 				s.Rates = append(s.Rates, ph.rates[k][i])
 			}

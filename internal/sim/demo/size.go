@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/machine"
+	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // The limits that the demo chooses from, in requests/s. Below limitLeast, chance decides how
@@ -41,7 +42,7 @@ func fittingLimit(p *plan, carries int64) int64 {
 // playSized starts a cluster and calls play, which returns why its run proves nothing, if so.
 // Unless the user has set the limit, a void run is played again with half of it. The caller
 // must close the cluster of the last run.
-func playSized(ctx context.Context, opt Options, ui *screen, planFor func(limit int64, scale float64) plan,
+func playSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(limit int64, scale float64) plan,
 	play func(*cluster) (void []string, err error),
 ) (*cluster, error) {
 	plays := 1
@@ -52,7 +53,7 @@ func playSized(ctx context.Context, opt Options, ui *screen, planFor func(limit 
 		}
 		full := planFor(limitMost, opt.Scale)
 		if opt.Limit, plays = fittingLimit(&full, m.Rate), playsMost; opt.Limit < limitMost {
-			ui.say("this machine carries %s bare requests/s at the moment, so the demo plays at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/limitMost)
+			ui.Say("this machine carries %s bare requests/s at the moment, so the demo plays at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/limitMost)
 		}
 	}
 	for ; ; opt.Limit = max(limitLeast, opt.Limit/2) {
@@ -70,6 +71,6 @@ func playSized(ctx context.Context, opt Options, ui *screen, planFor func(limit 
 		if c.close(); err != nil {
 			return nil, err
 		}
-		ui.say("\nthis run proves nothing (%s), so the demo plays again\n", void[0])
+		ui.Say("\nthis run proves nothing (%s), so the demo plays again\n", void[0])
 	}
 }

@@ -37,8 +37,8 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 	if err := opt.validate(); err != nil {
 		return r, err
 	}
-	ui := newScreen(opt.progress(), true)
-	ui.say("subak demo: %d regions share one key with %d requests and %s tokens a minute (seed %d)",
+	ui := report.NewScreen(opt.progress(), true)
+	ui.Say("subak demo: %d regions share one key with %d requests and %s tokens a minute (seed %d)",
 		tokens.Regions, tokens.RequestsPerMinute, comma(tokens.TokensPerMinute), opt.Seed)
 	var with, without gateways
 	for _, g := range []*gateways{&with, &without} {
@@ -48,14 +48,14 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		}
 	}
 	scene := tokens.Scene{Seed: opt.Seed, Warmup: tokensWarmup, Length: time.Duration(opt.Scale * float64(tokensLength)).Round(time.Second), GreedyRegions: 2}
-	ui.say("\n%s", tokens.Policy(with.nodes.Node(0).Proxy, with.server.Addr))
-	ui.say("Each region has a small team. Team %s calls without pause in two of them.", tokens.GreedyTeam)
-	ui.say("A second cluster gets the same calls without that team's. The buckets fill for %v first.", scene.Warmup)
-	ui.say("Dashboard: http://%s/", with.nodes.Node(0).Admin)
+	ui.Say("\n%s", tokens.Policy(with.nodes.Node(0).Proxy, with.server.Addr))
+	ui.Say("Each region has a small team. Team %s calls without pause in two of them.", tokens.GreedyTeam)
+	ui.Say("A second cluster gets the same calls without that team's. The buckets fill for %v first.", scene.Warmup)
+	ui.Say("Dashboard: http://%s/", with.nodes.Node(0).Admin)
 	if r.Real, err = compare(ctx, scene, &with, &without); err != nil {
 		return r, err
 	}
-	ui.say("simulating an hour of the same")
+	ui.Say("simulating an hour of the same")
 	scene.Length = time.Hour
 	if r.Simulated, err = scene.Simulate(); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
@@ -64,7 +64,7 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		return r, err
 	}
 	without.close()
-	ui.say("\nThe cluster stays up under load until Ctrl-C. Dashboard: http://%s/", with.nodes.Node(0).Admin)
+	ui.Say("\nThe cluster stays up under load until Ctrl-C. Dashboard: http://%s/", with.nodes.Node(0).Admin)
 	for scene.Warmup = 0; err == nil; scene.Seed++ {
 		_, err = with.play(ctx, scene, noProgress)
 	}
@@ -90,7 +90,7 @@ func compare(ctx context.Context, scene tokens.Scene, with, without *gateways) (
 		})
 	}
 	play(with, scene, &c.With, func(at time.Duration, r *tokens.Result) {
-		with.ui.say("%3.0f of %.0f s: %7s tokens, %7s of them for %s; the provider refused %d calls",
+		with.ui.Say("%3.0f of %.0f s: %7s tokens, %7s of them for %s; the provider refused %d calls",
 			at.Seconds(), r.Seconds, comma(int(r.Tokens())), comma(int(r.Teams[tokens.GreedyTeam].Tokens)), tokens.GreedyTeam, r.ProviderRefusals)
 	})
 	scene.GreedyRegions = 0
@@ -114,7 +114,7 @@ type gateways struct {
 	server   *http.Server
 }
 
-func (g *gateways) start(opt Options, ui *screen) error {
+func (g *gateways) start(opt Options, ui *report.Screen) error {
 	p := script(limitMost, 1) // for its nodes and timing; the policy replaces its budget
 	p.nodes = p.nodes[:tokens.Regions]
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
@@ -64,7 +65,6 @@ const (
 	pollsMax    = 36_000 // two hours
 	// A node answers with a snapshot that is at most this old.
 	snapshotAge = 1200 * time.Millisecond
-	budgetName  = "origin"
 )
 
 func newWatcher(p *plan, askers []asker, o *origin.Client, start time.Time) *watcher {
@@ -192,7 +192,7 @@ func (w *watcher) startedNode(i int) {
 }
 
 func budgetOf(s *api.Status) api.Budget {
-	if i := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == budgetName }); i >= 0 {
+	if i := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == nodes.BudgetName }); i >= 0 {
 		return s.Budgets[i]
 	}
 	return api.Budget{}

@@ -235,7 +235,7 @@ func (g *Generator) Report() Report {
 	}
 	for _, s := range g.streams {
 		s.mu.Lock()
-		r.Streams = append(r.Streams, s.sum.report())
+		r.Streams = append(r.Streams, s.sum.snapshot())
 		s.mu.Unlock()
 	}
 	return r

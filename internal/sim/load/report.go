@@ -183,7 +183,7 @@ func kindOfStatus(status int) string {
 	return kindOther
 }
 
-func (t *tally) report() StreamReport {
+func (t *tally) snapshot() StreamReport {
 	r := StreamReport{
 		Name:     t.name,
 		Offered:  slices.Clone(t.offeredIn),

@@ -27,6 +27,16 @@ type Report struct {
 	Forgotten uint64 `json:"forgotten"`
 }
 
+// Arrived counts the arrivals of all phases and classes.
+func (r *Report) Arrived() (sum uint64) {
+	for _, p := range r.Phases {
+		for _, n := range p.Arrivals {
+			sum += n
+		}
+	}
+	return sum
+}
+
 // PhaseReport is one phase. Peaks has the most arrivals in any window of each
 // length that ended in the phase.
 type PhaseReport struct {

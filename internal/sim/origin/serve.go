@@ -30,18 +30,18 @@ func (o *Origin) Control() http.Handler {
 		}
 		j, err := o.Judge(c)
 		if err != nil {
-			report(w, err)
+			acknowledge(w, err)
 			return
 		}
 		answer(w, j)
 	})
 	mux.HandleFunc("POST /phase", func(w http.ResponseWriter, r *http.Request) {
-		report(w, o.Enter(r.FormValue("name")))
+		acknowledge(w, o.Enter(r.FormValue("name")))
 	})
 	mux.HandleFunc("POST /reset", func(w http.ResponseWriter, r *http.Request) {
 		var cfg Config
 		if read(w, r, &cfg) {
-			report(w, o.Reset(cfg))
+			acknowledge(w, o.Reset(cfg))
 		}
 	})
 	return mux
@@ -51,7 +51,7 @@ func (o *Origin) Control() http.Handler {
 func read(w http.ResponseWriter, r *http.Request, v any) bool {
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(v)
 	if err != nil {
-		report(w, fmt.Errorf("origin: decode: %w", err))
+		acknowledge(w, fmt.Errorf("origin: decode: %w", err))
 	}
 	return err == nil
 }
@@ -61,7 +61,7 @@ func answer(w http.ResponseWriter, v any) {
 	_ = json.NewEncoder(w).Encode(v) // the reader has gone: nobody to tell
 }
 
-func report(w http.ResponseWriter, err error) {
+func acknowledge(w http.ResponseWriter, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -99,20 +99,21 @@ func Serve(ctx context.Context, host string, out io.Writer, in io.Reader) error 
 	if err := json.NewEncoder(out).Encode(Addresses{data.Addr().String(), control.Addr().String()}); err != nil {
 		return fmt.Errorf("origin: tell the addresses: %w", err)
 	}
+	return ServeAll(ctx, map[net.Listener]http.Handler{data: o, control: o.Control()})
+}
+
+// ServeAll serves each handler on its listener until ctx ends or one of them fails.
+func ServeAll(ctx context.Context, handlers map[net.Listener]http.Handler) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	var wg sync.WaitGroup
-	serve := func(l net.Listener, h http.Handler) *http.Server {
+	for l, h := range handlers {
 		srv := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute}
+		wg.Go(func() { cancel(fmt.Errorf("origin: serve: %w", srv.Serve(l))) })
 		wg.Go(func() {
-			if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-				cancel(fmt.Errorf("origin: serve: %w", err))
-			}
+			<-ctx.Done()
+			_ = srv.Close() // it has been told to stop: nothing to add
 		})
-		return srv
-	}
-	servers := []*http.Server{serve(data, o), serve(control, o.Control())}
-	<-ctx.Done()
-	for _, srv := range servers {
-		_ = srv.Close() // it has been told to stop: nothing to add
 	}
 	wg.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {

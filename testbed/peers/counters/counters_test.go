@@ -51,7 +51,7 @@ func TestOnlyCountersAreStripped(t *testing.T) {
 }
 
 func TestTheOverlayHasTheFilesThatCount(t *testing.T) {
-	repo := source(t, map[string]string{"a.go": plain, "b.go": "package enforce\n", "a_test.go": plain})
+	repo := source(t, map[string]string{"a.go": plain, "b.go": "package enforce\n", "a_test.go": plain, "internal/bucket/a.go": plain})
 	name, err := without(repo, t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestTheOverlayHasTheFilesThatCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	other, err := os.ReadFile(overlay.Replace[filepath.Join(repo, "enforce", "a.go")])
-	if err != nil || len(overlay.Replace) != 1 || strings.Contains(string(other), "admitted.Add") {
+	if err != nil || len(overlay.Replace) != 2 || strings.Contains(string(other), "admitted.Add") {
 		t.Errorf("%v: %s, %v", overlay, other, err)
 	}
 }

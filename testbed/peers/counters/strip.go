@@ -21,12 +21,13 @@ func counted(field string) bool {
 // without writes the overlay of a build in which package enforce counts nothing,
 // and returns its path.
 func without(repo, dir string) (string, error) {
-	files, err := filepath.Glob(filepath.Join(repo, "enforce", "*.go"))
-	if err != nil {
+	files, err1 := filepath.Glob(filepath.Join(repo, "enforce", "*.go"))
+	inner, err2 := filepath.Glob(filepath.Join(repo, "enforce", "internal", "*", "*.go"))
+	if err := errors.Join(err1, err2); err != nil {
 		return "", err
 	}
 	replaced, gone := map[string]string{}, 0
-	for _, name := range files {
+	for i, name := range append(files, inner...) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
@@ -46,7 +47,7 @@ func without(repo, dir string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		replaced[real] = filepath.Join(dir, filepath.Base(name))
+		replaced[real] = filepath.Join(dir, fmt.Sprint(i, "-", filepath.Base(name)))
 		if err := os.WriteFile(replaced[real], bare, 0o600); err != nil {
 			return "", err
 		}

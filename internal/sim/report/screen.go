@@ -1,4 +1,4 @@
-package demo
+package report
 
 import (
 	"fmt"
@@ -11,9 +11,9 @@ import (
 	"golang.org/x/term"
 )
 
-// screen prints lines and, on a terminal, redraws a frame below them. It is safe for
+// Screen prints lines and, on a terminal, redraws a frame below them. It is safe for
 // concurrent use.
-type screen struct {
+type Screen struct {
 	mu    sync.Mutex // guards all
 	out   io.Writer
 	file  *os.File // the terminal; nil when there is none
@@ -26,20 +26,20 @@ const (
 	clearBelow = "\x1b[J"
 )
 
-// newScreen uses out as a terminal if it is one and plain is false.
-func newScreen(out io.Writer, plain bool) *screen {
-	s := &screen{out: out}
+// NewScreen uses out as a terminal if it is one and plain is false.
+func NewScreen(out io.Writer, plain bool) *Screen {
+	s := &Screen{out: out}
 	if f, ok := out.(*os.File); ok && !plain && term.IsTerminal(int(f.Fd())) {
 		s.file = f
 	}
 	return s
 }
 
-// live tells whether frames can be drawn.
-func (s *screen) live() bool { return s.file != nil }
+// Live tells whether frames can be drawn.
+func (s *Screen) Live() bool { return s.file != nil }
 
-// size returns the terminal's size in characters.
-func (s *screen) size() (width, height int) {
+// Size returns the terminal's size in characters.
+func (s *Screen) Size() (width, height int) {
 	if s.file != nil {
 		if w, h, err := term.GetSize(int(s.file.Fd())); err == nil && w > 20 && h > 4 {
 			return w, h
@@ -48,20 +48,20 @@ func (s *screen) size() (width, height int) {
 	return 80, 24
 }
 
-// say prints a permanent line.
-func (s *screen) say(format string, args ...any) {
+// Say prints a permanent line.
+func (s *Screen) Say(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.eraseLocked()
 	fmt.Fprintf(s.out, format+"\n", args...)
 }
 
-// draw replaces the frame. It does nothing without a terminal.
-func (s *screen) draw(frame []string) {
+// Draw replaces the frame. It does nothing without a terminal.
+func (s *Screen) Draw(frame []string) {
 	if s.file == nil {
 		return
 	}
-	width, height := s.size()
+	width, height := s.Size()
 	frame = frame[:min(len(frame), height-1)]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,8 +79,8 @@ func (s *screen) draw(frame []string) {
 	fmt.Fprint(s.out, b.String())
 }
 
-// end erases the frame and shows the cursor again.
-func (s *screen) end() {
+// End erases the frame and shows the cursor again.
+func (s *Screen) End() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.eraseLocked()
@@ -89,7 +89,7 @@ func (s *screen) end() {
 	}
 }
 
-func (s *screen) eraseLocked() {
+func (s *Screen) eraseLocked() {
 	if s.drawn > 0 {
 		fmt.Fprintf(s.out, "\x1b[%dA\r%s", s.drawn, clearBelow)
 		s.drawn = 0
