@@ -41,7 +41,7 @@ linters:
           deny:
             - {pkg: github.com/subak-io/subak, desc: "allocator imports nothing of ours"}
         ledger:
-          files: ["**/allocator/ledger/*.go", "!$test"]
+          files: ["**/allocator/ledger/**", "!$test"]
           allow: [$gostd, github.com/subak-io/subak/allocator]
           list-mode: strict
         enforce:

@@ -1,6 +1,11 @@
 package ledger
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
 
 // NodeID is the position of a name in one process's [Directory]. It never
 // travels: the codec translates it to and from the order of a config epoch.
@@ -44,3 +49,20 @@ func (d *Directory) Name(id NodeID) string {
 
 // Len returns the number of names; every NodeID is below it.
 func (d *Directory) Len() int { return len(d.names) }
+
+func (d *Directory) internAll(names []string) (set model.Set) {
+	for _, name := range names {
+		set.Add(int(d.Intern(name)))
+	}
+	return set
+}
+
+func (d *Directory) sortedNames(set model.Set) (names []string) {
+	for k, in := range set {
+		if in {
+			names = append(names, d.names[k])
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -26,20 +26,20 @@ func TestDistrustGivesBackAndRefusesLoans(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.settle(16, 4, 10)
-	f.merge(f.row(b, incB, 2, f.l.seq, f.epoch, Loan{a, 6 * unit}))
+	f.merge(f.row(b, incB, 2, f.seq(), f.epoch, Loan{a, 6 * unit}))
 	f.wantEnforced(16)
 	f.l.Distrust(b, true)
 	f.wantEnforced(10)
 	if caps := f.publish().Sections[0].Caps; len(caps) != 1 || caps[0].Lender != b || caps[0].Amount != 0 {
 		t.Errorf("promises %v, want to use nothing of b's", caps)
 	}
-	f.merge(f.row(b, incB, 3, f.l.seq, f.epoch, Loan{a, 6 * unit}))
+	f.merge(f.row(b, incB, 3, f.seq(), f.epoch, Loan{a, 6 * unit}))
 	f.wantEnforced(10)
-	f.merge(f.row(c, incC, 3, f.l.seq, f.epoch, Loan{a, 2 * unit}))
+	f.merge(f.row(c, incC, 3, f.seq(), f.epoch, Loan{a, 2 * unit}))
 	f.wantEnforced(12)
 	f.l.Distrust(b, false)
 	f.publish()
-	f.merge(f.row(b, incB, 4, f.l.seq, f.epoch, Loan{a, 6 * unit}))
+	f.merge(f.row(b, incB, 4, f.seq(), f.epoch, Loan{a, 6 * unit}))
 	f.wantEnforced(18)
 }
 

@@ -33,6 +33,24 @@
 // Remember before Publish, Saved after each save and Hold after a failed one, and can
 // then keep sending rows.
 //
+// # Where the rules are
+//
+// This package checks rows and epochs, translates them, and orders the steps: read Merge,
+// Control, Adopt and Publish. The state and the rules are in the packages under internal.
+// Each of these knows only some of those above it:
+//
+//	model     epochs, sets of nodes, the arithmetic of terms
+//	ballot    votes as bytes
+//	market    from targets to loans
+//	book      ceilings, loans and releases of each budget
+//	peers     the newest rows, and when own rows were sent
+//	chain     adoption, wait sets and activation of epochs
+//	restart   proof and quarantine
+//	disk      what is saved, and what waits while saves fail
+//	tenure    what the votes let this node use; the handover
+//	takeover  how this node votes
+//	lending   which loans are made, taken and given back
+//
 // # Concurrency
 //
 // None of the types is safe for concurrent use; one goroutine owns a Ledger and

@@ -3,8 +3,10 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
 // EpochID orders config epochs: by version, then by hash. Two epochs are the
@@ -15,9 +17,7 @@ type EpochID struct {
 }
 
 // Less reports whether a comes before b.
-func (a EpochID) Less(b EpochID) bool {
-	return a.Version < b.Version || a.Version == b.Version && a.Hash < b.Hash
-}
+func (a EpochID) Less(b EpochID) bool { return model.EpochID(a).Less(model.EpochID(b)) }
 
 // String shows the epoch as version and hash.
 func (a EpochID) String() string { return fmt.Sprintf("%d-%016x", a.Version, a.Hash) }
@@ -62,6 +62,9 @@ type BudgetBase struct {
 	SoftPPM  int64
 }
 
+// Soft returns the soft part of the base at a roster position.
+func (b *BudgetBase) Soft(position int) allocator.Rate { return (*model.Budget)(b).Soft(position) }
+
 // Position returns the roster position of id, or -1.
 func (e *Epoch) Position(id NodeID) int {
 	for i := range e.Roster {
@@ -70,6 +73,26 @@ func (e *Epoch) Position(id NodeID) int {
 		}
 	}
 	return -1
+}
+
+// HasTakeover reports whether any budget of e has takeover.
+func (e *Epoch) HasTakeover() bool {
+	return slices.ContainsFunc(e.Budgets, func(b BudgetBase) bool { return b.Takeover })
+}
+
+// TieBreaker returns the roster position that has two votes, so that one half of an even
+// roster is a majority: the first of the largest weight. It returns -1 for an odd roster.
+func (e *Epoch) TieBreaker() int {
+	if len(e.Roster)%2 == 1 {
+		return -1
+	}
+	best := 0
+	for i, m := range e.Roster {
+		if m.Weight > e.Roster[best].Weight {
+			best = i
+		}
+	}
+	return best
 }
 
 // ErrTooManyForced says that an epoch forces out half of its parent's roster or more.
@@ -81,17 +104,17 @@ var ErrTooManyForced = errors.New("fewer than half can be")
 func (e *Epoch) Validate(d *Directory) error {
 	var errs []error
 	known := func(id NodeID) bool { return id >= 0 && int(id) < d.Len() }
-	var seen nodeSet
+	var seen model.Set
 	for _, m := range e.Roster {
 		switch {
 		case !known(m.ID):
 			errs = append(errs, fmt.Errorf("member %d is not in the directory", m.ID))
-		case seen.has(m.ID):
+		case seen.Has(int(m.ID)):
 			errs = append(errs, fmt.Errorf("member %s is listed twice", d.Name(m.ID)))
 		case m.Weight < 0:
 			errs = append(errs, fmt.Errorf("member %s has weight %d", d.Name(m.ID), m.Weight))
 		default:
-			seen.add(m.ID)
+			seen.Add(int(m.ID))
 		}
 	}
 	forced := 0
@@ -141,14 +164,21 @@ func (e *Epoch) validateBudget(i int) error {
 	return nil
 }
 
-// parentMembers are the members of the parent; of e itself if it is a root.
-func (e *Epoch) parentMembers() []NodeID {
-	if len(e.ParentRoster) > 0 || e.Parent != (EpochID{}) {
-		return e.ParentRoster
+// model returns a valid epoch as the parts read it.
+func (e *Epoch) model() *model.Epoch {
+	m := &model.Epoch{
+		ID: model.EpochID(e.ID), Parent: model.EpochID(e.Parent), Auto: e.Auto, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),
+		Roster: make([]int, len(e.Roster)), ParentRoster: appendInts(nil, e.ParentRoster), Forced: map[int]uint64{},
 	}
-	ids := make([]NodeID, len(e.Roster))
-	for i, m := range e.Roster {
-		ids[i] = m.ID
+	for i, member := range e.Roster {
+		m.Roster[i] = int(member.ID)
 	}
-	return ids
+	for k, life := range e.Forced {
+		m.Forced[int(k)] = life
+	}
+	for _, b := range e.Budgets {
+		m.Budgets = append(m.Budgets, model.Budget(b))
+	}
+	m.Index()
+	return m
 }

@@ -16,7 +16,7 @@ func (f *fixture) child(bases map[NodeID]allocator.Rate) *Epoch {
 func (f *fixture) ackedBy(ep *Epoch, ids ...NodeID) {
 	f.Helper()
 	for _, id := range ids {
-		f.merge(f.row(id, 1000*uint64(id+1), 100+f.l.seq, 0, ep))
+		f.merge(f.row(id, 1000*uint64(id+1), 100+f.seq(), 0, ep))
 	}
 }
 
@@ -67,7 +67,7 @@ func TestRuleRecallBeforeAck_NoAckWhileMoreIsLentThanTheNewBase(t *testing.T) {
 	f.settle(4, 10, 16)
 	r := f.publish()
 	if r.Acked || r.Sections[0].Loans != nil {
-		t.Errorf("acked %v with %d out of a base of 4, loans %v", r.Acked, f.l.books[0].outstanding(0), r.Sections[0].Loans)
+		t.Errorf("acked %v with %d out of a base of 4, loans %v", r.Acked, f.l.book(0).Outstanding(0), r.Sections[0].Loans)
 	}
 	f.wantEnforced(0)
 	f.merge(f.row(b, incB, 5, r.Seq, f.epoch))
@@ -87,7 +87,7 @@ func TestRuleRecallBeforeAck_NoAckInQuarantine(t *testing.T) {
 	if g.publish().Acked {
 		t.Error("acknowledged in quarantine")
 	}
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	g.l.Control(g.now)
 	if !g.publish().Acked {
 		t.Error("not acknowledged after it")
@@ -172,7 +172,7 @@ func TestRuleExactEpoch_OnlyTheExactEpochCounts(t *testing.T) {
 	f.ackedBy(e2, b)
 	f.ackedBy(twin, c)
 	f.wantEnforced(10)
-	f.l.seq++
+	f.publish()
 	f.ackedBy(e3, c)
 	f.wantEnforced(10)
 }
@@ -183,14 +183,14 @@ func TestRuleNoCarryOver_AnUnprovedNodeCarriesNothingOverAnEpoch(t *testing.T) {
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
 	e2 := g.child(map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	g.adopt(e2)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	seq := g.publish().Seq
 	for _, id := range []NodeID{b, c} {
 		r := g.row(id, 1000*uint64(id+1), 1, seq, e2)
 		r.Acked = false
 		g.merge(r)
 	}
-	if !g.l.proved {
+	if !g.l.life.Proved() {
 		t.Fatal("not proved")
 	}
 	g.wantEnforced(0)
@@ -207,7 +207,7 @@ func TestRuleForceWaits_AForcedMemberIsWaitedForATermOnly(t *testing.T) {
 	f.adopt(e2)
 	f.ackedBy(e2, b)
 	f.wantEnforced(10)
-	end := 500*ms + f.l.leaseWait(term)
+	end := 500*ms + leaseWait(f.l, term)
 	if next := f.l.NextEvent(f.now); next != end {
 		t.Errorf("next event at %d, want %d", next, end)
 	}
@@ -228,7 +228,7 @@ func TestRuleForceWaits_TheWaitIsForTheLongestTermOfAnyBorrower(t *testing.T) {
 	r := f.row(b, incB, 900, seq, e2)
 	r.Term = 2 * term
 	f.merge(r)
-	f.now = f.l.leaseWait(2*term) - 1
+	f.now = leaseWait(f.l, 2*term) - 1
 	f.l.Control(f.now)
 	f.wantEnforced(10)
 	f.now++
@@ -252,7 +252,7 @@ func TestRuleForceOneLife_ForceCoversOnlyTheLifeThatTheOperatorSaw(t *testing.T)
 			f.adopt(e2)
 			f.ackedBy(e2, b)
 			heard(f, e2)
-			f.now = f.l.leaseWait(term) + 1
+			f.now = leaseWait(f.l, term) + 1
 			f.l.Control(f.now)
 			f.wantEnforced(10)
 		})
@@ -280,7 +280,7 @@ func TestRuleRaiseLast_AJoinerGetsItsBaseByActivationOnly(t *testing.T) {
 	f := startFixture(t, memoryless, directory(), e2)
 	f.witnessed(e2, 2) // rows that acknowledge, too
 	f.wantEnforced(0)
-	f.now = f.l.leaseWait(term)
+	f.now = leaseWait(f.l, term)
 	f.l.Control(f.now)
 	f.wantEnforced(10)
 }
@@ -367,8 +367,8 @@ func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 			t.Errorf("%s enforces %d after activation", f.l.BudgetName(i), got)
 		}
 	}
-	if len(f.l.books) != 2 {
-		t.Errorf("%d accounts kept", len(f.l.books))
+	if len(f.l.books.All()) != 2 {
+		t.Errorf("%d accounts kept", len(f.l.books.All()))
 	}
 }
 
@@ -381,7 +381,7 @@ func TestARemovedBudgetIsAcknowledgedOnlyWhenItsLoansAreOver(t *testing.T) {
 	if f.publish().Acked {
 		t.Error("acknowledged while x is still lent")
 	}
-	f.now = f.l.leaseWait(term)
+	f.now = leaseWait(f.l, term)
 	f.l.Control(f.now)
 	if !f.publish().Acked {
 		t.Error("not acknowledged afterwards")

@@ -3,9 +3,13 @@ package ledger
 import (
 	"bytes"
 	"reflect"
-	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
 // treatment says what the explorer does with each field of the state: "" means
@@ -20,68 +24,92 @@ func treatment() map[string]map[string]string {
 		scratch    = "set before each use"
 		derived    = "follows from fields that are written"
 		shown      = "only reported"
+		lower      = "a part below, which the ledger holds too"
 		recomputed = "every pass of the explorer computes it before a rule reads it"
 	)
 	return map[string]map[string]string{
-		"Ledger": {
-			"cfg": "only Stored can change, and what is read of it is written", "inc": "", "seq": "", "ownHigh": "", "superseded": "",
-			"peers": "", "log": "", "last": "", "books": "", "listed": "",
-			"layouts": "a row comes with its epoch, so it can always be read",
-			"cur":     "", "act": "", "strayed": "", "replaceable": "", "position": derived, "selfPos": derived, "parent": derived,
-			"acked": "", "adoptedAt": "", "ackFrom": "nothing is carved here", "wait": "", "proved": "", "recovering": "", "quarantine": "", "startedAt": "",
-			"quarTerm": "", "formerLent": "", "shortcut": "", "lent": "",
-			"version": "written as whether the disk is up to date", "cannotSave": "no disk is full here", "onDisk": "", "memoryOld": shown, "distrusted": "no clock is distrusted here",
-			"frozen": "", "digest": shown, "market": scratch, "plan": scratch,
-			"seenActive": "no roster changes by itself here", "departed": "no roster changes by itself here",
-			"takeover": "", "leaving": "", "handOverFrom": "nothing is carved here", "portionsFrom": "nothing is carved here",
+		"ledger.Ledger": {
+			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch,
+			"books": "", "peers": "", "chain": "", "life": "", "disk": "", "tenure": "", "voter": "", "desk": "it has only scratch",
 		},
-		"takeover": {
-			"nodes": "", "now": recomputed, "formerEnd": "", "formerTerm": constant, "forgotten": "", "votesEnd": "takeover is not turned off here",
-			"unsaved": shown, "flags": shown, "busyUntil": shown, "answer": shown, "oftenUntil": shown, "rosters": "", "returning": "", "handedOver": "",
-			"stale": recomputed, "tenure": recomputed, "ends": recomputed, "absent": recomputed, "horizon": recomputed, "sorted": scratch,
-		},
-		"candidate": {
-			"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": "",
-			"supports": "", "goneVotes": "", "leftVotes": "", "goneUntil": recomputed, "leftUntil": recomputed,
-		},
-		"StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
-		"peer":        {"row": "", "full": "", "layout": derived, "at": "", "floor": "", "refusedUntil": "no roster changes by itself here"},
-		"book": {
-			"name": "a world has one budget", "grain": derived, "index": "", "ceiling": "", "demand": recomputed, "pressure": shown, "in": "", "caps": "", "out": "",
-			"outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownTold": shown,
+		"book.Shelf": {"books": "", "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": ""},
+		"book.Book": {
+			"name": "a world has one budget", "grain": derived, "index": "", "base": derived, "ceiling": "", "Demand": recomputed, "Pressure": shown,
+			"in": "", "caps": "", "out": "", "outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownTold": shown,
 			"loans": "", "pubCeiling": shown, "moved": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown,
 		},
-		"borrowed":   {"amount": "", "end": ""},
-		"release":    {"seq": "", "amount": ""},
-		"lentRow":    {"seq": "", "hInc": "", "hSeq": "", "amount": "", "end": ""},
-		"publishLog": {"entries": ""},
-		"published":  {"seq": "", "at": ""},
-		"Row": {
+		"book.borrowed": {"amount": "", "end": ""},
+		"book.lentRow":  {"seq": "", "hInc": "", "hSeq": "", "amount": "", "end": ""},
+		"model.Release": {"Seq": "", "Amount": ""},
+		"model.Loan":    {"To": "", "Amount": ""},
+		"model.EpochID": {"Version": "", "Hash": ""},
+		"peers.Table":   {"cfg": constant, "inc": "", "seq": "", "log": "", "peers": "", "distrusted": "no clock is distrusted here"},
+		"peers.peer":    {"row": "", "whole": "", "at": "", "floor": "", "refusedUntil": "no roster changes by itself here"},
+		"peers.Row": {
+			"Inc": derived, "Seq": derived, "Term": derived, "Epoch": derived, "Acked": derived, "Recovering": derived,
+			"Echo": derived, "Ballot": derived, "Layout": derived, "Lists": "",
+		},
+		"peers.publishLog": {"entries": ""},
+		"peers.published":  {"seq": "", "at": ""},
+		"chain.Chain": {
+			"cfg": constant, "peers": lower, "cur": "", "position": derived, "act": "", "strayed": "", "acked": "", "adoptedAt": "",
+			"ackFrom": "nothing is carved here", "wait": "", "replaceable": "", "scratch": scratch,
+			"seenActive": "no roster changes by itself here", "departed": "no roster changes by itself here",
+		},
+		"restart.Life": {
+			"cfg": constant, "durable": constant, "peers": lower, "chain": lower, "highest": "", "superseded": "", "proved": "", "recovering": "",
+			"former": "", "memoryOld": shown, "quarantine": "", "startedAt": "", "quarTerm": "", "shortcut": "",
+		},
+		"restart.Memory": {
+			"Incarnation": "", "LentTo": "", "Term": "read only at the start", "Recovering": "read only at the start",
+			"Epoch": "written as whether the life is unconfirmed", "LentUnknown": "written as whether the life is unconfirmed",
+		},
+		"disk.State": {
+			"life": lower, "books": lower, "version": "written as whether the disk is up to date", "held": "no disk is full here", "lent": "", "saved": "",
+		},
+		"tenure.Tenure": {
+			"cfg": constant, "peers": lower, "chain": lower, "life": lower, "books": lower, "disk": lower,
+			"leaving": "", "handOverFrom": "nothing is carved here", "portionsFrom": "nothing is carved here", "count": "",
+		},
+		"tenure.count": {
+			"nodes": "", "now": recomputed, "rosters": "", "returning": "", "returned": shown, "handedOver": "",
+			"stale": recomputed, "until": recomputed, "ends": recomputed, "absent": recomputed, "horizon": recomputed, "sorted": scratch, "steps": scratch,
+		},
+		"tenure.votesOn":    {"supports": "", "goneVotes": "", "leftVotes": "", "goneUntil": recomputed, "leftUntil": recomputed},
+		"tenure.electorate": {"epoch": "", "self": derived, "votes": derived},
+		"takeover.Voter":    {"cfg": constant, "peers": lower, "chain": lower, "life": lower, "books": lower, "disk": lower, "tenure": lower, "votes": ""},
+		"takeover.votes": {
+			"nodes": "", "formerEnd": "", "formerTerm": constant, "forgotten": "", "votesEnd": "takeover is not turned off here",
+			"unsaved": shown, "flags": shown, "busyUntil": shown, "answer": shown, "oftenUntil": shown,
+		},
+		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": ""},
+		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
+		"ledger.Row": {
 			"Node": "", "Inc": "", "Seq": "", "Term": "", "Epoch": "", "Acked": "", "Recovering": "", "Digest": shown, "Tagged": "",
 			"Clock": "the ledger does not read it", "Group": constant, "Heard": "", "Only": "", "Extra": "", "Sections": "", "Pressures": shown,
 		},
-		"Entry":   {"Of": "", "Heard": ""},
-		"Heard":   {"Inc": "", "Seq": ""},
-		"Section": {"Ceiling": "", "Demand": "", "Loans": "", "Caps": ""},
-		"Loan":    {"To": "", "Amount": ""},
-		"Cap":     {"Lender": "", "Seq": "", "Amount": ""},
-		"Stored": {
+		"ledger.Entry":   {"Of": "", "Heard": ""},
+		"ledger.Heard":   {"Inc": "", "Seq": ""},
+		"ledger.Section": {"Ceiling": "", "Demand": "", "Loans": "", "Caps": ""},
+		"ledger.Loan":    {"To": "", "Amount": ""},
+		"ledger.Cap":     {"Lender": "", "Seq": "", "Amount": ""},
+		"ledger.Stored": {
 			"Incarnation": "", "Term": "", "Epoch": "", "Body": derived, "Active": "", "Strayed": "", "Replaceable": "", "Recovering": "",
 			"Ceilings": "", "Wait": "", "Floors": "", "LentTo": "", "LentUnknown": "", "Votes": "",
 		},
-		"StoredCeiling": {"Budget": "a world has one budget", "Ceiling": ""},
-		"StoredFloor":   {"Node": "", "Incarnation": ""},
-		"Step":          {"Until": "", "Rate": ""},
-		"EpochID":       {"Version": "", "Hash": ""},
-		"actor":         {"l": "", "plane": "", "written": "written as whether the disk is up to date"},
-		"layout":        {"epoch": derived, "books": derived},
+		"ledger.StoredCeiling": {"Budget": "a world has one budget", "Ceiling": ""},
+		"ledger.StoredFloor":   {"Node": "", "Incarnation": ""},
+		"ledger.Step":          {"Until": "", "Rate": ""},
+		"ledger.EpochID":       {"Version": "", "Hash": ""},
+		"ledger.actor":         {"l": "", "plane": "", "written": "written as whether the disk is up to date"},
 	}
 }
 
 // immutable says that values of this type are shared on purpose.
 func immutable(t reflect.Type) bool {
 	switch t {
-	case reflect.TypeFor[*Row](), reflect.TypeFor[*Epoch](), reflect.TypeFor[*Directory](), reflect.TypeFor[*Stored]():
+	case reflect.TypeFor[*Row](), reflect.TypeFor[*Epoch](), reflect.TypeFor[*Directory](), reflect.TypeFor[*Stored](),
+		reflect.TypeFor[*model.Epoch](), reflect.TypeFor[*restart.Memory](), reflect.TypeFor[peers.Lists](), reflect.TypeFor[ballot.Ballot]():
 		return true
 	}
 	return false
@@ -95,18 +123,18 @@ func within(v reflect.Value, i int) reflect.Value {
 
 // sharedMemory lists what may change in x and is the same memory in y.
 func sharedMemory(path string, x, y reflect.Value, seen map[uintptr]bool) (list []string) {
-	if immutable(x.Type()) || strings.HasSuffix(path, ".books.loans") { // loans are those of a row
+	if immutable(x.Type()) {
 		return nil
 	}
 	switch x.Kind() {
 	case reflect.Pointer:
+		if !x.IsNil() && x.Pointer() == y.Pointer() {
+			return []string{path}
+		}
 		if x.IsNil() || seen[x.Pointer()] {
 			return nil
 		}
 		seen[x.Pointer()] = true
-		if x.Pointer() == y.Pointer() {
-			return []string{path}
-		}
 		return sharedMemory(path, x.Elem(), y.Elem(), seen)
 	case reflect.Slice:
 		if x.Len() > 0 && x.Pointer() == y.Pointer() {
@@ -145,13 +173,17 @@ func (p *prober) probe(v reflect.Value, names []string) {
 		if v.IsNil() {
 			return
 		}
-		if v.Type() == reflect.TypeFor[*Epoch]() {
+		if v.Type() == reflect.TypeFor[*model.Epoch]() {
 			for _, e := range p.w.epochs {
-				p.try(v, reflect.ValueOf(e), names)
+				p.try(v, reflect.ValueOf(e.model()), names)
 			}
 			return
 		}
 		p.probe(v.Elem(), names)
+	case reflect.Interface:
+		if !v.IsNil() {
+			p.probe(reflect.ValueOf((*Row)(v.Interface().(*lists))), names)
+		}
 	case reflect.Slice:
 		for i := range v.Len() {
 			p.probe(v.Index(i), names)
@@ -160,11 +192,11 @@ func (p *prober) probe(v reflect.Value, names []string) {
 			p.try(v, v.Slice(0, v.Len()-1), names)
 		}
 	case reflect.Struct:
-		fields := p.fields[v.Type().Name()]
+		fields := p.fields[v.Type().String()]
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
 			if why, listed := fields[name]; listed && why == "" {
-				p.probe(within(v, i), append(names[:len(names):len(names)], v.Type().Name()+"."+name))
+				p.probe(within(v, i), append(names[:len(names):len(names)], v.Type().String()+"."+name))
 			}
 		}
 	case reflect.Bool:
@@ -242,26 +274,37 @@ func TestExplorerCopiesAndTellsApartEveryField(t *testing.T) {
 		}}
 		x.run(3)
 	}
-	for _, v := range []any{Ledger{}, peer{}, book{}, borrowed{}, release{}, lentRow{}, publishLog{}, published{}, layout{},
-		Row{}, Heard{}, Entry{}, Section{}, Loan{}, Cap{}, Stored{}, StoredCeiling{}, StoredFloor{}, Step{}, EpochID{}, actor{},
-		takeover{}, candidate{}, StoredVotes{}} {
-		typ := reflect.TypeOf(v)
-		for i := range typ.NumField() {
-			name := typ.Name() + "." + typ.Field(i).Name
-			why, listed := p.fields[typ.Name()][typ.Field(i).Name]
-			switch {
-			case !listed:
-				t.Errorf("%s is new: copy it, encode it and list it in treatment()", name)
-			case why == "" && !p.told[name] && v != (EpochID{}):
-				t.Errorf("%s may differ between states that count as one", name)
-			}
+	for _, v := range []any{actor{}, Stored{}} {
+		p.checkFields(t, reflect.TypeOf(v))
+	}
+}
+
+// checkFields requires that all fields of typ are listed, and looks into those that must be
+// told apart.
+func (p *prober) checkFields(t *testing.T, typ reflect.Type) {
+	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice {
+		typ = typ.Elem()
+	}
+	if typ.Kind() != reflect.Struct || typ == reflect.TypeFor[model.Epoch]() {
+		return
+	}
+	for f := range typ.Fields() {
+		name := typ.String() + "." + f.Name
+		switch why, listed := p.fields[typ.String()][f.Name]; {
+		case !listed:
+			t.Errorf("%s is new: copy it, encode it and list it in treatment()", name)
+		case why != "":
+		case !p.told[name] && typ.Name() != "EpochID":
+			t.Errorf("%s may differ between states that count as one", name)
+		default:
+			p.checkFields(t, f.Type)
 		}
 	}
 }
 
 func checkClone(t *testing.T, l *Ledger) {
 	t.Helper()
-	l.market, l.plan = market{}, nil
+	dropScratch(l)
 	c := cloneLedger(l)
 	if !reflect.DeepEqual(l, c) {
 		t.Fatal("a clone differs from its original")

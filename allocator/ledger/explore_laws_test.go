@@ -53,16 +53,16 @@ func (w *smallWorld) laws(s *instant) string {
 // the lender counts as lent.
 func (w *smallWorld) lawOfLoan(s *instant, lender, borrower *Ledger) string {
 	i, j := lender.cfg.Self, borrower.cfg.Self
-	r := borrower.peers[i].row
-	if r == nil || r.Inc != lender.inc || lender.quarantine {
+	r := borrower.PeerRow(i)
+	if r == nil || r.Inc != lender.Incarnation() || lender.life.Quarantined() {
 		return "" // a loan of a life that is over; the sum is the law for it
 	}
-	for _, b := range borrower.books {
+	for _, b := range inside(borrower).books {
 		in := b.in[i]
 		if in.amount == 0 || w.clock(int(j), s.t) >= in.end {
 			continue
 		}
-		if out := outTo(lender.bookNamed(b.name), j, w.clock(int(i), s.t)); in.amount > out {
+		if out := outTo(as[bookTwin](lender.books.Named(b.name)), j, w.clock(int(i), s.t)); in.amount > out {
 			return fmt.Sprintf("%s uses %s of %s's base, %s counts only %s as lent to it",
 				w.call(j), amount(in.amount), w.call(i), w.call(i), amount(out))
 		}
@@ -72,7 +72,7 @@ func (w *smallWorld) lawOfLoan(s *instant, lender, borrower *Ledger) string {
 
 // outTo is rule "count-in-flight" once more, without the ledger's shortcuts: over the borrower's
 // lives, the sum of the largest amount of any row that has not run out.
-func outTo(b *book, j NodeID, now int64) (total allocator.Rate) {
+func outTo(b *bookTwin, j NodeID, now int64) (total allocator.Rate) {
 	if b == nil {
 		return 0
 	}
@@ -91,16 +91,16 @@ func outTo(b *book, j NodeID, now int64) (total allocator.Rate) {
 // kept: what a process may use or has lent of its base.
 func (w *smallWorld) kept(s *instant, i int) (k allocator.Rate) {
 	p := s.actors[i]
-	if p == nil || p.l.superseded {
+	if p == nil || p.l.life.Superseded() {
 		return 0
 	}
-	for _, b := range p.l.books {
+	for _, b := range p.l.books.All() {
 		var out allocator.Rate
 		for j := range w.nodes {
-			out += outTo(b, NodeID(j), w.clock(i, s.t))
+			out += outTo(as[bookTwin](b), NodeID(j), w.clock(i, s.t))
 		}
-		if p.l.proved {
-			out = max(out, b.ownAt(w.clock(i, s.t)))
+		if p.l.life.Proved() {
+			out = max(out, b.OwnAt(w.clock(i, s.t)))
 		}
 		k += out
 	}
@@ -123,10 +123,10 @@ func (w *smallWorld) lawOfCeilings(s *instant) string {
 // activated is looked at when p activates an epoch: every node that runs and is concerned
 // must have acknowledged it, that is, keep no more than its new base.
 func (w *smallWorld) activated(s *instant, p *actor) string {
-	e := p.l.cur
+	e := p.l.Epoch()
 	for i := range w.nodes {
 		q := s.actors[i]
-		if q == nil || q == p || e.ID.Less(q.l.act) || !q.l.proved {
+		if q == nil || q == p || e.ID.Less(q.l.Active()) || !q.l.life.Proved() {
 			continue
 		}
 		var base allocator.Rate
@@ -148,10 +148,10 @@ func (w *smallWorld) heals(s instant) string {
 	s.crashes = 0
 	newest := uint8(0)
 	for i := range w.nodes {
-		if s.actors[i] == nil || s.actors[i].l.leaving {
+		if s.actors[i] == nil || s.actors[i].l.tenure.Leaving() {
 			w.begin(&s, NodeID(i), w.epochs[0], false)
 		}
-		newest = max(newest, w.index(s.actors[i].l.cur.ID))
+		newest = max(newest, w.index(s.actors[i].l.Epoch().ID))
 	}
 	do := func(m move) {
 		if n, possible, broken := w.play(&s, m, nil); possible && broken == "" {

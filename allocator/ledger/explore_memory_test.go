@@ -1,5 +1,7 @@
 package ledger
 
+import "github.com/subak-io/subak/allocator/ledger/internal/peers"
+
 // memory remembers what processes did, so that the same process, asked the same
 // at the same time, answers at once and with the same actor: most states differ
 // from others only in what somebody else did meanwhile. It holds what was asked in
@@ -106,6 +108,6 @@ func (w *smallWorld) dropDeadMail(n *instant) {
 }
 
 func (w *smallWorld) dead(l *Ledger, r *Row) bool {
-	q := &l.peers[r.Node]
-	return (r.Inc < q.floor || q.row != nil && !r.newerThan(q.row)) && !l.cur.ID.Less(r.Epoch)
+	k := int(r.Node)
+	return (r.Inc < l.peers.Floor(k) || l.peers.Stale(k, peers.Heard{Inc: r.Inc, Seq: r.Seq})) && !l.Epoch().ID.Less(r.Epoch)
 }

@@ -20,7 +20,7 @@ const (
 	hearTrial             // to gets a row and learns its epoch without adopting it
 	learn                 // node learns an epoch by itself, without a row
 	crash                 // node's process dies
-	restart               // node starts again, under a stored epoch or one that is about
+	reboot                // node starts again, under a stored epoch or one that is about
 	operate               // an operator edits at node
 	leave                 // node begins a planned stop; only in an opening
 )
@@ -55,7 +55,7 @@ func (w *smallWorld) movesOf(s *instant, i NodeID, dst []move) []move {
 	if p == nil {
 		for e := range w.epochs {
 			if w.about(s, e) && (s.disk[i] == nil || e == 0) {
-				dst = append(dst, move{kind: restart, node: i, arg: uint8(e)})
+				dst = append(dst, move{kind: reboot, node: i, arg: uint8(e)})
 			}
 		}
 		return dst
@@ -74,7 +74,7 @@ func (w *smallWorld) movesOf(s *instant, i NodeID, dst []move) []move {
 			if w.copies {
 				dst = append(dst, move{hearCopy, NodeID(j), i, uint8(k)})
 			}
-			if w.trials && p.l.cur.ID.Less(r.Epoch) {
+			if w.trials && p.l.Epoch().ID.Less(r.Epoch) {
 				dst = append(dst, move{hearTrial, NodeID(j), i, uint8(k)})
 			}
 		}
@@ -89,7 +89,7 @@ func (w *smallWorld) movesOf(s *instant, i NodeID, dst []move) []move {
 		}
 	}
 	for e := range w.epochs {
-		if w.about(s, e) && p.l.cur.ID.Less(w.epochs[e].ID) {
+		if w.about(s, e) && p.l.Epoch().ID.Less(w.epochs[e].ID) {
 			dst = append(dst, move{kind: learn, node: i, arg: uint8(e)})
 		}
 	}
@@ -115,15 +115,15 @@ func (w *smallWorld) about(s *instant, e int) bool {
 // mayCrash keeps the assumption that every roster in force keeps another member that
 // is proved or remembers.
 func (w *smallWorld) mayCrash(s *instant, p *actor) bool {
-	rosters := []*Epoch{p.l.cur, w.epochs[s.greatest]}
-	if k := w.index(p.l.act); k != 255 {
+	rosters := []*Epoch{p.l.Epoch(), w.epochs[s.greatest]}
+	if k := w.index(p.l.Active()); k != 255 {
 		rosters = append(rosters, w.epochs[k])
 	}
 	for _, e := range rosters {
 		ok := false
 		for _, m := range e.Roster {
 			d, q := s.disk[m.ID], s.actors[m.ID]
-			ok = ok || d != nil && !d.Recovering || q != nil && q != p && q.l.proved && !q.l.superseded
+			ok = ok || d != nil && !d.Recovering || q != nil && q != p && q.l.life.Proved() && !q.l.life.Superseded()
 		}
 		if !ok {
 			return false
@@ -144,7 +144,7 @@ func (w *smallWorld) play(s *instant, m move, known *memory) (n instant, possibl
 		n.actors[m.node] = nil
 		n.crashes--
 		return n, true, ""
-	case restart:
+	case reboot:
 		w.begin(&n, m.node, w.epochs[m.arg], false)
 		w.dropDeadMail(&n)
 		return n, true, ""
@@ -179,7 +179,7 @@ func (w *smallWorld) turn(n *instant, who NodeID, m move, known *memory) (possib
 	p := before.clone()
 	n.actors[who] = p
 	possible = w.act(n, p, m)
-	if p.l.act != before.l.act && possible {
+	if p.l.Active() != before.l.Active() && possible {
 		return true, w.activated(n, p)
 	}
 	if m.kind != operate && n.lives[who] == lives {
@@ -200,7 +200,7 @@ func (w *smallWorld) act(n *instant, p *actor, m move) bool {
 	now := w.clock(int(p.l.cfg.Self), n.t)
 	switch m.kind {
 	case publish, replace, settle:
-		if p.l.superseded {
+		if p.l.life.Superseded() {
 			return false
 		}
 		w.settlePass(p, now, w.wants[m.node][m.arg])
@@ -296,11 +296,11 @@ func (w *smallWorld) receive(n *instant, p *actor, now int64, r *Row, as kind) b
 // made only where its statement is true.
 func (w *smallWorld) operate(n *instant, p *actor, now int64, k int) bool {
 	e := w.epochs[w.edits[k].epoch]
-	if !p.l.MayEdit() || p.l.cur.ID != e.Parent || len(e.Forced) > 0 && !p.l.MayForce() {
+	if !p.l.MayEdit() || p.l.Epoch().ID != e.Parent || len(e.Forced) > 0 && !p.l.MayForce() {
 		return false
 	}
 	for id, inc := range e.Forced {
-		if q := n.actors[id]; q != nil && q.l.inc <= inc || uint64(n.lives[id]) < inc {
+		if q := n.actors[id]; q != nil && q.l.Incarnation() <= inc || uint64(n.lives[id]) < inc {
 			return false
 		}
 	}
@@ -323,7 +323,7 @@ func (w *smallWorld) pass(n *instant, p *actor, now int64) {
 // once its activator's data plane follows it and it is on disk.
 func (w *smallWorld) install(n *instant, p *actor, now int64) {
 	p.plane = p.l.Steps(now, 0, nil)
-	if k := w.index(p.l.act); k != 255 && w.epochs[n.greatest].ID.Less(p.l.act) {
+	if k := w.index(p.l.Active()); k != 255 && w.epochs[n.greatest].ID.Less(p.l.Active()) {
 		w.persist(n, p)
 		n.greatest = k
 	}

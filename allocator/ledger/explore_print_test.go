@@ -51,7 +51,7 @@ func (w *smallWorld) rowText(r *Row) string {
 		}
 	}
 	if len(r.Tagged) > 0 {
-		fmt.Fprintf(&t, "; ballot %x", ballotOf(r))
+		fmt.Fprintf(&t, "; ballot %x", r.Tagged.Part(TagTakeover))
 	}
 	heard := 0
 	for k, h := range r.Heard {
@@ -102,9 +102,9 @@ func (w *smallWorld) moveText(s, n *instant, m move) string {
 		return node + " begins a planned stop"
 	case crash:
 		return node + "'s process dies"
-	case restart:
+	case reboot:
 		l := n.actors[m.node].l
-		return fmt.Sprintf("%s starts as %s%d under epoch %s", node, node, l.inc, w.epochName(l.cur.ID))
+		return fmt.Sprintf("%s starts as %s%d under epoch %s", node, node, l.Incarnation(), w.epochName(l.Epoch().ID))
 	case operate:
 		return fmt.Sprintf("an operator makes epoch %s at %s", w.epochName(w.epochs[w.edits[m.arg].epoch].ID), node)
 	}
@@ -119,13 +119,13 @@ func (w *smallWorld) nodeText(s *instant, i int) string {
 	}
 	l, now := p.l, w.clock(i, s.t)
 	var t strings.Builder
-	fmt.Fprintf(&t, "%s%d enforces %s", w.call(NodeID(i)), l.inc, amount(w.enforced(s, i)))
+	fmt.Fprintf(&t, "%s%d enforces %s", w.call(NodeID(i)), l.Incarnation(), amount(w.enforced(s, i)))
 	for _, st := range p.plane {
 		if now < st.Until && !untilForGood(st) {
 			fmt.Fprintf(&t, " (%s for %d more)", amount(st.Rate), st.Until-now)
 		}
 	}
-	for _, b := range l.books {
+	for _, b := range inside(l).books {
 		fmt.Fprintf(&t, ", ceiling %s", amount(b.ceiling))
 		for j := range w.nodes {
 			if out := outTo(b, NodeID(j), now); out > 0 {
@@ -136,17 +136,17 @@ func (w *smallWorld) nodeText(s *instant, i int) string {
 			}
 		}
 	}
-	fmt.Fprintf(&t, "; epoch %s", w.epochName(l.cur.ID))
-	if l.acked {
+	fmt.Fprintf(&t, "; epoch %s", w.epochName(l.Epoch().ID))
+	if l.chain.Acked() {
 		t.WriteString(" acked")
 	}
-	if l.act != l.cur.ID {
-		fmt.Fprintf(&t, ", active %s", w.epochName(l.act))
+	if l.Active() != l.Epoch().ID {
+		fmt.Fprintf(&t, ", active %s", w.epochName(l.Active()))
 	}
 	for _, f := range []struct {
 		on   bool
 		name string
-	}{{l.quarantine, "in quarantine"}, {!l.proved, "not proved"}, {l.recovering, "recovering"}} {
+	}{{l.life.Quarantined(), "in quarantine"}, {!l.life.Proved(), "not proved"}, {l.life.Recovering(), "recovering"}} {
 		if f.on {
 			t.WriteString(", " + f.name)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
 // Bounds of a small world. They size arrays, so that a state is one flat value.
@@ -46,66 +47,6 @@ type instant struct {
 
 func (p *actor) clone() *actor {
 	return &actor{l: cloneLedger(p.l), plane: slices.Clone(p.plane), written: p.written}
-}
-
-// cloneLedger copies all that may change in l. Rows, epochs and the directory are
-// immutable and shared. What it must cover is checked by
-// TestExplorerCopiesAndTellsApartEveryField.
-func cloneLedger(l *Ledger) *Ledger {
-	c := *l
-	c.market, c.plan = market{}, nil // scratch within one call
-	c.books = make([]*book, len(l.books))
-	for i, b := range l.books {
-		c.books[i] = cloneBook(b)
-	}
-	c.layouts = make([]*layout, len(l.layouts))
-	for i, y := range l.layouts {
-		c.layouts[i] = cloneLayout(y, l.books, c.books)
-	}
-	c.peers = slices.Clone(l.peers)
-	for k := range c.peers {
-		if y := c.peers[k].layout; y != nil {
-			c.peers[k].layout = c.layouts[slices.Index(l.layouts, y)]
-		}
-	}
-	c.log.entries = slices.Clone(l.log.entries)
-	c.position = slices.Clone(l.position)
-	c.parent = slices.Clone(l.parent)
-	c.wait = slices.Clone(l.wait)
-	c.formerLent = slices.Clone(l.formerLent)
-	c.lent = slices.Clone(l.lent)
-	c.onDisk = slices.Clone(l.onDisk)
-	c.departed = slices.Clone(l.departed)
-	c.takeover = cloneTakeover(l.takeover)
-	c.distrusted = slices.Clone(l.distrusted)
-	return &c
-}
-
-func cloneBook(b *book) *book {
-	c := *b
-	c.demand = slices.Clone(b.demand)
-	c.own = slices.Clone(b.own)
-	c.in = slices.Clone(b.in)
-	c.caps = slices.Clone(b.caps)
-	c.want = slices.Clone(b.want)
-	c.out = make([][]lentRow, len(b.out))
-	for j := range b.out {
-		c.out[j] = slices.Clone(b.out[j])
-	}
-	return &c
-}
-
-// cloneLayout copies y, whose accounts are among from, for a ledger with the
-// accounts to.
-func cloneLayout(y *layout, from, to []*book) *layout {
-	c := *y
-	c.books = make([]*book, len(y.books))
-	for i, b := range y.books {
-		if b != nil {
-			c.books[i] = to[slices.Index(from, b)]
-		}
-	}
-	return &c
 }
 
 // encoder writes a state in canonical form: two states with the same bytes behave
@@ -150,7 +91,7 @@ func (x *encoder) encode(w *smallWorld, s *instant) {
 		}
 		if w.disks[i] && (p == nil || s.crashes > 0) { // else nobody reads it again
 			x.stored(s.disk[i])
-			x.flag(p != nil && p.written != p.l.version)
+			x.flag(p != nil && p.written != p.l.StoredVersion())
 		}
 		for j := range w.nodes {
 			for _, r := range s.mail[i][j] {
@@ -172,21 +113,21 @@ func (x *encoder) markAll() {
 		if p == nil {
 			continue
 		}
-		l := p.l
-		x.mark(l.cfg.Self, l.inc, l.seq)
-		x.mark(l.cfg.Self, l.inc, l.seq+1)
+		l, in := p.l, inside(p.l)
+		x.mark(l.cfg.Self, in.table.inc, in.table.seq)
+		x.mark(l.cfg.Self, in.table.inc, in.table.seq+1)
 		x.markRow(l.last)
-		for k := range l.peers {
-			x.markRow(l.peers[k].row)
-			x.markRow(l.peers[k].full)
+		for k := range NodeID(l.peers.Len()) {
+			x.markRow(l.PeerRow(k))
+			x.markRow(l.WholeRow(k))
 		}
-		for _, b := range l.books {
+		for _, b := range in.books {
 			for _, c := range b.caps {
-				x.mark(l.cfg.Self, l.inc, c.seq)
+				x.mark(l.cfg.Self, in.table.inc, c.Seq)
 			}
 			for j := range b.out {
 				for _, e := range b.out[j] {
-					x.mark(l.cfg.Self, l.inc, e.seq)
+					x.mark(l.cfg.Self, in.table.inc, e.seq)
 					x.mark(NodeID(j), e.hInc, e.hSeq)
 				}
 			}
@@ -256,7 +197,7 @@ func (x *encoder) left(now, end int64) {
 
 func (x *encoder) epoch(id EpochID) { x.byte(x.w.index(id)) }
 
-func (x *encoder) set(s nodeSet) {
+func (x *encoder) set(s model.Set) {
 	var m byte
 	for k, in := range s {
 		if in {
@@ -274,33 +215,33 @@ func (x *encoder) ids(list []NodeID) {
 }
 
 func (x *encoder) actor(i int, p *actor) {
-	l, now := p.l, x.w.clock(i, x.s.t)
-	x.byte(byte(l.inc), byte(l.ownHigh))
-	x.seq(l.cfg.Self, l.inc, l.seq)
-	x.flag(l.superseded)
-	x.flag(l.cfg.Stored != nil)
-	if l.cfg.Stored != nil {
-		x.byte(byte(l.cfg.Stored.Incarnation))
+	l, in, now := p.l, inside(p.l), x.w.clock(i, x.s.t)
+	x.byte(byte(in.table.inc), byte(in.life.highest))
+	x.seq(l.cfg.Self, in.table.inc, in.table.seq)
+	x.flag(in.life.superseded)
+	x.flag(in.life.former != nil)
+	if in.life.former != nil {
+		x.byte(byte(in.life.former.Incarnation))
 	}
-	for k := range l.peers {
-		q := &l.peers[k]
-		x.row(q.row)
-		x.flag(q.full == q.row)
-		if q.full != q.row {
-			x.row(q.full)
+	for k := range in.table.peers {
+		q, row, whole := &in.table.peers[k], l.PeerRow(NodeID(k)), l.WholeRow(NodeID(k))
+		x.row(row)
+		x.flag(whole == row)
+		if whole != row {
+			x.row(whole)
 		}
 		x.byte(byte(q.floor))
-		if q.row != nil {
+		if row != nil {
 			x.age(now, q.at, x.w.longest)
 		}
 	}
 	longest := x.w.longest
-	if l.takeover != nil {
+	if in.voter.nodes != nil {
 		longest *= 2 // an echo counts for two terms
 	}
-	for _, e := range l.log.entries {
-		if x.heard[l.cfg.Self][l.inc]>>e.seq&1 == 1 && now-e.at < longest {
-			x.seq(l.cfg.Self, l.inc, e.seq)
+	for _, e := range in.table.log.entries {
+		if x.heard[l.cfg.Self][in.table.inc]>>e.seq&1 == 1 && now-e.at < longest {
+			x.seq(l.cfg.Self, in.table.inc, e.seq)
 			x.age(now, e.at, longest)
 		}
 	}
@@ -308,7 +249,7 @@ func (x *encoder) actor(i int, p *actor) {
 	if l.last != nil {
 		x.heards(l.last.Heard)
 	}
-	for _, b := range l.books {
+	for _, b := range in.books {
 		x.book(now, l, b)
 	}
 	x.standing(now, l)
@@ -324,33 +265,38 @@ func (x *encoder) actor(i int, p *actor) {
 
 // standing is the part of the state that is about epochs and the own life.
 func (x *encoder) standing(now int64, l *Ledger) {
-	x.byte(byte(len(l.books)), byte(l.listed))
-	x.epoch(l.cur.ID)
-	x.epoch(l.act)
-	x.flag(l.strayed)
-	x.flag(l.replaceable)
-	x.flag(l.acked)
-	if len(l.cur.Forced) > 0 && l.act != l.cur.ID {
-		x.age(now, l.adoptedAt, x.w.longest)
+	in := inside(l)
+	x.byte(byte(len(in.books)), byte(in.listed))
+	x.epoch(EpochID(in.chain.cur.ID))
+	x.epoch(l.Active())
+	x.flag(in.chain.strayed)
+	x.flag(in.chain.replaceable)
+	x.flag(in.chain.acked)
+	if len(l.epoch.Forced) > 0 && !l.chain.IsActive() {
+		x.age(now, in.chain.adoptedAt, x.w.longest)
 	}
-	x.set(l.wait)
-	x.flag(l.proved)
-	x.flag(l.recovering)
-	x.flag(l.quarantine)
-	x.num(uint64(l.quarTerm))
-	if l.quarantine {
-		x.age(now, l.startedAt, x.w.longest)
-		x.ids(l.formerLent)
-		x.flag(l.shortcut)
+	x.set(in.chain.wait)
+	x.flag(in.life.proved)
+	x.flag(in.life.recovering)
+	x.flag(in.life.quarantine)
+	x.num(uint64(in.life.quarTerm))
+	if in.life.quarantine {
+		x.age(now, in.life.startedAt, x.w.longest)
+		if m := in.life.former; m != nil {
+			x.set(m.LentTo)
+		}
+		x.flag(in.life.shortcut)
+		x.flag(l.Unconfirmed())
 	}
-	x.set(l.lent)
-	x.set(l.onDisk)
-	x.set(l.distrusted)
-	x.flag(l.frozen)
-	x.flag(l.cannotSave)
+	x.set(in.disk.lent)
+	x.set(in.disk.saved)
+	x.set(in.table.distrusted)
+	x.flag(in.frozen)
+	x.flag(in.disk.held)
 }
 
-func (x *encoder) book(now int64, l *Ledger, b *book) {
+func (x *encoder) book(now int64, l *Ledger, b *bookTwin) {
+	inc := l.Incarnation()
 	x.byte(byte(b.index + 1))
 	x.rate(b.ceiling)
 	for k := range b.in {
@@ -360,8 +306,8 @@ func (x *encoder) book(now int64, l *Ledger, b *book) {
 		} else {
 			x.byte(0) // a loan that ended is none
 		}
-		x.seq(l.cfg.Self, l.inc, b.caps[k].seq)
-		x.rate(b.caps[k].amount)
+		x.seq(l.cfg.Self, inc, b.caps[k].Seq)
+		x.rate(b.caps[k].Amount)
 	}
 	for j := range b.out {
 		ended := false
@@ -370,7 +316,7 @@ func (x *encoder) book(now int64, l *Ledger, b *book) {
 				ended = true // it counts for nothing but is still listed
 				continue
 			}
-			x.seq(l.cfg.Self, l.inc, e.seq)
+			x.seq(l.cfg.Self, inc, e.seq)
 			x.byte(byte(e.hInc))
 			x.seq(NodeID(j), e.hInc, e.hSeq)
 			x.rate(e.amount)
@@ -379,5 +325,9 @@ func (x *encoder) book(now int64, l *Ledger, b *book) {
 		x.byte(255)
 		x.flag(ended)
 	}
-	x.loans(b.loans)
+	x.byte(byte(len(b.loans)))
+	for _, o := range b.loans {
+		x.byte(byte(o.To))
+		x.rate(o.Amount)
+	}
 }

@@ -63,42 +63,29 @@ func worldOfNewVoters() *smallWorld {
 	return w.depths(4, 14)
 }
 
-func cloneTakeover(t *takeover) *takeover {
-	if t == nil {
-		return nil
-	}
-	c := *t
-	c.nodes, c.rosters, c.ends, c.sorted = slices.Clone(t.nodes), slices.Clone(t.rosters), slices.Clone(t.ends), slices.Clone(t.sorted)
-	for k := range c.nodes {
-		n := &c.nodes[k]
-		n.goneVotes, n.leftVotes = slices.Clone(n.goneVotes), slices.Clone(n.leftVotes)
-	}
-	return &c
-}
-
 func (x *encoder) takeover(now int64, l *Ledger) {
-	t := l.takeover
-	if x.flag(t != nil); t == nil {
+	v, t := inside(l).voter, inside(l).tenure
+	if x.flag(v.nodes != nil); v.nodes == nil {
 		return
 	}
-	for _, is := range []bool{l.leaving, t.forgotten, t.returning, t.handedOver} {
+	for _, is := range []bool{t.leaving, v.forgotten, t.returning, t.handedOver} {
 		x.flag(is)
 	}
-	x.left(now, t.formerEnd)
+	x.left(now, v.formerEnd)
 	if l.AwaitsVotes() {
-		x.age(now, l.adoptedAt, 3*x.w.longest)
+		x.age(now, l.chain.AdoptedAt(), 3*x.w.longest)
 	}
 	for _, r := range t.rosters {
-		x.epoch(r.epoch.ID)
+		x.epoch(EpochID(r.epoch.ID))
 	}
 	x.byte(255)
 	for k := range t.nodes {
-		n := &t.nodes[k]
-		x.age(now, n.echo, 2*x.w.longest)
-		x.flag(n.gone)
-		x.flag(n.left)
+		c, n := &v.nodes[k], &t.nodes[k]
+		x.age(now, c.echo, 2*x.w.longest)
+		x.flag(c.gone)
+		x.flag(c.left)
 		x.byte(byte(len(n.goneVotes)), byte(len(n.leftVotes)))
-		for _, end := range slices.Concat([]int64{n.goneFrom, n.aliveFrom, n.supports}, n.goneVotes, n.leftVotes) {
+		for _, end := range slices.Concat([]int64{c.goneFrom, c.aliveFrom, n.supports}, n.goneVotes, n.leftVotes) {
 			x.left(now, end)
 		}
 	}

@@ -216,7 +216,7 @@ func (h *hand) note(s, n *instant, m move) {
 		h.activations++
 	}
 	for i := range w.nodes {
-		if p, q := s.actors[i], n.actors[i]; p != nil && q != nil && !p.l.proved && q.l.proved {
+		if p, q := s.actors[i], n.actors[i]; p != nil && q != nil && !p.l.life.Proved() && q.l.life.Proved() {
 			h.proofs++
 		}
 	}

@@ -113,9 +113,9 @@ func (w *smallWorld) edit(by NodeID) {
 func (w *smallWorld) depths(slice, long int) *smallWorld {
 	w.slice, w.depth = slice, long
 	for i := range w.nodes {
-		l := Ledger{cfg: w.config(NodeID(i))}
+		l := assemble(w.config(NodeID(i)))
 		for _, t := range w.terms {
-			w.longest = max(w.longest, l.leaseWait(t), int64(l.cfg.Live)+1)
+			w.longest = max(w.longest, leaseWait(l, t), int64(l.cfg.Live)+1)
 		}
 	}
 	return w

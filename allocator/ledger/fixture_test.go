@@ -100,7 +100,7 @@ func (f *fixture) row(from NodeID, inc, seq, heard uint64, ep *Epoch, loans ...L
 	r := &Row{Node: from, Inc: inc, Seq: seq, Term: term, Epoch: ep.ID, Acked: true,
 		Heard: make([]Heard, f.dir.Len())}
 	if heard > 0 {
-		r.Heard[a] = Heard{f.l.inc, heard}
+		r.Heard[a] = Heard{f.l.Incarnation(), heard}
 	}
 	for _, m := range ep.Roster {
 		r.Extra = append(r.Extra, m.ID)
@@ -154,6 +154,11 @@ func (f *fixture) publish() *Row {
 	return r
 }
 
+// seq is that of a's newest row.
+func (f *fixture) seq() uint64 { return f.l.peers.Own().Seq }
+
+func leaseWait(l *Ledger, term time.Duration) int64 { return inside(l).table.cfg.LeaseWait(term) }
+
 // enforced is what may be enforced now, in micro-units.
 func (f *fixture) enforced() allocator.Rate { return f.l.Steps(f.now, 0, nil)[0].Rate }
 
@@ -166,7 +171,7 @@ func (f *fixture) wantEnforced(units allocator.Rate) {
 
 func (f *fixture) wantOut(units allocator.Rate) {
 	f.Helper()
-	if got := f.l.books[0].outstanding(f.now); got != units*unit {
+	if got := f.l.book(0).Outstanding(f.now); got != units*unit {
 		f.Errorf("outstanding %d, want %d units", got, units)
 	}
 }

@@ -14,7 +14,7 @@ func TestForeseeSaysWhatMergingWouldLeaveOfALoan(t *testing.T) {
 		"none": func(f *fixture) *Row { return f.row(b, incB, 3, 1, f.epoch) },
 		"renewed by a later row": func(f *fixture) *Row {
 			f.publish()
-			return f.row(b, incB, 3, f.l.seq, f.epoch, Loan{a, 5 * unit})
+			return f.row(b, incB, 3, f.seq(), f.epoch, Loan{a, 5 * unit})
 		},
 		"by a lender that heard a former life": func(f *fixture) *Row {
 			r := f.row(b, incB, 3, 0, f.epoch, Loan{a, 5 * unit})
@@ -40,7 +40,7 @@ func TestForeseeSaysWhatMergingWouldLeaveOfALoan(t *testing.T) {
 			f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 5 * unit}))
 			r := make(f)
 			lease := func() Leased {
-				x := f.l.books[0].in[b]
+				x := inside(f.l).books[0].in[b]
 				return Leased{x.amount, x.end}
 			}
 			was := lease()
@@ -60,18 +60,18 @@ func TestRuleRecallBeforeAck_AnAcknowledgementThatWasPutOffComesAtItsTime(t *tes
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 4, b: 10, c: 16})
 	f.adopt(e2)
-	f.l.acked = false
+	inside(f.l).chain.acked = false
 	f.l.DeferAck(f.now + int64(time.Second))
 	f.l.DeferAck(f.now) // the latest counts
 	f.l.Control(f.now + int64(time.Second) - 1)
-	if f.l.acked {
+	if f.l.chain.Acked() {
 		t.Error("acknowledged too early")
 	}
 	if got := f.l.NextEvent(f.now); got > f.now+int64(time.Second) {
 		t.Errorf("next event at %d", got)
 	}
 	f.l.Control(f.now + int64(time.Second))
-	if !f.l.acked {
+	if !f.l.chain.Acked() {
 		t.Error("not acknowledged")
 	}
 }

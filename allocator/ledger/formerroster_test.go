@@ -16,8 +16,8 @@ var (
 func (f *fixture) restarted() *fixture {
 	f.Helper()
 	s := store(f.T, f.l)
-	next := startFixture(f.T, func(c *Config) { c.Inc, c.Stored = f.l.inc+1, s }, f.dir, f.l.Epoch())
-	next.now = next.l.leaseWait(term)
+	next := startFixture(f.T, func(c *Config) { c.Inc, c.Stored = f.l.Incarnation()+1, s }, f.dir, f.l.Epoch())
+	next.now = leaseWait(next.l, term)
 	return next
 }
 

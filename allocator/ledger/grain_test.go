@@ -9,7 +9,7 @@ import (
 func TestLoansAreMultiplesOfAMillionthOfTheBudgetAlsoAfterARestart(t *testing.T) {
 	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 100_000, b: 100_000, c: 100_000})
 	f.meet()
-	grain := f.l.books[0].grain
+	grain := inside(f.l).books[0].grain
 	if grain <= 1 || grain > 300_000*unit/1_000_000 {
 		t.Fatalf("grain of %d for a budget of %d", grain, 300_000*unit)
 	}
@@ -25,15 +25,7 @@ func TestLoansAreMultiplesOfAMillionthOfTheBudgetAlsoAfterARestart(t *testing.T)
 	if err := f.l.Restart(f.now, incA+1); err != nil {
 		t.Fatal(err)
 	}
-	if got := f.l.books[0].grain; got != grain {
+	if got := inside(f.l).books[0].grain; got != grain {
 		t.Errorf("grain %d after a restart", got)
-	}
-}
-
-func TestASmallBudgetIsLentToTheLastUnit(t *testing.T) {
-	for _, total := range []allocator.Rate{0, 1, 1 << 20, 1<<21 - 1} {
-		if got := grainOf([]allocator.Rate{total / 2, total - total/2}); got != 1 {
-			t.Errorf("budget %d: grain %d", total, got)
-		}
 	}
 }

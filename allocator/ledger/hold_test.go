@@ -55,7 +55,7 @@ func TestWhatIsRememberedAheadIsInStored(t *testing.T) {
 func TestOnHoldANewLifeOfAPeerCountsAsLost(t *testing.T) {
 	f := fullDisk(t)
 	version := f.l.StoredVersion()
-	r := f.row(b, incB+1, 1, f.l.seq, f.epoch)
+	r := f.row(b, incB+1, 1, f.seq(), f.epoch)
 	if got := f.l.Merge(f.now, r); got != Unsaved {
 		t.Fatalf("outcome %v, want unsaved", got)
 	}
@@ -77,7 +77,7 @@ func TestOnHoldAnEpochWaitsAndItsRowsAreRead(t *testing.T) {
 	if f.l.Epoch() != f.epoch || f.publish().Epoch != f.epoch.ID {
 		t.Error("it was adopted")
 	}
-	f.merge(f.row(b, incB, 9, f.l.seq, next))
+	f.merge(f.row(b, incB, 9, f.seq(), next))
 	f.l.Hold(false)
 	f.adopt(next)
 	if f.l.Epoch() != next {
@@ -93,7 +93,7 @@ func TestOnHoldARestartedNodeStaysInQuarantineAndUnproved(t *testing.T) {
 	}, f.dir, f.epoch)
 	g.l.Hold(true)
 	g.witnessed(f.epoch, 2)
-	g.now = g.l.quarantineEnd() + 1
+	g.now = g.l.life.QuarantineEnd() + 1
 	g.l.Control(g.now)
 	g.wantEnforced(0)
 	g.l.Hold(false)

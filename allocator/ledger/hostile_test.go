@@ -18,7 +18,7 @@ func anyRow(t *rapid.T, f *fixture) *Row {
 
 	from := rapid.SampledFrom([]NodeID{b, c, d}).Draw(t, "from")
 	r := f.row(from, 1000*uint64(from+1)+rapid.Uint64Range(0, 1).Draw(t, "life"), rapid.Uint64Range(1, 60).Draw(t, "seq"),
-		rapid.Uint64Range(0, f.l.seq).Draw(t, "heard"), f.epoch)
+		rapid.Uint64Range(0, f.seq()).Draw(t, "heard"), f.epoch)
 	r.Recovering = rapid.Bool().Draw(t, "recovering")
 	s := &r.Sections[0]
 	s.Demand[0] = allocator.Rate(rapid.Int64Range(0, int64(30*unit)).Draw(t, "demand"))
@@ -111,10 +111,10 @@ func TestAnyRowIsHandledAndWhatIsPublishedIsWellFormed(t *testing.T) {
 					rt.Fatalf("steps %v", steps)
 				}
 			}
-			if own, out := steps[len(steps)-1].Rate, f.l.books[0].outstanding(f.now); own+out > 10*unit {
+			if own, out := steps[len(steps)-1].Rate, f.l.book(0).Outstanding(f.now); own+out > 10*unit {
 				rt.Fatalf("own part %d and %d lent of 10 units", own, out)
 			}
-			if f.l.books[0].borrowedTotal(f.now) > 0 {
+			if f.l.book(0).Borrowed(f.now) > 0 {
 				held++
 			}
 			if len(r.Sections[0].Loans) > 0 {

@@ -1,9 +1,6 @@
 package ledger
 
-import (
-	"errors"
-	"math"
-)
+import "errors"
 
 // IncarnationRandomBits is how much of an incarnation is random. With the millisecond,
 // that keeps the lives of a node distinct (rule "unique-life").
@@ -32,40 +29,4 @@ func IncarnationAbove(floor, bootMillis uint64, random uint32) (uint64, error) {
 		return 0, errors.New("incarnations are used up")
 	}
 	return floor + step, nil
-}
-
-// NextEvent returns the lease-clock reading at which Control next has something
-// to do if no row arrives: the end of the quarantine, of a loan (the own part may
-// rise) or of the wait for a forced member; math.MaxInt64 if nothing is due.
-// The result is after now.
-func (l *Ledger) NextEvent(now int64) int64 {
-	next := int64(math.MaxInt64)
-	due := func(at int64) {
-		if at > now {
-			next = min(next, at)
-		}
-	}
-	if l.superseded {
-		return next
-	}
-	if l.quarantine {
-		due(l.quarantineEnd())
-	}
-	if !l.proved && l.aloneInPair(l.pairWaitEnd()) {
-		due(l.pairWaitEnd())
-	}
-	if !l.acked {
-		due(l.ackFrom)
-	}
-	for _, b := range l.books {
-		b.outstanding(now)
-		due(b.outUntil)
-	}
-	if l.takeover != nil {
-		due(l.nextTakeoverEvent(now))
-	}
-	if len(l.cur.Forced) > 0 && l.act != l.cur.ID {
-		due(l.forceEnd())
-	}
-	return next
 }

@@ -58,14 +58,14 @@ func TestWhoTheActivationWaitsForIsTold(t *testing.T) {
 	if f.l.Concurs(f.now, b) || f.l.Concurs(f.now, c) || !f.l.Concurs(f.now, a) {
 		t.Error("b and c are waited for, and this node is not")
 	}
-	if got := f.l.ForceWait(f.now, c); got != f.l.leaseWait(term) {
-		t.Errorf("the statement about c takes effect after %d, want %d", got, f.l.leaseWait(term))
+	if got := f.l.ForceWait(f.now, c); got != leaseWait(f.l, term) {
+		t.Errorf("the statement about c takes effect after %d, want %d", got, leaseWait(f.l, term))
 	}
 	if got := f.l.Concerned(); len(got) != 3 {
 		t.Errorf("concerned: %v", got)
 	}
 	f.ackedBy(e2, b)
-	f.now += f.l.leaseWait(term)
+	f.now += leaseWait(f.l, term)
 	if !f.l.Concurs(f.now, b) || !f.l.Concurs(f.now, c) || f.l.ForceWait(f.now, c) != 0 {
 		t.Error("nobody is waited for any more")
 	}
@@ -102,7 +102,7 @@ func TestRuleForceByMember_OnlyWhoWasAMemberThroughoutMayForceDuringAChange(t *t
 		t.Error("before proof")
 	}
 	g.witnessed(g.epoch, 2)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	g.l.Control(g.now)
 	if !g.l.MayForce() {
 		t.Error("after a restart that remembers the same")

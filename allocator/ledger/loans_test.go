@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
 func TestRuleSameLife_LoanByALenderThatHeardAFormerLifeIsNotUsed(t *testing.T) {
@@ -145,7 +146,7 @@ func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderHeardIt(t *testing.T)
 	}
 	f.wantEnforced(12) // at once
 	row := f.publish()
-	if got := capOn(row.Sections[0].Caps, b); got.amount != 2*unit || got.seq > row.Seq {
+	if got := capOn(row.Sections[0].Caps, b); got.Amount != 2*unit || got.Seq > row.Seq {
 		t.Errorf("release %+v in row %d", got, row.Seq)
 	}
 	f.merge(f.row(b, incB, 3, 1, f.epoch, Loan{a, 6 * unit})) // b had not heard it
@@ -172,7 +173,7 @@ func TestRuleTermFromHearing_RepeatingALoanToASilentBorrowerDoesNotProlongIt(t *
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
-	end := f.l.leaseWait(term)
+	end := leaseWait(f.l, term)
 	for f.now < end-100*ms {
 		f.now += 100 * ms
 		f.merge(f.row(c, incC, uint64(f.now), 1, f.epoch))
@@ -195,9 +196,9 @@ func TestRuleTermFromHearing_HearingTheBorrowerProlongsALoan(t *testing.T) {
 	f.now = 1000 * ms
 	f.merge(f.row(b, incB, 2, 2, f.epoch))
 	f.lendToB(6)
-	f.now = f.l.leaseWait(term) + 1 // the first row's expiry
+	f.now = leaseWait(f.l, term) + 1 // the first row's expiry
 	f.wantOut(6)
-	f.now = 1000*ms + f.l.leaseWait(term)
+	f.now = 1000*ms + leaseWait(f.l, term)
 	f.wantOut(0)
 }
 
@@ -249,13 +250,13 @@ func TestRuleShorterTerm_TheShorterOfTwoTermsEndsALease(t *testing.T) {
 
 func TestRuleDriftMargin_TheLenderWaitsLongerThanAnySlowClockHolds(t *testing.T) {
 	f := three(t)
-	wait := f.l.leaseWait(term)
+	wait := leaseWait(f.l, term)
 	// Borrower's clock at 1-rho, lender's at 1+rho, with 1+eps = (1+rho)/(1-rho).
 	rho := float64(10_000) / (2_000_000 + 10_000)
 	if held, waited := float64(term-guard)/(1-rho), float64(wait)/(1+rho); waited <= held {
 		t.Errorf("waits %.0f of true time, the lease may last %.0f", waited, held)
 	}
-	if f.l.leaseWait(1) != 2+int64(guard) {
+	if leaseWait(f.l, 1) != 2+int64(guard) {
 		t.Error("the wait is not rounded up")
 	}
 }
@@ -272,7 +273,7 @@ func TestRuleQuarantine_ARestartedNodeNeitherUsesNorLendsItsBaseInQuarantine(t *
 	for i, id := range []NodeID{c, d, e} { // all but b, which may be using the loan
 		g.merge(g.row(id, incC+uint64(i), 1, seq, g.epoch))
 	}
-	if !g.l.proved {
+	if !g.l.life.Proved() {
 		t.Fatal("three of five do not prove")
 	}
 	g.wantEnforced(0)
@@ -280,7 +281,7 @@ func TestRuleQuarantine_ARestartedNodeNeitherUsesNorLendsItsBaseInQuarantine(t *
 	if r := g.publish(); r.Sections[0].Loans != nil || r.Sections[0].Ceiling != 0 {
 		t.Errorf("published %+v in quarantine", r.Sections[0])
 	}
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	g.l.Control(g.now)
 	g.wantEnforced(10)
 }
@@ -296,7 +297,7 @@ func TestRuleOwnBaseOnly_BorrowedCapacityIsNeverLent(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 10 * unit}))
-	f.l.books[0].want = []Loan{{c, 15 * unit}} // whatever the settlement may ask
+	f.l.book(0).Want(int(c), 15*unit) // whatever the settlement may ask
 	r := f.publish()
 	if got := loanTo(r.Sections[0].Loans, c); got != 10*unit {
 		t.Errorf("lends %d of a base of 10 units", got)
@@ -308,13 +309,13 @@ func TestRuleCountEachLife_ANewLifeDoesNotAcknowledgeForTheOld(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
-	f.merge(f.row(b, incB+1, 1, f.l.seq, f.epoch)) // the new life heard the row too
+	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch)) // the new life heard the row too
 	f.wantOut(6)
-	r := f.row(b, incB+1, 2, f.l.seq, f.epoch)
+	r := f.row(b, incB+1, 2, f.seq(), f.epoch)
 	r.Sections[0].Caps = []Cap{{a, 2, 0}}
 	f.merge(r)
 	f.wantOut(6)
-	f.now = f.l.leaseWait(term)
+	f.now = leaseWait(f.l, term)
 	f.wantOut(0)
 }
 
@@ -322,7 +323,7 @@ func TestRuleCountEachLife_LoansToTwoLivesOfABorrowerAddUp(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
-	f.merge(f.row(b, incB+1, 1, f.l.seq, f.epoch))
+	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch))
 	f.settle(0, 20, 10)
 	r := f.publish()
 	if got := loanTo(r.Sections[0].Loans, b); got != 4*unit {
@@ -337,7 +338,8 @@ func TestOnlyFreshMembersGetLoans(t *testing.T) {
 	f.meet()
 	f.publish()
 	f.merge(f.row(d, 4000, 1, 1, f.epoch)) // no member
-	f.l.books[0].want = []Loan{{b, 3 * unit}, {d, 3 * unit}}
+	f.l.book(0).Want(int(b), 3*unit)
+	f.l.book(0).Want(int(d), 3*unit)
 	if got := f.publish().Sections[0].Loans; len(got) != 1 || got[0].To != b {
 		t.Errorf("loans %v", got)
 	}
@@ -352,13 +354,13 @@ func TestSteadyLoansAreKeptInOneEntryEach(t *testing.T) {
 	f.meet()
 	for range 500 {
 		f.now += 40 * ms
-		f.merge(f.row(b, incB, uint64(f.now), f.l.seq, f.epoch))
+		f.merge(f.row(b, incB, uint64(f.now), f.seq(), f.epoch))
 		f.lendToB(6)
 	}
-	if n := len(f.l.books[0].out[b]); n != 1 {
+	if n := len(inside(f.l).books[0].out[b]); n != 1 {
 		t.Errorf("%d entries", n)
 	}
-	if n := len(f.l.log.entries); n > 200 {
+	if n := len(inside(f.l).table.log.entries); n > 200 {
 		t.Errorf("%d publish times kept", n)
 	}
 }
@@ -379,7 +381,7 @@ func TestFreezeGivesBackRecallsAndLeavesThePool(t *testing.T) {
 	}
 	f.settle(0, 20, 10)
 	r := f.publish()
-	if s := r.Sections[0]; s.Loans != nil || s.Ceiling != 0 || capOn(s.Caps, c) != (release{r.Seq, 0}) {
+	if s := r.Sections[0]; s.Loans != nil || s.Ceiling != 0 || capOn(s.Caps, c) != (model.Release{Seq: r.Seq}) {
 		t.Errorf("section %+v", s)
 	}
 	f.merge(f.row(c, incC, 3, r.Seq, f.epoch, Loan{a, 5 * unit})) // c lends again
@@ -400,7 +402,7 @@ func TestRuleFallbackWaits_FallbackIsTheCeilingOnceAllLoansHaveEnded(t *testing.
 	f.meet()
 	f.lendToB(6)
 	ceiling, from := f.l.Fallback(0)
-	if ceiling != 10*unit || from != f.l.leaseWait(term) {
+	if ceiling != 10*unit || from != leaseWait(f.l, term) {
 		t.Errorf("%d from %d", ceiling, from)
 	}
 	f.now = from

@@ -19,7 +19,7 @@ func TestRuleLostWitness_DelaysAForcedRemovalUntilItIsProved(t *testing.T) {
 	e2 := f.child(map[NodeID]allocator.Rate{a: 20, b: 10})
 	e2.Forced = map[NodeID]uint64{c: incC}
 	f.adopt(e2)
-	f.now = f.l.leaseWait(term)
+	f.now = leaseWait(f.l, term)
 	f.ackedWithoutMemory(e2)
 	f.wantEnforced(10)
 	if !f.l.LostWitness(b) {

@@ -41,8 +41,8 @@ func TestAMemoryThatALaterLifeOutdatesIsNotUsed(t *testing.T) {
 			}
 			var s Status
 			f.l.Status(f.now, &s)
-			if !s.MemoryOld || !s.Recovering || f.l.shortcut || !f.l.Stored().Recovering {
-				t.Errorf("status %+v, shortcut %v: want a start without memory", s, f.l.shortcut)
+			if !s.MemoryOld || !s.Recovering || inside(f.l).life.shortcut || !f.l.Stored().Recovering {
+				t.Errorf("status %+v, shortcut %v: want a start without memory", s, inside(f.l).life.shortcut)
 			}
 			// It is known now: the same news again is no reason to begin again.
 			if got := f.l.Merge(f.now, knowsLater(f.row(b, incB, 6, 0, f.epoch))); got != Applied {
@@ -89,8 +89,8 @@ func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterLife(t *testing.T) {
 			seq := f.publish().Seq
 			f.merge(f.row(b, incB, 5, seq, f.epoch))
 			f.merge(f.row(c, incC, 5, seq, f.epoch))
-			if f.l.quarantine == confirmed {
-				t.Errorf("in quarantine: %v", f.l.quarantine)
+			if f.l.life.Quarantined() == confirmed {
+				t.Errorf("in quarantine: %v", f.l.life.Quarantined())
 			}
 			if got := f.l.Stored().LentUnknown; got == confirmed {
 				t.Errorf("a restart now would know of every loan: %v", !got)
@@ -113,13 +113,13 @@ func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheMemoryDoesNotKnow(t *testi
 				ep = epochOf(2, f.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 5, d: 5})
 				f.adopt(ep)
 			}
-			if !f.l.quarantine {
+			if !f.l.life.Quarantined() {
 				t.Fatal("over before b has heard of this life")
 			}
 			f.merge(f.row(b, incB, 5, f.publish().Seq, ep))
 			// d may hold a loan of a life that had adopted the later epoch.
-			if f.l.quarantine != adopts {
-				t.Errorf("in quarantine: %v", f.l.quarantine)
+			if f.l.life.Quarantined() != adopts {
+				t.Errorf("in quarantine: %v", f.l.life.Quarantined())
 			}
 		})
 	}

@@ -21,7 +21,7 @@ func TestRulePairAlone_OnlyOneOfTwoWithMemoryDoesWithoutAWitness(t *testing.T) {
 			s := store(t, f.l)
 			s.Recovering = !c.memory
 			g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
-			g.now = g.l.pairWaitEnd() - 1
+			g.now = 4*leaseWait(g.l, term) - 1
 			g.l.Control(g.now)
 			g.wantEnforced(0)
 			g.now++

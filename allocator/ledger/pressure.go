@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
 )
 
 // Pressure is what a node reports about one budget beyond its demand. It only advises the
@@ -34,12 +35,12 @@ func (p Pressure) Equal(o Pressure) bool {
 
 // SetPressure sets what the next rows say of budget p.Section. Rows share
 // p.Repeats, so the caller must not change it afterwards.
-func (l *Ledger) SetPressure(p Pressure) { l.books[p.Section].pressure = p }
+func (l *Ledger) SetPressure(p Pressure) { l.book(p.Section).Pressure = book.Pressure(p) }
 
 // pressures lists the pressure for the next row.
 func (l *Ledger) pressures() (out []Pressure) {
-	for i, b := range l.books[:l.listed] {
-		if p := b.pressure; !p.None() && !l.frozen && len(out) < MaxPressures {
+	for i, b := range l.books.Listed() {
+		if p := Pressure(b.Pressure); !p.None() && !l.books.Frozen() && len(out) < MaxPressures {
 			p.Section = i
 			out = append(out, p)
 		}
@@ -51,23 +52,4 @@ func (l *Ledger) pressures() (out []Pressure) {
 type PressureAt struct {
 	Position int
 	Pressure
-}
-
-// notePressure adds what the node at position i says, unless that is about other
-// classes, as it may be under another epoch.
-func (v *View) notePressure(i int, p Pressure) {
-	if !p.None() && (p.Repeats == nil || len(p.Repeats) == v.K) {
-		v.Pressures = append(v.Pressures, PressureAt{i, p})
-	}
-}
-
-// notePeerPressure adds what a peer's newest row says about b.
-func (v *View) notePeerPressure(i int, from *peer, b *book) {
-	books := from.layout.books
-	for _, p := range from.row.Pressures {
-		if uint(p.Section) < uint(len(books)) && books[p.Section] == b {
-			v.notePressure(i, p)
-			return
-		}
-	}
 }

@@ -30,7 +30,7 @@ func TestBootstrapIsIgnoredWithMemoryOnDisk(t *testing.T) {
 
 func TestRuleProof_WithoutDiskTheConfiguredBaseIsNotUsed(t *testing.T) {
 	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
-	f.now = f.l.leaseWait(term)
+	f.now = leaseWait(f.l, term)
 	f.l.Control(f.now)
 	f.wantEnforced(0)
 	f.witnessed(f.epoch, 1)
@@ -43,10 +43,10 @@ func TestARestartWithDiskKeepsItsCeilingAfterQuarantineAndProof(t *testing.T) {
 	f := newFixture(t, bootstrapped, five)
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
-	if next := g.l.NextEvent(0); next != g.l.leaseWait(term) {
+	if next := g.l.NextEvent(0); next != leaseWait(g.l, term) {
 		t.Errorf("next event at %d", next)
 	}
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	g.witnessed(g.epoch, 1)
 	g.wantEnforced(0) // one witness and the former life may both be forced out of five
 	g.witnessed(g.epoch, 2)
@@ -57,14 +57,14 @@ func TestOfThreeNodesOneBringsAnotherBackWhileTheThirdIsDead(t *testing.T) {
 	f := three(t)
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	g.witnessed(g.epoch, 1)
 	g.wantEnforced(10)
 }
 
 func TestRuleWitnessRemembers_MemorylessNodesDoNotVouchForOneAnother(t *testing.T) {
 	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
-	f.now = f.l.leaseWait(term)
+	f.now = leaseWait(f.l, term)
 	seq := f.publish().Seq
 	if !f.l.last.Recovering {
 		t.Error("does not say that it is recovering")
@@ -75,7 +75,7 @@ func TestRuleWitnessRemembers_MemorylessNodesDoNotVouchForOneAnother(t *testing.
 		f.merge(r)
 	}
 	f.wantEnforced(0)
-	if f.l.proved {
+	if f.l.life.Proved() {
 		t.Error("proved by nodes without memory")
 	}
 }
@@ -85,7 +85,7 @@ func TestRuleWitnessRemembers_LostMemoryStaysLostOverARestart(t *testing.T) {
 	s := store(t, f.l) // written by a life that never was proved
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
 	g.l.Control(0)
-	if !g.publish().Recovering || !g.l.quarantine {
+	if !g.publish().Recovering || !g.l.life.Quarantined() {
 		t.Errorf("counts as remembering: %+v", g.l.last)
 	}
 }
@@ -108,11 +108,11 @@ func TestTheOnlyMemberOfTheParentComesBackByAJoinersWord(t *testing.T) {
 	f := startFixture(t, func(cfg *Config) {
 		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, store(t, former.l)
 	}, former.dir, wider)
-	f.now = f.l.quarantineEnd()
+	f.now = f.l.life.QuarantineEnd()
 	f.l.Control(f.now)
 	f.wantEnforced(0)
 	f.witnessed(wider, 1)
-	if !f.l.proved {
+	if !f.l.life.Proved() {
 		t.Error("not proved by a joiner's word")
 	}
 	f.witnessed(wider, 2)
@@ -129,14 +129,14 @@ func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewLife(t *t
 	f := startFixture(t, func(cfg *Config) {
 		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, store(t, former.l)
 	}, former.dir, next)
-	f.now = f.l.quarantineEnd()
+	f.now = f.l.life.QuarantineEnd()
 	seq := f.publish().Seq
 	for i := range 4 { // all know the new life, and none acknowledged
 		r := f.row(b+NodeID(i), incB+uint64(i)*1000, 900+seq, seq, next)
 		r.Acked = false
 		f.merge(r)
 	}
-	if !f.l.proved {
+	if !f.l.life.Proved() {
 		t.Fatal("not proved by four witnesses")
 	}
 	f.wantEnforced(0)
@@ -146,7 +146,7 @@ func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewLife(t *t
 
 func TestRuleWitnessRemembers_ASingleNodeWithoutMemoryIsNeverProved(t *testing.T) {
 	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10})
-	f.now = 10 * f.l.leaseWait(term)
+	f.now = 10 * leaseWait(f.l, term)
 	f.l.Control(f.now)
 	f.wantEnforced(0)
 }
@@ -159,18 +159,18 @@ func TestRuleWitnessQuorum_AWitnessMustHaveHadASayInWhatCouldReplaceTheEpoch(t *
 	former.adopt(e2)
 	s := store(t, former.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, dir, e2)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	seq := g.publish().Seq
 	for i, id := range []NodeID{d, e} { // enough of e2, but joiners: a sibling epoch never asks them
 		r := g.row(id, incC+uint64(i), 1, seq, e2)
 		r.Extra = []NodeID{a, b, c, d, e} // not active there yet
 		g.merge(r)
 	}
-	if g.l.proved {
+	if g.l.life.Proved() {
 		t.Error("proved by joiners")
 	}
 	g.merge(g.row(b, incB, 1, seq, e2)) // of both rosters
-	if !g.l.proved {
+	if !g.l.life.Proved() {
 		t.Error("not proved by a member of both rosters")
 	}
 }
@@ -181,7 +181,7 @@ func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 20, b: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, c: 20})
 	g := startFixture(t, memoryless, directory(), e2)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	seq := g.publish().Seq
 	vouch := func(id NodeID, inc uint64) {
 		r := g.row(id, inc, 1, seq, e2)
@@ -189,11 +189,11 @@ func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t
 		g.merge(r)
 	}
 	vouch(b, incB)
-	if g.l.proved {
+	if g.l.life.Proved() {
 		t.Error("proved by one that left")
 	}
 	vouch(c, incC)
-	if !g.l.proved {
+	if !g.l.life.Proved() {
 		t.Error("not proved by all others of both rosters")
 	}
 }
@@ -205,7 +205,7 @@ func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, d: 10, e: 10})
 	for _, active := range []bool{false, true} {
 		g := startFixture(t, memoryless, directory(), e2)
-		g.now = g.l.leaseWait(term)
+		g.now = leaseWait(g.l, term)
 		seq := g.publish().Seq
 		for i, id := range []NodeID{d, e} {
 			r := g.row(id, incC+uint64(i), 1, seq, e2)
@@ -214,8 +214,8 @@ func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 			}
 			g.merge(r)
 		}
-		if g.l.proved != active {
-			t.Errorf("active elsewhere %v: proved %v", active, g.l.proved)
+		if g.l.life.Proved() != active {
+			t.Errorf("active elsewhere %v: proved %v", active, g.l.life.Proved())
 		}
 	}
 }
@@ -224,7 +224,7 @@ func TestRuleProof_AForcedOutNodeThatReturnsUsesNothing(t *testing.T) {
 	f := three(t)
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	e2 := g.child(map[NodeID]allocator.Rate{b: 15, c: 15})
 	e2.Forced = map[NodeID]uint64{a: incA}
 	g.l.learn(e2)
@@ -238,7 +238,7 @@ func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 	f := newFixture(t, bootstrapped, five)
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
-	g.now = g.l.leaseWait(term)
+	g.now = leaseWait(g.l, term)
 	g.witnessed(g.epoch, 1)
 	mine := g.enforced()
 	e2 := g.child(map[NodeID]allocator.Rate{c: 20, d: 20, e: 10})
@@ -253,7 +253,7 @@ func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	cc.now = cc.l.leaseWait(term)
+	cc.now = leaseWait(cc.l, term)
 	cc.l.Control(cc.now)
 	cc.wantEnforced(20) // and likewise d and e: the whole budget
 	if mine != 0 {
@@ -267,7 +267,7 @@ func TestProofTakesOverTheWitnessesKnowledgeOfLives(t *testing.T) {
 	r := f.row(b, incB, 1, seq, f.epoch)
 	r.Heard[c] = Heard{incC, 9}
 	f.merge(r)
-	if !f.l.proved {
+	if !f.l.life.Proved() {
 		t.Fatal("of two, the other is enough")
 	}
 	if got := f.l.Merge(0, f.row(c, incC-1, 5, 0, f.epoch)); got != BelowFloor {
@@ -291,7 +291,7 @@ func TestRuleShortQuarantine_TheShortQuarantineWaitsForTheNamesLentTo(t *testing
 	g.confirm(c, incC, 4, e2)
 	seq := g.publish().Seq
 	g.merge(g.row(c, incC, 5, seq, e2)) // the whole roster
-	if !g.l.proved {
+	if !g.l.life.Proved() {
 		t.Fatal("not proved")
 	}
 	g.wantEnforced(0)
@@ -321,13 +321,13 @@ func TestRuleQuarantine_LastsForTheLongestTermOfAFormerLoan(t *testing.T) {
 	s := store(t, f.l)
 	shorter := func(c *Config) { c.Inc, c.Stored, c.Term = incA+1, s, term/2 }
 	g := startFixture(t, shorter, f.dir, f.epoch)
-	if got := g.l.quarantineEnd(); got != g.l.leaseWait(term) {
+	if got := g.l.life.QuarantineEnd(); got != leaseWait(g.l, term) {
 		t.Errorf("ends at %d with the longer term on disk", got)
 	}
 	r := g.row(b, incB, 1, 0, g.epoch)
 	r.Term = 5 * time.Second
 	g.merge(r)
-	if got := g.l.quarantineEnd(); got != g.l.leaseWait(5*time.Second) {
+	if got := g.l.life.QuarantineEnd(); got != leaseWait(g.l, 5*time.Second) {
 		t.Errorf("ends at %d with a borrower of a longer term", got)
 	}
 }

@@ -66,17 +66,8 @@ func (r *Row) heardOf(id NodeID) Heard {
 	return Heard{}
 }
 
-// newerThan orders the rows of one node.
-func (r *Row) newerThan(o *Row) bool {
-	return r.Inc > o.Inc || r.Inc == o.Inc && r.Seq > o.Seq
-}
-
 // Heard names one row by its publisher's incarnation and sequence number.
 type Heard struct{ Inc, Seq uint64 }
-
-func (h Heard) before(o Heard) bool {
-	return h.Inc < o.Inc || h.Inc == o.Inc && h.Seq < o.Seq
-}
 
 // Section is one budget's part of a row.
 type Section struct {

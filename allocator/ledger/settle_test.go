@@ -54,7 +54,7 @@ func TestALenderKeepsItsOwnTarget(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6) // b's old life may be using it
-	f.merge(f.row(b, incB+1, 1, f.l.seq, f.epoch))
+	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch))
 	f.settle(7, 13, 10)
 	f.wantLoans() // 4 are free and 7 are wanted here
 	f.wantEnforced(4)
@@ -107,7 +107,7 @@ func TestViewTellsSilenceFromZeroDemand(t *testing.T) {
 		t.Errorf("view %+v", v)
 	}
 	f.now = 1500 * ms
-	f.merge(f.row(c, incC, 2, f.l.seq, f.epoch))
+	f.merge(f.row(c, incC, 2, f.seq(), f.epoch))
 	f.now = int64(term) + 1 // b silent; c heard lately, but it last heard of a row too long ago
 	f.l.View(f.now, 0, &v)
 	if v.Live[1] || v.Live[2] || v.Ceilings[1] != 0 || !v.Live[0] || v.Ceilings[0] != 10*unit {
@@ -130,7 +130,7 @@ func TestDemandIsRoundedUpToTheGrainAndBounded(t *testing.T) {
 func TestMergeRefusesWhatIsMalformed(t *testing.T) {
 	f := three(t)
 	f.meet()
-	n := len(f.l.peers)
+	n := f.l.peers.Len()
 	for name, spoil := range map[string]func(r *Row){
 		"a node outside the directory":  func(r *Row) { r.Node = 99 },
 		"a negative node":               func(r *Row) { r.Node = -1 },
@@ -236,18 +236,5 @@ func TestStatusTellsTheStateOfNodesAndLoans(t *testing.T) {
 	}
 	if len(s.Loans) != 2 || s.Loans[0] != (LoanStatus{0, a, b, 6 * unit}) || s.Loans[1] != (LoanStatus{0, c, a, 3 * unit}) {
 		t.Errorf("loans %+v", s.Loans)
-	}
-}
-
-func TestPublishLogIsBounded(t *testing.T) {
-	var log publishLog
-	for i := range uint64(3 * publishLogMax) {
-		log.add(i+1, 0, 1)
-	}
-	if n := len(log.entries); n > publishLogMax {
-		t.Errorf("%d entries", n)
-	}
-	if _, ok := log.at(3 * publishLogMax); !ok {
-		t.Error("the newest is lost")
 	}
 }

@@ -1,11 +1,34 @@
 package ledger
 
 import (
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
 )
+
+// Standing is the state of a life, for simulators and operators.
+type Standing struct {
+	Proved     bool
+	Recovering bool
+	Acked      bool
+	Frozen     bool
+	Superseded bool
+	// Quarantine is in force; it ends at QuarantineEnd at the latest.
+	Quarantine    bool
+	QuarantineEnd int64
+}
+
+// Standing returns where this life stands.
+func (l *Ledger) Standing() Standing {
+	s := Standing{
+		Proved: l.life.Proved(), Recovering: l.life.Recovering(), Acked: l.chain.Acked(),
+		Frozen: l.books.Frozen(), Superseded: l.life.Superseded(), Quarantine: l.life.Quarantined(),
+	}
+	if s.Quarantine {
+		s.QuarantineEnd = l.life.QuarantineEnd()
+	}
+	return s
+}
 
 // Status is a snapshot for operators, filled by [Ledger.Status]; it reuses its
 // slices. Nothing decides by it.
@@ -57,66 +80,38 @@ type LoanStatus struct {
 
 // Status fills s with the state at now.
 func (l *Ledger) Status(now int64, s *Status) {
-	members, budgets, loans := s.Members[:0], s.Budgets[:0], s.Loans[:0]
+	own, is := l.peers.Own(), l.Standing()
 	*s = Status{
-		Incarnation: l.inc, Seq: l.seq, Epoch: l.cur.ID, Active: l.act, Acked: l.acked,
-		Proved: l.proved, Recovering: l.recovering, Frozen: l.frozen, Superseded: l.superseded, MemoryOld: l.memoryOld,
+		Incarnation: own.Inc, Seq: own.Seq, Epoch: l.epoch.ID, Active: l.Active(), Acked: is.Acked,
+		Proved: is.Proved, Recovering: is.Recovering, Frozen: is.Frozen, Superseded: is.Superseded, MemoryOld: l.MemoryOld(),
+		Members: s.Members[:0], Budgets: s.Budgets[:0], Loans: s.Loans[:0],
 	}
-	if l.quarantine {
-		s.Quarantine = time.Duration(max(0, l.quarantineEnd()-now))
+	if is.Quarantine {
+		s.Quarantine = time.Duration(max(0, is.QuarantineEnd-now))
 	}
-	for i, b := range l.books[:l.listed] {
-		budgets = append(budgets, BudgetStatus{b.name, l.base(b), l.ceiling(now, b), b.outstanding(now), b.borrowedTotal(now)})
-		loans = appendLoans(loans, i, l.cfg.Self, b.loans)
-	}
-	for _, m := range l.cur.Roster {
-		p := &l.peers[m.ID]
-		x := MemberStatus{Node: m.ID, Self: m.ID == l.cfg.Self, Live: l.Live(now, m.ID), Age: -1}
-		switch {
-		case x.Self:
-			x.Inc, x.Seq, x.Age, x.Epoch, x.Acked, x.Digest = l.inc, l.seq, 0, l.cur.ID, l.acked, l.digest
-		case p.row != nil:
-			x.Inc, x.Seq, x.Age = p.row.Inc, p.row.Seq, time.Duration(now-p.at)
-			x.Epoch, x.Acked, x.Digest = p.row.Epoch, p.row.Acked, p.row.Digest
+	for i, b := range l.books.Listed() {
+		s.Budgets = append(s.Budgets, BudgetStatus{b.Name(), b.Base(), l.desk.Ceiling(now, b), b.Outstanding(now), b.Borrowed(now)})
+		for _, x := range b.Published() {
+			s.Loans = append(s.Loans, LoanStatus{i, l.cfg.Self, NodeID(x.To), x.Amount})
 		}
-		members = append(members, x)
-		if x.Self || !x.Live {
+	}
+	for _, m := range l.epoch.Roster {
+		x := MemberStatus{Node: m.ID, Self: m.ID == l.cfg.Self, Live: l.Live(now, m.ID), Age: time.Duration(l.Age(now, m.ID))}
+		r := l.PeerRow(m.ID)
+		if x.Self {
+			x.Inc, x.Seq, x.Age, x.Epoch, x.Acked, x.Digest = own.Inc, own.Seq, 0, l.epoch.ID, is.Acked, l.digest
+		} else if r != nil {
+			x.Inc, x.Seq, x.Epoch, x.Acked, x.Digest = r.Inc, r.Seq, r.Epoch, r.Acked, r.Digest
+		}
+		if s.Members = append(s.Members, x); x.Self || !x.Live {
 			continue
 		}
-		for i, b := range l.books[:l.listed] {
-			if sec := l.sectionOf(m.ID, b); sec != nil {
-				loans = appendLoans(loans, i, m.ID, sec.Loans)
+		for i, b := range l.books.Listed() {
+			if section := l.peers.Row(int(m.ID)).Layout.Section(b); section >= 0 {
+				for _, loan := range r.Sections[section].Loans {
+					s.Loans = append(s.Loans, LoanStatus{i, m.ID, loan.To, loan.Amount})
+				}
 			}
 		}
 	}
-	s.Members, s.Budgets, s.Loans = members, budgets, loans
-}
-
-func appendLoans(dst []LoanStatus, budget int, from NodeID, loans []Loan) []LoanStatus {
-	for _, x := range loans {
-		dst = append(dst, LoanStatus{budget, from, x.To, x.Amount})
-	}
-	return dst
-}
-
-// MemoryOld reports whether the memory that this process started from was found
-// to be an old copy, and the node is not proved since.
-func (l *Ledger) MemoryOld() bool { return l.memoryOld }
-
-// PeerRow returns the newest merged row of k, nil if none in this life. It must
-// not be changed.
-func (l *Ledger) PeerRow(k NodeID) *Row {
-	if int(k) >= len(l.peers) {
-		return nil
-	}
-	return l.peers[k].row
-}
-
-// Ceiling returns what this node may use or lend of budget b at now, loans aside.
-func (l *Ledger) Ceiling(now int64, b int) allocator.Rate { return l.ceiling(now, l.books[b]) }
-
-// HasBase reports whether the epochs give this node a part of some budget, whatever its
-// standing and the votes on it.
-func (l *Ledger) HasBase() bool {
-	return slices.ContainsFunc(l.books[:l.listed], func(b *book) bool { return b.ceiling > 0 })
 }

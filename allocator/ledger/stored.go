@@ -7,6 +7,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/chain"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/restart"
+	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
 )
 
 // Stored is what a node remembers over a restart. It must be on disk before the next row
@@ -56,6 +60,21 @@ type StoredFloor struct {
 	Incarnation uint64 `json:"incarnation"`
 }
 
+// StoredVotes is the part of [Stored] for takeover (rule "votes-remembered").
+type StoredVotes struct {
+	// Term is the longest of the votes that may still count.
+	Term time.Duration `json:"term_ns"`
+	// Gone are the nodes last voted gone or left, and Left those that have handed over.
+	Gone []string `json:"gone,omitempty"`
+	Left []string `json:"left,omitempty"`
+	// Forgotten: the lists may be incomplete, because an earlier life lost its memory.
+	Forgotten bool `json:"forgotten,omitempty"`
+	// InForce: the ceilings have soft parts.
+	InForce bool `json:"in_force,omitempty"`
+	// Returning: the others may be using the whole base.
+	Returning bool `json:"returning,omitempty"`
+}
+
 func (s *Stored) validate() error {
 	var errs []error
 	if s.Term < 0 || s.Term > MaxTerm {
@@ -80,62 +99,90 @@ func (s *Stored) validate() error {
 // StoredVersion rises whenever Stored changed in a way that must be on disk
 // before the next row leaves. It is 1 at the start of a life, before anything is
 // on disk: the incarnation itself must be remembered.
-func (l *Ledger) StoredVersion() uint64 { return l.version }
+func (l *Ledger) StoredVersion() uint64 { return l.disk.Version() }
 
 // Stored returns what must be remembered now. The lists are sorted by name.
 func (l *Ledger) Stored() Stored {
+	d, c := l.cfg.Directory, l.chain.Memory()
 	s := Stored{
-		Incarnation: l.ownHigh, Term: l.cfg.Term, Epoch: l.cur.ID, Body: l.cur.Body,
-		Active: l.act, Strayed: l.strayed, Replaceable: l.replaceable, Recovering: l.recovering,
-		Wait: l.names(l.wait), LentTo: l.names(l.lent), Votes: l.storedVotes(),
+		Incarnation: l.life.Highest(), Term: l.cfg.Term, Epoch: l.epoch.ID, Body: l.epoch.Body,
+		Active: EpochID(c.Active), Strayed: c.Strayed, Replaceable: c.Replaceable, Recovering: l.life.Recovering(),
+		Wait: d.sortedNames(c.Wait), LentTo: d.sortedNames(l.disk.Borrowers()), LentUnknown: l.life.LentUnknown(),
 	}
-	if l.quarantine {
-		s.Term = l.quarTerm // the former life's loans may still be out
-		s.LentUnknown = !l.shortcut
+	if l.life.Quarantined() {
+		s.Term = l.life.FormerTerm() // the former life's loans may still be out
 	}
-	for _, b := range l.books {
-		s.Ceilings = append(s.Ceilings, StoredCeiling{b.name, b.ceiling})
+	if v := l.voter.Memory(); v != nil {
+		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning}
+	}
+	for _, b := range l.books.All() {
+		s.Ceilings = append(s.Ceilings, StoredCeiling{b.Name(), b.Ceiling()})
 	}
 	sort.Slice(s.Ceilings, func(i, j int) bool { return s.Ceilings[i].Budget < s.Ceilings[j].Budget })
-	for k := range l.peers {
-		if f := l.peers[k].floor; f > 0 && !l.longGone(NodeID(k)) {
-			s.Floors = append(s.Floors, StoredFloor{l.cfg.Directory.Name(NodeID(k)), f})
+	for k := range l.peers.Len() {
+		if f := l.peers.Floor(k); f > 0 && !l.chain.LongGone(k) {
+			s.Floors = append(s.Floors, StoredFloor{d.Name(NodeID(k)), f})
 		}
 	}
 	sort.Slice(s.Floors, func(i, j int) bool { return s.Floors[i].Node < s.Floors[j].Node })
 	return s
 }
 
-func (l *Ledger) names(set nodeSet) []string {
-	var names []string
-	for k, in := range set {
-		if in {
-			names = append(names, l.cfg.Directory.Name(NodeID(k)))
+// resume hands each part what it remembers of the former life.
+func (l *Ledger) resume(now int64, s *Stored) {
+	d := l.cfg.Directory
+	wait, lent := d.internAll(s.Wait), d.internAll(s.LentTo)
+	for _, f := range s.Floors {
+		k := d.Intern(f.Node)
+		l.grow()
+		l.peers.SetFloor(int(k), f.Incarnation)
+	}
+	var votes *takeover.Memory
+	if v := s.Votes; v != nil {
+		votes = &takeover.Memory{
+			Term: v.Term, Gone: d.internAll(v.Gone), Left: d.internAll(v.Left),
+			Forgotten: v.Forgotten, InForce: v.InForce, Returning: v.Returning,
 		}
 	}
-	sort.Strings(names)
-	return names
+	l.grow()
+	l.chain.Resume(chain.Memory{Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, Wait: wait})
+	l.disk.Resume(lent)
+	if l.life.Resume(now, &restart.Memory{
+		Incarnation: s.Incarnation, Term: s.Term, Epoch: model.EpochID(s.Epoch),
+		Recovering: s.Recovering, LentUnknown: s.LentUnknown, LentTo: lent,
+	}) {
+		for _, c := range s.Ceilings {
+			l.books.Restore(c.Budget, c.Ceiling)
+		}
+	}
+	l.voter.Start(now, votes)
 }
 
-// changed marks Stored as changed, and drops borrowers whose loans have ended. Dropping
-// them is not worth a write by itself, since a longer list is safe.
-func (l *Ledger) changed() {
-	l.version++
-	if l.quarantine {
-		return // the former life's names still count
-	}
-	for k, in := range l.lent {
-		if in && !l.lentAny(NodeID(k)) {
-			l.lent[k] = false
-		}
-	}
+// ErrHeld says that an epoch was not adopted because it could not be remembered.
+// It can be read all the same.
+var ErrHeld = errors.New("the memory cannot be saved")
+
+// Hold says whether the memory cannot be saved at present. While it is on, Merge
+// refuses rows of new lives with [Unsaved], Adopt returns [ErrHeld], loans go
+// only to names that are on disk already, and Control neither proves this node
+// nor ends its quarantine nor activates an epoch.
+func (l *Ledger) Hold(on bool) { l.disk.Hold(on) }
+
+// NewLife reports whether merging r would add a life to Stored.
+func (l *Ledger) NewLife(r *Row) bool {
+	return r.Node != l.cfg.Self && int(r.Node) < l.peers.Len() && r.Inc > l.peers.Floor(int(r.Node))
 }
 
-func (l *Ledger) lentAny(k NodeID) bool {
-	for _, b := range l.books {
-		if len(b.out[k]) > 0 {
-			return true
-		}
-	}
-	return false
+// Remember adds the borrowers and votes of the next row to Stored, and reports whether one
+// is not on disk yet. If so, save, call [Ledger.Saved] or [Ledger.Hold], then publish.
+// Without Remember, StoredVersion changes in Publish.
+func (l *Ledger) Remember(now int64) (save bool) {
+	votes, borrowers := l.voter.Remember(now), l.desk.Remember(now)
+	return votes || borrowers
+}
+
+// Saved says that Stored, as it is now, is on disk.
+func (l *Ledger) Saved() {
+	l.disk.Saved()
+	l.voter.Saved()
 }

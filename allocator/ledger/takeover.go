@@ -1,259 +1,120 @@
 package ledger
 
-import (
-	"math"
-	"math/bits"
-	"slices"
-	"time"
+import "github.com/subak-io/subak/allocator"
 
-	"github.com/subak-io/subak/allocator"
-)
+// Vote is what a row says of another member. The numbers are part of the wire format.
+type Vote uint8
 
-// With takeover, the soft part of a base counts only while a majority votes its node
-// alive. While a majority votes the node gone, the others divide that part.
-//
-//	takeover.go  the state, and what is remembered of it
-//	votes.go     how this node votes
-//	ballot.go    votes as bytes of a row
-//	tenure.go    what the votes of others let this node use and lend
-//	rosters.go   whose votes count during a change of epoch
-//	handover.go  a planned stop
-//	portions.go  all this for operators
-
+// The votes.
 const (
-	never   = math.MinInt64 / 4 // before every reading of the clock, with room to subtract
-	forever = math.MaxInt64
+	NoVote Vote = iota
+	Alive       // the member may use its soft part
+	Gone        // the others may use its soft part
+	Left        // it has handed over: the others may use its whole base
 )
 
-// takeover exists from the adoption of an epoch with takeover until one without it is
-// active and this node's votes have expired.
-type takeover struct {
-	nodes []candidate // by NodeID
-	now   int64       // of the last tally
+// String names the vote for logs and metrics.
+func (v Vote) String() string { return [...]string{"none", "alive", "gone", "left"}[v&3] }
 
-	// The votes of former lives have expired at formerEnd. Until then formerTerm is their
-	// term, and a node that has forgotten them is silent.
-	formerEnd  int64
-	formerTerm time.Duration
-	forgotten  bool
-	votesEnd   int64 // when all votes cast so far have expired
-	unsaved    bool  // a save is useful, but no row depends on it
-	flags      byte  // of the newest own row
-	busyUntil  int64 // until then some node wants every row, see flagBusy
-	oftenUntil int64 // see RenewOften
-	answer     bool  // a peer is waiting for the next row
-
-	// rosters are the active epoch, if this life has a ceiling from it, and the epochs that
-	// the node has bound itself to since (rule "both-rosters").
-	rosters    []electorate
-	returning  bool // no hard part before the next tenure (rule "handover-ends")
-	handedOver bool
-
-	stale   bool    // the fields below, and each book's steps, need a tally
-	tenure  int64   // the soft part counts until then
-	ends    []int64 // ascending: tenure, and when majorities against other nodes end
-	absent  int     // number of those nodes
-	horizon int64   // capacity that ends sooner than this is not lent
-	sorted  []int64 // scratch of majority
+// VoteOf returns the vote in the voter's newest row, however old. The voter may be this node.
+func (l *Ledger) VoteOf(voter, about NodeID) Vote {
+	return Vote(l.voter.VoteOf(int(voter), int(about)))
 }
 
-// candidate is what a node keeps about one other node.
-type candidate struct {
-	// This node's vote on it.
-	cast      Vote  // in the newest own row
-	echo      int64 // when this node sent the newest row that the other has heard
-	goneFrom  int64 // rule "vote-gap"
-	aliveFrom int64
-	gone      bool // the last vote was Gone or Left (stored)
-	unsaved   bool // gone may differ from the disk
-	left      bool // its newest life has handed over under the current epoch (stored)
+// Verdict returns Gone or Left while this node has a majority of such votes on k, and
+// NoVote otherwise. It counts the votes merged before the last Control.
+func (l *Ledger) Verdict(now int64, k NodeID) Vote { return Vote(l.tenure.Verdict(now, int(k))) }
 
-	// When votes end for this node.
-	supports             int64   // its vote that this node is alive
-	goneVotes, leftVotes []int64 // on it, by voter
-	goneUntil, leftUntil int64   // majorities of those
+// VotesDue reports whether peers are waiting for the votes of the next row. Publish soon.
+func (l *Ledger) VotesDue(now int64) bool { return l.voter.Due(now) }
+
+// RenewOften asks peers to renew their votes at every tick for the next term, as they do
+// while this node has demand. Tenure then reaches far enough ahead to pass capacity on.
+func (l *Ledger) RenewOften(now int64) { l.voter.RenewOften(now) }
+
+// AwaitsVotes reports whether this node has yet to bind itself to the adopted epoch, and
+// so cannot acknowledge it. When it does, Steps may fall.
+func (l *Ledger) AwaitsVotes() bool { return l.tenure.Unbound() }
+
+// Leave begins a planned stop. In the budgets that have takeover, the node recalls its
+// loans and then gives its whole base to the others for the rest of this life. Keep
+// publishing while [Ledger.HandingOver] is true.
+func (l *Ledger) Leave() { l.tenure.Leave() }
+
+// HandingOver reports whether a leaving node should keep running: it can hand over within
+// a term, and some member that it hears has not confirmed that yet.
+func (l *Ledger) HandingOver(now int64) bool { return l.voter.HandingOver(now) }
+
+// DeferHandover delays the handover until the given time, when other data planes no longer
+// use this node's base.
+func (l *Ledger) DeferHandover(until int64) { l.tenure.DeferHandover(until) }
+
+// DeferPortions keeps this node from using other nodes' bases until the given time, when
+// other data planes no longer use the former life's portions. Call it before Control.
+func (l *Ledger) DeferPortions(until int64) { l.tenure.DeferPortions(until) }
+
+// Tenure is where a node stands with the votes on it. It is zero without takeover.
+type Tenure struct {
+	On   bool // takeover is in force at this node
+	Held bool // its soft part counts
+	// Until is when that ends unless votes are renewed: math.MaxInt64 if it needs none.
+	Until int64
+	// Votes for it and votes needed, in the roster where it has the fewest to spare.
+	Votes, Needed int
+	// Returning: it has no base at all until it gets tenure, after a handover or a start
+	// without memory.
+	Returning           bool
+	Leaving, HandedOver bool
 }
 
-// StoredVotes is the part of [Stored] for takeover (rule "votes-remembered").
-type StoredVotes struct {
-	// Term is the longest of the votes that may still count.
-	Term time.Duration `json:"term_ns"`
-	// Gone are the nodes last voted gone or left, and Left those that have handed over.
-	Gone []string `json:"gone,omitempty"`
-	Left []string `json:"left,omitempty"`
-	// Forgotten: the lists may be incomplete, because an earlier life lost its memory.
-	Forgotten bool `json:"forgotten,omitempty"`
-	// InForce: the ceilings have soft parts.
-	InForce bool `json:"in_force,omitempty"`
-	// Returning: the others may be using the whole base.
-	Returning bool `json:"returning,omitempty"`
-}
-
-// HasTakeover reports whether any budget of e has takeover.
-func (e *Epoch) HasTakeover() bool {
-	return slices.ContainsFunc(e.Budgets, func(b BudgetBase) bool { return b.Takeover })
-}
-
-// Soft returns the soft part of the base at a roster position.
-func (b *BudgetBase) Soft(position int) allocator.Rate {
-	return fraction(b.Base[position], allocator.Rate(b.SoftPPM), allocator.Rate(allocator.Whole))
-}
-
-// fraction is x*part/whole, rounded down, for part <= whole.
-func fraction(x, part, whole allocator.Rate) allocator.Rate {
-	if part == 0 {
-		return 0
+// Tenure returns this node's tenure at now.
+func (l *Ledger) Tenure(now int64) Tenure {
+	t := l.tenure
+	if !t.InForce() {
+		return Tenure{}
 	}
-	hi, lo := bits.Mul64(uint64(x), uint64(part))
-	q, _ := bits.Div64(hi, lo, uint64(whole))
-	return allocator.Rate(q)
+	s := Tenure{On: true, Returning: t.Returning() && !t.HandedOver(), Leaving: t.Leaving(), HandedOver: t.HandedOver()}
+	if now < t.Until() && !s.HandedOver {
+		s.Held, s.Until = true, t.Until()
+	}
+	s.Votes, s.Needed = t.Votes(now)
+	return s
 }
 
-// beginTakeover starts to vote without knowing the votes of former lives, whose term was
-// at most the given one or the quarantine's.
-func (l *Ledger) beginTakeover(now int64, term time.Duration) {
-	term = max(term, l.quarTerm, l.cfg.Term)
-	t := &takeover{formerTerm: term, formerEnd: l.startedAt + l.leaseWait(term), busyUntil: never, tenure: never, now: now, stale: true}
-	t.votesEnd = t.formerEnd
-	if l.quarTerm > 0 { // otherwise this is the first life for certain
-		//mutant:votes-remembered/no-memory set false
-		t.forgotten = true
-		t.returning = l.act == EpochID{} || l.act == l.cur.ID
-	}
-	l.takeover = t
-	t.grow(len(l.peers))
-	if l.act == l.cur.ID {
-		l.bindRoster()
-	}
+// Parts says what takeover does to one budget at one node. The ceiling in force is
+// Hard + Soft - GivenUp + Taken.
+type Parts struct {
+	Hard, Soft allocator.Rate // of its base: without and with a need for votes
+	GivenUp    allocator.Rate // of its base, for lack of tenure or by a handover
+	Taken      allocator.Rate // of the bases of absent nodes
 }
 
-func (t *takeover) grow(n int) {
-	for len(t.nodes) < n {
-		t.nodes = append(t.nodes, candidate{
-			echo: never, goneFrom: t.formerEnd, aliveFrom: never, supports: never, goneUntil: never, leftUntil: never,
+// Parts returns this node's parts of budget b. They are zero without takeover, and while
+// the base is not usable.
+func (l *Ledger) Parts(now int64, b int) Parts {
+	bk := l.book(b)
+	if !bk.Governed() || !l.life.Usable() {
+		return Parts{}
+	}
+	hard, _ := l.tenure.HardPart(bk)
+	own, ceiling := bk.OwnAt(now), bk.Ceiling()
+	return Parts{hard, ceiling - hard, max(0, ceiling-own), max(0, own-ceiling)}
+}
+
+// Portion is the part of an absent node's base that another node may use.
+type Portion struct {
+	From, To NodeID
+	Amount   allocator.Rate
+}
+
+// Portions returns how the bases of absent nodes in budget b are divided, by this node's
+// verdicts and the active epoch. It lists only this node and live nodes that report more
+// than their base, and nothing while this node takes no portion.
+func (l *Ledger) Portions(now int64, b int) (list []Portion) {
+	if l.Parts(now, b).Taken > 0 {
+		l.tenure.EachPortion(now, l.book(b), func(from, to int, amount allocator.Rate) {
+			list = append(list, Portion{NodeID(from), NodeID(to), amount})
 		})
 	}
-}
-
-// startVotes begins a life that has no stored votes.
-func (l *Ledger) startVotes(now int64) {
-	switch {
-	case l.takeover != nil:
-		l.beginTakeover(now, l.takeover.formerTerm)
-	case l.cur.HasTakeover():
-		l.beginTakeover(now, 0)
-	}
-	l.tally(now)
-}
-
-// resumeVotes begins a life with the former one's votes, which may be nil.
-func (l *Ledger) resumeVotes(s *StoredVotes, now int64) {
-	if s == nil {
-		l.startVotes(now)
-		return
-	}
-	l.beginTakeover(now, s.Term)
-	t := l.takeover
-	//mutant:votes-remembered/twice set false
-	t.forgotten = s.Forgotten
-	//mutant:handover-ends set false
-	t.returning = s.Returning
-	named := func(name string) *candidate {
-		id := l.cfg.Directory.Intern(name)
-		l.grow()
-		return &t.nodes[id]
-	}
-	for _, name := range s.Gone {
-		c := named(name)
-		//mutant:votes-remembered drop
-		c.gone, c.aliveFrom = true, t.formerEnd
-	}
-	for _, name := range s.Left {
-		named(name).left = true
-	}
-	if s.InForce && l.act != l.cur.ID {
-		for _, b := range l.books {
-			b.ceiling = 0 // the roster that votes on it is not stored
-		}
-	}
-	l.tally(now)
-}
-
-func (l *Ledger) storedVotes() *StoredVotes {
-	t := l.takeover
-	if t == nil {
-		return nil
-	}
-	gone, left := make(nodeSet, len(t.nodes)), make(nodeSet, len(t.nodes))
-	for k := range t.nodes {
-		gone[k], left[k] = t.nodes[k].gone, t.nodes[k].left
-	}
-	return &StoredVotes{
-		Term: t.formerTerm, Gone: l.names(gone), Left: l.names(left),
-		Forgotten: t.forgotten, InForce: t.inForce(), Returning: t.returning,
-	}
-}
-
-func (t *takeover) saved() {
-	t.unsaved = false
-	for k := range t.nodes {
-		t.nodes[k].unsaved = false
-	}
-}
-
-// voting reports whether rows carry votes: the adopted epoch or the active one may need them.
-func (l *Ledger) voting() bool {
-	return l.takeover != nil && (l.act != l.cur.ID || l.takeover.inForce() || l.cur.HasTakeover())
-}
-
-// controlTakeover is takeover's part of Control.
-func (l *Ledger) controlTakeover(now int64) {
-	t := l.takeover
-	if t == nil {
-		return
-	}
-	if now >= t.formerEnd && (t.forgotten || t.formerTerm != l.cfg.Term) {
-		t.forgotten, t.formerTerm, t.unsaved = false, l.cfg.Term, true
-	}
-	l.tally(now)
-	l.tryBind(now)
-	l.tryHandOver(now)
-	l.tally(now)
-	if !l.voting() && now >= t.votesEnd && !l.cannotSave {
-		l.takeover = nil
-		l.changed()
-	}
-}
-
-// nextTakeoverEvent is takeover's part of NextEvent.
-func (l *Ledger) nextTakeoverEvent(now int64) int64 {
-	t, next := l.takeover, int64(forever)
-	due := func(at int64) {
-		if at > now {
-			next = min(next, at)
-		}
-	}
-	if t.stale {
-		due(now + 1) // the own votes of the last row are not counted yet
-	}
-	due(t.formerEnd)
-	due(l.portionsFrom)
-	for _, end := range t.ends {
-		due(end)
-	}
-	if l.leaving {
-		due(l.handOverFrom)
-	}
-	wait := l.leaseWait(l.cfg.Term)
-	for _, m := range l.cur.Roster {
-		switch c := &t.nodes[m.ID]; c.cast {
-		case Alive:
-			due(l.peers[m.ID].at + wait)
-		case NoVote:
-			due(c.goneFrom)
-			due(c.aliveFrom)
-		case Gone, Left:
-		}
-	}
-	return next
+	return list
 }

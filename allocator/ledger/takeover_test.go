@@ -8,6 +8,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
 // voters are real ledgers with bases of 12 units, on one clock.
@@ -145,7 +147,7 @@ func TestRuleSoftPartExpires_TheScheduleFallsToTheHardPartByItself(t *testing.T)
 	v := newVoters(t, 3, 50)
 	v.stop(c)
 	v.run(outwait)
-	want := []Step{{v.now + int64(term-guard), 15 * unit}, {forever, 6 * unit}}
+	want := []Step{{v.now + int64(term-guard), 15 * unit}, {model.Forever, 6 * unit}}
 	if got := v.all[a].Steps(v.now, 0, nil); !slices.Equal(got, want) {
 		t.Errorf("steps %v, want %v", got, want)
 	}
@@ -161,7 +163,7 @@ func TestRuleLoanWithinTenure_ALoanInAMinorityEndsWithTheLendersTenure(t *testin
 	v.want(0, 0, 0, 0, 60)
 	v.split(d, e)
 	v.run(term / 2)
-	if end, tenure := v.all[e].books[0].in[d].end, v.all[d].Tenure(v.now).Until; end <= v.now || end > tenure {
+	if end, tenure := inside(v.all[e]).books[0].in[d].end, v.all[d].Tenure(v.now).Until; end <= v.now || end > tenure {
 		t.Errorf("the loan ends at %d, want after %d and by %d", end, v.now, tenure)
 	}
 	v.run(outwait)
@@ -258,7 +260,7 @@ func TestAFullDiskChangesNoVoteAndBlocksNoRow(t *testing.T) {
 
 func TestRuleBothRosters_AnAcknowledgedRosterMustAgreeToo(t *testing.T) {
 	v := newVoters(t, 5, 100)
-	v.all[e].DeferAck(forever) // the change cannot complete
+	v.all[e].DeferAck(model.Forever) // the change cannot complete
 	v.adopt(softEpoch(2, v.epoch, 100, a, b, c))
 	v.run(3 * round)
 	v.split(b, c)
@@ -375,33 +377,6 @@ func TestADistrustedPeerGetsAndGivesNoVotes(t *testing.T) {
 	v.want(12, 12, 6)
 }
 
-func TestABallotReadsBackAndIsShort(t *testing.T) {
-	ep := &Epoch{}
-	for id := range NodeID(32) {
-		ep.Roster = append(ep.Roster, Member{id, 1})
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		kinds := []Vote{Alive, Gone, Left, NoVote}[:rapid.IntRange(1, 4).Draw(t, "kinds")]
-		votes := rapid.SliceOfN(rapid.SampledFrom(kinds), 32, 32).Draw(t, "votes")
-		n := rapid.IntRange(1, wholeTerm).Draw(t, "loan term")
-		var list []exception
-		for seat, v := range votes {
-			if v != Alive {
-				list = append(list, exception{seat, v})
-			}
-		}
-		got := newBallot(flagBusy, n, list)
-		for id, v := range votes {
-			if got.on(ep, NodeID(id)) != v || !got.wellFormed(ep) || got.loanTerm(wholeTerm) != time.Duration(n) {
-				t.Fatalf("%x does not read back at seat %d", got, id)
-			}
-		}
-		if len(kinds) <= 2 && len(got) > 6 {
-			t.Errorf("%d bytes", len(got))
-		}
-	})
-}
-
 func TestNoBallotOfOnePeerChangesAShare(t *testing.T) {
 	seat := rapid.OneOf(rapid.ByteMax(15), rapid.Byte())
 	rapid.Check(t, func(rt *rapid.T) {
@@ -411,7 +386,7 @@ func TestNoBallotOfOnePeerChangesAShare(t *testing.T) {
 		r.Tagged = Tagged(nil).With(TagTakeover, raw)
 		got := v.all[a].Merge(v.now, &r)
 		v.all[a].Control(v.now)
-		if (got == Applied) != ballot(raw).wellFormed(v.epoch) || v.share(a) != 12*unit {
+		if (got == Applied) != ballot.Ballot(raw).WellFormed(v.epoch.model()) || v.share(a) != 12*unit {
 			rt.Errorf("the row is %v, and the share %d", got, v.share(a))
 		}
 	})

@@ -1,6 +1,11 @@
 package ledger
 
-import "github.com/subak-io/subak/allocator"
+import (
+	"fmt"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
 
 // View is what a node knows of one budget: the input of the allocation. It is
 // filled by [Ledger.View] and reuses its slices.
@@ -25,93 +30,74 @@ type View struct {
 // View fills v with what is known of budget b at now, own entry included. A
 // frozen node is outside the pool: ceiling 0 and no demand, as its rows say.
 func (l *Ledger) View(now int64, b int, v *View) {
-	bk := l.books[b]
-	v.Self, v.N, v.K = l.selfPos, len(l.cur.Roster), len(bk.demand)
-	v.Live = sized(v.Live, v.N)
-	v.Ceilings = sized(v.Ceilings, v.N)
-	v.Weights = sized(v.Weights, v.N)
-	v.Demand = sized(v.Demand, v.K*v.N)
+	bk := l.book(b)
+	v.Self, v.N, v.K = l.chain.Position(), len(l.epoch.Roster), len(bk.Demand)
+	v.Live = model.Sized(v.Live, v.N)
+	v.Ceilings = model.Sized(v.Ceilings, v.N)
+	v.Weights = model.Sized(v.Weights, v.N)
+	v.Demand = model.Sized(v.Demand, v.K*v.N)
 	v.Pressures = v.Pressures[:0]
-	for i, m := range l.cur.Roster {
+	for i, m := range l.epoch.Roster {
 		v.Weights[i] = m.Weight
-		if i == l.selfPos {
-			v.Live[i] = true
-			v.Ceilings[i] = l.offered(now, bk)
-			if !l.frozen {
-				spread(v.Demand, bk.demand, v.N, i)
-				v.notePressure(i, bk.pressure)
+		if i == v.Self {
+			v.Live[i], v.Ceilings[i] = true, l.desk.Offered(now, bk)
+			if !l.books.Frozen() {
+				v.noteDemand(i, bk.Demand)
+				v.notePressure(i, Pressure(bk.Pressure))
 			}
-			continue
-		}
-		if !l.live(now, m.ID) {
-			continue
-		}
-		v.Live[i] = true
-		if s := l.sectionOf(m.ID, bk); s != nil {
-			v.Ceilings[i] = s.Ceiling
-			if len(s.Demand) == v.K { // another epoch may have other classes
-				spread(v.Demand, s.Demand, v.N, i)
-				v.notePeerPressure(i, &l.peers[m.ID], bk)
-			}
+		} else if v.Live[i] = l.peers.Live(now, int(m.ID)); v.Live[i] {
+			r := l.peers.Row(int(m.ID))
+			v.noteRow(i, original(r), r.Layout.Section(bk))
 		}
 	}
 }
 
-func spread(dst, perClass []allocator.Rate, n, i int) {
+// noteRow adds a section of the row of the node at position i; -1 stands for none.
+func (v *View) noteRow(i int, r *Row, section int) {
+	if section < 0 {
+		return
+	}
+	s := &r.Sections[section]
+	if v.Ceilings[i] = s.Ceiling; len(s.Demand) != v.K {
+		return // another epoch may have other classes
+	}
+	v.noteDemand(i, s.Demand)
+	for _, p := range r.Pressures {
+		if p.Section == section {
+			v.notePressure(i, p)
+			return
+		}
+	}
+}
+
+func (v *View) noteDemand(i int, perClass []allocator.Rate) {
 	for k, d := range perClass {
-		dst[k*n+i] = d
+		v.Demand[k*v.N+i] = d
 	}
 }
 
-// offered is the ceiling that this node brings to the pool.
-func (l *Ledger) offered(now int64, b *book) allocator.Rate {
-	if l.frozen || l.leaving && len(b.own) > 0 {
-		return 0
+// notePressure adds what the node at position i says, unless that is about other
+// classes, as it may be under another epoch.
+func (v *View) notePressure(i int, p Pressure) {
+	if !p.None() && (p.Repeats == nil || len(p.Repeats) == v.K) {
+		v.Pressures = append(v.Pressures, PressureAt{i, p})
 	}
-	return l.ceiling(now, b)
 }
 
-// sectionOf is what k's newest row says about b, nil if nothing.
-func (l *Ledger) sectionOf(k NodeID, b *book) *Section {
-	p := &l.peers[k]
-	if p.row == nil {
-		return nil
+// SetDemand sets this node's demand for budget b by class, rounded up to
+// [DemandGrain]: what View, the rows and so every node's allocation use. It
+// panics if the number of classes is not the budget's; negative demand counts
+// as 0.
+func (l *Ledger) SetDemand(b int, perClass []allocator.Rate) {
+	bk := l.book(b)
+	if len(perClass) != len(bk.Demand) {
+		panic(fmt.Sprintf("ledger: demand of %d classes for budget %s of %d", len(perClass), bk.Name(), len(bk.Demand)))
 	}
-	return p.layout.section(p.row, b)
-}
-
-// Live reports whether k takes part in the allocation: its newest row was merged
-// within the live window, and that row heard a row of this life that was
-// published within it. This node is live.
-func (l *Ledger) Live(now int64, k NodeID) bool {
-	l.grow()
-	return k == l.cfg.Self || l.live(now, k)
-}
-
-func (l *Ledger) live(now int64, k NodeID) bool {
-	if !l.fresh(now, k) {
-		return false
+	left := MaxRate
+	for k, d := range perClass {
+		d = min(max(d, 0), left-left%DemandGrain)
+		d = (d + DemandGrain - 1) / DemandGrain * DemandGrain
+		bk.Demand[k] = d
+		left -= d
 	}
-	h := l.peers[k].row.heardOf(l.cfg.Self)
-	if h.Inc != l.inc {
-		return false
-	}
-	at, ok := l.log.at(h.Seq)
-	return ok && now-at <= int64(l.cfg.Live)
-}
-
-// fresh reports whether k was heard within the live window.
-func (l *Ledger) fresh(now int64, k NodeID) bool {
-	p := &l.peers[k]
-	return p.row != nil && now-p.at <= int64(l.cfg.Live)
-}
-
-// sized returns s with length n and zero elements, reusing its memory.
-func sized[T any](s []T, n int) []T {
-	if cap(s) < n {
-		return make([]T, n)
-	}
-	s = s[:n]
-	clear(s)
-	return s
 }

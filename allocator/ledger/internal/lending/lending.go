@@ -1,0 +1,194 @@
+// Package lending decides which loans this node makes, takes and gives back. It settles
+// the targets against the peers' rows, and checks each loan against the standing of this
+// life, the roster, the disk and the votes before it enters a book. A Desk has one owner.
+package lending
+
+import (
+	"sort"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/chain"
+	"github.com/subak-io/subak/allocator/ledger/internal/disk"
+	"github.com/subak-io/subak/allocator/ledger/internal/market"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/restart"
+	"github.com/subak-io/subak/allocator/ledger/internal/tenure"
+)
+
+// Desk makes and takes the loans of one node.
+type Desk struct {
+	cfg    model.Config
+	peers  *peers.Table
+	chain  *chain.Chain
+	life   *restart.Life
+	books  *book.Shelf
+	disk   *disk.State
+	tenure *tenure.Tenure
+
+	// Scratch.
+	market market.Market
+	plan   []book.Planned
+	loans  []model.Loan
+}
+
+// New returns the desk for these books.
+func New(cfg model.Config, p *peers.Table, c *chain.Chain, l *restart.Life, s *book.Shelf, d *disk.State, t *tenure.Tenure) *Desk {
+	return &Desk{cfg: cfg, peers: p, chain: c, life: l, books: s, disk: d, tenure: t}
+}
+
+// Ceiling is what may be used or lent of b at the given time, loans aside.
+func (d *Desk) Ceiling(at int64, b *book.Book) allocator.Rate {
+	if !d.life.Usable() {
+		return 0
+	}
+	return b.OwnAt(at)
+}
+
+// Offered is the ceiling that this node brings to the pool.
+func (d *Desk) Offered(now int64, b *book.Book) allocator.Rate {
+	if d.books.Frozen() || d.tenure.Leaving() && b.Governed() {
+		return 0
+	}
+	return d.Ceiling(now, b)
+}
+
+// Apply takes the loans, acknowledgements and releases for this node from r, the newest row of k.
+func (d *Desk) Apply(k int, r *peers.Row) {
+	lease, mine := d.peers.Lease(r)
+	for _, b := range d.books.All() {
+		amount, release := r.With(d.cfg.Self, b)
+		b.Borrow(k, amount, lease)
+		if d.refuses(k) {
+			b.GiveBack(k, 0, d.peers.Own().Seq+1)
+		}
+		if mine {
+			b.Acknowledge(k, r.Inc, lease.Heard, release)
+		}
+	}
+}
+
+// Foresee returns what Apply would make of the loan of b from k, and when that would end.
+func (d *Desk) Foresee(b *book.Book, k int, r *peers.Row) (amount allocator.Rate, end int64) {
+	lease, _ := d.peers.Lease(r)
+	if !lease.Valid || d.refuses(k) {
+		return 0, 0
+	}
+	amount, _ = r.With(d.cfg.Self, b)
+	if c := b.Releases()[k]; lease.Heard < c.Seq {
+		amount = min(amount, c.Amount)
+	}
+	return amount, lease.End
+}
+
+// refuses reports whether a loan of k may not be used.
+func (d *Desk) refuses(k int) bool { return d.books.Frozen() || d.peers.Distrusted(k) }
+
+// mayLend reports whether this node is in a state to make loans.
+func (d *Desk) mayLend() bool { return d.life.Usable() && !d.books.Frozen() && d.chain.Position() >= 0 }
+
+// mayBorrow reports whether k may get or keep a loan in a row published at now: only
+// recently heard members do.
+func (d *Desk) mayBorrow(now int64, k int) bool {
+	return k != d.cfg.Self && d.chain.Epoch().Members.Has(k) && d.peers.Fresh(now, k) && !d.peers.Distrusted(k) &&
+		now < d.peers.At(k)+d.cfg.LeaseWait(d.cfg.Term)
+}
+
+// Remember puts the borrowers of a row made at now into the memory, and reports whether one
+// is not on disk yet.
+func (d *Desk) Remember(now int64) (save bool) {
+	if !d.mayLend() {
+		return false
+	}
+	for _, b := range d.books.Listed() {
+		for _, w := range b.Wanted() {
+			if d.mayBorrow(now, w.To) {
+				d.disk.AddBorrower(w.To)
+				save = save || !d.disk.Names(w.To)
+			}
+		}
+	}
+	return save
+}
+
+// Lend enters the loans of the row in the making into b, which then has them as Published.
+// A loan expires relative to when the borrower was last heard, so repeating it to a silent
+// borrower does not prolong it (rule "term-from-hearing").
+func (d *Desk) Lend(now int64, b *book.Book, term time.Duration) {
+	plan := d.feasible(now, b)
+	for _, x := range plan {
+		b.Lend(x, d.peers.Own().Seq, d.peers.Row(x.To).Seq, d.peers.At(x.To)+d.cfg.LeaseWait(term))
+		if !d.disk.Borrowers().Has(x.To) {
+			if d.disk.AddBorrower(x.To); !d.disk.Names(x.To) {
+				d.disk.Changed()
+			}
+		}
+	}
+	b.Publish(d.Offered(now, b), plan)
+}
+
+// feasible returns the part of the wanted loans of b that the next row may list, until the
+// next call.
+func (d *Desk) feasible(now int64, b *book.Book) []book.Planned {
+	if !d.mayLend() {
+		return nil
+	}
+	d.plan = b.Plan(now, d.lendable(now, b), func(k int) (life uint64) {
+		if !d.mayBorrow(now, k) || d.disk.Held() && !d.disk.Names(k) {
+			return 0
+		}
+		return d.peers.Row(k).Inc
+	}, d.plan)
+	if d.termFor(now, b, d.plan) == 0 {
+		return nil
+	}
+	return d.plan
+}
+
+// lendable is how much of b the next row may lend in all.
+func (d *Desk) lendable(now int64, b *book.Book) allocator.Rate {
+	switch {
+	case !b.Governed():
+		return b.Ceiling()
+	case d.tenure.Leaving():
+		return 0
+	case !d.keepsTakeover(b):
+		// Takeover is being turned off. An older version may read or relay the row, and
+		// would miss that its loans are shorter.
+		return b.OwnAt(model.Forever)
+	}
+	return b.OwnAt(now + d.tenure.Horizon())
+}
+
+func (d *Desk) keepsTakeover(b *book.Book) bool {
+	return b.Index() >= 0 && d.chain.Epoch().Budgets[b.Index()].Takeover
+}
+
+// termFor returns the longest term, in 256ths, with which the planned loans end before
+// the capacity that they come from (rule "loan-within-tenure"). 0 means not to make them.
+func (d *Desk) termFor(now int64, b *book.Book, plan []book.Planned) int {
+	if len(plan) == 0 || !b.Governed() {
+		return ballot.WholeTerm
+	}
+	//mutant:loan-within-tenure set 1<<62
+	until := b.CoveredUntil(now, plan)
+	n := sort.Search(ballot.WholeTerm, func(n int) bool { return now+d.cfg.LeaseWait(ballot.PartOfTerm(d.cfg.Term, n+1)) > until })
+	if n < ballot.WholeTerm && !d.keepsTakeover(b) {
+		return 0 // see lendable
+	}
+	return n
+}
+
+// LoanTerm is the term of all loans in a row made at now, in 256ths.
+func (d *Desk) LoanTerm(now int64) int {
+	n := ballot.WholeTerm
+	for _, b := range d.books.Listed() {
+		if b.Governed() {
+			n = min(n, d.termFor(now, b, d.feasible(now, b)))
+		}
+	}
+	return n
+}

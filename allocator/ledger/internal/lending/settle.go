@@ -1,0 +1,108 @@
+package lending
+
+import (
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+)
+
+// Settle turns the targets of b, by roster position, into releases and wanted loans. last is
+// this node's newest row. It returns by how much the next row would differ from that, and
+// how much it released.
+func (d *Desk) Settle(now int64, b *book.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
+	before, self := b.Released(), d.chain.Position()
+	if b.Keep(0); d.life.Superseded() {
+		return 0, 0
+	}
+	d.survey(now, b, targets, last)
+	d.market.EndNeedless()
+	//mutant:own-base-only drop
+	d.release(now, b)
+	if self >= 0 {
+		d.market.Match(self)
+		b.Keep(targets[self])
+		for _, x := range d.market.Loans(self) {
+			b.Want(d.chain.Epoch().Roster[x.To], x.Amount)
+		}
+	}
+	return b.Pending(d.Offered(now, b), d.feasible(now, b)), b.Released() - before
+}
+
+// survey fills the market from the newest rows: who is live, what each has above or below
+// its target, and the loans between live members, with announced releases counted as done.
+func (d *Desk) survey(now int64, b *book.Book, targets []allocator.Rate, last peers.Lists) {
+	e, m := d.chain.Epoch(), &d.market
+	m.Reset(len(e.Roster))
+	for i, k := range e.Roster {
+		if k == d.cfg.Self {
+			//mutant:own-base-only add $2.Borrowed($1) at 2
+			m.Join(i, d.Offered(now, b), targets[i])
+		} else if d.peers.Live(now, k) {
+			m.Join(i, d.peers.Row(k).CeilingOf(b), targets[i])
+		}
+	}
+	for i, lender := range e.Roster {
+		if !m.Live(i) {
+			continue
+		}
+		row, loans := last, b.Published()
+		if lender != d.cfg.Self {
+			r := d.peers.Row(lender)
+			section := r.Layout.Section(b)
+			if section < 0 {
+				continue
+			}
+			d.loans = r.AppendLoans(section, d.loans[:0])
+			row, loans = r.Lists, d.loans
+		}
+		for _, x := range loans {
+			if j := e.Position(x.To); j >= 0 && m.Live(j) {
+				if amount := d.unreleased(b, lender, row, x); amount > 0 {
+					m.Add(i, j, amount)
+				}
+			}
+		}
+	}
+}
+
+// unreleased is how much of x, a loan in the lender's newest row, remains after the
+// release of the borrower, who is live.
+func (d *Desk) unreleased(b *book.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
+	c, life := b.Releases()[lender], d.peers.Own().Inc
+	if x.To != d.cfg.Self {
+		r := d.peers.Row(x.To)
+		_, c = r.With(lender, b)
+		life = r.Inc
+	}
+	if c.Seq != 0 && row.HeardOf(x.To).Before(peers.Heard{Inc: life, Seq: c.Seq}) {
+		return min(x.Amount, c.Amount)
+	}
+	return x.Amount
+}
+
+// release gives back capacity borrowed above this node's target. It starts with the loans
+// that the settlement ends, so that borrower and lenders mostly choose the same ones.
+func (d *Desk) release(now int64, b *book.Book) {
+	e, self, m := d.chain.Epoch(), d.chain.Position(), &d.market
+	over, next := b.Borrowed(now), d.peers.Own().Seq+1
+	if self >= 0 {
+		over -= min(over, m.Need(self))
+		for i, k := range e.Roster {
+			if over > 0 && m.Live(i) && i != self {
+				over = b.Trim(now, k, over, book.LoanTo(m.Loans(i), self), next)
+			}
+		}
+	}
+	if over <= 0 {
+		return
+	}
+	for k := range d.peers.Len() {
+		if !e.Members.Has(k) { // lenders that left the roster
+			over = b.Trim(now, k, over, 0, next)
+		}
+	}
+	for _, k := range e.Roster {
+		over = b.Trim(now, k, over, 0, next)
+	}
+}

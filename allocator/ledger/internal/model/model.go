@@ -1,0 +1,119 @@
+// Package model has the values that the parts of a ledger share: epochs, sets of nodes,
+// loans, and the arithmetic of terms. A node is its number in the directory. Nothing here
+// changes by itself, and an Epoch may be shared.
+package model
+
+import (
+	"math"
+	"math/bits"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+)
+
+// Readings of the lease clock.
+const (
+	Never   = math.MinInt64 / 4 // before every reading, with room to subtract
+	Forever = math.MaxInt64
+)
+
+// MaxRate bounds every amount and every sum of amounts in a row or epoch.
+const MaxRate allocator.Rate = 1 << 62
+
+// Config is the part of ledger.Config that the rules read.
+type Config struct {
+	Self              int
+	Term, Live, Guard time.Duration
+	EpsPPM            int64
+}
+
+// LeaseWait is how long this node must wait until a lease that has already started has
+// ended on every clock: term(1+eps)+guard, rounded up (rule "drift-margin").
+func (c *Config) LeaseWait(term time.Duration) int64 {
+	t := int64(term)
+	//mutant:drift-margin set 0 at 2
+	return t + (t*c.EpsPPM+999_999)/1_000_000 + int64(c.Guard)
+}
+
+// TermEnd is when a loan or a vote with a peer's term ends for this node, given when this
+// node sent the row that the peer had heard (rules "term-from-send" and "shorter-term").
+func (c *Config) TermEnd(sent int64, granted time.Duration) int64 {
+	//mutant:shorter-term set #1
+	term := min(c.Term, granted)
+	return sent + int64(term-c.Guard)
+}
+
+// Ahead returns at if that is after now, and otherwise Forever.
+func Ahead(now, at int64) int64 {
+	if at > now {
+		return at
+	}
+	return Forever
+}
+
+// Loan is base lent to one node.
+type Loan struct {
+	To     int
+	Amount allocator.Rate
+}
+
+// Release is a borrower's promise to a lender (rule "release"); Seq 0 is none.
+type Release struct {
+	Seq    uint64
+	Amount allocator.Rate
+}
+
+// Set is a set of nodes, dense by number.
+type Set []bool
+
+// Has reports whether k is in the set.
+func (s Set) Has(k int) bool { return k < len(s) && s[k] }
+
+// Add puts the nodes into the set.
+func (s *Set) Add(nodes ...int) {
+	for _, k := range nodes {
+		for k >= len(*s) {
+			*s = append(*s, false)
+		}
+		(*s)[k] = true
+	}
+}
+
+// Count returns the number of nodes in the set.
+func (s Set) Count() (n int) {
+	for _, in := range s {
+		if in {
+			n++
+		}
+	}
+	return n
+}
+
+// AddSat adds without wrapping; both are at least 0.
+func AddSat(a, b allocator.Rate) allocator.Rate {
+	//mutant:own-base-only set true
+	if s := a + b; s >= 0 {
+		return s
+	}
+	return 1<<63 - 1
+}
+
+// Fraction is x*part/whole, rounded down, for part <= whole.
+func Fraction(x, part, whole allocator.Rate) allocator.Rate {
+	if part == 0 {
+		return 0
+	}
+	hi, lo := bits.Mul64(uint64(x), uint64(part))
+	q, _ := bits.Div64(hi, lo, uint64(whole))
+	return allocator.Rate(q)
+}
+
+// Sized returns s with length n and zero elements, reusing its memory.
+func Sized[T any](s []T, n int) []T {
+	if cap(s) < n {
+		return make([]T, n)
+	}
+	s = s[:n]
+	clear(s)
+	return s
+}

@@ -1,0 +1,54 @@
+package peers
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
+
+// Heard names one row by its publisher's incarnation and sequence number.
+type Heard struct{ Inc, Seq uint64 }
+
+// Before orders the rows of one node.
+func (h Heard) Before(o Heard) bool { return h.Inc < o.Inc || h.Inc == o.Inc && h.Seq < o.Seq }
+
+// Row is what the rules read of a well-formed ledger.Row, which explains the fields.
+type Row struct {
+	Inc, Seq          uint64
+	Term              time.Duration
+	Epoch             model.EpochID
+	Acked, Recovering bool
+	Echo              Heard // what the publisher had heard of this node
+	Ballot            ballot.Ballot
+	Layout            *book.Layout // nil in a row of [Table.Whole]
+	Lists
+}
+
+// Lists reads the long parts of a row where they are, so that merging copies none of them.
+type Lists interface {
+	HeardOf(k int) Heard
+	AppendWait(dst []int) []int
+	Ceiling(section int) allocator.Rate
+	AppendLoans(section int, dst []model.Loan) []model.Loan
+	// Between returns the loan to k, and the release of k's loan.
+	Between(section, k int) (allocator.Rate, model.Release)
+}
+
+// CeilingOf returns the ceiling that r reports for b, 0 if it has none.
+func (r *Row) CeilingOf(b *book.Book) allocator.Rate {
+	if i := r.Layout.Section(b); i >= 0 {
+		return r.Ceiling(i)
+	}
+	return 0
+}
+
+// With returns what r lends k of b, and its release of k's loan.
+func (r *Row) With(k int, b *book.Book) (loan allocator.Rate, release model.Release) {
+	if i := r.Layout.Section(b); i >= 0 {
+		return r.Between(i, k)
+	}
+	return loan, release
+}

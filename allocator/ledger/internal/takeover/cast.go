@@ -1,0 +1,152 @@
+package takeover
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
+)
+
+// voteOn returns the vote on k of a row made at now.
+func (v *Voter) voteOn(now int64, k int) ballot.Vote {
+	c, vote := &v.nodes[k], v.opinionOf(now, k)
+	if v.disk.Held() && (c.unsaved || c.gone != (vote != ballot.Alive)) {
+		return ballot.NoVote
+	}
+	return vote
+}
+
+// opinionOf is rule "vote-gap": Alive and Gone each wait until the other has expired
+// everywhere. That rests on clocks, so a distrusted peer gets neither.
+func (v *Voter) opinionOf(now int64, k int) ballot.Vote {
+	c, member := &v.nodes[k], v.chain.Epoch().Members.Has(k)
+	switch {
+	case !v.votesOn(k) || v.forgotten || v.peers.Distrusted(k):
+	case c.left && member:
+		return ballot.Left
+	case v.present(now, k):
+		//mutant:vote-gap/alive set true at 2
+		if member && now >= c.aliveFrom {
+			return ballot.Alive
+		}
+	//mutant:vote-gap set true
+	case c.gone || now >= c.goneFrom:
+		return ballot.Gone
+	}
+	return ballot.NoVote
+}
+
+// votesOn includes the nodes that a pending change removes, so that their soft parts stay
+// in use during the wait of a forced removal.
+func (v *Voter) votesOn(k int) bool {
+	e := v.chain.Epoch()
+	return k != v.cfg.Self && (e.Members.Has(k) || e.Former.Has(k) && !v.chain.IsActive())
+}
+
+// present reports whether k and this node hear each other.
+func (v *Voter) present(now int64, k int) bool {
+	r, c := v.peers.Row(k), &v.nodes[k]
+	if r == nil || c.gone && r.Ballot.Has(ballot.Leaving) {
+		return false
+	}
+	return now-v.peers.At(k) < v.cfg.LeaseWait(v.cfg.Term) && now-c.echo < 2*int64(v.cfg.Term)
+}
+
+// Remember puts the votes of a row made at now into the memory, and reports whether a save
+// is needed or useful.
+func (v *Voter) Remember(now int64) (save bool) {
+	return v.Voting() && !v.disk.Held() && (v.record(now) || v.unsaved || v.tenure.Unsaved())
+}
+
+// record puts the votes of a row made at now into the memory, and reports whether that row
+// depends on a save.
+func (v *Voter) record(now int64) (save bool) {
+	for k := range v.nodes {
+		c := &v.nodes[k]
+		if vote := v.voteOn(now, k); vote != ballot.NoVote && c.gone != (vote != ballot.Alive) {
+			c.gone, c.unsaved = vote != ballot.Alive, true
+		} else if c.gone && !v.votesOn(k) && now >= c.aliveFrom {
+			c.gone, c.unsaved = false, true // or the list would grow with every former member
+		}
+		save = save || c.unsaved
+	}
+	return save
+}
+
+// Cast decides the votes of the row in the making. They count for this node too,
+// from the next Control on.
+func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
+	e, wait := v.chain.Epoch(), v.cfg.LeaseWait(v.cfg.Term)
+	if !v.disk.Held() && v.record(now) {
+		v.disk.Changed()
+		v.Saved() // no row is sent before this version is on disk
+	}
+	for k := range v.nodes {
+		c := &v.nodes[k]
+		switch c.cast = v.voteOn(now, k); c.cast {
+		case ballot.Alive:
+			c.goneFrom = max(c.goneFrom, v.peers.At(k)+wait)
+		case ballot.Gone, ballot.Left:
+			c.aliveFrom = max(c.aliveFrom, now+wait)
+			v.tenure.Against(v.cfg.Self, k, c.cast, now+int64(v.cfg.Term-v.cfg.Guard))
+		case ballot.NoVote:
+		}
+	}
+	v.votesEnd, v.answer = max(v.votesEnd, now+wait), false
+	if v.flags = v.flagsAt(now); v.flags&ballot.Busy != 0 {
+		v.busyUntil = now + int64(v.cfg.Term)
+	}
+	for seat, k := range e.Roster {
+		if vote := v.nodes[k].cast; vote != ballot.Alive && k != v.cfg.Self {
+			list = append(list, ballot.Exception{Seat: seat, Vote: vote})
+		}
+	}
+	for i, k := range e.ParentRoster {
+		if vote := v.nodes[k].cast; vote != ballot.NoVote && !e.Members.Has(k) {
+			list = append(list, ballot.Exception{Seat: len(e.Roster) + i, Vote: vote})
+		}
+	}
+	return v.flags, list
+}
+
+func (v *Voter) flagsAt(now int64) (flags byte) {
+	t := v.tenure
+	demands := func(b *book.Book) bool {
+		return b.Governed() && slices.ContainsFunc(b.Demand, func(d allocator.Rate) bool { return d > 0 })
+	}
+	if v.chain.Position() >= 0 && (t.Until() < now+t.Horizon() || now < v.oftenUntil || slices.ContainsFunc(v.books.All(), demands)) {
+		flags |= ballot.Busy
+	}
+	if t.Leaving() {
+		flags |= ballot.Leaving
+	}
+	if t.HandedOver() && v.chain.IsActive() {
+		flags |= ballot.HandedOver
+	}
+	return flags
+}
+
+// RenewOften makes this node's rows say for a term that it is busy.
+func (v *Voter) RenewOften(now int64) { v.oftenUntil = now + int64(v.cfg.Term) }
+
+// Busy reports whether some node wanted every row at the last tally.
+func (v *Voter) Busy() bool { return v.begun() && v.tenure.TalliedAt() < v.busyUntil }
+
+// Due reports whether peers are waiting for the votes of the next row.
+func (v *Voter) Due(now int64) bool {
+	if !v.Voting() || v.life.Superseded() {
+		return false
+	}
+	for k := range v.nodes {
+		// A withdrawn vote runs out by itself.
+		if vote := v.voteOn(now, k); vote != ballot.NoVote && vote != v.nodes[k].cast {
+			return true
+		}
+	}
+	news := v.flagsAt(now) &^ v.flags
+	if now < v.busyUntil {
+		news &^= ballot.Busy
+	}
+	return v.answer || news != 0
+}

@@ -1,0 +1,86 @@
+package takeover
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+)
+
+// Merge reads the ballot of r, the newest row of the voter.
+func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
+	if !v.begun() {
+		return
+	}
+	if r.Ballot.Has(ballot.Busy) {
+		v.answer = v.answer || now >= v.busyUntil
+		v.busyUntil = now + int64(v.cfg.Term)
+	}
+	v.mergeHandover(voter, r)
+	sent, ok := v.peers.Sent(r.Echo)
+	if !ok {
+		return
+	}
+	v.nodes[voter].echo = max(v.nodes[voter].echo, sent)
+	if v.peers.Distrusted(voter) {
+		return
+	}
+	//mutant:vote-from-send set $1 at 1
+	end := v.cfg.TermEnd(sent, r.Term)
+	e := r.Layout.Epoch()
+	alive := r.Ballot.On(e, v.cfg.Self) == ballot.Alive
+	if alive {
+		v.tenure.Support(voter, end)
+	}
+	// Majorities against others then imply tenure (rule "portions").
+	//mutant:portions/no-tenure set true
+	if alive {
+		r.Ballot.Each(e, func(k int, vote ballot.Vote) {
+			if vote == ballot.Left && r.Epoch != v.chain.Epoch().ID {
+				vote = ballot.Gone
+			}
+			v.tenure.Against(voter, k, vote, end)
+		})
+	}
+}
+
+// mergeHandover notes that the publisher of r is leaving or has handed over. The second
+// counts only if r has heard this life: a former life of this node may already have voted
+// for the publisher's next one (rule "handover-ends").
+func (v *Voter) mergeHandover(k int, r *peers.Row) {
+	if r.Ballot.Has(ballot.Leaving) && v.books.HeldFrom(k) > 0 && !v.tenure.Leaving() {
+		v.answer = true // it waits for its recall to be acknowledged
+	}
+	//mutant:handover-ends/old-row set true at 3
+	if r.Ballot.Has(ballot.HandedOver) && r.Epoch == v.chain.Epoch().ID && r.Echo.Inc == v.peers.Own().Inc {
+		v.nodes[k].left = true
+	}
+}
+
+// NewLife says that k has a new life, which has not handed over.
+func (v *Voter) NewLife(k int) {
+	if v.begun() {
+		v.nodes[k].left = false
+	}
+}
+
+// VoteOf returns the vote in the voter's newest row. The voter may be this node.
+func (v *Voter) VoteOf(voter, about int) ballot.Vote {
+	switch {
+	case !v.Voting() || voter == about || max(voter, about) >= len(v.nodes):
+	case voter == v.cfg.Self:
+		return v.nodes[about].cast
+	case v.peers.Row(voter) != nil:
+		r := v.peers.Row(voter)
+		return r.Ballot.On(r.Layout.Epoch(), about)
+	}
+	return ballot.NoVote
+}
+
+// HandingOver reports whether a live member has yet to confirm this node's handover.
+func (v *Voter) HandingOver(now int64) bool {
+	return v.tenure.HandsOverSoon(now) && slices.ContainsFunc(v.chain.Epoch().Roster, func(k int) bool {
+		return k != v.cfg.Self && v.peers.Live(now, k) && v.VoteOf(k, v.cfg.Self) == ballot.Alive &&
+			!v.peers.Row(k).Ballot.Has(ballot.Leaving)
+	})
+}

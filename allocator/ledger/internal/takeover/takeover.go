@@ -1,0 +1,214 @@
+// Package takeover decides how this node votes on the others, remembers that over a
+// restart, and reads their ballots. It passes all votes on to a [tenure.Tenure], which it
+// starts and stops. A Voter has one owner.
+package takeover
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/chain"
+	"github.com/subak-io/subak/allocator/ledger/internal/disk"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/restart"
+	"github.com/subak-io/subak/allocator/ledger/internal/tenure"
+)
+
+// Voter is one node's part in the votes.
+type Voter struct {
+	cfg    model.Config
+	peers  *peers.Table
+	chain  *chain.Chain
+	life   *restart.Life
+	books  *book.Shelf
+	disk   *disk.State
+	tenure *tenure.Tenure
+
+	votes
+}
+
+// votes lasts from the adoption of an epoch with takeover until one without it is active
+// and this node's votes have expired. Otherwise it is zero.
+type votes struct {
+	nodes []candidate
+
+	// The votes of former lives have expired at formerEnd. Until then formerTerm is their
+	// term, and a node that has forgotten them is silent.
+	formerEnd  int64
+	formerTerm time.Duration
+	forgotten  bool
+	votesEnd   int64 // when all votes cast so far have expired
+	unsaved    bool  // a save is useful, but no row depends on it
+	flags      byte  // of the newest own row
+	busyUntil  int64 // until then some node wants every row, see ballot.Busy
+	oftenUntil int64 // see RenewOften
+	answer     bool  // a peer is waiting for the next row
+}
+
+// candidate is this node's vote on one other node.
+type candidate struct {
+	cast      ballot.Vote // in the newest own row
+	echo      int64       // when this node sent the newest row that the other has heard
+	goneFrom  int64       // rule "vote-gap"
+	aliveFrom int64
+	gone      bool // the last vote was Gone or Left (stored)
+	unsaved   bool // gone may differ from the disk
+	left      bool // its newest life has handed over under the current epoch (stored)
+}
+
+// Memory is what a Voter keeps over a restart (rule "votes-remembered").
+// ledger.StoredVotes explains the fields.
+type Memory struct {
+	Term                          time.Duration
+	Gone, Left                    model.Set
+	Forgotten, InForce, Returning bool
+}
+
+// New returns a Voter that must go on with Start.
+func New(cfg model.Config, p *peers.Table, c *chain.Chain, l *restart.Life, s *book.Shelf, d *disk.State, t *tenure.Tenure) *Voter {
+	return &Voter{cfg: cfg, peers: p, chain: c, life: l, books: s, disk: d, tenure: t}
+}
+
+func (v *Voter) begun() bool { return v.nodes != nil }
+
+// begin starts to vote. The term of former lives' votes was at most the given one or the
+// quarantine's.
+func (v *Voter) begin(now int64, term time.Duration, forgotten, returning bool) {
+	term = max(term, v.life.FormerTerm(), v.cfg.Term)
+	end := v.life.StartedAt() + v.cfg.LeaseWait(term)
+	v.votes = votes{nodes: []candidate{}, formerTerm: term, formerEnd: end, forgotten: forgotten, votesEnd: end, busyUntil: model.Never}
+	v.tenure.Begin(now, returning)
+	v.Grow()
+}
+
+// beginAnew starts to vote without knowing the votes of former lives.
+func (v *Voter) beginAnew(now int64) {
+	restarted := v.life.FormerTerm() > 0 // otherwise this is the first life for certain
+	returning := restarted && (v.chain.Active() == model.EpochID{} || v.chain.IsActive())
+	//mutant:votes-remembered/no-memory set false at 3
+	v.begin(now, v.formerTerm, restarted, returning)
+}
+
+// Grow makes room for all nodes of the table.
+func (v *Voter) Grow() {
+	if !v.begun() {
+		return
+	}
+	v.tenure.Grow()
+	for len(v.nodes) < v.peers.Len() {
+		v.nodes = append(v.nodes, candidate{echo: model.Never, goneFrom: v.formerEnd, aliveFrom: model.Never})
+	}
+}
+
+// Start begins a life with the former one's votes, or with nil for none.
+func (v *Voter) Start(now int64, m *Memory) {
+	if m != nil {
+		v.resume(now, m)
+	} else if v.begun() || v.chain.Epoch().Takeover {
+		v.beginAnew(now)
+	}
+	v.tenure.Tally(now)
+}
+
+func (v *Voter) resume(now int64, m *Memory) {
+	//mutant:votes-remembered/twice set false at 3
+	//mutant:handover-ends set false at 4
+	v.begin(now, m.Term, m.Forgotten, m.Returning)
+	for k := range v.nodes {
+		c := &v.nodes[k]
+		if c.left = m.Left.Has(k); m.Gone.Has(k) {
+			//mutant:votes-remembered drop
+			c.gone, c.aliveFrom = true, v.formerEnd
+		}
+	}
+	if m.InForce && !v.chain.IsActive() {
+		for _, b := range v.books.All() {
+			v.books.Restore(b.Name(), 0) // the roster that votes on it is not stored
+		}
+	}
+}
+
+// Memory returns what must be remembered, nil without takeover.
+func (v *Voter) Memory() *Memory {
+	if !v.begun() {
+		return nil
+	}
+	m := &Memory{Term: v.formerTerm, Forgotten: v.forgotten, InForce: v.tenure.InForce(), Returning: v.tenure.Returning()}
+	for _, c := range v.nodes {
+		m.Gone, m.Left = append(m.Gone, c.gone), append(m.Left, c.left)
+	}
+	return m
+}
+
+// Saved says that the memory is on disk.
+func (v *Voter) Saved() {
+	v.unsaved = false
+	v.tenure.Saved()
+	for k := range v.nodes {
+		v.nodes[k].unsaved = false
+	}
+}
+
+// Voting reports whether rows carry votes: the adopted epoch or the active one may need them.
+func (v *Voter) Voting() bool {
+	return v.begun() && (!v.chain.IsActive() || v.tenure.InForce() || v.chain.Epoch().Takeover)
+}
+
+// Adopt follows the adoption of an epoch. before is the one that was adopted until now.
+func (v *Voter) Adopt(now int64, before *model.Epoch) {
+	e, wasVoting := v.chain.Epoch(), v.begun() && before.Takeover
+	if !v.begun() {
+		if !e.Takeover {
+			return
+		}
+		v.beginAnew(now)
+	}
+	for _, k := range e.Roster {
+		if c := &v.nodes[k]; !wasVoting || !before.Members.Has(k) {
+			c.goneFrom = max(c.goneFrom, now+v.cfg.LeaseWait(v.cfg.Term)) // it gets a term to appear
+		}
+	}
+	for k := range v.nodes {
+		v.nodes[k].left = false
+	}
+	v.tenure.Adopt(now)
+}
+
+// Control takes the steps that time and the merged votes allow.
+func (v *Voter) Control(now int64) {
+	if !v.begun() {
+		return
+	}
+	if now >= v.formerEnd && (v.forgotten || v.formerTerm != v.cfg.Term) {
+		v.forgotten, v.formerTerm, v.unsaved = false, v.cfg.Term, true
+	}
+	v.tenure.Tally(now)
+	v.tenure.TryBind(now)
+	v.tenure.TryHandOver(now)
+	v.tenure.Tally(now)
+	if !v.Voting() && now >= v.votesEnd && !v.disk.Held() {
+		v.votes = votes{}
+		v.tenure.End()
+		v.disk.Changed()
+	}
+}
+
+// NextEvent returns when Control has something to do, or a vote may change.
+func (v *Voter) NextEvent(now int64) int64 {
+	if !v.begun() {
+		return model.Forever
+	}
+	next, wait := min(v.tenure.NextEvent(now), model.Ahead(now, v.formerEnd)), v.cfg.LeaseWait(v.cfg.Term)
+	for _, k := range v.chain.Epoch().Roster {
+		switch c := &v.nodes[k]; c.cast {
+		case ballot.Alive:
+			next = min(next, model.Ahead(now, v.peers.At(k)+wait))
+		case ballot.NoVote:
+			next = min(next, model.Ahead(now, c.goneFrom), model.Ahead(now, c.aliveFrom))
+		case ballot.Gone, ballot.Left:
+		}
+	}
+	return next
+}

@@ -1,0 +1,157 @@
+package ledger
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+)
+
+// lists is a Row as [peers.Lists].
+type lists Row
+
+// read returns r as the parts read it. y is the layout of its epoch.
+func (r *Row) read(self NodeID, y *book.Layout) peers.Row {
+	return peers.Row{
+		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: model.EpochID(r.Epoch), Acked: r.Acked, Recovering: r.Recovering,
+		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Layout: y, Lists: (*lists)(r),
+	}
+}
+
+// original is the reverse of read.
+func original(r *peers.Row) *Row {
+	if r == nil {
+		return nil
+	}
+	return (*Row)(r.Lists.(*lists))
+}
+
+func (r *lists) HeardOf(k int) peers.Heard { return peers.Heard((*Row)(r).heardOf(NodeID(k))) }
+
+func (r *lists) AppendWait(dst []int) []int { return appendInts(dst, r.Extra) }
+
+func (r *lists) Ceiling(section int) allocator.Rate { return r.Sections[section].Ceiling }
+
+func (r *lists) AppendLoans(section int, dst []model.Loan) []model.Loan {
+	for _, x := range r.Sections[section].Loans {
+		dst = append(dst, model.Loan{To: int(x.To), Amount: x.Amount})
+	}
+	return dst
+}
+
+func (r *lists) Between(section, k int) (allocator.Rate, model.Release) {
+	s := &r.Sections[section]
+	return loanTo(s.Loans, NodeID(k)), capOn(s.Caps, NodeID(k))
+}
+
+func appendInts(dst []int, ids []NodeID) []int {
+	dst = slices.Grow(dst, len(ids))
+	for _, k := range ids {
+		dst = append(dst, int(k))
+	}
+	return dst
+}
+
+// loanTo finds the amount lent to id in a list sorted by borrower.
+func loanTo(loans []Loan, id NodeID) allocator.Rate {
+	for i := range loans {
+		if loans[i].To >= id {
+			if loans[i].To == id {
+				return loans[i].Amount
+			}
+			break
+		}
+	}
+	return 0
+}
+
+// capOn finds the release announced to a lender in a list sorted by lender.
+func capOn(caps []Cap, lender NodeID) model.Release {
+	for i := range caps {
+		if caps[i].Lender >= lender {
+			if caps[i].Lender == lender {
+				return model.Release{Seq: caps[i].Seq, Amount: caps[i].Amount}
+			}
+			break
+		}
+	}
+	return model.Release{}
+}
+
+// wellFormed checks what can be checked without the row's epoch, for n known names. Heard
+// vectors may contain a life without a seq, never a seq without a life.
+func (r *Row) wellFormed(n int) bool {
+	if r.Node < 0 || int(r.Node) >= n || r.Inc == 0 || r.Inc > MaxIncarnation || r.Seq == 0 || r.Seq > MaxSeq {
+		return false
+	}
+	if r.Term <= 0 || r.Term > MaxTerm || len(r.Heard) > n || len(r.Extra) > n {
+		return false
+	}
+	for i := range r.Heard {
+		if !r.Heard[i].wellFormed() {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(r.Extra, func(id NodeID) bool { return id < 0 || int(id) >= n })
+}
+
+func (h Heard) wellFormed() bool {
+	return h.Inc <= MaxIncarnation && h.Seq <= MaxSeq && (h.Inc != 0 || h.Seq == 0)
+}
+
+// isFor refuses a copy that was made for another peer. Merged, it would end
+// every loan from its publisher, since it does not say what the publisher has
+// heard of this node; and the copy for this node could then not be applied.
+func (r *Row) isFor(self NodeID) bool {
+	return r.Only == nil || r.Heard == nil && r.Only.Of == self && r.Only.wellFormed()
+}
+
+// fits checks the sections against the row's epoch and n known names.
+func (r *Row) fits(e *model.Epoch, n int) bool {
+	if len(r.Sections) != len(e.Budgets) {
+		return false
+	}
+	for i := range r.Sections {
+		s := &r.Sections[i]
+		if len(s.Demand) != e.Budgets[i].Classes || s.Ceiling < 0 || s.Ceiling > MaxRate {
+			return false
+		}
+		left := MaxRate
+		for _, d := range s.Demand {
+			if d < 0 || d > left {
+				return false
+			}
+			left -= d
+		}
+		if !goodLoans(s.Loans, r.Node, n) || !goodCaps(s.Caps, r, n) {
+			return false
+		}
+	}
+	return true
+}
+
+func goodLoans(loans []Loan, lender NodeID, n int) bool {
+	last, left := NodeID(-1), MaxRate
+	for _, x := range loans {
+		if x.To <= last || int(x.To) >= n || x.To == lender || x.Amount <= 0 || x.Amount > left {
+			return false
+		}
+		last = x.To
+		left -= x.Amount
+	}
+	return true
+}
+
+// goodCaps also refuses a promise about rows that the borrower has not reached.
+func goodCaps(caps []Cap, r *Row, n int) bool {
+	last := NodeID(-1)
+	for _, c := range caps {
+		if c.Lender <= last || int(c.Lender) >= n || c.Seq == 0 || c.Seq > r.Seq || c.Amount < 0 || c.Amount > MaxRate {
+			return false
+		}
+		last = c.Lender
+	}
+	return true
+}
