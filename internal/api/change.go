@@ -1,11 +1,7 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
-	"net/http"
 	"net/url"
 )
 
@@ -81,9 +77,7 @@ type ChangeNode struct {
 
 // Change asks the node for a change, or for its plan.
 func (c *Client) Change(ctx context.Context, r ChangeRequest) (Change, error) {
-	var out Change
-	err := c.post(ctx, "/v1/apply", r, &out)
-	return out, err
+	return post[Change](ctx, c, "/v1/apply", r)
 }
 
 // Progress asks how far an epoch (VERSION-HASH) is; empty means the newest.
@@ -92,30 +86,15 @@ func (c *Client) Progress(ctx context.Context, epoch string) (Change, error) {
 	if epoch != "" {
 		query = url.Values{"epoch": {epoch}}
 	}
-	var out Change
-	err := c.call(ctx, http.MethodGet, "/v1/change", query, &out)
-	return out, err
+	return get[Change](ctx, c, "/v1/change", query)
 }
 
 // Promote ends a canary's trial and applies the change to all nodes.
 func (c *Client) Promote(ctx context.Context) (Change, error) {
-	var out Change
-	err := c.post(ctx, "/v1/promote", struct{}{}, &out)
-	return out, err
+	return post[Change](ctx, c, "/v1/promote", struct{}{})
 }
 
 // Abandon ends a canary's trial and rolls the change back.
 func (c *Client) Abandon(ctx context.Context) (Change, error) {
-	var out Change
-	err := c.post(ctx, "/v1/abandon", struct{}{}, &out)
-	return out, err
-}
-
-// post sends a JSON body.
-func (c *Client) post(ctx context.Context, path string, in, out any) error {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return fmt.Errorf("ask %s: %w", c.address, err)
-	}
-	return c.exchange(ctx, http.MethodPost, path, nil, bytes.NewReader(body), out)
+	return post[Change](ctx, c, "/v1/abandon", struct{}{})
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -27,7 +26,7 @@ type ClientConfig struct {
 	Address string
 	// Token is the bearer token. Empty sends none.
 	Token string
-	// Timeout bounds one request, and the silence of a stream. Default 5s.
+	// Timeout bounds one request. Default 5s.
 	Timeout time.Duration
 }
 
@@ -110,9 +109,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Status asks the node for its view.
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	var s Status
-	err := c.call(ctx, http.MethodGet, "/v1/status", nil, &s)
-	return s, err
+	return get[Status](ctx, c, "/v1/status", nil)
 }
 
 // Members asks for the members in the node's view.
@@ -129,9 +126,7 @@ func (c *Client) Explain(ctx context.Context, budget, class, node string) (Expla
 	if node != "" {
 		query.Set("node", node)
 	}
-	var e Explanation
-	err := c.call(ctx, http.MethodGet, "/v1/explain", query, &e)
-	return e, err
+	return get[Explanation](ctx, c, "/v1/explain", query)
 }
 
 // Freeze turns the kill switch on or off. A frozen node uses only its own base.
@@ -140,7 +135,7 @@ func (c *Client) Freeze(ctx context.Context, on bool) error {
 	if on {
 		path = "/v1/freeze"
 	}
-	return c.call(ctx, http.MethodPost, path, nil, nil)
+	return c.exchange(ctx, http.MethodPost, path, nil, nil, nil)
 }
 
 // Ready asks whether the node is ready for traffic.
@@ -176,12 +171,23 @@ func (c *Client) probe(ctx context.Context, path string) (ok bool, reason string
 	return false, "", &Refused{c.address, response.StatusCode, reason}
 }
 
-// call sends one request and decodes the answer into out, unless that is nil.
-func (c *Client) call(ctx context.Context, method, path string, query url.Values, out any) error {
-	return c.exchange(ctx, method, path, query, nil, out)
+// get asks a route and decodes the answer.
+func get[T any](ctx context.Context, c *Client, path string, query url.Values) (out T, err error) {
+	err = c.exchange(ctx, http.MethodGet, path, query, nil, &out)
+	return out, err
 }
 
-// exchange is call with a body, nil for none.
+// post sends in as JSON and decodes the answer.
+func post[T any](ctx context.Context, c *Client, path string, in any) (out T, err error) {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return out, fmt.Errorf("ask %s: %w", c.address, err)
+	}
+	err = c.exchange(ctx, http.MethodPost, path, nil, bytes.NewReader(body), &out)
+	return out, err
+}
+
+// exchange sends one request and decodes the answer into out. body and out may be nil.
 func (c *Client) exchange(ctx context.Context, method, path string, query url.Values, body io.Reader, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -277,66 +283,4 @@ func printable(s string) string {
 		clean = strings.ToValidUTF8(clean[:most], "") + "..."
 	}
 	return clean
-}
-
-// Stream calls each for every status the node sends, until ctx ends, the node
-// falls silent for the client's timeout, or the connection breaks. The error
-// says which; it is never nil.
-func (c *Client) Stream(ctx context.Context, each func(Status)) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	silence := time.AfterFunc(c.timeout, func() { cancel(fmt.Errorf("no data for %v", c.timeout)) })
-	defer silence.Stop()
-	response, err := c.send(ctx, http.MethodGet, "/v1/events", nil, nil)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return &Refused{c.address, response.StatusCode, message(response.Body)}
-	}
-	err = c.events(response.Body, func() { silence.Reset(c.timeout) }, each)
-	if cause := context.Cause(ctx); cause != nil {
-		return &Unreachable{c.address, cause}
-	}
-	return err
-}
-
-// events reads server-sent events, calling alive for every line. Only unnamed
-// events and those named status carry a Status; others and comments are skipped.
-func (c *Client) events(body io.Reader, alive func(), each func(Status)) error {
-	lines := bufio.NewScanner(body)
-	lines.Buffer(make([]byte, 0, 64<<10), maxBody)
-	name, data := "", []byte(nil)
-	for lines.Scan() {
-		alive()
-		field, value, _ := bytes.Cut(lines.Bytes(), []byte(":"))
-		value = bytes.TrimPrefix(value, []byte(" "))
-		switch {
-		case len(lines.Bytes()) == 0:
-			if len(data) > 0 && (name == "" || name == "message" || name == "status") {
-				var s Status
-				if err := json.Unmarshal(data, &s); err != nil {
-					return &Garbled{c.address, err}
-				}
-				each(s)
-			}
-			name, data = "", data[:0]
-		case string(field) == "event":
-			name = string(value)
-		case string(field) == "data":
-			if len(data)+len(value) > maxBody {
-				return &Garbled{c.address, fmt.Errorf("an event is longer than %d bytes", maxBody)}
-			}
-			data = append(append(data, value...), '\n')
-		}
-	}
-	err := lines.Err()
-	if errors.Is(err, bufio.ErrTooLong) {
-		return &Garbled{c.address, err}
-	}
-	if err == nil {
-		err = io.ErrUnexpectedEOF // a running node never ends the stream
-	}
-	return &Unreachable{c.address, err}
 }

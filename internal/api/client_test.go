@@ -1,8 +1,6 @@
 package api
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -11,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 )
@@ -161,9 +158,6 @@ func TestAnEndlessAnswerIsCutOff(t *testing.T) {
 	if _, err := c.Status(t.Context()); !isA[*Garbled](err) {
 		t.Errorf("status: got %v, want garbled", err)
 	}
-	if err := c.Stream(t.Context(), func(Status) {}); !isA[*Garbled](err) {
-		t.Errorf("stream: got %v, want garbled", err)
-	}
 }
 
 func TestReadySaysWhy(t *testing.T) {
@@ -196,51 +190,4 @@ func TestAServerThatIsNoNodeIsNotReady(t *testing.T) {
 	if ready, _, err := c.Ready(t.Context()); ready || !isA[*Garbled](err) {
 		t.Errorf("got %v, %v; want garbled", ready, err)
 	}
-}
-
-func TestAStreamGivesEachStatusAndSkipsTheRest(t *testing.T) {
-	c := dial(t, "", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, ": hello\n\nevent: other\ndata: nonsense\n\ndata: {\"node\":\ndata: \"a\"}\n\nevent: status\ndata: {\"node\":\"b\"}\r\n\r\n")
-	})
-	var got []string
-	err := c.Stream(t.Context(), func(s Status) { got = append(got, s.Node) })
-	if fmt.Sprint(got) != "[a b]" || !isA[*Unreachable](err) {
-		t.Errorf("got %v and %v, want [a b] and a broken stream", got, err)
-	}
-}
-
-func TestASilentStreamEndsAndACanceledOneToo(t *testing.T) {
-	c := dial(t, "", func(w http.ResponseWriter, r *http.Request) {
-		status, _ := json.Marshal(Status{Node: "a"})
-		fmt.Fprintf(w, "data: %s\n\n", status)
-		w.(http.Flusher).Flush()
-		<-r.Context().Done()
-	})
-	ctx, cancel := context.WithCancel(t.Context())
-	if err := c.Stream(ctx, func(Status) { cancel() }); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want canceled", err)
-	}
-	c.timeout = 50 * time.Millisecond
-	if err := c.Stream(t.Context(), func(Status) {}); err == nil || !strings.Contains(err.Error(), "no data") {
-		t.Errorf("got %v, want no data", err)
-	}
-}
-
-func TestEveryLineOfAStreamIsASignOfLife(t *testing.T) {
-	lines := 0
-	c := &Client{address: "x"}
-	if err := c.events(strings.NewReader(": a\n\n: b\n"), func() { lines++ }, func(Status) {}); err == nil || lines != 3 {
-		t.Errorf("%d signs of life, want 3 (%v)", lines, err)
-	}
-}
-
-func FuzzEventsNeverPanic(f *testing.F) {
-	f.Add([]byte("event: status\ndata: {}\n\n"))
-	f.Add([]byte("data\n\n:\n"))
-	f.Fuzz(func(_ *testing.T, data []byte) {
-		c := &Client{address: "x"}
-		if c.events(strings.NewReader(string(data)), func() {}, func(Status) {}) == nil {
-			panic("a stream ended without an error")
-		}
-	})
 }

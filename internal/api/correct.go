@@ -1,11 +1,6 @@
 package api
 
-import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"net/http"
-)
+import "context"
 
 // CorrectPath takes a [Correction] and answers with [Corrected].
 const CorrectPath = "/v1/correct"
@@ -31,10 +26,6 @@ type Corrected struct {
 }
 
 // Correct changes a count for the whole cluster.
-func (c *Client) Correct(ctx context.Context, correction Correction) (done Corrected, err error) {
-	body, err := json.Marshal(correction)
-	if err == nil {
-		err = c.exchange(ctx, http.MethodPost, CorrectPath, nil, bytes.NewReader(body), &done)
-	}
-	return done, err
+func (c *Client) Correct(ctx context.Context, correction Correction) (Corrected, error) {
+	return post[Corrected](ctx, c, CorrectPath, correction)
 }

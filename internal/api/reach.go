@@ -1,9 +1,6 @@
 package api
 
-import (
-	"context"
-	"net/http"
-)
+import "context"
 
 // Reach is the result of a node's network test: to its seeds, and from its peers to its
 // advertised address. Error fields are empty on success.
@@ -39,7 +36,5 @@ type PeerReach struct {
 // Reach asks the node to test the network. This takes up to eleven seconds, so the
 // client's timeout must be longer.
 func (c *Client) Reach(ctx context.Context) (Reach, error) {
-	var r Reach
-	err := c.call(ctx, http.MethodPost, "/v1/reach", nil, &r)
-	return r, err
+	return post[Reach](ctx, c, "/v1/reach", struct{}{})
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"time"
 )
 
@@ -23,7 +22,5 @@ type Share struct {
 
 // Shares asks what the node enforces now.
 func (c *Client) Shares(ctx context.Context) (Shares, error) {
-	var s Shares
-	err := c.call(ctx, http.MethodGet, "/v1/shares", nil, &s)
-	return s, err
+	return get[Shares](ctx, c, "/v1/shares", nil)
 }

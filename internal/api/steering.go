@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"strings"
 )
 
@@ -77,7 +76,5 @@ type SteeringNode struct {
 
 // Steering asks where the nodes send their requests.
 func (c *Client) Steering(ctx context.Context) (Steering, error) {
-	var s Steering
-	err := c.call(ctx, http.MethodGet, "/v1/steering", nil, &s)
-	return s, err
+	return get[Steering](ctx, c, "/v1/steering", nil)
 }

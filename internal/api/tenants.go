@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -107,10 +106,8 @@ func TenantOrders() []string { return []string{"use", "refusals", "cost", "reque
 
 // Tenants asks for the heaviest tenants and the allowances.
 func (c *Client) Tenants(ctx context.Context, q TenantQuery) (Tenants, error) {
-	var t Tenants
 	query := url.Values{"budget": {q.Budget}, "class": {q.Class}, "id": {q.ID}, "by": {q.By}, "top": {strconv.Itoa(q.Top)}}
-	err := c.call(ctx, http.MethodGet, "/v1/tenants", query, &t)
-	return t, err
+	return get[Tenants](ctx, c, "/v1/tenants", query)
 }
 
 // AmountWords writes a number of a budget's units.

@@ -20,6 +20,9 @@ func (s *Status) Describe(live time.Duration) {
 	}
 }
 
+// RepairWords come before the remedy for silent nodes, which ends its text.
+const RepairWords = "If they run, repair the network. "
+
 // note completes "NAME is ..."; it is empty if all is well.
 func (m *Member) note(live time.Duration) string {
 	switch cause := m.Absence(live); {

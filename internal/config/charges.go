@@ -86,15 +86,13 @@ func (c *Config) TypicalCosts() map[string]int64 {
 	return costs
 }
 
-func (k *checker) typicalCosts() {
+func (k doorChecker) typicalCosts() {
 	for i, b := range k.c.Budgets {
-		if b.TypicalCost < 0 || b.TypicalCost > maxCost {
-			k.Fault(fmt.Sprintf("budgets[%d].typical_cost", i), fmt.Sprintf("%d is not between 0 and 1,000,000,000", b.TypicalCost), "write what one call costs, such as 2000")
-		}
+		between(k.Report, fmt.Sprintf("budgets[%d].typical_cost", i), b.TypicalCost, 0, maxCost, "write what one call costs, such as 2000")
 	}
 }
 
-func (k *checker) costs(path string, l *Listener) {
+func (k doorChecker) costs(path string, l *Listener) {
 	k.charges(path+".charges", l, l.Charges)
 	for i, r := range l.Rules {
 		at := fmt.Sprintf("%s.rules[%d].charges", path, i)
@@ -105,7 +103,7 @@ func (k *checker) costs(path string, l *Listener) {
 	}
 }
 
-func (k *checker) charges(path string, l *Listener, list []Charge) {
+func (k doorChecker) charges(path string, l *Listener, list []Charge) {
 	for i := range list {
 		at, c := fmt.Sprintf("%s[%d]", path, i), &list[i]
 		c.Class = k.c.classOrOnly(c.Budget, c.Class)
@@ -123,7 +121,7 @@ func (k *checker) charges(path string, l *Listener, list []Charge) {
 	}
 }
 
-func (k *checker) chargeAmounts(path string, c *Charge) {
+func (k doorChecker) chargeAmounts(path string, c *Charge) {
 	switch r := c.Rule(); {
 	case r.Measure != cost.None && !k.Given(path+".cost"):
 		k.Fault(path+".cost", "is missing", "write what a typical request costs, such as 2000")
@@ -147,7 +145,7 @@ func (k *checker) chargeAmounts(path string, c *Charge) {
 	}
 }
 
-func (k *checker) chargeMeasure(path string, c *Charge) {
+func (k doorChecker) chargeMeasure(path string, c *Charge) {
 	r := c.Rule()
 	switch b := k.c.budget(c.Budget); {
 	case r.Measure.NeedsFields() && len(c.Fields) == 0:
@@ -172,7 +170,7 @@ func (k *checker) chargeMeasure(path string, c *Charge) {
 }
 
 // crowd checks a listener's concurrency and shed.
-func (k *checker) crowd(path string, l *Listener) {
+func (k doorChecker) crowd(path string, l *Listener) {
 	const noBackends = "applies to forwarded requests, and this listener has no backends"
 	switch c, at := l.Concurrency, path+".concurrency"; {
 	case c == nil:

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/subak-io/subak/internal/strict"
 )
 
@@ -32,6 +34,21 @@ type checker struct {
 	self bool // node.name is required
 }
 
+// doorChecker validates the listeners and the doors for Envoys, once the budgets are checked.
+type doorChecker struct{ *checker }
+
+// between reports a value outside a range.
+func between[T int | int64 | time.Duration](r *strict.Report, path string, value, least, most T, fix string) {
+	if value >= least && value <= most {
+		return
+	}
+	top := fmt.Sprint(most)
+	if _, timed := any(most).(time.Duration); !timed && most >= 1_000_000 {
+		top = humanize.Comma(int64(most))
+	}
+	r.Fault(path, fmt.Sprintf("%v is not between %v and %s", value, least, top), fix)
+}
+
 func check(r *strict.Report, c *Config, self bool) {
 	k := &checker{r, c, self}
 	k.cluster()
@@ -44,8 +61,8 @@ func check(r *strict.Report, c *Config, self bool) {
 	k.admin()
 	k.usage()
 	k.budgets()
-	k.listeners()
-	k.envoys()
+	doorChecker{k}.listeners()
+	doorChecker{k}.envoys()
 	k.ports()
 	if r.OK() {
 		k.specs()
@@ -71,8 +88,8 @@ func (k *checker) specs() {
 		refuse(fmt.Sprintf("listeners[%d]", i), errors.Join(err, g.Validate()))
 	}
 	for i := range k.c.Envoy {
-		e, err := k.c.Envoy[i].Service()
-		refuse(fmt.Sprintf("envoy[%d]", i), errors.Join(err, e.Validate()))
+		e := k.c.Envoy[i].Service()
+		refuse(fmt.Sprintf("envoy[%d]", i), e.Validate())
 	}
 }
 
@@ -144,9 +161,7 @@ func (k *checker) nodes() {
 	}
 	k.unique("nodes", len(nodes), func(i int) string { return nodes[i].Name })
 	for i := range nodes {
-		if w := nodes[i].Weight; w <= 0 || w > maxWeight {
-			k.Fault(fmt.Sprintf("nodes[%d].weight", i), fmt.Sprintf("%d is not between 1 and 1,000,000,000", w), "write a whole number from 1; remove a node that should get nothing")
-		}
+		between(k.Report, fmt.Sprintf("nodes[%d].weight", i), nodes[i].Weight, 1, maxWeight, "write a whole number from 1; remove a node that should get nothing")
 	}
 }
 
@@ -205,9 +220,7 @@ func (k *checker) gossip() {
 			k.Fault(fmt.Sprintf("gossip.keys[%d]", i), err.Error(), "write the output of subak keygen")
 		}
 	}
-	if g.Tick < minTick || g.Tick > maxTick {
-		k.Fault("gossip.tick", fmt.Sprintf("%v is not between %v and %v", g.Tick, minTick, maxTick), "write 200ms")
-	}
+	between(k.Report, "gossip.tick", g.Tick, minTick, maxTick, "write 200ms")
 	if k.Bad("gossip.tick") {
 		return
 	}

@@ -47,9 +47,7 @@ func (k *checker) budget(path string, b *Budget) {
 	case b.Limit.Rate == 0:
 		k.Fault(limit, "is 0: nothing would ever be admitted", "write a rate above 0")
 	}
-	if b.Burst < minBurst || b.Burst > maxBurst {
-		k.Fault(path+".burst", fmt.Sprintf("%v is not between %v and %v", b.Burst, minBurst, maxBurst), "write 1s")
-	}
+	between(k.Report, path+".burst", b.Burst, minBurst, maxBurst, "write 1s")
 	if b.Limit.Period > 0 && !k.Given(path+".burst") {
 		b.Burst = 0 // see BurstInForce
 	}

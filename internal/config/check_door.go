@@ -20,7 +20,7 @@ const (
 )
 
 // tls checks the fields without reading the files.
-func (k *checker) tls(path string, t *TLS) {
+func (k doorChecker) tls(path string, t *TLS) {
 	switch {
 	case t.CertFile == "" && (t.KeyFile != "" || t.ClientCAFile != ""):
 		k.Fault(path+".cert_file", "is missing", "name the PEM file of the certificate, or remove tls")
@@ -29,20 +29,16 @@ func (k *checker) tls(path string, t *TLS) {
 	}
 }
 
-func (k *checker) limits(path string, l *Limits) {
+func (k doorChecker) limits(path string, l *Limits) {
 	if l.HeaderBytes < minHeaderBytes || l.HeaderBytes > maxHeaderBytes {
 		k.Fault(path+".header_bytes", fmt.Sprintf("%v is not between 1KiB and 16MiB", l.HeaderBytes), "write 64KiB")
 	}
 	count := func(field string, n int) {
-		if n < 0 || n > maxCount {
-			k.Fault(path+"."+field, fmt.Sprintf("%d is not between 0 and 1,000,000,000", n), "write 0 for no limit")
-		}
+		between(k.Report, path+"."+field, n, 0, maxCount, "write 0 for no limit")
 	}
 	count("in_flight", l.InFlight)
 	count("connections", l.Connections)
-	if l.HeaderTimeout < minStall || l.HeaderTimeout > maxHeaderTime {
-		k.Fault(path+".header_timeout", fmt.Sprintf("%v is not between %v and %v", l.HeaderTimeout, minStall, maxHeaderTime), "write 10s")
-	}
+	between(k.Report, path+".header_timeout", l.HeaderTimeout, minStall, maxHeaderTime, "write 10s")
 	stall := func(field string, d time.Duration) {
 		if d != 0 && d < minStall || d > maxStall {
 			k.Fault(path+"."+field, fmt.Sprintf("%v is neither 0s nor between %v and %v", d, minStall, maxStall), "write 30s, or 0s for no limit")
@@ -51,18 +47,14 @@ func (k *checker) limits(path string, l *Limits) {
 	stall("body_stall", l.BodyStall)
 	stall("write_stall", l.WriteStall)
 	stall("stream_idle", l.StreamIdle)
-	if l.IdleTimeout < minIdle || l.IdleTimeout > maxStall {
-		k.Fault(path+".idle_timeout", fmt.Sprintf("%v is not between %v and %v", l.IdleTimeout, minIdle, maxStall), "write 2m")
-	}
+	between(k.Report, path+".idle_timeout", l.IdleTimeout, minIdle, maxStall, "write 2m")
 }
 
-func (k *checker) retry(path string, r *Retry) {
-	if r.Attempts < 0 || r.Attempts > maxAttempts {
-		k.Fault(path+".attempts", fmt.Sprintf("%d is not between 0 and %d", r.Attempts, maxAttempts), "write 1, or 0 for none")
-	}
+func (k doorChecker) retry(path string, r *Retry) {
+	between(k.Report, path+".attempts", r.Attempts, 0, maxAttempts, "write 1, or 0 for none")
 }
 
-func (k *checker) tenant(path string, t *TenantSource) {
+func (k doorChecker) tenant(path string, t *TenantSource) {
 	const fix = "write {header: X-Api-Key} or {client: true}"
 	switch {
 	case t == nil:
@@ -80,7 +72,7 @@ func (k *checker) tenant(path string, t *TenantSource) {
 }
 
 // egress checks the budget that paces response bodies.
-func (k *checker) egress(path string, t *Target) {
+func (k doorChecker) egress(path string, t *Target) {
 	if t == nil {
 		return
 	}

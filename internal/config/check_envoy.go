@@ -15,7 +15,7 @@ const (
 	maxTTL       = quota.TTLMax
 )
 
-func (k *checker) envoys() {
+func (k doorChecker) envoys() {
 	es := k.c.Envoy
 	k.unique("envoy", len(es), func(i int) string { return es[i].Name })
 	listeners := map[string]int{}
@@ -31,7 +31,7 @@ func (k *checker) envoys() {
 	}
 }
 
-func (k *checker) envoy(path string, e *Envoy) {
+func (k doorChecker) envoy(path string, e *Envoy) {
 	if !k.Given(path + ".listen") {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 127.0.0.1:8081, or unix:/run/subak/envoy.sock")
 	}
@@ -55,7 +55,7 @@ func (k *checker) envoy(path string, e *Envoy) {
 	k.domains(path+".domains", e.Domains)
 }
 
-func (k *checker) domains(path string, ds []Domain) {
+func (k doorChecker) domains(path string, ds []Domain) {
 	if len(ds) > maxDomains {
 		k.Fault(path, fmt.Sprintf("lists more than %d domains", maxDomains), "list fewer")
 		return
@@ -72,7 +72,7 @@ func (k *checker) domains(path string, ds []Domain) {
 	}
 }
 
-func (k *checker) domain(path string, d *Domain) {
+func (k doorChecker) domain(path string, d *Domain) {
 	d.Class = k.c.classOrOnly(d.Budget, d.Class)
 	switch {
 	case d.Class != "":
@@ -85,7 +85,7 @@ func (k *checker) domain(path string, d *Domain) {
 	}
 }
 
-func (k *checker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
+func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 	if len(r.Match) == 0 {
 		k.Fault(path+".match", "matches every descriptor", "write keys and patterns; use the domain's class for the rest")
 	}
@@ -102,9 +102,7 @@ func (k *checker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 	if !asDomain && !unknown { // the domain's check reports those
 		k.target(path, budget, class)
 	}
-	if r.Cost <= 0 || r.Cost > maxCost {
-		k.Fault(path+".cost", fmt.Sprintf("%d is not between 1 and 1,000,000,000", r.Cost), "write a whole number from 1")
-	}
+	between(k.Report, path+".cost", r.Cost, 1, maxCost, "write a whole number from 1")
 	if r.TenantKey != "" {
 		k.text(path+".tenant_key", r.TenantKey, "write a key of the descriptors, such as api_key")
 	}
@@ -117,7 +115,7 @@ func (k *checker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 }
 
 // text checks a name from Envoy's configuration, which may have any characters.
-func (k *checker) text(path, s, fix string) bool {
+func (k doorChecker) text(path, s, fix string) bool {
 	switch {
 	case s == "":
 		k.Fault(path, "is missing", fix)

@@ -22,7 +22,7 @@ const (
 	maxCost          = 1_000_000_000
 )
 
-func (k *checker) listeners() {
+func (k doorChecker) listeners() {
 	k.typicalCosts()
 	ls := k.c.Listeners
 	k.unique("listeners", len(ls), func(i int) string { return ls[i].Name })
@@ -32,13 +32,11 @@ func (k *checker) listeners() {
 	k.steering()
 }
 
-func (k *checker) listener(path string, l *Listener) {
+func (k doorChecker) listener(path string, l *Listener) {
 	if !k.Given(path + ".listen") {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 0.0.0.0:8080")
 	}
-	if l.TrustedHops < 0 || l.TrustedHops > maxHops {
-		k.Fault(path+".trusted_hops", fmt.Sprintf("%d is not between 0 and %d", l.TrustedHops, maxHops), "write how many of your own proxies are in front")
-	}
+	between(k.Report, path+".trusted_hops", l.TrustedHops, 0, maxHops, "write how many of your own proxies are in front")
 	for i := range l.Backends {
 		k.backend(fmt.Sprintf("%s.backends[%d]", path, i), &l.Backends[i])
 	}
@@ -68,7 +66,7 @@ func (k *checker) listener(path string, l *Listener) {
 
 // listenerBudget gives the listener's budget to its default and to the rules that
 // name none. It reports false after an error that makes checking the default pointless.
-func (k *checker) listenerBudget(path string, l *Listener) bool {
+func (k doorChecker) listenerBudget(path string, l *Listener) bool {
 	if l.Budget == "" {
 		return true
 	}
@@ -103,7 +101,7 @@ func (c *Config) classOrOnly(budget, class string) string {
 	return ""
 }
 
-func (k *checker) backend(path string, b *Backend) {
+func (k doorChecker) backend(path string, b *Backend) {
 	u, err := url.Parse(b.URL)
 	switch {
 	case b.URL == "":
@@ -113,13 +111,11 @@ func (k *checker) backend(path string, b *Backend) {
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Path != "" && u.Path != "/":
 		k.Fault(path+".url", "has more than scheme, host and port", fmt.Sprintf("write %s://%s", u.Scheme, u.Host))
 	}
-	if b.Weight <= 0 || b.Weight > maxBackendWeight {
-		k.Fault(path+".weight", fmt.Sprintf("%d is not between 1 and 1,000,000", b.Weight), "write a whole number from 1; remove a backend that should get nothing")
-	}
+	between(k.Report, path+".weight", b.Weight, 1, maxBackendWeight, "write a whole number from 1; remove a backend that should get nothing")
 }
 
 // checkDoor validates the forward-auth check, which is on by default without backends.
-func (k *checker) checkDoor(path string, l *Listener) {
+func (k doorChecker) checkDoor(path string, l *Listener) {
 	if len(l.Backends) == 0 && !k.Given(path+".check.enabled") {
 		l.Check.Enabled = true
 	}
@@ -129,19 +125,17 @@ func (k *checker) checkDoor(path string, l *Listener) {
 	if !strings.HasPrefix(l.Check.Path, "/") || strings.ContainsAny(l.Check.Path, "*?# ") {
 		k.Fault(path+".check.path", fmt.Sprintf("%q is not a path", l.Check.Path), "write /v1/check")
 	}
-	if s := l.Check.RefusalStatus; s < 400 || s > 499 {
-		k.Fault(path+".check.refusal_status", fmt.Sprintf("%d is not between 400 and 499", s), "write 403 for nginx, 429 for Traefik and Caddy")
-	}
+	between(k.Report, path+".check.refusal_status", l.Check.RefusalStatus, 400, 499, "write 403 for nginx, 429 for Traefik and Caddy")
 }
 
-func (k *checker) jitter(path string, d time.Duration) {
+func (k doorChecker) jitter(path string, d time.Duration) {
 	if d < 0 || d > maxJitter {
 		k.Fault(path, fmt.Sprintf("%v is not between 0s and %v", d, maxJitter), "write 0s for none, or a few seconds")
 	}
 }
 
 // onUnknown checks where a door sends what none of its rules matches.
-func (k *checker) onUnknown(path string, choice OnUnknown, t *Target) {
+func (k doorChecker) onUnknown(path string, choice OnUnknown, t *Target) {
 	given := *t != Target{} || k.Given(path+".default")
 	switch {
 	case given:
@@ -153,7 +147,7 @@ func (k *checker) onUnknown(path string, choice OnUnknown, t *Target) {
 }
 
 // target checks a reference to a class.
-func (k *checker) target(path, budget, class string) {
+func (k doorChecker) target(path, budget, class string) {
 	if k.known(path+".budget", "budget", budget, k.c.budgetNames()) {
 		k.known(path+".class", "class", class, k.c.budget(budget).classNames())
 	}
@@ -167,18 +161,16 @@ func (c *Config) budgetNames() []string {
 	return names
 }
 
-func (k *checker) rule(path string, r *ClassRule) {
+func (k doorChecker) rule(path string, r *ClassRule) {
 	r.Class = k.c.classOrOnly(r.Budget, r.Class)
 	k.target(path, r.Budget, r.Class)
-	if r.Cost <= 0 || r.Cost > maxCost {
-		k.Fault(path+".cost", fmt.Sprintf("%d is not between 1 and 1,000,000,000", r.Cost), "write a whole number from 1")
-	}
+	between(k.Report, path+".cost", r.Cost, 1, maxCost, "write a whole number from 1")
 	k.match(path+".match", &r.Match)
 	k.tenant(path+".tenant", r.Tenant)
 	k.egress(path+".egress", r.Egress)
 }
 
-func (k *checker) match(path string, m *Match) {
+func (k doorChecker) match(path string, m *Match) {
 	if len(m.Method)+len(m.Path)+len(m.Host)+len(m.Header)+len(m.Network) == 0 {
 		k.Fault(path, "matches every request", "write method, path, host, header or network; use the listener's default for the rest")
 	}
@@ -198,7 +190,7 @@ func (k *checker) match(path string, m *Match) {
 }
 
 // masked refuses a network with host bits set: either the address or the length is a typo.
-func (k *checker) masked(path string, networks []netip.Prefix) {
+func (k doorChecker) masked(path string, networks []netip.Prefix) {
 	for i, p := range networks {
 		if p.IsValid() && p != p.Masked() {
 			k.Fault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%v has bits set beyond its prefix length", p), fmt.Sprintf("write %v", p.Masked()))
@@ -207,7 +199,7 @@ func (k *checker) masked(path string, networks []netip.Prefix) {
 }
 
 // addable refuses headers that frame a response or that the node sets itself.
-func (k *checker) addable(path string, header map[string]string) {
+func (k doorChecker) addable(path string, header map[string]string) {
 	for name := range header {
 		switch http.CanonicalHeaderKey(name) {
 		case "Connection", "Content-Length", "Content-Type", "Date", "Retry-After", "Trailer", "Transfer-Encoding", "Upgrade":
@@ -216,7 +208,7 @@ func (k *checker) addable(path string, header map[string]string) {
 	}
 }
 
-func (k *checker) headers(path string, header map[string]string) {
+func (k doorChecker) headers(path string, header map[string]string) {
 	first := map[string]string{}
 	for name, value := range header {
 		canonical := http.CanonicalHeaderKey(name)

@@ -24,12 +24,8 @@ func (k *checker) membership() {
 		k.listedMembership()
 		return
 	}
-	if m.MaxNodes < 2 || m.MaxNodes > maxAutoNodes {
-		k.Fault("membership.max_nodes", fmt.Sprintf("%d is not between 2 and %d", m.MaxNodes, maxAutoNodes), "write 100")
-	}
-	if m.JoinsPerSecond < 1 || m.JoinsPerSecond > ledger.GuestsMax {
-		k.Fault("membership.joins_per_second", fmt.Sprintf("%d is not between 1 and %d", m.JoinsPerSecond, ledger.GuestsMax), "write 8")
-	}
+	between(k.Report, "membership.max_nodes", m.MaxNodes, 2, maxAutoNodes, "write 100")
+	between(k.Report, "membership.joins_per_second", m.JoinsPerSecond, 1, ledger.GuestsMax, "write 8")
 	if m.RemoveAfter < 0 || m.RemoveAfter > maxRemoveAfter {
 		k.Fault("membership.remove_after", fmt.Sprintf("%v is not between 0s and 1h", m.RemoveAfter), "write 10s")
 	}

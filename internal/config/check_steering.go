@@ -23,7 +23,7 @@ const (
 )
 
 // steering checks all listeners, after their budgets have been filled in.
-func (k *checker) steering() {
+func (k doorChecker) steering() {
 	total := 0
 	for i := range k.c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i]
@@ -54,7 +54,7 @@ func (k *checker) steering() {
 
 // unsteered refuses fields that would do nothing. With an explicit steering: off they may stay,
 // so that one line turns steering off.
-func (k *checker) unsteered(path string, l *Listener) {
+func (k doorChecker) unsteered(path string, l *Listener) {
 	if l.Steering != "" || k.Bad(path+".steering") {
 		return
 	}
@@ -67,7 +67,7 @@ func (k *checker) unsteered(path string, l *Listener) {
 	}
 }
 
-func (k *checker) steeredBackend(path string, l *Listener, j int) {
+func (k doorChecker) steeredBackend(path string, l *Listener, j int) {
 	const fix = "write the rate at which this backend saturates, such as 800/s"
 	b := l.Backends[j]
 	switch {
@@ -121,7 +121,7 @@ func (c *Config) wayBack(b Backend, start *Listener, seen map[*Listener]bool) st
 	return ""
 }
 
-func (k *checker) sticky(path string, s *Sticky) {
+func (k doorChecker) sticky(path string, s *Sticky) {
 	if s == nil || *s == (Sticky{Client: true}) {
 		return
 	}
@@ -130,7 +130,7 @@ func (k *checker) sticky(path string, s *Sticky) {
 	}
 }
 
-func (k *checker) probe(path string, p *Probe) {
+func (k doorChecker) probe(path string, p *Probe) {
 	if p == nil {
 		return
 	}
@@ -140,13 +140,11 @@ func (k *checker) probe(path string, p *Probe) {
 	k.interval(path+".interval", p.Interval, time.Minute)
 }
 
-func (k *checker) interval(path string, d, most time.Duration) {
-	if d < minInterval || d > most {
-		k.Fault(path, fmt.Sprintf("%v is not between %v and %v", d, minInterval, most), "remove it to get the default")
-	}
+func (k doorChecker) interval(path string, d, most time.Duration) {
+	between(k.Report, path, d, minInterval, most, "remove it to get the default")
 }
 
-func (k *checker) exportWeights(listener string, l *Listener) {
+func (k doorChecker) exportWeights(listener string, l *Listener) {
 	path, e := listener+".export_weights", l.ExportWeights
 	if e == nil {
 		return

@@ -29,7 +29,7 @@ func TestEnvoyRulesNeedNoClassForABudgetThatHasOne(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	service, _ := c.Envoy[0].Service()
+	service := c.Envoy[0].Service()
 	m, err := envoy.NewMatcher(service)
 	if err != nil {
 		t.Fatal(err)

@@ -1,12 +1,10 @@
 package config
 
-import (
-	"github.com/subak-io/subak/enforce/envoy"
-)
+import "github.com/subak-io/subak/enforce/envoy"
 
 // Service returns what the rate limit service of a door needs, and the matcher
 // of its quota service.
-func (e *Envoy) Service() (envoy.Config, error) {
+func (e *Envoy) Service() envoy.Config {
 	c := envoy.Config{
 		Name: e.Name, Shadow: e.Shadow, OnUnknown: e.OnUnknown.choice(), Client: e.ClientKey,
 		Headers: e.Headers.mode(), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
@@ -22,5 +20,5 @@ func (e *Envoy) Service() (envoy.Config, error) {
 		}
 		c.Domains = append(c.Domains, domain)
 	}
-	return c, nil
+	return c
 }

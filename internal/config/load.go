@@ -52,6 +52,10 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 	}
 	applyEnv(r, c, env)
 	applyFlags(r, c, flags)
+	return checked(r, c, self)
+}
+
+func checked(r *strict.Report, c *Config, self bool) (*Config, error) {
 	// A file that is not YAML leaves nothing to check: everything would be missing.
 	if !r.Bad("") {
 		check(r, c, self)
@@ -67,13 +71,7 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 func Parse(name string, data []byte) (*Config, error) {
 	c, r := Default(), newReport(name)
 	r.Decode(name, data, c)
-	if !r.Bad("") {
-		check(r, c, false)
-	}
-	if !r.OK() {
-		return nil, r.Faults()
-	}
-	return c, nil
+	return checked(r, c, false)
 }
 
 // unreadable says why a file could not be read, without its path, which the

@@ -200,10 +200,7 @@ envoy:
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := c.Envoy[0].Service()
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := c.Envoy[0].Service()
 	want := envoy.Config{
 		Name: "e", Shadow: true, OnUnknown: gate.UnknownDeny, Default: envoy.Target{Budget: "origin", Class: "lo"},
 		Client: "remote_address", Headers: gate.HeadersX, RetryJitter: 2 * time.Second, Metadata: true,

@@ -57,9 +57,7 @@ func (k *checker) tenants(path string, b *Budget, t *Tenants, unreserved bool) {
 	if t.Burst != 0 && t.Burst < minBurst || t.Burst > maxBurst {
 		k.Fault(path+".burst", fmt.Sprintf("%v is not between %v and %v", t.Burst, minBurst, maxBurst), "remove it, to use the budget's burst")
 	}
-	if t.Keys < 1 || t.Keys > maxTenants {
-		k.Fault(path+".keys", fmt.Sprintf("%d is not between 1 and 16,000,000", t.Keys), "write 100000")
-	}
+	between(k.Report, path+".keys", t.Keys, 1, maxTenants, "write 100000")
 }
 
 // fairTenants checks the fields of a fair class, and sets Fair if any of them is given.
@@ -100,9 +98,7 @@ func (k *checker) namedTenant(path string, t *NamedTenant) {
 	} else if enforce.TenantLabel(t.Name) != t.Name {
 		k.Fault(path+".name", "is longer than 64 bytes", "identify tenants by a shorter value, such as an account's name")
 	}
-	if most := int64(enforce.MaxWeight / enforce.UnitWeight); t.Weight < 1 || t.Weight > most {
-		k.Fault(path+".weight", fmt.Sprintf("%d is not between 1 and %d", t.Weight, most), "write 2 for twice the part of a tenant that is not named")
-	}
+	between(k.Report, path+".weight", t.Weight, 1, int64(enforce.MaxWeight/enforce.UnitWeight), "write 2 for twice the part of a tenant that is not named")
 }
 
 // EpochTenants returns what all nodes must agree on about the tenants of each class.

@@ -30,12 +30,8 @@ type Usage struct {
 }
 
 func (k *checker) usage() {
-	if n := k.c.Usage.Tenants; n < 1 || n > 100_000 {
-		k.Fault("usage.tenants", fmt.Sprintf("%d is not between 1 and 100000", n), "write 10000")
-	}
-	if n := k.c.Usage.Metrics; n < 0 || n > 1000 {
-		k.Fault("usage.metrics", fmt.Sprintf("%d is not between 0 and 1000", n), "write 10; the usage file has the others")
-	}
+	between(k.Report, "usage.tenants", k.c.Usage.Tenants, 1, 100_000, "write 10000")
+	between(k.Report, "usage.metrics", k.c.Usage.Metrics, 0, 1000, "write 10; the usage file has the others")
 }
 
 // Allowance is an amount for each calendar day or month, such as 2M/month.

@@ -35,10 +35,7 @@ func (*envoyDoor) listen(address string, at int, name string) (net.Listener, err
 }
 
 func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
-	ec, err := c.Service()
-	if err != nil {
-		return r, err
-	}
+	ec := c.Service()
 	var service *envoy.Service
 	var quotas *planner
 	var qc quota.Config

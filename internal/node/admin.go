@@ -23,13 +23,6 @@ type admin struct {
 	*accounts.Accounts
 }
 
-// The admin interface finds these by assertion, and would silently serve nothing without them.
-var _ interface {
-	web.Steerer
-	web.Corrector
-	web.TenantBackend
-} = admin{}
-
 // facts gathers what the parts know for the status.
 func (n *Node) facts(t loop.Turn) status.Facts {
 	return status.Facts{
@@ -102,7 +95,7 @@ func (n *Node) Explain(budget, class, node string) (api.Explanation, error) {
 	return loop.Answer(n.calls, func(t loop.Turn) (api.Explanation, error) { return n.board.Explain(n.facts(t), budget, class, node) })
 }
 
-// Steering implements web.Steerer.
+// Steering implements web.Backend.
 func (n *Node) Steering() (api.Steering, error) {
 	return loop.Answer(n.calls, func(t loop.Turn) (api.Steering, error) {
 		return api.Steering{Node: n.cfg.Node.Name, Listeners: append([]api.SteeredListener{}, t.Core.Steering().Status(t.Now, true)...)}, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/state"
 )
 
 // The core decides whether a node is ready ([core.Core.Obstacle]), and what can be done about
@@ -119,7 +120,7 @@ func (v *view) silentWords() string {
 	if names == nil {
 		return ""
 	}
-	return ". Not heard here: " + Names(names) + ". If they run, repair the network. " + v.remedyWords()
+	return ". Not heard here: " + Names(names) + ". " + api.RepairWords + v.remedyWords()
 }
 
 // remedyWords says what to do if the silent nodes are gone, or "" if there are none.

@@ -96,11 +96,7 @@ func serveUntilNow(t *testing.T, s *Server) {
 	runUntil(t, s)()
 }
 
-func TestConfigFaultsAreAllReported(t *testing.T) {
-	_, err := New(Config{ReadToken: "r", SampleEvery: 1}, &scripted{})
-	if err == nil || !strings.Contains(err.Error(), "read token") || !strings.Contains(err.Error(), "sample interval") {
-		t.Errorf("got %v, want both errors", err)
-	}
+func TestABadListenAddressIsRefused(t *testing.T) {
 	for _, listen := range []string{"nonsense", "unix:", "127.0.0.1:notaport"} {
 		if _, err := New(Config{Listen: listen}, &scripted{}); err == nil {
 			t.Errorf("listen %q was accepted", listen)
@@ -124,7 +120,7 @@ func concrete(path string) string {
 }
 
 func TestEveryRouteButProbesAndThePageNeedsTheToken(t *testing.T) {
-	s := serve(t, Config{Token: "full", ReadToken: "reader", Gatherer: prometheus.NewRegistry()}, &scripted{scene: fiveCities()})
+	s := serve(t, Config{Token: "full", Gatherer: prometheus.NewRegistry()}, &scripted{scene: fiveCities()})
 	free := map[string]bool{"/": true, "/ui/app.js": true, "/nothing-here": true, "/healthz": true, "/readyz": true}
 	for _, rt := range s.routes() {
 		path := concrete(rt.path)
@@ -139,10 +135,6 @@ func TestEveryRouteButProbesAndThePageNeedsTheToken(t *testing.T) {
 		}
 		if got := status("Authorization: Bearer full"); got == 401 || got == 403 {
 			t.Errorf("%s refuses the token: %d", path, got)
-		}
-		writes := rt.method == http.MethodPost || strings.HasPrefix(path, "/debug/")
-		if got := status("Authorization: Bearer reader") == 403; got != writes {
-			t.Errorf("%s refuses the read token: %v, want %v", path, got, writes)
 		}
 	}
 }
@@ -164,13 +156,6 @@ func TestReachIsAskedByPostAndSaysWhenItIsBusy(t *testing.T) {
 	}
 	if resp, body := call(t, s, "POST", "/v1/reach"); resp.StatusCode != 409 || !strings.Contains(body, "busy") {
 		t.Errorf("reach, while it goes on: %d %s", resp.StatusCode, body)
-	}
-}
-
-func TestNoReadTokenIsNotAnEmptyReadToken(t *testing.T) {
-	s := serve(t, Config{Token: "full"}, &scripted{scene: fiveCities()})
-	if resp, _ := call(t, s, "GET", "/v1/status", "Authorization: Bearer "); resp.StatusCode != 401 {
-		t.Errorf("an empty token: %d, want 401", resp.StatusCode)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/subak-io/subak/internal/api"
 )
@@ -36,16 +37,16 @@ func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) {
 		s.log.Warn("change of the cluster", "epoch", change.Epoch, "state", change.State, "from", r.RemoteAddr)
 		s.hub.nudge()
 	}
-	replyChange(w, change, err)
+	answer(w, change, err, http.StatusServiceUnavailable)
 }
 
 func (s *Server) serveProgress(w http.ResponseWriter, r *http.Request) {
-	epoch, ok := name(w, r, "epoch")
-	if !ok {
+	var epoch string
+	if !name(w, r, "epoch", &epoch) {
 		return
 	}
 	change, err := s.backend.Progress(epoch)
-	replyChange(w, change, err)
+	answer(w, change, err, http.StatusServiceUnavailable)
 }
 
 func (s *Server) serveEndTrial(promote bool) http.HandlerFunc {
@@ -55,21 +56,22 @@ func (s *Server) serveEndTrial(promote bool) http.HandlerFunc {
 			s.log.Warn("trial of a change ended", "epoch", change.Epoch, "promoted", promote, "from", r.RemoteAddr)
 			s.hub.nudge()
 		}
-		replyChange(w, change, err)
+		answer(w, change, err, http.StatusServiceUnavailable)
 	}
 }
 
-func replyChange(w http.ResponseWriter, change api.Change, err error) {
-	switch {
-	case err == nil:
-		reply(w, http.StatusOK, change)
-	case errors.Is(err, ErrNotFound):
-		fail(w, http.StatusNotFound, err.Error())
-	case errors.Is(err, ErrInvalid):
-		fail(w, http.StatusBadRequest, err.Error())
-	case errors.Is(err, ErrConflict):
-		fail(w, http.StatusConflict, err.Error())
-	default:
-		fail(w, http.StatusServiceUnavailable, err.Error())
+func (s *Server) serveCorrect(w http.ResponseWriter, r *http.Request) {
+	c := api.Correction{Used: -1} // a missing count must not mean 0
+	body := json.NewDecoder(r.Body)
+	body.DisallowUnknownFields()
+	if err := body.Decode(&c); err != nil {
+		fail(w, http.StatusBadRequest, "the body is not a correction: "+err.Error())
+		return
 	}
+	done, err := s.backend.Correct(r.Context(), c)
+	if errors.Is(err, ErrInvalid) {
+		fail(w, http.StatusBadRequest, strings.TrimPrefix(err.Error(), ErrInvalid.Error()+": "))
+		return
+	}
+	answer(w, done, err, http.StatusInternalServerError)
 }

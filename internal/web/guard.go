@@ -14,10 +14,9 @@ import (
 type scope uint8
 
 const (
-	probe  scope = iota // anyone, by any host name: health checks
-	public              // anyone: the dashboard's files, which contain no data
-	read                // either token
-	write               // the full token, and never another web site
+	probe   scope = iota // anyone, by any host name: health checks
+	public               // anyone: the dashboard's files, which contain no data
+	private              // the token, and never another web site
 )
 
 // refusal is why a request was turned away; the reason is a metric label.
@@ -29,25 +28,22 @@ type refusal struct {
 
 // guard decides whether a request may reach its route.
 type guard struct {
-	token, readToken [sha256.Size]byte // of the tokens; meaningless when open
-	hasRead          bool
-	open             bool // no token is configured
-	socket           bool // a unix socket, which browsers cannot reach
-	dotless          bool // accept names without a dot (Insecure: service names)
-	hosts            map[string]bool
-	origin           *http.CrossOriginProtection
+	token   [sha256.Size]byte // of the token; meaningless when open
+	open    bool              // no token is configured
+	socket  bool              // a unix socket, which browsers cannot reach
+	dotless bool              // accept names without a dot (Insecure: service names)
+	hosts   map[string]bool
+	origin  *http.CrossOriginProtection
 }
 
 func newGuard(cfg *Config, addr address) guard {
 	g := guard{
-		token:     sha256.Sum256([]byte(cfg.Token)),
-		readToken: sha256.Sum256([]byte(cfg.ReadToken)),
-		hasRead:   cfg.ReadToken != "",
-		open:      cfg.Token == "",
-		socket:    addr.path != "",
-		dotless:   cfg.Insecure,
-		hosts:     map[string]bool{"localhost": true},
-		origin:    http.NewCrossOriginProtection(),
+		token:   sha256.Sum256([]byte(cfg.Token)),
+		open:    cfg.Token == "",
+		socket:  addr.path != "",
+		dotless: cfg.Insecure,
+		hosts:   map[string]bool{"localhost": true},
+		origin:  http.NewCrossOriginProtection(),
 	}
 	for _, h := range append([]string{addr.host}, cfg.Hosts...) {
 		if h != "" {
@@ -72,28 +68,21 @@ func (g *guard) check(r *http.Request, s scope) *refusal {
 	if g.foreign(r) {
 		return &refusal{http.StatusForbidden, "origin", "requests made by another web site are refused; a proxy in front must pass the Host header on unchanged (nginx: proxy_set_header Host $http_host)"}
 	}
-	return g.authorize(r, s)
+	return g.authorize(r)
 }
 
 // authorize compares the bearer token, in constant time and whatever its
-// length, with those configured.
-func (g *guard) authorize(r *http.Request, s scope) *refusal {
+// length, with the configured one.
+func (g *guard) authorize(r *http.Request) *refusal {
 	if g.open {
 		return nil
 	}
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	sum := sha256.Sum256([]byte(strings.TrimSpace(given)))
-	bearer := strings.EqualFold(scheme, "Bearer")
-	full := subtle.ConstantTimeCompare(sum[:], g.token[:]) == 1
-	reader := subtle.ConstantTimeCompare(sum[:], g.readToken[:]) == 1 && g.hasRead
-	switch {
-	case bearer && full, bearer && reader && s == read:
+	if subtle.ConstantTimeCompare(sum[:], g.token[:]) == 1 && strings.EqualFold(scheme, "Bearer") {
 		return nil
-	case bearer && reader:
-		return &refusal{http.StatusForbidden, "scope", "this token is read-only"}
-	default:
-		return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
 	}
+	return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
 }
 
 // foreign reports whether a browser made the request for a page of another origin.

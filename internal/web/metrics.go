@@ -10,7 +10,7 @@ import (
 type metrics struct {
 	streams        prometheus.Gauge
 	streamsClosed  *prometheus.CounterVec // by reason: slow, limit
-	refused        *prometheus.CounterVec // by reason: host, origin, token, scope
+	refused        *prometheus.CounterVec // by reason: host, origin, token
 	budgetsDropped prometheus.Counter
 }
 

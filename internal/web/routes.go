@@ -26,35 +26,35 @@ func (s *Server) routes() []route {
 	list := []route{
 		{"/{$}", http.MethodGet, public, serveFile("index.html")},
 		{"/ui/{file}", http.MethodGet, public, func(w http.ResponseWriter, r *http.Request) { serveFile(r.PathValue("file"))(w, r) }},
-		{"/v1/status", http.MethodGet, read, s.serveStatus},
-		{"/v1/shares", http.MethodGet, read, s.serveShares},
-		{"/v1/steering", http.MethodGet, read, s.serveSteering},
-		{"/v1/events", http.MethodGet, read, s.serveEvents},
-		{"/v1/history", http.MethodGet, read, s.serveHistory},
-		{"/v1/explain", http.MethodGet, read, s.serveExplain},
-		{"/v1/tenants", http.MethodGet, read, s.serveTenants},
-		{"/v1/freeze", http.MethodPost, write, s.serveFreeze(true)},
-		{"/v1/unfreeze", http.MethodPost, write, s.serveFreeze(false)},
-		{api.CorrectPath, http.MethodPost, write, s.serveCorrect},
-		{"/v1/reach", http.MethodPost, write, s.serveReach},
-		{"/v1/change", http.MethodGet, read, s.serveProgress},
-		{applyPath, http.MethodPost, write, s.serveChange},
-		{"/v1/promote", http.MethodPost, write, s.serveEndTrial(true)},
-		{"/v1/abandon", http.MethodPost, write, s.serveEndTrial(false)},
+		{"/v1/status", http.MethodGet, private, s.serveStatus},
+		{"/v1/shares", http.MethodGet, private, s.serveShares},
+		{"/v1/steering", http.MethodGet, private, s.serveSteering},
+		{"/v1/events", http.MethodGet, private, s.serveEvents},
+		{"/v1/history", http.MethodGet, private, s.serveHistory},
+		{"/v1/explain", http.MethodGet, private, s.serveExplain},
+		{"/v1/tenants", http.MethodGet, private, s.serveTenants},
+		{"/v1/freeze", http.MethodPost, private, s.serveFreeze(true)},
+		{"/v1/unfreeze", http.MethodPost, private, s.serveFreeze(false)},
+		{api.CorrectPath, http.MethodPost, private, s.serveCorrect},
+		{"/v1/reach", http.MethodPost, private, s.serveReach},
+		{"/v1/change", http.MethodGet, private, s.serveProgress},
+		{applyPath, http.MethodPost, private, s.serveChange},
+		{"/v1/promote", http.MethodPost, private, s.serveEndTrial(true)},
+		{"/v1/abandon", http.MethodPost, private, s.serveEndTrial(false)},
 		{"/healthz", http.MethodGet, probe, serveProbe(s.backend.Healthy)},
 		{"/readyz", http.MethodGet, probe, serveProbe(s.backend.Ready)},
-		{"/debug/pprof/", http.MethodGet, write, profile(pprof.Index)},
-		{"/debug/pprof/cmdline", http.MethodGet, write, pprof.Cmdline},
-		{"/debug/pprof/symbol", http.MethodGet, write, pprof.Symbol},
-		{"/debug/pprof/profile", http.MethodGet, write, profile(pprof.Profile)},
-		{"/debug/pprof/trace", http.MethodGet, write, profile(pprof.Trace)},
+		{"/debug/pprof/", http.MethodGet, private, profile(pprof.Index)},
+		{"/debug/pprof/cmdline", http.MethodGet, private, pprof.Cmdline},
+		{"/debug/pprof/symbol", http.MethodGet, private, pprof.Symbol},
+		{"/debug/pprof/profile", http.MethodGet, private, profile(pprof.Profile)},
+		{"/debug/pprof/trace", http.MethodGet, private, profile(pprof.Trace)},
 		{"/", http.MethodGet, public, serveNothing},
 	}
 	if s.cfg.Gatherer != nil {
 		// Compression is half the cost of a scrape and gains nothing on loopback.
 		opts := promhttp.HandlerOpts{MaxRequestsInFlight: 4, DisableCompression: !s.address.exposed()}
 		metrics := promhttp.HandlerFor(s.cfg.Gatherer, opts)
-		list = append(list, route{"/metrics", http.MethodGet, read, metrics.ServeHTTP})
+		list = append(list, route{"/metrics", http.MethodGet, private, metrics.ServeHTTP})
 	}
 	return list
 }
@@ -105,19 +105,17 @@ func (s *Server) serveShares(w http.ResponseWriter, _ *http.Request) {
 // serveReach is a POST because it sends packets.
 func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 	found, err := s.backend.Reach(r.Context())
-	switch {
-	case errors.Is(err, ErrConflict):
-		fail(w, http.StatusConflict, err.Error())
-	case err != nil:
-		fail(w, http.StatusInternalServerError, err.Error())
-	default:
-		reply(w, http.StatusOK, found)
-	}
+	answer(w, found, err, http.StatusInternalServerError)
+}
+
+func (s *Server) serveSteering(w http.ResponseWriter, _ *http.Request) {
+	view, err := s.backend.Steering()
+	answer(w, view, err, http.StatusInternalServerError)
 }
 
 func (s *Server) serveHistory(w http.ResponseWriter, r *http.Request) {
-	budget, ok := name(w, r, "budget")
-	if !ok {
+	var budget string
+	if !name(w, r, "budget", &budget) {
 		return
 	}
 	past, ok := s.hub.history.of(budget)
@@ -129,16 +127,8 @@ func (s *Server) serveHistory(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
-	budget, ok := name(w, r, "budget")
-	if !ok {
-		return
-	}
-	class, ok := name(w, r, "class")
-	if !ok {
-		return
-	}
-	node, ok := name(w, r, "node")
-	if !ok {
+	var budget, class, node string
+	if !name(w, r, "budget", &budget) || !name(w, r, "class", &class) || !name(w, r, "node", &node) {
 		return
 	}
 	if budget == "" || class == "" {
@@ -146,14 +136,7 @@ func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	e, err := s.backend.Explain(budget, class, node)
-	switch {
-	case errors.Is(err, ErrNotFound):
-		fail(w, http.StatusNotFound, err.Error())
-	case err != nil:
-		fail(w, http.StatusInternalServerError, err.Error())
-	default:
-		reply(w, http.StatusOK, e)
-	}
+	answer(w, e, err, http.StatusInternalServerError)
 }
 
 func (s *Server) serveFreeze(on bool) http.HandlerFunc {
@@ -171,8 +154,8 @@ func (s *Server) serveFreeze(on bool) http.HandlerFunc {
 // serveEvents streams the history once, then every snapshot. ?budget=NAME asks
 // for the cells, loans and history of that budget only.
 func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
-	budget, ok := name(w, r, "budget")
-	if !ok {
+	var budget string
+	if !name(w, r, "budget", &budget) {
 		return
 	}
 	if r.Method == http.MethodHead {
@@ -265,13 +248,29 @@ func profile(next http.HandlerFunc) http.HandlerFunc {
 }
 
 // name reads a query parameter of bounded length. On failure it writes the response.
-func name(w http.ResponseWriter, r *http.Request, key string) (string, bool) {
-	v := r.URL.Query().Get(key)
-	if len(v) > nameBytesMax || strings.ContainsRune(v, 0) {
+func name(w http.ResponseWriter, r *http.Request, key string, v *string) bool {
+	*v = r.URL.Query().Get(key)
+	if len(*v) > nameBytesMax || strings.ContainsRune(*v, 0) {
 		fail(w, http.StatusBadRequest, fmt.Sprintf("%s must be a name of at most %d bytes", key, nameBytesMax))
-		return "", false
+		return false
 	}
-	return v, true
+	return true
+}
+
+// answer writes what the backend has returned. otherwise is the status of an unknown error.
+func answer(w http.ResponseWriter, value any, err error, otherwise int) {
+	switch {
+	case err == nil:
+		reply(w, http.StatusOK, value)
+	case errors.Is(err, ErrNotFound):
+		fail(w, http.StatusNotFound, err.Error())
+	case errors.Is(err, ErrInvalid):
+		fail(w, http.StatusBadRequest, err.Error())
+	case errors.Is(err, ErrConflict):
+		fail(w, http.StatusConflict, err.Error())
+	default:
+		fail(w, otherwise, err.Error())
+	}
 }
 
 // reply writes value as JSON, or a 500 when it cannot be encoded.

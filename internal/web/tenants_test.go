@@ -30,3 +30,7 @@ func testTenantsAreListedAndExplained(t *testing.T, chromium context.Context) {
 	b.wait(`window.refused === true`)
 	b.quiet("400")
 }
+
+func (*scripted) Correct(context.Context, api.Correction) (api.Corrected, error) {
+	return api.Corrected{}, ErrNotFound
+}

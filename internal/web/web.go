@@ -53,15 +53,11 @@ const (
 	profileSecondsMax = 60               // of a CPU profile or trace
 )
 
-// ErrNotFound is wrapped by a Backend's Explain for a budget, class or node
-// that does not exist; the route answers 404 rather than 500.
-var ErrNotFound = errors.New("not found")
-
-// Errors of a Backend's Change, Progress and EndTrial: the request is wrong (400), or
-// it conflicts with the state of the cluster (409).
+// The errors that a Backend wraps to choose the status of the answer.
 var (
-	ErrInvalid  = errors.New("invalid change")
-	ErrConflict = errors.New("change refused")
+	ErrNotFound = errors.New("not found")      // 404: no such budget, class, node or epoch
+	ErrInvalid  = errors.New("invalid change") // 400: the request is wrong
+	ErrConflict = errors.New("change refused") // 409: it conflicts with the state of the cluster
 )
 
 // Backend is the node as the admin interface sees it. Methods are called from
@@ -90,6 +86,12 @@ type Backend interface {
 	EndTrial(promote bool) (api.Change, error)
 	// Reach tests the network to and from this node, for up to eleven seconds.
 	Reach(ctx context.Context) (api.Reach, error)
+	// Steering says where all nodes send their requests.
+	Steering() (api.Steering, error)
+	// Tenants lists the heaviest tenants and the allowances.
+	Tenants(api.TenantQuery) (api.Tenants, error)
+	// Correct sets the count of an allowance, and waits a few seconds for a majority.
+	Correct(context.Context, api.Correction) (api.Corrected, error)
 	// Ready says whether the node should get traffic, and why.
 	Ready() (ok bool, reason string)
 	// Healthy says whether the process works; it is false only where a restart
@@ -105,9 +107,6 @@ type Config struct {
 	// Token is the bearer token of all routes. "" means none, which is accepted
 	// on a loopback address and a unix socket only.
 	Token string
-	// ReadToken, if set, is a second token that reads but cannot freeze,
-	// unfreeze or take profiles. It needs Token to be set.
-	ReadToken string
 	// Insecure accepts a non-loopback address without a token: anyone who reaches
 	// the port can then freeze the node.
 	Insecure bool
@@ -120,24 +119,9 @@ type Config struct {
 	Registerer prometheus.Registerer
 	// Log may be nil.
 	Log *slog.Logger
-	// SampleEvery is the time between snapshots; 0 means 500 ms, and no less
-	// than 50 ms is accepted. Halving it halves the span of the history.
+	// SampleEvery is the time between snapshots; 0 means 500 ms. Halving it
+	// halves the span of the history.
 	SampleEvery time.Duration
-}
-
-// Validate returns all errors that can be found without the network.
-func (c *Config) Validate() error {
-	var errs []error
-	if c.ReadToken != "" && c.Token == "" {
-		errs = append(errs, errors.New("admin: a read token needs a full token: set one, or remove the read token"))
-	}
-	if c.ReadToken != "" && c.ReadToken == c.Token {
-		errs = append(errs, errors.New("admin: the read token equals the token: make them differ"))
-	}
-	if c.SampleEvery != 0 && c.SampleEvery < 50*time.Millisecond {
-		errs = append(errs, fmt.Errorf("admin: sample interval %v: use 50ms or more", c.SampleEvery))
-	}
-	return errors.Join(errs...)
 }
 
 // Server is the admin interface, listening since New and serving during Run.
@@ -153,12 +137,9 @@ type Server struct {
 	http     *http.Server
 }
 
-// New validates the config, binds the address and returns the server. It fails
+// New binds the address and returns the server. It fails
 // on an address that is open to others without a token.
 func New(cfg Config, b Backend) (*Server, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, err
-	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}

@@ -127,15 +127,16 @@ func statusPage(s *api.Status) *page {
 	if s.Baseline != "" {
 		p.fact("BASELINE", s.Baseline+": this node is for comparisons; the budget is not protected")
 	}
-	p.fact("ready", readyWords(s)...)
+	once := remedyOnce(s)
+	p.fact("ready", once(readyWords(s))...)
 	p.fact("ALARM", alarmWords(s.Alarms)...)
 	p.fact("RELOAD", s.Reload.Problems...)
 	p.fact("TAKEOVER", takeoverWords(s)...)
-	p.fact("IDLE", idleWords(s)...)
+	p.fact("IDLE", once(idleWords(s))...)
 	p.fact("budget", keptWords(s)...)
 	p.fact("views", viewWords(s)...)
 	if s.Membership != nil {
-		p.fact("roster", s.Membership.Words...)
+		p.fact("roster", once(s.Membership.Words)...)
 	}
 	p.fact("config", configWords(s)...)
 	p.fact("change", s.Change)
@@ -147,6 +148,30 @@ func statusPage(s *api.Status) *page {
 	}
 	steeringPart(p, s.Steering)
 	return p
+}
+
+// remedyOnce returns a filter that lets the remedy for silent nodes through the first time, and
+// refers to it after that. Several facts end with it, and it can take five lines.
+func remedyOnce(s *api.Status) func([]string) []string {
+	const again = "If they are gone, see above"
+	remedy, said := "", false
+	for _, words := range append([]string{s.Reason}, cmp.Or(s.Membership, &api.Membership{}).Words...) {
+		if _, rest, ok := strings.Cut(words, api.RepairWords); ok && len(rest) > 3*len(again) {
+			remedy = rest
+		}
+	}
+	return func(lines []string) (out []string) {
+		for _, line := range lines {
+			if before, ends := strings.CutSuffix(line, remedy); ends && remedy != "" {
+				if said {
+					line = before + again
+				}
+				said = true
+			}
+			out = append(out, line)
+		}
+		return out
+	}
 }
 
 func readyWords(s *api.Status) []string {

@@ -141,7 +141,7 @@ func (a *Accounts) HandOverCounts() {
 // correctionPatience bounds the wait for a majority to have a correction.
 const correctionPatience = 3 * time.Second
 
-// Correct implements web.Corrector.
+// Correct implements web.Backend.
 func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected, error) {
 	var budget string
 	done, err := loop.Answer(a.deps.Calls, func(t loop.Turn) (api.Corrected, error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/internal/web"
 )
 
-// Tenants implements web.TenantBackend. The loop only copies the figures.
+// Tenants implements web.Backend. The loop only copies the figures.
 func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
 	periods := map[string]time.Duration{}
