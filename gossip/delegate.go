@@ -47,7 +47,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindLeave:
 		g.peers.leaves(f.from, time.Now())
 	case kindReach:
-		g.takeReach(&f)
+		g.reach.takeReach(&f)
 	default:
 		if len(f.packet) > MaxPacket { // it would block the relay queue for ever
 			g.metrics.dropped.WithLabelValues(reasonOversize).Inc()
@@ -63,7 +63,7 @@ func (g *Gossip) takeRow(f *frame) {
 	if f.kind == kindRow {
 		via = Direct
 		if f.from != g.cfg.Name && g.peers.rowArrived(f.from, f.counter, f.copied, now) {
-			g.askPoke(f.from)
+			g.caller.askPoke(f.from)
 		}
 	}
 	key, order, ok := g.cfg.Key(f.packet)
@@ -277,7 +277,7 @@ func (d delegate) NotifyPingComplete(other *memberlist.Node, rtt time.Duration, 
 	g.peers.setCoord(other.Name, c)
 }
 
-func (g *Gossip) distance(c *coordinate.Coordinate) time.Duration { return g.coords.DistanceTo(c) }
+func (s *station) distance(c *coordinate.Coordinate) time.Duration { return s.coords.DistanceTo(c) }
 
 // NotifyConflict is called when a node announces the name of another live node.
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
@@ -285,7 +285,7 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	g.metrics.conflicts.Inc()
 	c := Conflict{Name: existing.Name, Addr: existing.Address(), Other: other.Address(), Last: time.Now()}
 	g.conflicts.note(c)
-	g.disputed(existing, other)
+	g.caller.disputed(existing, other)
 	level := slog.LevelWarn
 	if c.Name == g.cfg.Name {
 		level = slog.LevelError

@@ -67,48 +67,61 @@ type Message struct {
 // Gossip is one node's membership and packet exchange. Create it with New, then
 // call Run; or Close it.
 type Gossip struct {
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	limit   *logLimit
-	lookup  lookupFunc
+	*station
+	caller *caller
+	reach  *reach
 
-	peers     *peerTable
 	seen      *seenTable
 	relay     *relayQueue
-	coords    *coordinate.Client
 	conflicts conflictTable
-	reach     *reach
-	seeds     seedTable
 	overheard atomic.Bool // see Overheard
 
 	inbox   chan Message
 	state   atomic.Pointer[[]byte]
 	resends chan resend
-	pokes   chan string
-	claims  chan claim
 	streams chan struct{} // slots of SendReliable
+
+	moveMu     sync.Mutex     // guards bound and adv once New is done
+	bound      netip.AddrPort // invalid with a custom transport
+	adv        netip.AddrPort // the advertised address
+	offline    atomic.Bool    // ml is shut down, see move
+	running    atomic.Bool
+	announcing chan struct{} // full while an announcement is made
+}
+
+// station is what all parts of a Gossip stand on: memberlist, the peers that it knows, and the
+// time for which goroutines may use them.
+type station struct {
+	cfg     Config
+	log     *slog.Logger
+	metrics *metrics
+	limit   *logLimit
+	lookup  lookupFunc
+	peers   *peerTable
+	coords  *coordinate.Client
 
 	rngMu sync.Mutex
 	rng   *rand.Rand
 
 	ml      atomic.Pointer[memberlist.Memberlist] // replaced when the node moves
-	moveMu  sync.Mutex                            // guards bound and adv once New is done
-	bound   netip.AddrPort                        // invalid with a custom transport
-	adv     netip.AddrPort                        // the advertised address
-	self    atomic.Pointer[string]                // adv, or the address from a custom transport
-	offline atomic.Bool                           // ml is shut down, see move
-	running atomic.Bool
+	self    atomic.Pointer[string]                // the advertised address
 	leaving atomic.Bool
 
-	ctx        context.Context // ends in Close
-	cancel     context.CancelFunc
-	announcing chan struct{} // full while an announcement is made
-
+	ctx    context.Context // ends in Close
+	cancel context.CancelFunc
 	life   sync.RWMutex // read-held while memberlist must not be shut down
 	closed bool         // guarded by life
 	wg     sync.WaitGroup
 	pingWG sync.WaitGroup // pingLoop, which ends before the network does
+}
+
+// caller contacts the nodes that memberlist would not: seeds, lost members, and the holders of
+// a disputed name.
+type caller struct {
+	*station
+	seeds  seedTable
+	pokes  chan string
+	claims chan claim
 }
 
 // New validates cfg, opens the sockets and starts listening. It contacts no peer before
@@ -131,13 +144,14 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		seed = rand.Uint64()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	g := &Gossip{
+	s := &station{
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
-		peers: newPeerTable(cfg.Fingerprint), seen: newSeenTable(maxSeen), coords: coords,
-		inbox: make(chan Message, cfg.QueueLen), resends: make(chan resend, maxResends),
-		pokes: make(chan string, maxPokes), claims: make(chan claim, maxClaims), streams: make(chan struct{}, maxStreams), reach: newReach(),
-		announcing: make(chan struct{}, 1),
-		rng:        rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
+		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
+	}
+	k := &caller{station: s, pokes: make(chan string, maxPokes), claims: make(chan claim, maxClaims)}
+	g := &Gossip{
+		station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
+		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
 	}
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
@@ -219,7 +233,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		g.life.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.rejoinLoop, g.callLoop, g.pokeLoop, g.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop} {
+	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop} {
 		g.wg.Go(loop)
 	}
 	g.pingWG.Go(g.pingLoop)

@@ -30,7 +30,7 @@ func (g *Gossip) Overheard() bool { return g.overheard.Load() }
 // changed its lineage, a push/pull mends that.
 func (g *Gossip) takeGreeting(f *frame) {
 	if f.from != g.cfg.Name && g.peers.greeted(f.from, f.fingerprint, time.Now()) {
-		g.askPoke(f.from)
+		g.caller.askPoke(f.from)
 	}
 	g.enqueue(f, Greeting)
 }

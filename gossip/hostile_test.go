@@ -17,13 +17,14 @@ func quietGossip(t testing.TB) *Gossip {
 		t.Fatal(err)
 	}
 	m := newMetrics()
-	g := &Gossip{
+	s := &station{
 		cfg: Config{Cluster: "c", Name: "self", Fingerprint: 42, Key: rowKey, QueueLen: 16}.withDefaults(),
-		log: discard(), ctx: t.Context(), metrics: m, limit: newLogLimit(), peers: newPeerTable(42),
-		seen: newSeenTable(64), coords: coords, inbox: make(chan Message, 16), pokes: make(chan string, 1),
-		rng: rand.New(rand.NewPCG(1, 1)), reach: newReach(),
+		log: discard(), ctx: t.Context(), metrics: m, limit: newLogLimit(), peers: newPeerTable(42), coords: coords,
+		rng:    rand.New(rand.NewPCG(1, 1)),
 		closed: true, // nothing is sent
 	}
+	k := &caller{station: s, pokes: make(chan string, 1)}
+	g := &Gossip{station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(64), inbox: make(chan Message, 16)}
 	g.relay = newRelayQueue(4, func() int { return 3 }, m)
 	return g
 }

@@ -28,30 +28,30 @@ const (
 )
 
 // jitter draws from 2/3 to 4/3 of mean.
-func (g *Gossip) jitter(mean time.Duration) time.Duration {
-	return mean*2/3 + g.random(mean*2/3)
+func (s *station) jitter(mean time.Duration) time.Duration {
+	return mean*2/3 + s.random(mean*2/3)
 }
 
-func (g *Gossip) random(below time.Duration) time.Duration {
-	g.rngMu.Lock()
-	defer g.rngMu.Unlock()
-	return time.Duration(g.rng.Int64N(int64(below) + 1))
+func (s *station) random(below time.Duration) time.Duration {
+	s.rngMu.Lock()
+	defer s.rngMu.Unlock()
+	return time.Duration(s.rng.Int64N(int64(below) + 1))
 }
 
-func (g *Gossip) shuffled(n int) []int {
-	g.rngMu.Lock()
-	defer g.rngMu.Unlock()
-	return g.rng.Perm(n)
+func (s *station) shuffled(n int) []int {
+	s.rngMu.Lock()
+	defer s.rngMu.Unlock()
+	return s.rng.Perm(n)
 }
 
 // pause waits for d, and returns false if Gossip is closed first.
-func (g *Gossip) pause(d time.Duration) bool {
+func (s *station) pause(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-t.C:
 		return true
-	case <-g.ctx.Done():
+	case <-s.ctx.Done():
 		return false
 	}
 }
@@ -59,35 +59,35 @@ func (g *Gossip) pause(d time.Duration) bool {
 // rejoinLoop keeps contacting one random seed and one lost member. It does so even when
 // no peer seems to be missing, because an island may never have heard of the other
 // nodes.
-func (g *Gossip) rejoinLoop() {
-	wait := g.random(firstDelayMax)
-	for try := 1; g.pause(wait); try++ {
-		if !g.leaving.Load() {
-			g.rejoinSeed()
-			g.rejoinLost()
+func (k *caller) rejoinLoop() {
+	wait := k.random(firstDelayMax)
+	for try := 1; k.pause(wait); try++ {
+		if !k.leaving.Load() {
+			k.rejoinSeed()
+			k.rejoinLost()
 		}
-		wait = g.jitter(g.cfg.RejoinInterval)
-		if try < eagerTries || g.Joined().State != Joined {
-			wait = min(wait, g.jitter(eagerEvery))
+		wait = k.jitter(k.cfg.RejoinInterval)
+		if try < eagerTries || k.joined().State != Joined {
+			wait = min(wait, k.jitter(eagerEvery))
 		}
 	}
 }
 
 // rejoinSeed contacts one random seed. A node without peers tries the next seed at once
 // if that fails, so that a dead seed does not delay its start.
-func (g *Gossip) rejoinSeed() {
-	for _, i := range g.shuffled(len(g.cfg.Seeds)) {
-		seed := g.cfg.Seeds[i]
-		addrs, err := g.resolveSeed(seed)
+func (k *caller) rejoinSeed() {
+	for _, i := range k.shuffled(len(k.cfg.Seeds)) {
+		seed := k.cfg.Seeds[i]
+		addrs, err := k.resolveSeed(seed)
 		if err != nil {
-			g.metrics.rejoins.WithLabelValues(resultUnresolved).Inc()
-			g.logRejoin(seed, err)
+			k.metrics.rejoins.WithLabelValues(resultUnresolved).Inc()
+			k.logRejoin(seed, err)
 			continue
 		}
 		if len(addrs) == 0 {
 			continue // ourselves
 		}
-		if g.contactSeed(seed, addrs) || g.Joined().State == Joined {
+		if k.contactSeed(seed, addrs) || k.joined().State == Joined {
 			return
 		}
 	}
@@ -95,13 +95,13 @@ func (g *Gossip) rejoinSeed() {
 
 // contactSeed is like contact, but a node without peers waits only seedTimeout: a
 // machine that is gone does not refuse connections, and would cost a whole TCP timeout.
-func (g *Gossip) contactSeed(seed string, addrs []string) bool {
-	if len(*g.peers.reach.Load()) > 0 {
-		return g.contact(seed, addrs)
+func (k *caller) contactSeed(seed string, addrs []string) bool {
+	if len(*k.peers.reach.Load()) > 0 {
+		return k.contact(seed, addrs)
 	}
 	done := make(chan bool, len(addrs))
 	for _, addr := range addrs {
-		g.wg.Go(func() { done <- g.contact(seed, []string{addr}) })
+		k.wg.Go(func() { done <- k.contact(seed, []string{addr}) })
 	}
 	timeout := time.After(seedTimeout)
 	for range addrs {
@@ -118,16 +118,16 @@ func (g *Gossip) contactSeed(seed string, addrs []string) bool {
 }
 
 // resolveSeed gives memberlist's form of the seed's addresses, without our own.
-func (g *Gossip) resolveSeed(seed string) ([]string, error) {
+func (k *caller) resolveSeed(seed string) ([]string, error) {
 	host, port, err := splitHostPort(seed, -1)
 	if err != nil {
 		return nil, err
 	}
-	ips, err := resolve(g.ctx, g.lookup, host)
+	ips, err := resolve(k.ctx, k.lookup, host)
 	if err != nil {
 		return nil, err
 	}
-	self := g.Addr()
+	self := *k.self.Load()
 	var all []netip.AddrPort
 	var out []string
 	for _, ip := range ips {
@@ -136,39 +136,39 @@ func (g *Gossip) resolveSeed(seed string) ([]string, error) {
 			out = append(out, a.String())
 		}
 	}
-	g.seeds.resolved(seed, all)
+	k.seeds.resolved(seed, all)
 	return out, nil
 }
 
-func (g *Gossip) rejoinLost() {
-	names, addrs := g.peers.lostAddresses()
+func (k *caller) rejoinLost() {
+	names, addrs := k.peers.lostAddresses()
 	if len(addrs) == 0 {
 		return
 	}
-	i := g.shuffled(len(addrs))[0]
-	g.contact(names[i], addrs[i:i+1])
+	i := k.shuffled(len(addrs))[0]
+	k.contact(names[i], addrs[i:i+1])
 }
 
 // contact does a push/pull with the given addresses and says whether it worked.
-func (g *Gossip) contact(who string, addrs []string) bool {
-	_, err := g.ml.Load().Join(addrs)
+func (k *caller) contact(who string, addrs []string) bool {
+	_, err := k.ml.Load().Join(addrs)
 	if err == nil {
-		g.metrics.rejoins.WithLabelValues(resultOK).Inc()
+		k.metrics.rejoins.WithLabelValues(resultOK).Inc()
 		return true
 	}
-	g.metrics.rejoins.WithLabelValues(resultFailed).Inc()
-	if g.ctx.Err() == nil {
-		g.logRejoin(who, err)
+	k.metrics.rejoins.WithLabelValues(resultFailed).Inc()
+	if k.ctx.Err() == nil {
+		k.logRejoin(who, err)
 	}
 	return false
 }
 
-func (g *Gossip) logRejoin(who string, err error) {
-	ok, suppressed := g.limit.allow("rejoin "+who, isolatedEvery)
+func (k *caller) logRejoin(who string, err error) {
+	ok, suppressed := k.limit.allow("rejoin "+who, isolatedEvery)
 	if !ok {
 		return
 	}
-	g.log.Warn("cannot join", "node", who, "error", joinFailure(err), "hint", joinHint(err.Error()), "suppressed", suppressed)
+	k.log.Warn("cannot join", "node", who, "error", joinFailure(err), "hint", joinHint(err.Error()), "suppressed", suppressed)
 }
 
 // joinFailure puts the error of memberlist's Join on one line.
@@ -195,23 +195,23 @@ func joinHint(text string) string {
 }
 
 // askPoke schedules a contact with a peer that is believed dead but sends rows.
-func (g *Gossip) askPoke(name string) {
+func (k *caller) askPoke(name string) {
 	select {
-	case g.pokes <- name:
+	case k.pokes <- name:
 	default: // the next row asks again
 	}
 }
 
 // pokeLoop contacts such peers. The push/pull tells them that they were declared dead,
 // which they refute with a higher memberlist incarnation.
-func (g *Gossip) pokeLoop() {
+func (k *caller) pokeLoop() {
 	for {
 		select {
-		case <-g.ctx.Done():
+		case <-k.ctx.Done():
 			return
-		case name := <-g.pokes:
-			if addr, ok := g.peers.address(name); ok && !g.leaving.Load() && !g.contact(name, []string{addr}) {
-				g.peers.pokeFailed(name, time.Now())
+		case name := <-k.pokes:
+			if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contact(name, []string{addr}) {
+				k.peers.pokeFailed(name, time.Now())
 			}
 		}
 	}
@@ -293,7 +293,7 @@ func (g *Gossip) moveLoop() {
 	}
 	for g.pause(g.jitter(moveEvery)) {
 		if g.follow() {
-			g.rejoinSeed()
+			g.caller.rejoinSeed()
 		}
 	}
 }

@@ -18,12 +18,12 @@ const (
 
 // pingAt is memberlist's Ping, given up when ctx ends. memberlist cannot cancel one: its
 // goroutine stays until the probe timeout, at most 3 s, and does nothing more.
-func (g *Gossip) pingAt(ctx context.Context, name string, addr net.Addr) (time.Duration, error) {
+func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.Duration, error) {
 	var rtt time.Duration
 	done, start := make(chan error, 1), time.Now()
 	go func() {
 		var err error
-		rtt, err = g.ml.Load().Ping(name, addr)
+		rtt, err = s.ml.Load().Ping(name, addr)
 		done <- err
 	}()
 	select {
@@ -41,8 +41,8 @@ func (g *Gossip) pingAt(ctx context.Context, name string, addr net.Addr) (time.D
 
 // answers pings each node the given number of times, and reports whether any answers in
 // time.
-func (g *Gossip) answers(within time.Duration, times int, nodes ...*memberlist.Node) bool {
-	ctx, cancel := context.WithTimeout(g.ctx, within)
+func (s *station) answers(within time.Duration, times int, nodes ...*memberlist.Node) bool {
+	ctx, cancel := context.WithTimeout(s.ctx, within)
 	defer cancel()
 	got := make(chan bool, times*len(nodes))
 	for i := range cap(got) {
@@ -50,7 +50,7 @@ func (g *Gossip) answers(within time.Duration, times int, nodes ...*memberlist.N
 			n := nodes[i%len(nodes)]
 			select {
 			case <-time.After(time.Duration(i/len(nodes)) * pingPause):
-				_, err := g.pingAt(ctx, n.Name, udpAddr(n))
+				_, err := s.pingAt(ctx, n.Name, udpAddr(n))
 				got <- err == nil
 			case <-ctx.Done():
 				got <- false

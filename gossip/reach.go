@@ -97,42 +97,45 @@ func parseReach(b []byte) (n reachNote, ok bool) {
 
 // reach tracks this node's network test and those of its peers.
 type reach struct {
+	*station
+	caller *caller
+
 	asking sync.Mutex // held while this node asks
 
 	mu      sync.Mutex
 	waiting map[uint64]chan reachNote // questions of this node, by nonce
 
-	limit  *rate.Limiter
+	pace   *rate.Limiter
 	slots  chan struct{}
 	served [dialBacksKnown]uint64 // nonces already answered: a request arrives over both UDP and TCP
 	next   int
 }
 
-func newReach() *reach {
+func newReach(s *station, k *caller) *reach {
 	return &reach{
-		waiting: map[uint64]chan reachNote{}, slots: make(chan struct{}, maxDialBacks),
-		limit: rate.NewLimiter(rate.Every(dialBackEvery), maxDialBacks),
+		station: s, caller: k, waiting: map[uint64]chan reachNote{}, slots: make(chan struct{}, maxDialBacks),
+		pace: rate.NewLimiter(rate.Every(dialBackEvery), maxDialBacks),
 	}
 }
 
 // admit says whether a question may be answered, and takes a slot for that.
-func (r *reach) admit(nonce uint64) (fresh, ok bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if slices.Contains(r.served[:], nonce) {
+func (x *reach) admit(nonce uint64) (fresh, ok bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if slices.Contains(x.served[:], nonce) {
 		return false, false
 	}
 	select {
-	case r.slots <- struct{}{}:
+	case x.slots <- struct{}{}:
 	default:
 		return true, false
 	}
-	if !r.limit.Allow() {
-		<-r.slots
+	if !x.pace.Allow() {
+		<-x.slots
 		return true, false
 	}
-	r.served[r.next%dialBacksKnown] = nonce
-	r.next++
+	x.served[x.next%dialBacksKnown] = nonce
+	x.next++
 	return true, true
 }
 
@@ -146,40 +149,40 @@ func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(g.ctx, cancel)()
-	r := Reach{Advertised: g.Addr(), Seeds: g.reachSeeds(ctx)}
-	r.Peers = g.reachPeers(ctx)
+	r := Reach{Advertised: g.Addr(), Seeds: g.reach.reachSeeds(ctx)}
+	r.Peers = g.reach.reachPeers(ctx)
 	return r, ctx.Err()
 }
 
 // background runs f on a goroutine that Close waits for; false once closed.
-func (g *Gossip) background(group *sync.WaitGroup, f func()) bool {
-	if !g.life.TryRLock() { // callbacks of memberlist must not wait
+func (s *station) background(group *sync.WaitGroup, f func()) bool {
+	if !s.life.TryRLock() { // callbacks of memberlist must not wait
 		return false
 	}
-	defer g.life.RUnlock()
-	if g.closed {
+	defer s.life.RUnlock()
+	if s.closed {
 		return false
 	}
 	group.Go(f)
 	return true
 }
 
-func (g *Gossip) reachSeeds(ctx context.Context) []SeedReach {
+func (x *reach) reachSeeds(ctx context.Context) []SeedReach {
 	ctx, cancel := context.WithTimeout(ctx, reachSeedWait)
 	defer cancel()
-	seeds := g.cfg.Seeds[:min(len(g.cfg.Seeds), maxReachSeeds)]
+	seeds := x.cfg.Seeds[:min(len(x.cfg.Seeds), maxReachSeeds)]
 	out := make([]SeedReach, len(seeds))
 	var all sync.WaitGroup
 	for i, seed := range seeds {
-		all.Go(func() { out[i] = g.reachSeed(ctx, seed) })
+		all.Go(func() { out[i] = x.reachSeed(ctx, seed) })
 	}
 	all.Wait()
 	return out
 }
 
-func (g *Gossip) reachSeed(ctx context.Context, seed string) SeedReach {
+func (x *reach) reachSeed(ctx context.Context, seed string) SeedReach {
 	s := SeedReach{Seed: seed}
-	addrs, err := g.resolveSeed(seed)
+	addrs, err := x.caller.resolveSeed(seed)
 	if err != nil {
 		s.Resolve = err.Error()
 		return s
@@ -195,12 +198,12 @@ func (g *Gossip) reachSeed(ctx context.Context, seed string) SeedReach {
 	}
 	results := make(chan result, 2*len(addrs))
 	for _, a := range addrs {
-		g.background(&g.pingWG, func() {
-			rtt, err := g.pingAddress(ctx, a)
+		x.background(&x.pingWG, func() {
+			rtt, err := x.pingAddress(ctx, a)
 			results <- result{false, rtt, err}
 		})
-		g.background(&g.wg, func() {
-			_, err := g.ml.Load().Join([]string{a})
+		x.background(&x.wg, func() {
+			_, err := x.ml.Load().Join([]string{a})
 			results <- result{true, 0, err}
 		})
 	}
@@ -230,13 +233,13 @@ func (g *Gossip) reachSeed(ctx context.Context, seed string) SeedReach {
 }
 
 // pingAddress pings an address up to maxReachPings times, whichever node is there.
-func (g *Gossip) pingAddress(ctx context.Context, addr string) (rtt time.Duration, err error) {
+func (x *reach) pingAddress(ctx context.Context, addr string) (rtt time.Duration, err error) {
 	to, err := net.ResolveUDPAddr("udp", addr) // an IP address: nothing is looked up
 	if err != nil {
 		return 0, err
 	}
 	for range maxReachPings {
-		if rtt, err = g.pingAt(ctx, "", to); err == nil || ctx.Err() != nil || g.ctx.Err() != nil {
+		if rtt, err = x.pingAt(ctx, "", to); err == nil || ctx.Err() != nil || x.ctx.Err() != nil {
 			return rtt, err
 		}
 	}
@@ -244,17 +247,17 @@ func (g *Gossip) pingAddress(ctx context.Context, addr string) (rtt time.Duratio
 }
 
 // reachPeers asks some peers to call back, lost ones if no others are left.
-func (g *Gossip) reachPeers(ctx context.Context) []PeerReach {
+func (x *reach) reachPeers(ctx context.Context) []PeerReach {
 	ctx, cancel := context.WithTimeout(ctx, reachPeerWait)
 	defer cancel()
 	var nodes []*memberlist.Node
-	live := *g.peers.reach.Load()
-	for _, i := range g.shuffled(len(live)) {
+	live := *x.peers.reach.Load()
+	for _, i := range x.shuffled(len(live)) {
 		nodes = append(nodes, live[i].node)
 	}
-	names, _ := g.peers.lostAddresses()
+	names, _ := x.peers.lostAddresses()
 	for _, name := range names {
-		if n, ok := g.peers.nodeOf(name); ok {
+		if n, ok := x.peers.nodeOf(name); ok {
 			nodes = append(nodes, n)
 		}
 	}
@@ -262,7 +265,7 @@ func (g *Gossip) reachPeers(ctx context.Context) []PeerReach {
 	out := make([]PeerReach, len(nodes))
 	var all sync.WaitGroup
 	for i, n := range nodes {
-		all.Go(func() { out[i] = g.reachPeer(ctx, n) })
+		all.Go(func() { out[i] = x.reachPeer(ctx, n) })
 	}
 	all.Wait()
 	return out
@@ -270,16 +273,16 @@ func (g *Gossip) reachPeers(ctx context.Context) []PeerReach {
 
 // reachPeer sends its request over both UDP and TCP, since either may be broken, and
 // waits for both answers or the end of ctx.
-func (g *Gossip) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach {
+func (x *reach) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach {
 	p := PeerReach{Peer: peer.Name, Addr: peer.Address()}
-	nonce, answers := g.expectAnswers()
-	defer g.expectNoMore(nonce)
-	ask := g.reachFrame(reachNote{op: reachAsk, nonce: nonce})
-	g.background(&g.wg, func() { _ = g.ml.Load().SendReliable(peer, ask) })
+	nonce, answers := x.expectAnswers()
+	defer x.expectNoMore(nonce)
+	ask := x.reachFrame(reachNote{op: reachAsk, nonce: nonce})
+	x.background(&x.wg, func() { _ = x.ml.Load().SendReliable(peer, ask) })
 	again := time.NewTicker(reachAgain)
 	defer again.Stop()
 	for {
-		_ = g.ml.Load().SendBestEffort(peer, ask) // a failure shows as a missing answer
+		_ = x.ml.Load().SendBestEffort(peer, ask) // a failure shows as a missing answer
 		select {
 		case <-ctx.Done():
 			return p
@@ -301,69 +304,69 @@ func (g *Gossip) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach
 	}
 }
 
-func (g *Gossip) expectAnswers() (nonce uint64, answers <-chan reachNote) {
+func (x *reach) expectAnswers() (nonce uint64, answers <-chan reachNote) {
 	c := make(chan reachNote, 8)
-	g.rngMu.Lock()
-	nonce = g.rng.Uint64()
-	g.rngMu.Unlock()
-	g.reach.mu.Lock()
-	defer g.reach.mu.Unlock()
-	g.reach.waiting[nonce] = c
+	x.rngMu.Lock()
+	nonce = x.rng.Uint64()
+	x.rngMu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.waiting[nonce] = c
 	return nonce, c
 }
 
-func (g *Gossip) expectNoMore(nonce uint64) {
-	g.reach.mu.Lock()
-	defer g.reach.mu.Unlock()
-	delete(g.reach.waiting, nonce)
+func (x *reach) expectNoMore(nonce uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.waiting, nonce)
 }
 
-func (g *Gossip) reachFrame(n reachNote) []byte {
-	f := frame{kind: kindReach, fingerprint: g.Fingerprint(), from: g.cfg.Name, packet: n.encode()}
+func (x *reach) reachFrame(n reachNote) []byte {
+	f := frame{kind: kindReach, fingerprint: x.peers.own.Load(), from: x.cfg.Name, packet: n.encode()}
 	return f.encode()
 }
 
 // takeReach takes a question or an answer, on a goroutine of memberlist.
-func (g *Gossip) takeReach(f *frame) {
+func (x *reach) takeReach(f *frame) {
 	n, ok := parseReach(f.packet)
 	switch {
 	case !ok:
-		g.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
+		x.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
 	case n.op == reachAsk:
-		g.dialBack(f.from, n.nonce)
+		x.dialBack(f.from, n.nonce)
 	default:
-		g.reach.mu.Lock()
-		defer g.reach.mu.Unlock()
+		x.mu.Lock()
+		defer x.mu.Unlock()
 		select {
-		case g.reach.waiting[n.nonce] <- n: // nil, and never ready, if nobody waits
+		case x.waiting[n.nonce] <- n: // nil, and never ready, if nobody waits
 		default:
 		}
 	}
 }
 
 // dialBack contacts the named node's advertised address over UDP and TCP.
-func (g *Gossip) dialBack(name string, nonce uint64) {
-	node, ok := g.peers.nodeOf(name)
+func (x *reach) dialBack(name string, nonce uint64) {
+	node, ok := x.peers.nodeOf(name)
 	if !ok {
-		g.metrics.dropped.WithLabelValues(reasonUnknownPeer).Inc()
+		x.metrics.dropped.WithLabelValues(reasonUnknownPeer).Inc()
 		return
 	}
-	fresh, ok := g.reach.admit(nonce)
+	fresh, ok := x.admit(nonce)
 	if !ok {
 		if fresh {
-			g.metrics.dropped.WithLabelValues(reasonBusy).Inc()
+			x.metrics.dropped.WithLabelValues(reasonBusy).Inc()
 		}
 		return
 	}
-	started := g.background(&g.wg, func() {
-		defer func() { <-g.reach.slots }()
-		ml := g.ml.Load()
-		_ = ml.SendBestEffort(node, g.reachFrame(reachNote{op: reachByUDP, nonce: nonce}))
-		if err := ml.SendReliable(node, g.reachFrame(reachNote{op: reachByTCP, nonce: nonce})); err != nil {
-			_ = ml.SendBestEffort(node, g.reachFrame(reachNote{reachNoTCP, nonce, err.Error()}))
+	started := x.background(&x.wg, func() {
+		defer func() { <-x.slots }()
+		ml := x.ml.Load()
+		_ = ml.SendBestEffort(node, x.reachFrame(reachNote{op: reachByUDP, nonce: nonce}))
+		if err := ml.SendReliable(node, x.reachFrame(reachNote{op: reachByTCP, nonce: nonce})); err != nil {
+			_ = ml.SendBestEffort(node, x.reachFrame(reachNote{reachNoTCP, nonce, err.Error()}))
 		}
 	})
 	if !started {
-		<-g.reach.slots
+		<-x.slots
 	}
 }

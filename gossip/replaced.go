@@ -40,12 +40,12 @@ const (
 type claim struct{ holder, other *memberlist.Node }
 
 // disputed notes a claim for claimLoop. memberlist's lock may be held.
-func (g *Gossip) disputed(holder, other *memberlist.Node) {
-	if ok, _ := g.limit.allow("claim "+holder.Name+" "+other.Address(), claimEvery); !ok {
+func (k *caller) disputed(holder, other *memberlist.Node) {
+	if ok, _ := k.limit.allow("claim "+holder.Name+" "+other.Address(), claimEvery); !ok {
 		return
 	}
 	select {
-	case g.claims <- claim{copyNode(holder), copyNode(other)}:
+	case k.claims <- claim{copyNode(holder), copyNode(other)}:
 	default: // the newcomer comes again
 	}
 }
@@ -57,62 +57,62 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	self := d.g.self.Load()
 	for _, n := range nodes {
 		if self != nil && n.Name == d.g.cfg.Name && n.Address() != *self && n.State != memberlist.StateLeft {
-			d.g.disputed(n, n)
+			d.g.caller.disputed(n, n)
 		}
 	}
 	return nil
 }
 
-func (g *Gossip) claimLoop() {
+func (k *caller) claimLoop() {
 	var looks sync.WaitGroup
 	defer looks.Wait()
 	for {
 		select {
-		case <-g.ctx.Done():
+		case <-k.ctx.Done():
 			return
-		case c := <-g.claims:
-			if c.holder.Name == g.cfg.Name {
-				looks.Go(g.introduce)
+		case c := <-k.claims:
+			if c.holder.Name == k.cfg.Name {
+				looks.Go(k.introduce)
 				continue
 			}
-			looks.Go(func() { g.resolveClaim(c) })
+			looks.Go(func() { k.resolveClaim(c) })
 		}
 	}
 }
 
 // introduce makes this node known to every member.
-func (g *Gossip) introduce() {
-	if !g.pause(mergeWait) {
+func (k *caller) introduce() {
+	if !k.pause(mergeWait) {
 		return
 	}
 	slots := make(chan struct{}, maxIntroductions)
 	var all sync.WaitGroup
 	defer all.Wait()
-	for _, t := range *g.peers.reach.Load() {
+	for _, t := range *k.peers.reach.Load() {
 		select {
 		case slots <- struct{}{}:
-		case <-g.ctx.Done():
+		case <-k.ctx.Done():
 			return
 		}
 		all.Go(func() {
 			defer func() { <-slots }()
-			if !g.leaving.Load() {
-				g.contact(t.name, []string{t.node.Address()})
+			if !k.leaving.Load() {
+				k.contact(t.name, []string{t.node.Address()})
 			}
 		})
 	}
 }
 
 // resolveClaim finds out who of the two answers, and sends rows there.
-func (g *Gossip) resolveClaim(c claim) {
-	if to, ok := g.peers.find(c.holder.Name); ok {
+func (k *caller) resolveClaim(c claim) {
+	if to, ok := k.peers.find(c.holder.Name); ok {
 		c.holder = to.node // a successor is the holder, though memberlist does not know yet
 	}
-	if g.answers(holderWait, holderPings, c.holder) || !g.answers(holderWait, holderPings, c.other) || g.ctx.Err() != nil {
+	if k.answers(holderWait, holderPings, c.holder) || !k.answers(holderWait, holderPings, c.other) || k.ctx.Err() != nil {
 		return
 	}
-	if g.peers.replace(c.other, time.Now()) {
-		g.log.Info("peer replaced: its name is used at another address, and nobody answers at the old one",
+	if k.peers.replace(c.other, time.Now()) {
+		k.log.Info("peer replaced: its name is used at another address, and nobody answers at the old one",
 			"peer", c.other.Name, "addr", c.other.Address(), "was", c.holder.Address())
 	}
 }

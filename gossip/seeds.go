@@ -77,11 +77,11 @@ func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
 // included. Addresses of the other IP version are left out.
 func (g *Gossip) SeedAddrs() (all [][]string) {
 	self, _ := netip.ParseAddrPort(g.Addr())
-	g.seeds.mu.Lock()
-	defer g.seeds.mu.Unlock()
+	g.caller.seeds.mu.Lock()
+	defer g.caller.seeds.mu.Unlock()
 	for _, seed := range g.cfg.Seeds {
 		var addrs []string
-		for _, a := range g.seeds.addrs[seed] {
+		for _, a := range g.caller.seeds.addrs[seed] {
 			if a.Addr().Is4() == self.Addr().Is4() {
 				addrs = append(addrs, a.String())
 			}
@@ -91,31 +91,31 @@ func (g *Gossip) SeedAddrs() (all [][]string) {
 	return all
 }
 
-func (g *Gossip) callLoop() {
-	for g.pause(g.jitter(eagerEvery)) && !g.leaving.Load() {
-		live := map[string]bool{g.Addr(): true}
-		for _, m := range g.Members() {
+func (k *caller) callLoop() {
+	for k.pause(k.jitter(eagerEvery)) && !k.leaving.Load() {
+		live := map[string]bool{*k.self.Load(): true}
+		for _, m := range k.peers.list(k.distance) {
 			if m.State == Alive && (m.Refused == "" || time.Since(m.RefusedAt) < refusedFor) {
 				live[m.Addr] = true
 			}
 		}
-		for _, seed := range g.cfg.Seeds {
-			if len(g.seeds.missing(seed, live)) > 0 {
-				g.callMissing(seed, live)
+		for _, seed := range k.cfg.Seeds {
+			if len(k.seeds.missing(seed, live)) > 0 {
+				k.callMissing(seed, live)
 			}
 		}
 	}
 }
 
-func (g *Gossip) callMissing(seed string, live map[string]bool) {
-	if _, err := g.resolveSeed(seed); err != nil { // it may have moved
+func (k *caller) callMissing(seed string, live map[string]bool) {
+	if _, err := k.resolveSeed(seed); err != nil { // it may have moved
 		return
 	}
-	for _, a := range g.seeds.missing(seed, live) {
-		if g.seeds.beginCall(a) {
-			g.wg.Go(func() {
-				_, err := g.ml.Load().Join([]string{a.String()}) // the regular contacts report failures
-				g.seeds.endCall(a, err == nil)
+	for _, a := range k.seeds.missing(seed, live) {
+		if k.seeds.beginCall(a) {
+			k.wg.Go(func() {
+				_, err := k.ml.Load().Join([]string{a.String()}) // the regular contacts report failures
+				k.seeds.endCall(a, err == nil)
 			})
 		}
 	}

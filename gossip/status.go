@@ -45,15 +45,17 @@ type Join struct {
 }
 
 // Joined says whether this node has peers.
-func (g *Gossip) Joined() Join {
-	j := Join{Live: len(*g.peers.targets.Load()), Health: g.ml.Load().GetHealthScore()}
+func (g *Gossip) Joined() Join { return g.joined() }
+
+func (s *station) joined() Join {
+	j := Join{Live: len(*s.peers.targets.Load()), Health: s.ml.Load().GetHealthScore()}
 	switch {
 	case j.Live > 0:
 		j.State = Joined
-	case g.peers.met.Load():
+	case s.peers.met.Load():
 		j.State = LostPeers
 	}
-	j.Isolated = len(*g.peers.reach.Load()) == 0 && len(g.cfg.Seeds) > 0
+	j.Isolated = len(*s.peers.reach.Load()) == 0 && len(s.cfg.Seeds) > 0
 	return j
 }
 

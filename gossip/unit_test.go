@@ -300,7 +300,7 @@ func TestProfilesHaveNamesAndNoCompression(t *testing.T) {
 // The relay queue must be able to send the largest packet under the longest
 // names: memberlist keeps what does not fit for ever, silently.
 func TestLargestRelayFrameFitsADatagram(t *testing.T) {
-	g := &Gossip{cfg: Config{Cluster: strings.Repeat("c", MaxName), Name: strings.Repeat("n", MaxName), Keys: [][]byte{nil}}}
+	g := &Gossip{station: &station{cfg: Config{Cluster: strings.Repeat("c", MaxName), Name: strings.Repeat("n", MaxName), Keys: [][]byte{nil}}}}
 	const compound = 2 + 2 // memberlist's header and its overhead per message
 	if got := MaxPacket + g.Overhead() - 5 + compound; got > datagramBytes {
 		t.Errorf("%d bytes, limit %d", got, datagramBytes)

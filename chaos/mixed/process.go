@@ -208,7 +208,7 @@ func (p *process) depart() {
 			return
 		}
 		p.Core.Retire(p.Reading())
-		p.Core.CloseUsage(p.Reading())
+		p.Core.Accounts().Close(p.Reading())
 		if p.agent != nil {
 			p.saveLast()
 		}
@@ -224,7 +224,7 @@ func (p *process) needed() bool {
 	if p.Core.Obstacle(now) != core.Leaving {
 		p.command(func(now int64) { p.Core.Leave(now, p.WallMillis()) })
 	}
-	if waited < t.term+1500*time.Millisecond && p.Core.HandingOver(now) {
+	if waited < t.term+1500*time.Millisecond && p.Core.Ledger().HandingOver(now) {
 		return true
 	}
 	stage := p.Core.Withdraw(now)
@@ -242,7 +242,7 @@ func (p *process) needed() bool {
 		removed := p.Core.Membership(now).Removed
 		return slices.ContainsFunc(slices.Collect(p.peers), func(q *process) bool { return slices.Contains(removed, q.Name) })
 	}
-	return since < countsMax*t.tick && !p.Core.CountsHandedOver()
+	return since < countsMax*t.tick && !p.Core.Accounts().HandedOver()
 }
 
 // crash ends the process at once.

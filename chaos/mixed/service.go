@@ -163,7 +163,7 @@ func (w *world) String() string {
 		fmt.Fprintf(&b, "  %s: ", p.Name)
 		if p.Up {
 			fmt.Fprintf(&b, "%v, ready %v, share %d, epoch %v, active %v, nodes %v, %+v, %+v, allowances %+v", p.lineage, p.ready(), p.share(api)/allocator.Unit,
-				p.Core.Epoch().ID, p.Core.Active(), p.Core.Document().Nodes, p.Ledger.Standing(), p.Core.Membership(p.Reading()), p.Core.Allowances(p.Reading()))
+				p.Core.Epoch().ID, p.Core.Active(), p.Core.Document().Nodes, p.Ledger.Standing(), p.Core.Membership(p.Reading()), p.Core.Accounts().Allowances(p.Reading()))
 		} else {
 			b.WriteString("no epoch")
 		}

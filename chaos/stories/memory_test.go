@@ -12,7 +12,7 @@ import (
 func (h *host) lent(to string) allocator.Rate {
 	id := h.id(to)
 	var s ledger.Status
-	h.Core.Status(h.Reading(), &s)
+	h.Core.Ledger().Status(h.Reading(), &s)
 	for _, x := range s.Loans {
 		if x.Budget == 0 && x.From == h.id(h.Name) && x.To == id {
 			return x.Amount

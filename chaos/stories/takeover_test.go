@@ -71,7 +71,7 @@ func (h *host) hasTenure() bool { return h.Ledger.Tenure(h.Reading()).Held }
 func (h *host) stopAsPlanned() {
 	h.Core.Leave(h.Reading(), h.WallMillis())
 	h.Turn(h.Reading(), true)
-	for end := h.w.Now + int64(4*time.Second); h.w.Now < end && h.Core.HandingOver(h.Reading()); {
+	for end := h.w.Now + int64(4*time.Second); h.w.Now < end && h.Core.Ledger().HandingOver(h.Reading()); {
 		h.w.run(10 * time.Millisecond)
 	}
 	h.Kill()

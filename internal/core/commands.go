@@ -53,13 +53,10 @@ func (c *Core) Leave(now int64, wallMillis uint64) {
 	c.leaving = true
 	c.node.Ledger.Leave()
 	c.shares.MarkAll()
-	c.sample(now)
+	c.timing.sample(now, true)
 	c.node.Urgent = true
 	c.pass(now, wallMillis, true)
 }
-
-// HandingOver is [ledger.Ledger.HandingOver].
-func (c *Core) HandingOver(now int64) bool { return c.node.Ledger.HandingOver(now) }
 
 // SetLargestCosts changes [Config].LargestCost. Affected limiters are replaced as in
 // a change of epoch. An error changes nothing.

@@ -30,9 +30,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/agree"
-	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/core/credits"
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/member"
@@ -41,7 +39,6 @@ import (
 	"github.com/subak-io/subak/internal/core/rows"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
-	"github.com/subak-io/subak/internal/core/tenants"
 	"github.com/subak-io/subak/internal/drift"
 	"github.com/subak-io/subak/internal/epoch"
 )
@@ -132,20 +129,12 @@ type Core struct {
 	lineage   *change.Lineage
 	changes   *change.Tracker
 	members   *member.Manager
-	drift     *drift.Detector
+	clocks    clocks
+	accounts  *Accounts
+	timing    timing
 
-	credits    *credits.Book
-	tenants    *tenants.Tracker
-	allowances *allowance.Book
-
-	leaving  bool
-	stage    stage           // as of the last pass
-	standing ledger.Standing // likewise
-
-	sampleDue, tickDue, wakeDue int64
-	busyAt                      int64 // when there was last any demand
-	published                   int64 // when the last row was built
-	listenEnd                   int64 // see listening
+	leaving bool
+	wakeDue int64
 }
 
 // New returns the core of a node under epoch e, whose document is doc. The initial
@@ -173,30 +162,31 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 		return nil, err
 	}
 
-	c := &Core{cfg: cfg, node: node, tickDue: cfg.FirstTick, lineage: change.NewLineage(rec), drift: drift.New(cfg.EpsPPM)}
+	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clocks{node, drift.New(cfg.EpsPPM)}}
 	c.quotas = quota.New(node, source, now+cfg.CarvedBefore.Nanoseconds())
 	c.shares = share.New(node, share.Config{LargestCost: cfg.LargestCost, TypicalCost: cfg.TypicalCost, Period: cfg.Period, CoarseClock: cfg.CoarseClock}, source, c.quotas)
 	c.agreement = agree.New(node, c.shares)
 	c.steering = steering.New(node, c.shares)
 	c.rows = rows.New(node, out, c.lineage)
 	c.parcels = parcel.New(c.rows.SendParcel)
-	c.openUsage()
+	c.accounts = newAccounts(&c.cfg, node, c.shares, c.parcels)
+	c.timing = timing{node: node, shares: c.shares, rows: c.rows, gapMin: cfg.GapMin, tickDue: cfg.FirstTick}
 	c.disk = life.NewDisk(node, out.Save)
 	c.identity = life.NewIdentity(node, cfg.NewLife)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
-	c.members = member.New(now, node, c.changes, member.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.allowances.MayBeRemoved})
+	c.members = member.New(now, node, c.changes, member.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.accounts.allowances.MayBeRemoved})
 
 	budgets, err := c.shares.Draft(now, rec)
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Stored != nil {
-		c.listenEnd = now + 2*cfg.Tick.Nanoseconds()
+		c.timing.listenEnd = now + 2*cfg.Tick.Nanoseconds()
 		node.Urgent = true
 	}
 	node.Ledger.Control(now)
-	c.replaceBudgets(now, budgets)
-	c.stage = c.presentStage()
+	c.accounts.replaceBudgets(now, budgets)
+	c.timing.stage = c.timing.presentStage()
 	return c, nil
 }
 
@@ -205,7 +195,7 @@ func (c *Core) prepare(now int64, rec *epoch.Record) (install func(), err error)
 	budgets, err := c.shares.Draft(now, rec)
 	return func() {
 		c.members.Adopted(now)
-		c.replaceBudgets(now, budgets)
+		c.accounts.replaceBudgets(now, budgets)
 		if c.cfg.Installed != nil {
 			c.cfg.Installed(budgets)
 		}

@@ -21,8 +21,8 @@ func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testin
 			for range requests {
 				b.core.Budgets()[0].Limiter.Decide(p.now, 1, 1)
 			}
-			last := b.core.sampleDue
-			if b.core.Turn(p.now, uint64(p.now/1e6), false); b.core.sampleDue != last {
+			last := b.core.timing.sampleDue
+			if b.core.Turn(p.now, uint64(p.now/1e6), false); b.core.timing.sampleDue != last {
 				n++
 			}
 		}

@@ -3,6 +3,7 @@ package core
 import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
@@ -28,11 +29,16 @@ func (c *Core) Position() int { return c.node.Pos }
 // NodeName returns the name of a roster member.
 func (c *Core) NodeName(id ledger.NodeID) string { return c.node.Dir.Name(id) }
 
-// Status fills s with the ledger's state.
-func (c *Core) Status(now int64, s *ledger.Status) { c.node.Ledger.Status(now, s) }
-
 // Ledger returns the core's ledger, which is never replaced. Callers must only read it.
 func (c *Core) Ledger() *ledger.Ledger { return c.node.Ledger }
+
+// PeerTraffic is [share.Set.PeerTraffic].
+func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
+	return c.shares.PeerTraffic(id, b, class)
+}
+
+// Accounts returns the tenants and allowances.
+func (c *Core) Accounts() *Accounts { return c.accounts }
 
 // Steering returns the node's steered listeners.
 func (c *Core) Steering() *steering.Set { return c.steering }
@@ -41,7 +47,9 @@ func (c *Core) Steering() *steering.Set { return c.steering }
 func (c *Core) Frozen() bool { return c.quotas.Frozen() }
 
 // Clock returns what is known of the rate of a peer's lease clock.
-func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds { return c.drift.Bounds(now, int(id)) }
+func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds {
+	return c.clocks.drift.Bounds(now, int(id))
+}
 
 // Twin returns what is known of another process of this name.
 func (c *Core) Twin() life.Twin { return c.identity.Twin() }

@@ -28,7 +28,7 @@ func (c *Core) endExpiredLife(now int64) {
 // until the node may stop.
 func (c *Core) Withdraw(now int64) member.Departure {
 	c.members.Withdraw(now)
-	c.allowances.Withdraw()
+	c.accounts.allowances.Withdraw()
 	stage := c.members.Departure(now)
 	if stage == member.Last && c.disk.Behind() {
 		c.disk.Save() // or its next life would wait for the members that it has seen leave
@@ -58,5 +58,5 @@ func (c *Core) Names() int { return c.node.Dir.Len() }
 // It saves the allowances, so call it before the other one is made.
 func (c *Core) Retire(now int64) {
 	c.shares.Retire(now)
-	c.allowances.Retire()
+	c.accounts.allowances.Retire()
 }

@@ -39,9 +39,9 @@ func (c *Core) Obstacle(now int64) Obstacle {
 	switch o := c.rateObstacle(now); {
 	case o != NoObstacle:
 		return o
-	case c.CountsDisk() == allowance.Blocking:
+	case c.accounts.allowances.Disk() == allowance.Blocking:
 		return CountsUnsaved
-	case c.CountsMissing(now):
+	case c.accounts.missing(now):
 		return CountsMissing
 	}
 	return NoObstacle

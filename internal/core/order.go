@@ -6,15 +6,15 @@ package core
 // Turn does the work that is due and returns the latest instant for the next call.
 // news says that a packet or a command has arrived since the last turn.
 func (c *Core) Turn(now int64, wallMillis uint64, news bool) (next int64) {
-	tick := c.takeTick(now)
+	tick := c.timing.takeTick(now)
 
 	// 1. Measure demand. It comes first so that this turn's row carries it.
-	jumped := c.sampleIfDue(now, tick)
+	jumped := c.timing.sampleIfDue(now, tick, c.leaving)
 
 	if tick || news || jumped || now >= min(c.wakeDue, c.node.Until) {
 		c.wakeDue = c.pass(now, wallMillis, tick)
 	}
-	return min(c.sampleDue, c.tickDue, c.wakeDue, c.parcels.Flush(now))
+	return min(c.timing.sampleDue, c.timing.tickDue, c.wakeDue, c.parcels.Flush(now))
 }
 
 // pass brings every decision up to date and returns when the next pass is due.
@@ -29,24 +29,24 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 		if c.members.Tick(now) {
 			c.shares.MarkAll()
 		}
-		c.checkClocks(now)
+		c.clocks.check(now)
 		c.disk.Retry(now)
-		c.steering.Tick(now, c.leaving) // the backends' health is an input of step 4
-		c.tickUsage(now, wallMillis)    // the curves of tenants are an input of step 4
+		c.steering.Tick(now, c.leaving)             // the backends' health is an input of step 4
+		c.accounts.tick(now, wallMillis, c.leaving) // the curves of tenants are an input of step 4
 	}
 	c.quotas.Advance(now, c.shares, c.merge)
 
 	// 3. Advance proof, quarantine, votes and activation. They set the ceiling that
 	// step 4 shares out.
 	c.node.Ledger.Control(now)
-	c.noteStanding()
+	c.timing.noteStanding()
 	c.node.Urgent = c.node.Urgent || c.node.Ledger.VotesDue(now)
 
 	// 4. Turn demand into targets, and targets into loans. The size of the change
 	// decides whether a row is due.
 	c.shares.Settle(now)
 
-	due, wake := c.rowDue(now, tick)
+	due, wake := c.timing.rowDue(now, tick, c.steering.Busy())
 	if due {
 		c.publish(now, wallMillis)
 	} else {
@@ -58,7 +58,7 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 // publish sends a row. A wrong order above costs time; here it can exceed the budget.
 func (c *Core) publish(now int64, wallMillis uint64) {
 	led, urgent := c.node.Ledger, c.node.Urgent
-	c.node.Urgent, c.published = false, now
+	c.node.Urgent, c.timing.published = false, now
 
 	// 5. Save the names of new borrowers, and changed votes. If that fails, step 6
 	// leaves them out, and the row can still be sent.

@@ -4,6 +4,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/drift"
 )
 
@@ -70,8 +71,8 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 		c.shares.MarkRow(before, row)
 		c.rows.Keep(now, row, packet)
 		c.agreement.Merged(now, row)
-		c.mergeUsage(now, row)
-		c.observeClock(now, row)
+		c.accounts.merge(now, row)
+		c.clocks.observe(now, row)
 		if underWay && c.node.Ledger.HeldFrom(row.Node) < borrowed {
 			c.node.Urgent = true // the lender cannot acknowledge before it hears this
 		}
@@ -99,18 +100,24 @@ func (c *Core) overtaken(now int64) {
 	}
 }
 
-// observeClock feeds a merged row to the drift detector.
-func (c *Core) observeClock(now int64, row *ledger.Row) {
+// clocks watches the rates of the peers' clocks.
+type clocks struct {
+	node  *local.Node
+	drift *drift.Detector
+}
+
+// observe feeds a merged row to the drift detector.
+func (c clocks) observe(now int64, row *ledger.Row) {
 	if sent, ok := c.node.Ledger.EchoOf(row); ok && c.drift.Observe(drift.Observation{
 		Peer: int(row.Node), Inc: row.Inc, Clock: row.Clock, Sent: sent, Merged: now,
 	}) {
-		c.checkClocks(now)
+		c.check(now)
 	}
 }
 
-// checkClocks stops loans with peers whose clocks drift by more than
+// check stops loans with peers whose clocks drift by more than
 // rule "drift-margin" allows, until the evidence is a minute old. They stay members.
-func (c *Core) checkClocks(now int64) {
+func (c clocks) check(now int64) {
 	for _, m := range c.node.Epoch.Roster {
 		bad := c.drift.Verdict(now, int(m.ID)) != drift.Within
 		if m.ID != c.node.ID && bad != c.node.Ledger.Distrusted(m.ID) {

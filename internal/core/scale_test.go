@@ -73,7 +73,7 @@ func TestTwoHundredNodesWithFiftyClassesSeeAllDemandWithoutADrop(t *testing.T) {
 			for k := range classes {
 				c.Budgets()[0].Limiter.Decide(now, k, int64(1+(i+k)%7))
 			}
-			c.sample(now)
+			c.timing.sample(now, false)
 			c.pass(now, uint64(tick)+1, true)
 		}
 		for _, m := range sent {

@@ -4,6 +4,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/local"
+	"github.com/subak-io/subak/internal/core/rows"
+	"github.com/subak-io/subak/internal/core/share"
 )
 
 // sampleEvery is the time between two readings of the meters. A step in demand shows
@@ -18,55 +21,71 @@ const (
 	idleEvery = int64(100 * time.Millisecond)
 )
 
+// timing decides when the meters are read and when a row is sent.
+type timing struct {
+	node   *local.Node
+	shares *share.Set
+	rows   *rows.Exchange
+	gapMin time.Duration
+
+	stage    stage           // as of the last pass
+	standing ledger.Standing // likewise
+
+	sampleDue, tickDue int64
+	busyAt             int64 // when there was last any demand
+	published          int64 // when the last row was built
+	listenEnd          int64 // see listening
+}
+
 // takeTick reports whether a tick is due, and if so schedules the next one.
-func (c *Core) takeTick(now int64) bool {
-	if now < c.tickDue {
+func (t *timing) takeTick(now int64) bool {
+	if now < t.tickDue {
 		return false
 	}
-	c.tickDue = max(c.tickDue+c.cfg.Tick.Nanoseconds(), now+c.cfg.Tick.Nanoseconds()/2)
+	t.tickDue = max(t.tickDue+t.node.Tick.Nanoseconds(), now+t.node.Tick.Nanoseconds()/2)
 	return true
 }
 
-func (c *Core) sampleIfDue(now int64, tick bool) (jumped bool) {
-	if now >= c.sampleDue || tick && c.sampleGap(now) > sampleEvery { // an idle node wakes once for both
-		jumped = c.sample(now)
-		c.sampleDue = now + c.sampleGap(now)
+func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
+	if now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node wakes once for both
+		jumped = t.sample(now, leaving)
+		t.sampleDue = now + t.sampleGap(now)
 	}
 	return jumped
 }
 
-func (c *Core) sample(now int64) (jumped bool) {
-	s := c.shares.Sample(now, c.leaving)
+func (t *timing) sample(now int64, leaving bool) (jumped bool) {
+	s := t.shares.Sample(now, leaving)
 	if s.Busy {
-		c.busyAt = now
+		t.busyAt = now
 	}
 	if s.Changed {
-		c.rows.Wake(now)
+		t.rows.Wake(now)
 	}
-	c.node.Urgent = c.node.Urgent || s.Jumped
+	t.node.Urgent = t.node.Urgent || s.Jumped
 	return s.Jumped
 }
 
 // sampleGap is the time to the next reading of the meters.
-func (c *Core) sampleGap(now int64) int64 {
-	if now-c.busyAt < idleAfter {
+func (t *timing) sampleGap(now int64) int64 {
+	if now-t.busyAt < idleAfter {
 		return sampleEvery
 	}
-	return max(sampleEvery, min(idleEvery, c.node.Tick.Nanoseconds()/2))
+	return max(sampleEvery, min(idleEvery, t.node.Tick.Nanoseconds()/2))
 }
 
 // rowDue reports whether to send a row now, and when to ask again.
-func (c *Core) rowDue(now int64, tick bool) (due bool, wake int64) {
-	wake = now + c.cfg.Tick.Nanoseconds()
+func (t *timing) rowDue(now int64, tick, steers bool) (due bool, wake int64) {
+	wake = now + t.node.Tick.Nanoseconds()
 	switch {
-	case c.listening(now):
+	case t.listening(now):
 		return false, wake
-	case tick && (c.steering.Busy() || !c.rows.MaySkip(now)):
+	case tick && (steers || !t.rows.MaySkip(now)):
 		return true, wake
-	case !c.node.Urgent:
+	case !t.node.Urgent:
 		return false, wake
 	}
-	if earliest := c.published + max(c.cfg.GapMin.Nanoseconds(), c.rows.Gap()); now < earliest {
+	if earliest := t.published + max(t.gapMin.Nanoseconds(), t.rows.Gap()); now < earliest {
 		return false, min(wake, earliest)
 	}
 	return true, wake
@@ -75,8 +94,8 @@ func (c *Core) rowDue(now int64, tick bool) (due bool, wake int64) {
 // listening reports whether a node that started from a state file still delays its
 // first row. It waits up to two ticks for a peer's row, which shows whether the file is
 // an old copy.
-func (c *Core) listening(now int64) bool {
-	return c.published == 0 && now < c.listenEnd && c.node.Ledger.Unconfirmed()
+func (t *timing) listening(now int64) bool {
+	return t.published == 0 && now < t.listenEnd && t.node.Ledger.Unconfirmed()
 }
 
 // stage is how far the node is in a change of epoch. Peers wait for it.
@@ -85,21 +104,21 @@ type stage struct {
 	acked         bool
 }
 
-func (c *Core) presentStage() stage {
-	return stage{c.node.Epoch.ID, c.node.Ledger.Active(), c.node.Ledger.Concurs(0, c.node.ID)}
+func (t *timing) presentStage() stage {
+	return stage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID)}
 }
 
 // noteStanding reacts to changes in the ledger that affect all budgets.
-func (c *Core) noteStanding() {
-	if s := c.presentStage(); s != c.stage {
-		if s.active != c.stage.active {
-			c.rows.ForgetLeavers()
+func (t *timing) noteStanding() {
+	if s := t.presentStage(); s != t.stage {
+		if s.active != t.stage.active {
+			t.rows.ForgetLeavers()
 		}
-		c.stage, c.node.Urgent = s, true
-		c.shares.MarkAll()
+		t.stage, t.node.Urgent = s, true
+		t.shares.MarkAll()
 	}
-	if s := c.node.Ledger.Standing(); s != c.standing {
-		c.standing = s
-		c.shares.MarkAll()
+	if s := t.node.Ledger.Standing(); s != t.standing {
+		t.standing = s
+		t.shares.MarkAll()
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/credits"
-	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/tenants"
 	"github.com/subak-io/subak/internal/epoch"
 )
@@ -26,42 +27,55 @@ type Usage struct {
 	Stored   *allowance.Stored
 	Save     func(allowance.Stored) error
 	SetAside func() error
-	// Inherited are results of [Core.Counts], of any processes and lineages, in any order.
+	// Inherited are results of [Accounts.Counts], of any processes and lineages, in any order.
 	// Unless it is nil, the node does not count as one that has never run.
 	Inherited [][]byte
 }
 
-func (c *Core) openUsage() {
-	u := c.cfg.Usage
-	c.tenants = tenants.New(c.node, c.shares, u.Record)
-	c.allowances = allowance.New(allowance.Config{
-		Self: c.cfg.Self, Root: c.node.Epoch.Root, Life: c.node.Ledger.Incarnation,
-		Send:   func(peer string, sheet []byte) { c.parcels.Send(peer, parcel.Allowances, sheet) },
+// Accounts is what a core counts beyond the present rates: tenants, credits and allowances.
+// It belongs to the core's goroutine.
+type Accounts struct {
+	node       *local.Node
+	shares     *share.Set
+	credits    *credits.Book
+	tenants    *tenants.Tracker
+	allowances *allowance.Book
+}
+
+func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parcel.Post) *Accounts {
+	a, u := &Accounts{node: node, shares: shares}, cfg.Usage
+	a.tenants = tenants.New(a.node, a.shares, u.Record)
+	a.allowances = allowance.New(allowance.Config{
+		Self: cfg.Self, Root: a.node.Epoch.Root, Life: a.node.Ledger.Incarnation,
+		Send:   func(peer string, sheet []byte) { parcels.Send(peer, parcel.Allowances, sheet) },
 		Stored: u.Stored, Save: u.Save, SetAside: u.SetAside,
-		First: c.cfg.Bootstrap && c.cfg.Stored == nil && u.Save != nil && u.Inherited == nil,
+		First: cfg.Bootstrap && cfg.Stored == nil && u.Save != nil && u.Inherited == nil,
 	})
 	for _, counts := range u.Inherited {
-		c.Inherit(counts)
+		if !a.allowances.Inherit(counts) {
+			node.CountDrop("counts-malformed")
+		}
 	}
-	c.cfg.Usage.Inherited = nil
-	c.parcels.Handle(parcel.Allowances, func(now int64, from string, sheet []byte) {
-		if !c.allowances.ReadSheet(now, from, sheet) {
-			c.node.CountDrop("allowances-malformed")
+	cfg.Usage.Inherited = nil
+	parcels.Handle(parcel.Allowances, func(now int64, from string, sheet []byte) {
+		if !a.allowances.ReadSheet(now, from, sheet) {
+			a.node.CountDrop("allowances-malformed")
 		}
 	})
-	c.credits = credits.New(c.node, c.shares)
-	c.node.Attach(ledger.TagCredits, c.credits.AppendPart)
-	c.node.Attach(ledger.TagTenants, c.tenants.AppendPart)
-	c.node.Attach(ledger.TagTraffic, c.shares.AppendTraffic)
-	c.node.Attach(ledger.TagWindows, c.allowances.AppendPart)
+	a.credits = credits.New(a.node, a.shares)
+	a.node.Attach(ledger.TagCredits, a.credits.AppendPart)
+	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
+	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)
+	a.node.Attach(ledger.TagWindows, a.allowances.AppendPart)
+	return a
 }
 
 // replaceBudgets puts drafted budgets in force, with their credits, tenants and allowances.
-func (c *Core) replaceBudgets(now int64, budgets []*Budget) {
-	c.tenants.Collect(now) // a class may be about to go
-	c.credits.Replace(now, budgets)
-	c.shares.Replace(now, budgets)
-	c.tenants.Replace(now)
+func (a *Accounts) replaceBudgets(now int64, budgets []*Budget) {
+	a.tenants.Collect(now) // a class may be about to go
+	a.credits.Replace(now, budgets)
+	a.shares.Replace(now, budgets)
+	a.tenants.Replace(now)
 	var limited []allowance.Budget
 	for _, b := range budgets {
 		if b.Allowance() != nil {
@@ -71,83 +85,71 @@ func (c *Core) replaceBudgets(now int64, budgets []*Budget) {
 			})
 		}
 	}
-	roster := make([]string, len(c.node.Epoch.Roster))
-	for i, m := range c.node.Epoch.Roster {
-		roster[i] = c.NodeName(m.ID)
+	roster := make([]string, len(a.node.Epoch.Roster))
+	for i, m := range a.node.Epoch.Roster {
+		roster[i] = a.node.Dir.Name(m.ID)
 	}
-	c.allowances.Configure(limited, allowance.Roster{Names: roster, Auto: c.node.Epoch.Auto})
+	a.allowances.Configure(limited, allowance.Roster{Names: roster, Auto: a.node.Epoch.Auto})
 }
 
-func (c *Core) tickUsage(now int64, wallMillis uint64) {
-	c.tenants.Tick(now)
-	c.credits.Tick(now)
-	if c.leaving {
-		c.allowances.Leave()
+func (a *Accounts) tick(now int64, wallMillis uint64, leaving bool) {
+	a.tenants.Tick(now)
+	a.credits.Tick(now)
+	if leaving {
+		a.allowances.Leave()
 	}
-	if c.allowances.Step(now, time.UnixMilli(WallOrigin+int64(wallMillis)), c.Active() == c.node.Epoch.ID) {
-		c.node.Urgent = true
+	if a.allowances.Step(now, time.UnixMilli(WallOrigin+int64(wallMillis)), a.node.Ledger.Active() == a.node.Epoch.ID) {
+		a.node.Urgent = true
 	}
 }
 
-func (c *Core) mergeUsage(now int64, row *ledger.Row) {
-	c.tenants.Merged(now, row)
-	c.credits.Merged(now, row)
+func (a *Accounts) merge(now int64, row *ledger.Row) {
+	a.tenants.Merged(now, row)
+	a.credits.Merged(now, row)
 	if part := row.Tagged.Part(ledger.TagWindows); part != nil &&
-		!c.allowances.Read(now, c.NodeName(row.Node), row.Inc, c.node.Ledger.Live(now, row.Node), part) {
-		c.node.CountDrop("allowances-malformed")
+		!a.allowances.Read(now, a.node.Dir.Name(row.Node), row.Inc, a.node.Ledger.Live(now, row.Node), part) {
+		a.node.CountDrop("allowances-malformed")
 	}
 }
 
-// CloseUsage records the last requests and saves the allowances exactly. Call it when no
+// Close records the last requests and saves the allowances exactly. Call it when no
 // request can come any more.
-func (c *Core) CloseUsage(now int64) {
-	c.tenants.Collect(now)
-	c.allowances.Close()
+func (a *Accounts) Close(now int64) {
+	a.tenants.Collect(now)
+	a.allowances.Close()
 }
 
-// CollectUsage records the requests so far, without waiting for a tick.
-func (c *Core) CollectUsage(now int64) { c.tenants.Collect(now) }
+// Collect records the requests so far, without waiting for a tick.
+func (a *Accounts) Collect(now int64) { a.tenants.Collect(now) }
 
 // Tenants is [tenants.Tracker.Classes].
-func (c *Core) Tenants() []tenants.Class { return c.tenants.Classes() }
-
-// PeerTraffic is [share.Set.PeerTraffic].
-func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
-	return c.shares.PeerTraffic(id, b, class)
-}
+func (a *Accounts) Tenants() []tenants.Class { return a.tenants.Classes() }
 
 // Allowances is [allowance.Book.Status].
-func (c *Core) Allowances(now int64) []allowance.Status { return c.allowances.Status(now) }
+func (a *Accounts) Allowances(now int64) []allowance.Status { return a.allowances.Status(now) }
 
 // Counts is [allowance.Book.Counts]. After [Core.Retire] it has exactly what this node spent.
-func (c *Core) Counts() []byte { return c.allowances.Counts() }
+func (a *Accounts) Counts() []byte { return a.allowances.Counts() }
 
-// Inherit is [allowance.Book.Inherit], for counts that arrive after the start.
-func (c *Core) Inherit(counts []byte) {
-	if !c.allowances.Inherit(counts) {
-		c.node.CountDrop("counts-malformed")
-	}
-}
-
-// CountsHandedOver is [allowance.Book.HandedOver]. Ask it after [Core.Leave], and with
+// HandedOver is [allowance.Book.HandedOver]. Ask it after [Core.Leave], and with
 // "nodes: auto" after the node was released.
-func (c *Core) CountsHandedOver() bool { return c.allowances.HandedOver() }
+func (a *Accounts) HandedOver() bool { return a.allowances.HandedOver() }
 
-// CountsMissing reports whether the node should not be ready, because it has yet to get its
+// missing reports whether the node should not be ready, because it has yet to get its
 // first part of the allowances. If a member is silent, that may last. A node that has a budget
 // without an allowance then serves it. The same goes for a node that has spent its part of
 // every budget's allowance, while too few members confirm the next one.
-func (c *Core) CountsMissing(now int64) bool {
+func (a *Accounts) missing(now int64) bool {
 	unlimited := func(b *Budget) bool { return b.Allowance() == nil && b.Doc.Tenant == nil }
-	if slices.ContainsFunc(c.Budgets(), unlimited) {
-		return !c.allowances.Stocked() && !c.allowances.Unheard(now)
+	if slices.ContainsFunc(a.shares.Budgets(), unlimited) {
+		return !a.allowances.Stocked() && !a.allowances.Unheard(now)
 	}
-	return !c.allowances.Stocked() || c.allPursesDry(now)
+	return !a.allowances.Stocked() || a.allPursesDry(now)
 }
 
-func (c *Core) allPursesDry(now int64) (dry bool) {
-	all := c.allowances.Status(now)
-	for _, b := range c.Budgets() {
+func (a *Accounts) allPursesDry(now int64) (dry bool) {
+	all := a.allowances.Status(now)
+	for _, b := range a.shares.Budgets() {
 		if b.Doc.Tenant != nil {
 			continue
 		}
@@ -160,15 +162,12 @@ func (c *Core) allPursesDry(now int64) (dry bool) {
 	return dry
 }
 
-// CountsDisk is [allowance.Book.Disk].
-func (c *Core) CountsDisk() allowance.Disk { return c.allowances.Disk() }
-
-// CorrectCount is [allowance.Book.Correct].
-func (c *Core) CorrectCount(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
-	return c.allowances.Correct(now, budget, per, used)
+// Correct is [allowance.Book.Correct].
+func (a *Accounts) Correct(now int64, budget string, per calendar.Period, used int64) (before int64, err error) {
+	return a.allowances.Correct(now, budget, per, used)
 }
 
-// CorrectingCount is [allowance.Book.Correcting].
-func (c *Core) CorrectingCount(budget string, per calendar.Period) bool {
-	return c.allowances.Correcting(budget, per)
+// Correcting is [allowance.Book.Correcting].
+func (a *Accounts) Correcting(budget string, per calendar.Period) bool {
+	return a.allowances.Correcting(budget, per)
 }

@@ -36,7 +36,7 @@ var errNewer = errors.New("it was written by a newer version of subak")
 
 func (a *Agent) snapshotOf(c *core.Core) snapshot {
 	e := c.EpochForJoiner()
-	return snapshot{Lineage: e.Root, Version: e.ID.Version, Hash: e.ID.Hash, Body: e.Body, Counts: c.Counts(), Served: a.majority.lastAt}
+	return snapshot{Lineage: e.Root, Version: e.ID.Version, Hash: e.ID.Hash, Body: e.Body, Counts: c.Accounts().Counts(), Served: a.majority.lastAt}
 }
 
 func (s *snapshot) encode() []byte {

@@ -135,7 +135,7 @@ func (n *Node) announceLeave() {
 // takes two round trips, or a term if a borrower is unreachable.
 func (n *Node) awaitHandover() {
 	limit := n.clock.Now() + int64(n.cfg.Gossip.Term+leaveMax)
-	for n.calls.Is(func(t loop.Turn) bool { return t.Now < limit && t.Core.HandingOver(t.Now) }) {
+	for n.calls.Is(func(t loop.Turn) bool { return t.Now < limit && t.Core.Ledger().HandingOver(t.Now) }) {
 		time.Sleep(loop.HandoverPoll)
 	}
 	if n.calls.Is(func(t loop.Turn) bool { return t.Core.Ledger().Tenure(t.Now).HandedOver }) {

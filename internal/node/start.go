@@ -138,9 +138,9 @@ func (n *Node) shedNames(t loop.Turn) {
 	stored, dir := old.Ledger().Stored(), ledger.NewDirectory()
 	r, err := epoch.Load(&stored, dir)
 	if err == nil {
-		old.CollectUsage(now)
+		old.Accounts().Collect(now)
 		old.Retire(now) // it saves its counts, so it must come first
-		err = n.begin(lineage.Start{Record: r, Directory: dir, Stored: &stored, Inherited: [][]byte{old.Counts()}}, false)
+		err = n.begin(lineage.Start{Record: r, Directory: dir, Stored: &stored, Inherited: [][]byte{old.Accounts().Counts()}}, false)
 	}
 	if err != nil {
 		n.log.Error("cannot drop the names of former nodes; restart this node", "err", err)

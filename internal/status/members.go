@@ -10,7 +10,6 @@ import (
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/member"
-	"github.com/subak-io/subak/internal/state"
 )
 
 // members lists the roster, then strangers that gossip knows.

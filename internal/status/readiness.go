@@ -7,7 +7,6 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/state"
 )
 
 // The core decides whether a node is ready ([core.Core.Obstacle]), and what can be done about

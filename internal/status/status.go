@@ -74,7 +74,7 @@ type view struct {
 }
 
 func (b *Board) view(f Facts) *view {
-	f.Core.Status(f.Now, &b.ledger)
+	f.Core.Ledger().Status(f.Now, &b.ledger)
 	v := &view{Facts: f, ledger: &b.ledger}
 	b.absent = v.absences(b.absent)
 	v.absent = b.absent
@@ -122,7 +122,7 @@ func (b *Board) Status(f Facts) *api.Status {
 
 // Sums returns what Status says of whole budgets, without its cells. It is cheap.
 func (b *Board) Sums(t loop.Turn) []api.Sum {
-	t.Core.Status(t.Now, &b.ledger)
+	t.Core.Ledger().Status(t.Now, &b.ledger)
 	v := view{Facts: Facts{Turn: t}, ledger: &b.ledger}
 	sums := make([]api.Sum, 0, len(b.ledger.Budgets))
 	for _, budget := range t.Core.Budgets() {

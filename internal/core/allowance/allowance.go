@@ -74,26 +74,18 @@ type Budget struct {
 // Book is the allowances of one node.
 type Book struct {
 	cfg     Config
-	self    uint64
 	budgets []Budget
-	peers   peers
-	roster  uint64  // hash of the members
-	adopted *Roster // which replaces the members once it is in force; nil for none
-	auto    bool
+	membership
 
 	tables map[uint64]*table // by key
 	open   []*table          // the present and the next window of each allowance
 	day    time.Time         // for which open was made
 
-	// The node has forgotten nothing since this time, under the roster with this hash.
-	since      time.Time
-	sinceUnder uint64
-
 	unsaved bool
 	disk    Disk
 	retryAt int64
 
-	stocked, tidied, leaving, withdrawing bool
+	stocked, tidied bool
 
 	steps               uint64
 	part                []byte
@@ -104,7 +96,7 @@ type Book struct {
 
 // New returns a book without budgets.
 func New(cfg Config) *Book {
-	b := &Book{cfg: cfg, self: xxhash.Sum64String(cfg.Self), tables: map[uint64]*table{}}
+	b := &Book{cfg: cfg, membership: membership{self: xxhash.Sum64String(cfg.Self)}, tables: map[uint64]*table{}}
 	b.peers.heard = map[uint64]*peer{}
 	if cfg.Stored != nil {
 		b.restore(*cfg.Stored)

@@ -77,8 +77,8 @@ func (b *Book) Correcting(budget string, per calendar.Period) bool {
 
 // allReported reports whether the count is free of the members' reserves. To remove one
 // would give it away a second time.
-func (b *Book) allReported(t *table) bool {
-	for node := range b.peers.members {
+func (m *membership) allReported(t *table) bool {
+	for node := range m.peers.members {
 		if _, ok := t.votes[node]; !ok && t.claimOf(node).Units > 0 {
 			return false
 		}
@@ -86,12 +86,12 @@ func (b *Book) allReported(t *table) bool {
 	return true
 }
 
-func (b *Book) hearsMajority(now int64) bool {
+func (m *membership) hearsMajority(now int64) bool {
 	heard := 0
-	for node := range b.peers.members {
-		if node == b.self || b.peers.heard[node].live(now) {
+	for node := range m.peers.members {
+		if node == m.self || m.peers.heard[node].live(now) {
 			heard++
 		}
 	}
-	return 2*heard > len(b.peers.members)
+	return 2*heard > len(m.peers.members)
 }

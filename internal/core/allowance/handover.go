@@ -59,16 +59,16 @@ func (b *Book) everyOpen(done func(*table) bool) bool {
 	return len(b.open) > 0 || len(b.budgets) == 0
 }
 
-func (b *Book) handingOver(t *table) bool {
-	return len(t.Claims) > 0 && (b.leaving && !t.left || b.withdrawing && b.peers.members[b.self] && !t.shared)
+func (m *membership) handingOver(t *table) bool {
+	return len(t.Claims) > 0 && (m.leaving && !t.left || m.withdrawing && m.peers.members[m.self] && !t.shared)
 }
 
 // noteHandover must follow the step's changes of the table.
-func (b *Book) noteHandover(t *table) {
-	member, own := b.peers.members[b.self], t.claimOf(b.self)
-	t.stocked = t.stocked || member && t.Amount > 0 && !b.unconfirmed(t)
-	t.shared = t.shared || b.withdrawing && t.agreed.all
-	if b.leaving && (2*t.agreed.others > b.peers.others(b.self) || b.peers.others(b.self) == 0) {
+func (m *membership) noteHandover(t *table) {
+	member, own := m.peers.members[m.self], t.claimOf(m.self)
+	t.stocked = t.stocked || member && t.Amount > 0 && !m.unconfirmed(t)
+	t.shared = t.shared || m.withdrawing && t.agreed.all
+	if m.leaving && (2*t.agreed.others > m.peers.others(m.self) || m.peers.others(m.self) == 0) {
 		t.left, t.leftAs = true, own
 	}
 	t.left = t.left && t.leftAs == own

@@ -47,12 +47,12 @@ func (e *entry) read(r *varint.Reader, whole bool) bool {
 	return !r.Failed
 }
 
-func (b *Book) entryOf(t *table) entry {
-	e := entry{key: t.id, digest: b.digest(t), spent: uint64(t.spent())}
+func (m *membership) entryOf(t *table) entry {
+	e := entry{key: t.id, digest: m.digest(t), spent: uint64(t.spent())}
 	if t.Complete {
 		e.flags |= flagComplete
 	}
-	if b.asking(t) {
+	if m.asking(t) {
 		e.flags |= flagAsking
 	}
 	if t.short {
@@ -68,14 +68,14 @@ func (b *Book) AppendPart(_ int64, dst []byte) []byte {
 }
 
 // asking reports whether the node waits for its peers' digests of a table.
-func (b *Book) asking(t *table) bool {
-	if !b.peers.members[b.self] && !b.leaving {
+func (m *membership) asking(t *table) bool {
+	if !m.peers.members[m.self] && !m.leaving {
 		return false // an observer could wait for ever, and learns from sheets
 	}
-	return !t.Complete && b.peers.members[b.self] || b.unconfirmed(t) || t.correcting || b.handingOver(t)
+	return !t.Complete && m.peers.members[m.self] || m.unconfirmed(t) || t.correcting || m.handingOver(t)
 }
 
-func (b *Book) pressing(t *table) bool { return t.due || t.short || b.asking(t) }
+func (m *membership) pressing(t *table) bool { return t.due || t.short || m.asking(t) }
 
 // writePart reports whether peers wait for the part, and for more than it holds.
 func (b *Book) writePart() (urgent, full bool) {

@@ -10,6 +10,22 @@ import (
 // goneAfter is how long a node outside the roster must be silent to count as departed.
 const goneAfter = int64(5 * time.Second)
 
+// membership is this node's place among the members. Its methods judge one table by the members'
+// votes, and know nothing of budgets, other tables or the disk.
+type membership struct {
+	self    uint64
+	peers   peers
+	roster  uint64  // hash of the members
+	adopted *Roster // which replaces the members once it is in force; nil for none
+	auto    bool
+
+	// The node has forgotten nothing since this time, under the roster with this hash.
+	since      time.Time
+	sinceUnder uint64
+
+	leaving, withdrawing bool
+}
+
 // peers is the roster, and the other nodes that send parts. Nodes go by the hash of their name.
 type peers struct {
 	members map[uint64]bool

@@ -151,8 +151,8 @@ func (b *Book) more(t *table, now, need int64) (more int64) {
 }
 
 // unconfirmed reports whether the node waits for a majority.
-func (b *Book) unconfirmed(t *table) bool {
-	return !t.synced || t.claimOf(b.self).Units > max(t.Granted, t.Mark)
+func (m *membership) unconfirmed(t *table) bool {
+	return !t.synced || t.claimOf(m.self).Units > max(t.Granted, t.Mark)
 }
 
 // final reports whether the node can expect nothing more in this window.

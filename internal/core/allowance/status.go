@@ -39,9 +39,9 @@ func (b *Book) Status(now int64) (all []Status) {
 }
 
 // reported returns the sum of what nodes say they have spent, and of the other claims.
-func (b *Book) reported(t *table) (sum int64) {
+func (m *membership) reported(t *table) (sum int64) {
 	for _, c := range t.Claims {
-		if v, ok := t.votes[c.Node]; ok && b.peers.members[c.Node] {
+		if v, ok := t.votes[c.Node]; ok && m.peers.members[c.Node] {
 			c.Units = v.spent
 		}
 		sum = min(sum+c.Units, unitsMax)

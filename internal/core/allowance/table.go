@@ -57,52 +57,52 @@ func newTable(s StoredTable) *table {
 
 func (t *table) spent() int64 { return min(max(t.issued-t.purse.Left(), 0), unitsMax) }
 
-func (b *Book) digest(t *table) uint64 {
-	if t.totals.digest != 0 && t.totals.digestRoster == b.roster {
+func (m *membership) digest(t *table) uint64 {
+	if t.totals.digest != 0 && t.totals.digestRoster == m.roster {
 		return t.totals.digest
 	}
 	var d xxhash.Digest
-	d.ResetWithSeed(b.roster)
+	d.ResetWithSeed(m.roster)
 	var scratch [8 + 2*binary.MaxVarintLen64]byte
 	for _, c := range t.Claims {
 		_, _ = d.Write(c.append(scratch[:0]))
 	}
-	t.totals.digest, t.totals.digestRoster = d.Sum64(), b.roster
+	t.totals.digest, t.totals.digestRoster = d.Sum64(), m.roster
 	return t.totals.digest
 }
 
-func (b *Book) countVotes(t *table) (a agreement) {
-	digest, same, complete := b.digest(t), 0, 0
-	t.votes[b.self] = vote{digest, t.Complete, t.spent()}
-	for node := range b.peers.members {
-		if v, ok := t.votes[node]; ok && v.digest == digest && b.peers.staying[node] {
+func (m *membership) countVotes(t *table) (a agreement) {
+	digest, same, complete := m.digest(t), 0, 0
+	t.votes[m.self] = vote{digest, t.Complete, t.spent()}
+	for node := range m.peers.members {
+		if v, ok := t.votes[node]; ok && v.digest == digest && m.peers.staying[node] {
 			t.matched[node] = true
 			same++
 			if v.complete {
 				complete++
 			}
-			if node != b.self {
+			if node != m.self {
 				a.others++
 			}
 		}
 	}
-	a.all = same == len(b.peers.members) && b.settled()
-	a.majority = a.all || 2*complete > len(b.peers.members)
+	a.all = same == len(m.peers.members) && m.settled()
+	a.majority = a.all || 2*complete > len(m.peers.members)
 	return a
 }
 
 // settled reports whether the members are in force, and no other roster is adopted.
-func (b *Book) settled() bool { return b.sinceUnder == b.roster && b.adopted == nil }
+func (m *membership) settled() bool { return m.sinceUnder == m.roster && m.adopted == nil }
 
 // hasAllTables reports whether the table contains what each member knew at some time under this
 // roster. They need not agree at one instant, which busy nodes may never do.
-func (b *Book) hasAllTables(t *table) bool {
-	for node := range b.peers.members {
+func (m *membership) hasAllTables(t *table) bool {
+	for node := range m.peers.members {
 		if !t.matched[node] {
 			return false
 		}
 	}
-	return b.settled()
+	return m.settled()
 }
 
 // confirm grants the node's claim if enough members have the same table.

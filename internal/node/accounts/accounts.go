@@ -121,7 +121,7 @@ func (a *Accounts) Run(ctx context.Context) error {
 // PassTotals gives away the totals so far that would end with the node.
 func (a *Accounts) PassTotals() {
 	if a.InUse() {
-		a.deps.Calls.Ask(func(t loop.Turn) { t.Core.CollectUsage(t.Now) })
+		a.deps.Calls.Ask(func(t loop.Turn) { t.Core.Accounts().Collect(t.Now) })
 	}
 	if err := a.totals.flush(); err != nil || !a.deps.hasDisk() || a.deps.Config.Usage.HandOver {
 		a.courier.pass(context.Background(), a.totals.fleeting(), false)
@@ -138,7 +138,7 @@ func (a *Accounts) Finish() {
 // doors must have stopped.
 func (a *Accounts) Close(c *core.Core) error {
 	if a.InUse() {
-		c.CloseUsage(a.deps.Now())
+		c.Accounts().Close(a.deps.Now())
 	}
 	return errors.Join(a.totals.close(), a.counts.close())
 }

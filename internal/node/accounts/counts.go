@@ -129,7 +129,7 @@ const CountsMax = time.Second
 // HandOverCounts waits until the members know what this node has spent, for at most CountsMax.
 func (a *Accounts) HandOverCounts() {
 	deadline := time.Now().Add(CountsMax)
-	for !a.deps.Calls.Is(func(t loop.Turn) bool { return t.Core.CountsHandedOver() }) {
+	for !a.deps.Calls.Is(func(t loop.Turn) bool { return t.Core.Accounts().HandedOver() }) {
 		if time.Now().After(deadline) {
 			a.deps.Log.Warn("leaving: the members have not confirmed what this node spent of the allowances; its reserves may count as spent")
 			return
@@ -157,7 +157,7 @@ func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected
 		}
 		x := fits[0]
 		budget = budgetOfAllowance(t, &x)
-		before, err := t.Core.CorrectCount(t.Now, budget, calendar.Period(x.Per), c.Used)
+		before, err := t.Core.Accounts().Correct(t.Now, budget, calendar.Period(x.Per), c.Used)
 		if errors.Is(err, allowance.ErrOutOfRange) {
 			return api.Corrected{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
 		} else if err != nil {
@@ -167,7 +167,7 @@ func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected
 		return api.Corrected{Budget: x.Budget, Unit: x.Unit, Per: x.Per, Amount: x.Amount, Before: before, Used: c.Used}, nil
 	})
 	for start := time.Now(); err == nil && !done.Confirmed && ctx.Err() == nil && time.Since(start) < correctionPatience; time.Sleep(loop.PollEvery) {
-		done.Confirmed = a.deps.Calls.Is(func(t loop.Turn) bool { return !t.Core.CorrectingCount(budget, calendar.Period(done.Per)) })
+		done.Confirmed = a.deps.Calls.Is(func(t loop.Turn) bool { return !t.Core.Accounts().Correcting(budget, calendar.Period(done.Per)) })
 	}
 	return done, err
 }

@@ -21,7 +21,7 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
 	periods := map[string]time.Duration{}
 	allowances, err := loop.Answer(a.deps.Calls, func(t loop.Turn) ([]api.Allowance, error) {
-		classes = t.Core.Tenants()
+		classes = t.Core.Accounts().Tenants()
 		for _, b := range t.Core.Budgets() {
 			periods[b.Name] = b.Pace().Period
 		}
@@ -105,7 +105,7 @@ func (a *Accounts) shownName(id, name string) string {
 // allowances lists the present windows.
 func (a *Accounts) allowances(t loop.Turn) []api.Allowance {
 	list := []api.Allowance{}
-	for _, s := range t.Core.Allowances(t.Now) {
+	for _, s := range t.Core.Accounts().Allowances(t.Now) {
 		doc := share.Named(t.Core.Budgets(), s.Budget).Doc
 		x := api.Allowance{Budget: s.Budget, Unit: doc.Unit, Per: string(s.Per), Ends: s.Ends, Amount: s.Amount, Used: s.Used, Here: s.Here, State: "ok"}
 		if of := doc.Tenant; of != nil {

@@ -72,7 +72,7 @@ func (l process) Core() *core.Core {
 
 func (l process) Stop(now int64) {
 	before := l.deps.Core()
-	before.CollectUsage(now)
+	before.Accounts().Collect(now)
 	l.bootstrap.file = ""
 	if err := l.beginProvisional(); err != nil { // the retired core stays, and admits nothing
 		l.deps.Log.Error("cannot use the configuration file while this node has no epoch", "err", err)
