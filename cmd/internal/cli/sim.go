@@ -116,7 +116,8 @@ type simRun struct {
 	report                     string // file
 	decimal                    string
 	tables                     bool
-	own                        *simulate.Budget // the budget of a trace, once it is read
+	places                     topology.Topology // of the scenarios, once they are read
+	own                        *simulate.Budget  // the budget of a trace, once it is read
 }
 
 func (p *program) simRunCommand() *cobra.Command {
@@ -221,15 +222,11 @@ func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*outcome.
 		return nil, err
 	}
 	one.Sun.Begins = one.Sun.Day / 2
-	top, err := topology.Find(s.topology)
-	if err != nil {
-		return nil, err
-	}
 	methods, err := evaluation.Find([]string{"paper"})
 	if err != nil {
 		return nil, err
 	}
-	noon := &evaluation.Plan{Cases: []evaluation.Case{s.scenario(&one, top)}, Methods: methods, Lags: []int{1}, Seeds: plan.Seeds, Workers: plan.Workers}
+	noon := &evaluation.Plan{Cases: []evaluation.Case{evaluation.Contended(&one, s.places, s.limit, s.cycles)}, Methods: methods, Lags: []int{1}, Seeds: plan.Seeds, Workers: plan.Workers}
 	rows, err := evaluation.Run(ctx, noon)
 	if err != nil {
 		return nil, err
@@ -277,17 +274,10 @@ const protocolLimit = 1100
 
 func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]through.Row, error) {
 	c := contest.Default()
-	var err error
-	if c.Topology, err = topology.Find(s.topology); err != nil {
-		return nil, err
-	}
-	c.Limit = protocolLimit
-	p := through.DefaultPlan(c, plan.Seeds, plan.Workers)
-	var stop func()
-	p.Progress, stop = s.progress("through the protocol", s.quiet)
-	rows, err := through.Run(ctx, p)
-	stop()
-	return rows, err
+	c.Topology, c.Limit = s.places, protocolLimit
+	tell, stop := s.progress("through the protocol", s.quiet)
+	defer stop()
+	return through.Run(ctx, &through.Plan{Contest: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
 }
 
 func usage(format string, args ...any) error {
@@ -354,6 +344,7 @@ func (s *simRun) scenarios(args []string) ([]evaluation.Case, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.places = top
 	s.warn(top.Warnings...)
 	if len(args) == 1 && args[0] == "all" {
 		args = contention.Names()
@@ -370,19 +361,9 @@ func (s *simRun) scenarios(args []string) ([]evaluation.Case, error) {
 		if slices.ContainsFunc(cases, func(c evaluation.Case) bool { return c.Name == one.Name }) {
 			return nil, usage("two scenarios are called %s", one.Name)
 		}
-		cases = append(cases, s.scenario(&one, top))
+		cases = append(cases, evaluation.Contended(&one, top, s.limit, s.cycles))
 	}
 	return cases, nil
-}
-
-// scenario is the case of one scenario.
-func (s *simRun) scenario(one *contention.Scenario, top topology.Topology) evaluation.Case {
-	return evaluation.Case{
-		Name: one.Name, Title: one.Title, Spec: evaluation.ContendedSpec(top, s.limit),
-		Open: func(seed uint64) (evaluation.Trace, error) {
-			return evaluation.Contended(one, top, s.limit, seed, s.cycles)
-		},
-	}
 }
 
 // readScenario finds one of the eight, or reads a file.

@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
-	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 func (p *program) simAblateCommand() *cobra.Command {
@@ -71,10 +70,6 @@ func (s *simRun) ablate(ctx context.Context) (*outcome.Ablation, error) {
 
 // troughs are S6 with ever deeper troughs of the flood.
 func (s *simRun) troughs() (cases []evaluation.Case, err error) {
-	top, err := topology.Find(s.topology)
-	if err != nil {
-		return nil, err
-	}
 	for _, percent := range []config.Percent{150, 100, 75, 50, 40, 30, 23, 15, 5, 0} {
 		one, err := contention.Find("S6")
 		if err != nil {
@@ -82,7 +77,7 @@ func (s *simRun) troughs() (cases []evaluation.Case, err error) {
 		}
 		one.Pulse.Low = percent * config.Whole / 100
 		one.Name, one.Title = one.Pulse.Low.String(), one.Pulse.Low.String()
-		cases = append(cases, s.scenario(&one, top))
+		cases = append(cases, evaluation.Contended(&one, s.places, s.limit, s.cycles))
 	}
 	return cases, nil
 }

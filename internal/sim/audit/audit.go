@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Options control an audit.
@@ -107,20 +108,13 @@ func (g *game) audit(ctx context.Context, maxGain float64, progress func(done in
 	}
 	c.Lines = make([]Line, len(strategies))
 	errs := make([]error, len(strategies))
-	cores, done := make(chan struct{}, runtime.GOMAXPROCS(0)), make(chan struct{})
-	for i, s := range strategies {
-		go func() {
-			cores <- struct{}{}
-			c.Lines[i], errs[i] = g.judge(ctx, s, maxGain)
-			done <- <-cores
-		}()
-	}
-	for i := range strategies {
-		progress(i)
-		<-done
-	}
-	progress(len(strategies))
-	return c, cmp.Or(errs...)
+	progress(0)
+	err := sim.Parallel(ctx, runtime.GOMAXPROCS(0), len(strategies), func(done, _ int) { progress(done) }, func(i int) error {
+		// The error of the first strategy counts, whichever fails first.
+		c.Lines[i], errs[i] = g.judge(ctx, strategies[i], maxGain)
+		return nil
+	})
+	return c, cmp.Or(err, cmp.Or(errs...))
 }
 
 // judge plays a strategy. If it gains too much, judge looks for the fewest changes that stop it.

@@ -15,11 +15,12 @@
 package bound
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"math/bits"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,7 +90,7 @@ func (r Result) String() string {
 	if !r.OK() {
 		verdict = "BROKEN"
 	}
-	return fmt.Sprintf("%v: peak %d of %d from %d: %s by %d", r.Window, r.Peak, r.Bound, r.Start, verdict, abs(r.Margin))
+	return fmt.Sprintf("%v: peak %d of %d from %d: %s by %d", r.Window, r.Peak, r.Bound, r.Start, verdict, max(r.Margin, -r.Margin))
 }
 
 // Report is the outcome for every window length.
@@ -132,13 +133,10 @@ func (r Report) String() string {
 // Worst returns the window with the smallest margin; the zero Result when there
 // is none.
 func (r Report) Worst() Result {
-	var worst Result
-	for i, w := range r.Results {
-		if i == 0 || w.Margin < worst.Margin {
-			worst = w
-		}
+	if len(r.Results) == 0 {
+		return Result{}
 	}
-	return worst
+	return slices.MinFunc(r.Results, func(a, b Result) int { return cmp.Compare(a.Margin, b.Margin) })
 }
 
 // Checker checks a stream of admissions.
@@ -148,7 +146,9 @@ type Checker struct {
 	last    int64
 	total   int64
 	windows []window
-	recent  ring // the admissions within the longest window
+	// recent has the admissions within the longest window. Those of one instant share an entry.
+	recent  []Admission
+	dropped int // entries before recent
 	limits  limits
 
 	// level is the fill of the draining bucket. It counts micro-unit nanoseconds in 128 bits, so
@@ -158,7 +158,7 @@ type Checker struct {
 
 type window struct {
 	Result
-	tail  uint64 // sequence number in the ring of the oldest admission inside
+	tail  int // the oldest entry inside, counted from the first of all
 	count int64
 	worst int64 // smallest margin so far
 
@@ -182,8 +182,7 @@ func New(cfg Config) (*Checker, error) {
 	if err := cfg.validateChanges(); err != nil {
 		return nil, err
 	}
-	ws := append([]time.Duration(nil), cfg.Windows...)
-	sort.Slice(ws, func(i, j int) bool { return ws[i] < ws[j] })
+	ws := slices.Sorted(slices.Values(cfg.Windows))
 	if ws[0] < 0 {
 		return nil, fmt.Errorf("%w: negative window %v", ErrConfig, ws[0])
 	}
@@ -204,17 +203,7 @@ func New(cfg Config) (*Checker, error) {
 // Config.Limit.
 func (c Config) Bound(w time.Duration) int64 {
 	slack := satAdd(satAdd(int64(w), int64(c.Spread)), satAdd(int64(c.Burst), int64(c.Grain)))
-	hi, lo := bits.Mul64(uint64(c.Limit), uint64(slack))
-	units := int64(math.MaxInt64)
-	if hi < microNs {
-		q, _ := bits.Div64(hi, lo, microNs)
-		units = int64(min(q, math.MaxInt64))
-	}
-	slots := int64(math.MaxInt64)
-	if hi, lo := bits.Mul64(uint64(c.Slots), uint64(max(c.Cost, 1))); hi == 0 && lo < math.MaxInt64 {
-		slots = int64(lo)
-	}
-	return satAdd(units, slots)
+	return product(c.Limit, slack).plus(c.slots()).whole()
 }
 
 // slots returns the allowance for buckets smaller than one request, in micro-unit nanoseconds.
@@ -245,19 +234,24 @@ func (c *Checker) Add(a Admission) error {
 	c.drain(a)
 	c.seen, c.last = true, a.At
 	c.total += a.Cost
-	c.recent.push(a)
+	if n := len(c.recent); n > 0 && c.recent[n-1].At == a.At {
+		c.recent[n-1].Cost += a.Cost
+	} else {
+		c.recent = append(c.recent, a)
+	}
 	for i := range c.windows {
 		c.windows[i].slide(c, a)
 	}
 	// No window needs admissions from before the tail of the longest one.
-	c.recent.dropBefore(c.windows[len(c.windows)-1].tail)
+	tail := c.windows[len(c.windows)-1].tail
+	c.recent, c.dropped = c.recent[tail-c.dropped:], tail
 	return nil
 }
 
 func (w *window) slide(c *Checker, a Admission) {
 	w.count += a.Cost
 	for {
-		oldest := c.recent.at(w.tail)
+		oldest := c.recent[w.tail-c.dropped]
 		if a.At-oldest.At <= int64(w.Window) {
 			break
 		}
@@ -265,7 +259,7 @@ func (w *window) slide(c *Checker, a Admission) {
 		w.count -= oldest.Cost
 		w.tail++
 	}
-	now := Result{Window: w.Window, Peak: w.count, Start: c.recent.at(w.tail).At, Bound: w.Bound}
+	now := Result{Window: w.Window, Peak: w.count, Start: c.recent[w.tail-c.dropped].At, Bound: w.Bound}
 	if len(c.cfg.Changes) > 0 {
 		now.Bound = c.limits.most(a.At-int64(w.Window), a.At)
 	}
@@ -306,8 +300,7 @@ func (c *Checker) drain(a Admission) {
 	} else {
 		c.level = c.limits.drain(c.level, c.last, a.At)
 	}
-	hi, lo := bits.Mul64(uint64(a.Cost), microNs)
-	c.level = c.level.plus(wide{hi, lo})
+	c.level = c.level.plus(product(microNs, a.Cost))
 	if c.levelMax.less(c.level) {
 		c.levelMax = c.level
 	}
@@ -331,21 +324,12 @@ func Check(cfg Config, as []Admission) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	as = append([]Admission(nil), as...)
-	sort.SliceStable(as, func(i, j int) bool { return as[i].At < as[j].At })
-	for _, a := range as {
+	for _, a := range slices.SortedStableFunc(slices.Values(as), func(a, b Admission) int { return cmp.Compare(a.At, b.At) }) {
 		if err := c.Add(a); err != nil {
 			return Report{}, err
 		}
 	}
 	return c.Report(), nil
-}
-
-func abs(v int64) int64 {
-	if v < 0 {
-		return -v
-	}
-	return v
 }
 
 func satAdd(a, b int64) int64 {

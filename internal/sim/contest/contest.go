@@ -92,12 +92,18 @@ func (c Contest) Play() (Result, error) {
 	return p.end(), nil
 }
 
+// Trace validates the contest, and returns its demand.
+func (c Contest) Trace() (*contention.Trace, error) {
+	trace, err := contention.New(c.Scenario, c.Topology, c.Limit, c.Seed)
+	if err != nil {
+		return nil, err
+	}
+	return trace, errors.Join(trace.Hasten(c.Hasten), c.validate())
+}
+
 // begin validates the contest, starts its nodes and runs the warm-up.
 func (c Contest) begin() (*play, error) {
-	trace, err := contention.New(c.Scenario, c.Topology, c.Limit, c.Seed)
-	if err == nil {
-		err = errors.Join(trace.Hasten(c.Hasten), c.validate())
-	}
+	trace, err := c.Trace()
 	if err != nil {
 		return nil, err
 	}

@@ -45,39 +45,33 @@ func Ablations() []Method {
 
 // estimates are the variants that forecast demand.
 func estimates() (all []Method) {
-	add := func(name, title, words string, by func(nodes int) estimator) {
+	add := func(name, title, words string, by estimator) {
 		all = append(all, product(name, title, words, nil, by))
 	}
 	for _, percent := range []int64{2, 5, 10} {
 		ppm := percent * allocator.Whole / 100
-		add(fmt.Sprintf("hysteresis%d", percent), fmt.Sprintf("hysteresis %d %%", percent), "demand that moved by less is not heard",
-			func(int) estimator { return &hysteresis{up: ppm, down: ppm} })
+		add(fmt.Sprintf("hysteresis%d", percent), fmt.Sprintf("hysteresis %d %%", percent), "demand that moved by less is not heard", hysteresis(ppm, ppm))
 	}
-	add("hysteresis-down10", "hysteresis 10 %, downward only", "raised at once, lowered by more than a tenth only",
-		func(int) estimator { return &hysteresis{down: allocator.Whole / 10} })
-	for _, cycles := range []int{2, 4, 8} {
-		add(fmt.Sprintf("window%d", cycles), fmt.Sprintf("most of %d cycles", cycles), "peak-hold", func(int) estimator { return &window{cycles: cycles} })
+	add("hysteresis-down10", "hysteresis 10 %, downward only", "raised at once, lowered by more than a tenth only", hysteresis(0, allocator.Whole/10))
+	for _, cycles := range []int{2, 4, longestWindow} {
+		add(fmt.Sprintf("window%d", cycles), fmt.Sprintf("most of %d cycles", cycles), "peak-hold", window(cycles))
 	}
 	for _, part := range []int64{2, 4} {
-		add(fmt.Sprintf("smooth%d", part), fmt.Sprintf("smoothed, 1/%d a cycle", part), "an average that forgets", func(int) estimator { return &smooth{up: part, down: part} })
-		add(fmt.Sprintf("slow-down%d", part), fmt.Sprintf("raised at once, lowered by 1/%d", part), "asymmetric smoothing", func(int) estimator { return &smooth{up: 1, down: part} })
+		add(fmt.Sprintf("smooth%d", part), fmt.Sprintf("smoothed, 1/%d a cycle", part), "an average that forgets", smooth(part, part))
+		add(fmt.Sprintf("slow-down%d", part), fmt.Sprintf("raised at once, lowered by 1/%d", part), "asymmetric smoothing", smooth(1, part))
 	}
-	add("trend50", "trend, half a step on", "goes on by half of the last step", func(int) estimator { return &trend{part: allocator.Whole / 2} })
+	add("trend50", "trend, half a step on", "goes on by half of the last step", trend)
 	for _, percent := range []int64{10, 20, 30} {
 		ppm := percent * allocator.Whole / 100
-		add(fmt.Sprintf("forecast%d", percent), fmt.Sprintf("forecast, %d %% back to usual", percent), "each cell comes back to its own mean", func(n int) estimator { return &forecast{back: ppm, nodes: n} })
-		add(fmt.Sprintf("common%d", percent), fmt.Sprintf("forecast by all, %d %%", percent), "each cell comes back to its usual part of what its class asks for now", func(n int) estimator {
-			return &forecast{back: ppm, nodes: n, common: true}
-		})
+		add(fmt.Sprintf("forecast%d", percent), fmt.Sprintf("forecast, %d %% back to usual", percent), "each cell comes back to its own mean", usual(ppm, false))
+		add(fmt.Sprintf("common%d", percent), fmt.Sprintf("forecast by all, %d %%", percent), "each cell comes back to its usual part of what its class asks for now", usual(ppm, true))
 	}
-	add("margin100", "margin of its usual move", "the first class asks for what its demand usually moves by on top", func(n int) estimator {
-		return &margin{part: allocator.Whole, nodes: n}
-	})
+	add("margin100", "margin of its usual move", "the first class asks for what its demand usually moves by on top", margin)
 	return all
 }
 
 // product is the product's rule with a change.
-func product(name, title, words string, change func(*allocator.Spec), by func(int) estimator) Method {
+func product(name, title, words string, change func(*allocator.Spec), by estimator) Method {
 	return Method{
 		Name: name, Title: title, Words: words, Revocable: true, guardPPM: allocator.Whole, estimate: by,
 		change: func(s *allocator.Spec) {

@@ -15,5 +15,5 @@
 //
 // # Concurrency
 //
-// Traces and sharers are not safe for concurrent use. [Run] plays many separate ones at once.
+// A trace is not safe for concurrent use. [Run] plays many separate ones at once.
 package evaluation

@@ -1,12 +1,15 @@
 package evaluation
 
-import "math/bits"
+import (
+	"math"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/wide"
+)
 
 // muldiv is a*b/c rounded down, for a, b >= 0, c > 0 and a quotient that fits.
 func muldiv[A, B, C ~int64](a A, b B, c C) int64 {
-	hi, lo := bits.Mul64(uint64(a), uint64(b))
-	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(q)
+	return wide.MulDiv(int64(a), int64(b), int64(c), math.MaxInt64)
 }
 
 // apportion splits total over dst in proportion to weights. Each part is rounded up or down so
@@ -28,4 +31,19 @@ func apportion[T, W ~int64](dst []T, weights []W, total T) {
 		dst[i] = next - given
 		given = next
 	}
+}
+
+func sumOf(rates []allocator.Rate) (sum allocator.Rate) {
+	for _, r := range rates {
+		sum += r
+	}
+	return sum
+}
+
+// addTo adds more to dst, element by element, and returns dst.
+func addTo(dst, more []allocator.Rate) []allocator.Rate {
+	for i, r := range more {
+		dst[i] += r
+	}
+	return dst
 }

@@ -63,17 +63,10 @@ func Throughput(budget allocator.Rate, demand []allocator.Rate) ([]float64, erro
 // Vertex returns the percentage of the first class's demand that gonum's simplex serves. The
 // parameter every is the sampling interval, in cycles.
 func Vertex(t Trace, spec *allocator.Spec, every int) (percent float64, cycles int, err error) {
-	demand, legit := make([]allocator.Rate, t.Nodes()*t.Classes()), make([]allocator.Rate, t.Nodes())
 	var offered, served float64
-	for at := 0; ; at++ {
-		ok, err := t.Next(demand, legit)
-		if err != nil || !ok {
-			if offered == 0 {
-				return 100, cycles, err
-			}
-			return 100 * served / offered, cycles, err
-		}
-		if at%every != 0 {
+	at := -1
+	for demand := range t {
+		if at++; at%every != 0 {
 			continue
 		}
 		x, err := Throughput(spec.Budget, demand)
@@ -81,9 +74,13 @@ func Vertex(t Trace, spec *allocator.Spec, every int) (percent float64, cycles i
 			return 0, cycles, fmt.Errorf("cycle %d: %w", at, err)
 		}
 		cycles++
-		for i := range t.Nodes() {
+		for i := range spec.Weights {
 			offered += float64(demand[i]) / float64(allocator.Unit)
 			served += x[i]
 		}
 	}
+	if offered == 0 {
+		return 100, cycles, nil
+	}
+	return 100 * served / offered, cycles, nil
 }

@@ -21,11 +21,11 @@ func sumFloat(v []float64) (sum float64) {
 func eachSample(t *testing.T, f func(scenario string, budget allocator.Rate, demand []allocator.Rate)) {
 	t.Helper()
 	for _, scenario := range contention.Names() {
-		trace, err := Contended(eight(t, scenario), cities(t), 100_000, 1, testCycles())
+		trace, err := Contended(eight(t, scenario), cities(t), 100_000, testCycles()).Open(1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, _ := cyclesOf(t, trace)
+		all, _ := cyclesOf(trace)
 		for at := 0; at < len(all); at += 50 {
 			f(scenario, 100_000*allocator.Unit, all[at])
 		}
@@ -43,8 +43,9 @@ func TestTheSimplexFindsTheClosedFormOfTheSingleClassLP(t *testing.T) {
 		if want := float64(min(reserved, sumOf(high))) / float64(allocator.Unit); !almost(sumFloat(x), want) {
 			t.Errorf("%s: simplex %v, closed form %v", scenario, sumFloat(x), want)
 		}
+		spec := allocator.Spec{Weights: cities(t).Weights(), Classes: []allocator.ClassSpec{{Reservation: reserved}}}
 		closed := make([]allocator.Rate, len(high))
-		if err := (alone{[]allocator.Rate{reserved}, cities(t).Weights()}).Share(closed, high); err != nil {
+		if err := alone(&sharer{serving: serving{nodes: len(high)}, spec: spec}, closed, high); err != nil {
 			t.Fatal(err)
 		}
 		var served allocator.Rate

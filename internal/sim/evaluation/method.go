@@ -17,54 +17,13 @@ type Method struct {
 	Revocable bool
 	// change adapts the budget's specification; it may be nil.
 	change func(*allocator.Spec)
-	// make returns the sharer. If it is nil, the product's allocator is used.
-	make func(*allocator.Spec) (Sharer, error)
-	// estimate returns a forecaster for a number of nodes; it may be nil.
-	estimate func(nodes int) estimator
+	// rule computes the targets. If it is nil, the product's allocator does.
+	rule rule
+	// estimate forecasts the demand; it may be nil.
+	estimate estimator
 	// guardPPM is the part of a cell's base that revocable lending cannot take while the cell
 	// has demand for it.
 	guardPPM int64
-}
-
-// start returns the method's sharer and the guard of every cell.
-func (m *Method) start(budget *allocator.Spec) (Sharer, []allocator.Rate, error) {
-	spec := *budget
-	spec.Classes = slices.Clone(budget.Classes)
-	if m.change != nil {
-		m.change(&spec)
-	}
-	a, err := allocator.New(spec)
-	if err != nil {
-		return nil, nil, err
-	}
-	var sharer Sharer = allocated{a}
-	if m.make != nil {
-		if sharer, err = m.make(&spec); err != nil {
-			return nil, nil, err
-		}
-	}
-	if m.estimate != nil {
-		sharer = &estimating{Sharer: sharer, by: m.estimate(len(spec.Weights))}
-	}
-	if !m.Revocable {
-		return sharer, nil, nil
-	}
-	guard := bases(a)
-	for c := range guard {
-		guard[c] = allocator.Rate(muldiv(guard[c], m.guardPPM, allocator.Whole))
-	}
-	return sharer, guard, nil
-}
-
-// bases returns the base of every cell, class by class.
-func bases(a *allocator.Allocator) []allocator.Rate {
-	var all []allocator.Rate
-	for k := range a.Classes() {
-		for i := range a.Nodes() {
-			all = append(all, a.Base(k, i))
-		}
-	}
-	return all
 }
 
 // Product names the method that nodes of the testbed are configured to use.
@@ -76,13 +35,13 @@ const Configured = "configured"
 // Methods returns all methods, in the order in which the tables show them.
 func Methods() []Method {
 	return []Method{
-		{Name: "static-equal", Title: "static, equal", Words: "every location keeps an equal part of each reservation", make: static,
+		{Name: "static-equal", Title: "static, equal", Words: "every location keeps an equal part of each reservation", rule: static,
 			change: func(s *allocator.Spec) {
 				s.Weights = slices.Repeat([]int64{1}, len(s.Weights))
 				s.Floors, s.Caps = nil, nil
 			}},
-		{Name: "static", Title: "static, by weight", Words: "every location keeps its base", make: static},
-		{Name: "no-level1", Title: "no level 1", Words: "the classes of a location lend to each other, locations do not", change: paper, make: newApart},
+		{Name: "static", Title: "static, by weight", Words: "every location keeps its base", rule: static},
+		{Name: "no-level1", Title: "no level 1", Words: "the classes of a location lend to each other, locations do not", change: paper, rule: apart},
 		{Name: "no-borrowing", Title: "no borrowing", Words: "locations share within each class, classes lend nothing", change: func(s *allocator.Spec) {
 			paper(s)
 			for k := range s.Classes {
@@ -98,30 +57,11 @@ func Methods() []Method {
 		{Name: "revocable", Title: "+ insurance 20 %, revocable", Words: "insurance20, and a location's classes use each other's unused part at once", change: poolFirst(20),
 			Revocable: true, guardPPM: allocator.Whole},
 		protecting(75), protecting(50), protecting(25),
-		{Name: "maxmin", Title: "max-min over cells", Words: "max-min fairness over all locations and classes, ignoring priority", make: func(s *allocator.Spec) (Sharer, error) {
-			a, err := allocator.New(*s)
-			if err != nil {
-				return nil, err
-			}
-			b := bases(a)
-			return &maxmin{s.Budget, b, make([]bool, len(b)), make([]allocator.Rate, len(b)), make([]allocator.Rate, len(b))}, nil
-		}},
-		{Name: "lp1", Title: "single-class LP", Words: "each class maximizes its throughput within its own reservation", make: func(s *allocator.Spec) (Sharer, error) {
-			lp := alone{weights: s.Weights}
-			for _, c := range s.Classes {
-				lp.reserved = append(lp.reserved, c.Reservation)
-			}
-			return lp, nil
-		}},
-		{Name: "lp2", Title: "two-class LP, centre", Words: "maximum total throughput, serving the same fraction of every demand", make: func(s *allocator.Spec) (Sharer, error) {
-			return byDemand{s.Budget}, nil
-		}},
-		{Name: "lp2-low", Title: "two-class LP, last class first", Words: "maximum total throughput, serving the first class least", make: func(s *allocator.Spec) (Sharer, error) {
-			return ranked{s.Budget, len(s.Weights), true}, nil
-		}},
-		{Name: "oracle", Title: "strict priority", Words: "classes are served in order of priority, without reservations", make: func(s *allocator.Spec) (Sharer, error) {
-			return ranked{s.Budget, len(s.Weights), false}, nil
-		}},
+		{Name: "maxmin", Title: "max-min over cells", Words: "max-min fairness over all locations and classes, ignoring priority", rule: maxmin},
+		{Name: "lp1", Title: "single-class LP", Words: "each class maximizes its throughput within its own reservation", rule: alone},
+		{Name: "lp2", Title: "two-class LP, centre", Words: "maximum total throughput, serving the same fraction of every demand", rule: byDemand},
+		{Name: "lp2-low", Title: "two-class LP, last class first", Words: "maximum total throughput, serving the first class least", rule: ranked(true)},
+		{Name: "oracle", Title: "strict priority", Words: "classes are served in order of priority, without reservations", rule: ranked(false)},
 		{Name: Configured, Title: "as configured", Words: "the settings of the budget file"},
 	}
 }
@@ -142,14 +82,6 @@ func Find(names []string) ([]Method, error) {
 		found = append(found, all[i])
 	}
 	return found, nil
-}
-
-func static(s *allocator.Spec) (Sharer, error) {
-	a, err := allocator.New(*s)
-	if err != nil {
-		return nil, err
-	}
-	return fixed(bases(a)), nil
 }
 
 // paper is the mode of the source paper, with nothing added to it.

@@ -6,17 +6,6 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Trace is the demand of every cycle.
-type Trace interface {
-	// Nodes and Classes are the size of a cycle's demand.
-	Nodes() int
-	Classes() int
-	// Next writes the next cycle's demand to demand[class*Nodes+node], and the last class's
-	// legitimate demand to legit[node], in micro-units per second. It returns false after the
-	// last cycle or with an error.
-	Next(demand, legit []allocator.Rate) (bool, error)
-}
-
 // Served is the offered demand and the part of it that was served.
 type Served struct{ Offered, Served Total }
 
@@ -50,84 +39,48 @@ const Uncounted = 2
 // Play runs one method over a trace. Targets follow the demand of the same cycle at lag 0, and
 // of the previous cycle at lag 1. Other lags are an error.
 func Play(t Trace, m *Method, spec *allocator.Spec, lag int) (Result, error) {
-	p, err := newPlayer(t, m, spec, lag)
-	if err != nil {
-		return Result{}, err
-	}
-	for {
-		ok, err := t.Next(p.demand, p.legit)
-		if err != nil || !ok {
-			return p.result, err
-		}
-		if err := p.cycle(); err != nil {
-			return p.result, fmt.Errorf("method %s, cycle %d: %w", m.Name, p.at, err)
-		}
-		p.at++
-	}
-}
-
-type player struct {
-	result        Result
-	spec          *allocator.Spec
-	sharer        Sharer
-	serving       serving
-	lag, at       int
-	demand, known []allocator.Rate // this cycle's demand, and the demand that the sharer sees
-	legit         []allocator.Rate
-	target        []allocator.Rate
-	served        []allocator.Rate
-}
-
-func newPlayer(t Trace, m *Method, spec *allocator.Spec, lag int) (*player, error) {
-	nodes, classes := t.Nodes(), t.Classes()
-	if nodes != len(spec.Weights) || classes != len(spec.Classes) {
-		return nil, fmt.Errorf("the trace has %d nodes and %d classes, the budget %d and %d", nodes, classes, len(spec.Weights), len(spec.Classes))
-	}
+	r := Result{Classes: make([]Served, len(spec.Classes)), Worst: allocator.Whole}
 	if lag < 0 || lag > 1 {
-		return nil, fmt.Errorf("lag %d: want 0 or 1", lag)
+		return r, fmt.Errorf("lag %d: want 0 or 1", lag)
 	}
-	sharer, guard, err := m.start(spec)
+	s, err := m.start(spec)
 	if err != nil {
-		return nil, fmt.Errorf("method %s: %w", m.Name, err)
+		return r, fmt.Errorf("method %s: %w", m.Name, err)
 	}
-	cells := nodes * classes
-	return &player{
-		result: Result{Classes: make([]Served, classes), Worst: allocator.Whole},
-		spec:   spec, sharer: sharer, serving: serving{nodes: nodes, guard: guard}, lag: lag,
-		demand: make([]allocator.Rate, cells), known: make([]allocator.Rate, cells), legit: make([]allocator.Rate, nodes),
-		target: make([]allocator.Rate, cells), served: make([]allocator.Rate, cells),
-	}, nil
+	cells, at := len(s.base), 0
+	c := cycle{known: make([]allocator.Rate, cells), target: make([]allocator.Rate, cells), served: make([]allocator.Rate, cells)}
+	for c.demand, c.legit = range t {
+		if len(c.demand) != cells || len(c.legit) != s.nodes {
+			return r, fmt.Errorf("the trace has %d cells at %d nodes, the budget %d at %d", len(c.demand), len(c.legit), cells, s.nodes)
+		}
+		if lag == 0 || at == 0 {
+			copy(c.known, c.demand)
+		}
+		if err := s.share(c.target, c.known); err != nil {
+			return r, fmt.Errorf("method %s, cycle %d: %w", m.Name, at, err)
+		}
+		s.serve(c.served, c.target, c.demand)
+		if at++; at > Uncounted {
+			r.count(&c, spec.Budget)
+		}
+		copy(c.known, c.demand)
+	}
+	return r, nil
 }
 
-func (p *player) cycle() error {
-	if p.lag == 0 || p.at == 0 {
-		copy(p.known, p.demand)
-	}
-	if err := p.sharer.Share(p.target, p.known); err != nil {
-		return err
-	}
-	p.serving.serve(p.served, p.target, p.demand)
-	if p.at >= Uncounted {
-		p.count()
-	}
-	copy(p.known, p.demand)
-	return nil
+// cycle is one cycle of a play. All but legit are by cell.
+type cycle struct {
+	demand, known         []allocator.Rate // this cycle's demand, and the demand that the method sees
+	legit, target, served []allocator.Rate
 }
 
-func sumOf(rates []allocator.Rate) (sum allocator.Rate) {
-	for _, r := range rates {
-		sum += r
-	}
-	return sum
-}
-
-func (p *player) count() {
-	r, n := &p.result, p.serving.nodes
+func (r *Result) count(c *cycle, budget allocator.Rate) {
+	n := len(c.legit)
 	r.Cycles++
 	var demand, served allocator.Rate
-	first := sumOf(p.demand[:n])
+	first := sumOf(c.demand[:n])
 	for k := range r.Classes {
-		d, s := sumOf(p.demand[k*n:k*n+n]), sumOf(p.served[k*n:k*n+n])
+		d, s := sumOf(c.demand[k*n:k*n+n]), sumOf(c.served[k*n:k*n+n])
 		r.Classes[k].Offered.Add(d)
 		r.Classes[k].Served.Add(s)
 		if k == 0 && d > 0 {
@@ -135,24 +88,24 @@ func (p *player) count() {
 		}
 		demand, served = demand+d, served+s
 	}
-	r.LP.add(p.spec.Budget, first, demand-first)
+	r.LP.add(budget, first, demand-first)
 	r.All.Offered.Add(demand)
 	r.All.Served.Add(served)
 	last := (len(r.Classes) - 1) * n
-	for i, legit := range p.legit {
+	for i, legit := range c.legit {
 		r.Legit.Offered.Add(legit)
-		if d := p.demand[last+i]; d > 0 {
-			r.Legit.Served.Add(allocator.Rate(muldiv(legit, int64(p.served[last+i]), d)))
+		if d := c.demand[last+i]; d > 0 {
+			r.Legit.Served.Add(allocator.Rate(muldiv(legit, int64(c.served[last+i]), d)))
 		}
 	}
-	targets := sumOf(p.target)
-	r.Over = max(r.Over, targets-p.spec.Budget)
-	if demand >= p.spec.Budget {
+	targets := sumOf(c.target)
+	r.Over = max(r.Over, targets-budget)
+	if demand >= budget {
 		r.ContendedCycles++
-		r.Contended.Add(p.spec.Budget)
-		r.Idle.Add(p.spec.Budget - served)
+		r.Contended.Add(budget)
+		r.Idle.Add(budget - served)
 	}
-	if sumOf(p.known) >= p.spec.Budget {
-		r.Unplaced.Add(max(0, p.spec.Budget-targets))
+	if sumOf(c.known) >= budget {
+		r.Unplaced.Add(max(0, budget-targets))
 	}
 }

@@ -44,7 +44,7 @@ func played(t testing.TB, method, scenario string, lag int) Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	trace, err := Contended(eight(t, scenario), cities(t), 100_000, 1, testCycles())
+	trace, err := Contended(eight(t, scenario), cities(t), 100_000, testCycles()).Open(1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,9 +158,9 @@ func TestMaxMinLeavesNoCellThatCouldHaveMore(t *testing.T) {
 		}
 		base, demand := rates(1, 1000, "base"), rates(0, 5000, "demand")
 		budget := sumOf(base)
-		s := &maxmin{budget, base, make([]bool, n), make([]allocator.Rate, n), make([]allocator.Rate, n)}
+		s := &sharer{spec: allocator.Spec{Budget: budget}, base: base}
 		target := make([]allocator.Rate, n)
-		if err := s.Share(target, demand); err != nil {
+		if err := maxmin(s, target, demand); err != nil {
 			t.Fatal(err)
 		}
 		if sum := sumOf(target); sum != budget {

@@ -32,7 +32,7 @@ func TestATraceIsTheSameHoweverItWasSaved(t *testing.T) {
 		r, err := read(text)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
-		} else if got, _ := cyclesOf(t, r.Replay()); !cmp.Equal(want, got) {
+		} else if got, _ := cyclesOf(r.Replay); !cmp.Equal(want, got) {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

@@ -35,32 +35,20 @@ type sample struct {
 func (r *Recorded) Cycles() int { return len(r.cycles) }
 func (r *Recorded) Rows() int   { return r.rows }
 
-// Replay returns the trace from its beginning.
-func (r *Recorded) Replay() Trace { return &replay{Recorded: r} }
-
-type replay struct {
-	*Recorded
-	at int
-}
-
-func (r *replay) Nodes() int   { return len(r.names.Nodes) }
-func (r *replay) Classes() int { return len(r.names.Classes) }
-
-func (r *replay) Next(demand, legit []allocator.Rate) (bool, error) {
-	if r.at == len(r.cycles) {
-		return false, nil
-	}
-	clear(demand)
-	clear(legit)
-	last := (r.Classes() - 1) * r.Nodes()
-	for _, s := range r.cycles[r.at] {
-		demand[s.cell] = s.demand
-		if c := int(s.cell); c >= last {
-			legit[c-last] = s.legit
+// Replay is the recording as a [Trace].
+func (r *Recorded) Replay(yield func(demand, legit []allocator.Rate) bool) {
+	nodes := len(r.names.Nodes)
+	demand, legit := make([]allocator.Rate, nodes*len(r.names.Classes)), make([]allocator.Rate, nodes*len(r.names.Classes))
+	for _, cycle := range r.cycles {
+		clear(demand)
+		clear(legit)
+		for _, s := range cycle {
+			demand[s.cell], legit[s.cell] = s.demand, s.legit
+		}
+		if !yield(demand, legit[len(legit)-nodes:]) {
+			return
 		}
 	}
-	r.at++
-	return true, nil
 }
 
 // CSVWriter writes a trace in the format of ReadCSV. It passes on the underlying writer's

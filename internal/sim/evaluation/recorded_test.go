@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,18 +20,11 @@ var twoByTwo = Names{Nodes: []string{"ams", "fra"}, Classes: []string{"high", "l
 func read(text string) (*Recorded, error) { return ReadCSV(strings.NewReader(text), twoByTwo, 0) }
 
 // cyclesOf plays a trace to its end.
-func cyclesOf(t testing.TB, trace Trace) (demands, legits [][]allocator.Rate) {
-	for {
-		demand, legit := make([]allocator.Rate, trace.Nodes()*trace.Classes()), make([]allocator.Rate, trace.Nodes())
-		ok, err := trace.Next(demand, legit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !ok {
-			return demands, legits
-		}
-		demands, legits = append(demands, demand), append(legits, legit)
+func cyclesOf(trace Trace) (demands, legits [][]allocator.Rate) {
+	for demand, legit := range trace {
+		demands, legits = append(demands, slices.Clone(demand)), append(legits, slices.Clone(legit))
 	}
+	return demands, legits
 }
 
 func TestATraceIsReadRowByRow(t *testing.T) {
@@ -40,7 +34,7 @@ func TestATraceIsReadRowByRow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	demands, legits := cyclesOf(t, r.Replay())
+	demands, legits := cyclesOf(r.Replay)
 	if diff := cmp.Diff([][]allocator.Rate{{10_000_000, 0, 0, 2_500_000}, {1_000_000, 1, 7_000_000, 0}}, demands); diff != "" {
 		t.Errorf("demand (-want +got):\n%s", diff)
 	}
@@ -75,7 +69,7 @@ func TestWhatIsWrittenIsReadAgain(t *testing.T) {
 		if err != nil {
 			rt.Fatal(err)
 		}
-		got, _ := cyclesOf(t, r.Replay())
+		got, _ := cyclesOf(r.Replay)
 		if diff := cmp.Diff(cycles, got); diff != "" {
 			rt.Fatalf("(-written +read):\n%s", diff)
 		}
@@ -130,7 +124,7 @@ func FuzzReadCSV(f *testing.F) {
 			}
 			return
 		}
-		demands, legits := cyclesOf(t, r.Replay())
+		demands, legits := cyclesOf(r.Replay)
 		if len(demands) != r.Cycles() || len(demands) == 0 {
 			t.Fatalf("%d cycles played of %d", len(demands), r.Cycles())
 		}

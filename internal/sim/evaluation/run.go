@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // Case is a scenario or a user's trace, together with its budget.
@@ -99,7 +99,7 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 		}
 	}
 	each := len(p.Methods) * len(p.Lags)
-	err := Parallel(ctx, p.Workers, len(rows)*len(p.Seeds), p.Progress, func(at int) error {
+	err := sim.Parallel(ctx, p.Workers, len(rows)*len(p.Seeds), p.Progress, func(at int) error {
 		row, seed := at/len(p.Seeds), at%len(p.Seeds)
 		c := &p.Cases[row/each]
 		trace, err := c.Open(p.Seeds[seed])
@@ -112,44 +112,4 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 		return nil
 	})
 	return rows, err
-}
-
-// Parallel calls do for 0 to n-1 on a pool of workers and reports progress. It stops at the
-// first error or when ctx is done.
-func Parallel(ctx context.Context, workers, n int, progress func(done, all int), do func(int) error) error {
-	var mu sync.Mutex
-	next, done := 0, 0
-	var failed error
-	take := func() (int, bool) {
-		mu.Lock()
-		defer mu.Unlock()
-		if failed == nil {
-			failed = ctx.Err()
-		}
-		if failed != nil || next == n {
-			return 0, false
-		}
-		next++
-		return next - 1, true
-	}
-	finish := func(err error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if done++; failed == nil {
-			failed = err
-		}
-		if progress != nil {
-			progress(done, n)
-		}
-	}
-	var wg sync.WaitGroup
-	for range max(workers, 1) {
-		wg.Go(func() {
-			for at, ok := take(); ok; at, ok = take() {
-				finish(do(at))
-			}
-		})
-	}
-	wg.Wait()
-	return failed
 }

@@ -7,66 +7,102 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Sharer computes every cell's target from the demand.
-type Sharer interface {
-	Share(target, demand []allocator.Rate) error
+// sharer is a method at work on one budget.
+type sharer struct {
+	serving
+	method *Method
+	spec   allocator.Spec
+	whole  *allocator.Allocator
+	base   []allocator.Rate       // of every cell, class by class
+	each   []*allocator.Allocator // of each location, once the rule apart has made them
+	past   past
 }
 
-// allocated is the product's own allocation.
-type allocated struct{ *allocator.Allocator }
+// start adapts a budget to the method.
+func (m *Method) start(budget *allocator.Spec) (s *sharer, err error) {
+	s = &sharer{serving: serving{nodes: len(budget.Weights)}, method: m, spec: *budget}
+	s.spec.Classes = slices.Clone(budget.Classes)
+	if m.change != nil {
+		m.change(&s.spec)
+	}
+	if s.whole, err = allocator.New(s.spec); err != nil {
+		return nil, err
+	}
+	for c := range len(budget.Classes) * s.nodes {
+		s.base = append(s.base, s.whole.Base(c/s.nodes, c%s.nodes))
+		if m.Revocable {
+			s.guard = append(s.guard, allocator.Rate(muldiv(s.base[c], m.guardPPM, allocator.Whole)))
+		}
+	}
+	return s, nil
+}
 
-func (a allocated) Share(target, demand []allocator.Rate) error { return a.Allocate(target, demand) }
+// share computes every cell's target from the demand.
+func (s *sharer) share(target, demand []allocator.Rate) error {
+	if s.method.estimate != nil {
+		demand = s.past.forecast(s.method.estimate, demand, s.nodes)
+	}
+	if s.method.rule != nil {
+		return s.method.rule(s, target, demand)
+	}
+	return s.whole.Allocate(target, demand)
+}
 
-// fixed returns the same targets in every cycle.
-type fixed []allocator.Rate
+// rule is a way to compute targets that the product does not have.
+type rule func(s *sharer, target, demand []allocator.Rate) error
 
-func (f fixed) Share(target, _ []allocator.Rate) error {
-	copy(target, f)
+// static gives the same targets in every cycle.
+func static(s *sharer, target, _ []allocator.Rate) error {
+	copy(target, s.base)
 	return nil
 }
 
 // apart allocates each location separately. Its classes lend to each other, but nothing moves
 // between locations (no level 1).
-type apart struct {
-	alone          []*allocator.Allocator
-	demand, target []allocator.Rate // of one location
+func apart(s *sharer, target, demand []allocator.Rate) (err error) {
+	clear(target)
+	if s.each == nil {
+		s.each = make([]*allocator.Allocator, s.nodes)
+	}
+	own := make([]allocator.Rate, len(s.spec.Classes))
+	for i := range s.nodes {
+		if s.each[i] == nil {
+			one := s.location(i)
+			if one.Budget == 0 {
+				continue
+			}
+			if s.each[i], err = allocator.New(one); err != nil {
+				return fmt.Errorf("location %d: %w", i, err)
+			}
+		}
+		for k := range own {
+			own[k] = demand[k*s.nodes+i]
+		}
+		if err := s.each[i].Allocate(own, slices.Clone(own)); err != nil {
+			return err
+		}
+		for k, r := range own {
+			target[k*s.nodes+i] = r
+		}
+	}
+	return nil
 }
 
-func newApart(spec *allocator.Spec) (Sharer, error) {
-	whole, err := allocator.New(*spec)
-	if err != nil {
-		return nil, err
+// location returns the bases of location i as a budget of their own.
+func (s *sharer) location(i int) allocator.Spec {
+	one := s.spec
+	one.Weights, one.Floors, one.Caps = []int64{1}, cellsOf(one.Floors, i), cellsOf(one.Caps, i)
+	one.Classes, one.Budget = slices.Clone(one.Classes), 0
+	for k := range one.Classes {
+		one.Classes[k].Reservation = s.whole.Base(k, i)
+		one.Budget += s.whole.Base(k, i)
 	}
-	classes := len(spec.Classes)
-	s := &apart{demand: make([]allocator.Rate, classes), target: make([]allocator.Rate, classes)}
-	for i := range spec.Weights {
-		one := *spec
-		one.Weights, one.Floors, one.Caps = []int64{1}, cellsOf(spec.Floors, i), cellsOf(spec.Caps, i)
-		one.Classes = slices.Clone(spec.Classes)
-		one.Budget = 0
-		for k := range one.Classes {
-			one.Classes[k].Reservation = whole.Base(k, i)
-			one.Budget += whole.Base(k, i)
-		}
-		if one.Budget == 0 {
-			s.alone = append(s.alone, nil)
-			continue
-		}
-		a, err := allocator.New(one)
-		if err != nil {
-			return nil, fmt.Errorf("location %d: %w", i, err)
-		}
-		s.alone = append(s.alone, a)
-	}
-	return s, nil
+	return one
 }
 
 // cellsOf returns the floors or caps of location i.
 func cellsOf(bounds [][]allocator.Rate, i int) [][]allocator.Rate {
-	if bounds == nil {
-		return nil
-	}
-	column := make([][]allocator.Rate, len(bounds))
+	column := slices.Clone(bounds)
 	for k, row := range bounds {
 		if row != nil {
 			column[k] = row[i : i+1]
@@ -75,83 +111,52 @@ func cellsOf(bounds [][]allocator.Rate, i int) [][]allocator.Rate {
 	return column
 }
 
-func (s *apart) Share(target, demand []allocator.Rate) error {
-	n := len(s.alone)
-	for i, a := range s.alone {
-		clear(s.target)
-		for k := range s.demand {
-			s.demand[k] = demand[k*n+i]
-		}
-		if a != nil {
-			if err := a.Allocate(s.target, s.demand); err != nil {
-				return err
-			}
-		}
-		for k, r := range s.target {
-			target[k*n+i] = r
-		}
-	}
-	return nil
-}
-
 // maxmin does water-filling over all cells, weighted by base and ignoring class. Any surplus is
 // split by base.
-type maxmin struct {
-	budget allocator.Rate
-	base   []allocator.Rate
-	open   []bool
-	weight []allocator.Rate
-	part   []allocator.Rate
-}
-
-func (s *maxmin) Share(target, demand []allocator.Rate) error {
-	left := s.budget
-	for c := range demand {
-		s.open[c] = s.base[c] > 0
-	}
+func maxmin(s *sharer, target, demand []allocator.Rate) error {
+	left, open := s.spec.Budget, slices.Clone(s.base) // the weights of the cells that want more
 	clear(target)
 	for settled := true; settled; {
 		settled = false
-		var sum allocator.Rate
-		for c := range demand {
-			s.weight[c] = 0
-			if s.open[c] {
-				s.weight[c] = s.base[c]
-				sum += s.base[c]
-			}
-		}
-		level := left // the remainder at the start of the round
+		level, sum := left, sumOf(open) // as at the start of the round
 		for c, d := range demand {
-			if s.open[c] && sum > 0 && d <= allocator.Rate(muldiv(level, s.base[c], sum)) {
-				target[c], s.open[c], settled = d, false, true
+			if open[c] > 0 && d <= allocator.Rate(muldiv(level, open[c], sum)) {
+				target[c], open[c], settled = d, 0, true
 				left -= d
 			}
 		}
 	}
-	weights := s.weight
-	if !slices.Contains(s.open, true) {
-		weights = s.base
+	if sumOf(open) == 0 {
+		open = s.base
 	}
-	apportion(s.part, weights, left)
-	for c, more := range s.part {
-		target[c] += more
-	}
+	part := make([]allocator.Rate, len(target))
+	apportion(part, open, left)
+	addTo(target, part)
 	return nil
+}
+
+// fill serves the same fraction of every demand from a budget, and splits any surplus by weight.
+func fill[W ~int64](target, demand []allocator.Rate, budget allocator.Rate, weights []W) {
+	if sum := sumOf(demand); sum < budget {
+		apportion(target, weights, budget-sum)
+		addTo(target, demand)
+	} else {
+		apportion(target, demand, budget)
+	}
 }
 
 // byDemand maximizes throughput and serves the same fraction of every cell's demand. This is the
 // centre of the two-class LP's optima.
-type byDemand struct{ budget allocator.Rate }
+func byDemand(s *sharer, target, demand []allocator.Rate) error {
+	fill(target, demand, s.spec.Budget, demand)
+	return nil
+}
 
-func (s byDemand) Share(target, demand []allocator.Rate) error {
-	sum := sumOf(demand)
-	if sum >= s.budget {
-		apportion(target, demand, s.budget)
-		return nil
-	}
-	apportion(target, demand, s.budget-sum)
-	for c, d := range demand {
-		target[c] += d
+// alone maximizes each class's throughput within its own reservation. Any surplus is split by
+// weight.
+func alone(s *sharer, target, demand []allocator.Rate) error {
+	for k, class := range s.spec.Classes {
+		fill(target[k*s.nodes:][:s.nodes], demand[k*s.nodes:][:s.nodes], class.Reservation, s.spec.Weights)
 	}
 	return nil
 }
@@ -159,53 +164,23 @@ func (s byDemand) Share(target, demand []allocator.Rate) error {
 // ranked serves one class after another. In order of priority it is the oracle, which ignores
 // reservations. In reverse order it is the opposite extreme of the two-class LP's optima.
 // Headroom goes to the class served first.
-type ranked struct {
-	budget allocator.Rate
-	nodes  int
-	last   bool // the last class first
-}
-
-func (s ranked) Share(target, demand []allocator.Rate) error {
-	left, classes := s.budget, len(demand)/s.nodes
-	row := func(v []allocator.Rate, k int) []allocator.Rate {
-		if s.last {
-			k = classes - 1 - k
+func ranked(reverse bool) rule {
+	return func(s *sharer, target, demand []allocator.Rate) error {
+		left, classes := s.spec.Budget, len(s.spec.Classes)
+		row := func(v []allocator.Rate, k int) []allocator.Rate {
+			if reverse {
+				k = classes - 1 - k
+			}
+			return v[k*s.nodes:][:s.nodes]
 		}
-		return v[k*s.nodes : (k+1)*s.nodes]
-	}
-	for k := range classes {
-		sum := min(left, sumOf(row(demand, k)))
-		apportion(row(target, k), row(demand, k), sum)
-		left -= sum
-	}
-	room := make([]allocator.Rate, s.nodes)
-	apportion(room, row(demand, 0), left)
-	for i, more := range room {
-		row(target, 0)[i] += more
-	}
-	return nil
-}
-
-// alone maximizes each class's throughput within its own reservation. Any surplus is split by
-// weight.
-type alone struct {
-	reserved []allocator.Rate
-	weights  []int64
-}
-
-func (s alone) Share(target, demand []allocator.Rate) error {
-	n := len(s.weights)
-	for k, reserved := range s.reserved {
-		out, asked := target[k*n:(k+1)*n], demand[k*n:(k+1)*n]
-		sum := sumOf(asked)
-		if sum >= reserved {
-			apportion(out, asked, reserved)
-			continue
+		for k := range classes {
+			sum := min(left, sumOf(row(demand, k)))
+			apportion(row(target, k), row(demand, k), sum)
+			left -= sum
 		}
-		apportion(out, s.weights, reserved-sum)
-		for i, d := range asked {
-			out[i] += d
-		}
+		room := make([]allocator.Rate, s.nodes)
+		apportion(room, row(demand, 0), left)
+		addTo(row(target, 0), room)
+		return nil
 	}
-	return nil
 }

@@ -193,7 +193,7 @@ func noSuch(flag, what, name string, known []string) error {
 func Cases(trace *evaluation.Recorded, b *Budget, c *Change) ([]evaluation.Case, error) {
 	now := evaluation.Case{
 		Name: "as-is", Title: "as it is", Spec: b.Spec(),
-		Open: func(uint64) (evaluation.Trace, error) { return trace.Replay(), nil },
+		Open: func(uint64) (evaluation.Trace, error) { return trace.Replay, nil },
 	}
 	if c.Zero() {
 		return []evaluation.Case{now}, nil
@@ -211,7 +211,7 @@ func Cases(trace *evaluation.Recorded, b *Budget, c *Change) ([]evaluation.Case,
 	then := evaluation.Case{Name: "what-if", Title: c.Words(), Spec: changed.Spec(), Open: now.Open}
 	if len(lost) > 0 {
 		then.Open = func(uint64) (evaluation.Trace, error) {
-			return evaluation.Without(trace.Replay(), lost, now.Spec.Weights), nil
+			return evaluation.Without(trace.Replay, lost, now.Spec.Weights), nil
 		}
 	}
 	return []evaluation.Case{now, then}, nil

@@ -60,9 +60,9 @@ func TestTheClientsOfALostNodeGoToTheOthersByWeight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	demand, legit := make([]allocator.Rate, 4), make([]allocator.Rate, 2)
-	if ok, err := then.Next(demand, legit); !ok || err != nil {
-		t.Fatal(ok, err)
+	var demand []allocator.Rate
+	for demand = range then {
+		break
 	}
 	if want := [4]allocator.Rate{55_000_000, 45_000_000, 3_500_000, 3_500_000}; [4]allocator.Rate(demand) != want {
 		t.Errorf("demand %v, want %v", demand, want)

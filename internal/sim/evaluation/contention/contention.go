@@ -118,9 +118,6 @@ func (t *Trace) Hasten(times int) error {
 	return nil
 }
 
-// Name returns the scenario's name.
-func (t *Trace) Name() string { return t.scenario.Name }
-
 // Nodes is the number of places.
 func (t *Trace) Nodes() int { return len(t.places) }
 

@@ -2,10 +2,11 @@ package contention
 
 import (
 	"fmt"
-	"math/bits"
+	"math"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/wide"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim"
 )
@@ -48,11 +49,7 @@ func normal(seed uint64, stream, cycle, place int) int64 {
 
 // times returns x*num/den, rounded down. No argument may be negative, and the result must fit in
 // an int64.
-func times(x, num, den int64) int64 {
-	hi, lo := bits.Mul64(uint64(x), uint64(num))
-	q, _ := bits.Div64(hi, lo, uint64(den))
-	return int64(q)
-}
+func times(x, num, den int64) int64 { return wide.MulDiv(x, num, den, math.MaxInt64) }
 
 // spread splits a total: place i gets the fraction part[i]/sum.
 type spread struct {

@@ -32,15 +32,9 @@ func NewAblation(scenarios, troughs *Report) *Ablation {
 
 func (a *Ablation) grid() [][]string {
 	grid := [][]string{{"", "first class", "against the rule", "worst cycle", "legitimate", "all", "idle"}}
-	var base float64
-	for i, m := range a.Report.Ways {
-		mean := func(of func(*Line) float64) float64 {
-			x, _ := a.Report.Mean(m.Name, 1, of)
-			return x
-		}
-		if i == 0 {
-			base = mean(high)
-		}
+	base := a.Report.mean(a.Report.Ways[0].Name, 1, high)
+	for _, m := range a.Report.Ways {
+		mean := func(of func(*Line) float64) float64 { return a.Report.mean(m.Name, 1, of) }
 		grid = append(grid, []string{
 			m.Title, fmt.Sprintf("%.1f", mean(high)), fmt.Sprintf("%+.2f", mean(high)-base),
 			fmt.Sprintf("%.1f", mean(func(l *Line) float64 { return l.Worst.Mean })),

@@ -5,6 +5,7 @@
 package outcome
 
 import (
+	"math"
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
@@ -24,8 +25,6 @@ type Report struct {
 	Claims   []Claim       `json:"claims,omitempty"`
 	// Vertices are the solutions of the two-class LP that gonum's simplex found.
 	Vertices []Vertex `json:"lp2_vertices,omitempty"`
-
-	shifted *Line // see Judge
 }
 
 // Vertex is the percentage of the first class that gonum's simplex serves by the two-class LP,
@@ -124,17 +123,20 @@ func (r *Report) Find(name, method string, lag int) *Line {
 	return &r.Lines[i]
 }
 
-// Mean returns a figure's mean over all cases for one method and lag, or false if a case was not
-// played.
-func (r *Report) Mean(method string, lag int, of func(*Line) float64) (mean float64, ok bool) {
-	for _, c := range r.Cases {
-		l := r.Find(c.Name, method, lag)
-		if l == nil {
-			return 0, false
-		}
-		mean += of(l) / float64(len(r.Cases))
+// figure returns a figure of a case, a method and a lag; NaN if it was not played.
+func (r *Report) figure(name, method string, lag int, of func(*Line) float64) float64 {
+	if l := r.Find(name, method, lag); l != nil {
+		return of(l)
 	}
-	return mean, len(r.Cases) > 0
+	return math.NaN()
+}
+
+// mean returns a figure's mean over all cases; NaN if one was not played.
+func (r *Report) mean(method string, lag int, of func(*Line) float64) (mean float64) {
+	for _, c := range r.Cases {
+		mean += r.figure(c.Name, method, lag, of) / float64(len(r.Cases))
+	}
+	return mean
 }
 
 func high(l *Line) float64  { return l.High().Mean }

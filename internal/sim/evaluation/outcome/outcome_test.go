@@ -5,11 +5,11 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
@@ -28,9 +28,7 @@ func played(t *testing.T, scenarios, methods []string) *Report {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.Cases = append(p.Cases, evaluation.Case{Name: name, Title: s.Title, Spec: evaluation.ContendedSpec(top, 1000), Open: func(seed uint64) (evaluation.Trace, error) {
-			return evaluation.Contended(&s, top, 1000, seed, 60)
-		}})
+		p.Cases = append(p.Cases, evaluation.Contended(&s, top, 1000, 60))
 	}
 	var err error
 	if p.Methods, err = evaluation.Find(methods); err != nil {
@@ -57,7 +55,7 @@ func TestEveryFormSaysTheSameFigures(t *testing.T) {
 	if err := json.Unmarshal(text.Bytes(), &back); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(*r, back, cmpopts.IgnoreUnexported(Report{})); diff != "" {
+	if diff := cmp.Diff(*r, back); diff != "" {
 		t.Errorf("JSON read again (-had +read):\n%s", diff)
 	}
 	records, err := csv.NewReader(&rows).ReadAll()
@@ -221,5 +219,15 @@ func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
 	}
 	if err := r.HTML(full{}); err == nil {
 		t.Error("a page that cannot be written says nothing")
+	}
+}
+
+func TestNothingIsClaimedOfWhatWasNotPlayed(t *testing.T) {
+	for method, want := range map[string]int{"paper": 3, "lp2": 10, "no-borrowing": 9, "pool-first": 8} {
+		r := drawn()
+		r.Lines = slices.DeleteFunc(r.Lines, func(l Line) bool { return l.Method == method })
+		if r.Judge(nil); len(r.Claims) != want {
+			t.Errorf("without %s: want %d claims, got %+v", method, want, r.Claims)
+		}
 	}
 }

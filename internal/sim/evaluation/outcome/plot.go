@@ -49,10 +49,7 @@ func (r *Report) bars(title string, of func(*Line) float64, lag int) report.Plot
 	}
 	for k, m := range r.shown() {
 		p.Series = append(p.Series, report.Series{Name: m.Title, Style: report.Bars, Ink: report.Ink(k + 1), Points: report.Along(r.Cases, func(c Name) float64 {
-			if l := r.Find(c.Name, m.Name, lag); l != nil {
-				return math.Round(10*of(l)) / 10
-			}
-			return math.NaN()
+			return math.Round(10*r.figure(c.Name, m.Name, lag, of)) / 10
 		})})
 	}
 	return p

@@ -53,13 +53,9 @@ func (r *Report) over() (most float64) {
 }
 
 func (r *Report) about() string {
-	seeds := make([]string, len(r.About.Seeds))
-	for i, s := range r.About.Seeds {
-		seeds[i] = strconv.FormatUint(s, 10)
-	}
 	words := fmt.Sprintf("%d nodes, budget %s, %d cycles counted", r.About.Nodes, r.About.Budget, r.About.Cycles)
-	if len(seeds) > 1 {
-		words += fmt.Sprintf(", mean of the seeds %s", strings.Join(seeds, " "))
+	if len(r.About.Seeds) > 1 {
+		words += ", mean of the seeds " + strings.Trim(fmt.Sprint(r.About.Seeds), "[]")
 	}
 	if r.About.WhatIf != "" {
 		words += "; what if: " + r.About.WhatIf
@@ -92,18 +88,12 @@ func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
 	for _, m := range r.Ways {
 		row := []string{m.Title}
 		for _, c := range r.Cases {
-			cell := "-"
-			if l := r.Find(c.Name, m.Name, lag); l != nil {
-				cell = fmt.Sprintf("%.1f", of(l))
-			}
-			row = append(row, cell)
+			row = append(row, fmt.Sprintf("%.1f", r.figure(c.Name, m.Name, lag, of)))
 		}
-		switch mean, ok := r.Mean(m.Name, lag, of); {
-		case !ok || len(r.Cases) < 2:
-		case r.About.WhatIf != "":
-			row = append(row, fmt.Sprintf("%+.1f", of(r.Find(r.Cases[1].Name, m.Name, lag))-of(r.Find(r.Cases[0].Name, m.Name, lag))))
-		default:
-			row = append(row, fmt.Sprintf("%.1f", mean))
+		if len(r.Cases) > 1 && r.About.WhatIf != "" {
+			row = append(row, fmt.Sprintf("%+.1f", r.figure(r.Cases[1].Name, m.Name, lag, of)-r.figure(r.Cases[0].Name, m.Name, lag, of)))
+		} else if len(r.Cases) > 1 {
+			row = append(row, fmt.Sprintf("%.1f", r.mean(m.Name, lag, of)))
 		}
 		grid = append(grid, row)
 	}
@@ -116,22 +106,12 @@ const rangeTitle = "first class served by the optima of the two-class LP, which 
 func (r *Report) rangeGrid() [][]string {
 	grid := [][]string{{""}, {"least: max(0, B - D of the others)"}, {"most: min(B, D of the first class)"}, {"gonum's simplex, some cycles of one seed"}}
 	for _, v := range r.Vertices {
-		l := r.line(v.Case)
+		l := r.Find(v.Case, "lp2", r.About.Lags[0]) // all lines of a case have the same range
 		for i, cell := range []string{v.Case, fmt.Sprintf("%.1f", l.Least.Mean), fmt.Sprintf("%.1f", l.Most.Mean), fmt.Sprintf("%.1f", v.Percent)} {
 			grid[i] = append(grid[i], cell)
 		}
 	}
 	return grid
-}
-
-// line returns any line of a case. They all have the same LP range.
-func (r *Report) line(name string) *Line {
-	for i := range r.Lines {
-		if r.Lines[i].Case == name {
-			return &r.Lines[i]
-		}
-	}
-	return nil
 }
 
 const protocolTitle = "first class served through the protocol (whole nodes, with the delays between the cities), %"

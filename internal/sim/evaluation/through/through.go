@@ -3,9 +3,11 @@
 package through
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
+	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
@@ -34,11 +36,6 @@ type Plan struct {
 	Progress  func(done, all int)
 }
 
-// DefaultPlan is all eight scenarios at the settings of the testbed.
-func DefaultPlan(c contest.Contest, seeds []uint64, workers int) *Plan {
-	return &Plan{Contest: c, Scenarios: contention.Names(), Seeds: seeds, Workers: workers}
-}
-
 // Run plays a plan.
 func Run(ctx context.Context, p *Plan) ([]Row, error) {
 	type play struct {
@@ -46,7 +43,7 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 		lag1, lag0 evaluation.Result
 	}
 	plays := make([]play, len(p.Scenarios)*len(p.Seeds))
-	err := evaluation.Parallel(ctx, p.Workers, len(plays), p.Progress, func(at int) (err error) {
+	err := sim.Parallel(ctx, p.Workers, len(plays), p.Progress, func(at int) (err error) {
 		c := p.Contest
 		c.Scenario, c.Seed = p.Scenarios[at/len(p.Seeds)], p.Seeds[at%len(p.Seeds)]
 		x := &plays[at]
@@ -76,9 +73,7 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 		r.Ahead = figures(func(x *play) float64 { return evaluation.High(&x.lag0) })
 		for n := range of {
 			r.PeakPPM = max(r.PeakPPM, of[n].contested.PeakPPM)
-			if o := of[n].contested.Objection; o != "" && r.Objection == "" {
-				r.Objection = o
-			}
+			r.Objection = cmp.Or(r.Objection, of[n].contested.Objection)
 		}
 		rows = append(rows, r)
 	}
@@ -87,10 +82,7 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 
 // ideal shares the contest's demand by the product's rule, after two uncounted cycles.
 func ideal(c *contest.Contest, lag int) (evaluation.Result, error) {
-	trace, err := contention.New(c.Scenario, c.Topology, c.Limit, c.Seed)
-	if err == nil {
-		err = trace.Hasten(c.Hasten)
-	}
+	trace, err := c.Trace()
 	if err != nil {
 		return evaluation.Result{}, err
 	}

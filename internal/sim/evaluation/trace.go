@@ -1,0 +1,78 @@
+package evaluation
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/topology"
+)
+
+// Trace yields the demand of every cycle, as demand[class*nodes+node], and the last class's
+// legitimate demand, as legit[node], in micro-units per second. The slices are valid until the
+// next cycle.
+type Trace = iter.Seq2[[]allocator.Rate, []allocator.Rate]
+
+// Contended returns the case of a contention scenario's first cycles.
+func Contended(s *contention.Scenario, t topology.Topology, limit int64, cycles int) Case {
+	return Case{Name: s.Name, Title: s.Title, Spec: ContendedSpec(t, limit), Open: func(seed uint64) (Trace, error) {
+		trace, err := s.Trace(t, limit, seed)
+		return Cycles(trace, 0, cycles), err
+	}}
+}
+
+// Cycles returns the given number of cycles of t, starting at first.
+func Cycles(t *contention.Trace, first, cycles int) Trace {
+	return func(yield func(demand, legit []allocator.Rate) bool) {
+		demand, legit := make([]allocator.Rate, contention.Classes*t.Nodes()), make([]allocator.Rate, t.Nodes())
+		for at := first; at < first+cycles; at++ {
+			t.Cycle(at, demand)
+			if t.Legit(at, legit); !yield(demand, legit) {
+				return
+			}
+		}
+	}
+}
+
+// Without returns t without the nodes whose indexes are in lost. Their clients go to the others,
+// by weight, as they do when an anycast address is withdrawn. At least one node must remain.
+// weights covers all nodes, including the lost ones.
+func Without(t Trace, lost []int, weights []int64) Trace {
+	// move redistributes the demand of each class.
+	move := func(demand []allocator.Rate) (moved []allocator.Rate) {
+		for class := range slices.Chunk(demand, len(weights)) {
+			kept := remaining(class, lost)
+			more := make([]allocator.Rate, len(kept))
+			apportion(more, remaining(weights, lost), sumOf(class)-sumOf(kept))
+			moved = append(moved, addTo(kept, more)...)
+		}
+		return moved
+	}
+	return func(yield func(demand, legit []allocator.Rate) bool) {
+		t(func(demand, legit []allocator.Rate) bool { return yield(move(demand), move(legit)) })
+	}
+}
+
+func remaining[T any](byNode []T, lost []int) (rest []T) {
+	for i, x := range byNode {
+		if !slices.Contains(lost, i) {
+			rest = append(rest, x)
+		}
+	}
+	return rest
+}
+
+// ContendedSpec is the budget that the scenarios are made for: 60 % reserved for the
+// high class, shared in proportion, and 40 % for the low one, shared max-min.
+func ContendedSpec(t topology.Topology, limit int64) *allocator.Spec {
+	budget := allocator.Rate(limit) * allocator.Unit
+	high := allocator.Rate(muldiv(budget, int64(contention.ReserveHighPPM), allocator.Whole))
+	return &allocator.Spec{
+		Budget: budget, Weights: t.Weights(),
+		Classes: []allocator.ClassSpec{
+			{Name: "confirmed", Reservation: high, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole, Rule: allocator.Proportional},
+			{Name: "uncleared", Reservation: budget - high, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole, Rule: allocator.MaxMin},
+		},
+	}
+}
