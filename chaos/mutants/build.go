@@ -1,50 +1,62 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
-
-	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// builder builds the simulator in dir.
+// builder builds the adversaries, with all mutants in them.
 type builder struct {
 	root string // of the module
-	dir  string // temporary
+	dir  string // for the patched sources and the binaries
 }
 
-// newBuilder builds below dir; empty means a temporary directory.
-func newBuilder(dir string) (*builder, error) {
-	root, err := rig.ModuleRoot()
-	if err != nil {
-		return nil, err
-	}
-	if dir == "" {
-		dir, err = os.MkdirTemp("", "mutants")
-	} else {
-		dir, err = filepath.Abs(dir)
-	}
-	return &builder{root, dir}, err
+// binary returns the path of an adversary's program.
+func (b *builder) binary(a Adversary) string {
+	return filepath.Join(b.dir, filepath.Base(cmp.Or(a.Tests, "sim")))
 }
 
-// simulator builds one simulator that contains all mutants, and returns its path. It
-// builds the tests that serve as adversaries in the same way.
-func (b *builder) simulator(ctx context.Context) (string, error) {
+// build builds the programs that the mutants need.
+func (b *builder) build(ctx context.Context, list []Mutant) error {
 	overlay, err := b.overlay()
 	if err != nil {
-		return "", err
+		return err
 	}
-	flags := []string{"-ldflags=-s -w", "-overlay", overlay}
-	for _, kind := range []string{churn, mixed, allowance} {
-		if err := b.buildChurnTests(ctx, kind, flags); err != nil {
-			return "", err
+	built := map[string]bool{}
+	for _, m := range list {
+		args, bin := []string{"build"}, b.binary(m.Adversary)
+		if built[bin] {
+			continue
+		}
+		if built[bin] = true; m.Adversary.Tests != "" {
+			args = []string{"test", "-c", "-vet=off"}
+		}
+		args = append(args, "-trimpath", "-ldflags=-s -w", "-overlay", overlay, "-o", bin, "./"+cmp.Or(m.Adversary.Tests, "chaos/sim"))
+		if _, err := b.output(ctx, "CGO_ENABLED=0", "go", args...); err != nil {
+			return err
 		}
 	}
-	bin := filepath.Join(b.dir, "sim")
-	return bin, rig.Build(ctx, b.root, "./chaos/sim", bin, flags...)
+	return nil
+}
+
+// output runs a program in the module's root with one more variable. The error quotes what it wrote.
+func (b *builder) output(ctx context.Context, variable, program string, args ...string) ([]byte, error) {
+	var complaints bytes.Buffer
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir, cmd.Stderr = b.root, &complaints
+	cmd.Env = append(cmd.Environ(), variable)
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%v: %w\n%s%s", cmd, err, out, &complaints)
+	}
+	return out, err
 }
 
 // overlay writes the patched files and returns the path of their list for go build.

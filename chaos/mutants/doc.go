@@ -5,7 +5,7 @@
 //	go run ./chaos/mutants -only NAME        one of them
 //	go run ./chaos/mutants -only churn       those of automatic membership
 //	go run ./chaos/mutants -list             their names and what they change
-//	go run ./chaos/mutants -build -keep DIR  then: SUBAK_MUTANT=NAME DIR/sim --seed 7 -v
+//	go run ./chaos/mutants -keep DIR         then: SUBAK_MUTANT=NAME DIR/sim --seed 7 -v
 //
 // # Markers
 //

@@ -3,14 +3,12 @@ package main
 // Mutants returns all mutants, in the order of the rules in docs/protocol.md.
 func Mutants() []Mutant {
 	search := func(mode, profile string, seeds int) Adversary {
-		return Adversary{Kind: schedule, Mode: mode, Profile: profile, Seeds: seeds}
+		return Adversary{Args: "--mode=" + mode + " --profile=" + profile, Seeds: seeds, Least: 100}
 	}
-	votes := func(mode, profile string, seeds int) Adversary {
-		return Adversary{Kind: schedule, Mode: mode, Profile: profile, Seeds: seeds, Takeover: true}
-	}
-	wholeNodes := Adversary{Kind: timed, Mode: "plain", Faults: 40, Seeds: 40}
-	stories, lineages := Adversary{Kind: churn}, Adversary{Kind: mixed}
-	books := Adversary{Kind: allowance}
+	votes := func(seeds int) Adversary { return Adversary{Args: "--takeover", Seeds: seeds} }
+	wholeNodes := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
+	stories, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
+	books := Adversary{Tests: "internal/core/allowance"}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
@@ -36,7 +34,7 @@ func Mutants() []Mutant {
 		{"scaled-burst", "each bucket is sized for five nodes", wholeNodes},
 		{"fallback-waits", "the watchdog uses the ceiling a term early", search("all", "", 500)},
 		{"deterministic", "the settlement visits lenders in random order",
-			Adversary{Kind: schedule, Mode: "plain", Seeds: 300, Twice: true}},
+			Adversary{Args: "--mode=plain", Seeds: 300, Least: 100, Twice: true}},
 		{"deterministic/floats", "spare capacity is shared in floating point", wholeNodes},
 		{"quarantine", "a restart has no quarantine", search("all", "", 500)},
 		{"quarantine/own-term", "the quarantine ignores the former life's term", search("plain", "bounces", 4000)},
@@ -63,27 +61,27 @@ func Mutants() []Mutant {
 		{"stale-ack", "the acknowledgement of a former life counts", search("plain", "stale-ack", 500)},
 		{"active-parent", "an inactive epoch can be edited", search("plain", "chained-edits", 500)},
 		{"rival-change", "a rival change is activated like any other",
-			Adversary{Kind: schedule, Mode: "forced-removal", Schedule: "chaos/schedule/testdata/rival-change.txt", Seed: 428112, Seeds: 1}},
+			Adversary{Args: "--mode=forced-removal --seed=428112 --schedule=chaos/schedule/testdata/rival-change.txt", Seeds: 1}},
 		{"force-waits", "a forced removal takes effect at once", search("plain", "plots", 500)},
 		{"force-one-life", "a forced removal covers later lives too", search("plain", "plots", 1000)},
 		{"force-by-member", "any node may force others out during a change", search("plain", "sole-heir", 500)},
-		{"soft-part-expires", "only the control loop ends the soft part and portions", votes("all", "", 1500)},
-		{"loan-within-tenure", "every loan lasts a whole term", votes("all", "", 1500)},
-		{"vote-gap", "a node is voted gone as soon as it is not heard", votes("all", "", 1500)},
-		{"vote-gap/alive", "a node is voted alive as soon as it is heard again", votes("all", "", 1500)},
-		{"vote-from-send", "a vote's term starts when it arrives", votes("all", "", 1500)},
-		{"majority", "half of the votes are enough", votes("all", "", 1500)},
-		{"portions", "a base is divided among the nodes in sight", votes("all", "", 1500)},
-		{"portions/no-tenure", "a node that is not voted alive takes a portion", votes("all", "", 1500)},
-		{"votes-remembered", "a restart forgets who was voted gone", votes("all", "", 1500)},
-		{"votes-remembered/no-memory", "a node without memory votes at once", votes("all", "", 1500)},
-		{"votes-remembered/twice", "a second restart trusts an incomplete list", votes("all", "", 1500)},
-		{"both-rosters", "a new epoch's votes count only once it is active", votes("all", "", 1500)},
-		{"both-rosters/loans", "a node acknowledges while loans outlast its new tenure", votes("all", "", 4000)},
-		{"handover", "a node hands over with loans out", votes("all", "", 1500)},
-		{"handover/quarantine", "a node hands over in quarantine", votes("all", "", 1500)},
-		{"handover-ends", "the next life uses its hard part at once", votes("all", "", 1500)},
-		{"handover-ends/old-row", "a handover counts that a former life of the voter was told", votes("all", "", 4000)},
+		{"soft-part-expires", "only the control loop ends the soft part and portions", votes(1500)},
+		{"loan-within-tenure", "every loan lasts a whole term", votes(1500)},
+		{"vote-gap", "a node is voted gone as soon as it is not heard", votes(1500)},
+		{"vote-gap/alive", "a node is voted alive as soon as it is heard again", votes(1500)},
+		{"vote-from-send", "a vote's term starts when it arrives", votes(1500)},
+		{"majority", "half of the votes are enough", votes(1500)},
+		{"portions", "a base is divided among the nodes in sight", votes(1500)},
+		{"portions/no-tenure", "a node that is not voted alive takes a portion", votes(1500)},
+		{"votes-remembered", "a restart forgets who was voted gone", votes(1500)},
+		{"votes-remembered/no-memory", "a node without memory votes at once", votes(1500)},
+		{"votes-remembered/twice", "a second restart trusts an incomplete list", votes(1500)},
+		{"both-rosters", "a new epoch's votes count only once it is active", votes(1500)},
+		{"both-rosters/loans", "a node acknowledges while loans outlast its new tenure", votes(4000)},
+		{"handover", "a node hands over with loans out", votes(1500)},
+		{"handover/quarantine", "a node hands over in quarantine", votes(1500)},
+		{"handover-ends", "the next life uses its hard part at once", votes(1500)},
+		{"handover-ends/old-row", "a handover counts that a former life of the voter was told", votes(4000)},
 		{"life-lease", "fewer than half of the roster renew a lease", stories},
 		{"life-lease/arrival", "a lease starts when an acknowledgement is read", stories},
 		{"lease-expires", "only the control loop ends a lease", stories},

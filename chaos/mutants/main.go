@@ -1,14 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Exit statuses.
@@ -25,72 +31,59 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, out, errs io.Writer) int {
+	fail := func(err error) int {
+		fmt.Fprintln(errs, "mutants:", err)
+		return exitError
+	}
 	f := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	f.SetOutput(errs)
-	only := f.String("only", "", "run only this mutant, or those of this adversary: schedule, timed, churn, mixed or allowance")
+	only := f.String("only", "", "run only this mutant, or those whose adversary has this word, such as timed, takeover or churn")
 	seeds := f.Int("seeds", 0, "at most so many seeds for each; 0 means as listed")
 	jobs := f.Int("jobs", 2, "how many at once")
-	asJSON := f.Bool("json", false, "print the outcomes as JSON")
 	list := f.Bool("list", false, "print the mutants and run none")
 	keep := f.String("keep", "", "build in this directory and leave the sources and the simulator there")
-	build := f.Bool("build", false, "with -keep: only build")
 	if err := f.Parse(args); err != nil {
 		return exitError
 	}
-	chosen := choose(*only)
+	chosen := slices.DeleteFunc(Mutants(), func(m Mutant) bool { return m.Name != *only })
 	if len(chosen) == 0 {
-		fmt.Fprintf(errs, "mutants: there is no mutant %q; -list names them\n", *only)
-		return exitError
+		chosen = slices.DeleteFunc(Mutants(), func(m Mutant) bool { return !strings.Contains(m.Adversary.String(), *only) })
+	}
+	if len(chosen) == 0 {
+		return fail(fmt.Errorf("there is no mutant %q; -list names them", *only))
 	}
 	if *list {
-		printList(out, chosen)
-		return exitOK
-	}
-	b, err := newBuilder(*keep)
-	if err != nil {
-		fmt.Fprintln(errs, "mutants:", err)
-		return exitError
-	}
-	if *keep == "" {
-		defer func() { _ = os.RemoveAll(b.dir) }()
-	}
-	start := time.Now()
-	bin, err := b.simulator(ctx)
-	if err != nil {
-		fmt.Fprintln(errs, "mutants:", err)
-		return exitError
-	}
-	if *build {
-		return exitOK
-	}
-	t := table{out: out}
-	if *asJSON {
-		t.out = io.Discard
-	}
-	t.head()
-	b.huntAll(ctx, bin, chosen, *seeds, max(1, *jobs), t.row)
-	if *asJSON {
-		e := json.NewEncoder(out)
-		e.SetIndent("", "  ")
-		if err := e.Encode(t.rows); err != nil {
-			return exitError
+		for _, m := range chosen {
+			fmt.Fprintf(out, "%-30s %s\n", m.Name, m.Change)
 		}
+		return exitOK
 	}
-	line, code := t.verdict(time.Since(start))
-	if *asJSON {
-		out = errs
+
+	start := time.Now()
+	root, noRoot := rig.ModuleRoot()
+	dir, err := filepath.Abs(*keep)
+	if *keep == "" {
+		dir, err = os.MkdirTemp("", "mutants")
+		defer func() { _ = os.RemoveAll(dir) }()
 	}
+	if err = cmp.Or(noRoot, err); err != nil {
+		return fail(err)
+	}
+	b := &builder{root, dir}
+	if err := b.build(ctx, chosen); err != nil {
+		return fail(err)
+	}
+	fmt.Fprintf(out, rowFormat, "mutant", "adversary", "caught by", "seeds", "peak/B", "rule kept")
+	outcomes := make([]outcome, len(chosen))
+	if err := sim.Parallel(ctx, *jobs, len(chosen), nil, func(i int) error {
+		outcomes[i] = b.hunt(ctx, &chosen[i], cmp.Or(*seeds, chosen[i].Adversary.Seeds))
+		row, _ := outcomes[i].row()
+		_, err := io.WriteString(out, row)
+		return err
+	}); err != nil {
+		return fail(err)
+	}
+	line, code := verdict(outcomes, time.Since(start))
 	fmt.Fprintln(out, line)
 	return code
-}
-
-// choose returns the mutant of that name, those of that kind of adversary, or all for none.
-func choose(only string) []Mutant {
-	var chosen []Mutant
-	for _, m := range Mutants() {
-		if only == "" || m.Name == only || m.Adversary.Kind == only {
-			chosen = append(chosen, m)
-		}
-	}
-	return chosen
 }

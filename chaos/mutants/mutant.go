@@ -1,10 +1,6 @@
 package main
 
-import (
-	"path/filepath"
-	"strconv"
-	"strings"
-)
+import "strings"
 
 // Mutant is the product with one rule of the protocol switched off.
 type Mutant struct {
@@ -21,62 +17,20 @@ func (m *Mutant) rule() string {
 	return rule
 }
 
-// Adversary is how the simulator is run to catch a mutant.
+// Adversary is how a mutant is caught: by the simulator, or by its rule's tests in a package.
 type Adversary struct {
-	Kind    string // schedule, timed, churn, mixed or allowance
-	Mode    string
-	Profile string // of the schedule adversary; empty, each seed chooses
-	Faults  int    // of a seed of the timed adversary; 0 is the simulator's default
-	Seeds   int    // at most so many
-	// Schedule is a file that is replayed on Seed, where a search would take too long.
-	Schedule string // relative to the module's root
-	Seed     int
+	// Args are the simulator's, which runs in the module's root.
+	Args  string
+	Seeds int // at most so many
+	// Least is the fewest seeds that the product then runs, where a seed costs little.
+	Least int
 	// Twice runs every seed twice. The traces must agree: same seed, same run.
 	Twice bool
-	// Takeover gives the budgets a takeover.
-	Takeover bool
-}
 
-// The kinds of adversary.
-const (
-	schedule  = "schedule"
-	timed     = "timed"
-	churn     = "churn"     // the rule's tests in chaos/churn
-	mixed     = "mixed"     // likewise in chaos/mixed
-	allowance = "allowance" // likewise in internal/core/allowance
-)
+	// Tests is the package. The simulator has listed rosters only, so the rules of automatic
+	// membership, lineages and allowances meet their checkers in tests.
+	Tests string
+}
 
 // String returns the adversary as the table shows it.
-func (a Adversary) String() string {
-	if pkg := testPackage(a.Kind); pkg != "" {
-		return "the rule's tests in " + pkg
-	}
-	if a.Schedule != "" {
-		return "replay of " + filepath.Base(a.Schedule)
-	}
-	if a.Takeover {
-		a.Kind += " with takeover"
-	}
-	if a.Profile == "" {
-		return a.Kind + ", " + a.Mode
-	}
-	return a.Kind + ", " + a.Mode + ", " + a.Profile
-}
-
-// args are the simulator's arguments for so many seeds.
-func (a Adversary) args(seeds int) []string {
-	args := []string{"--json", "--jobs", "1", "--adversary", a.Kind, "--mode", a.Mode, "--seeds", strconv.Itoa(seeds)}
-	if a.Profile != "" {
-		args = append(args, "--profile", a.Profile)
-	}
-	if a.Schedule != "" {
-		args = append(args, "--schedule", a.Schedule, "--seed", strconv.Itoa(a.Seed))
-	}
-	if a.Takeover {
-		args = append(args, "--takeover")
-	}
-	if a.Faults != 0 {
-		args = append(args, "--faults", strconv.Itoa(a.Faults))
-	}
-	return args
-}
+func (a Adversary) String() string { return a.Args + a.Tests }

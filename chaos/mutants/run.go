@@ -1,88 +1,23 @@
 package main
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os/exec"
-	"path/filepath"
-	"sync"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/chaos/mutants/mutation"
 )
 
-// outcome is what became of one mutant.
-type outcome struct {
-	Name      string  `json:"name"`
-	Rule      string  `json:"rule"`
-	Adversary string  `json:"adversary"`
-	Caught    bool    `json:"caught"`
-	Seeds     int     `json:"seeds"`             // to the first objection, or all that were run
-	Checker   string  `json:"checker,omitempty"` // who objected
-	Detail    string  `json:"detail,omitempty"`
-	Peak      float64 `json:"peak"` // greatest sum of enforced rates / budget
-	// Kept is the number of objections to the product itself by the same
-	// adversary, over as many seeds.
-	Kept    int     `json:"kept"`
-	Seconds float64 `json:"seconds"`
-	// Error says why there is no verdict.
-	Error string `json:"fault,omitempty"`
-}
-
-func (o *outcome) ok() bool { return o.Caught && o.Kept == 0 && o.Error == "" }
-
-// keptSeeds is over how many seeds the product is run: as many as the mutant took,
-// and some more where a seed costs little.
-func keptSeeds(a Adversary, caught int) int {
-	if a.Kind == timed || a.Takeover {
-		return caught
-	}
-	return max(caught, 100)
-}
-
-// hunt runs the adversary against m, and then against the product.
-func (b *builder) hunt(ctx context.Context, m *Mutant, bin string, seeds int) (o outcome) {
-	start := time.Now()
-	o = outcome{Name: m.Name, Rule: m.rule(), Adversary: m.Adversary.String()}
-	defer func() { o.Seconds = time.Since(start).Seconds() }()
-	a := m.Adversary
-	if a.Schedule != "" {
-		a.Schedule = filepath.Join(b.root, a.Schedule)
-	}
-	attack := func(mutant string, seeds int) (report, error) {
-		if testPackage(a.Kind) != "" {
-			return runChurnTests(ctx, b.churnTests(a.Kind), mutant, m.rule())
-		}
-		return simulate(ctx, bin, mutant, a, seeds)
-	}
-	got, err := attack(m.Name, seeds)
-	if err != nil {
-		o.Error = err.Error()
-		return o
-	}
-	o.Seeds, o.Peak = got.Seeds, got.Peak
-	if len(got.Violations) > 0 {
-		v := got.Violations[0]
-		o.Caught, o.Checker, o.Detail = true, v.Checker, v.Detail
-	}
-	kept, err := attack("", keptSeeds(a, o.Seeds))
-	if err != nil {
-		o.Error = err.Error()
-		return o
-	}
-	o.Kept = len(kept.Violations)
-	if o.Kept > 0 {
-		o.Detail = "product: " + kept.Violations[0].Checker + ": " + kept.Violations[0].Detail
-	}
-	return o
-}
-
-// report is what is read of the simulator's JSON.
-type report struct {
-	Seeds      int         `json:"seeds"`
-	Peak       float64     `json:"peak"`
+// attack is what an adversary found. The tags are those of the simulator's JSON.
+type attack struct {
+	Seeds      int         `json:"seeds"` // to the first objection, or all that were run
+	Peak       float64     `json:"peak"`  // greatest sum of enforced rates / budget
 	Trace      string      `json:"trace"`
 	Violations []objection `json:"violations"`
 }
@@ -92,68 +27,106 @@ type objection struct {
 	Detail  string `json:"detail"`
 }
 
-// simulate runs a simulator to its first objection or to the end of the seeds. An
-// adversary that runs all twice objects to traces that differ.
-func simulate(ctx context.Context, bin, mutant string, a Adversary, seeds int) (report, error) {
-	first, err := simulateOnce(ctx, bin, mutant, a.args(seeds))
+// outcome is what became of one mutant.
+type outcome struct {
+	*Mutant
+	mutated, product attack // by the same adversary
+	err              error  // why there is no verdict
+}
+
+// hunt runs the adversary against m, and then against the product over as many seeds.
+func (b *builder) hunt(ctx context.Context, m *Mutant, seeds int) outcome {
+	o := outcome{Mutant: m}
+	if o.mutated, o.err = b.attack(ctx, m, m.Name, seeds); o.err == nil {
+		o.product, o.err = b.attack(ctx, m, "", max(o.mutated.Seeds, m.Adversary.Least))
+	}
+	return o
+}
+
+// attack runs m's adversary, with the named mutant switched on, to its first objection or to
+// the end of the seeds. An adversary that runs all twice objects to traces that differ.
+func (b *builder) attack(ctx context.Context, m *Mutant, on string, seeds int) (attack, error) {
+	a := m.Adversary
+	run := func(args ...string) ([]byte, error) {
+		return b.output(ctx, mutation.Variable+"="+on, b.binary(a), args...)
+	}
+	if a.Tests != "" {
+		return readTests(run("-test.v", "-test.timeout=5m", "-test.run=^"+testPrefix(m.rule())))
+	}
+	args := append(strings.Fields(a.Args), "--json", "--jobs=1", fmt.Sprint("--seeds=", seeds))
+	first, err := readSimulator(run(args...))
 	if err != nil || !a.Twice || len(first.Violations) > 0 {
 		return first, err
 	}
-	again, err := simulateOnce(ctx, bin, mutant, a.args(seeds))
+	again, err := readSimulator(run(args...))
 	if err == nil && again.Trace != first.Trace {
 		first.Violations = []objection{{"replay", "trace " + first.Trace + ", then " + again.Trace}}
 	}
 	return first, err
 }
 
-func simulateOnce(ctx context.Context, bin, mutant string, args []string) (r report, err error) {
-	cmd := exec.CommandContext(ctx, bin, args...)
-	cmd.Env = append(cmd.Environ(), mutation.Variable+"="+mutant)
-	out, err := cmd.Output()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		return r, fmt.Errorf("%v: %w", cmd, err)
+// readSimulator reads the simulator's JSON, which it also prints when it exits with an objection.
+func readSimulator(out []byte, exit error) (a attack, _ error) {
+	if err := json.Unmarshal(out, &a); err != nil {
+		return a, cmp.Or(exit, fmt.Errorf("read the simulator's result: %w", err))
 	}
-	if jsonErr := json.Unmarshal(out, &r); jsonErr != nil {
-		if exit != nil {
-			return r, fmt.Errorf("%v: %w: %s", cmd, err, exit.Stderr)
-		}
-		return r, fmt.Errorf("%v: %w", cmd, jsonErr)
-	}
-	return r, nil
+	return a, nil
 }
 
-// huntAll hunts the mutants, jobs at a time, each over at most most seeds (0 means
-// as listed), and hands over each outcome in the order of the list.
-func (b *builder) huntAll(ctx context.Context, bin string, list []Mutant, most, jobs int, each func(outcome)) {
-	outcomes := make([]outcome, len(list))
-	ready := make([]chan struct{}, len(list))
-	for i := range ready {
-		ready[i] = make(chan struct{})
+// testPrefix is how the names of a rule's tests begin.
+func testPrefix(rule string) string {
+	name := "TestRule"
+	for word := range strings.SplitSeq(rule, "-") {
+		name += strings.ToUpper(word[:1]) + word[1:]
 	}
-	next := make(chan int)
-	var workers sync.WaitGroup
-	for range jobs {
-		workers.Go(func() {
-			for i := range next {
-				seeds := list[i].Adversary.Seeds
-				if most > 0 {
-					seeds = most
-				}
-				outcomes[i] = b.hunt(ctx, &list[i], bin, seeds)
-				close(ready[i])
-			}
-		})
+	return name + "_"
+}
+
+var testObjection = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
+
+// readTests reads the output of a rule's tests, and counts each as a seed. A failure without a
+// checker's objection gives no verdict.
+func readTests(out []byte, err error) (attack, error) {
+	a := attack{Seeds: bytes.Count(out, []byte("=== RUN"))}
+	if m := testObjection.FindStringSubmatch(string(out)); m != nil {
+		a.Peak, err = strconv.ParseFloat(m[2], 64)
+		a.Peak, a.Violations = a.Peak/1e6, []objection{{m[1], m[3]}}
 	}
-	workers.Go(func() {
-		for i := range list {
-			next <- i
+	return a, err
+}
+
+const rowFormat = "%-30s %-52.52s %-10s %6v %8v  %s\n"
+
+// row returns the outcome as a row of the table, and the exit status that it calls for.
+func (o outcome) row() (string, int) {
+	by, kept, code := "NOBODY", "0 objections", exitSurvivor
+	if v := o.mutated.Violations; len(v) > 0 {
+		by, code = v[0].Checker, exitOK
+	}
+	if v := o.product.Violations; len(v) > 0 {
+		kept, code = "OBJECTED TO\n    "+v[0].Checker+": "+v[0].Detail, exitSurvivor
+	}
+	if o.err != nil {
+		by, kept, code = "ERROR", "\n    "+o.err.Error(), exitError
+	}
+	return fmt.Sprintf(rowFormat, o.Name, o.Adversary, by, o.mutated.Seeds, fmt.Sprintf("%.2f", o.mutated.Peak), kept), code
+}
+
+// verdict is the last line and the exit status.
+func verdict(all []outcome, took time.Duration) (line string, code int) {
+	caught, slowest := 0, 0
+	var bad []string
+	for _, o := range all {
+		if len(o.mutated.Violations) > 0 {
+			caught, slowest = caught+1, max(slowest, o.mutated.Seeds)
 		}
-		close(next)
-	})
-	for i := range list {
-		<-ready[i]
-		each(outcomes[i])
+		if _, own := o.row(); own != exitOK {
+			bad, code = append(bad, o.Name), max(code, own)
+		}
 	}
-	workers.Wait()
+	line = fmt.Sprintf("%d of %d caught, slowest %d seeds, %.0f s", caught, len(all), slowest, took.Seconds())
+	if len(bad) > 0 {
+		return "mutants: FAILED, " + line + "; failed: " + strings.Join(bad, "; "), code
+	}
+	return "mutants: ok, " + line, code
 }

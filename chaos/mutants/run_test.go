@@ -2,27 +2,25 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-// fakeSim is a simulator that does as the shell script says.
-func fakeSim(t *testing.T, script string) string {
+// attackFake runs an adversary that does as the shell script says.
+func attackFake(t *testing.T, a Adversary, script string) (attack, error) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "sim")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+	b := &builder{dir: t.TempDir()}
+	if err := os.WriteFile(b.binary(a), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	return path
+	return b.attack(t.Context(), &Mutant{Name: "a", Adversary: a}, "a", 10)
 }
 
 func TestAViolationInTheReportIsAnObjection(t *testing.T) {
-	bin := fakeSim(t, `echo '{"seeds":7,"peak":1.5,"violations":[{"checker":"budget","detail":"over"}]}'; exit 1`)
-	got, err := simulate(context.Background(), bin, "", Adversary{}, 10)
+	got, err := attackFake(t, Adversary{}, `echo '{"seeds":7,"peak":1.5,"violations":[{"checker":"budget","detail":"over"}]}'; exit 1`)
 	if err != nil || got.Seeds != 7 || got.Peak != 1.5 || len(got.Violations) != 1 || got.Violations[0].Checker != "budget" {
 		t.Errorf("got %+v, %v", got, err)
 	}
@@ -30,17 +28,17 @@ func TestAViolationInTheReportIsAnObjection(t *testing.T) {
 
 func TestASimulatorThatDiesGivesNoVerdict(t *testing.T) {
 	for name, script := range map[string]string{"no report": "echo panic >&2; exit 2", "success without report": "exit 0"} {
-		if got, err := simulate(context.Background(), fakeSim(t, script), "", Adversary{}, 10); err == nil {
+		if got, err := attackFake(t, Adversary{}, script); err == nil {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 }
 
 func TestRunningTwiceObjectsToTracesThatDiffer(t *testing.T) {
-	same := fakeSim(t, `echo '{"seeds":5,"trace":"aa"}'`)
-	other := fakeSim(t, `echo x >>"$0.count"; echo "{\"seeds\":5,\"trace\":\"$(wc -l <"$0.count")\"}"`)
-	for bin, want := range map[string]int{same: 0, other: 1} {
-		got, err := simulate(context.Background(), bin, "", Adversary{Twice: true}, 5)
+	same := `echo '{"seeds":5,"trace":"aa"}'`
+	other := `echo x >>"$0.count"; echo "{\"seeds\":5,\"trace\":\"$(wc -l <"$0.count")\"}"`
+	for script, want := range map[string]int{same: 0, other: 1} {
+		got, err := attackFake(t, Adversary{Twice: true}, script)
 		if err != nil || len(got.Violations) != want {
 			t.Errorf("got %+v, %v; want %d objections", got, err, want)
 		}
@@ -48,29 +46,28 @@ func TestRunningTwiceObjectsToTracesThatDiffer(t *testing.T) {
 }
 
 func TestAFailedTestCatchesAMutantOnlyThroughAChecker(t *testing.T) {
-	bin := fakeSim(t, `echo 'checker "budget" objects at a peak of 1500000 ppm: over'; exit 1`)
-	if got, err := runChurnTests(t.Context(), bin, "", "a"); err != nil || got.Peak != 1.5 || len(got.Violations) != 1 {
+	script := `echo 'checker "budget" objects at a peak of 1500000 ppm: over'; exit 1`
+	if got, err := attackFake(t, Adversary{Tests: "p"}, script); err != nil || got.Peak != 1.5 || len(got.Violations) != 1 {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if got, err := runChurnTests(t.Context(), fakeSim(t, "echo FAIL; exit 1"), "", "a"); err == nil {
+	if got, err := attackFake(t, Adversary{Tests: "p"}, "echo FAIL; exit 1"); err == nil {
 		t.Errorf("got %+v", got)
 	}
 }
 
 func TestArgumentsNameTheAdversary(t *testing.T) {
-	got := Adversary{Kind: timed, Mode: "plain", Profile: "plots", Faults: 40}.args(9)
-	for _, want := range [][]string{{"--adversary", "timed"}, {"--mode", "plain"}, {"--profile", "plots"}, {"--faults", "40"}, {"--seeds", "9"}, {"--jobs", "1"}} {
-		if i := slices.Index(got, want[0]); i < 0 || got[i+1] != want[1] {
-			t.Errorf("%v lacks %v", got, want)
-		}
+	got, err := attackFake(t, Adversary{Args: "--adversary=timed --mode=plain"}, `echo "{\"trace\":\"$SUBAK_MUTANT $*\"}"`)
+	if want := "a --adversary=timed --mode=plain --json --jobs=1 --seeds=10"; err != nil || got.Trace != want {
+		t.Errorf("got %q, %v; want %q", got.Trace, err, want)
 	}
 }
 
 func TestTheVerdictNamesWhatFailed(t *testing.T) {
-	caught := outcome{Name: "caught", Caught: true, Seeds: 12, Checker: "budget"}
-	survivor := outcome{Name: "survivor", Seeds: 500}
-	accused := outcome{Name: "accused", Caught: true, Seeds: 3, Kept: 1}
-	fault := outcome{Name: "fault", Error: "does not build"}
+	objects := []objection{{Checker: "budget"}}
+	caught := outcome{Mutant: &Mutant{Name: "caught"}, mutated: attack{Seeds: 12, Violations: objects}}
+	survivor := outcome{Mutant: &Mutant{Name: "survivor"}, mutated: attack{Seeds: 500}}
+	accused := outcome{Mutant: &Mutant{Name: "accused"}, mutated: caught.mutated, product: attack{Violations: objects}}
+	fault := outcome{Mutant: &Mutant{Name: "fault"}, err: errors.New("does not build")}
 	for _, c := range []struct {
 		name string
 		rows []outcome
@@ -82,17 +79,12 @@ func TestTheVerdictNamesWhatFailed(t *testing.T) {
 		{"the product is accused", []outcome{accused}, exitSurvivor, "failed: accused"},
 		{"one cannot be built", []outcome{fault, survivor}, exitError, "failed: fault; survivor"},
 	} {
-		var out strings.Builder
-		tab := table{out: &out}
-		for _, o := range c.rows {
-			tab.row(o)
-		}
-		line, code := tab.verdict(9 * time.Second)
+		line, code := verdict(c.rows, 9*time.Second)
 		if code != c.code || !strings.HasSuffix(line, c.want) {
 			t.Errorf("%s: got %d %q, want %d %q", c.name, code, line, c.code, c.want)
 		}
-		if rows := strings.Count(out.String(), "\n"); rows < len(c.rows) {
-			t.Errorf("%s: %d lines for %d rows", c.name, rows, len(c.rows))
+		if row, _ := c.rows[0].row(); !strings.HasPrefix(row, c.rows[0].Name) {
+			t.Errorf("%s: the first row is %q", c.name, row)
 		}
 	}
 }
