@@ -45,8 +45,8 @@ linters:
           allow: [$gostd, github.com/subak-io/subak/allocator]
           list-mode: strict
         enforce:
-          files: ["**/enforce/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide]
+          files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,carve,cause,meter,repeat,tenant}/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide]
           list-mode: strict
         leaves:
           files: ["**/enforce/glob/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/textfile/*.go", "!$test"]

@@ -2,6 +2,8 @@ package enforce
 
 import (
 	"math"
+	"reflect"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
 // pair is two budgets of two classes. The second model of DecideAll is a pair
@@ -26,8 +30,10 @@ func newPair(revocable, shadow bool) (p pair) {
 		}, 0)
 		// The model brings tenants along in other calls than the real pair does;
 		// what new ones begin with is not the matter here.
-		for _, tenant := range []uint64{7, 9} {
-			p[i].takeTenant(0, Request{Class: 1, Cost: 1, Tenant: tenant})
+		for _, key := range []uint64{7, 9} {
+			var who tenant.Tenant
+			p[i].way.Tenants(1).Find(&who, &admit.Request{Class: 1, Cost: 1, Tenant: key}, false)
+			who.Take(0)
 		}
 	}
 	return p
@@ -55,9 +61,8 @@ func (p pair) sequence(now int64, charges []Charge, at []int) (verdicts []Verdic
 // words are what all buckets hold at now, to the micro-unit.
 func (p pair) words(now int64) (w [2][3]int64) {
 	for i, l := range p {
-		s := l.advance(now)
-		for b := range l.cells {
-			w[i][b] = l.tokens(s, b, max(now-s.t0, 0))
+		for b := range w[i] {
+			w[i][b] = l.buckets.At(now).Tokens(b - 1)
 		}
 	}
 	return w
@@ -66,9 +71,9 @@ func (p pair) words(now int64) (w [2][3]int64) {
 // spent are the words themselves.
 func (p pair) spent(now int64) (w [2][3]uint64) {
 	for i, l := range p {
-		l.advance(now)
-		for b := range l.cells {
-			w[i][b] = l.cells[b].used.Load()
+		l.buckets.At(now)
+		for b := range w[i] { // only this test may see them
+			w[i][b] = reflect.ValueOf(l.buckets).Elem().FieldByName("cells").Index(b).FieldByName("used").FieldByName("v").Uint()
 		}
 	}
 	return w
@@ -334,35 +339,16 @@ func TestCallsOfManyGoroutinesTakeWhatTheyAreGrantedAndNoMore(t *testing.T) {
 	}
 }
 
-func TestWhatWasTakenIsGivenBackWhereATokenWentSinceTheLook(t *testing.T) {
-	p := newPair(true, false)
-	p[0].SetSchedule(0, steady(30))
-	now := 2 * int64(time.Second)
-	charges := []Charge{
-		{Limiter: p[0], Request: Request{Class: 1, Cost: 7, Tenant: 3}},
-		{Limiter: p[0], Request: Request{Class: 0, Cost: 3}, Peek: true},
-		{Limiter: p[1], Request: Request{Class: 0, Cost: 1}},
-	}
-	words := p.words(now)
-	vs := []Verdict{{true, Admitted, 1}, {true, Admitted, 0}, {true, Admitted, 0}} // as looked at, long ago
-	if takeAll(now, charges, vs) {
-		t.Error("took what is not there")
-	}
-	if got := p.words(now); got != words {
-		t.Errorf("buckets hold %v, want %v as before", got, words)
-	}
-}
-
 func TestACallFindsWhatLiesInTheLeasesOfOtherCores(t *testing.T) {
 	l := NewLimiter(LimiterConfig{Classes: 2}, 0)
 	r := 1e9 * allocator.Unit
 	l.SetSchedule(0, []Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
 	now := 2 * int64(time.Second)
-	const spent, rest = 5000, 1e9 - 1e9/leaseShare - 5000 // buckets are smaller by that part while there are leases
+	const spent, rest = 5000, 1e9 - 1e9/64 - 5000 // buckets are smaller by that part while there are leases
 	for range spent {
 		l.Decide(now, 0, 1)
 	}
-	if l.cores > 1 && l.seg.Load().leased == 0 {
+	if runtime.GOMAXPROCS(0) > 1 && l.buckets.At(now).Size(0) == int64(r) {
 		t.Error("no leases began: this test is for nothing")
 	}
 	all := Request{Class: 0, Cost: rest}

@@ -1,16 +1,12 @@
 package enforce
 
-import (
-	"math"
-	"sync/atomic"
-	"time"
-)
+import "github.com/subak-io/subak/enforce/internal/bucket"
 
 // Allowance bounds what a limiter admits in long windows, such as a day and a month, on
 // top of its rate. A request is paid from one purse of each window, and a control loop
 // fills the purses. The zero value refuses everything, and a nil Allowance nothing. It is
 // safe for concurrent use.
-type Allowance struct{ windows atomic.Pointer[[]Window] }
+type Allowance bucket.Allowance
 
 // Window is the present window of one length and the one that follows it. Decisions
 // move from the first to the second by themselves.
@@ -19,165 +15,37 @@ type Window [2]struct {
 	Until int64
 }
 
-// Set puts windows in force. The caller must not change the slice afterwards.
-func (a *Allowance) Set(windows []Window) { a.windows.Store(&windows) }
-
-// purse returns nil after both windows have ended.
-func (w *Window) purse(now int64) (p *Purse, until int64) {
-	for _, x := range w {
-		if now < x.Until {
-			return x.Purse, x.Until
-		}
-	}
-	return nil, 0
-}
-
-// load returns one ended window before the first Set.
-func (a *Allowance) load() []Window {
-	if ws := a.windows.Load(); ws != nil {
-		return *ws
-	}
-	return unsetWindows
-}
-
-var unsetWindows = make([]Window, 1) //nolint:gochecknoglobals // read only; a refusal must not allocate
-
-// covers reports whether all purses contain cost. A purse that does not records the request.
-func (a *Allowance) covers(now, cost int64) bool {
-	for _, w := range a.load() {
-		if p, _ := w.purse(now); p == nil || !p.covers(cost) {
-			return false
-		}
-	}
-	return true
-}
-
-// take charges all purses or none.
-func (a *Allowance) take(now, cost int64) bool {
-	ws := a.load()
-	for i := range ws {
-		if p, _ := ws[i].purse(now); p == nil || !p.Take(cost) {
-			addToPurses(ws[:i], now, cost)
-			return false
-		}
-	}
-	return true
-}
-
-// add refunds units, or charges them without a check if they are negative.
-func (a *Allowance) add(now, units int64) {
-	if a != nil {
-		addToPurses(a.load(), now, units)
-	}
-}
-
-func addToPurses(ws []Window, now, units int64) {
-	for i := range ws {
-		if p, _ := ws[i].purse(now); p != nil {
-			p.Add(units)
-		}
-	}
-}
-
-// refillTime is about how long a node needs to claim more of an allowance.
-const refillTime = time.Second
-
-// wait returns how long a request should wait for the allowance.
-func (a *Allowance) wait(now, cost int64) (wait time.Duration) {
-	if a == nil {
-		return 0
-	}
-	for _, w := range a.load() {
-		switch p, until := w.purse(now); {
-		case p != nil && p.Left() >= cost:
-		case p != nil && p.final.Load():
-			wait = max(wait, time.Duration(until-now))
-		default:
-			wait = max(wait, refillTime)
-		}
-	}
-	return wait
+// Set puts windows in force.
+func (a *Allowance) Set(windows []Window) {
+	(*bucket.Allowance)(a).Set(convert(windows, func(w Window) bucket.Window {
+		return bucket.Window{{Purse: w[0].Purse.inner(), Until: w[0].Until}, {Purse: w[1].Purse.inner(), Until: w[1].Until}}
+	}))
 }
 
 // Spent reports whether the allowance admits nothing more until a window ends.
-func (a *Allowance) Spent(now int64) bool { return a.wait(now, MaxCost) > refillTime }
-
-// open reports whether every purse contains something.
-func (a *Allowance) open(now int64) bool { return a.wait(now, 1) == 0 }
-
-// bound returns tokens, or 0 while a purse is empty. A purse's content would understate
-// what is left, because it is refilled all the time.
-func (a *Allowance) bound(now, tokens int64) int64 {
-	if !a.open(now) {
-		return 0
-	}
-	return tokens
-}
-
-// untimed stands for now in calls that are not told the time. It selects the windows that
-// were present at the last Set.
-const untimed = math.MinInt64
-
-// report charges what another process has admitted.
-func (a *Allowance) report(admitted int64, refused bool) {
-	if a.add(untimed, -admitted); a != nil && refused {
-		a.covers(untimed, 1) // so that an empty purse is refilled
-	}
-}
-
-func (l *Limiter) overAllowance(now, cost int64) bool {
-	return l.allowance != nil && !l.allowance.covers(now, cost)
-}
-
-func (l *Limiter) payAllowance(now, cost int64) bool {
-	return l.allowance == nil || l.allowance.take(now, cost)
-}
+func (a *Allowance) Spent(now int64) bool { return (*bucket.Allowance)(a).Spent(now) }
 
 // Purse is the whole units of one window that a node may spend without asking anybody.
 // It is safe for concurrent use.
-type Purse struct {
-	left           atomic.Int64 // negative in debt
-	denied, lacked atomic.Int64 // the sum of the refused costs, and the last of them
-	final          atomic.Bool
-}
+type Purse bucket.Purse
+
+func (p *Purse) inner() *bucket.Purse { return (*bucket.Purse)(p) }
 
 // Left returns the content, which is negative in debt.
-func (p *Purse) Left() int64 { return p.left.Load() }
+func (p *Purse) Left() int64 { return p.inner().Left() }
 
 // Add changes the content.
-func (p *Purse) Add(units int64) { p.left.Add(units) }
-
-func (p *Purse) covers(cost int64) bool {
-	if p.left.Load() >= cost {
-		return true
-	}
-	p.denied.Add(cost)
-	p.lacked.Store(cost)
-	return false
-}
+func (p *Purse) Add(units int64) { p.inner().Add(units) }
 
 // Take removes cost if the purse contains that much.
-func (p *Purse) Take(cost int64) bool {
-	for p.covers(cost) {
-		if left := p.left.Load(); left >= cost && p.left.CompareAndSwap(left, left-cost) {
-			return true
-		}
-	}
-	return false
-}
+func (p *Purse) Take(cost int64) bool { return p.inner().Take(cost) }
 
 // Trim removes the content above keep and returns it.
-func (p *Purse) Trim(keep int64) (removed int64) {
-	for {
-		if left := p.left.Load(); left <= keep || p.left.CompareAndSwap(left, keep) {
-			return max(left-keep, 0)
-		}
-	}
-}
+func (p *Purse) Trim(keep int64) (removed int64) { return p.inner().Trim(keep) }
 
 // Denied returns the units refused since the last call, and the last refused cost.
-func (p *Purse) Denied() (units, last int64) { return p.denied.Swap(0), p.lacked.Load() }
+func (p *Purse) Denied() (units, last int64) { return p.inner().Denied() }
 
 // SetFinal says whether the purse will get nothing more, so that refused clients should
 // wait for the next window.
-func (p *Purse) SetFinal(final bool) { p.final.Store(final) }
+func (p *Purse) SetFinal(final bool) { p.inner().SetFinal(final) }

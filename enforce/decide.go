@@ -1,9 +1,46 @@
 package enforce
 
 import (
-	"math"
-	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/keyed"
 )
+
+// MaxCost is the highest cost a request can have, in units; above it no bucket could ever
+// hold enough.
+const MaxCost = bucket.MaxCost
+
+// Request is one piece of work as a door sees it.
+type Request struct {
+	Class int
+	Cost  int64 // units, 1..MaxCost
+	// Tenant is the hash of the tenant's name, or 0 for none.
+	Tenant uint64
+	// Client is a hash that identifies repeats of this request, or 0 for none.
+	Client uint64
+	// Name is the tenant's name, by which a fair class finds its weight and reports its use.
+	// The limiter keeps no reference to it.
+	Name string
+	// Flow is the request's key, address and priority inside its tenant, for a fair class.
+	Flow Flow
+}
+
+// copyTo copies field by field. A copy of the whole would wait for the stores that made r.
+func (r *Request) copyTo(to *admit.Request) *admit.Request {
+	to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = r.Class, r.Cost, r.Tenant, r.Client, r.Name, uint64(r.Flow)
+	return to
+}
+
+func (l *Limiter) ticket(r *Request) *admit.Ticket {
+	t := new(admit.Ticket)
+	t.Limiter = l.way
+	r.copyTo(&t.Request)
+	return t
+}
 
 // Verdict is the outcome of one decision.
 type Verdict struct {
@@ -12,6 +49,8 @@ type Verdict struct {
 	From   int8   // the class whose tokens paid, -1 when nothing was charged
 }
 
+func verdict(v admit.Verdict) Verdict { return Verdict{v.OK, Reason(v.Reason), v.From} }
+
 // Decide admits or refuses one request of the given class and cost (1..MaxCost units). It
 // charges both class and budget, or neither. A cost below 1 is refused and not counted.
 //
@@ -19,206 +58,228 @@ type Verdict struct {
 // or at the start of the current segment if that is later. So a goroutine that pauses after
 // reading the clock neither gains nor loses.
 func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
-	if uint(class) >= uint(l.classes) {
-		return l.refuse(UnknownClass)
-	}
-	if l.isFair(class, cost) {
-		return l.fair[class].decide(now, &Request{Class: class, Cost: cost})
-	}
-	core := procPin()
-	procUnpin()
-	c := l.stripeOf(core, class)
-	if why := c.dry(l, now, cost); why != Admitted {
-		c.refused.Add(cost)
-		return l.refuse(why)
-	}
-	if c.spend(l, now, cost) {
-		c.admitted.Add(cost)
-		return Verdict{true, Admitted, int8(class)}
-	}
-	v := l.charge(now, class, cost, c)
-	switch {
-	case v.Reason == Admitted:
-		c.admitted.Add(cost)
-		if int(v.From) != class {
-			c.borrowed.Add(cost)
-		}
-	case v.Reason != BadCost:
-		c.refused.Add(cost)
-	}
-	return v
+	return verdict(l.way.Decide(now, class, cost))
 }
+
+// Prepaid admits a request from this core's leased tokens without reading the clock. False
+// is not a refusal: call Decide next. It always returns false without
+// LimiterConfig.CoarseClock.
+func (l *Limiter) Prepaid(class int, cost int64) bool { return l.way.Prepaid(class, cost) }
 
 // DecideClient is Decide with detection of repeats. client is a hash of the sender and the
 // request, or 0 if unknown. A refused request that returns before its Retry-After is a
 // repeat: it is counted separately and gets only the tokens that new requests leave. The
 // table of refusals is bounded, and a forgotten client counts as new.
 func (l *Limiter) DecideClient(now int64, class int, cost int64, client uint64) Verdict {
-	if client == 0 || l.retries == nil || uint(class) >= uint(l.classes) {
-		return l.Decide(now, class, cost)
+	return verdict(l.way.DecideRequest(now, &admit.Request{Class: class, Cost: cost, Client: client}, nil))
+}
+
+// DecideRequest is DecideClient for a request that may have a tenant: tenant,
+// class and budget are charged, or none of them.
+func (l *Limiter) DecideRequest(now int64, r Request) Verdict {
+	return verdict(l.way.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
+}
+
+// Place caches the location of a tenant's bucket. It is only a hint: with another tenant,
+// class or limiter, the bucket is looked up as usual. It keeps the last table that it
+// pointed into from being collected. The zero value is ready, and safe for concurrent use.
+type Place keyed.Place
+
+// Fetch prefetches the tenant's bucket. Call it just before reading the clock.
+func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
+
+// Fetch prefetches the bucket of a request's tenant, if it has one. Call it just before reading
+// the clock.
+func (l *Limiter) Fetch(r *Request) { l.way.Tenants(r.Class).Fetch(r.Tenant) }
+
+// DecideAt is DecideRequest for the tenant of p, and faster. p may be nil.
+func (l *Limiter) DecideAt(now int64, r Request, p *Place) Verdict {
+	return verdict(l.way.DecideRequest(now, r.copyTo(new(admit.Request)), (*keyed.Place)(p)))
+}
+
+// TryAt admits a request in the usual case of DecideAt: p is up to date, the tenant has the
+// tokens, and this core has a lease. False is not a refusal: call DecideAt next.
+func (l *Limiter) TryAt(now int64, class int, cost int64, tenant uint64, p *Place) bool {
+	return l.way.Tenants(class).TryAt(now, cost, tenant, (*keyed.Place)(p))
+}
+
+// Handle is one tenant of one class, looked up once: its decisions are faster.
+// Safe for concurrent use. It is small, so that many fit into a cache.
+type Handle struct {
+	way    *admit.Limiter
+	tenant uint64
+	class  int32
+	place  keyed.Place
+}
+
+// Hold returns a handle on a tenant of class k. It does not keep the tenant's
+// bucket from being forgotten. It ends with the limiter: after Succeed everything
+// is refused, and the successor must be asked.
+func (l *Limiter) Hold(class int, tenant uint64) *Handle {
+	if !l.way.Has(class) {
+		class = -1
 	}
-	r := Request{Class: class, Cost: cost, Client: client}
-	if f := l.fairOf(&r); f != nil {
-		return f.decide(now, &r)
+	return &Handle{way: l.way, tenant: tenant, class: int32(class)}
+}
+
+// Decide is DecideRequest for the handle's tenant.
+func (h *Handle) Decide(now int64, cost int64) Verdict {
+	return verdict(h.way.DecideRequest(now, &admit.Request{Class: int(h.class), Cost: cost, Tenant: h.tenant}, &h.place))
+}
+
+// Peek judges a request as DecideRequest would. It takes nothing and counts
+// nothing.
+func (l *Limiter) Peek(now int64, r Request) Verdict {
+	t := l.ticket(&r)
+	t.Check(now, nil)
+	return verdict(t.Verdict())
+}
+
+// Offer counts work that has not been admitted yet as demand. It counts nothing and returns
+// false if the class or cost is invalid, or if the tenant's bucket would refuse the work.
+// Such work may be offered again later.
+func (l *Limiter) Offer(now int64, r Request) (counted bool) { return l.ticket(&r).Offer(now) }
+
+// Again decides on work that was offered or refused before. Admitted work is charged as by
+// DecideRequest and counted as a retry. Refusals are not counted, so it can be polled.
+func (l *Limiter) Again(now int64, r Request) Verdict {
+	t := l.ticket(&r)
+	t.Again(now)
+	return verdict(t.Verdict())
+}
+
+// Charge is one part of an all-or-nothing call over several classes, budgets or tenants.
+type Charge struct {
+	Limiter *Limiter
+	Request Request
+	// Peek only checks whether the request would pass. It takes and counts nothing, but its
+	// refusal still fails the call.
+	Peek bool
+}
+
+// roomFor returns n tickets. It is inlined, so that up to eight are on the caller's stack.
+func roomFor(n int) []admit.Ticket {
+	switch {
+	case n <= 2:
+		return make([]admit.Ticket, n, 2)
+	case n <= 8:
+		return make([]admit.Ticket, n, 8)
 	}
-	c, m := l.stripe(class), l.retries.find(now, mix(client, class))
-	if l.resting(now, &r, m) {
-		c.again.refused.Add(cost)
-		return l.refuse(ClassEmpty)
+	return make([]admit.Ticket, n)
+}
+
+// tickets fills in the tickets of some charges. verdicts is nil before the decision.
+func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ticket {
+	for i := range charges {
+		c, t := &charges[i], &ts[i]
+		t.Limiter, t.Peek = c.Limiter.way, c.Peek
+		c.Request.copyTo(&t.Request)
+		if verdicts != nil {
+			t.Restore(cause.Cause(verdicts[i].Reason), int(verdicts[i].From))
+		}
 	}
-	v := l.judgeMarked(c, now, &r, m)
-	if v.Reason == Admitted {
-		c.countAdmitted(now, &r, v, m)
-	} else if v.Reason != BadCost {
-		l.countRefused(c, now, &r, m, -1)
+	return ts
+}
+
+// DecideAll makes all charges or none, and reports whether the call is admitted. It fills
+// verdicts, which must be as long as charges. A charge that fails only because of another
+// gets the reason Sibling. Each charge counts as demand once, whatever the outcome.
+//
+// Charges of one tenant to fair classes of several budgets count by dominant resource.
+//
+// A refusal in shadow mode takes no tokens and does not fail the call.
+//
+// All charges are checked before any is taken, so a flood of refused calls cannot take
+// tokens from other requests. If another goroutine wins the tokens in between, the charges
+// made so far are refunded exactly.
+func DecideAll(now int64, charges []Charge, verdicts []Verdict) bool {
+	ts := tickets(roomFor(len(charges)), charges, nil)
+	ok := admit.DecideAll(now, ts)
+	for i := range ts {
+		verdicts[i] = verdict(ts[i].Verdict())
 	}
-	return v
+	return ok
 }
 
 // Refund returns an admitted request's tokens to the buckets that paid. Call it at most
 // once. Counts do not change.
 func (l *Limiter) Refund(v Verdict, cost int64) {
-	if v.Reason != Admitted || uint(v.From) >= uint(l.classes) || cost < 1 || cost > MaxCost {
-		return
-	}
-	l.giveBack(int(v.From), cost)
-	l.allowance.add(untimed, cost)
-}
-
-func (l *Limiter) refuse(r Reason) Verdict { return Verdict{l.shadow, r, -1} }
-
-// judge takes cost from the class (or a lender) and from the budget, or says why
-// not. It counts nothing.
-func (l *Limiter) judge(now int64, class int, cost int64) Verdict {
-	if uint(class) >= uint(l.classes) {
-		return l.refuse(UnknownClass)
-	}
-	return l.judgeOn(l.stripe(class), now, class, cost)
-}
-
-// judgeOn is judge on a given stripe.
-func (l *Limiter) judgeOn(c *stripe, now int64, class int, cost int64) Verdict {
-	if why := c.dry(l, now, cost); why != Admitted {
-		return l.refuse(why)
-	}
-	if c.spend(l, now, cost) {
-		return Verdict{true, Admitted, int8(class)}
-	}
-	return l.charge(now, class, cost, c)
-}
-
-// charge decides from the shared buckets of class and budget, when the stripe has neither a
-// lease nor a cached refusal.
-func (l *Limiter) charge(now int64, class int, cost int64, c *stripe) Verdict {
-	if uint64(cost-1) >= MaxCost {
-		if cost < 1 {
-			return l.refuse(BadCost)
-		}
-		return l.refuse(CostOverBurst)
-	}
-	need := uint64(cost * unit)
-	for {
-		if l.overAllowance(now, cost) {
-			return l.refuse(BudgetEmpty)
-		}
-		changes := l.changes.Load()
-		s := l.at(now)
-		ln, all := &s.lines[1+class], &s.lines[0]
-		if ln.lease > 0 && c.refill(l, s, now, class, cost) {
-			return Verdict{true, Admitted, int8(class)}
-		}
-		dt := max(now-s.t0, 0)
-		from, keep := class, uint64(0)
-		if !ln.has(&l.cells[1+class], dt, need) {
-			if l.recall(now, s, 1<<class) {
-				continue
-			}
-			if from = l.lender(s, dt, class, need); from < 0 {
-				return c.refuseEmpty(l, s, now, class, 1+class, cost, changes)
-			}
-			keep = s.half(from) // the budget must be able to pay for the tokens that the lender keeps
-		}
-		if !all.has(&l.cells[0], dt, need+keep) {
-			if l.recall(now, s, math.MaxUint64) {
-				continue
-			}
-			return c.refuseEmpty(l, s, now, class, 0, cost, changes)
-		}
-		if !take(&l.cells[1+from].used, &s.lines[1+from], dt, need, keep) {
-			continue // lost the race
-		}
-		ok := take(&l.cells[0].used, all, dt, need, keep)
-		// If the share changed meanwhile, undo the charge and decide by the new share: the
-		// difference may already be lent to a peer.
-		if ok && l.seg.Load() == s && l.payAllowance(now, cost) {
-			if ln.wide > ln.lease {
-				c.leaseIfBusy(l, s, now, class, cost)
-			}
-			return Verdict{true, Admitted, int8(from)}
-		}
-		l.untake(1+from, need)
-		if ok {
-			l.untake(0, need)
-		}
+	if v.Reason == Admitted && l.way.Has(int(v.From)) && bucket.ValidCost(cost) {
+		l.buckets.Refund(int(v.From), cost)
 	}
 }
 
-// take spends need micro-units of a bucket if it holds that much above reserve.
-func take(used *atomic.Uint64, ln *line, dt int64, need, reserve uint64) bool {
-	c := ln.at(dt)
-	floor := c - ln.cap
-	for {
-		u := used.Load()
-		v := u
-		if int64(floor-v) > 0 {
-			v = floor // what overflowed the bucket is gone
-		}
-		v += need
-		if int64(c-reserve-v) < 0 {
-			return false
-		}
-		if used.CompareAndSwap(u, v) {
-			return true
-		}
+// RefundRequest is Refund for a request decided by DecideRequest: its tenant gets
+// its tokens back too.
+func (l *Limiter) RefundRequest(v Verdict, r Request) {
+	RefundAll([]Charge{{Limiter: l, Request: r}}, []Verdict{v})
+}
+
+// RefundAll returns the tokens of an admitted call. Call it at most once. Counts do not
+// change.
+func RefundAll(charges []Charge, verdicts []Verdict) {
+	admit.RefundAll(tickets(roomFor(len(charges)), charges, verdicts))
+}
+
+// Adjust corrects the cost of a request that was admitted with v. A positive delta is taken
+// from tenant, class and budget even if they lack the tokens; they then admit nothing until
+// the debt is paid. A negative delta is a refund, and the caller must not refund more than
+// it was charged. If the limiter has been succeeded, its successor is corrected.
+func (l *Limiter) Adjust(now int64, r Request, v Verdict, delta int64) {
+	t := l.ticket(&r)
+	t.Restore(cause.Cause(v.Reason), int(v.From))
+	t.Adjust(now, delta)
+}
+
+// AdjustAll is Adjust for a call that [DecideAll] admitted, and keeps its tenant charged by
+// dominant resource. costs[i] is the true cost of charges[i] so far, 0..MaxCost. It becomes
+// that charge's cost, so a stream can call AdjustAll as it goes.
+func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
+	admit.AdjustAll(now, tickets(roomFor(len(charges)), charges, verdicts), costs)
+	for i := range charges {
+		charges[i].Request.Cost = bucket.BoundCost(costs[i])
 	}
 }
 
-// has reports whether a bucket contains need micro-units.
-func (ln *line) has(c *cell, dt int64, need uint64) bool {
-	v := ln.at(dt)
-	if u := c.used.Load(); int64(v-ln.cap-u) <= 0 {
-		return int64(v-need-u) >= 0
+// NoToken is the result of RetryAfter when the share is 0 or the cost exceeds the bucket.
+// It is finite because shares follow demand within about a second.
+const NoToken = bucket.NoToken
+
+// RetryAfter returns how long after now a request of this class and cost could
+// pass if nobody else took the tokens: the first instant when class and budget
+// both hold enough, by the schedule in force. At most one hour; NoToken when
+// there is no such instant.
+func (l *Limiter) RetryAfter(now int64, class int, cost int64) time.Duration {
+	if !l.way.Has(class) || !bucket.ValidCost(cost) {
+		return NoToken
 	}
-	return need <= ln.cap
+	return l.buckets.At(now).RetryAfter(class, cost)
 }
 
-func (l *Limiter) untake(b int, need uint64) {
-	l.cells[b].used.Add(-need)
-	l.changes.Add(1)
+// RetryAfterRequest is RetryAfter that looks at the tenant's bucket as well.
+func (l *Limiter) RetryAfterRequest(now int64, r Request) time.Duration {
+	return l.ticket(&r).RetryAfter(now)
 }
 
-// lender returns the class of lowest priority that can lend need and still keep half its
-// bucket, or -1. An idle class that becomes busy thus finds half its burst and its whole
-// rate at once, and nothing has to be recalled.
-func (l *Limiter) lender(s *segment, dt int64, class int, need uint64) int {
-	if l.borrows == nil || !l.borrows[class] {
-		return -1
-	}
-	for k := len(l.lends) - 1; k >= 0; k-- {
-		if ln := &s.lines[1+k]; k != class && l.lendsNow(k, s.t0+dt) && ln.has(&l.cells[1+k], dt, need+s.half(k)) {
-			return k
-		}
-	}
-	return -1
+// StaggeredRetryAfter is RetryAfterRequest for the client of a request that was just refused.
+// In a fair class, the refused requests of a tenant get successive times, so that they do
+// not all come back at once.
+func (l *Limiter) StaggeredRetryAfter(now int64, r Request) time.Duration {
+	return l.ticket(&r).StaggeredRetryAfter(now)
 }
 
-// why names the reason of a refusal by one bucket.
-func why(ln *line, need uint64, empty Reason) Reason {
-	switch {
-	case ln.rate == 0:
-		return NoShare
-	case need > ln.cap:
-		return CostOverBurst
-	}
-	return empty
+// Quota describes a class's bucket at this node.
+type Quota struct {
+	Rate   allocator.Rate // the class's rate
+	Cap    int64          // whole units the bucket holds at most
+	Tokens int64          // whole units it holds now, bounded by the budget's own
+	Full   time.Duration  // until the bucket is full again; NoToken when it never is
 }
+
+// Quota returns the state of class k's bucket at now; the zero Quota for an
+// unknown class.
+func (l *Limiter) Quota(now int64, class int) Quota { return Quota(l.way.Quota(now, class)) }
+
+// QuotaRequest is Quota as r's tenant sees it: its own bucket, and what the class
+// and the budget leave of it.
+func (l *Limiter) QuotaRequest(now int64, r Request) Quota { return Quota(l.ticket(&r).Quota(now)) }

@@ -8,41 +8,19 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/tenant"
 )
-
-// A fair class shares its tokens among its tenants by weighted max-min, without a queue.
-//
-// Each tenant has a tag: the cost that it was served, divided by its weight. The class has a
-// front: the tag of the tenants that were served most. A fair queue would serve the lowest
-// tag first. Here the class's bucket does the sorting: the nearer a tenant is to the front,
-// the more tokens it must leave in the bucket. Tenants at the front thus get only what all
-// others have left, but they get all of that, and their admissions move the front.
-//
-// Fairness only ever refuses. The buckets of class and budget keep the bound.
-//
-//   - fair_tag.go: the tags of tenants.
-//   - fair_nest.go: keys, addresses and priorities inside a tenant.
-//   - fair_bound.go: the same, where the tenant's own bucket is the bottleneck.
-//   - fair_front.go: the front, and what is measured once per round.
-//   - fair_reserve.go: how many tokens a request must leave; fair_trim.go measures what
-//     the others need, and fair_shallow.go adds to it in a deep bucket.
-//   - fair_decide.go: the decision; fair_quick.go is its fast path.
-//   - fair_refusal.go: what a refusal counts as, and when the request could pass.
-//   - fair_retry.go: the fee on repeats, the retry budget, staggered Retry-After.
-//   - fair_account.go: counters by name.
-//   - fair_rule.go: weights and limits by name.
-//   - fair_tuning.go: the constants, with their reasons.
 
 // Weight is a tenant's weight in thousandths, 1..MaxWeight.
 type Weight int64
 
 // Bounds and defaults of a fair class.
 const (
-	UnitWeight Weight = 1000 // of a tenant that is not named
-	MaxWeight         = 1000 * UnitWeight
-	MaxNamed          = 1000 // entries of FairConfig.Weights
-	MaxRules          = 2000 // entries passed to Fair.SetRules
+	UnitWeight = Weight(tenant.UnitWeight) // of a tenant that is not named
+	MaxWeight  = Weight(tenant.MaxWeight)
+	MaxNamed   = 1000 // entries of FairConfig.Weights
+	MaxRules   = 2000 // entries passed to Fair.SetRules
 
 	MinRetryBudget = 2_000_000 // clients that obey Retry-After stay below this
 	MaxRetryBudget = 100_000_000
@@ -100,57 +78,26 @@ func (c *FairConfig) Equal(o *FairConfig) bool {
 		c.Burst == o.Burst && c.Keys == o.Keys && c.Capacity == o.Capacity
 }
 
-// Fair is the tenants of one fair class at this node. It is safe for concurrent use.
+// withDefaults returns what a valid configuration means in a limiter of some burst.
+func (c *FairConfig) withDefaults(burst time.Duration) *tenant.FairConfig {
+	if c == nil {
+		return nil
+	}
+	weights := make(map[string]tenant.Weight, len(c.Weights))
+	for name, w := range c.Weights {
+		weights[TenantLabel(name)] = tenant.Weight(w)
+	}
+	return &tenant.FairConfig{
+		Weights: weights, Together: c.Together, RetryBudget: c.RetryBudget, Capacity: c.Capacity,
+		Burst: cmp.Or(c.Burst, burst), Keys: cmp.Or(c.Keys, DefaultKeys),
+	}
+}
+
+// Fair is the tenants of one fair class at this node. They share its tokens by weighted
+// max-min, without a queue. It is safe for concurrent use.
 type Fair struct {
-	owner *Limiter
-	class int
-	cfg   FairConfig // with the defaults filled in, and Weights by TenantLabel
-	plain bool       // the class has no setting that quick ignores
-
-	// A successor shares these.
-	front   *front
-	book    *book
-	tags    *keyed.Tags // of tenants
-	flows   *keyed.Tags // the tags and fronts inside tenants
-	senders *keyed.Tags // the retry times and retry budgets of refused senders
-}
-
-// The sizes of Fair.flows, in which a key takes two slots and an address one, and of Fair.senders.
-const flowSlots, senderSlots = 1 << 15, 1 << 13
-
-// newFair returns the state of every fair class, or nil if there is none.
-func newFair(l *Limiter, cfg LimiterConfig, now int64) (out []*Fair) {
-	for k, c := range cfg.Fair {
-		if c == nil {
-			continue
-		}
-		if out == nil {
-			out = make([]*Fair, cfg.Classes)
-		}
-		f := &Fair{owner: l, class: k, cfg: *c, front: newFront(now), book: newBook()}
-		f.cfg.Burst, f.cfg.Keys = cmp.Or(c.Burst, l.shape.burst), cmp.Or(c.Keys, DefaultKeys)
-		f.plain = !c.Together && (cfg.Tenants == nil || cfg.Tenants[k] == TenantConfig{})
-		f.cfg.Weights = byLabel(c.Weights)
-		f.tags, f.flows, f.senders = keyed.NewTags(f.cfg.Keys), keyed.NewTags(flowSlots), keyed.NewTags(senderSlots)
-		f.book.setWeights(f.cfg.Weights)
-		out[k] = f
-	}
-	return out
-}
-
-// inheritFair keeps the predecessor's tags, counts and rules.
-func (l *Limiter) inheritFair(before *Limiter, from []int) {
-	for k, f := range l.fair {
-		old := before.Fair(from[k])
-		if f == nil || old == nil {
-			continue
-		}
-		f.front, f.book, f.flows, f.senders = old.front, old.book, old.flows, old.senders
-		if f.cfg.Keys == old.cfg.Keys {
-			f.tags = old.tags
-		}
-		f.book.setWeights(f.cfg.Weights)
-	}
+	way     *admit.Limiter
+	tenants *tenant.Table
 }
 
 // Fair returns the tenants of a class, or nil unless the class is fair.
@@ -161,19 +108,78 @@ func (l *Limiter) Fair(class int) *Fair {
 	return l.fair[class]
 }
 
-// fairOf returns the tenants of r's class, or nil if it is not fair or r is invalid.
-func (l *Limiter) fairOf(r *Request) *Fair {
-	if !l.isFair(r.Class, r.Cost) {
-		return nil
-	}
-	return l.fair[r.Class]
-}
-
-func (l *Limiter) isFair(class int, cost int64) bool {
-	return uint(class) < uint(len(l.fair)) && l.fair[class] != nil && uint64(cost-1) < MaxCost
-}
-
 // Weight returns a tenant's configured weight.
-func (f *Fair) Weight(name string) Weight {
-	return cmp.Or(lookUp(f.cfg.Weights, name), UnitWeight)
+func (f *Fair) Weight(name string) Weight { return Weight(f.tenants.Fair().Weight(name)) }
+
+// Decide is [Limiter.DecideRequest].
+func (f *Fair) Decide(now int64, r *Request) Verdict {
+	return verdict(f.way.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
+
+// Fetch prefetches a tenant's tag. Call it just before reading the clock.
+func (f *Fair) Fetch(tenant uint64) { f.tenants.Fetch(tenant) }
+
+// TenantOf returns the hash of the tenant that a request counts for. That is r.Tenant, unless
+// FairConfig.Together merges it with others.
+func (l *Limiter) TenantOf(r *Request) uint64 {
+	return l.way.Tenants(r.Class).Identify(r.copyTo(new(admit.Request)))
+}
+
+// TenantLabel returns the name by which a tenant is reported. A name over 64 bytes is cut,
+// and ends in a hash of the whole.
+func TenantLabel(name string) string { return tenant.Label(name) }
+
+// TenantRule is what the cluster's view says about one tenant at this node.
+type TenantRule struct {
+	// Weight replaces the configured weight, unless it is 0.
+	Weight Weight
+	// Limit, if not nil, is a limiter of one class that the tenant's requests must pass too.
+	// It is charged, refunded and adjusted with the class, and counts all those requests.
+	Limit *Limiter
+}
+
+// SetRules replaces the rules of all tenants, by name. They are in force when it returns,
+// also for tenants that have sent nothing yet.
+func (f *Fair) SetRules(rules map[string]TenantRule) error {
+	if len(rules) > MaxRules {
+		return fmt.Errorf("enforce: rules for %d tenants: want at most %d", len(rules), MaxRules)
+	}
+	byLabel := make(map[string]tenant.Rule, len(rules))
+	for name, r := range rules {
+		rule := tenant.Rule{Weight: tenant.Weight(r.Weight)}
+		if r.Limit != nil {
+			rule.Limit = r.Limit.buckets
+		}
+		byLabel[TenantLabel(name)] = rule
+	}
+	f.tenants.Fair().SetRules(byLabel)
+	return nil
+}
+
+// TenantUse is what a tenant did at this node since the last [Fair.Collect].
+type TenantUse struct {
+	Name     string // its [TenantLabel]; "" for anonymous requests
+	Rest     bool   // this is the sum of all tenants that have no account
+	Requests int64  // admitted
+	Used     int64  // their units, with corrections; negative if refunds outweigh them
+	Refusals int64
+	Refused  int64 // their units
+	Demand   int64 // units offered, without repeats
+	Blocked  int64 // the part of Refused that only another charge of the call refused
+	// Surcharge is what counting by dominant resource added to Used, in micro-units.
+	Surcharge int64
+}
+
+// Collect reports what each tenant has done since the last call; a name may come more than
+// once. It also frees the accounts of light tenants, so call it about once a second.
+// Counts are exact by name up to 3,071 tenants. Beyond that, the heaviest keep their names.
+func (f *Fair) Collect(visit func(TenantUse)) {
+	for _, use := range f.tenants.Fair().Collect() {
+		visit(TenantUse(use))
+	}
+}
+
+// Report adds what another data plane decided for a tenant to the next [Fair.Collect]. key
+// is the hash of its name, as in Request.Tenant. It changes neither the tenant's standing nor
+// the counts of the class; use.Demand is ignored.
+func (f *Fair) Report(key uint64, use TenantUse) { f.tenants.Report(key, tenant.Use(use)) }

@@ -1,6 +1,10 @@
 package enforce
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/subak-io/subak/enforce/internal/tenant"
+)
 
 // Priority is what a client claims for a request. It orders the requests of one tenant in a
 // fair class, and has no effect between tenants.
@@ -35,24 +39,10 @@ func ParsePriority(s string) Priority {
 // and no address at Normal priority.
 type Flow uint64
 
-// A Flow has the priority in its lowest bits, then the key, then the address.
-const (
-	keyShift, addressShift = 2, 33
-	keyMask                = 1<<(addressShift-keyShift) - 1
-)
-
 // FlowOf returns the flow of a key's hash, 0 for none, and a priority.
 func FlowOf(key uint64, p Priority) Flow {
-	return Flow(key&keyMask<<keyShift | uint64(min(max(p, Low), High))&3)
+	return Flow(tenant.FlowOf(key, int8(min(max(p, Low), High))))
 }
 
 // From returns the flow with the hash of the client's address, 0 for none.
-func (f Flow) From(address uint64) Flow { return f&(1<<addressShift-1) | Flow(address<<addressShift) }
-
-func (f Flow) place() uint64 { return uint64(f >> keyShift) }
-
-func (f Flow) key() uint64 { return f.place() & keyMask }
-
-func (f Flow) address() uint64 { return uint64(f >> addressShift) }
-
-func (f Flow) priority() Priority { return Priority(f<<6) >> 6 }
+func (f Flow) From(address uint64) Flow { return Flow(tenant.FlowFrom(uint64(f), address)) }

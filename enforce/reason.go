@@ -1,19 +1,21 @@
 package enforce
 
+import "github.com/subak-io/subak/enforce/internal/cause"
+
 // Reason says why a request was refused, or would have been in shadow mode.
 type Reason uint8
 
 // The reasons. Their names are label values: they do not change.
 const (
-	Admitted      Reason = iota // not refused
-	ClassEmpty                  // the class's share is spent, or kept for other tenants
-	BudgetEmpty                 // the node's share is spent
-	CostOverBurst               // the cost is above what the bucket can ever hold
-	NoShare                     // the share is 0
-	UnknownClass                // no such class
-	BadCost                     // cost under 1
-	TenantEmpty                 // the tenant's part of the class is spent
-	Sibling                     // another charge of the same call was refused
+	Admitted      = Reason(cause.None)         // not refused
+	ClassEmpty    = Reason(cause.Class)        // the class's share is spent, or kept for other tenants
+	BudgetEmpty   = Reason(cause.Budget)       // the node's share is spent
+	CostOverBurst = Reason(cause.TooLarge)     // the cost is above what the bucket can ever hold
+	NoShare       = Reason(cause.NoShare)      // the share is 0
+	UnknownClass  = Reason(cause.UnknownClass) // no such class
+	BadCost       = Reason(cause.BadCost)      // cost under 1
+	TenantEmpty   = Reason(cause.Each)         // the tenant's part of the class is spent
+	Sibling       = Reason(cause.Sibling)      // another charge of the same call was refused
 	Reasons       = iota
 )
 

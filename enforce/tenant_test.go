@@ -313,6 +313,18 @@ func TestTenantsLiveOnThroughAChangeOfTheLimiter(t *testing.T) {
 	}
 }
 
+func TestAChangeOfTheBoundLowersNoCount(t *testing.T) {
+	cfg := enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: allocator.Unit, Keys: 4}}}
+	l := limiter(cfg, perSecond(100))
+	for range 10 {
+		l.DecideRequest(5e9, enforce.Request{Cost: 1, Tenant: 7})
+	}
+	cfg.Tenants = []enforce.TenantConfig{{Rate: 2 * allocator.Unit, Keys: 4}}
+	if got := l.Succeed(5e9, cfg, []int{0}, perSecond(100)).TenantCounts(0).Refused; got != 9 {
+		t.Errorf("%d units over the bound, want the 9 of before", got)
+	}
+}
+
 func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Shadow: true, Tenants: tenths(1)}, perSecond(100))
 	r := enforce.Request{Tenant: 7, Cost: 1}

@@ -2,26 +2,28 @@ package envoy
 
 import (
 	"hash/maphash"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
 // call is the state of one RPC. It is pooled, so nothing may keep a reference into it.
 type call struct {
 	request
-	home     *Door    // whose pool it comes from
-	judged   []judged // by descriptor
-	charges  []enforce.Charge
-	verdicts []enforce.Verdict // by charge
-	now      int64
-	out      out
+	home    *Door    // whose pool it comes from
+	judged  []judged // by descriptor
+	tickets []admit.Ticket
+	now     int64
+	out     out
 }
 
 // judged is the result for one descriptor.
 type judged struct {
 	class  *class // nil: nothing can be charged
-	charge int    // index, -1 for none
+	ticket int    // index, -1 for none
 	ok     bool   // ignoring the other descriptors
 	reason enforce.Reason
 	// For the answer.
@@ -32,7 +34,7 @@ type judged struct {
 // answer judges a decoded call and writes the response to c.out.
 func (s *Service) answer(c *call) {
 	c.out = c.out[:0]
-	c.judged, c.charges = c.judged[:0], c.charges[:0]
+	c.judged, c.tickets = c.judged[:0], c.tickets[:0]
 	if c.count > maxDescriptors {
 		s.tally.oversized.Add(1)
 		s.count(false)
@@ -88,7 +90,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	if d.limit {
 		s.tally.limits.Add(1) // a data plane cannot override the cluster's budget
 	}
-	j := judged{class: p.class, charge: -1, ok: true}
+	j := judged{class: p.class, ticket: -1, ok: true}
 	switch {
 	case p.class == nil:
 		j.ok = s.passesUncharged()
@@ -96,13 +98,15 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 		// Nothing proves that these hits were charged, so a refund could create tokens.
 		s.tally.negative.Add(1)
 	default:
-		j.charge = len(c.charges)
-		c.charges = append(c.charges, s.charge(c, d, pairs, p))
+		j.ticket = len(c.tickets)
+		c.tickets = slices.Grow(c.tickets, 1)[:j.ticket+1] // a used ticket need not be cleared
+		s.fill(&c.tickets[j.ticket], c, d, p)
 	}
 	return j
 }
 
-func (s *Service) charge(c *call, d *descriptor, pairs []Pair, p place) enforce.Charge {
+func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p place) {
+	pairs := c.pairs[d.from:d.to]
 	hits, peek := max(c.hits, 1), false
 	if d.set {
 		hits, peek = max(d.hits, 1), d.hits == 0
@@ -111,31 +115,28 @@ func (s *Service) charge(c *call, d *descriptor, pairs []Pair, p place) enforce.
 	if hits <= enforce.MaxCost/uint64(p.cost) {
 		cost = int64(hits) * p.cost
 	}
-	r := enforce.Request{Class: p.class.index, Cost: cost, Client: s.client(c.domain, pairs)}
-	s.identifyTenant(pairs, p.tenant, &r)
-	if p.class.limiter.Fair(r.Class) != nil {
-		s.identifyAddress(pairs, &r)
+	t.Limiter, t.Peek = p.class.limiter, peek
+	t.Request = admit.Request{Class: p.class.index, Cost: cost, Client: s.client(c.domain, pairs)}
+	s.identifyTenant(pairs, p.tenant, &t.Request)
+	if t.Limiter.Fair(p.class.index) {
+		s.identifyAddress(pairs, &t.Request)
 	}
-	return enforce.Charge{Limiter: p.class.limiter, Request: r, Peek: peek}
 }
 
 // decide makes all charges or none and says which.
 func (s *Service) decide(c *call) bool {
-	for len(c.verdicts) < len(c.charges) {
-		c.verdicts = append(c.verdicts, enforce.Verdict{})
-	}
-	ok := enforce.DecideAll(c.now, c.charges, c.verdicts[:len(c.charges)])
+	ok := admit.DecideAll(c.now, c.tickets)
 	for i := range c.judged {
 		j := &c.judged[i]
-		if j.charge < 0 {
+		if j.ticket < 0 {
 			continue
 		}
-		v := c.verdicts[j.charge]
-		j.reason, j.ok = v.Reason, v.OK || v.Reason == enforce.Sibling
-		if c.charges[j.charge].Peek {
+		t := &c.tickets[j.ticket]
+		j.reason, j.ok = enforce.Reason(t.Cause().Reason()), t.OK() || t.Cause() == cause.Sibling
+		if t.Peek {
 			s.tally.peeks.Add(1)
 		} else {
-			j.class.counts[v.Reason].Add(1)
+			j.class.counts[j.reason].Add(1)
 		}
 	}
 	return ok

@@ -7,6 +7,7 @@ import (
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 )
@@ -80,12 +81,12 @@ func (c *call) measure() {
 		if before := c.sameClass(i); before != nil {
 			j.quota = before.quota
 		} else {
-			j.quota = j.class.limiter.Quota(c.now, j.class.index)
+			j.quota = enforce.Quota(j.class.limiter.Quota(c.now, j.class.index))
 		}
 		if j.never() {
 			j.wait = math.MaxInt64 // makes it decisive; never sent
 		} else if !j.ok {
-			j.wait = j.class.limiter.StaggeredRetryAfter(c.now, c.charges[j.charge].Request)
+			j.wait = c.tickets[j.ticket].StaggeredRetryAfter(c.now)
 		}
 	}
 }

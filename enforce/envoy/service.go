@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -39,7 +40,7 @@ type place struct {
 type class struct {
 	budget, name string
 	label        string // budget/name
-	limiter      *enforce.Limiter
+	limiter      *admit.Limiter
 	index        int
 	policy       string // its name as a structured string, quotes included
 	document     []byte
@@ -120,7 +121,7 @@ func (s *Service) class(to *Target) (*class, error) {
 	}
 	c := &class{
 		budget: to.Budget, name: to.Class, label: to.Budget + "/" + to.Class,
-		limiter: lim, index: k, policy: answers.Policy(), document: answers.Document(), counts: n,
+		limiter: admit.Of(lim), index: k, policy: answers.Policy(), document: answers.Document(), counts: n,
 	}
 	s.classes = append(s.classes, c)
 	return c, nil

@@ -4,13 +4,14 @@ import (
 	"net/netip"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
 // tenantKeys are the descriptor keys of a tenant's name, key and priority; "" means none.
 type tenantKeys struct{ name, key, priority string }
 
-func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *enforce.Request) {
+func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *admit.Request) {
 	if name, ok := firstValue(pairs, by.name); ok {
 		r.Tenant, r.Name = s.deps.Hash(name), name
 	}
@@ -18,17 +19,17 @@ func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *enforce.Reques
 	if name, ok := firstValue(pairs, by.key); ok {
 		key = s.deps.Hash(name)
 	}
-	if claim, ok := firstValue(pairs, by.priority); ok {
-		priority = enforce.ParsePriority(claim)
+	if asked, ok := firstValue(pairs, by.priority); ok {
+		priority = enforce.ParsePriority(asked)
 	}
-	r.Flow = enforce.FlowOf(key, priority)
+	r.Flow = uint64(enforce.FlowOf(key, priority))
 }
 
 // identifyAddress reads the entry that Envoy's remote_address action adds to a descriptor.
-func (s *Service) identifyAddress(pairs []Pair, r *enforce.Request) {
+func (s *Service) identifyAddress(pairs []Pair, r *admit.Request) {
 	if text, ok := firstValue(pairs, "remote_address"); ok {
 		address, _ := netip.ParseAddr(text) // anything else counts as no address
-		r.Flow = r.Flow.From(keyed.HashAddress(s.deps.Hash(""), address))
+		r.Flow = uint64(enforce.Flow(r.Flow).From(keyed.HashAddress(s.deps.Hash(""), address)))
 	}
 }
 

@@ -4,17 +4,18 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 func TestADescriptorNamesTenantKeyAndPriority(t *testing.T) {
 	s := &Service{deps: Deps{Hash: func(name string) uint64 { return uint64(len(name)) }}}
 	pairs := []Pair{{"", "empty"}, {"p", "u=6"}, {"team", "acme"}, {"key", "secret"}, {"team", "second"}}
-	for by, want := range map[tenantKeys]enforce.Request{
+	for by, want := range map[tenantKeys]admit.Request{
 		{}:                   {},
-		{"team", "key", "p"}: {Tenant: 4, Name: "acme", Flow: enforce.FlowOf(6, enforce.Low)},
-		{"x", "key", "y"}:    {Flow: enforce.FlowOf(6, enforce.Normal)},
+		{"team", "key", "p"}: {Tenant: 4, Name: "acme", Flow: uint64(enforce.FlowOf(6, enforce.Low))},
+		{"x", "key", "y"}:    {Flow: uint64(enforce.FlowOf(6, enforce.Normal))},
 	} {
-		var got enforce.Request
+		var got admit.Request
 		if s.identifyTenant(pairs, &by, &got); got != want {
 			t.Errorf("%v: %+v, want %+v", by, got, want)
 		}
@@ -25,8 +26,12 @@ func TestRemoteAddressIsTheAddressInAFairClass(t *testing.T) {
 	s := &Service{deps: Deps{Hash: func(name string) uint64 { return uint64(len(name)) }}}
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Keys: 1}}}, 0)
 	flow := func(address string) enforce.Flow {
-		to := place{&class{limiter: l}, 1, &tenantKeys{key: "key"}}
-		return s.charge(&call{}, &descriptor{}, []Pair{{"key", "secret"}, {"remote_address", address}}, to).Request.Flow
+		to := place{&class{limiter: admit.Of(l)}, 1, &tenantKeys{key: "key"}}
+		var c call
+		var ticket admit.Ticket
+		c.pairs = []Pair{{"key", "secret"}, {"remote_address", address}}
+		s.fill(&ticket, &c, &descriptor{to: 2}, to)
+		return enforce.Flow(ticket.Request.Flow)
 	}
 	a, b, none := flow("192.0.2.1"), flow("192.0.2.2"), flow("no address")
 	if a == b || a.From(0) != none || none != enforce.FlowOf(6, enforce.Normal) {

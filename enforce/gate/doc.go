@@ -10,10 +10,14 @@
 //  2. gate/serve.go is that handler. It names every step that follows.
 //  3. internal/match/match.go reads client, host and path, and finds the rules.
 //  4. internal/billing/bill.go writes a ticket for each of their charges, and hands them in.
-//  5. request.go and decide.go admit or refuse.
-//  6. gate/answer.go writes the refusal, or the quota fields and passes the request on.
-//  7. internal/proxy/forward.go sends it to a backend.
-//  8. internal/proxy/relay.go brings the answer back.
+//  5. internal/admit/ticket.go takes each ticket through resolve, check, take and count.
+//  6. internal/tenant/tenant.go finds the tenant, and charges its own bound and limit.
+//  7. internal/tenant/reserve.go says what a tenant of a fair class must leave for the others.
+//  8. internal/bucket/take.go takes the tokens of class and budget.
+//  9. internal/admit/after.go reads Retry-After and the quota from the ticket.
+//  10. gate/answer.go writes the refusal, or the quota fields and passes the request on.
+//  11. internal/proxy/forward.go sends it to a backend.
+//  12. internal/proxy/relay.go brings the answer back.
 //
 // Three steps exist only where they are configured: seats and shedding before the charge
 // (internal/proxy/crowd.go), costs that show in the answer (internal/billing/measure.go),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -40,13 +41,13 @@ func (c *Class) Err() error { return c.bound.Load().gone }
 // Fair reports whether the class's tenants share it by weight.
 func (c *Class) Fair() bool {
 	b := c.bound.Load()
-	return b.limiter.Fair(b.class) != nil
+	return b.way.Fair(b.class)
 }
 
 // Quota says what the class may spend on this node now.
 func (c *Class) Quota() enforce.Quota {
 	b := c.bound.Load()
-	return b.limiter.Quota(c.now(), b.class)
+	return enforce.Quota(b.way.Quota(c.now(), b.class))
 }
 
 // Allow reports whether one unit of work may be done now, and charges it if so.
@@ -60,7 +61,7 @@ func (c *Class) AllowN(n int64) bool {
 		return false
 	}
 	b := c.bound.Load()
-	return b.limiter.Prepaid(b.class, n) || b.limiter.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
+	return b.way.Prepaid(b.class, n) || b.way.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
 }
 
 // moved reports whether b has been replaced. Its refusal must then be decided again.
@@ -108,13 +109,14 @@ func (c *Class) Address(a netip.Addr) uint64 { return keyed.HashAddress(c.set.cf
 // Decision is the answer to a [Call].
 type Decision struct {
 	enforce.Verdict
-	limiter *enforce.Limiter
-	request enforce.Request
+	// A ticket is too large to return by value on the fast path, and few callers need one.
+	way     *admit.Limiter
+	request admit.Request
 	now     int64
 }
 
 // fill writes a call into an empty request, all but its class. Returning a copy is slower.
-func (c *Class) fill(r *enforce.Request, call *Call) {
+func (c *Class) fill(r *admit.Request, call *Call) {
 	if call.Tenant != "" {
 		r.Tenant = c.set.cfg.Tenant(call.Tenant)
 	}
@@ -123,9 +125,9 @@ func (c *Class) fill(r *enforce.Request, call *Call) {
 		r.Cost = 1
 	}
 	if call.Key != "" {
-		r.Flow = enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority).From(call.Address)
+		r.Flow = uint64(enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority).From(call.Address))
 	} else if call.Address|uint64(call.Priority) != 0 {
-		r.Flow = enforce.FlowOf(0, call.Priority).From(call.Address)
+		r.Flow = uint64(enforce.FlowOf(0, call.Priority).From(call.Address))
 	}
 }
 
@@ -137,16 +139,11 @@ func (c *Class) Decide(call Call) (d Decision) {
 	for {
 		b := c.bound.Load()
 		r.Class = b.class
-		if f := b.limiter.Fair(b.class); f != nil {
-			f.Fetch(r.Tenant)
-			d.limiter, d.now = b.limiter, c.now()
-			d.Verdict = f.Decide(d.now, r)
-		} else {
-			b.limiter.Fetch(r)
-			d.limiter, d.now = b.limiter, c.now()
-			d.Verdict = b.limiter.DecideRequest(d.now, *r)
-		}
-		if d.OK || !c.moved(b) {
+		b.way.Tenants(b.class).Fetch(r.Tenant)
+		d.way, d.now = b.way, c.now()
+		v := b.way.DecideRequest(d.now, r, nil)
+		if v.OK || !c.moved(b) {
+			d.Verdict = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Reason), From: v.From}
 			return d
 		}
 	}
@@ -155,14 +152,16 @@ func (c *Class) Decide(call Call) (d Decision) {
 // RetryAfter returns how long after the decision the call could pass if nobody else took
 // the tokens; enforce.NoToken if the current share never allows it. In a fair class, the
 // refused calls of a tenant get successive times.
-func (d Decision) RetryAfter() time.Duration { return d.limiter.StaggeredRetryAfter(d.now, d.request) }
+func (d Decision) RetryAfter() time.Duration {
+	return (&admit.Ticket{Limiter: d.way, Request: d.request}).StaggeredRetryAfter(d.now)
+}
 
 // Quota returns what the class has on this node just after the decision.
-func (d Decision) Quota() enforce.Quota { return d.limiter.Quota(d.now, d.request.Class) }
+func (d Decision) Quota() enforce.Quota { return enforce.Quota(d.way.Quota(d.now, d.request.Class)) }
 
-func (c *Class) at() (*bound, enforce.Request) {
+func (c *Class) at() (*bound, admit.Request) {
 	b := c.bound.Load()
-	return b, enforce.Request{Class: b.class}
+	return b, admit.Request{Class: b.class}
 }
 
 func (c *Class) reading() int64 { return c.now() }

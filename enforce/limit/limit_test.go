@@ -55,7 +55,8 @@ func rate(perSecond int64) []enforce.Step {
 
 func (c *Class) counts() enforce.Counts {
 	n := make([]enforce.Counts, 1)
-	c.bound.Load().limiter.Counts(n)
+	l, _, _ := c.set.limits.Limiter(c.budget, c.name)
+	l.Counts(n)
 	return n[0]
 }
 

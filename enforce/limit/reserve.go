@@ -4,12 +4,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // Reservation is the answer to [Class.Reserve].
 type Reservation struct {
-	decision Decision
+	ticket   [1]admit.Ticket
+	ok       bool
 	delay    time.Duration
 	returned atomic.Bool
 }
@@ -17,22 +18,23 @@ type Reservation struct {
 // reserve takes n units, unless others are waiting.
 func reserve(t taker, n int64, others bool) *Reservation {
 	r := &Reservation{}
+	ticket, now := &r.ticket[0], int64(0)
 	if others {
-		offer(t, n)
-		b, req := t.at()
-		req.Cost = n
-		r.decision = Decision{enforce.Verdict{Reason: enforce.ClassEmpty, From: -1}, b.limiter, req, t.reading()}
+		ticketOf(ticket, t, n)
+		now = t.reading()
+		ticket.Offer(now)
 	} else {
-		r.decision, _ = decide(t, n)
+		_, now = decide(ticket, t, n)
+		r.ok = ticket.OK()
 	}
-	if !r.decision.OK {
-		r.delay = r.decision.RetryAfter()
+	if !r.ok {
+		r.delay = ticket.StaggeredRetryAfter(now)
 	}
 	return r
 }
 
 // OK reports whether the work may be done.
-func (r *Reservation) OK() bool { return r.decision.OK }
+func (r *Reservation) OK() bool { return r.ok }
 
 // Delay returns how long to wait before calling Reserve again, or 0 if it succeeded.
 func (r *Reservation) Delay() time.Duration { return r.delay }
@@ -40,7 +42,7 @@ func (r *Reservation) Delay() time.Duration { return r.delay }
 // Cancel returns the reserved tokens to the buckets that paid, up to their size. Further
 // calls do nothing. The tokens are lost if a configuration change has replaced the limiter.
 func (r *Reservation) Cancel() {
-	if d := &r.decision; !r.returned.Swap(true) {
-		d.limiter.RefundRequest(d.Verdict, d.request)
+	if r.ok && !r.returned.Swap(true) {
+		admit.RefundAll(r.ticket[:])
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // Errors of a handle that refuses everything.
@@ -110,22 +111,23 @@ func (s *Set) rebind() {
 // find looks a class up among the limiters in force; s.mu is held.
 func (s *Set) find(key [2]string) *bound {
 	if s.limits == nil {
-		return &bound{limiter: closed(), gone: ErrClosed}
+		return &bound{way: closed(), gone: ErrClosed}
 	}
 	if l, k, ok := s.limits.Limiter(key[0], key[1]); ok && l != nil {
-		return &bound{limiter: l, class: k}
+		return &bound{way: admit.Of(l), class: k, typical: l.LargestCost()}
 	}
-	return &bound{limiter: closed(), gone: ErrUnknown}
+	return &bound{way: closed(), gone: ErrUnknown}
 }
 
 // bound is a handle's current limiter and class. It is immutable.
 type bound struct {
-	limiter *enforce.Limiter
+	way     *admit.Limiter
 	class   int
-	gone    error // why there is no such class; limiter then refuses
+	typical int64 // the cost that every bucket has room for
+	gone    error // why there is no such class; way then refuses
 }
 
 // closed is a limiter that refuses everything: one without a schedule.
-func closed() *enforce.Limiter {
-	return enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, 0)
+func closed() *admit.Limiter {
+	return admit.Of(enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, 0))
 }

@@ -4,7 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/keyed"
 )
 
 // Tenant is the handle of one tenant of a class. Work is charged to the tenant, the class
@@ -15,7 +16,7 @@ import (
 type Tenant struct {
 	class *Class
 	key   uint64
-	place enforce.Place
+	place keyed.Place
 	*tenantRest
 }
 
@@ -46,15 +47,15 @@ func (t *Tenant) AllowN(n int64) bool {
 	t.place.Fetch()
 	now := t.class.now()
 	b := t.class.bound.Load()
-	return b.limiter.TryAt(now, b.class, n, t.key, &t.place) || t.decide(b, now, n)
+	return b.way.Tenants(b.class).TryAt(now, n, t.key, &t.place) || t.decide(b, now, n)
 }
 
 func (t *Tenant) decide(b *bound, now, n int64) bool {
 	name := ""
-	if b.limiter.Fair(b.class) != nil {
+	if b.way.Fair(b.class) {
 		name = t.name
 	}
-	v := b.limiter.DecideAt(now, enforce.Request{Class: b.class, Cost: n, Tenant: t.key, Name: name}, &t.place)
+	v := b.way.DecideRequest(now, &admit.Request{Class: b.class, Cost: n, Tenant: t.key, Name: name}, &t.place)
 	return v.OK || t.class.moved(b) && t.AllowN(n)
 }
 
@@ -72,9 +73,9 @@ func (t *Tenant) WaitN(ctx context.Context, n int64) error { return wait(ctx, t,
 // Reserve is [Class.Reserve] for the tenant.
 func (t *Tenant) Reserve(n int64) *Reservation { return reserve(t, n, t.crowded()) }
 
-func (t *Tenant) at() (*bound, enforce.Request) {
+func (t *Tenant) at() (*bound, admit.Request) {
 	b := t.class.bound.Load()
-	return b, enforce.Request{Class: b.class, Tenant: t.key, Name: t.name}
+	return b, admit.Request{Class: b.class, Tenant: t.key, Name: t.name}
 }
 
 func (t *Tenant) reading() int64 { return t.class.now() }

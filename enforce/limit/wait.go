@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // Errors of Wait, besides those of its context.
@@ -36,41 +37,49 @@ const (
 // taker is a Class or a Tenant.
 type taker interface {
 	// at returns the limiter in force, and the request without its cost.
-	at() (*bound, enforce.Request)
+	at() (*bound, admit.Request)
 	reading() int64
 	// waiting is the line, nil if there is none yet; queue makes it.
 	waiting() *line
 	queue() *line
 }
 
+// ticketOf fills in a ticket for work of cost n, with the limiter in force.
+func ticketOf(ticket *admit.Ticket, t taker, n int64) *bound {
+	b, r := t.at()
+	r.Cost = n
+	ticket.Limiter, ticket.Request = b.way, r
+	return b
+}
+
 // decide judges new work with the current limiter.
-func decide(t taker, n int64) (Decision, *bound) {
+func decide(ticket *admit.Ticket, t taker, n int64) (b *bound, now int64) {
 	for {
-		b, r := t.at()
-		r.Cost = n
-		d := Decision{limiter: b.limiter, request: r, now: t.reading()}
-		d.Verdict = b.limiter.DecideRequest(d.now, r)
-		if again, _ := t.at(); d.OK || again == b {
-			return d, b
+		b, now = ticketOf(ticket, t, n), t.reading()
+		if ok := ticket.Decide(now); ok {
+			return b, now
+		}
+		if again, _ := t.at(); again == b {
+			return b, now
 		}
 	}
 }
 
 // offer counts new work as demand without judging it.
 func offer(t taker, n int64) (counted bool) {
-	b, r := t.at()
-	r.Cost = n
-	return b.limiter.Offer(t.reading(), r)
+	var ticket admit.Ticket
+	ticketOf(&ticket, t, n)
+	return ticket.Offer(t.reading())
 }
 
-// permanentError returns an error if waiting cannot help.
-func (b *bound) permanentError(v enforce.Verdict) error {
-	switch {
-	case v.OK:
+// permanentError returns an error if waiting cannot help a ticket.
+func (b *bound) permanentError(t *admit.Ticket) error {
+	switch reason := enforce.Reason(t.Cause().Reason()); {
+	case t.OK():
 		return nil
 	case b.gone != nil:
 		return b.gone
-	case v.Reason == enforce.CostOverBurst, v.Reason == enforce.BadCost:
+	case reason == enforce.CostOverBurst, reason == enforce.BadCost:
 		return ErrCost
 	}
 	return nil
@@ -79,14 +88,13 @@ func (b *bound) permanentError(v enforce.Verdict) error {
 // due estimates the wait for n units behind ahead queued units. It is exact for a class at
 // a constant rate, and too short for a tenant.
 func due(t taker, n, ahead int64) time.Duration {
-	b, r := t.at()
-	r.Cost = n
-	now := t.reading()
-	own := b.limiter.RetryAfterRequest(now, r)
+	var ticket admit.Ticket
+	b, now := ticketOf(&ticket, t, n), t.reading()
+	own := ticket.RetryAfter(now)
 	if ahead == 0 {
 		return own
 	}
-	q := b.limiter.Quota(now, r.Class)
+	q := b.way.Quota(now, b.class)
 	if q.Rate <= 0 {
 		return max(own, enforce.NoToken)
 	}
@@ -127,11 +135,12 @@ func wait(ctx context.Context, t taker, n int64) error {
 	if t.waiting().busy() {
 		counted = offer(t, n)
 	} else {
-		d, b := decide(t, n)
-		if err := b.permanentError(d.Verdict); d.OK || err != nil {
+		var ticket admit.Ticket
+		b, _ := decide(&ticket, t, n)
+		if err := b.permanentError(&ticket); ticket.OK() || err != nil {
 			return err
 		}
-		counted = d.Reason != enforce.TenantEmpty
+		counted = !ticket.Cause().OfTenant()
 	}
 	w := &waiter{cost: n, counted: counted, turn: make(chan struct{})}
 	l := t.queue()
@@ -177,12 +186,12 @@ func (w *waiter) take(ctx context.Context, t taker) error {
 func (w *waiter) try(t taker) (ok bool, err error) {
 	if w.counted = w.counted || offer(t, w.cost); !w.counted {
 		b, _ := t.at()
-		return false, b.permanentError(enforce.Verdict{Reason: enforce.TenantEmpty})
+		return false, b.gone
 	}
-	b, r := t.at()
-	r.Cost = w.cost
-	v := b.limiter.Again(t.reading(), r)
-	return v.OK, b.permanentError(v)
+	var ticket admit.Ticket
+	b := ticketOf(&ticket, t, w.cost)
+	ok = ticket.Again(t.reading())
+	return ok, b.permanentError(&ticket)
 }
 
 // join puts a caller at the end and returns the cost before it.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // Use is what a piece of work is expected to take from one class.
@@ -24,40 +25,39 @@ type Work struct {
 	delay time.Duration
 	err   error // why waiting cannot help
 
-	mu       sync.Mutex // guards what follows
-	charges  []enforce.Charge
-	verdicts []enforce.Verdict
-	costs    []int64
+	mu      sync.Mutex // guards what follows
+	tickets []admit.Ticket
+	costs   []int64
 }
 
 // Try charges all uses or none. The classes must be of one node, and differ. Of call, it
 // ignores Cost. Like [Class.Decide], it does not queue behind callers of [Class.Wait].
 func Try(call Call, uses ...Use) *Work {
 	n := len(uses)
-	w := &Work{uses: append([]Use(nil), uses...), charges: make([]enforce.Charge, n), verdicts: make([]enforce.Verdict, n), costs: make([]int64, n)}
+	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
 	bounds, now := make([]*bound, n), int64(0)
 	for i, u := range uses {
 		bounds[i], now, call.Cost = u.Class.bound.Load(), u.Class.now(), u.Estimate
-		var r enforce.Request
-		u.Class.fill(&r, &call)
+		w.tickets[i].Limiter = bounds[i].way
+		r := &w.tickets[i].Request
+		u.Class.fill(r, &call)
 		r.Class, w.costs[i] = bounds[i].class, r.Cost
-		if typical := bounds[i].limiter.LargestCost(); typical > 1 && r.Cost <= enforce.MaxCost {
+		if typical := bounds[i].typical; typical > 1 && r.Cost <= enforce.MaxCost {
 			r.Cost = min(r.Cost, typical)
 		}
-		w.charges[i] = enforce.Charge{Limiter: bounds[i].limiter, Request: r}
 	}
-	if w.ok = enforce.DecideAll(now, w.charges, w.verdicts); w.ok {
-		enforce.AdjustAll(now, w.charges, w.verdicts, w.costs)
+	if w.ok = admit.DecideAll(now, w.tickets); w.ok {
+		admit.AdjustAll(now, w.tickets, w.costs)
 		return w
 	}
 	for i, b := range bounds {
 		if uses[i].Class.moved(b) {
 			return Try(call, uses...)
 		}
-		if err := b.permanentError(w.verdicts[i]); err != nil {
+		if err := b.permanentError(&w.tickets[i]); err != nil {
 			w.err = err
 		}
-		w.delay = max(w.delay, b.limiter.StaggeredRetryAfter(now, w.charges[i].Request))
+		w.delay = max(w.delay, w.tickets[i].StaggeredRetryAfter(now))
 	}
 	return w
 }
@@ -100,7 +100,7 @@ func (w *Work) SetCost(c *Class, cost int64) {
 	for i, u := range w.uses {
 		if u.Class == c && w.ok && cost >= 0 {
 			w.costs[i] = min(cost, enforce.MaxCost)
-			enforce.AdjustAll(c.now(), w.charges, w.verdicts, w.costs)
+			admit.AdjustAll(c.now(), w.tickets, w.costs)
 			return
 		}
 	}

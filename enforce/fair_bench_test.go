@@ -1,0 +1,46 @@
+package enforce_test
+
+import (
+	"math"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+)
+
+// BenchmarkFairTwoBudgets is a call to a model: one of 1,000 tenants pays a request and an
+// estimate of tokens to two fair budgets, then the true cost, and is told its quota.
+func BenchmarkFairTwoBudgets(b *testing.B) {
+	requests := make([]enforce.Request, 1000)
+	for i := range requests {
+		requests[i] = requestOf(strconv.Itoa(i), 1)
+	}
+	for _, tc := range []struct {
+		name string
+		rate allocator.Rate // of requests; they come at 100,000 a second
+	}{{"admitted", 400_000}, {"half refused", 50_000}} {
+		b.Run(tc.name, func(b *testing.B) {
+			calls, tokens := enforce.NewLimiter(fairClass(enforce.FairConfig{}), 0), enforce.NewLimiter(fairClass(enforce.FairConfig{}), 0)
+			for l, rate := range map[*enforce.Limiter]allocator.Rate{calls: tc.rate * allocator.Unit, tokens: 1000 * tc.rate * allocator.Unit} {
+				l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+			}
+			charges, verdicts, costs := []enforce.Charge{{Limiter: calls}, {Limiter: tokens}}, make([]enforce.Verdict, 2), []int64{1, 300}
+			now := int64(time.Second)
+			b.ReportAllocs()
+			for i := 0; b.Loop(); i++ {
+				now += 10_000
+				r := requests[i*7%len(requests)]
+				charges[0].Request, charges[1].Request = r, r
+				charges[1].Request.Cost = 200
+				if enforce.DecideAll(now, charges, verdicts) {
+					enforce.AdjustAll(now, charges, verdicts, costs)
+				} else {
+					calls.StaggeredRetryAfter(now, r)
+				}
+				calls.QuotaRequest(now, r)
+			}
+		})
+	}
+}

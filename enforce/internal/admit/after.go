@@ -1,0 +1,110 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+// What a door does with a ticket after the decision. All of it uses the tenant that the ticket
+// has found. A ticket that was never decided finds its tenant here.
+
+func (t *Ticket) valid() bool {
+	return t.Limiter.Has(t.Request.Class) && bucket.ValidCost(t.Request.Cost)
+}
+
+// follow brings the tenant of a valid request up to date. again says that it is a repeat.
+func (t *Ticket) follow(again bool) {
+	t.Limiter.tenants[t.Request.Class].Follow(&t.tenant, &t.Request, again)
+}
+
+// RetryAfter returns how long after now the request could pass if nobody else took the tokens:
+// when the last of its limits has them, whichever of them refused.
+func (t *Ticket) RetryAfter(now int64) time.Duration { return t.wait(now, false) }
+
+// StaggeredRetryAfter is RetryAfter for the client. In a fair class, the refused requests of a
+// tenant get successive times, so that they do not all come back at once.
+func (t *Ticket) StaggeredRetryAfter(now int64) time.Duration { return t.wait(now, true) }
+
+func (t *Ticket) wait(now int64, staggered bool) time.Duration {
+	if !t.valid() {
+		return bucket.NoToken
+	}
+	v := t.Limiter.buckets.At(now)
+	wait := v.RetryAfter(t.Request.Class, t.Request.Cost)
+	t.follow(false) // by then the request is no repeat
+	if wait = t.tenant.RetryAfter(v, wait); staggered {
+		wait = max(wait, t.tenant.Booked(now))
+	}
+	return wait
+}
+
+// Quota returns what the request's tenant has of its class now.
+func (t *Ticket) Quota(now int64) bucket.Quota {
+	l, r := t.Limiter, &t.Request
+	table := l.Tenants(r.Class)
+	if table == nil || !t.valid() {
+		return l.Quota(now, r.Class)
+	}
+	v := l.buckets.At(now)
+	table.KeepTime(now)
+	t.follow(l.markOf(now, r).Repeat())
+	return t.tenant.Quota(v, v.Quota(r.Class))
+}
+
+// Restore gives a new ticket the outcome of an earlier decision on the same request, so that it
+// can be adjusted or refunded.
+func (t *Ticket) Restore(why cause.Cause, from int) { t.why, t.from = why, int8(from) }
+
+// paid reports whether the ticket holds tokens.
+func (t *Ticket) paid() bool {
+	return t.pays() && t.Limiter.Has(int(t.from)) && t.Limiter.Has(t.Request.Class)
+}
+
+// RefundAll returns the tokens of an admitted call. Call it at most once. The counts of classes
+// do not change.
+func RefundAll(ts []Ticket) {
+	for i := range ts {
+		if t := &ts[i]; t.paid() && t.valid() {
+			t.follow(false)
+			t.giveBack()
+			t.tenant.Recount(-t.Request.Cost, dominant(ts, nil, i), 0)
+		}
+	}
+}
+
+// AdjustAll replaces the costs of an admitted call by the true ones so far, and keeps its
+// tenant charged by dominant resource.
+func AdjustAll(now int64, ts []Ticket, costs []int64) {
+	for i := range ts {
+		ts[i].adjust(now, bucket.BoundCost(costs[i])-ts[i].Request.Cost, dominant(ts, nil, i), dominant(ts, costs, i))
+	}
+	for i := range ts {
+		ts[i].Request.Cost = bucket.BoundCost(costs[i])
+	}
+}
+
+// Adjust changes what a lone ticket has paid by delta units.
+func (t *Ticket) Adjust(now, delta int64) {
+	delta = min(max(delta, -bucket.MaxCost), bucket.MaxCost)
+	t.adjust(now, delta, max(-delta, 0)*bucket.Unit, max(delta, 0)*bucket.Unit)
+}
+
+// adjust corrects a charge by delta units, and its dominant cost from was to is. If the limiter
+// has been succeeded, its successor is corrected.
+func (t *Ticket) adjust(now, delta, was, is int64) {
+	if !t.paid() || delta == 0 && was == is {
+		return
+	}
+	l, r := t.Limiter, t.Request
+	l.buckets.Adjust(now, r.Class, int(t.from), delta)
+	for next := l.successor.Load(); next != nil; next = l.successor.Load() {
+		l, r.Class = next, l.buckets.Renumbered(r.Class)
+	}
+	if r.Cost = max(r.Cost, 1); l.Tenants(r.Class) != nil && bucket.ValidCost(r.Cost) {
+		l.tenants[r.Class].Follow(&t.tenant, &r, false)
+		t.tenant.Adjust(now, delta)
+		t.tenant.Recount(delta, was, is)
+	}
+}

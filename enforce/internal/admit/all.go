@@ -1,0 +1,149 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/enforce/wide"
+)
+
+// DecideAll makes the charges of all tickets or of none, and reports whether the call is
+// admitted. enforce.DecideAll states the contract.
+func DecideAll(now int64, ts []Ticket) bool {
+	if len(ts) == 1 && !ts[0].Peek {
+		return ts[0].Decide(now)
+	}
+	ok := true
+	for i := range ts {
+		ts[i].Check(now, ts[:i])
+		ok = ok && ts[i].OK()
+	}
+	wait := ownWait
+	if ok = ok && takeAll(now, ts); !ok {
+		wait = refuseAll(now, ts)
+	}
+	for i := range ts {
+		t := &ts[i]
+		if t.Peek {
+			continue
+		}
+		// Counting earlier tickets may have moved its tenant or its mark, and RetryAfter has
+		// measured a repeat as if it were new.
+		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
+			t.mark = t.Limiter.markOf(now, &t.Request)
+			t.follow(t.mark.Repeat())
+		}
+		t.count(now, dominant(ts, nil, i), wait)
+	}
+	return ok
+}
+
+// Check gives the ticket the outcome that it would have after some earlier ones. It takes and
+// counts nothing.
+func (t *Ticket) Check(now int64, earlier []Ticket) {
+	if t.resolve(now) {
+		t.check(now, earlier)
+	}
+}
+
+// pays reports whether the ticket takes tokens, or has taken them.
+func (t *Ticket) pays() bool { return !t.Peek && t.why == cause.None }
+
+// takeAll makes all charges that passed the check, or none.
+func takeAll(now int64, ts []Ticket) bool {
+	for i := range ts {
+		if !ts[i].pays() {
+			continue
+		}
+		if ts[i].take(now); !ts[i].OK() { // another goroutine has won the tokens
+			for j := range ts[:i] {
+				ts[j].giveBack()
+			}
+			return false
+		}
+	}
+	return true
+}
+
+// giveBack undoes take.
+func (t *Ticket) giveBack() {
+	if t.pays() {
+		t.Limiter.buckets.Refund(int(t.from), t.Request.Cost)
+		t.tenant.Return()
+	}
+}
+
+// refuseAll refuses the tickets that only fail with their call. It returns for how long the call
+// counts as a repeat: until the slowest of its charges could pass.
+func refuseAll(now int64, ts []Ticket) (wait time.Duration) {
+	marked := false
+	for i := range ts {
+		marked = marked || ts[i].Request.Client != 0
+	}
+	for i := range ts {
+		switch t := &ts[i]; {
+		case !t.OK() && marked:
+			wait = max(wait, t.RetryAfter(now))
+		case t.OK() && !t.Peek:
+			t.why, t.from = cause.Sibling, -1
+		}
+	}
+	return wait
+}
+
+func (t *Ticket) sharesLimiter(earlier []Ticket) bool {
+	for i := range earlier {
+		if earlier[i].Limiter == t.Limiter {
+			return true
+		}
+	}
+	return false
+}
+
+// spentBy returns the micro-units that earlier tickets take from class k of t's limiter, or from
+// its budget. They have passed the check, so the sum is no more than a bucket holds.
+func (t *Ticket) spentBy(earlier []Ticket, k int) (sum int64) {
+	for i := range earlier {
+		if e := &earlier[i]; e.Limiter == t.Limiter && e.pays() && (k == bucket.Budget || k == int(e.from)) {
+			sum += e.Request.Cost * bucket.Unit
+		}
+	}
+	return sum
+}
+
+// spentByTenant is spentBy for the bound of t's tenant.
+func (t *Ticket) spentByTenant(earlier []Ticket) (sum int64) {
+	for i := range earlier {
+		if e := &earlier[i]; e.pays() && e.tenant.Is(&t.tenant) {
+			sum += e.Request.Cost * bucket.Unit
+		}
+	}
+	return sum
+}
+
+// dominant returns the cost of ts[i] by dominant resource, in micro-units: the largest part of
+// any fair budget that the call takes from the same tenant, as a part of this one. costs, if
+// not nil, replaces the costs of the requests.
+func dominant(ts []Ticket, costs []int64, i int) int64 {
+	costOf := func(j int) int64 {
+		if costs != nil {
+			return bucket.BoundCost(costs[j]) * bucket.Unit
+		}
+		return bucket.BoundCost(ts[j].Request.Cost) * bucket.Unit
+	}
+	own, most := &ts[i], costOf(i)
+	for j := range ts {
+		t := &ts[j]
+		if t.Limiter == own.Limiter || t.Peek || t.Limiter.shadow || t.Request.Tenant != own.Request.Tenant {
+			continue
+		}
+		if capacity := t.capacity(); capacity > 0 {
+			most = max(most, wide.MulDiv(costOf(j), own.capacity(), capacity, keyed.MaxCap))
+		}
+	}
+	return most
+}
+
+func (t *Ticket) capacity() int64 { return t.Limiter.Tenants(t.Request.Class).Fair().Capacity() }

@@ -1,0 +1,41 @@
+package admit
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/tenant"
+)
+
+func TestWhatWasTakenIsGivenBackWhereATokenWentSinceTheCheck(t *testing.T) {
+	const now = 2 * int64(time.Second)
+	var ls [2]*Limiter
+	for i := range ls {
+		g := bucket.New(bucket.Config{Classes: 2, Burst: time.Second, Largest: 1, Parts: []bucket.PartConfig{{}, {Share: 800_000}}}, 0)
+		g.SetSchedule(0, []bucket.Step{{Until: math.MaxInt64, Total: 30e6, Classes: []allocator.Rate{20e6, 10e6}}})
+		ls[i] = New(g, []*tenant.Table{nil, tenant.NewTable(g, 1, 10, nil, 0)}, nil, false)
+	}
+	ts := []Ticket{
+		{Limiter: ls[0], Request: Request{Class: 1, Cost: 7, Tenant: 3}},
+		{Limiter: ls[0], Request: Request{Class: 0, Cost: 3}, Peek: true},
+		{Limiter: ls[1], Request: Request{Class: 0, Cost: 1}},
+	}
+	for i := range ts {
+		if ts[i].Check(now, ts[:i]); !ts[i].OK() {
+			t.Fatalf("ticket %d: %v", i, ts[i].Cause())
+		}
+	}
+	ls[1].Decide(now, 0, 20)
+	if takeAll(now, ts) || ts[2].Cause() != cause.Class {
+		t.Errorf("took what is not there: %v", ts[2].Cause())
+	}
+	v := ls[0].buckets.At(now)
+	got := [4]int64{v.Tokens(bucket.Budget), v.Tokens(0), v.Tokens(1), ts[0].Quota(now).Tokens}
+	if want := [4]int64{30e6, 20e6, 10e6, 7}; got != want {
+		t.Errorf("budget, classes and tenant hold %v, want %v as before", got, want)
+	}
+}

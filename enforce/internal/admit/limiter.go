@@ -1,0 +1,115 @@
+package admit
+
+import (
+	"sync/atomic"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/repeat"
+	"github.com/subak-io/subak/enforce/internal/tenant"
+)
+
+// Limiter is all that the requests of one budget must pass at this node.
+type Limiter struct {
+	buckets *bucket.Group
+	tenants []*tenant.Table // by class; nil for a class that does not tell tenants apart
+	fair    uint64          // the set of fair classes
+	shadow  bool
+	coarse  bool          // as the buckets' own, so that Prepaid fails without a call
+	repeats *repeat.Table // nil when off
+
+	restUntil []atomic.Int64 // by class; see restParts
+	waited    []atomic.Int64 // by class: units admitted by Again
+	successor atomic.Pointer[Limiter]
+}
+
+// New returns the limiter of some buckets. tenants has an entry for each class, which may be
+// nil, and so may repeats. In shadow mode it decides as usual and lets everything pass.
+func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
+	l := &Limiter{
+		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
+		restUntil: make([]atomic.Int64, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
+	}
+	for k, table := range tenants {
+		if table.Fair() != nil {
+			l.fair |= 1 << k
+		}
+	}
+	return l
+}
+
+// Inherit continues the tenants and repeats of a limiter whose buckets l's have inherited.
+// from is as for [bucket.Group.Inherit].
+func (l *Limiter) Inherit(before *Limiter, from []int) {
+	same := len(from) == len(before.tenants)
+	for k, old := range from {
+		if same = same && k == old; old >= 0 {
+			l.waited[k].Store(before.waited[old].Load())
+			l.tenants[k].Inherit(before.tenants[old])
+		}
+	}
+	if same && l.repeats != nil && before.repeats != nil && l.repeats.Size() == before.repeats.Size() {
+		l.repeats = before.repeats // its keys depend on the class indexes
+	}
+	before.successor.Store(l)
+}
+
+// Front is embedded in enforce.Limiter. It lets the doors reach the Limiter behind that by
+// [Of], and adds nothing to the public API.
+type Front struct{ limiter *Limiter }
+
+// Front returns the Front of l.
+func (l *Limiter) Front() Front { return Front{l} }
+
+func (f *Front) behind() *Limiter { return f.limiter }
+
+// Of returns the Limiter behind an *enforce.Limiter.
+func Of(front interface{ behind() *Limiter }) *Limiter { return front.behind() }
+
+// Has reports whether there is such a class.
+func (l *Limiter) Has(class int) bool { return uint(class) < uint(len(l.tenants)) }
+
+// Fair reports whether a class is fair.
+func (l *Limiter) Fair(class int) bool { return l.fair>>uint(class)&1 != 0 }
+
+// Shadow reports whether the limiter lets everything pass.
+func (l *Limiter) Shadow() bool { return l.shadow }
+
+// Tenants returns the tenants of a class, or nil.
+func (l *Limiter) Tenants(class int) *tenant.Table {
+	if !l.Has(class) {
+		return nil
+	}
+	return l.tenants[class]
+}
+
+// Quota returns the state of a class's bucket, whoever asks.
+func (l *Limiter) Quota(now int64, class int) bucket.Quota {
+	if !l.Has(class) {
+		return bucket.Quota{}
+	}
+	return l.buckets.At(now).Quota(class)
+}
+
+// Repeats returns the units of all repeats of a class.
+func (l *Limiter) Repeats(class int) int64 {
+	if !l.Has(class) {
+		return 0
+	}
+	return l.buckets.Exact(class).Retries - l.waited[class].Load()
+}
+
+func (l *Limiter) markOf(now int64, r *Request) repeat.Mark {
+	if r.Client == 0 || l.repeats == nil {
+		return repeat.Mark{}
+	}
+	return l.repeats.Find(now, l.repeatKey(r))
+}
+
+// repeatKey identifies the repeats of a request. The tenants of a fair class often call one
+// URL through one gateway, and must not count as each other's repeats.
+func (l *Limiter) repeatKey(r *Request) uint64 {
+	if l.Fair(r.Class) {
+		return repeat.Mix(r.Client^repeat.Mix(r.Tenant^repeat.Mix(r.Flow, 0), 0), r.Class)
+	}
+	return repeat.Mix(r.Client, r.Class)
+}

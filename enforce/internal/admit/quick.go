@@ -1,0 +1,117 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/keyed"
+)
+
+// The shortcuts. A request that needs no tenant and no mark goes straight to the buckets, and
+// a known tenant with plenty of tokens is admitted at once. All else takes a ticket.
+
+// Verdict is enforce.Verdict: the outcome for a caller that keeps no ticket.
+type Verdict struct {
+	OK     bool
+	Reason uint8
+	From   int8
+}
+
+// Verdict returns the ticket's outcome.
+func (t *Ticket) Verdict() Verdict { return Verdict{t.OK(), t.why.Reason(), t.from} }
+
+// Prepaid is [bucket.Group.Prepaid].
+func (l *Limiter) Prepaid(class int, cost int64) bool {
+	return l.coarse && l.buckets.Prepaid(class, cost)
+}
+
+// Decide decides on a request that has only a class and a cost.
+func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
+	if !l.Has(class) || l.fair>>(class&63)&1 != 0 || !bucket.ValidCost(cost) {
+		return l.byTicket(now, &Request{Class: class, Cost: cost}, nil)
+	}
+	core := bucket.ProcPin()
+	bucket.ProcUnpin()
+	g := l.buckets
+	c := g.StripeOf(core, class)
+	from, why := class, c.Dry(g, now, cost)
+	if why == cause.None && !c.Spend(g, now, cost) {
+		from, why = g.TakeShared(c, now, class, cost)
+	}
+	if why != cause.None {
+		c.CountRefused(cost, false)
+		return Verdict{l.shadow, why.Reason(), -1}
+	}
+	c.CountAdmitted(cost, false, from != class)
+	return Verdict{OK: true, From: int8(from)}
+}
+
+// DecideRequest decides on any request. p, if not nil, remembers where the tenant's bound is.
+func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
+	switch table := l.Tenants(r.Class); {
+	case table == nil && (r.Client == 0 || l.repeats == nil || !l.Has(r.Class)):
+		return l.Decide(now, r.Class, r.Cost)
+	case table == nil:
+		c, m := l.buckets.Stripe(r.Class), l.repeats.Find(now, l.repeatKey(r))
+		if m.Impatient() && l.resting(now, r) {
+			c.CountRefused(r.Cost, true)
+			return Verdict{l.shadow, cause.Repeat.Reason(), -1}
+		}
+		if !m.Known() && c.Spend(l.buckets, now, r.Cost) {
+			c.CountAdmitted(r.Cost, false, false)
+			return Verdict{OK: true, From: int8(r.Class)}
+		}
+	case r.Client != 0:
+	case table.Fair() != nil:
+		if table.Fair().Try(now, r) {
+			return Verdict{OK: true, From: int8(r.Class)}
+		}
+	case r.Tenant == 0:
+		return l.Decide(now, r.Class, r.Cost)
+	case table.Try(now, r.Cost, r.Tenant, p):
+		return Verdict{OK: true, From: int8(r.Class)}
+	}
+	return l.byTicket(now, r, p)
+}
+
+func (l *Limiter) byTicket(now int64, r *Request, p *keyed.Place) Verdict {
+	var t Ticket
+	to := &t.Request // field by field, since a copy of the whole would wait for the stores that made r
+	t.Limiter, to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = l, r.Class, r.Cost, r.Tenant, r.Client, r.Name, r.Flow
+	if t.Decide(now); p != nil {
+		t.tenant.Remember(p)
+	}
+	return t.Verdict()
+}
+
+// After an impatient repeat is refused, further ones are refused unchecked for 1/restParts
+// of the burst, at most restMax. That keeps a flood cheap, and is too short for the bucket
+// to overflow. A fair class judges repeats by their tenant's standing instead.
+const (
+	restParts = 1000
+	restMax   = time.Millisecond
+)
+
+func (l *Limiter) resting(now int64, r *Request) bool {
+	return r.Cost == 1 && uint64(l.restUntil[r.Class].Load()-now-1) < uint64(restMax)
+}
+
+func (t *Ticket) rest(now int64, why cause.Cause) {
+	if l := t.Limiter; t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && (why == cause.Repeat || why == cause.Class) {
+		l.restUntil[t.Request.Class].Store(now + int64(min(l.buckets.Burst()/restParts, restMax)))
+	}
+}
+
+// refusedLately returns the cause of a refusal that still holds for a repeat, or None.
+func (t *Ticket) refusedLately(now int64) cause.Cause {
+	if t.tenant.Fair() {
+		return cause.None
+	}
+	l := t.Limiter
+	why := t.stripe.Dry(l.buckets, now, t.Request.Cost)
+	if why == cause.None && t.mark.Impatient() && l.resting(now, &t.Request) {
+		return cause.Repeat
+	}
+	return why
+}

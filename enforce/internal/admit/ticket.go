@@ -1,0 +1,186 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/repeat"
+	"github.com/subak-io/subak/enforce/internal/tenant"
+)
+
+// Request is enforce.Request.
+type Request = tenant.Request
+
+// Ticket is one request's charge to one class, from its arrival to its last correction. The
+// caller sets the exported fields, and may set them again to reuse the ticket.
+type Ticket struct {
+	Limiter *Limiter
+	Request Request
+	// Peek, in [DecideAll], only checks. It takes and counts nothing, but its refusal still
+	// fails the call.
+	Peek bool
+
+	why  cause.Cause
+	from int8 // the class that paid, or -1
+
+	// What resolve has found.
+	core   int32
+	stripe *bucket.Stripe // nil if there is no such class
+	mark   repeat.Mark
+	tenant tenant.Tenant
+}
+
+// Decide admits or refuses a request that has only this ticket.
+func (t *Ticket) Decide(now int64) bool {
+	if t.resolve(now) {
+		t.take(now)
+	}
+	t.count(now, t.Request.Cost*bucket.Unit, ownWait)
+	return t.OK()
+}
+
+// OK reports whether the request may pass. In shadow mode it may although it has a cause.
+func (t *Ticket) OK() bool { return t.why == cause.None || t.Limiter.shadow && t.why != cause.Sibling }
+
+// Cause returns why the request was refused, or None.
+func (t *Ticket) Cause() cause.Cause { return t.why }
+
+// From returns the class whose tokens paid, or -1.
+func (t *Ticket) From() int { return int(t.from) }
+
+// resolve finds what the request must pay. It returns false if the request is invalid.
+func (t *Ticket) resolve(now int64) bool {
+	l, r := t.Limiter, &t.Request
+	t.why, t.from, t.stripe = cause.None, -1, nil
+	t.tenant.Forget()
+	if !l.Has(r.Class) {
+		t.why = cause.UnknownClass
+		return false
+	}
+	core := bucket.ProcPin()
+	bucket.ProcUnpin()
+	t.core, t.stripe, t.mark = int32(core), l.buckets.StripeOf(core, r.Class), repeat.Mark{}
+	if r.Client != 0 {
+		t.mark = l.markOf(now, r)
+	}
+	switch table := l.tenants[r.Class]; {
+	case r.Cost < 1:
+		t.why = cause.BadCost
+	case r.Cost > bucket.MaxCost:
+		t.why = cause.TooLarge
+	case table != nil:
+		table.KeepTime(now)
+		table.Find(&t.tenant, r, t.mark.Repeat())
+	}
+	return t.why == cause.None
+}
+
+// check sets the outcome that take would have after the earlier tickets of the call.
+func (t *Ticket) check(now int64, earlier []Ticket) {
+	var spent func(k int) int64
+	byTenant := int64(0)
+	if t.sharesLimiter(earlier) {
+		spent, byTenant = func(k int) int64 { return t.spentBy(earlier, k) }, t.spentByTenant(earlier)
+	}
+	if t.why = t.tenant.Check(now, byTenant); t.why != cause.None {
+		return
+	}
+	v := t.Limiter.buckets.At(now)
+	if t.yields() && t.payer(v) < 0 {
+		t.why = t.keptFrom(v)
+		return
+	}
+	from, why := v.Check(t.Request.Class, t.Request.Cost, spent)
+	t.from, t.why = int8(from), why
+}
+
+// take charges the tenant, the class and the budget, or none of them.
+func (t *Ticket) take(now int64) {
+	from, why := -1, t.tenant.Take(now)
+	if why == cause.None {
+		if from, why = t.takeClass(now); why != cause.None {
+			t.tenant.Return()
+		}
+	}
+	t.from, t.why = int8(from), why
+}
+
+func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
+	buckets, class, cost := t.Limiter.buckets, t.Request.Class, t.Request.Cost
+	if t.yields() {
+		if why := t.refusedLately(now); why != cause.None {
+			return -1, why
+		}
+		v := buckets.At(now)
+		switch from := t.payer(v); {
+		case from == class:
+		case from >= 0 && v.Borrow(from, cost):
+			return from, cause.None
+		case t.tenant.Fair() && v.Recall(class):
+			return t.takeClass(now)
+		default:
+			why := t.keptFrom(v)
+			t.rest(now, why)
+			return -1, why
+		}
+	}
+	return buckets.Take(t.stripe, now, class, cost)
+}
+
+// yields reports whether the request may have to leave tokens for others: a tenant of a fair
+// class for those that got less, and elsewhere a repeat for new requests.
+func (t *Ticket) yields() bool { return t.tenant.Fair() || t.mark.Repeat() }
+
+// payer returns the class that can pay for a request that yields, or -1.
+func (t *Ticket) payer(v bucket.View) int {
+	if t.tenant.Fair() {
+		return t.tenant.Payer(v)
+	}
+	return t.mark.Payer(v, t.Request.Class, t.Request.Cost)
+}
+
+// keptFrom returns why a request has no payer. What it must leave is the cause only if the
+// tokens are there.
+func (t *Ticket) keptFrom(v bucket.View) cause.Cause {
+	if why := v.Lack(t.Request.Class, t.Request.Cost); why != cause.Class {
+		return why
+	}
+	switch _, why := v.Check(t.Request.Class, t.Request.Cost, nil); {
+	case why != cause.None:
+		return why
+	case t.tenant.Fair():
+		return cause.FairShare
+	}
+	return cause.Repeat
+}
+
+// ownWait tells count that the client is told this ticket's own Retry-After.
+const ownWait time.Duration = -1
+
+// count records the outcome. dominant is the cost by dominant resource, in micro-units. Until
+// wait has passed, a refused request counts as a repeat.
+func (t *Ticket) count(now, dominant int64, wait time.Duration) {
+	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
+	switch {
+	case t.why == cause.None:
+		t.tenant.CountAdmitted(int(t.core), dominant, t.mark)
+		t.stripe.CountAdmitted(r.Cost, again, int(t.from) != r.Class)
+		if t.mark.Known() {
+			t.mark.Admitted(now)
+		}
+	case t.stripe == nil || r.Cost < 1: // no work at all
+	case !t.tenant.CountRefused(now, t.why, again): // over the tenant's own bound, so no demand
+	case again:
+		t.stripe.CountRefused(r.Cost, true)
+		t.mark.RefusedAgain()
+	default:
+		t.stripe.CountRefused(r.Cost, false)
+		if r.Client != 0 && l.repeats != nil {
+			if wait == ownWait {
+				wait = t.RetryAfter(now)
+			}
+			l.repeats.Refused(now, l.repeatKey(r), t.mark, wait)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package admit_test
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+const (
+	sec = int64(time.Second)
+	now = 5 * sec // when all buckets are full
+)
+
+// limiter returns a limiter of one class, with the rates of the budget and of the class.
+func limiter(cfg enforce.LimiterConfig, total, class allocator.Rate) *enforce.Limiter {
+	cfg.Classes = 1
+	l := enforce.NewLimiter(cfg, 0)
+	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: total * allocator.Unit, Classes: []allocator.Rate{class * allocator.Unit}}})
+	return l
+}
+
+func plain(total, class allocator.Rate) *enforce.Limiter {
+	return limiter(enforce.LimiterConfig{}, total, class)
+}
+
+func bounded() *enforce.Limiter {
+	return limiter(enforce.LimiterConfig{Tenants: []enforce.TenantConfig{{Rate: 5 * allocator.Unit, Keys: 4}}}, 100, 100)
+}
+
+// fair returns a fair class, in which acme has a limit unless that is nil.
+func fair(cfg enforce.LimiterConfig, limit *enforce.Limiter) *enforce.Limiter {
+	cfg.Fair = []*enforce.FairConfig{{Keys: 4}}
+	l := limiter(cfg, 100, 100)
+	l.Fair(0).SetRules(map[string]enforce.TenantRule{"acme": {Limit: limit}})
+	return l
+}
+
+func allowing(units int64) enforce.LimiterConfig {
+	a, p := &enforce.Allowance{}, &enforce.Purse{}
+	p.Add(units)
+	a.Set([]enforce.Window{{{Purse: p, Until: math.MaxInt64}}})
+	return enforce.LimiterConfig{Allowance: a}
+}
+
+func acme(cost int64) admit.Request { return admit.Request{Cost: cost, Tenant: 7, Name: "acme"} }
+
+func TestARefusalCarriesItsCause(t *testing.T) {
+	none := enforce.LimiterConfig{}
+	// repeating has refused client 9, and earned a token since.
+	repeating := func() *enforce.Limiter {
+		l := plain(100, 100)
+		l.Decide(now-sec/50, 0, 100)
+		l.DecideClient(now-sec/50, 0, 1, 9)
+		return l
+	}
+	for _, tc := range []struct {
+		name   string
+		l      func() *enforce.Limiter
+		r      admit.Request // sent until it is refused
+		want   cause.Cause
+		reason enforce.Reason
+	}{
+		{"class", func() *enforce.Limiter { return plain(100, 10) }, acme(1), cause.Class, enforce.ClassEmpty},
+		{"budget", func() *enforce.Limiter { return plain(10, 100) }, acme(1), cause.Budget, enforce.BudgetEmpty},
+		{"no share", func() *enforce.Limiter { return plain(0, 0) }, acme(1), cause.NoShare, enforce.NoShare},
+		{"above the bucket", func() *enforce.Limiter { return plain(10, 10) }, acme(11), cause.TooLarge, enforce.CostOverBurst},
+		{"above any bucket", bounded, acme(enforce.MaxCost + 1), cause.TooLarge, enforce.CostOverBurst},
+		{"no cost", bounded, acme(0), cause.BadCost, enforce.BadCost},
+		{"no class", bounded, admit.Request{Class: 1, Cost: 1}, cause.UnknownClass, enforce.UnknownClass},
+		{"each", bounded, acme(1), cause.Each, enforce.TenantEmpty},
+		{"above each", bounded, acme(6), cause.TooLargeForTenant, enforce.CostOverBurst},
+		{"allowance", func() *enforce.Limiter { return limiter(allowing(3), 100, 100) }, acme(1), cause.Allowance, enforce.BudgetEmpty},
+		{"allowance of a fair class", func() *enforce.Limiter { return fair(allowing(30), nil) }, acme(1), cause.Allowance, enforce.BudgetEmpty},
+		{"fair share", func() *enforce.Limiter { return fair(none, nil) }, acme(1), cause.FairShare, enforce.ClassEmpty},
+		{"a fair class without tokens", func() *enforce.Limiter { return fair(none, nil) }, acme(60), cause.Class, enforce.ClassEmpty},
+		{"repeat", repeating, admit.Request{Cost: 1, Client: 9}, cause.Repeat, enforce.ClassEmpty},
+		{"a repeat without tokens", repeating, admit.Request{Cost: 3, Client: 9}, cause.Class, enforce.ClassEmpty},
+		{"tenant's limit", func() *enforce.Limiter { return fair(none, plain(5, 5)) }, acme(1), cause.TenantLimit, enforce.TenantEmpty},
+		{"above the tenant's limit", func() *enforce.Limiter { return fair(none, plain(5, 5)) }, acme(6), cause.TooLargeForTenant, enforce.CostOverBurst},
+		{"tenant's allowance", func() *enforce.Limiter { return fair(none, limiter(allowing(3), 50, 50)) }, acme(1), cause.TenantAllowance, enforce.TenantEmpty},
+	} {
+		for _, n := range []int{1, 2} { // a lone ticket finds its cause by take, two by check
+			ts := []admit.Ticket{{Limiter: admit.Of(tc.l()), Request: tc.r}, {Limiter: admit.Of(plain(1000, 1000)), Request: acme(1)}}[:n]
+			for i := 0; i < 200 && admit.DecideAll(now, ts); i++ {
+			}
+			if got := ts[0].Cause(); got != tc.want || enforce.Reason(got.Reason()) != tc.reason || ts[0].OK() || ts[0].From() != -1 {
+				t.Errorf("%s, %d tickets: %v (%v), want %v (%v)", tc.name, n, got, enforce.Reason(got.Reason()), tc.want, tc.reason)
+			}
+			if n == 2 && (ts[1].Cause() != cause.Sibling || enforce.Reason(ts[1].Cause().Reason()) != enforce.Sibling) {
+				t.Errorf("%s: the other ticket has %v", tc.name, ts[1].Cause())
+			}
+		}
+	}
+}
+
+// A stream may hold its ticket for minutes.
+func TestATicketWhoseTenantWasEvictedChargesNobodyElse(t *testing.T) {
+	l := admit.Of(bounded())
+	held := admit.Ticket{Limiter: l, Request: acme(1)}
+	held.Decide(sec)
+	others := make([]admit.Ticket, 8) // they fill the table
+	for i := range others {
+		others[i] = admit.Ticket{Limiter: l, Request: admit.Request{Cost: 1, Tenant: uint64(100 + i)}}
+		others[i].Decide(2 * sec)
+	}
+	held.Adjust(now, 50)
+	for i := range others {
+		if got := others[i].Quota(now).Tokens; got != 5 {
+			t.Errorf("tenant %d has %d tokens, want 5", i, got)
+		}
+	}
+}
+
+func TestATicketFollowsItsTenantIntoASuccessor(t *testing.T) {
+	cfg := enforce.LimiterConfig{Classes: 2, Fair: []*enforce.FairConfig{nil, {Keys: 64}}}
+	l := fair(enforce.LimiterConfig{}, nil)
+	ts := []admit.Ticket{{Limiter: admit.Of(l), Request: acme(1)}}
+	admit.DecideAll(now, ts)
+	next := l.Succeed(now, cfg, []int{-1, 0}, []enforce.Step{{Until: math.MaxInt64, Total: 100e6, Classes: []allocator.Rate{0, 100e6}}})
+	admit.AdjustAll(now, ts, []int64{30})
+	used := map[string]int64{}
+	next.Fair(1).Collect(func(u enforce.TenantUse) { used[u.Name] += u.Used })
+	if left := next.Quota(now, 1).Tokens; used["acme"] != 30 || left != 70 {
+		t.Errorf("used %v with %d tokens left, want 30 by acme and 70", used, left)
+	}
+}
+
+func TestTicketsAllocateNothing(t *testing.T) {
+	a, b := admit.Of(fair(enforce.LimiterConfig{}, plain(50, 50))), admit.Of(bounded())
+	at, admitted := now, 0
+	allocs := testing.AllocsPerRun(1000, func() {
+		at += sec / 20
+		r := acme(1)
+		r.Client = 9
+		ts := []admit.Ticket{{Limiter: a, Request: r}, {Limiter: b, Request: r}}
+		if admit.DecideAll(at, ts) {
+			admit.AdjustAll(at, ts, []int64{2, 1})
+			admitted++
+		}
+		ts[0].StaggeredRetryAfter(at)
+		ts[0].Quota(at)
+	})
+	if allocs != 0 || admitted == 0 || admitted > 900 {
+		t.Errorf("%v allocations, with %d of 1000 calls admitted", allocs, admitted)
+	}
+}

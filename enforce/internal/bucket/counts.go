@@ -1,0 +1,88 @@
+package bucket
+
+import "sync/atomic"
+
+// CountAdmitted counts admitted units. again says that they were offered before, and borrowed
+// that another class paid.
+func (c *Stripe) CountAdmitted(cost int64, again, borrowed bool) {
+	if again {
+		c.again.admitted.Add(cost)
+	} else {
+		c.admitted.Add(cost)
+	}
+	if borrowed {
+		c.borrowed.Add(cost)
+	}
+}
+
+// CountRefused counts refused units. again says that they were offered before.
+func (c *Stripe) CountRefused(cost int64, again bool) {
+	if again {
+		c.again.refused.Add(cost)
+	} else {
+		c.refused.Add(cost)
+	}
+}
+
+// Report counts what another data plane has decided, and charges the allowance for it.
+func (g *Group) Report(class int, admitted, refused int64) {
+	c := g.Stripe(class)
+	c.admitted.Add(admitted)
+	c.refused.Add(refused)
+	g.allowance.add(untimed, -admitted)
+	if refused > 0 {
+		g.allowance.covers(untimed, 1) // so that an empty purse is refilled
+	}
+}
+
+// Counts is enforce.Counts without what tenants' own limits have refused.
+type Counts struct{ Offered, Admitted, Refused, Borrowed, Retries int64 }
+
+// Counts returns the figures of a class. None of them ever falls.
+func (g *Group) Counts(class int) Counts {
+	n, c := g.Exact(class), &g.corrections[class]
+	n.Offered, n.Admitted = Raise(&c.offered, n.Offered), Raise(&c.admitted, n.Admitted)
+	return n
+}
+
+// Exact is Counts with figures that fall when Adjust refunds.
+func (g *Group) Exact(class int) Counts {
+	sum := g.corrections[class].sum.Load()
+	n := Counts{Offered: sum, Admitted: sum}
+	for i := class; i < len(g.stripes); i += 1 << g.shift {
+		c := &g.stripes[i]
+		adm, ref, admAgain, refAgain := c.admitted.Load(), c.refused.Load(), c.again.admitted.Load(), c.again.refused.Load()
+		n.Offered += adm + ref
+		n.Admitted += adm + admAgain
+		n.Refused += ref + refAgain
+		n.Retries += admAgain + refAgain
+		n.Borrowed += c.borrowed.Load()
+	}
+	return n
+}
+
+// correction is the sum of a class's adjustments. Counts include it but must never fall, so
+// after a refund they stay at their highest until later work has made up for it.
+type correction struct {
+	sum               atomic.Int64
+	offered, admitted atomic.Int64 // the highest that were reported
+}
+
+func (c *correction) inherit(old *correction) {
+	c.sum.Store(old.sum.Load())
+	c.offered.Store(old.offered.Load())
+	c.admitted.Store(old.admitted.Load())
+}
+
+// Raise makes highest at least n, allowing for wraparound, and returns it.
+func Raise(highest *atomic.Int64, n int64) int64 {
+	for {
+		was := highest.Load()
+		if n-was <= 0 {
+			return was
+		}
+		if highest.CompareAndSwap(was, n) {
+			return n
+		}
+	}
+}

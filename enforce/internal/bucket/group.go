@@ -1,0 +1,208 @@
+package bucket
+
+import (
+	"math"
+	"math/bits"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+)
+
+// Config is the part of a valid enforce.LimiterConfig that concerns buckets, with the defaults
+// filled in.
+type Config struct {
+	Classes        int
+	Burst          time.Duration
+	Largest        int64  // units
+	Lends, Borrows []bool // by class; nil if classes do not lend
+	Cores          int    // 0 means GOMAXPROCS
+	Coarse         bool
+	Allowance      *Allowance   // may be nil
+	Parts          []PartConfig // by class, or nil
+}
+
+// Group is the buckets of one budget: its own and one for each class.
+type Group struct {
+	// Read-only after New, apart from seg, which changes with the share.
+	seg            atomic.Pointer[segment]
+	cells          []cell   // [0] the budget, [1+k] class k
+	stripes        []Stripe // [core<<shift+k]
+	mask           int      // of a core's number: one less than a power of two
+	shift          uint     // 1<<shift is at least classes
+	classes        int
+	lends, borrows []bool
+	shape          shape
+	allowance      *Allowance
+	parts          []*Part        // by class; nil for a class without
+	withheld       []atomic.Int64 // by class; see Withhold
+	corrections    []correction   // by class
+	deep           atomic.Bool
+	successor      atomic.Pointer[succession]
+
+	_       [64]byte
+	changes atomic.Uint64 // incremented to invalidate cached refusals; see dry.go
+	lost    atomic.Int64  // units of leases that ended with their segment and were not given back
+	_       [64]byte
+
+	setting sync.Mutex // serialises changes of the share and guards what follows
+	newest  int64      // the newest reading of a call of SetSchedule
+	last    int64      // the reading of the last call
+	behind  int        // calls in a row with readings behind newest, in order
+}
+
+// cell is one bucket's word. A group's cells are adjacent, so that a decision usually
+// touches one cache line.
+type cell struct {
+	used atomic.Uint64 // credit spent, micro-units
+}
+
+// newCells returns n words that share their cache lines with nothing else.
+func newCells(n int) []cell {
+	const line = 128 / 8
+	return make([]cell, (n+line-1)/line*line)[:n:n]
+}
+
+// New returns empty buckets without a rate.
+func New(cfg Config, now int64) *Group {
+	if cfg.Allowance != nil {
+		cfg.Cores, cfg.Coarse = 1, false // leases would admit without it
+	}
+	cores := coresFor(cfg.Cores)
+	g := &Group{
+		cells: newCells(1 + cfg.Classes), mask: cores - 1, shift: uint(bits.Len(uint(cfg.Classes - 1))),
+		classes: cfg.Classes, lends: cfg.Lends, borrows: cfg.Borrows, allowance: cfg.Allowance,
+		shape: shape{burst: cfg.Burst, largest: cfg.Largest, cores: cores, coarse: cfg.Coarse},
+		parts: make([]*Part, cfg.Classes), withheld: make([]atomic.Int64, cfg.Classes),
+		corrections: make([]correction, cfg.Classes), newest: now, last: now,
+	}
+	g.stripes = make([]Stripe, cores<<g.shift)
+	for k := range g.withheld {
+		g.withheld[k].Store(math.MinInt64)
+	}
+	for k, c := range cfg.Parts {
+		g.parts[k] = newPart(c, k, g.shape, now)
+	}
+	g.changes.Store(1) // 0 marks an invalid dryPeriod
+	g.seg.Store(g.chain(make([]point, 1+cfg.Classes), now, Clean(now, nil, cfg.Classes)))
+	return g
+}
+
+// Classes returns the number of classes.
+func (g *Group) Classes() int { return g.classes }
+
+// Burst returns how much time's worth of its rate a bucket can store.
+func (g *Group) Burst() time.Duration { return g.shape.burst }
+
+// Largest returns the cost that every bucket with a rate has room for.
+func (g *Group) Largest() int64 { return g.shape.largest }
+
+// Deep reports whether buckets are deep.
+func (g *Group) Deep() bool { return g.deep.Load() }
+
+// SetLeeway stores the fields of enforce.Leeway for the next schedule.
+func (g *Group) SetLeeway(deep bool, reach []allocator.Rate) {
+	g.deep.Store(deep)
+	for k, rate := range copyRates(make([]allocator.Rate, g.classes), reach) {
+		if p := g.parts[k]; p != nil {
+			p.reach.Store(int64(rate))
+		}
+	}
+}
+
+// SetSchedule puts a schedule from [Clean] in force, and returns when every later decision
+// obeys it (rule "lower-first"). enforce.Limiter.SetSchedule says what becomes of stale times.
+func (g *Group) SetSchedule(now int64, steps []Step) {
+	g.setting.Lock()
+	defer g.setting.Unlock()
+	switch {
+	case now >= g.newest:
+		g.behind = 0
+	case now < g.last:
+		g.behind = 1
+	default:
+		g.behind++
+	}
+	g.last = now
+	g.install(now, steps)
+	if now >= g.newest || g.behind >= steppedAfter {
+		g.newest, g.behind = now, 0
+	}
+}
+
+// Amend is SetSchedule for callers beside the control loop. Their readings come in any order,
+// so they say nothing about the clock.
+func (g *Group) Amend(now int64, steps []Step) {
+	g.setting.Lock()
+	defer g.setting.Unlock()
+	g.install(now, steps)
+}
+
+// install puts a cleaned schedule in force, with g.setting held.
+func (g *Group) install(now int64, steps []Step) {
+	for {
+		s := g.endLeases(now)
+		t := max(now, s.t0) // a decision with a later reading may have been here
+		if g.behind >= steppedAfter {
+			t = now
+		}
+		n := g.chain(s.points(t), t, steps)
+		g.clamp(s, n)
+		if g.seg.CompareAndSwap(s, n) {
+			g.changes.Add(1)
+			g.moveParts(n)
+			return
+		}
+	}
+}
+
+// steppedAfter is how many calls of SetSchedule in a row must be behind for the
+// clock to have stepped back.
+const steppedAfter = 3
+
+// advance returns the segment in force at now, and makes it the current one. So a loan
+// ends without the control loop (rule "self-expiry").
+func (g *Group) advance(now int64) *segment {
+	for {
+		s := g.seg.Load()
+		//mutant:self-expiry set true
+		if now < s.until || s.until == math.MaxInt64 {
+			return s
+		}
+		n := s.next
+		if n == nil {
+			t := s.until
+			if len(s.rest) == 1 {
+				t = now // the rate is constant from here on, so skip the idle time
+			}
+			n = g.chain(s.points(t), t, s.rest)
+		}
+		g.clamp(s, n)
+		g.seg.CompareAndSwap(s, n)
+	}
+}
+
+// clamp limits the tokens carried from s to n to the smaller of the two caps. Every
+// goroutine calls it before it tries to install n; it is idempotent.
+// See rules "no-fresh-burst" and "scaled-burst".
+func (g *Group) clamp(s, n *segment) {
+	for b := range g.cells {
+		floor := n.lines[b].c0 - min(s.lines[b].cap, n.lines[b].cap)
+		for {
+			u := g.cells[b].used.Load()
+			//mutant:no-fresh-burst set false at 1
+			if int64(floor-u) <= 0 || g.cells[b].used.CompareAndSwap(u, floor) {
+				break
+			}
+		}
+	}
+}
+
+// at returns the segment in force at now.
+func (g *Group) at(now int64) *segment {
+	if s := g.seg.Load(); now < s.until {
+		return s
+	}
+	return g.advance(now)
+}

@@ -1,0 +1,201 @@
+package bucket
+
+// This file starts and ends the leases that stripe.go spends.
+
+const (
+	// A class's leases total at most 1/leaseShare of its bucket. A lower value makes
+	// refills rarer and the shared bucket smaller.
+	leaseShare = 64
+	// Leases start only while the bucket is at least 1/leaseSpare full. A higher value
+	// makes them start and end more often.
+	leaseSpare = 8
+	// leaseMin is the smallest lease worth having, in units; a lease must be good
+	// for leaseCosts decisions.
+	leaseMin, leaseMax, leaseCosts = 64, 1 << 30, 8
+
+	// A core is busy with a class while it admits busyRun decisions within busyRun x
+	// busyEach nanoseconds. Contention then costs more than the smaller shared bucket does.
+	busyRun, busyEach = 1024, 1000
+)
+
+// wide returns the size of one lease of class k in units, or 0 if the bucket is too small.
+func (sh shape) wide(lines []line, k int) int64 {
+	most := min(lines[1+k].cap, lines[0].cap/uint64(len(lines)-1)) / uint64(Unit)
+	size := int64(most / leaseShare / uint64(sh.cores))
+	if sh.cores == 1 || size < leaseMin || most/4 < uint64(sh.largest) {
+		return 0
+	}
+	return min(size, leaseMax)
+}
+
+// refill charges cost plus a full lease to class and budget. It fails if that would take
+// either bucket below its spare.
+func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) bool {
+	ln, all := &s.lines[1+class], &s.lines[0]
+	if ln.lease < leaseCosts*cost || now < s.t0 || !c.filling.CompareAndSwap(false, true) {
+		return false
+	}
+	defer c.filling.Store(false)
+	if c.seg.Load() == s && now < c.from.Load() {
+		return false // an old reading; what is in the lease was charged later
+	}
+	left, of := c.end()
+	if of != s { // it ended with its segment
+		g.lost.Add(left)
+		left = 0
+	}
+	need := uint64((ln.lease - left + cost) * Unit)
+	ok := take(&g.cells[1+class].used, ln, now-s.t0, need, ln.spare())
+	if ok && !take(&g.cells[0].used, all, now-s.t0, need, all.spare()) {
+		g.untake(1+class, need)
+		ok = false
+	}
+	if ok {
+		left = ln.lease
+	}
+	if left > 0 {
+		c.unread.Store(ln.unread)
+		c.begin(s, now, left)
+	}
+	if g.seg.Load() == s {
+		return ok
+	}
+	// The share changed meanwhile, and endLeases may have missed this lease. End it here
+	// and drop its tokens, since a refund could credit the new share.
+	left, _ = c.end()
+	g.lost.Add(left)
+	if ok {
+		g.giveBack(class, cost)
+	}
+	return false
+}
+
+// spare returns what a bucket must hold for leases to begin.
+func (ln *line) spare() uint64 { return ln.cap / leaseSpare }
+
+// leaseIfBusy checks once in busyRun decisions whether the class should get leases.
+func (c *Stripe) leaseIfBusy(g *Group, s *segment, now int64, class int, cost int64) {
+	n := c.admitted.Load()
+	if n-c.mark.Load() < busyRun*cost {
+		return
+	}
+	c.mark.Store(n)
+	ln, dt := &s.lines[1+class], max(now-s.t0, 0)
+	if now-c.markedAt.Swap(now) > busyRun*busyEach || ln.wide < leaseCosts*cost ||
+		g.tokens(s, 1+class, dt) < int64(ln.spare()) || g.tokens(s, 0, dt) < int64(s.lines[0].spare()) {
+		return
+	}
+	if g.setting.TryLock() { // else the share is about to change
+		g.changeLeases(now, 1<<class, 0)
+		g.setting.Unlock()
+	}
+}
+
+// recall ends the leases of a set of classes and reports whether to try again. It returns
+// false if g.setting is taken, because the lock's owner is about to end all leases.
+func (g *Group) recall(now int64, s *segment, classes uint64) bool {
+	return s.leased&classes != 0 && g.callIn(now, s, classes)
+}
+
+func (g *Group) callIn(now int64, s *segment, classes uint64) bool {
+	if !g.setting.TryLock() {
+		return false
+	}
+	defer g.setting.Unlock()
+	if g.seg.Load() == s {
+		g.changeLeases(now, 0, classes)
+	}
+	return true
+}
+
+// changeLeases turns leases on for the classes in more and off for those in less. g.setting
+// must be held.
+func (g *Group) changeLeases(now int64, more, less uint64) {
+	var was uint64
+	if s := g.seg.Load(); now < s.until {
+		was = s.leased
+	}
+	s := g.endLeases(now)
+	if set := (was | more) &^ less; set != 0 {
+		g.seg.CompareAndSwap(s, s.withLeases(set, g.shape))
+		g.changes.Add(1)
+	}
+}
+
+// endLeases ends every lease, refunds the valid ones and returns the segment in force.
+// g.setting must be held.
+//
+// Caps stay low until all tokens are back, so there are never more than without leases. If
+// the segment ends first, the next one still starts on time, and late tokens act as a
+// Refund.
+func (g *Group) endLeases(now int64) *segment {
+	for {
+		s := g.advance(now)
+		if s.leased == 0 {
+			return s
+		}
+		ending := s.ending()
+		if !g.seg.CompareAndSwap(s, ending) {
+			continue
+		}
+		for i := range g.stripes {
+			left, of := g.stripes[i].end()
+			switch {
+			case left == 0:
+			case of == s:
+				g.giveBack(i&(1<<g.shift-1), left)
+			default: // it ended with its segment, whose tokens are clamped
+				g.lost.Add(left)
+			}
+		}
+		again := *s.exact // a copy, so that readers who saw s.exact notice the change
+		g.seg.CompareAndSwap(ending, &again)
+		g.changes.Add(1)
+	}
+}
+
+// withLeases returns a copy of s, which must have no leases, with leases for a set of
+// classes.
+func (s *segment) withLeases(set uint64, sh shape) *segment {
+	n := *s
+	n.exact, n.lines = s, append([]line(nil), s.lines...)
+	for k := range len(n.lines) - 1 {
+		ln := &n.lines[1+k]
+		if set>>k&1 == 0 || ln.wide == 0 {
+			continue
+		}
+		inLeases := uint64(ln.wide*Unit) * uint64(sh.cores)
+		ln.lease = ln.wide
+		if sh.coarse && s.roomAfter(k) {
+			ln.unread = unreadMost
+		}
+		ln.cap -= inLeases
+		n.lines[0].cap -= inLeases
+		n.leased |= 1 << k
+	}
+	return &n
+}
+
+// ending returns a segment like s without leases, but with its lower caps.
+func (s *segment) ending() *segment {
+	n := *s
+	n.exact, n.leased, n.lines = nil, 0, append([]line(nil), s.lines...)
+	for b := range n.lines {
+		n.lines[b].lease, n.lines[b].wide = 0, 0
+	}
+	return &n
+}
+
+// inLeases returns the micro-units of bucket b that are leased to stripes.
+func (g *Group) inLeases(s *segment, b int) (sum int64) {
+	if s.leased == 0 {
+		return 0
+	}
+	for i := range g.stripes {
+		c := &g.stripes[i]
+		if k := i & (1<<g.shift - 1); (b == 0 || b == 1+k) && c.seg.Load() == s {
+			sum += int64(c.lease.Load()&leftMask) * Unit
+		}
+	}
+	return sum
+}

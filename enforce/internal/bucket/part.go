@@ -1,0 +1,179 @@
+package bucket
+
+import (
+	"cmp"
+	"math/bits"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/keyed"
+)
+
+// PartConfig has the rate of an enforce.TenantConfig. Without Share and Rate there is no part.
+type PartConfig struct {
+	Share      int64 // parts per million
+	Base, Rate allocator.Rate
+	Burst      time.Duration // 0 means the group's
+	Fair       bool          // the class is fair
+}
+
+// Part is the credit that each tenant of a class is granted: a fixed rate, or a part of the
+// class's. What each has spent of it is in a [keyed.Table] of the caller.
+//
+// A percentage applies to the largest of the class's share, its base and its reach. With the
+// share alone, a lone tenant would cap the class's demand, the share would follow that demand,
+// and both would shrink to zero.
+type Part struct {
+	line  atomic.Pointer[partLine] // the newest
+	reach atomic.Int64             // enforce.Leeway.Reach of the class
+	cfg   PartConfig
+	class int
+	shape shape
+	role  role
+}
+
+// partLine is each tenant's credit from the start of one segment on.
+type partLine struct {
+	seg *segment // nil for a fixed rate, which counts from time 0
+	line
+	late uint64 // what is granted in lateMax
+}
+
+// lateMax is the longest that a caller may be paused between its reading of the
+// clock and its decision without finding a tenant's bucket fuller than it is.
+// It is also the most of its rate that a tenant can owe.
+const lateMax = time.Hour
+
+func newPart(c PartConfig, class int, sh shape, now int64) *Part {
+	if c.Share == 0 && c.Rate == 0 {
+		return nil
+	}
+	sh.burst = cmp.Or(c.Burst, sh.burst)
+	p := &Part{cfg: c, class: class, shape: sh, role: role{tenant: true, sorts: c.Fair && c.Burst == 0}}
+	if c.Rate > 0 {
+		p.line.Store(newPartLine(nil, p.lineAt(0, point{})))
+	} else {
+		p.line.Store(newPartLine(&segment{t0: now, until: now}, line{}))
+	}
+	return p
+}
+
+func newPartLine(s *segment, ln line) *partLine {
+	return &partLine{s, ln, min((&line{mult: ln.mult}).pointAt(int64(lateMax)).credit, keyed.MaxCap)}
+}
+
+// Part returns the part of each tenant of a class, or nil.
+func (g *Group) Part(class int) *Part { return g.parts[class] }
+
+// lineAt returns a tenant's line while the class has some rate.
+func (p *Part) lineAt(class allocator.Rate, from point) line {
+	rate := p.cfg.Rate
+	if rate == 0 {
+		hi, lo := bits.Mul64(uint64(max(class, p.cfg.Base, allocator.Rate(p.reach.Load()))), uint64(p.cfg.Share))
+		q, _ := bits.Div64(hi, lo, 1e6)
+		rate = allocator.Rate(q)
+	}
+	return p.shape.line(rate, from, p.role)
+}
+
+// Terms returns what a tenant's bucket judges a valid cost by.
+func (p *Part) Terms(v View, cost int64) keyed.Terms {
+	ln, t0 := p.line.Load(), int64(0)
+	if ln.seg != nil {
+		if ln.seg != v.s {
+			ln = p.follow(v.g, v.s)
+		}
+		t0 = ln.seg.t0
+	}
+	return keyed.Terms{Credit: ln.at(max(v.now-t0, 0)), Cap: ln.cap, Late: ln.late, Need: uint64(cost * Unit)}
+}
+
+// Current is the first half of Terms for the fast path, in pieces that the compiler can inline.
+// dt is negative if the line is not in force at now.
+func (p *Part) Current(g *Group, now int64) (ln *partLine, dt int64) {
+	if ln = p.line.Load(); ln.seg == nil {
+		return ln, now
+	}
+	if ln.seg != g.seg.Load() {
+		return ln, -1
+	}
+	return ln, now - ln.seg.t0
+}
+
+// Credit is the second half.
+func (ln *partLine) Credit(dt int64) (credit, size uint64) { return ln.at(dt), ln.cap }
+
+// follow installs and returns the line of segment s. If s is outdated, it returns the
+// current line.
+func (p *Part) follow(g *Group, s *segment) *partLine {
+	for {
+		old := p.line.Load()
+		if old.seg == s || s.t0 < old.seg.t0 && g.seg.Load() != s {
+			return old
+		}
+		from := old.pointAt(min(s.t0, old.seg.until) - old.seg.t0)
+		// Segments that passed without a request are credited at the lowest possible rate.
+		if gap := s.t0 - old.seg.until; gap > 0 {
+			lowest := p.lineAt(0, from)
+			from = lowest.pointAt(gap)
+		}
+		class := s.lines[1+p.class].rate
+		fresh := newPartLine(s, p.lineAt(class, from))
+		if class == 0 {
+			fresh.cap = max(fresh.cap, old.cap) // nothing gets in; what was saved stays
+		}
+		if p.line.CompareAndSwap(old, fresh) {
+			return fresh
+		}
+	}
+}
+
+// moveParts moves the parts to a segment that replaces another before its end.
+func (g *Group) moveParts(s *segment) {
+	for _, p := range g.parts {
+		if p != nil && p.cfg.Share > 0 {
+			p.follow(g, s)
+		}
+	}
+}
+
+// TimeToEarn returns when a tenant has been granted an amount more, or NoToken.
+func (p *Part) TimeToEarn(v View, amount int64) time.Duration {
+	if amount <= 0 {
+		return 0
+	}
+	at := max(v.now, v.s.t0)
+	amount++ // rounding at a segment's start can lose a fraction of a micro-unit
+	for s := v.s; s != nil; s = s.next {
+		ln := p.lineAt(s.lines[1+p.class].rate, point{})
+		if ln.mult > 0 {
+			if d := timeFor(amount, ln.mult); d < s.until-at || s.next == nil {
+				return min(time.Duration(satAdd(at-v.now, d)), waitMax)
+			}
+		}
+		amount = max(1, amount-int64(ln.pointAt(s.until-at).credit))
+		at = s.until
+	}
+	return NoToken
+}
+
+// Quota describes a tenant's bucket of some size that holds have micro-units, and may spend at
+// most most units.
+func (p *Part) Quota(v View, size uint64, have, most int64) Quota {
+	ln := p.lineAt(v.Rate(p.class), point{})
+	ln.cap = size
+	return ln.quota(have, most)
+}
+
+// Continues reports whether p goes on with the credit of a predecessor's part, so that the
+// tenants' buckets stay valid. Either may be nil.
+func (p *Part) Continues(old *Part) bool {
+	return p != nil && old != nil && p.shape.burst == old.shape.burst && p.cfg.Rate == old.cfg.Rate && p.cfg.Share == old.cfg.Share
+}
+
+func (p *Part) inherit(old *Part) {
+	if p.Continues(old) && p.cfg.Share > 0 {
+		p.line.Store(old.line.Load())
+	}
+}

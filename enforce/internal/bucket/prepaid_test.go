@@ -1,0 +1,82 @@
+package bucket
+
+import "testing"
+
+// prepaidOf is a group with a lease in every stripe of class 0.
+func prepaidOf(coarse bool) *Group {
+	g := newGroup(Config{Classes: 2, Coarse: coarse}, 0)
+	g.set(0, sharesOf(1000, 1000))
+	g.leaseNow(sec, 0)
+	for core := range g.shape.cores {
+		g.judgeOn(g.StripeOf(core, 0), sec, 0, 1)
+	}
+	return g
+}
+
+func TestPrepaidTokensLastUntilTheNextReading(t *testing.T) {
+	g := prepaidOf(true)
+	c := g.StripeOf(0, 0)
+	for range 50 { // some of what is left when the lease begins, then all of an eighth
+		if !c.Spend(g, sec, 1) {
+			t.Fatal("the lease does not pay for a reading")
+		}
+		n := uint64(0)
+		for want := c.lease.Load() & unreadMost; c.spendUnread(g, 1); n++ {
+			if n > want {
+				t.Fatalf("%d units without a reading, %d wanted", n, want)
+			}
+		}
+		if n > unreadMost || c.lease.Load()&unreadMost != 0 {
+			t.Fatalf("%d units without a reading, and %d more to come", n, c.lease.Load()&unreadMost)
+		}
+	}
+	for _, cost := range []int64{0, -1, -1 << 63, unreadMost + 1, 1<<63 - 1} {
+		if c.Spend(g, sec, 1); c.spendUnread(g, cost) {
+			t.Errorf("a cost of %d was prepaid", cost)
+		}
+	}
+}
+
+func TestNothingIsPrepaidUnlessAskedFor(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		g     *Group
+		class int
+	}{
+		{"by a precise clock", prepaidOf(false), 0},
+		{"where no lease is", prepaidOf(true), 1},
+		{"of no class", prepaidOf(true), 2},
+		{"of a negative class", prepaidOf(true), -1},
+	} {
+		for range 20 {
+			if tc.g.Prepaid(tc.class, 1) {
+				t.Errorf("%s: admitted", tc.name)
+			}
+			if tc.class == 0 {
+				tc.g.decide(sec, 0, 1)
+			}
+		}
+	}
+}
+
+// A class whose bucket will be small, or gone, is paid by readings alone.
+func TestNothingIsPrepaidWhereNoRoomIsLeftForIt(t *testing.T) {
+	for name, tc := range map[string]struct {
+		then []Step
+		want uint64
+	}{
+		"a wide bucket follows": {sharesOf(500, 500), unreadMost},
+		"a small one follows":   {sharesOf(1, 500), 0},
+		"nothing follows":       {nil, 0},
+	} {
+		g := newGroup(Config{Classes: 2, Cores: 2, Coarse: true}, 0)
+		steps := sharesOf(1000, 1000)
+		steps[0].Until = 2 * sec
+		g.set(0, append(steps, tc.then...))
+		g.leaseNow(sec, 0)
+		c := g.StripeOf(0, 0)
+		if g.judgeOn(c, sec, 0, 1); c.lease.Load()&leftMask == 0 || c.unread.Load() != tc.want {
+			t.Errorf("%s: %d left, %d of it may be prepaid at once; want %d", name, c.lease.Load()&leftMask, c.unread.Load(), tc.want)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+//go:build subak_portable
+
+package bucket
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// ProcPin imitates the runtime's with a sync.Pool. It is slower, and its numbers have gaps.
+func ProcPin() int {
+	n := numbers.Get().(*int)
+	c := *n
+	numbers.Put(n)
+	return c
+}
+
+// ProcUnpin must follow ProcPin at once.
+func ProcUnpin() {}
+
+var (
+	numbered atomic.Int64
+	numbers  = sync.Pool{New: func() any {
+		n := int(numbered.Add(1))
+		return &n
+	}}
+)

@@ -1,0 +1,219 @@
+package bucket
+
+import (
+	"math"
+	"math/bits"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+)
+
+// Step is enforce.Step. Only package carve reads Carvable.
+type Step struct {
+	Until    int64
+	Total    allocator.Rate
+	Classes  []allocator.Rate
+	Carvable []allocator.Rate
+}
+
+const (
+	// MaxRate is the highest rate a bucket can hold, 10^11 units per second;
+	// higher ones are enforced as this one.
+	MaxRate allocator.Rate = 100_000_000_000 * allocator.Unit
+
+	// MaxCost is the highest cost a request can have, in units; above it no
+	// bucket could ever hold enough.
+	MaxCost = capMax / 1_000_000
+
+	Unit = int64(allocator.Unit) // micro-units in one unit
+
+	// shift is the number of fraction bits of a line's slope. MaxRate x 2^36
+	// / 10^9 just fits in 63 bits; at 1 unit per second the slope is exact to
+	// 1.5e-8.
+	shift    = 36
+	fracMask = 1<<shift - 1
+
+	// gainMax bounds the credit one segment can grant and capMax a bucket's
+	// size. C-U is at most gainMax+capMax plus the refunds in flight: well
+	// within a signed word.
+	gainMax = 1 << 61
+	capMax  = 1 << 60
+
+	// spanMax bounds how long a chain of segments lives before it is anchored
+	// again at the present.
+	spanMax = int64(time.Hour)
+)
+
+// line is one bucket's credit as a function of time inside one segment:
+// C(t) = c0 + (mult*(t-t0) >> shift), in micro-units.
+type line struct {
+	c0   uint64
+	mult uint64 // micro-units per ns, shift fraction bits, rounded down
+	cap  uint64 // maximum of tokens, excluding the room for leases
+	kept uint64 // the tokens that it keeps when it lends
+	frac uint64 // fraction of a micro-unit left over at t0; < 2^shift
+	rate allocator.Rate
+	// wide is the possible size of a lease in units; lease is its current size, or 0.
+	wide, lease int64
+	unread      uint64 // unreadMost where those leases may pay without a reading, else 0
+}
+
+// at returns the credit dt nanoseconds after the segment's start. It leaves the
+// carried fraction out: at most one micro-unit too little.
+func (ln *line) at(dt int64) uint64 {
+	hi, lo := bits.Mul64(ln.mult, uint64(dt))
+	return ln.c0 + (hi<<(64-shift) | lo>>shift)
+}
+
+// point is a line's exact state at one instant.
+type point struct{ credit, frac uint64 }
+
+// pointAt carries credit and fraction dt nanoseconds on. A gain above gainMax
+// is cut to it: every cap is below, so the bucket is full either way.
+func (ln *line) pointAt(dt int64) point {
+	hi, lo := bits.Mul64(ln.mult, uint64(max(dt, 0)))
+	lo, carry := bits.Add64(lo, ln.frac, 0)
+	hi += carry
+	if hi >= gainMax>>(64-shift) {
+		return point{credit: ln.c0 + gainMax}
+	}
+	return point{ln.c0 + (hi<<(64-shift) | lo>>shift), lo & fracMask}
+}
+
+// segment is a stretch of constant rates, immutable once linked. lines[0] is
+// the budget, lines[1+k] class k.
+type segment struct {
+	t0, until int64
+	lines     []line
+	next      *segment
+	// rest is what the schedule says from until on, where the chain was cut
+	// short (next is nil); its first step is the one in force at until.
+	rest []Step
+	// leased is the set of classes with leases. If there are any, exact is the same segment
+	// without leases.
+	leased uint64
+	exact  *segment
+}
+
+// points returns the exact state of every bucket at the instant t.
+func (s *segment) points(t int64) []point {
+	ps := make([]point, len(s.lines))
+	for i := range s.lines {
+		ps[i] = s.lines[i].pointAt(t - s.t0)
+	}
+	return ps
+}
+
+func slope(r allocator.Rate) uint64 {
+	hi, lo := bits.Mul64(uint64(r), 1<<shift)
+	q, _ := bits.Div64(hi, lo, uint64(time.Second))
+	return q
+}
+
+// chain links the segments of a cleaned schedule, starting at t0 with the given
+// credit. It stops where the credit granted could grow past gainMax, and leaves
+// the remaining steps in the last segment.
+func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
+	sh, deep := g.shape, g.deep.Load()
+	limit := t0 + span(steps)
+	if limit < t0 {
+		limit = math.MaxInt64
+	}
+	var head, tail *segment
+	for i, st := range steps {
+		s := &segment{t0: t0, until: min(st.Until, limit), lines: make([]line, len(from))}
+		for b := range s.lines {
+			s.lines[b] = sh.line(st.rateOf(b), from[b], role{lends: g.lends != nil && (b > 0 || st.divided()), deep: deep})
+		}
+		for k := range len(s.lines) - 1 {
+			s.lines[1+k].wide = sh.wide(s.lines, k)
+		}
+		if sh.coarse {
+			s.leaveRoom(sh.cores)
+		}
+		if head == nil {
+			head = s
+		} else {
+			tail.next = s
+		}
+		tail = s
+		if s.until == limit {
+			s.rest = steps[i:]
+			if st.Until == limit && i+1 < len(steps) {
+				s.rest = steps[i+1:]
+			}
+			break
+		}
+		from, t0 = s.points(s.until), s.until
+	}
+	return head
+}
+
+// rateOf returns the rate of bucket b: 0 is the budget, 1+k class k.
+func (st *Step) rateOf(b int) allocator.Rate {
+	if b == 0 {
+		return st.Total
+	}
+	return st.Classes[b-1]
+}
+
+// divided reports whether several classes have a rate.
+func (st *Step) divided() bool {
+	first := slices.IndexFunc(st.Classes, positive)
+	return slices.ContainsFunc(st.Classes[first+1:], positive)
+}
+
+func positive(r allocator.Rate) bool { return r > 0 }
+
+// span returns how many nanoseconds may pass before the fastest bucket of the
+// schedule has been granted gainMax.
+func span(steps []Step) int64 {
+	var fastest allocator.Rate
+	for i := range steps {
+		fastest = max(fastest, steps[i].Total, slices.Max(steps[i].Classes))
+	}
+	if fastest == 0 {
+		return spanMax
+	}
+	hi, lo := bits.Mul64(gainMax, uint64(time.Second))
+	if hi >= uint64(fastest) {
+		return spanMax
+	}
+	ns, _ := bits.Div64(hi, lo, uint64(fastest))
+	return int64(min(ns, uint64(spanMax)))
+}
+
+// Clean copies a schedule into the form chain relies on: instants strictly
+// rising and after now, exactly classes class rates, every rate within [0,
+// MaxRate], the last step without end. Past the end of what the caller gave,
+// nothing is granted.
+func Clean(now int64, steps []Step, classes int) []Step {
+	out := make([]Step, 0, len(steps)+1)
+	rates := make([]allocator.Rate, (len(steps)+1)*classes)
+	last := now
+	for _, st := range steps {
+		if st.Until <= last {
+			continue
+		}
+		cs := rates[:classes:classes]
+		rates = rates[classes:]
+		if st.Carvable != nil {
+			st.Carvable = copyRates(make([]allocator.Rate, classes), st.Carvable)
+		}
+		st.Total, st.Classes = min(max(st.Total, 0), MaxRate), copyRates(cs, st.Classes)
+		out = append(out, st)
+		last = st.Until
+	}
+	if last != math.MaxInt64 || len(out) == 0 {
+		out = append(out, Step{Until: math.MaxInt64, Classes: rates[:classes:classes]})
+	}
+	return out
+}
+
+func copyRates(dst, src []allocator.Rate) []allocator.Rate {
+	for k := range min(len(dst), len(src)) {
+		dst[k] = min(max(src[k], 0), MaxRate)
+	}
+	return dst
+}

@@ -1,0 +1,138 @@
+package bucket
+
+import (
+	"runtime"
+	"sync/atomic"
+)
+
+// The fast path. To avoid contention on the shared buckets, each core counts on its own
+// stripe. For a busy class with a large bucket, each core also gets a lease: a batch of
+// tokens charged to class and budget in advance. A decision is then one compare-and-swap
+// and one add on the core's own cache line.
+//
+// Invariants:
+//
+//   - A lease is valid from the time it was charged to the end of its segment, and only
+//     while that segment is in force. Every change of share replaces the segment, so a
+//     lower share applies at once. prepaid.go has the one exception.
+//   - A segment with leases has its caps lowered by their maximum size, so leases do not
+//     widen the bound. Only a clock reading that goes back across the start of a lease can
+//     move tokens between windows, by that much time.
+//   - Leases are recalled before anything is refused, so no request fails for a token in
+//     another core's stripe.
+//   - Each lease has a new generation. If a goroutine reads the word, then from, span and
+//     seg, and then swaps the word successfully, all four belonged to one lease.
+//   - The goroutine that swaps a lease's remainder for zero is the only owner of those
+//     tokens.
+
+// Stripe is one core's part of one class. It fills two cache lines, because the prefetcher
+// pairs them.
+type Stripe struct {
+	lease  atomic.Uint64           // generation << leftBits | units left
+	from   atomic.Int64            // the reading at which it was charged
+	span   atomic.Uint64           // nanoseconds from there to its segment's end
+	seg    atomic.Pointer[segment] // the segment by which it was charged
+	unread atomic.Uint64           // unreadMost where it may pay without a reading (prepaid.go), else 0
+	tally
+	dryPeriod
+
+	filling  atomic.Bool  // try-lock of refill and refuseEmpty
+	mark     atomic.Int64 // admitted, at the last check of leaseIfBusy
+	markedAt atomic.Int64 // the reading then
+}
+
+// tally counts units. It shares the lease's cache line, which the core already owns.
+type tally struct {
+	admitted atomic.Int64 // offered for the first time
+	refused  atomic.Int64 // likewise
+	borrowed atomic.Int64
+	again    struct{ admitted, refused atomic.Int64 } // retries
+}
+
+const (
+	leftBits = 32
+	leftMask = 1<<leftBits - 1
+
+	// StripesMax bounds the stripes of a class; with more cores than that they share.
+	StripesMax = 64
+)
+
+// coresFor returns the number of stripes that a class has, a power of two.
+func coresFor(cores int) int {
+	if cores == 0 {
+		cores = runtime.GOMAXPROCS(0)
+	}
+	n := 1
+	for n < min(cores, StripesMax) {
+		n *= 2
+	}
+	return n
+}
+
+// Stripe returns this core's stripe of a class.
+func (g *Group) Stripe(class int) *Stripe {
+	core := ProcPin()
+	ProcUnpin()
+	return g.StripeOf(core, class)
+}
+
+// StripeOf is called directly by the fast paths, because the compiler cannot inline Stripe.
+func (g *Group) StripeOf(core, class int) *Stripe {
+	return &g.stripes[(core&g.mask)<<(g.shift&63)+class]
+}
+
+// Good reports whether the stripe's lease is good for cost, in units, and the word
+// that Pay must find unchanged.
+func (c *Stripe) Good(g *Group, now, cost int64) (w uint64, ok bool) {
+	w = c.lease.Load()
+	return w, uint64(cost-1) < w&leftMask && // enough left, and cost is positive
+		uint64(now-c.from.Load()) < c.span.Load() &&
+		c.seg.Load() == g.seg.Load()
+}
+
+// Spend combines Good and Pay; written out, it compiles to less code.
+func (c *Stripe) Spend(g *Group, now, cost int64) bool {
+	w := c.lease.Load()
+	return uint64(cost-1) < w&leftMask && uint64(now-c.from.Load()) < c.span.Load() &&
+		c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
+}
+
+// Pay takes cost from the lease that Good has found, unless it has changed.
+func (c *Stripe) Pay(w uint64, cost int64) bool {
+	return c.lease.CompareAndSwap(w, w-uint64(cost))
+}
+
+// TryTake is one attempt at Take for a class that has no leases, no allowance and no need to
+// borrow. False is not a refusal.
+func (g *Group) TryTake(c *Stripe, now int64, class int, cost int64) bool {
+	s := g.at(now)
+	v, ln := View{g, s, now}, &s.lines[1+class]
+	if ln.lease > 0 || g.allowance != nil || !s.lines[0].has(&g.cells[0], v.dt(), uint64(cost*Unit)) || !v.pay(class, cost, 0) {
+		return false
+	}
+	if ln.wide > 0 {
+		c.leaseIfBusy(g, s, now, class, cost)
+	}
+	return true
+}
+
+// end takes what is left of the stripe's lease, in units, and tells by which
+// segment it was charged.
+func (c *Stripe) end() (left int64, s *segment) {
+	for {
+		w := c.lease.Load()
+		s = c.seg.Load()
+		if c.lease.CompareAndSwap(w, w&^leftMask) {
+			return int64(w & leftMask), s
+		}
+	}
+}
+
+// begin starts a lease of units, charged by s at now. The previous lease must have ended,
+// and c.filling must be held.
+func (c *Stripe) begin(s *segment, now, units int64) {
+	c.from.Store(now)
+	c.span.Store(uint64(s.until - now))
+	c.seg.Store(s)
+	c.lease.Store((c.lease.Load()>>leftBits+1)<<leftBits | uint64(units))
+}

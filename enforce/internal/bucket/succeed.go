@@ -1,0 +1,111 @@
+package bucket
+
+import "slices"
+
+// Remains is what the buckets of a retired group had left.
+type Remains struct {
+	At   int64 // the instant: that of Retire, or a little later
+	of   *Group
+	left []int64 // micro-units by bucket, negative where more was spent since
+}
+
+// succession is where the requests of a retired group that are still under way are corrected.
+type succession struct {
+	next *Group
+	from []int
+}
+
+// follow returns a class's index in the successor, or -1 if it is gone.
+func (s *succession) follow(class int) int {
+	if class < 0 {
+		return -1
+	}
+	return slices.Index(s.from, class)
+}
+
+// Renumbered returns the index of a class in the group's successor, or -1 if it is gone.
+func (g *Group) Renumbered(class int) int { return g.successor.Load().follow(class) }
+
+// Inherit starts a new group, which nobody uses yet, with the tokens, debts and counts of a
+// retired one. Class k continues its class from[k], unless that is -1. steps is from [Clean].
+func (g *Group) Inherit(r Remains, from []int, steps []Step) {
+	points := make([]point, len(g.cells))
+	carry := func(b int, left int64) {
+		points[b].credit = uint64(max(left, 0))
+		g.cells[b].used.Store(uint64(max(-left, 0)))
+	}
+	carry(0, r.left[0])
+	for k, old := range from {
+		if old >= 0 {
+			carry(1+k, r.left[1+old])
+			g.inheritCounts(k, r.of, old)
+			g.parts[k].inherit(r.of.parts[old])
+		}
+	}
+	s := g.chain(points, r.At, steps)
+	for b := range g.cells {
+		if over := int64(points[b].credit - s.lines[b].cap); over > 0 {
+			g.cells[b].used.Add(uint64(over))
+		}
+	}
+	g.seg.Store(s)
+	r.of.successor.Store(&succession{g, slices.Clone(from)})
+}
+
+func (g *Group) inheritCounts(class int, before *Group, old int) {
+	g.corrections[class].inherit(&before.corrections[old])
+	to := &g.stripes[class]
+	for i := old; i < len(before.stripes); i += 1 << before.shift {
+		was := &before.stripes[i]
+		to.admitted.Add(was.admitted.Load())
+		to.refused.Add(was.refused.Load())
+		to.borrowed.Add(was.borrowed.Load())
+		to.again.admitted.Add(was.again.admitted.Load())
+		to.again.refused.Add(was.again.refused.Load())
+	}
+}
+
+// Retire lowers the share to nothing and takes out all tokens.
+func (g *Group) Retire(now int64) Remains {
+	g.setting.Lock()
+	defer g.setting.Unlock()
+	left := make([]int64, len(g.cells))
+	nothing := Clean(now, nil, g.classes)
+	for {
+		s := g.endLeases(now)
+		t := max(now, s.t0)
+		n := g.chain(s.points(t), t, nothing)
+		for b := range left {
+			left[b] += g.drain(b, s, n)
+		}
+		if !g.seg.CompareAndSwap(s, n) {
+			continue
+		}
+		g.changes.Add(1)
+		// Subtract what was spent after t while s was still in force. Later decisions find
+		// s replaced and undo their charge.
+		for b := range left {
+			if late := int64(g.cells[b].used.Load() - n.lines[b].c0); late > 0 {
+				left[b] -= late
+			}
+		}
+		g.newest = max(g.newest, now)
+		return Remains{t, g, left}
+	}
+}
+
+// drain takes what bucket b holds at the start of n, in one step, so that nobody
+// else can spend it.
+func (g *Group) drain(b int, s, n *segment) int64 {
+	end := n.lines[b].c0
+	for {
+		u := g.cells[b].used.Load()
+		have := int64(end - u)
+		if have <= 0 {
+			return 0
+		}
+		if g.cells[b].used.CompareAndSwap(u, end) {
+			return min(have, int64(s.lines[b].cap))
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package bucket
+
+import (
+	"math"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+// ValidCost reports whether a cost is within 1..MaxCost units.
+func ValidCost(cost int64) bool { return uint64(cost-1) < MaxCost }
+
+// BoundCost returns the nearest of 0..MaxCost.
+func BoundCost(cost int64) int64 { return min(max(cost, 0), MaxCost) }
+
+// Take charges a valid cost to a class, or its lender, and to the budget and its allowance. It
+// returns the class that paid, or takes nothing and says why. c is a stripe of the class.
+func (g *Group) Take(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
+	if why := c.Dry(g, now, cost); why != cause.None {
+		return -1, why
+	}
+	if c.Spend(g, now, cost) {
+		return class, cause.None
+	}
+	return g.TakeShared(c, now, class, cost)
+}
+
+// TakeShared is Take where the stripe has neither a cached refusal nor a lease.
+func (g *Group) TakeShared(c *Stripe, now int64, class int, cost int64) (from int, why cause.Cause) {
+	need := uint64(cost * Unit)
+	for {
+		if !g.allowance.covers(now, cost) {
+			return -1, cause.Allowance
+		}
+		changes := g.changes.Load()
+		s := g.at(now)
+		v, ln := View{g, s, now}, &s.lines[1+class]
+		if ln.lease > 0 && c.refill(g, s, now, class, cost) {
+			return class, cause.None
+		}
+		from, kept, dt := class, uint64(0), v.dt()
+		if !ln.has(&g.cells[1+class], dt, need) {
+			if g.recall(now, s, 1<<class) {
+				continue
+			}
+			from = v.lender(class, func(k int, kept int64) bool { return v.Has(k, int64(need)+kept) })
+			if from < 0 {
+				return -1, c.refuseEmpty(v, class, class, cost, changes)
+			}
+			kept = s.lines[1+from].kept // the budget must be able to pay for these too
+		}
+		if !s.lines[0].has(&g.cells[0], dt, need+kept) {
+			if g.recall(now, s, math.MaxUint64) {
+				continue
+			}
+			return -1, c.refuseEmpty(v, class, Budget, cost, changes)
+		}
+		if !v.pay(from, cost, kept) {
+			continue // lost a race
+		}
+		if ln.wide > ln.lease {
+			c.leaseIfBusy(g, s, now, class, cost)
+		}
+		return from, cause.None
+	}
+}
+
+// Check returns what Take would, and takes nothing. earlier, if not nil, gives the micro-units
+// that the same call will already have taken from a class or from [Budget].
+func (v View) Check(class int, cost int64, earlier func(k int) int64) (from int, why cause.Cause) {
+	if !v.g.allowance.covers(v.now, cost) {
+		return -1, cause.Allowance
+	}
+	enough := func(k int, kept int64) bool {
+		want := cost*Unit + kept
+		if earlier != nil {
+			want = satAdd(earlier(k), want)
+		}
+		return want <= capMax && (v.Has(k, want) || v.Tokens(k) >= want) // the first reads no other core's lease
+	}
+	kept := int64(0)
+	if from = v.Payer(class, enough); from < 0 {
+		return -1, v.Lack(class, cost)
+	}
+	if from != class {
+		kept = int64(v.s.lines[1+from].kept)
+	}
+	if !enough(Budget, kept) {
+		return -1, v.Lack(Budget, cost)
+	}
+	return from, cause.None
+}
+
+// Lack names the cause of a refusal by the bucket of class k or of [Budget].
+func (v View) Lack(k int, cost int64) cause.Cause {
+	switch ln := &v.s.lines[1+k]; {
+	case ln.rate == 0:
+		return cause.NoShare
+	case uint64(cost*Unit) > ln.cap:
+		return cause.TooLarge
+	case k == Budget:
+		return cause.Budget
+	}
+	return cause.Class
+}
+
+// Payer returns the class itself if it can pay, else its lender, else -1. can says whether
+// class k has enough for the request above the micro-units that it keeps.
+func (v View) Payer(class int, can func(k int, kept int64) bool) int {
+	if can(class, 0) {
+		return class
+	}
+	return v.lender(class, can)
+}
+
+// lender returns the class of lowest priority that can pay and still keep half its bucket, or
+// -1. An idle class that becomes busy thus finds half its burst and its whole rate at once, and
+// nothing has to be recalled.
+func (v View) lender(class int, can func(k int, kept int64) bool) int {
+	g := v.g
+	if g.borrows == nil || !g.borrows[class] {
+		return -1
+	}
+	for k := g.classes - 1; k >= 0; k-- {
+		if k != class && g.lends[k] && v.s.t0+v.dt() > g.withheld[k].Load() && can(k, int64(v.s.lines[1+k].kept)) {
+			return k
+		}
+	}
+	return -1
+}
+
+// Withhold stops a class from lending until the given time.
+func (g *Group) Withhold(class int, until int64) { g.withheld[class].Store(until) }
+
+// Borrow charges a lender that [View.Payer] has chosen, and the budget, or neither.
+func (v View) Borrow(from int, cost int64) bool { return v.pay(from, cost, v.s.lines[1+from].kept) }
+
+// pay charges a class, the budget and the allowance, or none. Both buckets keep some tokens.
+func (v View) pay(from int, cost int64, kept uint64) bool {
+	g, need, dt := v.g, uint64(cost*Unit), v.dt()
+	if !take(&g.cells[1+from].used, &v.s.lines[1+from], dt, need, kept) {
+		return false
+	}
+	if !take(&g.cells[0].used, &v.s.lines[0], dt, need, kept) {
+		g.untake(1+from, need)
+		return false
+	}
+	// If the share changed meanwhile, undo the charge: the difference may already be lent to
+	// a peer.
+	if g.seg.Load() != v.s || !g.allowance.take(v.now, cost) {
+		g.giveBack(from, cost)
+		return false
+	}
+	return true
+}
+
+// take spends need micro-units of a bucket if it holds that much above reserve.
+func take(used *atomic.Uint64, ln *line, dt int64, need, reserve uint64) bool {
+	c := ln.at(dt)
+	floor := c - ln.cap
+	for {
+		u := used.Load()
+		v := u
+		if int64(floor-v) > 0 {
+			v = floor // what overflowed the bucket is gone
+		}
+		v += need
+		if int64(c-reserve-v) < 0 {
+			return false
+		}
+		if used.CompareAndSwap(u, v) {
+			return true
+		}
+	}
+}
+
+// has reports whether a bucket contains need micro-units.
+func (ln *line) has(c *cell, dt int64, need uint64) bool {
+	v := ln.at(dt)
+	if u := c.used.Load(); int64(v-ln.cap-u) <= 0 {
+		return int64(v-need-u) >= 0
+	}
+	return need <= ln.cap
+}
+
+func (g *Group) untake(b int, need uint64) {
+	g.cells[b].used.Add(-need)
+	g.changes.Add(1)
+}
+
+// giveBack returns units to a class and the budget.
+func (g *Group) giveBack(class int, units int64) {
+	g.cells[1+class].used.Add(-uint64(units * Unit))
+	g.untake(0, uint64(units*Unit))
+}
+
+// Refund undoes a Take that class from has paid. Counts do not change.
+func (g *Group) Refund(from int, cost int64) {
+	g.giveBack(from, cost)
+	g.allowance.add(untimed, cost)
+}
+
+// Adjust changes by delta units what a request of a class has taken from the class from. It
+// may leave a debt. If the group has a successor, that is changed instead.
+func (g *Group) Adjust(now int64, class, from int, delta int64) {
+	for s := g.successor.Load(); s != nil; s = g.successor.Load() {
+		g, class, from = s.next, s.follow(class), s.follow(from)
+	}
+	s := g.at(now)
+	dt := max(now-s.t0, 0)
+	left := s.lines[0].force(&g.cells[0], dt, delta*Unit)
+	if from >= 0 {
+		left = min(left, s.lines[1+from].force(&g.cells[1+from], dt, delta*Unit))
+	}
+	if delta < 0 {
+		g.changes.Add(1)
+	} else if left < 0 {
+		g.recall(now, s, math.MaxUint64) // or the cores would go on admitting from their leases
+	}
+	g.allowance.add(now, -delta)
+	if class >= 0 {
+		g.corrections[class].sum.Add(delta)
+	}
+}
+
+// force takes micro-units from a bucket whatever it contains, and returns what is left.
+func (ln *line) force(c *cell, dt, micro int64) int64 {
+	credit := ln.at(dt)
+	for {
+		u := c.used.Load()
+		left := max(min(int64(credit-u), int64(ln.cap))-micro, -gainMax)
+		if c.used.CompareAndSwap(u, credit-uint64(left)) {
+			return left
+		}
+	}
+}

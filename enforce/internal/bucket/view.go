@@ -1,0 +1,175 @@
+package bucket
+
+import (
+	"math"
+	"math/bits"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+)
+
+// Budget stands for the budget's own bucket where a method takes a class k.
+const Budget = -1
+
+// NoToken is the wait when the share is 0 or the cost exceeds the bucket. It is finite because
+// shares follow demand within about a second.
+const NoToken = 10 * time.Second
+
+// waitMax bounds every wait that a client is told.
+const waitMax = time.Hour
+
+// View is a group at one instant, under one share. Its amounts are micro-units.
+type View struct {
+	g   *Group
+	s   *segment
+	now int64
+}
+
+// At returns the view at now.
+func (g *Group) At(now int64) View { return View{g, g.at(now), now} }
+
+// Now returns the view's instant.
+func (v View) Now() int64 { return v.now }
+
+// Fresh moves a stale view on to the start of its share, so that tokens which are there have no wait.
+func (v View) Fresh() View { return View{v.g, v.s, max(v.now, v.s.t0)} }
+
+// dt returns the time into the segment. A stale reading sees the segment's start.
+func (v View) dt() int64 { return max(v.now-v.s.t0, 0) }
+
+// Rate returns the rate of class k.
+func (v View) Rate(k int) allocator.Rate { return v.s.lines[1+k].rate }
+
+// Rate returns the rate of a class at the last decision, for callers without a reading.
+func (g *Group) Rate(class int) allocator.Rate { return g.seg.Load().lines[1+class].rate }
+
+// Size returns the most that class k can spend at once.
+func (v View) Size(k int) int64 { return int64(min(v.s.lines[1+k].cap, v.s.lines[0].cap)) }
+
+// Tokens returns what class k holds, leases included; negative in debt.
+func (v View) Tokens(k int) int64 { return v.g.tokens(v.s, 1+k, v.dt()) }
+
+// Has reports whether class k holds an amount outside its leases.
+func (v View) Has(k int, amount int64) bool {
+	return v.s.lines[1+k].has(&v.g.cells[1+k], v.dt(), uint64(amount))
+}
+
+// Brim is the top part of a bucket: 1/Brim of it. No reserve reaches into it, so a request that
+// it can pay for needs no further thought.
+const Brim = 32
+
+// Brims reports whether a class and the budget can pay a cost from the class's brim.
+func (g *Group) Brims(now int64, class int, cost int64) bool {
+	s := g.at(now)
+	ln, dt := &s.lines[1+class], max(now-s.t0, 0)
+	need := uint64(cost*Unit) + ln.cap - ln.cap/Brim
+	return ln.has(&g.cells[1+class], dt, need) && s.lines[0].has(&g.cells[0], dt, need)
+}
+
+// Recall ends the leases of a class, which make its bucket smaller, and reports whether to
+// look again.
+func (v View) Recall(class int) bool { return v.g.recall(v.now, v.s, 1<<class) }
+
+// Quota is enforce.Quota.
+type Quota struct {
+	Rate        allocator.Rate
+	Cap, Tokens int64 // whole units
+	Full        time.Duration
+}
+
+// Quota returns the state of a class's bucket.
+func (v View) Quota(class int) Quota {
+	ln, have := &v.s.lines[1+class], v.Tokens(class)
+	if v.s.exact != nil {
+		ln = &v.s.exact.lines[1+class]
+	}
+	// A purse's content would understate what is left, because it is refilled all the time.
+	// So the allowance shows only when it is empty.
+	if !v.g.Open(v.now) {
+		return ln.quota(have, 0)
+	}
+	return ln.quota(have, v.Tokens(Budget)/Unit)
+}
+
+// quota describes a bucket that holds have micro-units, and may spend at most most units.
+func (ln *line) quota(have, most int64) Quota {
+	q := Quota{Rate: ln.rate, Cap: int64(ln.cap) / Unit, Tokens: max(0, min(have/Unit, most)), Full: NoToken}
+	if ln.mult > 0 {
+		q.Full = time.Duration(timeFor(int64(ln.cap)-have, ln.mult))
+	}
+	return q
+}
+
+// tokens returns what bucket b holds, in micro-units; negative in debt.
+func (g *Group) tokens(s *segment, b int, dt int64) int64 {
+	ln := &s.lines[b]
+	return min(int64(ln.at(dt)-g.cells[b].used.Load()), int64(ln.cap)) + g.inLeases(s, b)
+}
+
+// RetryAfter returns when Take could succeed for a valid cost if nobody else took the tokens.
+func (v View) RetryAfter(class int, cost int64) time.Duration {
+	return max(v.TimeUntil(class, cost*Unit), min(v.g.allowance.wait(v.now, cost), waitMax))
+}
+
+// TimeUntil returns when both a class and the budget hold an amount, or NoToken.
+func (v View) TimeUntil(class int, amount int64) time.Duration {
+	wait, ok := v.g.wait(v.s, 1+class, v.now, amount)
+	total, ok2 := v.g.wait(v.s, 0, v.now, amount)
+	if !ok || !ok2 {
+		return NoToken
+	}
+	return min(time.Duration(max(wait, total)), waitMax)
+}
+
+// TimeToEarn returns the nanoseconds in which class k, which must have a rate, earns an amount.
+func (v View) TimeToEarn(k int, amount int64) int64 { return timeFor(amount, v.s.lines[1+k].mult) }
+
+// wait returns the nanoseconds until bucket b holds cost micro-units, and false
+// when it never will.
+func (g *Group) wait(s *segment, b int, now, cost int64) (int64, bool) {
+	t := max(now, s.t0)
+	need := cost - g.tokens(s, b, t-s.t0)
+	if need <= 0 {
+		return max(t-now, 0), true
+	}
+	need++ // rounding at a segment's start can lose a fraction of a micro-unit
+	for ; s != nil; s = s.next {
+		ln := &s.lines[b]
+		if uint64(cost) > ln.cap {
+			return 0, false
+		}
+		d := int64(math.MaxInt64)
+		if ln.mult > 0 {
+			d = timeFor(need, ln.mult)
+		}
+		if d < s.until-t || s.next == nil && ln.mult > 0 {
+			return satAdd(t-now, d), true
+		}
+		need = max(1, need-int64(ln.pointAt(s.until-t).credit-ln.c0))
+		t = s.until
+	}
+	return 0, false
+}
+
+// timeFor returns the nanoseconds that a slope takes for some micro-units,
+// rounded up, at most MaxInt64.
+func timeFor(micro int64, mult uint64) int64 {
+	if micro <= 0 {
+		return 0
+	}
+	hi, lo := bits.Mul64(uint64(micro), 1<<shift)
+	lo, carry := bits.Add64(lo, mult-1, 0)
+	hi += carry
+	if hi >= mult {
+		return math.MaxInt64
+	}
+	q, _ := bits.Div64(hi, lo, mult)
+	return int64(min(q, math.MaxInt64))
+}
+
+func satAdd(a, b int64) int64 {
+	if s := a + b; s >= a {
+		return s
+	}
+	return math.MaxInt64
+}

@@ -1,0 +1,363 @@
+// Package meter turns counts of offered work into a demand that is worth publishing: a moving
+// average that follows a jump at once and is quiet otherwise. Integers only, so that a replay
+// gives the same bits.
+//
+// A jump is a change beyond both 4 sigma and JumpPPM, looked for over the last
+// 1, 4 and 16 intervals: big steps show in one, small ones need more counts
+// to stand out from chance. Sigma is that of a Poisson process, widened by the
+// dispersion measured (requests of unequal cost, bursts). After a jump the
+// estimate is the plain mean of what came since, until that is as long as the
+// moving average's memory.
+//
+// A Meter is not safe for concurrent use.
+package meter
+
+import (
+	"math"
+	"math/bits"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/wide"
+)
+
+// Config is enforce.Config.
+type Config struct {
+	Tick                                                 time.Duration
+	SmoothTicks, JumpPPM, BandPPM, StaleTicks, HalfTicks int64
+}
+
+func (c Config) withDefaults() Config {
+	set := func(v *int64, to int64) {
+		if *v <= 0 {
+			*v = to
+		}
+	}
+	if c.Tick <= 0 {
+		c.Tick = 200 * time.Millisecond
+	}
+	set(&c.SmoothTicks, 10)
+	set(&c.JumpPPM, 50_000)
+	set(&c.BandPPM, 20_000)
+	set(&c.StaleTicks, 5)
+	set(&c.HalfTicks, 10)
+	return c
+}
+
+const (
+	ppm = 1_000_000
+	// Intervals shorter than intervalMin are added up, because their rates would be noise.
+	intervalMin = int64(5 * time.Millisecond)
+	// offeredMax bounds one interval's count, so that the squares fit.
+	offeredMax = int64(1) << 40
+	history    = 16
+	stepMin    = 2
+	// noisyJumps is the number of jumps in the history that indicates noise. A pulse makes
+	// two.
+	noisyJumps = 4
+	// An interval has the weight 1/gain in the dispersion. A spike (a jump that lasts one
+	// interval) is rare and certain to be noise, so it weighs more.
+	noiseGain, spikeGain = 32, 4
+	// spikeWait is the number of intervals in which a spike may still prove to be the start
+	// of a step, interrupted by a stall of the sender.
+	spikeWait = 3
+)
+
+// Meter is the estimate of one demand.
+type Meter struct {
+	cfg     Config
+	started bool
+	last    int64 // reading of the last update; lease clock
+	carry   int64 // units counted in intervals still too short
+
+	est   int64  // micro-units per second
+	age   int64  // ns that the estimate averages over, at most the memory
+	lead  int64  // micro-units that are published on top of those seen since a step up
+	fresh bool   // the newest interval jumped: it may hold only part of the step
+	jumps uint16 // which of the last intervals jumped, the newest in bit 0
+
+	prior, priorAge int64 // est and age before the newest jump
+	disp            int64 // variance per mean, in micro-units; at least one unit
+
+	calm      int64 // disp before the newest spike
+	spikeLeft int   // intervals in which calm may still be restored
+
+	ring      [history]interval // [0] is the newest
+	filled    int
+	published allocator.Rate
+}
+
+type interval struct{ units, ns int64 }
+
+// New returns a meter that has seen nothing.
+func New(cfg Config) Meter {
+	return Meter{cfg: cfg.withDefaults(), disp: ppm}
+}
+
+// Update takes the units offered since the last call; see enforce.Meter.Update.
+func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) {
+	offered = min(max(offered, 0), offeredMax)
+	if !m.started {
+		m.started, m.last = true, now
+		return m.published, false
+	}
+	m.carry = min(m.carry+offered, offeredMax)
+	dt := now - m.last
+	if dt < intervalMin {
+		return m.published, false
+	}
+	x := interval{m.carry, dt}
+	m.last, m.carry = now, 0
+	m.push(x)
+	jumped = m.follow(x)
+	if m.fresh {
+		return m.published, false // the next interval shows the size of the jump
+	}
+	return m.publish(jumped)
+}
+
+// follow updates the estimate and reports whether it jumped.
+//
+// Noise is never learned from real steps of demand, or later steps would not stand out. A
+// jump that lasts is a step. A jump that is gone in the next interval is a spike, unless
+// another follows at once. Many jumps close together are noise.
+func (m *Meter) follow(x interval) (jumped bool) {
+	m.jumps <<= 1
+	if m.fresh {
+		m.fresh = false
+		m.confirmJump(x)
+		return true
+	}
+	before, age := m.est, m.age
+	m.reconsider(x)
+	if !m.jump() {
+		m.disperse(x, before, noiseGain)
+		m.smooth(x)
+		return false
+	}
+	m.prior, m.priorAge = before, age
+	m.jumps |= 1
+	if bits.OnesCount16(m.jumps) >= noisyJumps {
+		m.disperse(x, before, noiseGain)
+	}
+	return true
+}
+
+// confirmJump uses the first whole interval after a jump to tell a step from a spike.
+func (m *Meter) confirmJump(x interval) {
+	rate := rateOf(x)
+	if m.unlikely(x, m.prior) || abs(m.est-m.prior) < 4*abs(rate-m.prior) {
+		m.restart(rate, x.ns, m.prior)
+		m.filled = 1
+		return
+	}
+	spike := m.ring[1] // clearly back at the old level
+	m.calm, m.spikeLeft = m.disp, spikeWait
+	m.disperse(spike, m.prior, spikeGain)
+	m.est, m.age, m.filled, m.lead = m.prior, m.priorAge, 2, 0
+	m.smooth(spike)
+	m.smooth(x)
+}
+
+// reconsider unlearns a spike if another interval stands out soon after it.
+func (m *Meter) reconsider(x interval) {
+	if m.spikeLeft == 0 {
+		return
+	}
+	m.spikeLeft--
+	learned := m.disp
+	m.disp = m.calm
+	if rateOf(x) > m.est && m.unlikely(x, m.est) {
+		m.spikeLeft = 0
+		return
+	}
+	m.disp = learned
+}
+
+func (m *Meter) push(x interval) {
+	copy(m.ring[1:], m.ring[:history-1])
+	m.ring[0] = x
+	m.filled = min(m.filled+1, history)
+}
+
+// jump looks for a change that chance does not explain, over growing windows,
+// and follows it.
+func (m *Meter) jump() bool {
+	var sum interval
+	for i := range m.filled {
+		sum.units = min(sum.units+m.ring[i].units, offeredMax)
+		sum.ns += m.ring[i].ns
+		n := i + 1
+		if n != 1 && n != 4 && n != 16 || !m.unlikely(sum, m.est) {
+			continue
+		}
+		m.fresh = n == 1
+		m.filled = m.stepLength(n) // what came before belongs to the old level
+		whole := sum
+		if n > 1 {
+			whole = m.sum(m.filled - 1) // the first may hold only part of the step
+		}
+		m.restart(rateOf(whole), whole.ns, m.est)
+		return true
+	}
+	return false
+}
+
+// stepLength returns how many of the newest n intervals belong to the step: the number that
+// deviates most. It takes at least stepMin if it can, since one may deviate by chance.
+func (m *Meter) stepLength(n int) (first int) {
+	first = min(n, stepMin)
+	var most uint64
+	for i := first; i <= n; i++ {
+		off, sigma := m.deviation(m.sum(i), m.est)
+		hi, lo := bits.Mul64(uint64(off), 1<<20)
+		score := uint64(math.MaxUint64)
+		if hi < uint64(sigma) {
+			score, _ = bits.Div64(hi, lo, uint64(sigma))
+		}
+		if score > most {
+			first, most = i, score
+		}
+	}
+	return first
+}
+
+// sum adds up the newest n intervals.
+func (m *Meter) sum(n int) (sum interval) {
+	for _, x := range m.ring[:n] {
+		sum.units = min(sum.units+x.units, offeredMax)
+		sum.ns += x.ns
+	}
+	return sum
+}
+
+// restart begins a new estimate after a jump from another rate.
+func (m *Meter) restart(rate, ns, from int64) {
+	m.est, m.age, m.lead = rate, ns, 0
+	if rate > from {
+		m.lead = m.disp
+	}
+}
+
+// unlikely reports whether x is beyond 4 sigma and JumpPPM of a rate.
+func (m *Meter) unlikely(x interval, rate int64) bool {
+	want := countOf(rate, x.ns)
+	if abs(x.units*ppm-want) <= mulPPM(want, m.cfg.JumpPPM) {
+		return false // the cheaper of the two conditions
+	}
+	off, sigma := m.deviation(x, rate)
+	return off > 4*sigma
+}
+
+// deviation returns how far x is from a rate, and sigma, in micro-units. sigma^2 =
+// dispersion x (mean + dispersion): the latter is about one request and keeps a single one
+// after a long silence from counting as a jump.
+func (m *Meter) deviation(x interval, rate int64) (off, sigma int64) {
+	want := countOf(rate, x.ns)
+	hi, lo := bits.Mul64(uint64(m.disp), uint64(want)+uint64(m.disp))
+	return abs(x.units*ppm - want), int64(isqrt(hi, lo))
+}
+
+// disperse updates the variance per mean. One deviation counts as at most 4 sigma.
+func (m *Meter) disperse(x interval, before, gain int64) {
+	want := countOf(before, x.ns)
+	if x.units == 0 && want < 4*ppm {
+		return // silence says nothing about the size of what is missing
+	}
+	off := uint64(abs(x.units*ppm - want))
+	mean := uint64(max(want, ppm))
+	most := uint64(16 * m.disp)
+	hi, lo := bits.Mul64(off, off)
+	ratio := most
+	if hi < mean {
+		q, _ := bits.Div64(hi, lo, mean)
+		ratio = min(q, most)
+	}
+	m.disp += (int64(ratio) - m.disp) / gain
+	m.disp = min(max(m.disp, ppm), math.MaxInt64/64)
+}
+
+// smooth moves the estimate towards x by the interval's part of its memory.
+func (m *Meter) smooth(x interval) {
+	memory := int64(m.cfg.Tick) * m.cfg.SmoothTicks
+	m.age = min(m.age+x.ns, max(memory, x.ns))
+	diff := rateOf(x) - m.est
+	hi, lo := bits.Mul64(uint64(abs(diff)), uint64(x.ns))
+	step, _ := bits.Div64(hi, lo, uint64(m.age)) // x.ns <= age: fits
+	if diff < 0 {
+		m.est -= max(int64(step), 1) // silence reaches zero in the end
+	} else {
+		m.est += int64(step)
+	}
+}
+
+// publish updates the published value if the estimate has left its band. For two ticks
+// after a jump the band is a quarter as wide, and a step up is overstated by one request:
+// asking for too little costs another round trip, while a surplus is just given back.
+func (m *Meter) publish(jump bool) (allocator.Rate, bool) {
+	band, est := m.cfg.BandPPM, m.est
+	if m.age <= 2*int64(m.cfg.Tick) {
+		band /= 4
+		est = min(est+perSecond(m.lead, m.age), int64(bucket.MaxRate))
+	} else if m.lead > 0 {
+		band, m.lead = 0, 0
+	}
+	off := abs(est - int64(m.published))
+	if off == 0 || off <= mulPPM(int64(m.published), band) && est != 0 {
+		return m.published, false
+	}
+	m.published = allocator.Rate(est)
+	return m.published, jump
+}
+
+// Started reports whether Update has been called.
+func (m *Meter) Started() bool { return m.started }
+
+// Demand returns the demand to act on at now, and whether updates have stopped. The last value
+// then stands for StaleTicks and halves every HalfTicks.
+func (m *Meter) Demand(now int64) (demand allocator.Rate, stale bool) {
+	tick := int64(m.cfg.Tick)
+	if silent := now - m.last - tick*m.cfg.StaleTicks; silent > 0 {
+		return m.published >> min(silent/(tick*m.cfg.HalfTicks), 63), true
+	}
+	return m.published, false
+}
+
+// rateOf returns an interval's rate in micro-units per second, at most MaxRate.
+func rateOf(x interval) int64 { return perSecond(x.units*ppm, x.ns) }
+
+// perSecond returns the rate of some micro-units in ns nanoseconds, at most MaxRate.
+func perSecond(micro, ns int64) int64 {
+	return wide.MulDiv(micro, int64(time.Second), ns, int64(bucket.MaxRate))
+}
+
+// countOf returns what a rate makes in ns nanoseconds, in micro-units, at most
+// offeredMax units.
+func countOf(est, ns int64) int64 { return wide.MulDiv(est, ns, int64(time.Second), offeredMax*ppm) }
+
+func mulPPM(v, part int64) int64 { return wide.MulDiv(v, part, ppm, math.MaxInt64) }
+
+func abs(v int64) int64 {
+	if v < 0 {
+		return -v
+	}
+	return v
+}
+
+// isqrt returns the square root of a 128-bit number, rounded down, for roots
+// below 2^63.
+func isqrt(hi, lo uint64) uint64 {
+	n := bits.Len64(lo)
+	if hi > 0 {
+		n = 64 + bits.Len64(hi)
+	}
+	var root uint64
+	for b := (n + 1) / 2; b >= 0; b-- {
+		try := root | 1<<b
+		if h, l := bits.Mul64(try, try); h < hi || h == hi && l <= lo {
+			root = try
+		}
+	}
+	return root
+}

@@ -1,0 +1,275 @@
+package tenant
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+)
+
+// Every tenant has a tag, but only a few thousand have an account: a name, counters, a rule
+// and the state of flows and retries. A request takes a free account if there is
+// one, so the more requests a tenant sends, the sooner it has one. Collect frees those of
+// the lightest tenants when few are left. Accounts with a weight or a rule are pinned.
+
+const (
+	accounts     = 4096
+	freeAccounts = 1024 // that Collect keeps ready
+)
+
+// The states of an account.
+const (
+	accountFree    = iota
+	accountBusy    // its name is being written
+	accountOpen    // in use
+	accountClosing // requests under way may still count on it
+)
+
+type account struct {
+	weight    atomic.Int64
+	tagWeight atomic.Int64 // by which the tenant's tag was last moved
+	limit     atomic.Pointer[bucket.Group]
+	usage
+
+	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
+	runUntil  atomic.Int64  // see Fair.run
+	retryAt   atomic.Uint64 // the last time to come back that was given out
+	refusedIn atomic.Uint32 // 1 + the round of its last refusal
+	state     atomic.Uint32
+	index     uint16
+	length    uint8 // of label
+	label     [labelMax]byte
+	name      string // label, once the control loop has needed it; guarded by roster.mu
+}
+
+// entry is all of an account that the usual admission touches. Entries are in an array of
+// their own, which is small enough to stay in the processor's cache.
+type entry struct {
+	key      atomic.Uint64 // of the account's tenant; 0 while unknown
+	requests atomic.Int64  // admitted
+}
+
+// pinnedNote is set in the note of a pinned account. No other has a weight or a limit.
+const pinnedNote = 1 << 15
+
+// usage counts since the last Collect. The usual admission adds to one field only.
+type usage struct {
+	*entry
+	extra    atomic.Int64 // units admitted beyond one for each request
+	refusals atomic.Int64
+	refused  atomic.Int64 // units
+	repeated atomic.Int64 // units decided that had counted as demand before
+
+	blocked, surcharge atomic.Int64 // see enforce.TenantUse
+}
+
+func (u *usage) admit(cost int64) {
+	u.requests.Add(1)
+	if cost != 1 {
+		u.extra.Add(cost - 1)
+	}
+}
+
+// roster is the accounts of a class. A tenant's tag has a note of its account's index, and of
+// the edition of the pinned names against which the tenant's name was checked.
+type roster struct {
+	accounts *[accounts + bucket.StripesMax]account // [0] is unused; see restOf for the last ones
+	entries  *[accounts + bucket.StripesMax*restSpacing]entry
+	edition  atomic.Uint32 // 16 bits, never 0
+	pinned   atomic.Pointer[map[string]*account]
+	free     atomic.Int32 // accounts that requests may take
+	cursor   atomic.Int64 // where to look for one, modulo their number
+
+	mu      sync.Mutex // guards what follows, and every change of state but an opening
+	heat    [accounts]int64
+	weights map[string]Weight
+	rules   map[string]Rule
+	pending []Use // of accounts that were freed between two calls of Collect
+}
+
+func newRoster() *roster {
+	b := &roster{accounts: new([accounts + bucket.StripesMax]account), entries: new([accounts + bucket.StripesMax*restSpacing]entry)}
+	for core := range bucket.StripesMax {
+		b.accounts[restOf(core)].entry = &b.entries[restEntry(core)]
+	}
+	for i := range accounts {
+		b.accounts[i].index, b.accounts[i].entry = uint16(i), &b.entries[i]
+	}
+	b.accounts[0].state.Store(accountBusy)
+	b.free.Store(accounts - 1)
+	b.edition.Store(1)
+	b.pinned.Store(&map[string]*account{})
+	return b
+}
+
+// restOf returns the index at which a core counts all tenants that have no account.
+func restOf(core int) int { return accounts + core&(bucket.StripesMax-1) }
+
+// restSpacing keeps the entries of two cores 128 bytes apart.
+const restSpacing = 8
+
+func restEntry(core int) int { return accounts + core&(bucket.StripesMax-1)*restSpacing }
+
+func (b *roster) usageOf(a *account, core int) *usage {
+	if a != nil {
+		return &a.usage
+	}
+	return &b.accounts[restOf(core)].usage
+}
+
+// noted returns the account of a note, if it is still the tenant's, and whether the note is
+// up to date.
+func (b *roster) noted(note uint32, key uint64) (a *account, current bool) {
+	current = note>>16 == b.edition.Load()
+	if uint16(note) == 0 {
+		return nil, current && b.free.Load() <= 0
+	}
+	if a = &b.accounts[note%accounts]; a.key.Load() != key {
+		return nil, false
+	}
+	return a, current
+}
+
+// find returns a tenant's account, or nil, and its new note. had is the account so far.
+func (b *roster) find(had *account, key uint64, name string) (*account, uint32) {
+	note := b.edition.Load() << 16 // first, so that the note is never newer than the names
+	a := lookUp(*b.pinned.Load(), name)
+	if a != nil {
+		note |= pinnedNote
+	} else if a = had; a == nil {
+		if a = b.open(name); a == nil {
+			return nil, note
+		}
+	}
+	a.key.Store(key)
+	return a, note | uint32(a.index)
+}
+
+// open returns a new account, or nil if none is free.
+func (b *roster) open(name string) *account {
+	for {
+		n := b.free.Load()
+		if n <= 0 {
+			return nil
+		}
+		if b.free.CompareAndSwap(n, n-1) {
+			break
+		}
+	}
+	for i := b.cursor.Load(); ; i++ { // one of the free accounts is now this caller's
+		if a := &b.accounts[i%accounts]; a.state.Load() == accountFree && a.state.CompareAndSwap(accountFree, accountBusy) {
+			bucket.Raise(&b.cursor, i+1)
+			a.begin(name)
+			return a
+		}
+	}
+}
+
+// opened returns an index from which no account has ever been in use.
+func (b *roster) opened() int64 { return min(b.cursor.Load(), accounts) }
+
+func (a *account) begin(name string) {
+	a.length = uint8(len(appendLabel(a.label[:0], name)))
+	a.weight.Store(int64(UnitWeight))
+	a.tagWeight.Store(0)
+	a.runUntil.Store(0)
+	a.retryAt.Store(1 << 63)
+	a.refusedIn.Store(0)
+	a.flow.Store(0)
+	a.state.Store(accountOpen)
+}
+
+// tenant returns the name of an open or closing account. roster.mu must be held.
+func (a *account) tenant() string {
+	if a.name != string(a.label[:a.length]) {
+		a.name = string(a.label[:a.length])
+	}
+	return a.name
+}
+
+// Use is enforce.TenantUse.
+type Use struct {
+	Name                                                          string
+	Rest                                                          bool
+	Requests, Used, Refusals, Refused, Demand, Blocked, Surcharge int64
+}
+
+func (u *usage) drainTo(use *Use) {
+	drain := func(n *atomic.Int64) int64 {
+		if n.Load() == 0 {
+			return 0
+		}
+		return n.Swap(0)
+	}
+	requests, refused := drain(&u.requests), drain(&u.refused)
+	used := requests + drain(&u.extra)
+	use.Requests += requests
+	use.Used += used
+	use.Refusals += drain(&u.refusals)
+	use.Refused += refused
+	use.Blocked += drain(&u.blocked)
+	use.Surcharge += drain(&u.surcharge)
+	use.Demand += used + refused - drain(&u.repeated)
+}
+
+// Collect returns what each tenant has done since the last call, and frees the accounts of light
+// tenants.
+func (f *Fair) Collect() (uses []Use) {
+	b := f.roster
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.opened() {
+		a := &b.accounts[i]
+		state := a.state.Load()
+		if state < accountOpen {
+			continue
+		}
+		b.drain(a)
+		if state == accountClosing {
+			b.heat[i] = 0
+			a.key.Store(0)
+			a.state.Store(accountFree)
+			b.free.Add(1)
+		}
+	}
+	if short := freeAccounts - int(b.free.Load()); short > 0 {
+		light := b.lightest(*b.pinned.Load())
+		for _, a := range light[:min(short, len(light))] {
+			a.state.Store(accountClosing)
+			a.key.Store(0)
+		}
+	}
+	rest := Use{Rest: true}
+	for core := range bucket.StripesMax {
+		b.accounts[restOf(core)].drainTo(&rest)
+	}
+	if uses, b.pending = b.pending, nil; rest != (Use{Rest: true}) {
+		uses = append(uses, rest)
+	}
+	return uses
+}
+
+// drain moves an account's counts to b.pending.
+func (b *roster) drain(a *account) {
+	var use Use
+	a.drainTo(&use)
+	heat := &b.heat[a.index]
+	*heat += min(max(use.Used+use.Refused, 0), bucket.MaxCost)<<10 - *heat/64
+	if use != (Use{}) {
+		use.Name = a.tenant()
+		b.pending = append(b.pending, use)
+	}
+}
+
+// lightest returns the open accounts that are not pinned, the least used first.
+func (b *roster) lightest(pinned map[string]*account) (all []*account) {
+	for i := range b.accounts {
+		if a := &b.accounts[i]; a.state.Load() == accountOpen && pinned[a.tenant()] != a {
+			all = append(all, a)
+		}
+	}
+	slices.SortFunc(all, func(x, y *account) int { return cmp.Compare(b.heat[x.index], b.heat[y.index]) })
+	return all
+}

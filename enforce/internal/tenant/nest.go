@@ -1,0 +1,157 @@
+package tenant
+
+import (
+	"github.com/subak-io/subak/enforce/internal/repeat"
+	"github.com/subak-io/subak/enforce/keyed"
+)
+
+// Inside a tenant, keys have tags and a front of their own, and so have the addresses of each
+// key. A request whose address is behind is judged as if its key were further behind, and one
+// whose key is behind as if its tenant were. It is charged to all three tags, so more
+// addresses gain a key nothing, and more keys gain a tenant nothing.
+//
+// The requests of the anonymous tenant come from strangers. It has one more level on top:
+// the names that FairConfig.Together has merged, and the addresses of requests without a name.
+
+// flow is a request's place inside its tenant. It has the priority in its lowest bits, then the
+// key, then the address.
+type flow uint64
+
+const (
+	keyShift, addressShift = 2, 33
+	keyMask                = 1<<(addressShift-keyShift) - 1
+)
+
+// FlowOf returns the flow of a key's hash and a priority of -1, 0 or 1.
+func FlowOf(key uint64, priority int8) uint64 { return key&keyMask<<keyShift | uint64(priority)&3 }
+
+// FlowFrom returns a flow with the hash of an address.
+func FlowFrom(f, address uint64) uint64 { return f&(1<<addressShift-1) | address<<addressShift }
+
+func (f flow) place() uint64 { return uint64(f >> keyShift) }
+
+func (f flow) key() uint64 { return f.place() & keyMask }
+
+func (f flow) address() uint64 { return uint64(f >> addressShift) }
+
+func (f flow) priority() int64 { return int64(int8(f<<6) >> 6) }
+
+// nest is where a request stands inside its tenant.
+type nest struct {
+	levels [3]level // the outermost first
+	depth  int      // 0 if the tenant has only ever had one flow
+	lag    int64    // at the outermost level, with its shift
+}
+
+// level is one member of a group, such as a key of a tenant.
+type level struct {
+	group, member uint64 // where Fair.flows has the group's front and the member's tag
+	shift         int64  // what the levels below add to the member's lag
+}
+
+// senderOf identifies a request's tenant, key and address together.
+func senderOf(r *Request) uint64 { return repeat.Mix(r.Tenant^repeat.Mix(flow(r.Flow).place(), 0), 0) }
+
+// manyFlows is account.flow once the tenant has had two.
+const manyFlows = 1
+
+// mixed notes a request's flow, and reports whether the tenant has had another.
+func (a *account) mixed(r *Request) bool {
+	first := a.flow.Load()
+	if first == manyFlows {
+		return true
+	}
+	own := repeat.Mix(r.Tenant, 0) + r.Flow
+	if first == own || first == 0 && a.flow.CompareAndSwap(0, own) {
+		return false
+	}
+	a.flow.Store(manyFlows)
+	return true
+}
+
+// rank sets the bonus by which the requests of one tenant are ordered.
+func (f *Fair) rank(st *standing, r *Request, again bool) {
+	priority, n := flow(r.Flow).priority()*st.window, &st.nest
+	n.depth, n.lag = 0, 0
+	if st.account == nil || !st.account.mixed(r) {
+		if st.bonus = priority / priorityParts; again {
+			st.bonus -= st.window / priorityParts
+		}
+		return
+	}
+	if again { // innermost and small, so that it yields only to its own sender's new requests
+		n.lag = -st.step / 2
+	}
+	strangers, parent := st.key == anonymous || r.Name == "", st.key
+	if r.Name == "" {
+		parent = n.descend(parent, flow(r.Flow).address())
+	} else if strangers {
+		parent = n.descend(parent, r.Tenant)
+	}
+	n.descend(n.descend(parent, flow(r.Flow).key()), flow(r.Flow).address())
+	for i := n.depth - 1; i >= 0; i-- {
+		if i == 0 && strangers { // a priority must not count against other strangers
+			n.lag, priority = n.lag+priority/2, 0
+		}
+		n.levels[i].shift = within(innerLagGain*n.lag, st.window)
+		n.lag = f.lagAt(&n.levels[i], st.window)
+	}
+	n.lag = within(n.lag, st.window/2)
+	switch { // the priorities are far enough apart that no lag makes up for a lower one
+	case priority > 0:
+		st.bonus = st.window*highEighths/8 + n.lag/highLagParts
+	case priority < 0:
+		st.bonus = -st.window*lowEighths/8 + n.lag/lowLagParts
+	default:
+		st.bonus = n.lag
+	}
+}
+
+func within(x, most int64) int64 { return min(max(x, -most), most) }
+
+// smallInside reports whether a request is far behind inside a tenant that is not.
+func (f *Fair) smallInside(st *standing) bool {
+	return st.nest.depth > 0 && st.nest.lag >= f.grade(st) && st.lag-st.nest.lag < f.grade(st)
+}
+
+// descend adds a level, and returns the parent of the next.
+func (n *nest) descend(parent, id uint64) uint64 {
+	group := repeat.Mix(parent, 0)
+	member := repeat.Mix(group^id, 1)
+	n.levels[n.depth] = level{group: group, member: member}
+	n.depth++
+	return member
+}
+
+func (f *Fair) lagAt(lv *level, window int64) int64 {
+	front, tag := f.flows.Find(lv.group), f.flows.Find(lv.member)
+	if front == nil || tag == nil {
+		return window
+	}
+	return max(lagOf(tag.Value.Load()-uint64(lv.shift), front.Value.Load(), window), -window)
+}
+
+// chargeNest moves the tags inside a tenant on. Only this adds to Fair.flows, so a flood of
+// refused keys or addresses evicts nothing.
+func (f *Fair) chargeNest(st *standing, step int64, admission bool) {
+	for _, lv := range st.nest.levels[:st.nest.depth] {
+		// A front that was evicted starts far from the tags that it has left behind.
+		front := &f.slot(f.flows, lv.group, repeat.Mix(st.front, 0)).Value
+		at, spared := front.Load(), max(lv.shift, 0)
+		tag := &f.slot(f.flows, lv.member, at-unknownLag).Value
+		if lag := advance(tag, at+uint64(lv.shift), st.window+spared, step); lag < 0 && admission {
+			front.CompareAndSwap(at, at-uint64(lag))
+		}
+	}
+}
+
+// slot returns a key's slot, which starts at fresh. It evicts the one unused for longest.
+func (f *Fair) slot(table *keyed.Tags, key, fresh uint64) *keyed.Tag {
+	round := f.front.rounds.Load()
+	slot := table.Find(key)
+	if slot == nil {
+		slot = table.Insert(key, fresh, func(t *keyed.Tag) int64 { return -int64(int32(round - t.Note())) })
+	}
+	table.SetNote(slot, key, round)
+	return slot
+}

@@ -1,0 +1,135 @@
+package tenant
+
+import (
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/keyed"
+)
+
+// The shortcuts, for speed only. Each admits a request exactly as a ticket would, or does
+// nothing.
+
+// TryAt admits a request of a class that is not fair in the usual case of a busy handle: p points
+// at the tenant's bound, that has the tokens, and the core has a lease. tb may be nil.
+//
+// It is short and calls next to nothing, so that the processor can start on the cache misses
+// of the caller's next decision. With many tenants, those misses are most of a decision's time.
+func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
+	core := bucket.ProcPin()
+	bucket.ProcUnpin()
+	if tb == nil || tb.fair != nil {
+		return false
+	}
+	own, b := tb.buckets.StripeOf(core, tb.class), tb.bounds.At(p)
+	lease, leased := own.Good(tb.buckets, now, cost)
+	ln, dt := tb.part.Current(tb.buckets, now)
+	credit, size := ln.Credit(dt)
+	if !leased || dt < 0 || b == nil || !b.TryTake(key, credit, size, uint64(cost*bucket.Unit)) {
+		return false
+	}
+	if !own.Pay(lease, cost) {
+		b.Return(key, uint64(cost*bucket.Unit))
+		return false
+	}
+	own.CountAdmitted(cost, false, false)
+	return true
+}
+
+// Try is TryAt for any known tenant of a class that is not fair, with or without a lease. p may
+// be nil.
+func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
+	core := bucket.ProcPin()
+	bucket.ProcUnpin()
+	var b *keyed.Bucket
+	if p != nil {
+		b = tb.bounds.At(p)
+	} else {
+		b = tb.bounds.Find(key)
+	}
+	own := tb.buckets.StripeOf(core, tb.class)
+	ln, dt := tb.part.Current(tb.buckets, now)
+	credit, size := ln.Credit(dt)
+	if dt < 0 || b == nil || !bucket.ValidCost(cost) || !b.TryTake(key, credit, size, uint64(cost*bucket.Unit)) {
+		return false
+	}
+	if !own.Spend(tb.buckets, now, cost) && !tb.buckets.TryTake(own, now, tb.class, cost) {
+		b.Return(key, uint64(cost*bucket.Unit))
+		return false
+	}
+	own.CountAdmitted(cost, false, false)
+	return true
+}
+
+// Remember makes p point at the tenant's bound, if it has one.
+func (t *Tenant) Remember(p *keyed.Place) {
+	if t.bounded && t.table.bounds.At(p) != t.bound {
+		p.Remember(t.bound)
+	}
+}
+
+// Try admits a request in the usual case: a known tenant without a limit, behind the front,
+// while tokens are plentiful.
+//
+// Among many tenants, the processor cannot predict which of them has an account. So that
+// choice is made by arithmetic, and all loads come before the first compare-and-swap.
+func (f *Fair) Try(now int64, r *Request) bool {
+	core := bucket.ProcPin()
+	bucket.ProcUnpin()
+	g, b, v := f.buckets, f.roster, f.front
+	own := g.StripeOf(core, f.class)
+	lease, leased := own.Good(g, now, r.Cost)
+	if !leased && !bucket.ValidCost(r.Cost) || !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
+		return false
+	}
+	if !f.plenty(now, r.Cost) {
+		return false
+	}
+	tag := f.tags.Find(r.Tenant)
+	if tag == nil {
+		return false
+	}
+	note, was, front := tag.Note(), tag.Value.Load(), v.at.Load()
+	index := uint64(note % accounts)
+	none := uint64(int64(index-1) >> 63) // all ones if the tenant has no account
+	e := &b.entries[index|none&uint64(restEntry(core))]
+	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.edition.Load()) != 0 {
+		return false
+	}
+	// Flows and runs matter little at rates that have leases. Below those, they are worth a cache miss.
+	if !leased && (g.Deep() || index != 0 && b.accounts[index].mixed(r)) {
+		return false
+	}
+	step, large := min(r.Cost*unitStep, stepMax), min(max(r.Cost, f.largest)*unitStep, stepMax)
+	if note&pinnedNote != 0 {
+		a := &b.accounts[index]
+		w := a.weight.Load()
+		if a.limit.Load() != nil || a.tagWeight.Load() != w {
+			return false
+		}
+		step, large = stepOf(r.Cost, Weight(w)), stepOf(max(r.Cost, f.largest), Weight(w))
+	}
+	window := v.window(front, large)
+	lag := min(int64(front-was), window)
+	if lag < 0 || leased && !own.Pay(lease, r.Cost) || !leased && !g.TryTake(own, now, f.class, r.Cost) {
+		return false
+	}
+	if !tag.Value.CompareAndSwap(was, front+uint64(step-lag)) {
+		advance(&tag.Value, front, window, step)
+	}
+	own.CountAdmitted(r.Cost, false, false)
+	e.requests.Add(1)
+	if r.Cost != 1 {
+		b.accounts[index|none&uint64(restOf(core))].extra.Add(r.Cost - 1)
+	}
+	return true
+}
+
+// Fetch prefetches what a shortcut reads first. Call it just before reading the clock. tb may be nil.
+func (tb *Table) Fetch(key uint64) {
+	switch {
+	case tb == nil:
+	case tb.fair != nil:
+		tb.fair.tags.Fetch(key)
+	default:
+		tb.bounds.Fetch(key)
+	}
+}

@@ -1,0 +1,141 @@
+package tenant
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+)
+
+// Payer returns the class whose bucket can pay for a request of a fair class and keep its
+// reserve: its own, else a lender. It returns -1 if there is none.
+func (t *Tenant) Payer(v bucket.View) int {
+	f, now := t.fair, v.Now()
+	if t.lag >= t.window || f.plenty(now, t.cost) {
+		return f.class
+	}
+	budget := v.Tokens(bucket.Budget)
+	return v.Payer(f.class, func(k int, kept int64) bool {
+		return min(v.Tokens(k), budget)-kept >= f.required(&t.standing, now, v.Size(k)-kept, t.cost*bucket.Unit)
+	})
+}
+
+// plenty reports whether the buckets are so full that no reserve can refuse a request, and
+// no hold is in force.
+func (f *Fair) plenty(now, cost int64) bool {
+	c := &f.front.hold
+	return (c.key.Load() == 0 || now >= c.until.Load()) && f.buckets.Brims(now, f.class, cost)
+}
+
+// grade returns the lag from which a tenant counts as far behind.
+func (f *Fair) grade(st *standing) int64 {
+	return min(gradeStrides*max(f.front.stride.Load(), st.step), st.window/2)
+}
+
+// reserve returns the micro-units that a request must leave in a bucket of some size. It is
+// below the full mark, so no token overflows while the request is refused.
+//
+// At the front, it is what the other tenants have needed in a round, and a little more. It
+// falls to nearly nothing within the grade, and to nothing at the end of the window. A lead
+// raises it, so that of two tenants beyond the front the nearer one goes first.
+func (f *Fair) reserve(st *standing, size, need int64) int64 {
+	room := size - need
+	if room <= 0 || st.lag >= st.window {
+		return 0
+	}
+	large := max(need, f.largest*bucket.Unit)
+	usual, least := f.usualMark(size, need)
+	mark, grade := min(max(usual+f.front.trim.Load(), least), room-room/headroomParts), f.grade(st)
+	if lead := -st.lag; lead > 0 {
+		return mark + scale(min((room-mark)/leadSpareParts*(leadSpareParts-1), leadRequests*large), lead, lead+grade)
+	}
+	run := f.runReserve(st, mark)
+	mark -= run
+	return run + scale(mark-mark/tailParts, max(grade-st.lag, 0), grade) + scale(mark/tailParts, st.window-st.lag, st.window)
+}
+
+// usualMark returns the reserve at the front before it is trimmed, and its minimum.
+func (f *Fair) usualMark(size, need int64) (usual, least int64) {
+	room, large := max(size-need, 0), max(need, f.largest*bucket.Unit)
+	most := max(room/2, min(room-room/headroomParts, room-headroomRequests*need))
+	least = min(max(room/reserveLeastParts, reserveRequests*large), most)
+	return min(least+f.front.peak.Load()*bucket.Unit, most), least
+}
+
+// required returns the micro-units that a bucket must contain for a request to pass.
+func (f *Fair) required(st *standing, now, size, need int64) int64 {
+	return need + max(f.reserve(st, size, need), f.front.hold.against(st, now))
+}
+
+// classWait returns when the class's bucket has what a request needs and must leave.
+func (f *Fair) classWait(st *standing, v bucket.View, cost int64) (wait time.Duration) {
+	size, need := v.Size(f.class), cost*bucket.Unit
+	required := f.required(st, v.Now(), size, need)
+	if required > size && need <= size { // because of a hold
+		wait, required = time.Duration(f.front.hold.until.Load()-v.Now()), size
+	}
+	return max(wait, v.TimeUntil(f.class, required))
+}
+
+// spendable returns the units that a tenant could have now, without what it must leave.
+func (f *Fair) spendable(st *standing, v bucket.View, cost int64) int64 {
+	lag := st.lag
+	behind := scale(max(lag-f.grade(st), 0), cost, st.step)
+	st.lag = min(lag, -st.step) // where the tenant will stand once it has caught up
+	spare := v.Tokens(f.class) - f.reserve(st, v.Size(f.class), cost*bucket.Unit)
+	st.lag = lag
+	return max(behind, spare/bucket.Unit)
+}
+
+// hold keeps the next tokens for one sender that was refused although it is far behind. It
+// serves where a bucket is too small for a reserve: there, the tenant that asks most often
+// would get every token.
+type hold struct {
+	key    atomic.Uint64 // of the sender; 0 if there is no hold
+	tenant atomic.Uint64
+	until  atomic.Int64
+	need   atomic.Int64 // micro-units
+	lag    atomic.Int64
+	step   atomic.Int64
+}
+
+// against returns the micro-units that the hold keeps from a request.
+func (c *hold) against(st *standing, now int64) int64 {
+	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
+		return 0
+	}
+	return c.need.Load()
+}
+
+func (c *hold) isOf(key uint64, now int64) bool { return c.key.Load() == key && now < c.until.Load() }
+
+// release ends the hold of a sender that was admitted.
+func (c *hold) release(key uint64) {
+	if c.key.Load() == key {
+		c.key.CompareAndSwap(key, 0)
+	}
+}
+
+// placeHold places a hold for a refused request, if there is none. A hold that is never
+// used wastes at most the request's cost, which its tenant is then charged.
+func (f *Fair) placeHold(st *standing, now, cost int64) {
+	c, v := &f.front.hold, f.buckets.At(now)
+	if cost*bucket.Unit <= v.Size(f.class)/holdParts {
+		return
+	}
+	old := c.key.Load()
+	if old != 0 && now < c.until.Load() {
+		return
+	}
+	wait := v.RetryAfter(f.class, cost)
+	if wait >= bucket.NoToken || v.Rate(f.class) == 0 || !c.key.CompareAndSwap(old, st.sender) {
+		return
+	}
+	if tag := f.tags.Find(c.tenant.Swap(st.key)); old != 0 && tag != nil {
+		advance(&tag.Value, st.front, st.window, c.step.Load())
+	}
+	c.need.Store(cost * bucket.Unit)
+	c.lag.Store(st.lag)
+	c.step.Store(st.step)
+	c.until.Store(now + int64(wait) + min(v.TimeToEarn(f.class, cost*bucket.Unit), holdGrace))
+}

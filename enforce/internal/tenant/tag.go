@@ -1,0 +1,139 @@
+package tenant
+
+import (
+	"sync/atomic"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/keyed"
+)
+
+// standing is where one request's tenant stands in its class. Distances are those of tags.
+type standing struct {
+	key     uint64
+	tag     *keyed.Tag
+	account *account      // nil if the tenant has none
+	limit   *bucket.Group // Rule.Limit
+	sender  uint64        // see senderOf
+	nest    nest
+	weight  Weight
+	front   uint64 // as it was read
+	step    int64  // of the request's cost
+	window  int64  // the largest lag that counts
+	bonus   int64  // what the request's flow adds to the lag
+	penalty int64  // by how much the sender has overspent its retry budget
+	lag     int64  // behind the front, with the bonus; negative for a lead
+}
+
+// lagOf returns how far a tag is behind a front, at most window.
+func lagOf(tag, front uint64, window int64) int64 {
+	if lag := int64(front - tag); lag >= -2*leadMax && lag < window {
+		return lag
+	}
+	return window
+}
+
+// locate fills in the standing of st.sender of the tenant st.key. A new tenant stands like one that was idle.
+func (f *Fair) locate(st *standing, r *Request, again bool) {
+	key, name := st.key, r.Name
+	if key == anonymous {
+		name = ""
+	}
+	st.front, st.weight, st.penalty = f.front.at.Load(), UnitWeight, 0
+	if st.tag == nil || !f.tags.Holds(st.tag, key) {
+		if st.tag = f.tags.Find(key); st.tag == nil {
+			st.tag = f.insert(key, st.front)
+		}
+	}
+	a, current := f.roster.noted(st.tag.Note(), key)
+	if !current {
+		var note uint32
+		a, note = f.roster.find(a, key, name)
+		f.tags.SetNote(st.tag, key, note)
+	}
+	if st.account = a; a != nil {
+		st.weight, st.limit = Weight(a.weight.Load()), a.limit.Load()
+		if Weight(a.tagWeight.Load()) != st.weight {
+			f.reweigh(st, r.Cost)
+		}
+	}
+	st.step = stepOf(r.Cost, st.weight)
+	st.window = f.front.window(st.front, stepOf(max(r.Cost, f.largest), st.weight))
+	f.rank(st, r, again)
+	st.lag = lagOf(st.tag.Value.Load()-uint64(st.bonus), st.front, st.window)
+	if f.cfg.RetryBudget > 0 {
+		f.penalize(st)
+	}
+}
+
+// unknownLag is the lag of a tag that was never charged.
+const unknownLag = 1 << 62
+
+// insert makes room for a tenant. It evicts the one that is furthest behind, which gains
+// least by being forgotten, and spares those that have an account.
+func (f *Fair) insert(key, front uint64) *keyed.Tag {
+	return f.tags.Insert(key, front-unknownLag, func(t *keyed.Tag) int64 {
+		worth := -lagOf(t.Value.Load(), front, leadMax)
+		if i := t.Note() % accounts; i != 0 && f.tags.Find(f.roster.accounts[i].key.Load()) == t {
+			worth += 4 * leadMax
+		}
+		return worth
+	})
+}
+
+// reweigh converts a lead to a new weight, so that it still stands for the same units.
+func (f *Fair) reweigh(st *standing, cost int64) {
+	was, tag := st.account.tagWeight.Swap(int64(st.weight)), st.tag.Value.Load()
+	if was == 0 {
+		return
+	}
+	if int64(st.weight) > reweighFactor*was && f.front.stride.Load() > reweighFactor*stepOf(cost, st.weight) {
+		f.front.shrink(was, int64(st.weight))
+	}
+	if lead := -lagOf(tag, st.front, 0); lead > 0 {
+		st.tag.Value.CompareAndSwap(tag, st.front+uint64(min(scale(lead, was, int64(st.weight)), leadMax)))
+	}
+}
+
+// advance moves a tag on by step, from at most window behind the front. It returns the lag
+// before that.
+func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
+	for {
+		was := tag.Load()
+		lag = lagOf(was, front, window)
+		if tag.CompareAndSwap(was, front+uint64(min(step-lag, leadMax))) {
+			return lag
+		}
+	}
+}
+
+// serve charges an admitted request to its tags. dominant is its cost by dominant resource,
+// in micro-units.
+func (f *Fair) serve(st *standing, cost, dominant int64) {
+	step := st.step
+	if dominant != cost*bucket.Unit {
+		step = microStep(dominant, st.weight)
+	}
+	if lag := min(st.charge(step), -st.penalty); lag < 0 {
+		f.front.push(st.front, -lag, step, cost)
+	}
+	f.chargeNest(st, step, true)
+	if f.smallInside(st) {
+		f.front.inside.Add(cost)
+	}
+}
+
+// charge moves the tenant's tag on, and returns its lag before.
+func (st *standing) charge(step int64) int64 {
+	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
+}
+
+// recharge corrects the tags of an admitted request whose dominant cost has changed.
+func (f *Fair) recharge(st *standing, was, is int64) {
+	more := microStep(is, st.weight) - microStep(was, st.weight)
+	f.chargeNest(st, more, false)
+	if more > 0 {
+		st.charge(more)
+		return
+	}
+	st.tag.Value.Add(uint64(more))
+}

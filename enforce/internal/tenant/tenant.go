@@ -1,0 +1,235 @@
+package tenant
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/keyed"
+)
+
+// Tenant is the tenant of one request. The zero value is none, and refuses nothing.
+type Tenant struct {
+	table   *Table
+	fair    *Fair // the table's
+	cost    int64 // of the request
+	named   bool  // the request has a name
+	bounded bool
+	bound   *keyed.Bucket // nil until the tenant has paid once
+	standing
+}
+
+// anonymous is the tenant of requests that name none in a fair class.
+const anonymous = 0x616e6f6e796d6f75
+
+// Identify returns the key under which a request counts for its bound, its standing and its
+// account: its own, unless a fair class merges it with others. tb may be nil.
+func (tb *Table) Identify(r *Request) uint64 {
+	f := tb.Fair()
+	if f != nil && f.cfg.Together && (r.Tenant == 0 || lookUp(f.cfg.Weights, r.Name) == 0) {
+		return anonymous
+	}
+	return r.Tenant
+}
+
+// Find makes t the tenant of a valid request. again says that it is a repeat.
+func (tb *Table) Find(t *Tenant, r *Request, again bool) {
+	key := tb.Identify(r)
+	t.table, t.fair, t.bound, t.tag = tb, tb.fair, nil, nil
+	t.key, t.bounded = cmp.Or(key, anonymous), key != 0 && tb.part != nil
+	if tb.fair != nil {
+		t.sender = senderOf(r)
+	}
+	tb.update(t, r, again)
+}
+
+// Follow is Find for a tenant that may have been found before. It then looks up only what has
+// been evicted since, and measures the standing again. tb may be nil.
+func (tb *Table) Follow(t *Tenant, r *Request, again bool) {
+	switch tb {
+	case nil:
+		t.Forget()
+	case t.table:
+		tb.update(t, r, again)
+	default:
+		tb.Find(t, r, again)
+	}
+}
+
+func (tb *Table) update(t *Tenant, r *Request, again bool) {
+	t.cost, t.named = r.Cost, r.Name != ""
+	if t.bounded && !t.bound.Holds(t.key) {
+		t.bound = tb.bounds.Find(t.key)
+	}
+	if t.limit = nil; tb.fair != nil {
+		tb.fair.locate(&t.standing, r, again)
+	}
+}
+
+// Forget makes t no tenant.
+func (t *Tenant) Forget() { t.table, t.fair, t.bounded, t.limit = nil, nil, false, nil }
+
+// Fair reports whether the tenant's class is fair.
+func (t *Tenant) Fair() bool { return t.fair != nil }
+
+// Is reports whether both pay from the same bound.
+func (t *Tenant) Is(o *Tenant) bool {
+	return t.bounded && o.bounded && t.table == o.table && t.key == o.key
+}
+
+func (t *Tenant) terms(now, cost int64) keyed.Terms {
+	return t.table.part.Terms(t.table.buckets.At(now), cost)
+}
+
+// Check returns what Take would after the same call has taken earlier micro-units from the
+// bound. It takes nothing.
+func (t *Tenant) Check(now, earlier int64) cause.Cause {
+	if !t.bounded && t.limit == nil {
+		return cause.None
+	}
+	if why := cmp.Or(t.keptInside(now), t.checkBound(now, earlier)); why != cause.None {
+		return why
+	}
+	return t.checkLimit(now)
+}
+
+func (t *Tenant) checkBound(now, earlier int64) cause.Cause {
+	if !t.bounded {
+		return cause.None
+	}
+	c := t.terms(now, t.cost)
+	if c.Need > c.Cap {
+		return cause.TooLargeForTenant
+	}
+	if earlier > 0 {
+		c.Need = uint64(earlier) // what a new tenant's bucket begins with
+	}
+	if t.bound.Level(t.key, c)-earlier < t.cost*bucket.Unit {
+		return cause.Each
+	}
+	return cause.None
+}
+
+func (t *Tenant) checkLimit(now int64) cause.Cause {
+	if t.limit == nil {
+		return cause.None
+	}
+	_, why := t.limit.At(now).Check(0, t.cost, nil)
+	return ofLimit(why)
+}
+
+// Take charges the tenant's bound and its limit, or neither.
+func (t *Tenant) Take(now int64) cause.Cause {
+	if !t.bounded && t.limit == nil {
+		return cause.None
+	}
+	return t.take(now)
+}
+
+func (t *Tenant) take(now int64) cause.Cause {
+	if why := t.keptInside(now); why != cause.None {
+		return why
+	}
+	if t.bounded {
+		c := t.terms(now, t.cost)
+		if c.Need > c.Cap {
+			return cause.TooLargeForTenant
+		}
+		out := t.bound.Take(t.key, c)
+		if out == keyed.Gone {
+			t.bound, out = t.table.bounds.Take(t.key, c)
+		}
+		if out == keyed.Short {
+			return cause.Each
+		}
+	}
+	if t.limit != nil {
+		if _, why := t.limit.Take(t.limit.Stripe(0), now, 0, t.cost); why != cause.None {
+			t.returnToBound(t.cost)
+			return ofLimit(why)
+		}
+	}
+	return cause.None
+}
+
+// ofLimit turns the cause that the buckets of a tenant's limit give into that of the request.
+func ofLimit(why cause.Cause) cause.Cause {
+	switch why {
+	case cause.None:
+		return why
+	case cause.Allowance:
+		return cause.TenantAllowance
+	case cause.TooLarge:
+		return cause.TooLargeForTenant
+	}
+	return cause.TenantLimit
+}
+
+// Return undoes Take.
+func (t *Tenant) Return() {
+	if t.returnToBound(t.cost); t.limit != nil {
+		t.limit.Refund(0, t.cost)
+	}
+}
+
+func (t *Tenant) returnToBound(units int64) {
+	if t.bounded {
+		t.bound.Return(t.key, uint64(units*bucket.Unit))
+	}
+}
+
+// Adjust changes what the bound and the limit have paid by delta units. It may leave a debt.
+func (t *Tenant) Adjust(now, delta int64) {
+	if delta <= 0 {
+		t.returnToBound(-delta)
+	} else if t.bounded {
+		t.bound.Owe(t.key, t.terms(now, delta))
+	}
+	if t.limit != nil {
+		t.limit.Adjust(now, 0, 0, delta)
+	}
+}
+
+// RetryAfter returns when the tenant could pay, if its class can after wait.
+func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
+	if t.fair != nil {
+		bound, limit := t.waitInside(v.Now())
+		wait = max(wait, bound, limit, t.fair.classWait(&t.standing, v, t.cost))
+	}
+	if t.limit != nil {
+		wait = max(wait, t.limit.At(v.Now()).RetryAfter(0, t.cost))
+	}
+	if !t.bounded {
+		return wait
+	}
+	c := t.table.part.Terms(v, t.cost)
+	if c.Need > c.Cap {
+		return bucket.NoToken
+	}
+	return max(wait, t.boundWait(v, c))
+}
+
+// boundWait returns when the bound holds c.Need.
+func (t *Tenant) boundWait(v bucket.View, c keyed.Terms) time.Duration {
+	return t.table.part.TimeToEarn(v, int64(c.Need)-t.bound.Level(t.key, c))
+}
+
+// Quota narrows the quota of the class to what the tenant can have of it.
+func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
+	if t.fair != nil {
+		if q.Tokens = min(q.Tokens, t.fair.spendable(&t.standing, v, t.cost)); t.keptInside(v.Now()) != cause.None {
+			q.Tokens = 0
+		}
+	}
+	if t.limit != nil {
+		if own := t.limit.At(v.Now()).Quota(0); own.Tokens <= q.Tokens {
+			q = own
+		}
+	}
+	if t.bounded {
+		c := t.table.part.Terms(v, t.cost)
+		q = t.table.part.Quota(v, c.Cap, t.bound.Level(t.key, c), q.Tokens)
+	}
+	return q
+}
