@@ -105,3 +105,20 @@ func TestNewNodesWithoutWitnessesAreNotCalledFrozen(t *testing.T) {
 		return false
 	})
 }
+
+func TestAFencedNodeSaysWhyItForgetsNobody(t *testing.T) {
+	t.Parallel()
+	start := func(name, seed string) *live {
+		s := setup{name: name, seed: seed}
+		return beginText(t, s, strings.Replace(autoFile(s), "remove_after: 1m", "remove_after: 3s", 1))
+	}
+	a := start("a", noPeer(t))
+	b, c := start("b", a.node.gossip.Addr()), start("c", a.node.gossip.Addr())
+	awaitCeiling(t, 1000, a, b, c)
+	for _, l := range []*live{a, b, c} {
+		l.node.outbox.muted.Store(true)
+		defer l.node.outbox.muted.Store(false) // or each would wait in vain to be removed
+	}
+	eventually(t, "a is fenced", func() bool { return a.status().Membership.Fenced })
+	a.refused(t, api.ChangeRequest{Forget: []string{"b"}}, 409, "most members do not hear this node", "subak status says what to do")
+}

@@ -95,6 +95,7 @@ func clockOf(b drift.Bounds) *api.Clock {
 	}
 	return &api.Clock{LowPPM: b.LowPPM, HighPPM: b.HighPPM, Verdict: b.Verdict.String()}
 }
+
 func clockWords(peer string, b drift.Bounds, cfg *config.Config) string {
 	least := b.LowPPM
 	if b.Verdict == drift.Slow {

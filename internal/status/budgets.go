@@ -145,6 +145,7 @@ func (v *view) cells(s *api.Budget, b *core.Budget) {
 		s.Cells = append(s.Cells, c)
 	}
 }
+
 func (v *view) sum(b *core.Budget) api.Sum {
 	s := api.Sum{Budget: b.Name, Unit: b.Doc.Unit, Limit: Units(b.Doc.Spec.Budget)}
 	for _, share := range v.shares(b) {

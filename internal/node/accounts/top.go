@@ -124,6 +124,7 @@ func (a *Accounts) allowances(t loop.Turn) []api.Allowance {
 	}
 	return list
 }
+
 func addTotals(t api.Totals, a usage.Account) api.Totals {
 	return api.Totals{Requests: t.Requests + a.Requests, Used: t.Used + a.Used, Refusals: t.Refusals + a.Refusals, Refused: t.Refused + a.Refused}
 }
