@@ -54,11 +54,12 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 		return l.Decide(now, r.Class, r.Cost)
 	case table == nil:
 		c, m := l.buckets.Stripe(r.Class), l.repeats.Find(now, l.repeatKey(r))
-		if m.Impatient() && l.resting(now, r) {
-			c.CountRefused(r.Cost, true)
-			return Verdict{l.shadow, cause.Repeat.Reason(), -1}
-		}
-		if !m.Known() && c.Spend(l.buckets, now, r.Cost) {
+		if m.Impatient() {
+			if why := l.refusedLately(c, now, r, true); why != cause.None {
+				c.CountRefused(r.Cost, true)
+				return Verdict{l.shadow, why.Reason(), -1}
+			}
+		} else if !m.Known() && c.Spend(l.buckets, now, r.Cost) {
 			c.CountAdmitted(r.Cost, false, false)
 			return Verdict{OK: true, From: int8(r.Class)}
 		}
@@ -93,10 +94,6 @@ const (
 	restMax   = time.Millisecond
 )
 
-func (l *Limiter) resting(now int64, r *Request) bool {
-	return r.Cost == 1 && uint64(l.restUntil[r.Class].Load()-now-1) < uint64(restMax)
-}
-
 func (t *Ticket) rest(now int64, why cause.Cause) {
 	if l := t.Limiter; t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && (why == cause.Repeat || why == cause.Class) {
 		l.restUntil[t.Request.Class].Store(now + int64(min(l.buckets.Burst()/restParts, restMax)))
@@ -104,13 +101,9 @@ func (t *Ticket) rest(now int64, why cause.Cause) {
 }
 
 // refusedLately returns the cause of a refusal that still holds for a repeat, or None.
-func (t *Ticket) refusedLately(now int64) cause.Cause {
-	if t.tenant.Fair() {
-		return cause.None
-	}
-	l := t.Limiter
-	why := t.stripe.Dry(l.buckets, now, t.Request.Cost)
-	if why == cause.None && t.mark.Impatient() && l.resting(now, &t.Request) {
+func (l *Limiter) refusedLately(c *bucket.Stripe, now int64, r *Request, impatient bool) cause.Cause {
+	why := c.Dry(l.buckets, now, r.Cost)
+	if why == cause.None && impatient && r.Cost == 1 && uint64(l.restUntil[r.Class].Load()-now-1) < uint64(restMax) {
 		return cause.Repeat
 	}
 	return why

@@ -108,10 +108,12 @@ func (t *Ticket) take(now int64) {
 
 func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 	buckets, class, cost := t.Limiter.buckets, t.Request.Class, t.Request.Cost
-	if t.yields() {
-		if why := t.refusedLately(now); why != cause.None {
+	if t.mark.Repeat() && !t.tenant.Fair() {
+		if why := t.Limiter.refusedLately(t.stripe, now, &t.Request, t.mark.Impatient()); why != cause.None {
 			return -1, why
 		}
+	}
+	if t.yields() {
 		v := buckets.At(now)
 		switch from := t.payer(v); {
 		case from == class:

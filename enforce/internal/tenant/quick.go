@@ -5,8 +5,7 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// The shortcuts, for speed only. Each admits a request exactly as a ticket would, or does
-// nothing.
+// The shortcuts, for speed only. Each admits a request as a ticket would, or does nothing.
 
 // TryAt admits a request of a class that is not fair in the usual case of a busy handle: p points
 // at the tenant's bound, that has the tokens, and the core has a lease. tb may be nil.
@@ -80,7 +79,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if !leased && !bucket.ValidCost(r.Cost) || !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
 		return false
 	}
-	if !f.plenty(now, r.Cost) {
+	if v.hold.inForce(now) || !g.Brims(now, f.class, r.Cost) {
 		return false
 	}
 	tag := f.tags.Find(r.Tenant)

@@ -11,20 +11,13 @@ import (
 // reserve: its own, else a lender. It returns -1 if there is none.
 func (t *Tenant) Payer(v bucket.View) int {
 	f, now := t.fair, v.Now()
-	if t.lag >= t.window || f.plenty(now, t.cost) {
-		return f.class
+	if t.lag >= t.window || !f.front.hold.inForce(now) && f.buckets.Brims(now, f.class, t.cost) {
+		return f.class // it need leave nothing, or the buckets are too full for a reserve to matter
 	}
 	budget := v.Tokens(bucket.Budget)
 	return v.Payer(f.class, func(k int, kept int64) bool {
 		return min(v.Tokens(k), budget)-kept >= f.required(&t.standing, now, v.Size(k)-kept, t.cost*bucket.Unit)
 	})
-}
-
-// plenty reports whether the buckets are so full that no reserve can refuse a request, and
-// no hold is in force.
-func (f *Fair) plenty(now, cost int64) bool {
-	c := &f.front.hold
-	return (c.key.Load() == 0 || now >= c.until.Load()) && f.buckets.Brims(now, f.class, cost)
 }
 
 // grade returns the lag from which a tenant counts as far behind.
@@ -106,6 +99,8 @@ func (c *hold) against(st *standing, now int64) int64 {
 	}
 	return c.need.Load()
 }
+
+func (c *hold) inForce(now int64) bool { return c.key.Load() != 0 && now < c.until.Load() }
 
 func (c *hold) isOf(key uint64, now int64) bool { return c.key.Load() == key && now < c.until.Load() }
 
