@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 most=60
 # Released types that only forward to the types behind them, and cannot lose a method.
-fronts="allocator/ledger.Ledger enforce.Limiter"
+fronts="allocator/ledger.Ledger"
 git ls-files -z --cached --others --exclude-standard '*.go' ':!*_test.go' ':!chaos' ':!testbed' |
     xargs -0 grep -sHE '^func \(' |
     sed -E 's#^(([^:]*)/)?[^/:]*\.go:func \(([A-Za-z0-9_]+ )?\*?([A-Za-z0-9_]+).*#\2.\4#' | sort | uniq -c |
