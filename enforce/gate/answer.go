@@ -1,12 +1,16 @@
 package gate
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -22,22 +26,24 @@ func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, bill *billing.Bill
 	g.unread(w, r)
 	g.addOwn(w.Header(), r)
 	g.explain(w.Header(), bill)
-	no := g.refusal(bill)
+	answers, no := g.refusal(bill)
 	no.Request = r
-	bill.Answers().Refuse(w, no)
+	answers.Refuse(w, no)
 }
 
-func (g *Gate) refusal(bill *billing.Bill) answer.Refusal {
-	r := answer.Refusal{Fields: g.cfg.Headers}
-	r.Wait, r.Never = bill.Wait()
+func (g *Gate) refusal(bill *billing.Bill) (*answer.Class, answer.Refusal) {
+	charge, ticket, now := bill.Shown()
+	r := answer.Refusal{Wait: ticket.StaggeredRetryAfter(now), Never: answer.Never(reasonOf(ticket)), Fields: g.cfg.Headers}
 	if most := uint64(g.cfg.RetryJitter / time.Second); most > 0 && g.deps.Rand != nil {
 		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
 	}
 	if r.Fields != HeadersOff {
-		r.Quota = bill.Quota()
+		r.Quota = enforce.Quota(ticket.Quota(now))
 	}
-	return r
+	return charge.To.Answers, r
 }
+
+func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
 
 // pass gives an admitted request the answer of a backend.
 func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
@@ -67,7 +73,8 @@ func (g *Gate) addQuota(h http.Header, bill *billing.Bill) {
 		return
 	}
 	policy, limit := h["Ratelimit-Policy"], h["Ratelimit"]
-	bill.Answers().Admit(h, g.cfg.Headers, bill.Quota())
+	charge, ticket, now := bill.Shown()
+	charge.To.Answers.Admit(h, g.cfg.Headers, enforce.Quota(ticket.Quota(now)))
 	if g.cfg.Headers == HeadersIETF && len(policy)+len(limit) > 0 {
 		h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], policy...)
 		h["Ratelimit"] = append(h["Ratelimit"], limit...)
@@ -80,7 +87,13 @@ func (g *Gate) explain(h http.Header, bill *billing.Bill) {
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}
 	default:
-		h[decisionField] = []string{bill.Explain()}
+		c, ticket, _ := bill.Shown()
+		reason := reasonOf(ticket)
+		text := fmt.Sprintf("budget=%q, class=%q, cost=%d, reason=%s, from=%d", c.To.Budget, c.To.Name, c.Cost, reason, ticket.From())
+		if ticket.Cause() != cause.Cause(reason) { // it says more than the reason
+			text += ", cause=" + ticket.Cause().String()
+		}
+		h[decisionField] = []string{text}
 	}
 }
 
@@ -94,7 +107,8 @@ func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, bill *billing
 		g.explain(w.Header(), bill)
 	}
 	if status == http.StatusTooManyRequests {
-		bill.Answers().Deny(w.Header(), g.refusal(bill))
+		answers, no := g.refusal(bill)
+		answers.Deny(w.Header(), no)
 	}
 	if status != http.StatusOK {
 		g.refuseCheck(w, r, status)

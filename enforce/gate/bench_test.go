@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -28,7 +29,7 @@ func (d *discard) Write(b []byte) (int, error) { return len(b), nil }
 func (d *discard) WriteHeader(int)             {}
 
 // BenchmarkGate is the whole handler without a network. "check" shows what
-// classification and decision cost; "proxy" is mostly httputil.ReverseProxy;
+// classification and decision cost; "proxy" is mostly the outgoing request;
 // "refused" is what a flood costs.
 func BenchmarkGate(b *testing.B) {
 	for _, tc := range []struct {
@@ -39,21 +40,25 @@ func BenchmarkGate(b *testing.B) {
 	}{
 		{"proxy", false, "/api/x?y=1", 1e9},
 		{"proxy-quiet", true, "/api/x?y=1", 1e9},
+		{"proxy-two", false, "/two", 1e9},
+		{"proxy-measured", false, "/measured", 1e9},
 		{"check", false, "/v1/check", 1e9},
 		{"check-quiet", true, "/v1/check", 1e9},
 		{"refused", false, "/api/x?y=1", 0},
 	} {
 		b.Run(tc.name, func(b *testing.B) {
-			w := newWorld(b, 10, tc.low)
-			deps := w.deps()
+			w := newWorld(b, 1e9, tc.low)
+			deps, low := w.deps(), gate.Target{Budget: "origin", Class: "low"}
 			deps.Transport = stub{}
 			g, err := gate.New(gate.Config{
 				Backends: to(mustURL("http://backend")), Check: gate.Check{Enabled: true, AdmittedFields: !tc.quiet}, QuietAdmitted: tc.quiet,
-				Default: gate.Target{Budget: "origin", Class: "low"},
+				Default: low,
 				Rules: []gate.Rule{
 					{Match: gate.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
 					{Match: gate.Match{Host: "*.example.com", Headers: map[string]string{"X-Verified": "1"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
 					{Match: gate.Match{Network: prefixes("10.0.0.0/8")}, Target: gate.Target{Budget: "origin", Class: "high"}},
+					{Match: gate.Match{Path: "/two"}, Target: low, Charges: []gate.Charge{{Budget: "origin", Class: "high"}}},
+					{Match: gate.Match{Path: "/measured"}, Target: low, Charges: []gate.Charge{{Budget: "origin", Class: "high", Rule: cost.Rule{Measure: cost.Bytes, Max: 100}}}},
 				},
 			}, deps)
 			if err != nil {

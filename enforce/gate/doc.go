@@ -14,14 +14,15 @@
 //  6. internal/tenant/tenant.go finds the tenant, and charges its own bound and limit.
 //  7. internal/tenant/reserve.go says what a tenant of a fair class must leave for the others.
 //  8. internal/bucket/take.go takes the tokens of class and budget.
-//  9. internal/admit/after.go reads Retry-After and the quota from the ticket.
-//  10. gate/answer.go writes the refusal, or the quota fields and passes the request on.
-//  11. internal/proxy/forward.go sends it to a backend.
+//  9. gate/answer.go writes the refusal, or passes the request on and adds the quota fields.
+//  10. internal/admit/after.go gives it Retry-After and the quota, from the ticket.
+//  11. internal/proxy/forward.go sends an admitted request to a backend.
 //  12. internal/proxy/relay.go brings the answer back.
 //
-// Three steps exist only where they are configured: seats and shedding before the charge
-// (internal/proxy/crowd.go), costs that show in the answer (internal/billing/measure.go),
-// and pacing by egress (internal/billing/egress.go).
+// Four steps exist only where they are configured: seats and shedding before the charge
+// (internal/proxy/crowd.go), several tickets that pass all or none (internal/admit/all.go),
+// costs that show in the answer (internal/billing/measure.go), and pacing by egress
+// (internal/billing/egress.go).
 //
 // # Adding a header
 //

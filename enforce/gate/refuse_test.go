@@ -160,6 +160,17 @@ func TestDebugFieldNamesTheReason(t *testing.T) {
 		`budget="origin", class="low", cost=1, reason=class-empty, from=-1`)
 }
 
+func TestDebugFieldNamesTheCauseIfTheReasonHidesIt(t *testing.T) {
+	w := newWorld(t, 10, 10)
+	u := serve(t, w.gate(gate.Config{Debug: true, Backends: to(serve(t, http.HandlerFunc(echo)))}))
+	for send(t, "GET", u, "/").StatusCode == http.StatusOK {
+	}
+	w.now.Add(int64(150 * time.Millisecond)) // one token, before the client was told to come back
+	wantHeader(t, send(t, "GET", u, "/"), "X-Subak-Decision",
+		`budget="origin", class="low", cost=1, reason=class-empty, from=-1, cause=repeat`)
+	wantStatus(t, send(t, "GET", u, "/new"), http.StatusOK)
+}
+
 func TestBackendsOwnQuotaFieldsStayInTheList(t *testing.T) {
 	w := newWorld(t, 10, 2)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -99,9 +99,7 @@ func (t *Ticket) adjust(now, delta, was, is int64) {
 	}
 	l, r := t.Limiter, t.Request
 	l.buckets.Adjust(now, r.Class, int(t.from), delta)
-	for next := l.successor.Load(); next != nil; next = l.successor.Load() {
-		l, r.Class = next, l.buckets.Renumbered(r.Class)
-	}
+	l, r.Class = l.Latest(r.Class)
 	if r.Cost = max(r.Cost, 1); l.Tenants(r.Class) != nil && bucket.ValidCost(r.Cost) {
 		l.tenants[r.Class].Follow(&t.tenant, &r, false)
 		t.tenant.Adjust(now, delta)

@@ -113,3 +113,12 @@ func (l *Limiter) repeatKey(r *Request) uint64 {
 	}
 	return repeat.Mix(r.Client, r.Class)
 }
+
+// Latest returns the last of l's successors, or l, and the index that a class has there. That
+// is -1 if the class is gone.
+func (l *Limiter) Latest(class int) (*Limiter, int) {
+	for next := l.successor.Load(); next != nil; next = l.successor.Load() {
+		l, class = next, l.buckets.Renumbered(class)
+	}
+	return l, class
+}

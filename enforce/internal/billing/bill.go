@@ -2,14 +2,13 @@ package billing
 
 import (
 	"cmp"
-	"fmt"
 	"hash/maphash"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/keyed"
 )
@@ -58,18 +57,13 @@ func (c Charge) sameBucket(other Charge) bool {
 // stack, and allocates nothing for one fixed charge. The zero Bill is free.
 type Bill struct {
 	charges []Charge
-	one     [1]ticket
-	several []ticket // in the place of one
-	now     int64    // of the decision
-	shown   int      // the charge that the answer speaks of
+	one     [1]admit.Ticket
+	several []admit.Ticket // in the place of one
+	now     int64          // of the decision
+	shown   int            // the charge that the answer speaks of
 }
 
-type ticket struct {
-	enforce.Charge
-	verdict enforce.Verdict
-}
-
-func (bill *Bill) tickets() []ticket {
+func (bill *Bill) tickets() []admit.Ticket {
 	if bill.several != nil {
 		return bill.several
 	}
@@ -79,12 +73,12 @@ func (bill *Bill) tickets() []ticket {
 // Write fills a zero bill with the charges of a request. Nothing is paid yet.
 func (b *Biller) Write(bill *Bill, f *match.Request, charges []Charge) {
 	if bill.charges = charges; len(charges) > 1 {
-		bill.several = make([]ticket, len(charges))
+		bill.several = make([]admit.Ticket, len(charges))
 	}
 	tickets, client := bill.tickets(), b.repeatKey(f)
 	for i := range charges {
 		c, t := &charges[i], &tickets[i]
-		t.Limiter, t.Request = c.To.limiter, enforce.Request{Class: c.To.index, Cost: c.Cost, Client: client}
+		t.Limiter, t.Request = c.To.limiter, admit.Request{Class: c.To.index, Cost: c.Cost, Client: client}
 		b.identifyTenant(f, c, &t.Request)
 	}
 }
@@ -109,8 +103,8 @@ func (b *Biller) repeatKey(f *match.Request) uint64 {
 }
 
 // identifyTenant fills in a request's tenant, and in a fair class its key, address and priority.
-func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *enforce.Request) {
-	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index) != nil
+func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) {
+	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index)
 	switch {
 	case t.Header != "":
 		to.Name = f.TrustedValue(t.Header)
@@ -130,7 +124,7 @@ func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *enforce.Request
 	if asked := f.Header[t.Priority]; len(asked) > 0 {
 		priority = enforce.ParsePriority(asked[0])
 	}
-	to.Flow = enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client))
+	to.Flow = uint64(enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client)))
 }
 
 // Rank returns the tenant and the class of the first charge, and how many classes its budget
@@ -140,7 +134,7 @@ func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 		return 0, 0, 1
 	}
 	to := bill.charges[0].To
-	return bill.tickets()[0].Request.Tenant, to.index, to.limiter.Classes()
+	return bill.tickets()[0].Request.Tenant, to.index, to.classes
 }
 
 // Pay makes all charges or none, and reports whether the request is admitted. proxied is nil
@@ -162,7 +156,7 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (_ *Measurement, admitte
 		}
 	}
 	bill.now = b.now()
-	admitted = decideAll(bill.now, tickets)
+	admitted = admit.DecideAll(bill.now, tickets)
 	bill.count()
 	if admitted && costs != nil {
 		return b.measure(bill.now, bill.charges, slices.Clone(tickets), costs), true
@@ -170,61 +164,24 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (_ *Measurement, admitte
 	return nil, admitted
 }
 
-func decideAll(now int64, ts []ticket) bool {
-	if len(ts) == 1 {
-		ts[0].verdict = ts[0].Limiter.DecideRequest(now, ts[0].Request)
-		return ts[0].verdict.OK
-	}
-	charges, verdicts := split(ts)
-	ok := enforce.DecideAll(now, charges, verdicts)
-	for i := range ts {
-		ts[i].verdict = verdicts[i]
-	}
-	return ok
-}
-
-func split(ts []ticket) ([]enforce.Charge, []enforce.Verdict) {
-	charges, verdicts := make([]enforce.Charge, len(ts)), make([]enforce.Verdict, len(ts))
-	for i, t := range ts {
-		charges[i], verdicts[i] = t.Charge, t.verdict
-	}
-	return charges, verdicts
-}
-
 // count counts the decisions. The answer speaks of the first charge, or of the refused one with
 // the longest wait.
 func (bill *Bill) count() {
 	tickets, refused := bill.tickets(), false
-	wait := func(i int) time.Duration { return tickets[i].Limiter.RetryAfterRequest(bill.now, tickets[i].Request) }
 	for i := range tickets {
-		v := tickets[i].verdict
-		bill.charges[i].To.decisions[v.Reason].Add(1)
-		if !v.OK && v.Reason != enforce.Sibling && (!refused || wait(i) > wait(bill.shown)) {
+		t := &tickets[i]
+		bill.charges[i].To.decisions[t.Cause().Reason()].Add(1)
+		if !t.OK() && t.Cause() != cause.Sibling && (!refused || t.RetryAfter(bill.now) > tickets[bill.shown].RetryAfter(bill.now)) {
 			bill.shown, refused = i, true
 		}
 	}
 }
 
-// Free reports whether the bill has no charge. The methods below need one that was decided.
+// Free reports whether the bill has no charge.
 func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 
-// Answers returns the answers of the class that the client is told of.
-func (bill *Bill) Answers() *answer.Class { return bill.charges[bill.shown].To.Answers }
-
-// Quota returns what the client has left of that class.
-func (bill *Bill) Quota() enforce.Quota {
-	t := &bill.tickets()[bill.shown]
-	return t.Limiter.QuotaRequest(bill.now, t.Request)
-}
-
-// Wait returns when a refused client should come back, and whether no wait would help.
-func (bill *Bill) Wait() (_ time.Duration, never bool) {
-	t := &bill.tickets()[bill.shown]
-	return t.Limiter.StaggeredRetryAfter(bill.now, t.Request), answer.Never(t.verdict.Reason)
-}
-
-// Explain describes the decision for somebody who debugs rules.
-func (bill *Bill) Explain() string {
-	c, t := &bill.charges[bill.shown], &bill.tickets()[bill.shown]
-	return fmt.Sprintf("budget=%q, class=%q, cost=%d, reason=%s, from=%d", c.To.Budget, c.To.Name, c.Cost, t.verdict.Reason, t.verdict.From)
+// Shown returns the charge that the answer speaks of, its ticket, and the time of the decision.
+// The bill must not be free.
+func (bill *Bill) Shown() (_ *Charge, _ *admit.Ticket, now int64) {
+	return &bill.charges[bill.shown], &bill.tickets()[bill.shown], bill.now
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -97,10 +98,10 @@ type Class struct {
 	Budget, Name string
 	Answers      *answer.Class
 
-	limiter   *enforce.Limiter
-	index     int
-	decisions *decisions
-	pacer     *pacer // for the answers whose bytes it pays for
+	limiter        *admit.Limiter
+	index, classes int // its place in the limiter, and of how many
+	decisions      *decisions
+	pacer          *pacer // for the answers whose bytes it pays for
 }
 
 // Decisions returns how often the listener has decided so.
@@ -115,9 +116,9 @@ func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int)
 	}
 	c := &Class{
 		Budget: budget, Name: name, Answers: b.cfg.Style.NewClass(budget, name),
-		limiter: limiter, index: index, decisions: entry(b.decisions, [2]string{budget, name}),
+		limiter: admit.Of(limiter), index: index, classes: limiter.Classes(), decisions: entry(b.decisions, [2]string{budget, name}),
 	}
-	c.pacer = newPacer(limiter, index, b.now, &b.waits)
+	c.pacer = newPacer(c.limiter, index, b.now, &b.waits)
 	b.classes = append(b.classes, c)
 	return c
 }

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -58,7 +58,7 @@ func (p bothPacers) Take(ctx context.Context, n int, stall time.Duration) (int, 
 
 // pacer pays for the bodies that one class of a bytes budget covers.
 type pacer struct {
-	limiter *enforce.Limiter
+	limiter *admit.Limiter
 	class   int
 	now     func() int64
 	waits   *atomic.Int64
@@ -66,12 +66,13 @@ type pacer struct {
 	first   chan struct{} // semaphore, taken by the first waiter
 }
 
-func newPacer(limiter *enforce.Limiter, class int, now func() int64, waits *atomic.Int64) *pacer {
+func newPacer(limiter *admit.Limiter, class int, now func() int64, waits *atomic.Int64) *pacer {
 	return &pacer{limiter: limiter, class: class, now: now, waits: waits, first: make(chan struct{}, 1)}
 }
 
 func (p *pacer) Piece(n int) int {
-	bucket := p.limiter.Quota(p.now(), p.class).Cap
+	limiter, class := p.limiter.Latest(p.class)
+	bucket := limiter.Quota(p.now(), class).Cap
 	return int(min(int64(n), max(1, bucket/pieceShare)))
 }
 
@@ -108,7 +109,8 @@ func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for ; ; offered = true {
-		wait := p.limiter.RetryAfter(p.now(), p.class, int64(p.Piece(n)))
+		t := p.ticket(n)
+		wait := t.RetryAfter(p.now())
 		if wait == 0 || !offered {
 			if got := p.try(n); got > 0 {
 				return got, nil
@@ -127,9 +129,14 @@ func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time
 
 // try pays for a piece if there are tokens, and returns its length, else 0.
 func (p *pacer) try(n int) int {
-	n = p.Piece(n)
-	if !p.limiter.Decide(p.now(), p.class, int64(n)).OK {
-		return 0
+	if t := p.ticket(n); t.Decide(p.now()) {
+		return int(t.Request.Cost)
 	}
-	return n
+	return 0
+}
+
+// ticket is for a piece of up to n bytes. A download may outlast the limiter that it began with.
+func (p *pacer) ticket(n int) admit.Ticket {
+	limiter, class := p.limiter.Latest(p.class)
+	return admit.Ticket{Limiter: limiter, Request: admit.Request{Class: class, Cost: int64(p.Piece(n))}}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -26,7 +27,7 @@ func paced(rate int64) (*pacer, *enforce.Limiter) {
 	now := func() int64 { return int64(time.Since(begin)) }
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, now())
 	setRate(lim, now(), rate)
-	return newPacer(lim, 0, now, new(atomic.Int64)), lim
+	return newPacer(admit.Of(lim), 0, now, new(atomic.Int64)), lim
 }
 
 func setRate(lim *enforce.Limiter, now, rate int64) {
@@ -158,6 +159,20 @@ func TestPiecesAreAPartOfTheBucketAndOneByteAtLeast(t *testing.T) {
 			if got := p.Piece(bufferBytes); got != want {
 				t.Errorf("at %d/s: %d, want %d", rate, got, want)
 			}
+		}
+	})
+}
+
+func TestAStreamGoesOnWithTheSuccessorOfItsLimiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, lim := paced(8000)
+		rate := 8000 * allocator.Unit
+		steps := []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}}
+		next := lim.Succeed(p.now(), enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, steps)
+		n, err := p.Take(t.Context(), 5000, time.Minute)
+		counts := make([]enforce.Counts, 2)
+		if next.Counts(counts); n != 1000 || err != nil || counts[1].Admitted != 1000 {
+			t.Errorf("%d bytes, %v, counts %+v; want 1000 bytes from the second class", n, err, counts)
 		}
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -48,16 +48,15 @@ type gauge struct {
 
 // measure charges the whole estimates, which are in costs, and keeps the tickets to correct
 // them. They are corrected together, because a tenant's dominant resource depends on all.
-func (b *Biller) measure(now int64, charges []Charge, tickets []ticket, costs []int64) *Measurement {
+func (b *Biller) measure(now int64, charges []Charge, tickets []admit.Ticket, costs []int64) *Measurement {
 	m := &Measurement{now: b.now, log: b.cfg.Log}
-	all, verdicts := split(tickets)
 	for i, c := range charges {
 		if c.Tariff == nil {
 			continue
 		}
 		payer := cost.Payer{Tenant: tickets[i].Request.Tenant, Shadow: tickets[i].Limiter.Shadow(), Pay: func(now, units int64) {
 			costs[i] = units
-			enforce.AdjustAll(now, all, verdicts, costs)
+			admit.AdjustAll(now, tickets, costs)
 		}}
 		m.gauges = append(m.gauges, gauge{c.Tariff.estimates.Start(now, costs[i], payer), c.Tariff})
 	}
