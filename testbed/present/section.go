@@ -16,8 +16,8 @@ import (
 func scenarioSections(g []evidence.Outcome) []report.Section {
 	r := &g[0].Run
 	head := report.Section{Title: r.Scenario + ": " + r.Title}
-	story := []string{r.Why, fmt.Sprintf("%d nodes on %s, with round trips of up to %s, share %s/s with a burst of %s. Tick %s, term %s, length %s, seed %d.",
-		len(r.Nodes), r.Topology, report.Seconds(r.MaxRTT), count(r.Limit), report.Seconds(r.Burst),
+	story := []string{r.Why, fmt.Sprintf("Topology %s: %d nodes with round trips of up to %s share %s/s with a burst of %s. Tick %s, term %s, length %s, seed %d.",
+		r.Topology, len(r.Nodes), report.Seconds(r.MaxRTT), count(r.Limit), report.Seconds(r.Burst),
 		report.Seconds(r.Tick), report.Seconds(r.Term), report.Seconds(r.Length), r.Seed)}
 	var details []report.Section
 	for i := range g {
