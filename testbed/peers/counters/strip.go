@@ -61,10 +61,11 @@ func without(repo, dir string) (string, error) {
 }
 
 // One statement reads a counter: a core gets a lease only after enough admissions. Without
-// counters, it is replaced by one that always finds the core busy.
+// counters, it is replaced by one that always finds the core busy. The tab keeps a longer name
+// that ends in n from matching.
 const (
-	looked = "n := c.admitted.Load()"
-	busy   = "n := c.mark.Load() + busyRun*cost"
+	looked = "\tn := c.admitted.Load()"
+	busy   = "\tn := c.mark.Load() + busyRun*cost"
 )
 
 // strip replaces each statement c.admitted.Add(n) and the like by one that does
