@@ -6,7 +6,7 @@ go=${GO:-go}
 module=$("$go" list -m)
 {
     "$go" list -f 'imports {{.ImportPath}} {{join .Imports " "}}' ./...
-    "$go" list -f 'tests {{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./internal/...
+    "$go" list -f 'tests {{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./internal/... ./chaos/...
     "$go" list -f 'links {{.ImportPath}} {{join .Deps " "}}' ./cmd/subak
 } | awk -v module="$module" '
     function ours(path) { return path == module ? "." : index(path, module "/") == 1 ? substr(path, length(module) + 2) : "" }
@@ -23,8 +23,8 @@ module=$("$go" list -m)
         for (i = 3; i <= NF; i++) {
             if (!((to = ours($i)) in layer)) continue
             if ($1 == "imports" && layer[to] >= layer[from]) fail(from " may not import " to)
-            if ($1 == "tests" && to ~ /^(chaos|testbed)/) fail("the tests of " from " may not import " to)
-            if ($1 == "links" && to in unshipped) fail("the binary may not link " to)
+            if (from ~ /^internal/ && to ~ /^(chaos|testbed)/ || from ~ /^chaos/ && to ~ /^testbed/) fail("neither " from " nor its tests may import " to)
+            if ($1 == "links" && (to in unshipped || to ~ /^(chaos|testbed)/)) fail("the binary may not link " to)
         }
     }
     END { print failed ? "layers: FAILED, see scripts/layers.txt" : "layers: ok"; exit failed }

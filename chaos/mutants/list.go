@@ -1,9 +1,11 @@
 package main
 
+import "strings"
+
 // Mutants returns all mutants, in the order of the rules in docs/protocol.md.
 func Mutants() []Mutant {
 	search := func(mode, profile string, seeds int) Adversary {
-		return Adversary{Args: "--mode=" + mode + " --profile=" + profile, Seeds: seeds, Least: 100}
+		return Adversary{Args: strings.TrimSuffix("--mode="+mode+" --profile="+profile, " --profile="), Seeds: seeds, Least: 100}
 	}
 	votes := func(seeds int) Adversary { return Adversary{Args: "--takeover", Seeds: seeds} }
 	wholeNodes := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}

@@ -47,22 +47,23 @@ func (w *tenantWorld) call(name string, perSecond float64, c caller) {
 func TestTenantsShareByDominantResourceOverAllNodes(t *testing.T) {
 	limits, a, b := []int64{9, 18}, []int64{1, 4}, []int64{3, 1}
 	at := func(cost []int64, nodes ...int) caller { return caller{cost: cost, nodes: nodes} }
-	for name, c := range map[string]struct {
+	for _, c := range sample([]struct {
+		name    string
 		scale   float64
 		callers []caller
 	}{
-		"the example, apart":      {1, []caller{at(a, 0), at(b, 1)}},
-		"the example, spread":     {1, []caller{at(a, 0, 1, 2), at(b, 2, 3)}},
-		"per minute, apart":       {0.5, []caller{at(a, 0), at(b, 1)}},
-		"per minute, spread":      {0.5, []caller{at(a, 0, 1, 2), at(b, 2, 3)}},
-		"apart":                   {50, []caller{at(a, 0), at(b, 1)}},
-		"one is everywhere":       {50, []caller{at(a, 0, 1, 2, 3, 4), at(b, 1)}},
-		"the other is everywhere": {50, []caller{at(a, 0), at(b, 0, 1, 2, 3, 4)}},
-		"both budgets are full":   {50, []caller{at(a, 0, 1), at([]int64{2, 2}, 1, 2)}},
-		"a third takes the rest":  {50, []caller{at(b, 0), at([]int64{3, 2}, 1, 2), at([]int64{0, 2}, 3)}},
-		"a false estimate":        {50, []caller{{a, []int{0, 1}, []int64{1, 1}}, at(b, 2)}},
-	} {
-		t.Run(name, func(t *testing.T) {
+		{"the example, apart", 1, []caller{at(a, 0), at(b, 1)}},
+		{"the example, spread", 1, []caller{at(a, 0, 1, 2), at(b, 2, 3)}},
+		{"per minute, apart", 0.5, []caller{at(a, 0), at(b, 1)}},
+		{"per minute, spread", 0.5, []caller{at(a, 0, 1, 2), at(b, 2, 3)}},
+		{"apart", 50, []caller{at(a, 0), at(b, 1)}},
+		{"one is everywhere", 50, []caller{at(a, 0, 1, 2, 3, 4), at(b, 1)}},
+		{"the other is everywhere", 50, []caller{at(a, 0), at(b, 0, 1, 2, 3, 4)}},
+		{"both budgets are full", 50, []caller{at(a, 0, 1), at([]int64{2, 2}, 1, 2)}},
+		{"a third takes the rest", 50, []caller{at(b, 0), at([]int64{3, 2}, 1, 2), at([]int64{0, 2}, 3)}},
+		{"a false estimate", 50, []caller{{a, []int{0, 1}, []int64{1, 1}}, at(b, 2)}},
+	}) {
+		t.Run(c.name, func(t *testing.T) {
 			w := newTenantWorld(t, 5, 1000, func(d *epoch.Document) {
 				d.Budgets = append(d.Budgets, d.Clone().Budgets[0])
 				for i := range d.Budgets {

@@ -15,7 +15,7 @@ import (
 // Tenant x shares 500/s with four tenants that stay at nodes 0 to 3, so its part is 100/s.
 func TestATenantThatMovesKeepsMostOfItsPart(t *testing.T) {
 	const ms = time.Millisecond
-	for _, c := range []struct {
+	for _, c := range sample([]struct {
 		nodes       int
 		stay, sends time.Duration // at each node in turn
 		rate, least float64
@@ -31,7 +31,7 @@ func TestATenantThatMovesKeepsMostOfItsPart(t *testing.T) {
 		{5, 10000 * ms, 10000 * ms, 1000, 0.9},
 		{3, 333 * ms, 30 * ms, 2000, 0.75},
 		{3, 1000 * ms, 30 * ms, 2000, 0.75},
-	} {
+	}) {
 		w := newTenantWorld(t, max(c.nodes, 4), 500, nil)
 		for i := range 4 {
 			w.send(fmt.Sprint(i), 200, i)

@@ -74,7 +74,7 @@ func (w *world) ask(nodes int, period time.Duration, perClass ...float64) (clien
 
 func TestASlowLimitIsServedInEveryPeriod(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
+	for _, c := range sample([]struct {
 		name    string
 		period  time.Duration
 		poisson bool
@@ -87,7 +87,7 @@ func TestASlowLimitIsServedInEveryPeriod(t *testing.T) {
 		{"one class of two", time.Minute, true, 20, []float64{0, 1200}},
 		{"an hour", time.Hour, true, 20, []float64{1200}},
 		{"five busy nodes", time.Minute, true, 5, []float64{1200}},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			w := slowWorld(t, c.period, len(c.asked))

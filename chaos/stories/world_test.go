@@ -2,6 +2,7 @@ package stories
 
 import (
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -72,6 +73,17 @@ func seeds(n uint64) uint64 {
 		return (n + 2) / 3
 	}
 	return n
+}
+
+// sample yields a story's cases, and under -short only every third.
+func sample[T any](cases []T) iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		for i, c := range cases {
+			if (i%3 == 0 || !testing.Short()) && !yield(i, c) {
+				return
+			}
+		}
+	}
 }
 
 func newWorld(t testing.TB, seed uint64, doc func() *epoch.Document) *world {

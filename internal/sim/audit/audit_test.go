@@ -100,7 +100,11 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		{"lying-over-time", sluggish, fair.setting, plain, shared},
 	} {
 		setting, _, _ := strings.Cut(c.advice, ":")
+		repeats := proved[c.strategy] && proved[setting]
 		proved[c.strategy], proved[c.advice], proved[setting] = true, true, true
+		if repeats && testing.Short() {
+			continue
+		}
 		t.Run(c.strategy+" "+c.advice, func(t *testing.T) {
 			before := judged(t, c.text, c.strategy, 1)
 			if !before.Over || before.Setting != c.advice {
@@ -144,6 +148,9 @@ func TestTheExamplesPass(t *testing.T) {
 		"short":   {config.ShortExample(), 1, 100},
 		"compose": {string(compose) + "node: {name: ams}", 2, 120},
 	} {
+		if name != "short" && testing.Short() {
+			continue
+		}
 		done, all := 0, 0
 		r, err := Run(t.Context(), parse(t, want.text), Options{Seed: 1, MaxGain: 1.1, Progress: func(d, a int) { done, all = d, a }})
 		if err != nil || r.Over > 0 || len(r.Classes) != want.classes || done < 10*want.classes || done > all {
