@@ -10,7 +10,7 @@ func Mutants() []Mutant {
 	votes := func(seeds int) Adversary { return Adversary{Args: "--takeover", Seeds: seeds} }
 	wholeNodes := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	stories, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
-	books := Adversary{Tests: "internal/core/allowance"}
+	amounts := Adversary{Tests: "internal/core/allowance"}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
@@ -106,13 +106,13 @@ func Mutants() []Mutant {
 		{"witness-all", "a group ignores the pods outside it", lineages},
 		{"witness-swap", "a leader ignores that its swap has failed", lineages},
 		{"witness-disk", "a process trusts the lineage on its disk", lineages},
-		{"amount-rises-last", "an amount rises on adoption", books},
-		{"sheet-names-lives", "a sheet for a former life is a vote", books},
-		{"set-aside-first", "a node goes on unsaved beside its old file", books},
-		{"set-aside-first/alone", "a node without peers goes on unsaved", books},
-		{"tables-before-removal", "a node asks to be removed at once", books},
-		{"tables-before-removal/rises", "a majority confirms a claim of a node that withdraws", books},
-		{"fold-agreed", "a node folds without its peers", books},
-		{"count-once", "inherited claims forget their lineage", books},
+		{"amount-rises-last", "an amount rises on adoption", amounts},
+		{"sheet-names-lives", "a sheet for a former life is a vote", amounts},
+		{"set-aside-first", "a node goes on unsaved beside its old file", amounts},
+		{"set-aside-first/alone", "a node without peers goes on unsaved", amounts},
+		{"tables-before-removal", "a node asks to be removed at once", amounts},
+		{"tables-before-removal/rises", "a majority confirms a claim of a node that withdraws", amounts},
+		{"fold-agreed", "a node folds without its peers", amounts},
+		{"count-once", "inherited claims forget their lineage", amounts},
 	}
 }

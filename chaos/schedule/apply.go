@@ -28,7 +28,7 @@ func (w *world) act(a Action) {
 	w.hash.Add(uint64(a.Arg))
 	w.tellAction(a)
 	w.apply(a)
-	w.hash.Add(uint64(w.sum[0])<<20 ^ uint64(w.claims[0]) ^ uint64(w.t))
+	w.hash.Add(uint64(w.sum[0])<<20 ^ uint64(w.committed[0]) ^ uint64(w.t))
 }
 
 func (w *world) apply(a Action) {

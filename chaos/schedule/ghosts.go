@@ -30,7 +30,7 @@ func (w *world) mayHang(p *process) bool {
 	borrows := false
 	for u := range w.budgets {
 		pl := &p.planes[u]
-		if n := len(pl.steps); n > 0 && pl.steps[n-1].Rate > 0 || w.Takeover && (p.claims[u] > 0 || p.l.Parts(now, 0) != ledger.Parts{}) {
+		if n := len(pl.steps); n > 0 && pl.steps[n-1].Rate > 0 || w.Takeover && (p.committed[u] > 0 || p.l.Parts(now, 0) != ledger.Parts{}) {
 			return false
 		}
 		borrows = borrows || pl.rate > 0

@@ -27,10 +27,10 @@ type process struct {
 	// witnesses are the names that had vouched for this life when it was proved.
 	witnesses uint64
 
-	demand [maxBudgets]allocator.Rate
-	planes [maxBudgets]plane
-	claims [maxBudgets]allocator.Rate
-	next   int64 // own clock: when the first of the planes steps down
+	demand    [maxBudgets]allocator.Rate
+	planes    [maxBudgets]plane
+	committed [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
+	next      int64                      // own clock: when the first of the planes steps down
 
 	// A cache of the epochs that the ledger refuses under refusedBy. Asking again would be
 	// the most expensive part of a delivery.
@@ -86,23 +86,23 @@ func (p *process) noteRefusal(e *ledger.Epoch) {
 // are b0 to b4.
 func budgetOf(e *ledger.Epoch, b int) int { return int(e.Budgets[b].Name[1] - '0') }
 
-// follow installs the ledger's schedules and claims, and updates the sums.
+// follow installs the ledger's schedules and commitments, and updates the sums.
 func (w *world) follow(p *process) {
 	now := p.clock.At(w.t)
 	for u := range w.budgets {
 		pl := &p.planes[u]
-		var rate, claim allocator.Rate
+		var rate, committed allocator.Rate
 		pl.at, pl.steps = 0, pl.steps[:0]
 		pl.static, pl.staticFrom = 0, 0
 		if b := p.place(u); b >= 0 {
 			pl.steps = p.l.Steps(now, b, pl.steps)
 			pl.static, pl.staticFrom = p.l.Fallback(b)
 			rate = pl.steps[0].Rate
-			claim = p.l.Claim(now, b)
+			committed = p.l.Claim(now, b)
 		}
 		w.sum[u] += rate - pl.rate
-		w.claims[u] += claim - p.claims[u]
-		pl.rate, p.claims[u] = rate, claim
+		w.committed[u] += committed - p.committed[u]
+		pl.rate, p.committed[u] = rate, committed
 	}
 	p.schedule(w.budgets)
 }
@@ -158,8 +158,8 @@ func (w *world) takeOver(p *process) {
 func (w *world) stop(p *process) {
 	for u := range w.budgets {
 		w.sum[u] -= p.planes[u].rate
-		w.claims[u] -= p.claims[u]
-		p.planes[u].rate, p.claims[u] = 0, 0
+		w.committed[u] -= p.committed[u]
+		p.planes[u].rate, p.committed[u] = 0, 0
 		p.planes[u].steps = p.planes[u].steps[:0]
 	}
 }

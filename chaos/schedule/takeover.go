@@ -51,19 +51,19 @@ func (w *world) countTakeover(p *process) {
 	}
 }
 
-// expireClaims drops the claims on budget u that have ended by time alone since each
+// expireCommitments drops what is committed of budget u and has ended by time alone since each
 // process last installed its schedule.
-func (w *world) expireClaims(u int) {
+func (w *world) expireCommitments(u int) {
 	for p := range w.running {
-		claim := p.planes[u].rate
+		committed := p.planes[u].rate
 		if b := p.place(u); b >= 0 {
-			claim = p.l.Claim(p.clock.At(w.t), b)
+			committed = p.l.Claim(p.clock.At(w.t), b)
 		} else if n := len(p.planes[u].steps); n > 0 {
-			claim = p.planes[u].steps[n-1].Rate
+			committed = p.planes[u].steps[n-1].Rate
 		}
-		claim = min(claim, p.claims[u])
-		w.claims[u] += claim - p.claims[u]
-		p.claims[u] = claim
+		committed = min(committed, p.committed[u])
+		w.committed[u] += committed - p.committed[u]
+		p.committed[u] = committed
 	}
 }
 

@@ -61,7 +61,7 @@ type world struct {
 	up   [maxNodes]uint64 // links that are up, by sender
 
 	sum          [maxBudgets]allocator.Rate // enforced
-	claims       [maxBudgets]allocator.Rate
+	committed    [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
 	top          [maxBudgets]allocator.Rate // greatest sum under the present limit
 	peak         int64
 	failed       *sim.Violation
@@ -226,11 +226,11 @@ func (w *world) check() {
 		} else if sum == w.limits[u] {
 			w.seen.Whole++
 		}
-		if w.Takeover && w.claims[u] > w.limits[u] {
-			w.expireClaims(u)
+		if w.Takeover && w.committed[u] > w.limits[u] {
+			w.expireCommitments(u)
 		}
-		if w.claims[u] > w.limits[u] {
-			w.fail("claims", "budget b%d: nodes claim %d of their own bases, over %d of epoch %v", u, w.claims[u], w.limits[u], w.greatest.ID)
+		if w.committed[u] > w.limits[u] {
+			w.fail("claims", "budget b%d: nodes claim %d of their own bases, over %d of epoch %v", u, w.committed[u], w.limits[u], w.greatest.ID)
 		}
 	}
 }

@@ -152,7 +152,7 @@ func (w *world) corrupt(h *host) []byte {
 			p[i] ^= 0x55
 		}
 	case 3:
-		return w.hugeClaim(h, p)
+		return w.hugeDemand(h, p)
 	default:
 		for range 1 + w.rng.IntN(4) {
 			p[w.rng.IntN(len(p))] = byte(w.rng.Uint64())
@@ -174,9 +174,9 @@ func readable(err error) bool {
 	return false
 }
 
-// hugeClaim makes a row whose demands add up to more than is allowed. The row never has h's
+// hugeDemand makes a row whose demands add up to more than is allowed. The row never has h's
 // name, because h would conclude that a second process is using it.
-func (w *world) hugeClaim(h *host, p []byte) []byte {
+func (w *world) hugeDemand(h *host, p []byte) []byte {
 	m, err := w.guard.dec.Decode(p)
 	if err != nil || m.Row == nil || len(m.Row.Sections) == 0 || w.guard.dir.Name(m.Row.Node) == h.Name {
 		return nil

@@ -72,7 +72,7 @@ func (g *game) readRule(l *config.Listener, r config.ClassRule) {
 	source := cmp.Or(r.Tenant, l.Tenant, &config.TenantSource{})
 	for _, c := range charges {
 		if k := g.classOf(c.Budget, c.Class); open && len(r.Match.Header) > 0 && len(r.Match.Network) == 0 && k != noClass && k < g.class {
-			p.claimsClass = k
+			p.picksClass = k
 		}
 		if !g.addDoor(c.Budget, c.Class, c.Cost) {
 			continue

@@ -45,7 +45,7 @@ type policy struct {
 	keyless      bool // a door does not tell a tenant's clients apart
 	open         bool // a listener believes the headers of any peer
 	forgesNames  bool // any peer can set the tenant's header
-	claimsClass  int  // a higher class that any peer can choose by a header, or noClass
+	picksClass   int  // a higher class that any peer can choose by a header, or noClass
 	unpaid       bool // requests differ in their cost, and it is not measured
 }
 
@@ -77,7 +77,7 @@ func newGame(cfg *config.Config, budget, class int, seed uint64) *game {
 		g.policy = policy{fair: t.Fair, together: t.Unnamed == config.Together, each: t.Each, retryBudget: t.RetryBudget, burst: t.Burst, credits: t.Credits}
 		g.policy.lists = g.policy.together && len(t.Named) > 0
 	}
-	g.policy.claimsClass = noClass
+	g.policy.picksClass = noClass
 	g.policy.budgetBurst = b.BurstInEpoch()
 	g.policy.cells = len(b.Cells) > 0
 	g.readDoors()
@@ -131,7 +131,7 @@ func (g *game) document(r round) epoch.Budget {
 		return !p.cells || !slices.ContainsFunc(g.nodes, func(n config.Node) bool { return n.Name == c.Node })
 	})
 	for k := range b.Classes {
-		if k != p.claimsClass {
+		if k != p.picksClass {
 			b.Classes[k].Tenants = nil // idle classes need no tables
 		}
 	}

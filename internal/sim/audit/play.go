@@ -157,8 +157,8 @@ func (c *client) identity() enforce.Request {
 	priority := enforce.Normal
 	if c.urgent {
 		priority = enforce.High
-		if p.claimsClass != noClass {
-			r.Class = p.claimsClass
+		if p.picksClass != noClass {
+			r.Class = p.picksClass
 		}
 	}
 	if r.Flow = enforce.FlowOf(r.Client, priority); p.keyless {

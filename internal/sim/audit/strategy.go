@@ -50,7 +50,7 @@ var (
 		p.anonymous, p.unidentified, p.keyless, p.inventsNames = false, false, false, false
 		p.forgesNames = p.open
 	}}
-	trust    = remedy{"trusted_peers", func(p *policy) { p.open, p.forgesNames, p.claimsClass = false, false, noClass }}
+	trust    = remedy{"trusted_peers", func(p *policy) { p.open, p.forgesNames, p.picksClass = false, false, noClass }}
 	separate = remedy{"tenants.unnamed: separate", func(p *policy) { p.together, p.lists = false, false }}
 	measure  = remedy{"charges.measure", func(p *policy) { p.unpaid = false }}
 	penalize = remedy{"tenants.retry_budget: 200%", func(p *policy) { p.fair, p.retryBudget = true, 2_000_000 }}

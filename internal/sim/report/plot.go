@@ -112,7 +112,7 @@ func (p Plot) draw(style string) string {
 	height := cmp.Or(p.Height, plotHeight)
 	rows, left := c.y.ticks(height/(2*lineHeight)), float64(2*margin)
 	for _, t := range rows {
-		left = max(left, textWidth(t.label)+letterWidth)
+		left = max(left, textWidth(t.label)+margin)
 	}
 	c.x.from, c.x.to = left, c.width-margin
 	if p.Title != "" {

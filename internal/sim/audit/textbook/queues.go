@@ -53,11 +53,11 @@ func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, tenant, key int) 
 }
 
 type call struct {
-	tenant          int
-	urgent, claimed bool
+	tenant             int
+	urgent, saysUrgent bool
 }
 
-func declared(c call) bool { return c.claimed }
+func declared(c call) bool { return c.saysUrgent }
 
 func classified(c call) bool { return c.urgent }
 
@@ -71,7 +71,7 @@ func priorities(seed uint64, liars int, first func(call) bool) (rate, welfare fl
 		var high, low []call
 		for _, i := range r.Perm(tenants * honestRate) {
 			c := call{tenant: i / honestRate, urgent: i%5 == 0}
-			if c.claimed = c.urgent || c.tenant < liars; first(c) {
+			if c.saysUrgent = c.urgent || c.tenant < liars; first(c) {
 				high = append(high, c)
 			} else {
 				low = append(low, c)
