@@ -51,7 +51,7 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 	defer x.End()
 	c.measurement.Begin(x, r.URL.Path)
 	defer c.measurement.End()
-	res, problem := x.Send()
+	res, problem := x.Send() //nolint:bodyclose // Relay closes it
 	if problem == nil {
 		c.measurement.Answered(res)
 		h := x.Head()
