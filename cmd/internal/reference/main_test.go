@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -45,6 +46,24 @@ func TestWhatLacksADescriptionIsNamed(t *testing.T) {
 	for _, want := range []string{"field budgets[].limit", "bare", "bare --quiet"} {
 		if !named[want] {
 			t.Errorf("%s is not named", want)
+		}
+	}
+}
+
+// This notices a page that names a metric that is gone, and a collector that does not describe
+// all that it collects.
+func TestEveryMetricThatTheManualOrAnAlertNamesIsListed(t *testing.T) {
+	listed := read(t, root+"/docs/reference/metrics.md")
+	files, err := filepath.Glob(root + "/docs/*/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range append(files, root+"/docker/chart/subak/files/alerts.yml", root+"/docker/chart/subak/files/dashboard.json") {
+		for _, name := range regexp.MustCompile(`\bbudget_\w+`).FindAllString(read(t, file), -1) {
+			isPrefix := strings.HasSuffix(name, "_")
+			if !strings.Contains(listed, "| `"+name+"`") && !(isPrefix && strings.Contains(listed, "| `"+name)) {
+				t.Errorf("%s names %s, which no collector describes", filepath.Base(file), name)
+			}
 		}
 	}
 }
