@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const (
@@ -76,17 +77,16 @@ func follow(t *testing.T, page string) {
 
 // reader is somebody's terminal.
 type reader struct {
-	t          *testing.T
-	dir        string
-	env        []string
-	addresses  map[string]string // for those on the page
-	supervisor *rig.Rig
-	jobs       []*rig.Process
+	t         *testing.T
+	dir       string
+	env       []string
+	addresses map[string]string // for those on the page
+	rig       *rig.Rig
+	jobs      []*rig.Process
 }
 
 func newReader(t *testing.T, page string) *reader {
-	r := &reader{t: t, dir: t.TempDir(), addresses: map[string]string{}, supervisor: rig.New()}
-	t.Cleanup(func() { r.supervisor.Close(0) })
+	r := &reader{t: t, dir: t.TempDir(), addresses: map[string]string{}, rig: fleet.Rig(t)}
 	shown := slices.Compact(slices.Sorted(slices.Values(append(loopback.FindAllString(page, -1), service, defaultAdmin))))
 	free, err := rig.FreePorts("127.0.0.1", len(shown))
 	if err != nil {
@@ -165,7 +165,7 @@ func (r *reader) session(text string) {
 }
 
 func (r *reader) start(command string) {
-	p, err := r.supervisor.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec ` + command, r.dir}})
+	p, err := r.rig.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec ` + command, r.dir}})
 	if err != nil {
 		r.t.Fatal(err)
 	}
