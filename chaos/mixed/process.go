@@ -90,7 +90,7 @@ func (p *process) begin(s lineage.Start) {
 	p.lineage, p.proxy.profile = w.lineageOf(s.Record), nil
 	p.cores++
 	p.Configure = func(c *core.Config) {
-		c.Stored, c.LargestCost, c.Usage.Inherited = s.Stored, map[string]int64{"api": cost}, s.Inherited
+		c.Stored, c.File.Sizes, c.Usage.Inherited = s.Stored, epoch.Sizes{"api": {Largest: cost}}, s.Inherited
 		c.Inc = must(c.NewLife(max(s.Above, c.Inc)))
 		c.Installed = func([]*core.Budget) { p.lineage.know(p.Core.Epoch(), p.Core.Document()) }
 		if w.plan.quotas {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/epoch"
 )
 
 // A small share must be able to pay the most expensive request that a rule names one
@@ -24,16 +25,16 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 	}
 	installed := 0
 	h.installed = func([]*core.Budget) { installed++ }
-	set := func(costs map[string]int64) {
+	set := func(sizes epoch.Sizes) {
 		t.Helper()
-		if err := h.Core.SetLargestCosts(w.Now, costs); err != nil {
+		if err := h.Core.SetFile(w.Now, epoch.File{Sizes: sizes}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if set(map[string]int64{name: 1, "other": 7}); h.Core.Budgets()[0].Limiter != before || installed != 0 {
+	if set(epoch.Sizes{name: {Largest: 1}, "other": {Largest: 7}}); h.Core.Budgets()[0].Limiter != before || installed != 0 {
 		t.Error("a cost of one, or for no budget here, changed a limiter")
 	}
-	if set(map[string]int64{name: cost}); h.Core.Budgets()[0].Limiter == before || installed != 1 {
+	if set(epoch.Sizes{name: {Largest: cost}}); h.Core.Budgets()[0].Limiter == before || installed != 1 {
 		t.Error("no other limiter is in force, or nobody was told")
 	}
 	if !pays() {
@@ -44,7 +45,7 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 	if h.share() < share {
 		t.Errorf("the share fell from %v to %v", share, h.share())
 	}
-	if err := h.Core.SetLargestCosts(w.Now, map[string]int64{name: 1 << 62}); err == nil || !pays() {
+	if err := h.Core.SetFile(w.Now, epoch.File{Sizes: epoch.Sizes{name: {Largest: 1 << 62}}}); err == nil || !pays() {
 		t.Errorf("an impossible cost: %v, want it refused and nothing changed", err)
 	}
 }

@@ -75,9 +75,9 @@ func TestTenantsShareByDominantResourceOverAllNodes(t *testing.T) {
 					}
 				}
 			}, func(cfg *core.Config) {
-				cfg.TypicalCost = map[string]int64{"b0": 3, "b1": 4}
+				cfg.File.Sizes = cfg.File.Sizes.Raised(epoch.Sizes{"b0": {Typical: 3}, "b1": {Typical: 4}})
 				if c.scale < 1 {
-					cfg.Period = map[string]time.Duration{"b0": time.Minute, "b1": time.Minute}
+					cfg.File.Sizes = epoch.Sizes{"b0": {Period: time.Minute}, "b1": {Period: time.Minute}}.Raised(cfg.File.Sizes)
 				}
 			})
 			var tenants []drf.Tenant

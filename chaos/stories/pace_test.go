@@ -31,7 +31,7 @@ func slowWorld(t *testing.T, period time.Duration, classes int) *world {
 	})
 	tick := period / 120
 	w.alter = func(c *core.Config) {
-		c.Period = map[string]time.Duration{"origin": period}
+		c.File.Sizes = epoch.Sizes{"origin": {Period: period}}.Raised(c.File.Sizes)
 	}
 	w.Setup.Tick, w.Setup.Term = tick, 15*tick
 	w.Setup.TurnLag = int64(tick) // packets wait for the next turn

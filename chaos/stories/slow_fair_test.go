@@ -27,7 +27,7 @@ func slowFairWorld(t *testing.T, seed uint64, perMinute int64) *tenantWorld {
 	}
 	w := &tenantWorld{World: engine.New(s), t: t, random: rand.New(rand.NewPCG(seed, 2)), asked: map[string]float64{}, got: map[string]float64{}}
 	for _, h := range w.Hosts {
-		h.Configure = func(c *core.Config) { c.Period = map[string]time.Duration{"b0": time.Minute} }
+		h.Configure = func(c *core.Config) { c.File.Sizes = epoch.Sizes{"b0": {Period: time.Minute}}.Raised(c.File.Sizes) }
 	}
 	w.Start()
 	return w

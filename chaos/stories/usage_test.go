@@ -50,7 +50,7 @@ func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Docu
 			}
 			c.Usage = core.Usage{Stored: disk, Save: func(s allowance.Stored) error { disk = &s; return nil }}
 			if limit == 1 {
-				c.Period = map[string]time.Duration{"b0": time.Minute}
+				c.File.Sizes = epoch.Sizes{"b0": {Period: time.Minute}}.Raised(c.File.Sizes)
 			}
 			for _, f := range configure {
 				f(c)

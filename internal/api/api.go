@@ -106,6 +106,8 @@ type Budget struct {
 	// PeriodSeconds is the time that the limit was written for, such as 60, or 0 for a second.
 	// It is for display: all rates here are per second.
 	PeriodSeconds int64 `json:"period_s,omitempty"`
+	// LargestCost is the cost that this node's buckets are made for, or 0 for 1.
+	LargestCost int64 `json:"largest_cost,omitempty"`
 	// Refills says that demand follows the nodes' buckets instead of their traffic.
 	Refills bool `json:"refills,omitempty"`
 	// This node's own figures.

@@ -3,7 +3,7 @@ package config
 import "cmp"
 
 // ParseChange reads what a running cluster can take from a file: cluster.name,
-// nodes and budgets. The file may be a whole configuration, whose other fields are
+// nodes, budgets and the costs that doors name. The file may be a whole configuration, whose other fields are
 // decoded but not checked, or those fields alone. If it lists no nodes, roster is used;
 // if it lists no budgets, Budgets stays empty. cluster.name may be missing. name is the
 // file's name in messages; "" is "the change". The error, if any, is a [Faults] with
@@ -27,6 +27,7 @@ func ParseChange(name string, data []byte, roster []Node) (*Config, error) {
 func (c *Config) KeepsNodes() bool { return c.keepsNodes }
 
 func (k *checker) change(roster []Node) {
+	k.c.droppedCosts = k.c.doorCosts()
 	k.c.Listeners, k.c.Envoy = nil, nil // each node's own
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
@@ -43,6 +44,7 @@ func (k *checker) change(roster []Node) {
 	k.membership()
 	if k.Given("budgets") {
 		k.budgets()
+		checkTypicalCosts(k.Report, k.c.Budgets)
 	}
 	if k.OK() {
 		k.specs()

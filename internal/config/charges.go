@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/internal/strict"
 )
 
 const (
@@ -60,35 +61,9 @@ func (l *Listener) allCharges() []Charge {
 	return all
 }
 
-// TypicalCosts returns the budgets that requests with charges draw on, each with the
-// largest cost that a charge or typical_cost names.
-func (c *Config) TypicalCosts() map[string]int64 {
-	costs := map[string]int64{}
-	for _, b := range c.Budgets {
-		if b.TypicalCost > 0 {
-			costs[b.Name] = b.TypicalCost
-		}
-	}
-	note := func(own string, charges []Charge) {
-		for _, charge := range charges {
-			costs[own] = max(costs[own], 1)
-			costs[charge.Budget] = max(costs[charge.Budget], charge.Cost)
-		}
-	}
-	for _, l := range c.Listeners {
-		note(l.Default.Budget, l.Charges)
-		for _, r := range l.Rules {
-			note(r.Budget, l.Charges)
-			note(r.Budget, r.Charges)
-		}
-	}
-	delete(costs, "")
-	return costs
-}
-
-func (k doorChecker) typicalCosts() {
-	for i, b := range k.c.Budgets {
-		between(k.Report, fmt.Sprintf("budgets[%d].typical_cost", i), b.TypicalCost, 0, maxCost, "write what one call costs, such as 2000")
+func checkTypicalCosts(r *strict.Report, budgets []Budget) {
+	for i, b := range budgets {
+		between(r, fmt.Sprintf("budgets[%d].typical_cost", i), b.TypicalCost, 0, maxCost, "write what one call costs, such as 2000")
 	}
 }
 

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"maps"
 	"os"
 	"strings"
 	"testing"
@@ -42,7 +41,7 @@ func TestTheGatewayOfTheDocsLoads(t *testing.T) {
 	if got := g.Rules[0].Charges[0]; got.Measure != cost.Tokens || got.Estimate != cost.ByRecent || got.Class != DefaultClass || got.Validate() != nil {
 		t.Errorf("%+v", got)
 	}
-	if got := c.TypicalCosts(); !maps.Equal(got, map[string]int64{"calls": 1, "tokens": 2000}) {
+	if got := c.Sizes(); len(got) != 2 || got["calls"].Typical != 1 || got["tokens"].Typical != 2000 {
 		t.Errorf("typical costs %v", got)
 	}
 }

@@ -23,7 +23,7 @@ const (
 )
 
 func (k doorChecker) listeners() {
-	k.typicalCosts()
+	checkTypicalCosts(k.Report, k.c.Budgets)
 	ls := k.c.Listeners
 	k.unique("listeners", len(ls), func(i int) string { return ls[i].Name })
 	for i := range ls {

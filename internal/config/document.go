@@ -9,7 +9,7 @@ import (
 
 // Document is the part of a configuration that all nodes must agree on.
 func (c *Config) Document() *epoch.Document {
-	d := &epoch.Document{Cluster: c.Cluster.Name}
+	d := &epoch.Document{Cluster: c.Cluster.Name, Sizes: c.Sizes()}
 	for _, n := range c.Roster() {
 		d.Nodes = append(d.Nodes, epoch.Node{Name: n.Name, Weight: n.Weight})
 	}
@@ -34,6 +34,7 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	if d.Cluster == "" {
 		d.Cluster = present.Cluster
 	}
+	d.Sizes = c.sizesOver(present.Sizes)
 	auto := d.Auto
 	if c.KeepsNodes() {
 		auto = present.Auto
@@ -63,23 +64,4 @@ func makeAuto(d *epoch.Document, c *Config) *epoch.Document {
 	m := &c.Membership
 	d.Auto = &epoch.Auto{MaxNodes: m.MaxNodes, JoinsPerSecond: m.JoinsPerSecond, RemoveAfter: m.RemoveAfter}
 	return d.WithNodes([]epoch.Node{{Name: c.Node.Name, Weight: cmp.Or(c.Node.Weight, 1)}})
-}
-
-// LargestCosts is the cost of the most expensive request that rules name, by budget.
-func (c *Config) LargestCosts() map[string]int64 {
-	costs := map[string]int64{}
-	note := func(budget string, cost int64) { costs[budget] = max(costs[budget], cost) }
-	for _, l := range c.Listeners {
-		for _, r := range l.Rules {
-			note(r.Budget, r.Cost)
-		}
-	}
-	for _, e := range c.Envoy {
-		for _, d := range e.Domains {
-			for _, r := range d.Rules {
-				note(cmp.Or(r.Budget, d.Budget), r.Cost)
-			}
-		}
-	}
-	return costs
 }

@@ -41,15 +41,3 @@ func (b *Budget) BurstInForce() time.Duration {
 // BurstInEpoch is the burst that all nodes agree on. Every default is a second
 // there, so that a file gives the same epoch in every version.
 func (b *Budget) BurstInEpoch() time.Duration { return cmp.Or(b.Burst, enforce.DefaultBurst) }
-
-// Periods returns the periods above a second that limits were written for, by
-// budget. A budget that asks for a burst of one second is one per second.
-func (c *Config) Periods() map[string]time.Duration {
-	periods := map[string]time.Duration{}
-	for i := range c.Budgets {
-		if b := &c.Budgets[i]; b.Limit.Period > 0 && b.Burst != enforce.DefaultBurst {
-			periods[b.Name] = b.Limit.Period
-		}
-	}
-	return periods
-}

@@ -23,7 +23,7 @@ func TestTheDefaultBurstSuitsThePeriodAndLeavesTheEpochAlone(t *testing.T) {
 				t.Fatal(err)
 			}
 			b := &c.Budgets[0]
-			if got := [3]time.Duration{b.BurstInForce(), b.BurstInEpoch(), c.Periods()["api"]}; got != want {
+			if got := [3]time.Duration{b.BurstInForce(), b.BurstInEpoch(), c.Sizes()["api"].Period}; got != want {
 				t.Errorf("%s, %s: got %v, want %v", fields, form, got, want)
 			}
 			if text, err = c.YAML(); err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/strict"
 )
 
@@ -48,8 +49,9 @@ type Config struct {
 	// Envoy are the doors for Envoy proxies, over gRPC. Default none.
 	Envoy []Envoy `yaml:"envoy"`
 
-	warnings   []string
-	keepsNodes bool
+	warnings     []string
+	keepsNodes   bool
+	droppedCosts epoch.Sizes // those of the doors that ParseChange has dropped
 }
 
 // Warnings lists valid settings that weaken a guarantee or may surprise an operator.

@@ -18,8 +18,8 @@ type Budget struct {
 	// the field is 0 then. Raising it lets longer bursts through to the origin.
 	Burst time.Duration `yaml:"burst,omitempty" default:"1s"`
 	// TypicalCost is what one call costs, for Go programs that use limit.Try. It sizes
-	// small buckets, as the cost of a listener's charge does. Each node reads it from its
-	// own file. Default 0: none.
+	// small buckets, as the cost of a listener's charge does. A node whose own file
+	// says more than the cluster uses its own. Default 0: none.
 	TypicalCost int64 `yaml:"typical_cost,omitempty" default:"0"`
 	// Mode is the order in which unused base is shared. pool-first: all unused
 	// base is one pool, taken by class priority. paper: a class first evens out

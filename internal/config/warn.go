@@ -47,9 +47,9 @@ func (k *checker) warn() {
 	if len(c.Listeners)+len(c.Envoy) == 0 {
 		say("there are no listeners and no doors for Envoy: this node decides nothing and lends all it has")
 	}
-	typical := c.TypicalCosts()
+	sizes := c.Sizes()
 	for i := range c.Budgets {
-		c.warnBudget(&c.Budgets[i], typical[c.Budgets[i].Name], say)
+		c.warnBudget(&c.Budgets[i], sizes[c.Budgets[i].Name].Typical, say)
 	}
 	roster := c.Roster()
 	for i := range c.Budgets {

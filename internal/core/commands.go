@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/parcel"
-	"github.com/subak-io/subak/internal/core/share"
+	"github.com/subak-io/subak/internal/epoch"
 )
 
 // Apply is [change.Tracker.Apply], followed by a row.
@@ -58,36 +58,16 @@ func (c *Core) Leave(now int64, wallMillis uint64) {
 	c.pass(now, wallMillis, true)
 }
 
-// SetLargestCosts changes [Config].LargestCost. Affected limiters are replaced as in
-// a change of epoch. An error changes nothing.
-func (c *Core) SetLargestCosts(now int64, costs map[string]int64) error {
-	cfg := c.shares.Config()
-	cfg.LargestCost = costs
-	return c.reconfigure(now, cfg)
-}
-
-// SetTypicalCosts changes [Config].TypicalCost in the same way.
-func (c *Core) SetTypicalCosts(now int64, costs map[string]int64) error {
-	cfg := c.shares.Config()
-	cfg.TypicalCost = costs
-	return c.reconfigure(now, cfg)
-}
-
-// SetPeriods changes [Config].Period in the same way.
-func (c *Core) SetPeriods(now int64, periods map[string]time.Duration) error {
-	cfg := c.shares.Config()
-	cfg.Period = periods
-	return c.reconfigure(now, cfg)
-}
-
-func (c *Core) reconfigure(now int64, cfg share.Config) error {
-	before := c.shares.Config()
-	if !c.shares.Configure(cfg) {
+// SetFile changes [Config].File. Affected limiters are replaced as in a change of epoch. An
+// error changes nothing.
+func (c *Core) SetFile(now int64, file epoch.File) error {
+	before := c.node.File
+	if c.node.File = file; !c.shares.Resized(c.changes.Document()) {
 		return nil
 	}
 	install, err := c.prepare(now, c.changes.Record(c.node.Epoch.ID))
 	if err != nil {
-		c.shares.Configure(before)
+		c.node.File = before
 		return err
 	}
 	install()

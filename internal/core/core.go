@@ -94,15 +94,8 @@ type Config struct {
 	// Baseline replaces the protocol by one that it is compared with (baseline.go).
 	// It must be empty unless the build has the tag baseline.
 	Baseline string
-	// LargestCost of one request, by budget; 0 and missing mean 1.
-	LargestCost map[string]int64
-	// TypicalCost is set for the budgets of requests that vary in cost or draw on several.
-	// It raises LargestCost.
-	TypicalCost map[string]int64
-	// Period is the time that a limit was written for, by budget; missing means a
-	// second. With a longer period, a burst of one second counts as the default and is
-	// scaled to suit the period.
-	Period map[string]time.Duration
+	// File is what this node's own file says. Its sizes count where the epoch has none.
+	File epoch.File
 	// CoarseClock is passed to the limiters.
 	CoarseClock bool
 	Usage       Usage
@@ -148,7 +141,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	self := dir.Intern(cfg.Self)
 	node := &local.Node{
 		Name: cfg.Self, ID: self, Dir: dir, Epoch: e, Pos: e.Position(self),
-		Tick: cfg.Tick, Term: cfg.Term, Live: cfg.Live, CountDrop: cfg.CountDrop, KeepsBase: cfg.KeepsBase,
+		Tick: cfg.Tick, Term: cfg.Term, Live: cfg.Live, CountDrop: cfg.CountDrop, KeepsBase: cfg.KeepsBase, File: cfg.File,
 	}
 	node.Ledger, err = ledger.New(ledger.Config{
 		Self: self, Inc: cfg.Inc, Term: cfg.Term, Live: cfg.Live, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard,
@@ -164,7 +157,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clocks{node, drift.New(cfg.EpsPPM)}}
 	c.quotas = quota.New(node, source, now+cfg.CarvedBefore.Nanoseconds())
-	c.shares = share.New(node, share.Config{LargestCost: cfg.LargestCost, TypicalCost: cfg.TypicalCost, Period: cfg.Period, CoarseClock: cfg.CoarseClock}, source, c.quotas)
+	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
 	c.agreement = agree.New(node, c.shares)
 	c.steering = steering.New(node, c.shares)
 	c.rows = rows.New(node, out, c.lineage)

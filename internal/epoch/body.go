@@ -39,6 +39,8 @@ type content struct {
 	Canary       string   `json:"canary,omitempty"`
 	History      []uint64 `json:"history,omitempty"`
 	Document     Document `json:"document"`
+
+	sealed bool // the last of History is the hash of an annex
 }
 
 // name is an epoch's id in JSON.
@@ -54,6 +56,10 @@ type forced struct {
 
 // pack turns a record into its body and its hash.
 func (c *content) pack() (body []byte, hash uint64, err error) {
+	annex, err := c.seal()
+	if err != nil {
+		return nil, 0, err
+	}
 	plain, err := json.Marshal(c)
 	if err != nil {
 		return nil, 0, fmt.Errorf("epoch: encode: %w", err)
@@ -63,12 +69,10 @@ func (c *content) pack() (body []byte, hash uint64, err error) {
 	}
 	var b bytes.Buffer
 	b.WriteByte(format)
-	w, err := flate.NewWriter(&b, flate.DefaultCompression)
-	if err != nil {
-		return nil, 0, fmt.Errorf("epoch: encode: %w", err)
+	if err = deflate(&b, plain); err == nil && annex != nil {
+		err = deflate(&b, annex)
 	}
-	_, err = w.Write(plain)
-	if err = errors.Join(err, w.Close()); err != nil {
+	if err != nil {
 		return nil, 0, fmt.Errorf("epoch: encode: %w", err)
 	}
 	if b.Len() > BodyMax {
@@ -77,9 +81,27 @@ func (c *content) pack() (body []byte, hash uint64, err error) {
 	return b.Bytes(), hashOf(plain), nil
 }
 
+func deflate(to io.Writer, plain []byte) error {
+	w, err := flate.NewWriter(to, flate.DefaultCompression)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(plain)
+	return errors.Join(err, w.Close())
+}
+
 // unpack reads a body that should hash to id.
 func unpack(id ledger.EpochID, body []byte) (*content, error) {
-	plain, err := inflate(body)
+	switch {
+	case len(body) == 0 || len(body) > BodyMax:
+		return nil, fmt.Errorf("epoch: body of %d bytes, 1 to %d allowed", len(body), BodyMax)
+	case body[0] > format:
+		return nil, fmt.Errorf("format %d, this version reads %d: %w", body[0], format, ErrNewer)
+	case body[0] != format:
+		return nil, errors.New("epoch: body of an unknown format")
+	}
+	rest := bytes.NewReader(body[1:])
+	plain, err := inflate(rest)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +124,7 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	if c.Version != id.Version {
 		return nil, fmt.Errorf("epoch: version %d in a body named %v", c.Version, id)
 	}
-	return c, nil
+	return c, c.readAnnex(rest)
 }
 
 // newerOr is ErrNewer if plain says that it is of a later format, else err.
@@ -116,17 +138,9 @@ func newerOr(plain []byte, err error) error {
 	return err
 }
 
-// inflate unpacks a body, within plainMax.
-func inflate(body []byte) ([]byte, error) {
-	switch {
-	case len(body) == 0 || len(body) > BodyMax:
-		return nil, fmt.Errorf("epoch: body of %d bytes, 1 to %d allowed", len(body), BodyMax)
-	case body[0] > format:
-		return nil, fmt.Errorf("format %d, this version reads %d: %w", body[0], format, ErrNewer)
-	case body[0] != format:
-		return nil, errors.New("epoch: body of an unknown format")
-	}
-	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(body[1:])), plainMax+1))
+// inflate unpacks one stream, within plainMax, and reads no byte beyond its end.
+func inflate(from *bytes.Reader) ([]byte, error) {
+	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(from), plainMax+1))
 	if err != nil {
 		return nil, fmt.Errorf("epoch: unpack: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
 )
 
 // Difference is one thing that differs between two documents.
@@ -44,7 +45,7 @@ type BaseChange struct {
 }
 
 // Diff returns what differs from old to fresh, both in canonical order: nodes
-// first, then budgets, by name.
+// first, then budgets, by name. It compares sizes only if both have some.
 func Diff(old, fresh *Document) []Difference {
 	var out []Difference
 	if old.Cluster != fresh.Cluster {
@@ -70,6 +71,9 @@ func Diff(old, fresh *Document) []Difference {
 		default:
 			c := comparison{subject: "budget " + a.Name, unit: b.Unit, out: out}
 			c.budget(a, b)
+			if old.Sizes != nil && fresh.Sizes != nil {
+				c.size(old.Sizes[a.Name], fresh.Sizes[b.Name], a.Burst == enforce.DefaultBurst && b.Burst == a.Burst)
+			}
 			c.limits(a, b)
 			c.cells(old, fresh, &a.Spec, &b.Spec)
 			out = c.out

@@ -15,7 +15,7 @@
 // canonical: it must encode to the same bytes again after decoding. The id hashes the
 // JSON, so it does not depend on the compressor. A body with an unknown field is refused,
 // because nodes must not read one epoch differently. So is a later format, with
-// [ErrNewer].
+// [ErrNewer]. The budgets' [Sizes] follow in an annex, which released versions pass on unread.
 //
 // All functions are pure. Bodies are untrusted: their size is bounded, and none causes a
 // panic.
@@ -39,6 +39,9 @@ type Document struct {
 	Budgets []Budget `json:"budgets"`
 	// Auto is nil if the operator lists the nodes. It is never changed in place.
 	Auto *Auto `json:"auto,omitempty"`
+	// Sizes is nil if each node takes them from its own file. They travel in the annex, and are
+	// no part of the content's hash.
+	Sizes Sizes `json:"-"`
 }
 
 // Node is one member of the roster.
@@ -90,6 +93,7 @@ func (d *Document) Canonical() {
 		s.Caps = normalized(s.Caps, func(r allocator.Rate) bool { return r < 0 }, -1)
 	}
 	slices.SortFunc(d.Budgets, func(a, b Budget) int { return cmp.Compare(a.Name, b.Name) })
+	d.Sizes = d.WithSizes(d.Sizes).Sizes
 }
 
 func permute[T any](in []T, order []int) []T {
@@ -185,7 +189,7 @@ func drop[T any](list []T, i int) []T {
 // Validate reports every problem of a document. One that came from a peer has passed no
 // local check.
 func (d *Document) Validate() error {
-	errs := []error{d.Auto.validate()}
+	errs := []error{d.Auto.validate(), d.validateSizes()}
 	if len(d.Nodes) == 0 || len(d.Budgets) == 0 {
 		errs = append(errs, errors.New("epoch: a document needs nodes and budgets"))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
@@ -35,6 +36,11 @@ type Record struct {
 	encoded *content
 }
 
+// Same reports whether two epochs have the same content and sizes.
+func (r *Record) Same(o *Record) bool {
+	return r.Content == o.Content && maps.Equal(r.Doc.Sizes, o.Doc.Sizes)
+}
+
 // Was reports whether an ancestor of the epoch had this content.
 func (r *Record) Was(content uint64) bool { return slices.Contains(r.History, content) }
 
@@ -45,8 +51,10 @@ func ContentOf(d *Document) (uint64, error) {
 }
 
 // Root makes the first epoch of a cluster from a document: version 1, no
-// parent, its own hash as fingerprint of the lineage. It sorts d canonically.
+// parent, its own hash as fingerprint of the lineage. It sorts d canonically, and removes
+// its sizes, for which such an epoch has no room.
 func Root(d *Document, dir *ledger.Directory) (*ledger.Epoch, error) {
+	d.Sizes = nil
 	r, err := assemble(&content{Version: 1}, d, dir)
 	if err != nil {
 		return nil, err
@@ -256,7 +264,7 @@ func build(c *content, id ledger.EpochID, body []byte, dir *ledger.Directory) (*
 		}
 	}
 	c.number(e, dir)
-	return &Record{Epoch: e, Doc: d, Content: hash, History: c.History, Canary: c.Canary, encoded: c}, nil
+	return &Record{Epoch: e, Doc: d, Content: hash, History: c.ancestors(), Canary: c.Canary, encoded: c}, nil
 }
 
 // number adds the record's names to the directory. It runs last, as that cannot be undone.

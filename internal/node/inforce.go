@@ -1,8 +1,6 @@
 package node
 
 import (
-	"errors"
-
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/config"
@@ -78,5 +76,5 @@ func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) e
 		return err
 	}
 	n.costs = cfg
-	return errors.Join(t.Core.SetLargestCosts(t.Now, cfg.LargestCosts()), t.Core.SetTypicalCosts(t.Now, cfg.TypicalCosts()), t.Core.SetPeriods(t.Now, cfg.Periods()))
+	return t.Core.SetFile(t.Now, epoch.FileOf(cfg.Document()))
 }

@@ -98,8 +98,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		Live: n.cfg.LiveFor(), EpsPPM: int64(n.cfg.Protocol.Eps), Guard: n.cfg.Protocol.Guard,
 		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
 		NewLife: newIncarnation, Baseline: n.opts.Baseline, CarvedBefore: doors.CarvedBefore(n.cfg),
-		LargestCost: n.costs.LargestCosts(), TypicalCost: n.costs.TypicalCosts(), Period: n.costs.Periods(),
-		CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.Count, Installed: n.installed, Usage: usage,
+		File: epoch.FileOf(n.costs.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.Count, Installed: n.installed, Usage: usage,
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {
 		return err

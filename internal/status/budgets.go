@@ -44,6 +44,9 @@ func (v *view) budgetStatus(b *core.Budget) api.Budget {
 		Loans: []api.Loan{}, Idle: v.idle(b), Takeover: v.takeoverStatus(b), ShedTo: Units(b.ShedTo()),
 		PeriodSeconds: periodSeconds(b), Refills: b.Refills(),
 	}
+	if b.LargestCost() > 1 {
+		s.LargestCost = b.LargestCost()
+	}
 	shares := make([]allocator.Rate, b.Classes())
 	s.Share = Units(b.Limiter.ShareWithCarved(v.Now, shares))
 	counts := make([]enforce.Counts, b.Classes())

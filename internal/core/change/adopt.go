@@ -21,6 +21,7 @@ type Tracker struct {
 	edited  ledger.EpochID        // the newest epoch made here
 	watch   watch
 	stalled stalled
+	offered bool // an epoch has had the sizes of this node's file; see offerSizes
 }
 
 // Peers sends epochs, best effort.
@@ -156,7 +157,8 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 	}
 }
 
-// Tick retries a postponed adoption, ends a trial without a judge or a stalled proof, and reminds peers that are behind.
+// Tick retries a postponed adoption, ends a trial without a judge or a stalled proof,
+// adds missing sizes, and reminds peers that are behind.
 func (c *Tracker) Tick(now int64) {
 	if top := c.lineage.top; top != c.lineage.cur && !c.triedElsewhere(top) {
 		if install, err := c.prepare(now, top); err == nil {
@@ -165,5 +167,6 @@ func (c *Tracker) Tick(now int64) {
 	}
 	c.endStrayTrial(now)
 	c.repeatIfStalled(now)
+	c.offerSizes(now)
 	c.remind(now)
 }

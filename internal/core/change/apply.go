@@ -26,7 +26,9 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	doc := c.Document()
 	if ch.Document != nil {
-		doc = ch.Document.Over(doc)
+		if doc = ch.Document.Over(doc); doc.Sizes == nil {
+			doc = doc.WithSizes(c.Document().Sizes)
+		}
 	}
 	doc = doc.Without(func(name string) bool { return dead[name] != 0 })
 	if doc.Cluster != c.Document().Cluster {
@@ -39,15 +41,19 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	p.Differences = epoch.Diff(c.Document(), doc)
-	present := content == c.lineage.cur.Content || content == top.Content
-	if present && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
-		if content != top.Content { // top is on trial elsewhere
+	p.Differences = epoch.Diff(c.sized(c.Document()), doc)
+	same := c.has(c.lineage.cur, doc, content) || c.has(top, doc, content)
+	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) { // other nodes may have other files
+		p.Differences, same = append(p.Differences, firstSizes), false
+	}
+	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
+		if !c.has(top, doc, content) { // top is on trial elsewhere
 			p.Parent = c.node.Epoch.ID
 		}
 		p.Epoch = p.Parent
 		return p, ErrNothingToChange
 	}
+	present := content == c.lineage.cur.Content || content == top.Content
 	if ch.Document != nil && !ch.Revert && !present && (top.Was(content) || c.lineage.cur.Was(content)) {
 		return p, ErrOlder
 	}
@@ -235,7 +241,7 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 }
 
 func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
-	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.Document(), doc)}
+	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.sized(c.Document()), c.sized(doc))}
 	r, err := c.derive(now, epoch.Edit{Document: doc.Clone()}, true)
 	if err != nil {
 		return p, err

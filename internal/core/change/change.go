@@ -22,7 +22,8 @@ import (
 
 // Change is an operator's request.
 type Change struct {
-	// Document is the wanted content, in any order; nil keeps the present one.
+	// Document is the wanted content, in any order; nil keeps the present one. One without
+	// sizes keeps the present sizes.
 	Document *epoch.Document
 	// Forget declares nodes dead up to an incarnation (rule "force-one-life"); 0 means
 	// the highest known here. They lose their base and leave the roster. They must be

@@ -210,6 +210,6 @@ func (c *Tracker) SupersededBy(id ledger.EpochID) (Superseded, bool) {
 		return Superseded{}, false
 	}
 	before := c.lineage.known[r.Epoch.Parent]
-	undone := before != nil && before.Content == top.Content && r.Content != top.Content
-	return Superseded{top.Epoch.ID, epoch.Diff(r.Doc, top.Doc), undone}, true
+	undone := before != nil && before.Same(top) && !r.Same(top)
+	return Superseded{top.Epoch.ID, epoch.Diff(c.sized(r.Doc), c.sized(top.Doc)), undone}, true
 }

@@ -34,24 +34,32 @@ func (c *Tracker) repeatIfStalled(now int64) {
 	}
 }
 
-// proofStalls reports whether a member has no memory, under an active change of the roster. All
-// members must be heard, or the next epoch could not be activated.
-func (c *Tracker) proofStalls(now int64) (stalls bool) {
-	e, led := c.node.Epoch, c.node.Ledger
-	if !led.MayEdit() || c.lineage.cur.IsRoot() || c.lineage.top != c.lineage.cur {
+// proofStalls reports whether a member has no memory, under an active change of the roster.
+func (c *Tracker) proofStalls(now int64) bool {
+	if heard, recovering := c.allHeard(now); !heard || !recovering || c.lineage.cur.IsRoot() {
 		return false
 	}
-	changed := len(e.Roster) != len(e.ParentRoster)
+	e := c.node.Epoch
+	return len(e.Roster) != len(e.ParentRoster) ||
+		slices.ContainsFunc(e.Roster, func(m ledger.Member) bool { return !slices.Contains(e.ParentRoster, m.ID) })
+}
+
+// allHeard reports whether no change is under way and all members are heard, so that another
+// epoch could be activated. If so, it also reports whether any of them has no memory.
+func (c *Tracker) allHeard(now int64) (heard, recovering bool) {
+	e, led := c.node.Epoch, c.node.Ledger
+	if !led.MayEdit() || c.lineage.top != c.lineage.cur {
+		return false, false
+	}
 	for _, m := range e.Roster {
-		changed = changed || !slices.Contains(e.ParentRoster, m.ID)
 		if m.ID == c.node.ID {
 			continue
 		}
 		row := led.PeerRow(m.ID)
 		if !led.Live(now, m.ID) || row.Epoch != e.ID {
-			return false
+			return false, false
 		}
-		stalls = stalls || row.Recovering
+		recovering = recovering || row.Recovering
 	}
-	return stalls && changed
+	return true, recovering
 }

@@ -7,10 +7,11 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/epoch"
 )
 
-// Node is shared by the parts of one core. Package change sets Epoch and Pos, any
-// part may set Urgent, and the other fields never change.
+// Node is shared by the parts of one core. Package change sets Epoch and Pos, the core
+// sets File, any part may set Urgent, and the other fields never change.
 type Node struct {
 	Name   string
 	ID     ledger.NodeID
@@ -22,6 +23,8 @@ type Node struct {
 
 	Epoch *ledger.Epoch // the adopted one
 	Pos   int           // in its roster; -1 for an observer, which enforces 0
+
+	File epoch.File // this node's own
 
 	// Until is when this life ends unless package member extends it. No schedule lasts longer.
 	Until int64

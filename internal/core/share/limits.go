@@ -1,8 +1,6 @@
 package share
 
 import (
-	"time"
-
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/epoch"
 )
@@ -38,12 +36,4 @@ func (s *Set) triesFirstLimit(rec *epoch.Record, b, old *Budget) bool {
 		return old.firstTried
 	}
 	return s.node.Epoch.ID == rec.Epoch.Parent
-}
-
-// sizedLike returns the budget whose requests a budget sees, and the period of its limit.
-func (c Config) sizedLike(doc *epoch.Budget) (name string, period time.Duration) {
-	if doc.Tenant != nil {
-		return doc.Tenant.Budget, doc.Tenant.Period
-	}
-	return doc.Name, c.Period[doc.Name]
 }

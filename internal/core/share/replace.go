@@ -16,7 +16,7 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 	budgets := make([]*Budget, len(rec.Doc.Budgets))
 	for i := range budgets {
 		doc := &rec.Doc.Budgets[i]
-		b, err := s.draftBudget(now, doc, i, rec.Epoch.Position(s.node.ID))
+		b, err := s.draftBudget(now, doc, s.node.File.SizeOf(rec.Doc, doc), i, rec.Epoch.Position(s.node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("core: budget %q: %w", doc.Name, err)
 		}
@@ -53,30 +53,25 @@ func (s *Set) Replace(now int64, budgets []*Budget) {
 	s.InstallAll(now)
 }
 
-// Config returns the present configuration.
-func (s *Set) Config() Config { return s.cfg }
-
-// Configure sets the configuration of later drafts, and reports whether any present
-// budget would come out differently.
-func (s *Set) Configure(cfg Config) (differs bool) {
-	s.cfg = cfg
+// Resized reports whether a draft of the present document would have other buckets, because the
+// node's file has changed.
+func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
-		cost, pace := cfg.of(b.Doc)
+		cost, pace := sized(b.Doc, s.node.File.SizeOf(present, b.Doc))
 		return cost != b.shape.LargestCost || pace != b.Pace()
 	})
 }
 
-func (c Config) of(doc *epoch.Budget) (largestCost int64, pace demand.Pace) {
-	name, period := c.sizedLike(doc)
-	largestCost = max(c.LargestCost[name], c.TypicalCost[name], 1)
-	pace = demand.PaceOf(doc, period, largestCost)
-	if c.TypicalCost[name] > 0 {
+func sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace demand.Pace) {
+	largestCost = max(size.Largest, size.Typical, 1)
+	pace = demand.PaceOf(doc, size.Period, largestCost)
+	if size.Typical > 0 {
 		pace = pace.Refilling()
 	}
 	return largestCost, pace
 }
 
-func (s *Set) draftBudget(now int64, doc *epoch.Budget, index, pos int) (*Budget, error) {
+func (s *Set) draftBudget(now int64, doc *epoch.Budget, size epoch.Size, index, pos int) (*Budget, error) {
 	alloc, err := allocator.New(doc.Spec)
 	if err != nil {
 		return nil, err
@@ -91,10 +86,10 @@ func (s *Set) draftBudget(now int64, doc *epoch.Budget, index, pos int) (*Budget
 	for i, class := range doc.Spec.Classes {
 		lends[i], borrows[i] = class.Lend != 0, class.Borrow != 0
 	}
-	cost, pace := s.cfg.of(doc)
+	cost, pace := sized(doc, size)
 	b.shape = enforce.LimiterConfig{
 		Classes: k, Burst: pace.Burst, LargestCost: cost, Revocable: doc.Revocable,
-		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.cfg.CoarseClock, Tenants: tenants(doc, alloc, pos),
+		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.coarse, Tenants: tenants(doc, alloc, pos),
 		Fair: doc.FairConfigs(),
 	}
 	b.shapeLimits(Named(s.budgets, b.Name))

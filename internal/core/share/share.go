@@ -9,8 +9,6 @@
 package share
 
 import (
-	"time"
-
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
@@ -22,7 +20,7 @@ import (
 // Set is the budgets of one node.
 type Set struct {
 	node    *local.Node
-	cfg     Config
+	coarse  bool // the limiters' clock
 	source  Source
 	quotas  Quotas
 	budgets []*Budget
@@ -34,14 +32,6 @@ type Set struct {
 	viewChanges uint64
 	second      []allocator.Rate // scratch of secondDemand
 	ceilings    []allocator.Rate // scratch of entitled
-}
-
-// Config is the part of core.Config that shapes limiters.
-type Config struct {
-	LargestCost map[string]int64
-	TypicalCost map[string]int64
-	Period      map[string]time.Duration
-	CoarseClock bool
 }
 
 // Budget is one budget's working state. The goroutine that owns the core may read
@@ -81,8 +71,8 @@ type Budget struct {
 }
 
 // New returns a set without budgets. Draft and Replace fill it.
-func New(node *local.Node, cfg Config, source Source, quotas Quotas) *Set {
-	return &Set{node: node, cfg: cfg, source: source, quotas: quotas}
+func New(node *local.Node, coarseClock bool, source Source, quotas Quotas) *Set {
+	return &Set{node: node, coarse: coarseClock, source: source, quotas: quotas}
 }
 
 // Budgets returns the budgets in the epoch's order.

@@ -173,8 +173,9 @@ func (r *File) take(t loop.Turn, cfg *config.Config, restart []string) {
 	// A file that said what is in force, and now says something older, was restored
 	// on purpose. One that already differed may only lag behind the cluster.
 	inStep := !t.Provisional && len(r.Differs(t)) == 0
-	doc := canonical(cfg)
+	doc, former := canonical(cfg), r.doc.Sizes
 	r.doc = doc.Clone()
+	doc.Sizes = doc.Sizes.Reloaded(former, t.Core.Document().Sizes)
 
 	r.doors = r.deps.Swap(t, cfg, func() {
 		if r.applyFile(t, core.Change{Document: doc, Revert: inStep}); r.shared != nil {
@@ -259,14 +260,14 @@ func (r *File) sharedProblem() string {
 }
 
 // Differs says in words what the file would change in the epoch that this
-// node works under.
+// node works under. Lower costs are no change: other nodes may have more expensive rules.
 func (r *File) Differs(t loop.Turn) []string {
 	if t.Provisional {
 		return nil // unknown yet
 	}
 	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
 		r.compared = compared{inForce: d, file: r.doc}
-		for _, x := range epoch.Diff(d, r.doc.Over(d)) {
+		for _, x := range epoch.Diff(d, r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
 			r.compared.words = append(r.compared.words, x.String())
 		}
 	}

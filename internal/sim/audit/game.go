@@ -166,13 +166,13 @@ func (g *game) start(r round) *engine.World {
 		s.Weights[i] = n.Weight
 	}
 	s.Amend = func(d *epoch.Document) { d.Budgets[0] = g.document(r) }
-	typical := g.cfg.TypicalCosts()
-	for name := range typical {
-		typical[name] *= g.batch
+	sizes := g.cfg.Sizes()
+	for name, size := range sizes { // the engine knows the largest cost
+		sizes[name] = epoch.Size{Period: size.Period, Typical: size.Typical * g.batch}
 	}
 	w := engine.New(s)
 	for _, h := range w.Hosts {
-		h.Configure = func(c *core.Config) { c.TypicalCost, c.Period = typical, g.cfg.Periods() }
+		h.Configure = func(c *core.Config) { c.File.Sizes = sizes.Raised(c.File.Sizes) }
 	}
 	w.Start()
 	w.Run(time.Duration(s.LeaseWait()))

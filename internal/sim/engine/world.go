@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/sim"
 )
 
@@ -54,7 +55,7 @@ type World struct {
 	queue    queue
 	greatest ledger.EpochID    // ever activated
 	views    map[uint64]uint64 // hash of the targets, by hash of the view
-	largest  map[string]int64  // largest cost of a request, by budget
+	sizes    epoch.Sizes       // of every node's file
 }
 
 // Counts says how often something happened in a run. The tags are those of a campaign's counters.
@@ -77,14 +78,15 @@ type Counts struct {
 func New(s Setup) *World {
 	w := &World{
 		Setup: s, Net: Network{Loss: s.LossPPM, Duplicates: s.DuplicatePPM, Jitter: s.Jitter},
-		Epochs: map[ledger.EpochID]*Epoch{}, views: map[uint64]uint64{}, largest: map[string]int64{},
+		Epochs: map[ledger.EpochID]*Epoch{}, views: map[uint64]uint64{}, sizes: epoch.Sizes{},
 	}
 	d := s.Document()
 	for i := range d.Budgets {
 		b := newBudget(&s, &d.Budgets[i])
 		w.Budgets = append(w.Budgets, b)
-		if w.largest[b.Name] = s.CostMost; s.Whole {
-			w.largest[b.Name] = s.Limits[i]
+		w.sizes[b.Name] = epoch.Size{Largest: s.CostMost}
+		if s.Whole {
+			w.sizes[b.Name] = epoch.Size{Largest: s.Limits[i]}
 		}
 	}
 	r := sim.NewRand(s.Seed ^ 0xc10c)

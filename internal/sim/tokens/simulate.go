@@ -71,7 +71,7 @@ func newWorld(seed uint64, cfg *config.Config) *engine.World {
 	}
 	w := engine.New(setup)
 	for _, h := range w.Hosts {
-		h.Configure = func(c *core.Config) { c.TypicalCost, c.Period = cfg.TypicalCosts(), cfg.Periods() }
+		h.Configure = func(c *core.Config) { c.File.Sizes = cfg.Sizes().Raised(c.File.Sizes) }
 	}
 	return w
 }

@@ -1,0 +1,129 @@
+package epoch
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+)
+
+// Size is what decides the depth of a budget's buckets, besides its rate and burst.
+type Size struct {
+	// Period is the time that the limit was written for; 0 for a second. With a longer one, a
+	// burst of one second counts as the default, and is scaled to suit the period.
+	Period time.Duration `json:"period_ns,omitempty"`
+	// Typical is set if requests vary in cost or draw on several budgets.
+	Typical int64 `json:"typical_cost,omitempty"`
+	// Largest is the cost of the most expensive rule; 0 means 1.
+	Largest int64 `json:"largest_cost,omitempty"`
+}
+
+// Raised returns s with costs that are at least those of least.
+func (s Size) Raised(least Size) Size {
+	return Size{s.Period, max(s.Typical, least.Typical), max(s.Largest, least.Largest)}
+}
+
+// Sizes are by the budget's name. They are never changed in place.
+type Sizes map[string]Size
+
+// Raised returns s with costs that are at least those of least. It is never nil.
+func (s Sizes) Raised(least Sizes) Sizes {
+	out := Sizes{}
+	maps.Copy(out, s)
+	for name, size := range least {
+		out[name] = s[name].Raised(size)
+	}
+	return out
+}
+
+// Reloaded returns the sizes that follow inForce when a node's file changes from former to s.
+// Nodes may have different rules, so a file lowers only the costs that it had named itself.
+func (s Sizes) Reloaded(former, inForce Sizes) Sizes {
+	others := Sizes{}
+	for name, size := range inForce {
+		if size.Typical == former[name].Typical {
+			size.Typical = 0
+		}
+		if size.Largest == former[name].Largest {
+			size.Largest = 0
+		}
+		others[name] = size
+	}
+	return s.Raised(others)
+}
+
+// WithSizes returns d with other sizes, of which it takes those of its budgets. The two
+// share everything else.
+func (d *Document) WithSizes(s Sizes) *Document {
+	out := *d
+	if out.Sizes = nil; s == nil {
+		return &out
+	}
+	out.Sizes = Sizes{}
+	for _, b := range d.Budgets {
+		size := s[b.Name]
+		if size.Largest == 1 {
+			size.Largest = 0
+		}
+		if size != (Size{}) {
+			out.Sizes[b.Name] = size
+		}
+	}
+	return &out
+}
+
+func (d *Document) validateSizes() error {
+	for _, name := range slices.Sorted(maps.Keys(d.Sizes)) {
+		if s := d.Sizes[name]; s.Period < 0 || min(s.Typical, s.Largest) < 0 || max(s.Typical, s.Largest) > enforce.MaxCost {
+			return fmt.Errorf("epoch: budget %q: a period of %v, or a cost of %d or %d, is out of range", name, s.Period, s.Typical, s.Largest)
+		}
+	}
+	return nil
+}
+
+// File is what a node's own file says.
+type File struct {
+	Content uint64 // the hash of its document; 0 if it has none
+	Sizes   Sizes
+}
+
+// FileOf returns what the file of a document says. It sorts d canonically.
+func FileOf(d *Document) File {
+	content, _ := ContentOf(d) // a document that cannot be encoded is that of no epoch
+	return File{content, d.Sizes}
+}
+
+// SizeOf returns the size that a node with this file gives a budget of an epoch. The node's own
+// costs always count, or its buckets could never pay for its most expensive rule.
+func (f File) SizeOf(d *Document, b *Budget) Size {
+	sizes := d.Sizes
+	if sizes == nil {
+		sizes = f.Sizes
+	}
+	if b.Tenant == nil {
+		return sizes[b.Name].Raised(f.Sizes[b.Name])
+	}
+	// A tenant's limit has a period of its own, and sees the requests of the tenant's budget.
+	return Size{Period: b.Tenant.Period}.Raised(sizes[b.Tenant.Budget]).Raised(f.Sizes[b.Tenant.Budget])
+}
+
+func (c *comparison) size(a, b Size, defaultBurst bool) {
+	c.note("period", max(a.Period, time.Second).String(), max(b.Period, time.Second).String())
+	if defaultBurst {
+		c.note("default burst", enforce.DefaultBurstFor(a.Period).String(), enforce.DefaultBurstFor(b.Period).String())
+	}
+	c.cost("typical cost", a.Typical, b.Typical)
+	c.cost("largest cost", cmp.Or(a.Largest, 1), cmp.Or(b.Largest, 1))
+}
+
+func (c *comparison) cost(what string, before, after int64) {
+	words := strconv.FormatInt(after, 10)
+	if after < before {
+		words += " (but more at a node whose own file says so)"
+	}
+	c.note(what, strconv.FormatInt(before, 10), words)
+}

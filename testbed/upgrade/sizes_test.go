@@ -1,0 +1,125 @@
+//go:build release
+
+package upgrade
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { since(t, v010, passesSizesOn) }
+
+// No node's file has the period or the cost, so only the epoch can tell them.
+func passesSizesOn(t *testing.T, old release) {
+	r := newRig(t, old)
+	r.startAll()
+	restart := func(node int, binary string) api.Status {
+		r.Stop(node)
+		r.Use(node, binary)
+		must(t, r.Start(node))
+		return r.await(node, "its base", hasBase)
+	}
+	allActive := func(version uint64) {
+		for i := range nodes {
+			r.await(i, "the change", func(s api.Status) bool { return s.Epoch.Version == version && hasBase(s) })
+		}
+	}
+	check := func(s api.Status, period, cost int64) {
+		t.Helper()
+		if b := s.Budgets[0]; b.PeriodSeconds != period || b.LargestCost != cost {
+			t.Fatalf("%s has a period of %d s and a cost of %d, want %d and %d", s.Node, b.PeriodSeconds, b.LargestCost, period, cost)
+		}
+	}
+
+	restart(0, present)
+	file := strings.Replace(r.File(0, "existing"), fmt.Sprintf("limit: %d/s", limit), fmt.Sprintf("limit: %d/min\n    typical_cost: 3", 60*limit), 1)
+	_, err := r.Client(0).Change(t.Context(), api.ChangeRequest{File: file})
+	must(t, err)
+	allActive(2)
+
+	restart(0, old.binary) // from a state file that this tree wrote
+	r.Stop(1)
+	must(t, os.RemoveAll(r.Nodes[1].DataDir))
+	restart(1, old.binary) // a released node joins late
+	r.Stop(2)
+	must(t, os.RemoveAll(r.Nodes[2].DataDir))
+	check(restart(2, present), 60, 3) // from released peers
+	check(restart(1, present), 60, 3) // from a state file that the release wrote
+	allActive(2)
+
+	_, err = r.Apply(t.Context(), 0, cluster.Edit{Reserve: []int64{500_000, 500_000}})
+	must(t, err)
+	allActive(3)
+	check(r.await(1, "its base", hasBase), 0, 0) // the release made an epoch without sizes
+}
+
+const slowWithCosts = listed + `
+gossip: {tick: 100ms, term: 1s}
+budgets: [{name: origin, limit: 3600/min}]
+listeners:
+  - {name: door, listen: "$DOOR", budget: origin, check: {enabled: true, path: /check}, rules: [{match: {path: /big}, cost: 5}]}
+`
+
+func TestUpgradeAgreesOnSizesBesideAReleasedNode(t *testing.T) { since(t, v020, agreesOnSizes) }
+
+func agreesOnSizes(t *testing.T, old release) {
+	f := fleet.New(t, slowWithCosts)
+	ams, fra, sin := f.Node("ams"), f.Node("fra"), f.Node("sin")
+	agree := func(period, cost int64) {
+		t.Helper()
+		f.Await(fmt.Sprintf("a period of %d s and a cost of %d", period, cost), func() bool {
+			a, b, released := ams.Status(), fra.Status(), sin.Status()
+			return a.Epoch.Active && b.Epoch == a.Epoch && released.Epoch == a.Epoch && a.Epoch.Version > 1 &&
+				a.Budgets[0].PeriodSeconds == period && a.Budgets[0].LargestCost == cost &&
+				b.Budgets[0].PeriodSeconds == period && b.Budgets[0].LargestCost == cost
+		})
+	}
+	says := func(got string, want ...string) {
+		t.Helper()
+		for _, w := range want {
+			if !strings.Contains(got, w) {
+				t.Errorf("%q is missing in:\n%s", w, got)
+			}
+		}
+	}
+
+	// All three compute the first epoch, though one has a cheaper rule.
+	sin.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first})
+	ams.Start(fleet.Options{Disk: true, Binary: present, Flags: first})
+	cheaper := strings.Replace(slowWithCosts, "cost: 5", "cost: 2", 1)
+	f.Config = cheaper
+	fra.Start(fleet.Options{Disk: true, Binary: present, Flags: first})
+	f.AwaitShared(ams, fra, sin)
+	agree(60, 5)
+	if differs := append(ams.Status().FileDiffers, fra.Status().FileDiffers...); len(differs) > 0 {
+		t.Errorf("the files are said to differ: %v", differs)
+	}
+
+	// A reload lowers the cost only at the node that had named it.
+	before := fra.Status().Epoch
+	must(t, fra.Process().Signal(syscall.SIGHUP))
+	f.Await("the reload", func() bool { return fra.Status().Reload.Succeeded == 1 })
+	if after := fra.Status().Epoch; after != before {
+		t.Errorf("an unchanged file made epoch %+v", after)
+	}
+	ams.Configure(cheaper)
+	must(t, ams.Process().Signal(syscall.SIGHUP))
+	agree(60, 2)
+
+	// The same rate, in another period. A file without listeners keeps their costs.
+	perSecond := f.File("budgets: [{name: origin, limit: 60/s}]")
+	says(fra.MustRun("apply", "--wait", "-f", perSecond), "period 1m0s -> 1s", "default burst 3s -> 1s")
+	agree(0, 2)
+	says(ams.MustRun("status"), "file differs", "period 1s -> 1m0s")
+	says(ams.MustRun("apply", "-f", perSecond), "nothing to change")
+
+	says(fra.MustRun("apply", "--wait", "-f", f.File(strings.NewReplacer("$DOOR", fra.Door, "cost: 5", "cost: 9").Replace(slowWithCosts))), "largest cost 2 -> 9")
+	agree(60, 9)
+}
