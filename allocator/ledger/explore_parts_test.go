@@ -173,10 +173,11 @@ type voterTwin struct {
 
 type deskTwin struct {
 	lowerParts
-	tenure *tenure.Tenure
-	market market.Market
-	plan   []book.Planned
-	loans  []model.Loan
+	tenure  *tenure.Tenure
+	market  market.Market
+	plan    []book.Planned
+	loans   []model.Loan
+	lenders []int
 }
 
 // insides are the twins of one ledger's parts.
@@ -286,7 +287,7 @@ func own[S ~[]E, E any](list ...*S) {
 func dropScratch(l *Ledger) {
 	in := inside(l)
 	l.steps, in.chain.scratch, in.tenure.sorted, in.tenure.steps = nil, nil, nil, nil
-	in.desk.market, in.desk.plan, in.desk.loans = market.Market{}, nil, nil
+	in.desk.market, in.desk.plan, in.desk.loans, in.desk.lenders = market.Market{}, nil, nil, nil
 }
 
 func cloneBook(b *bookTwin) *bookTwin {

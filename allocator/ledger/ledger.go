@@ -106,7 +106,7 @@ func (l *Ledger) Control(now int64) {
 		return
 	}
 	canSave := !l.disk.Held()
-	if canSave {
+	if canSave && !l.life.Proved() {
 		l.tryProve(now)
 	}
 	if canSave && l.life.TryEndQuarantine(now) {

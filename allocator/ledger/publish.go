@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
 	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/chain"
 )
 
 // GuestsMax is how many nodes outside the roster a row acknowledges. Rows spell their
@@ -36,15 +37,8 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 		Node: l.cfg.Self, Inc: own.Inc, Seq: own.Seq, Term: l.cfg.Term,
 		Epoch: l.epoch.ID, Acked: l.chain.Acked(), Recovering: l.life.Recovering(),
 		Digest: l.digest, Clock: rowClock(now), Pressures: l.pressures(),
-		Heard: make([]Heard, l.peers.Len()), Extra: make([]NodeID, 0, l.chain.Memory().Wait.Count()),
-		Sections: make([]Section, len(listed)),
+		Heard: l.heardVector(now), Extra: chain.Announced[NodeID](l.chain), Sections: make([]Section, len(listed)),
 	}
-	for k := range r.Heard {
-		if r.Heard[k] = Heard(l.peers.HeardOf(k)); l.chain.Announces(k) {
-			r.Extra = append(r.Extra, NodeID(k))
-		}
-	}
-	l.dropOutsiders(now, r.Heard)
 	term := l.cfg.Term
 	if l.voter.Voting() {
 		flags, votes := l.voter.Cast(now)
@@ -81,9 +75,11 @@ func (l *Ledger) fillSection(now int64, b *book.Book, r *Row, s *Section) {
 	if !l.books.Frozen() {
 		copy(s.Demand, b.Demand)
 	}
-	s.Loans = slices.Grow(s.Loans, len(b.Published()))
-	for _, x := range b.Published() {
-		s.Loans = append(s.Loans, Loan{NodeID(x.To), x.Amount})
+	if n := len(b.Published()); n > 0 {
+		s.Loans = make([]Loan, n)
+	}
+	for i, x := range b.Published() {
+		s.Loans[i] = Loan{NodeID(x.To), x.Amount}
 	}
 	n := 0
 	for _, c := range b.Releases() {
@@ -102,9 +98,13 @@ func (l *Ledger) fillSection(now int64, b *book.Book, r *Row, s *Section) {
 	}
 }
 
-// dropOutsiders removes from a new row the nodes that have gone, and the guests beyond
-// GuestsMax. To them it looks as if their rows were lost.
-func (l *Ledger) dropOutsiders(now int64, heard []Heard) {
+// heardVector lists the newest merged row of every node, but for those that have gone and
+// the guests beyond GuestsMax. To them it looks as if their rows were lost.
+func (l *Ledger) heardVector(now int64) []Heard {
+	heard := make([]Heard, l.peers.Len())
+	for k := range heard {
+		heard[k] = Heard(l.peers.HeardOf(k))
+	}
 	guests, gone := l.chain.Outsiders(now, l.life.StartedAt())
 	for _, k := range gone {
 		heard[k] = Heard{}
@@ -116,4 +116,5 @@ func (l *Ledger) dropOutsiders(now int64, heard []Heard) {
 			heard[k] = Heard{}
 		}
 	}
+	return heard
 }

@@ -32,7 +32,10 @@ func (r *lists) HeardOf(k int) peers.Heard { return peers.Heard((*Row)(r).heardO
 
 func (r *lists) AppendWait(dst []int) []int { return appendInts(dst, r.Extra) }
 
-func (r *lists) Ceiling(section int) allocator.Rate { return r.Sections[section].Ceiling }
+func (r *lists) Offer(section int) (ceiling allocator.Rate, lends bool) {
+	s := &r.Sections[section]
+	return s.Ceiling, len(s.Loans) > 0
+}
 
 func (r *lists) AppendLoans(section int, dst []model.Loan) []model.Loan {
 	for _, x := range r.Sections[section].Loans {

@@ -76,10 +76,17 @@ func (c *Chain) waitOf(r *peers.Row) []int {
 	return c.scratch
 }
 
-// Announces reports whether this node's rows list k in their wait set. Those who join are
-// listed only after activation, so that a row shows it; every reader under this epoch waits
-// for them anyway.
-func (c *Chain) Announces(k int) bool { return c.wait.Has(k) && (c.IsActive() || !c.cur.Joins(k)) }
+// Announced returns the wait set as rows carry it. Those who join are listed only after
+// activation, so that a row shows it; every reader under this epoch waits for them anyway.
+func Announced[ID ~int32](c *Chain) []ID {
+	ids, active := make([]ID, 0, c.wait.Count()), c.IsActive()
+	for k, in := range c.wait {
+		if in && (active || !c.cur.Joins(k)) {
+			ids = append(ids, ID(k))
+		}
+	}
+	return ids
+}
 
 // ShowsActive reports whether a row under the current epoch shows that its publisher has
 // activated it: its wait set omits a node that the epoch removes.

@@ -30,9 +30,10 @@ type Desk struct {
 	tenure *tenure.Tenure
 
 	// Scratch.
-	market market.Market
-	plan   []book.Planned
-	loans  []model.Loan
+	market  market.Market
+	plan    []book.Planned
+	loans   []model.Loan
+	lenders []int // roster positions
 }
 
 // New returns the desk for these books.

@@ -34,26 +34,24 @@ func (d *Desk) Settle(now int64, b *book.Book, targets []allocator.Rate, last pe
 func (d *Desk) survey(now int64, b *book.Book, targets []allocator.Rate, last peers.Lists) {
 	e, m := d.chain.Epoch(), &d.market
 	m.Reset(len(e.Roster))
+	d.lenders = d.lenders[:0]
 	for i, k := range e.Roster {
 		if k == d.cfg.Self {
 			//mutant:own-base-only add $2.Borrowed($1) at 2
 			m.Join(i, d.Offered(now, b), targets[i])
+			d.lenders = append(d.lenders, i)
 		} else if d.peers.Live(now, k) {
-			m.Join(i, d.peers.Row(k).CeilingOf(b), targets[i])
+			ceiling, lends := d.peers.Row(k).OfferOf(b)
+			if m.Join(i, ceiling, targets[i]); lends {
+				d.lenders = append(d.lenders, i)
+			}
 		}
 	}
-	for i, lender := range e.Roster {
-		if !m.Live(i) {
-			continue
-		}
-		row, loans := last, b.Published()
+	for _, i := range d.lenders {
+		lender, row, loans := e.Roster[i], last, b.Published()
 		if lender != d.cfg.Self {
 			r := d.peers.Row(lender)
-			section := r.Layout.Section(b)
-			if section < 0 {
-				continue
-			}
-			d.loans = r.AppendLoans(section, d.loans[:0])
+			d.loans = r.AppendLoans(r.Layout.Section(b), d.loans[:0])
 			row, loans = r.Lists, d.loans
 		}
 		for _, x := range loans {

@@ -31,18 +31,19 @@ type Row struct {
 type Lists interface {
 	HeardOf(k int) Heard
 	AppendWait(dst []int) []int
-	Ceiling(section int) allocator.Rate
+	// Offer returns the ceiling, and whether there are loans.
+	Offer(section int) (ceiling allocator.Rate, lends bool)
 	AppendLoans(section int, dst []model.Loan) []model.Loan
 	// Between returns the loan to k, and the release of k's loan.
 	Between(section, k int) (allocator.Rate, model.Release)
 }
 
-// CeilingOf returns the ceiling that r reports for b, 0 if it has none.
-func (r *Row) CeilingOf(b *book.Book) allocator.Rate {
+// OfferOf returns the ceiling that r reports for b, and whether it lends any of it.
+func (r *Row) OfferOf(b *book.Book) (ceiling allocator.Rate, lends bool) {
 	if i := r.Layout.Section(b); i >= 0 {
-		return r.Ceiling(i)
+		return r.Offer(i)
 	}
-	return 0
+	return 0, false
 }
 
 // With returns what r lends k of b, and its release of k's loan.

@@ -7,14 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// TryProve proves this node once enough witnesses under the current epoch know this life
-// (rule "proof"). Any later epoch needs a witness's acknowledgement, which then reports
-// this life. If it has just done so, it returns the witnesses, from whom the node must
-// learn which lives have ended.
+// TryProve proves an unproved node once enough witnesses under the current epoch know this
+// life (rule "proof"). Any later epoch needs a witness's acknowledgement, which then reports
+// this life. It returns the witnesses, from whom the node must learn which lives have ended.
 func (l *Life) TryProve(now int64) (witnesses model.Set, proved bool) {
-	if l.proved {
-		return nil, false
-	}
 	witnesses = l.withoutReplaced(l.witnessesHere())
 	if alone := l.aloneInPair(now) && l.chain.FormerRosterKnows(witnesses, l.recovering); !alone && !l.enoughWitnesses(witnesses) {
 		return nil, false

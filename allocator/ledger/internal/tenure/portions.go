@@ -104,13 +104,17 @@ func (t *Tenure) EachPortion(now int64, b *book.Book, visit func(from, to int, a
 	r := t.rosters[0]
 	spec := r.takeoverOf(b)
 	_, others := t.divide(now, r.epoch, spec)
+	uses := func(k int, base allocator.Rate) bool {
+		ceiling, _ := t.peers.Row(k).OfferOf(b)
+		return ceiling > base
+	}
 	for i, from := range r.epoch.Roster {
 		free := t.freedBy(now, from, spec, i)
 		if free == 0 {
 			continue
 		}
 		for j, to := range r.epoch.Roster {
-			if j == r.self || t.remains(now, to) && t.peers.Live(now, to) && t.peers.Row(to).CeilingOf(b) > spec.Base[j] {
+			if j == r.self || t.remains(now, to) && t.peers.Live(now, to) && uses(to, spec.Base[j]) {
 				visit(from, to, model.Fraction(free, spec.Base[j], others))
 			}
 		}
