@@ -1,3 +1,4 @@
+//nolint:unused // a twin needs all fields of its part, so that each is in the same place
 package ledger
 
 import (
