@@ -32,13 +32,13 @@ func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, bill *billing.Bill
 }
 
 func (g *Gate) refusal(bill *billing.Bill) (*answer.Class, answer.Refusal) {
-	charge, ticket, now := bill.Shown()
-	r := answer.Refusal{Wait: ticket.StaggeredRetryAfter(now), Never: answer.Never(reasonOf(ticket)), Fields: g.cfg.Headers}
+	charge, ticket := bill.Shown()
+	r := answer.Refusal{Wait: ticket.StaggeredRetryAfter(bill.Decided), Never: answer.Never(reasonOf(ticket)), Fields: g.cfg.Headers}
 	if most := uint64(g.cfg.RetryJitter / time.Second); most > 0 && g.deps.Rand != nil {
 		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
 	}
 	if r.Fields != HeadersOff {
-		r.Quota = enforce.Quota(ticket.Quota(now))
+		r.Quota = enforce.Quota(ticket.Quota(bill.Decided))
 	}
 	return charge.To.Answers, r
 }
@@ -56,7 +56,7 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 		c.measurement.Answered(res)
 		h := x.Head()
 		if !g.cfg.QuietAdmitted {
-			g.addQuota(h, &c.bill)
+			g.addQuota(h, &c.bill, g.deps.Now())
 		}
 		g.explain(h, &c.bill)
 		problem = x.Relay(c.bill.Pacer())
@@ -67,13 +67,14 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 }
 
 // addQuota writes the quota fields of a request that was admitted. RateLimit is a list, so a
-// backend's entries stay.
-func (g *Gate) addQuota(h http.Header, bill *billing.Bill) {
+// backend's entries stay. now must be recent: as of an earlier time, a bucket seems short of
+// tokens that it has.
+func (g *Gate) addQuota(h http.Header, bill *billing.Bill, now int64) {
 	if g.cfg.Headers == HeadersOff || bill.Free() {
 		return
 	}
 	policy, limit := h["Ratelimit-Policy"], h["Ratelimit"]
-	charge, ticket, now := bill.Shown()
+	charge, ticket := bill.Shown()
 	charge.To.Answers.Admit(h, g.cfg.Headers, enforce.Quota(ticket.Quota(now)))
 	if g.cfg.Headers == HeadersIETF && len(policy)+len(limit) > 0 {
 		h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], policy...)
@@ -87,7 +88,7 @@ func (g *Gate) explain(h http.Header, bill *billing.Bill) {
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}
 	default:
-		c, ticket, _ := bill.Shown()
+		c, ticket := bill.Shown()
 		reason := reasonOf(ticket)
 		text := fmt.Sprintf("budget=%q, class=%q, cost=%d, reason=%s, from=%d", c.To.Budget, c.To.Name, c.Cost, reason, ticket.From())
 		if ticket.Cause() != cause.Cause(reason) { // it says more than the reason
@@ -115,7 +116,7 @@ func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, bill *billing
 		return
 	}
 	if g.cfg.Check.AdmittedFields {
-		g.addQuota(w.Header(), bill)
+		g.addQuota(w.Header(), bill, bill.Decided)
 	}
 	w.WriteHeader(http.StatusOK) // as cheap as 204, and every proxy accepts it
 }

@@ -1,6 +1,7 @@
 package gate_test
 
 import (
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/shed"
 )
@@ -148,6 +152,64 @@ func TestOnlyTheNewestGateThatServesSetsTheSeats(t *testing.T) {
 		clients.Wait()
 		if want := []int{200, 200, 200, 429}; !slices.Equal(got, want) {
 			t.Errorf("%v, want %v", got, want)
+		}
+	})
+}
+
+// One request is at the backend and another waits for its seat, when an epoch replaces the
+// limiter and renumbers the classes.
+func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
+	measured := []gate.Charge{{Budget: "origin", Class: "low", Rule: cost.Rule{Measure: cost.Time, Max: 5000}}}
+	for name, tc := range map[string]struct {
+		charges  []gate.Charge
+		from     []int
+		status   int
+		admitted int64 // in the successor's first class
+	}{
+		"a fixed cost":      {nil, []int{1, 0}, 200, 2},
+		"a measured cost":   {measured, []int{1, 0}, 200, 2000},
+		"the class is gone": {nil, []int{-1, 0}, 429, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 10_000, 10_000)
+			g := w.bubbleGate(&gate.Config{
+				Charges: tc.charges, Headers: gate.HeadersX, Tenant: gate.TenantSource{Client: true},
+				Concurrency: gate.Concurrency{PerTenant: 1, Queue: 1, QueueTimeout: time.Minute},
+			}, func(*http.Request) (time.Duration, error) { return time.Second, nil })
+			var clients sync.WaitGroup
+			first, second := httptest.NewRecorder(), httptest.NewRecorder()
+			for _, to := range []*httptest.ResponseRecorder{first, second} {
+				clients.Go(func() { g.ServeHTTP(to, httptest.NewRequest("GET", "/", nil)) })
+				synctest.Wait()
+			}
+			rate := 10_000 * allocator.Unit
+			w.lim = w.lim.Succeed(w.now.Load(), enforce.LimiterConfig{Classes: 2}, tc.from,
+				[]enforce.Step{{Until: math.MaxInt64, Total: 2 * rate, Classes: []allocator.Rate{rate, rate}}})
+			clients.Wait()
+			if got := w.counts(0).Admitted; second.Code != tc.status || got != tc.admitted {
+				t.Errorf("%s: status %d with %d admitted, want %d with %d", name, second.Code, got, tc.status, tc.admitted)
+			}
+			if tc.status == 200 && first.Header().Get("X-Ratelimit-Remaining") == "0" {
+				t.Errorf("%s: the first client is told that nothing is left", name)
+			}
+			if tc.status == 429 && second.Header().Get("Retry-After") == "" {
+				t.Errorf("%s: the second client is told not to come back", name)
+			}
+		})
+	}
+}
+
+// Whoever reads a bucket as of an earlier time finds it short by all that has overflowed since.
+func TestASlowAnswerTellsThePresentQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newWorld(t, 100, 100).bubbleGate(&gate.Config{Headers: gate.HeadersX}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })
+		var other sync.WaitGroup
+		defer other.Wait()
+		other.Go(func() { time.Sleep(30 * time.Second); statusFor(g, "/", "") })
+		got := httptest.NewRecorder()
+		g.ServeHTTP(got, httptest.NewRequest("GET", "/", nil))
+		if left := got.Header().Get("X-Ratelimit-Remaining"); left != "100" {
+			t.Errorf("%s remain of a full bucket of 100", left)
 		}
 	})
 }

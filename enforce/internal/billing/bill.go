@@ -56,10 +56,11 @@ func (c Charge) sameBucket(other Charge) bool {
 // Bill is all charges of one request, with a ticket for each. It lives on its handler's
 // stack, and allocates nothing for one fixed charge. The zero Bill is free.
 type Bill struct {
+	Decided int64 // when Pay was called, on the lease clock
+
 	charges []Charge
 	one     [1]admit.Ticket
 	several []admit.Ticket // in the place of one
-	now     int64          // of the decision
 	shown   int            // the charge that the answer speaks of
 }
 
@@ -145,6 +146,9 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (_ *Measurement, admitte
 		return nil, true
 	}
 	tickets := bill.tickets()
+	for i := range tickets {
+		follow(&tickets[i])
+	}
 	var costs []int64 // nil if all are fixed
 	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Tariff != nil }) {
 		costs = make([]int64, len(tickets))
@@ -155,13 +159,22 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (_ *Measurement, admitte
 			costs[i], t.Cost = tariff.estimates.Estimate(t.Tenant, proxied.ContentLength)
 		}
 	}
-	bill.now = b.now()
-	admitted = admit.DecideAll(bill.now, tickets)
+	bill.Decided = b.now()
+	admitted = admit.DecideAll(bill.Decided, tickets)
 	bill.count()
 	if admitted && costs != nil {
-		return b.measure(bill.now, bill.charges, slices.Clone(tickets), costs), true
+		return b.measure(bill.Decided, bill.charges, slices.Clone(tickets), costs), true
 	}
 	return nil, admitted
+}
+
+// follow moves a ticket to the limiter in force. An epoch may have retired its own while the
+// request waited for a seat or an answer. If the class is gone, the retired limiter refuses, and
+// the client's next request meets the new rules.
+func follow(t *admit.Ticket) {
+	if limiter, class := t.Limiter.Latest(t.Request.Class); class >= 0 {
+		t.Limiter, t.Request.Class = limiter, class
+	}
 }
 
 // count counts the decisions. The answer speaks of the first charge, or of the refused one with
@@ -171,7 +184,7 @@ func (bill *Bill) count() {
 	for i := range tickets {
 		t := &tickets[i]
 		bill.charges[i].To.decisions[t.Cause().Reason()].Add(1)
-		if !t.OK() && t.Cause() != cause.Sibling && (!refused || t.RetryAfter(bill.now) > tickets[bill.shown].RetryAfter(bill.now)) {
+		if !t.OK() && t.Cause() != cause.Sibling && (!refused || t.RetryAfter(bill.Decided) > tickets[bill.shown].RetryAfter(bill.Decided)) {
 			bill.shown, refused = i, true
 		}
 	}
@@ -180,8 +193,9 @@ func (bill *Bill) count() {
 // Free reports whether the bill has no charge.
 func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 
-// Shown returns the charge that the answer speaks of, its ticket, and the time of the decision.
-// The bill must not be free.
-func (bill *Bill) Shown() (_ *Charge, _ *admit.Ticket, now int64) {
-	return &bill.charges[bill.shown], &bill.tickets()[bill.shown], bill.now
+// Shown returns the charge that the answer speaks of, and its ticket. The bill must not be free.
+func (bill *Bill) Shown() (*Charge, *admit.Ticket) {
+	t := &bill.tickets()[bill.shown]
+	follow(t)
+	return &bill.charges[bill.shown], t
 }
