@@ -1,6 +1,10 @@
 package cost
 
-import "github.com/subak-io/subak/enforce"
+import (
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/hatch"
+)
 
 // Bill is all charges of one request. They are corrected together, because a tenant's
 // dominant resource depends on all of them. A Bill and its meters are not safe for
@@ -14,30 +18,62 @@ type Bill struct {
 	Verdicts []enforce.Verdict
 	Meters   []*Meter
 
-	paid []int64
+	tickets // made from Charges, or handed in by the HTTP door in their place
+	paid    []int64
 }
 
+type tickets = hatch.Hatch
+
 // Admit charges all estimates, or nothing. bodyBytes is negative if the size is unknown.
+//
+// The buckets must contain an estimate only up to Rule.Cost. The rest becomes a debt, so
+// that no request is too large for a node's share.
 func (b *Bill) Admit(now, bodyBytes int64) bool {
-	n := len(b.Charges)
-	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, n), make([]*Meter, n), make([]int64, n)
+	ts := b.writeTickets()
+	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, len(b.Charges)), make([]*Meter, len(ts)), make([]int64, len(ts))
 	for i, t := range b.Tariffs {
-		r := &b.Charges[i].Request
+		r := &ts[i].Request
 		if b.paid[i] = r.Cost; t != nil {
-			b.paid[i], r.Cost = t.Estimate(r.Tenant, bodyBytes)
+			b.paid[i] = t.estimate(r.Tenant, bodyBytes)
+			r.Cost = min(b.paid[i], t.rule.Cost)
 		}
 	}
-	if !enforce.DecideAll(now, b.Charges, b.Verdicts) {
-		return false
+	admitted := admit.DecideAll(now, ts)
+	for i := range b.Charges {
+		v := ts[i].Verdict()
+		b.Verdicts[i], b.Charges[i].Request.Cost = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Reason), From: v.From}, ts[i].Request.Cost
 	}
 	for i, t := range b.Tariffs {
-		if t != nil {
-			c := &b.Charges[i]
-			b.Meters[i] = t.Start(now, b.paid[i], Payer{c.Request.Tenant, c.Limiter.Shadow(), func(now, cost int64) {
-				b.paid[i] = cost
-				enforce.AdjustAll(now, b.Charges, b.Verdicts, b.paid)
-			}})
+		if admitted && t != nil {
+			m := &Meter{tariff: t, bill: b, index: i, ticket: &ts[i], start: now, estimate: b.paid[i]}
+			m.report.init(&t.rule)
+			m.body = &m.report.scan
+			m.pay(now, m.estimate)
+			b.Meters[i] = m
 		}
 	}
-	return true
+	return admitted
+}
+
+func (b *Bill) writeTickets() []admit.Ticket {
+	ts := hatch.Tickets(b)
+	if b.Charges != nil {
+		*ts = make([]admit.Ticket, len(b.Charges))
+	}
+	for i, c := range b.Charges {
+		t, r := &(*ts)[i], c.Request
+		t.Limiter, t.Peek = admit.Of(c.Limiter), c.Peek
+		t.Request = admit.Request{Class: r.Class, Cost: r.Cost, Tenant: r.Tenant, Client: r.Client, Name: r.Name, Flow: uint64(r.Flow)}
+	}
+	return *ts
+}
+
+// pay sets the whole cost of one charge.
+func (b *Bill) pay(now int64, index int, cost int64) {
+	b.paid[index] = cost
+	ts := *hatch.Tickets(b)
+	admit.AdjustAll(now, ts, b.paid)
+	for i := range b.Charges {
+		b.Charges[i].Request.Cost = ts[i].Request.Cost
+	}
 }

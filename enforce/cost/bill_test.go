@@ -15,15 +15,15 @@ func finish(now int64, m *Meter, cost int64) {
 
 func TestADebtIsPaidBeforeTheNextAdmission(t *testing.T) {
 	l, tariff := limiter(100, 100), NewTariff(Rule{Cost: 100, Max: 5000, Measure: Bytes})
-	finish(start, admit(start, l, tariff, 0, 0), 1000)
-	if admit(start+int64(9900*time.Millisecond), l, tariff, 0, 0) != nil || admit(start+int64(10100*time.Millisecond), l, tariff, 0, 0) == nil {
+	finish(start, admitted(start, l, tariff, 0, 0), 1000)
+	if admitted(start+int64(9900*time.Millisecond), l, tariff, 0, 0) != nil || admitted(start+int64(10100*time.Millisecond), l, tariff, 0, 0) == nil {
 		t.Error("1000 units at 100/s must delay the next request by 10 s")
 	}
 }
 
 func TestAnEstimateAboveTheBucketPassesAsADebt(t *testing.T) {
 	l := limiter(100, 100)
-	if admit(start, l, NewTariff(Rule{Cost: 100, Max: 5000, Estimate: ByBody}), 0, 3600) == nil {
+	if admitted(start, l, NewTariff(Rule{Cost: 100, Max: 5000, Estimate: ByBody}), 0, 3600) == nil {
 		t.Fatal("refused")
 	}
 	if wait := l.RetryAfter(start, 0, 100).Round(time.Second); wait != 10*time.Second {
@@ -35,17 +35,17 @@ func TestEstimatesFollowEachTenantButHidingPaysTheFullCost(t *testing.T) {
 	l, tariff := limiter(bucket, 1), NewTariff(Rule{Cost: 100, Max: 5000, Estimate: ByRecent, Measure: Tokens})
 	for tenant, costs := range map[uint64][]string{2: {"4"}, 3: {"800", "400"}} {
 		for _, cost := range costs {
-			m := admit(start, l, tariff, tenant, 0)
+			m := admitted(start, l, tariff, tenant, 0)
 			m.Write([]byte(`{"usage":{"total_tokens":` + cost + "}}"))
 			finish(start, m, 0)
 		}
 	}
 	for tenant, want := range map[uint64]int64{2: 4, 3: 700, 4: 200, 1<<60 | 2: 200} {
-		if got := admit(start, l, tariff, tenant, 0).paid; got != want {
+		if got := admitted(start, l, tariff, tenant, 0).paid; got != want {
 			t.Errorf("tenant %d: estimate %d, want %d", tenant, got, want)
 		}
 	}
-	if paid, _ := admit(start, l, tariff, 2, 0).End(start, Ending{Sent: true}); paid != 100 {
+	if paid, _ := admitted(start, l, tariff, 2, 0).End(start, Ending{Sent: true}); paid != 100 {
 		t.Errorf("a tenant with cheap requests paid %d for hanging up, want 100", paid)
 	}
 }
@@ -67,7 +67,7 @@ func TestAWindowIsOverByAtMostTheErrorsInFlight(t *testing.T) {
 			if i := rapid.IntRange(0, seats-1).Draw(t, "seat"); i < len(open) {
 				finish(now, open[i].meter, open[i].cost)
 				open = slices.Delete(open, i, i+1)
-			} else if m := admit(now, l, tariff, 2, rapid.Int64Range(-1, 4*most).Draw(t, "body")); m != nil {
+			} else if m := admitted(now, l, tariff, 2, rapid.Int64Range(-1, 4*most).Draw(t, "body")); m != nil {
 				r := request{m, now, rapid.SampledFrom([]int64{1, 50, most, most}).Draw(t, "true cost")}
 				all, open = append(all, r), append(open, r)
 			}

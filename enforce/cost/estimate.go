@@ -32,14 +32,6 @@ func NewTariff(r Rule) *Tariff {
 	return t
 }
 
-// Estimate returns what a request pays until its cost is known, and how much of that the
-// buckets must contain. The rest becomes a debt, so that no request is too large for a
-// node's share. bodyBytes is negative if the size is unknown.
-func (t *Tariff) Estimate(tenant uint64, bodyBytes int64) (whole, upFront int64) {
-	whole = t.estimate(tenant, bodyBytes)
-	return whole, min(whole, t.rule.Cost)
-}
-
 func (t *Tariff) estimate(tenant uint64, bodyBytes int64) int64 {
 	if t.rule.Estimate == ByBody {
 		return t.byBody(bodyBytes)

@@ -4,13 +4,17 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // Meter keeps the charge of one admitted request in step with its answer. Call Head, then
 // Count, Write and Progress for each piece of the body, and End in any case.
 type Meter struct {
 	tariff   *Tariff
-	payer    Payer
+	bill     *Bill
+	index    int           // of its charge
+	ticket   *admit.Ticket // likewise
 	start    int64
 	estimate int64
 	paid     int64
@@ -22,27 +26,11 @@ type Meter struct {
 	beyond int64                        // the document after the one that took the cost above Max
 }
 
-// Payer is the charge that a Meter corrects.
-type Payer struct {
-	Tenant uint64
-	Shadow bool                  // its answer is never cut
-	Pay    func(now, cost int64) // sets the whole charge
-}
-
-// Start charges the whole estimate of a request that was admitted at its part up front, and
-// returns its meter. [Bill.Admit] does that for callers that need no other way to decide.
-func (t *Tariff) Start(now, estimate int64, p Payer) *Meter {
-	m := &Meter{tariff: t, payer: p, start: now, estimate: estimate}
-	m.report.init(&t.rule)
-	m.body = &m.report.scan
-	m.pay(now, estimate)
-	return m
-}
-
+// pay sets the whole charge.
 func (m *Meter) pay(now, cost int64) {
 	if cost = min(max(cost, 1), m.tariff.rule.Max); cost != m.paid {
 		m.paid = cost
-		m.payer.Pay(now, cost)
+		m.bill.pay(now, m.index, cost)
 	}
 }
 
@@ -74,7 +62,7 @@ func (m *Meter) Progress(now int64) bool {
 	rule, cost := &m.tariff.rule, m.running(now)
 	m.pay(now, max(cost, m.paid))
 	switch {
-	case cost <= rule.Max || m.payer.Shadow:
+	case cost <= rule.Max || m.ticket.Limiter.Shadow():
 		return true
 	case rule.Measure == Bytes || rule.Measure == Time:
 		return false
@@ -138,7 +126,7 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 	}
 	m.pay(now, cost)
 	if o != Unserved {
-		m.tariff.learn(m.payer.Tenant, m.paid)
+		m.tariff.learn(m.ticket.Request.Tenant, m.paid)
 	}
 	return m.paid, o
 }

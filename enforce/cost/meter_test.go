@@ -27,8 +27,8 @@ func limiter(perSecond, largest int64) *enforce.Limiter {
 	return l
 }
 
-// admit returns nil if the request is refused.
-func admit(now int64, l *enforce.Limiter, t *Tariff, tenant uint64, bodyBytes int64) *Meter {
+// admitted returns nil if the request is refused.
+func admitted(now int64, l *enforce.Limiter, t *Tariff, tenant uint64, bodyBytes int64) *Meter {
 	b := Bill{Charges: []enforce.Charge{{Limiter: l, Request: enforce.Request{Tenant: tenant}}}, Tariffs: []*Tariff{t}}
 	b.Admit(now, bodyBytes)
 	return b.Meters[0]
@@ -169,7 +169,7 @@ func (a answer) play(piece int) (paid int64, o Outcome, cut bool) {
 	if a.measure == JSON {
 		rule.Fields = []string{"a.b", "c"}
 	}
-	m, h := admit(start, l, NewTariff(rule), 0, 40), http.Header{}
+	m, h := admitted(start, l, NewTariff(rule), 0, 40), http.Header{}
 	if strings.HasPrefix(a.body, "event") {
 		h.Set("Content-Type", "text/event-stream; charset=utf-8")
 	} else if strings.HasPrefix(a.body, "\x00") {
@@ -221,7 +221,7 @@ func FuzzAnswers(f *testing.F) {
 }
 
 func TestReadingAStreamAllocatesNothing(t *testing.T) {
-	m := admit(start, limiter(bucket, 1), NewTariff(Rule{Measure: Tokens}), 0, 0)
+	m := admitted(start, limiter(bucket, 1), NewTariff(Rule{Measure: Tokens}), 0, 0)
 	m.Head(200, http.Header{"Content-Type": {"text/event-stream"}})
 	event := []byte(sse(text(100_000)))
 	if n := testing.AllocsPerRun(10, func() { m.Write(event) }); n != 0 {

@@ -70,7 +70,7 @@ func NewCollector(gates func() []*Gate) prometheus.Collector {
 
 func collectDecisions(c *collector[*Gate]) {
 	c.add("gate_decisions_total", "Requests decided, by reason; in shadow mode refusals pass.", func(g *Gate, put put) {
-		for class := range g.biller.Classes() {
+		for _, class := range g.biller.Classes() {
 			for r := range enforce.Reason(enforce.Reasons) {
 				put(class.Decisions(r), class.Budget, class.Name, r.String())
 			}

@@ -22,12 +22,6 @@ type Class struct {
 	name   string
 }
 
-func newClass(s *Set, budget, name string, b *bound) *Class {
-	c := &Class{now: s.cfg.Now, set: s, budget: budget, name: name, line: line{limit: s.cfg.Waiters}}
-	c.bound.Store(b)
-	return c
-}
-
 // Budget returns the name of the budget.
 func (c *Class) Budget() string { return c.budget }
 

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -52,9 +53,7 @@ func NewSet(cfg Config) *Set {
 		seed := maphash.MakeSeed()
 		cfg.Tenant = func(name string) uint64 { return max(maphash.String(seed, name), 2) }
 	}
-	if cfg.Waiters == 0 {
-		cfg.Waiters = DefaultWaiters
-	}
+	cfg.Waiters = cmp.Or(cfg.Waiters, DefaultWaiters)
 	return &Set{cfg: cfg, limits: cfg.Limits, classes: map[[2]string]*Class{}}
 }
 
@@ -70,7 +69,8 @@ func (s *Set) Class(budget, class string) (*Class, error) {
 	}
 	c := s.classes[key]
 	if c == nil {
-		c = newClass(s, budget, class, b)
+		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class, line: line{limit: s.cfg.Waiters}}
+		c.bound.Store(b)
 		s.classes[key] = c
 	}
 	return c, nil

@@ -162,20 +162,12 @@ func wait(ctx context.Context, t taker, n int64) error {
 
 // take polls for tokens. Only the first waiter calls it.
 func (w *waiter) take(ctx context.Context, t taker) error {
-	var timer *time.Timer
 	for {
 		if ok, err := w.try(t); ok || err != nil {
 			return err
 		}
-		rest := min(max(due(t, w.cost, 0), restMin), restMax)
-		if timer == nil {
-			timer = time.NewTimer(rest)
-			defer timer.Stop()
-		} else {
-			timer.Reset(rest)
-		}
 		select {
-		case <-timer.C:
+		case <-time.After(min(max(due(t, w.cost, 0), restMin), restMax)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -43,10 +43,10 @@ const (
 
 // Shedder decides which requests to drop. It is safe for concurrent use.
 type Shedder struct {
-	sampling sync.Mutex // guards limit and sample
-	limit    Load
-	sample   func() Load
+	limit  Load
+	sample func() Load
 
+	sampling sync.Mutex
 	due      atomic.Int64
 	level    atomic.Int64
 	topLevel atomic.Int64 // the level if delay did not count
@@ -56,13 +56,6 @@ type Shedder struct {
 // New returns a shedder that keeps the samples within limit. It never calls sample
 // concurrently.
 func New(limit Load, sample func() Load) *Shedder { return &Shedder{limit: limit, sample: sample} }
-
-// SetLimit changes the limit. The level stays, and follows the new limit from the next sample.
-func (s *Shedder) SetLimit(limit Load) {
-	s.sampling.Lock()
-	defer s.sampling.Unlock()
-	s.limit = limit
-}
 
 // Drops reports whether to drop a request of a class, where 0 is the highest of classes.
 func (s *Shedder) Drops(now int64, class, classes int) bool {

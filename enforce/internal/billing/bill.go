@@ -141,7 +141,7 @@ func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 // Pay makes all charges or none, and reports whether the request is admitted. proxied is nil
 // for a check, which sees no body and no answer, and so pays the typical cost. The
 // measurement is nil unless an admitted request's cost is yet to show.
-func (b *Biller) Pay(bill *Bill, proxied *http.Request) (_ *Measurement, admitted bool) {
+func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitted bool) {
 	if bill.Free() {
 		return nil, true
 	}
@@ -149,23 +149,15 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (_ *Measurement, admitte
 	for i := range tickets {
 		follow(&tickets[i])
 	}
-	var costs []int64 // nil if all are fixed
-	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Tariff != nil }) {
-		costs = make([]int64, len(tickets))
-	}
-	for i := range costs {
-		t, tariff := &tickets[i].Request, bill.charges[i].Tariff
-		if costs[i] = t.Cost; tariff != nil {
-			costs[i], t.Cost = tariff.estimates.Estimate(t.Tenant, proxied.ContentLength)
-		}
-	}
 	bill.Decided = b.now()
-	admitted = admit.DecideAll(bill.Decided, tickets)
-	bill.count()
-	if admitted && costs != nil {
-		return b.measure(bill.Decided, bill.charges, slices.Clone(tickets), costs), true
+	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Tariff != nil }) {
+		m = b.measure(bill, proxied.ContentLength)
+		admitted = m != nil
+	} else {
+		admitted = admit.DecideAll(bill.Decided, tickets) // a lone ticket goes straight to its Decide
 	}
-	return nil, admitted
+	bill.count()
+	return m, admitted
 }
 
 // follow moves a ticket to the limiter in force. An epoch may have retired its own while the

@@ -11,10 +11,7 @@ package billing
 import (
 	"fmt"
 	"hash/maphash"
-	"iter"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -152,11 +149,11 @@ func (b *Biller) Tariff(terms Terms) *Tariff {
 	return b.tariffs[key]
 }
 
-// Classes returns the classes in use.
-func (b *Biller) Classes() iter.Seq[*Class] { return slices.Values(b.classes) }
+// Classes returns the classes in use. The caller must not change the list.
+func (b *Biller) Classes() []*Class { return b.classes }
 
-// Measured returns the outcomes of each budget that has a tariff in use.
-func (b *Biller) Measured() map[string]*Outcomes { return maps.Clone(b.measured) }
+// Measured returns the outcomes of each budget that has a tariff in use, likewise.
+func (b *Biller) Measured() map[string]*Outcomes { return b.measured }
 
 // Waits returns how many pieces of answers have waited for egress.
 func (b *Biller) Waits() int64 { return b.waits.Load() }

@@ -88,9 +88,7 @@ func (p *pacer) Take(ctx context.Context, n int, stall time.Duration) (int, erro
 	p.waits.Add(1)
 	var over <-chan time.Time
 	if stall > 0 {
-		t := time.NewTimer(stall)
-		defer t.Stop()
-		over = t.C
+		over = time.After(stall)
 	}
 	select {
 	case p.first <- struct{}{}:
@@ -106,8 +104,6 @@ func (p *pacer) Take(ctx context.Context, n int, stall time.Duration) (int, erro
 // await is Take for the first in line: nobody else tries. offered says that the
 // piece was refused, and counted, before.
 func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time.Time) (int, error) {
-	again := time.NewTimer(0)
-	defer again.Stop()
 	for ; ; offered = true {
 		t := p.ticket(n)
 		wait := t.RetryAfter(p.now())
@@ -116,9 +112,8 @@ func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time
 				return got, nil
 			}
 		}
-		again.Reset(min(max(wait, time.Millisecond), recheckEvery))
 		select {
-		case <-again.C:
+		case <-time.After(min(max(wait, time.Millisecond), recheckEvery)):
 		case <-over:
 			return 0, errEgress
 		case <-ctx.Done():

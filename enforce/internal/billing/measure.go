@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/hatch"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -46,19 +46,25 @@ type gauge struct {
 	tariff *Tariff
 }
 
-// measure charges the whole estimates, which are in costs, and keeps the tickets to correct
-// them. They are corrected together, because a tenant's dominant resource depends on all.
-func (b *Biller) measure(now int64, charges []Charge, tickets []admit.Ticket, costs []int64) *Measurement {
-	m := &Measurement{now: b.now, log: b.cfg.Log}
-	for i, c := range charges {
-		if c.Tariff == nil {
-			continue
+// measure decides on a bill by its estimates, and returns nil if it is refused. The measurement
+// has tickets of its own, because timers correct them while the handler reads the bill's.
+func (b *Biller) measure(bill *Bill, bodyBytes int64) *Measurement {
+	own, tickets := &cost.Bill{Tariffs: make([]*cost.Tariff, len(bill.charges))}, slices.Clone(bill.tickets())
+	*hatch.Tickets(own) = tickets
+	for i, c := range bill.charges {
+		if c.Tariff != nil {
+			own.Tariffs[i] = c.Tariff.estimates
 		}
-		payer := cost.Payer{Tenant: tickets[i].Request.Tenant, Shadow: tickets[i].Limiter.Shadow(), Pay: func(now, units int64) {
-			costs[i] = units
-			admit.AdjustAll(now, tickets, costs)
-		}}
-		m.gauges = append(m.gauges, gauge{c.Tariff.estimates.Start(now, costs[i], payer), c.Tariff})
+	}
+	admitted := own.Admit(bill.Decided, bodyBytes)
+	if copy(bill.tickets(), tickets); !admitted {
+		return nil
+	}
+	m := &Measurement{now: b.now, log: b.cfg.Log}
+	for i, meter := range own.Meters {
+		if meter != nil {
+			m.gauges = append(m.gauges, gauge{meter, bill.charges[i].Tariff})
+		}
 	}
 	return m
 }

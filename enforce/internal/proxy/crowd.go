@@ -26,52 +26,56 @@ type Concurrency struct {
 type crowd struct {
 	inFlight atomic.Int64
 	room     seats.Room
-	ushers   int // made so far; only Renew uses it
+	shedder  *shed.Shedder
+	made     int // configurations with limits so far; only Renew uses it
 
-	mu      sync.Mutex // guards inForce, and the seats at each host
-	inForce int        // the number of the usher whose limits apply
+	mu      sync.Mutex // guards what follows, and the seats at each host
+	inForce int        // the number of the configuration whose limits apply
+	most    shed.Load
 }
 
-// usher has one configuration's limits on the crowd.
-type usher struct {
-	shedder *shed.Shedder // nil without Config.Shed
-	// begin puts the limits in force, unless a later usher has done so. That waits for the
-	// first request: a proxy is discarded if another part of a reload fails.
-	begin func()
+// A shedder's limit is fixed, and its level must outlive a change of ours. So it is shown only
+// whether each of ours is exceeded: by 2 against a limit of 1.
+func newCrowd() *crowd {
+	c := &crowd{}
+	sample := shed.Process(c.inFlight.Load)
+	c.shedder = shed.New(shed.Load{Delay: 1, Memory: 1, InFlight: 1}, func() shed.Load {
+		load := sample()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return shed.Load{Delay: over(load.Delay, c.most.Delay), Memory: over(load.Memory, c.most.Memory), InFlight: over(load.InFlight, c.most.InFlight)}
+	})
+	return c
 }
 
-// newUsher returns nil if cfg has no limits for one. before may be nil.
-func (c *crowd) newUsher(cfg *Config, backends *pool, before *usher) *usher {
-	n, sheds := cfg.Concurrency, cfg.Shed != shed.Load{}
-	if len(cfg.Backends) == 0 || !sheds && n.PerTenant == 0 && n.PerBackend == 0 {
+func over[T ~int64](load, most T) T {
+	if most > 0 && load > most {
+		return 2
+	}
+	return 0
+}
+
+// limiting returns what puts the limits of cfg in force, unless a later configuration's are.
+// It returns nil if cfg has none.
+func (c *crowd) limiting(cfg *Config, backends *pool) func() {
+	n := cfg.Concurrency
+	if len(cfg.Backends) == 0 || cfg.Shed == (shed.Load{}) && n.PerTenant == 0 && n.PerBackend == 0 {
 		return nil
-	}
-	u := &usher{}
-	if sheds && before != nil {
-		u.shedder = before.shedder
-	}
-	if sheds && u.shedder == nil {
-		u.shedder = shed.New(cfg.Shed, shed.Process(c.inFlight.Load))
 	}
 	limits := seats.Limits{PerTenant: n.PerTenant, Queue: n.Queue, Timeout: n.QueueTimeout}
 	if n.PerBackend > 0 {
 		limits.Total = func() int { return n.PerBackend * backends.usable() }
 	}
-	c.ushers++
-	number := c.ushers
-	u.begin = sync.OnceFunc(func() {
+	c.made++
+	number := c.made
+	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if number < c.inForce {
-			return
-		}
-		c.inForce = number
-		c.room.SetLimits(limits)
-		if sheds {
-			u.shedder.SetLimit(cfg.Shed)
+		if number > c.inForce {
+			c.inForce, c.most = number, cfg.Shed
+			c.room.SetLimits(limits)
 		}
 	})
-	return u
 }
 
 // Arrive counts a request as in flight until Depart, unless it returns a problem.
@@ -106,7 +110,7 @@ func (p *Proxy) InFlight() int64 { return p.crowd.inFlight.Load() }
 func (p *Proxy) Queued() int64 { return int64(p.crowd.room.Waiting()) }
 
 // HasSeats reports whether requests must call TakeSeat.
-func (p *Proxy) HasSeats() bool { return p.usher != nil }
+func (p *Proxy) HasSeats() bool { return p.limitCrowd != nil }
 
 // A client that is turned away with 503 is not over a limit: the node or its backends are.
 var (
@@ -131,12 +135,12 @@ type Seat struct {
 // TakeSeat returns a seat or a problem, and may wait in the queue. Class 0 is the highest of
 // classes.
 func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int) (*Seat, *Problem) {
-	p.usher.begin()
+	p.limitCrowd()
 	event, problem := Overloaded, errOverloaded
-	if s := p.usher.shedder; s == nil || !s.Drops(p.pool.Now(), class, classes) {
+	if p.cfg.Shed == (shed.Load{}) || !p.crowd.shedder.Drops(p.pool.Now(), class, classes) {
 		switch err := p.crowd.room.Enter(ctx, tenant); {
 		case err == nil:
-			return &Seat{crowd: &p.crowd, tenant: tenant}, nil
+			return &Seat{crowd: p.crowd, tenant: tenant}, nil
 		case errors.Is(err, seats.ErrTenant):
 			event, problem = TenantFull, errTenantFull
 		default:

@@ -86,10 +86,6 @@ type linkKey struct {
 	timeout      time.Duration
 }
 
-func emptyPool(deps Deps) *pool {
-	return &pool{Deps: deps, turn: new(atomic.Uint64), hosts: map[string]*host{}}
-}
-
 // renew returns the pool of another configuration.
 func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
 	next := &pool{Deps: p.Deps, log: log, turn: p.turn, hosts: p.hosts}

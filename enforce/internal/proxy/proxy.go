@@ -55,30 +55,33 @@ type Deps struct {
 
 // Proxy is a listener's backends under one configuration.
 type Proxy struct {
-	cfg   Config
-	pool  *pool
-	usher *usher // nil unless the configuration limits seats or sheds
+	cfg  Config
+	pool *pool
+	// limitCrowd is nil unless the configuration limits seats or sheds. It waits for the first
+	// request, because a proxy is discarded if another part of a reload fails.
+	limitCrowd func()
 	*lasting
 }
 
 // lasting is what all proxies of a listener share, whatever their configurations.
 type lasting struct {
 	via     *via
-	crowd   crowd
+	crowd   *crowd
 	counts  [events]atomic.Int64
 	buffers sync.Pool // of *[bufferBytes]byte
 }
 
 // New returns a proxy that has no backends yet. Renew gives it some.
 func New(deps Deps) *Proxy {
-	return &Proxy{pool: emptyPool(deps), lasting: &lasting{via: newVia()}}
+	empty := &pool{Deps: deps, turn: new(atomic.Uint64), hosts: map[string]*host{}}
+	return &Proxy{pool: empty, lasting: &lasting{via: newVia(), crowd: newCrowd()}}
 }
 
 // Renew returns the proxy for another configuration. That changes nothing for p until the
 // new one gets a request, so it may still be discarded. Both must be closed.
 func (p *Proxy) Renew(cfg Config, log *slog.Logger) *Proxy {
 	next := &Proxy{cfg: cfg, pool: p.pool.renew(&cfg, log), lasting: p.lasting}
-	next.usher = p.crowd.newUsher(&cfg, next.pool, p.usher)
+	next.limitCrowd = p.crowd.limiting(&cfg, next.pool)
 	return next
 }
 
