@@ -192,6 +192,8 @@ func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ti
 // All charges are checked before any is taken, so a flood of refused calls cannot take
 // tokens from other requests. If another goroutine wins the tokens in between, the charges
 // made so far are refunded exactly.
+//
+// Up to eight charges allocate nothing, here and in [AdjustAll] and [RefundAll].
 func DecideAll(now int64, charges []Charge, verdicts []Verdict) bool {
 	ts := tickets(roomFor(len(charges)), charges, nil)
 	ok := admit.DecideAll(now, ts)

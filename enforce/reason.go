@@ -21,25 +21,11 @@ const (
 
 // String returns the reason's name as used in metrics and headers.
 func (r Reason) String() string {
-	switch r {
-	case Admitted:
-		return "admitted"
-	case ClassEmpty:
-		return "class-empty"
-	case BudgetEmpty:
-		return "budget-empty"
-	case CostOverBurst:
-		return "cost-over-burst"
-	case NoShare:
-		return "no-share"
-	case UnknownClass:
-		return "unknown-class"
-	case BadCost:
-		return "bad-cost"
-	case TenantEmpty:
-		return "tenant-empty"
-	case Sibling:
-		return "sibling-refused"
+	if r < Reasons {
+		return [Reasons]string{
+			"admitted", "class-empty", "budget-empty", "cost-over-burst", "no-share",
+			"unknown-class", "bad-cost", "tenant-empty", "sibling-refused",
+		}[r]
 	}
 	return "unknown"
 }

@@ -122,7 +122,7 @@ func TestANewKeyBeginsWithItsFirstRequestAndSoDoesAForgottenOne(t *testing.T) {
 		for key := range uint64(ways) {
 			table.Take(10+key, c)
 		}
-		if table.Find(2) != nil {
+		if table.find(2) != nil {
 			t.Fatal("the fullest of the set was not the one to go")
 		}
 	}
@@ -142,7 +142,7 @@ func TestABucketThatHasGoneToAnotherKeyIsNotTouched(t *testing.T) {
 		t.Errorf("Take of a bucket that is another key's: %v, want Gone", out)
 	}
 	b.Return(2, 2)
-	if !b.Ask(2, c) || !table.Ask(2, c) {
+	if !b.ask(2, c) || !table.Ask(2, c) {
 		t.Error("a forgotten key must ask as a new one")
 	}
 	if u, a := b.used.Load(), b.asked.Load(); u != used || a != asked {

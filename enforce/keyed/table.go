@@ -98,9 +98,9 @@ func (t *Table) home(key uint64) (*set, int) {
 // Fetch prefetches the first bucket to probe for a key.
 func (t *Table) Fetch(key uint64) { prefetch(unsafe.Pointer(t.First(key))) }
 
-// Find returns the bucket of a key, nil if it has none. If there are two, it is the
+// find returns the bucket of a key, nil if it has none. If there are two, it is the
 // one that everybody else finds.
-func (t *Table) Find(key uint64) *Bucket {
+func (t *Table) find(key uint64) *Bucket {
 	s, at := t.home(key)
 	for i := range ways {
 		if b := &s[(at+i)%ways]; b.key.Load() == key {
@@ -150,7 +150,7 @@ const (
 // for a bucket, it returns nil and Taken.
 func (t *Table) Take(key uint64, c Terms) (*Bucket, Outcome) {
 	for range attempts {
-		b := t.Find(key)
+		b := t.find(key)
 		if b == nil {
 			b = t.install(key, c)
 		}
@@ -220,23 +220,21 @@ func ahead(a, u uint64) bool { return a-u-1 < 2*MaxCap }
 
 // Return gives a key back what a Take of the same Need took, if it was not
 // forgotten since.
-func (t *Table) Return(key, need uint64) { t.Find(key).Return(key, need) }
+func (t *Table) Return(key, need uint64) { t.find(key).Return(key, need) }
 
 // Ask records work that was refused by something other than the key's bucket. It reports
 // whether the bucket could have paid if all such work had been admitted, which caps a key's
 // demand at its limit. It is true for an unknown key, and does not affect Take.
-func (t *Table) Ask(key uint64, c Terms) bool { return t.Find(key).Ask(key, c) }
+func (t *Table) Ask(key uint64, c Terms) bool {
+	b := t.find(key)
+	return b == nil || b.ask(key, c)
+}
 
-// Holds reports whether the bucket is still the key's. b may be nil, here and in the methods
-// that follow.
-func (b *Bucket) Holds(key uint64) bool { return b != nil && b.key.Load() == key }
-
-// Ask is [Table.Ask] for a bucket that was found before.
-func (b *Bucket) Ask(key uint64, c Terms) bool {
-	for b != nil {
+func (b *Bucket) ask(key uint64, c Terms) bool {
+	for {
 		a, u := b.asked.Load(), b.used.Load()
 		if b.key.Load() != key {
-			break
+			return true
 		}
 		most := c.Credit - uint64(min(c.level(a), c.level(u)))
 		after, ok := c.spend(most)
@@ -244,16 +242,13 @@ func (b *Bucket) Ask(key uint64, c Terms) bool {
 			return ok
 		}
 	}
-	return true
 }
 
 // Level returns a key's tokens, negative in debt. An unknown key has the cost of one
 // request.
-func (t *Table) Level(key uint64, c Terms) int64 { return t.Find(key).Level(key, c) }
-
-// Level is [Table.Level] for a bucket that was found before.
-func (b *Bucket) Level(key uint64, c Terms) int64 {
-	if !b.Holds(key) {
+func (t *Table) Level(key uint64, c Terms) int64 {
+	b := t.find(key)
+	if b == nil {
 		return int64(min(c.Need, c.Cap))
 	}
 	return c.level(b.used.Load())
@@ -261,11 +256,8 @@ func (b *Bucket) Level(key uint64, c Terms) int64 {
 
 // Owe charges a key c.Need even if its bucket contains less. The debt stops at the most
 // that can be told from a wraparound: the larger of c.Cap and c.Late.
-func (t *Table) Owe(key uint64, c Terms) { t.Find(key).Owe(key, c) }
-
-// Owe is [Table.Owe] for a bucket that was found before.
-func (b *Bucket) Owe(key uint64, c Terms) {
-	for b != nil {
+func (t *Table) Owe(key uint64, c Terms) {
+	for b := t.find(key); b != nil; {
 		u := b.used.Load()
 		level := max(c.level(u)-int64(c.Need), -int64(max(c.Cap, c.Late)/16*15)) // with room for stale callers
 		if b.key.Load() != key || b.used.CompareAndSwap(u, c.Credit-uint64(level)) {

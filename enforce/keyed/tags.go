@@ -52,12 +52,6 @@ func (t *Tags) Find(key uint64) *Tag {
 	return nil
 }
 
-// Holds reports whether a slot of this table is still the key's. s may be nil.
-func (t *Tags) Holds(s *Tag, key uint64) bool {
-	_, _, fingerprint := t.home(key)
-	return s != nil && s.id.Load()>>32 == fingerprint
-}
-
 // Insert returns the slot of a key. A new key starts with the given value and note 0. In a
 // full set it replaces the key of least worth.
 func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {

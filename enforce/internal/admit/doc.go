@@ -2,7 +2,7 @@
 // [Ticket] for each budget that the request draws on, and the tickets take four steps:
 //
 //  1. Resolve finds what the request must pay: its class, its tenant, and its mark if it is a
-//     repeat. Nothing is looked up after this.
+//     repeat. The later steps use what it has found.
 //  2. Check asks every limit of every ticket, and takes nothing. So a call that one budget
 //     refuses costs the others nothing. A lone ticket skips this step.
 //  3. Take charges the tenant, the class and the budget. If one of them refuses, the others

@@ -9,7 +9,7 @@ import (
 )
 
 // The shortcuts. A request that needs no tenant and no mark goes straight to the buckets, and
-// a known tenant with plenty of tokens is admitted at once. All else takes a ticket.
+// a tenant with plenty of tokens is admitted at once. All else takes a ticket.
 
 // Verdict is enforce.Verdict: the outcome for a caller that keeps no ticket.
 type Verdict struct {
@@ -29,7 +29,7 @@ func (l *Limiter) Prepaid(class int, cost int64) bool {
 // Decide decides on a request that has only a class and a cost.
 func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	if !l.Has(class) || l.fair>>(class&63)&1 != 0 || !bucket.ValidCost(cost) {
-		return l.byTicket(now, &Request{Class: class, Cost: cost}, nil)
+		return l.byTicket(now, &Request{Class: class, Cost: cost})
 	}
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
@@ -73,16 +73,14 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 	case table.Try(now, r.Cost, r.Tenant, p):
 		return Verdict{OK: true, From: int8(r.Class)}
 	}
-	return l.byTicket(now, r, p)
+	return l.byTicket(now, r)
 }
 
-func (l *Limiter) byTicket(now int64, r *Request, p *keyed.Place) Verdict {
+func (l *Limiter) byTicket(now int64, r *Request) Verdict {
 	var t Ticket
 	to := &t.Request // field by field, since a copy of the whole would wait for the stores that made r
 	t.Limiter, to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = l, r.Class, r.Cost, r.Tenant, r.Client, r.Name, r.Flow
-	if t.Decide(now); p != nil {
-		t.tenant.Remember(p)
-	}
+	t.Decide(now)
 	return t.Verdict()
 }
 

@@ -13,7 +13,8 @@ import (
 type Request = tenant.Request
 
 // Ticket is one request's charge to one class, from its arrival to its last correction. The
-// caller sets the exported fields, and may set them again to reuse the ticket.
+// caller sets the exported fields, and may set them again to reuse the ticket. Until it is
+// decided or checked again, a reused ticket still has the tenant and the outcome of its last use.
 type Ticket struct {
 	Limiter *Limiter
 	Request Request

@@ -95,7 +95,7 @@ func (p *Part) Current(g *Group, now int64) (ln *partLine, dt int64) {
 	if ln = p.line.Load(); ln.seg == nil {
 		return ln, now
 	}
-	if ln.seg != g.seg.Load() {
+	if ln.seg != g.seg.Load() || now >= ln.seg.until {
 		return ln, -1
 	}
 	return ln, now - ln.seg.t0

@@ -42,7 +42,7 @@ func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bo
 	}
 	if demand = !why.OfTenant(); demand && t.bounded {
 		c := t.terms(now, t.cost)
-		demand = c.Need <= c.Cap && t.bound.Ask(t.key, c)
+		demand = c.Need <= c.Cap && t.table.bounds.Ask(t.key, c)
 	}
 	if !demand {
 		t.table.excess.Add(t.cost)

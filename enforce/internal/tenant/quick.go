@@ -2,10 +2,11 @@ package tenant
 
 import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// The shortcuts, for speed only. Each admits a request as a ticket would, or does nothing.
+// The shortcuts, for speed only. Each admits a request as a ticket would, or takes nothing.
 
 // TryAt admits a request of a class that is not fair in the usual case of a busy handle: p points
 // at the tenant's bound, that has the tokens, and the core has a lease. tb may be nil.
@@ -33,36 +34,41 @@ func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
 	return true
 }
 
-// Try is TryAt for any known tenant of a class that is not fair, with or without a lease. p may
-// be nil.
+// Try is TryAt for any tenant of a class that is not fair, with or without a lease. It keeps p up
+// to date, unless that is nil.
 func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
+	if !bucket.ValidCost(cost) {
+		return false
+	}
 	var b *keyed.Bucket
 	if p != nil {
 		b = tb.bounds.At(p)
 	} else {
-		b = tb.bounds.Find(key)
+		b = tb.bounds.First(key)
 	}
-	own := tb.buckets.StripeOf(core, tb.class)
-	ln, dt := tb.part.Current(tb.buckets, now)
-	credit, size := ln.Credit(dt)
-	if dt < 0 || b == nil || !bucket.ValidCost(cost) || !b.TryTake(key, credit, size, uint64(cost*bucket.Unit)) {
-		return false
+	g, need := tb.buckets, uint64(cost*bucket.Unit)
+	own := g.StripeOf(core, tb.class)
+	ln, dt := tb.part.Current(g, now)
+	if credit, size := ln.Credit(dt); dt < 0 || b == nil || !b.TryTake(key, credit, size, need) {
+		c, out := tb.part.Terms(g.At(now), cost), keyed.Short
+		if c.Need <= c.Cap && own.Dry(g, now, cost) == cause.None {
+			b, out = tb.bounds.Take(key, c)
+		}
+		if p != nil && tb.bounds.At(p) != b {
+			p.Remember(b)
+		}
+		if out != keyed.Taken {
+			return false
+		}
 	}
-	if !own.Spend(tb.buckets, now, cost) && !tb.buckets.TryTake(own, now, tb.class, cost) {
-		b.Return(key, uint64(cost*bucket.Unit))
+	if !own.Spend(g, now, cost) && !g.TryTake(own, now, tb.class, cost) {
+		b.Return(key, need)
 		return false
 	}
 	own.CountAdmitted(cost, false, false)
 	return true
-}
-
-// Remember makes p point at the tenant's bound, if it has one.
-func (t *Tenant) Remember(p *keyed.Place) {
-	if t.bounded && t.table.bounds.At(p) != t.bound {
-		p.Remember(t.bound)
-	}
 }
 
 // Try admits a request in the usual case: a known tenant without a limit, behind the front,

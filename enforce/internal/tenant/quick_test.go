@@ -118,3 +118,24 @@ func TestTryDecidesAsATicket(t *testing.T) {
 		}
 	}
 }
+
+// The first request after a loan has ended finds the buckets still under the old share.
+func TestTryGrantsATenantNothingOfALoanThatHasEnded(t *testing.T) {
+	for name, p := range map[string]*keyed.Place{"by key": nil, "by place": {}} {
+		c := newClass(bucket.PartConfig{Share: 500_000}, nil)
+		c.buckets.SetSchedule(0, []bucket.Step{
+			{Until: 2 * sec, Total: 1000e6, Classes: []allocator.Rate{1000e6}},
+			{Until: math.MaxInt64, Total: 10e6, Classes: []allocator.Rate{10e6}},
+		})
+		decide := func(now, cost int64) bool { return c.DecideRequest(now, &admit.Request{Cost: cost, Tenant: 7}, p).OK }
+		if !decide(sec, 1) {
+			t.Fatalf("%s: refused during the loan", name)
+		}
+		if decide(10*sec, 8) {
+			t.Errorf("%s: a bound of 5 has paid 8", name)
+		}
+		if !decide(11*sec, 1) {
+			t.Errorf("%s: the tenant is locked out", name)
+		}
+	}
+}

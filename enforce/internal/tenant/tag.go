@@ -39,10 +39,8 @@ func (f *Fair) locate(st *standing, r *Request, again bool) {
 		name = ""
 	}
 	st.front, st.weight, st.penalty = f.front.at.Load(), UnitWeight, 0
-	if st.tag == nil || !f.tags.Holds(st.tag, key) {
-		if st.tag = f.tags.Find(key); st.tag == nil {
-			st.tag = f.insert(key, st.front)
-		}
+	if st.tag = f.tags.Find(key); st.tag == nil {
+		st.tag = f.insert(key, st.front)
 	}
 	a, current := f.roster.noted(st.tag.Note(), key)
 	if !current {

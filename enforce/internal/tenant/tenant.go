@@ -9,14 +9,14 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Tenant is the tenant of one request. The zero value is none, and refuses nothing.
+// Tenant is the tenant of one request. The zero value is none, and refuses nothing. It reaches
+// its bound by key, because a slot may pass to another tenant while the request is under way.
 type Tenant struct {
 	table   *Table
 	fair    *Fair // the table's
 	cost    int64 // of the request
 	named   bool  // the request has a name
 	bounded bool
-	bound   *keyed.Bucket // nil until the tenant has paid once
 	standing
 }
 
@@ -36,7 +36,7 @@ func (tb *Table) Identify(r *Request) uint64 {
 // Find makes t the tenant of a valid request. again says that it is a repeat.
 func (tb *Table) Find(t *Tenant, r *Request, again bool) {
 	key := tb.Identify(r)
-	t.table, t.fair, t.bound, t.tag = tb, tb.fair, nil, nil
+	t.table, t.fair = tb, tb.fair
 	t.key, t.bounded = cmp.Or(key, anonymous), key != 0 && tb.part != nil
 	if tb.fair != nil {
 		t.sender = senderOf(r)
@@ -44,8 +44,8 @@ func (tb *Table) Find(t *Tenant, r *Request, again bool) {
 	tb.update(t, r, again)
 }
 
-// Follow is Find for a tenant that may have been found before. It then looks up only what has
-// been evicted since, and measures the standing again. tb may be nil.
+// Follow is Find for a tenant that may have been found before, for the same request. It then
+// keeps its identity, and only the standing is measured again. tb may be nil.
 func (tb *Table) Follow(t *Tenant, r *Request, again bool) {
 	switch tb {
 	case nil:
@@ -59,9 +59,6 @@ func (tb *Table) Follow(t *Tenant, r *Request, again bool) {
 
 func (tb *Table) update(t *Tenant, r *Request, again bool) {
 	t.cost, t.named = r.Cost, r.Name != ""
-	if t.bounded && !t.bound.Holds(t.key) {
-		t.bound = tb.bounds.Find(t.key)
-	}
 	if t.limit = nil; tb.fair != nil {
 		tb.fair.locate(&t.standing, r, again)
 	}
@@ -105,7 +102,7 @@ func (t *Tenant) checkBound(now, earlier int64) cause.Cause {
 	if earlier > 0 {
 		c.Need = uint64(earlier) // what a new tenant's bucket begins with
 	}
-	if t.bound.Level(t.key, c)-earlier < t.cost*bucket.Unit {
+	if t.table.bounds.Level(t.key, c)-earlier < t.cost*bucket.Unit {
 		return cause.Each
 	}
 	return cause.None
@@ -136,11 +133,7 @@ func (t *Tenant) take(now int64) cause.Cause {
 		if c.Need > c.Cap {
 			return cause.TooLargeForTenant
 		}
-		out := t.bound.Take(t.key, c)
-		if out == keyed.Gone {
-			t.bound, out = t.table.bounds.Take(t.key, c)
-		}
-		if out == keyed.Short {
+		if _, out := t.table.bounds.Take(t.key, c); out == keyed.Short {
 			return cause.Each
 		}
 	}
@@ -175,7 +168,7 @@ func (t *Tenant) Return() {
 
 func (t *Tenant) returnToBound(units int64) {
 	if t.bounded {
-		t.bound.Return(t.key, uint64(units*bucket.Unit))
+		t.table.bounds.Return(t.key, uint64(units*bucket.Unit))
 	}
 }
 
@@ -184,7 +177,7 @@ func (t *Tenant) Adjust(now, delta int64) {
 	if delta <= 0 {
 		t.returnToBound(-delta)
 	} else if t.bounded {
-		t.bound.Owe(t.key, t.terms(now, delta))
+		t.table.bounds.Owe(t.key, t.terms(now, delta))
 	}
 	if t.limit != nil {
 		t.limit.Adjust(now, 0, 0, delta)
@@ -212,7 +205,7 @@ func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 
 // boundWait returns when the bound holds c.Need.
 func (t *Tenant) boundWait(v bucket.View, c keyed.Terms) time.Duration {
-	return t.table.part.TimeToEarn(v, int64(c.Need)-t.bound.Level(t.key, c))
+	return t.table.part.TimeToEarn(v, int64(c.Need)-t.table.bounds.Level(t.key, c))
 }
 
 // Quota narrows the quota of the class to what the tenant can have of it.
@@ -229,7 +222,7 @@ func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
 	}
 	if t.bounded {
 		c := t.table.part.Terms(v, t.cost)
-		q = t.table.part.Quota(v, c.Cap, t.bound.Level(t.key, c), q.Tokens)
+		q = t.table.part.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), q.Tokens)
 	}
 	return q
 }
