@@ -17,7 +17,7 @@ type Limiter struct {
 	coarse  bool          // as the buckets' own, so that Prepaid fails without a call
 	repeats *repeat.Table // nil when off
 
-	restUntil []atomic.Int64 // by class; see restParts
+	rests     []rest         // by class
 	waited    []atomic.Int64 // by class: units admitted by Again
 	successor atomic.Pointer[Limiter]
 }
@@ -27,7 +27,7 @@ type Limiter struct {
 func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
-		restUntil: make([]atomic.Int64, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
+		rests: make([]rest, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
 	}
 	for k, table := range tenants {
 		if table.Fair() != nil {

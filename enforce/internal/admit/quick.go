@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
@@ -92,17 +93,25 @@ const (
 	restMax   = time.Millisecond
 )
 
-func (t *Ticket) rest(now int64, why cause.Cause) {
-	if l := t.Limiter; t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && (why == cause.Repeat || why == cause.Class) {
-		l.restUntil[t.Request.Class].Store(now + int64(min(l.buckets.Burst()/restParts, restMax)))
+// rest is that pause in one class.
+type rest struct {
+	until atomic.Int64
+	why   atomic.Uint32 // the cause of the refusal that began it
+}
+
+func (t *Ticket) beginRest(now int64, why cause.Cause) {
+	if l := t.Limiter; t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && why.Shortage() {
+		r := &l.rests[t.Request.Class]
+		r.why.Store(uint32(why))
+		r.until.Store(now + int64(min(l.buckets.Burst()/restParts, restMax)))
 	}
 }
 
 // refusedLately returns the cause of a refusal that still holds for a repeat, or None.
 func (l *Limiter) refusedLately(c *bucket.Stripe, now int64, r *Request, impatient bool) cause.Cause {
 	why := c.Dry(l.buckets, now, r.Cost)
-	if why == cause.None && impatient && r.Cost == 1 && uint64(l.restUntil[r.Class].Load()-now-1) < uint64(restMax) {
-		return cause.Repeat
+	if why == cause.None && impatient && r.Cost == 1 && uint64(l.rests[r.Class].until.Load()-now-1) < uint64(restMax) {
+		return cause.Cause(l.rests[r.Class].why.Load())
 	}
 	return why
 }

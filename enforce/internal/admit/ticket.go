@@ -124,7 +124,7 @@ func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 			return t.takeClass(now)
 		default:
 			why := t.keptFrom(v)
-			t.rest(now, why)
+			t.beginRest(now, why)
 			return -1, why
 		}
 	}

@@ -149,3 +149,23 @@ func TestTicketsAllocateNothing(t *testing.T) {
 		t.Errorf("%v allocations, with %d of 1000 calls admitted", allocs, admitted)
 	}
 }
+
+// Impatient repeats are refused unchecked for a moment, with or without a ticket.
+func TestAFloodOfRepeatsKeepsTheCauseOfItsRefusal(t *testing.T) {
+	for want, front := range map[cause.Cause]*enforce.Limiter{cause.Class: plain(100, 10), cause.Budget: plain(10, 100)} {
+		l, r := admit.Of(front), admit.Request{Cost: 1, Client: 9}
+		paid := front.Decide(now, 0, 10)
+		l.DecideRequest(now, &r, nil)
+		front.Refund(paid, 10) // so that the buckets have cached no refusal
+		front.Decide(now, 0, 10)
+		for i := range 4 {
+			ticket := admit.Ticket{Limiter: l, Request: r}
+			if ticket.Decide(now); ticket.Cause() != want {
+				t.Errorf("repeat %d: %v, want %v", i, ticket.Cause(), want)
+			}
+		}
+		if got := l.DecideRequest(now, &r, nil).Reason; got != want.Reason() {
+			t.Errorf("without a ticket: %v, want %v", enforce.Reason(got), want)
+		}
+	}
+}
