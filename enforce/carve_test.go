@@ -365,10 +365,13 @@ func TestACrowdGainsNothingFromWhatIsCarved(t *testing.T) {
 					now = clock.Load()
 					carved += float64(had) / 1e6 * float64(now-since) / 1e9
 					want := allocator.Rate(rng.IntN(limit+1)) * u
-					if l.Carve(now, 0, "a", until(now+sec, want)) {
-						had = want
+					if !l.Carve(now, 0, "a", until(now+sec, want)) {
+						want = had
 					}
-					since = now
+					// The others run on during the call, when only the lower rate is sure to be carved.
+					since = clock.Load()
+					carved += float64(min(had, want)) / 1e6 * float64(since-now) / 1e9
+					had = want
 				}
 			}
 		})
@@ -376,8 +379,6 @@ func TestACrowdGainsNothingFromWhatIsCarved(t *testing.T) {
 	crowd.Wait()
 	took := float64(clock.Load()-sec) / 1e9
 	most := took*limit - carved + limit*burst.Seconds() + 1
-	// A change takes effect at a reading of one goroutine, others run ahead of it.
-	most += 400
 	if got := float64(admitted.Load()); got > most || got < most/4 {
 		t.Errorf("%.0f admitted and %.0f carved of %.0f in %.3fs", got, carved, took*limit, took)
 	}
