@@ -10,7 +10,7 @@
 //  2. gate/serve.go is that handler. It names every step that follows.
 //  3. internal/match/match.go reads client, host and path, and finds the rules.
 //  4. internal/billing/bill.go writes a ticket for each of their charges, and hands them in.
-//  5. internal/admit/ticket.go takes each ticket through resolve, check, take and count.
+//  5. internal/admit/ticket.go takes each ticket through Decide: resolve, take and count.
 //  6. internal/tenant/tenant.go finds the tenant, and charges its own bound and limit.
 //  7. internal/tenant/reserve.go says what a tenant of a fair class must leave for the others.
 //  8. internal/bucket/take.go takes the tokens of class and budget.

@@ -72,7 +72,7 @@ func collectDecisions(c *collector[*Gate]) {
 	c.add("gate_decisions_total", "Requests decided, by reason; in shadow mode refusals pass.", func(g *Gate, put put) {
 		for _, class := range g.biller.Classes() {
 			for r := range enforce.Reason(enforce.Reasons) {
-				put(class.Decisions(r), class.Budget, class.Name, r.String())
+				put(class.Decisions[r].Load(), class.Budget, class.Name, r.String())
 			}
 		}
 	}, "budget", "class", "reason")
@@ -91,8 +91,8 @@ func collectDecisions(c *collector[*Gate]) {
 			}
 		}, "budget", "outcome")
 	}
-	measured("gate_measured_requests_total", "Requests of varying cost that have ended, by what their cost rests on.", (*billing.Outcomes).Requests)
-	measured("gate_measured_units_total", "What those requests paid in the end.", (*billing.Outcomes).Units)
+	measured("gate_measured_requests_total", "Requests of varying cost that have ended, by what their cost rests on.", func(all *billing.Outcomes, o cost.Outcome) int64 { return all[o].Requests.Load() })
+	measured("gate_measured_units_total", "What those requests paid in the end.", func(all *billing.Outcomes, o cost.Outcome) int64 { return all[o].Units.Load() })
 }
 
 // measured is empty without backends, because a check measures nothing.

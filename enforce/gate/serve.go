@@ -20,6 +20,8 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// serveProxy charges last. What Arrive turns away (a loop, too many in flight, too large a
+// body) and what gets no seat has paid nothing.
 func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request) {
 	if problem := g.proxy.Arrive(r); problem != nil {
 		g.turnAway(w, r, problem)
@@ -74,8 +76,9 @@ type call struct {
 	measurement      *billing.Measurement // nil if all costs are fixed
 }
 
-// match writes the bill of the rules that match. The default comes last, so that an answer's
-// quota fields are those of a rule.
+// match writes the bill of the rules that match. Renew has compiled each rule's charges, and
+// those of the default as the fallback. That comes last, so that an answer's quota fields are
+// those of a rule.
 func (g *Gate) match(c *call) {
 	if c.request.Problem != "" {
 		return

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// Request is enforce.Request.
+// Request is enforce.Request: a class and a cost, the tenant's Name and its hash, the hash by
+// which repeats are known (Client), and the caller's place inside its tenant (Flow).
 type Request = tenant.Request
 
 // Ticket is one request's charge to one class, from its arrival to its last correction. The
@@ -27,8 +28,8 @@ type Ticket struct {
 
 	// What resolve has found.
 	core   int32
-	stripe *bucket.Stripe // nil if there is no such class
-	mark   repeat.Mark
+	stripe *bucket.Stripe // this core's counters of the class; nil if there is no such class
+	mark   repeat.Mark    // what is remembered of an earlier refusal of the same request
 	tenant tenant.Tenant
 }
 
@@ -77,7 +78,8 @@ func (t *Ticket) resolve(now int64) bool {
 	return t.why == cause.None
 }
 
-// check sets the outcome that take would have after the earlier tickets of the call.
+// check sets the outcome that take would have after the earlier tickets of the call. Decide does
+// not need it.
 func (t *Ticket) check(now int64, earlier []Ticket) {
 	var spent func(k int) int64
 	byTenant := int64(0)

@@ -15,7 +15,7 @@ import (
 
 // Charge is what a request pays to one class.
 type Charge struct {
-	To     *Class
+	To     *Class // has the limiter of its budget, and its index there
 	Cost   int64
 	Tariff *Tariff // nil for a fixed cost
 	Tenant TenantSource
@@ -71,7 +71,8 @@ func (bill *Bill) tickets() []admit.Ticket {
 	return bill.one[:len(bill.charges)]
 }
 
-// Write fills a zero bill with the charges of a request. Nothing is paid yet.
+// Write fills a zero bill with the charges of a request. Nothing is paid yet. A ticket's Client
+// is the hash by which a repeat is known: a refused request that comes back too early.
 func (b *Biller) Write(bill *Bill, f *match.Request, charges []Charge) {
 	if bill.charges = charges; len(charges) > 1 {
 		bill.several = make([]admit.Ticket, len(charges))
@@ -175,7 +176,7 @@ func (bill *Bill) count() {
 	tickets, refused := bill.tickets(), false
 	for i := range tickets {
 		t := &tickets[i]
-		bill.charges[i].To.decisions[t.Cause().Reason()].Add(1)
+		bill.charges[i].To.Decisions[t.Cause().Reason()].Add(1)
 		if !t.OK() && t.Cause() != cause.Sibling && (!refused || t.RetryAfter(bill.Decided) > tickets[bill.shown].RetryAfter(bill.Decided)) {
 			bill.shown, refused = i, true
 		}

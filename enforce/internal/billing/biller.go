@@ -45,22 +45,16 @@ type lasting struct {
 	hash      func(string) uint64
 	seed      maphash.Seed // secret, so that nobody can aim at another client's slot
 	waits     atomic.Int64
-	decisions map[[2]string]*decisions // by budget and class
+	decisions map[[2]string]*Decisions // by budget and class
 	outcomes  map[string]*Outcomes     // by budget
 	tariffs   map[string]*Tariff       // by their terms
 }
 
-// decisions are counted by reason.
-type decisions [enforce.Reasons]atomic.Int64
+// Decisions are counted by reason.
+type Decisions [enforce.Reasons]atomic.Int64
 
 // Outcomes are the measured requests that have ended, and what they paid.
-type Outcomes [cost.Outcomes]struct{ requests, units atomic.Int64 }
-
-// Requests returns how many have ended so.
-func (o *Outcomes) Requests(so cost.Outcome) int64 { return o[so].requests.Load() }
-
-// Units returns what those have paid.
-func (o *Outcomes) Units(so cost.Outcome) int64 { return o[so].units.Load() }
+type Outcomes [cost.Outcomes]struct{ Requests, Units atomic.Int64 }
 
 // New returns a biller to renew. now is the lease clock. hash hashes the names of tenants; nil
 // means a random one.
@@ -71,7 +65,7 @@ func New(now func() int64, hash func(string) uint64) *Biller {
 	}
 	return &Biller{lasting: &lasting{
 		now: now, hash: hash, seed: seed,
-		decisions: map[[2]string]*decisions{}, outcomes: map[string]*Outcomes{}, tariffs: map[string]*Tariff{},
+		decisions: map[[2]string]*Decisions{}, outcomes: map[string]*Outcomes{}, tariffs: map[string]*Tariff{},
 	}}
 }
 
@@ -94,15 +88,12 @@ func entry[K comparable, C any](m map[K]*C, key K) *C {
 type Class struct {
 	Budget, Name string
 	Answers      *answer.Class
+	Decisions    *Decisions
 
 	limiter        *admit.Limiter
-	index, classes int // its place in the limiter, and of how many
-	decisions      *decisions
+	index, classes int    // its place in the limiter, and of how many
 	pacer          *pacer // for the answers whose bytes it pays for
 }
-
-// Decisions returns how often the listener has decided so.
-func (c *Class) Decisions(r enforce.Reason) int64 { return c.decisions[r].Load() }
 
 // Class finds or makes a class. index is its place in the limiter.
 func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int) *Class {
@@ -113,7 +104,7 @@ func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int)
 	}
 	c := &Class{
 		Budget: budget, Name: name, Answers: b.cfg.Style.NewClass(budget, name),
-		limiter: admit.Of(limiter), index: index, classes: limiter.Classes(), decisions: entry(b.decisions, [2]string{budget, name}),
+		limiter: admit.Of(limiter), index: index, classes: limiter.Classes(), Decisions: entry(b.decisions, [2]string{budget, name}),
 	}
 	c.pacer = newPacer(c.limiter, index, b.now, &b.waits)
 	b.classes = append(b.classes, c)

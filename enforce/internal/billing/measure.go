@@ -244,8 +244,8 @@ func (m *Measurement) endLocked(whole bool) {
 	for _, one := range m.gauges {
 		paid, outcome := one.End(now, e)
 		counts := &one.tariff.outcomes[outcome]
-		counts.units.Add(paid)
-		if counts.requests.Add(1) == 1 && outcome == cost.Unreported {
+		counts.Units.Add(paid)
+		if counts.Requests.Add(1) == 1 && outcome == cost.Unreported {
 			m.log.Warn("an answer did not state its cost and paid an estimate; further ones are only counted",
 				"budget", one.tariff.terms.Budget, "path", m.path, "status", m.response.StatusCode,
 				"fix", "check measure and fields; OpenAI's chat streams need ask_usage: true")

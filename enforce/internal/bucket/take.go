@@ -7,6 +7,11 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
+// Each bucket is a line and a cell. The line gives its credit by the time, and belongs to the
+// segment, a stretch of constant rates. The cell has what was spent. Index 0 is the budget, and
+// 1+k class k. A stripe is one core's shortcut: it may remember that the bucket is dry, or hold
+// a lease of tokens that were charged in advance. recall takes leases back.
+
 // ValidCost reports whether a cost is within 1..MaxCost units.
 func ValidCost(cost int64) bool { return uint64(cost-1) < MaxCost }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -68,15 +70,10 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 
 // announce names the trailers that will follow, and returns how many.
 func announce(h http.Header, trailer http.Header) int {
-	if len(trailer) == 0 {
-		return 0
+	if len(trailer) > 0 {
+		h["Trailer"] = []string{strings.Join(slices.Collect(maps.Keys(trailer)), ", ")}
 	}
-	names := make([]string, 0, len(trailer))
-	for name := range trailer {
-		names = append(names, name)
-	}
-	h["Trailer"] = []string{strings.Join(names, ", ")}
-	return len(names)
+	return len(trailer)
 }
 
 // trail sends the trailers, the unannounced ones too.

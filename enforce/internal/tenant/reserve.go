@@ -7,6 +7,13 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
+// A fair class has no queue. Instead, a tenant that has had more must leave more tokens in the
+// bucket, so those that have had less still find some.
+//
+// A tenant's tag rises by a step for each admitted request: its cost divided by the tenant's
+// weight. The front is the tag of those that were served most. A tenant's lag is how far it is
+// behind the front, at most a window; a negative lag is a lead. A round lasts one burst.
+
 // Payer returns the class whose bucket can pay for a request of a fair class and keep its
 // reserve: its own, else a lender. It returns -1 if there is none.
 func (t *Tenant) Payer(v bucket.View) int {

@@ -11,6 +11,10 @@ import (
 
 // Tenant is the tenant of one request. The zero value is none, and refuses nothing. It reaches
 // its bound by key, because a slot may pass to another tenant while the request is under way.
+//
+// It may have two buckets of its own: the bound that every tenant of its class has, and a limit
+// that was set for its name. In a fair class, locate looks up that limit and measures the
+// standing that reserve.go judges by. keptInside shares both buckets among the tenant's callers.
 type Tenant struct {
 	table   *Table
 	fair    *Fair // the table's
