@@ -56,7 +56,7 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 }
 
 func (b *Bill) writeTickets() []admit.Ticket {
-	ts := hatch.Tickets(b)
+	ts := hatch.Tickets(&b.tickets)
 	if b.Charges != nil {
 		*ts = make([]admit.Ticket, len(b.Charges))
 	}
@@ -71,7 +71,7 @@ func (b *Bill) writeTickets() []admit.Ticket {
 // pay sets the whole cost of one charge.
 func (b *Bill) pay(now int64, index int, cost int64) {
 	b.paid[index] = cost
-	ts := *hatch.Tickets(b)
+	ts := *hatch.Tickets(&b.tickets)
 	admit.AdjustAll(now, ts, b.paid)
 	for i := range b.Charges {
 		b.Charges[i].Request.Cost = ts[i].Request.Cost
