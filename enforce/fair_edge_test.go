@@ -154,3 +154,24 @@ func TestFairTokensAreKeptNoLongerThanTheyTakeToEarn(t *testing.T) {
 	g.measure(40, all...)
 	g.between("total", total(all...), 85, 101)
 }
+
+func TestFairReserveComesBackForATenantBesideClientsThatWait(t *testing.T) {
+	g := hundred(t, enforce.FairConfig{})
+	var waiting []*sender
+	for i := range uint64(20) {
+		waiting = append(waiting, &sender{name: fmt.Sprint(i % 2), rate: 50, client: 1 + i, polite: true})
+	}
+	g.run(30, waiting...)
+	g.between("part of the batches", g.batch(requestOf("small", 1), 20, 60, 1, waiting...), 0.93, 1)
+}
+
+func TestFairSlowRetriesAreSpreadOverFourRequests(t *testing.T) {
+	g, r := pace{0.1, time.Minute, 0}.rig(t), requestOf("a", 1)
+	var told []float64
+	for len(told) < 4 {
+		if !g.l.DecideRequest(0, r).OK {
+			told = append(told, g.l.StaggeredRetryAfter(0, r).Seconds())
+		}
+	}
+	g.between("seconds from the first retry to the fourth", told[3]-told[0], 29, 30)
+}

@@ -20,8 +20,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	admitted, saved := total-v.admitted.Swap(total), tokens-v.tokens.Swap(tokens)
 
 	earned := scale(rate, now-began, int64(time.Second))
-	lost := earned - bucket.BoundCost(admitted)*bucket.Unit - saved
-	if v.refusedAt.Load() != began || lost <= size/noiseParts {
+	lost := max(earned-bucket.BoundCost(admitted)*bucket.Unit-saved, 0)
+	if v.refusedAt.Load() != began {
 		lost = 0
 	}
 	// Count one burst of the bucket. A round of many would always lose the whole reserve.
@@ -36,8 +36,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	switch faded := earned / trimFadeBuckets; {
 	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
 		// The bucket fills while a refused client sleeps. If all clients sleep, the whole
-		// reserve overflows. So it falls fast, and does not follow the peak back up.
-		change := -sleepGain * lost
+		// reserve overflows. So it falls, and does not follow the peak back up.
+		change := -lost
 		if v.deprivedAt.Load() == began { // fairness comes before the last few tokens
 			change = size / sleepRaiseParts
 		}

@@ -67,15 +67,11 @@ const (
 	trimRequests = 3
 	// Refusals of tenants far behind add up to this part of the bucket, so one flood does not fill it.
 	missedParts = 8
-	// Overflow below this part of the bucket is an error of measuring.
-	noiseParts = 256
 	// It fades while the class earns so many buckets, so it outlasts the pauses between batches.
 	trimFadeBuckets = 16
 	// Retry-After is at least a second. A bucket of a second and this part more fills while a client sleeps.
 	sleepMarginParts = 2
-	// There, the reserve falls by so many times the overflow, which would recur in every round,
-	sleepGain = 2
-	// and rises by this part of the bucket after a tenant was deprived.
+	// There, the reserve rises by this part of the bucket after a tenant was deprived.
 	sleepRaiseParts = 6
 )
 
