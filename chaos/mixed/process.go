@@ -91,6 +91,9 @@ func (p *process) begin(s lineage.Start) {
 	p.cores++
 	p.Configure = func(c *core.Config) {
 		c.Stored, c.File.Sizes, c.Usage.Inherited = s.Stored, epoch.Sizes{"api": {Largest: cost}}, s.Inherited
+		if !p.released { // so that it adds its sizes to an epoch that has none
+			c.File.Content = must(epoch.ContentOf(p.file()))
+		}
 		c.Inc = must(c.NewLife(max(s.Above, c.Inc)))
 		c.Installed = func([]*core.Budget) { p.lineage.know(p.Core.Epoch(), p.Core.Document()) }
 		if w.plan.quotas {
