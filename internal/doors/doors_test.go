@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,9 +15,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/config"
@@ -127,5 +131,25 @@ func TestAReloadThatFailsAtItsLastDoorChangesNone(t *testing.T) {
 	}
 	if ds.Renew(); ds.listeners[0].kind.gate.Load() == before {
 		t.Error("the next epoch does not reach the doors")
+	}
+}
+
+// The listeners' own planner stays when a door for Envoys takes over, because its quotas have
+// yet to run out. It must not stay with limiters that are gone.
+func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
+	without, _, _ := strings.Cut(steeredAndQuotas, "envoy:")
+	ds, _ := open(t, parse(t, without))
+	question := httptest.NewRequest(http.MethodPost, quota.Path, strings.NewReader(`{"holder": "nginx", "buckets": [{"budget": "origin", "class": "low"}]}`))
+	question.Header.Set("Content-Type", "application/json")
+	ds.listeners[1].kind.ServeHTTP(httptest.NewRecorder(), question)
+	classes := func() int {
+		return testutil.CollectAndCount(quota.NewCollector(ds.quotaServices), "budget_quota_held_rate")
+	}
+	if err := ds.Set(parse(t, steeredAndQuotas)); err != nil || classes() != 1 {
+		t.Fatalf("after the reload: %v, and quotas of %d classes, want 1", err, classes())
+	}
+	ds.planners.deps.Budgets = func() gate.Budgets { return nil }
+	if ds.Renew(); classes() != 0 {
+		t.Error("a budget that is gone still has quotas")
 	}
 }

@@ -2,6 +2,7 @@ package doors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -109,19 +110,20 @@ func (ps *planners) forProxies(envoys []*door[*envoyDoor]) (*planner, error) {
 			return d.kind.quota, nil
 		}
 	}
-	ttl, err := ps.started.ProxyTTL()
-	if err != nil {
-		return nil, err
-	}
-	qc := quota.Config{Name: "listeners", TTL: ttl}
-	if qc.Matcher, err = envoy.NewMatcher(envoy.Config{OnUnknown: gate.UnknownDeny}); err != nil {
-		return nil, err
-	}
 	if ps.proxies != nil {
-		return ps.proxies, ps.proxies.Renew(qc, ps.deps.Budgets())
+		return ps.proxies, nil
 	}
-	ps.proxies, err = ps.next(nil, qc)
+	qc, err := ps.proxiesConfig()
+	if err == nil {
+		ps.proxies, err = ps.next(nil, qc)
+	}
 	return ps.proxies, err
+}
+
+func (ps *planners) proxiesConfig() (quota.Config, error) {
+	ttl, errTTL := ps.started.ProxyTTL()
+	none, err := envoy.NewMatcher(envoy.Config{OnUnknown: gate.UnknownDeny}) // proxies name their classes
+	return quota.Config{Name: "listeners", TTL: ttl, Matcher: none}, errors.Join(errTTL, err)
 }
 
 // quotaDoor answers quota.Path at one listener.
@@ -143,6 +145,10 @@ func (d *quotaDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // renewQuotaDoors points the listeners to the planner and limiters in force. ds.mu is held.
 func (ds *Doors) renewQuotaDoors() {
+	if p := ds.planners.proxies; p != nil { // even if no listener uses it now: its quotas may still run
+		qc, _ := ds.planners.proxiesConfig() // p was made from it, so neither call fails
+		_ = p.Renew(qc, ds.planners.deps.Budgets())
+	}
 	for _, d := range ds.listeners {
 		if !d.kind.cfg.Quota.Enabled {
 			d.kind.quota.Store(nil)
