@@ -3,7 +3,10 @@
 // depends on them.
 package api
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Status is one node's view of itself, its peers and its budgets.
 type Status struct {
@@ -50,6 +53,14 @@ type Status struct {
 	Dropped map[string]uint64 `json:"dropped"`
 	// DroppedWords says the same for people.
 	DroppedWords []string `json:"dropped_words,omitempty"`
+}
+
+// Budget returns the budget of a name, or nil.
+func (s *Status) Budget(name string) *Budget {
+	if at := slices.IndexFunc(s.Budgets, func(b Budget) bool { return b.Name == name }); at >= 0 {
+		return &s.Budgets[at]
+	}
+	return nil
 }
 
 // JoinState says whether this node has ever met its peers.

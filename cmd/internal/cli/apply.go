@@ -31,15 +31,16 @@ type changer struct {
 	trial   time.Duration // of the canary, if one was asked for
 }
 
-func (p *program) newChanger(cmd *cobra.Command) *changer {
-	c := &changer{asker: p.newAsker(cmd)}
+func (p *program) newChanger() *changer { return &changer{asker: &asker{program: p}} }
+
+func (c *changer) withFlags(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait until the change is in force on every reachable node; fail after --wait-max")
 	cmd.Flags().DurationVar(&c.waitMax, "wait-max", 2*time.Minute, "time limit of --wait, not counting a canary's trial")
-	return c
+	return c.asker.withFlags(cmd)
 }
 
 func (p *program) applyCommand() *cobra.Command {
-	var c *changer
+	c := p.newChanger()
 	var r api.ChangeRequest
 	var file string
 	var trial time.Duration
@@ -79,7 +80,6 @@ cannot be applied by accident.`,
 			return c.change(cmd.Context(), r)
 		},
 	}
-	c = p.newChanger(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&file, "file", "f", "", "file with nodes, budgets or both; - reads standard input")
 	flags.StringVar(&r.Canary, "canary", "", "try the change on this node first")
@@ -88,11 +88,11 @@ cannot be applied by accident.`,
 	flags.BoolVar(&r.Revert, "revert", false, "allow going back to an earlier configuration")
 	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress")
 	flags.StringVar(&r.Expect, "expect", "", "apply only if this epoch is in force (VERSION-HASH, see subak change)")
-	return cmd
+	return c.withFlags(cmd)
 }
 
 func (p *program) forgetCommand() *cobra.Command {
-	var c *changer
+	c := p.newChanger()
 	var r api.ChangeRequest
 	cmd := &cobra.Command{
 		Use:   "forget NODE...",
@@ -113,54 +113,46 @@ add it back with "subak apply".`,
 			return c.change(cmd.Context(), r)
 		},
 	}
-	c = p.newChanger(cmd)
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")
-	return cmd
+	return c.withFlags(cmd)
 }
 
 func (p *program) changeCommand() *cobra.Command {
-	var c *changer
+	c := p.newChanger()
 	cmd := &cobra.Command{
 		Use:   "change [EPOCH]",
 		Short: "Show the progress of the latest change, or of the given epoch",
 		Args:  cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			epoch := strings.Join(args, "")
-			return c.ask(cmd.Context(), func(ctx context.Context, client *api.Client) error {
-				now, err := client.Progress(ctx, epoch)
-				if err != nil {
-					return refusedChange(err)
-				}
-				if !c.wait {
-					return c.printState(&now)
-				}
-				return c.follow(ctx, client, &now)
-			})
-		},
+		RunE: c.asking(func(ctx context.Context, client *api.Client, args []string) error {
+			now, err := client.Progress(ctx, strings.Join(args, ""))
+			if err != nil {
+				return refusedChange(err)
+			}
+			if !c.wait {
+				return c.show(now, statePage(&now))
+			}
+			return c.follow(ctx, client, &now)
+		}),
 	}
-	c = p.newChanger(cmd)
 	cmd.AddCommand(
 		p.endTrialCommand("promote", "End a canary's trial and apply the change to all nodes", (*api.Client).Promote),
 		p.endTrialCommand("abandon", "End a canary's trial and roll the change back", (*api.Client).Abandon))
-	return cmd
+	return c.withFlags(cmd)
 }
 
 func (p *program) endTrialCommand(name, short string, end func(*api.Client, context.Context) (api.Change, error)) *cobra.Command {
-	var c *changer
+	c := p.newChanger()
 	cmd := &cobra.Command{
 		Use: name, Short: short, Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return c.ask(cmd.Context(), func(ctx context.Context, client *api.Client) error {
-				now, err := end(client, ctx)
-				if err != nil {
-					return refusedChange(err)
-				}
-				return c.follow(ctx, client, &now)
-			})
-		},
+		RunE: c.asking(func(ctx context.Context, client *api.Client, _ []string) error {
+			now, err := end(client, ctx)
+			if err != nil {
+				return refusedChange(err)
+			}
+			return c.follow(ctx, client, &now)
+		}),
 	}
-	c = p.newChanger(cmd)
-	return cmd
+	return c.withFlags(cmd)
 }
 
 func readChange(file string, in io.Reader) (name, text string, err error) {
@@ -197,10 +189,8 @@ func (c *changer) change(ctx context.Context, r api.ChangeRequest) error {
 		if err != nil {
 			return refusedChange(err)
 		}
-		if !c.json {
-			if err := planPage(&made).writeTo(c.out); err != nil {
-				return err
-			}
+		if err := c.print(planPage(&made)); err != nil {
+			return err
 		}
 		if made.State.Done() {
 			return c.finish(&made)
@@ -227,18 +217,12 @@ func refusedChange(err error) error {
 }
 
 func planPage(c *api.Change) *page {
-	p := &page{}
-	p.line("plan, from epoch %s:", cmp.Or(c.Parent, c.Epoch))
+	p := lineOf("plan, from epoch %s:", cmp.Or(c.Parent, c.Epoch))
 	if len(c.Plan) == 0 {
 		p.line("  nothing changes")
 	}
-	for _, w := range c.Plan {
-		p.line("  %s", w)
-	}
-	for _, w := range c.Warnings {
-		p.line("warning: %s", w)
-	}
-	return p
+	p.each("  ", c.Plan)
+	return p.each("warning: ", c.Warnings)
 }
 
 // follow prints the progress of a change until it is done or the time is up. It keeps
@@ -333,10 +317,8 @@ func one(b bool) int {
 
 // finish prints the outcome of a change.
 func (c *changer) finish(now *api.Change) error {
-	if c.json {
-		if err := printJSON(c.out, now); err != nil {
-			return err
-		}
+	if err := c.show(now, &page{}); err != nil {
+		return err
 	}
 	switch now.State {
 	case api.ChangeInForce:
@@ -346,14 +328,8 @@ func (c *changer) finish(now *api.Change) error {
 	case api.ChangePlanned:
 		return c.printLine("nothing was changed (dry run)")
 	case api.ChangeSuperseded:
-		if !c.json {
-			p := &page{}
-			for _, w := range now.Plan {
-				p.line("  %s", w)
-			}
-			if err := p.writeTo(c.out); err != nil {
-				return err
-			}
+		if err := c.print(new(page).each("  ", now.Plan)); err != nil {
+			return err
 		}
 		return &failure{exitRefused, fmt.Errorf("epoch %s was superseded by another change: %s", now.Epoch, now.Reason), "check the current state with subak change, then apply your change again if you still need it"}
 	}
@@ -362,10 +338,8 @@ func (c *changer) finish(now *api.Change) error {
 
 // unfinished reports a change that is still in progress when the command ends.
 func (c *changer) unfinished(now *api.Change) error {
-	if c.json {
-		if err := printJSON(c.out, now); err != nil {
-			return err
-		}
+	if err := c.show(now, &page{}); err != nil {
+		return err
 	}
 	if c.wait {
 		return &failure{exitBroken, fmt.Errorf("epoch %s is not in force yet: %s", now.Epoch, cmp.Or(now.Reason, string(now.State))),
@@ -374,23 +348,21 @@ func (c *changer) unfinished(now *api.Change) error {
 	return c.printLine("the change continues in the background; follow it with subak change --wait")
 }
 
-// printLine prints one line, unless the output is JSON.
-func (c *changer) printLine(format string, args ...any) error {
+// print prints a page, unless the output is JSON.
+func (c *changer) print(p *page) error {
 	if c.json {
 		return nil
 	}
-	p := &page{}
-	p.line(format, args...)
 	return p.writeTo(c.out)
 }
 
-// printState prints the state of a change, without following it.
-func (c *changer) printState(now *api.Change) error {
-	if c.json {
-		return printJSON(c.out, now)
-	}
-	p := &page{}
-	p.line("%s", progressWords(now))
+func (c *changer) printLine(format string, args ...any) error {
+	return c.print(lineOf(format, args...))
+}
+
+// statePage shows the state of a change that is not followed.
+func statePage(now *api.Change) *page {
+	p := lineOf("%s", progressWords(now))
 	p.fact("state", string(now.State), now.Reason)
 	var rows [][]string
 	for _, n := range now.Nodes {
@@ -399,5 +371,5 @@ func (c *changer) printState(now *api.Change) error {
 	if len(rows) > 0 {
 		p.table("  ", []string{"node", "adopted", "acknowledged", "in force", ">heard", "waits for"}, rows)
 	}
-	return p.writeTo(c.out)
+	return p
 }

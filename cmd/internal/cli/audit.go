@@ -21,7 +21,6 @@ type auditResult struct {
 
 func (p *program) auditCommand() *cobra.Command {
 	var file string
-	var asJSON bool
 	var o audit.Options
 	cmd := &cobra.Command{
 		Use:   "audit --policy FILE",
@@ -52,22 +51,13 @@ or touched.`,
 				return err
 			}
 			r := auditResult{report, textbook.Play(o.Seed), textbook.Surveys(o.Seed)}
-			if asJSON {
-				err = printJSON(p.out, r)
-			} else {
-				err = r.page().writeTo(p.out)
-			}
-			if err == nil && r.Over > 0 {
-				return &failure{code: exitBroken}
-			}
-			return err
+			return judged(p.show(r, r.page()), r.Over == 0)
 		},
 	}
 	cmd.Flags().StringVar(&file, "policy", "", "configuration file to audit")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed of the simulated traffic")
 	cmd.Flags().Float64Var(&o.MaxGain, "max-gain", 1.1, "highest gain that passes")
-	p.jsonFlag(cmd, &asJSON)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 func (r auditResult) page() *page {
@@ -94,14 +84,10 @@ func (r auditResult) page() *page {
 		}
 		page.line("\nBudget %s, class %s", c.Budget, c.Class)
 		page.table("  ", []string{"STRATEGY", "WITHOUT", "WITH", "GAIN", "RESULT", "SETTING AGAINST IT"}, rows)
-		for _, note := range c.Notes {
-			page.line("  %s", note)
-		}
+		page.each("  ", c.Notes)
 	}
 	page.line("")
-	for _, skipped := range r.Skipped {
-		page.line("Not audited: %s", skipped)
-	}
+	page.each("Not audited: ", r.Skipped)
 	if r.Over > 0 {
 		page.line("Failed: %s above %v.", count(r.Over, "gain is", "gains are"), r.MaxGain)
 	} else {

@@ -16,7 +16,7 @@ import (
 
 // chartHookCommand is what the Jobs of the Helm chart run; make chart-test tests it.
 func (p *program) chartHookCommand() *cobra.Command {
-	var c *changer
+	c := p.newChanger()
 	cmd := &cobra.Command{
 		Use: "chart-hook check|shrink|apply FILE", Hidden: true, Args: cobra.ExactArgs(2),
 		Short: "Run one step of a Helm installation or upgrade",
@@ -46,8 +46,7 @@ func (p *program) chartHookCommand() *cobra.Command {
 			return &failure{exitUsage, fmt.Errorf("unknown step %q", step), "use the chart and the image of the same release"}
 		},
 	}
-	c = p.newChanger(cmd)
-	return cmd
+	return c.withFlags(cmd)
 }
 
 // shrinkRoster removes nodes from the roster while their pods still run to acknowledge it.

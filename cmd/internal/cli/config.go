@@ -31,7 +31,6 @@ type checked struct {
 }
 
 func (p *program) configCheckCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Report every error in a configuration",
@@ -40,7 +39,7 @@ Environment variables and flags apply as in "subak run". With several files, a
 later one overrides an earlier one.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(p.files(args)) == 0 {
-				return fmt.Errorf("%w: pass it as an argument, or set %s", errNoConfig, envConfig)
+				return fmt.Errorf("%w: pass it as an argument, or set %s", errNoConfig, config.EnvConfig)
 			}
 			return nil
 		},
@@ -57,37 +56,20 @@ later one overrides an earlier one.`,
 				result.Warnings = append(result.Warnings, cfg.Warnings()...)
 				result.Summary = cfg.Summary()
 			}
-			return p.printChecked(strings.Join(files, " "), &result, asJSON)
+			return judged(p.show(result, result.page(strings.Join(files, " "))), result.OK)
 		},
 	}
-	p.jsonFlag(cmd, &asJSON)
 	config.AddFlags(cmd.Flags())
-	return cmd
+	return p.withJSON(cmd)
 }
 
-func (p *program) printChecked(files string, result *checked, asJSON bool) error {
-	var err error
-	switch page := (&page{}); {
-	case asJSON:
-		err = printJSON(p.out, result)
-	case result.OK:
-		page.line("%s: OK", files)
-		summaryPart(page, result.Summary)
-		for _, w := range result.Warnings {
-			page.line("warning: %s", w)
-		}
-		err = page.writeTo(p.out)
-	default:
-		for _, f := range result.Faults {
-			page.line("%s", f.Error())
-		}
-		page.line("%s: %s", files, count(len(result.Faults), "error", "errors"))
-		err = page.writeTo(p.out)
+func (c *checked) page(files string) *page {
+	if c.OK {
+		p := lineOf("%s: OK", files)
+		summaryPart(p, c.Summary)
+		return p.each("warning: ", c.Warnings)
 	}
-	if err == nil && !result.OK {
-		return &failure{code: exitBroken}
-	}
-	return err
+	return lineOf("%v\n%s: %s", c.Faults, files, count(len(c.Faults), "error", "errors"))
 }
 
 func rosterPart(p *page, s *config.Summary) {
@@ -155,7 +137,7 @@ func summaryPart(p *page, s *config.Summary) {
 }
 
 func (p *program) configExampleCommand() *cobra.Command {
-	var asJSON, short bool
+	var short bool
 	cmd := &cobra.Command{
 		Use:   "example",
 		Short: "Print a complete configuration with a comment on every field",
@@ -167,7 +149,7 @@ func (p *program) configExampleCommand() *cobra.Command {
 			if short {
 				text = config.ShortExample()
 			}
-			if !asJSON {
+			if !p.json {
 				_, err := fmt.Fprint(p.out, text)
 				return err
 			}
@@ -175,16 +157,14 @@ func (p *program) configExampleCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.printConfig(cfg, true)
+			return p.printConfig(cfg)
 		},
 	}
 	cmd.Flags().BoolVar(&short, "short", false, "print a minimal configuration that runs unchanged: one node, one limit, one backend")
-	p.jsonFlag(cmd, &asJSON)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 func (p *program) configPrintCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "print FILE...",
 		Short: "Print the effective configuration, secrets redacted",
@@ -201,17 +181,16 @@ flags, with defaults filled in and secrets redacted.`,
 			if err != nil {
 				return err
 			}
-			return p.printConfig(cfg, asJSON)
+			return p.printConfig(cfg)
 		},
 	}
-	p.jsonFlag(cmd, &asJSON)
 	config.AddFlags(cmd.Flags())
-	return cmd
+	return p.withJSON(cmd)
 }
 
-func (p *program) printConfig(cfg *config.Config, asJSON bool) error {
+func (p *program) printConfig(cfg *config.Config) error {
 	write := cfg.YAML
-	if asJSON {
+	if p.json {
 		write = cfg.JSON
 	}
 	text, err := write()

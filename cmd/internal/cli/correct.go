@@ -9,7 +9,7 @@ import (
 )
 
 func (p *program) correctCommand() *cobra.Command {
-	var a *asker
+	a := &asker{program: p}
 	var correction api.Correction
 	cmd := &cobra.Command{
 		Use: "correct", Short: "Set how much of an allowance is used",
@@ -17,30 +17,23 @@ func (p *program) correctCommand() *cobra.Command {
 Ask any node. The usage files keep what was reported.`,
 		Example: "  subak correct --tenant acme --used 1200\n  subak correct --budget api --per month --used 0",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
-				done, err := c.Correct(ctx, correction)
-				if err != nil {
-					return err
-				}
-				if a.json {
-					return printJSON(p.out, done)
-				}
-				page := &page{}
-				page.line("corrected: %s of %s are used this %s in budget %s; it was %s", api.AmountWords(done.Used, done.Unit),
-					api.AmountWords(done.Amount, done.Unit), done.Per, done.Budget, api.AmountWords(done.Before, done.Unit))
-				if !done.Confirmed {
-					page.line("no majority has confirmed it yet; keep this node running, and check with subak top on another")
-				}
-				return page.writeTo(p.out)
-			})
-		},
+		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+			done, err := c.Correct(ctx, correction)
+			if err != nil {
+				return err
+			}
+			page := lineOf("corrected: %s of %s are used this %s in budget %s; it was %s", api.AmountWords(done.Used, done.Unit),
+				api.AmountWords(done.Amount, done.Unit), done.Per, done.Budget, api.AmountWords(done.Before, done.Unit))
+			if !done.Confirmed {
+				page.line("no majority has confirmed it yet; keep this node running, and check with subak top on another")
+			}
+			return p.show(done, page)
+		}),
 	}
-	a = p.newAsker(cmd)
 	cmd.Flags().StringVar(&correction.Budget, "budget", "", "the budget, if several have such an allowance")
 	cmd.Flags().StringVar(&correction.Tenant, "tenant", "", "the tenant's name or ID; without it, the budget's own allowance")
 	cmd.Flags().StringVar(&correction.Per, "per", "", "day or month, if there are both")
 	cmd.Flags().Int64Var(&correction.Used, "used", 0, "the right count, in requests, tokens or bytes")
 	_ = cmd.MarkFlagRequired("used") // fails only for an unknown flag
-	return cmd
+	return a.withFlags(cmd)
 }

@@ -2,24 +2,16 @@ package cli
 
 import (
 	"context"
+	"os"
 
 	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/sim/demo"
 )
 
-// demoOptions are the flags of subak demo.
-type demoOptions struct {
-	keep    bool // leave the cluster running afterwards
-	json    bool // print the result as JSON
-	plain   bool // no live view, one line for each step
-	short   bool // a third of the time
-	changes bool // change everything instead
-	tokens  bool // the gateway case instead
-	seed    uint64
-	limit   int64 // of the budget, requests/s
-}
-
 func (p *program) demoCommand() *cobra.Command {
-	var o demoOptions
+	o := demo.Options{OriginArgs: []string{originCommand}, Out: p.out, Err: p.err, Scale: 1}
+	var short, changes, tokens bool
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Watch five nodes keep an origin at its cap through floods and a crash",
@@ -40,18 +32,51 @@ on requests and tokens, among three small teams and a greedy one. It takes two m
 The demo picks free ports and leaves no processes or files behind.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return untilSignal(cmd.Context(), func(ctx context.Context) error { return startDemo(ctx, p, o) })
+			var err error
+			if o.Exe, err = os.Executable(); err != nil {
+				return err
+			}
+			if o.JSON = p.json; short && !changes { // the protocol's own times do not shrink
+				o.Scale = shortScale
+			}
+			return untilSignal(cmd.Context(), func(ctx context.Context) error {
+				switch {
+				case tokens:
+					r, err := demo.RunTokens(ctx, o)
+					return judged(err, err == nil && r.OK)
+				case changes:
+					r, err := demo.RunChanges(ctx, o)
+					return judged(err, err == nil && r.OK())
+				}
+				v, err := demo.Run(ctx, o)
+				return judged(err, err == nil && v.OK())
+			})
 		},
 	}
-	cmd.Flags().BoolVar(&o.keep, "keep", false, "leave the cluster running and print the dashboard's address")
-	cmd.Flags().BoolVar(&o.plain, "plain", false, "print a line for each step instead of the live view")
-	cmd.Flags().BoolVar(&o.short, "short", false, "run in a third of the time")
-	cmd.Flags().BoolVar(&o.changes, "changes", false, "change budget, classes and nodes under load, in place of floods and a crash")
-	cmd.Flags().Uint64Var(&o.seed, "seed", 1, "random seed of the load generator")
-	cmd.Flags().Int64Var(&o.limit, "limit", 0, "the budget in requests/s; the load grows with it (default: what this machine carries, at most 1000)")
-	cmd.Flags().BoolVar(&o.tokens, "tokens", false, "share a provider's requests and tokens among teams, in place of floods and a crash")
+	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave the cluster running and print the dashboard's address")
+	cmd.Flags().BoolVar(&o.NoTTY, "plain", false, "print a line for each step instead of the live view")
+	cmd.Flags().BoolVar(&short, "short", false, "run in a third of the time")
+	cmd.Flags().BoolVar(&changes, "changes", false, "change budget, classes and nodes under load, in place of floods and a crash")
+	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "random seed of the load generator")
+	cmd.Flags().Int64Var(&o.Limit, "limit", 0, "the budget in requests/s; the load grows with it (default: what this machine carries, at most 1000)")
+	cmd.Flags().BoolVar(&tokens, "tokens", false, "share a provider's requests and tokens among teams, in place of floods and a crash")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "changes")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "limit")
-	p.jsonFlag(cmd, &o.json)
-	return cmd
+	return p.withJSON(cmd)
+}
+
+// shortScale makes the demo's minute a third as long: enough for every phase.
+const shortScale = 1.0 / 3
+
+// originCommand is the demo's origin in a process of its own.
+const originCommand = "demo-origin"
+
+func (p *program) originCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: originCommand, Hidden: true, Args: cobra.NoArgs,
+		Short: "The demo's origin: enforces nothing, remembers arrivals",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return untilSignal(cmd.Context(), demo.ServeOrigin)
+		},
+	}
 }

@@ -39,17 +39,15 @@ before the first start, or if a running node has not received any request.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			names := p.files(files)
 			if len(names) == 0 {
-				return &failure{exitUsage, errNoConfig, "pass --config FILE or set " + envConfig}
+				return &failure{exitUsage, errNoConfig, "pass --config FILE or set " + config.EnvConfig}
 			}
 			cfg, err := config.Load(names, p.env, cmd.Flags())
 			if err != nil {
 				return a.printChecks(doctor.Faults(err))
 			}
 			opts := doctor.Options{Admin: cmp.Or(a.address, a.getenv(config.EnvAdmin))}
-			if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile)); file != "" {
-				if opts.Token, err = config.ReadToken(file); err != nil {
-					return err
-				}
+			if opts.Token, err = a.token(); err != nil {
+				return err
 			}
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
 				return a.printChecks(doctor.Examine(ctx, cfg, opts))
@@ -57,12 +55,11 @@ before the first start, or if a running node has not received any request.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&files, "config", "c", nil, "configuration file; a later one overrides an earlier one (env "+envConfig+")")
+	flags.StringArrayVarP(&files, "config", "c", nil, "configuration file; a later one overrides an earlier one (env "+config.EnvConfig+")")
 	flags.StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin address, if it is not admin.listen (env %s)", config.EnvAdmin))
 	flags.StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("file with the node's admin token, if it is not admin.token_file (env %s)", config.EnvTokenFile))
-	p.jsonFlag(cmd, &a.json)
 	config.AddFlags(flags)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 // printChecks prints the findings and turns them into an exit code.
@@ -78,14 +75,5 @@ func (a *asker) printChecks(checks []doctor.Check) error {
 	}
 	passed := counts[doctor.Fail] == 0
 	page.line("doctor: %d FAIL, %d warn, %d ok", counts[doctor.Fail], counts[doctor.Warn], counts[doctor.OK])
-	var err error
-	if a.json {
-		err = printJSON(a.out, examined{passed, checks})
-	} else {
-		err = page.writeTo(a.out)
-	}
-	if err == nil && !passed {
-		return &failure{code: exitBroken}
-	}
-	return err
+	return judged(a.show(examined{passed, checks}, page), passed)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +11,7 @@ import (
 )
 
 func (p *program) explainCommand() *cobra.Command {
-	var a *asker
+	a := &asker{program: p}
 	var steering bool
 	cmd := &cobra.Command{
 		Use:   "explain BUDGET [CLASS [NODE]]",
@@ -31,22 +30,19 @@ requests to a backend, and what would change that.`,
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error {
+		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
 			args = append(args, "", "")
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
-				if !steering {
-					if err := a.explainShare(ctx, c, args[0], args[1], args[2]); err == nil || !namesListener(ctx, c, args[0]) {
-						return err
-					}
+			if !steering {
+				if err := a.explainShare(ctx, c, args[0], args[1], args[2]); err == nil || !namesListener(ctx, c, args[0]) {
+					return err
 				}
-				return a.explainSteering(ctx, c, args[0], args[1], args[2])
-			})
-		},
+			}
+			return a.explainSteering(ctx, c, args[0], args[1], args[2])
+		}),
 	}
 	cmd.Flags().BoolVar(&steering, "steering", false, "explain the listener, even if a budget has the same name")
-	a = p.newAsker(cmd)
 	explainTenants(cmd, a)
-	return cmd
+	return a.withFlags(cmd)
 }
 
 func (a *asker) explainShare(ctx context.Context, c *api.Client, budget, class, node string) error {
@@ -78,28 +74,25 @@ func classOf(ctx context.Context, c *api.Client, budget, named string) (string, 
 	if err != nil {
 		return "", err
 	}
-	at := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == budget })
-	if at < 0 {
+	b := s.Budget(budget)
+	if b == nil {
 		return "", &failure{exitRefused, fmt.Errorf("there is no budget %q", budget), "see subak status for the names"}
 	}
-	if classes := s.Budgets[at].Classes; len(classes) == 1 {
-		return classes[0].Name, nil
+	if len(b.Classes) == 1 {
+		return b.Classes[0].Name, nil
 	}
 	return "", &failure{exitUsage, fmt.Errorf("budget %q has several classes", budget), "name one after the budget; subak status lists them"}
 }
 
 func unitOf(s *api.Status, budget string) string {
-	for i := range s.Budgets {
-		if s.Budgets[i].Name == budget && s.Budgets[i].Unit != "" {
-			return s.Budgets[i].ShownUnit()
-		}
+	if b := s.Budget(budget); b != nil && b.Unit != "" {
+		return b.ShownUnit()
 	}
 	return "/s"
 }
 
 func explainPage(e *api.Explanation, unit string) *page {
-	p := &page{}
-	p.line("%s / %s on %s", e.Budget, e.Class, e.Node)
+	p := lineOf("%s / %s on %s", e.Budget, e.Class, e.Node)
 	var rows [][]string
 	for _, row := range []struct {
 		label, note string
@@ -126,8 +119,5 @@ func explainPage(e *api.Explanation, unit string) *page {
 		}
 	}
 	p.table("  ", []string{"", ">", ""}, rows)
-	for _, words := range e.Words {
-		p.line("  %s", words)
-	}
-	return p
+	return p.each("  ", e.Words)
 }

@@ -37,7 +37,7 @@ const inUse = 0.02
 // namesListener reports whether the node has a steered listener of that name, and no such budget.
 func namesListener(ctx context.Context, c *api.Client, name string) bool {
 	s, err := c.Status(ctx)
-	return err == nil && !slices.ContainsFunc(s.Budgets, func(b api.Budget) bool { return b.Name == name }) &&
+	return err == nil && s.Budget(name) == nil &&
 		slices.ContainsFunc(s.Steering, func(l api.SteeredListener) bool { return l.Name == name })
 }
 
@@ -65,10 +65,7 @@ func (a *asker) explainSteering(ctx context.Context, c *api.Client, listener, ba
 		}
 	}
 	e := explainRoutes(l, from, j)
-	if a.json {
-		return printJSON(a.out, e)
-	}
-	return e.page(l).writeTo(a.out)
+	return a.show(e, e.page(l))
 }
 
 func findNamed[T any](what, name string, all []T, nameOf func(T) string) (int, error) {
@@ -159,16 +156,13 @@ func tippingPoint(b *api.SteeredBackend, rise float64) string {
 }
 
 func (e *routesExplanation) page(l *api.SteeredListener) *page {
-	p := &page{}
-	p.line("%s on %s: %s, steered by %s", e.Listener, e.Node, rate(e.Rate, "/s"), l.Method)
+	p := lineOf("%s on %s: %s, steered by %s", e.Listener, e.Node, rate(e.Rate, "/s"), l.Method)
 	var rows [][]string
 	for j, r := range e.Routes {
 		rows = append(rows, append(backendCells(&l.Backends[j]), millis(r.Latency), millis(r.Cost), percent(r.Load, e.Rate)))
 	}
 	p.table("  ", []string{"backend", ">load", ">capacity", ">used", ">price", ">+ latency", ">= cost", ">gets"}, rows)
-	for _, words := range e.Words {
-		p.line("  %s", words)
-	}
+	p.each("  ", e.Words)
 	p.line("  A price is the delay that one more request adds to all requests at that backend.")
 	return p
 }

@@ -23,23 +23,15 @@ func (p *program) unfreezeCommand() *cobra.Command {
 }
 
 func (p *program) freezing(name string, on bool, short, long, done string) *cobra.Command {
-	var a *asker
+	a := &asker{program: p}
 	cmd := &cobra.Command{
 		Use: name, Short: short, Long: long, Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
-				if err := c.Freeze(ctx, on); err != nil {
-					return err
-				}
-				if a.json {
-					return printJSON(p.out, api.Frozen{Frozen: on})
-				}
-				page := &page{}
-				page.line("%s", done)
-				return page.writeTo(p.out)
-			})
-		},
+		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+			if err := c.Freeze(ctx, on); err != nil {
+				return err
+			}
+			return p.show(api.Frozen{Frozen: on}, lineOf("%s", done))
+		}),
 	}
-	a = p.newAsker(cmd)
-	return cmd
+	return a.withFlags(cmd)
 }

@@ -47,11 +47,10 @@ The node's address is the first of: --admin, admin.listen in the --config file,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin address, HOST:PORT or unix:/PATH (env %s)", config.EnvAdmin))
-	flags.StringArrayVarP(&files, "config", "c", nil, "configuration file to read the admin address from (env "+envConfig+")")
+	flags.StringArrayVarP(&files, "config", "c", nil, "configuration file to read the admin address from (env "+config.EnvConfig+")")
 	flags.BoolVar(&live, "live", false, "check liveness instead of readiness")
 	flags.DurationVar(&a.timeout, "timeout", healthTimeout, "how long to wait for the answer")
-	p.jsonFlag(cmd, &a.json)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 // locate reads the admin address from the configuration, unless a source with higher
@@ -87,22 +86,8 @@ func (a *asker) probe(ctx context.Context, c *api.Client, live bool) error {
 		f.code = exitBroken
 		return f
 	}
-	said := yes
-	if !ok {
-		said = no
+	if !ok && !a.json {
+		return &failure{exitBroken, errors.New(no + ": " + reason), ""}
 	}
-	switch said = said + ": " + reason; {
-	case a.json:
-		err = printJSON(a.out, map[string]any{"ok": ok, "reason": reason})
-	case !ok:
-		return &failure{exitBroken, errors.New(said), ""}
-	default:
-		page := &page{}
-		page.line("%s", said)
-		err = page.writeTo(a.out)
-	}
-	if err == nil && !ok {
-		return &failure{code: exitBroken}
-	}
-	return err
+	return judged(a.show(map[string]any{"ok": ok, "reason": reason}, lineOf("%s: %s", yes, reason)), ok)
 }

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -45,6 +46,7 @@ const exitCodes = `Exit codes:
 type program struct {
 	env      []string // NAME=VALUE
 	out, err io.Writer
+	json     bool // --json, of whichever command runs
 	started  bool // a command has begun; errors before that are usage errors
 }
 
@@ -86,6 +88,14 @@ func (f *failure) Error() string {
 		return fmt.Sprintf("exit code %d", f.code)
 	}
 	return f.what.Error()
+}
+
+// judged ends a command that has printed its verdict, unless err came first.
+func judged(err error, ok bool) error {
+	if err == nil && !ok {
+		return &failure{code: exitBroken}
+	}
+	return err
 }
 
 func (f *failure) Unwrap() error { return f.what }
@@ -133,8 +143,8 @@ func count(n int, one, many string) string {
 
 // getenv looks name up as os.Getenv does.
 func (p *program) getenv(name string) string {
-	for i := len(p.env) - 1; i >= 0; i-- {
-		if value, ok := strings.CutPrefix(p.env[i], name+"="); ok {
+	for _, pair := range slices.Backward(p.env) {
+		if value, ok := strings.CutPrefix(pair, name+"="); ok {
 			return value
 		}
 	}

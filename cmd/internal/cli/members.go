@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) membersCommand() *cobra.Command {
-	var a *asker
+	a := &asker{program: p}
 	cmd := &cobra.Command{
 		Use:   "members",
 		Short: "List the nodes as one node sees them",
@@ -23,24 +23,15 @@ func (p *program) membersCommand() *cobra.Command {
   RTT     round-trip time
   VIEW    whether that node sees the same demand as this one`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
-				members, err := c.Members(ctx)
-				if err != nil {
-					return err
-				}
-				if a.json {
-					if members == nil {
-						members = []api.Member{}
-					}
-					return printJSON(p.out, members)
-				}
-				return membersPage(members).writeTo(p.out)
-			})
-		},
+		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+			members, err := c.Members(ctx)
+			if err != nil {
+				return err
+			}
+			return p.show(append([]api.Member{}, members...), membersPage(members))
+		}),
 	}
-	a = p.newAsker(cmd)
-	return cmd
+	return a.withFlags(cmd)
 }
 
 func membersPage(members []api.Member) *page {

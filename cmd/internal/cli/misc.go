@@ -19,14 +19,10 @@ func readBuild() buildinfo.Info {
 }
 
 func (p *program) versionCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "version", Short: "Print the version of this program", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			b := readBuild()
-			if asJSON {
-				return printJSON(p.out, b)
-			}
 			page := &page{}
 			revision := b.Revision
 			if b.Modified {
@@ -39,15 +35,13 @@ func (p *program) versionCommand() *cobra.Command {
 			page.fact("checksum", b.Checksum)
 			page.fact("go", b.Go)
 			page.fact("platform", b.Platform)
-			return page.writeTo(p.out)
+			return p.show(b, page)
 		},
 	}
-	p.jsonFlag(cmd, &asJSON)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 func (p *program) keygenCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "keygen",
 		Short: "Make a key for gossip encryption, or a token",
@@ -59,15 +53,10 @@ token for admin.token_file.`,
 			key := make([]byte, 32)
 			rand.Read(key) // never fails: the program ends if the system has no randomness
 			text := base64.StdEncoding.EncodeToString(key)
-			if asJSON {
-				return printJSON(p.out, map[string]string{"key": text})
-			}
-			_, err := fmt.Fprintln(p.out, text)
-			return err
+			return p.show(map[string]string{"key": text}, lineOf("%s", text))
 		},
 	}
-	p.jsonFlag(cmd, &asJSON)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 // Commands returns the tree of commands, for the reference in the manual.

@@ -18,12 +18,10 @@ import (
 // cache, at the cost of a few hundred page faults.
 func dropStartupPages(ctx context.Context) {
 	for _, wait := range []time.Duration{time.Second, 5 * time.Second} {
-		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
-		case <-timer.C:
+		case <-time.After(wait):
 			dropPages()
 		}
 	}

@@ -12,15 +12,12 @@ import (
 	"github.com/subak-io/subak/internal/node"
 )
 
-// envConfig names the configuration file when --config does not.
-const envConfig = config.EnvConfig
-
 var errNoConfig = errors.New("no configuration file given")
 
 // files returns the configuration files of a command.
 func (p *program) files(flag []string) []string {
-	if len(flag) == 0 && p.getenv(envConfig) != "" {
-		return []string{p.getenv(envConfig)}
+	if len(flag) == 0 && p.getenv(config.EnvConfig) != "" {
+		return []string{p.getenv(config.EnvConfig)}
 	}
 	return flag
 }
@@ -49,7 +46,7 @@ which overrides the file.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			names := p.files(files)
 			if len(names) == 0 {
-				return &failure{exitUsage, errNoConfig, "pass --config FILE or set " + envConfig + "; subak config example writes one"}
+				return &failure{exitUsage, errNoConfig, "pass --config FILE or set " + config.EnvConfig + "; subak config example writes one"}
 			}
 			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }
 			cfg, err := load()
@@ -60,7 +57,7 @@ which overrides the file.`,
 			return untilSignal(cmd.Context(), func(ctx context.Context) error { return startNode(ctx, p, cfg, opts) })
 		},
 	}
-	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "configuration file; a later one overrides an earlier one (env "+envConfig+")")
+	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "configuration file; a later one overrides an earlier one (env "+config.EnvConfig+")")
 	config.AddFlags(cmd.Flags())
 	baseline = addBaseline(cmd.Flags())
 	cmd.Flags().StringVar(&bootstrapFile, "bootstrap-file", "", "like --bootstrap, but only once this file contains \"true\" and the peers confirm that the cluster is new")

@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
 	"github.com/subak-io/subak/internal/sim/evaluation/through"
+	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/simulate"
 	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/internal/strict"
@@ -38,7 +39,6 @@ scenario file, or on a trace of your traffic. No running cluster is needed or to
 
 func (p *program) simScenariosCommand() *cobra.Command {
 	var show string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "scenarios",
 		Short: "List the contention scenarios, or print one as a file",
@@ -56,68 +56,57 @@ func (p *program) simScenariosCommand() *cobra.Command {
 				return err
 			}
 			var all []contention.Scenario
+			page := &page{}
 			for _, name := range contention.Names() {
 				s, err := contention.Find(name)
 				if err != nil {
 					return err
 				}
 				all = append(all, s)
-			}
-			if asJSON {
-				return printJSON(p.out, all)
-			}
-			page := &page{}
-			for _, s := range all {
 				page.line("%s  %s\n    %s", s.Name, s.Title, strings.TrimSpace(s.Why))
 			}
-			return page.writeTo(p.out)
+			return p.show(all, page)
 		},
 	}
 	cmd.Flags().StringVar(&show, "show", "", "print the file of one scenario")
-	p.jsonFlag(cmd, &asJSON)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 func (p *program) simMethodsCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "methods",
 		Short: "List the ways to share a budget",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if asJSON {
-				return printJSON(p.out, evaluation.Methods())
-			}
 			page := &page{}
 			var rows [][]string
 			for _, m := range evaluation.Methods() {
 				rows = append(rows, []string{m.Name, m.Title, m.Words})
 			}
 			page.table("", []string{"METHOD", "IN TABLES", "WHAT IT IS"}, rows)
-			return page.writeTo(p.out)
+			return p.show(evaluation.Methods(), page)
 		},
 	}
-	p.jsonFlag(cmd, &asJSON)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 // simRun is one `subak sim run`.
 type simRun struct {
 	*program
-	methods, lags              string
-	seeds, cycles, workers     int
-	limit                      int64
-	topology                   string
-	trace, budget, budgetName  string
-	against                    string
-	change                     simulate.Change
-	json, csv, markdown, quiet bool
-	protocol                   bool
-	report                     string // file
-	decimal                    string
-	tables                     bool
-	places                     topology.Topology // of the scenarios, once they are read
-	own                        *simulate.Budget  // the budget of a trace, once it is read
+	methods, lags             string
+	seeds, cycles, workers    int
+	limit                     int64
+	topology                  string
+	trace, budget, budgetName string
+	against                   string
+	change                    simulate.Change
+	csv, markdown, quiet      bool
+	protocol                  bool
+	report                    string // file
+	decimal                   string
+	tables                    bool
+	places                    topology.Topology // of the scenarios, once they are read
+	own                       *simulate.Budget  // the budget of a trace, once it is read
 }
 
 func (p *program) simRunCommand() *cobra.Command {
@@ -151,11 +140,8 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 	f := cmd.Flags()
 	f.StringVar(&s.methods, "method", "", "methods to compare, such as paper,pool-first (see subak sim methods); default all")
 	f.StringVar(&s.lags, "lag", "1,0", "cycles by which targets lag behind demand: 0, 1 or both")
-	f.IntVar(&s.seeds, "seeds", 5, "number of seeds for each scenario")
-	f.IntVar(&s.cycles, "cycles", 600, "length of a scenario, in cycles")
 	f.Int64Var(&s.limit, "limit", 100_000, "budget of a scenario, per second")
 	f.StringVar(&s.topology, "topology", "cities22", "places of a scenario: cities22, five or a .csv of round trips")
-	f.IntVar(&s.workers, "workers", 0, "number of parallel simulations (default one per core)")
 	f.StringVar(&s.trace, "trace", "", "CSV of your own demand")
 	f.StringVar(&s.decimal, "decimal", "", "decimal mark of the trace, point or comma; by default its numbers decide")
 	f.BoolVar(&s.tables, "tables", false, "with --trace, print the tables of all methods instead of the summary")
@@ -168,11 +154,19 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 	f.StringSliceVar(&s.change.Without, "without", nil, "what if these nodes were lost")
 	f.BoolVar(&s.protocol, "protocol", true, "with all, also simulate whole nodes; this takes most of the time")
 	f.BoolVar(&s.csv, "csv", false, "print CSV instead of tables")
-	f.BoolVar(&s.markdown, "markdown", false, "print tables in Markdown")
 	f.StringVar(&s.report, "report", "", "write an HTML page with plots to this file")
+	return s.withFlags(cmd)
+}
+
+// withFlags adds the flags that run and ablate share.
+func (s *simRun) withFlags(cmd *cobra.Command) *cobra.Command {
+	f := cmd.Flags()
+	f.IntVar(&s.seeds, "seeds", 5, "number of seeds for each scenario")
+	f.IntVar(&s.cycles, "cycles", 600, "length of a scenario, in cycles")
+	f.IntVar(&s.workers, "workers", 0, "number of parallel simulations (default one per core)")
+	f.BoolVar(&s.markdown, "markdown", false, "print tables in Markdown")
 	f.BoolVar(&s.quiet, "quiet", false, "do not show progress")
-	p.jsonFlag(cmd, &s.json)
-	return cmd
+	return s.withJSON(cmd)
 }
 
 func (s *simRun) run(ctx context.Context, args []string) error {
@@ -209,8 +203,12 @@ func (s *simRun) run(ctx context.Context, args []string) error {
 	if err := s.print(r); err != nil {
 		return err
 	}
-	if n := r.Broken(); n > 0 {
-		return &failure{exitBroken, fmt.Errorf("%s of %d not kept", count(n, "claim", "claims"), len(r.Claims)), ""}
+	return claimsKept(r.Broken(), len(r.Claims))
+}
+
+func claimsKept(broken, all int) error {
+	if broken > 0 {
+		return &failure{exitBroken, fmt.Errorf("%s of %d not kept", count(broken, "claim", "claims"), all), ""}
 	}
 	return nil
 }
@@ -408,13 +406,18 @@ func (s *simRun) print(r *outcome.Report) error {
 			return err
 		}
 	}
+	if s.csv && !s.json {
+		return r.CSV(s.out)
+	}
+	return s.printAs(r, r.Document())
+}
+
+func (s *simRun) printAs(value any, doc report.Document) error {
 	switch {
 	case s.json:
-		return printJSON(s.out, r)
-	case s.csv:
-		return r.CSV(s.out)
+		return printJSON(s.out, value)
 	case s.markdown:
-		return r.Document().Markdown(s.out)
+		return doc.Markdown(s.out)
 	}
-	return r.Document().Text(s.out)
+	return doc.Text(s.out)
 }

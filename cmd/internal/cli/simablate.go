@@ -25,23 +25,10 @@ borrowing adds, depending on how far the low class's demand drops between floods
 			if err != nil {
 				return err
 			}
-			switch {
-			case s.json:
-				return printJSON(p.out, a)
-			case s.markdown:
-				return a.Document().Markdown(p.out)
-			}
-			return a.Document().Text(p.out)
+			return s.printAs(a, a.Document())
 		},
 	}
-	f := cmd.Flags()
-	f.IntVar(&s.seeds, "seeds", 5, "number of seeds for each scenario")
-	f.IntVar(&s.cycles, "cycles", 600, "length of a scenario, in cycles")
-	f.IntVar(&s.workers, "workers", 0, "number of parallel simulations (default one per core)")
-	f.BoolVar(&s.markdown, "markdown", false, "print tables in Markdown")
-	f.BoolVar(&s.quiet, "quiet", false, "do not show progress")
-	p.jsonFlag(cmd, &s.json)
-	return cmd
+	return s.withFlags(cmd)
 }
 
 func (s *simRun) ablate(ctx context.Context) (*outcome.Ablation, error) {

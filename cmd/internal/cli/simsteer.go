@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,7 +27,7 @@ type simSteer struct {
 	methods             []string
 	stale, ticks, seeds int
 	report              string // file
-	json, quiet         bool
+	quiet               bool
 }
 
 func (p *program) simSteerCommand() *cobra.Command {
@@ -72,8 +73,7 @@ each place, under a header such as location,demand,fra,iad.`,
 	f.IntVar(&s.seeds, "seeds", 3, "number of seeds for each scenario")
 	f.StringVar(&s.report, "report", "", "write an HTML page with plots to this file")
 	f.BoolVar(&s.quiet, "quiet", false, "do not show progress")
-	p.jsonFlag(cmd, &s.json)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 func steerMethodNames() (names []string) {
@@ -113,10 +113,7 @@ func (s *simSteer) run(ctx context.Context, args []string) error {
 	if err == nil && s.report != "" {
 		err = atomicfile.Publish(s.report, r.Document().HTML)
 	}
-	if err == nil && broken > 0 {
-		err = &failure{exitBroken, fmt.Errorf("%s of %d not kept", count(broken, "claim", "claims"), len(r.Claims)), ""}
-	}
-	return err
+	return cmp.Or(err, claimsKept(broken, len(r.Claims)))
 }
 
 func (s *simSteer) checkFlags() error {

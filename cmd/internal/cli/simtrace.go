@@ -113,8 +113,7 @@ func (s *simRun) summarize(ctx context.Context, plan *evaluation.Plan) (err erro
 		}
 		rows = append(rows, row)
 	}
-	page := &page{}
-	page.line("%s", title)
+	page := lineOf("%s", title)
 	page.table("  ", header, rows)
 	page.line("Shares follow demand one time step late. Add --tables to compare all methods.")
 	return page.writeTo(s.out)

@@ -16,7 +16,7 @@ import (
 func (p *program) snippetCommand() *cobra.Command {
 	var o snippet.Options
 	var files []string
-	var asJSON, lua bool
+	var lua bool
 	proxies := snippet.Proxies()
 	cmd := &cobra.Command{
 		Use:   "snippet " + strings.Join(proxies, "|") + " [FILE...]",
@@ -45,13 +45,13 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 			case (lua || o.Module != "") && snippet.Module(args[0]) == "":
 				return fmt.Errorf("%s needs no Lua module", args[0])
 			case !lua && len(files) == 0:
-				return fmt.Errorf("%w: pass it as an argument, or set %s", errNoConfig, envConfig)
+				return fmt.Errorf("%w: pass it as an argument, or set %s", errNoConfig, config.EnvConfig)
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if lua {
-				return p.printSnippet(snippet.Snippet{Text: snippet.Module(args[0]), Warnings: []string{}}, asJSON)
+				return p.printSnippet(snippet.Snippet{Text: snippet.Module(args[0]), Warnings: []string{}})
 			}
 			cfg, err := config.LoadShared(files, p.env, cmd.Flags())
 			if err != nil {
@@ -61,7 +61,7 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 			if err != nil {
 				return err
 			}
-			return p.printSnippet(s, asJSON)
+			return p.printSnippet(s)
 		},
 	}
 	f := cmd.Flags()
@@ -72,9 +72,8 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is gone: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
-	p.jsonFlag(cmd, &asJSON)
 	config.AddFlags(f)
-	return cmd
+	return p.withJSON(cmd)
 }
 
 // writeSnippet also checks the Lua module, because nginx -t does not.
@@ -103,13 +102,11 @@ func installedModule(proxy string) string {
 	return "/usr/share/subak/" + proxy + ".lua"
 }
 
-func (p *program) printSnippet(s snippet.Snippet, asJSON bool) error {
-	if asJSON {
+func (p *program) printSnippet(s snippet.Snippet) error {
+	if p.json {
 		return printJSON(p.out, s)
 	}
-	for _, w := range s.Warnings {
-		fmt.Fprintf(p.err, "warning: %s\n", w)
-	}
+	p.warn(s.Warnings...)
 	_, err := fmt.Fprint(p.out, s.Text)
 	return err
 }

@@ -10,12 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/logs"
 	"github.com/subak-io/subak/internal/node"
-	"github.com/subak-io/subak/internal/sim/demo"
 )
 
 // startNode runs a node until ctx ends. SIGHUP makes it read its configuration
@@ -62,58 +59,4 @@ func newLogger(w io.Writer, format config.Format, level slog.Leveler) *slog.Logg
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}
 	return slog.New(slog.NewTextHandler(w, opts))
-}
-
-// shortScale makes the demo's minute a third as long: enough for every phase.
-const shortScale = 1.0 / 3
-
-// originCommand is the demo's origin in a process of its own.
-const originCommand = "demo-origin"
-
-// startDemo runs the demonstration.
-func startDemo(ctx context.Context, p *program, o demoOptions) error {
-	exe, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	opts := demo.Options{
-		Exe: exe, OriginArgs: []string{originCommand}, Out: p.out, Err: p.err, Limit: o.limit, Seed: o.seed,
-		Keep: o.keep, JSON: o.json, NoTTY: o.plain, Scale: 1,
-	}
-	if o.short {
-		opts.Scale = shortScale
-	}
-	if o.tokens {
-		r, err := demo.RunTokens(ctx, opts)
-		if err == nil && !r.OK {
-			err = &failure{code: exitBroken} // the verdict has said it
-		}
-		return err
-	}
-	if o.changes {
-		opts.Scale = 1 // the protocol's own times do not shrink
-		r, err := demo.RunChanges(ctx, opts)
-		if err == nil && !r.OK() {
-			err = &failure{code: exitBroken} // the verdict has said it
-		}
-		return err
-	}
-	v, err := demo.Run(ctx, opts)
-	if err != nil {
-		return err
-	}
-	if !v.OK() {
-		return &failure{code: exitBroken} // the verdict has said it
-	}
-	return nil
-}
-
-func (p *program) originCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: originCommand, Hidden: true, Args: cobra.NoArgs,
-		Short: "The demo's origin: enforces nothing, remembers arrivals",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return untilSignal(cmd.Context(), demo.ServeOrigin)
-		},
-	}
 }

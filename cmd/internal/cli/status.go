@@ -17,7 +17,7 @@ import (
 )
 
 func (p *program) statusCommand() *cobra.Command {
-	var a *asker
+	a := &asker{program: p}
 	var watch time.Duration
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -51,8 +51,7 @@ until Ctrl-C, even while the node does not answer.
 	}
 	cmd.Flags().DurationVar(&watch, "watch", 0, "repeat at this interval until Ctrl-C")
 	cmd.Flags().Lookup("watch").NoOptDefVal = "1s"
-	a = p.newAsker(cmd)
-	return cmd
+	return a.withFlags(cmd)
 }
 
 // Bounds of --watch. A node takes at most four snapshots a second.
@@ -103,18 +102,13 @@ func (a *asker) printStatus(s *api.Status) error {
 
 // verdict turns a status into an exit code. The page has already given the reason.
 func verdict(s *api.Status) error {
-	for i := range s.Budgets {
-		if s.Epoch.Active && exceeds(&s.Budgets[i]) {
-			return &failure{code: exitBroken}
-		}
-	}
-	if !s.Ready {
+	switch {
+	case s.Epoch.Active && slices.ContainsFunc(s.Budgets, func(b api.Budget) bool { return exceeds(&b) }):
+		return &failure{code: exitBroken}
+	case !s.Ready:
 		return &failure{code: exitNotReady}
 	}
-	if len(s.Reload.Problems) > 0 {
-		return &failure{code: exitBroken}
-	}
-	return nil
+	return judged(nil, len(s.Reload.Problems) == 0)
 }
 
 // exceeds allows a thousandth for rounding.

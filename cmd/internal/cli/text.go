@@ -16,6 +16,19 @@ type page struct{ text strings.Builder }
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
 
+// each writes a line for each of the texts.
+func (p *page) each(prefix string, texts []string) *page {
+	for _, text := range texts {
+		p.line("%s%s", prefix, text)
+	}
+	return p
+}
+
+// lineOf begins a page.
+func lineOf(format string, args ...any) *page {
+	return new(page).each("", []string{fmt.Sprintf(format, args...)})
+}
+
 // fact writes the non-empty lines, with the label beside the first.
 func (p *page) fact(label string, lines ...string) {
 	for _, text := range lines {

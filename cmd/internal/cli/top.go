@@ -17,7 +17,7 @@ import (
 )
 
 func (p *program) topCommand() *cobra.Command {
-	var a *asker
+	a := &asker{program: p}
 	var q api.TenantQuery
 	orders := strings.Join(api.TenantOrders(), ", ")
 	cmd := &cobra.Command{
@@ -47,10 +47,9 @@ an API key.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return a.showTenants(cmd.Context(), q, args, topPage) },
 	}
-	a = p.newAsker(cmd)
 	cmd.Flags().StringVar(&q.By, "by", "use", "the order: "+orders)
 	cmd.Flags().IntVarP(&q.Top, "number", "n", api.TenantsDefault, "how many tenants to list in each class")
-	return cmd
+	return a.withFlags(cmd)
 }
 
 // showTenants tries otherIDs in turn if the node does not know q.ID.
@@ -70,10 +69,8 @@ func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []strin
 			return err
 		case q.ID != "" && len(t.Classes) == 0:
 			return &failure{exitRefused, fmt.Errorf("%s knows no tenant with the id %s", t.Node, q.ID), "see subak top and give an id with --tenant-id, or ask a node that gets the tenant's requests"}
-		case a.json:
-			return printJSON(a.out, t)
 		}
-		return pageOf(&t).writeTo(a.out)
+		return a.show(t, pageOf(&t))
 	})
 }
 
@@ -122,9 +119,7 @@ func tenantPage(all *api.Tenants) *page {
 	for _, c := range all.Classes {
 		for _, t := range c.Tenants {
 			p.line("tenant %s in %s / %s", cmp.Or(t.Name, t.ID), c.Budget, c.Class)
-			for _, words := range t.Words {
-				p.line("  %s", words)
-			}
+			p.each("  ", t.Words)
 		}
 	}
 	return p

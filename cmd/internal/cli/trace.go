@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -43,7 +42,7 @@ const (
 )
 
 func (p *program) traceRecordCommand() *cobra.Command {
-	r := &recording{}
+	r := &recording{asker: &asker{program: p}}
 	cmd := &cobra.Command{
 		Use:   "record --out FILE.csv",
 		Short: "Write the demand of every location and class to a file, until Ctrl-C",
@@ -67,13 +66,12 @@ file appear. A location has no rows while the node does not hear it.`,
 			return r.ask(ctx, r.record)
 		},
 	}
-	r.asker = p.newAsker(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.budget, "budget", "", "budget to record, if there are several")
 	f.StringVar(&r.out, "out", "", "the file to write")
 	f.DurationVar(&r.every, "every", time.Second, "time between two readings")
 	f.DurationVar(&r.last, "for", 0, "how long to record; until Ctrl-C by default")
-	return cmd
+	return r.withFlags(cmd)
 }
 
 // recorded summarizes a recording.
@@ -117,15 +115,11 @@ func (r *recording) record(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	if r.json {
-		return printJSON(r.program.out, sum)
-	}
-	page := &page{}
-	page.line("%s: budget %s, %s of %s and %s", r.out, sum.Budget, count(sum.Times, "time", "times"), count(len(names.Nodes), "location", "locations"), count(len(names.Classes), "class", "classes"))
+	page := lineOf("%s: budget %s, %s of %s and %s", r.out, sum.Budget, count(sum.Times, "time", "times"), count(len(names.Nodes), "location", "locations"), count(len(names.Classes), "class", "classes"))
 	if sum.Missed+sum.Unheard > 0 {
 		page.line("%s without an answer, %s not heard", count(sum.Missed, "reading", "readings"), count(sum.Unheard, "location", "locations"))
 	}
-	return page.writeTo(r.program.out)
+	return r.show(sum, page)
 }
 
 // chosen is the budget to record.
@@ -185,11 +179,11 @@ func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.C
 
 // demands fills dst, class by class, with -1 where a location is not heard.
 func demands(dst []allocator.Rate, s *api.Status, budget string, names evaluation.Names) (unheard int, err error) {
-	at := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == budget })
-	if at < 0 || len(s.Budgets[at].Cells) != len(names.Nodes) || len(s.Budgets[at].Classes) != len(names.Classes) {
+	b := s.Budget(budget)
+	if b == nil || len(b.Cells) != len(names.Nodes) || len(b.Classes) != len(names.Classes) {
 		return 0, fmt.Errorf("the budget %s or its nodes have changed; fix: start a new recording", budget)
 	}
-	for i, cell := range s.Budgets[at].Cells {
+	for i, cell := range b.Cells {
 		if cell.Node != names.Nodes[i] || len(cell.Demand) != len(names.Classes) {
 			return 0, fmt.Errorf("the nodes of budget %s have changed; fix: start a new recording", budget)
 		}
