@@ -23,9 +23,6 @@ func ParseChange(name string, data []byte, roster []Node) (*Config, error) {
 	return c, nil
 }
 
-// KeepsNodes reports whether a file from [ParseChange] says nothing about nodes.
-func (c *Config) KeepsNodes() bool { return c.keepsNodes }
-
 func (k *checker) change(roster []Node) {
 	k.c.droppedCosts = k.c.doorCosts()
 	k.c.Listeners, k.c.Envoy = nil, nil // each node's own

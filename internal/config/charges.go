@@ -26,8 +26,8 @@ var jsonPath = regexp.MustCompile(`^[\pL_@][\pL\d_@-]{0,63}(\.[\pL_@][\pL\d_@-]{
 func (c *Charge) Rule() cost.Rule {
 	return cost.Rule{
 		Cost: c.Cost, Max: c.Max, Unreported: c.Unreported, BytesPerUnit: c.BytesPerUnit, Fields: c.Fields,
-		Estimate: cost.Estimate(max(0, slices.Index(c.Estimate.Choices(), string(c.Estimate)))),
-		Measure:  cost.Measure(max(0, slices.Index(c.Measure.Choices(), string(c.Measure)))),
+		Estimate: numbered[cost.Estimate](c.Estimate),
+		Measure:  numbered[cost.Measure](c.Measure),
 	}
 }
 

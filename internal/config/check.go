@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,8 @@ const (
 	maxWeight = 1_000_000_000
 	keyBytes  = 32 // AES-256
 	nameBytes = 63
+
+	nameLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 )
 
 // checker validates a decoded configuration as a whole.
@@ -38,12 +41,12 @@ type checker struct {
 type doorChecker struct{ *checker }
 
 // between reports a value outside a range.
-func between[T int | int64 | time.Duration](r *strict.Report, path string, value, least, most T, fix string) {
+func between[T int | int64 | time.Duration | Percent](r *strict.Report, path string, value, least, most T, fix string) {
 	if value >= least && value <= most {
 		return
 	}
 	top := fmt.Sprint(most)
-	if _, timed := any(most).(time.Duration); !timed && most >= 1_000_000 {
+	if kind := reflect.TypeFor[T](); kind.PkgPath() == "" && most >= 1_000_000 { // a plain number
 		top = humanize.Comma(int64(most))
 	}
 	r.Fault(path, fmt.Sprintf("%v is not between %v and %s", value, least, top), fix)
@@ -102,24 +105,13 @@ func (k *checker) name(path, name string) bool {
 		return false
 	case len(name) > nameBytes:
 		what = fmt.Sprintf("is longer than %d bytes", nameBytes)
-	case strings.ContainsAny(name[:1], "._-") || !plain(name):
+	case strings.ContainsAny(name[:1], "._-") || strings.Trim(name, nameLetters) != "":
 		what = fmt.Sprintf("%q has characters that are not allowed in a name", name)
 	}
 	if what != "" {
 		k.Fault(path, what, "use letters from a to z, digits, dots, dashes and underscores, a letter or digit first")
 	}
 	return what == ""
-}
-
-// plain reports whether all bytes of a name are allowed ones.
-func plain(name string) bool {
-	for _, b := range []byte(name) {
-		letter := b|0x20 >= 'a' && b|0x20 <= 'z'
-		if !letter && (b < '0' || b > '9') && b != '.' && b != '_' && b != '-' {
-			return false
-		}
-	}
-	return true
 }
 
 // unique reports each name that a list has twice.
@@ -165,14 +157,18 @@ func (k *checker) nodes() {
 	}
 }
 
-// nodeNames lists the roster's names.
-func (c *Config) nodeNames() []string {
-	names := make([]string, len(c.Nodes))
-	for i := range c.Nodes {
-		names[i] = c.Nodes[i].Name
+// namesOf lists the names of the nodes, budgets or classes.
+func namesOf[T interface{ name() string }](list []T) []string {
+	names := make([]string, len(list))
+	for i := range list {
+		names[i] = list[i].name()
 	}
 	return names
 }
+
+func (n Node) name() string   { return n.Name }
+func (b Budget) name() string { return b.Name }
+func (c Class) name() string  { return c.Name }
 
 func (k *checker) node() {
 	name := k.c.Node.Name
@@ -184,7 +180,7 @@ func (k *checker) node() {
 	case beyondReplicas(name, k.c.Nodes):
 		k.Fault("node.name", fmt.Sprintf("there is no node %q", name), "add it to nodes; with the Helm chart, set replicas in the values instead of using kubectl scale")
 	case name != "" && len(k.c.Nodes) > 0:
-		k.known("node.name", "node", name, k.c.nodeNames())
+		k.known("node.name", "node", name, namesOf(k.c.Nodes))
 	}
 }
 
@@ -257,9 +253,7 @@ func decodeKey(text string) ([]byte, error) {
 
 func (k *checker) protocol() {
 	p, g := &k.c.Protocol, &k.c.Gossip
-	if p.Drift < 0 || p.Drift > Whole/10 {
-		k.Fault("protocol.drift", fmt.Sprintf("%v is not between 0%% and 10%%", p.Drift), "write 0.1%")
-	}
+	between(k.Report, "protocol.drift", p.Drift, 0, Whole/10, "write 0.1%")
 	least := leastEps(p.Drift)
 	switch {
 	case k.Bad("protocol.drift"):

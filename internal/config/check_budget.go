@@ -51,12 +51,10 @@ func (k *checker) budget(path string, b *Budget) {
 	if b.Limit.Period > 0 && !k.Given(path+".burst") {
 		b.Burst = 0 // see BurstInForce
 	}
-	if t := b.Takeover; t != nil && (*t < 0 || *t > Whole) {
-		k.Fault(path+".takeover", fmt.Sprintf("%v is not between 0%% and 100%%", *t), "write 50%, or remove the line to turn takeover off")
+	if t := b.Takeover; t != nil {
+		between(k.Report, path+".takeover", *t, 0, Whole, "write 50%, or remove the line to turn takeover off")
 	}
-	if b.Insurance < 0 || b.Insurance > maxInsurance {
-		k.Fault(path+".insurance", fmt.Sprintf("%v is not between 0%% and %v", b.Insurance, maxInsurance), "write 0% for none")
-	}
+	between(k.Report, path+".insurance", b.Insurance, 0, maxInsurance, "write 0% for none")
 	k.allowances(path, b, b.Allowances)
 	k.classes(path, b)
 	k.classCredits(path, b)
@@ -97,14 +95,8 @@ func (k *checker) singleClass(list string, b *Budget) {
 // place and on the budget's mode.
 func (k *checker) class(path string, b *Budget, i int) {
 	class := &b.Classes[i]
-	percent := func(field string, p Percent, unlimited bool) {
-		if p > Whole && !unlimited || p < 0 && !unlimited {
-			k.Fault(path+"."+field, fmt.Sprintf("%v is not between 0%% and 100%%", p), "write 100% for all of it")
-		}
-	}
-	percent("lend", class.Lend, false)
-	percent("borrow", class.Borrow, true)
-	percent("protect", class.Protect, false)
+	between(k.Report, path+".lend", class.Lend, 0, Whole, "write 100% for all of it")
+	between(k.Report, path+".protect", class.Protect, 0, Whole, "write 100% for all of it")
 	k.tenants(path+".tenants", b, class.Tenants, k.unreserved(path, class))
 	mixed := b.maxMinUnfit()
 	switch {
@@ -166,20 +158,11 @@ func off(got, want int64, digits int, unit string) string {
 	return "+" + decimal(want-got, digits) + unit
 }
 
-// classNames lists a budget's classes.
-func (b *Budget) classNames() []string {
-	names := make([]string, len(b.Classes))
-	for i := range b.Classes {
-		names[i] = b.Classes[i].Name
-	}
-	return names
-}
-
 func (k *checker) cells(path string, b *Budget) {
 	if len(b.Cells) == 0 {
 		return
 	}
-	nodes, classes := k.c.nodeNames(), b.classNames()
+	nodes, classes := namesOf(k.c.Nodes), namesOf(b.Classes)
 	first := map[[2]string]int{}
 	floors := map[string]allocator.Rate{}
 	for i := range b.Cells {

@@ -50,10 +50,6 @@ func (k doorChecker) limits(path string, l *Limits) {
 	between(k.Report, path+".idle_timeout", l.IdleTimeout, minIdle, maxStall, "write 2m")
 }
 
-func (k doorChecker) retry(path string, r *Retry) {
-	between(k.Report, path+".attempts", r.Attempts, 0, maxAttempts, "write 1, or 0 for none")
-}
-
 func (k doorChecker) tenant(path string, t *TenantSource) {
 	const fix = "write {header: X-Api-Key} or {client: true}"
 	switch {
@@ -78,11 +74,8 @@ func (k doorChecker) egress(path string, t *Target) {
 	}
 	t.Class = k.c.classOrOnly(t.Budget, t.Class)
 	k.target(path, t.Budget, t.Class)
-	for i := range k.c.Budgets {
-		b := &k.c.Budgets[i]
-		if b.Name == t.Budget && b.Limit.Unit != Bytes && b.Limit.Unit != "" {
-			k.Fault(path+".budget", fmt.Sprintf("%s is in %s: responses are paced in bytes", t.Budget, b.Limit.Unit.noun()), "name a budget whose limit is in bytes, such as 5MB/s")
-		}
+	if b := k.c.budget(t.Budget); b != nil && b.Limit.Unit != Bytes && b.Limit.Unit != "" {
+		k.Fault(path+".budget", fmt.Sprintf("%s is in %s: responses are paced in bytes", t.Budget, b.Limit.Unit.noun()), "name a budget whose limit is in bytes, such as 5MB/s")
 	}
 }
 

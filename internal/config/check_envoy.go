@@ -48,10 +48,8 @@ func (k doorChecker) envoy(path string, e *Envoy) {
 		k.Fault(path+".quota.ttl", fmt.Sprintf("%v plus the time to reach Envoy is longer than gossip.term, %v", ttl, term),
 			fmt.Sprintf("raise gossip.term to %v on all nodes, or shorten ttl (the default is 2s)", ttl+3*time.Second))
 	}
-	if e.ClientKey != "" {
-		k.text(path+".client_key", e.ClientKey, "write a key of the descriptors, such as remote_address")
-	}
-	k.jitter(path+".retry_jitter", e.RetryJitter)
+	k.descriptorKey(path+".client_key", e.ClientKey, "remote_address")
+	between(k.Report, path+".retry_jitter", e.RetryJitter, 0, maxJitter, jitterFix)
 	k.domains(path+".domains", e.Domains)
 }
 
@@ -78,7 +76,7 @@ func (k doorChecker) domain(path string, d *Domain) {
 	case d.Class != "":
 		k.target(path, d.Budget, d.Class)
 	case d.Budget != "":
-		k.known(path+".budget", "budget", d.Budget, k.c.budgetNames())
+		k.known(path+".budget", "budget", d.Budget, namesOf(k.c.Budgets))
 	}
 	for i := range d.Rules {
 		k.descriptorRule(fmt.Sprintf("%s.rules[%d]", path, i), d, &d.Rules[i])
@@ -103,14 +101,15 @@ func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 		k.target(path, budget, class)
 	}
 	between(k.Report, path+".cost", r.Cost, 1, maxCost, "write a whole number from 1")
-	if r.TenantKey != "" {
-		k.text(path+".tenant_key", r.TenantKey, "write a key of the descriptors, such as api_key")
-	}
-	if r.TenantPriority != "" {
-		k.text(path+".tenant_priority", r.TenantPriority, "write a key of the descriptors, such as priority")
-	}
-	if r.Tenant != "" {
-		k.text(path+".tenant", r.Tenant, "write a key of the descriptors, such as remote_address")
+	k.descriptorKey(path+".tenant_key", r.TenantKey, "api_key")
+	k.descriptorKey(path+".tenant_priority", r.TenantPriority, "priority")
+	k.descriptorKey(path+".tenant", r.Tenant, "remote_address")
+}
+
+// descriptorKey checks a key that may be left out.
+func (k doorChecker) descriptorKey(path, key, example string) {
+	if key != "" {
+		k.text(path, key, "write a key of the descriptors, such as "+example)
 	}
 }
 

@@ -20,6 +20,8 @@ const (
 	maxResponse      = 24 * time.Hour
 	maxBackendWeight = 1_000_000
 	maxCost          = 1_000_000_000
+
+	jitterFix = "write 0s for none, or a few seconds"
 )
 
 func (k doorChecker) listeners() {
@@ -41,10 +43,8 @@ func (k doorChecker) listener(path string, l *Listener) {
 		k.backend(fmt.Sprintf("%s.backends[%d]", path, i), &l.Backends[i])
 	}
 	k.masked(path+".trusted_peers", l.TrustedPeers)
-	k.jitter(path+".retry_jitter", l.RetryJitter)
-	if l.ResponseTimeout <= 0 || l.ResponseTimeout > maxResponse {
-		k.Fault(path+".response_timeout", fmt.Sprintf("%v is not between 1ns and %v", l.ResponseTimeout, maxResponse), "write 60s")
-	}
+	between(k.Report, path+".retry_jitter", l.RetryJitter, 0, maxJitter, jitterFix)
+	between(k.Report, path+".response_timeout", l.ResponseTimeout, 1, maxResponse, "write 60s")
 	k.headers(path+".add_headers", l.AddHeaders)
 	k.addable(path+".add_headers", l.AddHeaders)
 	k.checkDoor(path, l)
@@ -54,7 +54,7 @@ func (k doorChecker) listener(path string, l *Listener) {
 	}
 	k.tls(path+".tls", &l.TLS)
 	k.limits(path+".limits", &l.Limits)
-	k.retry(path+".retry", &l.Retry)
+	between(k.Report, path+".retry.attempts", l.Retry.Attempts, 0, maxAttempts, "write 1, or 0 for none")
 	k.tenant(path+".tenant", l.Tenant)
 	k.egress(path+".egress", l.Egress)
 	for i := range l.Rules {
@@ -73,14 +73,14 @@ func (k doorChecker) listenerBudget(path string, l *Listener) bool {
 	for i := range l.Rules {
 		l.Rules[i].Budget = cmp.Or(l.Rules[i].Budget, l.Budget)
 	}
-	if !k.known(path+".budget", "budget", l.Budget, k.c.budgetNames()) {
+	if !k.known(path+".budget", "budget", l.Budget, namesOf(k.c.Budgets)) {
 		return false
 	}
 	if l.Default == (Target{}) {
 		if l.OnUnknown != ToDefault {
 			return true
 		}
-		if classes := k.c.budget(l.Budget).classNames(); len(classes) > 1 {
+		if classes := namesOf(k.c.budget(l.Budget).Classes); len(classes) > 1 {
 			k.Fault(path+".budget", fmt.Sprintf("%s has %d classes, and the listener does not say which one to charge", l.Budget, len(classes)),
 				fmt.Sprintf("add default: {class: %s}", classes[len(classes)-1]))
 			return false
@@ -92,13 +92,10 @@ func (k doorChecker) listenerBudget(path string, l *Listener) bool {
 
 // classOrOnly returns class, or the budget's only class if none is written.
 func (c *Config) classOrOnly(budget, class string) string {
-	if class != "" {
-		return class
-	}
-	if b := c.budget(budget); b != nil && len(b.Classes) == 1 {
+	if b := c.budget(budget); class == "" && b != nil && len(b.Classes) == 1 {
 		return b.Classes[0].Name
 	}
-	return ""
+	return class
 }
 
 func (k doorChecker) backend(path string, b *Backend) {
@@ -128,12 +125,6 @@ func (k doorChecker) checkDoor(path string, l *Listener) {
 	between(k.Report, path+".check.refusal_status", l.Check.RefusalStatus, 400, 499, "write 403 for nginx, 429 for Traefik and Caddy")
 }
 
-func (k doorChecker) jitter(path string, d time.Duration) {
-	if d < 0 || d > maxJitter {
-		k.Fault(path, fmt.Sprintf("%v is not between 0s and %v", d, maxJitter), "write 0s for none, or a few seconds")
-	}
-}
-
 // onUnknown checks where a door sends what none of its rules matches.
 func (k doorChecker) onUnknown(path string, choice OnUnknown, t *Target) {
 	given := *t != Target{} || k.Given(path+".default")
@@ -148,17 +139,9 @@ func (k doorChecker) onUnknown(path string, choice OnUnknown, t *Target) {
 
 // target checks a reference to a class.
 func (k doorChecker) target(path, budget, class string) {
-	if k.known(path+".budget", "budget", budget, k.c.budgetNames()) {
-		k.known(path+".class", "class", class, k.c.budget(budget).classNames())
+	if k.known(path+".budget", "budget", budget, namesOf(k.c.Budgets)) {
+		k.known(path+".class", "class", class, namesOf(k.c.budget(budget).Classes))
 	}
-}
-
-func (c *Config) budgetNames() []string {
-	names := make([]string, len(c.Budgets))
-	for i := range c.Budgets {
-		names[i] = c.Budgets[i].Name
-	}
-	return names
 }
 
 func (k doorChecker) rule(path string, r *ClassRule) {

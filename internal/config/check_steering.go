@@ -77,9 +77,7 @@ func (k doorChecker) steeredBackend(path string, l *Listener, j int) {
 	case b.Capacity.Unit != Requests || b.Capacity.Rate == 0:
 		k.Fault(path+".capacity", fmt.Sprintf("%v is not a rate of requests above 0", b.Capacity), fix)
 	}
-	if b.Penalty < 0 || b.Penalty > maxPenalty {
-		k.Fault(path+".penalty", fmt.Sprintf("%v is not between 0s and %v", b.Penalty, maxPenalty), "write a time such as 20ms")
-	}
+	between(k.Report, path+".penalty", b.Penalty, 0, maxPenalty, "write a time such as 20ms")
 	if b.Name != "" {
 		k.name(path+".name", b.Name)
 	}

@@ -36,7 +36,7 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	}
 	d.Sizes = c.sizesOver(present.Sizes)
 	auto := d.Auto
-	if c.KeepsNodes() {
+	if c.keepsNodes {
 		auto = present.Auto
 	}
 	if d = d.Over(present); len(d.Budgets) == 0 {

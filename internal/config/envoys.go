@@ -1,13 +1,16 @@
 package config
 
-import "github.com/subak-io/subak/enforce/envoy"
+import (
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/gate"
+)
 
 // Service returns what the rate limit service of a door needs, and the matcher
 // of its quota service.
 func (e *Envoy) Service() envoy.Config {
 	c := envoy.Config{
-		Name: e.Name, Shadow: e.Shadow, OnUnknown: e.OnUnknown.choice(), Client: e.ClientKey,
-		Headers: e.Headers.mode(), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
+		Name: e.Name, Shadow: e.Shadow, OnUnknown: numbered[gate.Unknown](e.OnUnknown), Client: e.ClientKey,
+		Headers: numbered[gate.HeaderMode](e.Headers), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
 		Default: envoy.Target{Budget: e.Default.Budget, Class: e.Default.Class},
 	}
 	for _, d := range e.Domains {

@@ -4,17 +4,19 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/tlsfiles"
+	"github.com/subak-io/subak/internal/strict"
 )
 
 // Gate returns what the gate of a listener needs.
 func (l *Listener) Gate() (gate.Config, error) {
 	g := gate.Config{
-		Name: l.Name, TrustedHops: l.TrustedHops, Headers: l.Headers.mode(), OnUnknown: l.OnUnknown.choice(),
-		TrustedPeers: l.TrustedPeers, RetryBy: l.RetryBy.choice(), RetryJitter: l.RetryJitter,
+		Name: l.Name, TrustedHops: l.TrustedHops, Headers: numbered[gate.HeaderMode](l.Headers), OnUnknown: numbered[gate.Unknown](l.OnUnknown),
+		TrustedPeers: l.TrustedPeers, RetryBy: numbered[gate.RetryBy](l.RetryBy), RetryJitter: l.RetryJitter,
 		ResponseTimeout: l.ResponseTimeout, Debug: l.Debug, AddHeaders: l.AddHeaders, FreePreflights: l.FreePreflights,
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
 		Tenant: l.Tenant.source(), Egress: l.Egress.target(),
@@ -96,34 +98,12 @@ func (t *Target) target() gate.Target {
 	return gate.Target{Budget: t.Budget, Class: t.Class}
 }
 
-func (h Headers) mode() gate.HeaderMode {
-	switch h {
-	case "draft03":
-		return gate.HeadersDraft03
-	case "x":
-		return gate.HeadersX
-	case "off":
-		return gate.HeadersOff
-	}
-	return gate.HeadersIETF
+// A word is a field with a fixed set of values.
+type word interface {
+	~string
+	strict.Chooser
 }
 
-func (u OnUnknown) choice() gate.Unknown {
-	switch u {
-	case Deny:
-		return gate.UnknownDeny
-	case Allow:
-		return gate.UnknownAllow
-	}
-	return gate.UnknownDefault
-}
-
-func (r RetryBy) choice() gate.RetryBy {
-	switch r {
-	case "address":
-		return gate.RetryByAddress
-	case "off":
-		return gate.RetryOff
-	}
-	return gate.RetryByRequest
-}
+// numbered returns the constant that a word stands for. Its Choices must be in the order of
+// those constants. A word that is not set is the first.
+func numbered[N ~uint8 | ~int, W word](w W) N { return N(max(0, slices.Index(w.Choices(), string(w)))) }

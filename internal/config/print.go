@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/goccy/go-yaml"
 )
@@ -14,10 +15,7 @@ const redacted = "(redacted)"
 // loads again to the same configuration.
 func (c *Config) YAML() ([]byte, error) {
 	shown := *c
-	shown.Gossip.Keys = make([]string, len(c.Gossip.Keys))
-	for i := range shown.Gossip.Keys {
-		shown.Gossip.Keys[i] = redacted
-	}
+	shown.Gossip.Keys = slices.Repeat([]string{redacted}, len(c.Gossip.Keys))
 	out, err := yaml.MarshalWithOptions(&shown, yaml.UseSingleQuote(false), yaml.IndentSequence(true))
 	if err != nil {
 		return nil, fmt.Errorf("print configuration: %w", err)

@@ -27,7 +27,7 @@ func (c *Config) Specs() []allocator.Spec {
 func (b *Budget) spec(roster []Node) allocator.Spec {
 	s := allocator.Spec{
 		Budget: b.Limit.Rate, Weights: make([]int64, len(roster)),
-		Mode: b.Mode.rule(), Headroom: b.Headroom.rule(), InsurancePPM: int64(b.Insurance),
+		Mode: numbered[allocator.Mode](b.Mode), Headroom: numbered[allocator.Headroom](b.Headroom), InsurancePPM: int64(b.Insurance),
 	}
 	for i := range roster {
 		s.Weights[i] = roster[i].Weight
@@ -38,7 +38,7 @@ func (b *Budget) spec(roster []Node) allocator.Spec {
 		s.Classes = append(s.Classes, allocator.ClassSpec{
 			Name: c.Name, Reservation: reservations[k],
 			Lend: int64(c.Lend), Borrow: int64(c.Borrow), Protect: int64(c.Protect),
-			Preempts: c.Preempts, Rule: c.Level1.rule(),
+			Preempts: c.Preempts, Rule: numbered[allocator.Rule](c.Level1),
 		})
 	}
 	b.bound(&s, roster)
@@ -70,28 +70,4 @@ func (b *Budget) bound(s *allocator.Spec, roster []Node) {
 			s.Caps[k][i] = cell.Cap.Rate
 		}
 	}
-}
-
-func (m Mode) rule() allocator.Mode {
-	if m == Paper {
-		return allocator.Paper
-	}
-	return allocator.PoolFirst
-}
-
-func (h Headroom) rule() allocator.Headroom {
-	switch h {
-	case OwnerKeeps:
-		return allocator.HeadroomOwnerKeeps
-	case ByDemand:
-		return allocator.HeadroomByDemand
-	}
-	return allocator.HeadroomByBase
-}
-
-func (r Rule) rule() allocator.Rule {
-	if r == MaxMin {
-		return allocator.MaxMin
-	}
-	return allocator.Proportional
 }

@@ -246,13 +246,22 @@ func TestTenantsReachTheLimiterWhole(t *testing.T) {
 // Every choice of the file is one of the gate's and the allocator's, and no two
 // are the same.
 func TestEveryChoiceHasItsOwnMeaning(t *testing.T) {
-	distinct(t, Headers("").Choices(), func(s string) any { return Headers(s).mode() })
-	distinct(t, OnUnknown("").Choices(), func(s string) any { return OnUnknown(s).choice() })
-	distinct(t, RetryBy("").Choices(), func(s string) any { return RetryBy(s).choice() })
 	distinct(t, TLSVersion("").Choices(), func(s string) any { return TLSVersion(s).number() })
-	distinct(t, Mode("").Choices(), func(s string) any { return Mode(s).rule() })
-	distinct(t, Headroom("").Choices(), func(s string) any { return Headroom(s).rule() })
-	distinct(t, Rule("").Choices(), func(s string) any { return Rule(s).rule() })
+	means(t, map[Headers]gate.HeaderMode{"ietf": gate.HeadersIETF, "draft03": gate.HeadersDraft03, "x": gate.HeadersX, "off": gate.HeadersOff})
+	means(t, map[OnUnknown]gate.Unknown{ToDefault: gate.UnknownDefault, Deny: gate.UnknownDeny, Allow: gate.UnknownAllow})
+	means(t, map[RetryBy]gate.RetryBy{"request": gate.RetryByRequest, "address": gate.RetryByAddress, "off": gate.RetryOff})
+	means(t, map[Mode]allocator.Mode{PoolFirst: allocator.PoolFirst, Paper: allocator.Paper})
+	means(t, map[Headroom]allocator.Headroom{ByBase: allocator.HeadroomByBase, OwnerKeeps: allocator.HeadroomOwnerKeeps, ByDemand: allocator.HeadroomByDemand})
+	means(t, map[Rule]allocator.Rule{Proportional: allocator.Proportional, MaxMin: allocator.MaxMin})
+}
+
+func means[N ~uint8 | ~int, W word](t *testing.T, want map[W]N) {
+	t.Helper()
+	for _, c := range W("").Choices() {
+		if n, ok := want[W(c)]; !ok || numbered[N](W(c)) != n {
+			t.Errorf("%s stands for %v, want %v (known: %v)", c, numbered[N](W(c)), n, ok)
+		}
+	}
 }
 
 func distinct(t *testing.T, choices []string, meaning func(string) any) {

@@ -50,7 +50,7 @@ type Config struct {
 	Envoy []Envoy `yaml:"envoy"`
 
 	warnings     []string
-	keepsNodes   bool
+	keepsNodes   bool        // a file from ParseChange says nothing about nodes
 	droppedCosts epoch.Sizes // those of the doors that ParseChange has dropped
 }
 

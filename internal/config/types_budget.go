@@ -68,6 +68,7 @@ const (
 	Paper     Mode = "paper"
 )
 
+// Choices are in the order of allocator.Mode.
 func (Mode) Choices() []string { return []string{string(PoolFirst), string(Paper)} }
 
 // Headroom is a budget's headroom rule.
@@ -80,6 +81,7 @@ const (
 	ByDemand   Headroom = "by-demand"
 )
 
+// Choices are in the order of allocator.Headroom.
 func (Headroom) Choices() []string {
 	return []string{string(ByBase), string(OwnerKeeps), string(ByDemand)}
 }
@@ -128,6 +130,7 @@ const (
 	MaxMin       Rule = "maxmin"
 )
 
+// Choices are in the order of allocator.Rule.
 func (Rule) Choices() []string { return []string{string(Proportional), string(MaxMin)} }
 
 // Cell bounds one class on one node.

@@ -211,11 +211,13 @@ type Check struct {
 // Headers is a listener's choice of rate-limit fields.
 type Headers string
 
+// Choices are in the order of gate.HeaderMode.
 func (Headers) Choices() []string { return []string{"ietf", "draft03", "x", "off"} }
 
 // RetryBy is a listener's retry_by.
 type RetryBy string
 
+// Choices are in the order of gate.RetryBy.
 func (RetryBy) Choices() []string { return []string{"request", "address", "off"} }
 
 // OnUnknown is a listener's answer to a request that no rule matches.
@@ -228,6 +230,7 @@ const (
 	Allow     OnUnknown = "allow"
 )
 
+// Choices are in the order of gate.Unknown.
 func (OnUnknown) Choices() []string {
 	return []string{string(ToDefault), string(Deny), string(Allow)}
 }

@@ -53,27 +53,11 @@ const (
 
 // prefix returns the multiplier before the unit.
 func prefix(word string) (scale int64, ok bool) {
-	switch word {
-	case "":
-		return 1, true
-	case "k", "K":
-		return 1e3, true
-	case "M":
-		return 1e6, true
-	case "G":
-		return 1e9, true
-	case "T":
-		return 1e12, true
-	case "Ki":
-		return 1 << 10, true
-	case "Mi":
-		return 1 << 20, true
-	case "Gi":
-		return 1 << 30, true
-	case "Ti":
-		return 1 << 40, true
-	}
-	return 0, false
+	scale, ok = map[string]int64{
+		"": 1, "k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9, "T": 1e12,
+		"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40,
+	}[word]
+	return scale, ok
 }
 
 // ParseAmount reads a rate exactly. Per-minute and longer periods that do not
@@ -144,27 +128,18 @@ func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 // maxDigits bounds the work on one number.
 const maxDigits = 30
 
+var leadingNumber = regexp.MustCompile(`^\d*\.?\d*`)
+
 // cutNumber splits s into a decimal number, as mantissa and count of decimals,
 // and the text behind it. It takes no sign, exponent or separator.
 func cutNumber(s string) (mantissa *big.Int, decimals int, rest string, ok bool) {
-	end, point := 0, -1
-	for ; end < len(s); end++ {
-		if s[end] == '.' && point < 0 {
-			point = end
-		} else if s[end] < '0' || s[end] > '9' {
-			break
-		}
-	}
-	number := s[:end]
-	if end == 0 || end > maxDigits || point == 0 || point == end-1 {
+	number := leadingNumber.FindString(s)
+	whole, fraction, point := strings.Cut(number, ".")
+	if whole == "" || len(number) > maxDigits || point && fraction == "" {
 		return nil, 0, "", false
 	}
-	if point > 0 {
-		decimals = end - 1 - point
-		number = number[:point] + number[point+1:]
-	}
-	mantissa, ok = new(big.Int).SetString(number, 10)
-	return mantissa, decimals, strings.TrimSpace(s[end:]), ok
+	mantissa, ok = new(big.Int).SetString(whole+fraction, 10)
+	return mantissa, len(fraction), strings.TrimSpace(s[len(number):]), ok
 }
 
 func pow10(n int) *big.Int {
@@ -177,12 +152,9 @@ func (a Amount) String() string {
 		return decimal(int64(a.Rate), 6) + string(cmp.Or(a.Unit, Requests))
 	}
 	prefix, digits := "", 6
-	for _, p := range []struct {
-		name   string
-		digits int
-	}{{"k", 9}, {"M", 12}, {"G", 15}, {"T", 18}} {
-		if big.NewInt(int64(a.Rate)).Cmp(pow10(p.digits)) >= 0 {
-			prefix, digits = p.name, p.digits
+	for i, p := range []string{"k", "M", "G", "T"} {
+		if next := 9 + 3*i; big.NewInt(int64(a.Rate)).Cmp(pow10(next)) >= 0 {
+			prefix, digits = p, next
 		}
 	}
 	return decimal(int64(a.Rate), digits) + prefix + "B/s"
