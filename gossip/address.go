@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,9 +98,6 @@ func advertised(ctx context.Context, lookup lookupFunc, advertise string, bound 
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("gossip advertise: %w", err)
 	}
-	if port == 0 {
-		port = bound.Port()
-	}
 	ips, err := resolve(ctx, lookup, host)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("gossip advertise: %w", err)
@@ -108,7 +106,7 @@ func advertised(ctx context.Context, lookup lookupFunc, advertise string, bound 
 	if best.IsUnspecified() || best.IsMulticast() {
 		return netip.AddrPort{}, fmt.Errorf("gossip advertise %q: %v cannot be reached by peers", advertise, best)
 	}
-	return netip.AddrPortFrom(best, port), nil
+	return netip.AddrPortFrom(best, cmp.Or(port, bound.Port())), nil
 }
 
 // Addresses returns the addresses that a node with these settings would bind and

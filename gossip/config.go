@@ -2,8 +2,11 @@ package gossip
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -52,25 +55,19 @@ const (
 
 // ParseProfile reads "lan", "wan" or "local".
 func ParseProfile(s string) (Profile, error) {
-	for _, p := range []Profile{LAN, WAN, Local} {
-		if p.String() == s {
-			return p, nil
-		}
+	if at := slices.Index(profileNames[:], s); at >= 0 {
+		return Profile(at), nil
 	}
 	return 0, fmt.Errorf("gossip profile %q: want lan, wan or local", s)
 }
 
+var profileNames = [...]string{LAN: "lan", WAN: "wan", Local: "local"}
+
 func (p Profile) String() string {
-	switch p {
-	case LAN:
-		return "lan"
-	case WAN:
-		return "wan"
-	case Local:
-		return "local"
-	default:
+	if p > Local {
 		return fmt.Sprintf("profile(%d)", uint8(p))
 	}
+	return profileNames[p]
 }
 
 // KeyFunc identifies a packet. key is its subject, usually the publisher, and order is
@@ -148,7 +145,19 @@ func (c *Config) Validate() error {
 			add("gossip seed %d %q: want host:port", i, s)
 		}
 	}
-	errs = append(errs, c.validateKeys()...)
+	if len(c.Keys) > maxKeys {
+		add("gossip keys: %d are too many, at most %d", len(c.Keys), maxKeys)
+	}
+	for i, k := range c.Keys {
+		if len(k) != keyBytes {
+			add("gossip key %d: %d bytes, want %d (AES-256)", i, len(k), keyBytes)
+		}
+		for j := range i {
+			if bytes.Equal(k, c.Keys[j]) {
+				add("gossip key %d: same as key %d", i, j)
+			}
+		}
+	}
 	if c.Profile > Local {
 		add("gossip profile %d: unknown", c.Profile)
 	}
@@ -164,31 +173,9 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (c *Config) validateKeys() []error {
-	var errs []error
-	if len(c.Keys) > maxKeys {
-		errs = append(errs, fmt.Errorf("gossip keys: %d are too many, at most %d", len(c.Keys), maxKeys))
-	}
-	for i, k := range c.Keys {
-		if len(k) != keyBytes {
-			errs = append(errs, fmt.Errorf("gossip key %d: %d bytes, want %d (AES-256)", i, len(k), keyBytes))
-		}
-		for j := range i {
-			if bytes.Equal(k, c.Keys[j]) {
-				errs = append(errs, fmt.Errorf("gossip key %d: same as key %d", i, j))
-			}
-		}
-	}
-	return errs
-}
-
 func (c Config) withDefaults() Config {
-	if c.QueueLen == 0 {
-		c.QueueLen = defaultQueueLen
-	}
-	if c.RejoinInterval == 0 {
-		c.RejoinInterval = defaultRejoin
-	}
+	c.QueueLen = cmp.Or(c.QueueLen, defaultQueueLen)
+	c.RejoinInterval = cmp.Or(c.RejoinInterval, defaultRejoin)
 	return c
 }
 
@@ -223,26 +210,12 @@ func (c *Config) memberlist() (*memberlist.Config, error) {
 
 // pingEvery is the time between direct pings to one peer.
 func (p Profile) pingEvery() time.Duration {
-	switch p {
-	case WAN:
-		return 10 * time.Second
-	case Local:
-		return 2 * time.Second
-	default:
-		return 5 * time.Second
-	}
+	return [...]time.Duration{LAN: 5 * time.Second, WAN: 10 * time.Second, Local: 2 * time.Second}[p]
 }
 
 // validName accepts names that are safe in logs and frames: short, valid UTF-8,
 // printable, no spaces.
 func validName(s string) bool {
-	if s == "" || len(s) > MaxName || !utf8.ValidString(s) {
-		return false
-	}
-	for _, r := range s {
-		if !unicode.IsGraphic(r) || unicode.IsSpace(r) {
-			return false
-		}
-	}
-	return true
+	unsafe := func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }
+	return s != "" && len(s) <= MaxName && utf8.ValidString(s) && !strings.ContainsFunc(s, unsafe)
 }

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -21,34 +22,24 @@ const maxConflicts = 64
 // conflictTable keeps the latest conflict per name. The zero value is ready.
 type conflictTable struct {
 	mu     sync.Mutex
-	byName map[string]*Conflict
+	byName map[string]Conflict
 }
 
 func (t *conflictTable) note(c Conflict) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byName == nil {
-		t.byName = make(map[string]*Conflict)
+		t.byName = map[string]Conflict{}
 	}
-	old := t.byName[c.Name]
-	if old == nil {
-		if len(t.byName) >= maxConflicts {
-			return // the caller still counts and logs it
-		}
-		old = &Conflict{}
-		t.byName[c.Name] = old
+	old, known := t.byName[c.Name]
+	if known || len(t.byName) < maxConflicts { // else the caller still counts and logs it
+		c.Count = old.Count + 1
+		t.byName[c.Name] = c
 	}
-	c.Count = old.Count + 1
-	*old = c
 }
 
 func (t *conflictTable) list() []Conflict {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	out := make([]Conflict, 0, len(t.byName))
-	for _, c := range t.byName {
-		out = append(out, *c)
-	}
-	slices.SortFunc(out, func(a, b Conflict) int { return cmp.Compare(a.Name, b.Name) })
-	return out
+	return slices.SortedFunc(maps.Values(t.byName), func(a, b Conflict) int { return cmp.Compare(a.Name, b.Name) })
 }

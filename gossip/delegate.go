@@ -15,14 +15,6 @@ import (
 // and never call memberlist.
 type delegate struct{ g *Gossip }
 
-var (
-	_ memberlist.Delegate         = delegate{}
-	_ memberlist.EventDelegate    = delegate{}
-	_ memberlist.AliveDelegate    = delegate{}
-	_ memberlist.PingDelegate     = delegate{}
-	_ memberlist.ConflictDelegate = delegate{}
-)
-
 // NodeMeta is announced with our name and address.
 func (d delegate) NodeMeta(limit int) []byte {
 	m := encodeMeta(d.g.Fingerprint())
@@ -75,10 +67,9 @@ func (g *Gossip) takeRow(f *frame) {
 	case verdictDuplicate:
 		g.metrics.duplicates.WithLabelValues(via.String()).Inc()
 	case verdictRevived:
-		if via == Relay { // relaying it again could loop forever
-			return
+		if via != Relay { // relaying it again could loop forever
+			g.passOn(key, f)
 		}
-		g.passOn(key, f)
 	case verdictFresh:
 		g.passOn(key, f)
 	}
@@ -117,9 +108,7 @@ func (g *Gossip) open(b []byte, limit int) (frame, bool) {
 		return f, true
 	}
 	g.metrics.dropped.WithLabelValues(reason).Inc()
-	if ok, suppressed := g.limit.allow("drop "+reason, time.Minute); ok {
-		g.log.Warn("dropped an incoming packet", "reason", reason, "from", f.from, "bytes", len(b), "suppressed", suppressed)
-	}
+	g.logEvery("drop "+reason, time.Minute, slog.LevelWarn, "dropped an incoming packet", "reason", reason, "from", f.from, "bytes", len(b))
 	return frame{}, false
 }
 
@@ -131,9 +120,7 @@ func (g *Gossip) enqueue(f *frame, via Via) bool {
 		return true
 	default:
 		g.metrics.dropped.WithLabelValues(reasonFull).Inc()
-		if ok, suppressed := g.limit.allow("inbox", 10*time.Second); ok {
-			g.log.Warn("inbox full: packet dropped", "length", g.cfg.QueueLen, "suppressed", suppressed)
-		}
+		g.logEvery("inbox", 10*time.Second, slog.LevelWarn, "inbox full: packet dropped", "length", g.cfg.QueueLen)
 		return false
 	}
 }
@@ -225,16 +212,14 @@ func (g *Gossip) refuse(name string, n *memberlist.Node, fp uint64, reason strin
 
 // NotifyJoin and NotifyUpdate put a node into the table.
 func (d delegate) NotifyJoin(n *memberlist.Node) {
-	d.update(n)
+	d.NotifyUpdate(n)
 	if n.Name != d.g.cfg.Name {
 		d.g.log.Info("peer joined", "peer", n.Name, "addr", n.Address())
 	}
 }
 
 // NotifyUpdate is called when metadata changes.
-func (d delegate) NotifyUpdate(n *memberlist.Node) { d.update(n) }
-
-func (d delegate) update(n *memberlist.Node) {
+func (d delegate) NotifyUpdate(n *memberlist.Node) {
 	if n.Name == d.g.cfg.Name {
 		return
 	}
@@ -269,9 +254,7 @@ func (d delegate) NotifyPingComplete(other *memberlist.Node, rtt time.Duration, 
 	}
 	if err != nil {
 		g.metrics.badPings.Inc()
-		if ok, suppressed := g.limit.allow("coordinate", time.Minute); ok {
-			g.log.Warn("ignored an invalid network coordinate", "peer", other.Name, "error", err, "suppressed", suppressed)
-		}
+		g.logEvery("coordinate", time.Minute, slog.LevelWarn, "ignored an invalid network coordinate", "peer", other.Name, "error", err)
 		return
 	}
 	g.peers.setCoord(other.Name, c)
@@ -290,7 +273,5 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	if c.Name == g.cfg.Name {
 		level = slog.LevelError
 	}
-	if ok, suppressed := g.limit.allow("conflict "+c.Name, time.Minute); ok {
-		g.log.Log(g.ctx, level, "two nodes claim one name", "name", c.Name, "addr", c.Addr, "other", c.Other, "suppressed", suppressed)
-	}
+	g.logEvery("conflict "+c.Name, time.Minute, level, "two nodes claim one name", "name", c.Name, "addr", c.Addr, "other", c.Other)
 }

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,10 +140,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 	if err != nil {
 		return nil, fmt.Errorf("gossip coordinates: %w", err)
 	}
-	seed := cfg.Seed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := cmp.Or(cfg.Seed, rand.Uint64())
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &station{
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"log/slog"
 	"net/netip"
 	"strings"
 	"sync"
@@ -46,10 +47,8 @@ func (s *station) shuffled(n int) []int {
 
 // pause waits for d, and returns false if Gossip is closed first.
 func (s *station) pause(d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	case <-s.ctx.Done():
 		return false
@@ -164,11 +163,7 @@ func (k *caller) contact(who string, addrs []string) bool {
 }
 
 func (k *caller) logRejoin(who string, err error) {
-	ok, suppressed := k.limit.allow("rejoin "+who, isolatedEvery)
-	if !ok {
-		return
-	}
-	k.log.Warn("cannot join", "node", who, "error", joinFailure(err), "hint", joinHint(err.Error()), "suppressed", suppressed)
+	k.logEvery("rejoin "+who, isolatedEvery, slog.LevelWarn, "cannot join", "node", who, "error", joinFailure(err), "hint", joinHint(err.Error()))
 }
 
 // joinFailure puts the error of memberlist's Join on one line.
@@ -314,11 +309,8 @@ func (g *Gossip) follow() bool {
 
 func isLiteral(hostport string) bool {
 	host, _, err := splitHostPort(hostport, 0)
-	if err != nil {
-		return false
-	}
-	_, err = netip.ParseAddr(host)
-	return err == nil
+	_, notIP := netip.ParseAddr(host)
+	return err == nil && notIP == nil
 }
 
 // move restarts memberlist with the address adv. If that fails the node is

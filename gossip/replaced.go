@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -136,8 +137,5 @@ func (t *peerTable) replace(n *memberlist.Node, now time.Time) (news bool) {
 
 // at is where a peer is spoken to; nil if that is not known.
 func (p *peer) at() *memberlist.Node {
-	if p.successor != nil {
-		return p.successor
-	}
-	return p.node
+	return cmp.Or(p.successor, p.node)
 }

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 )
@@ -97,14 +98,9 @@ func (g *Gossip) Lossy() bool {
 // sendRow sends a frame with each peer's own row counter, so that a row that skipped a
 // peer does not look lost. memberlist copies the frame.
 func (g *Gossip) sendRow(b []byte, to []target) {
-	ml := g.ml.Load()
-	for _, t := range to {
+	for i, t := range to {
 		setCounter(b, uint16(t.rows.Add(1)))
-		if err := ml.SendBestEffort(t.node, b); err != nil {
-			g.sendFailed(t.name, err)
-			continue
-		}
-		g.metrics.sent(viaRowOut, len(b))
+		g.sendAll(b, to[i:i+1], viaRowOut)
 	}
 }
 
@@ -136,11 +132,7 @@ func (g *Gossip) queue(r resend) {
 func (g *Gossip) sendAll(frame []byte, to []target, via string) {
 	ml := g.ml.Load()
 	for _, t := range to {
-		if err := ml.SendBestEffort(t.node, frame); err != nil {
-			g.sendFailed(t.name, err)
-			continue
-		}
-		g.metrics.sent(via, len(frame))
+		g.count(t, via, frame, ml.SendBestEffort(t.node, frame))
 	}
 }
 
@@ -157,11 +149,10 @@ func (g *Gossip) SendTo(name string, packet []byte) error {
 		return fmt.Errorf("send to %q: %w", name, ErrUnknownPeer)
 	}
 	f := g.unicast(packet)
-	if err := g.ml.Load().SendBestEffort(t.node, f); err != nil {
-		g.sendFailed(name, err)
+	err := g.ml.Load().SendBestEffort(t.node, f)
+	if g.count(t, viaUnicastOut, f, err); err != nil {
 		return fmt.Errorf("send to %q: %w", name, err)
 	}
-	g.metrics.sent(viaUnicastOut, len(f))
 	return nil
 }
 
@@ -196,11 +187,7 @@ func (g *Gossip) stream(t target, f []byte) {
 	}
 	g.wg.Go(func() {
 		defer func() { <-g.streams }()
-		if err := g.ml.Load().SendReliable(t.node, f); err != nil {
-			g.sendFailed(t.name, err)
-			return
-		}
-		g.metrics.sent(viaReliableOut, len(f))
+		g.count(t, viaReliableOut, f, g.ml.Load().SendReliable(t.node, f))
 	})
 }
 
@@ -214,17 +201,18 @@ func (g *Gossip) fits(packet []byte, limit int) bool {
 		return true
 	}
 	g.metrics.sendFailed.WithLabelValues(reasonOversize).Inc()
-	if ok, suppressed := g.limit.allow("oversize", time.Minute); ok {
-		g.log.Error("packet not sent: it is over the size limit", "bytes", len(packet), "limit", limit, "suppressed", suppressed)
-	}
+	g.logEvery("oversize", time.Minute, slog.LevelError, "packet not sent: it is over the size limit", "bytes", len(packet), "limit", limit)
 	return false
 }
 
-func (g *Gossip) sendFailed(peer string, err error) {
-	g.metrics.sendFailed.WithLabelValues(reasonError).Inc()
-	if ok, suppressed := g.limit.allow("send", 10*time.Second); ok {
-		g.log.Warn("cannot send", "peer", peer, "error", err, "suppressed", suppressed)
+// count notes how the sending of a frame went.
+func (g *Gossip) count(to target, via string, frame []byte, err error) {
+	if err == nil {
+		g.metrics.sent(via, len(frame))
+		return
 	}
+	g.metrics.sendFailed.WithLabelValues(reasonError).Inc()
+	g.logEvery("send", 10*time.Second, slog.LevelWarn, "cannot send", "peer", to.name, "error", err)
 }
 
 // SetState sets the blob handed out in push/pulls. One over MaxState is
@@ -232,9 +220,7 @@ func (g *Gossip) sendFailed(peer string, err error) {
 func (g *Gossip) SetState(blob []byte) {
 	if len(blob) > MaxState {
 		g.metrics.sendFailed.WithLabelValues(reasonOversize).Inc()
-		if ok, suppressed := g.limit.allow("state", time.Minute); ok {
-			g.log.Error("state not offered to peers: it is over the size limit", "bytes", len(blob), "limit", MaxState, "suppressed", suppressed)
-		}
+		g.logEvery("state", time.Minute, slog.LevelError, "state not offered to peers: it is over the size limit", "bytes", len(blob), "limit", MaxState)
 		return
 	}
 	g.state.Store(&blob)

@@ -104,11 +104,9 @@ func (s *sockets) accept() {
 				return
 			}
 			s.logger.Printf("[ERR] memberlist: Error accepting TCP connection: %v", err)
-			pause := time.NewTimer(wait)
 			select {
-			case <-pause.C:
+			case <-time.After(wait):
 			case <-s.down:
-				pause.Stop()
 				return
 			}
 			wait = min(2*wait, acceptWaitMax)

@@ -31,7 +31,6 @@ type transport struct {
 	inner   memberlist.Transport
 	adv     netip.AddrPort // invalid: ask inner
 	metrics *metrics
-	dial    func(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error)
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -70,9 +69,7 @@ func newTransport(inner memberlist.Transport, adv netip.AddrPort, m *metrics) *t
 		streams: make(chan net.Conn),
 		conns:   make(map[*trackedConn]struct{}),
 	}
-	t.dial = t.dialInner
 	if s, real := inner.(*sockets); real {
-		t.dial = dialTCP
 		s.received.Store(&m.datagramBytes)
 	}
 	t.wg.Go(t.forward)
@@ -127,20 +124,18 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 }
 
 func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	c, err := t.dial(t.ctx, a.Addr, timeout)
+	c, err := t.dial(a.Addr, timeout)
 	if err != nil {
 		return nil, err
 	}
 	return t.track(c, false)
 }
 
-// dialTCP ends when the transport closes.
-func dialTCP(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
-	d := net.Dialer{Timeout: timeout}
-	return d.DialContext(ctx, "tcp", addr)
-}
-
-func (t *transport) dialInner(_ context.Context, addr string, timeout time.Duration) (net.Conn, error) {
+// dial ends when the transport closes, unless the network is a custom one.
+func (t *transport) dial(addr string, timeout time.Duration) (net.Conn, error) {
+	if _, real := t.inner.(*sockets); real {
+		return (&net.Dialer{Timeout: timeout}).DialContext(t.ctx, "tcp", addr)
+	}
 	return t.inner.DialTimeout(addr, timeout)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
@@ -93,7 +94,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	j := judged{class: p.class, ticket: -1, ok: true}
 	switch {
 	case p.class == nil:
-		j.ok = s.passesUncharged()
+		j.ok = s.cfg.OnUnknown == gate.UnknownAllow
 	case d.negative:
 		// Nothing proves that these hits were charged, so a refund could create tokens.
 		s.tally.negative.Add(1)

@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -72,12 +73,7 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 		c.class = t
 	}
 	for i, r := range d.Rules {
-		if r.Budget == "" {
-			r.Budget = d.Budget
-		}
-		if r.Class == "" {
-			r.Class = d.Class
-		}
+		r.Budget, r.Class = cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)
 		t, err := m.target(Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost, Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
@@ -94,9 +90,7 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 
 // target finds or makes a target.
 func (m *Matcher) target(t Target) (*Target, error) {
-	if t.Cost == 0 {
-		t.Cost = 1
-	}
+	t.Cost = cmp.Or(t.Cost, 1)
 	t.at = len(m.targets)
 	if t.Budget == "" || t.Class == "" {
 		return nil, fmt.Errorf("budget %q, class %q: want both", t.Budget, t.Class)

@@ -45,8 +45,8 @@ func (s *Service) write(c *call, ok bool) {
 	}
 	decisive := c.decisive()
 	if !ok && !s.cfg.NoBody && decisive.class != nil && secs > 0 {
-		o.header("content-type", "application/problem+json")
-		o.header("cache-control", "no-store")
+		o.header("content-type", []byte("application/problem+json"))
+		o.header("cache-control", []byte("no-store"))
 		o.bytes(responseBody, decisive.class.document)
 	}
 	if s.cfg.Metadata {
@@ -188,7 +188,7 @@ func (s *Service) writeRetry(c *call) int64 {
 		secs += int64(s.deps.Rand() % (j + 1))
 	}
 	var b [20]byte
-	c.out.headerBytes("retry-after", strconv.AppendInt(b[:0], secs, 10))
+	c.out.header("retry-after", strconv.AppendInt(b[:0], secs, 10))
 	return secs
 }
 
@@ -215,12 +215,12 @@ func (c *call) triple(limit, remaining, reset string) {
 		return
 	}
 	var b [20]byte
-	c.out.headerBytes(limit, strconv.AppendInt(b[:0], d.quota.Cap, 10))
+	c.out.header(limit, strconv.AppendInt(b[:0], d.quota.Cap, 10))
 	if d.never() {
 		return
 	}
-	c.out.headerBytes(remaining, strconv.AppendInt(b[:0], d.left(), 10))
-	c.out.headerBytes(reset, strconv.AppendInt(b[:0], answer.Seconds(d.reset()), 10))
+	c.out.header(remaining, strconv.AppendInt(b[:0], d.left(), 10))
+	c.out.header(reset, strconv.AppendInt(b[:0], answer.Seconds(d.reset()), 10))
 }
 
 // list writes one header with an entry for each class, preferring refused descriptors.
@@ -283,14 +283,7 @@ func (o *out) entry(key, value string) {
 	o.end(at)
 }
 
-func (o *out) header(name, value string) {
-	at := o.begin(responseHeaders)
-	o.string(headerKey, name)
-	o.string(headerValue, value)
-	o.end(at)
-}
-
-func (o *out) headerBytes(name string, value []byte) {
+func (o *out) header(name string, value []byte) {
 	at := o.begin(responseHeaders)
 	o.string(headerKey, name)
 	o.bytes(headerValue, value)

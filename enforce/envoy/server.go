@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -68,7 +69,7 @@ type Server struct {
 
 // NewServer returns a server that offers parts; it listens to nothing yet.
 func NewServer(cfg ServerConfig, parts ...Part) *Server {
-	s := &Server{grpc: grpc.NewServer(cfg.options()...), conns: orElse(cfg.Connections, 4096)}
+	s := &Server{grpc: grpc.NewServer(cfg.options()...), conns: cmp.Or(max(cfg.Connections, 0), 4096)}
 	for _, p := range parts {
 		p.Register(s.grpc)
 	}
@@ -81,8 +82,8 @@ func NewServer(cfg ServerConfig, parts ...Part) *Server {
 func (c ServerConfig) options() []grpc.ServerOption {
 	opts := []grpc.ServerOption{
 		grpc.ForceServerCodecV2(newCodec()),
-		grpc.MaxRecvMsgSize(orElse(c.MessageBytes, 1<<20)),
-		grpc.MaxConcurrentStreams(uint32(orElse(c.Streams, 1024))),
+		grpc.MaxRecvMsgSize(cmp.Or(max(c.MessageBytes, 0), 1<<20)),
+		grpc.MaxConcurrentStreams(uint32(cmp.Or(max(c.Streams, 0), 1024))),
 		grpc.MaxHeaderListSize(headBytes),
 		grpc.ConnectionTimeout(handshakeMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
@@ -112,13 +113,6 @@ func (c ServerConfig) rescueStream(srv any, ss grpc.ServerStream, _ *grpc.Stream
 		}
 	}()
 	return next(srv, ss)
-}
-
-func orElse(n, otherwise int) int {
-	if n > 0 {
-		return n
-	}
-	return otherwise
 }
 
 // Listen opens "IP:PORT" or "unix:PATH". A socket file that nobody serves any more

@@ -12,7 +12,6 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/keyed"
 )
@@ -151,6 +150,3 @@ func (s *Service) unknown(domain string) {
 		s.tally.unknownDescriptor.Add(1)
 	}
 }
-
-// passesUncharged reports whether a descriptor passes that is charged to nothing.
-func (s *Service) passesUncharged() bool { return s.cfg.OnUnknown == gate.UnknownAllow }

@@ -58,7 +58,7 @@ func (d *Decoder) row(r *reader, h Header, fields int) (*ledger.Row, error) {
 	if d.stale(row) {
 		return nil, StaleError{}
 	}
-	row.Tagged = cloneTagged(f.tagged)
+	row.Tagged = append(ledger.Tagged(nil), f.tagged...) // nil if it is empty
 	d.short = f.base != 0
 	if f.base == 0 {
 		err = d.sections(row, &f, ep)

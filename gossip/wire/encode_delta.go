@@ -104,31 +104,9 @@ func (e *Encoder) putChanges(r *ledger.Row, n *names, self int, base uint64) err
 		}
 		e.sections = binary.AppendUvarint(e.sections, uint64(i-last-1)*maskSize+mask)
 		last = i
-		if err := e.putChange(r, n, self, &r.Sections[i], mask); err != nil {
+		if err := e.putParts(r, n, self, &r.Sections[i], mask); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func (e *Encoder) putChange(r *ledger.Row, n *names, self int, s *ledger.Section, mask uint64) error {
-	if mask&changedCeiling != 0 {
-		if err := e.putCeiling(s.Ceiling); err != nil {
-			return err
-		}
-	}
-	if mask&changedDemand != 0 {
-		if err := e.putDemand(s.Demand); err != nil {
-			return err
-		}
-	}
-	if mask&changedLoans != 0 {
-		if err := e.putLoans(n, self, s.Loans); err != nil {
-			return err
-		}
-	}
-	if mask&changedCaps != 0 {
-		return e.putCaps(r, n, self, s.Caps)
 	}
 	return nil
 }
@@ -149,16 +127,6 @@ func (e *Encoder) fitWhole(r *ledger.Row, n *names, self int, digest uint64) (fi
 	}
 	e.writeRow(r, self, digest, false)
 	return alone || e.buf.Len() <= MaxPacket, nil
-}
-
-// fitDelta writes the delta from the oldest base with which it stays within the
-// limit; from the row before if there is none.
-func (e *Encoder) fitDelta(r *ledger.Row, n *names, self int, digest uint64) error {
-	write := func() int {
-		e.writeRow(r, self, digest, false)
-		return e.buf.Len()
-	}
-	return e.oldestBase(r, n, self, write)
 }
 
 // oldestBase writes the changes since the oldest base for which write returns a size

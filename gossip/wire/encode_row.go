@@ -41,7 +41,8 @@ func (e *Encoder) Row(r *ledger.Row, ep *ledger.Epoch) (packet []byte, extra [][
 	switch {
 	case !whole:
 		inline = false
-		if err := e.fitDelta(r, names, self, digest); err != nil {
+		size := func() int { e.writeRow(r, self, digest, false); return e.buf.Len() }
+		if err := e.oldestBase(r, names, self, size); err != nil {
 			return nil, nil, err
 		}
 	case inline:

@@ -13,7 +13,7 @@ import (
 // pair is a loan or a cap on its way to or from the wire.
 type pair struct {
 	ref    int
-	seq    uint64
+	seq    uint64 // 0 for a loan
 	amount allocator.Rate
 }
 
@@ -34,41 +34,34 @@ func (e *Encoder) putSection(r *ledger.Row, n *names, self int, s *ledger.Sectio
 	if k < 1 || k > MaxClasses {
 		return malformed(ReasonLength, "demand")
 	}
-	shape := uint64(k) << 2
+	shape, mask := uint64(k)<<2, uint64(changedCeiling|changedDemand)
 	if len(s.Loans) > 0 {
-		shape |= hasLoans
+		shape, mask = shape|hasLoans, mask|changedLoans
 	}
 	if len(s.Caps) > 0 {
-		shape |= hasCaps
+		shape, mask = shape|hasCaps, mask|changedCaps
 	}
 	e.sections = binary.AppendUvarint(e.sections, shape)
-	if err := e.putCeiling(s.Ceiling); err != nil {
-		return err
-	}
-	if err := e.putDemand(s.Demand); err != nil {
-		return err
-	}
-	if len(s.Loans) > 0 {
-		if err := e.putLoans(n, self, s.Loans); err != nil {
-			return err
+	return e.putParts(r, n, self, s, mask)
+}
+
+// putParts appends the parts of a section that mask names.
+func (e *Encoder) putParts(r *ledger.Row, n *names, self int, s *ledger.Section, mask uint64) (err error) {
+	if mask&changedCeiling != 0 {
+		if s.Ceiling < 0 || s.Ceiling > MaxValue {
+			return malformed(ReasonRange, "ceiling")
 		}
+		e.sections = binary.AppendUvarint(e.sections, uint64(s.Ceiling))
 	}
-	if len(s.Caps) > 0 {
-		return e.putCaps(r, n, self, s.Caps)
+	if mask&changedDemand != 0 {
+		e.sections, err = appendDemand(e.sections, s.Demand)
 	}
-	return nil
-}
-
-func (e *Encoder) putCeiling(c allocator.Rate) error {
-	if c < 0 || c > MaxValue {
-		return malformed(ReasonRange, "ceiling")
+	if err == nil && mask&changedLoans != 0 {
+		err = e.putLoans(n, self, s.Loans)
 	}
-	e.sections = binary.AppendUvarint(e.sections, uint64(c))
-	return nil
-}
-
-func (e *Encoder) putDemand(demand []allocator.Rate) (err error) {
-	e.sections, err = appendDemand(e.sections, demand)
+	if err == nil && mask&changedCaps != 0 {
+		err = e.putCaps(r, n, self, s.Caps)
+	}
 	return err
 }
 
@@ -96,15 +89,7 @@ func (e *Encoder) putLoans(n *names, self int, loans []ledger.Loan) error {
 		}
 		e.pairs = append(e.pairs, pair{ref: e.ref(n, loan.To), amount: loan.Amount})
 	}
-	if !e.sortPairs(self) {
-		return malformed(ReasonOrder, "loans")
-	}
-	e.sections = binary.AppendUvarint(e.sections, uint64(len(e.pairs)))
-	for _, p := range e.pairs {
-		e.sections = binary.AppendUvarint(e.sections, uint64(p.ref))
-		e.putAmount(p.amount)
-	}
-	return nil
+	return e.putPairs(0, self, "loans")
 }
 
 func (e *Encoder) putCaps(r *ledger.Row, n *names, self int, caps []ledger.Cap) error {
@@ -115,16 +100,7 @@ func (e *Encoder) putCaps(r *ledger.Row, n *names, self int, caps []ledger.Cap) 
 		}
 		e.pairs = append(e.pairs, pair{ref: e.ref(n, c.Lender), seq: c.Seq, amount: c.Amount})
 	}
-	if !e.sortPairs(self) {
-		return malformed(ReasonOrder, "caps")
-	}
-	e.sections = binary.AppendUvarint(e.sections, uint64(len(e.pairs)))
-	for _, p := range e.pairs {
-		e.sections = binary.AppendUvarint(e.sections, uint64(p.ref))
-		e.sections = binary.AppendUvarint(e.sections, zigzag(r.Seq, p.seq))
-		e.putAmount(p.amount)
-	}
-	return nil
+	return e.putPairs(r.Seq, self, "caps")
 }
 
 // putAmount appends the amount of a loan or cap: in a delta without the zeros that
@@ -142,14 +118,20 @@ func (e *Encoder) putAmount(a allocator.Rate) {
 // four, amounts up to MaxValue still fit in 64 bits.
 const amountShifts = 4
 
-// sortPairs sorts by ref, since the order by NodeID differs between nodes. It
-// reports false for a name that occurs twice or is the publisher's.
-func (e *Encoder) sortPairs(self int) bool {
+// putPairs appends the pairs of the row seq, sorted by ref, since the order by NodeID differs
+// between nodes. It refuses a name that occurs twice or is the publisher's.
+func (e *Encoder) putPairs(seq uint64, self int, field string) error {
 	slices.SortFunc(e.pairs, func(a, b pair) int { return cmp.Compare(a.ref, b.ref) })
-	for i := range e.pairs {
-		if e.pairs[i].ref == self || i > 0 && e.pairs[i].ref == e.pairs[i-1].ref {
-			return false
+	e.sections = binary.AppendUvarint(e.sections, uint64(len(e.pairs)))
+	for i, p := range e.pairs {
+		if p.ref == self || i > 0 && p.ref == e.pairs[i-1].ref {
+			return malformed(ReasonOrder, field)
 		}
+		e.sections = binary.AppendUvarint(e.sections, uint64(p.ref))
+		if p.seq != 0 {
+			e.sections = binary.AppendUvarint(e.sections, zigzag(seq, p.seq))
+		}
+		e.putAmount(p.amount)
 	}
-	return true
+	return nil
 }

@@ -24,10 +24,7 @@ func (n *names) ref(id ledger.NodeID) int {
 }
 
 func newNames(dir *ledger.Directory, ep *ledger.Epoch) *names {
-	n := &names{epoch: ep, refs: make([]int32, dir.Len())}
-	for i := range n.refs {
-		n.refs[i] = -1
-	}
+	n := &names{epoch: ep, refs: slices.Repeat([]int32{-1}, dir.Len())}
 	for i := range ep.Roster {
 		n.add(ep.Roster[i].ID)
 	}
@@ -65,15 +62,9 @@ func (c *nameCache) of(ep *ledger.Epoch) (*names, error) {
 	if len(ep.Roster) == 0 || len(ep.Roster) > MaxNodes || len(ep.ParentRoster) > MaxNodes {
 		return nil, malformed(ReasonLength, "roster")
 	}
-	for _, m := range ep.Roster {
-		if m.ID < 0 || int(m.ID) >= c.dir.Len() {
-			return nil, malformed(ReasonRange, "roster")
-		}
-	}
-	for _, id := range ep.ParentRoster {
-		if id < 0 || int(id) >= c.dir.Len() {
-			return nil, malformed(ReasonRange, "roster")
-		}
+	unknown := func(id ledger.NodeID) bool { return id < 0 || int(id) >= c.dir.Len() }
+	if slices.ContainsFunc(ep.Roster, func(m ledger.Member) bool { return unknown(m.ID) }) || slices.ContainsFunc(ep.ParentRoster, unknown) {
+		return nil, malformed(ReasonRange, "roster")
 	}
 	n := newNames(c.dir, ep)
 	c.kept[c.next] = n

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/subak-io/subak/allocator/ledger"
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
 
 // Vectors and epochs are sent in parts of PartSize bytes; the last is shorter. Each part
 // names the whole, its total length and the part's offset.
@@ -53,11 +57,7 @@ func (a *assemblies) add(w whole, offset int, part []byte) []byte {
 		return nil
 	}
 	a.drop(as)
-	joined := make([]byte, 0, w.total)
-	for _, p := range as.parts {
-		joined = append(joined, p...)
-	}
-	return joined
+	return slices.Concat(as.parts...)
 }
 
 // find returns the assembly of w. A new one may evict the least recently used.
@@ -80,14 +80,7 @@ func (a *assemblies) find(w whole) *assembly {
 }
 
 func (a *assemblies) drop(as *assembly) {
-	for i := range a.open {
-		if a.open[i] == as {
-			last := len(a.open) - 1
-			a.open[i], a.open[last] = a.open[last], nil
-			a.open = a.open[:last]
-			return
-		}
-	}
+	a.open = slices.DeleteFunc(a.open, func(x *assembly) bool { return x == as })
 }
 
 func partCount(total int) int { return (total + PartSize - 1) / PartSize }

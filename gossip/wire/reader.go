@@ -96,10 +96,8 @@ func (r *reader) array(limit int, field string) int {
 	switch {
 	case msgpcode.IsFixedArray(c):
 		n = uint64(c & msgpcode.FixedArrayMask)
-	case c == msgpcode.Array16:
-		n = r.number(2, field)
-	case c == msgpcode.Array32:
-		n = r.number(4, field)
+	case c == msgpcode.Array16, c == msgpcode.Array32:
+		n = r.number(2<<(c-msgpcode.Array16), field)
 	default:
 		r.fail(ReasonType, field)
 	}
@@ -212,14 +210,10 @@ func (r *reader) skipOne(field string) (nested uint64) {
 		r.take(1<<(c-msgpcode.FixExt1)+1, field)
 	case c >= msgpcode.Str8 && c <= msgpcode.Str32:
 		r.take(r.number(1<<(c-msgpcode.Str8), field), field)
-	case c == msgpcode.Array16:
-		return r.number(2, field)
-	case c == msgpcode.Array32:
-		return r.number(4, field)
-	case c == msgpcode.Map16:
-		return 2 * r.number(2, field)
-	case c == msgpcode.Map32:
-		return 2 * r.number(4, field)
+	case c == msgpcode.Array16, c == msgpcode.Array32:
+		return r.number(2<<(c-msgpcode.Array16), field)
+	case c == msgpcode.Map16, c == msgpcode.Map32:
+		return 2 * r.number(2<<(c-msgpcode.Map16), field)
 	default:
 		r.fail(ReasonType, field)
 	}

@@ -1,8 +1,6 @@
 package wire
 
 import (
-	"bytes"
-
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -33,11 +31,4 @@ func (r *reader) tagged() (b []byte, ok bool) {
 		n = r.number(1<<(c-msgpcode.Str8), "tagged")
 	}
 	return r.take(n, "tagged"), true
-}
-
-func cloneTagged(b []byte) ledger.Tagged {
-	if len(b) == 0 {
-		return nil
-	}
-	return bytes.Clone(b)
 }
