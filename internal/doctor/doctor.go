@@ -12,6 +12,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,9 +76,8 @@ func (x *examination) fail(name, fix, format string, args ...any) {
 // Examine checks the node that cfg describes. It takes up to twenty seconds; ctx
 // ends it early.
 func Examine(ctx context.Context, cfg *config.Config, opts Options) []Check {
-	if opts.Log == nil {
-		opts.Log = slog.New(slog.DiscardHandler)
-	}
+	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	opts.Admin = cmp.Or(opts.Admin, cfg.Admin.Listen.Dial().String())
 	x := &examination{cfg: cfg, opts: opts}
 	of := fmt.Sprint(len(cfg.Nodes))
 	if cfg.Nodes.Auto() {
@@ -128,15 +128,13 @@ func (x *examination) checkSecrets() bool {
 		return false
 	}
 	x.secrets = secrets
-	if x.opts.Token == "" {
-		x.opts.Token = secrets.Token
-	}
+	x.opts.Token = cmp.Or(x.opts.Token, secrets.Token)
 	return true
 }
 
 // checkNetwork tests the network through the running node, or else as a visitor.
 func (x *examination) checkNetwork(ctx context.Context) {
-	c, err := api.NewClient(api.ClientConfig{Address: x.admin(), Token: x.opts.Token, Timeout: reachTimeout})
+	c, err := api.NewClient(api.ClientConfig{Address: x.opts.Admin, Token: x.opts.Token, Timeout: reachTimeout})
 	if err != nil {
 		x.fail("node", "write HOST:PORT or unix:/PATH", "%v", err)
 		return
@@ -148,14 +146,14 @@ func (x *examination) checkNetwork(ctx context.Context) {
 	var unreachable *api.Unreachable
 	switch {
 	case errors.As(err, &unreachable):
-		x.ok("node", "is not running (nothing answers at %s); doctor uses its ports for the checks below", x.admin())
+		x.ok("node", "is not running (nothing answers at %s); doctor uses its ports for the checks below", x.opts.Admin)
 		x.stopped = true
 		x.checkDoors(ctx)
 		x.visit(ctx)
 	case err != nil:
 		x.fail("node", "pass the node's admin address with --admin and its token with --token-file", "%v", err)
 	case s.Node != x.cfg.Node.Name || s.Cluster != x.cfg.Cluster.Name:
-		x.fail("node", "pass this node's admin address with --admin; nodes on one machine need different addresses", "%s belongs to node %s of cluster %s", x.admin(), s.Node, s.Cluster)
+		x.fail("node", "pass this node's admin address with --admin; nodes on one machine need different addresses", "%s belongs to node %s of cluster %s", x.opts.Admin, s.Node, s.Cluster)
 	default:
 		x.checkNode(&s)
 		r, err := c.Reach(ctx)
@@ -165,13 +163,6 @@ func (x *examination) checkNetwork(ctx context.Context) {
 		}
 		x.judgeReach(&r)
 	}
-}
-
-func (x *examination) admin() string {
-	if x.opts.Admin != "" {
-		return x.opts.Admin
-	}
-	return x.cfg.Admin.Listen.Dial().String()
 }
 
 func (x *examination) checkNode(s *api.Status) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -86,10 +87,8 @@ func (x *examination) anySeed(ctx context.Context, kind func(netip.Addr) bool) b
 			continue // checked when loaded
 		}
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		for _, ip := range ips {
-			if err == nil && kind(ip.Unmap()) {
-				return true
-			}
+		if err == nil && slices.ContainsFunc(ips, func(ip netip.Addr) bool { return kind(ip.Unmap()) }) {
+			return true
 		}
 	}
 	return false
@@ -179,10 +178,7 @@ func (x *examination) judgeReach(r *api.Reach) {
 	} else if len(r.Peers) == 0 {
 		x.warn("peers", "start another node, then run this again", "there is no other node to ask whether this one can be reached")
 	}
-	whole := false
-	for _, p := range r.Peers {
-		whole = whole || p.UDP && p.TCP
-	}
+	whole := slices.ContainsFunc(r.Peers, func(p api.PeerReach) bool { return p.UDP && p.TCP })
 	for i := range r.Peers {
 		x.judgePeer(&r.Peers[i], r.Advertised, whole)
 	}

@@ -99,10 +99,8 @@ func (s *socket) succeed(next server, grace time.Duration, start func(func(conte
 	s.tenure = newTenure(s.listener, next)
 	start(s.tenure.run)
 	return func(ctx context.Context) bool {
-		wait := time.NewTimer(grace)
-		defer wait.Stop()
 		select {
-		case <-wait.C:
+		case <-time.After(grace):
 		case <-ctx.Done():
 		}
 		return before.drain(ctx)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/epoch"
 )
 
@@ -19,40 +18,32 @@ func (ds *Doors) Strays(doc *epoch.Document) (warnings []string) {
 		at := slices.IndexFunc(doc.Budgets, func(b epoch.Budget) bool { return b.Name == budget })
 		return at >= 0 && slices.ContainsFunc(doc.Budgets[at].Spec.Classes, func(c allocator.ClassSpec) bool { return c.Name == class })
 	}
+	stray := func(door, what, budget, class, then string) {
+		if budget+class != "" && !known(budget, class) {
+			warnings = append(warnings, fmt.Sprintf("%s of this node: %s %s/%s, which is not in the file: %s", door, what, budget, class, then))
+		}
+	}
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	for _, l := range ds.cfg.Listeners {
+		door := "listener " + l.Name
 		for i, r := range l.Rules {
-			if !known(r.Budget, r.Class) {
-				warnings = append(warnings, fmt.Sprintf("listener %s of this node: rules[%d] sends to %s/%s, which is not in the file: its requests are handled by on_unknown", l.Name, i, r.Budget, r.Class))
-			}
+			stray(door, fmt.Sprintf("rules[%d] sends to", i), r.Budget, r.Class, "its requests are handled by on_unknown")
 		}
-		if t := l.Default; t.Budget != "" && !known(t.Budget, t.Class) {
-			warnings = append(warnings, fmt.Sprintf("listener %s of this node: its default is %s/%s, which is not in the file: unmatched requests will be refused", l.Name, t.Budget, t.Class))
-		}
-	}
-	for i := range ds.cfg.Envoy {
-		warnings = append(warnings, envoyStrays(&ds.cfg.Envoy[i], known)...)
-	}
-	return warnings
-}
-
-// envoyStrays is Strays for a door for Envoys.
-func envoyStrays(c *config.Envoy, known func(budget, class string) bool) (warnings []string) {
-	stray := func(what, budget, class, then string) {
-		if budget+class != "" && !known(budget, class) {
-			warnings = append(warnings, fmt.Sprintf("envoy door %s of this node: %s %s/%s, which is not in the file: %s", c.Name, what, budget, class, then))
-		}
+		stray(door, "its default is", l.Default.Budget, l.Default.Class, "unmatched requests will be refused")
 	}
 	const unknown = "its descriptors are handled by on_unknown"
-	for _, d := range c.Domains {
-		for i, r := range d.Rules {
-			stray(fmt.Sprintf("rules[%d] of domain %s sends to", i, d.Name), cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class), unknown)
+	for _, c := range ds.cfg.Envoy {
+		door := "envoy door " + c.Name
+		for _, d := range c.Domains {
+			for i, r := range d.Rules {
+				stray(door, fmt.Sprintf("rules[%d] of domain %s sends to", i, d.Name), cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class), unknown)
+			}
+			if d.Class != "" {
+				stray(door, "domain "+d.Name+" sends to", d.Budget, d.Class, unknown)
+			}
 		}
-		if d.Class != "" {
-			stray("domain "+d.Name+" sends to", d.Budget, d.Class, unknown)
-		}
+		stray(door, "its default is", c.Default.Budget, c.Default.Class, "unmatched descriptors will be refused")
 	}
-	stray("its default is", c.Default.Budget, c.Default.Class, "unmatched descriptors will be refused")
 	return warnings
 }

@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
@@ -26,17 +27,9 @@ type alarmKey struct {
 
 // alarms lists the active alarms.
 func (v *view) alarms() (list []api.Alarm) {
-	if words := v.twinWords(); words != "" {
-		list = append(list, api.Alarm{Kind: api.AlarmTwin, Words: words})
-	}
-	if words := v.memoryWords(); words != "" {
-		list = append(list, api.Alarm{Kind: api.AlarmMemory, Words: words})
-	}
-	if words := v.diskWords(); words != "" {
-		list = append(list, api.Alarm{Kind: api.AlarmDisk, Words: words})
-	}
-	list = append(list, v.Alarms...)
-	return append(list, v.clockAlarms()...)
+	list = []api.Alarm{{Kind: api.AlarmTwin, Words: v.twinWords()}, {Kind: api.AlarmMemory, Words: v.memoryWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
+	list = slices.DeleteFunc(list, func(a api.Alarm) bool { return a.Words == "" })
+	return slices.Concat(list, v.Alarms, v.clockAlarms())
 }
 
 // twinWords says that another process uses this node's name.

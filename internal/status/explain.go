@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/web"
 )
 
@@ -19,11 +19,10 @@ func (b *Board) Explain(f Facts, budget, class, node string) (api.Explanation, e
 
 func (v *view) explain(budgetName, class, node string) (api.Explanation, error) {
 	c := v.Core
-	at := slices.IndexFunc(c.Budgets(), func(b *core.Budget) bool { return b.Name == budgetName })
-	if at < 0 {
+	b := share.Named(c.Budgets(), budgetName)
+	if b == nil {
 		return api.Explanation{}, fmt.Errorf("%w: no budget %q; see `subak status` for their names", web.ErrNotFound, budgetName)
 	}
-	b := c.Budgets()[at]
 	k := slices.IndexFunc(b.Doc.Spec.Classes, func(s allocator.ClassSpec) bool { return s.Name == class })
 	if k < 0 {
 		return api.Explanation{}, fmt.Errorf("%w: budget %q has no class %q", web.ErrNotFound, budgetName, class)

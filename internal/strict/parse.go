@@ -33,29 +33,28 @@ const (
 // parse returns the body of the only document.
 func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 	top := Origin{File: d.file, Line: 1}
-	data, err := textfile.Read(bytes.NewReader(data), MaxBytes)
-	if bad, ok := errors.AsType[*textfile.Error](err); ok {
-		d.Unreadable(top, "", bad.What, bad.Fix)
+	refuse := func(at Origin, what, fix string) (ast.Node, bool) {
+		d.Unreadable(at, "", what, fix)
 		return nil, false
 	}
+	data, err := textfile.Read(bytes.NewReader(data), MaxBytes)
+	if bad, ok := errors.AsType[*textfile.Error](err); ok {
+		return refuse(top, bad.What, bad.Fix)
+	}
 	if at, why := tooMuch(data); why != "" {
-		d.Unreadable(Origin{File: d.file, Line: at}, "", why, "split or shorten it")
-		return nil, false
+		return refuse(Origin{File: d.file, Line: at}, why, "split or shorten it")
 	}
 	defer func() { // a file that makes the library panic must not stop a running node
 		if p := recover(); p != nil {
-			d.Unreadable(top, "", fmt.Sprintf("the YAML parser failed: %v", p), "simplify the file")
-			root, ok = nil, false
+			root, ok = refuse(top, fmt.Sprintf("the YAML parser failed: %v", p), "simplify the file")
 		}
 	}()
 	tokens := lexer.Tokenize(plainSpaces(string(data)))
 	if at, why := tooBig(tokens); why != "" {
-		d.Unreadable(d.origin(at), "", why, "write it flatter and shorter; no field needs this")
-		return nil, false
+		return refuse(d.origin(at), why, "write it flatter and shorter; no field needs this")
 	}
 	if at := tooManyEmpty(tokens); at != nil {
-		d.Unreadable(d.origin(at), "", fmt.Sprintf("this field and more than %d others have no value", maxEmpty), "write their values or remove them")
-		return nil, false
+		return refuse(d.origin(at), fmt.Sprintf("this field and more than %d others have no value", maxEmpty), "write their values or remove them")
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
@@ -67,16 +66,13 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 		return doc.Body == nil || doc.Body.Type() == ast.DirectiveType
 	})
 	if len(file.Docs) > 1 {
-		d.Unreadable(top, "", "several YAML documents in one file", "remove the --- lines and what belongs to other files")
-		return nil, false
+		return refuse(top, "several YAML documents in one file", "remove the --- lines and what belongs to other files")
 	}
 	if len(file.Docs) == 0 && slices.ContainsFunc(tokens, isComment) {
-		d.Unreadable(top, "", "the file has only comments", "uncomment and edit the settings that you need, or "+d.start)
-		return nil, false
+		return refuse(top, "the file has only comments", "uncomment and edit the settings that you need, or "+d.start)
 	}
 	if len(file.Docs) == 0 {
-		d.Unreadable(top, "", "the file is empty", d.start)
-		return nil, false
+		return refuse(top, "the file is empty", d.start)
 	}
 	return file.Docs[0].Body, true
 }
@@ -123,9 +119,10 @@ func tooMuch(data []byte) (line int, why string) {
 // thousands of keys, on which it spends quadratic time.
 func tooBig(tokens token.Tokens) (at *token.Token, why string) {
 	var open [maxNesting + 2]int // keys so far of the mapping at each depth of brackets
-	var blocks keyCounter
-	var columns columnStack
-	flow, line, opened, deep := 0, 0, 0, 0
+	// nested has every block around a token, and blocks only the mappings. (The scanner's own
+	// level of indentation grows with every return over two levels.)
+	var blocks, nested keyCounter
+	flow, line, opened := 0, 0, 0
 	for i, t := range tokens {
 		if t.Position.Line != line {
 			line, opened = t.Position.Line, 0
@@ -142,7 +139,7 @@ func tooBig(tokens token.Tokens) (at *token.Token, why string) {
 		case token.SequenceEntryType, token.TagType, token.AnchorType:
 			opened++
 			blocks.outer(t.Position.Column)
-			deep = columns.depth(t.Position.Column)
+			nested.key(t.Position.Column)
 		case token.MappingValueType:
 			if flow > 0 {
 				open[flow]++
@@ -150,11 +147,11 @@ func tooBig(tokens token.Tokens) (at *token.Token, why string) {
 			} else {
 				column := tokens[max(0, i-1)].Position.Column
 				keys = blocks.key(column)
-				deep = columns.depth(column)
+				nested.key(column)
 			}
 		}
 		switch {
-		case flow > maxNesting || opened > maxNesting || deep > maxNesting:
+		case flow > maxNesting || opened > maxNesting || len(nested) > maxNesting:
 			return t, "nested too deeply"
 		case keys > MaxFields:
 			return t, fmt.Sprintf("more than %d fields in one place", MaxFields)
@@ -184,22 +181,6 @@ func tooManyEmpty(tokens token.Tokens) *token.Token {
 }
 
 func isComment(t *token.Token) bool { return t.Type == token.CommentType }
-
-// columnStack has the columns at which the blocks around a token begin. (The
-// scanner's own level of indentation grows with every return over two levels.)
-type columnStack []int
-
-// depth enters the block that begins at column, leaving those right of it, and
-// returns how deep it is nested.
-func (s *columnStack) depth(column int) int {
-	for len(*s) > 0 && (*s)[len(*s)-1] > column {
-		*s = (*s)[:len(*s)-1]
-	}
-	if len(*s) == 0 || (*s)[len(*s)-1] < column {
-		*s = append(*s, column)
-	}
-	return len(*s)
-}
 
 // keyCounter counts the keys of block mappings, told apart by their columns.
 type keyCounter []struct{ column, keys int }

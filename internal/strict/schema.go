@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -133,11 +134,9 @@ func setBasic(v reflect.Value, text string) error {
 }
 
 func setChoice(v reflect.Value, text string, choices []string) error {
-	for _, c := range choices {
-		if text == c {
-			v.SetString(text)
-			return nil
-		}
+	if slices.Contains(choices, text) {
+		v.SetString(text)
+		return nil
 	}
 	return &ValueError{fmt.Sprintf("unknown value %q", text), Suggestion(text, choices)}
 }

@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
 	"net/http"
 	"path"
@@ -30,15 +31,7 @@ func serveFile(name string) http.HandlerFunc {
 // contentType avoids the system's MIME tables, which vary: browsers refuse to run a
 // module with the wrong type.
 func contentType(name string) string {
-	switch path.Ext(name) {
-	case ".html":
-		return "text/html; charset=utf-8"
-	case ".css":
-		return "text/css; charset=utf-8"
-	case ".js":
-		return "text/javascript; charset=utf-8"
-	case ".svg":
-		return "image/svg+xml"
-	}
-	return "application/octet-stream"
+	const utf8 = "; charset=utf-8"
+	types := map[string]string{".html": "text/html" + utf8, ".css": "text/css" + utf8, ".js": "text/javascript" + utf8, ".svg": "image/svg+xml"}
+	return cmp.Or(types[path.Ext(name)], "application/octet-stream")
 }

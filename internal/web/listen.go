@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,9 +24,7 @@ type address struct {
 // parseListen resolves "host:port" or "unix:/path". A host name is resolved
 // here, once, so that what is checked for loopback is what gets bound.
 func parseListen(text string) (address, error) {
-	if text == "" {
-		text = DefaultListen
-	}
+	text = cmp.Or(text, DefaultListen)
 	if path, ok := strings.CutPrefix(text, "unix:"); ok {
 		if path == "" {
 			return address{}, errors.New("admin: listen unix: has no path: use unix:/run/subak.sock")
@@ -48,11 +47,12 @@ func (a address) String() string { return a.text }
 // exposed says whether another machine could connect.
 func (a address) exposed() bool { return a.tcp != nil && !a.tcp.IP.IsLoopback() }
 
-func (a address) listen() (net.Listener, error) {
+func (a address) listen() (l net.Listener, err error) {
 	if a.tcp == nil {
-		return listenUnix(a.path)
+		l, err = listenUnix(a.path)
+	} else {
+		l, err = net.ListenTCP("tcp", a.tcp)
 	}
-	l, err := net.ListenTCP("tcp", a.tcp)
 	if err != nil {
 		return nil, fmt.Errorf("admin: listen on %s: %w", a, err)
 	}
@@ -88,23 +88,19 @@ func listenUnix(path string) (net.Listener, error) {
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(path), ".subak-")
 	if err != nil {
-		return nil, fmt.Errorf("admin: listen on unix:%s: %w", path, err)
+		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	private := filepath.Join(dir, "s")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: private, Net: "unix"})
 	if err != nil {
-		return nil, fmt.Errorf("admin: listen on unix:%s: %w", path, err)
+		return nil, err
 	}
 	l.SetUnlinkOnClose(false)
-	if err := errors.Join(os.Chmod(private, 0o660), os.Rename(private, path)); err != nil {
+	inode, err := os.Lstat(private)
+	if err = errors.Join(err, os.Chmod(private, 0o660), os.Rename(private, path)); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("admin: listen on unix:%s: %w", path, err)
-	}
-	inode, err := os.Lstat(path)
-	if err != nil {
-		l.Close()
-		return nil, fmt.Errorf("admin: listen on unix:%s: %w", path, err)
+		return nil, err
 	}
 	return &socket{UnixListener: l, path: path, inode: inode}, nil
 }
@@ -116,14 +112,14 @@ func refuseTaken(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("admin: listen on unix:%s: %w", path, err)
+		return err
 	case info.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("admin: listen on unix:%s: the path exists and is not a socket: move it away or choose another path", path)
+		return errors.New("the path exists and is not a socket: move it away or choose another path")
 	}
 	conn, err := net.Dial("unix", path)
 	if err != nil {
 		return nil // nobody listens: left behind by a crash
 	}
 	conn.Close()
-	return fmt.Errorf("admin: listen on unix:%s: another process is listening there: stop it or choose another path", path)
+	return errors.New("another process is listening there: stop it or choose another path")
 }

@@ -18,6 +18,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -140,12 +141,8 @@ type Server struct {
 // New binds the address and returns the server. It fails
 // on an address that is open to others without a token.
 func New(cfg Config, b Backend) (*Server, error) {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
-	if cfg.SampleEvery == 0 {
-		cfg.SampleEvery = 500 * time.Millisecond
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.SampleEvery = cmp.Or(cfg.SampleEvery, 500*time.Millisecond)
 	addr, err := parseListen(cfg.Listen)
 	if err != nil {
 		return nil, err

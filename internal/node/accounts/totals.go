@@ -24,7 +24,7 @@ const loggedEach = 50
 type totals struct {
 	deps                 Deps
 	store                *usage.Store
-	flushErr             atomic.Pointer[error] // nil while the disk works
+	flushErr             atomic.Pointer[error] // of the last flush
 	taken, given, logged atomic.Int64          // requests
 }
 
@@ -59,11 +59,7 @@ func openTotals(deps Deps) *totals {
 
 func (t *totals) flush() error {
 	err := t.store.Flush(time.Now())
-	if err == nil {
-		t.flushErr.Store(nil)
-	} else {
-		t.flushErr.Store(&err)
-	}
+	t.flushErr.Store(&err)
 	return err
 }
 

@@ -13,11 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/web"
 )
 
-// The default and the longest duration of a trial.
-const (
-	trialDefault = 10 * time.Second
-	trialMax     = change.TrialMax
-)
+// trialDefault is how long a trial takes unless the request says.
+const trialDefault = 10 * time.Second
 
 // trialEvery is the time between two looks at a trial.
 const trialEvery = 250 * time.Millisecond
@@ -37,8 +34,8 @@ type trial struct {
 // trialOf is how long the canary of a request must stay healthy.
 func trialOf(r *api.ChangeRequest) (time.Duration, error) {
 	switch s := r.CanarySeconds; {
-	case s < 0 || s > trialMax.Seconds():
-		return 0, fmt.Errorf("%w: canary_seconds is %v; fix: a trial takes up to %v", web.ErrInvalid, s, trialMax)
+	case s < 0 || s > change.TrialMax.Seconds():
+		return 0, fmt.Errorf("%w: canary_seconds is %v; fix: a trial takes up to %v", web.ErrInvalid, s, change.TrialMax)
 	case s == 0:
 		return trialDefault, nil
 	default:

@@ -3,6 +3,7 @@
 package stricttest
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,22 +21,17 @@ func Match(t *testing.T, text string, faults strict.Faults) {
 	line := 0
 	for row := range strings.Lines(text) {
 		line++
-		for i, mark := range strings.Split(strings.TrimSpace(row), "# FAULT ") {
-			if i == 0 {
-				continue
-			}
+		for _, mark := range strings.Split(strings.TrimSpace(row), "# FAULT ")[1:] {
 			field, rest, _ := strings.Cut(strings.TrimSpace(mark), ": ")
 			what, fix, _ := strings.Cut(rest, "; ")
-			found := false
-			for j, f := range faults {
-				if f.Line == line && f.Field == field && strings.Contains(f.What, what) && strings.Contains(f.Fix, fix) {
-					faults, found = append(faults[:j:j], faults[j+1:]...), true
-					break
-				}
-			}
-			if !found {
+			at := slices.IndexFunc(faults, func(f strict.Fault) bool {
+				return f.Line == line && f.Field == field && strings.Contains(f.What, what) && strings.Contains(f.Fix, fix)
+			})
+			if at < 0 {
 				t.Errorf("line %d: no fault of %s with %q and fix %q", line, field, what, fix)
+				continue
 			}
+			faults = append(faults[:at:at], faults[at+1:]...)
 		}
 	}
 	for _, f := range faults {
