@@ -33,28 +33,28 @@ const (
 // parse returns the body of the only document.
 func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 	top := Origin{File: d.file, Line: 1}
-	refuse := func(at Origin, what, fix string) (ast.Node, bool) {
+	refuse := func(at Origin, what, fix string) bool {
 		d.Unreadable(at, "", what, fix)
-		return nil, false
+		return false
 	}
 	data, err := textfile.Read(bytes.NewReader(data), MaxBytes)
 	if bad, ok := errors.AsType[*textfile.Error](err); ok {
-		return refuse(top, bad.What, bad.Fix)
+		return nil, refuse(top, bad.What, bad.Fix)
 	}
 	if at, why := tooMuch(data); why != "" {
-		return refuse(Origin{File: d.file, Line: at}, why, "split or shorten it")
+		return nil, refuse(Origin{File: d.file, Line: at}, why, "split or shorten it")
 	}
 	defer func() { // a file that makes the library panic must not stop a running node
 		if p := recover(); p != nil {
-			root, ok = refuse(top, fmt.Sprintf("the YAML parser failed: %v", p), "simplify the file")
+			root, ok = nil, refuse(top, fmt.Sprintf("the YAML parser failed: %v", p), "simplify the file")
 		}
 	}()
 	tokens := lexer.Tokenize(plainSpaces(string(data)))
 	if at, why := tooBig(tokens); why != "" {
-		return refuse(d.origin(at), why, "write it flatter and shorter; no field needs this")
+		return nil, refuse(d.origin(at), why, "write it flatter and shorter; no field needs this")
 	}
 	if at := tooManyEmpty(tokens); at != nil {
-		return refuse(d.origin(at), fmt.Sprintf("this field and more than %d others have no value", maxEmpty), "write their values or remove them")
+		return nil, refuse(d.origin(at), fmt.Sprintf("this field and more than %d others have no value", maxEmpty), "write their values or remove them")
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
@@ -66,13 +66,13 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 		return doc.Body == nil || doc.Body.Type() == ast.DirectiveType
 	})
 	if len(file.Docs) > 1 {
-		return refuse(top, "several YAML documents in one file", "remove the --- lines and what belongs to other files")
+		return nil, refuse(top, "several YAML documents in one file", "remove the --- lines and what belongs to other files")
 	}
 	if len(file.Docs) == 0 && slices.ContainsFunc(tokens, isComment) {
-		return refuse(top, "the file has only comments", "uncomment and edit the settings that you need, or "+d.start)
+		return nil, refuse(top, "the file has only comments", "uncomment and edit the settings that you need, or "+d.start)
 	}
 	if len(file.Docs) == 0 {
-		return refuse(top, "the file is empty", d.start)
+		return nil, refuse(top, "the file is empty", d.start)
 	}
 	return file.Docs[0].Body, true
 }
