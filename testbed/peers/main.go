@@ -37,7 +37,7 @@ func main() {
 func program(ctx context.Context, args []string, out, errs io.Writer) int {
 	code := 0
 	root := rootCommand(out, errs, &code)
-	root.AddCommand(pinCommand(), driveCommand(out), serveCommand(out))
+	root.AddCommand(pinCommand(), driveCommand(), serveCommand(out))
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(errs)
@@ -59,10 +59,10 @@ func pinCommand() *cobra.Command {
 }
 
 // driveCommand is the load generator as a process of its own.
-func driveCommand(out io.Writer) *cobra.Command {
+func driveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "drive", Hidden: true, Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return drive.Serve(c.InOrStdin(), out) },
+		RunE: func(c *cobra.Command, _ []string) error { return drive.Serve(c.InOrStdin(), os.Stdout) },
 	}
 }
 

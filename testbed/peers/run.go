@@ -1,9 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,12 +77,7 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 	if err != nil {
 		return exitUsage, err
 	}
-	var chosen []measure.Case
-	for _, c := range cases {
-		if only.MatchString(c.ID) {
-			chosen = append(chosen, c)
-		}
-	}
+	chosen := slices.DeleteFunc(cases, func(c measure.Case) bool { return !only.MatchString(c.ID) })
 	if len(chosen) == 0 {
 		return exitUsage, fmt.Errorf("--only %q: no such case; see --list", o.only)
 	}
@@ -190,11 +186,9 @@ func (r *run) one(ctx context.Context, c *measure.Case) []measure.Result {
 	fmt.Fprintln(r.progress)
 	var results []measure.Result
 	for _, cl := range c.Claims {
-		var res measure.Result
+		res := cl.Judge(f)
 		if err != nil {
 			res = cl.Fail(err.Error())
-		} else {
-			res = cl.Judge(f)
 		}
 		if r.smoke {
 			res = res.Untimed()
@@ -216,31 +210,19 @@ func (r *run) save(text string) error {
 	}
 	m := r.report.Machine
 	title := fmt.Sprintf("Ours beside others: measured ratio (bar), all rounds (line) and bound (ring); %d cores of %s", m.Cores, m.CPU)
-	for name, write := range map[string]func(io.Writer) error{
-		"report.txt":  func(w io.Writer) error { _, err := io.WriteString(w, text); return err },
-		"report.json": r.report.JSON,
-		"report.svg":  func(w io.Writer) error { return show.Chart(w, title, r.results) },
-	} {
-		var b bytes.Buffer
-		if err := write(&b); err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(r.out, name), b.Bytes(), 0o644); err != nil {
-			return err
-		}
+	var data, chart bytes.Buffer
+	errs := []error{r.report.JSON(&data), show.Chart(&chart, title, r.results)}
+	for name, content := range map[string][]byte{"report.txt": []byte(text), "report.json": data.Bytes(), "report.svg": chart.Bytes()} {
+		errs = append(errs, os.WriteFile(filepath.Join(r.out, name), content, 0o644))
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 func hardware(p place.Place) show.Machine {
 	m := show.Machine{CPU: "unknown CPU", Cores: runtime.GOMAXPROCS(0), OS: runtime.GOOS + "/" + runtime.GOARCH, Go: runtime.Version(), Place: p.String()}
-	f, err := os.Open("/proc/cpuinfo")
-	if err != nil {
-		return m
-	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		if name, value, ok := strings.Cut(s.Text(), ":"); ok && strings.TrimSpace(name) == "model name" {
+	info, _ := os.ReadFile("/proc/cpuinfo") // only Linux has it
+	for line := range strings.Lines(string(info)) {
+		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
 			m.CPU = strings.TrimSpace(value)
 			break
 		}

@@ -30,23 +30,17 @@ const most = 8
 // Cases are one goroutine and all cores. repo is the source of Subak.
 func (s Scale) Cases(repo string) []measure.Case {
 	cores := runtime.GOMAXPROCS(0)
-	one := s.of(repo, "counters/one", "one decision, one goroutine, with and without its counters", 1)
-	one.Claims = []measure.Claim{{
-		ID: "counters/one", What: "what counting adds to a decision on one goroutine",
-		Metric: measure.Nanos, Relation: measure.Difference, Side: 0, Other: 1, Bound: most, Unit: "ns",
-	}}
+	one := s.of(repo, "counters/one", "one decision, one goroutine, with and without its counters",
+		"what counting adds to a decision on one goroutine", 1)
 	s.Batch *= 5 // all cores are seldom undisturbed at once
-	all := s.of(repo, "counters/cores", "one decision on every core at once, time on its core, with and without its counters", cores)
-	all.Claims = []measure.Claim{{
-		ID: "counters/cores", What: "what counting adds on its core while all cores count: a line that they shared would cost more",
-		Metric: measure.Nanos, Relation: measure.Difference, Side: 0, Other: 1, Bound: most, Unit: "ns",
-	}}
-	return []measure.Case{one, all}
+	return []measure.Case{one, s.of(repo, "counters/cores", "one decision on every core at once, time on its core, with and without its counters",
+		"what counting adds on its core while all cores count: a line that they shared would cost more", cores)}
 }
 
-func (s Scale) of(repo, id, what string, goroutines int) measure.Case {
+func (s Scale) of(repo, id, what, claim string, goroutines int) measure.Case {
 	probes := make([]*probe, 2)
 	c := measure.Case{ID: id, What: what, Show: []measure.Metric{measure.Nanos}, Batches: s.Batches}
+	c.Claims = []measure.Claim{{ID: id, What: claim, Metric: measure.Nanos, Relation: measure.Difference, Other: 1, Bound: most, Unit: "ns"}}
 	c.Open = func(ctx context.Context) (func(), error) {
 		r, err := rig.New("bench-peers-")
 		if err != nil {

@@ -38,15 +38,12 @@ func source(t *testing.T, files map[string]string) string {
 }
 
 func TestOnlyCountersAreStripped(t *testing.T) {
-	got, n, err := strip("x.go", []byte(plain))
+	got, n := strip([]byte(plain))
 	want := strings.NewReplacer(
 		"c.admitted.Add(cost)", "_, _ = &c.admitted, cost",
 		"c.again.refused.Add(2 * cost)", "_, _ = &c.again.refused, 2 * cost").Replace(plain)
-	if err != nil || n != 2 || string(got) != want {
-		t.Errorf("%d, %v\n%s\nwant\n%s", n, err, got, want)
-	}
-	if _, _, err := strip("x.go", []byte("no Go")); err == nil {
-		t.Error("no error for what is no Go")
+	if n != 2 || string(got) != want {
+		t.Errorf("%d\n%s\nwant\n%s", n, got, want)
 	}
 }
 

@@ -5,18 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
-
-// counted reports whether a field of package enforce is a counter.
-func counted(field string) bool {
-	return field == "admitted" || field == "refused" || field == "borrowed"
-}
 
 // without writes the overlay of a build in which package enforce counts nothing,
 // and returns its path.
@@ -35,10 +28,7 @@ func without(repo, dir string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		bare, n, err := strip(name, text)
-		if err != nil {
-			return "", err
-		}
+		bare, n := strip(text)
 		if bytes.Equal(bare, text) {
 			continue
 		}
@@ -68,51 +58,12 @@ const (
 	busy   = "\tn := c.mark.Load() + busyRun*cost"
 )
 
+// counts matches a statement that adds to a counter, as gofmt writes it.
+var counts = regexp.MustCompile(`(?m)^(\t+)([\w.]+\.(?:admitted|refused|borrowed))\.Add\((.*)\)( //.*)?$`)
+
 // strip replaces each statement c.admitted.Add(n) and the like by one that does
 // nothing, _, _ = &c.admitted, n, and says how many there were.
-func strip(name string, text []byte) (bare []byte, n int, err error) {
-	set := token.NewFileSet()
-	file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
-	if err != nil {
-		return nil, 0, fmt.Errorf("strip counters: %w", err)
-	}
-	var out bytes.Buffer
-	done := 0 // of text, bytes
-	source := func(node ast.Node) []byte {
-		return text[set.Position(node.Pos()).Offset:set.Position(node.End()).Offset]
-	}
-	ast.Inspect(file, func(node ast.Node) bool {
-		statement, ok := node.(*ast.ExprStmt)
-		if !ok {
-			return true
-		}
-		counter, added := addition(statement.X)
-		if counter == nil {
-			return true
-		}
-		out.Write(text[done:set.Position(statement.Pos()).Offset])
-		fmt.Fprintf(&out, "_, _ = &%s, %s", source(counter), source(added))
-		done = set.Position(statement.End()).Offset
-		n++
-		return false
-	})
-	out.Write(text[done:])
-	return bytes.ReplaceAll(out.Bytes(), []byte(looked), []byte(busy)), n, nil
-}
-
-// addition splits a call counter.Add(added). It returns nil for any other expression.
-func addition(x ast.Expr) (counter, added ast.Expr) {
-	call, ok := x.(*ast.CallExpr)
-	if !ok || len(call.Args) != 1 {
-		return nil, nil
-	}
-	add, ok := call.Fun.(*ast.SelectorExpr)
-	if !ok || add.Sel.Name != "Add" {
-		return nil, nil
-	}
-	field, ok := add.X.(*ast.SelectorExpr)
-	if !ok || !counted(field.Sel.Name) {
-		return nil, nil
-	}
-	return field, call.Args[0]
+func strip(text []byte) (bare []byte, n int) {
+	bare = counts.ReplaceAll(text, []byte("${1}_, _ = &$2, $3$4"))
+	return bytes.ReplaceAll(bare, []byte(looked), []byte(busy)), len(counts.FindAll(text, -1))
 }

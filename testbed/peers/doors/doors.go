@@ -125,7 +125,7 @@ func (r *stage) meet(t drive.Target, s server) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, err = r.gen.For(i, 2*r.bench.Scale.Batch)
+	_, err = r.gen.Drive(drive.Order{Index: i, Span: 2 * r.bench.Scale.Batch})
 	return i, err
 }
 
@@ -135,7 +135,7 @@ func (r *stage) batch(s server, index int) (measure.Reading, error) {
 	if err != nil {
 		return measure.Reading{}, err
 	}
-	b, err := r.gen.For(index, r.bench.Scale.Batch)
+	b, err := r.gen.Drive(drive.Order{Index: index, Span: r.bench.Scale.Batch})
 	if err != nil {
 		return measure.Reading{}, err
 	}

@@ -122,11 +122,7 @@ func (b *Bench) Floors() []measure.Case {
 func (b *Bench) Cases() []measure.Case {
 	all := []measure.Case{b.rls(), b.check(), b.proxy()}
 	all = append(all, b.quotaCases()...)
-	if c, ok := b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...); ok {
-		all = append(all, c)
-	}
-	if c, ok := b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...); ok {
-		all = append(all, c)
-	}
+	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
+	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)
 	return append(all, b.keyCases()...)
 }

@@ -2,6 +2,7 @@ package doors
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,57 +17,21 @@ import (
 // 6; the rest is the room that a node under load gives its collector.
 const growthMax = 32
 
-// grown is how much a node grew through distinct keys.
-type grown struct {
-	keys   int64
-	memory float64 // MB
-	series int
-}
-
 // keys sends a door a number of distinct keys, each the name of a tenant.
 func (b *Bench) keys(id, what string, t drive.Target, v rival) measure.Case {
 	m := &match{rivals: []rival{v}}
-	var g grown
-	value := func(v func() float64) func(context.Context) (measure.Reading, error) {
-		return func(context.Context) (measure.Reading, error) { return measure.Reading{Value: v()}, nil }
-	}
-	alone := func(id, what, unit string, side int, sense measure.Sense, bound float64) measure.Claim {
-		return measure.Claim{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Side: side, Sense: sense, Bound: bound, Unit: unit}
-	}
-	return measure.Case{
-		ID: id, What: fmt.Sprintf("%d distinct %s", b.Scale.Keys, what), Show: []measure.Metric{measure.Value}, Once: true,
-		Open: m.opener(b, t),
-		Sides: []measure.Side{
-			{Name: "memory grew by", Batch: func(context.Context) (measure.Reading, error) {
-				var err error
-				if g, err = m.grow(m.servers[0], m.targets[0]); err == nil {
-					err = m.apart(t, m.servers[0])
-				}
-				return measure.Reading{Value: g.memory}, err
-			}},
-			{Name: "metric series grew by", Batch: value(func() float64 { return float64(g.series) })},
-			{Name: "keys that were sent", Batch: value(func() float64 { return float64(g.keys) })},
-		},
-		Claims: []measure.Claim{
-			alone(id+"-memory", "resident memory that a node gains by them", "MB", 0, measure.AtMost, growthMax),
-			alone(id+"-series", "metric series that it gains by them", "series", 1, measure.AtMost, 0),
-			alone(id+"-sent", "keys that were sent, all admitted", "keys", 2, measure.NoBound, 0),
-		},
-	}
-}
-
-// grow sends the keys and compares before with after.
-func (r *stage) grow(s server, index int) (grown, error) {
-	before, seriesBefore, err := s.size()
-	if err != nil {
-		return grown{}, err
-	}
-	batch, err := r.gen.Count(index, r.bench.Scale.Keys)
-	if err != nil {
-		return grown{}, err
-	}
-	after, seriesAfter, err := s.size()
-	return grown{keys: batch.Ops, memory: float64(after-before) / 1e6, series: seriesAfter - seriesBefore}, err
+	c := measure.Experiment(id, fmt.Sprintf("%d distinct %s", b.Scale.Keys, what), func(context.Context) ([]float64, error) {
+		s := m.servers[0]
+		before, seriesBefore, err1 := s.size()
+		batch, err2 := m.gen.Drive(drive.Order{Index: m.targets[0], Count: b.Scale.Keys})
+		after, seriesAfter, err3 := s.size()
+		return []float64{float64(after-before) / 1e6, float64(seriesAfter - seriesBefore), float64(batch.Ops)}, cmp.Or(err1, err2, err3, m.apart(t, s))
+	}, []string{"memory grew by", "metric series grew by", "keys that were sent"},
+		measure.Claim{ID: id + "-memory", What: "resident memory that a node gains by them", Bound: growthMax, Unit: "MB"},
+		measure.Claim{ID: id + "-series", What: "metric series that it gains by them", Bound: 0, Unit: "series"},
+		measure.Claim{ID: id + "-sent", What: "keys that were sent, all admitted", Sense: measure.NoBound, Unit: "keys"})
+	c.Open = m.opener(b, t)
+	return c
 }
 
 // apart checks that the node distinguishes tenants: a frequent key must be refused.
@@ -76,7 +41,7 @@ func (r *stage) apart(t drive.Target, s server) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.gen.Count(i, 1000); err == nil {
+	if _, err := r.gen.Drive(drive.Order{Index: i, Count: 1000}); err == nil {
 		return errors.New("one key passed 1000 times at a rate of one a second: no tenants are told apart")
 	}
 	return nil

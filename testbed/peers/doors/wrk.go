@@ -14,10 +14,10 @@ import (
 )
 
 // wrk cross-checks our load generator, if wrk is installed: the ratios should agree.
-func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []string, rivals ...rival) (measure.Case, bool) {
+func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []string, rivals ...rival) []measure.Case {
 	program, err := exec.LookPath("wrk")
 	if err != nil {
-		return measure.Case{}, false
+		return nil
 	}
 	m := &match{rivals: rivals}
 	c := measure.Case{
@@ -30,7 +30,7 @@ func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []strin
 			return b.wrkBatch(ctx, program, m.servers[i], path, fields)
 		}})
 	}
-	return c, true
+	return []measure.Case{c}
 }
 
 // wrkBatch runs wrk for one second, its shortest duration.

@@ -21,6 +21,9 @@
 package drive
 
 import (
+	"cmp"
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"net"
 	"sync"
@@ -41,32 +44,32 @@ const (
 
 // Target is a server and the requests for it.
 type Target struct {
-	Kind Kind   `json:"kind"`
-	Addr string `json:"addr"` // host:port
+	Kind Kind
+	Addr string // host:port
 	// Conns is the number of connections; Streams, of gRPC, how many requests are
 	// in flight on each. 0 means 1.
-	Conns   int `json:"conns"`
-	Streams int `json:"streams"`
+	Conns   int
+	Streams int
 	// Request is the whole request of HTTP, or the message of gRPC.
-	Request []byte `json:"request"`
+	Request []byte
 	// Method is the full name of the method of gRPC, /package.Service/Method.
-	Method string `json:"method,omitempty"`
+	Method string
 	// Vary, if over 0, is where in Request a key of 8 hexadecimal digits goes;
 	// requests take Keys keys in turn. Keys 0 means that no key comes twice.
-	Vary int    `json:"vary,omitempty"`
-	Keys uint32 `json:"keys,omitempty"`
+	Vary int
+	Keys uint32
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
-	Empty bool `json:"empty,omitempty"`
+	Empty bool
 	// Answer is how every answer message of gRPC must begin.
-	Answer []byte `json:"answer,omitempty"`
+	Answer []byte
 }
 
 // Batch is what a batch did.
 type Batch struct {
-	Ops     int64         `json:"ops"`
-	Elapsed time.Duration `json:"elapsed"`
-	Mid     time.Duration `json:"mid"`
-	Tail    time.Duration `json:"tail"`
+	Ops     int64
+	Elapsed time.Duration
+	Mid     time.Duration
+	Tail    time.Duration
 }
 
 // timeout is how long an answer may take before the driver gives up.
@@ -88,6 +91,9 @@ type conn interface {
 
 // Dial connects.
 func Dial(t Target) (*Driver, error) {
+	if t.Kind != HTTP && t.Kind != RPC {
+		return nil, fmt.Errorf("drive: no protocol %q", t.Kind)
+	}
 	d := &Driver{target: t}
 	for range max(t.Conns, 1) {
 		raw, err := net.DialTimeout("tcp", t.Addr, timeout)
@@ -95,19 +101,11 @@ func Dial(t Target) (*Driver, error) {
 			d.Close()
 			return nil, fmt.Errorf("drive: %w", err)
 		}
-		var c conn
-		switch t.Kind {
-		case HTTP:
-			c = newHTTP(d, raw)
-		case RPC:
-			c = newRPC(d, raw)
-		default:
-			err = fmt.Errorf("drive: no protocol %q", t.Kind)
-			raw.Close()
-			d.Close()
-			return nil, err
+		if t.Kind == RPC {
+			d.conns = append(d.conns, newRPC(d, raw))
+		} else {
+			d.conns = append(d.conns, newHTTP(d, raw))
 		}
-		d.conns = append(d.conns, c)
 	}
 	return d, nil
 }
@@ -148,12 +146,7 @@ func (d *Driver) run(more func() bool) (Batch, error) {
 	}
 	b.Ops = int64(hists[0].Count())
 	b.Mid, b.Tail = hists[0].Quantile(0.5), hists[0].Quantile(0.99)
-	for _, err := range errs {
-		if err != nil {
-			return b, err // the others mostly say the same
-		}
-	}
-	return b, nil
+	return b, cmp.Or(errs...) // the others mostly say the same
 }
 
 // vary writes the next key into a copy of the request.
@@ -165,14 +158,5 @@ func (d *Driver) vary(request []byte, at int) {
 	if d.target.Keys > 0 {
 		key %= d.target.Keys
 	}
-	putHex(request[at:at+keyDigits], key)
-}
-
-const keyDigits = 8
-
-func putHex(dst []byte, v uint32) {
-	const digits = "0123456789abcdef"
-	for i := range keyDigits {
-		dst[i] = digits[v>>(28-4*i)&15]
-	}
+	hex.Encode(request[at:], binary.BigEndian.AppendUint32(make([]byte, 0, 4), key))
 }

@@ -212,10 +212,10 @@ func TestAGeneratorObeysOrdersThroughPipes(t *testing.T) {
 	if err != nil || i != 0 {
 		t.Fatalf("target %d, %v; want 0", i, err)
 	}
-	if b, err := r.Count(i, 40); err != nil || b.Ops != 40 {
+	if b, err := r.Drive(Order{Index: i, Count: 40}); err != nil || b.Ops != 40 {
 		t.Errorf("%+v, %v; want 40 answers", b, err)
 	}
-	if _, err := r.For(5, time.Second); err == nil {
+	if _, err := r.Drive(Order{Index: 5, Span: time.Second}); err == nil {
 		t.Error("drove a target that is not there")
 	}
 	out.Close()
@@ -223,7 +223,7 @@ func TestAGeneratorObeysOrdersThroughPipes(t *testing.T) {
 		t.Errorf("ended with %v, want no error when orders end", err)
 	}
 	replies.CloseWithError(errors.New("gone"))
-	if _, err := r.Count(i, 1); err == nil {
+	if _, err := r.Drive(Order{Index: i, Count: 1}); err == nil {
 		t.Error("no error from a generator that is gone")
 	}
 }

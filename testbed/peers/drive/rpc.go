@@ -34,7 +34,6 @@ type rpcConn struct {
 	idle    []*call
 	status  string // grpc-status of the block at hand, "" for none
 	message string
-	started bool
 }
 
 // call is one request in flight.
@@ -61,6 +60,9 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 	for range max(d.target.Streams, 1) {
 		c.idle = append(c.idle, &call{})
 	}
+	c.out = []byte(http2.ClientPreface)
+	c.put(http2.FrameSettings, 0, 0, binary.BigEndian.AppendUint32([]byte{0, byte(http2.SettingInitialWindowSize)}, windowMax))
+	c.giveBack(windowMax - 65535)
 	return c
 }
 
@@ -87,12 +89,6 @@ func (c *rpcConn) close() { c.raw.Close() }
 
 func (c *rpcConn) run(more func() bool, h *load.Histogram) error {
 	_ = c.raw.SetDeadline(time.Now().Add(time.Hour)) // a read that fails says so itself
-	if !c.started {
-		c.started = true
-		c.out = append(c.out, http2.ClientPreface...)
-		c.put(http2.FrameSettings, 0, 0, binary.BigEndian.AppendUint32([]byte{0, byte(http2.SettingInitialWindowSize)}, windowMax))
-		c.giveBack(windowMax - 65535)
-	}
 	for {
 		for len(c.idle) > 0 && c.window > int64(prefixLen+len(c.d.target.Request)) && more() {
 			c.send()

@@ -30,7 +30,7 @@ var nanos = []measure.Metric{measure.Nanos}
 // decision is one decision on one goroutine.
 func (s Scale) decision() measure.Case {
 	ours := newSubject(precise(), high, enforce.LimiterConfig{})
-	c := measure.Case{
+	return measure.Case{
 		ID: "library/decision", What: "one decision, one goroutine, everything admitted", Show: nanos, Batches: s.Batches,
 		Sides: []measure.Side{
 			s.side("limit.Class.Allow", admits, ours.allow),
@@ -38,19 +38,16 @@ func (s Scale) decision() measure.Case {
 			s.side("Limiter.Decide", admits, ours.decide),
 			s.side("uber-go/ratelimit", admits, pacer(high)),
 			s.side("Limiter.DecideRequest", admits, ours.request),
+			s.side("throttled", admits, gcra(high, high)),
 		},
 		Claims: []measure.Claim{
 			atMost("library/decision", "class and budget charged, demand counted, beside x/time/rate's Allow", 0, 1, 0.45),
 			atMost("library/decision-raw", "the same, clock and limiter asked directly", 2, 1, 0.45),
 			noted("library/decision-request", "the same in the form that doors use", 4, 1),
 			noted("library/decision-uber", "beside uber-go/ratelimit's Take, which never refuses", 0, 3),
+			noted("library/decision-throttled", "beside throttled's RateLimit, one key in memory", 0, 5),
 		},
 	}
-	if l, err := gcra(high, high); err == nil {
-		c.Claims = append(c.Claims, noted("library/decision-throttled", "beside throttled's RateLimit, one key in memory", 0, len(c.Sides)))
-		c.Sides = append(c.Sides, s.side("throttled", admits, l))
-	}
-	return c
 }
 
 // closely multiplies the batches where two figures are almost equal.

@@ -13,6 +13,7 @@
 package library
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -56,10 +57,7 @@ func (o one) Limiter(string, string) (*enforce.Limiter, int, bool) { return o.l,
 
 // newSubject makes a subject whose rate, units per second, is in force for ever.
 func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *subject {
-	cfg.Classes = 2
-	if cfg.Burst == 0 {
-		cfg.Burst = burst
-	}
+	cfg.Classes, cfg.Burst = 2, cmp.Or(cfg.Burst, burst)
 	start := now()
 	if cfg.Fair != nil { // it takes a longer path until its bucket is full; the peers start full too
 		start -= int64(cfg.Burst)

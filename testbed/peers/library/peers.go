@@ -2,6 +2,7 @@ package library
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/throttled/throttled/v2"
@@ -24,14 +25,11 @@ func xtime(perSecond, burst int) loop {
 }
 
 // gcra is a limiter of throttled over its in-memory store, with one key.
-func gcra(perSecond, burst int) (loop, error) {
-	store, err := memstore.NewCtx(0)
-	if err != nil {
-		return nil, err
-	}
-	l, err := throttled.NewGCRARateLimiterCtx(store, throttled.RateQuota{MaxRate: throttled.PerSec(perSecond), MaxBurst: burst})
-	if err != nil {
-		return nil, err
+func gcra(perSecond, burst int) loop {
+	store, err1 := memstore.NewCtx(0)
+	l, err2 := throttled.NewGCRARateLimiterCtx(store, throttled.RateQuota{MaxRate: throttled.PerSec(perSecond), MaxBurst: burst})
+	if err := errors.Join(err1, err2); err != nil {
+		panic(err) // of constants
 	}
 	ctx := context.Background()
 	return func(n int) (admitted int) {
@@ -42,7 +40,7 @@ func gcra(perSecond, burst int) (loop, error) {
 			}
 		}
 		return admitted
-	}, nil
+	}
 }
 
 // pacer is a limiter of uber-go/ratelimit, at a rate that never makes it wait.

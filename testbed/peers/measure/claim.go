@@ -55,15 +55,7 @@ const (
 
 // String is the state as reports have it.
 func (s State) String() string {
-	switch s {
-	case OK:
-		return "ok"
-	case Short:
-		return "SHORT"
-	case Noted:
-		return "-"
-	}
-	return "MISSING"
+	return [...]string{OK: "ok", Short: "SHORT", Noted: "-", Missing: "MISSING"}[s]
 }
 
 // Result is a claim beside what was measured.
@@ -131,9 +123,7 @@ func Figure(v float64, unit string) string {
 	switch a := math.Abs(v); {
 	case math.IsNaN(v):
 		return "?"
-	case v == math.Trunc(v) && a < 1e15 && unit != "":
-		text = fmt.Sprintf("%.0f", v)
-	case a >= 100:
+	case v == math.Trunc(v) && unit != "", a >= 100:
 		text = fmt.Sprintf("%.0f", v)
 	case a >= 10:
 		text = fmt.Sprintf("%.1f", v)

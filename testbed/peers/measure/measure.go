@@ -192,3 +192,20 @@ func Median(values []float64) float64 {
 func (m Metric) String() string {
 	return [Metrics]string{"ns_per_op", "ops_per_second", "cpu_ns_per_op", "cores_busy", "p50_ns", "p99_ns", "value"}[m]
 }
+
+// Experiment is a case that is played once, and gives a value for each of its claims. names are
+// those of the values. Of a claim it fills in the metric, the relation and the side.
+func Experiment(id, what string, play func(context.Context) ([]float64, error), names []string, claims ...Claim) Case {
+	c := Case{ID: id, What: what, Show: []Metric{Value}, Once: true, Claims: claims}
+	var values []float64
+	for i, name := range names {
+		claims[i].Metric, claims[i].Relation, claims[i].Side = Value, Alone, i
+		c.Sides = append(c.Sides, Side{name, func(ctx context.Context) (_ Reading, err error) {
+			if i == 0 {
+				values, err = play(ctx)
+			}
+			return Reading{Value: values[i]}, err
+		}})
+	}
+	return c
+}

@@ -23,21 +23,10 @@ func (c column) figure(v float64, m measure.Metric) string {
 
 // columnOf is a metric's column. A value has its claim's unit.
 func columnOf(m measure.Metric, unit string) column {
-	switch m {
-	case measure.Nanos:
-		return column{"time", "ns"}
-	case measure.Rate:
-		return column{"rate", "/s"}
-	case measure.CPU:
-		return column{"CPU each", "us"}
-	case measure.Busy:
-		return column{"cores busy", ""}
-	case measure.Mid:
-		return column{"p50", "us"}
-	case measure.Tail:
-		return column{"p99", "us"}
-	}
-	return column{"", unit}
+	return [measure.Metrics]column{
+		measure.Nanos: {"time", "ns"}, measure.Rate: {"rate", "/s"}, measure.CPU: {"CPU each", "us"}, measure.Busy: {"cores busy", ""},
+		measure.Mid: {"p50", "us"}, measure.Tail: {"p99", "us"}, measure.Value: {"", unit},
+	}[m]
 }
 
 // Case writes the medians of a case's sides and the results of its claims.

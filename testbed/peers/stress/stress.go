@@ -39,35 +39,17 @@ type outcome struct {
 // Case is a stress test of length span. coarse selects the limiter's coarse clock, and
 // name describes that choice.
 func Case(id, name string, now func() int64, coarse bool, span time.Duration) measure.Case {
-	var o outcome
-	value := func(v func() float64) func(context.Context) (measure.Reading, error) {
-		return func(context.Context) (measure.Reading, error) { return measure.Reading{Value: v()}, nil }
-	}
 	cores := runtime.GOMAXPROCS(0)
-	return measure.Case{
-		ID: id, Once: true, Show: []measure.Metric{measure.Value},
-		What: fmt.Sprintf("%d cores offer over %d times the rate for %v, %s; every token is counted", cores, times, span, name),
-		Sides: []measure.Side{
-			{Name: "over rate*t + burst, worst window", Batch: func(ctx context.Context) (measure.Reading, error) {
-				var err error
-				o, err = play(ctx, now, coarse, span)
-				return measure.Reading{Value: float64(o.over)}, err
-			}},
-			{Name: "offered beside the rate", Batch: value(func() float64 { return float64(o.offered) / (float64(o.rate) * o.took.Seconds()) })},
-			{Name: "rate that was used", Batch: value(func() float64 { return 100 * float64(o.admitted) / (float64(o.rate) * o.took.Seconds()) })},
-			{Name: "admitted", Batch: value(func() float64 { return float64(o.admitted) })},
-		},
-		Claims: []measure.Claim{
-			{ID: id, What: "tokens above rate*t + burst, in the worst window of any length", Metric: measure.Value,
-				Relation: measure.Alone, Bound: float64(cores), Unit: "tokens"},
-			{ID: id + "-offered", What: "what was offered, in multiples of the rate", Metric: measure.Value,
-				Relation: measure.Alone, Side: 1, Sense: measure.NoBound, Unit: "x"},
-			{ID: id + "-used", What: "how much of the rate was admitted", Metric: measure.Value,
-				Relation: measure.Alone, Side: 2, Sense: measure.NoBound, Unit: "%"},
-			{ID: id + "-admitted", What: "how much was admitted", Metric: measure.Value,
-				Relation: measure.Alone, Side: 3, Sense: measure.NoBound, Unit: "tokens"},
-		},
-	}
+	what := fmt.Sprintf("%d cores offer over %d times the rate for %v, %s; every token is counted", cores, times, span, name)
+	return measure.Experiment(id, what, func(ctx context.Context) ([]float64, error) {
+		o, err := play(ctx, now, coarse, span)
+		earned := float64(o.rate) * o.took.Seconds()
+		return []float64{float64(o.over), float64(o.offered) / earned, 100 * float64(o.admitted) / earned, float64(o.admitted)}, err
+	}, []string{"over rate*t + burst, worst window", "offered beside the rate", "rate that was used", "admitted"},
+		measure.Claim{ID: id, What: "tokens above rate*t + burst, in the worst window of any length", Bound: float64(cores), Unit: "tokens"},
+		measure.Claim{ID: id + "-offered", What: "what was offered, in multiples of the rate", Sense: measure.NoBound, Unit: "x"},
+		measure.Claim{ID: id + "-used", What: "how much of the rate was admitted", Sense: measure.NoBound, Unit: "%"},
+		measure.Claim{ID: id + "-admitted", What: "how much was admitted", Sense: measure.NoBound, Unit: "tokens"})
 }
 
 // newLimiter makes a limiter of two classes with a small burst.
