@@ -28,9 +28,8 @@ func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r recip
 	if parent != nil {
 		e.ID = ledger.EpochID{Version: r.version, Hash: rng.Uint64()}
 		e.Parent = parent.ID
-		e.ParentRoster = make([]ledger.NodeID, len(parent.Roster))
-		for i, m := range parent.Roster {
-			e.ParentRoster[i] = m.ID
+		for _, m := range parent.Roster {
+			e.ParentRoster = append(e.ParentRoster, m.ID)
 		}
 	}
 	e.Roster = make([]ledger.Member, 0, w.nodes)
@@ -190,16 +189,11 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 		if u := rng.IntN(w.budgets); r.limits[u] == 0 {
 			r.limits[u], r.classes[u] = someRate(rng), w.classes[u]
 			w.seen.BudgetAdded++
-		} else if r.limits != onlyBudget(r.limits, u) {
+		} else if sumOf(r.limits[:]) > r.limits[u] {
 			r.limits[u] = 0
 		}
 	}
 	return r
-}
-
-func onlyBudget(limits [maxBudgets]allocator.Rate, u int) (only [maxBudgets]allocator.Rate) {
-	only[u] = limits[u]
-	return only
 }
 
 // force returns the lives that an operator at p can truthfully declare dead, for fewer

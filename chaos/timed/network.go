@@ -30,35 +30,26 @@ func (w *world) rewire() {
 // blocked reports whether a fault currently cuts the link from one node to another.
 func (w *world) blocked(from, to int) bool {
 	for i := range w.cuts {
-		c := &w.cuts[i]
-		a, b := c.Arg>>from&1 == 1, c.Arg>>to&1 == 1
-		switch c.Kind {
-		case Split:
-			if a != b {
-				return true
-			}
-		case OneWay:
-			if a && !b {
-				return true
-			}
-		case Flap:
-			if (w.Now-c.At)/max(c.Arg, 1)%2 == 1 {
-				continue
-			}
-			fallthrough
-		case Link:
-			if int(c.Who) == from && int(c.With) == to || int(c.Who) == to && int(c.With) == from {
-				return true
-			}
-		case Deaf:
-			if int(c.Who) == to {
-				return true
-			}
-		case Mute:
-			if int(c.Who) == from {
-				return true
-			}
+		if w.cuts[i].cuts(from, to, w.Now) {
+			return true
 		}
 	}
 	return false
+}
+
+func (f *Fault) cuts(from, to int, now int64) bool {
+	a, b := f.Arg>>from&1 == 1, f.Arg>>to&1 == 1
+	who, with := int(f.Who), int(f.With)
+	switch f.Kind {
+	case Split:
+		return a != b
+	case OneWay:
+		return a && !b
+	case Deaf:
+		return who == to
+	case Mute:
+		return who == from
+	}
+	down := f.Kind == Link || (now-f.At)/max(f.Arg, 1)%2 == 0
+	return down && (who == from && with == to || who == to && with == from)
 }

@@ -5,7 +5,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -14,11 +13,9 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/signal"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/goccy/go-yaml"
@@ -98,14 +95,8 @@ func metrics(queries []query) (names []string) {
 type prometheus string
 
 // count returns how many series an expression gives now.
-func (p prometheus) count(ctx context.Context, expr string) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, string(p)+"/api/v1/query?query="+url.QueryEscape(expr), nil)
-	if err != nil {
-		return 0, err
-	}
-	resp, err := http.DefaultClient.Do(req)
+func (p prometheus) count(expr string) (int, error) {
+	resp, err := (&http.Client{Timeout: askTimeout}).Get(string(p) + "/api/v1/query?query=" + url.QueryEscape(expr))
 	if err != nil {
 		return 0, err
 	}
@@ -125,9 +116,9 @@ func (p prometheus) count(ctx context.Context, expr string) (int, error) {
 	return len(answer.Data.Result), nil
 }
 
-func (p prometheus) check(ctx context.Context, panels, alerts []query, noticed, silent []string) (problems []string) {
+func (p prometheus) check(panels, alerts []query, noticed, silent []string) (problems []string) {
 	ask := func(where, expr string, want func(int) bool, problem string) {
-		switch n, err := p.count(ctx, expr); {
+		switch n, err := p.count(expr); {
 		case err != nil:
 			problems = append(problems, fmt.Sprintf("%s: %s: %v", where, expr, err))
 		case !want(n):
@@ -155,16 +146,13 @@ func (p prometheus) check(ctx context.Context, panels, alerts []query, noticed, 
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	err := run(ctx)
-	stop()
-	if err != nil {
+	if err := run(); err != nil {
 		fmt.Fprintf(os.Stderr, "observe: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context) error {
+func run() error {
 	address := flag.String("prometheus", "http://127.0.0.1:9090", "URL of Prometheus")
 	dashboardFile := flag.String("dashboard", "", "file of the dashboard")
 	rulesFile := flag.String("rules", "", "file of the alerts")
@@ -179,7 +167,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if problems := prometheus(*address).check(ctx, panels, alerts, list(*noticed), list(*silent)); len(problems) > 0 {
+	if problems := prometheus(*address).check(panels, alerts, list(*noticed), list(*silent)); len(problems) > 0 {
 		return fmt.Errorf("%d problems:\n  %s", len(problems), strings.Join(problems, "\n  "))
 	}
 	fmt.Printf("%10s%d panel queries show something, %d metrics exist, noticed: %s\n", "",

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -92,7 +91,7 @@ func TestEachFaultIsFoundAndNamed(t *testing.T) {
 		{"an alert fired", map[string]int{"firing": 1}, "", "SubakOverBudget: has fired"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			problems := fake(t, test.series, test.refused).check(context.Background(), panels, alerts,
+			problems := fake(t, test.series, test.refused).check(panels, alerts,
 				[]string{"SubakIsolated"}, []string{"SubakOverBudget"})
 			if (len(problems) == 0) != (test.want == "") {
 				t.Fatalf("problems %q", problems)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/subak-io/subak/internal/sim/load"
 )
@@ -27,22 +26,12 @@ func (l *loading) run(ctx context.Context, s *scene) error {
 	if l.cycle < time.Second {
 		return fmt.Errorf("a cycle of %s is too short; fix: --cycle 1s or more", l.cycle)
 	}
-	totals := newTotals()
-	registry := prometheus.NewRegistry()
-	if err := registry.Register(totals); err != nil {
-		return err
-	}
+	totals := &totals{past: map[string]load.Cell{}}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
-	wg.Go(func() {
-		mux := http.NewServeMux()
-		mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-		if err := serve(ctx, map[string]http.Handler{controlPort: mux}); err != nil {
-			cancel(err)
-		}
-	})
+	wg.Go(func() { cancel(serve(ctx, map[string]http.Handler{controlPort: metrics(totals.collect)})) })
 	for seed := l.seed; ctx.Err() == nil; seed++ {
 		g, err := load.New(plan(s, seed, l.cycle))
 		if err != nil {
@@ -70,22 +59,17 @@ func summary(r load.Report) string {
 
 // totals exports counts over all cycles and latencies of the current one.
 type totals struct {
-	offered, answers, latency *prometheus.Desc
-
-	mu      sync.Mutex                   // guards all below
-	past    map[string]map[string]uint64 // stream, outcome: of the cycles before
-	current *load.Generator              // nil between cycles
+	mu      sync.Mutex           // guards all below
+	past    map[string]load.Cell // by stream: the sum of the cycles before
+	current *load.Generator      // nil between cycles
 }
 
-func newTotals() *totals {
-	return &totals{
-		past:    map[string]map[string]uint64{},
-		offered: prometheus.NewDesc("traffic_offered_total", "Requests that came due.", []string{"pop", "class"}, nil),
-		answers: prometheus.NewDesc("traffic_answers_total", "What became of them: admitted (2xx), refused (429) or failed.", []string{"pop", "class", "outcome"}, nil),
-		latency: prometheus.NewDesc("traffic_latency_seconds", "From when a request was due to the end of its answer, slowest phase of the cycle so far.",
-			[]string{"pop", "class", "outcome", "quantile"}, nil),
-	}
-}
+var (
+	offeredDesc = prometheus.NewDesc("traffic_offered_total", "Requests that came due.", []string{"pop", "class"}, nil)
+	answersDesc = prometheus.NewDesc("traffic_answers_total", "What became of them: admitted (2xx), refused (429) or failed.", []string{"pop", "class", "outcome"}, nil)
+	latencyDesc = prometheus.NewDesc("traffic_latency_seconds", "From when a request was due to the end of its answer, slowest phase of the cycle so far.",
+		[]string{"pop", "class", "outcome", "quantile"}, nil)
+)
 
 func (t *totals) begin(g *load.Generator) {
 	t.mu.Lock()
@@ -98,27 +82,17 @@ func (t *totals) end(g *load.Generator) {
 	defer t.mu.Unlock()
 	t.current = nil
 	for _, s := range g.Report().Streams {
-		counts := outcomes(&s)
-		for outcome, n := range t.past[s.Name] {
-			counts[outcome] += n
-		}
-		t.past[s.Name] = counts
+		t.past[s.Name] = t.sum(s)
 	}
 }
 
-// outcomes counts one stream over all phases.
-func outcomes(s *load.StreamReport) map[string]uint64 {
-	c := (&load.Report{Streams: []load.StreamReport{*s}}).Total()
-	return map[string]uint64{"offered": c.Offered, "admitted": c.Admitted, "refused": c.Refused, "failed": c.Failed()}
+// sum counts one stream over all phases and cycles.
+func (t *totals) sum(s load.StreamReport) load.Cell {
+	s.Cells = append(s.Cells, t.past[s.Name])
+	return (&load.Report{Streams: []load.StreamReport{s}}).Total()
 }
 
-func (t *totals) Describe(ch chan<- *prometheus.Desc) {
-	ch <- t.offered
-	ch <- t.answers
-	ch <- t.latency
-}
-
-func (t *totals) Collect(ch chan<- prometheus.Metric) {
+func (t *totals) collect(ch chan<- prometheus.Metric) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == nil {
@@ -126,16 +100,16 @@ func (t *totals) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, s := range t.current.Report().Streams {
 		pop, class, _ := strings.Cut(s.Name, "/")
-		now, past := outcomes(&s), t.past[s.Name]
-		ch <- prometheus.MustNewConstMetric(t.offered, prometheus.CounterValue, float64(now["offered"]+past["offered"]), pop, class)
-		for _, outcome := range []string{"admitted", "refused", "failed"} {
-			ch <- prometheus.MustNewConstMetric(t.answers, prometheus.CounterValue, float64(now[outcome]+past[outcome]), pop, class, outcome)
+		c := t.sum(s)
+		ch <- prometheus.MustNewConstMetric(offeredDesc, prometheus.CounterValue, float64(c.Offered), pop, class)
+		for outcome, n := range map[string]uint64{"admitted": c.Admitted, "refused": c.Refused, "failed": c.Failed()} {
+			ch <- prometheus.MustNewConstMetric(answersDesc, prometheus.CounterValue, float64(n), pop, class, outcome)
 		}
-		t.collectLatency(ch, &s, pop, class)
+		collectLatency(ch, &s, pop, class)
 	}
 }
 
-func (t *totals) collectLatency(ch chan<- prometheus.Metric, s *load.StreamReport, pop, class string) {
+func collectLatency(ch chan<- prometheus.Metric, s *load.StreamReport, pop, class string) {
 	var p50, p99 [2]time.Duration
 	for i := range s.Cells {
 		for o, l := range [2]load.Latency{s.Cells[i].AdmittedLatency, s.Cells[i].RefusedLatency} {
@@ -143,7 +117,7 @@ func (t *totals) collectLatency(ch chan<- prometheus.Metric, s *load.StreamRepor
 		}
 	}
 	for o, outcome := range [2]string{"admitted", "refused"} {
-		ch <- prometheus.MustNewConstMetric(t.latency, prometheus.GaugeValue, p50[o].Seconds(), pop, class, outcome, "0.5")
-		ch <- prometheus.MustNewConstMetric(t.latency, prometheus.GaugeValue, p99[o].Seconds(), pop, class, outcome, "0.99")
+		ch <- prometheus.MustNewConstMetric(latencyDesc, prometheus.GaugeValue, p50[o].Seconds(), pop, class, outcome, "0.5")
+		ch <- prometheus.MustNewConstMetric(latencyDesc, prometheus.GaugeValue, p99[o].Seconds(), pop, class, outcome, "0.99")
 	}
 }

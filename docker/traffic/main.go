@@ -19,6 +19,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/allocator"
@@ -88,11 +91,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	err := root.ExecuteContext(ctx)
 	stop()
-	code, said := answer(0), errors.As(err, new(answer))
-	switch {
-	case said:
-		_ = errors.As(err, &code)
-	case err != nil:
+	code, said := errors.AsType[answer](err)
+	if err != nil && !said {
 		fmt.Fprintf(os.Stderr, "traffic: %v\n", err)
 		code = exitNo
 		if !started {
@@ -131,15 +131,13 @@ func command(started *bool) *cobra.Command {
 	with("status", "Print the status of every node", printStatus)
 
 	var w waiting
-	await := with("await", "Wait until all nodes are ready and see exactly their own group",
-		func(ctx context.Context, s *scene) error { return w.run(ctx, s) })
+	await := with("await", "Wait until all nodes are ready and see exactly their own group", w.run)
 	await.Flags().StringVar(&w.groups, "groups", "", "nodes that see each other: a,b/c,d; default all in one; nodes left out do not matter")
 	await.Flags().BoolVar(&w.serving, "serving", false, "and each of them admits requests meanwhile")
 	await.Flags().DurationVar(&w.timeout, "timeout", 30*time.Second, "how long to wait")
 
 	var l loading
-	load := with("load", "Be the clients of all nodes, in cycles of calm, flood and flash crowd, until stopped",
-		func(ctx context.Context, s *scene) error { return l.run(ctx, s) })
+	load := with("load", "Be the clients of all nodes, in cycles of calm, flood and flash crowd, until stopped", l.run)
 	load.Flags().Uint64Var(&l.seed, "seed", 1, "random seed of the arrivals")
 	load.Flags().DurationVar(&l.cycle, "cycle", time.Minute, "length of one cycle")
 	return root
@@ -158,4 +156,12 @@ func serve(ctx context.Context, byPort map[string]http.Handler) error {
 		handlers[l] = h
 	}
 	return origin.ServeAll(ctx, handlers)
+}
+
+// metrics returns a handler with the route /metrics.
+func metrics(collect prometheus.CollectorFunc) *http.ServeMux {
+	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+	registry.MustRegister(collect)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	return mux
 }

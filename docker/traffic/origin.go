@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/subak-io/subak/internal/sim/origin"
 )
@@ -26,13 +25,8 @@ func serveOrigin(ctx context.Context, s *scene) error {
 	if err != nil {
 		return err
 	}
-	registry := prometheus.NewRegistry()
-	if err := registry.Register(newArrivals(o)); err != nil {
-		return err
-	}
-	control := http.NewServeMux()
+	control := metrics(func(ch chan<- prometheus.Metric) { collectArrivals(ch, o.Report()) })
 	control.Handle("/", o.Control())
-	control.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	return serve(ctx, map[string]http.Handler{edgePort: o, controlPort: control})
 }
 
@@ -42,28 +36,13 @@ func resetOrigin(ctx context.Context, s *scene) error {
 	return originClient().Reset(ctx, originConfig(s))
 }
 
-// arrivals exports the origin's counters. A reset sets them to zero.
-type arrivals struct {
-	origin *origin.Origin
-	total  *prometheus.Desc
-	peak   *prometheus.Desc
-}
+var (
+	arrivalsTotal = prometheus.NewDesc("traffic_arrivals_total", "Requests that reached the origin.", []string{"class"}, nil)
+	arrivalsPeak  = prometheus.NewDesc("traffic_arrivals_peak", "Most requests that reached the origin in any window of that length since its start.", []string{"window"}, nil)
+)
 
-func newArrivals(o *origin.Origin) *arrivals {
-	return &arrivals{
-		origin: o,
-		total:  prometheus.NewDesc("traffic_arrivals_total", "Requests that reached the origin.", []string{"class"}, nil),
-		peak:   prometheus.NewDesc("traffic_arrivals_peak", "Most requests that reached the origin in any window of that length since its start.", []string{"window"}, nil),
-	}
-}
-
-func (a *arrivals) Describe(ch chan<- *prometheus.Desc) {
-	ch <- a.total
-	ch <- a.peak
-}
-
-func (a *arrivals) Collect(ch chan<- prometheus.Metric) {
-	r := a.origin.Report()
+// collectArrivals exports the origin's counters. A reset sets them to zero.
+func collectArrivals(ch chan<- prometheus.Metric, r origin.Report) {
 	total := make([]uint64, len(r.Classes))
 	peak := make([]int, len(r.Windows))
 	for _, p := range r.Phases {
@@ -75,9 +54,9 @@ func (a *arrivals) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	for k, n := range total {
-		ch <- prometheus.MustNewConstMetric(a.total, prometheus.CounterValue, float64(n), r.Classes[k])
+		ch <- prometheus.MustNewConstMetric(arrivalsTotal, prometheus.CounterValue, float64(n), r.Classes[k])
 	}
 	for w, n := range peak {
-		ch <- prometheus.MustNewConstMetric(a.peak, prometheus.GaugeValue, float64(n), r.Windows[w].String())
+		ch <- prometheus.MustNewConstMetric(arrivalsPeak, prometheus.GaugeValue, float64(n), r.Windows[w].String())
 	}
 }

@@ -58,7 +58,7 @@ func TestEveryFileNamesTheSameNodes(t *testing.T) {
 func TestTheFloodIsOneAndAHalfTimesTheLimitAtTheFirstNodeOnly(t *testing.T) {
 	s := compose(t)
 	cfg := plan(s, 1, time.Minute)
-	if err := cfg.Validate(); err != nil {
+	if _, err := load.New(cfg); err != nil {
 		t.Fatal(err)
 	}
 	var length time.Duration

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/rig"
+
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/sim/report"
 )
@@ -130,26 +132,22 @@ func (a *waiting) run(ctx context.Context, s *scene) error {
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	ticker := time.NewTicker(200 * time.Millisecond)
-	defer ticker.Stop()
 	var before map[string]reply
 	var problems []string
-	for {
+	err = rig.Await(ctx, 200*time.Millisecond, func() bool {
 		now := ask(ctx, slices.Concat(groups...))
-		if ctx.Err() == nil {
-			if problems = mismatches(groups, now, before, a.serving); len(problems) == 0 {
-				fmt.Printf("reached after %.1f s\n", time.Since(start).Seconds())
-				return nil
-			}
-			before = now
+		if ctx.Err() != nil {
+			return false
 		}
-		select {
-		case <-ctx.Done():
-			fmt.Printf("not reached within %s: %s\n", a.timeout, strings.Join(problems, "; "))
-			return answer(exitNo)
-		case <-ticker.C:
-		}
+		problems, before = mismatches(groups, now, before, a.serving), now
+		return len(problems) == 0
+	})
+	if err != nil {
+		fmt.Printf("not reached within %s: %s\n", a.timeout, strings.Join(problems, "; "))
+		return answer(exitNo)
 	}
+	fmt.Printf("reached after %.1f s\n", time.Since(start).Seconds())
+	return nil
 }
 
 // mismatches says why the nodes are not ready and in these groups. A node serves if it has

@@ -51,20 +51,12 @@ func largestSize(s *scenario.Scenario, m evidence.Machine) (percent int, fits bo
 
 // need is what s needs in each second of its busiest phase.
 func need(s scenario.Scenario) int64 {
-	story := s.For(evidence.Subak)
-	rates, err := story.Rates()
-	if err != nil {
+	peak, _, err := s.Peak()
+	top, noNet := s.Net()
+	if err != nil || noNet != nil {
 		return 0 // the run reports it
 	}
-	peak := 0.0
-	for phase := range rates[0] {
-		sum := 0.0
-		for _, stream := range rates {
-			sum += stream[phase]
-		}
-		peak = max(peak, sum)
-	}
 	return machine.Work{
-		Offered: int64(peak), Admitted: int64(min(peak, s.Limit())), Nodes: len(rates) / len(s.Budget.Classes), Tick: s.Cluster.Tick,
+		Offered: int64(peak), Admitted: int64(min(peak, s.Limit())), Nodes: len(top.Places), Tick: s.Cluster.Tick,
 	}.Need()
 }

@@ -41,8 +41,6 @@ func (f *failure) Error() string {
 	return f.err.Error()
 }
 
-func (f *failure) Unwrap() error { return f.err }
-
 func main() {
 	if os.Getenv(builtVariable) != "" {
 		// This process was started by an outer testbed. For helper processes the call does not return.

@@ -36,8 +36,7 @@ const (
 type Run struct {
 	Scenario string    `json:"scenario"`
 	Title    string    `json:"title"`
-	Why      string    `json:"why,omitempty"`   // the scenario's reason
-	Group    string    `json:"group,omitempty"` // the scenario's group
+	Why      string    `json:"why,omitempty"` // the scenario's reason
 	Variant  Variant   `json:"variant"`
 	Version  string    `json:"version"` // of the binary
 	Started  time.Time `json:"started"`
@@ -136,26 +135,11 @@ type Origin struct {
 	// Arrivals counts [class][bin].
 	Arrivals [][]uint32 `json:"arrivals"`
 	// Bound checks the whole run against the limit in force, or the larger one during a change.
-	// Spread is the allowance for transit time.
+	// Its instants count from time 0. Spread is the allowance for transit time.
 	Bound  bound.Report  `json:"bound"`
 	Spread time.Duration `json:"spread_ns"`
 	// Slower counts the arrivals excluded because their transit exceeded Spread.
 	Slower uint64 `json:"slower"`
-	// Windows lists window lengths. Peaks[phase][window] is the most arrivals in any window of
-	// that length.
-	Windows []time.Duration `json:"windows_ns"`
-	Peaks   [][]int         `json:"peaks"`
-	// Over lists when and by how much the bound was broken, longest first; at
-	// most 100.
-	Over []Over `json:"over,omitempty"`
-}
-
-// Over is a window whose arrivals exceeded the bound.
-type Over struct {
-	At      time.Duration `json:"at_ns"` // its start
-	Window  time.Duration `json:"window_ns"`
-	Arrived int64         `json:"arrived"`
-	Allowed int64         `json:"allowed"`
 }
 
 // Series is one node over time. All slices have one value per bin; a bin in

@@ -14,8 +14,8 @@ import (
 )
 
 // reaction judges the timed demand steps.
-func (j *judge) reaction(c *scenario.Claim) []report.Claim {
-	claim, limit := evidence.StepClaim+"mean", "at most "+duration(c.Within)
+func reaction(j *judge, c *scenario.Claim) []report.Claim {
+	says := statement{evidence.StepClaim + "mean", "at most " + duration(c.Within)}
 	planned := 0
 	for _, p := range j.s.Phases {
 		if strings.HasPrefix(p.Name, "step ") {
@@ -28,7 +28,7 @@ func (j *judge) reaction(c *scenario.Claim) []report.Claim {
 	for _, s := range j.r.Steps {
 		switch {
 		case s.Target < least*s.Before:
-			return one(untested(claim, limit, "the step at %s is from %s to %s only", duration(s.At), rate(s.Before), rate(s.Target)))
+			return one(says.untested("the step at %s is from %s to %s only", duration(s.At), rate(s.Before), rate(s.Target)))
 		case s.Took < 0:
 			never++
 		default:
@@ -36,10 +36,10 @@ func (j *judge) reaction(c *scenario.Claim) []report.Claim {
 		}
 	}
 	if len(j.r.Steps) < planned || planned == 0 {
-		return one(untested(claim, limit, "%d of %d steps were timed", len(j.r.Steps), planned))
+		return one(says.untested("%d of %d steps were timed", len(j.r.Steps), planned))
 	}
 	if never > 0 {
-		return one(report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("%d of %d never did", never, planned)})
+		return one(says.verdict(false, "%d of %d never did", never, planned))
 	}
 	slices.Sort(took)
 	var sum time.Duration
@@ -47,10 +47,7 @@ func (j *judge) reaction(c *scenario.Claim) []report.Claim {
 		sum += d
 	}
 	mean, p95 := sum/time.Duration(len(took)), quantile(took, 95)
-	out := one(report.Claim{
-		Claim: claim, Bound: limit, Kept: mean <= c.Within,
-		Measured: fmt.Sprintf("%s over %d steps, the slowest %s", duration(mean), len(took), duration(took[len(took)-1])),
-	})
+	out := one(says.verdict(mean <= c.Within, "%s over %d steps, the slowest %s", duration(mean), len(took), duration(took[len(took)-1])))
 	if c.P95 > 0 {
 		out = append(out, report.Claim{
 			Claim: evidence.StepClaim + "95th percentile", Measured: duration(p95),
@@ -66,45 +63,40 @@ func quantile(d []time.Duration, q int) time.Duration {
 }
 
 // steady judges how far shares stray from their medians.
-func (j *judge) steady(c *scenario.Claim) report.Claim {
-	claim, limit := "shares stay near their medians"+during(c.Phase), "within "+part(c.Most)
+func steady(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"shares stay near their medians" + during(c.Phase), "within " + part(c.Most)}
 	w := j.phase(c.Phase)
-	worst, far, seen := 0, 0.0, false
-	for _, i := range j.nodes(c.Nodes) {
+	seen := false
+	worst, far := highest(j.nodes(c.Nodes), func(i int) float64 {
 		var shares []float64
 		for b := w.from; b < w.to; b++ {
 			if j.up(i, b) {
 				shares = append(shares, at(j.r.Series[i].Share, b))
 			}
 		}
-		if len(shares) == 0 {
-			continue
-		}
 		slices.Sort(shares)
-		median := shares[len(shares)/2]
+		median := at(shares, len(shares)/2)
 		if median == 0 {
-			continue
+			return 0
 		}
 		seen = true
-		if stray := max(shares[len(shares)-1]-median, median-shares[0]) / median; stray > far {
-			worst, far = i, stray
-		}
-	}
+		return max(shares[len(shares)-1]-median, median-shares[0]) / median
+	})
 	if !seen {
-		return untested(claim, limit, "no node had a share")
+		return says.untested("no node had a share")
 	}
-	return report.Claim{Claim: claim, Bound: limit, Measured: percent(far) + " at " + j.r.Nodes[worst], Kept: far <= fraction(c.Most)}
+	return says.verdict(far <= fraction(c.Most), "%s", percent(far)+" at "+j.r.Nodes[worst])
 }
 
 // changeLeast is the fraction of its base by which a share must move to count as changed.
 const changeLeast = 0.01
 
 // changes judges how often shares change.
-func (j *judge) changes(c *scenario.Claim) report.Claim {
-	claim, limit := "changes of a share by more than 1 % of its base"+during(c.Phase), "at most "+count(c.Count)
+func changes(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"changes of a share by more than 1 % of its base" + during(c.Phase), "at most " + count(c.Count)}
 	w := j.phase(c.Phase)
 	if w.len() < 2 {
-		return untested(claim, limit, "the phase is empty")
+		return says.untested("the phase is empty")
 	}
 	by := map[int]float64{}
 	for _, i := range j.nodes(c.Nodes) {
@@ -115,30 +107,27 @@ func (j *judge) changes(c *scenario.Claim) report.Claim {
 			}
 		}
 	}
-	worst := j.most(by)
-	return report.Claim{
-		Claim: claim, Bound: limit, Measured: fmt.Sprintf("%s at %s", count(int64(by[worst])), j.r.Nodes[worst]), Kept: by[worst] <= float64(c.Count),
-	}
+	worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] })
+	return says.verdict(by[worst] <= float64(c.Count), "%s at %s", count(int64(by[worst])), j.r.Nodes[worst])
 }
 
 // latency judges the p99 response time in a phase. No overall distribution is kept, so it
 // averages the streams' p99, weighted by requests.
-func (j *judge) latency(c *scenario.Claim) report.Claim {
-	claim := "99th percentile of answers" + during(c.Phase)
-	limit := "at most " + duration(c.Within)
+func latency(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"99th percentile of answers" + during(c.Phase), "at most " + duration(c.Within)}
 	got, n := j.p99(c.Phase)
 	if n == 0 {
-		return untested(claim, limit, "nothing was answered")
+		return says.untested("nothing was answered")
 	}
 	if c.Versus == "" {
-		return report.Claim{Claim: claim, Bound: limit, Measured: duration(got), Kept: got <= c.Within}
+		return says.verdict(got <= c.Within, "%s", duration(got))
 	}
 	was, n := j.p99(c.Versus)
 	if n == 0 {
-		return untested(claim, limit, "nothing was answered during %s", c.Versus)
+		return says.untested("nothing was answered during %s", c.Versus)
 	}
 	return report.Claim{
-		Claim: claim + " is what it was" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
+		Claim: says.claim + " is what it was" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
 		Measured: fmt.Sprintf("%s against %s", duration(got), duration(was)), Kept: got <= was+c.Within,
 	}
 }

@@ -57,10 +57,7 @@ func (j *judge) base(i, b int) float64 {
 			sum += w
 		}
 	}
-	if sum == 0 {
-		return 0
-	}
-	return j.limit(b) * float64(j.r.Weights[i]) / float64(sum)
+	return j.limit(b) * float64(j.r.Weights[i]) / float64(max(sum, 1))
 }
 
 // flow is how much a set of nodes has borrowed in a bin, as a part of the limit; negative if

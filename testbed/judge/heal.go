@@ -1,7 +1,9 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -17,19 +19,20 @@ const stableFor = 500 * time.Millisecond
 const convergedLeast = 0.99
 
 // healed judges how soon after the end of a fault a condition holds.
-func (j *judge) healed(c *scenario.Claim) report.Claim {
+func healed(j *judge, c *scenario.Claim) report.Claim {
 	claim, holds := j.condition(c)
-	limit := "within " + duration(c.Within)
+	says := statement{claim, "within " + duration(c.Within)}
 	b, ok := j.band(c.Fault)
 	if !ok {
-		return untested(claim, limit, "%s was not played", c.Fault)
+		return says.untested("%s was not played", c.Fault)
 	}
 	start, end := j.bin(b.To), j.bins()
-	if why := j.whole(c, b); why != "" {
-		return untested(claim, limit, "%s", why)
+	f, _ := j.s.FaultNamed(c.Fault)
+	if (f.Kind == scenario.Partition || f.Kind == scenario.Isolate) && c.Kind != scenario.Digest && j.allLive(start-1) {
+		return says.untested("the nodes saw each other all the time")
 	}
-	if !j.allUp(c, b) {
-		return report.Claim{Claim: claim, Bound: limit, Measured: "not all nodes were up again"}
+	if !j.allUp(&f, b) {
+		return says.verdict(false, "not all nodes were up again")
 	}
 	need := 1
 	if c.Kind != scenario.Digest {
@@ -41,10 +44,10 @@ func (j *judge) healed(c *scenario.Claim) report.Claim {
 		}
 		if run == need {
 			took := j.since(b.To, k-need+1)
-			return report.Claim{Claim: claim, Bound: limit, Measured: duration(took), Kept: took <= c.Within}
+			return says.verdict(took <= c.Within, "%s", duration(took))
 		}
 	}
-	return report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("not within %s", duration(j.r.Length-b.To))}
+	return says.verdict(false, "not within %s", duration(j.r.Length-b.To))
 }
 
 // condition returns the wording of a recovery claim and its test for bin k.
@@ -55,40 +58,18 @@ func (j *judge) condition(c *scenario.Claim) (claim string, holds func(k int) bo
 	case scenario.Live:
 		return "after " + c.Fault + " every node sees all others", j.allLive
 	}
-	least := convergedLeast
-	if c.Least > 0 {
-		least = fraction(c.Least)
-	}
+	least := cmp.Or(fraction(c.Least), convergedLeast)
 	claim = fmt.Sprintf("after %s every node sees all others and %s of the usable capacity is in use", c.Fault, percent(least))
 	return claim, func(k int) bool { return j.allLive(k) && j.useful(k) >= least }
 }
 
-// whole returns why the fault left nothing to heal, or "" if the claim can be tested.
-func (j *judge) whole(c *scenario.Claim, b evidence.Band) string {
-	f, _ := j.s.FaultNamed(c.Fault)
-	parts := f.Kind == scenario.Partition || f.Kind == scenario.Isolate
-	if parts && c.Kind != scenario.Digest && j.allLive(j.bin(b.To)-1) {
-		return "the nodes saw each other all the time"
-	}
-	return ""
-}
-
 // allUp reports whether the nodes that the fault took down came back.
-func (j *judge) allUp(c *scenario.Claim, b evidence.Band) bool {
-	f, _ := j.s.FaultNamed(c.Fault)
+func (j *judge) allUp(f *scenario.Fault, b evidence.Band) bool {
 	if f.Kind == scenario.Leave || f.Kind == scenario.Forget || f.Kind == scenario.Kill && b.To >= j.r.Length {
 		return true
 	}
-	for _, i := range j.nodes(f.Nodes) {
-		back := false
-		for k := j.bin(b.To); k < j.bins(); k++ {
-			back = back || j.up(i, k)
-		}
-		if !back {
-			return false
-		}
-	}
-	return true
+	after := span{j.bin(b.To), j.bins()}
+	return !slices.ContainsFunc(j.nodes(f.Nodes), func(i int) bool { return j.down(i, after) == after.len() })
 }
 
 // allLive reports whether each node that is up sees as many live nodes as are up.
@@ -109,10 +90,7 @@ func (j *judge) agreed(k int) bool {
 		if !j.up(i, k) {
 			continue
 		}
-		d := ""
-		if k < len(j.r.Series[i].Digest) {
-			d = j.r.Series[i].Digest[k]
-		}
+		d := at(j.r.Series[i].Digest, k)
 		if d == "" || first != "" && d != first {
 			return false
 		}

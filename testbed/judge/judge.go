@@ -38,12 +38,17 @@ func Judge(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 		return v
 	}
 	all := j.happened()
-	for i := range j.s.Claims {
-		all = append(all, j.claim(&j.s.Claims[i])...)
+	for _, c := range j.s.Claims {
+		if rule := rules[c.Kind]; rule != nil {
+			all = append(all, rule(&j, &c)...)
+		} else {
+			all = append(all, report.Claim{Claim: string(c.Kind), Measured: "this kind of claim is not known", Bound: "a kind that is"})
+		}
 	}
 	return all
 }
 
+// judge answers what the [rules] ask about a run and its scenario.
 type judge struct {
 	s scenario.Scenario // resolved for the run's variant
 	r *evidence.Run
@@ -65,81 +70,65 @@ func (j *judge) unusable() []report.Claim {
 	return []report.Claim{{Claim: "the run left its evidence", Measured: what, Bound: "all of it"}}
 }
 
-func (j *judge) claim(c *scenario.Claim) []report.Claim {
-	switch c.Kind {
-	case scenario.BoundKept:
-		return j.boundKept()
-	case scenario.BoundBroken:
-		return j.boundBroken(c)
-	case scenario.Served:
-		return one(j.served(c))
-	case scenario.Simulated:
-		return one(j.simulated(c))
-	case scenario.Idle:
-		return one(j.idle(c))
-	case scenario.Silence:
-		return one(j.silence(c))
-	case scenario.Errors:
-		return one(j.errors(c))
-	case scenario.Used:
-		return j.used(c)
-	case scenario.OwnBase:
-		return one(j.ownBase(c))
-	case scenario.Unseen:
-		return one(j.unseen(c))
-	case scenario.Reconverged, scenario.Live, scenario.Digest:
-		return one(j.healed(c))
-	case scenario.Reaction:
-		return j.reaction(c)
-	case scenario.Steady:
-		return one(j.steady(c))
-	case scenario.Changes:
-		return one(j.changes(c))
-	case scenario.Latency:
-		return one(j.latency(c))
-	case scenario.Ready:
-		return one(j.ready(c))
-	case scenario.InForce:
-		return one(j.inForce(c))
-	case scenario.LeaveSeen:
-		return one(j.leaveSeen(c))
-	case scenario.Exit:
-		return one(j.exit(c))
-	case scenario.Reuse:
-		return j.reuse(c)
-	case scenario.TakenOver:
-		return j.takenOver(c)
-	case scenario.BaseBack:
-		return one(j.baseBack(c))
-	case scenario.OneShort:
-		return one(j.oneShort(c))
-	case scenario.Refused:
-		return j.refused(c)
-	case scenario.Doctored:
-		return one(j.doctored(c))
-	case scenario.CounterAtMost, scenario.CounterAtLeast:
-		return one(j.counter(c))
-	case scenario.Memory:
-		return one(j.memory(c))
-	case scenario.CPU:
-		return one(j.cpu(c))
-	case scenario.Faster:
-		return one(j.faster(c))
-	case scenario.CapacityKept:
-		return one(j.capacityKept(c))
-	case scenario.Ejected:
-		return one(j.ejected(c))
-	case scenario.Gossip:
-		return one(j.gossip(c))
-	}
-	return one(report.Claim{Claim: string(c.Kind), Measured: "this kind of claim is not known", Bound: "a kind that is"})
+// rule gives the verdicts on a claim.
+type rule func(*judge, *scenario.Claim) []report.Claim
+
+// rules has one for every kind of claim.
+var rules = map[scenario.ClaimKind]rule{
+	scenario.BoundKept:      boundKept,
+	scenario.BoundBroken:    boundBroken,
+	scenario.Served:         single(served),
+	scenario.Simulated:      single(simulated),
+	scenario.Idle:           single(idle),
+	scenario.Silence:        single(silence),
+	scenario.Errors:         single(failures),
+	scenario.Used:           used,
+	scenario.OwnBase:        single(ownBase),
+	scenario.Unseen:         single(unseen),
+	scenario.Reconverged:    single(healed),
+	scenario.Live:           single(healed),
+	scenario.Digest:         single(healed),
+	scenario.Reaction:       reaction,
+	scenario.Steady:         single(steady),
+	scenario.Changes:        single(changes),
+	scenario.Latency:        single(latency),
+	scenario.Ready:          single(ready),
+	scenario.InForce:        single(inForce),
+	scenario.LeaveSeen:      single(leaveSeen),
+	scenario.Exit:           single(exit),
+	scenario.Reuse:          reuse,
+	scenario.TakenOver:      takenOver,
+	scenario.BaseBack:       single(baseBack),
+	scenario.OneShort:       single(oneShort),
+	scenario.Refused:        refused,
+	scenario.Doctored:       single(doctored),
+	scenario.CounterAtMost:  single(counter),
+	scenario.CounterAtLeast: single(counter),
+	scenario.Memory:         single(memory),
+	scenario.CPU:            single(cpu),
+	scenario.Faster:         single(faster),
+	scenario.CapacityKept:   single(capacityKept),
+	scenario.Ejected:        single(ejected),
+	scenario.Gossip:         single(gossipSent),
+}
+
+func single(f func(*judge, *scenario.Claim) report.Claim) rule {
+	return func(j *judge, c *scenario.Claim) []report.Claim { return one(f(j, c)) }
 }
 
 func one(v report.Claim) []report.Claim { return []report.Claim{v} }
 
+// statement is a claim in words, before its verdict.
+type statement struct{ claim, bound string }
+
+// verdict says whether the claim was kept, and what was measured.
+func (s statement) verdict(kept bool, format string, args ...any) report.Claim {
+	return report.Claim{Claim: s.claim, Measured: fmt.Sprintf(format, args...), Bound: s.bound, Kept: kept}
+}
+
 // untested is the verdict on a claim whose premise was not met.
-func untested(claim, bound, format string, args ...any) report.Claim {
-	return report.Claim{Claim: claim, Measured: "not tested: " + fmt.Sprintf(format, args...), Bound: bound}
+func (s statement) untested(format string, args ...any) report.Claim {
+	return s.verdict(false, "not tested: "+format, args...)
 }
 
 // span is the range of bins [from, to).
@@ -226,17 +215,12 @@ func (j *judge) classes(name string) (all []int) {
 // up reports whether a node answered in a bin.
 func (j *judge) up(i, b int) bool { return at(j.r.Series[i].Up, b) == 1 }
 
-func (j *judge) countUp(b int) (n int) {
-	for i := range j.r.Nodes {
-		if j.up(i, b) {
-			n++
-		}
-	}
-	return n
+func (j *judge) countUp(b int) int {
+	return len(slices.DeleteFunc(j.nodes(nil), func(i int) bool { return !j.up(i, b) }))
 }
 
 // at returns s[b], or 0 if b is out of range.
-func at[T uint8 | uint32 | int | int64 | uint64 | float64](s []T, b int) (zero T) {
+func at[T any](s []T, b int) (zero T) {
 	if b < 0 || b >= len(s) {
 		return zero
 	}
@@ -254,6 +238,19 @@ func total(s [][]uint32, classes []int, w span) (sum float64) {
 		}
 	}
 	return sum
+}
+
+// second is the number of bins in a second.
+func (j *judge) second() int { return max(1, j.bin(time.Second)) }
+
+// highest returns the first of the nodes with the greatest value above 0, and that value.
+func highest(nodes []int, of func(i int) float64) (worst int, most float64) {
+	for _, i := range nodes {
+		if v := of(i); v > most {
+			worst, most = i, v
+		}
+	}
+	return worst, most
 }
 
 func (j *judge) seconds(w span) float64 { return (time.Duration(w.len()) * j.r.Bin).Seconds() }

@@ -12,10 +12,10 @@ import (
 const megabyte = 1_000_000
 
 // counter judges the sum of a Prometheus counter over nodes.
-func (j *judge) counter(c *scenario.Claim) report.Claim {
-	claim, limit := c.Counter, "at most "+count(c.Count)
+func counter(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{c.Counter, "at most " + count(c.Count)}
 	if c.Kind == scenario.CounterAtLeast {
-		limit = "at least " + count(c.Count)
+		says.bound = "at least " + count(c.Count)
 	}
 	sum, known := 0.0, false
 	for _, i := range j.nodes(c.Nodes) {
@@ -23,31 +23,23 @@ func (j *judge) counter(c *scenario.Claim) report.Claim {
 		sum, known = sum+v, known || ok
 	}
 	if !known {
-		return untested(claim, limit, "no node has this counter")
+		return says.untested("no node has this counter")
 	}
 	kept := sum <= float64(c.Count)
 	if c.Kind == scenario.CounterAtLeast {
 		kept = sum >= float64(c.Count)
 	}
-	return report.Claim{Claim: claim, Bound: limit, Measured: count(int64(sum)), Kept: kept}
+	return says.verdict(kept, "%s", count(int64(sum)))
 }
 
 // memory judges the resident memory of the largest node.
-func (j *judge) memory(c *scenario.Claim) report.Claim {
-	claim, limit := "resident memory of a node", fmt.Sprintf("at most %d MB", c.Count)
-	worst, most := 0, int64(0)
-	for i := range j.r.Nodes {
-		if rss := j.r.Series[i].RSS; len(rss) > 0 && slices.Max(rss) > most {
-			worst, most = i, slices.Max(rss)
-		}
-	}
+func memory(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"resident memory of a node", fmt.Sprintf("at most %d MB", c.Count)}
+	worst, most := highest(j.nodes(nil), func(i int) float64 { return float64(slices.Max(slices.Concat(j.r.Series[i].RSS, []int64{0}))) })
 	if most == 0 {
-		return untested(claim, limit, "none was measured")
+		return says.untested("none was measured")
 	}
-	return report.Claim{
-		Claim: claim, Bound: limit, Measured: fmt.Sprintf("%.1f MB at %s", float64(most)/megabyte, j.r.Nodes[worst]),
-		Kept: most <= c.Count*megabyte,
-	}
+	return says.verdict(most <= float64(c.Count*megabyte), "%.1f MB at %s", most/megabyte, j.r.Nodes[worst])
 }
 
 // referenceCost is the CPU time of a bare request on the core for which claims about
@@ -55,49 +47,37 @@ func (j *judge) memory(c *scenario.Claim) report.Claim {
 const referenceCost = 60 * time.Microsecond
 
 // cpu judges the busiest node.
-func (j *judge) cpu(c *scenario.Claim) report.Claim {
-	claim, limit := "part of a core used by a node"+during(c.Phase), "at most "+part(c.Most)
-	worst, most := 0, 0.0
-	for i := range j.r.Nodes {
-		if used := j.coreUse(i, j.phase(c.Phase)); used > most {
-			worst, most = i, used
-		}
-	}
+func cpu(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"part of a core used by a node" + during(c.Phase), "at most " + part(c.Most)}
+	worst, most := highest(j.nodes(nil), func(i int) float64 { return j.coreUse(i, j.phase(c.Phase)) })
 	if most == 0 {
-		return untested(claim, limit, "none was measured")
+		return says.untested("none was measured")
 	}
 	measured := fmt.Sprintf("%.2f %% at %s", 100*most, j.r.Nodes[worst])
 	if cost := j.r.Machine.Cost; cost > referenceCost {
 		most *= float64(referenceCost) / float64(cost)
 		measured += fmt.Sprintf(", which is %.2f %% of the reference core", 100*most)
 	}
-	return report.Claim{Claim: claim, Bound: limit, Measured: measured, Kept: most <= fraction(c.Most)}
+	return says.verdict(most <= fraction(c.Most), "%s", measured)
 }
 
-// gossip judges the bytes/s that a node sends to its peers. If c.Count is 0, it only reports
+// gossipSent judges the bytes/s that a node sends to its peers. If c.Count is 0, it only reports
 // them.
-func (j *judge) gossip(c *scenario.Claim) report.Claim {
-	claim, limit := "gossip sent by a node"+during(c.Phase), "reported"
+func gossipSent(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"gossip sent by a node" + during(c.Phase), "reported"}
 	if c.Count > 0 {
-		limit = fmt.Sprintf("at most %s bytes/s", count(c.Count))
+		says.bound = fmt.Sprintf("at most %s bytes/s", count(c.Count))
 	}
 	w := j.phase(c.Phase)
-	worst, most, sum := 0, 0.0, 0.0
-	for i := range j.r.Nodes {
+	sum := 0.0
+	worst, most := highest(j.nodes(nil), func(i int) float64 {
 		sent := j.r.Series[i].GossipSent
-		if w.len() < 2 {
-			continue
-		}
 		per := float64(at(sent, w.to-1)-at(sent, w.from)) / j.seconds(span{w.from + 1, w.to})
-		if sum += per; per > most {
-			worst, most = i, per
-		}
+		sum += per
+		return per
+	})
+	if w.len() < 2 || most == 0 {
+		return says.untested("none was measured")
 	}
-	if most == 0 {
-		return untested(claim, limit, "none was measured")
-	}
-	return report.Claim{
-		Claim: claim, Bound: limit, Kept: c.Count == 0 || most <= float64(c.Count),
-		Measured: fmt.Sprintf("%s bytes/s, mean %s; most at %s", count(int64(most)), count(int64(sum/float64(len(j.r.Nodes)))), j.r.Nodes[worst]),
-	}
+	return says.verdict(c.Count == 0 || most <= float64(c.Count), "%s bytes/s, mean %s; most at %s", count(int64(most)), count(int64(sum/float64(len(j.r.Nodes)))), j.r.Nodes[worst])
 }

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -33,9 +34,9 @@ func (j *judge) gaps(fault, from, to string) (all []gap) {
 
 // slowest judges the longest of some gaps.
 func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing string) report.Claim {
-	limit := "within " + duration(within)
+	says := statement{claim, "within " + duration(within)}
 	if len(all) == 0 {
-		return untested(claim, limit, "%s", nothing)
+		return says.untested("%s", nothing)
 	}
 	worst := all[0]
 	for _, g := range all {
@@ -43,34 +44,28 @@ func (j *judge) slowest(claim string, all []gap, within time.Duration, nothing s
 			worst = g
 		}
 	}
-	v := report.Claim{Claim: claim, Bound: limit, Kept: !worst.never && worst.took <= within}
-	switch where := " at " + j.r.Nodes[max(0, worst.node)]; {
+	switch where := j.r.Nodes[max(0, worst.node)]; {
 	case worst.never:
-		v.Measured = "never" + where
-	case len(all) == 1:
-		v.Measured = duration(worst.took)
-	default:
-		v.Measured = fmt.Sprintf("%s%s, the last of %d", duration(worst.took), where, len(all))
+		return says.verdict(false, "never at %s", where)
+	case len(all) > 1:
+		return says.verdict(worst.took <= within, "%s at %s, the last of %d", duration(worst.took), where, len(all))
 	}
-	return v
+	return says.verdict(worst.took <= within, "%s", duration(worst.took))
 }
 
 // ready judges how soon restarted nodes are ready.
-func (j *judge) ready(c *scenario.Claim) report.Claim {
-	within := c.Within
-	if within == 0 {
-		within = j.comeback()
-	}
+func ready(j *judge, c *scenario.Claim) report.Claim {
+	within := cmp.Or(c.Within, j.comeback())
 	return j.slowest("nodes started by "+c.Fault+" are ready", j.gaps(c.Fault, "start", "ready"), within, "nothing was started")
 }
 
 // exit judges how soon a process told to stop has ended.
-func (j *judge) exit(c *scenario.Claim) report.Claim {
+func exit(j *judge, c *scenario.Claim) report.Claim {
 	return j.slowest("a node stopped by "+c.Fault+" has ended", j.gaps(c.Fault, "stop", "exit"), c.Within, "nothing was stopped")
 }
 
 // inForce judges how soon a change is in force at every node.
-func (j *judge) inForce(c *scenario.Claim) report.Claim {
+func inForce(j *judge, c *scenario.Claim) report.Claim {
 	var all []gap
 	for _, a := range j.events(c.Fault, "apply") {
 		g := gap{node: a.Node, never: true}
@@ -85,12 +80,12 @@ func (j *judge) inForce(c *scenario.Claim) report.Claim {
 }
 
 // leaveSeen judges how soon the others stop counting a node that was told to stop.
-func (j *judge) leaveSeen(c *scenario.Claim) report.Claim {
+func leaveSeen(j *judge, c *scenario.Claim) report.Claim {
 	var all []gap
 	for _, e := range j.events(c.Fault, "stop") {
 		g := gap{node: e.Node, never: true}
 		if j.uncounted(e.Node, j.bin(e.At)-1) {
-			return untested("others see that a node leaves", "within "+duration(c.Within), "%s was not counted before", j.r.Nodes[e.Node])
+			return statement{"others see that a node leaves", "within " + duration(c.Within)}.untested("%s was not counted before", j.r.Nodes[e.Node])
 		}
 		for k := j.bin(e.At) + 1; k < j.bins(); k++ {
 			if j.uncounted(e.Node, k) {
@@ -123,14 +118,14 @@ const reuseSlack = 0.01
 
 // reuse judges when the others use what a killed node had borrowed: not before
 // its leases have run out everywhere, and soon after.
-func (j *judge) reuse(c *scenario.Claim) []report.Claim {
+func reuse(j *judge, c *scenario.Claim) []report.Claim {
 	const not, after = "what a killed node borrowed is not used before its lease is over", "and is used soon after"
 	b, ok := j.band(c.Fault)
 	// The last row that a lender received was sent up to a tick before the kill.
 	first := j.spanOf(b.From, b.From+j.lease()-j.r.Tick)
 	within := j.lease() + guard + 2*j.news() + 2*j.r.Bin
 	if !ok || b.To < b.From+within {
-		return one(untested(not, "", "%s was back before its lease was over", c.Fault))
+		return one(statement{claim: not}.untested("%s was back before its lease was over", c.Fault))
 	}
 	k := first.from - 1
 	dead := map[int]bool{}
@@ -150,7 +145,7 @@ func (j *judge) reuse(c *scenario.Claim) []report.Claim {
 		held = min(held, limit-j.others(dead, m))
 	}
 	if held-base < flowLeast*limit {
-		return one(untested(not, "", "%s had borrowed less than %s of the limit", j.list(b.Nodes), percent(flowLeast)))
+		return one(statement{claim: not}.untested("%s had borrowed less than %s of the limit", j.list(b.Nodes), percent(flowLeast)))
 	}
 	most := j.fullestShares(dead, first)
 	allowed := limit - held
@@ -198,14 +193,14 @@ func (j *judge) others(but map[int]bool, k int) (sum float64) {
 }
 
 // refused checks that all invalid input was refused and that the nodes end on the same epoch.
-func (j *judge) refused(c *scenario.Claim) []report.Claim {
-	claim, limit := "everything that "+c.Fault+" sent was refused", "all of it"
+func refused(j *judge, c *scenario.Claim) []report.Claim {
+	says := statement{"everything that " + c.Fault + " sent was refused", "all of it"}
 	f, _ := j.s.FaultNamed(c.Fault)
 	no, yes := j.events(c.Fault, "refused"), j.events(c.Fault, "accepted")
 	if len(no)+len(yes) < len(f.Poison) {
-		return one(untested(claim, limit, "%d of %d were sent", len(no)+len(yes), len(f.Poison)))
+		return one(says.untested("%d of %d were sent", len(no)+len(yes), len(f.Poison)))
 	}
-	v := report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("%d of %d", len(no), len(no)+len(yes)), Kept: len(yes) == 0}
+	v := says.verdict(len(yes) == 0, "%d of %d", len(no), len(no)+len(yes))
 	for _, e := range yes {
 		v.Measured += ", not " + strings.TrimSpace(strings.TrimPrefix(e.Text, c.Fault))
 	}
@@ -223,21 +218,17 @@ func (j *judge) refused(c *scenario.Claim) []report.Claim {
 }
 
 // doctored judges what subak doctor said.
-func (j *judge) doctored(c *scenario.Claim) report.Claim {
-	const claim, limit = "subak doctor finds no problem", "ok at every node asked"
+func doctored(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"subak doctor finds no problem", "ok at every node asked"}
 	said := j.events(c.Fault, "doctor")
 	if len(said) == 0 {
-		return untested(claim, limit, "nobody was asked")
+		return says.untested("nobody was asked")
 	}
-	var sick []string
+	complaints, sick := "", 0
 	for _, e := range said {
 		if words := strings.TrimSpace(strings.TrimPrefix(e.Text, c.Fault)); words != "ok" {
-			sick = append(sick, j.r.Nodes[max(0, e.Node)]+": "+words)
+			complaints, sick = complaints+"; "+j.r.Nodes[max(0, e.Node)]+": "+words, sick+1
 		}
 	}
-	v := report.Claim{Claim: claim, Bound: limit, Measured: fmt.Sprintf("ok at %d of %d", len(said)-len(sick), len(said)), Kept: len(sick) == 0}
-	if len(sick) > 0 {
-		v.Measured += "; " + strings.Join(sick, "; ")
-	}
-	return v
+	return says.verdict(sick == 0, "ok at %d of %d%s", len(said)-sick, len(said), complaints)
 }

@@ -1,9 +1,9 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/report"
@@ -24,18 +24,14 @@ func (j *judge) who(c *scenario.Claim) string {
 }
 
 // served judges what part of the requests to nodes that were up was admitted.
-func (j *judge) served(c *scenario.Claim) report.Claim {
-	claim := j.who(c) + " served" + during(c.Phase)
-	limit := "at least " + part(c.Least)
+func served(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{j.who(c) + " served" + during(c.Phase), "at least " + part(c.Least)}
 	offered, admitted := j.service(c.Nodes, c.Class, j.phase(c.Phase))
 	if offered == 0 {
-		return untested(claim, limit, "nothing was offered")
+		return says.untested("nothing was offered")
 	}
 	got := admitted / offered
-	return report.Claim{
-		Claim: claim, Bound: limit, Kept: got >= fraction(c.Least),
-		Measured: fmt.Sprintf("%s of %s", percent(got), count(int64(offered))),
-	}
+	return says.verdict(got >= fraction(c.Least), "%s of %s", percent(got), count(int64(offered)))
 }
 
 // service sums what was offered to nodes that were up, and what they admitted.
@@ -54,14 +50,13 @@ func (j *judge) service(nodes []string, class string, w span) (offered, admitted
 
 // idle judges the unused part of the limit in seconds whose demand reached it. Insurance is
 // unused on purpose and does not count.
-func (j *judge) idle(c *scenario.Claim) report.Claim {
-	claim := "part of the limit left unused" + during(c.Phase) + " while more was asked for"
-	limit := "at most " + part(c.Most)
+func idle(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
 	insured := fraction(j.s.Budget.Insurance)
 	if insured > 0 {
-		limit += ", and the insurance"
+		says.bound += ", and the insurance"
 	}
-	w, second := j.phase(c.Phase), max(1, int(time.Second/j.r.Bin))
+	w, second := j.phase(c.Phase), j.second()
 	could, used := 0.0, 0.0
 	for b := w.from; b+second <= w.to; b += second {
 		offered, admitted := j.service(nil, "", span{b, b + second})
@@ -76,26 +71,18 @@ func (j *judge) idle(c *scenario.Claim) report.Claim {
 		}
 	}
 	if could == 0 {
-		return untested(claim, limit, "in no second more than the limit was offered")
+		return says.untested("in no second more than the limit was offered")
 	}
 	got := 1 - used/could
-	return report.Claim{Claim: claim, Bound: limit, Measured: percent(got), Kept: got <= fraction(c.Most)}
-}
-
-// quiet is a period in which a running node admitted none of its requests.
-type quiet struct {
-	node    int
-	length  time.Duration
-	restart bool // it began with the start of the process
+	return says.verdict(got <= fraction(c.Most), "%s", percent(got))
 }
 
 // leastAsked is how many requests a node must refuse for a silence to count.
 const leastAsked = 3
 
-// silences returns the longest silence of node i in normal operation, and the longest that
-// begins with a process start.
-func (j *judge) silences(i int) (longest, afterStart quiet) {
-	longest, afterStart = quiet{node: i}, quiet{node: i, restart: true}
+// silences returns the longest period in which node i ran and admitted none of its requests: in
+// normal operation, and beginning with a process start.
+func (j *judge) silences(i int) (longest, afterStart time.Duration) {
 	classes, run, asked := j.classes(""), 0, 0.0
 	restart := false
 	end := func() {
@@ -103,8 +90,8 @@ func (j *judge) silences(i int) (longest, afterStart quiet) {
 		if restart {
 			worst = &afterStart
 		}
-		if length := time.Duration(run) * j.r.Bin; asked >= leastAsked && length > worst.length {
-			worst.length = length
+		if asked >= leastAsked {
+			*worst = max(*worst, time.Duration(run)*j.r.Bin)
 		}
 		run, asked = 0, 0
 	}
@@ -153,48 +140,34 @@ func (j *judge) serves(i, b int) bool {
 const silenceMost = time.Second
 
 // silence judges how long any node was without service.
-func (j *judge) silence(c *scenario.Claim) report.Claim {
-	most := silenceMost
-	if c.Within > 0 {
-		most = c.Within
-	}
-	claim := "longest time in which a running node refused everything"
-	limit := fmt.Sprintf("at most %s; %s after a start", duration(most), duration(j.comeback()))
+func silence(j *judge, c *scenario.Claim) report.Claim {
+	most := cmp.Or(c.Within, silenceMost)
+	says := statement{claim: "longest time in which a running node refused everything"}
+	says.bound = fmt.Sprintf("at most %s; %s after a start", duration(most), duration(j.comeback()))
 	asked := false
-	var worst, start quiet
+	longest, afterStart := map[int]time.Duration{}, map[int]time.Duration{}
 	for _, i := range j.nodes(c.Nodes) {
 		asked = asked || total(j.r.Series[i].Offered, j.classes(""), j.phase("")) > 0
-		if a, s := j.silences(i); true {
-			worst, start = longer(worst, a), longer(start, s)
-		}
+		longest[i], afterStart[i] = j.silences(i)
 	}
 	if !asked {
-		return untested(claim, limit, "nothing was offered")
+		return says.untested("nothing was offered")
 	}
-	said := []string{fmt.Sprintf("%s at %s", duration(worst.length), j.r.Nodes[worst.node])}
-	if start.length > 0 {
-		said = append(said, fmt.Sprintf("%s after the start of %s", duration(start.length), j.r.Nodes[start.node]))
+	worst, _ := highest(j.nodes(c.Nodes), func(i int) float64 { return float64(longest[i]) })
+	start, _ := highest(j.nodes(c.Nodes), func(i int) float64 { return float64(afterStart[i]) })
+	v := says.verdict(longest[worst] <= most && afterStart[start] <= j.comeback(), "%s at %s", duration(longest[worst]), j.r.Nodes[worst])
+	if afterStart[start] > 0 {
+		v.Measured += fmt.Sprintf("; %s after the start of %s", duration(afterStart[start]), j.r.Nodes[start])
 	}
-	return report.Claim{
-		Claim: claim, Bound: limit, Measured: strings.Join(said, "; "),
-		Kept: worst.length <= most && start.length <= j.comeback(),
-	}
+	return v
 }
 
-func longer(a, b quiet) quiet {
-	if b.length > a.length {
-		return b
-	}
-	return a
-}
-
-// errors judges the requests that got no response or a status of 500 or above. A bin counts
+// failures judges the requests that got no response or a status of 500 or above. A bin counts
 // only if the node was also up in the bins before and after it.
-func (j *judge) errors(c *scenario.Claim) report.Claim {
-	claim := "requests to nodes that are up fail" + during(c.Phase)
-	limit := "none"
+func failures(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"requests to nodes that are up fail" + during(c.Phase), "none"}
 	if c.Count > 0 {
-		limit = "at most " + count(c.Count)
+		says.bound = "at most " + count(c.Count)
 	}
 	w, classes := j.phase(c.Phase), j.classes("")
 	failed, offered := 0.0, 0.0
@@ -211,11 +184,10 @@ func (j *judge) errors(c *scenario.Claim) report.Claim {
 		failed += by[i]
 	}
 	if offered == 0 {
-		return untested(claim, limit, "nothing was offered")
+		return says.untested("nothing was offered")
 	}
-	v := report.Claim{Claim: claim, Bound: limit, Kept: failed <= float64(c.Count)}
-	v.Measured = fmt.Sprintf("%s of %s", count(int64(failed)), count(int64(offered)))
-	if worst := j.most(by); failed > 0 {
+	v := says.verdict(failed <= float64(c.Count), "%s of %s", count(int64(failed)), count(int64(offered)))
+	if worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] }); failed > 0 {
 		v.Measured += ", most at " + j.r.Nodes[worst]
 	}
 	return v
@@ -238,14 +210,4 @@ func (j *judge) goes(i int) []bool {
 		}
 	}
 	return out
-}
-
-// most returns the node with the largest value, or the first of them in a tie.
-func (j *judge) most(by map[int]float64) (worst int) {
-	for i := range j.r.Nodes {
-		if by[i] > by[worst] {
-			worst = i
-		}
-	}
-	return worst
 }

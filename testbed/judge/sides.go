@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -23,16 +24,13 @@ const (
 func (j *judge) cut(c *scenario.Claim) (b evidence.Band, sides [][]int, ok bool) {
 	f, found := j.s.FaultNamed(c.Fault)
 	b, played := j.band(c.Fault)
-	if !found || !played {
-		return b, nil, false
-	}
-	return b, j.sides(&f), true
+	return b, j.sides(&f), found && played
 }
 
 // side is the measurements of one side of a cut while it was separated.
 type side struct {
-	nodes               []int
-	base, share, demand float64 // requests/s
+	nodes       []int
+	base, share float64 // requests/s
 	// could is the smaller of demand and bases in each second, averaged. reached is the fraction
 	// of it that the side served.
 	could, reached float64
@@ -40,17 +38,14 @@ type side struct {
 
 // used judges what each side of a cut served and enforced. With more than two sides, it
 // reports only the worst.
-func (j *judge) used(c *scenario.Claim) []report.Claim {
-	least := usedLeast
-	if c.Least > 0 {
-		least = fraction(c.Least)
-	}
-	claim := "each side of " + c.Fault + " uses what it can reach"
-	limit := fmt.Sprintf("at least %s of what is asked or its bases allow; its bases enforced to %s", percent(least), percent(baseLeast))
+func used(j *judge, c *scenario.Claim) []report.Claim {
+	least := cmp.Or(fraction(c.Least), usedLeast)
+	says := statement{claim: "each side of " + c.Fault + " uses what it can reach"}
+	says.bound = fmt.Sprintf("at least %s of what is asked or its bases allow; its bases enforced to %s", percent(least), percent(baseLeast))
 	b, sides, ok := j.cut(c)
 	w := j.spanOf(j.divided(b.From), b.To)
 	if !ok || w.len() < int(time.Second/j.r.Bin) {
-		return one(untested(claim, limit, "it was over before the loans across it were"))
+		return one(says.untested("it was over before the loans across it were"))
 	}
 	var all []side
 	full := false
@@ -60,7 +55,7 @@ func (j *judge) used(c *scenario.Claim) []report.Claim {
 		all = append(all, s)
 	}
 	if !full {
-		return one(untested(claim, limit, "no side was asked for more than its own bases"))
+		return one(says.untested("no side was asked for more than its own bases"))
 	}
 	if len(all) > 2 {
 		slices.SortStableFunc(all, func(a, b side) int { return int(1e6*a.reached) - int(1e6*b.reached) })
@@ -69,7 +64,7 @@ func (j *judge) used(c *scenario.Claim) []report.Claim {
 	var out []report.Claim
 	for _, s := range all {
 		out = append(out, report.Claim{
-			Claim: fmt.Sprintf("cut off, %s use what they can reach", j.list(s.nodes)), Bound: limit,
+			Claim: fmt.Sprintf("cut off, %s use what they can reach", j.list(s.nodes)), Bound: says.bound,
 			Measured: fmt.Sprintf("%s of %s; bases enforced to %s", percent(s.reached), rate(s.could), percent(s.share/s.base)),
 			Kept:     s.reached >= least && s.share >= baseLeast*s.base,
 		})
@@ -80,7 +75,7 @@ func (j *judge) used(c *scenario.Claim) []report.Claim {
 // side measures a set of nodes over a span.
 func (j *judge) side(nodes []int, w span) side {
 	s := side{nodes: nodes}
-	all, second := j.classes(""), max(1, int(time.Second/j.r.Bin))
+	all, second := j.classes(""), j.second()
 	served, n := 0.0, 0.0
 	for b := w.from; b+second <= w.to; b += second {
 		base, demand := 0.0, 0.0
@@ -94,31 +89,31 @@ func (j *judge) side(nodes []int, w span) side {
 			demand += total(j.r.Series[i].Offered, all, span{b, b + second})
 			served += total(j.r.Series[i].Admitted, all, span{b, b + second})
 		}
-		s.base, s.demand, s.could = s.base+base, s.demand+demand, s.could+min(base, demand)
+		s.base, s.could = s.base+base, s.could+min(base, demand)
 		n++
 	}
 	if s.could > 0 {
 		s.reached = served / s.could
 	}
-	s.base, s.share, s.demand, s.could = s.base/n, s.share/n, s.demand/n, s.could/n
+	s.base, s.share, s.could = s.base/n, s.share/n, s.could/n
 	return s
 }
 
 // ownBase judges that nodes that are cut off enforce no more than their own base
 // once what they borrowed has run out.
-func (j *judge) ownBase(c *scenario.Claim) report.Claim {
+func ownBase(j *judge, c *scenario.Claim) report.Claim {
 	const rounding = 1.001
 	nodes := j.nodes(c.Nodes)
-	claim := "cut off, " + j.list(nodes) + " keeps to its own base"
-	limit := fmt.Sprintf("at most %s of it, %s after the cut", percent(1), duration(j.lease()+j.r.Bin))
+	says := statement{claim: "cut off, " + j.list(nodes) + " keeps to its own base"}
+	says.bound = fmt.Sprintf("at most %s of it, %s after the cut", percent(1), duration(j.lease()+j.r.Bin))
 	b, _, ok := j.cut(c)
 	w := j.spanOf(b.From+j.lease()+j.r.Bin, b.To)
 	if !ok || w.len() == 0 {
-		return untested(claim, limit, "it was over before the loans across it were")
+		return says.untested("it was over before the loans across it were")
 	}
 	before := j.bin(b.From) - 1
 	if j.flow(nodes, before) <= 0 {
-		return untested(claim, limit, "%s had borrowed nothing", j.list(nodes))
+		return says.untested("%s had borrowed nothing", j.list(nodes))
 	}
 	most := 0.0
 	for _, i := range nodes {
@@ -128,20 +123,17 @@ func (j *judge) ownBase(c *scenario.Claim) report.Claim {
 			}
 		}
 	}
-	return report.Claim{Claim: claim, Bound: limit, Measured: percent(most), Kept: most <= rounding}
+	return says.verdict(most <= rounding, "%s", percent(most))
 }
 
 // unseen judges how soon nodes that are cut off stop counting one another.
-func (j *judge) unseen(c *scenario.Claim) report.Claim {
-	within := c.Within
-	if within == 0 { // a peer counts as live for one term; add the time until the next sample
-		within = j.r.Term + j.news() + 3*j.r.Bin
-	}
-	claim := "nodes that " + c.Fault + " separates stop counting on each other"
-	limit := "within " + duration(within)
+func unseen(j *judge, c *scenario.Claim) report.Claim {
+	// A peer counts as live for one term; add the time until the next sample.
+	within := cmp.Or(c.Within, j.r.Term+j.news()+3*j.r.Bin)
+	says := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
 	b, sides, ok := j.cut(c)
 	if !ok {
-		return untested(claim, limit, "%s was not played", c.Fault)
+		return says.untested("%s was not played", c.Fault)
 	}
 	apart := func(k int) bool {
 		for _, nodes := range sides {
@@ -154,7 +146,7 @@ func (j *judge) unseen(c *scenario.Claim) report.Claim {
 		return true
 	}
 	if apart(j.bin(b.From) - 1) {
-		return untested(claim, limit, "they did not count on each other before")
+		return says.untested("they did not count on each other before")
 	}
 	w := j.spanOf(b.From, b.To)
 	last := w.to
@@ -162,8 +154,8 @@ func (j *judge) unseen(c *scenario.Claim) report.Claim {
 		last--
 	}
 	if last == w.to {
-		return report.Claim{Claim: claim, Bound: limit, Measured: "never while it lasted"}
+		return says.verdict(false, "never while it lasted")
 	}
 	took := j.since(b.From, last)
-	return report.Claim{Claim: claim, Bound: limit, Measured: duration(took), Kept: took <= within}
+	return says.verdict(took <= within, "%s", duration(took))
 }

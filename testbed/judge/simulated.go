@@ -3,29 +3,27 @@ package judge
 import (
 	"fmt"
 
+	"github.com/subak-io/subak/internal/sim/evaluation"
+
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 // simulated compares the demand served for a class with what the allocator alone serves on the
 // same trace, one cycle late. Processes, network and loans may cost up to c.Most.
-func (j *judge) simulated(c *scenario.Claim) report.Claim {
-	claim := c.Class + " served beside the simulated allocation, one cycle late"
-	limit := "at most " + part(c.Most) + " of its demand less"
+func simulated(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{c.Class + " served beside the simulated allocation, one cycle late", "at most " + part(c.Most) + " of its demand less"}
 	want, err := j.simulate(j.classes(c.Class))
 	if err != nil {
-		return untested(claim, limit, "%v", err)
+		return says.untested("%v", err)
 	}
 	offered, admitted := j.service(nil, c.Class, j.phase(""))
 	if offered == 0 {
-		return untested(claim, limit, "nothing was offered")
+		return says.untested("nothing was offered")
 	}
 	got := admitted / offered
-	return report.Claim{
-		Claim: claim, Bound: limit, Measured: fmt.Sprintf("%s against %s", percent(got), percent(want)), Kept: got >= want-fraction(c.Most),
-	}
+	return says.verdict(got >= want-fraction(c.Most), "%s against %s", percent(got), percent(want))
 }
 
 // simulate returns the fraction of the classes' demand that is served if each cycle is
@@ -42,30 +40,22 @@ func (j *judge) simulate(classes []int) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	alloc, err := allocator.New(j.spec(float64(j.r.Limit)))
-	if err != nil {
-		return 0, err
-	}
-	n := len(j.r.Nodes)
-	if n != trace.Nodes() || len(j.r.Classes) != contention.Classes {
-		return 0, fmt.Errorf("the trace is of other nodes or classes")
-	}
-	demand, target := make([]allocator.Rate, contention.Classes*n), make([]allocator.Rate, contention.Classes*n)
-	trace.Cycle(max(0, j.s.Trace.First-1), demand)
-	var asked, served float64
-	for cycle := range j.s.Trace.Cycles {
-		if err := alloc.Allocate(target, demand); err != nil {
-			return 0, err
-		}
-		trace.Cycle(j.s.Trace.First+cycle, demand)
-		for _, k := range classes {
-			for i := k * n; i < (k+1)*n; i++ {
-				asked += float64(demand[i])
-				served += float64(min(demand[i], target[i]))
+	// A play leaves out its first cycles, so it begins before the run, as far as the trace does.
+	cycles := func(yield func(demand, legit []allocator.Rate) bool) {
+		for n := -evaluation.Uncounted; n < j.s.Trace.Cycles; n++ {
+			for demand, legit := range evaluation.Cycles(trace, max(0, j.s.Trace.First+n), 1) {
+				if !yield(demand, legit) {
+					return
+				}
 			}
 		}
 	}
-	return served / asked, nil
+	r, err := evaluation.Play(cycles, &evaluation.Method{}, new(j.spec(float64(j.r.Limit))), 1)
+	var asked, served float64
+	for _, k := range classes {
+		asked, served = asked+r.Classes[k].Offered.Float(), served+r.Classes[k].Served.Float()
+	}
+	return served / asked, err
 }
 
 // spec returns the nodes' budget at a limit in requests/s, with defaults for everything that

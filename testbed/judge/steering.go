@@ -10,23 +10,20 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-func (j *judge) faster(c *scenario.Claim) report.Claim {
-	claim, bound := fmt.Sprintf("the mean latency%s is below that of %s", during(c.Phase), c.Than), "at most "+part(c.Most)
+func faster(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{fmt.Sprintf("the mean latency%s is below that of %s", during(c.Phase), c.Than), "at most " + part(c.Most)}
 	own, other := j.r.MeanLatencies()[c.Phase], j.r.Earlier[evidence.Variant(c.Than)][c.Phase]
 	if own == 0 || other == 0 {
-		return untested(claim, bound, "it needs answers in this run and in a run of %s before it", c.Than)
+		return says.untested("it needs answers in this run and in a run of %s before it", c.Than)
 	}
 	ratio := float64(own) / float64(other)
-	return report.Claim{
-		Claim: claim, Bound: bound, Kept: ratio <= fraction(c.Most),
-		Measured: fmt.Sprintf("%s: %s against %s", percent(ratio), duration(own), duration(other)),
-	}
+	return says.verdict(ratio <= fraction(c.Most), "%s: %s against %s", percent(ratio), duration(own), duration(other))
 }
 
 func arrivals(b *evidence.Backend, w span) float64 { return total([][]uint32{b.Arrivals}, []int{0}, w) }
 
-func (j *judge) capacityKept(c *scenario.Claim) report.Claim {
-	claim, bound := fmt.Sprintf("no backend got more than its capacity in any %v%s", c.Within, during(c.Phase)), "at most 100 %"
+func capacityKept(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{fmt.Sprintf("no backend got more than its capacity in any %v%s", c.Within, during(c.Phase)), "at most 100 %"}
 	phase, bins := j.phase(c.Phase), max(1, j.bin(c.Within))
 	highest, where := 0.0, ""
 	for _, b := range j.r.Backends {
@@ -37,13 +34,13 @@ func (j *judge) capacityKept(c *scenario.Claim) report.Claim {
 		}
 	}
 	if highest == 0 {
-		return untested(claim, bound, "nothing reached a backend")
+		return says.untested("nothing reached a backend")
 	}
-	return report.Claim{Claim: claim, Bound: bound, Measured: percent(highest) + " at " + where, Kept: highest <= 1}
+	return says.verdict(highest <= 1, "%s", percent(highest)+" at "+where)
 }
 
-func (j *judge) ejected(c *scenario.Claim) report.Claim {
-	claim, bound := "requests to the dead backend stop until it is back", "within "+duration(c.Within)
+func ejected(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"requests to the dead backend stop until it is back", "within " + duration(c.Within)}
 	f, _ := j.s.FaultNamed(c.Fault)
 	band, _ := j.band(c.Fault)
 	dead, before, after := j.spanOf(band.From, band.To), 0.0, 0.0
@@ -60,10 +57,7 @@ func (j *judge) ejected(c *scenario.Claim) report.Claim {
 		}
 	}
 	if before == 0 {
-		return untested(claim, bound, "it had no requests before")
+		return says.untested("it had no requests before")
 	}
-	return report.Claim{
-		Claim: claim, Bound: bound, Kept: last <= c.Within && (after > 0 || f.End() >= j.r.Length),
-		Measured: fmt.Sprintf("none after %s, %s since its return", duration(last), count(int64(after))),
-	}
+	return says.verdict(last <= c.Within && (after > 0 || f.End() >= j.r.Length), "none after %s, %s since its return", duration(last), count(int64(after)))
 }

@@ -18,12 +18,12 @@ const (
 )
 
 // takenOver judges what each side enforces and serves while a fault lasts.
-func (j *judge) takenOver(c *scenario.Claim) (out []report.Claim) {
+func takenOver(j *judge, c *scenario.Claim) (out []report.Claim) {
 	f, _ := j.s.FaultNamed(c.Fault)
 	b, sides, ok := j.cut(c)
 	rest := j.spanOf(b.From+c.Within+j.s.Budget.Burst, b.To)
 	if !ok || j.s.Budget.Takeover == nil || j.seconds(rest) < 1 {
-		return one(untested("the soft parts are taken over", "within "+duration(c.Within), "the budget has no takeover, or %s was too short", c.Fault))
+		return one(statement{"the soft parts are taken over", "within " + duration(c.Within)}.untested("the budget has no takeover, or %s was too short", c.Fault))
 	}
 	soft := fraction(*j.s.Budget.Takeover)
 	if f.Kind != scenario.Partition {
@@ -81,14 +81,14 @@ func (j *judge) enforced(nodes []int, k int) (sum float64) {
 }
 
 // baseBack judges the nodes that start again at the end of a fault. They need demand.
-func (j *judge) baseBack(c *scenario.Claim) report.Claim {
+func baseBack(j *judge, c *scenario.Claim) report.Claim {
 	f, _ := j.s.FaultNamed(c.Fault)
 	nodes := j.nodes(f.Nodes)
-	claim := fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))
-	limit := fmt.Sprintf("borrowed within half a term and without a gap, back within %s", duration(c.Within))
+	says := statement{claim: fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))}
+	says.bound = fmt.Sprintf("borrowed within half a term and without a gap, back within %s", duration(c.Within))
 	b, ok := j.band(c.Fault)
 	if !ok || b.To+c.Within >= j.r.Length {
-		return untested(claim, limit, "the run ended too soon")
+		return says.untested("the run ended too soon")
 	}
 	// from returns the time after which the nodes always have their bases in a series.
 	from := func(series func(*evidence.Series) []float64) time.Duration {
@@ -101,14 +101,11 @@ func (j *judge) baseBack(c *scenario.Claim) report.Claim {
 	}
 	borrowed := from(func(s *evidence.Series) []float64 { return s.Share })
 	back := from(func(s *evidence.Series) []float64 { return s.Ceiling })
-	return report.Claim{
-		Claim: claim, Bound: limit, Measured: fmt.Sprintf("borrowed after %s, back after %s", duration(borrowed), duration(back)),
-		Kept: borrowed < j.r.Term/2 && back <= c.Within,
-	}
+	return says.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
 }
 
 // oneShort judges for how long the shares lack more than the largest base.
-func (j *judge) oneShort(c *scenario.Claim) report.Claim {
+func oneShort(j *judge, c *scenario.Claim) report.Claim {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
 	run, longest := 0, 0
 	for k := w.from; k < w.to; k++ {

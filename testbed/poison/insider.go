@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/rig"
+
 	"github.com/hashicorp/memberlist"
 
 	"github.com/subak-io/subak/gossip"
@@ -76,7 +78,10 @@ func newInsider(ctx context.Context, c *cluster.Cluster, from cluster.Host, node
 	}
 	in := &insider{gossip: g, root: uint32(fingerprint ^ fingerprint>>32)}
 	in.start()
-	return in, in.awaitMembers(ctx)
+	if err := rig.Await(ctx, 10*time.Millisecond, func() bool { return len(g.Members()) > 0 }); err != nil {
+		return nil, errors.Join(fmt.Errorf("nobody lets the poisoner in: %w", err), in.close())
+	}
+	return in, nil
 }
 
 func (in *insider) start() {
@@ -101,20 +106,6 @@ func (in *insider) hear(packet []byte) {
 	if in.real = append(in.real, packet); len(in.real) > realMost {
 		in.real = in.real[1:]
 	}
-}
-
-// awaitMembers waits until the insider has joined a node.
-func (in *insider) awaitMembers(ctx context.Context) error {
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	for len(in.gossip.Members()) == 0 {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("nobody lets the poisoner in: %w", context.Cause(ctx)), in.close())
-		}
-	}
-	return nil
 }
 
 // speak sends invalid packets by every gossip path, both to one node and to all.

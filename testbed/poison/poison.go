@@ -19,6 +19,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/rig"
+
 	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
@@ -57,17 +59,15 @@ func Send(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []in
 	for range rounds {
 		for _, i := range nodes {
 			n := c.Node(i)
-			sent.Datagrams += outside.datagram(ctx, rng, address(n))
-			sent.Streams += outside.stream(ctx, rng, address(n))
+			sent.Datagrams += outside.write(ctx, "udp", address(n), outside.noise(rng, 1400))
+			sent.Streams += outside.write(ctx, "tcp", address(n), outside.noise(rng, 64<<10))
 			requests, refused := ask(ctx, rng, c.Nodes[i])
 			sent.Requests, sent.Refused = sent.Requests+requests, sent.Refused+refused
 			packets, spoilt := inside.speak(rng, n.Name)
 			sent.Packets, sent.Spoilt = sent.Packets+packets, sent.Spoilt+spoilt
 		}
-		select {
-		case <-time.After(roundEvery):
-		case <-ctx.Done():
-			return sent, fmt.Errorf("poison: %w", context.Cause(ctx))
+		if err := rig.Sleep(ctx, roundEvery); err != nil {
+			return sent, fmt.Errorf("poison: %w", err)
 		}
 	}
 	return sent, nil
@@ -98,14 +98,6 @@ func (o outsider) noise(rng *rand.Rand, most int) []byte {
 		return append(o.label[:len(o.label):len(o.label)], b...)
 	}
 	return append(append(o.label[:len(o.label):len(o.label)], byte(rng.IntN(16))), b...)
-}
-
-func (o outsider) datagram(ctx context.Context, rng *rand.Rand, to string) int {
-	return o.write(ctx, "udp", to, o.noise(rng, 1400))
-}
-
-func (o outsider) stream(ctx context.Context, rng *rand.Rand, to string) int {
-	return o.write(ctx, "tcp", to, o.noise(rng, 64<<10))
 }
 
 // write reports 1 if the bytes went out. A node that hangs up halfway has refused

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"gonum.org/v1/gonum/floats"
+
 	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -170,9 +172,7 @@ func shares(r *evidence.Run) series {
 	sum := newSeries(r.Bin)
 	for i := range r.Series {
 		s := &r.Series[i]
-		for len(sum.values) < len(s.Share) {
-			sum.values = append(sum.values, 0)
-		}
+		sum.values = append(sum.values, make([]float64, max(0, len(s.Share)-len(sum.values)))...)
 		for b, v := range s.Share {
 			if b >= len(s.Up) || s.Up[b] > 0 {
 				sum.values[b] += finite(v)
@@ -238,22 +238,20 @@ func rate(counter []int64, up []uint8, r *evidence.Run) (mean, peak float64) {
 	if bins == 0 {
 		return -1, -1
 	}
-	sum := 0.0
-	for _, v := range rises.values {
-		sum += v
-	}
-	return sum / (float64(bins) * rises.bin), top(rises.window(second).envelope(1))
+	return floats.Sum(rises.values) / (float64(bins) * rises.bin), top(rises.window(second).envelope(1))
 }
 
-// broken returns the periods in which the bound was broken. The origin's list is truncated, so it
-// adds the 1 s and 10 s windows found in the bins. It returns nil if the origin's exact check passed.
+// broken returns the periods in which the bound was broken: the origin's worst window of each
+// length, and the 1 s and 10 s windows found in the bins. It returns nil if the origin's exact check passed.
 func broken(r *evidence.Run) (merged []report.Span) {
 	if r.Origin.Bound.OK() {
 		return nil
 	}
 	var all []report.Span
-	for _, o := range r.Origin.Over {
-		all = append(all, report.Span{From: o.At.Seconds(), To: (o.At + o.Window).Seconds()})
+	for _, w := range r.Origin.Bound.Results {
+		if from := time.Duration(w.Start); !w.OK() {
+			all = append(all, report.Span{From: from.Seconds(), To: (from + w.Window).Seconds()})
+		}
 	}
 	for _, width := range []time.Duration{second, 10 * second} {
 		mean, line := arrivals(r, width), allowed(r, width)

@@ -129,11 +129,9 @@ func judge(r *evidence.Run) {
 		sums := arrivals(r, w)
 		for i, v := range sums.values {
 			peak := int64(math.Round(v * w.Seconds()))
-			if peak > b.Bound && len(r.Origin.Over) < 100 {
-				end := time.Duration(sums.end(i) * float64(time.Second))
-				r.Origin.Over = append(r.Origin.Over, evidence.Over{At: end - w, Window: w, Arrived: peak, Allowed: b.Bound})
+			if peak > b.Peak {
+				b.Peak, b.Start = peak, int64(sums.end(i)*float64(time.Second))-int64(w)
 			}
-			b.Peak = max(b.Peak, peak)
 		}
 		b.Margin = b.Bound - b.Peak
 		judged.LevelOK = judged.LevelOK && b.Margin >= 0

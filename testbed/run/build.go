@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
@@ -24,14 +23,13 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-// Ports and addresses of the hosts. The public ones are for nodes behind NAT.
+// Ports of the hosts. The public ones are for nodes behind NAT.
 const (
-	gossipPort  = 7946
-	proxyPort   = 8080
-	originPort  = 80
-	publicPort  = 31946
-	originName  = "origin"
-	publicBlock = "10.78.0."
+	gossipPort = 7946
+	proxyPort  = 8080
+	originPort = 80
+	publicPort = 31946
+	originName = "origin"
 )
 
 // build makes the network: a host for each node and one for the origin.
@@ -42,11 +40,7 @@ func (r *session) build() error {
 	}
 	cfg := wan.Config{Hosts: hosts, Seed: r.seed}
 	for _, i := range r.indices(r.story.Cluster.NAT) {
-		public, err := netip.ParseAddr(publicBlock + strconv.Itoa(i+1))
-		if err != nil {
-			return fmt.Errorf("run: %w", err)
-		}
-		cfg.NAT = append(cfg.NAT, wan.NAT{Host: i, Public: public, Ports: []wan.Port{{Public: publicPort + uint16(i), Inside: gossipPort}}})
+		cfg.NAT = append(cfg.NAT, wan.NAT{Host: i, Public: public(i), Ports: []wan.Port{{Public: publicPort + uint16(i), Inside: gossipPort}}})
 	}
 	var err error
 	if r.net, err = wan.New(cfg); err != nil {
@@ -57,6 +51,9 @@ func (r *session) build() error {
 	r.fabric.apply(r.net.Set)
 	return nil
 }
+
+// public is the address of node i's NAT.
+func public(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 78, 0, byte(i + 1)}) }
 
 func (r *session) host(i int) *wan.Host { return r.net.Hosts()[i] }
 
@@ -128,7 +125,7 @@ func (r *session) newCluster() error {
 			Absent: slices.Contains(s.Absent, p.Name), Routing: r.routing(i),
 		}
 		if slices.Contains(s.Cluster.NAT, p.Name) {
-			n.Advertise = net.JoinHostPort(publicBlock+strconv.Itoa(i+1), strconv.Itoa(publicPort+i))
+			n.Advertise = netip.AddrPortFrom(public(i), publicPort+uint16(i)).String()
 		}
 		if o := s.Cluster.Older; o != nil && slices.Contains(o.Nodes, p.Name) && r.opt.Variant == evidence.Subak {
 			n.Binary = r.opt.Binaries.Older[o.Commit]
@@ -139,19 +136,23 @@ func (r *session) newCluster() error {
 	if r.cluster, err = cluster.New(r.rig, cfg); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
-	r.sampler = sample.New(r.cluster.Nodes, r.pace(), counters(s.Claims))
+	var counters []string
+	for _, c := range s.Claims {
+		if c.Counter != "" {
+			counters = append(counters, c.Counter)
+		}
+	}
+	r.sampler = sample.New(r.cluster.Nodes, r.pace(), counters)
 	return nil
 }
 
 // ppm converts a percentage to millionths.
 func ppm(p config.Percent) int64 { return int64(p) * 1_000_000 / int64(config.Whole) }
 
-// counters returns the distinct counters that the claims name.
-func counters(claims []scenario.Claim) (all []string) {
-	for _, c := range claims {
-		if c.Counter != "" && !slices.Contains(all, c.Counter) {
-			all = append(all, c.Counter)
-		}
+// reserves returns the reservations of classes in millionths.
+func reserves(classes []scenario.Class) (all []int64) {
+	for _, c := range classes {
+		all = append(all, ppm(c.Reserve))
 	}
 	return all
 }
@@ -167,10 +168,7 @@ const (
 )
 
 func connsFor(rates []float64) int {
-	peak := 0.0
-	for _, v := range rates {
-		peak = max(peak, v)
-	}
+	peak := slices.Max(append([]float64{0}, rates...))
 	return min(max(connsLeast, int(math.Ceil(peak*requestTime.Seconds()))+connsLeast), connsMost)
 }
 

@@ -3,12 +3,10 @@
 package run
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -32,14 +30,11 @@ func spreadOf(transit load.Latency) time.Duration {
 	return min(max(transit.P999, spreadLeast), most)
 }
 
-// overMost is how many windows that broke the bound are kept.
-const overMost = 100
-
 // outline returns the run's settings without any measurements.
 func (r *session) outline() evidence.Run {
 	s := &r.story
 	out := evidence.Run{
-		Scenario: s.Name, Title: s.Title, Why: s.Why, Group: s.Group, Variant: r.opt.Variant, Version: r.opt.Binaries.Version,
+		Scenario: s.Name, Title: s.Title, Why: s.Why, Variant: r.opt.Variant, Version: r.opt.Binaries.Version,
 		Started: r.record.start, Seed: r.seed, Topology: s.Topology, MaxRTT: r.top.MaxRTT(),
 		Nodes: r.top.Names(), Weights: r.top.Weights(), Classes: r.classNames(), Machine: r.opt.Machine, Earlier: r.opt.Earlier,
 		Burst: s.Budget.Burst, Tick: s.Cluster.Tick, Term: s.Cluster.Term, Limit: int64(s.Limit()), Bin: scenario.Bin,
@@ -47,9 +42,7 @@ func (r *session) outline() evidence.Run {
 	if out.Started.IsZero() {
 		out.Started = time.Now()
 	}
-	for _, c := range s.Budget.Classes {
-		out.Reserve = append(out.Reserve, ppm(c.Reserve))
-	}
+	out.Reserve = reserves(s.Budget.Classes)
 	for _, p := range s.Phases {
 		out.Phases = append(out.Phases, evidence.Phase{Name: p.Name, From: out.Length, To: out.Length + p.Length})
 		out.Length += p.Length
@@ -80,7 +73,6 @@ func (r *session) addLoad(out *evidence.Run) {
 	cut := func(all []uint32) []uint32 { return slices.Clone(all[:min(bins, len(all))]) }
 	for i := range out.Series {
 		s := &out.Series[i]
-		s.Offered, s.Admitted, s.Refused, s.Errors = nil, nil, nil, nil
 		for k := range out.Classes {
 			st := &out.Load.Streams[k*r.nodes+i]
 			offered := cut(st.Offered)
@@ -137,11 +129,10 @@ func (r *session) addOrigin(out *evidence.Run) {
 	zero := load.MonotonicOf(r.record.start)
 	o := &out.Origin
 	o.Arrivals = r.origin.Arrivals(zero, scenario.Bin, int(out.Length/scenario.Bin))[:len(out.Classes)]
-	o.Windows = seen.Windows
 	o.Spread = spreadOf(seen.Transit)
 	claim := origin.Claim{
 		Limit: out.Limit, Changes: limitChanges(out.Limit, out.Limits, zero), Burst: out.Burst,
-		Slots: int64(r.nodes * len(out.Classes)), Spread: o.Spread, Over: overMost,
+		Slots: int64(r.nodes * len(out.Classes)), Spread: o.Spread,
 	}
 	j, err := r.origin.Judge(claim)
 	if err != nil {
@@ -149,31 +140,18 @@ func (r *session) addOrigin(out *evidence.Run) {
 		r.record.fill(out)
 		return
 	}
-	for _, n := range j.Slower {
-		o.Slower += n
-	}
-	o.Peaks = j.Peaks[min(1, len(j.Peaks)):] // entry 0 covers the time before the first phase
-	o.Over = overs(j.Bound.Over, zero)
+	o.Slower = j.Slower[0] // a run enters no phase at the origin
 	o.Bound = j.Bound
-	o.Bound.Over = nil
-}
-
-// overs are the windows that broke the bound, the longest first.
-func overs(all []bound.Result, zero int64) (out []evidence.Over) {
-	for _, o := range all {
-		out = append(out, evidence.Over{At: time.Duration(o.Start - zero), Window: o.Window, Arrived: o.Peak, Allowed: o.Bound})
+	for i := range o.Bound.Results {
+		o.Bound.Results[i].Start -= zero
 	}
-	slices.SortStableFunc(out, func(a, b evidence.Over) int {
-		return cmp.Or(cmp.Compare(b.Window, a.Window), cmp.Compare(a.At, b.At))
-	})
-	return out[:min(len(out), overMost)]
 }
 
 // network returns the emulated network's counters and the machine's wake-up delays.
 func (r *session) network(wake load.Latency) map[string]int64 {
 	s := r.net.Stats()
 	return map[string]int64{
-		"received": s.Received, "delivered": s.Delivered, "lost": s.Lost, "blocked": s.Blocked, "queue_drop": s.QueueDrop,
+		"received": s.Received, "delivered": s.Delivered, "lost": s.Lost, "blocked": s.Blocked,
 		"overflow": s.Overflow, "unroutable": s.Unroutable, "malformed": s.Malformed, "refused": s.Refused,
 		"duplicated": s.Duplicated, "reordered": s.Reordered, "late": s.Late, "late_max_us": s.LateMax.Microseconds(),
 		"host_drop": s.HostDrop, "wake_late_p99_us": wake.P99.Microseconds(), "wake_late_max_us": wake.Max.Microseconds(),

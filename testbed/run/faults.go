@@ -4,9 +4,13 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/cluster"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -18,6 +22,7 @@ type activeFault struct {
 	*session
 	*scenario.Fault
 	nodes []int // the affected nodes
+	ask   int   // the node that gets an operator's requests
 }
 
 // act injects a fault at its time, ends it and records when both happened. Failures become
@@ -27,12 +32,9 @@ func (r *session) act(ctx context.Context, f *scenario.Fault) {
 		return
 	}
 	d := &activeFault{session: r, Fault: f, nodes: r.indices(f.Nodes)}
-	band := evidence.Band{Kind: string(f.Kind), Label: f.Name, Nodes: d.nodes, From: r.record.now()}
+	band := evidence.Band{Kind: string(f.Kind), Label: f.Name, Nodes: r.indices(slices.Concat(f.Nodes, f.From, f.To)), From: r.record.now()}
 	for _, g := range f.Groups {
 		band.Groups = append(band.Groups, r.indices(g))
-	}
-	if band.Nodes == nil {
-		band.Nodes = r.indices(append(append([]string{}, f.From...), f.To...))
 	}
 	r.opt.Say("%5.1f s  %s", band.From.Seconds(), d)
 	if err := d.do(ctx, &band); err != nil && ctx.Err() == nil {
@@ -42,7 +44,7 @@ func (r *session) act(ctx context.Context, f *scenario.Fault) {
 	if band.To == 0 {
 		band.To = r.record.now()
 	}
-	r.record.band(band)
+	note(r.record, &r.record.bands, band)
 }
 
 // String describes the fault for the log.
@@ -79,6 +81,10 @@ func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 		undo()
 		return nil
 	}
+	operates := []scenario.FaultKind{scenario.Join, scenario.Leave, scenario.Forget, scenario.Apply, scenario.PoisonKind}
+	if d.ask = d.asked(); d.ask < 0 && slices.Contains(operates, d.Kind) {
+		return errors.New("no node is up that could be asked")
+	}
 	switch d.Kind {
 	case scenario.Kill, scenario.Stop:
 		return d.down(ctx, band)
@@ -93,9 +99,10 @@ func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	case scenario.Leave:
 		return d.leave(ctx, band)
 	case scenario.Forget:
-		return d.forget(ctx)
+		return d.change(ctx, cluster.Edit{Forget: d.nodes})
 	case scenario.Apply:
-		return d.apply(ctx)
+		// A scenario may restore an earlier configuration, which nodes refuse without Revert.
+		return d.change(ctx, cluster.Edit{Limit: int64(d.Edit.Limit.Rate) / 1_000_000, Reserve: reserves(d.Edit.Classes), Revert: true})
 	case scenario.Rotate:
 		return d.rotate(ctx, band)
 	case scenario.PoisonKind:

@@ -138,87 +138,65 @@ func (d *activeFault) slow(i int, p *rig.Process) (undo func() error, err error)
 }
 
 // asked returns the node that receives admin requests: Via, or else the first running node of
-// the roster that the fault does not target.
-func (d *activeFault) asked() (int, error) {
+// the roster that the fault does not target, or else -1.
+func (d *activeFault) asked() int {
 	if d.Via != "" {
-		return d.top.Index(d.Via), nil
+		return d.top.Index(d.Via)
 	}
 	for _, i := range d.without() {
 		if d.cluster.Nodes[i].Alive() {
-			return i, nil
+			return i
 		}
 	}
-	return 0, errors.New("no node is up that could be asked")
+	return -1
 }
 
 // change applies an edit and waits until it is in force at every node. For a new limit, it
 // records both times.
-func (d *activeFault) change(ctx context.Context, ask int, e cluster.Edit) error {
+func (d *activeFault) change(ctx context.Context, e cluster.Edit) error {
 	from := d.record.now()
-	d.record.event(d.Name, ask, "apply", "")
-	made, err := d.cluster.Apply(ctx, ask, e)
+	d.record.event(d.Name, d.ask, "apply", "")
+	made, err := d.cluster.Apply(ctx, d.ask, e)
 	if err != nil {
 		return err
 	}
 	in := time.Duration(1<<62 - 1) // never
-	_, err = d.cluster.AwaitChange(ctx, ask, made.Epoch)
+	_, err = d.cluster.AwaitChange(ctx, d.ask, made.Epoch)
 	if err == nil {
 		in = d.record.now()
-		d.record.event(d.Name, ask, "in-force", "epoch %s after %s", made.Epoch, (in - from).Round(time.Millisecond))
+		d.record.event(d.Name, d.ask, "in-force", "epoch %s after %s", made.Epoch, (in - from).Round(time.Millisecond))
 	}
 	if e.Limit > 0 {
-		d.record.limit(evidence.Limit{At: from, In: in, Limit: e.Limit})
+		note(d.record, &d.record.limits, evidence.Limit{At: from, In: in, Limit: e.Limit})
 	}
 	return err
 }
 
-func (d *activeFault) apply(ctx context.Context) error {
-	ask, err := d.asked()
-	if err != nil {
-		return err
-	}
-	e := cluster.Edit{Limit: int64(d.Edit.Limit.Rate) / 1_000_000}
-	for _, c := range d.Edit.Classes {
-		e.Reserve = append(e.Reserve, ppm(c.Reserve))
-	}
-	// A scenario may restore an earlier configuration, which nodes refuse without Revert.
-	e.Revert = true
-	return d.change(ctx, ask, e)
-}
-
 // join starts absent nodes and puts them into the roster together.
 func (d *activeFault) join(ctx context.Context, band *evidence.Band) error {
-	ask, err := d.asked()
-	if err != nil {
-		return err
-	}
-	err = each(d.nodes, func(_, i int) error {
+	err := each(d.nodes, func(_, i int) error {
 		if err := d.cluster.Start(i); err != nil {
 			return err
 		}
 		d.record.event(d.Name, i, "start", "")
-		return d.cluster.AwaitMet(ctx, i, ask)
+		return d.cluster.AwaitMet(ctx, i, d.ask)
 	})
 	if err != nil {
 		return err
 	}
 	up := make(chan error, 1)
 	go func() { up <- each(d.nodes, func(_, i int) error { return d.awaitUp(ctx, i) }) }()
-	err = d.change(ctx, ask, cluster.Edit{Roster: append(d.cluster.Roster(), d.nodes...)})
+	err = d.change(ctx, cluster.Edit{Roster: append(d.cluster.Roster(), d.nodes...)})
 	band.To = d.record.now()
 	return errors.Join(err, <-up)
 }
 
 // leave takes nodes out of the roster and then stops them.
 func (d *activeFault) leave(ctx context.Context, band *evidence.Band) error {
-	ask, err := d.asked()
-	if err != nil {
+	if err := d.change(ctx, cluster.Edit{Roster: d.without()}); err != nil {
 		return err
 	}
-	if err := d.change(ctx, ask, cluster.Edit{Roster: d.without()}); err != nil {
-		return err
-	}
-	err = each(d.nodes, func(_, i int) error { d.end(i, scenario.SIGTERM); return nil })
+	err := each(d.nodes, func(_, i int) error { d.end(i, scenario.SIGTERM); return nil })
 	band.To = d.record.now()
 	return err
 }
@@ -226,14 +204,6 @@ func (d *activeFault) leave(ctx context.Context, band *evidence.Band) error {
 // without is the roster without the fault's nodes.
 func (d *activeFault) without() []int {
 	return slices.DeleteFunc(d.cluster.Roster(), func(i int) bool { return slices.Contains(d.nodes, i) })
-}
-
-func (d *activeFault) forget(ctx context.Context) error {
-	ask, err := d.asked()
-	if err != nil {
-		return err
-	}
-	return d.change(ctx, ask, cluster.Edit{Forget: d.nodes})
 }
 
 // rotate replaces the gossip key with rolling restarts.

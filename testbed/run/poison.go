@@ -20,15 +20,16 @@ func (d *activeFault) poison(ctx context.Context) error {
 		var err error
 		switch p {
 		case scenario.BrokenFile:
-			err = d.brokenFile(ctx)
-		case scenario.OldFile:
-			err = d.oldFile(ctx)
+			err = d.sendFile(ctx, p, "broken.yaml", broken)
+		case scenario.OldFile: // the initial configuration, without Revert
+			_, err = d.cluster.Apply(ctx, d.ask, cluster.Edit{Limit: int64(d.story.Limit()), Reserve: reserves(d.story.Budget.Classes)})
+			err = d.verdict(d.ask, p, err)
 		case scenario.Conflict:
 			err = d.conflict(ctx)
 		case scenario.Garbage:
 			err = d.garbage(ctx)
 		case scenario.ForeignFile:
-			err = d.foreignFile(ctx)
+			err = d.sendFile(ctx, p, "foreign.yaml", foreign)
 		default:
 			err = fmt.Errorf("no way to send %q", p)
 		}
@@ -81,39 +82,12 @@ func (d *activeFault) garbage(ctx context.Context) error {
 const foreign = "cluster: {name: elsewhere}\nnodes:\n  - {name: oslo, weight: 10}\n  - {name: lima, weight: 20}\n" +
 	"budgets:\n  - name: other\n    limit: 500/s\n    classes:\n      - {name: a, reserve: 50%}\n      - {name: b, reserve: 50%}\n"
 
-func (d *activeFault) foreignFile(ctx context.Context) error {
-	ask, err := d.asked()
-	if err != nil {
-		return err
-	}
-	_, err = d.cluster.Client(ask).Change(ctx, api.ChangeRequest{Name: "foreign.yaml", File: foreign})
-	return d.verdict(ask, scenario.ForeignFile, err)
-}
-
 // broken is a file with an error in every part.
 const broken = "budgets:\n  - name: origin\n    limit: -5/s\n    classes:\n      - {name: only, reserve: 300%}\n  - name: origin\n    limit: oops\n"
 
-func (d *activeFault) brokenFile(ctx context.Context) error {
-	ask, err := d.asked()
-	if err != nil {
-		return err
-	}
-	_, err = d.cluster.Client(ask).Change(ctx, api.ChangeRequest{Name: "broken.yaml", File: broken})
-	return d.verdict(ask, scenario.BrokenFile, err)
-}
-
-// oldFile applies the initial configuration without setting Revert.
-func (d *activeFault) oldFile(ctx context.Context) error {
-	ask, err := d.asked()
-	if err != nil {
-		return err
-	}
-	first := cluster.Edit{Limit: int64(d.story.Limit())}
-	for _, c := range d.story.Budget.Classes {
-		first.Reserve = append(first.Reserve, ppm(c.Reserve))
-	}
-	_, err = d.cluster.Apply(ctx, ask, first)
-	return d.verdict(ask, scenario.OldFile, err)
+func (d *activeFault) sendFile(ctx context.Context, what scenario.Poison, name, text string) error {
+	_, err := d.cluster.Client(d.ask).Change(ctx, api.ChangeRequest{Name: name, File: text})
+	return d.verdict(d.ask, what, err)
 }
 
 // conflict applies two different edits at two nodes at once. Neither changes the
@@ -154,10 +128,8 @@ func (d *activeFault) conflict(ctx context.Context) error {
 }
 
 // tilted returns the reserves with percent points moved from the first class to the last.
-func (d *activeFault) tilted(percent int64) (reserve []int64) {
-	for _, c := range d.story.Budget.Classes {
-		reserve = append(reserve, ppm(c.Reserve))
-	}
+func (d *activeFault) tilted(percent int64) []int64 {
+	reserve := reserves(d.story.Budget.Classes)
 	move := min(percent*10_000, reserve[0])
 	reserve[0] -= move
 	reserve[len(reserve)-1] += move

@@ -12,7 +12,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/topology"
@@ -274,13 +273,5 @@ func TestTheSpreadIsWideOnlyWhereManyAreSlow(t *testing.T) {
 		if got := spreadOf(load.Latency{P99: c.p99, P999: c.p999}); got != c.want {
 			t.Errorf("p99 %v, p99.9 %v: %v, want %v", c.p99, c.p999, got, c.want)
 		}
-	}
-}
-
-func TestBrokenWindowsAreListedTheLongestFirst(t *testing.T) {
-	got := overs([]bound.Result{{Window: 1, Start: 15, Peak: 3, Bound: 2}, {Window: 2, Start: 30, Peak: 5, Bound: 4}, {Window: 2, Start: 20, Peak: 9, Bound: 4}}, 10)
-	want := []evidence.Over{{At: 10, Window: 2, Arrived: 9, Allowed: 4}, {At: 20, Window: 2, Arrived: 5, Allowed: 4}, {At: 5, Window: 1, Arrived: 3, Allowed: 2}}
-	if !slices.Equal(got, want) {
-		t.Errorf("%+v, want %+v", got, want)
 	}
 }

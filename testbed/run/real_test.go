@@ -86,8 +86,8 @@ func TestAStoryIsPlayedAndTakenDown(t *testing.T) {
 	if len(r.Limits) != 1 || r.Limits[0].Limit != 200 || r.Limits[0].In <= r.Limits[0].At {
 		t.Errorf("limits %+v, want one change to 200/s", r.Limits)
 	}
-	if o := r.Origin; !o.Bound.OK() || o.Bound.Total < 300 || len(o.Peaks) != len(r.Phases) {
-		t.Errorf("origin: %v, peaks %v; want some hundred arrivals within the bound, and peaks of two phases", o.Bound, o.Peaks)
+	if o := r.Origin; !o.Bound.OK() || o.Bound.Total < 300 {
+		t.Errorf("origin: %v; want some hundred arrivals within the bound", o.Bound)
 	}
 	if len(r.Series) != 5 || len(r.Series[4].Share) != int(r.Length/r.Bin) {
 		t.Fatalf("%d series", len(r.Series))

@@ -36,31 +36,18 @@ func (r *recorder) eventAt(at time.Duration, fault string, node int, kind, forma
 	if said := fmt.Sprintf(format, args...); said != "" {
 		text += " " + said
 	}
+	note(r, &r.events, evidence.Event{At: at, Node: node, Kind: kind, Text: text})
+}
+
+// note appends x to one of r's lists.
+func note[T any](r *recorder, list *[]T, x T) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.events = append(r.events, evidence.Event{At: at, Node: node, Kind: kind, Text: text})
+	*list = append(*list, x)
 }
 
 // failedKind marks an event for an action that failed.
 const failedKind = "failed"
-
-func (r *recorder) band(b evidence.Band) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.bands = append(r.bands, b)
-}
-
-func (r *recorder) limit(l evidence.Limit) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.limits = append(r.limits, l)
-}
-
-func (r *recorder) step(s evidence.Step) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.steps = append(r.steps, s)
-}
 
 // fill copies the records into out, sorted by time.
 func (r *recorder) fill(out *evidence.Run) {

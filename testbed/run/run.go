@@ -95,7 +95,6 @@ const (
 type session struct {
 	opt   Options
 	story scenario.Scenario // resolved for the variant
-	whole *scenario.Scenario
 	top   topology.Topology
 	nodes int
 	seed  uint64
@@ -105,12 +104,12 @@ type session struct {
 	fabric   *fabric
 	origin   *origin.Origin
 	backends []*origin.Queue
-	servers  []context.CancelFunc
 	cluster  *cluster.Cluster
 	sampler  *sample.Sampler
 	gen      *load.Generator
 	record   *recorder
 	strain   *strain
+	servers  []context.CancelFunc
 	served   sync.WaitGroup // the servers
 }
 
@@ -130,9 +129,7 @@ func Run(ctx context.Context, s *scenario.Scenario, opt Options) (evidence.Run, 
 }
 
 func newSession(s *scenario.Scenario, opt Options) (*session, error) {
-	if opt.Variant == "" {
-		opt.Variant = evidence.Subak
-	}
+	opt.Variant = cmp.Or(opt.Variant, evidence.Subak)
 	if opt.Say == nil {
 		opt.Say = func(string, ...any) {}
 	}
@@ -140,10 +137,7 @@ func newSession(s *scenario.Scenario, opt Options) (*session, error) {
 		opt.Progress = func(Progress) {}
 	}
 	sized := s.Sized(opt.Machine.Size)
-	r := &session{opt: opt, whole: &sized, story: sized.For(opt.Variant), seed: uint64(s.Seed), record: &recorder{}, strain: &strain{}}
-	if opt.Seed != 0 {
-		r.seed = opt.Seed
-	}
+	r := &session{opt: opt, story: sized.For(opt.Variant), seed: cmp.Or(opt.Seed, uint64(s.Seed)), record: &recorder{}, strain: &strain{}}
 	var err error
 	if r.top, err = r.story.Net(); err != nil {
 		return nil, fmt.Errorf("run: %w", err)
@@ -196,9 +190,9 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 	if err := cmp.Or(rig.Sleep(ctx, warmUp), r.origin.Reset(r.originConfig())); err != nil {
 		return r.outline(), err
 	}
-	loaded := make(chan struct{})
+	loaded, over := context.WithCancel(inner)
 	all.Go(func() {
-		defer close(loaded)
+		defer over()
 		_ = r.gen.Run(inner) // fails only if the context ends
 		// The generator returns after its last request, which may be long before the run ends.
 		_ = rig.Sleep(inner, time.Until(r.gen.Start().Add(r.length())))
@@ -238,7 +232,7 @@ func (r *session) keepLogs(out *evidence.Run, err error) error {
 	if !wanted || r.opt.Logs == "" || r.cluster == nil {
 		return err
 	}
-	dir := filepath.Join(r.opt.Logs, r.whole.Name+"-"+string(r.opt.Variant))
+	dir := filepath.Join(r.opt.Logs, r.story.Name+"-"+string(r.opt.Variant))
 	if kept := r.rig.Keep(dir); kept != nil {
 		return errors.Join(err, kept)
 	}
@@ -260,11 +254,6 @@ func (r *session) indices(names []string) []int {
 }
 
 // length is how long the load lasts.
-func (r *session) length() (sum time.Duration) {
-	for _, p := range r.story.Phases {
-		sum += p.Length
-	}
-	return sum
-}
+func (r *session) length() time.Duration { return r.story.Length(r.opt.Variant) }
 
 func (r *session) name(i int) string { return r.top.Places[i].Name }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
@@ -28,22 +27,16 @@ const (
 
 // timeSteps times the demand steps, one after the other.
 func (r *session) timeSteps(ctx context.Context) {
-	steps := r.whole.Steps
-	if steps == nil {
-		return
-	}
-	from := time.Duration(0)
 	next := 0
-	for _, p := range r.story.Phases {
-		if next < steps.Count && p.Name == scenario.StepPhase(next) {
-			s, err := r.timeStep(ctx, r.top.Index(steps.At(next)), from, from+p.Length)
+	for _, p := range r.outline().Phases {
+		if p.Name == scenario.StepPhase(next) {
+			s, err := r.timeStep(ctx, r.top.Index(r.story.Steps.At(next)), p.From, p.To)
 			if err != nil {
 				return // the run was cancelled
 			}
-			r.record.step(s)
+			note(r.record, &r.record.steps, s)
 			next++
 		}
-		from += p.Length
 	}
 }
 
@@ -69,9 +62,10 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		}
 		// The node reads its share between request and response. Use the later time, so that no step
 		// seems faster than it was.
-		if s, err := client.Shares(ctx); err == nil {
-			if share, ok := mainShare(&s); ok {
-				all = append(all, reading{r.record.now(), share})
+		s, _ := client.Shares(ctx) // no budgets without an answer
+		for _, b := range s.Budgets {
+			if b.Name == cluster.BudgetName {
+				all = append(all, reading{r.record.now(), b.Total})
 			}
 		}
 		select {
@@ -80,11 +74,8 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		case <-ticker.C:
 		}
 	}
-	target := 0.0
-	if s, err := client.Status(ctx); err == nil {
-		target = mainTarget(&s)
-	}
-	s := stepOf(i, from, target, all)
+	status, _ := client.Status(ctx) // without an answer the target is 0, which is never reached
+	s := stepOf(i, from, cluster.Budget(&status).Target, all)
 	r.record.eventAt(from, "step", i, "step", "%s", rise(s, all))
 	return s, nil
 }
@@ -103,24 +94,6 @@ func rise(s evidence.Step, all []reading) string {
 		parts = append(parts, fmt.Sprintf("%.0f %%: %s", percent, at))
 	}
 	return strings.Join(parts, ", ")
-}
-
-func mainTarget(s *api.Status) float64 {
-	for _, b := range s.Budgets {
-		if b.Name == cluster.BudgetName {
-			return b.Target
-		}
-	}
-	return 0
-}
-
-func mainShare(s *api.Shares) (float64, bool) {
-	for _, b := range s.Budgets {
-		if b.Name == cluster.BudgetName {
-			return b.Total, true
-		}
-	}
-	return 0, false
 }
 
 // stepOf finds the first sample in which the share reached its target.

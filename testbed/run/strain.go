@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/rig"
+
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
 )
@@ -21,18 +23,9 @@ const strainEvery = 5 * time.Millisecond
 
 // watch measures until ctx ends.
 func (s *strain) watch(ctx context.Context) {
-	timer := time.NewTimer(strainEvery)
-	defer timer.Stop()
-	for {
-		due := time.Now().Add(strainEvery)
-		timer.Reset(strainEvery)
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
+	for asleep := time.Now(); rig.Sleep(ctx, strainEvery) == nil; asleep = time.Now() {
 		s.mu.Lock()
-		s.late.Add(time.Since(due))
+		s.late.Add(time.Since(asleep) - strainEvery)
 		s.mu.Unlock()
 	}
 }

@@ -91,7 +91,9 @@ func (s *Sampler) Watch(ctx context.Context) {
 	var wg sync.WaitGroup
 	for k, n := range s.nodes {
 		every := func(d time.Duration, f func()) {
-			repeat(ctx, d*time.Duration(k)/time.Duration(len(s.nodes)), d, f)
+			// Both end early only when ctx does.
+			_ = rig.Sleep(ctx, d*time.Duration(k)/time.Duration(len(s.nodes)))
+			_ = rig.Every(ctx, d, func() error { f(); return nil })
 		}
 		wg.Go(func() { every(s.pace.Status, func() { n.askStatus(ctx) }) })
 		wg.Go(func() { every(s.pace.Usage, n.readUsage) })
@@ -103,23 +105,6 @@ func (s *Sampler) Watch(ctx context.Context) {
 		})
 	}
 	wg.Wait()
-}
-
-// repeat calls f after first and then every period, until ctx ends.
-func repeat(ctx context.Context, first, period time.Duration, f func()) {
-	if rig.Sleep(ctx, first) != nil {
-		return
-	}
-	ticker := time.NewTicker(period)
-	defer ticker.Stop()
-	for {
-		f()
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-	}
 }
 
 // askable reports whether the node is alive and not paused.

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -141,17 +142,22 @@ func (c *checker) phaseNames() []string {
 	return names
 }
 
+// once checks that a name is not among those seen, and adds it.
+func (c *checker) once(path, name string, seen map[string]bool, fix string) {
+	if seen[name] {
+		c.Fault(path, fmt.Sprintf("%q is listed twice", name), fix)
+	}
+	seen[name] = true
+}
+
 func (c *checker) variants() {
+	seen := map[string]bool{}
 	for i, v := range c.s.Variants {
 		at := fmt.Sprintf("variants[%d]", i)
 		if v.Name == "" {
 			c.Fault(at+".name", "is missing", strict.Suggestion("", v.Name.Choices()))
 		}
-		for j := range i {
-			if c.s.Variants[j].Name == v.Name {
-				c.Fault(at+".name", fmt.Sprintf("%q is listed twice", v.Name), "remove one")
-			}
-		}
+		c.once(at+".name", string(v.Name), seen, "remove one")
 		for phase, length := range v.Lengths {
 			path := strict.Join(at+".lengths", phase)
 			if c.known(path, "phase", phase, c.phaseNames()) {
@@ -174,13 +180,9 @@ func (c *checker) length(path string, d time.Duration) {
 func (c *checker) budget() {
 	b := &c.s.Budget
 	c.limit("budget.limit", b.Limit)
-	if b.Burst < 10*time.Millisecond || b.Burst > 10*time.Second {
-		c.Fault("budget.burst", fmt.Sprintf("%v is not between 10ms and 10s", b.Burst), "write 500ms")
-	}
+	within(c, "budget.burst", b.Burst, 10*time.Millisecond, 10*time.Second, "write 500ms")
 	c.percent("budget.insurance", b.Insurance)
-	if b.Extra < 0 || b.Extra > maxExtra {
-		c.Fault("budget.extra", fmt.Sprintf("%d is not between 0 and %d", b.Extra, maxExtra), "write 0 for none")
-	}
+	within(c, "budget.extra", b.Extra, 0, maxExtra, "write 0 for none")
 	c.split("budget.classes", b.Classes)
 	for _, k := range b.Classes {
 		c.classes = append(c.classes, k.Name)
@@ -196,10 +198,16 @@ func (c *checker) limit(path string, a config.Amount) {
 	}
 }
 
-func (c *checker) percent(path string, p config.Percent) {
-	if p < 0 || p > config.Whole {
-		c.Fault(path, fmt.Sprintf("%v is not between 0%% and 100%%", p), "write a percentage")
+// within checks a range, and reports whether v is in it.
+func within[T cmp.Ordered](c *checker, path string, v, least, most T, fix string) bool {
+	if v < least || v > most {
+		c.Fault(path, fmt.Sprintf("%v is not between %v and %v", v, least, most), fix)
 	}
+	return v >= least && v <= most
+}
+
+func (c *checker) percent(path string, p config.Percent) {
+	within(c, path, p, 0, config.Whole, "write a percentage")
 }
 
 // split checks that classes share out the whole limit.
@@ -208,17 +216,13 @@ func (c *checker) split(path string, classes []Class) {
 		c.Fault(path, fmt.Sprintf("lists %d classes", len(classes)), "list two to eight, highest priority first")
 		return
 	}
-	var sum config.Percent
+	sum, seen := config.Percent(0), map[string]bool{}
 	for i, k := range classes {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		c.name(at+".name", k.Name)
 		c.percent(at+".reserve", k.Reserve)
 		sum += k.Reserve
-		for j := range i {
-			if classes[j].Name == k.Name {
-				c.Fault(at+".name", fmt.Sprintf("%q is listed twice", k.Name), "give each its own name")
-			}
-		}
+		c.once(at+".name", k.Name, seen, "give each its own name")
 	}
 	if sum != config.Whole {
 		c.Fault(path, fmt.Sprintf("the reservations add up to %v", sum), "make them add up to 100%")
@@ -227,9 +231,7 @@ func (c *checker) split(path string, classes []Class) {
 
 func (c *checker) cluster() {
 	k := &c.s.Cluster
-	if k.Tick < 20*time.Millisecond || k.Tick > 5*time.Second {
-		c.Fault("cluster.tick", fmt.Sprintf("%v is not between 20ms and 5s", k.Tick), "write 200ms")
-	} else if k.Term < 4*k.Tick || k.Term > time.Minute {
+	if within(c, "cluster.tick", k.Tick, 20*time.Millisecond, 5*time.Second, "write 200ms") && (k.Term < 4*k.Tick || k.Term > time.Minute) {
 		c.Fault("cluster.term", fmt.Sprintf("%v is not between four ticks and 1m", k.Term), "write 3s")
 	}
 	c.nodes("cluster.nat", k.NAT)
@@ -250,9 +252,7 @@ func (c *checker) rule(path string, r Rule) {
 		c.percent(path+"."+field, p)
 	}
 	for field, d := range map[string]time.Duration{"delay": r.Delay, "jitter": r.Jitter} {
-		if d < 0 || d > 10*time.Second {
-			c.Fault(path+"."+field, fmt.Sprintf("%v is not between 0s and 10s", d), "write such as 20ms")
-		}
+		within(c, path+"."+field, d, 0, 10*time.Second, "write such as 20ms")
 	}
 }
 
@@ -269,10 +269,8 @@ func (c *checker) load() {
 	first := map[string]bool{}
 	for i, p := range s.Phases {
 		at := fmt.Sprintf("phases[%d]", i)
-		if c.name(at+".name", p.Name); first[p.Name] {
-			c.Fault(at+".name", fmt.Sprintf("%q is listed twice", p.Name), "give each its own name")
-		}
-		first[p.Name] = true
+		c.name(at+".name", p.Name)
+		c.once(at+".name", p.Name, first, "give each its own name")
 		c.length(at+".length", p.Length)
 		c.loads(at+".load", p.Load)
 	}
@@ -308,21 +306,13 @@ func (c *checker) trace(t *Trace) {
 	}
 	c.known("trace.name", "contention scenario", t.Name, append(contention.Names(), Each))
 	c.length("trace.cycle", t.Cycle)
-	if t.Cycles < 1 || t.Cycles > maxCycles {
-		c.Fault("trace.cycles", fmt.Sprintf("%d is not between 1 and %d", t.Cycles, maxCycles), "write 60")
-	}
-	if t.First < 0 || t.First > maxCycles {
-		c.Fault("trace.first", fmt.Sprintf("%d is not between 0 and %d", t.First, maxCycles), "write 0")
-	}
-	if t.Hasten < 1 || t.Hasten > 50 {
-		c.Fault("trace.hasten", fmt.Sprintf("%d is not between 1 and 50", t.Hasten), "write 1")
-	}
+	within(c, "trace.cycles", t.Cycles, 1, maxCycles, "write 60")
+	within(c, "trace.first", t.First, 0, maxCycles, "write 0")
+	within(c, "trace.hasten", t.Hasten, 1, 50, "write 1")
 }
 
 func (c *checker) steps(st *Steps) {
-	if st.Count < 1 || st.Count > 100 {
-		c.Fault("steps.count", fmt.Sprintf("%d is not between 1 and 100", st.Count), "write 20")
-	}
+	within(c, "steps.count", st.Count, 1, 100, "write 20")
 	c.length("steps.gap", st.Gap)
 	c.length("steps.rest", st.Rest)
 	if len(st.Nodes) == 0 {
@@ -347,8 +337,7 @@ func (c *checker) effort() {
 
 // rates refuses more load than two cores carry.
 func (c *checker) rates(s Scenario) {
-	story := s.For(evidence.Subak)
-	rates, err := story.Rates()
+	peak, at, err := s.Peak()
 	if err != nil {
 		c.Fault("trace", err.Error(), "change what it names")
 		return
@@ -357,14 +346,8 @@ func (c *checker) rates(s Scenario) {
 	if len(c.names) <= fewNodes {
 		most = maxOfferedFew
 	}
-	for p := range rates[0] {
-		sum := 0.0
-		for _, stream := range rates {
-			sum += stream[p]
-		}
-		if sum > float64(most) {
-			c.Fault("load", fmt.Sprintf("%.0f requests/s are offered at once (phase or cycle %d)", sum, p+1), fmt.Sprintf("offer at most %d/s over %d nodes: two cores carry everything", most, len(c.names)))
-			return
-		}
+	if peak > float64(most) {
+		c.Fault("load", fmt.Sprintf("%.0f requests/s are offered at once (phase or cycle %d)", peak, at+1),
+			fmt.Sprintf("offer at most %d/s over %d nodes: two cores carry everything", most, len(c.names)))
 	}
 }

@@ -16,46 +16,47 @@ type takes struct {
 	lasts  bool // faults: For
 	needs  []string
 	allows []string
+	about  []FaultKind // claims: the faults that it can be about; nil for all
 }
 
-func faultTakes(k FaultKind) takes {
-	switch k {
-	case Partition:
-		return takes{lasts: true, needs: []string{"groups"}}
-	case Cut, OneWay:
-		return takes{lasts: true, needs: []string{"from", "to"}}
-	case Isolate:
-		return takes{lasts: true, allows: []string{"nodes"}}
-	case Links:
-		return takes{lasts: true, needs: []string{"rule"}, allows: []string{"from", "to"}}
-	case Kill, Stop, Pause, LoseBackend:
-		return takes{lasts: true, needs: []string{"nodes"}}
-	case Restart:
-		return takes{allows: []string{"nodes", "signal", "every", "rest"}}
-	case Slow:
-		return takes{lasts: true, needs: []string{"nodes", "cpu"}}
-	case Join, Leave, Forget:
-		return takes{needs: []string{"nodes"}, allows: []string{"via"}}
-	case Apply:
-		return takes{needs: []string{"edit"}, allows: []string{"via"}}
-	case Rotate:
-		return takes{allows: []string{"every"}}
-	case PoisonKind:
-		return takes{needs: []string{"poison"}, allows: []string{"via"}}
-	case Stream:
-		return takes{lasts: true, needs: []string{"nodes", "class"}}
-	case Doctor:
-		return takes{allows: []string{"nodes"}}
+// choices lists the kinds of a table.
+func choices[K ~string](kinds map[K]takes) (all []string) {
+	for k := range kinds {
+		all = append(all, string(k))
 	}
-	return takes{}
+	slices.Sort(all)
+	return all
+}
+
+// faultKinds has every kind of fault.
+var faultKinds = map[FaultKind]takes{
+	Partition:   {lasts: true, needs: []string{"groups"}},
+	Cut:         {lasts: true, needs: []string{"from", "to"}},
+	OneWay:      {lasts: true, needs: []string{"from", "to"}},
+	Isolate:     {lasts: true, allows: []string{"nodes"}},
+	Links:       {lasts: true, needs: []string{"rule"}, allows: []string{"from", "to"}},
+	Kill:        {lasts: true, needs: []string{"nodes"}},
+	Stop:        {lasts: true, needs: []string{"nodes"}},
+	Pause:       {lasts: true, needs: []string{"nodes"}},
+	LoseBackend: {lasts: true, needs: []string{"nodes"}},
+	Restart:     {allows: []string{"nodes", "signal", "every", "rest"}},
+	Slow:        {lasts: true, needs: []string{"nodes", "cpu"}},
+	Join:        {needs: []string{"nodes"}, allows: []string{"via"}},
+	Leave:       {needs: []string{"nodes"}, allows: []string{"via"}},
+	Forget:      {needs: []string{"nodes"}, allows: []string{"via"}},
+	Apply:       {needs: []string{"edit"}, allows: []string{"via"}},
+	Rotate:      {allows: []string{"every"}},
+	PoisonKind:  {needs: []string{"poison"}, allows: []string{"via"}},
+	Stream:      {lasts: true, needs: []string{"nodes", "class"}},
+	Doctor:      {allows: []string{"nodes"}},
 }
 
 // lasts reports whether the kind has a length.
-func (k FaultKind) lasts() bool { return faultTakes(k).lasts }
+func (k FaultKind) lasts() bool { return faultKinds[k].lasts }
 
 // onNodes reports whether the kind applies to nodes.
 func (k FaultKind) onNodes() bool {
-	t := faultTakes(k)
+	t := faultKinds[k]
 	return slices.Contains(t.needs, "nodes") || slices.Contains(t.allows, "nodes")
 }
 
@@ -99,7 +100,7 @@ func (c *checker) faultAt(i int) {
 		}
 	}
 	common := []string{"name", "kind", "in", "at"}
-	t := faultTakes(f.Kind)
+	t := faultKinds[f.Kind]
 	if t.lasts {
 		common = append(common, "for", "through")
 	}
@@ -198,86 +199,43 @@ func (c *checker) edit(path string, e *Edit) {
 	}
 }
 
-// claimTakes says what a kind of claim has beside its variant.
-func claimTakes(k ClaimKind) takes {
-	switch k {
-	case BoundBroken:
-		return takes{needs: []string{"least"}}
-	case Served:
-		return takes{needs: []string{"least"}, allows: []string{"class", "nodes", "phase"}}
-	case Simulated:
-		return takes{needs: []string{"class", "most"}}
-	case Used:
-		return takes{needs: []string{"fault"}, allows: []string{"least"}}
-	case OwnBase:
-		return takes{needs: []string{"fault", "nodes"}}
-	case Unseen, Ready:
-		return takes{needs: []string{"fault"}, allows: []string{"within"}}
-	case Reconverged:
-		return takes{needs: []string{"fault", "within"}, allows: []string{"least"}}
-	case OneShort:
-		return takes{needs: []string{"phase", "within"}}
-	case Live, Digest, InForce, LeaveSeen, Exit, TakenOver, BaseBack, Ejected:
-		return takes{needs: []string{"fault", "within"}}
-	case Reaction:
-		return takes{needs: []string{"within"}, allows: []string{"p95"}}
-	case Silence:
-		return takes{allows: []string{"within", "nodes"}}
-	case Errors:
-		return takes{allows: []string{"count", "phase", "nodes"}}
-	case Steady:
-		return takes{needs: []string{"phase", "most"}, allows: []string{"nodes"}}
-	case Changes:
-		return takes{needs: []string{"phase", "count"}, allows: []string{"nodes"}}
-	case Latency:
-		return takes{needs: []string{"phase", "within"}, allows: []string{"versus"}}
-	case Reuse, Refused, Doctored:
-		return takes{needs: []string{"fault"}}
-	case CounterAtMost, CounterAtLeast:
-		return takes{needs: []string{"counter"}, allows: []string{"count", "nodes"}}
-	case Memory:
-		return takes{needs: []string{"count"}}
-	case CPU:
-		return takes{needs: []string{"phase", "most"}}
-	case Gossip:
-		return takes{needs: []string{"phase"}, allows: []string{"count"}}
-	case Faster:
-		return takes{needs: []string{"phase", "than", "most"}}
-	case CapacityKept:
-		return takes{needs: []string{"within"}, allows: []string{"phase"}}
-	case Idle:
-		return takes{needs: []string{"phase", "most"}}
-	}
-	return takes{}
-}
-
-// about lists the kinds of fault that a kind of claim can be about; nil for all.
-func about(k ClaimKind) []FaultKind {
-	switch k {
-	case Used:
-		return []FaultKind{Partition, Isolate}
-	case OwnBase, Unseen:
-		return []FaultKind{Partition, Isolate, OneWay}
-	case Ready:
-		return []FaultKind{Kill, Stop, Restart, Join, Rotate}
-	case InForce:
-		return []FaultKind{Apply, Join, Leave, Forget}
-	case LeaveSeen, Exit:
-		return []FaultKind{Stop, Restart}
-	case TakenOver:
-		return []FaultKind{Kill, Stop, Partition}
-	case BaseBack:
-		return []FaultKind{Kill, Stop}
-	case Reuse:
-		return []FaultKind{Kill}
-	case Refused:
-		return []FaultKind{PoisonKind}
-	case Ejected:
-		return []FaultKind{LoseBackend}
-	case Doctored:
-		return []FaultKind{Doctor}
-	}
-	return nil
+// claimKinds has every kind of claim, with what it takes beside its variant.
+var claimKinds = map[ClaimKind]takes{
+	BoundKept:      {},
+	BoundBroken:    {needs: []string{"least"}},
+	Served:         {needs: []string{"least"}, allows: []string{"class", "nodes", "phase"}},
+	Simulated:      {needs: []string{"class", "most"}},
+	Used:           {needs: []string{"fault"}, allows: []string{"least"}, about: []FaultKind{Partition, Isolate}},
+	OwnBase:        {needs: []string{"fault", "nodes"}, about: []FaultKind{Partition, Isolate, OneWay}},
+	Unseen:         {needs: []string{"fault"}, allows: []string{"within"}, about: []FaultKind{Partition, Isolate, OneWay}},
+	Ready:          {needs: []string{"fault"}, allows: []string{"within"}, about: []FaultKind{Kill, Stop, Restart, Join, Rotate}},
+	Reconverged:    {needs: []string{"fault", "within"}, allows: []string{"least"}},
+	OneShort:       {needs: []string{"phase", "within"}},
+	Live:           {needs: []string{"fault", "within"}},
+	Digest:         {needs: []string{"fault", "within"}},
+	InForce:        {needs: []string{"fault", "within"}, about: []FaultKind{Apply, Join, Leave, Forget}},
+	LeaveSeen:      {needs: []string{"fault", "within"}, about: []FaultKind{Stop, Restart}},
+	Exit:           {needs: []string{"fault", "within"}, about: []FaultKind{Stop, Restart}},
+	TakenOver:      {needs: []string{"fault", "within"}, about: []FaultKind{Kill, Stop, Partition}},
+	BaseBack:       {needs: []string{"fault", "within"}, about: []FaultKind{Kill, Stop}},
+	Ejected:        {needs: []string{"fault", "within"}, about: []FaultKind{LoseBackend}},
+	Reaction:       {needs: []string{"within"}, allows: []string{"p95"}},
+	Silence:        {allows: []string{"within", "nodes"}},
+	Errors:         {allows: []string{"count", "phase", "nodes"}},
+	Steady:         {needs: []string{"phase", "most"}, allows: []string{"nodes"}},
+	Changes:        {needs: []string{"phase", "count"}, allows: []string{"nodes"}},
+	Latency:        {needs: []string{"phase", "within"}, allows: []string{"versus"}},
+	Reuse:          {needs: []string{"fault"}, about: []FaultKind{Kill}},
+	Refused:        {needs: []string{"fault"}, about: []FaultKind{PoisonKind}},
+	Doctored:       {needs: []string{"fault"}, about: []FaultKind{Doctor}},
+	CounterAtMost:  {needs: []string{"counter"}, allows: []string{"count", "nodes"}},
+	CounterAtLeast: {needs: []string{"counter"}, allows: []string{"count", "nodes"}},
+	Memory:         {needs: []string{"count"}},
+	CPU:            {needs: []string{"phase", "most"}},
+	Gossip:         {needs: []string{"phase"}, allows: []string{"count"}},
+	Faster:         {needs: []string{"phase", "than", "most"}},
+	CapacityKept:   {needs: []string{"within"}, allows: []string{"phase"}},
+	Idle:           {needs: []string{"phase", "most"}},
 }
 
 func (c *checker) claimAt(i int) {
@@ -286,7 +244,7 @@ func (c *checker) claimAt(i int) {
 		c.Fault(at+".kind", "is missing", strict.Suggestion("", k.Kind.Choices()))
 		return
 	}
-	c.fields(at, string(k.Kind), []string{"kind", "variant"}, claimTakes(k.Kind), written(*k))
+	c.fields(at, string(k.Kind), []string{"kind", "variant"}, claimKinds[k.Kind], written(*k))
 	if !c.s.Lists(k.Of()) {
 		c.Fault(at+".variant", fmt.Sprintf("%q is not run", k.Variant), "list it in variants")
 	}
@@ -324,7 +282,7 @@ func (c *checker) reference(path string, k *Claim) {
 		return
 	}
 	f, _ := c.s.FaultNamed(k.Fault)
-	if kinds := about(k.Kind); kinds != nil && !slices.Contains(kinds, f.Kind) {
+	if kinds := claimKinds[k.Kind].about; kinds != nil && !slices.Contains(kinds, f.Kind) {
 		c.Fault(path, fmt.Sprintf("%q is a %s, of which %s says nothing", k.Fault, f.Kind, k.Kind), "name another fault")
 	}
 }

@@ -132,17 +132,7 @@ const (
 )
 
 // Choices lists the kinds.
-func (ClaimKind) Choices() []string {
-	return []string{
-		string(BoundKept), string(BoundBroken), string(Served), string(Simulated), string(Used), string(OwnBase), string(Unseen),
-		string(Reconverged), string(Live), string(Digest), string(Reaction), string(Silence), string(Errors),
-		string(Steady), string(Changes), string(Latency), string(Ready), string(InForce), string(LeaveSeen),
-		string(TakenOver), string(BaseBack), string(OneShort),
-		string(Exit), string(Reuse), string(Refused), string(Doctored), string(CounterAtMost),
-		string(CounterAtLeast), string(Memory), string(CPU), string(Gossip), string(Idle),
-		string(Faster), string(CapacityKept), string(Ejected),
-	}
-}
+func (ClaimKind) Choices() []string { return choices(claimKinds) }
 
 // Of is the variant that the claim is about.
 func (c *Claim) Of() evidence.Variant { return evidence.Variant(c.Variant) }

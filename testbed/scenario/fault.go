@@ -114,13 +114,7 @@ const (
 )
 
 // Choices lists the kinds.
-func (FaultKind) Choices() []string {
-	return []string{
-		string(Partition), string(Cut), string(OneWay), string(Isolate), string(Links), string(Kill), string(Stop),
-		string(Restart), string(Pause), string(Slow), string(Join), string(Leave), string(Forget), string(Apply),
-		string(Rotate), string(PoisonKind), string(Stream), string(Doctor), string(LoseBackend),
-	}
-}
+func (FaultKind) Choices() []string { return choices(faultKinds) }
 
 // Signal is how a process is ended.
 type Signal string

@@ -72,10 +72,11 @@ func FuzzParseNeverPanics(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		all, err := ParseAll("steady.yaml", text)
+		s, err := Parse("steady.yaml", text)
 		if err != nil {
 			return
 		}
+		all := s.each()
 		for i := range all {
 			for _, v := range all[i].Variants {
 				story := all[i].For(evidence.Variant(v.Name))

@@ -5,10 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"gonum.org/v1/gonum/floats"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/topology"
+	"github.com/subak-io/subak/testbed/evidence"
 )
 
 // Requests is a portion as requests/s.
@@ -56,6 +59,20 @@ func (s *Scenario) Rates() ([][]float64, error) {
 		}
 	}
 	return rates, nil
+}
+
+// Peak returns the most requests/s that the product is offered at once, and in which phase or cycle.
+func (s *Scenario) Peak() (peak float64, at int, err error) {
+	story := s.For(evidence.Subak)
+	rates, err := story.Rates()
+	if err != nil {
+		return 0, 0, err
+	}
+	sums := make([]float64, len(rates[0]))
+	for _, stream := range rates {
+		floats.Add(sums, stream)
+	}
+	return floats.Max(sums), floats.MaxIdx(sums), nil
 }
 
 // class is the position of a class.
@@ -106,8 +123,5 @@ func (s *Scenario) Contention(t topology.Topology) (*contention.Trace, error) {
 	if err != nil {
 		return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 	}
-	if err := trace.Hasten(max(1, s.Trace.Hasten)); err != nil {
-		return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
-	}
-	return trace, nil
+	return trace, trace.Hasten(max(1, s.Trace.Hasten))
 }

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"path"
@@ -58,27 +59,14 @@ func (s *Scenario) each() []Scenario {
 	return all
 }
 
-// Parse reads one scenario; name is the file's, which messages repeat. The error is
-// a [strict.Faults] with everything that is wrong. A trace called Each is
-// refused here: such a file is several scenarios, see [ParseAll].
+// Parse reads the scenario of one file; name is the file's, which messages repeat. The error is
+// a [strict.Faults] with everything that is wrong. A trace called Each stays as it is written.
 func Parse(name string, text []byte) (Scenario, error) {
-	all, err := ParseAll(name, text)
-	if err == nil && len(all) != 1 {
-		err = fmt.Errorf("scenario %s: it is %d scenarios", name, len(all))
-	}
-	if err != nil {
-		return Scenario{}, err
-	}
-	return all[0], nil
-}
-
-// ParseAll reads the scenarios of one file.
-func ParseAll(name string, text []byte) ([]Scenario, error) {
 	s, faults := parse(name, text)
 	if len(faults) > 0 {
-		return nil, faults
+		return Scenario{}, faults
 	}
-	return s.each(), nil
+	return s, nil
 }
 
 func parse(name string, text []byte) (Scenario, strict.Faults) {
@@ -118,9 +106,7 @@ func (s *Scenario) fill() {
 		}
 	}
 	for i := range s.Faults {
-		if f := &s.Faults[i]; f.Name == "" {
-			f.Name = string(f.Kind)
-		}
+		s.Faults[i].Name = cmp.Or(s.Faults[i].Name, string(s.Faults[i].Kind))
 	}
 }
 

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -30,12 +31,7 @@ func (s *Scenario) For(v evidence.Variant) Scenario {
 	for _, f := range s.Faults {
 		out.Faults = append(out.Faults, f.resolve(out.Phases, names, s.Absent))
 	}
-	out.Claims = nil
-	for _, c := range s.Claims {
-		if c.Of() == v {
-			out.Claims = append(out.Claims, c)
-		}
-	}
+	out.Claims = slices.DeleteFunc(slices.Clone(s.Claims), func(c Claim) bool { return c.Of() != v })
 	if out.Steps != nil {
 		steps := *s.Steps
 		steps.Count = 0 // they are phases now
@@ -99,21 +95,14 @@ func named(loads []Load, present []string) []Load {
 
 // resolve writes out a fault's times and nodes.
 func (f Fault) resolve(phases []Phase, names, absent []string) Fault {
-	last := f.In
-	if f.Through != "" {
-		last = f.Through
-	}
 	start, _ := between(phases, f.In)
-	_, end := between(phases, last)
+	_, end := between(phases, cmp.Or(f.Through, f.In))
 	f.At += start
 	if f.For == 0 && f.Kind.lasts() {
 		f.For = max(0, end-f.At)
 	}
 	f.In, f.Through = "", ""
-	rest := slices.Clone(names)
-	for _, g := range f.Groups {
-		rest = without(rest, g)
-	}
+	rest := without(names, slices.Concat(f.Groups...))
 	if f.Kind == Partition && len(rest) > 0 {
 		f.Groups = append(slices.Clone(f.Groups), rest)
 	}

@@ -138,7 +138,8 @@ func TestATraceIsOfferedCycleByCycle(t *testing.T) {
 }
 
 func TestEachIsEveryContentionScenario(t *testing.T) {
-	all, err := ParseAll("base.yaml", []byte(base+"trace: {name: each, cycle: 1s, cycles: 5}\n"))
+	s, err := Parse("base.yaml", []byte(base+"trace: {name: each, cycle: 1s, cycles: 5}\n"))
+	all := s.each()
 	if err != nil || len(all) != 8 || all[7].Name != "base-s8" || all[7].Trace.Name != "S8" || all[0].Trace.Name != "S1" {
 		t.Errorf("got %+v, %v", all, err)
 	}

@@ -38,9 +38,9 @@ type core struct {
 
 // counts is Stats while it grows.
 type counts struct {
-	received, delivered, lost, blocked, queueDrop, overflow, unroutable atomic.Int64
-	malformed, refused, duplicated, reordered, late, lateMax, inFlight  atomic.Int64
-	untranslated                                                        atomic.Int64
+	received, delivered, lost, blocked, overflow, unroutable           atomic.Int64
+	malformed, refused, duplicated, reordered, late, lateMax, inFlight atomic.Int64
+	untranslated                                                       atomic.Int64
 }
 
 func newCore(hosts, mtu, capacity int, seed uint64) *core {
@@ -62,9 +62,8 @@ func (c *core) replace(rules []Rule) error {
 	if len(rules) != len(old.rules) {
 		return fmt.Errorf("wan: %d rules for %d hosts", len(rules), c.hosts)
 	}
-	next := &table{rules: make([]Rule, len(rules)), cuts: slices.Clone(old.cuts)}
+	next := &table{rules: slices.Clone(rules), cuts: slices.Clone(old.cuts)}
 	for at, r := range rules {
-		next.rules[at] = r.within()
 		if r.Block {
 			next.cuts[at]++
 		}
@@ -106,14 +105,12 @@ func (c *core) enter(at int, packet []byte, now int64) {
 		c.counts.overflow.Add(1)
 		return
 	}
-	p := c.links[at].plan(&t.rules[at], now, len(packet))
+	p := c.links[at].plan(&t.rules[at], now)
 	switch p.fate {
 	case lost:
 		c.counts.lost.Add(1)
 	case blocked:
 		c.counts.blocked.Add(1)
-	case queueFull:
-		c.counts.queueDrop.Add(1)
 	case passed:
 		if p.reordered {
 			c.counts.reordered.Add(1)
@@ -172,7 +169,7 @@ func (c *core) snapshot() Stats {
 	n := &c.counts
 	return Stats{
 		Received: n.received.Load(), Delivered: n.delivered.Load(),
-		Lost: n.lost.Load(), Blocked: n.blocked.Load(), QueueDrop: n.queueDrop.Load(),
+		Lost: n.lost.Load(), Blocked: n.blocked.Load(),
 		Overflow: n.overflow.Load(), Unroutable: n.unroutable.Load(),
 		Malformed: n.malformed.Load(), Untranslated: n.untranslated.Load(), Refused: n.refused.Load(),
 		Duplicated: n.duplicated.Load(), Reordered: n.reordered.Load(),

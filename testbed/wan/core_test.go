@@ -27,14 +27,14 @@ func drain(c *core, now int64) (packets [][]byte, to []int) {
 }
 
 func ended(s Stats) int64 {
-	return s.Delivered + s.Lost + s.Blocked + s.QueueDrop + s.Overflow + s.Unroutable + s.Malformed + s.Untranslated + s.Refused + s.InFlight
+	return s.Delivered + s.Lost + s.Blocked + s.Overflow + s.Unroutable + s.Malformed + s.Untranslated + s.Refused + s.InFlight
 }
 
 func TestEveryPacketEndsInOneCountAndArrivesWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const hosts = 3
 		capacity := rapid.IntRange(1, 30).Draw(t, "capacity")
-		c := newCore(hosts, mtuDefault, capacity, rapid.Uint64().Draw(t, "seed"))
+		c := newCore(hosts, mtu, capacity, rapid.Uint64().Draw(t, "seed"))
 		sentTo := map[uint64]int{}
 		now, number := int64(0), uint64(0)
 		check := func(packets [][]byte, to []int) {
@@ -83,7 +83,7 @@ func TestEveryPacketEndsInOneCountAndArrivesWhole(t *testing.T) {
 }
 
 func TestTheCapOnPacketsInFlightIsCounted(t *testing.T) {
-	c := newCore(2, mtuDefault, 10, 1)
+	c := newCore(2, mtu, 10, 1)
 	for range 25 {
 		c.receive(0, packet4(0, 1, nil), 0)
 	}
@@ -94,7 +94,7 @@ func TestTheCapOnPacketsInFlightIsCounted(t *testing.T) {
 
 func TestAPacketThatDoesNotFitLeavesTheFatesOfOthersAlone(t *testing.T) {
 	fates := func(capacity int) []int64 {
-		c := newCore(2, mtuDefault, capacity, 1)
+		c := newCore(2, mtu, capacity, 1)
 		if err := c.replace([]Rule{{}, {Delay: time.Second, Loss: million / 2}, {}, {}}); err != nil {
 			t.Fatal(err)
 		}
@@ -115,18 +115,8 @@ func TestAPacketThatDoesNotFitLeavesTheFatesOfOthersAlone(t *testing.T) {
 	}
 }
 
-func TestRulesOutOfBoundsAreCorrected(t *testing.T) {
-	c := newCore(2, mtuDefault, 10, 1)
-	if err := c.replace([]Rule{{}, {Delay: -time.Hour, Loss: -1, Rate: -5}, {}, {}}); err != nil {
-		t.Fatal(err)
-	}
-	if got := c.table.Load().rules[1]; got != (Rule{}) {
-		t.Errorf("in force is %+v", got)
-	}
-}
-
 func TestABlockOfAnyLengthCutsWhatIsInFlight(t *testing.T) {
-	c := newCore(2, mtuDefault, 10, 1)
+	c := newCore(2, mtu, 10, 1)
 	set := func(r Rule) {
 		t.Helper()
 		if err := c.replace([]Rule{{}, r, {Delay: time.Second}, {}}); err != nil {
@@ -150,7 +140,7 @@ func TestABlockOfAnyLengthCutsWhatIsInFlight(t *testing.T) {
 }
 
 func TestNextSaysHowLongUntilAPacketIsDue(t *testing.T) {
-	c := newCore(2, mtuDefault, 10, 1)
+	c := newCore(2, mtu, 10, 1)
 	if _, _, wait, ok := c.next(0); ok || wait >= 0 {
 		t.Errorf("an empty switch: %d, %v", wait, ok)
 	}
@@ -175,7 +165,7 @@ func TestNextSaysHowLongUntilAPacketIsDue(t *testing.T) {
 
 func TestATableIsSeenWholeOrNotAtAll(t *testing.T) {
 	const hosts = 6
-	c := newCore(hosts, mtuDefault, 10, 1)
+	c := newCore(hosts, mtu, 10, 1)
 	stop := make(chan struct{})
 	var wait sync.WaitGroup
 	for writer := range 2 {
@@ -188,7 +178,7 @@ func TestATableIsSeenWholeOrNotAtAll(t *testing.T) {
 				default:
 				}
 				for i := range rules {
-					rules[i] = Rule{Rate: generation}
+					rules[i] = Rule{Loss: generation}
 				}
 				if err := c.replace(rules); err != nil {
 					t.Error(err)

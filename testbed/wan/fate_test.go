@@ -10,6 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+const second = int64(time.Second)
+
 // someRule draws a rule within bounds that does not block.
 func someRule() *rapid.Generator[Rule] {
 	ppm := rapid.Int64Range(0, million)
@@ -31,7 +33,7 @@ func TestAPacketTravelsForItsDelayGiveOrTakeTheJitter(t *testing.T) {
 		now, last := int64(0), int64(0)
 		for range rapid.IntRange(1, 60).Draw(t, "packets") {
 			now += rapid.Int64Range(0, 2*second).Draw(t, "gap")
-			p := l.plan(&r, now, 100)
+			p := l.plan(&r, now)
 			if p.fate == lost {
 				continue
 			}
@@ -56,9 +58,9 @@ func TestAPacketTravelsForItsDelayGiveOrTakeTheJitter(t *testing.T) {
 func TestAHeldPacketIsOvertaken(t *testing.T) {
 	l := newLink(1, 0, 1)
 	r := Rule{Delay: 10 * time.Millisecond, Reorder: million}
-	held := l.plan(&r, 0, 100)
+	held := l.plan(&r, 0)
 	r.Reorder = 0
-	next := l.plan(&r, 1000, 100)
+	next := l.plan(&r, 1000)
 	if !held.reordered || next.reordered || held.due != int64(15*time.Millisecond) || next.due != int64(10*time.Millisecond)+1000 {
 		t.Errorf("held %+v, next %+v", held, next)
 	}
@@ -76,11 +78,11 @@ func TestFatesFollowFromSeedPairAndNumberAlone(t *testing.T) {
 			if rapid.Bool().Draw(t, "other rule") {
 				other := someRule().Draw(t, "rule two")
 				other.Block = rapid.Bool().Draw(t, "block")
-				one.plan(&r, now1, 100)
-				two.plan(&other, now2, 1400)
+				one.plan(&r, now1)
+				two.plan(&other, now2)
 				continue
 			}
-			p, q := one.plan(&r, now1, 100), two.plan(&r, now2, 1400)
+			p, q := one.plan(&r, now1), two.plan(&r, now2)
 			if p.fate != q.fate || p.copies != q.copies || p.reordered != q.reordered {
 				t.Fatalf("the same packet fares differently: %+v and %+v", p, q)
 			}
@@ -94,7 +96,7 @@ func TestPairsAndSeedsDoNotShareTheirChances(t *testing.T) {
 		l := newLink(seed, src, dst)
 		var p []bool
 		for range 2000 {
-			p = append(p, l.plan(&half, 0, 1).fate == lost)
+			p = append(p, l.plan(&half, 0).fate == lost)
 		}
 		return p
 	}
@@ -126,7 +128,7 @@ func TestChancesBiteAsOftenAsAsked(t *testing.T) {
 	var least, most int64 = second, 0
 	for i := range int64(packets) {
 		now := i * second
-		p := l.plan(&r, now, 100)
+		p := l.plan(&r, now)
 		if p.fate == lost {
 			losses++
 			continue
@@ -164,82 +166,14 @@ func TestCertainAndImpossibleChances(t *testing.T) {
 	}
 }
 
-func TestAPacedLinkCarriesNoMoreThanItsRateAndQueuesNoMoreThanItsQueue(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		r := Rule{
-			Rate:  rapid.Int64Range(1000, 1_000_000).Draw(t, "rate"),
-			Queue: rapid.Int64Range(1500, 100_000).Draw(t, "queue"),
-		}
-		l := newLink(1, 0, 1)
-		now := int64(0)
-		type sent struct{ due, bytes int64 }
-		var all []sent
-		for range rapid.IntRange(1, 80).Draw(t, "packets") {
-			now += rapid.Int64Range(0, 20_000_000).Draw(t, "gap")
-			length := rapid.Int64Range(20, 1400).Draw(t, "length")
-			waiting := int64(0)
-			for _, s := range all {
-				if s.due > now {
-					waiting += s.bytes
-				}
-			}
-			p := l.plan(&r, now, int(length))
-			if p.fate == queueFull {
-				if waiting+length <= r.Queue-1400 {
-					t.Fatalf("dropped with %d bytes waiting", waiting)
-				}
-				continue
-			}
-			// The packet being sent is waiting with what is left of it.
-			if waiting+length > r.Queue+1400 {
-				t.Fatalf("kept with %d bytes waiting", waiting)
-			}
-			all = append(all, sent{p.due, length})
-		}
-		for i := range all {
-			total := int64(0)
-			for _, s := range all[i+1:] {
-				total += s.bytes
-				if allowed := (s.due-all[i].due)*r.Rate/second + 2; total > allowed {
-					t.Fatalf("%d bytes within %d ns at %d bytes/s", total, s.due-all[i].due, r.Rate)
-				}
-			}
-		}
-	})
-}
-
 func TestANewRuleIsANewWire(t *testing.T) {
 	l := newLink(1, 0, 1)
-	slow := Rule{Delay: time.Second, Rate: 100}
-	l.plan(&slow, 0, 1000)
+	slow := Rule{Delay: time.Second}
+	l.plan(&slow, 0)
 	fast := Rule{Delay: time.Millisecond}
-	if p := l.plan(&fast, 5, 1000); p.due != 5+int64(time.Millisecond) {
+	if p := l.plan(&fast, 5); p.due != 5+int64(time.Millisecond) {
 		t.Errorf("due at %d: it waits for a packet of the old wire", p.due)
 	}
-}
-
-func TestRulesAreBroughtWithinBounds(t *testing.T) {
-	const most = 1<<63 - 1
-	got := Rule{Delay: most, Jitter: -1, Loss: -5, Duplicate: most, Reorder: 7, Rate: -1, Queue: -most}.within()
-	want := Rule{Delay: delayMax, Duplicate: million, Reorder: 7}
-	if got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		any64 := rapid.Int64()
-		r := Rule{
-			Delay: time.Duration(any64.Draw(t, "delay")), Jitter: time.Duration(any64.Draw(t, "jitter")),
-			Loss: any64.Draw(t, "loss"), Duplicate: any64.Draw(t, "duplicate"), Reorder: any64.Draw(t, "reorder"),
-			Rate: any64.Draw(t, "rate"), Queue: any64.Draw(t, "queue"),
-		}.within()
-		l := newLink(1, 0, 1)
-		now := rapid.Int64Range(0, 1<<55).Draw(t, "now") // a year
-		for range 20 {
-			if p := l.plan(&r, now, 9000); p.fate == passed && p.due < now {
-				t.Fatalf("due at %d, before %d", p.due, now)
-			}
-		}
-	})
 }
 
 func TestTheQueueGivesPacketsByDueTimeThenByEntry(t *testing.T) {

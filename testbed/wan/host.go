@@ -10,10 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
-	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/vishvananda/netlink"
@@ -22,9 +19,8 @@ import (
 )
 
 const (
-	tunPath  = "/dev/net/tun"
-	device   = "wan0" // the TUN in every host
-	namesDir = "/run/netns"
+	tunPath = "/dev/net/tun"
+	device  = "wan0" // the TUN in every host
 	// tunQueue is how many packets wait in a host's kernel for the switch; a
 	// burst of TCP is larger than the 500 that a TUN has by itself.
 	tunQueue = 5000
@@ -36,19 +32,18 @@ type inside struct {
 	space   netns.NsHandle
 	tun     int // -1 once the switch has it
 	netlink *netlink.Handle
-	name    string      // file of the namespace, "" if there is none
 	starts  chan func() // run on the thread that is the parent of its processes
 }
 
 // newHost makes the namespace of a host with its TUN up and addressed. Routes
 // leads to further addresses that are reached through the switch.
-func newHost(position int, name string, mtu int, routes []netip.Addr) (*Host, error) {
+func newHost(position int, name string, routes []netip.Addr) (*Host, error) {
 	h := &Host{Name: name, V4: address4(position), V6: address6(position)}
 	h.inside = inside{space: netns.None(), tun: -1, starts: make(chan func())}
 	built := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread is the host's
-		err := h.build(mtu, routes)
+		err := h.build(routes)
 		built <- err
 		if err != nil {
 			return
@@ -64,14 +59,13 @@ func newHost(position int, name string, mtu int, routes []netip.Addr) (*Host, er
 }
 
 // build runs on the thread of the host.
-func (h *Host) build(mtu int, routes []netip.Addr) error {
+func (h *Host) build(routes []netip.Addr) error {
 	space, err := netns.New()
 	if err != nil {
 		return fmt.Errorf("make a network namespace: %w", err)
 	}
 	in := &h.inside
 	in.space = space
-	in.name = bindName(h.Name)
 	if in.netlink, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 		return fmt.Errorf("open netlink: %w", err)
 	}
@@ -84,11 +78,11 @@ func (h *Host) build(mtu int, routes []netip.Addr) error {
 	// Best effort: this only saves router solicitations and link-local traffic.
 	_ = os.WriteFile("/proc/sys/net/ipv6/conf/"+device+"/accept_ra", []byte("0"), 0)
 	_ = os.WriteFile("/proc/sys/net/ipv6/conf/"+device+"/addr_gen_mode", []byte("1"), 0)
-	return h.address(mtu, routes)
+	return h.address(routes)
 }
 
 // address configures the TUN.
-func (h *Host) address(mtu int, routes []netip.Addr) error {
+func (h *Host) address(routes []netip.Addr) error {
 	nl := h.inside.netlink
 	link, err := nl.LinkByName(device)
 	if err != nil {
@@ -154,26 +148,6 @@ func loopbackUp() error {
 	return netlink.LinkSetUp(lo)
 }
 
-// bindName gives this thread's namespace a file for `ip netns`, where Isolate
-// has prepared the directory; otherwise it returns "".
-func bindName(name string) string {
-	var fs unix.Statfs_t
-	if unix.Statfs(namesDir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
-		return ""
-	}
-	path := filepath.Join(namesDir, name)
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o444)
-	if err != nil {
-		return ""
-	}
-	f.Close()
-	if err := unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, ""); err != nil {
-		_ = os.Remove(path)
-		return ""
-	}
-	return path
-}
-
 func (h *Host) close() error {
 	in := &h.inside
 	in.mu.Lock()
@@ -185,10 +159,6 @@ func (h *Host) close() error {
 	}
 	if in.netlink != nil {
 		in.netlink.Close()
-	}
-	if in.name != "" {
-		errs = append(errs, unix.Unmount(in.name, unix.MNT_DETACH), os.Remove(in.name))
-		in.name = ""
 	}
 	if in.space.IsOpen() {
 		errs = append(errs, in.space.Close()) // which makes it None
@@ -243,9 +213,6 @@ func (h *Host) Start(cmd *exec.Cmd) error {
 // Listen listens inside the host. The address is a literal IP, or none for all,
 // and a port; for a unix socket it is a path.
 func (h *Host) Listen(network, address string) (l net.Listener, err error) {
-	if err := literal(network, address); err != nil {
-		return nil, err
-	}
 	err = h.Do(func() error {
 		var config net.ListenConfig
 		config.SetMultipathTCP(false)
@@ -257,9 +224,6 @@ func (h *Host) Listen(network, address string) (l net.Listener, err error) {
 
 // ListenPacket opens a socket for datagrams inside the host; see Listen.
 func (h *Host) ListenPacket(network, address string) (c net.PacketConn, err error) {
-	if err := literal(network, address); err != nil {
-		return nil, err
-	}
 	err = h.Do(func() error {
 		c, err = net.ListenPacket(network, address)
 		return err
@@ -268,34 +232,13 @@ func (h *Host) ListenPacket(network, address string) (c net.PacketConn, err erro
 }
 
 // DialContext connects from inside the host. The address is a literal IP and a
-// port, or the path of a unix socket. A thread is held until it is done.
+// port, or the path of a unix socket. A name would be looked up outside the host. A thread is
+// held until it is done.
 func (h *Host) DialContext(ctx context.Context, network, address string) (c net.Conn, err error) {
-	if err := literal(network, address); err != nil {
-		return nil, err
-	}
 	err = h.Do(func() error {
 		var d net.Dialer
 		c, err = d.DialContext(ctx, network, address)
 		return err
 	})
 	return c, err
-}
-
-// literal refuses an address that would have to be looked up: the resolver works
-// on other threads, which are outside.
-func literal(network, address string) error {
-	if strings.HasPrefix(network, "unix") {
-		return nil
-	}
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return fmt.Errorf("wan: %w", err)
-	}
-	if _, err := netip.ParseAddr(host); err != nil && host != "" {
-		return fmt.Errorf("wan: address %q: a literal IP is needed, names are not looked up inside a host", address)
-	}
-	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return fmt.Errorf("wan: address %q: a port number is needed", address)
-	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -142,12 +143,7 @@ func setUpAndStart() (*os.Process, error) {
 	if err := setUp(); err != nil {
 		return nil, err
 	}
-	var env []string
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, stageVariable+"=") {
-			env = append(env, v)
-		}
-	}
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, stageVariable+"=") })
 	inner, err := os.StartProcess("/proc/self/exe", os.Args, &os.ProcAttr{
 		Env:   append(env, stageVariable+"="+stageInside),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
@@ -166,11 +162,6 @@ func setUp() error {
 	}
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return fmt.Errorf("mount a fresh /proc (masked in plain containers): %w", err)
-	}
-	// Names for `ip netns`, a convenience only: nothing is made if the directory
-	// is not there.
-	if _, err := os.Stat(namesDir); err == nil {
-		_ = unix.Mount("tmpfs", namesDir, "tmpfs", 0, "mode=755")
 	}
 	if err := loopbackUp(); err != nil {
 		return fmt.Errorf("bring up the loopback: %w", err)

@@ -5,7 +5,6 @@ package wan
 import (
 	"container/list"
 	"encoding/binary"
-	"net/netip"
 )
 
 const (
@@ -81,11 +80,7 @@ func (t *translation) outgoing(protocol byte, inside uint16) *mapping {
 		delete(t.in, endpoint{protocol: oldest.protocol, port: oldest.public})
 	}
 	// There are more dynamic ports than can be in use, so one is free.
-	for {
-		_, taken := t.in[endpoint{protocol, t.next}]
-		if !taken {
-			break
-		}
+	for t.in[endpoint{protocol, t.next}] != nil {
 		t.advance()
 	}
 	m := &mapping{protocol: protocol, inside: inside, public: t.next}
@@ -206,17 +201,4 @@ func adjustSum(sum, was, is uint16) uint16 {
 	t := uint32(sum) + uint32(^was) + uint32(is)
 	t = t&0xffff + t>>16
 	return uint16(t&0xffff + t>>16)
-}
-
-// publicProblem says what is wrong with the public address of a translation.
-func publicProblem(public netip.Addr) string {
-	switch {
-	case !public.Is4():
-		return "is no IPv4 address"
-	case netip.PrefixFrom(address4(0), bits4).Contains(public):
-		return "is one of the network of the hosts"
-	case !public.IsGlobalUnicast():
-		return "is no unicast address that could be public"
-	}
-	return ""
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/binary"
 	"net"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -297,48 +296,13 @@ func TestHostsBehindNATWithUnequalPortsReachOneAnother(t *testing.T) {
 	}
 }
 
-func TestAFaultyConfigurationIsRefusedWithEveryFault(t *testing.T) {
-	cfg := Config{
-		Hosts: []string{"ams", "ams", "Fra", ""}, MTU: 1000, InFlight: -1,
-		NAT: []NAT{
-			{Host: 4, Public: publicA, Ports: []Port{{0, 1}}},
-			{Host: 1, Public: publicA, Ports: []Port{{1, 2}, {1, 3}, {4, 2}}},
-			{Host: 1, Public: address4(3)},
-			{Host: 2, Public: netip.MustParseAddr("::1")},
-			{Host: 3, Public: netip.MustParseAddr("224.0.0.1")},
-			{Host: 0},
-		},
-	}
-	_, err := New(cfg)
-	if err == nil {
-		t.Fatal("taken")
-	}
-	for _, want := range []string{
-		`"ams" is used twice`, `"Fra"`, `""`, "MTU 1000", "-1 packets",
-		"NAT 0: host 4", "NAT 0: port 0 to 1", "NAT 1: public address 203.0.113.1 is used twice",
-		"NAT 1: port 1 to 3", "NAT 1: port 4 to 2", "NAT 2: host 1 has one", "NAT 2: public address 10.77.0.4 is one of",
-		"NAT 3: public address ::1 is no IPv4", "NAT 4: public address 224.0.0.1 is no unicast", "NAT 5: public address invalid IP is no IPv4",
-	} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("nothing about %s in\n%v", want, err)
-		}
-	}
-	if err := (&Config{}).Validate(); err == nil || !strings.Contains(err.Error(), "0 hosts") {
-		t.Errorf("no hosts: %v", err)
-	}
-	good := Config{Hosts: []string{"a", "b", "c"}, NAT: twoNATs()}
-	if err := good.Validate(); err != nil {
-		t.Error(err)
-	}
-}
-
 func FuzzTranslate(f *testing.F) {
 	at := netip.AddrPortFrom
 	f.Add(segmentBytes(protocolUDP, at(address4(0), 7946), at(publicB, 27946), 8, []byte("x")))
 	f.Add(segmentBytes(protocolTCP, at(address4(0), 1), at(address4(2), 2), 0, nil))
 	f.Add(packet6(0, 1, []byte("payload")))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		c := newCore(3, mtuDefault, 10, 1)
+		c := newCore(3, mtu, 10, 1)
 		c.nat = newNAT(twoNATs())
 		c.receive(0, bytes.Clone(p), 0)
 		s := c.snapshot()

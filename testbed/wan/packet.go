@@ -37,13 +37,8 @@ func host4(b []byte) int {
 }
 
 func host6(b []byte) int {
-	if b[0] != 0xfd || b[1] != 0x77 {
+	if [14]byte(b) != [14]byte{0xfd, 0x77} {
 		return nobody
-	}
-	for _, zero := range b[2:14] {
-		if zero != 0 {
-			return nobody
-		}
 	}
 	return int(binary.BigEndian.Uint16(b[14:])) - 1
 }

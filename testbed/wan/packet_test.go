@@ -54,7 +54,7 @@ func TestHostilePacketsAreCountedAndDropped(t *testing.T) {
 		"header past the end": {edited(packet4(0, 1, nil), func(p []byte) { p[0] = 0x46 }), 1, 0, 0},
 		"longer than it says": {append(packet4(0, 1, nil), 0), 1, 0, 0},
 		"shorter than said":   {packet6(0, 1, make([]byte, 9))[:48], 1, 0, 0},
-		"above the MTU":       {packet4(0, 1, make([]byte, mtuDefault)), 1, 0, 0},
+		"above the MTU":       {packet4(0, 1, make([]byte, mtu)), 1, 0, 0},
 		"of another host":     {packet4(1, 1, nil), 1, 0, 0},
 		"of nobody":           {edited(packet4(0, 1, nil), func(p []byte) { p[12] = 8 }), 1, 0, 0},
 		"to nobody":           {edited(packet4(0, 1, nil), func(p []byte) { p[16] = 8 }), 0, 1, 0},
@@ -65,7 +65,7 @@ func TestHostilePacketsAreCountedAndDropped(t *testing.T) {
 		"router solicitation": {solicitation, 0, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newCore(2, mtuDefault, 10, 1)
+			s := newCore(2, mtu, 10, 1)
 			s.receive(0, c.packet, 0)
 			got := s.snapshot()
 			if got.Malformed != c.malformed || got.Unroutable != c.unroutable || got.InFlight != c.forwarding {
@@ -76,7 +76,7 @@ func TestHostilePacketsAreCountedAndDropped(t *testing.T) {
 }
 
 func TestAddressesLeadBackToTheirHost(t *testing.T) {
-	for host := range hostsMax {
+	for host := range 250 {
 		a4, a6 := address4(host).As4(), address6(host).As16()
 		if host4(a4[:]) != host || host6(a6[:]) != host {
 			t.Errorf("host %d: %d and %d", host, host4(a4[:]), host6(a6[:]))
@@ -89,7 +89,7 @@ func FuzzReceive(f *testing.F) {
 	f.Add(packet4(0, 1, []byte("payload")))
 	f.Add(packet6(0, 1, []byte("payload")))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		c := newCore(2, mtuDefault, 10, 1)
+		c := newCore(2, mtu, 10, 1)
 		c.receive(0, p, 0)
 		s := c.snapshot()
 		if s.Received != 1 || ended(s) != 1 {

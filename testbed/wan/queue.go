@@ -2,6 +2,11 @@
 
 package wan
 
+import (
+	"slices"
+	"sort"
+)
+
 // flight is a packet under way. Those due at the same time leave in the order
 // in which they entered.
 type flight struct {
@@ -16,43 +21,17 @@ func (f *flight) before(g *flight) bool {
 	return f.due < g.due || f.due == g.due && f.order < g.order
 }
 
-// queue is a binary heap of packets, the next one due first. container/heap
-// would allocate for each packet.
+// queue is the packets under way, the next one due first. A new one is seldom due before many
+// others, so that a sorted slice is fast enough.
 type queue []flight
 
 func (q *queue) push(f flight) {
-	h := append(*q, f)
-	*q = h
-	for i := len(h) - 1; i > 0; {
-		up := (i - 1) / 2
-		if !h[i].before(&h[up]) {
-			return
-		}
-		h[i], h[up] = h[up], h[i]
-		i = up
-	}
+	*q = slices.Insert(*q, sort.Search(len(*q), func(i int) bool { return f.before(&(*q)[i]) }), f)
 }
 
 // pop takes the first packet out of a queue that is not empty.
 func (q *queue) pop() flight {
-	h := *q
-	first := h[0]
-	end := len(h) - 1
-	h[0] = h[end]
-	h[end] = flight{}
-	h = h[:end]
-	*q = h
-	for i := 0; ; {
-		least := i
-		for child := 2*i + 1; child <= 2*i+2 && child < end; child++ {
-			if h[child].before(&h[least]) {
-				least = child
-			}
-		}
-		if least == i {
-			return first
-		}
-		h[i], h[least] = h[least], h[i]
-		i = least
-	}
+	first := (*q)[0]
+	*q = (*q)[1:]
+	return first
 }

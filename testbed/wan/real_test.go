@@ -389,13 +389,3 @@ func TestADeadSwitchIsTold(t *testing.T) {
 		t.Errorf("got %v, want how the switch ended", err)
 	}
 }
-
-func TestNamesAreNotLookedUp(t *testing.T) {
-	n := network(t, Config{Hosts: []string{"ams"}})
-	for _, addr := range []string{"localhost:80", "127.0.0.1:http", "127.0.0.1", "[::1]"} {
-		if _, err := n.Hosts()[0].DialContext(t.Context(), "tcp", addr); err == nil ||
-			!strings.HasPrefix(err.Error(), "wan: ") {
-			t.Errorf("%s: got %v, want a refusal", addr, err)
-		}
-	}
-}

@@ -12,8 +12,7 @@ import (
 	"os/signal"
 	"runtime"
 	"strconv"
-	"sync"
-	"time"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +28,6 @@ const (
 	// can start a switch.
 	readyVariable = "SUBAK_WAN_INSIDE"
 	service       = "Switch"
-	startMax      = time.Minute
 )
 
 // startSwitch runs the switch and gives it the devices of the hosts.
@@ -69,23 +67,10 @@ func startSwitch(cfg Config, hosts []*Host) (*switchProcess, error) {
 		p.status = cmd.Wait()
 		close(p.ended)
 	}()
-	if err := p.begin(cfg); err != nil {
+	if err := p.call("Start", cfg, new(int)); err != nil {
 		return nil, errors.Join(err, p.close())
 	}
 	return p, nil
-}
-
-// begin makes the switch forward packets. A program that does not come to Isolate
-// never answers.
-func (p *switchProcess) begin(cfg Config) error {
-	started := make(chan error, 1)
-	go func() { started <- p.call("Start", cfg, new(int)) }()
-	select {
-	case err := <-started:
-		return err
-	case <-time.After(startMax):
-		return fmt.Errorf("wan: the switch has not answered within %s: does the program call Isolate first?", startMax)
-	}
 }
 
 // switchProcess is the switch as its parent sees it.
@@ -142,25 +127,16 @@ func beSwitch() int {
 	return 0
 }
 
-// control is what the switch process answers to, by net/rpc.
-type control struct {
-	mu   sync.Mutex // guards core
-	core *core
-}
+// control is what the switch process answers to, by net/rpc. [startSwitch] calls Start first.
+type control struct{ core atomic.Pointer[core] }
 
-var errOrder = errors.New("started twice, or asked before it was started")
-
-// Start makes the switch forward packets. No value of cfg is left to a default.
+// Start makes the switch forward packets.
 func (s *control) Start(cfg Config, _ *int) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.core != nil {
-		return errOrder
-	}
-	s.core = newCore(len(cfg.Hosts), cfg.MTU, cfg.InFlight, cfg.Seed)
+	c := newCore(len(cfg.Hosts), mtu, inFlightMost, cfg.Seed)
 	if len(cfg.NAT) > 0 {
-		s.core.nat = newNAT(cfg.NAT)
+		c.nat = newNAT(cfg.NAT)
 	}
+	s.core.Store(c)
 	var tuns []int
 	for i := range cfg.Hosts {
 		fd := firstTUN + i
@@ -172,7 +148,7 @@ func (s *control) Start(cfg Config, _ *int) error {
 	}
 	go func() {
 		runtime.LockOSThread()
-		err := run(s.core, tuns)
+		err := run(c, tuns)
 		fmt.Fprintln(os.Stderr, "wan: the switch:", err)
 		os.Exit(125)
 	}()
@@ -180,31 +156,12 @@ func (s *control) Start(cfg Config, _ *int) error {
 }
 
 // Set puts rules in force.
-func (s *control) Set(rules []Rule, _ *int) error {
-	c, err := s.started()
-	if err != nil {
-		return err
-	}
-	return c.replace(rules)
-}
+func (s *control) Set(rules []Rule, _ *int) error { return s.core.Load().replace(rules) }
 
 // Stats reads the counts.
 func (s *control) Stats(_ int, stats *Stats) error {
-	c, err := s.started()
-	if err != nil {
-		return err
-	}
-	*stats = c.snapshot()
+	*stats = s.core.Load().snapshot()
 	return nil
-}
-
-func (s *control) started() (*core, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.core == nil {
-		return nil, errOrder
-	}
-	return s.core, nil
 }
 
 // raise gives all present and future threads real-time priority, which needs root. The

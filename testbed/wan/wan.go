@@ -6,7 +6,7 @@
 // one for each ordered pair of hosts. Programs in the hosts are real, with real
 // TCP and UDP sockets over IPv4 and IPv6; only the wire is emulated.
 //
-// The switch delays, drops, duplicates, reorders, paces and blocks packets. The fate of a
+// The switch delays, drops, duplicates, reorders and blocks packets. The fate of a
 // pair's k-th packet depends only on the seed, the pair, k and the rule, so counts are
 // reproducible. Timing is real, and only as exact as the machine.
 //
@@ -18,7 +18,7 @@
 //
 // fate.go, queue.go, core.go and nat.go do no I/O; wire.go connects them to the devices.
 //
-// Units: times are time.Duration, rates bytes/s, lengths bytes of the IP packet,
+// Units: times are time.Duration,  lengths bytes of the IP packet,
 // chances parts per million. Hosts are named by their position in Config.Hosts.
 // All exported methods are safe for concurrent use.
 package wan
@@ -29,8 +29,7 @@ import (
 )
 
 // Rule is what one direction of one pair of hosts does to packets. The zero
-// value is a perfect wire. Negative values count as 0 and chances above
-// 1,000,000 as certain.
+// value is a perfect wire. No field may be negative.
 type Rule struct {
 	// Delay is how long a packet travels. Jitter changes it by up to +-Jitter,
 	// uniformly; packets stay in order all the same.
@@ -38,25 +37,16 @@ type Rule struct {
 	// Loss, Duplicate and Reorder are chances in ppm: dropped; delivered twice;
 	// held back by half of Delay (at least 1 ms) so that later ones overtake it.
 	Loss, Duplicate, Reorder int64
-	// Rate is how many bytes/s the link carries; 0 is no limit. Queue is how many
-	// bytes may wait for it before packets are dropped at the tail; 0 is no limit
-	// but that of Config.InFlight.
-	Rate, Queue int64
 	// Block cuts this direction, packets in flight included.
 	Block bool
 }
 
 // Config says what network to build.
 type Config struct {
-	// Hosts are the names, 1 to 250 of them, each unique and of a-z, 0-9 and "-".
+	// Hosts are the names, for messages.
 	Hosts []string
-	// MTU of every link in bytes; 0 is 1400. At least 1280, as IPv6 asks.
-	MTU int
 	// Seed of every chance.
 	Seed uint64
-	// InFlight is how many packets the switch holds at most; more are dropped and
-	// counted as Overflow. 0 is 65536 (at most about 130 MB).
-	InFlight int
 	// NAT puts hosts behind address translation.
 	NAT []NAT
 }
@@ -87,15 +77,14 @@ type Host struct {
 }
 
 // Stats counts packets since New. Once the switch is at rest, Received +
-// Duplicated = Delivered + Lost + Blocked + QueueDrop + Overflow + Unroutable +
+// Duplicated = Delivered + Lost + Blocked +  Overflow + Unroutable +
 // Malformed + Untranslated + Refused + InFlight.
 type Stats struct {
 	Received   int64 // read from the hosts
 	Delivered  int64 // written to a host, duplicates included
 	Lost       int64 // by Rule.Loss
 	Blocked    int64 // by Rule.Block, on entry or in flight
-	QueueDrop  int64 // by Rule.Queue
-	Overflow   int64 // by Config.InFlight
+	Overflow   int64 // because the switch was full
 	Unroutable int64 // to an address that no host has
 	Malformed  int64 // not an IP packet, or with a source that is not the host's
 	// Untranslated packets did not pass a NAT: to a port without a mapping, to the

@@ -55,8 +55,6 @@ type Config struct {
 	Grain time.Duration
 	// Windows to check; empty means 100 ms, 1 s and 10 s.
 	Windows []time.Duration
-	// Over is the maximum number of entries in Report.Over for each window length; 0 lists none.
-	Over int
 }
 
 // Change is a limit that takes effect at the instant At.
@@ -105,9 +103,6 @@ type Report struct {
 	// smaller limit starts with the difference already in the bucket.
 	Level, LevelMax int64
 	LevelOK         bool
-	// Over lists the worst window of each continuous period over the bound, sorted by window
-	// length and time. It has the first Config.Over periods for each length.
-	Over []Result `json:",omitempty"`
 }
 
 // OK reports whether every window kept the bound.
@@ -162,10 +157,6 @@ type window struct {
 	count int64
 	worst int64 // smallest margin so far
 
-	over     []Result
-	open     bool  // the last window that ended broke the bound
-	brokenAt int64 // when it ended
-	listed   bool  // its period is the last entry of over
 }
 
 // New returns a checker, or an error that wraps ErrConfig.
@@ -267,28 +258,6 @@ func (w *window) slide(c *Checker, a Admission) {
 	if now.Margin < w.worst {
 		w.Result, w.worst = now, now.Margin
 	}
-	if c.cfg.Over > 0 {
-		w.note(now, a.At, c.cfg.Over)
-	}
-}
-
-// note updates the periods over the bound with the latest window. A period ends with a window
-// that keeps the bound, or after a window's length without admissions.
-func (w *window) note(now Result, at int64, most int) {
-	open := w.open && at-w.brokenAt <= int64(w.Window)
-	if w.open = !now.OK(); !w.open {
-		return
-	}
-	w.brokenAt = at
-	switch {
-	case !open && len(w.over) < most:
-		w.over = append(w.over, now)
-		w.listed = true
-	case !open:
-		w.listed = false
-	case w.listed && now.Margin < w.over[len(w.over)-1].Margin:
-		w.over[len(w.over)-1] = now
-	}
 }
 
 // drain lowers the level by what the limit allowed since the last admission, starts a new
@@ -313,7 +282,6 @@ func (c *Checker) Report() Report {
 	for _, w := range c.windows {
 		w.Margin = w.Bound - w.Peak
 		r.Results = append(r.Results, w.Result)
-		r.Over = append(r.Over, w.over...)
 	}
 	return r
 }

@@ -93,7 +93,6 @@ func changingConfig(t *rapid.T, as []bound.Admission) bound.Config {
 		Spread:  time.Duration(rapid.SampledFrom([]int64{0, 1e3, 1e8}).Draw(t, "spread")),
 		Slots:   rapid.Int64Range(0, 5).Draw(t, "slots"),
 		Windows: []time.Duration{time.Duration(rapid.Int64Range(0, 1e9).Draw(t, "w")), time.Second},
-		Over:    rapid.IntRange(0, 3).Draw(t, "over"),
 	}
 	at := first
 	for range rapid.IntRange(0, 4).Draw(t, "changes") {
@@ -120,11 +119,6 @@ func TestAChangingLimitIsJudgedAsByTryingEveryWindow(t *testing.T) {
 		}
 		for _, got := range r.Results {
 			checkWindow(t, c, as, got)
-		}
-		for _, o := range r.Over {
-			if o.OK() || o.Peak < cost(as, o.Start, o.Start+int64(o.Window)) && len(c.Changes) == 0 {
-				t.Fatalf("listed as broken: %+v", o)
-			}
 		}
 	})
 }
@@ -173,18 +167,6 @@ func TestACutBindsFromItsInstantAndARaiseGivesNoTokens(t *testing.T) {
 				t.Fatalf("%v (%v), want ok %v", r, err, tc.ok)
 			}
 		})
-	}
-}
-
-func TestBrokenStretchesAreListedByTheirWorstWindow(t *testing.T) {
-	const s = int64(time.Second)
-	c := bound.Config{Limit: allocator.Unit, Windows: []time.Duration{time.Second}, Over: 2}
-	r, err := bound.Check(c, []bound.Admission{{0, 3}, {1, 4}, {10 * s, 1}, {20 * s, 2}, {30 * s, 9}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(r.Over) != 2 || r.Over[0].Peak != 7 || r.Over[0].Start != 0 || r.Over[1].Peak != 2 || r.Over[1].Start != 20*s {
-		t.Errorf("%+v: want the stretches at 0 (peak 7) and 20 s (peak 2), and no third", r.Over)
 	}
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,12 +67,7 @@ func (c *Cluster) request(e Edit) (api.ChangeRequest, content) {
 }
 
 func (now content) edited(e Edit) content {
-	if e.Takeover != "" {
-		now.takeover = e.Takeover
-	}
-	if e.Limit > 0 {
-		now.limit = e.Limit
-	}
+	now.takeover, now.limit = cmp.Or(e.Takeover, now.takeover), cmp.Or(e.Limit, now.limit)
 	if len(e.Reserve) > 0 {
 		now.reserve = e.Reserve
 	}

@@ -134,13 +134,16 @@ func New(r *rig.Rig, cfg Config) (*Cluster, error) {
 		if err != nil {
 			return nil, err
 		}
+		if path, ok := strings.CutPrefix(node.AdminAddress, "unix:"); ok && len(path) > socketMax {
+			return nil, fmt.Errorf("cluster: socket %s is longer than the %d bytes that the kernel allows: use a shorter directory", path, socketMax)
+		}
 		n.Admin, n.Weight = node.AdminAddress, cmp.Or(n.Weight, 1)
 		c.Nodes, c.binaries = append(c.Nodes, node), append(c.binaries, cmp.Or(n.Binary, cfg.Binary))
 		if !n.Absent {
 			c.now.roster = append(c.now.roster, i)
 		}
 	}
-	return c, c.validate()
+	return c, nil
 }
 
 const (
@@ -151,26 +154,6 @@ const (
 
 // socketMax is the longest path of a unix socket, in bytes.
 const socketMax = 107
-
-// validate leaves out the errors that a node reports about its own configuration.
-func (c *Cluster) validate() error {
-	var errs []error
-	add := func(format string, args ...any) { errs = append(errs, fmt.Errorf("cluster: "+format, args...)) }
-	if len(c.Nodes) == 0 || len(c.cfg.Classes) < 2 || c.cfg.Limit <= 0 || c.cfg.Origin == "" {
-		add("nodes, two classes, a limit and an origin are required")
-	}
-	names := map[string]bool{}
-	for i, n := range c.cfg.Nodes {
-		if n.Name == "" || n.Proxy == "" || c.binaries[i] == "" || names[n.Name] {
-			add("node %q needs a name of its own, a binary, and addresses for gossip and requests", n.Name)
-		}
-		names[n.Name] = true
-		if path, ok := strings.CutPrefix(n.Admin, "unix:"); ok && len(path) > socketMax {
-			add("socket %s is longer than the %d bytes that the kernel allows: use a shorter directory", path, socketMax)
-		}
-	}
-	return errors.Join(errs...)
-}
 
 // Keys returns the current gossip keys. The first one encrypts.
 func (c *Cluster) Keys() []string {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/subak-io/subak/internal/api"
 )
 
 // File returns the current configuration of node i. The nodes' files differ only in name and
@@ -65,6 +67,14 @@ func (c *Config) roster(nodes []int) string {
 
 // BudgetName names the budget that all requests count against.
 const BudgetName = "origin"
+
+// Budget returns that budget's part of a status, or zero if there is none.
+func Budget(s *api.Status) api.Budget {
+	if i := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == BudgetName }); i >= 0 {
+		return s.Budgets[i]
+	}
+	return api.Budget{}
+}
 
 func (c *Config) budgets(now content) string {
 	var b strings.Builder

@@ -102,12 +102,10 @@ func TestAnEditSaysWhatChangesAndNoMore(t *testing.T) {
 	}
 }
 
-func TestFaultsOfTheSetupAreAllNamed(t *testing.T) {
-	_, err := New(newRig(t), Config{Nodes: []Node{{Name: "a"}, {Name: "a", Gossip: "127.0.0.1:1", Admin: "unix:/" + strings.Repeat("x", 200)}}})
-	for _, want := range []string{"two classes", `node "a"`, "shorter directory"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("no word of %s in: %v", want, err)
-		}
+func TestFaultsOfTheMachineAreNamed(t *testing.T) {
+	_, err := New(newRig(t), Config{Nodes: []Node{{Name: "a", Gossip: "127.0.0.1:1", Admin: "unix:/" + strings.Repeat("x", 200)}}})
+	if err == nil || !strings.Contains(err.Error(), "shorter directory") {
+		t.Errorf("no word of the long socket in: %v", err)
 	}
 	in := testConfig(t, 1)
 	in.Nodes[0].Binary = os.DevNull

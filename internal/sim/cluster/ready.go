@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
+
+	"github.com/subak-io/subak/internal/api"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 )
@@ -61,13 +64,9 @@ func (c *Cluster) unreadyReason(ctx context.Context, i int, nodes []int) string 
 	if !s.Ready {
 		return s.Reason
 	}
-	live := map[string]bool{}
-	for _, m := range s.Members {
-		live[m.Name] = m.Live || m.Self
-	}
 	seen := 0
 	for _, k := range nodes {
-		if live[c.Nodes[k].Name] {
+		if slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.Name == c.Nodes[k].Name && (m.Live || m.Self) }) {
 			seen++
 		}
 	}

@@ -22,8 +22,8 @@ type step struct {
 	nodes       []int // nodes that get load, by index in the plan
 	ask         int   // the node that receives the change
 	edit        *nodes.Edit
-	start       int   // node to start first; -1 none
-	kill        int   // node to kill -9 first; -1 none
+	start       []int // nodes to start first
+	kill        []int // nodes to kill -9 first
 	limit       int64 // in force afterwards, requests/s
 }
 
@@ -54,25 +54,16 @@ func (p *plan) changesScript(scale float64) []step {
 	seconds := func(s float64) time.Duration { return time.Duration(s * scale * float64(time.Second)).Round(seriesBin) }
 	five, six, joined, rest := []int{0, 1, 2, 3, 4}, []int{0, 1, 2, 3, 4, 5}, []int{0, 1, 2, 4, 5}, []int{0, 1, 2, 5}
 	split := func(first int64) []int64 { return []int64{10_000 * first, 1_000_000 - 10_000*first} }
-	all := []step{
+	return []step{
 		{name: "steady", title: "nothing changes", length: seconds(4), nodes: five, limit: limit},
 		{name: "cut", title: "budget cut by half, at fra", length: seconds(5), nodes: five, ask: 1, edit: &nodes.Edit{Limit: half}, limit: half},
 		{name: "restore", title: "budget restored, at iad", length: seconds(5), nodes: five, ask: 2, edit: &nodes.Edit{Limit: limit, Revert: true}, limit: limit},
 		{name: "re-split", title: "classes 60/40 to 30/70, at ams", length: seconds(5), nodes: five, edit: &nodes.Edit{Reserve: split(30)}, limit: limit},
-		{name: "join", title: "jnb starts and is added", length: seconds(7), nodes: five, edit: &nodes.Edit{Roster: six}, start: 5, limit: limit},
+		{name: "join", title: "jnb starts and is added", length: seconds(7), nodes: five, edit: &nodes.Edit{Roster: six}, start: []int{5}, limit: limit},
 		{name: "remove", title: "gru is removed, at jnb", length: seconds(5), nodes: joined, ask: 5, edit: &nodes.Edit{Roster: joined}, limit: limit},
-		{name: "forget", title: "kill -9 of sin; it is forgotten", length: seconds(9), nodes: joined, ask: 2, edit: &nodes.Edit{Forget: []int{4}}, kill: 4, limit: limit},
+		{name: "forget", title: "kill -9 of sin; it is forgotten", length: seconds(9), nodes: joined, ask: 2, edit: &nodes.Edit{Forget: []int{4}}, kill: []int{4}, limit: limit},
 		{name: "rest", title: "nothing changes", length: seconds(4), nodes: rest, limit: limit},
 	}
-	for i := range all {
-		if all[i].name != "join" {
-			all[i].start = -1
-		}
-		if all[i].name != "forget" {
-			all[i].kill = -1
-		}
-	}
-	return all
 }
 
 // StepResult is what one change did.
@@ -129,11 +120,8 @@ func RunChanges(ctx context.Context, opt Options) (ChangesResult, error) {
 func (c *cluster) changes(ctx context.Context) (ChangesResult, error) {
 	steps := c.plan.changesScript(c.opt.Scale)
 	r := ChangesResult{Limit: c.plan.limit, Seed: c.opt.Seed}
-	g, err := load.New(load.Config{Seed: c.opt.Seed, Phases: stepPhases(steps), Streams: c.stepStreams(steps), Late: lateAfter, Bin: seriesBin})
+	g, err := c.prepare(ctx, c.plan.loaded(steps), changeWindows)
 	if err != nil {
-		return r, err
-	}
-	if err := c.origin.Reset(ctx, origin.Config{Classes: c.plan.classNames(), Windows: changeWindows}); err != nil {
 		return r, err
 	}
 	start := time.Now()
@@ -157,19 +145,11 @@ func (c *cluster) changes(ctx context.Context) (ChangesResult, error) {
 	return r, c.judgeChanges(ctx, &r, steps, g.Report())
 }
 
-func stepPhases(steps []step) (all []load.Phase) {
-	for _, s := range steps {
-		all = append(all, load.Phase{Name: s.name, Length: s.length})
-	}
-	return all
-}
-
-// stepStreams offers twice the limit throughout: 60 % of the limit split by weight over the
+// loaded returns p with a phase for each step. It offers twice the limit throughout: 60 % of the limit split by weight over the
 // step's nodes, and the rest as a flood at ams.
-func (c *cluster) stepStreams(steps []step) []load.Stream {
-	p := c.plan
+func (p plan) loaded(steps []step) plan {
 	for _, s := range steps {
-		ph := phasePlan{rates: newCells(len(p.classes), len(p.nodes))}
+		ph := phasePlan{name: s.name, length: s.length, rates: newCells(len(p.classes), len(p.nodes))}
 		weights := 0.0
 		for _, i := range s.nodes {
 			weights += float64(p.nodes[i].weight)
@@ -181,23 +161,23 @@ func (c *cluster) stepStreams(steps []step) []load.Stream {
 		ph.rates[uncleared][floodAt] += 1.4 * float64(p.limit)
 		p.phases = append(p.phases, ph)
 	}
-	return p.streams(c.proxies())
+	return p
 }
 
 // step does one change and waits until its time is over.
 func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.Time) (StepResult, error) {
 	r := StepResult{Name: s.name, Title: s.title}
-	if s.kill >= 0 {
-		c.nodes.Kill(s.kill)
+	for _, i := range s.kill {
+		c.nodes.Kill(i)
 	}
 	if err := c.origin.Enter(ctx, s.name); err != nil {
 		return r, err
 	}
-	if s.start >= 0 {
-		if err := c.nodes.Start(s.start); err != nil {
+	for _, i := range s.start {
+		if err := c.nodes.Start(i); err != nil {
 			return r, err
 		}
-		if err := c.nodes.AwaitMet(ctx, s.start, s.ask); err != nil {
+		if err := c.nodes.AwaitMet(ctx, i, s.ask); err != nil {
 			return r, fmt.Errorf("demo: %w", err)
 		}
 	}
@@ -219,15 +199,7 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 	if err := c.origin.Enter(ctx, s.name+", settled"); err != nil {
 		return r, err
 	}
-	for time.Until(end) > 0 {
-		if err := c.crashed(); err != nil {
-			return r, err
-		}
-		if err := rig.Sleep(ctx, min(100*time.Millisecond, time.Until(end))); err != nil {
-			return r, err
-		}
-	}
-	return r, nil
+	return r, c.until(ctx, end, func() {})
 }
 
 // applyStep submits a change and waits until it is in force. end is the deadline.
@@ -243,26 +215,22 @@ func (c *cluster) applyStep(ctx context.Context, s *step, end time.Time) (api.Ch
 
 // judgeChanges fills in the measurements and the verdict.
 func (c *cluster) judgeChanges(ctx context.Context, r *ChangesResult, steps []step, l load.Report) error {
-	seen, err := c.origin.Report(ctx)
+	seen, j, err := c.arrivals(ctx)
 	if err != nil {
 		return err
 	}
 	r.Spread = seen.Transit.P999
-	j, err := c.origin.Judge(ctx, origin.Claim{Limit: c.plan.limit, Burst: c.plan.burst, Slots: int64(c.plan.extra()), Spread: r.Spread})
-	if err != nil {
-		return err
-	}
 	before := c.plan.limit
 	var at time.Duration
 	for i := range steps {
 		s := &r.Steps[i]
 		higher, lower := max(before, steps[i].limit), min(before, steps[i].limit)
-		s.UnderWay = c.windows(seen, j, 2*i+1, higher)
-		s.Settled = c.windows(seen, j, 2*i+2, steps[i].limit)
+		s.UnderWay = c.plan.windows(seen, j, 2*i+1, higher)
+		s.Settled = c.plan.windows(seen, j, 2*i+2, steps[i].limit)
 		s.Floor = servedLeast * float64(lower)
 		s.Least = leastHalf(seen, at, at+steps[i].length)
 		for k := range l.Streams {
-			if node := k % len(c.plan.nodes); node != steps[i].kill {
+			if !slices.Contains(steps[i].kill, k%len(c.plan.nodes)) {
 				cell := l.Streams[k].Cells[i]
 				s.Errors += cell.Failed()
 				s.Late += cell.Late
@@ -275,19 +243,6 @@ func (c *cluster) judgeChanges(ctx context.Context, r *ChangesResult, steps []st
 	}
 	r.judge(l)
 	return nil
-}
-
-// windows returns the fullest windows that ended in a phase of the origin, with their bounds at
-// the given limit.
-func (c *cluster) windows(seen origin.Report, j origin.Judgement, phase int, limit int64) (all []WindowResult) {
-	p := c.plan
-	p.limit = limit
-	for w, length := range seen.Windows {
-		if phase < len(seen.Phases) && phase < len(j.Peaks) {
-			all = append(all, WindowResult{length, seen.Phases[phase].Peaks[w], j.Peaks[phase][w], p.bound(length, j.Claim.Spread)})
-		}
-	}
-	return all
 }
 
 // leastHalf returns the origin's lowest rate in any half second of a period, in requests/s.

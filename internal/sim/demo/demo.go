@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/rig"
+
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/report"
 )
@@ -43,12 +45,7 @@ type Options struct {
 }
 
 func (o *Options) validate() error {
-	if o.Scale == 0 {
-		o.Scale = 1
-	}
-	if o.Seed == 0 {
-		o.Seed = uint64(time.Now().UnixNano())
-	}
+	o.Scale, o.Seed = cmp.Or(o.Scale, 1), cmp.Or(o.Seed, uint64(time.Now().UnixNano()))
 	if len(o.OriginArgs) == 0 {
 		o.OriginArgs = []string{"demo-origin"}
 	}
@@ -135,7 +132,7 @@ func (c *cluster) keep(ctx context.Context) error {
 	c.ui.Say("Files: %s", c.rig.Dir)
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { c.watchOver(ctx, cancel) })
+	wg.Go(func() { cancel(rig.Every(ctx, time.Second, c.crashed)) })
 	err := c.loadForEver(ctx)
 	cancel(err)
 	wg.Wait()

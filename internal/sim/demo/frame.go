@@ -20,6 +20,14 @@ type scene struct {
 	origin []float64 // arrivals/s, oldest first, in half-second steps
 }
 
+// arriving is the origin's latest rate.
+func (s scene) arriving() float64 {
+	if len(s.origin) == 0 {
+		return 0
+	}
+	return s.origin[len(s.origin)-1]
+}
+
 type nodeScene struct {
 	name, state             string  // state is empty when all is well
 	demand, share, admitted float64 // requests/s
@@ -33,12 +41,8 @@ func frame(s scene, width int) []string {
 		"",
 	}
 	spark := width - 50
-	now := 0.0
-	if len(s.origin) > 0 {
-		now = s.origin[len(s.origin)-1]
-	}
 	lines = append(lines,
-		fmt.Sprintf("origin %9s of %s/s  %s", perSecond(now), comma(int(s.limit)), sparkline(s.origin, s.limit, spark)),
+		fmt.Sprintf("origin %9s of %s/s  %s", perSecond(s.arriving()), comma(int(s.limit)), sparkline(s.origin, s.limit, spark)),
 		fmt.Sprintf("shares %9s of %s/s  %s", perSecond(s.shares), comma(int(s.limit)), "the nodes' enforced rates added up"),
 		"",
 		fmt.Sprintf("%-6s%*s%12s%12s%12s", "node", width-44, "", "demand", "share", "admitted"))
@@ -63,22 +67,11 @@ func nodeLine(n nodeScene, most float64, width int) string {
 
 // bar overlays admitted, share and demand in a bar of room cells. A full bar represents most.
 func bar(n nodeScene, most float64, room int) string {
-	cells := func(v float64) int { return min(room, int(math.Round(v/most*float64(room)))) }
-	admitted, share, demand := cells(n.admitted), cells(n.share), cells(n.demand)
-	var b strings.Builder
-	for i := range room {
-		switch {
-		case i < admitted:
-			b.WriteRune('█')
-		case i < share:
-			b.WriteRune('▒')
-		case i < demand:
-			b.WriteRune('·')
-		default:
-			b.WriteByte(' ')
-		}
-	}
-	return b.String()
+	cells := func(v float64) int { return max(0, min(room, int(math.Round(v/most*float64(room))))) }
+	admitted := cells(n.admitted)
+	share := max(admitted, cells(n.share))
+	demand := max(share, cells(n.demand))
+	return strings.Repeat("█", admitted) + strings.Repeat("▒", share-admitted) + strings.Repeat("·", demand-share) + strings.Repeat(" ", room-demand)
 }
 
 // sparkline draws the latest values in room cells. A full block is the limit, and '!' is more

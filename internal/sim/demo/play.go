@@ -1,10 +1,14 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"time"
+
+	nodes "github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
@@ -12,13 +16,8 @@ import (
 
 // play runs the script against the cluster and collects the evidence.
 func (c *cluster) play(ctx context.Context) (evidence, error) {
-	g, err := load.New(load.Config{
-		Seed: c.opt.Seed, Phases: c.plan.loadPhases(), Streams: c.plan.streams(c.proxies()), Late: lateAfter, Bin: seriesBin,
-	})
+	g, err := c.prepare(ctx, c.plan, nil)
 	if err != nil {
-		return evidence{}, err
-	}
-	if err := c.origin.Reset(ctx, origin.Config{Classes: c.plan.classNames()}); err != nil {
 		return evidence{}, err
 	}
 	start := time.Now()
@@ -26,18 +25,35 @@ func (c *cluster) play(ctx context.Context) (evidence, error) {
 	inner, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	loaded := make(chan struct{})
-	wg.Go(func() { w.run(inner) })
+	wg.Go(func() { _ = rig.Every(inner, pollEvery, func() error { w.once(inner); return nil }) }) // until inner ends
 	wg.Go(func() {
 		defer close(loaded)
 		_ = g.Run(inner) // fails only if the context ends
 	})
-	err = c.direct(inner, w, start, loaded)
+	if err = c.direct(inner, w, start); err == nil {
+		<-loaded
+		err = ctx.Err()
+	}
 	cancel(err)
 	wg.Wait()
 	if err != nil {
 		return evidence{}, err
 	}
 	return c.collect(ctx, g, w)
+}
+
+// prepare returns the load of a plan, and has the origin forget what it saw.
+func (c *cluster) prepare(ctx context.Context, p plan, windows []time.Duration) (*load.Generator, error) {
+	g, err := load.New(load.Config{Seed: c.opt.Seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies()), Late: lateAfter, Bin: seriesBin})
+	return g, cmp.Or(err, c.origin.Reset(ctx, origin.Config{Classes: p.classNames(), Windows: windows}))
+}
+
+// arrivals returns what the origin saw, and its judgement by the plan's limit.
+func (c *cluster) arrivals(ctx context.Context) (seen origin.Report, j origin.Judgement, err error) {
+	if seen, err = c.origin.Report(ctx); err == nil {
+		j, err = c.origin.Judge(ctx, origin.Claim{Limit: c.plan.limit, Burst: c.plan.burst, Slots: int64(c.plan.extra()), Spread: seen.Transit.P999})
+	}
+	return seen, j, err
 }
 
 func (c *cluster) askers() []asker {
@@ -48,47 +64,38 @@ func (c *cluster) askers() []asker {
 	return all
 }
 
-// direct moves from phase to phase until the load is over.
-func (c *cluster) direct(ctx context.Context, w *watcher, start time.Time, loaded <-chan struct{}) error {
-	ticker := time.NewTicker(250 * time.Millisecond)
-	defer ticker.Stop()
-	next := time.NewTimer(0)
-	defer next.Stop()
-	phase, end := -1, time.Duration(0)
-	shown := start
-	for {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-loaded:
-			return ctx.Err()
-		case <-next.C:
-			if phase+1 == len(c.plan.phases) {
-				continue
-			}
-			phase++
-			if err := c.enter(ctx, w, phase, start); err != nil {
-				return err
-			}
-			end += c.plan.phases[phase].length
-			next.Reset(time.Until(start.Add(end)))
-		case now := <-ticker.C:
-			if err := c.crashed(); err != nil {
-				return err
-			}
-			if phase < 0 {
-				continue
-			}
-			s := w.scene(phase, end)
-			if c.ui.Live() {
+// direct moves from phase to phase, and shows each until its time is over.
+func (c *cluster) direct(ctx context.Context, w *watcher, start time.Time) error {
+	end, shown := time.Duration(0), start
+	for phase, ph := range c.plan.phases {
+		end += ph.length
+		if err := c.enter(ctx, w, phase, start); err != nil {
+			return err
+		}
+		if err := c.until(ctx, start.Add(end), func() {
+			if s := w.scene(phase, end); c.ui.Live() {
 				width, _ := c.ui.Size()
 				c.ui.Draw(frame(s, width))
-			} else if now.Sub(shown) >= 4*time.Second {
-				shown = now
+			} else if time.Since(shown) >= 4*time.Second {
+				shown = time.Now()
 				c.ui.Say("%s", progress(s))
 			}
+		}); err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// until calls show four times a second until end. It fails if a process crashes or ctx ends.
+func (c *cluster) until(ctx context.Context, end time.Time, show func()) error {
+	for time.Until(end) > 0 {
+		if err := cmp.Or(rig.Sleep(ctx, min(250*time.Millisecond, time.Until(end))), c.crashed()); err != nil {
+			return err
+		}
+		show()
+	}
+	return nil
 }
 
 // enter begins a phase. It injects the fault before it announces it.
@@ -117,31 +124,9 @@ func (c *cluster) collect(ctx context.Context, g *load.Generator, w *watcher) (e
 	w.once(ctx) // picks up the last admissions
 	e := evidence{seed: c.opt.Seed, load: g.Report()}
 	var err error
-	if e.origin, err = c.origin.Report(ctx); err != nil {
-		return e, err
-	}
-	e.judged, err = c.origin.Judge(ctx, origin.Claim{
-		Limit: c.plan.limit, Burst: c.plan.burst, Slots: int64(c.plan.extra()), Spread: e.origin.Transit.P999,
-	})
+	e.origin, e.judged, err = c.arrivals(ctx)
 	e.watched, e.backAt, e.baseAt = w.summary()
 	return e, err
-}
-
-// watchOver cancels ctx with the failure if a process crashes.
-func (c *cluster) watchOver(ctx context.Context, cancel context.CancelCauseFunc) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			if err := c.crashed(); err != nil {
-				cancel(err)
-				return
-			}
-		}
-	}
 }
 
 // scene returns the current view. end is the time from the run's start to the phase's end.
@@ -154,7 +139,7 @@ func (w *watcher) scene(phase int, end time.Duration) scene {
 		phases: len(w.plan.phases), left: end - now, total: w.plan.length() - now,
 	}
 	for i, n := range w.nodes {
-		b := budgetOf(&n.status)
+		b := nodes.Budget(&n.status)
 		ns := nodeScene{name: w.plan.nodes[i].name, share: b.Share, admitted: n.rate()}
 		for _, class := range b.Classes {
 			ns.demand += class.Demand
@@ -209,11 +194,7 @@ func progress(s scene) string {
 		demand += n.demand
 		admitted += n.admitted
 	}
-	now := 0.0
-	if len(s.origin) > 0 {
-		now = s.origin[len(s.origin)-1]
-	}
 	return fmt.Sprintf("%9s %6s: demand %s, admitted %s, origin %s of %s, shares %s%s", "",
-		fmt.Sprintf("%d/%d", s.phase, s.phases), perSecond(demand), perSecond(admitted), perSecond(now),
+		fmt.Sprintf("%d/%d", s.phase, s.phases), perSecond(demand), perSecond(admitted), perSecond(s.arriving()),
 		perSecond(s.limit), perSecond(s.shares), down)
 }

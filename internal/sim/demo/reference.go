@@ -1,6 +1,10 @@
 package demo
 
-import "math"
+import (
+	"math"
+
+	"gonum.org/v1/gonum/floats"
+)
 
 // cells is an amount for each class and node: [class][node].
 type cells [][]float64
@@ -11,13 +15,6 @@ func newCells(classes, nodes int) cells {
 		c[k] = make([]float64, nodes)
 	}
 	return c
-}
-
-func (c cells) class(k int) (sum float64) {
-	for _, v := range c[k] {
-		sum += v
-	}
-	return sum
 }
 
 // references computes how many requests of each class two reference limiters would serve from
@@ -78,7 +75,7 @@ func (r *references) ideal(offered cells, seconds float64) []float64 {
 		left -= served[k]
 	}
 	for k := range offered { // the pool, by priority
-		more := math.Min(offered.class(k)-served[k], math.Max(left, 0))
+		more := math.Min(floats.Sum(offered[k])-served[k], math.Max(left, 0))
 		served[k] += more
 		left -= more
 	}

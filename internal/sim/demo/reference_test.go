@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"gonum.org/v1/gonum/floats"
+
 	"pgregory.net/rapid"
 )
 
@@ -64,8 +66,8 @@ func TestReferencesKeepTheBudgetAndTheIdealIsNoWorse(t *testing.T) {
 			s, b := r.step(offered, 0.1)
 			seconds += 0.1
 			for k := range s {
-				if s[k] > offered.class(k)+1e-6 || b[k] > offered.class(k)+1e-6 {
-					t.Fatalf("class %d: served %g and %g of %g", k, s[k], b[k], offered.class(k))
+				if s[k] > floats.Sum(offered[k])+1e-6 || b[k] > floats.Sum(offered[k])+1e-6 {
+					t.Fatalf("class %d: served %g and %g of %g", k, s[k], b[k], floats.Sum(offered[k]))
 				}
 				static += s[k]
 				ideal += b[k]

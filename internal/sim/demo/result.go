@@ -188,15 +188,25 @@ func addObserved(pr *PhaseResult, p *plan, e evidence, i int) {
 	if at := i + 1; at < len(e.origin.Phases) && at < len(e.judged.Peaks) {
 		o := e.origin.Phases[at]
 		pr.Transit, pr.Slower = o.Transit, e.judged.Slower[at]
-		for w, length := range e.origin.Windows {
-			pr.Windows = append(pr.Windows, WindowResult{length, o.Peaks[w], e.judged.Peaks[at][w], p.bound(length, e.judged.Claim.Spread)})
-		}
+		pr.Windows = p.windows(e.origin, e.judged, at, p.limit)
 	}
 	if i < len(e.watched) {
 		w := e.watched[i]
 		pr.SharesPeak, pr.SharesSteady, pr.Polls, pr.PollsFull = w.sharesPeak, w.sharesSteady, w.polls, w.complete
 		pr.Counters = WindowResult{w.nearest.between, w.nearest.admitted, w.nearest.admitted, w.nearest.bound}
 	}
+}
+
+// windows returns the fullest windows that ended in a phase of the origin, with their bounds at
+// the given limit.
+func (p plan) windows(seen origin.Report, j origin.Judgement, phase int, limit int64) (all []WindowResult) {
+	p.limit = limit
+	for w, length := range seen.Windows {
+		if phase < len(seen.Phases) && phase < len(j.Peaks) {
+			all = append(all, WindowResult{length, seen.Phases[phase].Peaks[w], j.Peaks[phase][w], p.bound(length, j.Claim.Spread)})
+		}
+	}
+	return all
 }
 
 // judge fills in Broken, Void and Verdict.

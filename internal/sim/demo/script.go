@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -104,12 +105,7 @@ func script(limit int64, scale float64) plan {
 }
 
 // founders is how many nodes the cluster begins with.
-func (p *plan) founders() int {
-	if p.first > 0 {
-		return p.first
-	}
-	return len(p.nodes)
-}
+func (p *plan) founders() int { return cmp.Or(p.first, len(p.nodes)) }
 
 func (p *plan) weights() (sum int64) {
 	for _, n := range p.nodes {

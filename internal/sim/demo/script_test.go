@@ -81,7 +81,7 @@ func TestTheScriptIsALoadTheGeneratorTakes(t *testing.T) {
 			}
 		}
 		cfg := load.Config{Phases: p.loadPhases(), Streams: p.streams([]string{"127.0.0.1:1", "127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1", "127.0.0.5:1"})}
-		if err := cfg.Validate(); err != nil {
+		if _, err := load.New(cfg); err != nil {
 			t.Error(err)
 		}
 		if s := cfg.Streams[len(p.nodes)*uncleared+floodAt]; s.Name != "ams/uncleared" || s.URL != "http://127.0.0.1:1/uncleared/item" || s.Rates[1] < 1500 {

@@ -1,6 +1,10 @@
 package demo
 
-import "testing"
+import (
+	"testing"
+
+	"gonum.org/v1/gonum/floats"
+)
 
 func TestTheLimitFollowsWhatTheMachineCarries(t *testing.T) {
 	p := script(limitMost, 1)
@@ -11,7 +15,7 @@ func TestTheLimitFollowsWhatTheMachineCarries(t *testing.T) {
 	}
 	peak := 0.0
 	for _, ph := range p.phases {
-		peak = max(peak, cells(ph.rates).class(confirmed)+cells(ph.rates).class(uncleared))
+		peak = max(peak, floats.Sum(ph.rates[confirmed])+floats.Sum(ph.rates[uncleared]))
 	}
 	if got := int64(100*peak/limitMost + 0.5); got != offeredMost {
 		t.Errorf("the script offers %d %% of the limit, and sizing counts on %d %%", got, offeredMost)

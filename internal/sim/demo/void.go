@@ -31,7 +31,7 @@ func void(r *Result, p *plan, e evidence) []string {
 	if n := e.origin.Dropped + e.origin.Forgotten; n > 0 {
 		because("the origin had no room for %d arrivals", n)
 	}
-	if r.BackAfter == 0 && hasRestart(p) {
+	if r.BackAfter == 0 && slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.start >= 0 }) {
 		because("the killed node was never ready again")
 	}
 	return why
@@ -68,10 +68,6 @@ func voidPhase(plan phasePlan, ph PhaseResult, limit float64, because func(strin
 	case float64(lost) > lostMost*float64(offered):
 		because("%s: %s requests got lost with all nodes up (%s)", ph.Name, comma(int(lost)), kinds(errs))
 	}
-}
-
-func hasRestart(p *plan) bool {
-	return slices.ContainsFunc(p.phases, func(ph phasePlan) bool { return ph.start >= 0 })
 }
 
 func tooBusy(late, offered uint64, spread time.Duration) (why []string) {

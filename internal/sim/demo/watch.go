@@ -2,7 +2,6 @@ package demo
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -71,20 +70,6 @@ func newWatcher(p *plan, askers []asker, o *origin.Client, start time.Time) *wat
 	return &watcher{plan: p, askers: askers, origin: o, start: start, phase: -1, nodes: make([]nodeWatch, len(askers))}
 }
 
-// run polls until ctx ends.
-func (w *watcher) run(ctx context.Context) {
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
-	for {
-		w.once(ctx)
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // once polls the nodes and the origin concurrently and records the answers.
 func (w *watcher) once(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
@@ -127,7 +112,7 @@ func (w *watcher) take(begin, end time.Duration, answers []*api.Status) {
 			taken := w.taken(s, begin, end)
 			w.answeredLocked(n, s, taken, end)
 			p.begin = min(p.begin, taken)
-			p.shares += budgetOf(s).Share
+			p.shares += nodes.Budget(s).Share
 		} else if !n.down {
 			p.complete = false
 		}
@@ -150,7 +135,7 @@ func (w *watcher) taken(s *api.Status, begin, end time.Duration) time.Duration {
 
 // answeredLocked records a snapshot, given when it was taken and when it was received.
 func (w *watcher) answeredLocked(n *nodeWatch, s *api.Status, taken, at time.Duration) {
-	b := budgetOf(s)
+	b := nodes.Budget(s)
 	var admitted uint64
 	for _, c := range b.Classes {
 		admitted += c.Admitted
@@ -189,13 +174,6 @@ func (w *watcher) startedNode(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[i].starting = true
-}
-
-func budgetOf(s *api.Status) api.Budget {
-	if i := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == nodes.BudgetName }); i >= 0 {
-		return s.Budgets[i]
-	}
-	return api.Budget{}
 }
 
 // rate is what the node admitted over the last second or so, in requests/s.

@@ -66,23 +66,20 @@ type Figures struct {
 func High(r *Result) float64  { return r.Classes[0].Percent() }
 func Legit(r *Result) float64 { return r.Legit.Percent() }
 func Whole(r *Result) float64 { return r.All.Percent() }
-func Idle(r *Result) float64 {
+func Idle(r *Result) float64  { return r.ofContended(r.Idle) }
+
+func (r *Result) ofContended(part Total) float64 {
 	if r.Contended == (Total{}) {
 		return 0
 	}
-	return r.Idle.Percent(r.Contended)
+	return part.Percent(r.Contended)
 }
 
 // Unplaced returns the percentage of the budget assigned to no target although the known demand
 // reached the budget. Worst returns the percentage of the first class's demand served in its
 // worst cycle.
-func Unplaced(r *Result) float64 {
-	if r.Contended == (Total{}) {
-		return 0
-	}
-	return r.Unplaced.Percent(r.Contended)
-}
-func Worst(r *Result) float64 { return float64(r.Worst) / 10_000 }
+func Unplaced(r *Result) float64 { return r.ofContended(r.Unplaced) }
+func Worst(r *Result) float64    { return float64(r.Worst) / 10_000 }
 
 // Run plays a plan and stops at the first error. Rows are ordered by case, method and lag,
 // whatever the number of workers.

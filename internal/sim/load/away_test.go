@@ -195,10 +195,10 @@ func TestAnEndlessRequestEndsWithItsContextOrItsServer(t *testing.T) {
 		t.Errorf("ended by its context: %v", err)
 	}
 	close(leave)
-	if status, n, err := Endless(t.Context(), nil, srv.URL); status != 200 || n != 5 || err != nil {
+	if status, n, err := Endless(t.Context(), (&net.Dialer{}).DialContext, srv.URL); status != 200 || n != 5 || err != nil {
 		t.Errorf("ended by the server: status %d, %d bytes, %v", status, n, err)
 	}
-	if _, _, err := Endless(t.Context(), nil, "ftp://x"); err == nil {
+	if _, _, err := Endless(t.Context(), (&net.Dialer{}).DialContext, "ftp://x"); err == nil {
 		t.Error("any URL will do")
 	}
 }

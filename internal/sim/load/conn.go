@@ -6,12 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
-	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -79,9 +78,6 @@ func newConn(s Stream, dial Dialer, timeout time.Duration) (*conn, error) {
 		addr = net.JoinHostPort(u.Hostname(), "80")
 	}
 	head := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host)
-	for _, name := range slices.Sorted(maps.Keys(s.Header)) {
-		head = fmt.Appendf(head, "%s: %s\r\n", name, s.Header[name])
-	}
 	return &conn{
 		dial: dial, addr: addr, head: head, clients: s.Clients > 0, timeout: timeout,
 		request: &http.Request{Method: http.MethodGet},
@@ -129,7 +125,7 @@ func (c *conn) render(client uint32) []byte {
 	b := append(c.buf[:0], c.head...)
 	if c.clients {
 		b = append(b, "X-Forwarded-For: "...)
-		b = appendClient(b, client)
+		b = netip.AddrFrom4([4]byte{10, byte(client >> 16), byte(client >> 8), byte(client)}).AppendTo(b)
 		b = append(b, "\r\n"...)
 	}
 	b = append(b, StampHeader+": "...)
@@ -137,16 +133,6 @@ func (c *conn) render(client uint32) []byte {
 	b = append(b, "\r\n\r\n"...)
 	c.buf = b
 	return b
-}
-
-// appendClient writes the address of client number n: 10.0.0.0/8 by number.
-func appendClient(b []byte, n uint32) []byte {
-	b = append(b, "10."...)
-	b = strconv.AppendUint(b, uint64(n>>16&0xff), 10)
-	b = append(b, '.')
-	b = strconv.AppendUint(b, uint64(n>>8&0xff), 10)
-	b = append(b, '.')
-	return strconv.AppendUint(b, uint64(n&0xff), 10)
 }
 
 func (c *conn) connect(ctx context.Context) (net.Conn, error) {

@@ -5,22 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/url"
 )
 
 // Endless is a client that delays a drain. It sends one request and reads the response
 // until that ends, the connection breaks or ctx ends; the last is not an error. It returns
 // the status (0 without a response) and the body's length.
 func Endless(ctx context.Context, dial Dialer, target string) (status int, bytes int64, err error) {
-	u, err := url.Parse(target)
-	if err != nil || u.Scheme != "http" || u.Host == "" {
-		return 0, 0, fmt.Errorf("load: %q is not an http URL", target)
-	}
-	if dial == nil {
-		dial = (&net.Dialer{}).DialContext
-	}
 	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"math"
 	"math/bits"
 	"time"
 )
@@ -45,10 +46,7 @@ func (h *Histogram) Count() uint64 { return h.count }
 // (0 < q <= 1): at least a fraction q of the durations is not above it. It is 0
 // when nothing was counted.
 func (h *Histogram) Quantile(q float64) time.Duration {
-	rank := uint64(q * float64(h.count))
-	if float64(rank) < q*float64(h.count) || rank == 0 {
-		rank++
-	}
+	rank := max(1, uint64(math.Ceil(q*float64(h.count))))
 	var seen uint64
 	for i, n := range h.cells {
 		if seen += uint64(n); seen >= rank {

@@ -24,10 +24,8 @@ package load
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,9 +40,8 @@ type Phase struct {
 // Stream is one kind of request to one target.
 type Stream struct {
 	Name string
-	// URL is requested by GET, http only. Path and Header carry the class.
-	URL    string
-	Header map[string]string
+	// URL is requested by GET, http only. Its path carries the class.
+	URL string
 	// Clients is the number of distinct clients that the requests come from, up
 	// to 2^24: each request names a random one in X-Forwarded-For, as behind a
 	// proxy. 0 sends no such header: everything is one client.
@@ -81,48 +78,6 @@ type Config struct {
 	Dial Dialer
 }
 
-const (
-	clientsMax = 1 << 24
-	ratesMax   = 1 << 20
-)
-
-// Validate reports all problems.
-func (c *Config) Validate() error {
-	var errs []error
-	problem := func(format string, args ...any) { errs = append(errs, fmt.Errorf("load: "+format, args...)) }
-	if len(c.Phases) == 0 || len(c.Streams) == 0 {
-		problem("a run needs phases and streams")
-	}
-	for _, p := range c.Phases {
-		if p.Length <= 0 {
-			problem("phase %q: length %s is not above 0", p.Name, p.Length)
-		}
-	}
-	if c.Timeout < 0 || c.Queue < 0 || c.Late < 0 || c.Bin < 0 {
-		problem("timeout, queue, late and bin must not be negative")
-	}
-	for _, s := range c.Streams {
-		if u, err := url.Parse(s.URL); err != nil || u.Scheme != "http" || u.Host == "" {
-			problem("stream %q: %q is not an http URL", s.Name, s.URL)
-		}
-		if s.Every < 0 || s.Every > 0 && len(s.Rates) > ratesMax {
-			problem("stream %q: %d rates each %s long: at most %d, of a length above 0", s.Name, len(s.Rates), s.Every, ratesMax)
-		}
-		if s.Every == 0 && len(s.Rates) != len(c.Phases) {
-			problem("stream %q: %d rates for %d phases", s.Name, len(s.Rates), len(c.Phases))
-		}
-		for _, r := range s.Rates {
-			if !(r >= 0 && r <= 1e6) { // also refuses NaN
-				problem("stream %q: rate %g is outside 0..1e6", s.Name, r)
-			}
-		}
-		if s.Clients > clientsMax || s.Conns < 0 {
-			problem("stream %q: at most %d clients and no negative number of connections", s.Name, clientsMax)
-		}
-	}
-	return errors.Join(errs...)
-}
-
 func (c *Config) setDefaults() {
 	c.Timeout = cmp.Or(c.Timeout, 5*time.Second)
 	c.Queue = cmp.Or(c.Queue, 4096)
@@ -152,15 +107,11 @@ type stream struct {
 	away  atomic.Bool
 	lives atomic.Int64 // how often the target went away: older connections are dead
 
-	mu  sync.Mutex // guards sum
-	sum tally
+	sum *tally
 }
 
 // New prepares a run.
 func New(cfg Config) (*Generator, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, err
-	}
 	cfg.setDefaults()
 	g := &Generator{cfg: cfg, started: make(chan struct{})}
 	var end time.Duration
@@ -169,6 +120,9 @@ func New(cfg Config) (*Generator, error) {
 		g.ends = append(g.ends, end)
 	}
 	for i, s := range cfg.Streams {
+		if s.Every == 0 && len(s.Rates) != len(cfg.Phases) {
+			return nil, fmt.Errorf("load: stream %q: %d rates for %d phases", s.Name, len(s.Rates), len(cfg.Phases))
+		}
 		st := &stream{
 			cfg:   &g.cfg,
 			plan:  newSchedule(cfg.Seed, i, s, g.ends),
@@ -234,9 +188,7 @@ func (g *Generator) Report() Report {
 		r.Phases = append(r.Phases, p.Name)
 	}
 	for _, s := range g.streams {
-		s.mu.Lock()
 		r.Streams = append(r.Streams, s.sum.snapshot())
-		s.mu.Unlock()
 	}
 	return r
 }
@@ -267,22 +219,15 @@ func (s *stream) dispatch(ctx context.Context) {
 }
 
 func (s *stream) offer(a arrival) {
-	away := s.away.Load()
-	s.mu.Lock()
 	s.sum.offered(a)
-	if away {
+	if s.away.Load() {
 		s.sum.notSent(a)
-	}
-	s.mu.Unlock()
-	if away {
 		return
 	}
 	select {
 	case s.queue <- a:
 	default:
-		s.mu.Lock()
 		s.sum.overflow(a)
-		s.mu.Unlock()
 	}
 }
 
@@ -298,21 +243,16 @@ func (s *stream) work(ctx context.Context, c *conn) {
 			life = now
 		}
 		if s.away.Load() {
-			s.mu.Lock()
 			s.sum.notSent(a)
-			s.mu.Unlock()
 			continue
 		}
 		late := time.Since(s.start)-a.at > s.cfg.Late
 		status, err := c.do(ctx, a.client)
 		took := time.Since(s.start) - a.at
-		gone := err != nil && s.away.Load()
-		s.mu.Lock()
-		if gone {
+		if err != nil && s.away.Load() {
 			s.sum.notSent(a)
 		} else {
 			s.sum.answered(a, late, took, status, err)
 		}
-		s.mu.Unlock()
 	}
 }

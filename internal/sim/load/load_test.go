@@ -178,9 +178,6 @@ func TestOverLoopbackEveryAnswerIsCountedByItsKind(t *testing.T) {
 		clients.Store(r.Header.Get("X-Forwarded-For"), true)
 		n, _ := strconv.Atoi(strings.TrimPrefix(r.URL.Path, "/"))
 		hits[n].Add(1)
-		if r.Header.Get("X-Class") != fmt.Sprint(n) {
-			t.Errorf("class header %q on path %q", r.Header.Get("X-Class"), r.URL.Path)
-		}
 		switch n {
 		case 0:
 			_, _ = io.WriteString(w, "fine\n")
@@ -198,7 +195,7 @@ func TestOverLoopbackEveryAnswerIsCountedByItsKind(t *testing.T) {
 	cfg := Config{Seed: 3, Phases: []Phase{{"p", 300 * time.Millisecond}}}
 	for n := range 4 {
 		cfg.Streams = append(cfg.Streams, Stream{
-			Name: fmt.Sprint(n), URL: fmt.Sprintf("%s/%d", srv.URL, n), Header: map[string]string{"X-Class": fmt.Sprint(n)},
+			Name: fmt.Sprint(n), URL: fmt.Sprintf("%s/%d", srv.URL, n),
 			Rates: []float64{300}, Clients: 50, Conns: 4,
 		})
 	}
@@ -282,24 +279,6 @@ func TestCancellingEndsTheRunAndKeepsTheSum(t *testing.T) {
 	checkSum(t, r)
 	if c := r.Streams[0].Cells[0]; c.Errors[kindCancelled] == 0 || c.Admitted != 0 {
 		t.Errorf("cell %+v, want cancelled requests only", c)
-	}
-}
-
-func TestValidateNamesEveryFault(t *testing.T) {
-	cfg := Config{
-		Phases: []Phase{{"p", 0}},
-		Streams: []Stream{
-			{Name: "a", URL: "https://x/", Rates: []float64{1}},
-			{Name: "b", URL: "http://x/", Rates: []float64{1, 2}},
-			{Name: "c", URL: "http://x/", Rates: []float64{-1}},
-			{Name: "d", URL: "http://x/", Rates: []float64{1}, Clients: 1<<24 + 1},
-		},
-	}
-	err := cfg.Validate()
-	for _, want := range []string{"length 0s", `"https://x/"`, "2 rates for 1 phases", "rate -1", `"d"`} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("no fault about %s in %v", want, err)
-		}
 	}
 }
 

@@ -1,8 +1,10 @@
 package load
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -103,101 +105,78 @@ func (h *Histogram) Latency() Latency {
 	}
 }
 
-// tally counts what happens to one stream.
+// tally counts what happens to one stream. It is safe for concurrent use.
 type tally struct {
-	name  string
-	bin   time.Duration
-	cells []cellTally
-	// series by bin of the intended time
-	offeredIn, admittedIn, refusedIn, awayIn, failed []uint32
+	bin time.Duration
+
+	mu                sync.Mutex // guards what follows
+	sum               StreamReport
+	admitted, refused []Histogram // by phase
 }
 
-type cellTally struct {
-	Cell
-	admitted, refused Histogram
-}
-
-func newTally(name string, phases int, length, bin time.Duration) tally {
-	bins := int((length + bin - 1) / bin)
-	t := tally{name: name, bin: bin, cells: make([]cellTally, phases)}
-	for _, s := range []*[]uint32{&t.offeredIn, &t.admittedIn, &t.refusedIn, &t.awayIn, &t.failed} {
-		*s = make([]uint32, bins)
+func newTally(name string, phases int, length, bin time.Duration) *tally {
+	t := &tally{bin: bin, sum: StreamReport{Name: name}, admitted: make([]Histogram, phases), refused: make([]Histogram, phases)}
+	for _, s := range t.sum.series() {
+		*s = make([]uint32, (length+bin-1)/bin)
 	}
-	for i := range t.cells {
-		t.cells[i].Errors = map[string]uint64{}
+	for range phases {
+		t.sum.Cells = append(t.sum.Cells, Cell{Errors: map[string]uint64{}})
 	}
 	return t
 }
 
-func (t *tally) offered(a arrival) {
-	t.cells[a.phase].Offered++
-	t.offeredIn[a.at/t.bin]++
+func (s *StreamReport) series() []*[]uint32 {
+	return []*[]uint32{&s.Offered, &s.Admitted, &s.Refused, &s.Away, &s.Failed}
 }
 
-func (t *tally) overflow(a arrival) {
-	t.cells[a.phase].Overflow++
-	t.failed[a.at/t.bin]++
+// count adds an arrival to a counter of its cell and to a series.
+func (t *tally) count(a arrival, counter *uint64, series []uint32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	*counter++
+	series[a.at/t.bin]++
 }
 
-func (t *tally) notSent(a arrival) {
-	t.cells[a.phase].Away++
-	t.awayIn[a.at/t.bin]++
-}
+func (t *tally) offered(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Offered, t.sum.Offered) }
+func (t *tally) overflow(a arrival) { t.count(a, &t.sum.Cells[a.phase].Overflow, t.sum.Failed) }
+func (t *tally) notSent(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Away, t.sum.Away) }
 
 func (t *tally) answered(a arrival, late bool, took time.Duration, status int, err error) {
-	c := &t.cells[a.phase]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c, series := &t.sum.Cells[a.phase], t.sum.Failed
 	if late {
 		c.Late++
 	}
 	switch {
 	case err != nil:
-		t.failure(a, kindOf(err))
-	case status >= 200 && status < 300:
+		c.Errors[kindOf(err)]++
+	case status/100 == 2:
 		c.Admitted++
 		c.AdmittedTime += took
-		t.admittedIn[a.at/t.bin]++
-		c.admitted.Add(took)
+		t.admitted[a.phase].Add(took)
+		series = t.sum.Admitted
 	case status == 429:
 		c.Refused++
-		t.refusedIn[a.at/t.bin]++
-		c.refused.Add(took)
+		t.refused[a.phase].Add(took)
+		series = t.sum.Refused
 	default:
-		t.failure(a, kindOfStatus(status))
+		c.Errors[fmt.Sprintf("status %dxx", status/100)]++
 	}
-}
-
-func (t *tally) failure(a arrival, kind string) {
-	t.cells[a.phase].Errors[kind]++
-	t.failed[a.at/t.bin]++
-}
-
-func kindOfStatus(status int) string {
-	switch status / 100 {
-	case 3:
-		return "status 3xx"
-	case 4:
-		return "status 4xx"
-	case 5:
-		return "status 5xx"
-	}
-	return kindOther
+	series[a.at/t.bin]++
 }
 
 func (t *tally) snapshot() StreamReport {
-	r := StreamReport{
-		Name:     t.name,
-		Offered:  slices.Clone(t.offeredIn),
-		Admitted: slices.Clone(t.admittedIn),
-		Refused:  slices.Clone(t.refusedIn),
-		Away:     slices.Clone(t.awayIn),
-		Failed:   slices.Clone(t.failed),
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.sum
+	for _, s := range r.series() {
+		*s = slices.Clone(*s)
 	}
-	for i := range t.cells {
-		c := t.cells[i].Cell
-		c.Errors = maps.Clone(c.Errors)
-		c.AdmittedLatency = t.cells[i].admitted.Latency()
-		c.RefusedLatency = t.cells[i].refused.Latency()
-		r.Cells = append(r.Cells, c)
+	r.Cells = slices.Clone(r.Cells)
+	for i := range r.Cells {
+		c := &r.Cells[i]
+		c.Errors, c.AdmittedLatency, c.RefusedLatency = maps.Clone(c.Errors), t.admitted[i].Latency(), t.refused[i].Latency()
 	}
 	return r
 }

@@ -14,6 +14,7 @@
 package origin
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -22,6 +23,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 
 	"github.com/subak-io/subak/internal/sim/load"
 )
@@ -107,9 +110,7 @@ func (o *Origin) Reset(cfg Config) error {
 	if len(cfg.Windows) == 0 {
 		cfg.Windows = []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second}
 	}
-	if cfg.LogMax == 0 {
-		cfg.LogMax = 1 << 20
-	}
+	cfg.LogMax = cmp.Or(cfg.LogMax, 1<<20)
 	cfg.Classes = append(slices.Clone(cfg.Classes), "other")
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -156,22 +157,10 @@ func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func endless(w http.ResponseWriter, r *http.Request) {
-	ticker := time.NewTicker(endlessEvery)
-	defer ticker.Stop()
-	out := http.NewResponseController(w)
-	for {
-		if _, err := w.Write([]byte(".")); err != nil {
-			return
-		}
-		if err := out.Flush(); err != nil {
-			return
-		}
-		select {
-		case <-ticker.C:
-		case <-r.Context().Done():
-			return
-		}
-	}
+	_ = rig.Every(r.Context(), endlessEvery, func() error { // until the client has gone
+		_, err := w.Write([]byte("."))
+		return cmp.Or(err, http.NewResponseController(w).Flush())
+	})
 }
 
 func (o *Origin) record(r *http.Request) {

@@ -67,13 +67,13 @@ func TestPeaksAreThoseOfEveryWindowCountedOneByOne(t *testing.T) {
 	})
 }
 
-func TestTheRingGrowsAndThenForgetsTheOldest(t *testing.T) {
+func TestAFullWindowForgetsTheOldest(t *testing.T) {
 	p := newPeaks([]time.Duration{time.Hour})
-	for i := range ringMax + 10 {
+	for i := range windowMost + 10 {
 		p.add(int64(i), 0)
 	}
-	if p.peak[0][0] != ringMax || p.forgotten != 10 {
-		t.Errorf("peak %d, forgotten %d; want %d and 10", p.peak[0][0], p.forgotten, ringMax)
+	if p.peak[0][0] != windowMost || p.forgotten != 10 {
+		t.Errorf("peak %d, forgotten %d; want %d and 10", p.peak[0][0], p.forgotten, windowMost)
 	}
 }
 
@@ -181,13 +181,13 @@ func TestALimitThatChangesJudgesEachWindowByItsOwn(t *testing.T) {
 		first, then int64
 		kept        bool
 	}{{1000, 0, true}, {0, 1000, false}} {
-		claim := Claim{Limit: c.first, Burst: time.Second, Changes: []Change{{At: now, Limit: c.then}}, Over: 5}
+		claim := Claim{Limit: c.first, Burst: time.Second, Changes: []Change{{At: now, Limit: c.then}}}
 		j, err := o.Judge(claim)
-		if err != nil || j.Bound.OK() != c.kept || len(j.Bound.Over) > 0 == c.kept {
+		if err != nil || j.Bound.OK() != c.kept {
 			t.Errorf("%d/s until all had come, then %d/s: %+v (%v)", c.first, c.then, j.Bound, err)
 		}
 	}
-	for _, claim := range []Claim{{Changes: []Change{{At: 2}, {At: 1}}}, {Changes: []Change{{Limit: -1}}}, {Over: -1}} {
+	for _, claim := range []Claim{{Changes: []Change{{At: 2}, {At: 1}}}, {Changes: []Change{{Limit: -1}}}} {
 		if _, err := o.Judge(claim); err == nil {
 			t.Errorf("%+v is judged by", claim)
 		}

@@ -76,8 +76,6 @@ type Claim struct {
 	Burst   time.Duration `json:"burst_ns"`
 	Slots   int64         `json:"slots"`
 	Spread  time.Duration `json:"spread_ns"`
-	// Over is how many broken stretches of each window length to list.
-	Over int `json:"over,omitempty"`
 }
 
 // Change is a limit in requests/s that binds from an instant on.
@@ -86,19 +84,10 @@ type Change struct {
 	Limit int64 `json:"limit"`
 }
 
-// overMax and changesMax bound what a claim may ask for.
-const (
-	overMax    = 1000
-	changesMax = 1000
-)
-
 func (c *Claim) config(windows []time.Duration) (bound.Config, error) {
 	b := bound.Config{
 		Limit: allocator.Rate(c.Limit) * allocator.Unit, Burst: c.Burst, Slots: c.Slots, Spread: c.Spread,
-		Windows: windows, Over: c.Over,
-	}
-	if c.Over < 0 || c.Over > overMax || len(c.Changes) > changesMax {
-		return b, fmt.Errorf("origin: at most %d broken stretches and %d changes", overMax, changesMax)
+		Windows: windows,
 	}
 	limits := []int64{c.Limit}
 	for _, ch := range c.Changes {

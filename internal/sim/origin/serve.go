@@ -77,16 +77,14 @@ func Serve(ctx context.Context, host string, out io.Writer, in io.Reader) error 
 	if err != nil {
 		return err
 	}
-	data, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		return fmt.Errorf("origin: %w", err)
+	var listeners [2]net.Listener
+	for i := range listeners {
+		if listeners[i], err = net.Listen("tcp", net.JoinHostPort(host, "0")); err != nil {
+			return fmt.Errorf("origin: %w", err)
+		}
+		defer listeners[i].Close()
 	}
-	defer func() { _ = data.Close() }()
-	control, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		return fmt.Errorf("origin: %w", err)
-	}
-	defer func() { _ = control.Close() }()
+	data, control := listeners[0], listeners[1]
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if in != nil {

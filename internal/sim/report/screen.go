@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"unicode/utf8"
 
 	"golang.org/x/term"
 )
@@ -72,8 +71,7 @@ func (s *Screen) Draw(frame []string) {
 	}
 	b.WriteString(clearBelow)
 	for _, line := range frame {
-		b.WriteString(cut(line, width-1))
-		b.WriteByte('\n')
+		fmt.Fprintf(&b, "%.*s\n", width-1, line)
 	}
 	s.drawn = len(frame)
 	fmt.Fprint(s.out, b.String())
@@ -94,12 +92,4 @@ func (s *Screen) eraseLocked() {
 		fmt.Fprintf(s.out, "\x1b[%dA\r%s", s.drawn, clearBelow)
 		s.drawn = 0
 	}
-}
-
-// cut shortens a line to n characters.
-func cut(line string, n int) string {
-	if utf8.RuneCountInString(line) <= n {
-		return line
-	}
-	return string([]rune(line)[:n])
 }

@@ -212,3 +212,19 @@ func Await(ctx context.Context, every time.Duration, holds func() bool) error {
 	}
 	return nil
 }
+
+// Every calls f at once and then at each period, until ctx ends or f fails. It returns the cause.
+func Every(ctx context.Context, period time.Duration, f func() error) error {
+	ticker := time.NewTicker(period)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		if err := f(); err != nil {
+			return err
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}

@@ -4,6 +4,7 @@ package simulate
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,16 +94,11 @@ func (c *Change) Words() string {
 	if c.Limit != "" {
 		words = append(words, "limit "+c.Limit)
 	}
-	for _, pairs := range []struct {
-		what string
-		of   map[string]string
-	}{{"reserve ", c.Reserve}, {"weight ", c.Weights}} {
-		var all []string
-		for name, value := range pairs.of {
-			all = append(all, pairs.what+name+"="+value)
-		}
-		slices.Sort(all)
-		words = append(words, all...)
+	for _, name := range slices.Sorted(maps.Keys(c.Reserve)) {
+		words = append(words, "reserve "+name+"="+c.Reserve[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Weights)) {
+		words = append(words, "weight "+name+"="+c.Weights[name])
 	}
 	for _, name := range c.Without {
 		words = append(words, "without "+name)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -193,18 +194,7 @@ func isRemark(c int, rows []table.Row) bool {
 }
 
 // plain reports whether a node may have the name.
-func plain(name string) bool {
-	if name == "" || len(name) > 64 || strings.ContainsAny(name[:1], "._-") {
-		return false
-	}
-	for _, b := range []byte(name) {
-		letter := b|0x20 >= 'a' && b|0x20 <= 'z'
-		if !letter && (b < '0' || b > '9') && b != '.' && b != '_' && b != '-' {
-			return false
-		}
-	}
-	return true
-}
+var plain = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`).MatchString
 
 func (t *matrix) row(row table.Row) {
 	line, record := row.Line, row.Cells

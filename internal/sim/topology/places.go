@@ -13,23 +13,21 @@ import (
 func Cities22() Topology { return between("cities22", cities()) }
 
 // Five is the topology of the demo: five of the 22 cities, on four continents.
-func Five() Topology {
+func Five() Topology { return between("five", named("ams", "fra", "iad", "gru", "sin")) }
+
+func named(names ...string) (places []Place) {
 	all := Topology{Places: cities()}
-	var five []Place
-	for _, name := range []string{"ams", "fra", "iad", "gru", "sin"} {
-		five = append(five, all.Places[all.Index(name)])
+	for _, name := range names {
+		places = append(places, all.Places[all.Index(name)])
 	}
-	return between("five", five)
+	return places
 }
 
 // four is four cities of equal weight, on both sides of the Atlantic.
 func four() Topology {
-	all := Topology{Places: cities()}
-	var places []Place
-	for _, name := range []string{"ams", "fra", "iad", "jfk"} {
-		p := all.Places[all.Index(name)]
-		p.Weight = 1
-		places = append(places, p)
+	places := named("ams", "fra", "iad", "jfk")
+	for i := range places {
+		places[i].Weight = 1
 	}
 	return between("four", places)
 }

@@ -24,6 +24,7 @@ package topology
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -109,14 +110,7 @@ func (t Topology) MaxRTT() (rtt time.Duration) {
 }
 
 // Index is the position of the place of a name, -1 for none.
-func (t Topology) Index(name string) int {
-	for i := range t.Places {
-		if t.Places[i].Name == name {
-			return i
-		}
-	}
-	return -1
-}
+func (t Topology) Index(name string) int { return slices.Index(t.Names(), name) }
 
 // Names are those of the places, in order.
 func (t Topology) Names() []string {
