@@ -23,7 +23,6 @@ type table struct {
 // due. Only replace and snapshot may be called from another goroutine.
 type core struct {
 	hosts    int
-	mtu      int
 	capacity int // packets in flight at most
 	links    []link
 	nat      *nat // nil when no host has any
@@ -43,8 +42,8 @@ type counts struct {
 	untranslated                                                       atomic.Int64
 }
 
-func newCore(hosts, mtu, capacity int, seed uint64) *core {
-	c := &core{hosts: hosts, mtu: mtu, capacity: capacity}
+func newCore(hosts, capacity int, seed uint64) *core {
+	c := &core{hosts: hosts, capacity: capacity}
 	for src := range hosts {
 		for dst := range hosts {
 			c.links = append(c.links, newLink(seed, src, dst))
@@ -77,7 +76,7 @@ func (c *core) replace(rules []Rule) error {
 func (c *core) receive(host int, packet []byte, now int64) {
 	c.counts.received.Add(1)
 	src, dst, ok := ends(packet)
-	if !ok || len(packet) > c.mtu {
+	if !ok || len(packet) > mtu {
 		c.counts.malformed.Add(1)
 		return
 	}
@@ -158,12 +157,12 @@ func (c *core) keep(packet []byte) []byte {
 	if n := len(c.free); n > 0 {
 		b, c.free = c.free[n-1], c.free[:n-1]
 	} else {
-		b = make([]byte, c.mtu)
+		b = make([]byte, mtu)
 	}
-	return b[:copy(b[:c.mtu], packet)]
+	return b[:copy(b[:mtu], packet)]
 }
 
-func (c *core) release(b []byte) { c.free = append(c.free, b[:c.mtu]) }
+func (c *core) release(b []byte) { c.free = append(c.free, b[:mtu]) }
 
 func (c *core) snapshot() Stats {
 	n := &c.counts

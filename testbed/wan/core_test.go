@@ -34,7 +34,7 @@ func TestEveryPacketEndsInOneCountAndArrivesWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const hosts = 3
 		capacity := rapid.IntRange(1, 30).Draw(t, "capacity")
-		c := newCore(hosts, mtu, capacity, rapid.Uint64().Draw(t, "seed"))
+		c := newCore(hosts, capacity, rapid.Uint64().Draw(t, "seed"))
 		sentTo := map[uint64]int{}
 		now, number := int64(0), uint64(0)
 		check := func(packets [][]byte, to []int) {
@@ -83,7 +83,7 @@ func TestEveryPacketEndsInOneCountAndArrivesWhole(t *testing.T) {
 }
 
 func TestTheCapOnPacketsInFlightIsCounted(t *testing.T) {
-	c := newCore(2, mtu, 10, 1)
+	c := newCore(2, 10, 1)
 	for range 25 {
 		c.receive(0, packet4(0, 1, nil), 0)
 	}
@@ -94,7 +94,7 @@ func TestTheCapOnPacketsInFlightIsCounted(t *testing.T) {
 
 func TestAPacketThatDoesNotFitLeavesTheFatesOfOthersAlone(t *testing.T) {
 	fates := func(capacity int) []int64 {
-		c := newCore(2, mtu, capacity, 1)
+		c := newCore(2, capacity, 1)
 		if err := c.replace([]Rule{{}, {Delay: time.Second, Loss: million / 2}, {}, {}}); err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestAPacketThatDoesNotFitLeavesTheFatesOfOthersAlone(t *testing.T) {
 }
 
 func TestABlockOfAnyLengthCutsWhatIsInFlight(t *testing.T) {
-	c := newCore(2, mtu, 10, 1)
+	c := newCore(2, 10, 1)
 	set := func(r Rule) {
 		t.Helper()
 		if err := c.replace([]Rule{{}, r, {Delay: time.Second}, {}}); err != nil {
@@ -140,7 +140,7 @@ func TestABlockOfAnyLengthCutsWhatIsInFlight(t *testing.T) {
 }
 
 func TestNextSaysHowLongUntilAPacketIsDue(t *testing.T) {
-	c := newCore(2, mtu, 10, 1)
+	c := newCore(2, 10, 1)
 	if _, _, wait, ok := c.next(0); ok || wait >= 0 {
 		t.Errorf("an empty switch: %d, %v", wait, ok)
 	}
@@ -165,7 +165,7 @@ func TestNextSaysHowLongUntilAPacketIsDue(t *testing.T) {
 
 func TestATableIsSeenWholeOrNotAtAll(t *testing.T) {
 	const hosts = 6
-	c := newCore(hosts, mtu, 10, 1)
+	c := newCore(hosts, 10, 1)
 	stop := make(chan struct{})
 	var wait sync.WaitGroup
 	for writer := range 2 {

@@ -302,7 +302,7 @@ func FuzzTranslate(f *testing.F) {
 	f.Add(segmentBytes(protocolTCP, at(address4(0), 1), at(address4(2), 2), 0, nil))
 	f.Add(packet6(0, 1, []byte("payload")))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		c := newCore(3, mtu, 10, 1)
+		c := newCore(3, 10, 1)
 		c.nat = newNAT(twoNATs())
 		c.receive(0, bytes.Clone(p), 0)
 		s := c.snapshot()

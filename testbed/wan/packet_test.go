@@ -65,7 +65,7 @@ func TestHostilePacketsAreCountedAndDropped(t *testing.T) {
 		"router solicitation": {solicitation, 0, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newCore(2, mtu, 10, 1)
+			s := newCore(2, 10, 1)
 			s.receive(0, c.packet, 0)
 			got := s.snapshot()
 			if got.Malformed != c.malformed || got.Unroutable != c.unroutable || got.InFlight != c.forwarding {
@@ -89,7 +89,7 @@ func FuzzReceive(f *testing.F) {
 	f.Add(packet4(0, 1, []byte("payload")))
 	f.Add(packet6(0, 1, []byte("payload")))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		c := newCore(2, mtu, 10, 1)
+		c := newCore(2, 10, 1)
 		c.receive(0, p, 0)
 		s := c.snapshot()
 		if s.Received != 1 || ended(s) != 1 {

@@ -132,7 +132,7 @@ type control struct{ core atomic.Pointer[core] }
 
 // Start makes the switch forward packets.
 func (s *control) Start(cfg Config, _ *int) error {
-	c := newCore(len(cfg.Hosts), mtu, inFlightMost, cfg.Seed)
+	c := newCore(len(cfg.Hosts), inFlightMost, cfg.Seed)
 	if len(cfg.NAT) > 0 {
 		c.nat = newNAT(cfg.NAT)
 	}
