@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/allocator/ledger"
 )
 
 // Mode selects the variant of the protocol that a run tests.
@@ -55,3 +57,26 @@ func ParseMode(s string) (Mode, error) {
 
 // ModeOf returns the mode of a seed in a campaign that rotates through all modes.
 func ModeOf(seed uint64) Mode { return Mode(seed % uint64(modeCount)) }
+
+// OfLaterVersion returns a copy of a packet as the next minor version might write it in the mode
+// MixedVersions: with two more fields at its end. A packet is one MessagePack array, whose first
+// field is the version.
+func OfLaterVersion(packet []byte) []byte {
+	const array16 = 0xdc // shorter arrays have their length in the low half of the first byte
+	fields, rest := int(packet[0]&0xf), packet[1:]
+	if packet[0] == array16 {
+		fields, rest = int(packet[1])<<8|int(packet[2]), packet[3:]
+	}
+	fields += 2
+	return slices.Concat([]byte{array16, byte(fields >> 8), byte(fields), rest[0] + 1}, rest[1:], []byte{0xa3, 'n', 'e', 'w', 7})
+}
+
+// WithoutReleases returns a copy of r for the mode NoRelease.
+func WithoutReleases(r *ledger.Row) *ledger.Row {
+	c := *r
+	c.Sections = slices.Clone(r.Sections)
+	for i := range c.Sections {
+		c.Sections[i].Caps = nil
+	}
+	return &c
+}

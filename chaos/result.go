@@ -8,8 +8,6 @@ import (
 
 // A Runner runs simulations. It is safe for concurrent use.
 type Runner interface {
-	// Name returns the adversary's name on the command line.
-	Name() string
 	// Counters lists the runner's counters, in the order of Result.Seen.
 	Counters() []Counter
 	// Run simulates one seed for the given number of steps, or until a check fails. It is
@@ -24,8 +22,7 @@ type Runner interface {
 type Result struct {
 	Seed    uint64
 	Mode    Mode
-	Profile string // the kind of adversary that the seed chose
-	Nodes   int
+	Profile string        // the kind of adversary that the seed chose
 	Steps   int64         // decisions of the adversary
 	Actions int64         // single events: a row delivered, a clock advanced ...
 	Virtual time.Duration // true time that passed

@@ -199,12 +199,12 @@ func (s *search) majorityLost() bool {
 	}
 	for id, e := range s.Epochs {
 		left := 0
-		for name := range e.Members {
-			if h := s.host(name); h.Up && !h.Ledger.Standing().Recovering {
+		for _, n := range e.Nodes {
+			if h := s.host(n.Name); h.Up && !h.Ledger.Standing().Recovering {
 				left++
 			}
 		}
-		if !id.Less(newest.Core.Active()) && 2*left <= len(e.Members) {
+		if !id.Less(newest.Core.Active()) && 2*left <= len(e.Nodes) {
 			return true
 		}
 	}

@@ -1,5 +1,7 @@
 package mixed
 
+import "github.com/subak-io/subak/internal/sim/engine"
+
 // A lineage must never admit more than an allowance. The docs excuse counts that all their
 // holders have lost, so the check follows what each process, disk and record must know. When a
 // majority loses its memory, or a new lineage begins, it forgets only what no survivor knows.
@@ -83,7 +85,7 @@ func (w *world) forgive(t *tally) {
 	var known [budgets]int64
 	for _, m := range w.machines {
 		switch memory := m.remembered(); {
-		case !lists(t.inForce(), m.Name):
+		case !engine.Lists(t.inForce(), m.Name):
 		case memory.lineage == t:
 			known = greater(known, memory.spent)
 		case m.process == nil || m.hadCounts == t: // not a newcomer, which has lost nothing
@@ -123,14 +125,14 @@ func (w *world) countExcess() {
 		}
 		switch all := w.admitted[b]; {
 		case amount == 0 || amount >= ample:
-		case all > amount && w.seen[rivalsRan] > 0:
-			w.seen[excessByRivals] = 1
+		case all > amount && w.seen.RivalsRan > 0:
+			w.seen.ExcessByRivals = 1
 		case all > amount:
-			w.seen[excessByLostMemory] = 1
+			w.seen.ExcessByLostMemory = 1
 		case b == api && all+w.spentByProxy > amount:
-			w.seen[excessByProxy] = 1
+			w.seen.ExcessByProxy = 1
 		case all > amount*9/10:
-			w.seen[allowanceSpent] = 1
+			w.seen.AllowanceSpent = 1
 		}
 	}
 }

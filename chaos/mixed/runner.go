@@ -15,38 +15,23 @@ const Faults = 4
 // Runner is the mixed campaign as a [chaos.Runner]. It has no modes.
 type Runner struct{}
 
-// Name returns the adversary's name.
-func (Runner) Name() string { return "mixed" }
-
-// Each counter counts runs.
-const (
-	served = iota
-	allowanceSpent
-	rivalsRan
-	excessByRivals
-	excessByLostMemory
-	excessByProxy
-	neededFirstStart
-	neededForget
-	neededUpgrade
-	gapTrial
-	counters
-)
+// seen is the outcomes of a run, each 0 or 1. See [chaos.Counters].
+type seen struct {
+	Served             int64 `must:"service returned"`
+	AllowanceSpent     int64 `must:"an allowance was spent, and not exceeded"`
+	RivalsRan          int64 `must:"excused: lineages that were cut off from each other had a limit each"`
+	ExcessByRivals     int64 `may:"excused: such lineages exceeded an allowance together"`
+	ExcessByLostMemory int64 `may:"excused: an allowance was exceeded by counts that no survivor knew"`
+	ExcessByProxy      int64 `may:"excused: an allowance was exceeded by a proxy's quota"`
+	NeededFirstStart   int64 `must:"excused: refuse lost its majority, and the operator repeated the first start"`
+	NeededForget       int64 `may:"excused: the status asked for subak forget"`
+	NeededUpgrade      int64 `may:"excused: released nodes cannot merge, and the operator upgraded them"`
+	GapTrial           int64 `may:"known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"`
+}
 
 // Counters lists the outcomes of a run, and then all pairs of features.
 func (Runner) Counters() []chaos.Counter {
-	all := []chaos.Counter{
-		served:             {Name: "service returned", Must: true},
-		allowanceSpent:     {Name: "an allowance was spent, and not exceeded", Must: true},
-		rivalsRan:          {Name: "excused: lineages that were cut off from each other had a limit each", Must: true},
-		excessByRivals:     {Name: "excused: such lineages exceeded an allowance together"},
-		excessByLostMemory: {Name: "excused: an allowance was exceeded by counts that no survivor knew"},
-		excessByProxy:      {Name: "excused: an allowance was exceeded by a proxy's quota"},
-		neededFirstStart:   {Name: "excused: refuse lost its majority, and the operator repeated the first start", Must: true},
-		neededUpgrade:      {Name: "excused: released nodes cannot merge, and the operator upgraded them"},
-		gapTrial:           {Name: "known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"},
-		neededForget:       {Name: "excused: the status asked for subak forget"},
-	}
+	all := chaos.Counters(seen{})
 	for a, b := range pairs {
 		all = append(all, chaos.Counter{Name: fmt.Sprintf("%v with %v", a, b), Must: canMeet(a, b)})
 	}
@@ -56,13 +41,13 @@ func (Runner) Counters() []chaos.Counter {
 // Run simulates a seed with the given number of faults.
 func (Runner) Run(seed uint64, _ chaos.Mode, faults int) chaos.Result {
 	w := play(seed, faults, nil)
-	seen := w.seen[:]
+	counts := chaos.Counts(w.seen)
 	for a, b := range pairs {
-		seen = append(seen, int64(w.met[a]>>b&1))
+		counts = append(counts, int64(w.met[a]>>b&1))
 	}
 	return chaos.Result{
-		Seed: seed, Profile: w.plan.String(), Nodes: w.plan.nodes, Steps: int64(faults), Actions: w.Events,
-		Virtual: time.Duration(w.Now), Hash: uint64(w.Hash), PeakPPM: w.peak, Seen: seen, Violation: w.Violation,
+		Seed: seed, Profile: w.plan.String(), Steps: int64(faults), Actions: w.Events,
+		Virtual: time.Duration(w.Now), Hash: uint64(w.Hash), PeakPPM: w.peak, Seen: counts, Violation: w.Violation,
 	}
 }
 
@@ -102,13 +87,14 @@ func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
 
 // Summary prints the totals of the counters: the outcomes, and for each feature the runs in
 // which it met its rarest partner.
-func (r Runner) Summary(totals []int64) string {
+func (Runner) Summary(totals []int64) string {
 	var b strings.Builder
-	for i, c := range r.Counters()[:counters] {
+	outcomes := chaos.Counters(seen{})
+	for i, c := range outcomes {
 		fmt.Fprintf(&b, "%8d  %s\n", totals[i], c.Name)
 	}
 	var runs [features][features]int64
-	next, possible, met := counters, 0, 0
+	next, possible, met := len(outcomes), 0, 0
 	for x, y := range pairs {
 		runs[x][y], runs[y][x] = totals[next], totals[next]
 		if next++; canMeet(x, y) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 // checkReadiness checks that a process does not count as serving for long while it admits nothing.
@@ -85,7 +85,7 @@ func (w *world) heal() {
 	case w.Violation != nil:
 	case w.serves():
 		w.logf("service has returned after %v", time.Duration(w.Now-from))
-		w.seen[served] = 1
+		w.seen.Served = 1
 	default:
 		w.Fail("service", "it has not returned %v after the last fault\n%s", time.Duration(w.Now-from), w)
 	}
@@ -95,15 +95,15 @@ func (w *world) heal() {
 func (w *world) rescue() bool {
 	switch {
 	case w.plan.policy == refuse && w.majorityLost():
-		w.seen[neededFirstStart] = 1
+		w.seen.NeededFirstStart = 1
 		w.repeatFirstStart()
 	case w.plan.policy == refuse && w.trialProvesNobody():
-		w.seen[gapTrial] = 1
+		w.seen.GapTrial = 1
 		w.repeatFirstStart()
 	case w.upgradeRivals():
-		w.seen[neededUpgrade] = 1
+		w.seen.NeededUpgrade = 1
 	case w.forget():
-		w.seen[neededForget] = 1
+		w.seen.NeededForget = 1
 	default:
 		return false
 	}
@@ -131,14 +131,14 @@ func (w *world) halfLost(t *tally) bool {
 		}
 	}
 	from = cmp.Or(from, t.greatest)
-	for id, e := range t.epochs {
+	for id, doc := range t.epochs {
 		left := 0
 		for _, p := range w.running {
-			if p.lineage == t && !p.Ledger.Standing().Recovering && lists(e.doc, p.Name) {
+			if p.lineage == t && !p.Ledger.Standing().Recovering && engine.Lists(doc, p.Name) {
 				left++
 			}
 		}
-		if !id.Less(from) && 2*left <= len(e.doc.Nodes) {
+		if !id.Less(from) && 2*left <= len(doc.Nodes) {
 			return true
 		}
 	}
@@ -150,10 +150,6 @@ func (w *world) halfLost(t *tally) bool {
 func (w *world) trialProvesNobody() bool {
 	return slices.ContainsFunc(w.running, (*process).tries) &&
 		!slices.ContainsFunc(w.running, func(p *process) bool { return p.Up && p.Ledger.Standing().Proved })
-}
-
-func lists(d *epoch.Document, name string) bool {
-	return slices.ContainsFunc(d.Nodes, func(n epoch.Node) bool { return n.Name == name })
 }
 
 // String describes the running processes.

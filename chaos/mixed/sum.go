@@ -20,15 +20,9 @@ type tally struct {
 	rival  bool
 	served bool // some process was ready in it
 
-	epochs   map[ledger.EpochID]known
-	greatest ledger.EpochID // ever activated
+	epochs   map[ledger.EpochID]*epoch.Document // all that some process has adopted
+	greatest ledger.EpochID                     // ever activated
 	count
-}
-
-// known is an epoch that some process has adopted.
-type known struct {
-	*ledger.Epoch
-	doc *epoch.Document
 }
 
 func (t *tally) String() string { return fmt.Sprintf("lineage %d", t.number) }
@@ -40,7 +34,7 @@ func (w *world) lineageOf(r *epoch.Record) *tally {
 			return t
 		}
 	}
-	t := &tally{number: len(w.lineages) + 1, root: r.Epoch.Root, epochs: map[ledger.EpochID]known{}}
+	t := &tally{number: len(w.lineages) + 1, root: r.Epoch.Root, epochs: map[ledger.EpochID]*epoch.Document{}}
 	t.know(r.Epoch, r.Doc)
 	t.activate(r.Epoch.ID)
 	w.lineages = append(w.lineages, t)
@@ -49,7 +43,7 @@ func (w *world) lineageOf(r *epoch.Record) *tally {
 
 func (t *tally) know(e *ledger.Epoch, doc *epoch.Document) {
 	if _, ok := t.epochs[e.ID]; !ok {
-		t.epochs[e.ID] = known{e, doc}
+		t.epochs[e.ID] = doc
 	}
 }
 
@@ -62,7 +56,7 @@ func (t *tally) activate(id ledger.EpochID) {
 	}
 }
 
-func (t *tally) inForce() *epoch.Document { return t.epochs[t.greatest].doc }
+func (t *tally) inForce() *epoch.Document { return t.epochs[t.greatest] }
 
 // judge runs after each turn of a core. Between turns a share can only fall.
 func (w *world) judge(h *engine.Host) {
@@ -128,7 +122,7 @@ func (w *world) checkSum() {
 				w.Fail("sum", "%v enforces %d of %s, whose limit is %d", t, sum, inForce[b].Name, most)
 			}
 			if t.rival && total > 0 {
-				w.seen[rivalsRan] = 1
+				w.seen.RivalsRan = 1
 				continue
 			}
 			if total, greatest = total+sum, max(greatest, most); total > greatest {

@@ -37,7 +37,7 @@ type world struct {
 	lasting   set // features that are in effect until a fault ends them
 	effect    set // those seen since the last beat
 	met       meetings
-	seen      [counters]int64
+	seen      seen
 	peak      int64 // of a lineage's sum, in ppm of its limit
 }
 

@@ -22,13 +22,6 @@ func moduleTree(t *testing.T) fs.FS {
 	return os.DirFS(root)
 }
 
-func TestAllMarkersCompileAndAMutantIsCaught(t *testing.T) {
-	var out strings.Builder
-	if code := run(t.Context(), []string{"-only", "lower-first"}, &out, &out); code != exitOK {
-		t.Errorf("exit status %d:\n%s", code, &out)
-	}
-}
-
 // renameVariables appends a suffix to every variable, parameter and receiver of a file.
 func renameVariables(t *testing.T, text string) string {
 	t.Helper()

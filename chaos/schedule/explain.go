@@ -49,21 +49,17 @@ func (w *world) tellAction(a Action) {
 	if w.story == nil {
 		return
 	}
-	what := a.Kind.String()
 	switch a.Kind {
-	case Pass:
-		what = "" // the clock of the next line shows it
+	case Pass: // the clock of the next line shows it
+	case Publish, Edit, Start, Crash: // tells itself
 	case Deliver:
-		what = fmt.Sprintf("hears #%d", a.Ref)
-	case Publish, Edit, Start, Crash:
-		what = "" // tells itself
+		w.tell("n%d hears #%d", a.Node, a.Ref)
 	case Demand:
-		what = fmt.Sprintf("demands %d of b%d", a.Arg, a.Ref)
+		w.tell("n%d demands %d of b%d", a.Node, a.Arg, a.Ref)
 	case Skew:
-		what = fmt.Sprintf("clock at %+d ppm", a.Arg)
-	}
-	if what != "" {
-		w.tell("n%d %s", a.Node, what)
+		w.tell("n%d clock at %+d ppm", a.Node, a.Arg)
+	default:
+		w.tell("n%d %s", a.Node, a.Kind)
 	}
 }
 

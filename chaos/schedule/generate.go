@@ -162,18 +162,21 @@ func (w *world) turn(h Habit) {
 	}
 }
 
-// anyone picks a running process, nil if there is none.
-func (w *world) anyone() *process {
-	at := w.rng.IntN(w.nodes)
-	for range w.nodes {
-		if p := w.procs[at]; p != nil {
-			return p
-		}
-		if at++; at == w.nodes {
-			at = 0
+// find returns the first name that fits, going round from a random one.
+func (w *world) find(fits func(n uint8) bool) (n uint8, ok bool) {
+	from := w.rng.IntN(w.nodes)
+	for i := range w.nodes {
+		if n = uint8((from + i) % w.nodes); fits(n) {
+			return n, true
 		}
 	}
-	return nil
+	return n, false
+}
+
+// anyone picks a running process, nil if there is none.
+func (w *world) anyone() *process {
+	n, _ := w.find(func(n uint8) bool { return w.procs[n] != nil })
+	return w.procs[n]
 }
 
 func (w *world) publishes(n uint8) {

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"math"
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -47,7 +46,8 @@ func (w *world) mayHang(p *process) bool {
 // nothing left is gone.
 func (w *world) fade() {
 	w.ghosts = slices.DeleteFunc(w.ghosts, func(g *process) bool {
-		if w.advance(g); g.next < math.MaxInt64 {
+		w.advance(g)
+		if slices.ContainsFunc(g.planes[:], func(pl plane) bool { return len(pl.steps) > 1 }) {
 			return false
 		}
 		w.stop(g)

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"math"
+	"slices"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
@@ -30,24 +31,18 @@ type process struct {
 	demand    [maxBudgets]allocator.Rate
 	planes    [maxBudgets]plane
 	committed [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
-	next      int64                      // own clock: when the first of the planes steps down
 
 	// A cache of the epochs that the ledger refuses under refusedBy. Asking again would be
 	// the most expensive part of a delivery.
 	refusedBy *ledger.Epoch
 	refused   [4]*ledger.Epoch
 	refusals  uint8
-
-	// Places of the world's budgets in the ledger under epoch seen, -1 if absent.
-	seen   *ledger.Epoch
-	places [maxBudgets]int8
 }
 
 // plane is the data plane of one budget. What it enforces depends on the
 // process's clock alone.
 type plane struct {
-	steps []ledger.Step
-	at    int // index of the step in force
+	steps []ledger.Step // the first is in force
 	rate  allocator.Rate
 	// What a watchdog may enforce, and from when (own clock).
 	static     allocator.Rate
@@ -57,21 +52,12 @@ type plane struct {
 // place returns the ledger's index of the world's budget u, -1 if the adopted
 // epoch lacks it.
 func (p *process) place(u int) int {
-	if e := p.l.Epoch(); e != p.seen {
-		p.seen = e
-		for i := range p.places {
-			p.places[i] = -1
-		}
-		for b := range e.Budgets {
-			p.places[budgetOf(e, b)] = int8(b)
-		}
-	}
-	return int(p.places[u])
+	return placeOf(p.l.Epoch(), budgetName(u))
 }
 
 // refuses reports that e was refused under the present epoch.
 func (p *process) refuses(e *ledger.Epoch) bool {
-	return p.refusedBy == p.l.Epoch() && (p.refused[0] == e || p.refused[1] == e || p.refused[2] == e || p.refused[3] == e)
+	return p.refusedBy == p.l.Epoch() && slices.Contains(p.refused[:], e)
 }
 
 func (p *process) noteRefusal(e *ledger.Epoch) {
@@ -92,7 +78,7 @@ func (w *world) follow(p *process) {
 	for u := range w.budgets {
 		pl := &p.planes[u]
 		var rate, committed allocator.Rate
-		pl.at, pl.steps = 0, pl.steps[:0]
+		pl.steps = pl.steps[:0]
 		pl.static, pl.staticFrom = 0, 0
 		if b := p.place(u); b >= 0 {
 			pl.steps = p.l.Steps(now, b, pl.steps)
@@ -104,36 +90,21 @@ func (w *world) follow(p *process) {
 		w.committed[u] += committed - p.committed[u]
 		pl.rate, p.committed[u] = rate, committed
 	}
-	p.schedule(w.budgets)
-}
-
-// schedule notes when the planes step down next.
-func (p *process) schedule(budgets int) {
-	p.next = math.MaxInt64
-	for u := range budgets {
-		if pl := &p.planes[u]; pl.at < len(pl.steps) {
-			p.next = min(p.next, pl.steps[pl.at].Until)
-		}
-	}
 }
 
 // advance lets the planes step down by the process's clock.
 func (w *world) advance(p *process) {
 	now := p.clock.At(w.t)
-	if now < p.next {
-		return
-	}
 	for u := range w.budgets {
 		pl := &p.planes[u]
-		for pl.at < len(pl.steps) && now >= pl.steps[pl.at].Until {
-			pl.at++
-			rate := pl.steps[pl.at].Rate
+		for len(pl.steps) > 0 && now >= pl.steps[0].Until {
+			pl.steps = slices.Delete(pl.steps, 0, 1)
+			rate := pl.steps[0].Rate
 			w.sum[u] += rate - pl.rate
 			pl.rate = rate
 			w.seen.Lapsed++
 		}
 	}
-	p.schedule(w.budgets)
 }
 
 // takeOver is the watchdog: it enforces the static shares that are safe by now.
@@ -149,9 +120,8 @@ func (w *world) takeOver(p *process) {
 			w.seen.Fallback++
 		}
 		pl.rate = pl.static
-		pl.at, pl.steps = 0, append(pl.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: pl.static})
+		pl.steps = append(pl.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: pl.static})
 	}
-	p.schedule(w.budgets)
 }
 
 // stop ends what the process enforces.

@@ -39,9 +39,6 @@ func New(o Options) *Runner {
 	return r
 }
 
-// Name returns the adversary's name on the command line.
-func (r *Runner) Name() string { return "schedule" }
-
 // Counters returns what a run counts.
 func (r *Runner) Counters() []chaos.Counter {
 	return chaos.Counters((&world{Options: r.Options}).counted()...)
@@ -95,7 +92,7 @@ func (w *world) play(schedule []Action) *world {
 
 func (w *world) result() chaos.Result {
 	return chaos.Result{
-		Seed: w.seed, Mode: w.mode, Profile: w.profile, Nodes: w.nodes, Steps: w.step, Actions: w.acted, Virtual: time.Duration(w.t),
+		Seed: w.seed, Mode: w.mode, Profile: w.profile, Steps: w.step, Actions: w.acted, Virtual: time.Duration(w.t),
 		Hash: uint64(w.hash), PeakPPM: w.peak, Seen: chaos.Counts(w.counted()...), Violation: w.failed,
 	}
 }

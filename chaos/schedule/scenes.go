@@ -124,12 +124,8 @@ func (w *world) scene() {
 
 // outsider returns a name that is not a member, plus one; 0 if there is none.
 func (w *world) outsider(not uint8) uint8 {
-	at := w.rng.IntN(w.nodes)
-	for range w.nodes {
-		if w.greatest.Position(ledger.NodeID(at)) < 0 && uint8(at+1) != not {
-			return uint8(at + 1)
-		}
-		at = (at + 1) % w.nodes
+	if n, ok := w.find(func(n uint8) bool { return w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != not }); ok {
+		return n + 1
 	}
 	return 0
 }

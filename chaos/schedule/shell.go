@@ -59,22 +59,12 @@ func (w *world) post(id int32, r *ledger.Row, p *process) {
 		w.seen.Extra++
 	}
 	if w.mode == chaos.NoRelease {
-		r = withoutCaps(r)
+		r = chaos.WithoutReleases(r)
 	}
 	w.pool = append(w.pool, message{id, w.travel(r, e), e})
 }
 
 func isParent(e *ledger.Epoch, x ledger.NodeID) bool { return slices.Contains(e.ParentRoster, x) }
-
-// withoutCaps removes the releases from r. That may cost time but not safety.
-func withoutCaps(r *ledger.Row) *ledger.Row {
-	c := *r
-	c.Sections = append([]ledger.Section(nil), r.Sections...)
-	for i := range c.Sections {
-		c.Sections[i].Caps = nil
-	}
-	return &c
-}
 
 // deliver lets a row arrive at p.
 func (w *world) deliver(m *message, a Action, p *process) {

@@ -23,15 +23,11 @@ func (w *world) startWith(n uint8, file int32, regress int) {
 
 // revive starts a name that does not run, if there is one.
 func (w *world) revive() bool {
-	at := w.rng.IntN(w.nodes)
-	for range w.nodes {
-		if w.procs[at] == nil {
-			w.startAgain(uint8(at))
-			return true
-		}
-		at = (at + 1) % w.nodes
+	n, ok := w.find(func(n uint8) bool { return w.procs[n] == nil })
+	if ok {
+		w.startAgain(n)
 	}
-	return false
+	return ok
 }
 
 func (w *world) crashOrRevive(n uint8) {

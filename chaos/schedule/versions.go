@@ -2,9 +2,9 @@ package schedule
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/gossip/wire"
 )
 
@@ -21,7 +21,7 @@ func (w *world) travel(r *ledger.Row, e *ledger.Epoch) *ledger.Row {
 		return r
 	}
 	if r.Node%2 == 1 {
-		packet = ofLaterVersion(slices.Clone(packet))
+		packet = chaos.OfLaterVersion(packet)
 	}
 	for _, part := range extra {
 		if _, err := w.dec.Decode(part); err != nil {
@@ -34,27 +34,4 @@ func (w *world) travel(r *ledger.Row, e *ledger.Epoch) *ledger.Row {
 		return r
 	}
 	return got.Row
-}
-
-// ofLaterVersion is a packet as the next minor version would write it: with two
-// more fields at its end. A packet is one array of up to 65535 fields, whose
-// first says the format.
-func ofLaterVersion(packet []byte) []byte {
-	const fix16, array16 = 0x90, 0xdc
-	more := []byte{0x07, 0xa5, 'l', 'a', 't', 'e', 'r'}
-	switch n := len(packet); {
-	case n > 1 && packet[0]&0xf0 == fix16 && packet[0]&0x0f < 14:
-		packet[0] += 2
-		packet[1]++
-	case n > 1 && packet[0]&0xf0 == fix16:
-		fields := packet[0]&0x0f + 2
-		packet = append([]byte{array16, 0, fields}, packet[1:]...)
-		packet[3]++
-	case n > 3 && packet[0] == array16:
-		packet[2] += 2
-		packet[3]++
-	default:
-		return packet
-	}
-	return append(packet, more...)
 }

@@ -62,7 +62,6 @@ type world struct {
 
 	sum          [maxBudgets]allocator.Rate // enforced
 	committed    [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
-	top          [maxBudgets]allocator.Rate // greatest sum under the present limit
 	peak         int64
 	failed       *sim.Violation
 	seen         seen
@@ -184,7 +183,6 @@ func (w *world) limit() {
 	for b := range w.greatest.Budgets {
 		w.limits[budgetOf(w.greatest, b)] = sumOf(w.greatest.Budgets[b].Base)
 	}
-	w.top = [maxBudgets]allocator.Rate{}
 }
 
 // pass lets d ns of true time pass.
@@ -215,11 +213,8 @@ func (w *world) tell(format string, args ...any) {
 func (w *world) check() {
 	for u := range w.budgets {
 		sum := w.sum[u]
-		if sum > w.top[u] {
-			w.top[u] = sum
-			if limit := w.limits[u]; limit > 0 {
-				w.peak = max(w.peak, int64(sum)*1_000_000/int64(limit))
-			}
+		if limit := w.limits[u]; limit > 0 {
+			w.peak = max(w.peak, int64(sum)*1_000_000/int64(limit))
 		}
 		if sum > w.limits[u] {
 			w.fail("budget", "budget b%d: enforced %d over %d of epoch %v", u, sum, w.limits[u], w.greatest.ID)

@@ -26,6 +26,7 @@ const (
 
 // campaign runs seeds on several goroutines and adds up what they gave.
 type campaign struct {
+	adversary                string // the name of the runner
 	runner                   chaos.Runner
 	modes                    []chaos.Mode // they take turns
 	first                    uint64
@@ -142,7 +143,7 @@ func (c *campaign) print(out io.Writer) {
 	t := &c.total
 	if c.verbose && !c.tell {
 		for i, k := range c.runner.Counters() {
-			fmt.Fprintf(out, "%12d  %s: %s\n", t.counts[i], c.runner.Name(), k.Name)
+			fmt.Fprintf(out, "%12d  %s: %s\n", t.counts[i], c.adversary, k.Name)
 		}
 		fmt.Fprintf(out, "%d actions, %v of virtual time, trace %016x\n", t.Actions, t.virtual.Round(time.Second), t.Trace)
 	}

@@ -65,7 +65,7 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 	f.Uint64Var(&c.first, "first", 1, "the first seed")
 	one := f.Uint64("seed", 0, "run this seed alone")
 	mode := f.String("mode", "all", "all, or one of "+chaos.ModeNames)
-	adversary := f.String("adversary", "schedule", "schedule, timed or mixed")
+	f.StringVar(&c.adversary, "adversary", "schedule", "schedule, timed or mixed")
 	f.StringVar(&o.Profile, "profile", "", "the schedule adversary's only profile: "+strings.Join(profiles, ", "))
 	file := f.String("schedule", "", "replay the schedule in this file on --seed and one --mode")
 	f.IntVar(&c.steps, "steps", 1000, "steps of a seed of the schedule adversary")
@@ -96,14 +96,14 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 		err = errors.New("--schedule needs --seed and one --mode")
 	case *file != "":
 		c.runner, err = readSchedule(*file, o)
-	case *adversary == "schedule":
+	case c.adversary == "schedule":
 		c.runner = schedule.New(o)
-	case *adversary == "timed":
+	case c.adversary == "timed":
 		c.runner, c.steps = timed.Runner{Takeover: o.Takeover}, cmp.Or(*faults, timed.Faults)
-	case *adversary == "mixed":
+	case c.adversary == "mixed":
 		c.runner, c.steps = mixed.Runner{}, cmp.Or(*faults, mixed.Faults)
 	default:
-		err = fmt.Errorf("adversary %q is not known", *adversary)
+		err = fmt.Errorf("adversary %q is not known", c.adversary)
 	}
 	return c, err
 }

@@ -136,31 +136,23 @@ func limit(s *allocator.Spec, to allocator.Rate, r *sim.Rand) {
 // changeRoster removes a random node from the roster, or adds it.
 func (w *world) changeRoster(d *epoch.Document, r *sim.Rand) {
 	name := w.hosts[r.IntN(w.Setup.Nodes)].Name
-	for _, n := range d.Nodes {
-		if n.Name == name {
-			if len(d.Nodes) > 3 {
-				*d = *d.Without(func(n string) bool { return n == name })
-			}
-			return
-		}
+	if !engine.Lists(d, name) {
+		*d = *d.WithNodes(append(slices.Clone(d.Nodes), epoch.Node{Name: name, Weight: 10 + r.Int64N(90)}))
+	} else if len(d.Nodes) > 3 {
+		*d = *d.Without(func(n string) bool { return n == name })
 	}
-	*d = *d.WithNodes(append(append([]epoch.Node(nil), d.Nodes...), epoch.Node{Name: name, Weight: 10 + r.Int64N(90)}))
 }
 
 // changeBudgets removes a random budget, or restores one that was removed.
 func (w *world) changeBudgets(d *epoch.Document, r *sim.Rand) {
 	first := w.Setup.Document()
 	b := r.IntN(len(first.Budgets))
-	for i := range d.Budgets {
-		if d.Budgets[i].Name == first.Budgets[b].Name {
-			if len(d.Budgets) > 1 {
-				d.Budgets = append(d.Budgets[:i], d.Budgets[i+1:]...)
-			}
-			return
-		}
+	at := slices.IndexFunc(d.Budgets, func(x epoch.Budget) bool { return x.Name == first.Budgets[b].Name })
+	if at < 0 {
+		d.Budgets = append(d.Budgets, first.WithNodes(d.Nodes).Budgets[b])
+	} else if len(d.Budgets) > 1 {
+		d.Budgets = slices.Delete(d.Budgets, at, at+1)
 	}
-	all := first.WithNodes(d.Nodes)
-	d.Budgets = append(d.Budgets, all.Budgets[b])
 }
 
 // oneEpochInForce reports whether all nodes run under one epoch and its members have activated

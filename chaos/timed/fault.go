@@ -73,12 +73,7 @@ var faultNames = [faultKinds]string{
 }
 
 // String returns the kind's name in a schedule.
-func (k FaultKind) String() string {
-	if k < faultKinds {
-		return faultNames[k]
-	}
-	return fmt.Sprintf("fault(%d)", uint8(k))
-}
+func (k FaultKind) String() string { return faultNames[k] }
 
 // Flags of Crash.
 const (

@@ -5,34 +5,20 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// Upper limits for a schedule's demands, in milli-units/s, and its bursts, in units.
-const (
-	loadMost  = 1_000_000_000_000
-	burstMost = 1_000_000
-)
+// burstMost bounds a burst, in units.
+const burstMost = 1_000_000
 
 // ofNetwork reports whether a fault affects the network rather than a node.
 func (k FaultKind) ofNetwork() bool { return k <= Mute }
-
-// victim returns the node that a fault affects, or nil.
-func (w *world) victim(f Fault) *host {
-	if f.Who < 0 || int(f.Who) >= len(w.hosts) {
-		return nil
-	}
-	return w.hosts[f.Who]
-}
 
 func (w *world) begin(i int) {
 	f := w.schedule[i]
 	w.noteFault("begins", f)
 	w.state[i] = inForce
-	h := w.victim(f)
-	if h == nil && !f.Kind.ofNetwork() && f.Kind != Heal {
-		w.state[i] = over
-		return
-	}
+	h := w.hosts[max(f.Who, 0)] // not used by a fault of no particular node
 	lasts := true
 	switch f.Kind {
 	case Loss, Duplicates, Late, Jitter, Split, OneWay, Link, Flap, Deaf, Mute:
@@ -42,7 +28,7 @@ func (w *world) begin(i int) {
 	case Crash:
 		lasts = w.crash(h, f)
 	case DieInPublish:
-		if lasts = h.Up && w.mayDie(h, false) && f.With >= 0 && f.With < dieStages; lasts {
+		if lasts = h.Up && w.mayDie(h, false); lasts {
 			h.stage, h.killer = int(f.With), i
 			w.state[i] = armed
 		}
@@ -93,11 +79,8 @@ func (w *world) strike(h *host, f Fault) {
 	case Wall:
 		h.Wall += f.Arg
 	case Demand:
-		b, k := int(f.With)/8, int(f.With)%8
-		if f.With >= 0 && f.Arg >= 0 && b < len(h.Load) && k < len(h.Load[b]) {
-			h.Feed()
-			h.Load[b][k] = min(f.Arg, loadMost)
-		}
+		h.Feed()
+		h.Load[f.With/8][f.With%8] = f.Arg
 	case Burst:
 		if h.Up && h.Paused == 0 {
 			h.CheckExpiry()
@@ -120,11 +103,11 @@ func (w *world) finish(i int) {
 		return
 	}
 	f := w.schedule[i]
-	was := w.state[i]
+	h, was := w.hosts[max(f.Who, 0)], w.state[i]
 	// A crash may have replaced the life that was leaving, and the new one may be needed.
-	if h := w.victim(f); f.Kind == Leave && was == armed && h.Up && (h.leaving || w.mayDie(h, false)) {
-		w.dropFaults(w.hosts[f.Who])
-		w.hosts[f.Who].kill()
+	if f.Kind == Leave && was == armed && h.Up && (h.leaving || w.mayDie(h, false)) {
+		w.dropFaults(h)
+		h.kill()
 		w.state[i] = inForce
 		w.finishAfter(f.For, i)
 		return
@@ -136,7 +119,6 @@ func (w *world) finish(i int) {
 		w.rewire()
 		return
 	}
-	h := w.victim(f)
 	switch f.Kind {
 	case Slow:
 		h.Slow = 0
@@ -249,12 +231,12 @@ func (w *world) mayDie(h *host, losesDisk bool) bool {
 	}
 	quorum := 0 // the largest of any roster, because the parent epoch's also counts until activation
 	for _, c := range w.Epochs {
-		quorum = max(quorum, len(c.Members)/2+1)
+		quorum = max(quorum, len(c.Nodes)/2+1)
 	}
 	for _, c := range w.Epochs {
-		members, others := len(c.Members), 0
+		members, others := len(c.Nodes), 0
 		for _, o := range w.hosts {
-			if o != h && c.Members[o.Name] && o.remembers() {
+			if o != h && engine.Lists(c, o.Name) && o.remembers() {
 				others++
 			}
 		}

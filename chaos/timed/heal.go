@@ -34,6 +34,7 @@ func (w *world) heal(f Fault) {
 	}
 	for _, h := range w.hosts {
 		h.Slow, h.DiskFull, h.stage, h.armed = 0, false, -1, -1
+		clear(h.targets)
 		if h.Up && h.Core.Twin().Yielded { // an operator would restart it
 			h.kill()
 		}
@@ -43,12 +44,7 @@ func (w *world) heal(f Fault) {
 		}
 	}
 	w.healedAt, w.unhealed, w.wrong = w.Now, w.Now, ""
-	for i := range w.Budgets {
-		w.sums[i].n = 0
-		for _, h := range w.hosts {
-			h.targets[i].n = 0
-		}
-	}
+	clear(w.sums)
 	w.quietEnd = w.Now + f.For - 1 // just before the next fault
 	w.rewire()
 	w.endTrials()
@@ -165,18 +161,9 @@ func (w *world) logShares(i int) {
 const reaction = int(int64(time.Second) / probeEvery)
 
 // past keeps the values of the last second's probes.
-type past struct {
-	ring [reaction]allocator.Rate
-	n    int
-}
+type past []allocator.Rate
 
-func (p *past) add(x allocator.Rate) {
-	p.ring[p.n%reaction] = x
-	p.n++
-}
-
-func (p *past) least() allocator.Rate { return slices.Min(p.ring[:min(p.n, reaction)]) }
-func (p *past) most() allocator.Rate  { return slices.Max(p.ring[:min(p.n, reaction)]) }
+func (p *past) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
 // problem describes what has not recovered yet, or returns "". Metered demand makes targets
 // wander, so a share may lag its target by one reaction time.
@@ -195,7 +182,7 @@ func (w *world) problem() (wrong string) {
 			sum += share
 			target.add(b.Total[h.Core.Position()])
 			st := h.Ledger.Standing()
-			switch least := target.least(); {
+			switch least := slices.Min(*target); {
 			case wrong != "":
 			case st.Quarantine || !st.Proved:
 				wrong = h.Name + " is not proved, or in quarantine"
@@ -205,8 +192,8 @@ func (w *world) problem() (wrong string) {
 				wrong = h.Name + " enforces nothing of " + s.Name
 			}
 		}
-		if w.sums[i].add(sum); wrong == "" && w.sums[i].most() < s.Limit*99/100-grain {
-			wrong = fmt.Sprintf("%s: not more than %d of %d have been enforced for a second", s.Name, w.sums[i].most(), s.Limit)
+		if w.sums[i].add(sum); wrong == "" && slices.Max(w.sums[i]) < s.Limit*99/100-grain {
+			wrong = fmt.Sprintf("%s: not more than %d of %d have been enforced for a second", s.Name, slices.Max(w.sums[i]), s.Limit)
 		}
 	}
 	return wrong

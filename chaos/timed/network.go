@@ -17,9 +17,9 @@ func (w *world) rewire() {
 		case Duplicates:
 			n.Duplicates = max(n.Duplicates, f.Arg)
 		case Late:
-			n.Late = max(n.Late, min(f.Arg, lateMost))
+			n.Late = max(n.Late, f.Arg)
 		case Jitter:
-			n.Jitter = max(n.Jitter, min(f.Arg, lateMost))
+			n.Jitter = max(n.Jitter, f.Arg)
 		case Split, OneWay, Link, Flap, Deaf, Mute:
 			w.cuts = append(w.cuts, f)
 		}
@@ -50,6 +50,6 @@ func (f *Fault) cuts(from, to int, now int64) bool {
 	case Mute:
 		return who == from
 	}
-	down := f.Kind == Link || (now-f.At)/max(f.Arg, 1)%2 == 0
+	down := f.Kind == Link || (now-f.At)/f.Arg%2 == 0
 	return down && (who == from && with == to || who == to && with == from)
 }

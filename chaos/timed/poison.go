@@ -63,16 +63,10 @@ func (w *world) withoutReleases(h *host, packet []byte) []byte {
 	if err != nil || m.Row == nil {
 		return packet
 	}
-	any := false
-	m.Row.Sections = slices.Clone(m.Row.Sections)
-	for i := range m.Row.Sections {
-		any = any || len(m.Row.Sections[i].Caps) > 0
-		m.Row.Sections[i].Caps = nil
-	}
-	if !any {
+	if !slices.ContainsFunc(m.Row.Sections, func(s ledger.Section) bool { return len(s.Caps) > 0 }) {
 		return packet
 	}
-	p, extra, err := w.guard.encs[h.ID].Row(m.Row, w.guard.epochs[m.Row.Epoch])
+	p, extra, err := w.guard.encs[h.ID].Row(chaos.WithoutReleases(m.Row), w.guard.epochs[m.Row.Epoch])
 	if p == nil || err != nil {
 		return packet
 	}
@@ -85,16 +79,10 @@ func (w *world) withoutReleases(h *host, packet []byte) []byte {
 // newer adds unknown fields to a row, as a later minor version might.
 func (g *guard) newer(packet []byte) []byte {
 	before, err := g.dec.Decode(packet)
-	if err != nil || len(packet) < 4 || packet[0]&0xf0 != 0x90 && packet[0] != 0xdc {
+	if err != nil {
 		return packet
 	}
-	fields, rest := int(packet[0]&0xf), packet[1:]
-	if packet[0] == 0xdc {
-		fields, rest = int(packet[1])<<8|int(packet[2]), packet[3:]
-	}
-	p := append([]byte{0xdc, byte((fields + 2) >> 8), byte(fields + 2)}, rest...)
-	p[3]++ // the minor version
-	p = append(p, 0xa3, 'n', 'e', 'w', 7)
+	p := chaos.OfLaterVersion(packet)
 	after, err := g.dec.Decode(p)
 	if err != nil || after.Row == nil || before.Row == nil || !sameRow(before.Row, after.Row) {
 		return packet
@@ -122,7 +110,7 @@ func (w *world) poison(i int) {
 	if w.state[i] != inForce || len(w.samples) == 0 {
 		return
 	}
-	w.At(w.Now+max(f.Arg, 1), poisons, func() { w.poison(i) })
+	w.At(w.Now+f.Arg, poisons, func() { w.poison(i) })
 	h := w.hosts[f.Who]
 	p := w.corrupt(h)
 	if p == nil {

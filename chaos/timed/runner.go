@@ -19,9 +19,6 @@ type Runner struct {
 	Takeover bool
 }
 
-// Name returns the adversary's name.
-func (Runner) Name() string { return "timed" }
-
 // Counters lists the counters of a run.
 func (r Runner) Counters() []chaos.Counter {
 	return chaos.Counters(r.counted(&world{World: &engine.World{}})...)
@@ -38,7 +35,7 @@ func (r Runner) counted(w *world) []any {
 func (r Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
 	w := play(r.schedule(seed, mode, steps))
 	res := chaos.Result{
-		Seed: seed, Mode: mode, Profile: w.drawn.Profile, Nodes: w.Setup.Nodes, Steps: int64(steps), Actions: w.Events,
+		Seed: seed, Mode: mode, Profile: w.drawn.Profile, Steps: int64(steps), Actions: w.Events,
 		Virtual: time.Duration(w.Now), Hash: uint64(w.Hash), Seen: chaos.Counts(r.counted(w)...), Violation: w.Violation,
 	}
 	for _, s := range w.Budgets {

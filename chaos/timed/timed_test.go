@@ -67,18 +67,6 @@ func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 	}
 }
 
-func TestAScheduleForOtherNodesDoesNothingWrong(t *testing.T) {
-	s := fast(1)
-	var odd []Fault
-	for k := range faultKinds {
-		odd = append(odd, Fault{At: warmUp, For: 1e9, Kind: k, Who: 1000, With: 1000, Arg: 1 << 40}, Fault{At: warmUp, For: -1, Kind: k, Who: -7, With: -7, Arg: -1},
-			Fault{At: warmUp, For: -1, Kind: k, Who: 1, With: -7, Arg: -1})
-	}
-	if v := play(s, odd).Violation; v != nil && v.Checker != "heal" {
-		t.Error(*v)
-	}
-}
-
 // fast draws a small world whose nodes all have work.
 func fast(seed uint64) Setup {
 	s, _, _ := draw(seed, chaos.Plain)

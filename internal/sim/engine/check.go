@@ -7,6 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/bound"
@@ -207,6 +208,22 @@ func (w *World) agree(h *Host, i int) {
 		w.Fail("agreement", "%s has other targets of %s than a node with the same view", h.Name, b.Name)
 	}
 	w.views[uint64(view)] = uint64(target)
+}
+
+// hashCurves adds what the targets of fair classes depend on beside the ledger's view.
+func hashCurves(view *sim.Hash, b *core.Budget) {
+	for _, d := range b.Divisions {
+		if d == nil {
+			continue
+		}
+		for _, curve := range d.Curves {
+			view.Add(uint64(len(curve)))
+			for _, g := range curve {
+				view.Add(uint64(g.Demand))
+				view.Add(uint64(g.Weight))
+			}
+		}
+	}
 }
 
 // lowest tracks the minimum of the current and of the previous window.

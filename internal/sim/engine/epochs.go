@@ -1,29 +1,22 @@
 package engine
 
 import (
-	"github.com/subak-io/subak/allocator"
+	"slices"
+
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/epoch"
 )
 
-// Epoch is the part of a configuration that the checks need.
-type Epoch struct {
-	limits  map[string]allocator.Rate
-	Members map[string]bool
+// Lists reports whether a configuration has a node of that name.
+func Lists(d *epoch.Document, name string) bool {
+	return slices.ContainsFunc(d.Nodes, func(n epoch.Node) bool { return n.Name == name })
 }
 
 func (w *World) know(e *ledger.Epoch, d *epoch.Document) {
 	if w.Epochs[e.ID] != nil {
 		return
 	}
-	c := &Epoch{limits: map[string]allocator.Rate{}, Members: map[string]bool{}}
-	for _, b := range d.Budgets {
-		c.limits[b.Name] = b.Spec.Budget
-	}
-	for _, n := range d.Nodes {
-		c.Members[n.Name] = true
-	}
-	w.Epochs[e.ID] = c
+	w.Epochs[e.ID] = d
 	if w.OnEpoch != nil {
 		w.OnEpoch(e)
 	}
@@ -66,6 +59,11 @@ func (w *World) followEpoch(h *Host) {
 	}
 	w.greatest = active
 	for _, s := range w.Budgets {
-		s.Limit = c.limits[s.Name]
+		s.Limit = 0 // unless the epoch has the budget
+		for _, b := range c.Budgets {
+			if b.Name == s.Name {
+				s.Limit = b.Spec.Budget
+			}
+		}
 	}
 }

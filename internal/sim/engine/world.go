@@ -40,7 +40,7 @@ type World struct {
 	Hosts   []*Host
 	Net     Network
 	Budgets []*Budget
-	Epochs  map[ledger.EpochID]*Epoch // all that any node has adopted
+	Epochs  map[ledger.EpochID]*epoch.Document // all that any node has adopted
 
 	Log     func(line string)   // gets each decision of a node; may be nil
 	OnEpoch func(*ledger.Epoch) // gets each epoch once; may be nil
@@ -78,7 +78,7 @@ type Counts struct {
 func New(s Setup) *World {
 	w := &World{
 		Setup: s, Net: Network{Loss: s.LossPPM, Duplicates: s.DuplicatePPM, Jitter: s.Jitter},
-		Epochs: map[ledger.EpochID]*Epoch{}, views: map[uint64]uint64{}, sizes: epoch.Sizes{},
+		Epochs: map[ledger.EpochID]*epoch.Document{}, views: map[uint64]uint64{}, sizes: epoch.Sizes{},
 	}
 	d := s.Document()
 	for i := range d.Budgets {
