@@ -8,15 +8,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// do makes an action happen now and records it.
-func (w *world) do(a Action) {
-	w.nextID++
-	a.ID = w.nextID
-	w.act(a)
-}
-
 // act makes a happen. One whose object does not exist does nothing.
 func (w *world) act(a Action) {
+	w.nextID = a.ID
 	if w.failed != nil {
 		return
 	}
@@ -39,31 +33,29 @@ func (w *world) apply(a Action) {
 	switch a.Kind {
 	case Pass:
 		w.pass(max(0, a.Arg))
-		return
 	case Start:
 		if p == nil {
-			w.start(ledger.NodeID(a.Node), w.epochBy(a.Ref), uint64(a.Arg), false, false)
+			w.start(ledger.NodeID(a.Node), w.list.epochBy(a.Ref), uint64(a.Arg), false, false)
 		}
-		return
 	case Amnesia:
 		w.amnesia(ledger.NodeID(a.Node), uint64(a.Arg))
-		return
 	case Lose:
 		w.lose(ledger.NodeID(a.Node))
-		return
 	case Fill:
 		w.full |= 1 << a.Node
-		return
 	case Empty:
 		w.empty(a.Node)
-		return
 	case Heal:
 		w.heal()
-		return
+	default:
+		if p != nil {
+			w.applyRunning(a, p)
+		}
 	}
-	if p == nil {
-		return
-	}
+}
+
+// applyRunning does what needs a process.
+func (w *world) applyRunning(a Action, p *process) {
 	switch a.Kind {
 	case Demand:
 		p.demand[uint(a.Ref)%maxBudgets] = allocator.Rate(max(0, a.Arg))

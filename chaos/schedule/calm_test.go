@@ -5,15 +5,16 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/sim"
 )
 
 // calmWorld is a world of the plain mode in which every name has a disk.
-func calmWorld(seed uint64) *world {
+func calmWorld(seed uint64) (*world, *sim.Rand) {
 	p, _ := ByName("mixed")
 	p.Disks, p.Budget, p.Exact = []int{100}, []int{0}, []int{0}
-	w := Options{}.newWorld(seed, chaos.Plain, &p, nil)
-	w.calm = true
-	return w
+	ad := Options{}.newAdversary(seed, chaos.Plain, &p, nil)
+	ad.w.calm = true
+	return ad.w, &ad.rng
 }
 
 func (w *world) talk(rounds int) { w.talkUntil(rounds, func() bool { return false }) }
@@ -28,13 +29,13 @@ func mustBeSound(t *testing.T, w *world) {
 // Nodes that remember confirm one another, though all are new.
 func TestAMassRestartWithMemoryOnDiskComesBackByItself(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
-		w := calmWorld(seed)
+		w, rng := calmWorld(seed)
 		for range 5 {
 			w.talk(20)
 			for i := range w.nodes {
 				p := w.procs[i]
 				w.kill(p)
-				w.start(p.name, w.greatest, w.rng.Uint64()&^1, false, false)
+				w.start(p.name, w.greatest, rng.Uint64()&^1, false, false)
 			}
 		}
 		w.talk(50) // longer than any quarantine
@@ -51,10 +52,10 @@ func TestAMassRestartWithMemoryOnDiskComesBackByItself(t *testing.T) {
 // and then no loan moves any more.
 func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 	for seed := uint64(1); seed <= 12; seed++ {
-		w := calmWorld(seed)
+		w, rng := calmWorld(seed)
 		w.talk(50)
 		for i := range w.nodes {
-			w.procs[i].demand[0] = allocator.Rate(w.rng.Int64N(int64(w.limits[0])/1000)) * 1000
+			w.procs[i].demand[0] = allocator.Rate(rng.Int64N(int64(w.limits[0])/1000)) * 1000
 		}
 		w.talk(25)
 		mustBeSound(t, w)

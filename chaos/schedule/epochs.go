@@ -1,7 +1,9 @@
 package schedule
 
 import (
+	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
@@ -84,40 +86,44 @@ func bases(rng *sim.Rand, limit allocator.Rate, n, favourite int) []allocator.Ra
 	return base
 }
 
-// epochBy returns the epoch made by action id, the first one if there is none.
-func (w *world) epochBy(id int32) *ledger.Epoch {
-	for i := len(w.list) - 1; i > 0; i-- {
-		if w.list[i].id == id {
-			return w.list[i].epoch
+// editions are all epochs that were made, in that order.
+type editions []edition
+
+// edition is an epoch and the action that made it.
+type edition struct {
+	id    int32
+	epoch *ledger.Epoch
+}
+
+// last returns the newest edition that fits, or the zero value.
+func (list *editions) last(fits func(edition) bool) edition {
+	for _, x := range slices.Backward(*list) {
+		if fits(x) {
+			return x
 		}
 	}
-	return w.list[0].epoch
+	return edition{}
+}
+
+// epochBy returns the epoch made by action id, the first one if there is none.
+func (list *editions) epochBy(id int32) *ledger.Epoch {
+	return cmp.Or(list.last(func(x edition) bool { return x.id == id }).epoch, (*list)[0].epoch)
 }
 
 // epochOf returns the epoch of an ID, nil if nobody made it.
-func (w *world) epochOf(id ledger.EpochID) *ledger.Epoch {
-	for i := len(w.list) - 1; i >= 0; i-- {
-		if w.list[i].epoch.ID == id {
-			return w.list[i].epoch
-		}
-	}
-	return nil
+func (list *editions) epochOf(id ledger.EpochID) *ledger.Epoch {
+	return list.last(func(x edition) bool { return x.epoch.ID == id }).epoch
 }
 
 // idOf returns the action that made e.
-func (w *world) idOf(e *ledger.Epoch) int32 {
-	for i := len(w.list) - 1; i >= 0; i-- {
-		if w.list[i].epoch == e {
-			return w.list[i].id
-		}
-	}
-	return 0
+func (list *editions) idOf(e *ledger.Epoch) int32 {
+	return list.last(func(x edition) bool { return x.epoch == e }).id
 }
 
 // edit is an operator's change at p. Its parent is p's active epoch
 // (rule "active-parent"), even if a newer one is pending.
 func (w *world) edit(a Action, p *process) {
-	parent := w.epochOf(p.l.Active())
+	parent := w.list.epochOf(p.l.Active())
 	if p.l.MayEdit() {
 		parent = p.l.Epoch()
 	}

@@ -27,7 +27,7 @@ func (r *Runner) Explain(seed uint64, mode chaos.Mode, steps int) string {
 
 // Tell replays a schedule and says what happens.
 func (r *Runner) Tell(seed uint64, mode chaos.Mode, schedule []Action) string {
-	w := r.world(seed, mode, &chaos.Story{}).play(schedule)
+	w := r.adversary(seed, mode, &chaos.Story{}).w.play(schedule)
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d, mode %v, profile %s: %d names, %d budgets, clocks within %d ppm, terms %v, disks %v\n",
 		seed, mode, w.profile, w.nodes, w.budgets, sim.Rho(w.eps), w.terms[:w.nodes], w.hasDisk[:w.nodes])

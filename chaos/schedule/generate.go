@@ -1,9 +1,50 @@
 package schedule
 
 import (
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/chaos"
 	"github.com/subak-io/subak/internal/sim"
 )
+
+// adversary chooses the actions that happen to a world, whose true state it sees.
+type adversary struct {
+	w     *world
+	rng   sim.Rand
+	habit habits
+	up    [maxNodes]uint64 // links that are up, by sender
+}
+
+// newAdversary returns the adversary of a seed and its world, before the first step.
+func (o Options) newAdversary(seed uint64, mode chaos.Mode, p *Profile, story *chaos.Story) *adversary {
+	ad := &adversary{rng: sim.NewRand(seed ^ 0x5bd1e995*uint64(mode+1))}
+	ad.w = o.newWorld(seed, mode, p.Name, chooseSetup(&ad.rng, p, mode), story)
+	ad.habit = chooseHabits(&ad.rng, p, mode)
+	ad.begin()
+	return ad
+}
+
+// begin makes the first epoch and the first lives.
+func (ad *adversary) begin() {
+	var base recipe
+	base.members = ad.w.members
+	for u := range ad.w.budgets {
+		base.limits[u] = someRate(&ad.rng)
+		base.classes[u] = ad.w.classes[u]
+	}
+	g := ad.w.makeEpoch(&ad.rng, 0, nil, base)
+	ad.w.greatest = g
+	ad.w.limit()
+	for i := range ad.w.nodes {
+		ad.w.start(ledger.NodeID(i), g, ad.rng.Uint64()&^1, ad.w.members>>i&1 == 1, ad.w.doubt)
+	}
+	ad.rewire(100)
+}
+
+// do makes an action happen now and records it.
+func (ad *adversary) do(a Action) {
+	a.ID = ad.w.nextID + 1
+	ad.w.act(a)
+}
 
 // habits are a profile's choices for one seed.
 type habits struct {
@@ -21,7 +62,7 @@ type habits struct {
 	regress int
 	unsent  int
 	heal    bool
-	opening func(*world)
+	opening func(*adversary)
 	heavy   int
 	ghosts  bool
 }
@@ -59,114 +100,114 @@ func chooseHabits(rng *sim.Rand, p *Profile, mode chaos.Mode) habits {
 }
 
 // run lets the adversary take its steps, or stops at the first objection.
-func (w *world) run(steps int) {
-	if w.habit.opening != nil {
-		w.habit.opening(w)
+func (ad *adversary) run(steps int) {
+	if ad.habit.opening != nil {
+		ad.habit.opening(ad)
 	}
-	for w.step < int64(steps) && w.failed == nil {
-		if w.Takeover && !w.habit.ghosts && (w.step == 0 || w.rng.IntN(150) == 0) {
-			w.absence()
+	for ad.w.step < int64(steps) && ad.w.failed == nil {
+		if ad.w.Takeover && !ad.habit.ghosts && (ad.w.step == 0 || ad.rng.IntN(150) == 0) {
+			absence(ad)
 		}
-		w.step++
-		w.turn(w.habit.table[w.rng.Uint64()>>54])
+		ad.w.step++
+		ad.turn(ad.habit.table[ad.rng.Uint64()>>54])
 	}
-	if w.habit.heal && w.failed == nil {
-		w.do(Action{Kind: Heal})
+	if ad.habit.heal && ad.w.failed == nil {
+		ad.do(Action{Kind: Heal})
 	}
 }
 
 // turn is one step.
-func (w *world) turn(h Habit) {
-	p := w.anyone()
+func (ad *adversary) turn(h Habit) {
+	p := ad.anyone()
 	if p == nil {
-		w.revive()
+		ad.revive()
 		return
 	}
 	n := uint8(p.name)
 	switch h {
 	case publishes:
-		w.publishes(n)
+		ad.publishes(n)
 	case rounds:
-		w.round(w.names())
+		ad.round(ad.names())
 	case delivers:
-		w.deliverSomething()
+		ad.deliverSomething()
 	case waits:
-		w.do(Action{Kind: Pass, Arg: w.rng.Int64N(w.habit.passMax)})
+		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(ad.habit.passMax)})
 	case waitsLong:
-		w.do(Action{Kind: Pass, Arg: w.rng.Int64N(3_000_000_000)})
+		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(3_000_000_000)})
 	case wakes:
-		w.do(Action{Kind: Wake, Node: n, Arg: sim.Pick[int64](&w.rng, 100, 100, 500, 2500) * 1_000_000})
+		ad.do(Action{Kind: Wake, Node: n, Arg: sim.Pick[int64](&ad.rng, 100, 100, 500, 2500) * 1_000_000})
 	case demands:
-		w.demand(n)
+		ad.demand(n)
 	case rewires:
-		w.rewire(sim.Pick(&w.rng, w.habit.links...))
+		ad.rewire(sim.Pick(&ad.rng, ad.habit.links...))
 	case skews:
-		rho := sim.Rho(w.eps)
-		w.do(Action{Kind: Skew, Node: n, Arg: sim.Pick(&w.rng, 0, rho, -rho)})
+		rho := sim.Rho(ad.w.eps)
+		ad.do(Action{Kind: Skew, Node: n, Arg: sim.Pick(&ad.rng, 0, rho, -rho)})
 	case pauses:
-		w.pauseOrResume(p)
+		ad.pauseOrResume(p)
 	case freezes:
-		w.do(Action{Kind: sim.Pick(&w.rng, Freeze, Thaw), Node: n})
+		ad.do(Action{Kind: sim.Pick(&ad.rng, Freeze, Thaw), Node: n})
 	case fills:
-		w.do(Action{Kind: sim.Pick(&w.rng, Fill, Empty, Empty), Node: uint8(w.rng.IntN(w.nodes))})
+		ad.do(Action{Kind: sim.Pick(&ad.rng, Fill, Empty, Empty), Node: uint8(ad.rng.IntN(ad.w.nodes))})
 	case crashes:
-		w.crashOrRevive(n)
+		ad.crashOrRevive(n)
 	case bounces:
-		w.bounce(n)
+		ad.bounce(n)
 	case edits:
-		w.operators(n)
+		ad.operators(n)
 	case echoes:
-		w.echo(n)
+		ad.echo(n)
 	case replays:
-		w.replay()
+		ad.replay()
 	case amnesias:
-		w.do(Action{Kind: Crash, Node: n})
-		w.do(Action{Kind: Amnesia, Node: n, Arg: int64(w.rng.Uint64() &^ 1)})
+		ad.do(Action{Kind: Crash, Node: n})
+		ad.do(Action{Kind: Amnesia, Node: n, Arg: int64(ad.rng.Uint64() &^ 1)})
 	case loses:
-		w.do(Action{Kind: Crash, Node: n})
-		if !w.spoilsDisk(n) {
-			w.do(Action{Kind: Lose, Node: n})
+		ad.do(Action{Kind: Crash, Node: n})
+		if !ad.spoilsDisk(n) {
+			ad.do(Action{Kind: Lose, Node: n})
 		}
-		w.startAgain(n)
+		ad.startAgain(n)
 	case scenes:
-		w.scene()
+		scene(ad)
 	case races:
-		w.race()
+		race(ad)
 	case lenderDeaths:
-		w.lenderDeath(n)
+		lenderDeath(ad, n)
 	case namesakes:
-		w.namesake(n)
+		namesake(ad, n)
 	case leavers:
-		w.leaver(n)
+		leaver(ad, n)
 	case earlyEdits:
-		w.earlyEdit(n)
+		earlyEdit(ad, n)
 	case lapses:
-		w.lapse(n)
+		lapse(ad, n)
 	case oblivions:
-		w.oblivion(n)
+		oblivion(ad, n)
 	case comebacks:
-		w.comeback(n)
+		comeback(ad, n)
 	case shuffles:
-		w.shuffle()
+		ad.shuffle()
 	case replaces:
-		w.replaces()
+		ad.replaces()
 	case pairs:
-		w.exchange(n, uint8(w.rng.IntN(w.nodes)))
+		ad.exchange(n, uint8(ad.rng.IntN(ad.w.nodes)))
 	case recovers:
-		if !w.spoilsDisk(n) || w.rng.Chance(20) {
-			half := w.some()
-			w.recoverAmong(n, half|w.some())
+		if !ad.spoilsDisk(n) || ad.rng.Chance(20) {
+			half := ad.some()
+			ad.recoverAmong(n, half|ad.some())
 		}
 	case hides:
-		w.hiddenRestart()
+		hiddenRestart(ad)
 	}
 }
 
 // find returns the first name that fits, going round from a random one.
-func (w *world) find(fits func(n uint8) bool) (n uint8, ok bool) {
-	from := w.rng.IntN(w.nodes)
-	for i := range w.nodes {
-		if n = uint8((from + i) % w.nodes); fits(n) {
+func (ad *adversary) find(fits func(n uint8) bool) (n uint8, ok bool) {
+	from := ad.rng.IntN(ad.w.nodes)
+	for i := range ad.w.nodes {
+		if n = uint8((from + i) % ad.w.nodes); fits(n) {
 			return n, true
 		}
 	}
@@ -174,60 +215,60 @@ func (w *world) find(fits func(n uint8) bool) (n uint8, ok bool) {
 }
 
 // anyone picks a running process, nil if there is none.
-func (w *world) anyone() *process {
-	n, _ := w.find(func(n uint8) bool { return w.procs[n] != nil })
-	return w.procs[n]
+func (ad *adversary) anyone() *process {
+	n, _ := ad.find(func(n uint8) bool { return ad.w.procs[n] != nil })
+	return ad.w.procs[n]
 }
 
-func (w *world) publishes(n uint8) {
+func (ad *adversary) publishes(n uint8) {
 	a := Action{Kind: Publish, Node: n}
-	x := w.rng.IntN(3000)
+	x := ad.rng.IntN(3000)
 	if x < 1000 {
 		a.Arg = LowerFirst
 	}
-	if x%1000 < w.habit.unsent {
-		a.Arg |= int64(sim.Pick(&w.rng, DieUnwritten, DieUnsent))
+	if x%1000 < ad.habit.unsent {
+		a.Arg |= int64(sim.Pick(&ad.rng, DieUnwritten, DieUnsent))
 	}
-	w.do(a)
+	ad.do(a)
 }
 
 // names are all names, or some of them where there are many.
-func (w *world) names() uint64 {
-	if w.nodes <= 8 {
-		return w.everybody()
+func (ad *adversary) names() uint64 {
+	if ad.w.nodes <= 8 {
+		return ad.everybody()
 	}
 	some := uint64(0)
 	for range 6 {
-		some |= 1 << w.rng.IntN(w.nodes)
+		some |= 1 << ad.rng.IntN(ad.w.nodes)
 	}
 	return some
 }
 
 // round lets the given nodes publish, and delivers their rows over the links that are up.
-func (w *world) round(who uint64) {
+func (ad *adversary) round(who uint64) {
 	var sent [maxNodes]int32
 	for n := range each(who) {
-		if p := w.procs[n]; p != nil && !p.paused {
-			w.do(Action{Kind: Publish, Node: n})
-			sent[n] = w.nextID
+		if p := ad.w.procs[n]; p != nil && !p.paused {
+			ad.do(Action{Kind: Publish, Node: n})
+			sent[n] = ad.w.nextID
 		}
 	}
-	w.do(Action{Kind: Pass, Arg: w.rng.Int64N(w.habit.passMax/3 + 1)})
+	ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(ad.habit.passMax/3 + 1)})
 	for n := range each(who) {
 		if sent[n] != 0 {
-			for to := range each(w.up[n] &^ (1 << n)) {
-				w.deliverTo(sent[n], OwnBody, to)
+			for to := range each(ad.up[n] &^ (1 << n)) {
+				ad.deliverTo(sent[n], OwnBody, to)
 			}
 		}
 	}
 }
 
-func (w *world) deliverTo(message int32, body int64, to uint8) {
-	if w.procs[to] == nil {
+func (ad *adversary) deliverTo(message int32, body int64, to uint8) {
+	if ad.w.procs[to] == nil {
 		return
 	}
 	a := Action{Kind: Deliver, Node: to, Ref: message, Arg: body}
-	x := w.rng.Uint64()
+	x := ad.rng.Uint64()
 	if x&3 != 0 {
 		a.Then |= thenControl
 	}
@@ -240,34 +281,34 @@ func (w *world) deliverTo(message int32, body int64, to uint8) {
 	if x>>8&15 == 0 {
 		a.Then |= copyForOne
 	}
-	w.do(a)
+	ad.do(a)
 }
 
 // deliverSomething delivers a recent row over a link that is up, or any old row.
-func (w *world) deliverSomething() {
-	if len(w.pool) == 0 {
+func (ad *adversary) deliverSomething() {
+	if len(ad.w.pool) == 0 {
 		return
 	}
-	to := w.rng.IntN(w.nodes)
+	to := ad.rng.IntN(ad.w.nodes)
 	var m *message
-	if w.rng.Chance(w.habit.old) {
-		m = &w.pool[w.rng.IntN(len(w.pool))]
+	if ad.rng.Chance(ad.habit.old) {
+		m = &ad.w.pool[ad.rng.IntN(len(ad.w.pool))]
 	} else {
-		m = &w.pool[max(0, len(w.pool)-1-w.rng.IntN(2*w.nodes))]
-		if w.up[m.row.Node]>>to&1 == 0 {
+		m = &ad.w.pool[max(0, len(ad.w.pool)-1-ad.rng.IntN(2*ad.w.nodes))]
+		if ad.up[m.row.Node]>>to&1 == 0 {
 			return
 		}
 	}
-	w.deliverTo(m.id, w.body(), uint8(to))
+	ad.deliverTo(m.id, ad.body(), uint8(to))
 }
 
 // body chooses the epoch that comes with a row: usually its own, sometimes none or a
 // relay's.
-func (w *world) body() int64 {
-	switch w.rng.IntN(12) {
+func (ad *adversary) body() int64 {
+	switch ad.rng.IntN(12) {
 	case 0, 1, 2:
-		if q := w.anyone(); q != nil {
-			return int64(w.idOf(q.l.Epoch()))
+		if q := ad.anyone(); q != nil {
+			return int64(ad.w.list.idOf(q.l.Epoch()))
 		}
 	case 3, 4:
 		return NoBody
@@ -277,59 +318,59 @@ func (w *world) body() int64 {
 
 // demand changes one demand, or all of a budget so that n wants everything and
 // the others nothing: then they lend.
-func (w *world) demand(n uint8) {
-	u := w.rng.IntN(w.budgets)
-	limit := int64(w.limits[u])
-	if w.rng.IntN(3) == 0 {
-		for p := range w.running {
-			if d := w.hotDemand(p, n, u); int64(p.demand[u]) != d {
-				w.do(Action{Kind: Demand, Node: uint8(p.name), Ref: int32(u), Arg: d})
+func (ad *adversary) demand(n uint8) {
+	u := ad.rng.IntN(ad.w.budgets)
+	limit := int64(ad.w.limits[u])
+	if ad.rng.IntN(3) == 0 {
+		for p := range ad.w.running {
+			if d := ad.hotDemand(p, n, u); int64(p.demand[u]) != d {
+				ad.do(Action{Kind: Demand, Node: uint8(p.name), Ref: int32(u), Arg: d})
 			}
 		}
 		return
 	}
 	d := int64(0)
-	if !w.rng.Chance(w.habit.idle) {
-		d = sim.Pick(&w.rng, limit, limit/3, w.rng.Int64N(limit+1), 2*limit)
+	if !ad.rng.Chance(ad.habit.idle) {
+		d = sim.Pick(&ad.rng, limit, limit/3, ad.rng.Int64N(limit+1), 2*limit)
 	}
-	w.do(Action{Kind: Demand, Node: n, Ref: int32(u), Arg: d})
+	ad.do(Action{Kind: Demand, Node: n, Ref: int32(u), Arg: d})
 }
 
 // rewire chooses which links are up. It is a habit of the adversary and no event.
-func (w *world) rewire(percent int) {
-	for i := range w.nodes {
-		w.up[i] = 1 << i
-		for j := range w.nodes {
-			if w.rng.Chance(percent) {
-				w.up[i] |= 1 << j
+func (ad *adversary) rewire(percent int) {
+	for i := range ad.w.nodes {
+		ad.up[i] = 1 << i
+		for j := range ad.w.nodes {
+			if ad.rng.Chance(percent) {
+				ad.up[i] |= 1 << j
 			}
 		}
 	}
 }
 
 // cut splits the names in two sides; sometimes one of them still hears the other.
-func (w *world) cut() (side uint64) {
-	side = w.some()
-	other := w.everybody() &^ side
-	if oneWay := w.rng.IntN(4) == 0; oneWay {
-		other = w.everybody()
+func (ad *adversary) cut() (side uint64) {
+	side = ad.some()
+	other := ad.everybody() &^ side
+	if oneWay := ad.rng.IntN(4) == 0; oneWay {
+		other = ad.everybody()
 	}
-	for i := range w.nodes {
-		if w.up[i] = other; side>>i&1 == 1 {
-			w.up[i] = side
+	for i := range ad.w.nodes {
+		if ad.up[i] = other; side>>i&1 == 1 {
+			ad.up[i] = side
 		}
 	}
 	return side
 }
 
-func (w *world) pauseOrResume(p *process) {
+func (ad *adversary) pauseOrResume(p *process) {
 	n := uint8(p.name)
 	switch {
-	case p.paused && w.rng.IntN(2) == 0:
-		w.do(Action{Kind: Watchdog, Node: n})
+	case p.paused && ad.rng.IntN(2) == 0:
+		ad.do(Action{Kind: Watchdog, Node: n})
 	case p.paused:
-		w.do(Action{Kind: Resume, Node: n})
-	case w.rng.IntN(2) == 0:
-		w.do(Action{Kind: Pause, Node: n})
+		ad.do(Action{Kind: Resume, Node: n})
+	case ad.rng.IntN(2) == 0:
+		ad.do(Action{Kind: Pause, Node: n})
 	}
 }

@@ -54,15 +54,3 @@ func (w *world) fade() {
 		return true
 	})
 }
-
-// replaces makes one process a ghost, starts its successor and spreads the news.
-func (w *world) replaces() {
-	for p := range w.running {
-		if !p.paused && w.mayHang(p) {
-			w.do(Action{Kind: Hang, Node: uint8(p.name)})
-			w.startAgain(uint8(p.name))
-			w.rush()
-			return
-		}
-	}
-}

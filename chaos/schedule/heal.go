@@ -70,7 +70,7 @@ func (w *world) mustHeal() bool {
 		if !w.manyRemember(p.l.Epoch()) {
 			return false
 		}
-		if act := w.epochOf(p.l.Active()); act != nil && !w.manyRemember(act) {
+		if act := w.list.epochOf(p.l.Active()); act != nil && !w.manyRemember(act) {
 			return false
 		}
 	}

@@ -38,7 +38,7 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 	cfg := w.config(name, &rng, detail&1 == 1)
 	cfg.Bootstrap, cfg.Doubt = bootstrap, doubt
 	if cfg.Stored != nil {
-		e = w.epochOf(cfg.Stored.Epoch)
+		e = w.list.epochOf(cfg.Stored.Epoch)
 	} else {
 		w.countLostWitness(name)
 	}
@@ -134,11 +134,11 @@ func (w *world) mayForget(name ledger.NodeID, disk bool) bool {
 	}
 	for i := range w.nodes {
 		if p := w.procs[i]; p != nil {
-			if !w.remembered(p.l.Epoch(), name, disk) || !w.remembered(w.epochOf(p.l.Active()), name, disk) {
+			if !w.remembered(p.l.Epoch(), name, disk) || !w.remembered(w.list.epochOf(p.l.Active()), name, disk) {
 				return false
 			}
 		} else if s := w.disks[i]; s != nil {
-			if !w.remembered(w.epochOf(s.Epoch), name, disk) || !w.remembered(w.epochOf(s.Active), name, disk) {
+			if !w.remembered(w.list.epochOf(s.Epoch), name, disk) || !w.remembered(w.list.epochOf(s.Active), name, disk) {
 				return false
 			}
 		}

@@ -22,39 +22,39 @@ func openings(b Profile) []Profile {
 		}),
 		// A node acknowledges an epoch and forgets it (rule "stale-ack").
 		b.with("stale-ack", 2, func(p *Profile) {
-			p.Opening = (*world).staleAck
+			p.Opening = staleAck
 			p.Nodes, p.Members, p.Disks = []int{5, 5, 6, 7}, []int{100}, []int{0}
 			p.Weights[waitsLong] = 0
 		}),
 		// Rows arrive under an epoch that is known but not adopted (rule "exact-epoch").
 		b.with("trial", 2, func(p *Profile) {
-			p.Opening = (*world).trial
+			p.Opening = trial
 			p.Nodes, p.Members = []int{3, 4, 5}, []int{100}
 			p.Weights[edits] = 10
 		}),
 		// The only witness joined in an epoch that has been replaced (rule "no-carry-over").
 		b.with("outside-word", 2, func(p *Profile) {
-			p.Opening = (*world).outsideWord
+			p.Opening = outsideWord
 			p.Nodes, p.Members, p.Disks = []int{4, 5, 5, 6}, []int{66}, []int{100}
 		}),
 		// The only witness of a new life dies (rule "witness-quorum").
 		b.with("lone-witness", 2, func(p *Profile) {
-			p.Opening = (*world).loneWitness
+			p.Opening = loneWitness
 			p.Nodes, p.Members, p.Disks = []int{5, 5, 6}, []int{100}, []int{100}
 		}),
 		// The only node that knows the active epoch dies (rule "force-by-member").
 		b.with("sole-heir", 2, func(p *Profile) {
-			p.Opening = (*world).soleMember
+			p.Opening = soleMember
 			p.Nodes, p.Members, p.Disks = []int{3}, []int{100}, []int{100}
 		}),
 		// A borrower leaves the roster with its loan (rule "short-quarantine").
 		b.with("moved-out", 2, func(p *Profile) {
-			p.Opening = (*world).movedOut
+			p.Opening = movedOut
 			p.Nodes, p.Members, p.Disks, p.PassMax = []int{3, 4, 5}, []int{100}, []int{100}, []int{30, 100}
 		}),
 		// One edit builds on another that is not active (rule "active-parent").
 		b.with("chained-edits", 2, func(p *Profile) {
-			p.Opening = (*world).chainedEdits
+			p.Opening = chainedEdits
 			p.Nodes, p.Members, p.Disks = []int{4, 4, 5}, []int{100}, []int{100}
 		}),
 	}
@@ -62,112 +62,112 @@ func openings(b Profile) []Profile {
 
 // trial: two operators edit at once, and m hears of the other edit as one that
 // is on trial: it reads rows under it and does not adopt it.
-func (w *world) trial() {
-	s := w.cast()
+func trial(ad *adversary) {
+	s := ad.cast()
 	m, k := s[0], s[1]
-	rest := w.everybody() &^ (1<<s[0] | 1<<s[1])
-	w.meet(w.everybody(), 2)
-	w.do(Action{Kind: Edit, Node: m, Arg: int64(w.rng.Uint64() >> 1)})
-	w.do(Action{Kind: Edit, Node: k, Arg: int64(w.rng.Uint64() >> 1)})
+	rest := ad.everybody() &^ (1<<s[0] | 1<<s[1])
+	ad.meet(ad.everybody(), 2)
+	ad.do(Action{Kind: Edit, Node: m, Arg: int64(ad.rng.Uint64() >> 1)})
+	ad.do(Action{Kind: Edit, Node: k, Arg: int64(ad.rng.Uint64() >> 1)})
 	for range 2 {
-		w.meet(rest|1<<m, 2)
-		w.do(Action{Kind: Publish, Node: k})
-		w.do(Action{Kind: Deliver, Node: m, Ref: w.nextID, Arg: OwnBody, Then: learnOnly | thenControl | thenInstall})
-		w.do(Action{Kind: Pass, Arg: w.rng.Int64N(3_000_000_000)})
+		ad.meet(rest|1<<m, 2)
+		ad.do(Action{Kind: Publish, Node: k})
+		ad.do(Action{Kind: Deliver, Node: m, Ref: ad.w.nextID, Arg: OwnBody, Then: learnOnly | thenControl | thenInstall})
+		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(3_000_000_000)})
 	}
 }
 
 // outsideWord: a takes y in, tells x and y, and forgets it; x dies. The others,
 // who never heard of that edit, force x out by another and share its base. Then x
 // comes back with its memory, and y alone is at x's epoch.
-func (w *world) outsideWord() {
-	s := w.cast()
-	joiner := w.outsider(0)
+func outsideWord(ad *adversary) {
+	s := ad.cast()
+	joiner := ad.outsider(0)
 	if joiner == 0 {
 		return
 	}
 	y := joiner - 1
-	m := slices.DeleteFunc(s, func(n uint8) bool { return w.members>>n&1 == 0 })
+	m := slices.DeleteFunc(s, func(n uint8) bool { return ad.w.members>>n&1 == 0 })
 	if len(m) < 3 {
 		return
 	}
 	a, b, x := m[0], m[1], m[2]
-	staying := w.members &^ (1 << x)
-	w.meet(w.everybody(), 3)
-	w.do(Action{Kind: Edit, Node: a, Arg: int64(w.rng.Uint64() >> 1), Then: joiner})
-	w.sendRow(a, y)
-	w.sendRow(a, x)
-	w.do(Action{Kind: Publish, Node: x})
-	w.do(Action{Kind: Crash, Node: x})
-	w.do(Action{Kind: Crash, Node: a})
-	w.do(Action{Kind: Lose, Node: a})
-	w.do(Action{Kind: Start, Node: a, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meetForATerm(staying)
-	w.do(Action{Kind: Edit, Node: b, Ref: ForceOut | DropForced, Arg: int64(w.rng.Uint64() >> 1)})
-	w.meet(staying, 2)
-	w.meetForATerm(staying)
-	w.do(Action{Kind: Start, Node: x, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meetForATerm(1<<x | 1<<y)
+	staying := ad.w.members &^ (1 << x)
+	ad.meet(ad.everybody(), 3)
+	ad.do(Action{Kind: Edit, Node: a, Arg: int64(ad.rng.Uint64() >> 1), Then: joiner})
+	ad.sendRow(a, y)
+	ad.sendRow(a, x)
+	ad.do(Action{Kind: Publish, Node: x})
+	ad.do(Action{Kind: Crash, Node: x})
+	ad.do(Action{Kind: Crash, Node: a})
+	ad.do(Action{Kind: Lose, Node: a})
+	ad.startUnder(a, 0)
+	ad.meetForATerm(staying)
+	ad.do(Action{Kind: Edit, Node: b, Ref: ForceOut | DropForced, Arg: int64(ad.rng.Uint64() >> 1)})
+	ad.meet(staying, 2)
+	ad.meetForATerm(staying)
+	ad.startUnder(x, 0)
+	ad.meetForATerm(1<<x | 1<<y)
 }
 
 // movedOut: j borrows all it can, and an edit that it does not hear of removes it
 // from the roster. Then a lender restarts, and everybody else has heard of that.
-func (w *world) movedOut() {
-	s := w.cast()
+func movedOut(ad *adversary) {
+	s := ad.cast()
 	lender, j := s[0], s[1]
-	others := w.everybody() &^ (1 << j)
-	w.meet(w.everybody(), 2)
-	w.hot(j)
-	w.meet(w.everybody(), 3)
-	w.do(Action{Kind: Edit, Node: lender, Arg: int64(w.rng.Uint64() >> 1), Then: leaves + j})
-	w.meet(others, 2)
-	w.do(Action{Kind: Crash, Node: lender})
-	w.do(Action{Kind: Start, Node: lender, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meet(others, 4)
+	others := ad.everybody() &^ (1 << j)
+	ad.meet(ad.everybody(), 2)
+	ad.hot(j)
+	ad.meet(ad.everybody(), 3)
+	ad.do(Action{Kind: Edit, Node: lender, Arg: int64(ad.rng.Uint64() >> 1), Then: leaves + j})
+	ad.meet(others, 2)
+	ad.do(Action{Kind: Crash, Node: lender})
+	ad.startUnder(lender, 0)
+	ad.meet(others, 4)
 }
 
 // cast returns all names, in the order of their roles.
-func (w *world) cast() []uint8 {
-	names := slices.Collect(each(w.everybody()))
+func (ad *adversary) cast() []uint8 {
+	names := slices.Collect(each(ad.everybody()))
 	for i := len(names) - 1; i > 0; i-- {
-		j := w.rng.IntN(i + 1)
+		j := ad.rng.IntN(i + 1)
 		names[i], names[j] = names[j], names[i]
 	}
 	return names
 }
 
 // meet lets the given names, and nobody else, publish and hear one another.
-func (w *world) meet(who uint64, times int) {
-	links := w.up
-	for i := range w.nodes {
-		w.up[i] = 0
+func (ad *adversary) meet(who uint64, times int) {
+	links := ad.up
+	for i := range ad.w.nodes {
+		ad.up[i] = 0
 		if who>>i&1 == 1 {
-			w.up[i] = who
+			ad.up[i] = who
 		}
 	}
 	for range times {
-		w.step++
-		w.round(who)
+		ad.w.step++
+		ad.round(who)
 		for n := range each(who) {
-			w.do(Action{Kind: Control, Node: n})
+			ad.do(Action{Kind: Control, Node: n})
 		}
 	}
-	w.up = links
+	ad.up = links
 }
 
 // sendRow publishes a row at from and delivers it, with its epoch, at to.
-func (w *world) sendRow(from, to uint8) int32 {
-	w.do(Action{Kind: Publish, Node: from})
-	row := w.nextID
-	w.do(Action{Kind: Deliver, Node: to, Ref: row, Arg: OwnBody, Then: thenControl | thenInstall})
+func (ad *adversary) sendRow(from, to uint8) int32 {
+	ad.do(Action{Kind: Publish, Node: from})
+	row := ad.w.nextID
+	ad.do(Action{Kind: Deliver, Node: to, Ref: row, Arg: OwnBody, Then: thenControl | thenInstall})
 	return row
 }
 
 // meetForATerm lets a term pass while the given names hear one another.
-func (w *world) meetForATerm(who uint64) {
+func (ad *adversary) meetForATerm(who uint64) {
 	for range 12 {
-		w.do(Action{Kind: Pass, Arg: 300_000_000 + w.rng.Int64N(200_000_000)})
-		w.meet(who, 1)
+		ad.do(Action{Kind: Pass, Arg: 300_000_000 + ad.rng.Int64N(200_000_000)})
+		ad.meet(who, 1)
 	}
 }
 
@@ -175,89 +175,89 @@ func (w *world) meetForATerm(who uint64) {
 // epoch before. A majority that has not heard of the edit proves it, and old rows
 // activate the old epoch for it. Then the news of the edit spreads, and m holds
 // x's acknowledgement in hand.
-func (w *world) staleAck() {
-	s := w.cast()
-	m, x, rest := s[0], s[1], w.everybody()&^(1<<s[0]|1<<s[1])
-	w.meet(w.everybody(), 3)
-	old := w.sendRow(m, x) // m's last row under the first epoch
-	w.do(Action{Kind: Edit, Node: m, Arg: int64(w.rng.Uint64() >> 1)})
+func staleAck(ad *adversary) {
+	s := ad.cast()
+	m, x, rest := s[0], s[1], ad.everybody()&^(1<<s[0]|1<<s[1])
+	ad.meet(ad.everybody(), 3)
+	old := ad.sendRow(m, x) // m's last row under the first epoch
+	ad.do(Action{Kind: Edit, Node: m, Arg: int64(ad.rng.Uint64() >> 1)})
 	for range 2 {
-		w.sendRow(m, x)
-		w.sendRow(x, m)
+		ad.sendRow(m, x)
+		ad.sendRow(x, m)
 	}
-	w.do(Action{Kind: Crash, Node: x})
-	w.do(Action{Kind: Lose, Node: x})
-	w.do(Action{Kind: Start, Node: x, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meetForATerm(rest | 1<<x)
-	w.do(Action{Kind: Deliver, Node: x, Ref: old, Arg: NoBody, Then: thenControl | thenInstall})
-	w.meet(rest|1<<x, 2)
+	ad.do(Action{Kind: Crash, Node: x})
+	ad.do(Action{Kind: Lose, Node: x})
+	ad.startUnder(x, 0)
+	ad.meetForATerm(rest | 1<<x)
+	ad.do(Action{Kind: Deliver, Node: x, Ref: old, Arg: NoBody, Then: thenControl | thenInstall})
+	ad.meet(rest|1<<x, 2)
 	for range 3 {
 		for n := range each(rest) {
-			w.sendRow(m, n)
-			w.sendRow(n, m)
+			ad.sendRow(m, n)
+			ad.sendRow(n, m)
 		}
 	}
 }
 
 // forgotten restarts node a with b as its only witness, and then kills b. It returns the
 // remaining nodes, none of which has heard of a's new life.
-func (w *world) forgotten() (c uint8, rest uint64) {
-	s := w.cast()
+func forgotten(ad *adversary) (c uint8, rest uint64) {
+	s := ad.cast()
 	a, b := s[0], s[1]
-	rest = w.everybody() &^ (1<<s[0] | 1<<s[1])
-	w.meet(w.everybody(), 3)
-	w.do(Action{Kind: Crash, Node: a})
-	w.do(Action{Kind: Start, Node: a, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meetForATerm(1<<a | 1<<b)
-	w.do(Action{Kind: Crash, Node: b})
+	rest = ad.everybody() &^ (1<<s[0] | 1<<s[1])
+	ad.meet(ad.everybody(), 3)
+	ad.do(Action{Kind: Crash, Node: a})
+	ad.startUnder(a, 0)
+	ad.meetForATerm(1<<a | 1<<b)
+	ad.do(Action{Kind: Crash, Node: b})
 	return s[2], rest
 }
 
 // chainedEdits: the operator has a forgotten node's former life and its witness
 // removed, one after the other, though fewer than half may be forced out at once.
-func (w *world) chainedEdits() {
-	c, rest := w.forgotten()
+func chainedEdits(ad *adversary) {
+	c, rest := forgotten(ad)
 	for range 2 {
-		w.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced | OnTop, Arg: int64(w.rng.Uint64() >> 1)})
-		w.meet(rest, 1)
+		ad.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced | OnTop, Arg: int64(ad.rng.Uint64() >> 1)})
+		ad.meet(rest, 1)
 	}
-	w.meetForATerm(rest)
+	ad.meetForATerm(rest)
 }
 
 // loneWitness is chainedEdits with both removals in one edit.
-func (w *world) loneWitness() {
-	c, rest := w.forgotten()
-	w.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced, Arg: int64(w.rng.Uint64() >> 1)})
-	w.meet(rest, 1)
-	w.meetForATerm(rest)
+func loneWitness(ad *adversary) {
+	c, rest := forgotten(ad)
+	ad.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced, Arg: int64(ad.rng.Uint64() >> 1)})
+	ad.meet(rest, 1)
+	ad.meetForATerm(rest)
 }
 
 // soleMember: an edit makes a the only member. It activates the edit and dies before the
 // others hear of that. A second edit forces it out. Then it returns and needs no witness.
-func (w *world) soleMember() {
-	s := w.cast()
+func soleMember(ad *adversary) {
+	s := ad.cast()
 	a, b, c := s[0], s[1], s[2]
-	w.meet(w.everybody(), 2)
-	w.do(Action{Kind: Edit, Node: b, Ref: Roster, Arg: w.removal(1<<b | 1<<c)})
-	w.sendRow(b, c)
-	w.sendRow(c, a)
-	w.sendRow(b, a)
-	w.do(Action{Kind: Crash, Node: a})
-	w.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced | OnTop, Arg: int64(w.rng.Uint64() >> 1)})
-	w.meetForATerm(1<<b | 1<<c)
-	w.do(Action{Kind: Start, Node: a, Arg: int64(w.rng.Uint64() &^ 1)})
-	w.meetForATerm(1 << s[0])
+	ad.meet(ad.everybody(), 2)
+	ad.do(Action{Kind: Edit, Node: b, Ref: Roster, Arg: removal(ad, 1<<b|1<<c)})
+	ad.sendRow(b, c)
+	ad.sendRow(c, a)
+	ad.sendRow(b, a)
+	ad.do(Action{Kind: Crash, Node: a})
+	ad.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced | OnTop, Arg: int64(ad.rng.Uint64() >> 1)})
+	ad.meetForATerm(1<<b | 1<<c)
+	ad.startUnder(a, 0)
+	ad.meetForATerm(1 << s[0])
 }
 
 // removal searches for an Action.Arg with which a roster edit removes exactly these
 // nodes. It returns an arbitrary one if it finds none.
-func (w *world) removal(who uint64) (detail int64) {
+func removal(ad *adversary, who uint64) (detail int64) {
 	for range 256 {
-		detail = int64(w.rng.Uint64() >> 1)
+		detail = int64(ad.rng.Uint64() >> 1)
 		rng := sim.NewRand(uint64(detail))
 		toggled := uint64(0)
 		for range 1 + rng.IntN(2)*rng.IntN(2) {
-			toggled ^= 1 << rng.IntN(w.nodes)
+			toggled ^= 1 << rng.IntN(ad.w.nodes)
 		}
 		if toggled == who {
 			break

@@ -90,7 +90,7 @@ type Profile struct {
 	// Heal is the chance (%) that the run ends with healing.
 	Heal []int
 	// Opening, if any, is a scripted scene that comes first.
-	Opening func(*world)
+	Opening func(*adversary)
 }
 
 // base is what most profiles share.

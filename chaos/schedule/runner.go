@@ -53,38 +53,37 @@ func (w *world) counted() []any {
 
 // Run simulates one seed.
 func (r *Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
-	w := r.world(seed, mode, nil)
-	w.run(steps)
-	return w.result()
+	ad := r.adversary(seed, mode, nil)
+	ad.run(steps)
+	return ad.w.result()
 }
 
 // Record runs a seed and returns its schedule.
 func (r *Runner) Record(seed uint64, mode chaos.Mode, steps int) ([]Action, chaos.Result) {
-	w := r.world(seed, mode, nil)
-	w.record = true
-	w.run(steps)
-	return w.done, w.result()
+	ad := r.adversary(seed, mode, nil)
+	ad.w.record = true
+	ad.run(steps)
+	return ad.w.done, ad.w.result()
 }
 
 // Replay runs a schedule in the world of a seed.
 func (r *Runner) Replay(seed uint64, mode chaos.Mode, schedule []Action) chaos.Result {
-	return r.world(seed, mode, nil).play(schedule).result()
+	return r.adversary(seed, mode, nil).w.play(schedule).result()
 }
 
-// world returns the world of a seed, with the profile that the seed chooses.
-func (r *Runner) world(seed uint64, mode chaos.Mode, story *chaos.Story) *world {
+// adversary returns the adversary of a seed, with the profile that the seed chooses.
+func (r *Runner) adversary(seed uint64, mode chaos.Mode, story *chaos.Story) *adversary {
 	rng := sim.NewRand(seed*31 + uint64(mode))
 	p := &r.profiles[rng.Weighted(r.shares)]
 	if r.forcing != nil && mode == chaos.ForcedRemoval && rng.Chance(50) {
 		p = &r.forcing[rng.IntN(len(r.forcing))]
 	}
-	return r.newWorld(seed, mode, p, story)
+	return r.newAdversary(seed, mode, p, story)
 }
 
 // play makes the actions of a schedule happen, and returns w.
 func (w *world) play(schedule []Action) *world {
 	for _, a := range schedule {
-		w.nextID = a.ID
 		w.act(a)
 	}
 	return w

@@ -13,118 +13,118 @@ import (
 // omissions within a scene are still random.
 
 // everybody is the set of all names.
-func (w *world) everybody() uint64 { return 1<<w.nodes - 1 }
+func (ad *adversary) everybody() uint64 { return 1<<ad.w.nodes - 1 }
 
 // some is a random set of names.
-func (w *world) some() uint64 { return w.rng.Uint64() & w.everybody() }
+func (ad *adversary) some() uint64 { return ad.rng.Uint64() & ad.everybody() }
 
 // chat is some steps in which the nodes in who publish to those in hearers. One row in ten
 // misses one of them.
-func (w *world) chat(steps int, who, hearers uint64) {
-	old := w.up
-	for ; steps > 0 && w.failed == nil; steps-- {
-		w.step++
-		for i := range w.nodes {
-			w.up[i] = hearers
-			if w.rng.IntN(10) == 0 {
-				w.up[i] &^= 1 << w.rng.IntN(w.nodes)
+func (ad *adversary) chat(steps int, who, hearers uint64) {
+	old := ad.up
+	for ; steps > 0 && ad.w.failed == nil; steps-- {
+		ad.w.step++
+		for i := range ad.w.nodes {
+			ad.up[i] = hearers
+			if ad.rng.IntN(10) == 0 {
+				ad.up[i] &^= 1 << ad.rng.IntN(ad.w.nodes)
 			}
 		}
-		w.round(who)
+		ad.round(who)
 	}
-	w.up = old
+	ad.up = old
 }
 
 // hot lets one name want everything of every budget, and the others nothing.
-func (w *world) hot(n uint8) {
-	for u := range w.budgets {
-		for p := range w.running {
-			w.do(Action{Kind: Demand, Node: uint8(p.name), Ref: int32(u), Arg: w.hotDemand(p, n, u)})
+func (ad *adversary) hot(n uint8) {
+	for u := range ad.w.budgets {
+		for p := range ad.w.running {
+			ad.do(Action{Kind: Demand, Node: uint8(p.name), Ref: int32(u), Arg: ad.hotDemand(p, n, u)})
 		}
 	}
 }
 
-func (w *world) hotDemand(p *process, hot uint8, u int) int64 {
+func (ad *adversary) hotDemand(p *process, hot uint8, u int) int64 {
 	if uint8(p.name) != hot {
 		return 0
 	}
-	return int64(w.limits[u])
+	return int64(ad.w.limits[u])
 }
 
 // lendTo calms everybody down, and lets n borrow all it can in some steps.
-func (w *world) lendTo(n uint8, steps int) {
-	w.calmDown()
-	w.hot(n)
-	w.chat(steps, w.everybody(), w.everybody())
+func (ad *adversary) lendTo(n uint8, steps int) {
+	ad.calmDown()
+	ad.hot(n)
+	ad.chat(steps, ad.everybody(), ad.everybody())
 }
 
 // calmDown lets everybody know everything, and often somebody borrow.
-func (w *world) calmDown() {
-	all := w.everybody()
-	for p := range w.running {
+func (ad *adversary) calmDown() {
+	all := ad.everybody()
+	for p := range ad.w.running {
 		if p.paused {
-			w.do(Action{Kind: Resume, Node: uint8(p.name)})
+			ad.do(Action{Kind: Resume, Node: uint8(p.name)})
 		}
 	}
-	if q := w.anyone(); q != nil && w.rng.IntN(2) == 0 {
-		w.hot(uint8(q.name))
+	if q := ad.anyone(); q != nil && ad.rng.IntN(2) == 0 {
+		ad.hot(uint8(q.name))
 	}
-	w.chat(1+w.rng.IntN(3), all, all)
+	ad.chat(1+ad.rng.IntN(3), all, all)
 }
 
 // outlast lets a quarantine and every loan run out.
-func (w *world) outlast() {
-	w.do(Action{Kind: Pass, Arg: 2_000_000_000 + w.rng.Int64N(2_500_000_000)})
+func (ad *adversary) outlast() {
+	ad.do(Action{Kind: Pass, Arg: 2_000_000_000 + ad.rng.Int64N(2_500_000_000)})
 }
 
 // scene: news has spread; then a cut, and within it restarts, edits and changed
 // demand; then time, and in the end it heals. Most mutants about epochs and
 // proof need several of these at once.
-func (w *world) scene() {
-	w.rewire(100)
-	w.rush()
-	side := w.cut()
-	for range 1 + w.rng.IntN(5) {
-		p := w.anyone()
-		if p == nil || w.failed != nil {
+func scene(ad *adversary) {
+	ad.rewire(100)
+	ad.rush()
+	side := ad.cut()
+	for range 1 + ad.rng.IntN(5) {
+		p := ad.anyone()
+		if p == nil || ad.w.failed != nil {
 			return
 		}
-		w.step++
+		ad.w.step++
 		n := uint8(p.name)
-		switch w.rng.IntN(8) {
+		switch ad.rng.IntN(8) {
 		case 0, 1:
-			if w.spoils(n) {
+			if ad.spoils(n) {
 				continue
 			}
-			w.do(Action{Kind: Crash, Node: n})
-			if w.rng.Chance(70) {
-				w.startAgain(n)
+			ad.do(Action{Kind: Crash, Node: n})
+			if ad.rng.Chance(70) {
+				ad.startAgain(n)
 			}
 		case 2, 3:
-			w.editBy(n)
+			ad.editBy(n)
 		case 4:
-			w.demand(n)
+			ad.demand(n)
 		case 5:
-			w.revive()
+			ad.revive()
 		case 6:
-			w.do(Action{Kind: Wake, Node: n, Arg: 4_000_000_000})
+			ad.do(Action{Kind: Wake, Node: n, Arg: 4_000_000_000})
 		case 7:
-			w.do(Action{Kind: Pass, Arg: w.rng.Int64N(3_000_000_000)})
+			ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(3_000_000_000)})
 		}
-		if w.rng.IntN(2) == 0 {
-			w.step++
-			w.round(sim.Pick(&w.rng, side, w.everybody()&^side, w.everybody()))
+		if ad.rng.IntN(2) == 0 {
+			ad.w.step++
+			ad.round(sim.Pick(&ad.rng, side, ad.everybody()&^side, ad.everybody()))
 		}
 	}
-	if w.rng.IntN(3) > 0 {
-		w.rewire(sim.Pick(&w.rng, w.habit.links...))
-		w.rush()
+	if ad.rng.IntN(3) > 0 {
+		ad.rewire(sim.Pick(&ad.rng, ad.habit.links...))
+		ad.rush()
 	}
 }
 
 // outsider returns a name that is not a member, plus one; 0 if there is none.
-func (w *world) outsider(not uint8) uint8 {
-	if n, ok := w.find(func(n uint8) bool { return w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != not }); ok {
+func (ad *adversary) outsider(not uint8) uint8 {
+	if n, ok := ad.find(func(n uint8) bool { return ad.w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != not }); ok {
 		return n + 1
 	}
 	return 0
@@ -132,233 +132,230 @@ func (w *world) outsider(not uint8) uint8 {
 
 // race makes two edits whose acknowledgements reach few nodes, so that one node may
 // activate the first while others move on to the second.
-func (w *world) race() {
-	all := w.everybody()
-	w.calmDown()
-	one := w.outsider(0)
-	two := w.outsider(one)
+func race(ad *adversary) {
+	all := ad.everybody()
+	ad.calmDown()
+	one := ad.outsider(0)
+	two := ad.outsider(one)
 	pickFirst := func(joiner uint8) uint64 {
-		if joiner > 0 && w.rng.IntN(3) > 0 {
+		if joiner > 0 && ad.rng.IntN(3) > 0 {
 			return 1 << (joiner - 1)
 		}
-		return 1 << w.rng.IntN(w.nodes)
+		return 1 << ad.rng.IntN(ad.w.nodes)
 	}
 	first, second := pickFirst(one), pickFirst(two)
 	for turn := range 2 {
-		p := w.anyone()
+		p := ad.anyone()
 		if p == nil {
 			return
 		}
 		joiner, deaf, only := one, second, first
 		flags := int32(Heavy)
 		if turn == 1 {
-			joiner, deaf, only = two, sim.Pick(&w.rng, first, first, w.some()), second
-			flags |= sim.Pick[int32](&w.rng, OnTop, 0)
+			joiner, deaf, only = two, sim.Pick(&ad.rng, first, first, ad.some()), second
+			flags |= sim.Pick[int32](&ad.rng, OnTop, 0)
 		}
-		if w.rng.IntN(3) == 0 {
+		if ad.rng.IntN(3) == 0 {
 			joiner, flags = 0, flags|Roster
 		}
-		w.editWith(uint8(p.name), flags, joiner)
+		ad.editWith(uint8(p.name), flags, joiner)
 		hearers := all &^ deaf
-		w.chat(1, hearers, hearers)
-		w.chat(1, hearers, only)
-		if w.rng.IntN(2) == 0 {
-			w.chat(1, hearers|only, hearers|only)
-			w.chat(1, hearers|only, only)
+		ad.chat(1, hearers, hearers)
+		ad.chat(1, hearers, only)
+		if ad.rng.IntN(2) == 0 {
+			ad.chat(1, hearers|only, hearers|only)
+			ad.chat(1, hearers|only, only)
 		}
 	}
-	w.chat(1, all, all)
+	ad.chat(1, all, all)
 }
 
 // comeback adds a forced-out node again and restarts it with its memory, while the node
 // that received its base has not heard of that.
-func (w *world) comeback(n uint8) {
-	all, self := w.everybody(), uint64(1)<<n
-	if w.spoils(n) {
+func comeback(ad *adversary, n uint8) {
+	all, self := ad.everybody(), uint64(1)<<n
+	if ad.spoils(n) {
 		return
 	}
-	w.calmDown()
-	w.do(Action{Kind: Crash, Node: n})
-	editor := w.anyone()
+	ad.calmDown()
+	ad.do(Action{Kind: Crash, Node: n})
+	editor := ad.anyone()
 	if editor == nil {
 		return
 	}
-	w.editWith(uint8(editor.name), ForceOut|sim.Pick[int32](&w.rng, Heavy, 0), 0)
-	w.chat(1, all, all)
-	w.outlast()
-	w.chat(2, all, all)
-	if w.rng.IntN(3) == 0 {
-		w.startAgain(n)
+	ad.editWith(uint8(editor.name), ForceOut|sim.Pick[int32](&ad.rng, Heavy, 0), 0)
+	ad.chat(1, all, all)
+	ad.outlast()
+	ad.chat(2, all, all)
+	if ad.rng.IntN(3) == 0 {
+		ad.startAgain(n)
 	}
-	deaf := uint64(1) << w.rng.IntN(w.nodes) &^ self
-	if q := w.anyone(); q != nil {
-		w.editWith(uint8(q.name), sim.Pick[int32](&w.rng, Heavy, 0), n+1)
+	deaf := uint64(1) << ad.rng.IntN(ad.w.nodes) &^ self
+	if q := ad.anyone(); q != nil {
+		ad.editWith(uint8(q.name), sim.Pick[int32](&ad.rng, Heavy, 0), n+1)
 	}
-	w.chat(1, all&^deaf, all&^deaf)
-	if w.procs[n] == nil {
-		w.startAgain(n)
+	ad.chat(1, all&^deaf, all&^deaf)
+	if ad.w.procs[n] == nil {
+		ad.startAgain(n)
 	}
-	w.chat(3, all&^deaf, all&^deaf)
-	w.outlast()
-	w.chat(2, all&^deaf, all&^deaf)
-	w.chat(1, all, all)
+	ad.chat(3, all&^deaf, all&^deaf)
+	ad.outlast()
+	ad.chat(2, all&^deaf, all&^deaf)
+	ad.chat(1, all, all)
 }
 
 // lenderDeath: a lender dies while its loans are in use; it comes back or not; an
 // operator who knows of the death, and not of the return, forces it out or edits
 // otherwise.
-func (w *world) lenderDeath(n uint8) {
-	all, dead := w.everybody(), uint64(1)<<n
-	q := w.anyone()
-	if q == nil || w.spoils(n) {
+func lenderDeath(ad *adversary, n uint8) {
+	all, dead := ad.everybody(), uint64(1)<<n
+	q := ad.anyone()
+	if q == nil || ad.spoils(n) {
 		return
 	}
 	borrower := uint8(q.name)
-	w.lendTo(borrower, 2)
-	w.do(Action{Kind: Crash, Node: n})
-	editor := w.anyone()
+	ad.lendTo(borrower, 2)
+	ad.do(Action{Kind: Crash, Node: n})
+	editor := ad.anyone()
 	if editor == nil {
 		return
 	}
 	unaware := uint64(1) << editor.name
-	hidden := sim.Pick(&w.rng, 0, uint64(1)<<borrower, unaware) // does not hear the new life
-	if w.rng.IntN(3) > 0 {
-		w.startAgain(n)
-		for range w.rng.IntN(4) {
-			w.chat(1, all, all&^hidden)
-			w.chat(1, all&^dead, unaware)
+	hidden := sim.Pick(&ad.rng, 0, uint64(1)<<borrower, unaware) // does not hear the new life
+	if ad.rng.IntN(3) > 0 {
+		ad.startAgain(n)
+		for range ad.rng.IntN(4) {
+			ad.chat(1, all, all&^hidden)
+			ad.chat(1, all&^dead, unaware)
 		}
-		if w.rng.IntN(3) == 0 {
-			w.outlast()
-			w.chat(1, all, all&^hidden)
+		if ad.rng.IntN(3) == 0 {
+			ad.outlast()
+			ad.chat(1, all, all&^hidden)
 		}
 	}
-	w.editWith(uint8(editor.name), Heavy|sim.Pick[int32](&w.rng, ForceOut, ForceOut, 0), 0)
-	deaf := sim.Pick(&w.rng, dead, 0) // does not hear of the edit
-	apart := hidden != 0 && w.rng.IntN(2) == 0
-	for range 2 + w.rng.IntN(2) {
+	ad.editWith(uint8(editor.name), Heavy|sim.Pick[int32](&ad.rng, ForceOut, ForceOut, 0), 0)
+	deaf := sim.Pick(&ad.rng, dead, 0) // does not hear of the edit
+	apart := hidden != 0 && ad.rng.IntN(2) == 0
+	for range 2 + ad.rng.IntN(2) {
 		if apart { // the new life hears all, and the hidden one hears all but it
-			w.chat(1, all&^dead, all)
-			w.chat(1, dead, all&^hidden)
+			ad.chat(1, all&^dead, all)
+			ad.chat(1, dead, all&^hidden)
 		} else {
-			w.chat(1, all&^deaf, all&^deaf)
+			ad.chat(1, all&^deaf, all&^deaf)
 		}
 	}
-	if w.rng.IntN(3) == 0 {
-		w.outlast()
-		w.chat(1, all&^deaf, all&^deaf)
+	if ad.rng.IntN(3) == 0 {
+		ad.outlast()
+		ad.chat(1, all&^deaf, all&^deaf)
 	}
-	w.chat(1, all, all)
+	ad.chat(1, all, all)
 }
 
 // earlyEdit restarts a lender and edits the epoch while a borrower, unaware of the restart,
 // still uses the former life's loan.
-func (w *world) earlyEdit(n uint8) {
-	all, self := w.everybody(), uint64(1)<<n
-	q := w.anyone()
-	if q == nil || uint8(q.name) == n || w.spoils(n) {
+func earlyEdit(ad *adversary, n uint8) {
+	all, self := ad.everybody(), uint64(1)<<n
+	q := ad.anyone()
+	if q == nil || uint8(q.name) == n || ad.spoils(n) {
 		return
 	}
 	borrower := uint64(1) << q.name
-	w.lendTo(uint8(q.name), 3)
-	w.do(Action{Kind: Crash, Node: n})
-	w.startAgain(n)
-	if p := w.anyone(); p != nil {
-		w.editWith(uint8(p.name), sim.Pick[int32](&w.rng, Heavy, Heavy|Roster, 0), 0)
+	ad.lendTo(uint8(q.name), 3)
+	ad.restart(n)
+	if p := ad.anyone(); p != nil {
+		ad.editWith(uint8(p.name), sim.Pick[int32](&ad.rng, Heavy, Heavy|Roster, 0), 0)
 	}
-	for range 3 + w.rng.IntN(4) {
-		w.chat(1, all&^self, all)
-		w.chat(1, self, all&^borrower)
+	for range 3 + ad.rng.IntN(4) {
+		ad.chat(1, all&^self, all)
+		ad.chat(1, self, all&^borrower)
 	}
-	w.chat(1, all, all)
+	ad.chat(1, all, all)
 }
 
 // namesake restarts a node with its memory. An operator forces the former life out at a
 // node that hears of the new life only indirectly.
-func (w *world) namesake(n uint8) {
-	all, self := w.everybody(), uint64(1)<<n
-	p := w.anyone()
-	if p == nil || uint8(p.name) == n || w.spoils(n) {
+func namesake(ad *adversary, n uint8) {
+	all, self := ad.everybody(), uint64(1)<<n
+	p := ad.anyone()
+	if p == nil || uint8(p.name) == n || ad.spoils(n) {
 		return
 	}
 	editor := uint64(1) << p.name
-	w.calmDown()
-	w.do(Action{Kind: Crash, Node: n})
-	w.startAgain(n)
+	ad.calmDown()
+	ad.restart(n)
 	rest := all &^ editor
-	w.chat(1, rest, rest)
-	w.outlast()
-	w.chat(2, rest, rest)
-	w.editWith(uint8(p.name), ForceOut|Heavy, 0)
+	ad.chat(1, rest, rest)
+	ad.outlast()
+	ad.chat(2, rest, rest)
+	ad.editWith(uint8(p.name), ForceOut|Heavy, 0)
 	others := all &^ self
-	w.chat(2, others, others)
-	w.outlast()
-	w.chat(2, others, others)
-	w.chat(1, all, all)
+	ad.chat(2, others, others)
+	ad.outlast()
+	ad.chat(2, others, others)
+	ad.chat(1, all, all)
 }
 
 // leaver: a borrower leaves the roster, and its lender restarts before the loan
 // has run out and without the borrower's having heard of that.
-func (w *world) leaver(n uint8) {
-	all, self := w.everybody(), uint64(1)<<n
-	q := w.anyone()
-	if q == nil || uint8(q.name) == n || w.spoils(n) {
+func leaver(ad *adversary, n uint8) {
+	all, self := ad.everybody(), uint64(1)<<n
+	q := ad.anyone()
+	if q == nil || uint8(q.name) == n || ad.spoils(n) {
 		return
 	}
 	borrower := uint64(1) << q.name
-	w.lendTo(uint8(q.name), 2)
-	w.editWith(n, 0, leaves+uint8(q.name))
-	w.chat(w.rng.IntN(3), all, all)
-	w.do(Action{Kind: Publish, Node: n})
-	w.do(Action{Kind: Crash, Node: n})
-	w.startAgain(n)
+	ad.lendTo(uint8(q.name), 2)
+	ad.editWith(n, 0, leaves+uint8(q.name))
+	ad.chat(ad.rng.IntN(3), all, all)
+	ad.do(Action{Kind: Publish, Node: n})
+	ad.restart(n)
 	for range 3 {
-		w.chat(1, self, all&^borrower)
-		w.chat(1, all, all&^borrower)
+		ad.chat(1, self, all&^borrower)
+		ad.chat(1, all, all&^borrower)
 	}
-	w.chat(1, all, all)
+	ad.chat(1, all, all)
 }
 
 // lapse lets a node acknowledge an edit to the editor alone, forget it, and restart among
 // nodes that never heard of it.
-func (w *world) lapse(n uint8) {
-	all, self := w.everybody(), uint64(1)<<n
-	p := w.anyone()
-	if p == nil || uint8(p.name) == n || w.spoils(n) {
+func lapse(ad *adversary, n uint8) {
+	all, self := ad.everybody(), uint64(1)<<n
+	p := ad.anyone()
+	if p == nil || uint8(p.name) == n || ad.spoils(n) {
 		return
 	}
-	w.calmDown()
+	ad.calmDown()
 	editor := uint64(1) << p.name
-	old, before := w.lastOf(uint8(p.name)), w.greatest
-	w.editWith(uint8(p.name), Heavy, 0)
-	w.chat(1, editor, self)
-	w.chat(1, self, editor)
-	w.do(Action{Kind: Crash, Node: n})
-	if w.rng.IntN(2) == 0 && !w.spoilsDisk(n) {
-		w.do(Action{Kind: Lose, Node: n})
+	old, before := ad.lastOf(uint8(p.name)), ad.w.greatest
+	ad.editWith(uint8(p.name), Heavy, 0)
+	ad.chat(1, editor, self)
+	ad.chat(1, self, editor)
+	ad.do(Action{Kind: Crash, Node: n})
+	if ad.rng.IntN(2) == 0 && !ad.spoilsDisk(n) {
+		ad.do(Action{Kind: Lose, Node: n})
 	}
-	if w.rng.IntN(4) > 0 {
-		w.do(Action{Kind: Start, Node: n, Ref: w.idOf(before), Arg: int64(w.rng.Uint64() &^ 1)})
+	if ad.rng.IntN(4) > 0 {
+		ad.startUnder(n, ad.w.list.idOf(before))
 	}
-	w.startAgain(n) // if it does not run yet
+	ad.startAgain(n) // if it does not run yet
 	rest := all &^ editor
-	w.outlast()
+	ad.outlast()
 	for range 3 {
-		w.chat(1, rest, rest)
-		w.deliverTo(old, OwnBody, n)
+		ad.chat(1, rest, rest)
+		ad.deliverTo(old, OwnBody, n)
 	}
-	w.chat(1, rest, self)
-	others := sim.Pick(&w.rng, all&^self, all&^self, all)
+	ad.chat(1, rest, self)
+	others := sim.Pick(&ad.rng, all&^self, all&^self, all)
 	for range 2 {
-		w.chat(1, editor, all&^self)
-		w.chat(1, others, editor)
+		ad.chat(1, editor, all&^self)
+		ad.chat(1, others, editor)
 	}
-	w.chat(1, all, all)
+	ad.chat(1, all, all)
 }
 
 // lastOf returns the newest row of a name, 0 if none is left.
-func (w *world) lastOf(n uint8) int32 {
-	for _, m := range slices.Backward(w.pool[max(0, len(w.pool)-99):]) {
+func (ad *adversary) lastOf(n uint8) int32 {
+	for _, m := range slices.Backward(ad.w.pool[max(0, len(ad.w.pool)-99):]) {
 		if uint8(m.row.Node) == n {
 			return m.id
 		}
@@ -369,34 +366,34 @@ func (w *world) lastOf(n uint8) int32 {
 // oblivion: an epoch is in force everywhere; then nearly all forget it at once
 // and come back among themselves with an older file, and hear old rows of the
 // one who remembers.
-func (w *world) oblivion(n uint8) {
-	all, keeper := w.everybody(), uint64(1)<<n
-	before := w.greatest
-	w.calmDown()
-	old := w.lastOf(n)
-	w.editWith(n, Heavy, 0)
-	w.chat(3, all, all)
-	for i := range w.nodes {
-		if i == int(n) || w.rng.IntN(12) == 0 {
+func oblivion(ad *adversary, n uint8) {
+	all, keeper := ad.everybody(), uint64(1)<<n
+	before := ad.w.greatest
+	ad.calmDown()
+	old := ad.lastOf(n)
+	ad.editWith(n, Heavy, 0)
+	ad.chat(3, all, all)
+	for i := range ad.w.nodes {
+		if i == int(n) || ad.rng.IntN(12) == 0 {
 			continue
 		}
-		w.do(Action{Kind: Crash, Node: uint8(i)})
-		w.do(Action{Kind: Lose, Node: uint8(i)})
-		w.do(Action{Kind: Start, Node: uint8(i), Ref: w.idOf(before), Arg: int64(w.rng.Uint64() &^ 1)})
+		ad.do(Action{Kind: Crash, Node: uint8(i)})
+		ad.do(Action{Kind: Lose, Node: uint8(i)})
+		ad.startUnder(uint8(i), ad.w.list.idOf(before))
 	}
 	rest := all &^ keeper
-	w.outlast()
+	ad.outlast()
 	for range 3 {
-		w.chat(1, rest, rest)
-		for i := range w.nodes {
+		ad.chat(1, rest, rest)
+		for i := range ad.w.nodes {
 			if i != int(n) {
-				w.deliverTo(old, OwnBody, uint8(i))
+				ad.deliverTo(old, OwnBody, uint8(i))
 			}
 		}
 	}
-	w.outlast()
-	w.chat(2, rest, rest)
-	w.chat(1, all, all)
+	ad.outlast()
+	ad.chat(2, rest, rest)
+	ad.chat(1, all, all)
 }
 
 // each yields the names in a set.

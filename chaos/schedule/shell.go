@@ -71,7 +71,7 @@ func (w *world) deliver(m *message, a Action, p *process) {
 	if a.Arg != NoBody {
 		e := m.epoch
 		if a.Arg != OwnBody {
-			e = w.epochBy(int32(a.Arg))
+			e = w.list.epochBy(int32(a.Arg))
 		}
 		if a.Then&learnOnly == 0 {
 			w.adopt(p, e)
@@ -236,7 +236,7 @@ func (w *world) install(p *process) {
 	w.follow(p)
 	if w.greatest.ID.Less(p.l.Active()) {
 		w.persist(p)
-		w.greatest = w.epochOf(p.l.Active())
+		w.greatest = w.list.epochOf(p.l.Active())
 		w.limit()
 	}
 	w.check()

@@ -29,9 +29,9 @@ func TestNoSeedWithTakeoverBreaksTheBudgetAndEverySituationOccurs(t *testing.T) 
 // that its clock was set back, and starts over without memory too.
 func TestRecoveryIsNotPromisedOnceHalfHaveLostTheirMemory(t *testing.T) {
 	const seed = 921130
-	w := New(Options{Takeover: true}).world(seed, chaos.ModeOf(seed), nil)
-	w.run(1000)
-	if w.failed != nil || w.seen.Healed != 1 || w.seen.HealChecked != 0 {
+	ad := New(Options{Takeover: true}).adversary(seed, chaos.ModeOf(seed), nil)
+	ad.run(1000)
+	if w := ad.w; w.failed != nil || w.seen.Healed != 1 || w.seen.HealChecked != 0 {
 		t.Errorf("violation %v, %d recoveries begun, %d complete", w.failed, w.seen.Healed, w.seen.HealChecked)
 	}
 }

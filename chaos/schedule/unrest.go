@@ -7,93 +7,102 @@ import (
 )
 
 // startAgain starts a name with any config file that ever was.
-func (w *world) startAgain(n uint8) {
-	w.startWith(n, w.list[w.rng.IntN(len(w.list))].id, w.habit.regress)
+func (ad *adversary) startAgain(n uint8) {
+	ad.startWith(n, ad.w.list[ad.rng.IntN(len(ad.w.list))].id, ad.habit.regress)
 }
 
-// startWith starts a name with the config file that action file made. regress is the
-// chance (%) that its wall clock was set back.
-func (w *world) startWith(n uint8, file int32, regress int) {
-	a := Action{Kind: Start, Node: n, Ref: file, Arg: int64(w.rng.Uint64() &^ 1)}
-	if w.rng.Chance(regress) {
+// restart crashes a name and starts it again at once.
+func (ad *adversary) restart(n uint8) {
+	ad.do(Action{Kind: Crash, Node: n})
+	ad.startAgain(n)
+}
+
+// startUnder starts a name with the config file that action file made, and a sound wall clock.
+func (ad *adversary) startUnder(n uint8, file int32) {
+	ad.do(Action{Kind: Start, Node: n, Ref: file, Arg: int64(ad.rng.Uint64() &^ 1)})
+}
+
+// startWith is startUnder with a chance of regress (%) that the wall clock was set back.
+func (ad *adversary) startWith(n uint8, file int32, regress int) {
+	a := Action{Kind: Start, Node: n, Ref: file, Arg: int64(ad.rng.Uint64() &^ 1)}
+	if ad.rng.Chance(regress) {
 		a.Arg |= 1
 	}
-	w.do(a)
+	ad.do(a)
 }
 
 // revive starts a name that does not run, if there is one.
-func (w *world) revive() bool {
-	n, ok := w.find(func(n uint8) bool { return w.procs[n] == nil })
+func (ad *adversary) revive() bool {
+	n, ok := ad.find(func(n uint8) bool { return ad.w.procs[n] == nil })
 	if ok {
-		w.startAgain(n)
+		ad.startAgain(n)
 	}
 	return ok
 }
 
-func (w *world) crashOrRevive(n uint8) {
-	if w.rng.IntN(3) > 0 && w.revive() {
-		w.rush()
+func (ad *adversary) crashOrRevive(n uint8) {
+	if ad.rng.IntN(3) > 0 && ad.revive() {
+		ad.rush()
 		return
 	}
-	if w.spoils(n) {
+	if ad.spoils(n) {
 		return
 	}
-	w.do(Action{Kind: Crash, Node: n})
-	if w.rng.Chance(w.habit.back) {
-		w.startAgain(n)
+	ad.do(Action{Kind: Crash, Node: n})
+	if ad.rng.Chance(ad.habit.back) {
+		ad.startAgain(n)
 	}
-	w.aftermath()
+	ad.aftermath()
 }
 
 // spoils reports whether to avoid a crash of n because it would leave half of the members
 // without memory, after which little can happen. One such crash in 32 is allowed.
-func (w *world) spoils(n uint8) bool {
-	if w.disks[n] != nil || w.rng.IntN(32) == 0 {
+func (ad *adversary) spoils(n uint8) bool {
+	if ad.w.disks[n] != nil || ad.rng.IntN(32) == 0 {
 		return false
 	}
-	return w.forgets(n)
+	return ad.forgets(n)
 }
 
-func (w *world) spoilsDisk(n uint8) bool { return w.rng.IntN(32) > 0 && w.forgets(n) }
+func (ad *adversary) spoilsDisk(n uint8) bool { return ad.rng.IntN(32) > 0 && ad.forgets(n) }
 
 // forgets reports that without the memory of n at most half of the members of the
 // greatest epoch remember.
-func (w *world) forgets(n uint8) bool {
+func (ad *adversary) forgets(n uint8) bool {
 	left := 0
-	for _, m := range w.greatest.Roster {
-		p := w.procs[m.ID]
-		if m.ID != ledger.NodeID(n) && (w.disks[m.ID] != nil || p != nil && !p.l.Standing().Recovering) {
+	for _, m := range ad.w.greatest.Roster {
+		p := ad.w.procs[m.ID]
+		if m.ID != ledger.NodeID(n) && (ad.w.disks[m.ID] != nil || p != nil && !p.l.Standing().Recovering) {
 			left++
 		}
 	}
-	return 2*left <= len(w.greatest.Roster)
+	return 2*left <= len(ad.w.greatest.Roster)
 }
 
 // bounce is a restart that takes no time, twice at times.
-func (w *world) bounce(n uint8) {
-	if w.spoils(n) {
+func (ad *adversary) bounce(n uint8) {
+	if ad.spoils(n) {
 		return
 	}
-	for range 1 + w.rng.IntN(2) {
-		w.do(Action{Kind: Crash, Node: n})
-		w.startAgain(n)
+	for range 1 + ad.rng.IntN(2) {
+		ad.restart(n)
 	}
-	if w.rng.IntN(2) == 0 {
-		w.deliverFormerLoans(n)
+	if ad.rng.IntN(2) == 0 {
+		ad.deliverFormerLoans(n)
 	}
-	w.aftermath()
+	ad.aftermath()
 }
 
 // deliverFormerLoans lets rows that lend to a former life of n arrive after its new life has
 // published some rows itself, numbered as the former life's were.
-func (w *world) deliverFormerLoans(n uint8) {
-	for range 1 + w.rng.IntN(6) {
-		w.do(Action{Kind: Publish, Node: n})
+func (ad *adversary) deliverFormerLoans(n uint8) {
+	for range 1 + ad.rng.IntN(6) {
+		ad.do(Action{Kind: Publish, Node: n})
 	}
 	found := 0
-	for k := len(w.pool) - 1; k >= max(0, len(w.pool)-200) && found < 3; k-- {
-		if lends(w.pool[k].row, ledger.NodeID(n)) && w.rng.IntN(3) == 0 {
-			w.deliverTo(w.pool[k].id, w.body(), n)
+	for k := len(ad.w.pool) - 1; k >= max(0, len(ad.w.pool)-200) && found < 3; k-- {
+		if lends(ad.w.pool[k].row, ledger.NodeID(n)) && ad.rng.IntN(3) == 0 {
+			ad.deliverTo(ad.w.pool[k].id, ad.body(), n)
 			found++
 		}
 	}
@@ -107,70 +116,70 @@ func lends(r *ledger.Row, to ledger.NodeID) bool {
 
 // aftermath is what follows a crash: an operator acts on it at times, and the
 // news spreads while loans of before are still in use.
-func (w *world) aftermath() {
-	if w.rng.IntN(3) == 0 {
-		if q := w.anyone(); q != nil {
-			w.editBy(uint8(q.name))
+func (ad *adversary) aftermath() {
+	if ad.rng.IntN(3) == 0 {
+		if q := ad.anyone(); q != nil {
+			ad.editBy(uint8(q.name))
 		}
 	}
-	if w.rng.IntN(2) == 0 {
-		w.rush()
+	if ad.rng.IntN(2) == 0 {
+		ad.rush()
 	}
 }
 
-func (w *world) editBy(n uint8) { w.editWith(n, 0, 0) }
+func (ad *adversary) editBy(n uint8) { ad.editWith(n, 0, 0) }
 
 // editWith lets the operator edit at n, at least in the given ways; joiner-1
 // joins, 0 is nobody in particular.
-func (w *world) editWith(n uint8, flags int32, joiner uint8) {
+func (ad *adversary) editWith(n uint8, flags int32, joiner uint8) {
 	flag := func(percent int, f int32) {
-		if w.rng.Chance(percent) {
+		if ad.rng.Chance(percent) {
 			flags |= f
 		}
 	}
-	flag(w.habit.force, ForceOut)
-	flag(w.habit.roster, Roster)
-	flag(w.habit.budget, Budgets)
+	flag(ad.habit.force, ForceOut)
+	flag(ad.habit.roster, Roster)
+	flag(ad.habit.budget, Budgets)
 	flag(50, DropForced)
 	flag(30, OnTop)
-	flag(w.habit.heavy, Heavy)
-	w.do(Action{Kind: Edit, Node: n, Ref: flags, Arg: int64(w.rng.Uint64() >> 1), Then: joiner})
+	flag(ad.habit.heavy, Heavy)
+	ad.do(Action{Kind: Edit, Node: n, Ref: flags, Arg: int64(ad.rng.Uint64() >> 1), Then: joiner})
 }
 
 // operators edit at one node, or at two at once.
-func (w *world) operators(n uint8) {
-	w.editBy(n)
-	if w.rng.Chance(w.habit.twin) {
-		if q := w.anyone(); q != nil {
-			before := len(w.list)
-			w.editBy(uint8(q.name))
-			if uint8(q.name) != n && len(w.list) > before {
-				w.seen.TwinEdit++
+func (ad *adversary) operators(n uint8) {
+	ad.editBy(n)
+	if ad.rng.Chance(ad.habit.twin) {
+		if q := ad.anyone(); q != nil {
+			before := len(ad.w.list)
+			ad.editBy(uint8(q.name))
+			if uint8(q.name) != n && len(ad.w.list) > before {
+				ad.w.seen.TwinEdit++
 			}
 		}
 	}
-	w.rush()
+	ad.rush()
 }
 
 // rush lets news spread for some rounds, each of which is a step.
-func (w *world) rush() {
-	for range w.rng.IntN(w.habit.rush + 1) {
-		if w.failed != nil {
+func (ad *adversary) rush() {
+	for range ad.rng.IntN(ad.habit.rush + 1) {
+		if ad.w.failed != nil {
 			return
 		}
-		w.step++
-		w.round(w.names())
+		ad.w.step++
+		ad.round(ad.names())
 	}
 }
 
 // echo lets a name hear a row of its own name.
-func (w *world) echo(n uint8) {
+func (ad *adversary) echo(n uint8) {
 	for range 8 {
-		if len(w.pool) == 0 {
+		if len(ad.w.pool) == 0 {
 			return
 		}
-		if m := &w.pool[w.rng.IntN(len(w.pool))]; m.row.Node == ledger.NodeID(n) {
-			w.deliverTo(m.id, NoBody, n)
+		if m := &ad.w.pool[ad.rng.IntN(len(ad.w.pool))]; m.row.Node == ledger.NodeID(n) {
+			ad.deliverTo(m.id, NoBody, n)
 			return
 		}
 	}
@@ -178,25 +187,36 @@ func (w *world) echo(n uint8) {
 
 // replay lets a few old rows arrive at one process: if possible of lives that
 // are over.
-func (w *world) replay() {
-	to := w.anyone()
+func (ad *adversary) replay() {
+	to := ad.anyone()
 	for range 4 {
-		if len(w.pool) == 0 || to == nil {
+		if len(ad.w.pool) == 0 || to == nil {
 			return
 		}
-		m := &w.pool[w.rng.IntN(len(w.pool))]
-		if q := w.procs[m.row.Node]; q != nil && q.l.Incarnation() == m.row.Inc && w.rng.IntN(2) == 0 {
+		m := &ad.w.pool[ad.rng.IntN(len(ad.w.pool))]
+		if q := ad.w.procs[m.row.Node]; q != nil && q.l.Incarnation() == m.row.Inc && ad.rng.IntN(2) == 0 {
 			continue
 		}
-		w.deliverTo(m.id, w.body(), uint8(to.name))
+		ad.deliverTo(m.id, ad.body(), uint8(to.name))
 	}
 }
 
 // shuffle restarts everybody within a short time.
-func (w *world) shuffle() {
-	for p := range w.running {
-		w.do(Action{Kind: Crash, Node: uint8(p.name)})
-		w.startAgain(uint8(p.name))
+func (ad *adversary) shuffle() {
+	for p := range ad.w.running {
+		ad.restart(uint8(p.name))
 	}
-	w.rush()
+	ad.rush()
+}
+
+// replaces makes one process a ghost, starts its successor and spreads the news.
+func (ad *adversary) replaces() {
+	for p := range ad.w.running {
+		if !p.paused && ad.w.mayHang(p) {
+			ad.do(Action{Kind: Hang, Node: uint8(p.name)})
+			ad.startAgain(uint8(p.name))
+			ad.rush()
+			return
+		}
+	}
 }

@@ -16,7 +16,7 @@ func witnessProfiles(b Profile) []Profile {
 	return []Profile{
 		// One story, with every part of it left to chance.
 		b.with("lost-witnesses", 0, func(p *Profile) {
-			p.Opening = (*world).hiddenRestart
+			p.Opening = hiddenRestart
 			p.Weights[hides], p.Weights[rounds] = 4, 10
 		}),
 		// The same events without a story: news travels between two nodes at a time.
@@ -29,50 +29,50 @@ func witnessProfiles(b Profile) []Profile {
 }
 
 // exchange lets b hear a, and a hear the answer.
-func (w *world) exchange(a, b uint8) {
-	w.step++
-	w.sendRow(a, b)
-	w.sendRow(b, a)
+func (ad *adversary) exchange(a, b uint8) {
+	ad.w.step++
+	ad.sendRow(a, b)
+	ad.sendRow(b, a)
 }
 
 // restartUnder restarts n with the config file that action file made. Its wall clock is
 // set back only behind a life that the others have heard: the ledger assumes that.
-func (w *world) restartUnder(n uint8, file int32, loseDisk bool) {
-	w.do(Action{Kind: Crash, Node: n})
+func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
+	ad.do(Action{Kind: Crash, Node: n})
 	if loseDisk {
-		w.do(Action{Kind: Lose, Node: n})
+		ad.do(Action{Kind: Lose, Node: n})
 	}
-	regress := w.habit.regress
-	for p := range w.running {
-		if r := p.l.PeerRow(ledger.NodeID(n)); r == nil || r.Inc < w.lastIn[n] {
+	regress := ad.habit.regress
+	for p := range ad.w.running {
+		if r := p.l.PeerRow(ledger.NodeID(n)); r == nil || r.Inc < ad.w.lastIn[n] {
 			regress = 0
 		}
 	}
-	w.startWith(n, file, regress)
+	ad.startWith(n, file, regress)
 }
 
 // mayRestart sometimes gives n a life that nobody has heard of, past its quarantine.
-func (w *world) mayRestart(n uint8, file int32) {
-	if w.rng.Chance(15) {
-		w.restartUnder(n, file, false)
-		w.outlast()
+func mayRestart(ad *adversary, n uint8, file int32) {
+	if ad.rng.Chance(15) {
+		ad.restartUnder(n, file, false)
+		ad.outlast()
 	}
 }
 
 // recoverAmong restarts n without memory and lets it talk to the given names.
-func (w *world) recoverAmong(n uint8, peers uint64) {
-	w.restartUnder(n, w.idOf(w.greatest), true)
+func (ad *adversary) recoverAmong(n uint8, peers uint64) {
+	ad.restartUnder(n, ad.w.list.idOf(ad.w.greatest), true)
 	for peer := range each(peers &^ (1 << n)) {
-		w.exchange(n, peer)
+		ad.exchange(n, peer)
 	}
 }
 
 // changeRosterFor makes a change of the roster that all acknowledge and x alone activates.
-func (w *world) changeRosterFor(editor, x uint8) {
-	w.do(Action{Kind: Edit, Node: editor, Ref: Roster, Arg: int64(w.rng.Uint64() >> 1), Then: w.outsider(0)})
-	for k := range uint8(w.nodes) {
-		w.sendRow(editor, k)
-		w.sendRow(k, x)
+func changeRosterFor(ad *adversary, editor, x uint8) {
+	ad.do(Action{Kind: Edit, Node: editor, Ref: Roster, Arg: int64(ad.rng.Uint64() >> 1), Then: ad.outsider(0)})
+	for k := range uint8(ad.w.nodes) {
+		ad.sendRow(editor, k)
+		ad.sendRow(k, x)
 	}
 }
 
@@ -80,63 +80,63 @@ func (w *world) changeRosterFor(editor, x uint8) {
 // or lose their memory, during the proof or after it. An editor that has not heard
 // of the restart then gives x's base away: by forcing x out, or on the strength of
 // what x acknowledged before it restarted.
-func (w *world) hiddenRestart() {
-	for w.failed == nil && w.revive() {
-		w.step++
+func hiddenRestart(ad *adversary) {
+	for ad.w.failed == nil && ad.revive() {
+		ad.w.step++
 	}
-	w.calmDown()
-	names := w.cast()
+	ad.calmDown()
+	names := ad.cast()
 	editor, x := names[0], names[1]
-	if w.rng.Chance(40) {
-		w.changeRosterFor(editor, x)
+	if ad.rng.Chance(40) {
+		changeRosterFor(ad, editor, x)
 	}
-	file := w.idOf(w.greatest)
+	file := ad.w.list.idOf(ad.w.greatest)
 	var before []int32 // rows by which x can activate that epoch again
 	for _, k := range names {
-		before = append(before, w.sendRow(k, x))
+		before = append(before, ad.sendRow(k, x))
 	}
-	acknowledged := w.rng.Chance(40)
+	acknowledged := ad.rng.Chance(40)
 	if acknowledged {
-		w.mayRestart(x, file)
-		w.editWith(editor, Heavy|OnTop, 0)
-		w.exchange(editor, x)
+		mayRestart(ad, x, file)
+		ad.editWith(editor, Heavy|OnTop, 0)
+		ad.exchange(editor, x)
 	}
-	w.restartUnder(x, file, acknowledged)
+	ad.restartUnder(x, file, acknowledged)
 
-	unaware := w.everybody() &^ (1 << x)
+	unaware := ad.everybody() &^ (1 << x)
 	var witnesses []uint8
 	for _, k := range names[2:] {
-		if p := w.procs[x]; p == nil || p.l.Standing().Proved {
+		if p := ad.w.procs[x]; p == nil || p.l.Standing().Proved {
 			break
 		}
-		w.mayRestart(k, file)
-		w.exchange(x, k)
-		if w.rng.Chance(35) {
-			w.recoverAmong(k, unaware)
+		mayRestart(ad, k, file)
+		ad.exchange(x, k)
+		if ad.rng.Chance(35) {
+			ad.recoverAmong(k, unaware)
 		} else {
 			witnesses, unaware = append(witnesses, k), unaware&^(1<<k)
 		}
 	}
-	w.outlast()
+	ad.outlast()
 	for _, row := range before {
-		w.do(Action{Kind: Deliver, Node: x, Ref: row, Arg: NoBody, Then: thenControl | thenInstall})
+		ad.do(Action{Kind: Deliver, Node: x, Ref: row, Arg: NoBody, Then: thenControl | thenInstall})
 	}
 	for _, k := range witnesses {
-		switch w.rng.IntN(8) {
+		switch ad.rng.IntN(8) {
 		case 0: // it remembers
 		case 1, 2:
-			w.do(Action{Kind: Crash, Node: k})
+			ad.do(Action{Kind: Crash, Node: k})
 		default:
-			w.recoverAmong(k, sim.Pick(&w.rng, 0, unaware))
+			ad.recoverAmong(k, sim.Pick(&ad.rng, 0, unaware))
 			unaware |= 1 << k
 		}
 	}
 
 	if !acknowledged {
-		w.editWith(editor, ForceOut|OnTop, 0)
+		ad.editWith(editor, ForceOut|OnTop, 0)
 	}
-	others := w.everybody() &^ (1 << x)
-	w.meet(others, 1)
-	w.outlast()
-	w.meet(others, 2)
+	others := ad.everybody() &^ (1 << x)
+	ad.meet(others, 1)
+	ad.outlast()
+	ad.meet(others, 2)
 }

@@ -18,13 +18,7 @@ type message struct {
 	epoch *ledger.Epoch
 }
 
-// edition is an epoch and the action that made it.
-type edition struct {
-	id    int32
-	epoch *ledger.Epoch
-}
-
-// world is the true state of everything, and the adversary.
+// world is the true state of everything. It makes no choices: only actions change it.
 type world struct {
 	Options
 	setup
@@ -32,8 +26,6 @@ type world struct {
 	mode    chaos.Mode
 	profile string
 
-	rng    sim.Rand // the adversary's choices, made while actions are made
-	habit  habits
 	nextID int32
 	record bool
 	done   []Action // what happened, if recorded
@@ -52,13 +44,12 @@ type world struct {
 	gone   [maxNodes]uint64 // highest incarnation that an operator declared dead
 	incs   uint64
 
-	list     []edition
+	list     editions
 	longest  [maxNodes]time.Duration // term that each name ever had
 	greatest *ledger.Epoch           // the greatest that was activated
 	limits   [maxBudgets]allocator.Rate
 
 	pool []message
-	up   [maxNodes]uint64 // links that are up, by sender
 
 	sum          [maxBudgets]allocator.Rate // enforced
 	committed    [maxBudgets]allocator.Rate // used or lent of own bases: see Ledger.Claim
@@ -103,22 +94,19 @@ type setup struct {
 	exactly bool // the product's allocator computes the targets
 }
 
-// newWorld returns the world of a seed before its first step. story may be nil.
-func (o Options) newWorld(seed uint64, mode chaos.Mode, p *Profile, story *chaos.Story) *world {
+// newWorld returns a world without an epoch or a process. story may be nil.
+func (o Options) newWorld(seed uint64, mode chaos.Mode, profile string, s setup, story *chaos.Story) *world {
 	w := &world{
-		Options: o, seed: seed, mode: mode, profile: p.Name, rng: sim.NewRand(seed ^ 0x5bd1e995*uint64(mode+1)),
+		Options: o, setup: s, seed: seed, mode: mode, profile: profile,
 		dir: ledger.NewDirectory(), exact: map[exactKey]*allocator.Allocator{}, story: story,
 	}
-	w.setup = chooseSetup(&w.rng, p, mode)
-	w.habit = chooseHabits(&w.rng, p, mode)
 	for i := range w.nodes {
 		w.dir.Intern(fmt.Sprintf("n%d", i))
 	}
 	if mode == chaos.MixedVersions {
 		vectors := wire.NewVectors()
-		w.enc, w.dec = wire.NewEncoder(1, w.dir, vectors), wire.NewDecoder(1, w.dir, vectors, w.epochOf)
+		w.enc, w.dec = wire.NewEncoder(1, w.dir, vectors), wire.NewDecoder(1, w.dir, vectors, w.list.epochOf)
 	}
-	w.begin()
 	return w
 }
 
@@ -158,23 +146,6 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
 	}
 	s.doubt = rng.Chance(25)
 	return s
-}
-
-// begin makes the first epoch and the first lives.
-func (w *world) begin() {
-	var base recipe
-	base.members = w.members
-	for u := range w.budgets {
-		base.limits[u] = someRate(&w.rng)
-		base.classes[u] = w.classes[u]
-	}
-	g := w.makeEpoch(&w.rng, 0, nil, base)
-	w.greatest = g
-	w.limit()
-	for i := range w.nodes {
-		w.start(ledger.NodeID(i), g, w.rng.Uint64()&^1, w.members>>i&1 == 1, w.doubt)
-	}
-	w.rewire(100)
 }
 
 // limit takes over the budgets of the greatest epoch.

@@ -1,0 +1,157 @@
+package schedule
+
+import (
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/sim"
+)
+
+// absence is a scene that the other habits rarely produce: nodes talk steadily for terms on
+// end, while some of them are cut off or stop and come back.
+func absence(ad *adversary) {
+	p := ad.anyone()
+	if p == nil {
+		return
+	}
+	n := uint8(p.name)
+	ad.rewire(100)
+	if ad.rng.Chance(70) {
+		recuperate(ad)
+	}
+	ad.demand(uint8(ad.rng.IntN(ad.w.nodes)))
+	ad.talkFor(3, 50)
+	switch ad.rng.IntN(5) {
+	case 0, 1:
+		plannedStop(ad, n)
+	case 2:
+		ad.rewire(sim.Pick(&ad.rng, 60, 80))
+		ad.talkFor(9, 800)
+	default:
+		ad.cut()
+		ad.talkFor(9, 800)
+	}
+	for range 1 + ad.rng.IntN(2) {
+		disturb(ad, uint8(ad.rng.IntN(ad.w.nodes)))
+		if ad.rng.Chance(60) {
+			ad.cut()
+		} else {
+			ad.rewire(sim.Pick(&ad.rng, 70, 100))
+		}
+		ad.talkFor(3+ad.rng.IntN(4), sim.Pick[int64](&ad.rng, 50, 900))
+	}
+}
+
+// recuperate resumes all processes and lets quarantines and old votes run out.
+func recuperate(ad *adversary) {
+	for i, p := range ad.w.procs[:ad.w.nodes] {
+		if p == nil {
+			ad.startAgain(uint8(i))
+		} else if p.paused {
+			ad.do(Action{Kind: Resume, Node: uint8(i)})
+		}
+	}
+	for range 6 {
+		ad.talkFor(1, 1)
+		ad.do(Action{Kind: Pass, Arg: 750e6})
+	}
+}
+
+// talkFor runs rounds that are up to gap ms apart.
+func (ad *adversary) talkFor(rounds int, gap int64) {
+	for range rounds {
+		ad.w.step += int64(ad.w.nodes)
+		ad.round(ad.names())
+		ad.do(Action{Kind: Pass, Arg: ad.rng.Int64N(gap * 1e6)})
+		if ad.rng.Chance(25) {
+			ad.do(Action{Kind: Wake, Node: uint8(ad.rng.IntN(ad.w.nodes)), Arg: gap * 1e6})
+		}
+	}
+}
+
+// disturb restarts a voter or changes the configuration, while votes are in use.
+func disturb(ad *adversary, n uint8) {
+	switch ad.rng.IntN(6) {
+	case 0, 1:
+		ad.restartNow(n)
+	case 2:
+		if ad.w.disks[n] != nil && !ad.spoilsDisk(n) {
+			ad.do(Action{Kind: Crash, Node: n})
+			ad.do(Action{Kind: Lose, Node: n})
+			ad.startWith(n, ad.w.list.idOf(ad.w.greatest), 0)
+			ad.do(Action{Kind: Publish, Node: n})
+			ad.restartNow(n)
+		}
+	case 3:
+		ad.editBy(n)
+		ad.talkFor(ad.rng.IntN(5), 50)
+	}
+}
+
+func (ad *adversary) restartNow(n uint8) {
+	if !ad.spoils(n) {
+		ad.do(Action{Kind: Crash, Node: n})
+		ad.startWith(n, ad.w.list.idOf(ad.w.greatest), ad.habit.regress)
+	}
+}
+
+// plannedStop lets n leave, at times just after a restart or beyond a cut, and start again.
+func plannedStop(ad *adversary, n uint8) {
+	if ad.spoils(n) {
+		return
+	}
+	if ad.rng.Chance(30) {
+		isolateBorrowerOf(ad, n)
+	}
+	if ad.rng.Chance(25) {
+		ad.restartNow(n)
+	}
+	ad.do(Action{Kind: Leave, Node: n})
+	ad.talkFor(3+ad.rng.IntN(4), 50)
+	if ad.rng.Chance(25) {
+		ad.editBy(uint8(ad.rng.IntN(ad.w.nodes)))
+		ad.talkFor(ad.rng.IntN(5), 50)
+	}
+	ad.do(Action{Kind: Crash, Node: n})
+	if ad.rng.Chance(80) {
+		ad.startAgain(n)
+	}
+	if ad.rng.Chance(15) {
+		repeatHandover(ad, n)
+	}
+}
+
+// isolateBorrowerOf keeps a node that uses a loan of n from hearing anything.
+func isolateBorrowerOf(ad *adversary, n uint8) {
+	for i, q := range ad.w.procs[:ad.w.nodes] {
+		if q != nil && q.l.HeldFrom(ledger.NodeID(n)) > 0 {
+			for from := range ad.w.nodes {
+				ad.up[from] &^= 1 << i
+			}
+			return
+		}
+	}
+	ad.cut()
+}
+
+// repeatHandover waits until n is back. Then the others restart, and hear the last row of
+// its former life but nothing of the present one.
+func repeatHandover(ad *adversary, n uint8) {
+	var last int32
+	for _, m := range ad.w.pool {
+		if m.row.Node == ledger.NodeID(n) {
+			last = m.id
+		}
+	}
+	ad.cut()
+	recuperate(ad)
+	ad.talkFor(2, 50)
+	ad.rewire(100)
+	ad.up[n] = 0
+	for i := range uint8(ad.w.nodes) {
+		if q := ad.w.procs[i]; i != n && q != nil && ad.w.disks[i] == nil && q.l.VoteOf(q.name, ledger.NodeID(n)) == ledger.Alive {
+			ad.do(Action{Kind: Crash, Node: i})
+			ad.startWith(i, ad.w.list.idOf(ad.w.greatest), 0)
+			ad.deliverTo(last, OwnBody, i)
+		}
+	}
+	recuperate(ad)
+}
