@@ -10,7 +10,7 @@ import (
 )
 
 func (p *program) demoCommand() *cobra.Command {
-	o := demo.Options{OriginArgs: []string{originCommand}, Out: p.out, Err: p.err, Scale: 1}
+	o := demo.Options{Out: p.out, Err: p.err, Scale: 1}
 	var short, changes, tokens bool
 	cmd := &cobra.Command{
 		Use:   "demo",
@@ -69,11 +69,9 @@ The demo picks free ports and leaves no processes or files behind.`,
 const shortScale = 1.0 / 3
 
 // originCommand is the demo's origin in a process of its own.
-const originCommand = "demo-origin"
-
 func (p *program) originCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: originCommand, Hidden: true, Args: cobra.NoArgs,
+		Use: demo.OriginCommand, Hidden: true, Args: cobra.NoArgs,
 		Short: "The demo's origin: enforces nothing, remembers arrivals",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return untilSignal(cmd.Context(), demo.ServeOrigin)

@@ -272,7 +272,7 @@ func (r *ChangesResult) judge(l load.Report) {
 			if i >= len(s.UnderWay) {
 				part = "in force"
 			}
-			fullest = max(fullest, float64(w.Prompt)/float64(w.Bound))
+			fullest = max(fullest, w.used())
 			if w.Prompt > w.Bound {
 				r.Broken = append(r.Broken, fmt.Sprintf("%s, %s: %s requests reached the origin within %s, the bound is %s", s.Name, part, comma(w.Prompt), w.Window, comma(w.Bound)))
 			}

@@ -72,7 +72,7 @@ func (c *cluster) startNodes(cfg nodes.Config) (err error) {
 // startOrigin starts the origin; data is its address for requests.
 func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 	var line string
-	c.source, line, err = c.rig.Greet(ctx, rig.Launch{Name: "origin", Path: c.opt.Exe, Args: c.opt.OriginArgs, Env: rig.CleanEnv(), Stdin: true})
+	c.source, line, err = c.rig.Greet(ctx, rig.Launch{Name: "origin", Path: c.opt.Exe, Args: []string{OriginCommand}, Env: rig.CleanEnv(), Stdin: true})
 	if err != nil {
 		return "", err
 	}
@@ -84,7 +84,7 @@ func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 	return a.Data, nil
 }
 
-// setup returns the plan's cluster configuration, without the binary .
+// setup returns the plan's cluster configuration, without the binary.
 func (p *plan) setup(origin string) nodes.Config {
 	cfg := nodes.Config{
 		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst, Insurance: 10_000 * p.insurance,

@@ -6,21 +6,28 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/rig"
-
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
+
+// OriginCommand is the hidden command of [Options.Exe] that calls [ServeOrigin].
+const OriginCommand = "demo-origin"
+
+// ServeOrigin runs the origin's process until standard input closes.
+func ServeOrigin(ctx context.Context) error {
+	return origin.Serve(ctx, "127.0.0.1", os.Stdout, os.Stdin)
+}
 
 // Options configures the demo. Zero values select the defaults.
 type Options struct {
-	// Exe is the subak binary to start the nodes from. Required.
+	// Exe is the subak binary to start the nodes from. It must know [OriginCommand]. Required.
 	Exe string
-	// OriginArgs makes Exe run [ServeOrigin] (default "demo-origin").
-	OriginArgs []string
 	// Out gets the table and the verdict, or the JSON. Progress goes there too,
 	// live when it is a terminal, unless JSON is set. Required.
 	Out io.Writer
@@ -46,9 +53,6 @@ type Options struct {
 
 func (o *Options) validate() error {
 	o.Scale, o.Seed = cmp.Or(o.Scale, 1), cmp.Or(o.Seed, uint64(time.Now().UnixNano()))
-	if len(o.OriginArgs) == 0 {
-		o.OriginArgs = []string{"demo-origin"}
-	}
 	var errs []error
 	if o.Exe == "" || o.Out == nil {
 		errs = append(errs, errors.New("demo: Exe and Out are required"))
@@ -77,23 +81,12 @@ func (o *Options) print(result any, table, verdict string) error {
 	return err
 }
 
-// Verdict is the outcome of a run.
-type Verdict struct {
-	Kept       bool // the bound held in every phase and window
-	Meaningful bool // the run is not void
-	Line       string
-	Result     Result
-}
-
-// OK reports whether the run passed and should exit with status 0.
-func (v Verdict) OK() bool { return v.Kept && v.Meaningful }
-
 // Run starts the cluster, plays the script, prints the result and cleans up. It fails without a
 // result if a process does not start or crashes, or if ctx ends early. Ending ctx during
 // [Options.Keep] is not an error.
-func Run(ctx context.Context, opt Options) (Verdict, error) {
+func Run(ctx context.Context, opt Options) (Result, error) {
 	if err := opt.validate(); err != nil {
-		return Verdict{}, err
+		return Result{}, err
 	}
 	ui := report.NewScreen(opt.progress(), opt.NoTTY)
 	defer ui.End()
@@ -109,18 +102,14 @@ func Run(ctx context.Context, opt Options) (Verdict, error) {
 		return r.Void, nil
 	})
 	if err != nil {
-		return Verdict{}, err
+		return Result{}, err
 	}
 	defer c.close()
-	v := Verdict{Kept: len(r.Broken) == 0, Meaningful: len(r.Void) == 0, Line: r.Verdict, Result: r}
 	ui.End()
-	if err := opt.print(r, table(&r), r.Verdict); err != nil {
-		return v, err
+	if err := opt.print(r, table(&r), r.Verdict); err != nil || !opt.Keep {
+		return r, err
 	}
-	if opt.Keep {
-		return v, c.keep(ctx)
-	}
-	return v, nil
+	return r, c.keep(ctx)
 }
 
 // keep repeats the load of the first three phases until ctx ends.

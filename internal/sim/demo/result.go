@@ -40,6 +40,9 @@ type Result struct {
 	Verdict  string   `json:"verdict"`
 }
 
+// OK reports whether the run passed and should exit with status 0.
+func (r *Result) OK() bool { return len(r.Broken) == 0 && len(r.Void) == 0 && len(r.Phases) > 0 }
+
 // NodeResult is one node of the cluster.
 type NodeResult struct {
 	Name   string  `json:"name"`
@@ -56,6 +59,11 @@ type PhaseResult struct {
 	Windows []WindowResult `json:"windows"`
 	Slower  uint64         `json:"slower"` // arrivals slower than the spread
 	Transit load.Latency   `json:"transit"`
+	Polled
+}
+
+// Polled is what the polls of the nodes say about one phase.
+type Polled struct {
 	// SharesSteady is the largest sum of enforced shares that lasted three polls, and SharesPeak
 	// the largest in a single poll, in requests/s. Nodes are sampled at different instants, so
 	// while capacity moves, one poll may exceed the limit even though the true sum does not.
@@ -89,13 +97,21 @@ type WindowResult struct {
 	Bound  int           `json:"bound"`
 }
 
+// used returns the fraction of the bound that the window took.
+func (w WindowResult) used() float64 {
+	if w.Bound == 0 {
+		return 0
+	}
+	return float64(w.Prompt) / float64(w.Bound)
+}
+
 // evidence is what the generator, the origin and the nodes reported.
 type evidence struct {
 	seed           uint64
 	load           load.Report
 	origin         origin.Report
 	judged         origin.Judgement
-	watched        []watched
+	watched        []Polled
 	backAt, baseAt time.Duration // since the start of the run
 }
 
@@ -164,14 +180,11 @@ func refer(p *plan, l load.Report) (static, ideal [][]float64) {
 
 func classResult(p *plan, l load.Report, phase, k int, static, ideal float64) ClassResult {
 	sum := l.Sum(k*len(p.nodes), (k+1)*len(p.nodes), phase)
-	c := ClassResult{
+	return ClassResult{
 		Name: p.classes[k].name, Offered: sum.Offered, Admitted: sum.Admitted, Refused: sum.Refused,
 		Lost: sum.Failed(), Errors: sum.Errors, P99: sum.AdmittedLatency.P99,
+		Served: percent(float64(sum.Admitted), sum.Offered), Static: percent(static, sum.Offered), Ideal: percent(ideal, sum.Offered),
 	}
-	c.Served = percent(float64(c.Admitted), c.Offered)
-	c.Static = percent(static, c.Offered)
-	c.Ideal = percent(ideal, c.Offered)
-	return c
 }
 
 // percent returns part as a percentage of offered, capped at 100 to absorb rounding errors.
@@ -191,9 +204,7 @@ func addObserved(pr *PhaseResult, p *plan, e evidence, i int) {
 		pr.Windows = p.windows(e.origin, e.judged, at, p.limit)
 	}
 	if i < len(e.watched) {
-		w := e.watched[i]
-		pr.SharesPeak, pr.SharesSteady, pr.Polls, pr.PollsFull = w.sharesPeak, w.sharesSteady, w.polls, w.complete
-		pr.Counters = WindowResult{w.nearest.between, w.nearest.admitted, w.nearest.admitted, w.nearest.bound}
+		pr.Polled = e.watched[i]
 	}
 }
 
@@ -239,23 +250,36 @@ func verdict(r *Result) string {
 		return fmt.Sprintf("no verdict: %s%s", r.Void[0], more(len(r.Void)-1))
 	}
 	fullest, in := r.fullest()
-	served, static, ideal := r.overall(0)
+	var first classSum
+	for _, ph := range r.Phases {
+		first.add(ph.Classes[0])
+	}
 	return fmt.Sprintf("budget kept: %s/s over %d nodes; the fullest window (%s, %s) had %s of %s allowed requests; %s served: %.1f %% of all offered (static split %.1f %%, ideal %.1f %%)",
 		comma(int(r.Limit)), len(r.Nodes), fullest.Window, in, comma(fullest.Prompt), comma(fullest.Bound),
-		r.Phases[0].Classes[0].Name, served, static, ideal)
+		r.Phases[0].Classes[0].Name, percent(float64(first.admitted), first.offered), percent(first.static, first.offered), percent(first.ideal, first.offered))
 }
 
-// overall returns the percentage of class k served over the whole run.
-func (r *Result) overall(k int) (served, static, ideal float64) {
-	var offered, admitted uint64
-	for _, ph := range r.Phases {
-		c := ph.Classes[k]
-		offered += c.Offered
-		admitted += c.Admitted
-		static += c.Static / 100 * float64(c.Offered)
-		ideal += c.Ideal / 100 * float64(c.Offered)
+// classSum adds up results of classes, in requests.
+type classSum struct {
+	offered, admitted, lost uint64
+	static, ideal           float64
+	errors                  map[string]uint64
+}
+
+func (s *classSum) add(classes ...ClassResult) {
+	if s.errors == nil {
+		s.errors = map[string]uint64{}
 	}
-	return percent(float64(admitted), offered), percent(static, offered), percent(ideal, offered)
+	for _, c := range classes {
+		s.offered += c.Offered
+		s.admitted += c.Admitted
+		s.lost += c.Lost
+		s.static += c.Static / 100 * float64(c.Offered)
+		s.ideal += c.Ideal / 100 * float64(c.Offered)
+		for kind, n := range c.Errors {
+			s.errors[kind] += n
+		}
+	}
 }
 
 // fullest is the window at the origin that came nearest to its bound.
@@ -263,7 +287,7 @@ func (r *Result) fullest() (w WindowResult, phase string) {
 	best := -1.0
 	for _, ph := range r.Phases {
 		for _, c := range ph.Windows {
-			if f := float64(c.Prompt) / float64(c.Bound); f > best {
+			if f := c.used(); f > best {
 				best, w, phase = f, c, ph.Name
 			}
 		}

@@ -47,7 +47,7 @@ func goodEvidence(p *plan) evidence {
 			for _, s := range e.load.Streams {
 				arrivals += s.Cells[ph-1].Admitted
 			}
-			e.watched = append(e.watched, watched{polls: 20, complete: 19, sharesSteady: 1000, sharesPeak: 1120, nearest: fill{time.Second, 1400, 1510}})
+			e.watched = append(e.watched, Polled{Polls: 20, PollsFull: 19, SharesSteady: 1000, SharesPeak: 1120, Counters: WindowResult{time.Second, 1400, 1400, 1510}})
 		}
 		e.origin.Phases = append(e.origin.Phases, origin.PhaseReport{Arrivals: []uint64{arrivals, 0}, Peaks: []int{151, 1361, 10_341}})
 		e.judged.Peaks = append(e.judged.Peaks, []int{150, 1360, 10_340})
@@ -122,7 +122,7 @@ func TestEachFaultOfTheEvidenceIsFoundAndNamed(t *testing.T) {
 		{"too many only with the slow ones", func(_ *plan, e *evidence) { e.origin.Phases[2].Peaks[1] = 1515 }, "", ""},
 		{"too many in some other window", func(_ *plan, e *evidence) { e.judged.Bound.LevelOK = false },
 			"480 requests above limit * window", ""},
-		{"too many by the counters", func(_ *plan, e *evidence) { e.watched[4].nearest.admitted = 1511 },
+		{"too many by the counters", func(_ *plan, e *evidence) { e.watched[4].Counters.Peak = 1511 },
 			"back: the nodes counted 1,511 admissions", ""},
 		{"no flood", func(p *plan, e *evidence) {
 			c := &e.load.Streams[len(p.nodes)*uncleared+floodAt].Cells[1]
@@ -153,7 +153,7 @@ func TestEachFaultOfTheEvidenceIsFoundAndNamed(t *testing.T) {
 			e.origin.Phases[1].Arrivals[0] -= 1
 		}, "", "reached the origin"},
 		{"the origin forgot", func(_ *plan, e *evidence) { e.origin.Dropped = 3 }, "", "no room for 3"},
-		{"nobody could be asked", func(_ *plan, e *evidence) { e.watched[0].complete = 9 }, "", "calm: only 9 of 20 polls"},
+		{"nobody could be asked", func(_ *plan, e *evidence) { e.watched[0].PollsFull = 9 }, "", "calm: only 9 of 20 polls"},
 		{"the origin missed a phase", func(_ *plan, e *evidence) {
 			e.origin.Phases[4].Arrivals[0] += e.origin.Phases[5].Arrivals[0]
 			e.origin.Phases = e.origin.Phases[:5]

@@ -13,7 +13,11 @@ func table(r *Result) string {
 	tenths := func(percent float64) string { return fmt.Sprintf("%.1f %%", percent) }
 	served := report.Table{{"phase", "class", "offered", "admitted", "refused", "lost", "served", "static", "ideal"}}
 	peaks := report.Table{nil}
+	var all classSum
+	var slower uint64
 	for _, ph := range r.Phases {
+		all.add(ph.Classes...)
+		slower += ph.Slower
 		name := ph.Name
 		for _, c := range ph.Classes {
 			served.Add(name, c.Name, count(c.Offered), count(c.Admitted), count(c.Refused), count(c.Lost), tenths(c.Served), tenths(c.Static), tenths(c.Ideal))
@@ -24,7 +28,7 @@ func table(r *Result) string {
 			head, row = append(head, w.Window.String()), append(row, w.words())
 		}
 		peaks[0] = append(head, "shares", "counters")
-		peaks.Add(append(row, perSecond(ph.SharesSteady), tenths(100*fill{0, ph.Counters.Peak, ph.Counters.Bound}.fraction()))...)
+		peaks.Add(append(row, perSecond(ph.SharesSteady), tenths(100*ph.Counters.used()))...)
 	}
 	text := fmt.Sprintf(`
 %s
@@ -41,9 +45,9 @@ shares    the highest sum of the nodes' shares that lasted three polls (--json h
 counters  how close the nodes' own counts of admissions came to the bound
 
 No window of any length had more than %s requests above limit * window; %s are allowed.
-`, served.Text("", 1), lostKinds(r), peaks.Text(""),
+`, served.Text("", 1), lostKinds(all), peaks.Text(""),
 		comma(int(r.Limit)), time.Duration(r.BurstSeconds*float64(time.Second)), short(r.Spread), r.Extra,
-		count(slower(r)), comma(int(r.Level)), comma(int(r.LevelMax)))
+		count(slower), comma(int(r.Level)), comma(int(r.LevelMax)))
 	if r.BackAfter > 0 {
 		text += fmt.Sprintf("The killed node was ready %s after its restart%s.\n", short(r.BackAfter), baseAfter(r))
 	}
@@ -59,32 +63,18 @@ func problems(broken, void []string) (text string) {
 	return text
 }
 
-func lostKinds(r *Result) string {
-	all := map[string]uint64{}
-	var lost, known uint64
-	for _, ph := range r.Phases {
-		for _, c := range ph.Classes {
-			lost += c.Lost
-			for k, n := range c.Errors {
-				all[k] += n
-				known += n
-			}
-		}
-	}
-	if lost > known {
-		all["not sent"] = lost - known
-	}
-	if lost == 0 {
+func lostKinds(all classSum) string {
+	if all.lost == 0 {
 		return "none"
 	}
-	return kinds(all)
-}
-
-func slower(r *Result) (n uint64) {
-	for _, ph := range r.Phases {
-		n += ph.Slower
+	unsent := all.lost
+	for _, n := range all.errors {
+		unsent -= min(n, unsent)
 	}
-	return n
+	if unsent > 0 {
+		all.errors["not sent"] = unsent
+	}
+	return kinds(all.errors)
 }
 
 func baseAfter(r *Result) string {

@@ -38,18 +38,9 @@ func void(r *Result, p *plan, e evidence) []string {
 }
 
 func voidPhase(plan phasePlan, ph PhaseResult, limit float64, because func(string, ...any)) {
-	var offered, admitted, lost uint64
-	var ideal float64
-	errs := map[string]uint64{}
-	for _, c := range ph.Classes {
-		offered += c.Offered
-		admitted += c.Admitted
-		lost += c.Lost
-		ideal += c.Ideal / 100 * float64(c.Offered)
-		for k, n := range c.Errors {
-			errs[k] += n
-		}
-	}
+	var sum classSum
+	sum.add(ph.Classes...)
+	offered, admitted, lost, ideal := sum.offered, sum.admitted, sum.lost, sum.ideal
 	if plan.flood && float64(offered-lost) < floodLeast*limit*ph.Seconds {
 		because("%s: only %s requests reached a node in %.1f s: no flood", ph.Name, comma(int(offered-lost)), ph.Seconds)
 	}
@@ -66,7 +57,7 @@ func voidPhase(plan phasePlan, ph PhaseResult, limit float64, because func(strin
 	case float64(admitted) < admittedLeast*ideal:
 		because("%s: only %s of some %s requests were admitted", ph.Name, comma(int(admitted)), comma(int(ideal)))
 	case float64(lost) > lostMost*float64(offered):
-		because("%s: %s requests got lost with all nodes up (%s)", ph.Name, comma(int(lost)), kinds(errs))
+		because("%s: %s requests got lost with all nodes up (%s)", ph.Name, comma(int(lost)), kinds(sum.errors))
 	}
 }
 

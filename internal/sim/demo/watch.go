@@ -185,30 +185,6 @@ func (n *nodeWatch) rate() float64 {
 	return float64(b.total-a.total) / (b.at - a.at).Seconds()
 }
 
-// watched is what the polls say about one phase.
-type watched struct {
-	polls, complete int
-	// The largest sum of enforced shares in a single poll, and the largest that
-	// steadyPolls in a row all reached, in requests/s.
-	sharesPeak, sharesSteady float64
-	// nearest is the interval between two polls, ending in this phase, in which the nodes'
-	// counters came closest to the bound.
-	nearest fill
-}
-
-// fill is how much of a bound was used.
-type fill struct {
-	between         time.Duration
-	admitted, bound int
-}
-
-func (f fill) fraction() float64 {
-	if f.bound == 0 {
-		return 0
-	}
-	return float64(f.admitted) / float64(f.bound)
-}
-
 // steadyPolls is how many polls in a row must reach a sum of shares. Snapshots are up to 250
 // ms apart, so one poll may count moving capacity twice or not at all.
 const steadyPolls = 3
@@ -218,38 +194,37 @@ const steadyPolls = 3
 // Snapshots are taken between a poll's begin and end. Requests counted between two polls were
 // therefore admitted between the first one's begin and the second one's end, and that window's
 // bound applies exactly. A killed node's last admissions are not counted.
-func (w *watcher) summary() (phases []watched, backAt, baseAt time.Duration) {
+func (w *watcher) summary() (phases []Polled, backAt, baseAt time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	phases = make([]watched, len(w.plan.phases))
+	phases = make([]Polled, len(w.plan.phases))
 	var complete []poll
 	for _, p := range w.polls {
 		if p.phase < 0 {
 			continue
 		}
 		ph := &phases[p.phase]
-		ph.polls++
+		ph.Polls++
 		if !p.complete {
 			continue
 		}
 		complete = append(complete, p)
-		ph.complete++
-		ph.sharesPeak = max(ph.sharesPeak, p.shares)
+		ph.PollsFull++
+		ph.SharesPeak = max(ph.SharesPeak, p.shares)
 		if n := len(complete); n >= steadyPolls {
 			least := p.shares
 			for _, q := range complete[n-steadyPolls:] {
 				least = min(least, q.shares)
 			}
-			ph.sharesSteady = max(ph.sharesSteady, least)
+			ph.SharesSteady = max(ph.SharesSteady, least)
 		}
 	}
 	for j, b := range complete {
 		ph := &phases[b.phase]
 		for _, a := range complete[:j] {
-			length := b.end - a.begin
-			f := fill{length, int(b.admitted - a.admitted), w.plan.bound(length, 0)}
-			if f.fraction() > ph.nearest.fraction() {
-				ph.nearest = f
+			length, n := b.end-a.begin, int(b.admitted-a.admitted)
+			if between := (WindowResult{length, n, n, w.plan.bound(length, 0)}); between.used() > ph.Counters.used() {
+				ph.Counters = between
 			}
 		}
 	}

@@ -32,12 +32,12 @@ func TestSumsAreTakenOverCompletePollsOnly(t *testing.T) {
 	w.killedNode(1)
 	w.take(4, 5, []*api.Status{answer(3, 950, 0), nil}) // known to be dead
 	phases, _, _ := w.summary()
-	if ph := phases[0]; ph.polls != 3 || ph.complete != 2 || ph.sharesPeak != 950 || ph.sharesSteady != 0 {
+	if ph := phases[0]; ph.Polls != 3 || ph.PollsFull != 2 || ph.SharesPeak != 950 || ph.SharesSteady != 0 {
 		t.Errorf("phase %+v, want 3 polls, 2 complete, peak 950", ph)
 	}
 	w.startedNode(1)
 	w.take(6, 7, []*api.Status{answer(4, 950, 0), answer(0.1, 60, 0)})
-	if phases, _, _ = w.summary(); phases[0].sharesPeak != 1010 || phases[0].sharesSteady != 900 {
+	if phases, _, _ = w.summary(); phases[0].SharesPeak != 1010 || phases[0].SharesSteady != 900 {
 		t.Errorf("phase %+v, want a single peak of 1010 and a steady 900", phases[0])
 	}
 }
@@ -73,9 +73,9 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 		w.take(at(p.begin), at(p.end), []*api.Status{s})
 	}
 	phases, _, _ := w.summary()
-	n := phases[0].nearest
+	n := phases[0].Counters
 	// From the begin at 1 to the end at 1.51: 1,220 where 0.51 s allow 1,020.
-	if n.admitted != 1220 || n.between != 510*time.Millisecond || n.bound != 1020 {
+	if n.Peak != 1220 || n.Window != 510*time.Millisecond || n.Bound != 1020 {
 		t.Errorf("fullest %+v, want 1220 of 1020 in 510ms", n)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"os"
 	"strconv"
-	"sync"
 	"syscall"
 	"time"
 
@@ -41,10 +40,7 @@ func MonotonicOf(t time.Time) int64 { return Monotonic() - int64(time.Since(t)) 
 // bodyMax is the most of a response body that is read, in bytes.
 const bodyMax = 1 << 20
 
-var (
-	errProtocol  = errors.New("not an HTTP response")
-	errCancelled = errors.New("cancelled")
-)
+var errProtocol = errors.New("not an HTTP response")
 
 // Dialer opens one connection, as [net.Dialer.DialContext] does.
 type Dialer func(ctx context.Context, network, address string) (net.Conn, error)
@@ -53,19 +49,17 @@ type Dialer func(ctx context.Context, network, address string) (net.Conn, error)
 // needed and again after a failure. It writes requests from a template and
 // reads each response whole before the next. Unlike http.Transport it never
 // repeats a request, so one arrival is one request on the wire, and it needs no
-// goroutine of its own. Its worker alone uses it; abort may come from others.
+// goroutine of its own. Its worker alone uses it.
 type conn struct {
 	dial    Dialer
 	addr    string
 	head    []byte // request up to the variable headers
 	clients bool
 	timeout time.Duration
-	request *http.Request // for http.ReadResponse: tells it the method
 	buf     []byte
 	reader  *bufio.Reader
-	mu      sync.Mutex // guards nc and aborted
-	nc      net.Conn
-	aborted bool
+	nc      net.Conn    // nil until it is dialled
+	unwatch func() bool // keeps the end of the context from closing nc
 }
 
 func newConn(s Stream, dial Dialer, timeout time.Duration) (*conn, error) {
@@ -80,35 +74,33 @@ func newConn(s Stream, dial Dialer, timeout time.Duration) (*conn, error) {
 	head := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host)
 	return &conn{
 		dial: dial, addr: addr, head: head, clients: s.Clients > 0, timeout: timeout,
-		request: &http.Request{Method: http.MethodGet},
-		reader:  bufio.NewReaderSize(nil, 4<<10),
+		reader: bufio.NewReaderSize(nil, 4<<10),
 	}, nil
 }
 
 // do sends one request and returns the status of its response.
 func (c *conn) do(ctx context.Context, client uint32) (int, error) {
-	nc, err := c.connect(ctx)
-	if err != nil {
+	if err := c.connect(ctx); err != nil {
 		return 0, err
 	}
-	status, keep, err := c.exchange(nc, client)
+	status, keep, err := c.exchange(client)
 	if err != nil || !keep {
 		c.drop()
 	}
 	return status, err
 }
 
-func (c *conn) exchange(nc net.Conn, client uint32) (status int, keep bool, err error) {
-	if err := nc.SetDeadline(time.Now().Add(c.timeout)); err != nil {
+func (c *conn) exchange(client uint32) (status int, keep bool, err error) {
+	if err := c.nc.SetDeadline(time.Now().Add(c.timeout)); err != nil {
 		return 0, false, err
 	}
-	if _, err := nc.Write(c.render(client)); err != nil {
+	if _, err := c.nc.Write(c.render(client)); err != nil {
 		return 0, false, err
 	}
 	if _, err := c.reader.Peek(1); err != nil {
 		return 0, false, err // closed or silent, rather than garbled
 	}
-	resp, err := http.ReadResponse(c.reader, c.request)
+	resp, err := http.ReadResponse(c.reader, nil)
 	if err != nil {
 		return 0, false, protocolError(err)
 	}
@@ -135,49 +127,32 @@ func (c *conn) render(client uint32) []byte {
 	return b
 }
 
-func (c *conn) connect(ctx context.Context) (net.Conn, error) {
-	c.mu.Lock()
-	nc, aborted := c.nc, c.aborted
-	c.mu.Unlock()
-	if aborted {
-		return nil, errCancelled
+// connect dials, if need be. The end of ctx closes the connection, and so ends a request in progress.
+func (c *conn) connect(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return context.Canceled
 	}
-	if nc != nil {
-		return nc, nil
+	if c.nc != nil {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	dialling, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	nc, err := c.dial(ctx, "tcp", c.addr)
+	nc, err := c.dial(dialling, "tcp", c.addr)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.aborted {
-		_ = nc.Close()
-		return nil, errCancelled
-	}
-	c.nc = nc
+	c.nc, c.unwatch = nc, context.AfterFunc(ctx, func() { _ = nc.Close() })
 	c.reader.Reset(nc)
-	return nc, nil
+	return nil
 }
 
 // drop closes the connection; the next request dials a new one.
 func (c *conn) drop() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.nc != nil {
+		c.unwatch()
 		_ = c.nc.Close() // it has failed or is spent: nothing to add
 		c.nc = nil
 	}
-}
-
-// abort ends the request in progress and refuses further ones.
-func (c *conn) abort() {
-	c.mu.Lock()
-	c.aborted = true
-	c.mu.Unlock()
-	c.drop()
 }
 
 func protocolError(err error) error {
@@ -198,7 +173,7 @@ const (
 
 func kindOf(err error) string {
 	switch {
-	case errors.Is(err, errCancelled), errors.Is(err, context.Canceled), errors.Is(err, net.ErrClosed):
+	case errors.Is(err, context.Canceled), errors.Is(err, net.ErrClosed):
 		return kindCancelled
 	case errors.Is(err, errProtocol):
 		return kindProtocol

@@ -196,45 +196,29 @@ func (g *Generator) Report() Report {
 // dispatch hands each arrival to the workers when it is due.
 func (s *stream) dispatch(ctx context.Context) {
 	defer close(s.queue)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	<-timer.C
-	for {
-		a, ok := s.plan.next()
-		if !ok {
-			return
-		}
+	for a, ok := s.plan.next(); ok && ctx.Err() == nil; a, ok = s.plan.next() {
 		if wait := time.Until(s.start.Add(a.at)); wait > 0 {
-			timer.Reset(wait)
 			select {
-			case <-timer.C:
+			case <-time.After(wait):
 			case <-ctx.Done():
 				return
 			}
-		} else if ctx.Err() != nil {
-			return
 		}
-		s.offer(a)
-	}
-}
-
-func (s *stream) offer(a arrival) {
-	s.sum.offered(a)
-	if s.away.Load() {
-		s.sum.notSent(a)
-		return
-	}
-	select {
-	case s.queue <- a:
-	default:
-		s.sum.overflow(a)
+		s.sum.offered(a)
+		if s.away.Load() {
+			s.sum.notSent(a)
+			continue
+		}
+		select {
+		case s.queue <- a:
+		default:
+			s.sum.overflow(a)
+		}
 	}
 }
 
 // work sends arrivals over one connection until there are no more.
 func (s *stream) work(ctx context.Context, c *conn) {
-	stop := context.AfterFunc(ctx, c.abort)
-	defer stop()
 	defer c.drop()
 	life := int64(0)
 	for a := range s.queue {

@@ -22,51 +22,37 @@ type Addresses struct {
 // /judge with a [Claim], in JSON. Serve it on another listener than the traffic.
 func (o *Origin) Control() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /report", func(w http.ResponseWriter, _ *http.Request) { answer(w, o.Report()) })
-	mux.HandleFunc("POST /judge", func(w http.ResponseWriter, r *http.Request) {
-		var c Claim
-		if !read(w, r, &c) {
-			return
-		}
-		j, err := o.Judge(c)
-		if err != nil {
-			acknowledge(w, err)
-			return
-		}
-		answer(w, j)
-	})
-	mux.HandleFunc("POST /phase", func(w http.ResponseWriter, r *http.Request) {
-		acknowledge(w, o.Enter(r.FormValue("name")))
-	})
-	mux.HandleFunc("POST /reset", func(w http.ResponseWriter, r *http.Request) {
-		var cfg Config
-		if read(w, r, &cfg) {
-			acknowledge(w, o.Reset(cfg))
-		}
-	})
+	mux.Handle("GET /report", control(func(*http.Request) (any, error) { return o.Report(), nil }))
+	mux.Handle("POST /phase", control(func(r *http.Request) (any, error) { return nil, o.Enter(r.FormValue("name")) }))
+	mux.Handle("POST /judge", withBody(func(c Claim) (any, error) { return o.Judge(c) }))
+	mux.Handle("POST /reset", withBody(func(cfg Config) (any, error) { return nil, o.Reset(cfg) }))
 	return mux
 }
 
-// read decodes the body into v, or answers what is wrong with it.
-func read(w http.ResponseWriter, r *http.Request, v any) bool {
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<10)).Decode(v)
-	if err != nil {
-		acknowledge(w, fmt.Errorf("origin: decode: %w", err))
-	}
-	return err == nil
-}
+// control answers with the result of a function in JSON, or with its error.
+type control func(*http.Request) (any, error)
 
-func answer(w http.ResponseWriter, v any) {
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the reader has gone: nobody to tell
-}
-
-func acknowledge(w http.ResponseWriter, err error) {
-	if err != nil {
+func (f control) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch result, err := f(r); {
+	case err != nil:
 		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
+	case result == nil:
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(result) // the reader has gone: nobody to tell
 	}
-	w.WriteHeader(http.StatusNoContent)
+}
+
+// withBody calls f with the decoded body of the request.
+func withBody[T any](f func(T) (any, error)) control {
+	return func(r *http.Request) (any, error) {
+		var body T
+		if err := json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&body); err != nil {
+			return nil, fmt.Errorf("origin: decode: %w", err)
+		}
+		return f(body)
+	}
 }
 
 // Serve runs an origin on two free ports of host and writes its [Addresses] to out as one

@@ -103,7 +103,7 @@ func (d Document) HTML(w io.Writer) error {
 		"mark":       Mark,
 		"paragraphs": func(s string) []string { return strings.Split(s, "\n\n") },
 		"plotStyle":  func() template.CSS { return template.CSS(plotStyle) },
-		"draw":       func(p Plot) template.HTML { return template.HTML(p.Inline()) },
+		"draw":       func(p Plot) template.HTML { return template.HTML(p.draw("")) },
 	}).Parse(pageHTML)
 	if err != nil {
 		return fmt.Errorf("read the template of the page: %w", err)

@@ -96,10 +96,7 @@ const (
 // SVG returns the plot as a file of its own.
 func (p Plot) SVG() string { return p.draw("<style>\n"+plotStyle+"</style>\n") + "\n" }
 
-// Inline returns the plot as an element for a page that has the styles of [Document.HTML].
-func (p Plot) Inline() string { return p.draw("") }
-
-// draw lays the picture out from the top down.
+// draw lays the picture out from the top down. style is empty on a page, which has its own.
 func (p Plot) draw(style string) string {
 	c := &canvas{width: cmp.Or(p.Width, plotWidth)}
 	var xs, ys []float64

@@ -21,8 +21,8 @@
 package doors
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/subak-io/subak/testbed/peers/drive"
@@ -69,9 +69,9 @@ func ofFloor(name, kind string, more ...string) rival {
 // the extra figure shows how much of a node's speed comes from this setting.
 const roomy = "--gogc=400"
 
-// ofNode is a node with a door.
-func ofNode(text string) rival {
-	return rival{"subak run", func(ctx context.Context, r *stage) (server, error) { return r.node(ctx, text) }}
+// ofNode is a node with a door; see [stage.node].
+func ofNode(tenants, text string) rival {
+	return rival{"subak run", func(ctx context.Context, r *stage) (server, error) { return r.node(ctx, tenants, text) }}
 }
 
 // door is a case of rivals that get the same requests.
@@ -80,67 +80,24 @@ func (b *Bench) door(id, what string, t drive.Target, claims []measure.Claim, ri
 		ID: id, What: what, Batches: b.Scale.Batches, Claims: claims,
 		Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 	}
-	m := &match{rivals: rivals}
-	c.Open = m.opener(b, t)
+	r := &stage{bench: b}
+	c.Open = r.opener(t, rivals...)
 	for i, v := range rivals {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (measure.Reading, error) {
-			return m.batch(m.servers[i], m.targets[i])
+			s := r.servers[i]
+			return s.withCPU(func() (measure.Reading, error) { return r.gen.Drive(drive.Order{Index: s.target, Span: b.Scale.Batch}) })
 		}})
 	}
 	return c
 }
 
-// match is the rivals of a case while it is measured.
-type match struct {
-	*stage
-	rivals  []rival
-	servers []server
-	targets []int // of the generator, by rival
-}
-
-// opener returns the Open of the case. It starts the rivals, and prepares each for t.
-func (m *match) opener(b *Bench, t drive.Target) func(context.Context) (func(), error) {
-	return func(ctx context.Context) (closed func(), err error) {
-		if m.stage, err = b.open(); err != nil {
-			return nil, err
-		}
-		m.servers, m.targets = make([]server, len(m.rivals)), make([]int, len(m.rivals))
-		for i, v := range m.rivals {
-			if m.servers[i], err = v.start(ctx, m.stage); err == nil {
-				m.targets[i], err = m.meet(t, m.servers[i])
-			}
-			if err != nil {
-				m.close()
-				return nil, fmt.Errorf("%s: %w", v.name, err)
-			}
-		}
-		return m.close, nil
-	}
-}
-
-// meet connects the generator to a server and warms both.
-func (r *stage) meet(t drive.Target, s server) (int, error) {
-	t.Addr = s.addr
-	i, err := r.gen.Dial(t)
-	if err != nil {
-		return 0, err
-	}
-	_, err = r.gen.Drive(drive.Order{Index: i, Span: 2 * r.bench.Scale.Batch})
-	return i, err
-}
-
-// batch drives one server for a while.
-func (r *stage) batch(s server, index int) (measure.Reading, error) {
-	before, err := s.cpu()
-	if err != nil {
-		return measure.Reading{}, err
-	}
-	b, err := r.gen.Drive(drive.Order{Index: index, Span: r.bench.Scale.Batch})
-	if err != nil {
-		return measure.Reading{}, err
-	}
-	after, err := s.cpu()
-	return measure.Reading{Ops: b.Ops, Elapsed: b.Elapsed, CPU: after - before, Mid: b.Mid, Tail: b.Tail}, err
+// withCPU runs a batch, and adds the CPU time that the server used for it.
+func (s server) withCPU(batch func() (measure.Reading, error)) (measure.Reading, error) {
+	before, err1 := s.cpu()
+	r, err2 := batch()
+	after, err3 := s.cpu()
+	r.CPU = after - before
+	return r, cmp.Or(err1, err2, err3)
 }
 
 func (s server) cpu() (time.Duration, error) {

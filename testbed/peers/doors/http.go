@@ -90,7 +90,9 @@ func (b *Bench) proxy() measure.Case {
 // proxies are the node and its floor, each with a backend.
 func proxies() []rival {
 	return []rival{
-		behind("subak run", func(ctx context.Context, r *stage, back string) (server, error) { return r.node(ctx, proxyDoor(back)) }),
+		behind("subak run", func(ctx context.Context, r *stage, back string) (server, error) {
+			return r.node(ctx, "", proxyDoor(back))
+		}),
 		proxyFloor("ReverseProxy, tuned", "proxy-tuned"),
 	}
 }
@@ -102,7 +104,7 @@ func proxyFloor(name, kind string, more ...string) rival {
 }
 
 // checks are the node with its check endpoint, and the floor.
-func checks() []rival { return []rival{ofNode(checkDoor), ofFloor("net/http, 204", "allow")} }
+func checks() []rival { return []rival{ofNode("", checkDoor), ofFloor("net/http, 204", "allow")} }
 
 // Floors compares each floor with itself. A ratio other than 1 is noise.
 func (b *Bench) Floors() []measure.Case {

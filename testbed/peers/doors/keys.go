@@ -19,18 +19,18 @@ const growthMax = 32
 
 // keys sends a door a number of distinct keys, each the name of a tenant.
 func (b *Bench) keys(id, what string, t drive.Target, v rival) measure.Case {
-	m := &match{rivals: []rival{v}}
+	r := &stage{bench: b}
 	c := measure.Experiment(id, fmt.Sprintf("%d distinct %s", b.Scale.Keys, what), func(context.Context) ([]float64, error) {
-		s := m.servers[0]
+		s := r.servers[0]
 		before, seriesBefore, err1 := s.size()
-		batch, err2 := m.gen.Drive(drive.Order{Index: m.targets[0], Count: b.Scale.Keys})
+		batch, err2 := r.gen.Drive(drive.Order{Index: s.target, Count: b.Scale.Keys})
 		after, seriesAfter, err3 := s.size()
-		return []float64{float64(after-before) / 1e6, float64(seriesAfter - seriesBefore), float64(batch.Ops)}, cmp.Or(err1, err2, err3, m.apart(t, s))
+		return []float64{float64(after-before) / 1e6, float64(seriesAfter - seriesBefore), float64(batch.Ops)}, cmp.Or(err1, err2, err3, r.apart(t, s))
 	}, []string{"memory grew by", "metric series grew by", "keys that were sent"},
 		measure.Claim{ID: id + "-memory", What: "resident memory that a node gains by them", Bound: growthMax, Unit: "MB"},
 		measure.Claim{ID: id + "-series", What: "metric series that it gains by them", Bound: 0, Unit: "series"},
 		measure.Claim{ID: id + "-sent", What: "keys that were sent, all admitted", Sense: measure.NoBound, Unit: "keys"})
-	c.Open = m.opener(b, t)
+	c.Open = r.opener(t, v)
 	return c
 }
 
@@ -64,26 +64,15 @@ func (s server) size() (memory int64, series int, err error) {
 // keyTenants lets every key pass once, and bounds one that comes often.
 const keyTenants = "{each: 1/s}"
 
-const tenantDoor = `listeners:
-  - name: edge
-    listen: LISTEN
-    check: {enabled: true}
-    trusted_hops: 1
-    tenant: {header: X-Api-Key}
-    default: {budget: origin, class: uncleared}
-    rules: [{match: {path: "/api/*"}, budget: origin, class: confirmed}]
-`
+const tenantDoor = checkDoor + "    tenant: {header: X-Api-Key}\n"
 
 func (b *Bench) keyCases() []measure.Case {
 	t := checkTarget()
 	t.Request = request("/v1/check", append(checkFields(), "X-Api-Key: "+placeholder)...)
 	t.Vary = bytes.Index(t.Request, []byte(placeholder))
-	tenants := func(settings, text string) rival {
-		return rival{"subak run", func(ctx context.Context, r *stage) (server, error) { return r.nodeOf(ctx, settings, text) }}
-	}
 	return []measure.Case{
-		b.keys("keys/check", "API keys at the forward-auth door", t, tenants(keyTenants, tenantDoor)),
-		b.keys("keys/fair", "API keys in a fair class", t, tenants("{fair: true, each: 1/s}", tenantDoor)),
-		b.keys("keys/rls", "descriptor values at the RLS door", rpcTarget(0), tenants(keyTenants, rpcDoor("api_key"))),
+		b.keys("keys/check", "API keys at the forward-auth door", t, ofNode(keyTenants, tenantDoor)),
+		b.keys("keys/fair", "API keys in a fair class", t, ofNode("{fair: true, each: 1/s}", tenantDoor)),
+		b.keys("keys/rls", "descriptor values at the RLS door", rpcTarget(0), ofNode(keyTenants, rpcDoor("api_key"))),
 	}
 }

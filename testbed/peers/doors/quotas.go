@@ -96,7 +96,7 @@ func (p otherProxy) withOwn(ctx context.Context, r *stage) (server, error) {
 }
 
 func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
-	node, err := r.node(ctx, checkDoor+"    quota: {enabled: true}\n")
+	node, err := r.node(ctx, "", checkDoor+"    quota: {enabled: true}\n")
 	if err != nil {
 		return server{}, err
 	}
@@ -121,7 +121,7 @@ func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
 func (p otherProxy) withChecks(ctx context.Context, r *stage) (server, error) {
 	dir, err1 := filepath.Abs(filepath.Join(r.bench.Repo, "testbed/doors"))
 	text, err2 := os.ReadFile(filepath.Join(dir, p.asking))
-	node, err3 := r.node(ctx, checkDoor)
+	node, err3 := r.node(ctx, "", checkDoor)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return server{}, err
 	}

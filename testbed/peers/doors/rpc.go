@@ -61,5 +61,5 @@ func (b *Bench) rls() measure.Case {
 		atMost("doors/rls-cpu", "RLS: server CPU for each request beside that one's", measure.CPU, 1.15),
 		noted(atMost("doors/rls-p99", "its p99", measure.Tail, 0)),
 		noted(atLeast("doors/rls-roomy", "its requests/s beside that server's with a node's collector", 0, 2, 0)),
-	}, ofNode(rpcDoor("")), ofFloor("grpc-go, always OK", "always-ok"), ofFloor("grpc-go, roomy heap", "always-ok", roomy))
+	}, ofNode("", rpcDoor("")), ofFloor("grpc-go, always OK", "always-ok"), ofFloor("grpc-go, roomy heap", "always-ok", roomy))
 }

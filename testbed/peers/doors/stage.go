@@ -23,6 +23,7 @@ type stage struct {
 	rig     *rig.Rig
 	gen     *drive.Remote
 	order   io.Closer // the generator ends when it is closed
+	servers []server  // by rival
 	backend string    // address of the one behind nginx or HAProxy
 }
 
@@ -30,22 +31,48 @@ type stage struct {
 type server struct {
 	process *rig.Process
 	addr    string
+	target  int       // its index in the generator
 	node    *rig.Node // nil for other servers
 	beside  *server   // the node of a proxy; its CPU time counts too
 }
 
-// open starts a generator and no server.
-func (b *Bench) open() (*stage, error) {
-	r, err := rig.New("bench-peers-")
-	if err != nil {
-		return nil, err
+// opener returns the Open of a case. It starts a generator and the rivals, and prepares each for t.
+func (r *stage) opener(t drive.Target, rivals ...rival) func(context.Context) (func(), error) {
+	return func(ctx context.Context) (closed func(), err error) {
+		b := r.bench
+		*r = stage{bench: b}
+		if r.rig, err = rig.New("bench-peers-"); err != nil {
+			return nil, err
+		}
+		in, out, err := r.rig.Pipe(b.launch("the load generator", b.Place.Rest, b.Self, "drive"))
+		if err != nil {
+			r.rig.Close(0)
+			return nil, err
+		}
+		r.gen, r.order = drive.NewRemote(out, in), in
+		for _, v := range rivals {
+			if err := r.meet(ctx, t, v); err != nil {
+				r.close()
+				return nil, fmt.Errorf("%s: %w", v.name, err)
+			}
+		}
+		return r.close, nil
 	}
-	in, out, err := r.Pipe(b.launch("the load generator", b.Place.Rest, b.Self, "drive"))
+}
+
+// meet starts a rival, connects the generator to it and warms both.
+func (r *stage) meet(ctx context.Context, t drive.Target, v rival) error {
+	s, err := v.start(ctx, r)
 	if err != nil {
-		r.Close(0)
-		return nil, err
+		return err
 	}
-	return &stage{bench: b, rig: r, gen: drive.NewRemote(out, in), order: in}, nil
+	t.Addr = s.addr
+	if s.target, err = r.gen.Dial(t); err != nil {
+		return err
+	}
+	r.servers = append(r.servers, s)
+	_, err = r.gen.Drive(drive.Order{Index: s.target, Span: 2 * r.bench.Scale.Batch})
+	return err
 }
 
 func (r *stage) close() {
@@ -74,14 +101,9 @@ func (r *stage) floor(ctx context.Context, kind string, args ...string) (s serve
 	return s, err
 }
 
-// node starts a node whose classes have no tenants.
-func (r *stage) node(ctx context.Context, text string) (server, error) {
-	return r.nodeOf(ctx, "", text)
-}
-
-// nodeOf starts a node and waits until it is ready. text configures its door, with LISTEN
+// node starts a node and waits until it is ready. text configures its door, with LISTEN
 // for the address. tenants, unless empty, configures those of its first class.
-func (r *stage) nodeOf(ctx context.Context, tenants, text string) (server, error) {
+func (r *stage) node(ctx context.Context, tenants, text string) (server, error) {
 	ports, err := rig.FreePorts(host, 3)
 	if err != nil {
 		return server{}, err

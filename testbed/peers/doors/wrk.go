@@ -19,15 +19,15 @@ func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []strin
 	if err != nil {
 		return nil
 	}
-	m := &match{rivals: rivals}
+	r := &stage{bench: b}
 	c := measure.Case{
 		ID: id, What: what + ", by wrk", Show: []measure.Metric{measure.Rate, measure.CPU}, Batches: 4, Once: true,
-		Open:   m.opener(b, t),
+		Open:   r.opener(t, rivals...),
 		Claims: []measure.Claim{noted(atLeast(id, "the same by wrk, as a check of the generator", 0, 1, 0))},
 	}
 	for i, v := range rivals {
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(ctx context.Context) (measure.Reading, error) {
-			return b.wrkBatch(ctx, program, m.servers[i], path, fields)
+			return b.wrkBatch(ctx, program, r.servers[i], path, fields)
 		}})
 	}
 	return []measure.Case{c}
@@ -40,15 +40,13 @@ func (b *Bench) wrkBatch(ctx context.Context, program string, s server, path str
 		args = append(args, "-H", f)
 	}
 	argv := b.Place.Command(b.Self, b.Place.Rest, program, append(args, "http://"+s.addr+path)...)
-	before, err1 := s.cpu()
-	out, err2 := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
-	after, err3 := s.cpu()
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return measure.Reading{}, fmt.Errorf("wrk: %w\n%s", err, out)
-	}
-	r, err := parseWrk(string(out))
-	r.CPU = after - before
-	return r, err
+	return s.withCPU(func() (measure.Reading, error) {
+		out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
+		if err != nil {
+			return measure.Reading{}, fmt.Errorf("wrk: %w\n%s", err, out)
+		}
+		return parseWrk(string(out))
+	})
 }
 
 // parseWrk reads how many requests wrk made in what time.

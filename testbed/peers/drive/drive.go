@@ -21,6 +21,7 @@
 package drive
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
@@ -31,6 +32,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
 // Kind is a protocol.
@@ -64,21 +66,14 @@ type Target struct {
 	Answer []byte
 }
 
-// Batch is what a batch did.
-type Batch struct {
-	Ops     int64
-	Elapsed time.Duration
-	Mid     time.Duration
-	Tail    time.Duration
-}
-
 // timeout is how long an answer may take before the driver gives up.
 const timeout = 10 * time.Second
 
 // Driver holds the connections to one target.
 type Driver struct {
 	target Target
-	conns  []conn
+	raw    []net.Conn
+	conns  []conn // by raw
 	keys   atomic.Uint32
 }
 
@@ -86,7 +81,6 @@ type Driver struct {
 type conn interface {
 	// run sends requests until more says no, and returns when all are answered.
 	run(more func() bool, h *load.Histogram) error
-	close()
 }
 
 // Dial connects.
@@ -101,10 +95,10 @@ func Dial(t Target) (*Driver, error) {
 			d.Close()
 			return nil, fmt.Errorf("drive: %w", err)
 		}
-		if t.Kind == RPC {
-			d.conns = append(d.conns, newRPC(d, raw))
+		if d.raw = append(d.raw, raw); t.Kind == HTTP {
+			d.conns = append(d.conns, &httpConn{d: d, raw: raw, request: bytes.Clone(t.Request), buf: make([]byte, answerMax)})
 		} else {
-			d.conns = append(d.conns, newHTTP(d, raw))
+			d.conns = append(d.conns, newRPC(d, raw))
 		}
 	}
 	return d, nil
@@ -112,13 +106,13 @@ func Dial(t Target) (*Driver, error) {
 
 // Close closes the connections.
 func (d *Driver) Close() {
-	for _, c := range d.conns {
-		c.close()
+	for _, raw := range d.raw {
+		raw.Close()
 	}
 }
 
 // For sends requests for a time.
-func (d *Driver) For(span time.Duration) (Batch, error) {
+func (d *Driver) For(span time.Duration) (measure.Reading, error) {
 	var over atomic.Bool
 	timer := time.AfterFunc(span, func() { over.Store(true) })
 	defer timer.Stop()
@@ -126,21 +120,22 @@ func (d *Driver) For(span time.Duration) (Batch, error) {
 }
 
 // Count sends a number of requests.
-func (d *Driver) Count(n int64) (Batch, error) {
+func (d *Driver) Count(n int64) (measure.Reading, error) {
 	var sent atomic.Int64
 	return d.run(func() bool { return sent.Add(1) <= n })
 }
 
-func (d *Driver) run(more func() bool) (Batch, error) {
+func (d *Driver) run(more func() bool) (measure.Reading, error) {
 	hists := make([]load.Histogram, len(d.conns))
 	errs := make([]error, len(d.conns))
 	var wg sync.WaitGroup
 	start := time.Now()
 	for i, c := range d.conns {
+		_ = d.raw[i].SetDeadline(start.Add(time.Hour)) // a read that fails says so itself
 		wg.Go(func() { errs[i] = c.run(more, &hists[i]) })
 	}
 	wg.Wait()
-	b := Batch{Elapsed: time.Since(start)}
+	b := measure.Reading{Elapsed: time.Since(start)}
 	for i := range hists[1:] {
 		hists[0].Merge(&hists[1+i])
 	}

@@ -32,6 +32,14 @@ func dial(t *testing.T, target Target) *Driver {
 	return d
 }
 
+// closedPort returns the address of a server that has ended.
+func closedPort(t *testing.T) string {
+	t.Helper()
+	s := httptest.NewServer(http.NotFoundHandler())
+	s.Close()
+	return s.Listener.Addr().String()
+}
+
 // seen counts keys.
 type seen struct {
 	mu  sync.Mutex
@@ -205,7 +213,7 @@ func TestAGeneratorObeysOrdersThroughPipes(t *testing.T) {
 	go func() { ended <- Serve(orders, replies) }()
 	r := NewRemote(in, out)
 
-	if _, err := r.Dial(Target{Kind: HTTP, Addr: "127.0.0.1:1"}); err == nil {
+	if _, err := r.Dial(Target{Kind: HTTP, Addr: closedPort(t)}); err == nil {
 		t.Error("connected to nothing")
 	}
 	i, err := r.Dial(rpcTarget(t, &service{answer: ratelimit.RateLimitResponse_OK}))
@@ -229,7 +237,7 @@ func TestAGeneratorObeysOrdersThroughPipes(t *testing.T) {
 }
 
 func TestNobodyListensIsAnError(t *testing.T) {
-	if _, err := Dial(Target{Kind: HTTP, Addr: "127.0.0.1:1", Conns: 2}); err == nil {
+	if _, err := Dial(Target{Kind: HTTP, Addr: closedPort(t), Conns: 2}); err == nil {
 		t.Error("no error")
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

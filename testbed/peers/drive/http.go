@@ -20,18 +20,7 @@ type httpConn struct {
 
 const answerMax = 64 << 10
 
-func newHTTP(d *Driver, raw net.Conn) *httpConn {
-	return &httpConn{
-		d: d, raw: raw,
-		request: bytes.Clone(d.target.Request),
-		buf:     make([]byte, answerMax),
-	}
-}
-
-func (c *httpConn) close() { c.raw.Close() }
-
 func (c *httpConn) run(more func() bool, h *load.Histogram) error {
-	_ = c.raw.SetDeadline(time.Now().Add(time.Hour)) // a read that fails says so itself
 	for more() {
 		c.d.vary(c.request, c.d.target.Vary)
 		sent := time.Now()

@@ -5,6 +5,8 @@ import (
 	"io"
 	"net/rpc"
 	"time"
+
+	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
 // Order asks for a batch: of Count requests, or else of length Span.
@@ -33,7 +35,7 @@ func (g *generator) Dial(t Target, index *int) error {
 }
 
 // Drive runs a batch.
-func (g *generator) Drive(o Order, b *Batch) (err error) {
+func (g *generator) Drive(o Order, b *measure.Reading) (err error) {
 	switch {
 	case o.Index >= len(g.drivers):
 		err = fmt.Errorf("no target %d", o.Index)
@@ -73,7 +75,7 @@ func (r *Remote) Dial(t Target) (index int, err error) {
 }
 
 // Drive has the generator run a batch.
-func (r *Remote) Drive(o Order) (b Batch, err error) {
+func (r *Remote) Drive(o Order) (b measure.Reading, err error) {
 	err = r.client.Call("Generator.Drive", o, &b)
 	return b, err
 }

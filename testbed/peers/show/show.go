@@ -11,22 +11,19 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// column is how a metric is shown.
-type column struct{ head, unit string }
-
-func (c column) figure(v float64, m measure.Metric) string {
-	if m == measure.Mid || m == measure.Tail || m == measure.CPU {
-		v /= 1000 // us
-	}
-	return measure.Figure(v, c.unit)
-}
-
-// columnOf is a metric's column. A value has its claim's unit.
-func columnOf(m measure.Metric, unit string) column {
-	return [measure.Metrics]column{
-		measure.Nanos: {"time", "ns"}, measure.Rate: {"rate", "/s"}, measure.CPU: {"CPU each", "us"}, measure.Busy: {"cores busy", ""},
-		measure.Mid: {"p50", "us"}, measure.Tail: {"p99", "us"}, measure.Value: {"", unit},
-	}[m]
+// columns say how the metrics are shown: per is how many of a metric's units make one of the
+// column's. A value has its claim's unit.
+var columns = [measure.Metrics]struct {
+	head, unit string
+	per        float64
+}{
+	measure.Nanos: {"time", "ns", 1},
+	measure.Rate:  {"rate", "/s", 1},
+	measure.CPU:   {"CPU each", "us", 1000},
+	measure.Busy:  {"cores busy", "", 1},
+	measure.Mid:   {"p50", "us", 1000},
+	measure.Tail:  {"p99", "us", 1000},
+	measure.Value: {"", "", 1},
 }
 
 // Case writes the medians of a case's sides and the results of its claims.
@@ -35,13 +32,13 @@ func Case(w io.Writer, c *measure.Case, f measure.Figures, results []measure.Res
 	for i, s := range c.Sides {
 		row := []string{"  " + s.Name}
 		for _, m := range c.Show {
-			row = append(row, columnOf(m, unitOf(c, i)).figure(measure.Median(f.Over(i, m)), m))
+			row = append(row, measure.Figure(measure.Median(f.Over(i, m))/columns[m].per, unitOf(c, i, m)))
 		}
 		t.Add(row...)
 	}
 	head := []string{""}
 	for _, m := range c.Show {
-		head = append(head, columnOf(m, "").head)
+		head = append(head, columns[m].head)
 	}
 	if strings.Join(head, "") != "" {
 		t = append(report.Table{head}, t...)
@@ -50,14 +47,14 @@ func Case(w io.Writer, c *measure.Case, f measure.Figures, results []measure.Res
 	Claims(w, results)
 }
 
-// unitOf is the unit of the claim on a side's value.
-func unitOf(c *measure.Case, side int) string {
+// unitOf is the unit in which a side's metric is shown.
+func unitOf(c *measure.Case, side int, m measure.Metric) string {
 	for _, cl := range c.Claims {
-		if cl.Side == side && cl.Metric == measure.Value {
+		if cl.Side == side && cl.Metric == m && m == measure.Value {
 			return cl.Unit
 		}
 	}
-	return ""
+	return columns[m].unit
 }
 
 // Summary writes a table of the claims that have a bound.
@@ -80,16 +77,9 @@ func Claims(w io.Writer, results []measure.Result) {
 		if low, high := r.Spread(); len(r.Rounds) > 1 && !math.IsNaN(low) {
 			spread = fmt.Sprintf("(%s to %s)", measure.Figure(low, ""), measure.Figure(high, ""))
 		}
-		t.Add("  "+r.State.String(), r.Claim.ID, measure.Figure(r.Value, r.Claim.Unit), r.Claim.BoundText(), spread, r.Claim.What+because(r.Why))
+		t.Add("  "+r.State.String(), r.Claim.ID, measure.Figure(r.Value, r.Claim.Unit), r.Claim.BoundText(), spread, strings.TrimSuffix(r.Claim.What+": "+r.Why, ": "))
 	}
 	fmt.Fprint(w, t.Text("", 1, 3, 4, 5))
-}
-
-func because(why string) string {
-	if why == "" {
-		return ""
-	}
-	return ": " + why
 }
 
 // Chart draws the claims that are ratios and have a bound: a bar for what was measured, a line
