@@ -224,14 +224,12 @@ func (a *Allocator) Allocate(target, demand []Rate) error {
 // and sums it up by class.
 func (a *Allocator) measure(demand []Rate) error {
 	var all uint64
-	if a.clamped != nil {
-		for k := range a.k {
-			all |= a.clamp(k, a.row(demand, k))
-		}
-	}
 	cells := demand
 	if a.clamped != nil {
 		cells = a.clamped
+		for k := range a.k {
+			all |= a.clamp(k, a.row(demand, k))
+		}
 	}
 	for k, j := range a.classIndex {
 		c, d := &a.classes[j], a.row(cells, k)
@@ -268,22 +266,27 @@ func needs(demand, base []Rate) (met, unmet Rate, seen uint64) {
 	return met, all - met, seen
 }
 
-// checkSum reports a negative demand or a sum of 2^63 or more.
+// checkSum reports a negative demand or a sum of 2^63 or more, insurance included.
 func (a *Allocator) checkSum(demand []Rate) error {
-	var sum Rate
-	for _, d := range demand {
-		if d < 0 {
-			return ErrNegative
-		}
-		if d > math.MaxInt64-sum {
-			return ErrOverflow
-		}
-		sum += d
-	}
-	if a.insured && a.classes[1].unmet > math.MaxInt64-sum {
+	sum, err := checkedSum(demand)
+	if err == nil && a.insured && a.classes[1].unmet > math.MaxInt64-sum {
 		return ErrOverflow
 	}
-	return nil
+	return err
+}
+
+// checkedSum adds up rates, unless one is negative or the sum reaches 2^63.
+func checkedSum(rates []Rate) (sum Rate, err error) {
+	for _, r := range rates {
+		if r < 0 {
+			return 0, ErrNegative
+		}
+		if r > math.MaxInt64-sum {
+			return 0, ErrOverflow
+		}
+		sum += r
+	}
+	return sum, nil
 }
 
 // clamp writes class k's demand within floors and caps, and ORs the demands together.

@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"cmp"
 	"math"
 	"math/bits"
 	"slices"
@@ -92,14 +93,7 @@ func breakpoints(weights, floors, limits []Rate) []breakpoint {
 func compareProducts(a, b, c, d Rate) int {
 	hi1, lo1 := bits.Mul64(uint64(a), uint64(b))
 	hi2, lo2 := bits.Mul64(uint64(c), uint64(d))
-	switch {
-	case hi1 < hi2 || hi1 == hi2 && lo1 < lo2:
-		return -1
-	case hi1 == hi2 && lo1 == lo2:
-		return 0
-	default:
-		return 1
-	}
+	return cmp.Or(cmp.Compare(hi1, hi2), cmp.Compare(lo1, lo2))
 }
 
 // restoreBases puts the configured bases in force.
@@ -136,15 +130,8 @@ func (a *Allocator) SetCeilings(ceilings []Rate) error {
 	if len(ceilings) != a.n {
 		return ErrShape
 	}
-	var sum Rate
-	for _, c := range ceilings {
-		if c < 0 {
-			return ErrNegative
-		}
-		if c > math.MaxInt64-sum {
-			return ErrOverflow
-		}
-		sum += c
+	if _, err := checkedSum(ceilings); err != nil {
+		return err
 	}
 	if slices.Equal(a.ceilings, ceilings) {
 		return nil

@@ -156,9 +156,7 @@ func (a *Allocator) preempt() {
 		if asked <= uint64(c.quota) {
 			continue
 		}
-		if k == 0 && a.insured {
-			room -= min(room, uint64(a.classes[1].quota))
-		}
+		room -= min(room, uint64(a.insuranceOf(k)))
 		need := min(asked-uint64(c.quota), room)
 		for v := len(a.classes) - 1; v > k && need > 0; v-- {
 			from := &a.classes[v]

@@ -1,7 +1,5 @@
 package allocator
 
-import "math"
-
 // Pass 2: from each class's quota to its cells.
 
 // place writes class k's targets and returns the excess over its caps.
@@ -125,10 +123,7 @@ func (a *Allocator) addHeadroom(c *class, k int, out, demand []Rate, spare Rate)
 func (a *Allocator) addWithinCaps(k int, out, weight []Rate, total Rate) Rate {
 	room := a.roomScratch
 	for i, x := range out {
-		room[i] = math.MaxInt64
-		if a.limits != nil {
-			room[i] = a.limits[k*a.n+i] - x
-		}
+		room[i] = a.limits[k*a.n+i] - x
 		if a.spec.Headroom == HeadroomOwnerKeeps {
 			room[i] = min(room[i], weight[i])
 		}
@@ -146,7 +141,7 @@ func (a *Allocator) roomFor(k int, demand []Rate) (sum Rate) {
 			room = min(room, max(b-d, 0))
 		}
 		if b > 0 || d > 0 && a.spec.Headroom == HeadroomByDemand {
-			sum += min(room, math.MaxInt64-sum)
+			sum = addSaturating(sum, room)
 		}
 	}
 	return sum

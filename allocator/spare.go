@@ -106,11 +106,7 @@ func (a *Allocator) lendSpare() {
 	}
 	for k := range classes {
 		c, first := &classes[k], &a.classes[a.classIndex[k]]
-		above := first.quota - first.reserve
-		if k == 0 && a.insured {
-			above += a.classes[1].quota
-		}
-		want := min(c.want-c.got, first.borrowMax-max(above, first.borrowed))
+		want := min(c.want-c.got, first.borrowMax-max(-a.Lent(k), first.borrowed))
 		for v := len(classes) - 1; v >= 0 && want > 0; v-- {
 			from := &classes[v]
 			x := min(want, from.left, from.mayLend)

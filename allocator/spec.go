@@ -214,7 +214,6 @@ func (s *Spec) validateCells() error {
 	var problems []error
 	for k := range s.Classes {
 		var sum uint64
-		over := false
 		for i := range s.Weights {
 			lo, hi := s.floor(k, i), s.limit(k, i)
 			if lo < 0 {
@@ -224,12 +223,9 @@ func (s *Spec) validateCells() error {
 			if lo > hi {
 				problems = append(problems, fmt.Errorf("class %d, location %d: floor %d is above the cap %d", k, i, lo, hi))
 			}
-			sum += uint64(lo)
-			if sum > math.MaxInt64 {
-				over, sum = true, 0
-			}
+			sum = min(sum+uint64(lo), 1<<63) // above every reservation
 		}
-		if over || sum > uint64(max(0, s.Classes[k].Reservation)) {
+		if sum > uint64(max(0, s.Classes[k].Reservation)) {
 			problems = append(problems, fmt.Errorf("class %d (%s): floors add up to more than the reservation %d",
 				k, s.Classes[k].Name, s.Classes[k].Reservation))
 		}

@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -60,52 +61,40 @@ func (e Explanation) wordsAsked(perSecond func(Rate) string) string {
 
 func wordsFlows(perSecond func(Rate) string, flows []Flow, format string) (lines []string) {
 	for _, f := range flows {
-		name := f.Name
-		if name == "" {
-			name = strconv.Itoa(f.Class)
-		}
-		lines = append(lines, fmt.Sprintf(format, perSecond(f.Amount), name))
+		lines = append(lines, fmt.Sprintf(format, perSecond(f.Amount), cmp.Or(f.Name, strconv.Itoa(f.Class))))
 	}
 	return lines
 }
 
 // Words says the reason as the end of a sentence.
 func (r Reason) Words() string {
-	switch r {
-	case DemandMet:
-		return "all it asked for."
-	case CapReached:
-		return "no more, because its cap is reached."
-	case BorrowLimitReached:
-		return "no more, because its class borrows all it may."
-	case LendLimitReached:
-		return "no more, because other classes may not lend what they have to spare."
-	case BudgetUsed:
-		return "no more, because all capacity that the live nodes share is in use."
-	case Preempted:
-		return "no more, because a higher class preempted its class."
-	case Repaying:
-		return "no more, because other classes have more credits."
-	default:
+	if int(r) >= len(reasonWords) {
 		return "unknown reason " + strconv.Itoa(int(r)) + "."
 	}
+	return reasonWords[r]
+}
+
+var reasonWords = [...]string{
+	DemandMet:          "all it asked for.",
+	CapReached:         "no more, because its cap is reached.",
+	BorrowLimitReached: "no more, because its class borrows all it may.",
+	LendLimitReached:   "no more, because other classes may not lend what they have to spare.",
+	BudgetUsed:         "no more, because all capacity that the live nodes share is in use.",
+	Preempted:          "no more, because a higher class preempted its class.",
+	Repaying:           "no more, because other classes have more credits.",
 }
 
 // plainPerSecond formats a rate in units per second for people: exactly below one
 // unit, else to about four digits.
 func plainPerSecond(r Rate) string {
-	decimals := 6
+	step := Rate(1)
 	switch {
 	case r >= 1000*Unit:
-		decimals = 0
+		step = Unit
 	case r >= 10*Unit:
-		decimals = 1
+		step = Unit / 10
 	case r >= Unit:
-		decimals = 2
-	}
-	step := Unit
-	for range decimals {
-		step /= 10
+		step = Unit / 100
 	}
 	r += step / 2
 	r -= r % step

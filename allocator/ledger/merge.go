@@ -32,23 +32,8 @@ const (
 
 // String names the outcome for logs and metrics.
 func (o Outcome) String() string {
-	switch o {
-	case Applied:
-		return "applied"
-	case Stale:
-		return "stale"
-	case BelowFloor:
-		return "below-floor"
-	case Malformed:
-		return "malformed"
-	case UnknownEpoch:
-		return "unknown-epoch"
-	case OwnNameHigher:
-		return "own-name-higher"
-	case Unsaved:
-		return "unsaved"
-	}
-	return "unknown"
+	names := [...]string{"applied", "stale", "below-floor", "malformed", "unknown-epoch", "own-name-higher", "unsaved", "unknown"}
+	return names[min(o, Unsaved+1)]
 }
 
 // Merge applies a row received at lease-clock reading now, unless a row of its node that

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/subak-io/subak/internal/core/member"
+import (
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/member"
+)
 
 // endExpiredLife begins a new life if this one's lease has run out. It comes before anything
 // else that the core does, because the peers may have declared the old life dead
@@ -60,3 +63,12 @@ func (c *Core) Retire(now int64) {
 	c.shares.Retire(now)
 	c.accounts.allowances.Retire()
 }
+
+// Majority is [member.Manager.Majority].
+func (c *Core) Majority(now int64) bool { return c.members.Majority(now) }
+
+// Remembers is [member.Manager.Remembers].
+func (c *Core) Remembers(id ledger.NodeID) bool { return c.members.Remembers(id) }
+
+// EpochForJoiner is [change.Tracker.ForJoiner].
+func (c *Core) EpochForJoiner() *ledger.Epoch { return c.changes.ForJoiner() }

@@ -51,7 +51,7 @@ func (d *Document) contentHash() (uint64, error) {
 	return hashOf(plain), nil
 }
 
-func diffAuto(old, fresh *Auto) (out []Difference) {
+func diffAuto(old, fresh *Auto) []Difference {
 	switch {
 	case old == nil && fresh == nil:
 		return nil
@@ -60,14 +60,9 @@ func diffAuto(old, fresh *Auto) (out []Difference) {
 	case fresh == nil:
 		return []Difference{{"membership", "nodes", "auto", "a list"}}
 	}
-	for _, d := range []Difference{
-		{"membership", "max_nodes", strconv.Itoa(old.MaxNodes), strconv.Itoa(fresh.MaxNodes)},
-		{"membership", "joins_per_second", strconv.Itoa(old.JoinsPerSecond), strconv.Itoa(fresh.JoinsPerSecond)},
-		{"membership", "remove_after", old.RemoveAfter.String(), fresh.RemoveAfter.String()},
-	} {
-		if d.Before != d.After {
-			out = append(out, d)
-		}
-	}
-	return out
+	c := comparison{subject: "membership"}
+	c.note("max_nodes", strconv.Itoa(old.MaxNodes), strconv.Itoa(fresh.MaxNodes))
+	c.note("joins_per_second", strconv.Itoa(old.JoinsPerSecond), strconv.Itoa(fresh.JoinsPerSecond))
+	c.note("remove_after", old.RemoveAfter.String(), fresh.RemoveAfter.String())
+	return c.out
 }

@@ -159,8 +159,8 @@ func (c *comparison) budget(a, b *Budget) {
 	}
 	c.note("classes", order(&a.Spec), order(&b.Spec))
 	for _, y := range b.Spec.Classes {
-		if x := classNamed(&a.Spec, y.Name); x != nil {
-			c.class(x, &y, a.Unit)
+		if k := classAt(&a.Spec, y.Name); k >= 0 {
+			c.class(&a.Spec.Classes[k], &y, a.Unit)
 			c.note("class "+y.Name+": tenants", a.TenantsOf(y.Name).words(a.Unit), b.TenantsOf(y.Name).words(b.Unit))
 			compareNamed(y.Name, a, b, c.note)
 		} else {
@@ -168,7 +168,7 @@ func (c *comparison) budget(a, b *Budget) {
 		}
 	}
 	for _, x := range a.Spec.Classes {
-		if classNamed(&b.Spec, x.Name) == nil {
+		if classAt(&b.Spec, x.Name) < 0 {
 			c.out = append(c.out, Difference{c.subject, "class " + x.Name + " removed", rate(x.Reservation, a.Unit), ""})
 		}
 	}
@@ -187,7 +187,7 @@ func (c *comparison) class(a, b *allocator.ClassSpec, unit string) {
 // cells compares floors and caps of the cells that both sides have.
 func (c *comparison) cells(old, fresh *Document, a, b *allocator.Spec) {
 	for k, class := range b.Classes {
-		was := slices.IndexFunc(a.Classes, func(x allocator.ClassSpec) bool { return x.Name == class.Name })
+		was := classAt(a, class.Name)
 		for i, n := range fresh.Nodes {
 			at := " of " + class.Name + " at " + n.Name
 			j := old.node(n.Name)
@@ -205,13 +205,9 @@ func bound(rows [][]allocator.Rate, k, i int, none allocator.Rate, unit string) 
 	return rate(rows[k][i], unit)
 }
 
-func classNamed(s *allocator.Spec, name string) *allocator.ClassSpec {
-	for k := range s.Classes {
-		if s.Classes[k].Name == name {
-			return &s.Classes[k]
-		}
-	}
-	return nil
+// classAt returns the position of a named class, or -1.
+func classAt(s *allocator.Spec, name string) int {
+	return slices.IndexFunc(s.Classes, func(c allocator.ClassSpec) bool { return c.Name == name })
 }
 
 // rate writes micro-units per second exactly, without a trailing fraction of 0.

@@ -21,12 +21,9 @@ func Found(d *Document, nonce uint64, former *Record, dir *ledger.Directory) (*R
 	if err != nil {
 		return nil, err
 	}
-	c := &content{Version: 1, Parent: name{Hash: nonce}, Root: nonce, History: []uint64{own}}
+	c := &content{Version: 1, Parent: name{Hash: nonce}, Root: nonce, ParentRoster: d.NodeNames(), History: []uint64{own}}
 	if former != nil && len(former.History) > 0 {
 		c.History = former.History
-	}
-	for _, n := range d.Nodes {
-		c.ParentRoster = append(c.ParentRoster, n.Name)
 	}
 	return assemble(c, d, dir)
 }

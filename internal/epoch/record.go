@@ -80,9 +80,7 @@ type Edit struct {
 // the same epoch anywhere.
 func (r *Record) Child(e Edit, dir *ledger.Directory) (*Record, error) {
 	c := &content{Version: max(r.Epoch.ID.Version, e.Above) + 1, Parent: name(r.Epoch.ID), Root: r.Epoch.Root, Canary: e.Canary}
-	for _, n := range r.Doc.Nodes {
-		c.ParentRoster = append(c.ParentRoster, n.Name)
-	}
+	c.ParentRoster = r.Doc.NodeNames()
 	c.History = append([]uint64{r.Content}, r.History[:min(len(r.History), HistoryMax-1)]...)
 	if r.Doc.Auto != nil { // changes of the roster must not push the operator's out
 		c.History = slices.Compact(c.History)
@@ -122,11 +120,7 @@ func (r *Record) ParentRoster() []string {
 	if !r.IsRoot() {
 		return slices.Clone(r.encoded.ParentRoster)
 	}
-	names := make([]string, len(r.Doc.Nodes))
-	for i := range names {
-		names[i] = r.Doc.Nodes[i].Name
-	}
-	return names
+	return r.Doc.NodeNames()
 }
 
 func (c *content) force(dead map[string]uint64) {
@@ -190,10 +184,7 @@ func (c *content) bound(dir *ledger.Directory) error {
 // names returns the names that build adds to the directory.
 func (c *content) names() map[string]bool {
 	set := map[string]bool{}
-	for _, n := range c.Document.Nodes {
-		set[n.Name] = true
-	}
-	for _, n := range c.ParentRoster {
+	for _, n := range slices.Concat(c.Document.NodeNames(), c.ParentRoster) {
 		set[n] = true
 	}
 	for _, f := range c.Forced {
@@ -227,6 +218,14 @@ func (c *content) validate() error {
 	refuseIf(c.Canary != "" && (c.Document.node(c.Canary) < 0 || !slices.Contains(c.ParentRoster, c.Canary)),
 		"the canary %q is not a member before and after", c.Canary)
 	return errors.Join(errs...)
+}
+
+// NodeNames returns the names of the roster, in its order.
+func (d *Document) NodeNames() (names []string) {
+	for _, n := range d.Nodes {
+		names = append(names, n.Name)
+	}
+	return names
 }
 
 // node returns the position of a named node, or -1.

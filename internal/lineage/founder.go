@@ -49,7 +49,3 @@ func (a *Agent) firstEpoch(doc *epoch.Document, former *epoch.Record) (Start, er
 	r, err := epoch.Found(doc, nonce, former, dir)
 	return Start{Record: r, Directory: dir, Bootstrap: true}, err
 }
-
-func lists(d *epoch.Document, name string) bool {
-	return slices.ContainsFunc(d.Nodes, func(n epoch.Node) bool { return n.Name == name })
-}

@@ -179,7 +179,7 @@ func (a *Agent) answer(now int64, asker string, w *want) *answer {
 	}
 	if c := a.process.Core(); c != nil {
 		s.Lineage, s.Since, s.Serves = c.Epoch().Root, a.majority.since, c.HasCapacity(now)
-		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || lists(c.Document(), asker))
+		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || slices.Contains(c.Document().NodeNames(), asker))
 		if now < a.group.inviteUntil && c.Epoch().Parent.Version == 0 {
 			s.Invites, s.FromFile = a.group.invited[asker], a.events.FromFile
 		}

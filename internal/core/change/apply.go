@@ -176,10 +176,7 @@ func (c *Tracker) complete(p *Plan, r *epoch.Record) {
 		p.Replaces = p.Parent
 	}
 	p.Bases = epoch.Bases(c.lineage.cur, r)
-	names := r.ParentRoster()
-	for _, n := range r.Doc.Nodes {
-		names = append(names, n.Name)
-	}
+	names := append(r.ParentRoster(), r.Doc.NodeNames()...)
 	if p.Replaces != (ledger.EpochID{}) {
 		for _, id := range c.node.Ledger.Concerned() {
 			names = append(names, c.node.Dir.Name(id))

@@ -35,7 +35,8 @@ type Node struct {
 
 	Urgent bool // the next row should not wait for the tick
 
-	parts partWriters
+	parts   []part
+	scratch []byte // of WriteParts
 }
 
 // ScheduleEnd returns when all schedules must end.
@@ -51,3 +52,34 @@ func (n *Node) ScheduleEnd() int64 {
 
 // Base returns the node's base in a budget. The node must be in the roster.
 func (n *Node) Base(budget int) allocator.Rate { return n.Epoch.Budgets[budget].Base[n.Pos] }
+
+// PartWriter appends a feature's part of the next row to dst, or nothing.
+type PartWriter func(now int64, dst []byte) []byte
+
+type part struct {
+	tag   ledger.Tag
+	write PartWriter
+}
+
+// Attach has write called for every row of this node. Set Urgent when a part has news:
+// an idle node sends few rows.
+func (n *Node) Attach(tag ledger.Tag, write PartWriter) { n.parts = append(n.parts, part{tag, write}) }
+
+// WriteParts adds the attached parts to a row that has not been sent yet.
+func (n *Node) WriteParts(now int64, row *ledger.Row) {
+	for _, p := range n.parts {
+		n.scratch = p.write(now, n.scratch[:0])
+		row.Tagged = row.Tagged.With(p.tag, n.scratch)
+	}
+}
+
+// PeerPart returns a peer's newest row and its part with the tag. Either may be nil.
+// The row may be of another epoch, and the peer need not be live. Rows never change,
+// so a reader can skip a row whose pointer it has seen.
+func (n *Node) PeerPart(id ledger.NodeID, tag ledger.Tag) (*ledger.Row, []byte) {
+	row := n.Ledger.PeerRow(id)
+	if row == nil {
+		return nil, nil
+	}
+	return row, row.Tagged.Part(tag)
+}

@@ -91,11 +91,7 @@ func (s *Set) schedule(now int64, b *Budget) {
 
 // appendStep grows plan by one step, reusing the memory of an earlier plan.
 func appendStep(plan []enforce.Step, s ledger.Step, classes int) []enforce.Step {
-	if len(plan) < cap(plan) {
-		plan = plan[:len(plan)+1]
-	} else {
-		plan = append(plan, enforce.Step{})
-	}
+	plan = slices.Grow(plan, 1)[:len(plan)+1]
 	last := &plan[len(plan)-1]
 	last.Until, last.Total = s.Until, s.Rate
 	if len(last.Classes) != classes {

@@ -76,3 +76,14 @@ func (p *Plane) TakeOver(now int64, stalled func() bool) {
 	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.lifeEnd))
 	p.byWatchdog = true
 }
+
+// cut ends a schedule at until, unless that is 0. A limiter admits nothing after its last step.
+func cut(plan []enforce.Step, until int64) []enforce.Step {
+	for i := range plan {
+		if until != 0 && plan[i].Until >= until {
+			plan[i].Until = until
+			return plan[:i+1]
+		}
+	}
+	return plan
+}

@@ -53,6 +53,13 @@ func (s *Set) Replace(now int64, budgets []*Budget) {
 	s.InstallAll(now)
 }
 
+// Retire ends all budgets: their limiters never admit again.
+func (s *Set) Retire(now int64) {
+	for _, b := range s.budgets {
+		b.Plane.retire(now)
+	}
+}
+
 // Resized reports whether a draft of the present document would have other buckets, because the
 // node's file has changed.
 func (s *Set) Resized(present *epoch.Document) bool {

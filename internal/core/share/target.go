@@ -140,3 +140,12 @@ func (s *Set) negligible(b *Budget) allocator.Rate {
 	}
 	return max(s.node.Base(b.Index)/100, allocator.Unit*allocator.Rate(time.Second)/allocator.Rate(s.node.Tick))
 }
+
+// SetCredits is [allocator.Allocator.SetCredits] for a budget. It keeps credits, which must
+// have a rate for each class.
+func (s *Set) SetCredits(b *Budget, credits []allocator.Rate) {
+	if !slices.Equal(b.Credits, credits) && b.Alloc.SetCredits(credits) == nil {
+		b.Credits, b.due = credits, true
+		s.Mark(b.Index)
+	}
+}

@@ -10,14 +10,13 @@ import (
 // variants that each change one thing.
 func Ablations() []Method {
 	var all []Method
-	add := func(m Method) { all = append(all, m) }
 	vary := func(name, title, words string, change func(*allocator.Spec)) {
-		add(product(name, title, words, change, nil))
+		all = append(all, product(name, title, words, change, nil))
 	}
 	vary("product", "the product's rule", "pool-first, insurance 10 %, revocable", nil)
 	plain := product("not-revocable", "nothing revocable", "a location's classes do not use each other's unused part", nil, nil)
 	plain.Revocable = false
-	add(plain)
+	all = append(all, plain)
 	vary("no-insurance", "no insurance", "the first class has nothing in reserve", func(s *allocator.Spec) { s.InsurancePPM = 0 })
 	for _, h := range []struct {
 		name  string

@@ -86,10 +86,8 @@ func Find(names []string) ([]Method, error) {
 
 // paper is the mode of the source paper, with nothing added to it.
 func paper(s *allocator.Spec) {
-	s.Mode, s.InsurancePPM = allocator.Paper, 0
-	for k := range s.Classes {
-		s.Classes[k].Preempts = false
-	}
+	poolFirst(0)(s)
+	s.Mode = allocator.Paper
 }
 
 func poolFirst(insurancePercent int64) func(*allocator.Spec) {

@@ -22,7 +22,6 @@ type Result struct {
 	// unused part of that sum. Unplaced is the budget assigned to no target although the demand
 	// known to the sharer reached the budget.
 	Contended, Idle, Unplaced Total
-	ContendedCycles           int
 	// LP is the range of the two-class LP in the same cycles; its optima know each
 	// cycle's demand.
 	LP Range
@@ -101,7 +100,6 @@ func (r *Result) count(c *cycle, budget allocator.Rate) {
 	targets := sumOf(c.target)
 	r.Over = max(r.Over, targets-budget)
 	if demand >= budget {
-		r.ContendedCycles++
 		r.Contended.Add(budget)
 		r.Idle.Add(budget - served)
 	}

@@ -71,7 +71,7 @@ func TestAnIdealSystemLeavesNothingIdleWhileDemandReachesTheBudget(t *testing.T)
 	for _, method := range []string{"paper", "pool-first", "insurance10", "protect50", "maxmin", "lp2", "oracle"} {
 		for _, scenario := range contention.Names() {
 			r := played(t, method, scenario, 0)
-			if r.ContendedCycles == 0 {
+			if r.Contended == (Total{}) {
 				t.Fatalf("%s never reaches the budget", scenario)
 			}
 			if r.Unplaced != (Total{}) {

@@ -3,6 +3,7 @@
 package simulate
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -123,7 +124,7 @@ func (b *Budget) With(c *Change) (*Budget, error) {
 	own.Classes, own.Cells = slices.Clone(own.Classes), slices.Clone(own.Cells)
 	if c.Limit != "" {
 		if err := own.Limit.UnmarshalText([]byte(c.Limit)); err != nil {
-			return nil, flagError("set-limit", err)
+			return nil, fmt.Errorf("--set-limit: %w", err)
 		}
 	}
 	for name, value := range c.Reserve {
@@ -132,16 +133,14 @@ func (b *Budget) With(c *Change) (*Budget, error) {
 			return nil, noSuch("set-reserve", "class", name, b.Names().Classes)
 		}
 		if err := own.Classes[k].Reserve.UnmarshalText([]byte(value)); err != nil {
-			return nil, flagError("set-reserve "+name, err)
+			return nil, fmt.Errorf("--set-reserve %s: %w", name, err)
 		}
 	}
 	if err := changed.changeNodes(c); err != nil {
 		return nil, err
 	}
 	// Validate the result by parsing it as a file, which must name a cluster.
-	if cfg.Cluster.Name == "" {
-		cfg.Cluster.Name = "sim"
-	}
+	cfg.Cluster.Name = cmp.Or(cfg.Cluster.Name, "sim")
 	text, err := cfg.YAML()
 	if err != nil {
 		return nil, fmt.Errorf("the changed budget: %w", err)
@@ -177,8 +176,6 @@ func (b *Budget) changeNodes(c *Change) error {
 	}
 	return nil
 }
-
-func flagError(flag string, err error) error { return fmt.Errorf("--%s: %w", flag, err) }
 
 func noSuch(flag, what, name string, known []string) error {
 	return fmt.Errorf("--%s: no %s %q; fix: %s", flag, what, name, strict.Suggestion(name, known))

@@ -7,6 +7,8 @@
 package book
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
@@ -172,8 +174,5 @@ func insertStep(dst []Step, s Step) []Step {
 		dst[i-1].Rate = model.AddSat(dst[i-1].Rate, s.Rate)
 		return dst
 	}
-	dst = append(dst, Step{})
-	copy(dst[i+1:], dst[i:])
-	dst[i] = s
-	return dst
+	return slices.Insert(dst, i, s)
 }

@@ -4,6 +4,8 @@
 package market
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
@@ -60,10 +62,7 @@ func (m *Market) Add(i, j int, amount allocator.Rate) {
 		list[x].Amount = model.AddSat(list[x].Amount, amount)
 		return
 	}
-	list = append(list, model.Loan{})
-	copy(list[x+1:], list[x:])
-	list[x] = model.Loan{To: j, Amount: amount}
-	m.loans[i] = list
+	m.loans[i] = slices.Insert(list, x, model.Loan{To: j, Amount: amount})
 }
 
 // EndNeedless ends the loans that the borrower does not need or the lender cannot spare.

@@ -6,6 +6,7 @@ package model
 import (
 	"math"
 	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -110,10 +111,7 @@ func Fraction(x, part, whole allocator.Rate) allocator.Rate {
 
 // Sized returns s with length n and zero elements, reusing its memory.
 func Sized[T any](s []T, n int) []T {
-	if cap(s) < n {
-		return make([]T, n)
-	}
-	s = s[:n]
+	s = slices.Grow(s[:0], n)[:n]
 	clear(s)
 	return s
 }

@@ -53,11 +53,11 @@ type Trace struct {
 	seed     uint64
 	hasten   int64
 
-	mix, weights spread // how legitimate demand and a global flood are split
-	home         []bool // the flooded place or region
-	crowded      []bool // the flash crowd's region
-	homes        spread // how a flood is split over the places in home
-	now          state
+	mix     spread // how legitimate demand is split
+	flooded spread // how a flood that does not rotate is split
+	home    []bool // the flooded place or region
+	crowded []bool // the flash crowd's region
+	now     state
 }
 
 // Names returns the names of the built-in scenarios, S1 to S8.

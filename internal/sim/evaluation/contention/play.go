@@ -182,16 +182,13 @@ func (t *Trace) flood() allocator.Rate {
 
 // floodAt is place i's part of the flood.
 func (t *Trace) floodAt(flood allocator.Rate, i int) int64 {
-	switch t.scenario.Flood.At {
-	case everywhere:
-		return t.weights.of(flood, i)
-	case rotating:
-		if i != t.now.at {
-			return 0
-		}
+	switch {
+	case t.scenario.Flood.At != rotating:
+		return t.flooded.of(flood, i)
+	case i == t.now.at:
 		return int64(flood)
 	}
-	return t.homes.of(flood, i)
+	return 0
 }
 
 // highShape returns the high class's current demand at place i, as a factor of its mean there.

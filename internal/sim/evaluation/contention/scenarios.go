@@ -143,10 +143,7 @@ func Read(file string, text []byte) (Scenario, error) {
 
 // Source returns the file of a built-in scenario, or nil for an unknown name.
 func Source(name string) []byte {
-	text, err := files.ReadFile(path.Join("scenarios", name+".yaml"))
-	if err != nil {
-		return nil
-	}
+	text, _ := files.ReadFile(path.Join("scenarios", name+".yaml"))
 	return text
 }
 
@@ -270,10 +267,8 @@ const percent = config.Whole / 100
 // locate computes the fixed parts of the trace: how demand is split, and which places get the
 // flood and the crowd.
 func (t *Trace) locate(top topology.Topology) error {
-	least, greatest := t.places[0].Weight, t.places[0].Weight
-	for _, p := range t.places {
-		least, greatest = min(least, p.Weight), max(greatest, p.Weight)
-	}
+	weights := top.Weights()
+	least, greatest := slices.Min(weights), slices.Max(weights)
 	if least < 1 || greatest > maxWeight {
 		return fmt.Errorf("weights from %d to %d; fix: weights from 1 to %d in the topology", least, greatest, maxWeight)
 	}
@@ -282,15 +277,13 @@ func (t *Trace) locate(top topology.Topology) error {
 		around = least + greatest
 	}
 	mix := make([]int64, len(t.places))
-	for i, p := range t.places {
-		w := p.Weight
+	for i, w := range weights {
 		if t.scenario.Mix == reversed {
 			w = around - w
 		}
 		r := draw(0, streamMix, 0, i)
 		mix[i] = w * (700 + r.Int64N(601))
 	}
-	t.weights, t.mix = newSpread(top.Weights()), newSpread(mix)
 	t.home, t.crowded = make([]bool, len(t.places)), make([]bool, len(t.places))
 	var err error
 	switch f := t.scenario.Flood; f.At {
@@ -299,14 +292,19 @@ func (t *Trace) locate(top topology.Topology) error {
 	case atPlace:
 		at := top.Index(f.Place)
 		if at < 0 {
-			at = slices.Index(top.Weights(), greatest)
+			at = slices.Index(weights, greatest)
 		}
 		t.home[at] = true
 	}
 	if x := t.scenario.Crowd; x != nil && err == nil {
 		err = mark(t.crowded, top, x.Region)
 	}
-	t.homes = newSpread(only(top.Weights(), t.home))
+	for i, home := range t.home {
+		if !home && t.scenario.Flood.At != everywhere {
+			weights[i] = 0
+		}
+	}
+	t.mix, t.flooded = newSpread(mix), newSpread(weights)
 	return err
 }
 
@@ -318,15 +316,4 @@ func mark(places []bool, top topology.Topology, region string) error {
 		return fmt.Errorf("no place of topology %q is in region %q; fix: check the spelling, or give some places that region in the topology's region column", top.Name, region)
 	}
 	return nil
-}
-
-// only returns a copy of weights with 0 for the places not marked in some.
-func only(weights []int64, some []bool) []int64 {
-	part := make([]int64, len(weights))
-	for i := range part {
-		if some[i] {
-			part[i] = weights[i]
-		}
-	}
-	return part
 }

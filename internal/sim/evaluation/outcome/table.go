@@ -4,6 +4,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -36,11 +37,10 @@ func (r *Report) views() []view {
 			views = append(views, view{r.classTitle(k), func(l *Line) float64 { return l.Classes[k].Mean }})
 		}
 	}
-	for i := range r.Lines {
-		if r.Lines[i].Legit.Most > 0 && r.Lines[i].Legit != (evaluation.Figures{Mean: 100, Least: 100, Most: 100}) {
-			views = append(views, view{"legitimate part of the last class served, %", legit})
-			break
-		}
+	if slices.ContainsFunc(r.Lines, func(l Line) bool {
+		return l.Legit.Most > 0 && l.Legit != evaluation.Figures{Mean: 100, Least: 100, Most: 100}
+	}) {
+		views = append(views, view{"legitimate part of the last class served, %", legit})
 	}
 	return append(views, view{"all demand served, %", all}, view{"idle, % of the budget while demand reached it", idle})
 }
@@ -77,12 +77,11 @@ func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
 	for _, c := range r.Cases {
 		head = append(head, c.Name)
 	}
-	if len(r.Cases) > 1 {
-		last := "mean"
-		if r.About.WhatIf != "" {
-			last = "change"
-		}
-		head = append(head, last)
+	whatIf := len(r.Cases) > 1 && r.About.WhatIf != ""
+	if whatIf {
+		head = append(head, "change")
+	} else if len(r.Cases) > 1 {
+		head = append(head, "mean")
 	}
 	grid := [][]string{head}
 	for _, m := range r.Ways {
@@ -90,7 +89,7 @@ func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
 		for _, c := range r.Cases {
 			row = append(row, fmt.Sprintf("%.1f", r.figure(c.Name, m.Name, lag, of)))
 		}
-		if len(r.Cases) > 1 && r.About.WhatIf != "" {
+		if whatIf {
 			row = append(row, fmt.Sprintf("%+.1f", r.figure(r.Cases[1].Name, m.Name, lag, of)-r.figure(r.Cases[0].Name, m.Name, lag, of)))
 		} else if len(r.Cases) > 1 {
 			row = append(row, fmt.Sprintf("%.1f", r.mean(m.Name, lag, of)))
