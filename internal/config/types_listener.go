@@ -44,7 +44,7 @@ type Listener struct {
 	// -Reset), x (the same with X-) or off. Default ietf.
 	Headers Headers `yaml:"headers" default:"ietf"`
 	// RetryBy says which requests of refused clients count as repeats and
-	// get only what new ones leave: request (same address, method and URL),
+	// get only what new ones leave: request (same address, method, host and URL),
 	// address (same address; also catches people behind one address) or off.
 	// Default request.
 	RetryBy RetryBy `yaml:"retry_by" default:"request"`

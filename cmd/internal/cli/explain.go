@@ -112,7 +112,7 @@ func explainPage(e *api.Explanation, unit string) *page {
 		{"- tenants", "to other nodes, for their tenants' parts", -e.Tenants, false},
 		{"= target", "the result of the allocation", e.Target, true},
 		{"lends", "to other classes and nodes", e.Lent, false},
-		{"enforces", "now; lags the target while loans change", e.Share, e.Share >= 0},
+		{"enforces", "in its own bucket; it may also spend tokens of the classes that lend", e.Share, e.Share >= 0},
 	} {
 		if row.always || api.PerPeriod(row.value, unit) >= 0.001 { // smaller values are rounding errors
 			rows = append(rows, []string{row.label, rate(row.value, unit), row.note})
