@@ -41,9 +41,10 @@ broken_links() {
         done
 }
 
-# Other text names a page from the top of the repository.
+# Other text names a page from the top of the repository. The links that the generator of the
+# reference writes are checked in its pages.
 missing_pages() {
-    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go'
+    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go' ':!cmd/internal/reference'
       git grep -nIoP '(?<![\w./])docs/[\w./-]+\.md\b(#[a-z0-9_-]+)?' -- '*.md' '*_test.go'; } |
         while IFS=: read -r file line cited; do
             [[ $cited == *://* || ${cited##*/} =~ ^($generated)$ ]] || check "$file:$line" "$cited"

@@ -20,7 +20,7 @@
 // # Guarantee
 //
 // At every instant the rates enforced by all processes add up to at most the budget,
-// whatever happens to messages and processes. docs/protocol.md states the rules that keep
+// whatever happens to messages and processes. docs/internals/protocol.md states the rules that keep
 // this true and the assumptions that they need. Comments here cite the rules by name, and
 // a "mutant" marker stands at the statement that keeps each.
 //

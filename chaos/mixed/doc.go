@@ -1,4 +1,4 @@
-// Package mixed is the campaign in which features meet (docs/campaign.md). A seed draws a
+// Package mixed is the campaign in which features meet (docs/internals/campaign.md). A seed draws a
 // cluster's features and some faults. Real cores and real lineage agents then run on
 // package engine, and three things are checked: the sum, the allowances, and that service
 // returns.

@@ -1,4 +1,4 @@
-// Command mutants tests the simulators: it switches off one rule of docs/protocol.md at
+// Command mutants tests the simulators: it switches off one rule of docs/internals/protocol.md at
 // a time and requires that a checker objects.
 //
 //	go run ./chaos/mutants                   every mutant, then a verdict

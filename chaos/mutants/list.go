@@ -35,7 +35,7 @@ type Adversary struct {
 // String returns the adversary as the table shows it.
 func (a Adversary) String() string { return a.Args + a.Tests }
 
-// Mutants returns all mutants, in the order of the rules in docs/protocol.md.
+// Mutants returns all mutants, in the order of the rules in docs/internals/protocol.md.
 func Mutants() []Mutant {
 	search := func(mode, profile string, seeds int) Adversary {
 		return Adversary{Args: strings.TrimSuffix("--mode="+mode+" --profile="+profile, " --profile="), Seeds: seeds, Least: 100}

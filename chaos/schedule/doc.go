@@ -7,7 +7,7 @@
 // thing: a node publishes, any row ever sent is delivered to any node, time passes, a
 // process pauses, crashes or starts, or an operator edits, forces or freezes. Every
 // process enforces its last installed schedule by its own drifting clock. Only the
-// assumptions in docs/protocol.md restrict the adversary.
+// assumptions in docs/internals/protocol.md restrict the adversary.
 //
 // What happens is a list of primitive [Action]s. The adversary's choices are
 // made when an action is made; what an action does depends on it and the state

@@ -12,7 +12,7 @@
 //     n x (largest estimate + Max) more than the limiter's bound, and n x Max more
 //     if the estimate is fixed.
 //
-// The package reads no clock and keeps no body in memory. docs/costs.md lists what each
+// The package reads no clock and keeps no body in memory. docs/reference/costs.md lists what each
 // kind of answer pays.
 package cost
 

@@ -49,5 +49,5 @@
 // Door.Swap). A call takes no lock of ours and allocates its answer's bytes only. Server
 // starts what grpc-go starts, and nothing before Serve.
 //
-// docs/doors.md has the configuration for Envoy.
+// docs/guides/envoy.md has the configuration for Envoy.
 package envoy

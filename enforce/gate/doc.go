@@ -29,7 +29,7 @@
 //   - A fixed header on the gate's own responses needs no code: set [Config].AddHeaders
 //     (add_headers in the file).
 //   - On refusals, or for quotas: package [answer], called from answer.go. Envoy's are in
-//     enforce/envoy/respond.go, and the snippets in docs/doors.md copy them by name.
+//     enforce/envoy/respond.go, and the proxies' files in docs/guides copy them by name.
 //   - On requests to backends: Exchange.header in internal/proxy/forward.go.
 //   - On relayed responses: Gate.pass in answer.go.
 //   - To classify by a header, set [Match].Headers or [TenantSource].Header. The forwarding

@@ -16,7 +16,7 @@ import (
 // proxyHost is a name that the tests' browser resolves to 127.0.0.1.
 const proxyHost = "ops.test"
 
-// nginxFile has the location of docs/monitoring.md behind a login by cookie.
+// nginxFile has the location of docs/operate/monitor.md behind a login by cookie.
 const nginxFile = `daemon off; master_process off; pid pid; events {}
 http {
   access_log off;

@@ -1,4 +1,4 @@
-// Package doors contains the proxy configurations that docs/doors.md shows, and tests them
+// Package doors contains the proxy configurations that the manual shows, and tests them
 // with a real node, the real proxy and real clients on loopback. Only the addresses in the
 // files are changed.
 //

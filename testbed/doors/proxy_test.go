@@ -212,7 +212,7 @@ func TestAProxyUsesItsConnectionsToTheNodeAgainWhereItCan(t *testing.T) {
 		n := relay.used.Load()
 		if !p.keeps {
 			if n != 2*rounds {
-				t.Errorf("%d connections for %d questions: docs/doors.md says one for each", n, 2*rounds)
+				t.Errorf("%d connections for %d questions: docs/guides/caddy.md says one for each", n, 2*rounds)
 			}
 			return
 		}

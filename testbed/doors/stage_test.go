@@ -230,7 +230,7 @@ func program(t *testing.T, name string) string {
 			return path
 		}
 	}
-	text := "no " + name + " on this machine: what docs/doors.md says of it is NOT tested; scripts/setup.sh installs it, or says how"
+	text := "no " + name + " on this machine: what the manual says of it is NOT tested; scripts/setup.sh installs it, or says how"
 	if os.Getenv("CI") == "true" {
 		t.Fatal(text)
 	}

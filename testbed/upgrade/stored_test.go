@@ -111,7 +111,7 @@ func (admitted tally) spendAll(t *testing.T, f *fleet.Fleet) {
 	}
 }
 
-// bill adds up the usage files of stopped nodes, as docs/usage.md says.
+// bill adds up the usage files of stopped nodes, as docs/reference/usage.md says.
 func bill(t *testing.T, nodes []*fleet.Node) tally {
 	used := tally{}
 	for _, n := range nodes {

@@ -1,6 +1,6 @@
 //go:build release
 
-// Package upgrade tests this tree against each released commit; see docs/upgrading.md.
+// Package upgrade tests this tree against each released commit; see docs/internals/releases.md.
 // Run it by make upgrade-test and make api-check, which build bin/subak first.
 package upgrade
 
@@ -215,6 +215,6 @@ func keepsGoldenPackets(t *testing.T, old release) {
 	}
 	kept(t, "golden packets", list(old.source), list("../.."))
 	if t.Failed() {
-		t.Fatal("the wire format has changed: append a field or add a kind of packet instead (docs/upgrading.md)")
+		t.Fatal("the wire format has changed: append a field or add a kind of packet instead (docs/reference/compatibility.md)")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Path is where a listener answers the questions of proxies. docs/quotas.md has the format.
+// Path is where a listener answers the questions of proxies. docs/reference/quotas.md has the format.
 const Path = "/v1/quota"
 
 const (

@@ -1,6 +1,6 @@
 // Package demand turns the counters of a limiter into the figures that a node
 // publishes: demand per class, and pressure (repeats, tenants that want more, recent
-// refusals). It knows nothing of loans. docs/demand.md explains the model.
+// refusals). It knows nothing of loans. docs/reference/demand.md explains the model.
 package demand
 
 import (

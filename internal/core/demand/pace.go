@@ -11,7 +11,7 @@ import (
 )
 
 // Pace is how a budget is metered and enforced, given the period that its limit was
-// written for: a minute, an hour, a day. See docs/demand.md.
+// written for: a minute, an hour, a day. See docs/reference/demand.md.
 type Pace struct {
 	Burst  time.Duration // a bucket's size, as time at its rate
 	Period time.Duration // 0 for a second

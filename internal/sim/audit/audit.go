@@ -3,7 +3,7 @@
 // In each class, one player competes with four honest rivals, once honestly and once with
 // each strategy. Whole nodes decide their requests in virtual time (package engine). The
 // doors do not run: their settings decide what a client can choose about its requests.
-// docs/audit.md describes the strategies.
+// docs/reference/audit.md describes the strategies.
 package audit
 
 import (

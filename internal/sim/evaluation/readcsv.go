@@ -21,7 +21,7 @@ const (
 )
 
 // ReadCSV reads a trace with the columns time, location, class, demand and optionally legit, the
-// legitimate part of the demand; docs/files.md has the format. Rows with the same time form one
+// legitimate part of the demand; docs/reference/files.md has the format. Rows with the same time form one
 // cycle. decimalMark is '.' or ',', or 0 to detect it from the file.
 func ReadCSV(r io.Reader, names Names, decimalMark byte) (*Recorded, error) {
 	t, err := table.Open(r, scoreHeader)
