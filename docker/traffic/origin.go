@@ -36,27 +36,17 @@ func resetOrigin(ctx context.Context, s *scene) error {
 	return originClient().Reset(ctx, originConfig(s))
 }
 
-var (
-	arrivalsTotal = prometheus.NewDesc("traffic_arrivals_total", "Requests that reached the origin.", []string{"class"}, nil)
-	arrivalsPeak  = prometheus.NewDesc("traffic_arrivals_peak", "Most requests that reached the origin in any window of that length since its start.", []string{"window"}, nil)
-)
+var arrivalsTotal = prometheus.NewDesc("traffic_arrivals_total", "Requests that reached the origin.", []string{"class"}, nil)
 
 // collectArrivals exports the origin's counters. A reset sets them to zero.
 func collectArrivals(ch chan<- prometheus.Metric, r origin.Report) {
 	total := make([]uint64, len(r.Classes))
-	peak := make([]int, len(r.Windows))
 	for _, p := range r.Phases {
 		for k, n := range p.Arrivals {
 			total[k] += n
 		}
-		for w, n := range p.Peaks {
-			peak[w] = max(peak[w], n)
-		}
 	}
 	for k, n := range total {
 		ch <- prometheus.MustNewConstMetric(arrivalsTotal, prometheus.CounterValue, float64(n), r.Classes[k])
-	}
-	for w, n := range peak {
-		ch <- prometheus.MustNewConstMetric(arrivalsPeak, prometheus.GaugeValue, float64(n), r.Windows[w].String())
 	}
 }
