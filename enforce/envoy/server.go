@@ -5,13 +5,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -20,6 +16,8 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
+
+	"github.com/subak-io/subak/internal/socket"
 )
 
 // Part is a gRPC service that a Server offers. A part with long streams ends them
@@ -118,37 +116,10 @@ func (c ServerConfig) rescueStream(srv any, ss grpc.ServerStream, _ *grpc.Stream
 // Listen opens "IP:PORT" or "unix:PATH". A socket file that nobody serves any more
 // is replaced; a new one is for its owner and group.
 func Listen(ctx context.Context, address string) (net.Listener, error) {
-	var lc net.ListenConfig
-	path, ok := strings.CutPrefix(address, "unix:")
-	if !ok {
-		return lc.Listen(ctx, "tcp", address)
+	if path, ok := strings.CutPrefix(address, "unix:"); ok {
+		return socket.Listen(ctx, path)
 	}
-	l, err := lc.Listen(ctx, "unix", path)
-	if errors.Is(err, syscall.EADDRINUSE) && abandoned(ctx, path) {
-		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("remove the stale socket: %w", err)
-		}
-		l, err = lc.Listen(ctx, "unix", path)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Chmod(path, 0o660); err != nil {
-		return nil, errors.Join(err, l.Close())
-	}
-	return l, nil
-}
-
-// abandoned reports whether path is a socket that nobody listens on.
-func abandoned(ctx context.Context, path string) bool {
-	if info, err := os.Stat(path); err != nil || info.Mode().Type() != fs.ModeSocket {
-		return false
-	}
-	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", path)
-	if err == nil {
-		_ = c.Close() // somebody listens
-	}
-	return errors.Is(err, syscall.ECONNREFUSED)
+	return new(net.ListenConfig).Listen(ctx, "tcp", address)
 }
 
 // Serve accepts connections until Shutdown or Close, and returns nil then.

@@ -1,0 +1,86 @@
+// Package socket listens on unix sockets that only their owner and group may use. Its
+// listeners are safe for concurrent use.
+package socket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// listener removes its path when it closes, once.
+type listener struct {
+	*net.UnixListener
+	path  string
+	once  sync.Once
+	inode os.FileInfo
+}
+
+// Addr is where the socket is now, not where it was bound.
+func (s *listener) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
+
+// Close closes the listener, then removes the path unless another process has
+// put its own socket there meanwhile.
+func (s *listener) Close() error {
+	err := s.UnixListener.Close()
+	s.once.Do(func() {
+		if now, statErr := os.Lstat(s.path); statErr == nil && os.SameFile(now, s.inode) {
+			_ = os.Remove(s.path) // the listener is closed either way
+		}
+	})
+	return err
+}
+
+// Listen binds a socket that owner and group may use. It creates the socket in a
+// private directory, sets its mode and renames it into place. Others can therefore
+// never connect, and a socket left by a crash is replaced.
+func Listen(ctx context.Context, path string) (net.Listener, error) {
+	if err := refuseTaken(ctx, path); err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(path), ".") // short, because the path of a socket has about 100 bytes at most
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	private := filepath.Join(dir, "s")
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: private, Net: "unix"})
+	if err != nil {
+		return nil, err
+	}
+	l.SetUnlinkOnClose(false)
+	inode, err := os.Lstat(private)
+	if err = errors.Join(err, os.Chmod(private, 0o660), os.Rename(private, path)); err != nil {
+		l.Close()
+		return nil, err
+	}
+	return &listener{UnixListener: l, path: path, inode: inode}, nil
+}
+
+// refuseTaken fails if path must not be overwritten: it is in use, or is not a socket.
+func refuseTaken(ctx context.Context, path string) error {
+	info, err := os.Lstat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case info.Mode().Type() != fs.ModeSocket:
+		return errors.New("the path exists and is not a socket: move it away or choose another path")
+	}
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", path)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return nil // nobody listens: left behind by a crash
+	}
+	if err == nil {
+		conn.Close()
+	}
+	return fmt.Errorf("%w: another process is listening there: stop it or choose another path", syscall.EADDRINUSE)
+}
