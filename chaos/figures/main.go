@@ -16,7 +16,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/chaos/contention"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/engine"
 	scenarios "github.com/subak-io/subak/internal/sim/evaluation/contention"
@@ -56,7 +55,7 @@ func contests(places topology.Topology, limit int64) (claims []report.Claim) {
 	t := report.Table{{places.Name + ", served in %, subak | static", "high class", "legitimate", "all", "idle"}}
 	pair := func(a, b float64) string { return fmt.Sprintf("%5.1f |%5.1f", a, b) }
 	for _, c.Scenario = range scenarios.Names() {
-		r, err := contention.Play(c)
+		r, err := c.Compare()
 		must(err)
 		a, b := r.Subak, r.Static
 		t.Add(r.Scenario+" "+r.Title, pair(a.High, b.High), pair(a.Legit, b.Legit), pair(a.Total, b.Total), pair(a.Idle, b.Idle))

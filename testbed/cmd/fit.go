@@ -51,7 +51,7 @@ func largestSize(s *scenario.Scenario, m evidence.Machine) (percent int, fits bo
 
 // need is what s needs in each second of its busiest phase.
 func need(s scenario.Scenario) int64 {
-	peak, _, err := s.Peak()
+	peak, err := s.Peak()
 	top, noNet := s.Net()
 	if err != nil || noNet != nil {
 		return 0 // the run reports it

@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/chaos/contention"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/machine"
 	"github.com/subak-io/subak/internal/sim/report"
@@ -63,7 +62,7 @@ everything and leaves nothing behind.`,
 	f.StringVar(&o.group, "group", "", "the scenarios of this group, such as contention")
 	f.StringVar(&o.variant, "variant", "", "only this variant: subak, static, naive, by-capacity or nearest")
 	f.StringVar(&o.out, "out", filepath.Join("bin", "testbed-out"), "directory for outcomes, logs and the report")
-	f.Uint64Var(&o.seed, "seed", 0, "seed of load and network in place of the scenarios' own")
+	f.Uint64Var(&o.seed, "seed", 0, "seed of load and network; 0 means 1")
 	f.IntVar(&o.size, "size", 0, "play at this percentage of the rates and nodes; by default what the machine carries")
 	f.BoolVar(&o.keepLogs, "keep-logs", false, "keep the logs also where every claim is kept")
 	return cmd
@@ -196,7 +195,7 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 	if err != nil {
 		return err
 	}
-	row, err := contention.Play(c)
+	row, err := c.Compare()
 	if outcome.Simulated = &row.Subak; v == evidence.Static {
 		outcome.Simulated = &row.Static
 	}
@@ -206,7 +205,7 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 // contest gives the simulator the same budget, trace and seed as the real run.
 func (o *options) contest(s scenario.Scenario) (c contest.Contest, err error) {
 	c = contest.Default()
-	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, uint64(s.Seed))
+	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, scenario.Seed)
 	c.Cycle, c.Cycles, c.First, c.Hasten = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)
 	c.InsurancePPM = int64(s.Budget.Insurance)
 	c.Topology, err = s.Net()

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/chaos/contention"
 	"github.com/subak-io/subak/internal/sim/bound"
+	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/report"
 )
@@ -189,7 +189,7 @@ type Outcome struct {
 	Run      Run            `json:"run"`
 	Verdicts []report.Claim `json:"verdicts"`
 	// Simulated is what the simulator gives on the same trace, if the run offered one.
-	Simulated *contention.Score `json:"simulated,omitempty"`
+	Simulated *contest.Score `json:"simulated,omitempty"`
 }
 
 // Kept reports whether every claim was kept.

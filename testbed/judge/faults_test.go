@@ -52,17 +52,11 @@ func TestWhatEachKindOfFaultMustHaveDone(t *testing.T) {
 			}
 		}
 	}
-	lossless := func(r *evidence.Run) { r.Network["lost"] = 0 }
 	lend := func(r *evidence.Run) { shift(r, iad, fra, 100, 0, 20) }
-	links := "faults: [{kind: links, in: during, rule: {loss: 5%}}]\n" + claims("kind: errors")
-	delay := "faults: [{kind: links, in: during, rule: {delay: 5ms}}]\n" + claims("kind: errors")
 	restart := "faults: [{kind: restart, in: during}]\n" + claims("kind: errors")
 	oneWay := "faults: [{kind: one-way, in: during, from: [ams], to: [fra]}]\n" + claims("kind: errors")
 	naive := "variants: [{name: naive}]\n" + cut + claims("kind: bound-broken, variant: naive, least: 5%%")
 	trials(t, []trial{
-		{"links", links, did(band("links", "links", 6, 14)), what, true, ""},
-		{"links without loss", links, did(band("links", "links", 6, 14), lossless), what, false, "no packet was lost"},
-		{"links that only delay", delay, did(band("links", "links", 6, 14), lossless), what, true, ""},
 		{"restart", restart, did(band("restart", "restart", 6, 7), func(r *evidence.Run) { r.Events = append(r.Events, event(7, ams, "start", "restart")) }), what, true, ""},
 		{"nothing restarted", restart, did(band("restart", "restart", 6, 7)), what, false, "nothing was restarted"},
 		{"one way", oneWay, did(band("one-way", "one-way", 6, 14), lend), what, true, ""},

@@ -71,10 +71,6 @@ func (j *judge) ineffective(f *scenario.Fault, b evidence.Band) string {
 			return "no packet was blocked"
 		}
 		return j.unlent(f, b)
-	case scenario.Links:
-		if f.Rule.Loss > 0 && j.r.Network["lost"] == 0 {
-			return "no packet was lost"
-		}
 	case scenario.Kill, scenario.Pause:
 		for _, i := range j.nodes(f.Nodes) {
 			if downFor := j.down(i, inside); 2*downFor < inside.len() {

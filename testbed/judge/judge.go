@@ -102,7 +102,6 @@ var rules = map[scenario.ClaimKind]rule{
 	scenario.OneShort:       single(oneShort),
 	scenario.Refused:        refused,
 	scenario.Doctored:       single(doctored),
-	scenario.CounterAtMost:  single(counter),
 	scenario.CounterAtLeast: single(counter),
 	scenario.Memory:         single(memory),
 	scenario.CPU:            single(cpu),

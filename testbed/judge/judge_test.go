@@ -262,7 +262,8 @@ func TestSharesThatMove(t *testing.T) {
 func TestWhatANodeCosts(t *testing.T) {
 	memory, cpu := claims("kind: memory, count: 40"), claims("kind: cpu, phase: during, most: 1%%")
 	gossip, reported := claims("kind: gossip, phase: during, count: 1000"), claims("kind: gossip, phase: during")
-	least, most := claims("kind: counter-at-least, counter: budget_node_dropped_total, count: 15"), claims("kind: counter-at-most, counter: budget_node_dropped_total, nodes: [ams], count: 3")
+	least := claims("kind: counter-at-least, counter: budget_node_dropped_total, count: 15")
+	one := claims("kind: counter-at-least, counter: budget_node_dropped_total, nodes: [ams], count: 3")
 	dropped := func(n float64) func(*evidence.Run) {
 		return func(r *evidence.Run) { r.Series[ams].Counters["budget_node_dropped_total"] = n }
 	}
@@ -285,9 +286,9 @@ func TestWhatANodeCosts(t *testing.T) {
 		{"reported only", reported, func(r *evidence.Run) { r.Series[gru].GossipSent[139] += 1e9 }, "gossip sent", true, ""},
 		{"at least", least, nil, "dropped", true, "15"},
 		{"below", least, dropped(2), "dropped", false, "14"},
-		{"at most", most, nil, "dropped", true, "3"},
-		{"above", most, dropped(4), "dropped", false, "4"},
-		{"unknown counter", claims("kind: counter-at-most, counter: budget_x_total"), nil, "budget_x", false, untestedWords},
+		{"at one node", one, nil, "dropped", true, "3"},
+		{"below at one node", one, dropped(2), "dropped", false, "2"},
+		{"unknown counter", claims("kind: counter-at-least, counter: budget_x_total"), nil, "budget_x", false, untestedWords},
 	})
 }
 

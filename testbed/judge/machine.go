@@ -13,10 +13,7 @@ const megabyte = 1_000_000
 
 // counter judges the sum of a Prometheus counter over nodes.
 func counter(j *judge, c *scenario.Claim) report.Claim {
-	says := statement{c.Counter, "at most " + count(c.Count)}
-	if c.Kind == scenario.CounterAtLeast {
-		says.bound = "at least " + count(c.Count)
-	}
+	says := statement{c.Counter, "at least " + count(c.Count)}
 	sum, known := 0.0, false
 	for _, i := range j.nodes(c.Nodes) {
 		v, ok := j.r.Series[i].Counters[c.Counter]
@@ -25,11 +22,7 @@ func counter(j *judge, c *scenario.Claim) report.Claim {
 	if !known {
 		return says.untested("no node has this counter")
 	}
-	kept := sum <= float64(c.Count)
-	if c.Kind == scenario.CounterAtLeast {
-		kept = sum >= float64(c.Count)
-	}
-	return says.verdict(kept, "%s", count(int64(sum)))
+	return says.verdict(sum >= float64(c.Count), "%s", count(int64(sum)))
 }
 
 // memory judges the resident memory of the largest node.

@@ -21,7 +21,7 @@ const (
 func takenOver(j *judge, c *scenario.Claim) (out []report.Claim) {
 	f, _ := j.s.FaultNamed(c.Fault)
 	b, sides, ok := j.cut(c)
-	rest := j.spanOf(b.From+c.Within+j.s.Budget.Burst, b.To)
+	rest := j.spanOf(b.From+c.Within+scenario.Burst, b.To)
 	if !ok || j.s.Budget.Takeover == nil || j.seconds(rest) < 1 {
 		return one(statement{"the soft parts are taken over", "within " + duration(c.Within)}.untested("the budget has no takeover, or %s was too short", c.Fault))
 	}

@@ -107,7 +107,7 @@ func (r *session) newCluster() error {
 	s := &r.story
 	cfg := cluster.Config{
 		Binary: r.opt.Binaries.Subak, Origin: r.at(r.nodes, originPort),
-		Limit: int64(math.Round(s.Limit())), Burst: s.Budget.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
+		Limit: int64(math.Round(s.Limit())), Burst: scenario.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
 		Tick: s.Cluster.Tick, Term: s.Cluster.Term, Profile: string(s.Cluster.Profile),
 	}
 	if v := r.opt.Variant; v.NeedsBaseline() {

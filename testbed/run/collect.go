@@ -37,7 +37,7 @@ func (r *session) outline() evidence.Run {
 		Scenario: s.Name, Title: s.Title, Why: s.Why, Variant: r.opt.Variant, Version: r.opt.Binaries.Version,
 		Started: r.record.start, Seed: r.seed, Topology: s.Topology, MaxRTT: r.top.MaxRTT(),
 		Nodes: r.top.Names(), Weights: r.top.Weights(), Classes: r.classNames(), Machine: r.opt.Machine, Earlier: r.opt.Earlier,
-		Burst: s.Budget.Burst, Tick: s.Cluster.Tick, Term: s.Cluster.Term, Limit: int64(s.Limit()), Bin: scenario.Bin,
+		Burst: scenario.Burst, Tick: s.Cluster.Tick, Term: s.Cluster.Term, Limit: int64(s.Limit()), Bin: scenario.Bin,
 	}
 	if out.Started.IsZero() {
 		out.Started = time.Now()
@@ -153,7 +153,7 @@ func (r *session) network(wake load.Latency) map[string]int64 {
 	return map[string]int64{
 		"received": s.Received, "delivered": s.Delivered, "lost": s.Lost, "blocked": s.Blocked,
 		"overflow": s.Overflow, "unroutable": s.Unroutable, "malformed": s.Malformed, "refused": s.Refused,
-		"duplicated": s.Duplicated, "reordered": s.Reordered, "late": s.Late, "late_max_us": s.LateMax.Microseconds(),
+		"late": s.Late, "late_max_us": s.LateMax.Microseconds(),
 		"host_drop": s.HostDrop, "wake_late_p99_us": wake.P99.Microseconds(), "wake_late_max_us": wake.Max.Microseconds(),
 	}
 }

@@ -17,16 +17,15 @@ type fabric struct {
 	// backends has the places of the hosts after the origin. Their links have only delay.
 	backends []int
 
-	mu   sync.Mutex // guards the fields below and serializes apply
-	next int
-	now  map[int]tamper
+	mu   sync.Mutex // guards cuts and serializes apply
+	cuts []*cut
 }
 
-// tamper changes the rule of the link from src to dst, both nodes.
-type tamper func(src, dst int, r *wan.Rule)
+// cut reports whether a fault blocks the link from src to dst, both nodes.
+type cut func(src, dst int) bool
 
 func newFabric(t topology.Topology, always scenario.Rule) *fabric {
-	return &fabric{top: t, always: always, now: map[int]tamper{}}
+	return &fabric{top: t, always: always}
 }
 
 // setter is [wan.Net.Set].
@@ -39,18 +38,16 @@ func (f *fabric) apply(set setter) {
 	f.applyLocked(set)
 }
 
-// with activates t and returns a function that removes it.
-func (f *fabric) with(set setter, t tamper) (undo func()) {
+// with activates c and returns a function that removes it.
+func (f *fabric) with(set setter, c cut) (undo func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id := f.next
-	f.next++
-	f.now[id] = t
+	f.cuts = append(f.cuts, &c)
 	f.applyLocked(set)
 	return func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.now, id)
+		f.cuts = slices.DeleteFunc(f.cuts, func(other *cut) bool { return other == &c })
 		f.applyLocked(set)
 	}
 }
@@ -65,28 +62,15 @@ func (f *fabric) applyLocked(set setter) {
 		if src >= nodes || dst >= nodes {
 			return
 		}
-		r.Delay = f.top.OneWay[src][dst]
-		addRule(r, f.always)
-		for id := range f.next {
-			if t := f.now[id]; t != nil {
-				t(src, dst, r)
-			}
-		}
+		// A scenario's jitter only adds delay, whereas the network's is symmetric around the delay.
+		r.Jitter = f.always.Jitter / 2
+		r.Delay, r.Loss = f.top.OneWay[src][dst]+r.Jitter, ppm(f.always.Loss)
+		r.Block = slices.ContainsFunc(f.cuts, func(c *cut) bool { return (*c)(src, dst) })
 	})
 }
 
-// addRule adds a scenario's rule to r. A scenario's jitter only adds delay, whereas the
-// network's is symmetric around the delay.
-func addRule(r *wan.Rule, add scenario.Rule) {
-	r.Delay += add.Delay + add.Jitter/2
-	r.Jitter += add.Jitter / 2
-	r.Loss += ppm(add.Loss)
-	r.Duplicate += ppm(add.Duplicate)
-	r.Reorder += ppm(add.Reorder)
-}
-
-// tamperOf is what a fault does to links; nil for a fault of another kind.
-func tamperOf(f *scenario.Fault, index func(names []string) []int) tamper {
+// cutOf returns the links that a fault blocks; nil for a fault of another kind.
+func cutOf(f *scenario.Fault, index func(names []string) []int) cut {
 	from, to := index(f.From), index(f.To)
 	between := func(src, dst int) bool { return slices.Contains(from, src) && slices.Contains(to, dst) }
 	switch f.Kind {
@@ -97,22 +81,14 @@ func tamperOf(f *scenario.Fault, index func(names []string) []int) tamper {
 				side[i] = g
 			}
 		}
-		return func(src, dst int, r *wan.Rule) { r.Block = r.Block || side[src] != side[dst] }
+		return func(src, dst int) bool { return side[src] != side[dst] }
 	case scenario.Cut:
-		return func(src, dst int, r *wan.Rule) { r.Block = r.Block || between(src, dst) || between(dst, src) }
+		return func(src, dst int) bool { return between(src, dst) || between(dst, src) }
 	case scenario.OneWay:
-		return func(src, dst int, r *wan.Rule) { r.Block = r.Block || between(src, dst) }
+		return between
 	case scenario.Isolate:
 		alone := index(f.Nodes)
-		return func(src, dst int, r *wan.Rule) {
-			r.Block = r.Block || slices.Contains(alone, src) || slices.Contains(alone, dst)
-		}
-	case scenario.Links:
-		return func(src, dst int, r *wan.Rule) {
-			if between(src, dst) || between(dst, src) {
-				addRule(r, f.Rule)
-			}
-		}
+		return func(src, dst int) bool { return slices.Contains(alone, src) || slices.Contains(alone, dst) }
 	}
 	return nil
 }

@@ -3,15 +3,18 @@
 package run
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/cluster"
-
+	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
@@ -75,8 +78,8 @@ func (d *activeFault) lasting(ctx context.Context) (more bool) {
 // do injects the fault. The band ends when the fault is undone, which may be before all its
 // effects are visible.
 func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
-	if t := tamperOf(d.Fault, d.indices); t != nil {
-		undo := d.fabric.with(d.net.Set, t)
+	if c := cutOf(d.Fault, d.indices); c != nil {
+		undo := d.fabric.with(d.net.Set, c)
 		d.lasting(ctx)
 		undo()
 		return nil
@@ -116,4 +119,51 @@ func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 		return d.doctor(ctx)
 	}
 	return fmt.Errorf("no way to do %q", d.Kind)
+}
+
+// doctorWait is the timeout for one run of subak doctor.
+const doctorWait = 20 * time.Second
+
+// doctor runs subak doctor on each node's host.
+func (d *activeFault) doctor(ctx context.Context) error {
+	return each(d.nodes, func(_, i int) error {
+		ctx, cancel := context.WithTimeout(ctx, doctorWait)
+		defer cancel()
+		var said bytes.Buffer
+		cmd := exec.CommandContext(ctx, d.opt.Binaries.Subak, "doctor", "--config", d.cluster.Nodes[i].File)
+		cmd.Stdout, cmd.Stderr = &said, &said
+		if err := d.host(i).Start(cmd); err != nil {
+			return err
+		}
+		verdict := "ok"
+		if err := cmd.Wait(); err != nil {
+			verdict = err.Error() + ": " + strings.Join(strings.Fields(said.String()), " ")
+		}
+		d.record.event(d.Name, i, "doctor", "%s", verdict)
+		return nil
+	})
+}
+
+// stream opens an endless response at each node, which delays the node's drain.
+func (d *activeFault) stream(ctx context.Context) error {
+	inner, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- each(d.nodes, func(_, i int) error {
+			at := d.record.now()
+			status, n, err := load.Endless(inner, d.host(i).DialContext, "http://"+d.at(i, proxyPort)+"/"+d.Class+origin.EndlessSuffix)
+			if inner.Err() != nil {
+				return nil // we closed it because the fault ended
+			}
+			d.record.event(d.Name, i, "exit", "broke after %s, status %d, %d bytes: %v", (d.record.now() - at).Round(time.Millisecond), status, n, err)
+			if status != 200 {
+				return fmt.Errorf("the stream at %s was refused: status %d, %w", d.name(i), status, errors.Join(err))
+			}
+			return nil
+		})
+	}()
+	d.lasting(ctx)
+	cancel()
+	return <-ended
 }

@@ -69,11 +69,10 @@ func TestFaultsOfLinksCutWhatTheirKindSays(t *testing.T) {
 		{"isolate", scenario.Fault{Kind: scenario.Isolate, Nodes: []string{"gru"}}, nil, 8},
 		{"isolate two", scenario.Fault{Kind: scenario.Isolate, Nodes: []string{"gru", "sin"}}, nil, all - 6},
 		{"partition", scenario.Fault{Kind: scenario.Partition, Groups: [][]string{{"ams", "fra"}, {"iad", "gru", "sin"}}}, nil, 12},
-		{"links", scenario.Fault{Kind: scenario.Links, From: []string{"ams"}, To: []string{"fra"}}, nil, 0},
 	} {
 		var net table
 		f := newFabric(five(), scenario.Rule{})
-		undo := f.with(net.set, tamperOf(&c.fault, index))
+		undo := f.with(net.set, cutOf(&c.fault, index))
 		got := net.blocked()
 		if len(got) != c.count || c.cut != nil && !slices.Equal(got, c.cut) {
 			t.Errorf("%s: %v are cut, want %d %v", c.name, got, c.count, c.cut)
@@ -83,29 +82,27 @@ func TestFaultsOfLinksCutWhatTheirKindSays(t *testing.T) {
 			t.Errorf("%s: %v stay cut", c.name, left)
 		}
 	}
-	if tamperOf(&scenario.Fault{Kind: scenario.Kill}, index) != nil {
+	if cutOf(&scenario.Fault{Kind: scenario.Kill}, index) != nil {
 		t.Error("a kill changes links")
 	}
 }
 
 func TestFaultsThatOverlapEachHoldUntilTheirOwnEnd(t *testing.T) {
 	var net table
-	always := scenario.Rule{Delay: time.Millisecond, Jitter: 4 * time.Millisecond, Loss: 10_000}
+	always := scenario.Rule{Jitter: 4 * time.Millisecond, Loss: 10_000}
 	f := newFabric(five(), always)
 	f.apply(net.set)
 	base := net.rules[0][1]
-	if want := five().OneWay[0][1] + 3*time.Millisecond; base.Delay != want || base.Jitter != 2*time.Millisecond || base.Loss != 10_000 {
+	if want := five().OneWay[0][1] + 2*time.Millisecond; base.Delay != want || base.Jitter != 2*time.Millisecond || base.Loss != 10_000 {
 		t.Errorf("at rest %+v, want a delay of %v, 2 ms to both sides and 1 %% of loss", base, want)
 	}
-	one := f.with(net.set, tamperOf(&scenario.Fault{Kind: scenario.Isolate, Nodes: []string{"ams"}}, index))
-	two := f.with(net.set, tamperOf(&scenario.Fault{Kind: scenario.Isolate, Nodes: []string{"fra"}}, index))
-	lossy := f.with(net.set, tamperOf(&scenario.Fault{Kind: scenario.Links, From: []string{"iad"}, To: []string{"gru"}, Rule: scenario.Rule{Loss: 200_000}}, index))
+	one := f.with(net.set, cutOf(&scenario.Fault{Kind: scenario.Isolate, Nodes: []string{"ams"}}, index))
+	two := f.with(net.set, cutOf(&scenario.Fault{Kind: scenario.Isolate, Nodes: []string{"fra"}}, index))
 	one()
-	if !net.rules[0][1].Block || net.rules[0][2].Block || net.rules[2][3].Loss != 210_000 || net.rules[3][2].Loss != 210_000 {
-		t.Errorf("after the first has ended: %v are cut, iad to gru %+v", net.blocked(), net.rules[2][3])
+	if !net.rules[0][1].Block || net.rules[0][2].Block {
+		t.Errorf("after the first has ended: %v are cut", net.blocked())
 	}
 	two()
-	lossy()
 	if net.rules[0][1] != base || net.rules[2][3].Loss != 10_000 {
 		t.Errorf("after all have ended %+v, want %+v", net.rules[0][1], base)
 	}

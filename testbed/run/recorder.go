@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// recorder collects events. It is safe for concurrent use after begin.
+// recorder collects events. It is safe for concurrent use once start is set.
 type recorder struct {
-	start time.Time // set by begin, before anything is recorded
+	start time.Time // time 0; set before anything is recorded
 
 	mu     sync.Mutex // guards what follows
 	bands  []evidence.Band
@@ -19,9 +19,6 @@ type recorder struct {
 	limits []evidence.Limit
 	steps  []evidence.Step
 }
-
-// begin sets time 0.
-func (r *recorder) begin(start time.Time) { r.start = start }
 
 // now is the time since the start of the load.
 func (r *recorder) now() time.Duration { return time.Since(r.start) }

@@ -60,7 +60,7 @@ type Options struct {
 	Machine evidence.Machine
 	// Earlier becomes [evidence.Run].Earlier.
 	Earlier map[evidence.Variant]map[string]time.Duration
-	// Seed, unless 0, replaces the scenario's.
+	// Seed, unless 0, replaces [scenario.Seed].
 	Seed uint64
 	// Say gets log lines, and Progress is called twice a second. Both may be nil.
 	Say      func(format string, args ...any)
@@ -137,7 +137,7 @@ func newSession(s *scenario.Scenario, opt Options) (*session, error) {
 		opt.Progress = func(Progress) {}
 	}
 	sized := s.Sized(opt.Machine.Size)
-	r := &session{opt: opt, story: sized.For(opt.Variant), seed: cmp.Or(opt.Seed, uint64(s.Seed)), record: &recorder{}, strain: &strain{}}
+	r := &session{opt: opt, story: sized.For(opt.Variant), seed: cmp.Or(opt.Seed, scenario.Seed), record: &recorder{}, strain: &strain{}}
 	var err error
 	if r.top, err = r.story.Net(); err != nil {
 		return nil, fmt.Errorf("run: %w", err)
@@ -198,7 +198,7 @@ func (r *session) play(ctx context.Context) (evidence.Run, error) {
 		_ = rig.Sleep(inner, time.Until(r.gen.Start().Add(r.length())))
 	})
 	<-r.gen.Started()
-	r.record.begin(r.gen.Start())
+	r.record.start = r.gen.Start()
 	var acts sync.WaitGroup
 	for i := range r.story.Faults {
 		acts.Go(func() { r.act(inner, &r.story.Faults[i]) })

@@ -3,7 +3,6 @@ package scenario
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -14,17 +13,14 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Limits of a scenario. Two cores can run these rates with nodes, clients and network.
+// Limits that keep a slip of the hand from filling the memory.
 const (
-	maxNodes      = 64
-	maxLength     = 15 * time.Minute
-	maxOfferedFew = 6000 // requests/s, up to fewNodes
-	maxOffered    = 3500
-	maxExtra      = 999
-	maxCycles     = 5000
+	maxReplicas = 16
+	maxCycles   = 5000
 )
 
-// checker judges a decoded scenario as a whole.
+// checker judges a decoded scenario as a whole. It refuses what would leave a load, a fault or
+// a claim without effect. The nodes check the budget and the timing when a run starts.
 type checker struct {
 	*strict.Report
 	s       *Scenario
@@ -36,12 +32,15 @@ func (c *checker) check() {
 	c.story()
 	c.topology()
 	c.variants()
-	c.budget()
+	for _, k := range c.s.Budget.Classes {
+		c.classes = append(c.classes, k.Name)
+	}
 	c.cluster()
 	c.backends()
 	c.load()
+	seen := map[string]bool{}
 	for i := range c.s.Faults {
-		c.faultAt(i)
+		c.faultAt(i, seen)
 	}
 	for i := range c.s.Claims {
 		c.claimAt(i)
@@ -49,21 +48,12 @@ func (c *checker) check() {
 	if len(c.s.Claims) == 0 {
 		c.Fault("claims", "claims nothing", "write what is to be true, such as {kind: bound-kept}")
 	}
-	if c.OK() {
-		c.effort()
-	}
 }
-
-var (
-	plainName = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
-	commit    = regexp.MustCompile(`^[0-9a-f]{7,40}$`)
-)
 
 func (c *checker) story() {
 	s := c.s
-	c.name("name", s.Name)
-	if s.Group != "" {
-		c.name("group", s.Group)
+	if s.Name == "" {
+		c.Fault("name", "is missing", "write that of the file")
 	}
 	if s.Title == "" {
 		c.Fault("title", "is missing", "say in a line what happens")
@@ -71,33 +61,16 @@ func (c *checker) story() {
 	if s.Why == "" {
 		c.Fault("why", "is missing", "say what could go wrong here")
 	}
-	if s.Seed < 0 {
-		c.Fault("seed", "is negative", "write a whole number from 0")
-	}
-}
-
-func (c *checker) name(path, name string) {
-	switch {
-	case name == "":
-		c.Fault(path, "is missing", "write a name of lower-case words joined by dashes")
-	case !plainName.MatchString(name):
-		c.Fault(path, fmt.Sprintf("%q has characters that are not allowed in a name", name), "use lower-case words joined by dashes")
-	}
 }
 
 func (c *checker) topology() {
 	s := c.s
-	if s.Replicas < 1 {
-		c.Fault("replicas", fmt.Sprintf("%d is not above 0", s.Replicas), "write 1")
+	if !within(c, "replicas", s.Replicas, 1, maxReplicas, "write 1") {
 		return
 	}
 	t, err := s.Net()
-	switch {
-	case err != nil:
+	if err != nil {
 		c.Fault("topology", err.Error(), "write five, cities22 or the path of a CSV of round trips")
-		return
-	case len(t.Places) > maxNodes:
-		c.Fault("replicas", fmt.Sprintf("makes %d nodes", len(t.Places)), fmt.Sprintf("stay at or below %d", maxNodes))
 		return
 	}
 	c.names = t.Names()
@@ -142,9 +115,11 @@ func (c *checker) phaseNames() []string {
 	return names
 }
 
-// once checks that a name is not among those seen, and adds it.
+// once checks that a name is given and not among those seen, and adds it.
 func (c *checker) once(path, name string, seen map[string]bool, fix string) {
-	if seen[name] {
+	if name == "" {
+		c.Fault(path, "is missing", fix)
+	} else if seen[name] {
 		c.Fault(path, fmt.Sprintf("%q is listed twice", name), fix)
 	}
 	seen[name] = true
@@ -154,10 +129,7 @@ func (c *checker) variants() {
 	seen := map[string]bool{}
 	for i, v := range c.s.Variants {
 		at := fmt.Sprintf("variants[%d]", i)
-		if v.Name == "" {
-			c.Fault(at+".name", "is missing", strict.Suggestion("", v.Name.Choices()))
-		}
-		c.once(at+".name", string(v.Name), seen, "remove one")
+		c.once(at+".name", string(v.Name), seen, "name each variant once")
 		for phase, length := range v.Lengths {
 			path := strict.Join(at+".lengths", phase)
 			if c.known(path, "phase", phase, c.phaseNames()) {
@@ -177,27 +149,6 @@ func (c *checker) length(path string, d time.Duration) {
 	}
 }
 
-func (c *checker) budget() {
-	b := &c.s.Budget
-	c.limit("budget.limit", b.Limit)
-	within(c, "budget.burst", b.Burst, 10*time.Millisecond, 10*time.Second, "write 500ms")
-	c.percent("budget.insurance", b.Insurance)
-	within(c, "budget.extra", b.Extra, 0, maxExtra, "write 0 for none")
-	c.split("budget.classes", b.Classes)
-	for _, k := range b.Classes {
-		c.classes = append(c.classes, k.Name)
-	}
-}
-
-func (c *checker) limit(path string, a config.Amount) {
-	switch {
-	case a.Unit != config.Requests:
-		c.Fault(path, fmt.Sprintf("%v is in bytes", a), "write requests, such as 2000/s")
-	case a.Rate <= 0 || a.Rate%allocator.Unit != 0 || a.Rate > 100_000*allocator.Unit:
-		c.Fault(path, fmt.Sprintf("%v is no whole number of requests/s up to 100000", a), "write such as 2000/s")
-	}
-}
-
 // within checks a range, and reports whether v is in it.
 func within[T cmp.Ordered](c *checker, path string, v, least, most T, fix string) bool {
 	if v < least || v > most {
@@ -206,58 +157,24 @@ func within[T cmp.Ordered](c *checker, path string, v, least, most T, fix string
 	return v >= least && v <= most
 }
 
-func (c *checker) percent(path string, p config.Percent) {
-	within(c, path, p, 0, config.Whole, "write a percentage")
-}
-
-// split checks that classes share out the whole limit.
-func (c *checker) split(path string, classes []Class) {
-	if len(classes) < 2 || len(classes) > 8 {
-		c.Fault(path, fmt.Sprintf("lists %d classes", len(classes)), "list two to eight, highest priority first")
-		return
-	}
-	sum, seen := config.Percent(0), map[string]bool{}
-	for i, k := range classes {
-		at := fmt.Sprintf("%s[%d]", path, i)
-		c.name(at+".name", k.Name)
-		c.percent(at+".reserve", k.Reserve)
-		sum += k.Reserve
-		c.once(at+".name", k.Name, seen, "give each its own name")
-	}
-	if sum != config.Whole {
-		c.Fault(path, fmt.Sprintf("the reservations add up to %v", sum), "make them add up to 100%")
-	}
-}
-
 func (c *checker) cluster() {
 	k := &c.s.Cluster
-	if within(c, "cluster.tick", k.Tick, 20*time.Millisecond, 5*time.Second, "write 200ms") && (k.Term < 4*k.Tick || k.Term > time.Minute) {
-		c.Fault("cluster.term", fmt.Sprintf("%v is not between four ticks and 1m", k.Term), "write 3s")
-	}
 	c.nodes("cluster.nat", k.NAT)
 	if o := k.Older; o != nil {
-		if !commit.MatchString(o.Commit) {
-			c.Fault("cluster.older.commit", fmt.Sprintf("%q is no commit", o.Commit), "write 7 to 40 hex digits")
-		}
 		c.nodes("cluster.older.nodes", o.Nodes)
 		if len(o.Nodes) == 0 {
 			c.Fault("cluster.older.nodes", "is missing", "list the nodes that run the older version")
 		}
 	}
-	c.rule("links", c.s.Links)
-}
-
-func (c *checker) rule(path string, r Rule) {
-	for field, p := range map[string]config.Percent{"loss": r.Loss, "duplicate": r.Duplicate, "reorder": r.Reorder} {
-		c.percent(path+"."+field, p)
-	}
-	for field, d := range map[string]time.Duration{"delay": r.Delay, "jitter": r.Jitter} {
-		within(c, path+"."+field, d, 0, 10*time.Second, "write such as 20ms")
-	}
+	within(c, "links.loss", c.s.Links.Loss, 0, config.Whole, "write a percentage")
+	within(c, "links.jitter", c.s.Links.Jitter, 0, 10*time.Second, "write such as 20ms")
 }
 
 func (c *checker) load() {
 	s := c.s
+	if l := s.Budget.Limit; l.Unit != config.Requests || s.Limit() < 1 || l.Rate%allocator.Unit != 0 {
+		c.Fault("budget.limit", fmt.Sprintf("%v is no whole number of requests/s", l), "write such as 2000/s")
+	}
 	c.loads("load", s.Load)
 	if s.Trace != nil {
 		c.trace(s.Trace)
@@ -269,7 +186,6 @@ func (c *checker) load() {
 	first := map[string]bool{}
 	for i, p := range s.Phases {
 		at := fmt.Sprintf("phases[%d]", i)
-		c.name(at+".name", p.Name)
 		c.once(at+".name", p.Name, first, "give each its own name")
 		c.length(at+".length", p.Length)
 		c.loads(at+".load", p.Load)
@@ -309,6 +225,15 @@ func (c *checker) trace(t *Trace) {
 	within(c, "trace.cycles", t.Cycles, 1, maxCycles, "write 60")
 	within(c, "trace.first", t.First, 0, maxCycles, "write 0")
 	within(c, "trace.hasten", t.Hasten, 1, 50, "write 1")
+	if !c.OK() {
+		return
+	}
+	for _, one := range s.each() {
+		if _, err := one.Rates(); err != nil {
+			c.Fault("trace", err.Error(), "change what it names")
+			return
+		}
+	}
 }
 
 func (c *checker) steps(st *Steps) {
@@ -321,33 +246,4 @@ func (c *checker) steps(st *Steps) {
 	c.nodes("steps.nodes", st.Nodes)
 	c.known("steps.class", "class", st.Class, c.classes)
 	c.rate("steps.rate", st.Rate)
-}
-
-// effort refuses scenarios that are too long, or too heavy for two cores.
-func (c *checker) effort() {
-	for _, v := range c.s.Variants {
-		if l := c.s.Length(evidence.Variant(v.Name)); l > maxLength {
-			c.Fault("phases", fmt.Sprintf("the run of %s takes %v", v.Name, l), fmt.Sprintf("stay at or below %v", maxLength))
-		}
-	}
-	for _, one := range c.s.each() {
-		c.rates(one)
-	}
-}
-
-// rates refuses more load than two cores carry.
-func (c *checker) rates(s Scenario) {
-	peak, at, err := s.Peak()
-	if err != nil {
-		c.Fault("trace", err.Error(), "change what it names")
-		return
-	}
-	most := maxOffered
-	if len(c.names) <= fewNodes {
-		most = maxOfferedFew
-	}
-	if peak > float64(most) {
-		c.Fault("load", fmt.Sprintf("%.0f requests/s are offered at once (phase or cycle %d)", peak, at+1),
-			fmt.Sprintf("offer at most %d/s over %d nodes: two cores carry everything", most, len(c.names)))
-	}
 }

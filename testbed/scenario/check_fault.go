@@ -34,7 +34,6 @@ var faultKinds = map[FaultKind]takes{
 	Cut:         {lasts: true, needs: []string{"from", "to"}},
 	OneWay:      {lasts: true, needs: []string{"from", "to"}},
 	Isolate:     {lasts: true, allows: []string{"nodes"}},
-	Links:       {lasts: true, needs: []string{"rule"}, allows: []string{"from", "to"}},
 	Kill:        {lasts: true, needs: []string{"nodes"}},
 	Stop:        {lasts: true, needs: []string{"nodes"}},
 	Pause:       {lasts: true, needs: []string{"nodes"}},
@@ -87,18 +86,13 @@ func (c *checker) fields(at, kind string, common []string, t takes, written []st
 	}
 }
 
-func (c *checker) faultAt(i int) {
+func (c *checker) faultAt(i int, seen map[string]bool) {
 	at, f := fmt.Sprintf("faults[%d]", i), &c.s.Faults[i]
 	if f.Kind == "" {
 		c.Fault(at+".kind", "is missing", strict.Suggestion("", f.Kind.Choices()))
 		return
 	}
-	c.name(at+".name", f.Name)
-	for j := range i {
-		if c.s.Faults[j].Name == f.Name {
-			c.Fault(at+".name", fmt.Sprintf("%q is the name of faults[%d] too", f.Name, j), "give each its own name")
-		}
-	}
+	c.once(at+".name", f.Name, seen, "give each its own name")
 	common := []string{"name", "kind", "in", "at"}
 	t := faultKinds[f.Kind]
 	if t.lasts {
@@ -112,7 +106,7 @@ func (c *checker) faultAt(i int) {
 	}
 	switch f.Kind {
 	case Slow:
-		c.percent(at+".cpu", f.CPU)
+		within(c, at+".cpu", f.CPU, 0, config.Whole, "write a percentage")
 	case Join:
 		for j, n := range f.Nodes {
 			if !slices.Contains(c.s.Absent, n) {
@@ -120,7 +114,15 @@ func (c *checker) faultAt(i int) {
 			}
 		}
 	case Apply:
-		c.edit(at+".edit", &f.Edit)
+		if f.Edit.Limit.Rate == 0 && len(f.Edit.Classes) == 0 {
+			c.Fault(at+".edit", "changes nothing", "write limit, classes or both")
+		}
+		if n := len(f.Edit.Classes); n > 0 && n != len(c.classes) {
+			c.Fault(at+".edit.classes", "lists other classes than the budget", "list the same ones")
+		}
+		for j, k := range f.Edit.Classes {
+			c.known(fmt.Sprintf("%s.edit.classes[%d].name", at, j), "class", k.Name, c.classes)
+		}
 	case Stream:
 		c.known(at+".class", "class", f.Class, c.classes)
 	}
@@ -162,7 +164,6 @@ func (c *checker) ends(at string, f *Fault) {
 	c.nodes(at+".nodes", f.Nodes)
 	c.nodes(at+".from", f.From)
 	c.nodes(at+".to", f.To)
-	c.rule(at+".rule", f.Rule)
 	side := map[string]int{}
 	for g, group := range f.Groups {
 		path := fmt.Sprintf("%s.groups[%d]", at, g)
@@ -176,26 +177,6 @@ func (c *checker) ends(at string, f *Fault) {
 	}
 	if f.Kind == Partition && len(f.Groups) == 1 && len(c.names) > 0 && len(side) == len(c.names) {
 		c.Fault(at+".groups", "has one side only", "leave some nodes out of it; they are the other side")
-	}
-}
-
-func (c *checker) edit(path string, e *Edit) {
-	if e.Limit.Rate == 0 && len(e.Classes) == 0 {
-		c.Fault(path, "changes nothing", "write limit, classes or both")
-		return
-	}
-	if e.Limit.Rate != 0 {
-		c.limit(path+".limit", e.Limit)
-	}
-	if len(e.Classes) == 0 {
-		return
-	}
-	c.split(path+".classes", e.Classes)
-	for i, k := range e.Classes {
-		c.known(fmt.Sprintf("%s.classes[%d].name", path, i), "class", k.Name, c.classes)
-	}
-	if len(e.Classes) != len(c.classes) {
-		c.Fault(path+".classes", "lists other classes than the budget", "list the same ones")
 	}
 }
 
@@ -228,7 +209,6 @@ var claimKinds = map[ClaimKind]takes{
 	Reuse:          {needs: []string{"fault"}, about: []FaultKind{Kill}},
 	Refused:        {needs: []string{"fault"}, about: []FaultKind{PoisonKind}},
 	Doctored:       {needs: []string{"fault"}, about: []FaultKind{Doctor}},
-	CounterAtMost:  {needs: []string{"counter"}, allows: []string{"count", "nodes"}},
 	CounterAtLeast: {needs: []string{"counter"}, allows: []string{"count", "nodes"}},
 	Memory:         {needs: []string{"count"}},
 	CPU:            {needs: []string{"phase", "most"}},

@@ -109,8 +109,6 @@ const (
 	Refused ClaimKind = "refused"
 	// Doctored: subak doctor finds nothing to complain of.
 	Doctored ClaimKind = "doctored"
-	// CounterAtMost: the counter's sum over Nodes is at most Count.
-	CounterAtMost ClaimKind = "counter-at-most"
 	// CounterAtLeast: the counter's sum over Nodes is at least Count.
 	CounterAtLeast ClaimKind = "counter-at-least"
 	// Memory: the resident memory of every node stays at or below Count MB.

@@ -29,11 +29,9 @@ type Fault struct {
 	Nodes []string `yaml:"nodes"`
 	// Groups are the sides of a partition; nodes in none of them form one more.
 	Groups [][]string `yaml:"groups"`
-	// From and To are the ends of the affected links. Default all.
+	// From and To are the ends of the affected links.
 	From []string `yaml:"from"`
 	To   []string `yaml:"to"`
-	// Rule of the kind links.
-	Rule Rule `yaml:"rule"`
 	// CPU that a slow node has left, of one core.
 	CPU config.Percent `yaml:"cpu" default:"0%"`
 	// Signal of a restart: kill (-9) or term. Default term.
@@ -66,8 +64,6 @@ const (
 	OneWay FaultKind = "one-way"
 	// Isolate cuts each of Nodes off from everybody. Lasts.
 	Isolate FaultKind = "isolate"
-	// Links adds Rule to the links between From and To, both directions. Lasts.
-	Links FaultKind = "links"
 	// Kill ends the processes of Nodes by kill -9; they are started again when
 	// it ends, unless it lasts to the end of the run. Events: kill, start,
 	// ready. Lasts.

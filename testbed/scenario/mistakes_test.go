@@ -27,16 +27,12 @@ const base = "name: base\ntitle: t\nwhy: w\nclaims: [{kind: errors}]\n"
 func TestMistakesThatNeedTheWholeFile(t *testing.T) {
 	cases := []struct{ name, more, want string }{
 		{"no phases", "", "phases: is missing"},
-		{"too long", "phases: [{name: a, length: 16m}]\n", "phases: the run of subak takes 16m0s"},
-		{"too much load", "phases: [{name: a, length: 1s}]\nload: [{class: confirmed, rate: 301%}]\n", "load: 6020 requests/s are offered at once"},
-		{"too much load for many", "topology: cities22\nphases: [{name: a, length: 1s}]\nload: [{class: confirmed, rate: 3501/s}]\n", "offer at most 3500/s over 22 nodes"},
 		{"unknown topology", "topology: six\nphases: [{name: a, length: 1s}]\n", "topology: "},
-		{"no replicas", "replicas: 0\nphases: [{name: a, length: 1s}]\n", "replicas: 0 is not above 0"},
-		{"too many nodes", "replicas: 13\nphases: [{name: a, length: 1s}]\n", "replicas: makes 65 nodes"},
+		{"no replicas", "replicas: 0\nphases: [{name: a, length: 1s}]\n", "replicas: 0 is not between 1 and 16"},
+		{"too many nodes", "replicas: 17\nphases: [{name: a, length: 1s}]\n", "replicas: 17 is not between 1 and 16"},
 		{"nobody left", "absent: [ams, fra, iad, gru]\nphases: [{name: a, length: 1s}]\n", "absent: leaves fewer than two nodes"},
 		{"trace and phases", "trace: {name: S1, cycle: 1s, cycles: 5}\nphases: [{name: a, length: 1s}]\n", "phases: stands beside a trace"},
 		{"unknown trace", "trace: {name: S9, cycle: 1s, cycles: 5}\n", `trace.name: there is no contention scenario "S9"`},
-		{"term too short", "cluster: {term: 700ms}\nphases: [{name: a, length: 1s}]\n", "cluster.term: 700ms is not between four ticks"},
 		{"empty fault", "phases: [{name: a, length: 1s}]\nfaults: [{kind: pause, in: a, at: 1s, nodes: [ams]}]\n", "begins at 1s, after the end"},
 		{"no YAML", "phases: [\n", "invalid YAML"},
 	}

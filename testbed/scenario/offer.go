@@ -61,18 +61,18 @@ func (s *Scenario) Rates() ([][]float64, error) {
 	return rates, nil
 }
 
-// Peak returns the most requests/s that the product is offered at once, and in which phase or cycle.
-func (s *Scenario) Peak() (peak float64, at int, err error) {
+// Peak returns the most requests/s that the product is offered at once.
+func (s *Scenario) Peak() (float64, error) {
 	story := s.For(evidence.Subak)
 	rates, err := story.Rates()
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	sums := make([]float64, len(rates[0]))
 	for _, stream := range rates {
 		floats.Add(sums, stream)
 	}
-	return floats.Max(sums), floats.MaxIdx(sums), nil
+	return floats.Max(sums), nil
 }
 
 // class is the position of a class.
@@ -119,7 +119,7 @@ func (s *Scenario) traceRates(t topology.Topology) ([][]float64, error) {
 
 // Contention is the trace at the nodes of t.
 func (s *Scenario) Contention(t topology.Topology) (*contention.Trace, error) {
-	trace, err := contention.New(s.Trace.Name, t, int64(s.Limit()), uint64(s.Seed))
+	trace, err := contention.New(s.Trace.Name, t, int64(s.Limit()), Seed)
 	if err != nil {
 		return nil, fmt.Errorf("scenario %s: %w", s.Name, err)
 	}

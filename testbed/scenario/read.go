@@ -3,6 +3,7 @@ package scenario
 import (
 	"cmp"
 	"embed"
+	"errors"
 	"fmt"
 	"path"
 	"reflect"
@@ -25,20 +26,16 @@ func Files() ([]Scenario, error) {
 		return nil, fmt.Errorf("scenario: %w", err)
 	}
 	var all []Scenario
-	var faults strict.Faults
+	var faults []error
 	for _, e := range entries {
 		text, err := files.ReadFile(path.Join("files", e.Name()))
 		if err != nil {
 			return nil, fmt.Errorf("scenario: %w", err)
 		}
-		s, bad := parse(e.Name(), text)
-		faults = append(faults, bad...)
-		all = append(all, s.each()...)
+		s, err := Parse(e.Name(), text)
+		all, faults = append(all, s.each()...), append(faults, err)
 	}
-	if len(faults) > 0 {
-		return nil, faults
-	}
-	return all, nil
+	return all, errors.Join(faults...)
 }
 
 // each are the scenarios that s stands for: itself, or one for every contention
@@ -62,14 +59,6 @@ func (s *Scenario) each() []Scenario {
 // Parse reads the scenario of one file; name is the file's, which messages repeat. The error is
 // a [strict.Faults] with everything that is wrong. A trace called Each stays as it is written.
 func Parse(name string, text []byte) (Scenario, error) {
-	s, faults := parse(name, text)
-	if len(faults) > 0 {
-		return Scenario{}, faults
-	}
-	return s, nil
-}
-
-func parse(name string, text []byte) (Scenario, strict.Faults) {
 	var s Scenario
 	strict.SetDefaults(reflect.ValueOf(&s).Elem())
 	r := strict.New(name, "start from a copy of steady.yaml")
@@ -82,7 +71,10 @@ func parse(name string, text []byte) (Scenario, strict.Faults) {
 			c.Fault("name", fmt.Sprintf("%q is not the file's", s.Name), "write "+want+", or rename the file")
 		}
 	}
-	return s, r.Faults()
+	if faults := r.Faults(); len(faults) > 0 {
+		return Scenario{}, faults
+	}
+	return s, nil
 }
 
 // Validate reports all problems of a scenario that was not read from a file.

@@ -45,8 +45,6 @@ type Scenario struct {
 	// Replicas is how many nodes each place of the topology has; the second of
 	// ams is ams2, and so on, each with the place's weight. Default 1.
 	Replicas int `yaml:"replicas" default:"1"`
-	// Seed of the load and of the network. Default 1.
-	Seed int64 `yaml:"seed" default:"1"`
 	// Variants are what is run and compared. Default subak only.
 	Variants []Variant `yaml:"variants"`
 	// Absent are nodes that neither run nor are listed at first: they join.
@@ -102,9 +100,6 @@ func (VariantName) Choices() []string {
 type Budget struct {
 	// Limit in whole requests/s. Default 2000/s.
 	Limit config.Amount `yaml:"limit" default:"2000/s"`
-	// Burst is how long a bucket may save up. Default 500ms: the shorter, the
-	// less room the bound leaves for a mistake.
-	Burst time.Duration `yaml:"burst" default:"500ms"`
 	// Insurance is headroom for the first class. Default 10%.
 	Insurance config.Percent `yaml:"insurance" default:"10%"`
 	// Takeover is the soft part of each base. Default none.
@@ -145,11 +140,8 @@ type Older struct {
 
 // Rule is what happens to packets of a link, beyond the topology's delay.
 type Rule struct {
-	Delay     time.Duration  `yaml:"delay" default:"0s"`  // added
-	Jitter    time.Duration  `yaml:"jitter" default:"0s"` // up to so much more, each packet
-	Loss      config.Percent `yaml:"loss" default:"0%"`
-	Duplicate config.Percent `yaml:"duplicate" default:"0%"`
-	Reorder   config.Percent `yaml:"reorder" default:"0%"`
+	Jitter time.Duration  `yaml:"jitter" default:"0s"` // up to so much more, each packet
+	Loss   config.Percent `yaml:"loss" default:"0%"`
 }
 
 // Phase is a part of the run.

@@ -6,11 +6,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
 // Bin is the resolution of a run's series; phases are whole numbers of bins.
 const Bin = 100 * time.Millisecond
+
+// Seed is that of the load and of the network, unless a run is given another.
+const Seed = 1
+
+// Burst is how long a bucket may save up. A short one leaves the bound little room for a mistake.
+const Burst = 500 * time.Millisecond
 
 // tracePhase is the phase of a Trace.
 const tracePhase = "trace"
@@ -110,14 +117,6 @@ func (f Fault) resolve(phases []Phase, names, absent []string) Fault {
 	if len(f.Nodes) == 0 && f.Kind.onNodes() {
 		f.Nodes = standing
 	}
-	if f.Kind == Links {
-		if len(f.From) == 0 {
-			f.From = names
-		}
-		if len(f.To) == 0 {
-			f.To = names
-		}
-	}
 	return f
 }
 
@@ -169,4 +168,48 @@ func (s *Scenario) Planned() (sum time.Duration) {
 		sum += start + s.Length(evidence.Variant(v.Name))
 	}
 	return sum
+}
+
+// nearby is the delay one way between two nodes of one place.
+const nearby = 250 * time.Microsecond
+
+// Net returns the nodes and how far apart they are, Replicas of each place.
+func (s *Scenario) Net() (topology.Topology, error) {
+	t, err := topology.Find(s.Topology)
+	if err != nil || s.Replicas <= 1 && len(s.Dropped) == 0 {
+		return t, err
+	}
+	many := topology.Topology{Name: t.Name}
+	var home []int
+	for copy := 1; copy <= s.Replicas; copy++ {
+		for i, p := range t.Places {
+			if copy > 1 {
+				p.Name = fmt.Sprintf("%s%d", p.Name, copy)
+			}
+			if slices.Contains(s.Dropped, p.Name) {
+				continue
+			}
+			many.Places = append(many.Places, p)
+			home = append(home, i)
+		}
+	}
+	for i, from := range home {
+		row := make([]time.Duration, len(home))
+		for j, to := range home {
+			switch {
+			case i == j:
+			case from == to:
+				row[j] = nearby
+			default:
+				row[j] = t.OneWay[from][to]
+			}
+		}
+		many.OneWay = append(many.OneWay, row)
+	}
+	return many, nil
+}
+
+// Present are the nodes of t that are not absent at first.
+func (s *Scenario) Present(t topology.Topology) []string {
+	return without(t.Names(), s.Absent)
 }

@@ -32,7 +32,7 @@ faults:
   - {name: dead, kind: kill, at: 2s, for: 4s, nodes: [fra]}
   - {kind: pause, at: 5s, nodes: [gru]}
   - {kind: restart, in: after}
-  - {kind: links, in: calm, rule: {loss: 5%}, to: [gru]}
+  - {kind: cut, in: calm, from: [ams], to: [gru]}
 `
 
 func TestForWritesTheStoryOut(t *testing.T) {
@@ -45,7 +45,7 @@ func TestForWritesTheStoryOut(t *testing.T) {
 	if diff := cmp.Diff([]string{"calm 3s", "cut 10s", "after 4s", "rest 1 500ms", "step 1 1s", "rest 2 500ms", "step 2 1s", "rest 3 500ms", "step 3 1s"}, phases); diff != "" {
 		t.Error(diff)
 	}
-	everybody, present := []string{"ams", "fra", "iad", "gru", "sin"}, []string{"ams", "fra", "iad", "gru"}
+	present := []string{"ams", "fra", "iad", "gru"}
 	type timed struct {
 		Name    string
 		At, For time.Duration
@@ -66,7 +66,7 @@ func TestForWritesTheStoryOut(t *testing.T) {
 		{"dead", 2 * time.Second, 4 * time.Second, []string{"fra"}, nil, nil},
 		{"pause", 5 * time.Second, 16500 * time.Millisecond, []string{"gru"}, nil, nil},
 		{"restart", 13 * time.Second, 0, present, nil, nil},
-		{"links", 0, 3 * time.Second, nil, nil, everybody},
+		{"cut", 0, 3 * time.Second, nil, nil, []string{"ams"}},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -5,6 +5,7 @@ package wan
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,7 +28,6 @@ type core struct {
 	links    []link
 	nat      *nat // nil when no host has any
 	queue    queue
-	order    uint64
 	free     [][]byte // buffers of length mtu
 	counts   counts
 
@@ -37,9 +37,8 @@ type core struct {
 
 // counts is Stats while it grows.
 type counts struct {
-	received, delivered, lost, blocked, overflow, unroutable           atomic.Int64
-	malformed, refused, duplicated, reordered, late, lateMax, inFlight atomic.Int64
-	untranslated                                                       atomic.Int64
+	received, delivered, lost, blocked, overflow, unroutable  atomic.Int64
+	malformed, refused, late, lateMax, inFlight, untranslated atomic.Int64
 }
 
 func newCore(hosts, capacity int, seed uint64) *core {
@@ -111,19 +110,7 @@ func (c *core) enter(at int, packet []byte, now int64) {
 	case blocked:
 		c.counts.blocked.Add(1)
 	case passed:
-		if p.reordered {
-			c.counts.reordered.Add(1)
-		}
-		for i := range p.copies {
-			if len(c.queue) >= c.capacity {
-				break // only a second copy, which nobody has counted yet
-			}
-			if i > 0 {
-				c.counts.duplicated.Add(1)
-			}
-			c.order++
-			c.queue.push(flight{due: p.due, order: c.order, link: at, cuts: t.cuts[at], data: c.keep(packet)})
-		}
+		c.queue.push(flight{due: p.due, link: at, cuts: t.cuts[at], data: c.keep(packet)})
 		c.counts.inFlight.Store(int64(len(c.queue)))
 	}
 }
@@ -171,7 +158,30 @@ func (c *core) snapshot() Stats {
 		Lost: n.lost.Load(), Blocked: n.blocked.Load(),
 		Overflow: n.overflow.Load(), Unroutable: n.unroutable.Load(),
 		Malformed: n.malformed.Load(), Untranslated: n.untranslated.Load(), Refused: n.refused.Load(),
-		Duplicated: n.duplicated.Load(), Reordered: n.reordered.Load(),
 		Late: n.late.Load(), LateMax: time.Duration(n.lateMax.Load()), InFlight: n.inFlight.Load(),
 	}
+}
+
+// flight is a packet under way. Those due at the same time leave in the order
+// in which they entered.
+type flight struct {
+	due  int64
+	link int    // position of its pair in the table
+	cuts uint32 // of its link when it entered
+	data []byte
+}
+
+// queue is the packets under way, the next one due first. A new one is seldom due before many
+// others, so that a sorted slice is fast enough.
+type queue []flight
+
+func (q *queue) push(f flight) {
+	*q = slices.Insert(*q, sort.Search(len(*q), func(i int) bool { return f.due < (*q)[i].due }), f)
+}
+
+// pop takes the first packet out of a queue that is not empty.
+func (q *queue) pop() flight {
+	first := (*q)[0]
+	*q = (*q)[1:]
+	return first
 }

@@ -71,12 +71,12 @@ func TestEveryPacketEndsInOneCountAndArrivesWhole(t *testing.T) {
 				c.receive(src, p, now)
 			}
 			s := c.snapshot()
-			if s.Received+s.Duplicated != ended(s) || s.InFlight > int64(capacity) {
+			if s.Received != ended(s) || s.InFlight > int64(capacity) {
 				t.Fatalf("%+v with a capacity of %d", s, capacity)
 			}
 		}
 		check(drain(c, now+100*second))
-		if s := c.snapshot(); s.InFlight != 0 || s.Received+s.Duplicated != ended(s) || len(c.free) > capacity {
+		if s := c.snapshot(); s.InFlight != 0 || s.Received != ended(s) || len(c.free) > capacity {
 			t.Fatalf("at the end %+v with %d buffers", s, len(c.free))
 		}
 	})

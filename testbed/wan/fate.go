@@ -4,15 +4,11 @@ package wan
 
 import (
 	"math/bits"
-	"time"
 
 	"github.com/subak-io/subak/internal/sim"
 )
 
-const (
-	million    = 1_000_000
-	reorderMin = int64(time.Millisecond)
-)
+const million = 1_000_000
 
 // fate is what becomes of a packet when it enters a link.
 type fate uint8
@@ -24,12 +20,10 @@ const (
 )
 
 // plan is the fate of one packet: if it passed, when it is due (ns on the clock
-// of now) and how many times.
+// of now).
 type plan struct {
-	fate      fate
-	due       int64
-	copies    int
-	reordered bool // to be overtaken
+	fate fate
+	due  int64
 }
 
 // link is one ordered pair of hosts: what plan remembers from packet to packet.
@@ -37,7 +31,7 @@ type link struct {
 	key    uint64 // of its chances
 	number uint64 // of packets that entered, whatever their fate
 	rule   Rule   // last in force; last belongs to it
-	last   int64  // when the latest packet in order is due
+	last   int64  // when the latest packet is due
 }
 
 // newLink is a fresh link. Its chances depend on the seed and the pair only.
@@ -60,18 +54,8 @@ func (l *link) plan(r *Rule, now int64) plan {
 	if chance(l.draw(number, 0), r.Loss) {
 		return plan{fate: lost}
 	}
-	p := plan{copies: 1, due: max(now, now+int64(r.Delay)+spread(l.draw(number, 1), int64(r.Jitter)))}
-	p.due = max(p.due, l.last)
-	if chance(l.draw(number, 2), r.Reorder) {
-		p.reordered = true
-		p.due += max(int64(r.Delay)/2, reorderMin)
-	} else {
-		l.last = p.due
-	}
-	if chance(l.draw(number, 3), r.Duplicate) {
-		p.copies = 2
-	}
-	return p
+	l.last = max(l.last, now, now+int64(r.Delay)+spread(l.draw(number, 1), int64(r.Jitter)))
+	return plan{due: l.last}
 }
 
 // draw returns one of a packet's four independent uniform values. SplitMix64 can compute

@@ -17,11 +17,9 @@ func someRule() *rapid.Generator[Rule] {
 	ppm := rapid.Int64Range(0, million)
 	return rapid.Custom(func(t *rapid.T) Rule {
 		return Rule{
-			Delay:     time.Duration(rapid.Int64Range(0, int64(300*time.Millisecond)).Draw(t, "delay")),
-			Jitter:    time.Duration(rapid.Int64Range(0, int64(100*time.Millisecond)).Draw(t, "jitter")),
-			Loss:      ppm.Draw(t, "loss"),
-			Duplicate: ppm.Draw(t, "duplicate"),
-			Reorder:   ppm.Draw(t, "reorder"),
+			Delay:  time.Duration(rapid.Int64Range(0, int64(300*time.Millisecond)).Draw(t, "delay")),
+			Jitter: time.Duration(rapid.Int64Range(0, int64(100*time.Millisecond)).Draw(t, "jitter")),
+			Loss:   ppm.Draw(t, "loss"),
 		}
 	})
 }
@@ -41,29 +39,15 @@ func TestAPacketTravelsForItsDelayGiveOrTakeTheJitter(t *testing.T) {
 				t.Fatalf("at %d: %+v is too early", now, p)
 			}
 			longest := max(now+int64(r.Delay+r.Jitter), last)
-			if p.reordered {
-				longest += max(int64(r.Delay)/2, reorderMin)
-			} else if p.due < last {
+			if p.due < last {
 				t.Fatalf("at %d: %+v overtakes one due at %d", now, p, last)
-			} else {
-				last = p.due
 			}
+			last = p.due
 			if p.due > longest {
 				t.Fatalf("at %d: %+v is later than %d", now, p, longest)
 			}
 		}
 	})
-}
-
-func TestAHeldPacketIsOvertaken(t *testing.T) {
-	l := newLink(1, 0, 1)
-	r := Rule{Delay: 10 * time.Millisecond, Reorder: million}
-	held := l.plan(&r, 0)
-	r.Reorder = 0
-	next := l.plan(&r, 1000)
-	if !held.reordered || next.reordered || held.due != int64(15*time.Millisecond) || next.due != int64(10*time.Millisecond)+1000 {
-		t.Errorf("held %+v, next %+v", held, next)
-	}
 }
 
 func TestFatesFollowFromSeedPairAndNumberAlone(t *testing.T) {
@@ -83,7 +67,7 @@ func TestFatesFollowFromSeedPairAndNumberAlone(t *testing.T) {
 				continue
 			}
 			p, q := one.plan(&r, now1), two.plan(&r, now2)
-			if p.fate != q.fate || p.copies != q.copies || p.reordered != q.reordered {
+			if p.fate != q.fate {
 				t.Fatalf("the same packet fares differently: %+v and %+v", p, q)
 			}
 		}
@@ -122,9 +106,9 @@ func TestPairsAndSeedsDoNotShareTheirChances(t *testing.T) {
 
 func TestChancesBiteAsOftenAsAsked(t *testing.T) {
 	l := newLink(5, 0, 1)
-	r := Rule{Loss: 300_000, Duplicate: 100_000, Reorder: 10_000, Jitter: time.Millisecond, Delay: 2 * time.Millisecond}
+	r := Rule{Loss: 300_000, Jitter: time.Millisecond, Delay: 2 * time.Millisecond}
 	const packets = 100_000
-	var losses, copies, held int
+	var losses int
 	var least, most int64 = second, 0
 	for i := range int64(packets) {
 		now := i * second
@@ -133,22 +117,13 @@ func TestChancesBiteAsOftenAsAsked(t *testing.T) {
 			losses++
 			continue
 		}
-		if p.copies == 2 {
-			copies++
-		}
-		if p.reordered {
-			held++
-		} else {
-			least, most = min(least, p.due-now), max(most, p.due-now)
-		}
+		least, most = min(least, p.due-now), max(most, p.due-now)
 	}
 	for _, c := range []struct {
 		name           string
 		got, low, high int
 	}{
 		{"lost", losses, 29_400, 30_600},
-		{"doubled", copies, 6_700, 7_300},
-		{"held", held, 600, 800},
 		{"shortest µs", int(least / 1000), 1000, 1002},
 		{"longest µs", int(most / 1000), 2998, 3000},
 	} {
@@ -180,18 +155,18 @@ func TestTheQueueGivesPacketsByDueTimeThenByEntry(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q queue
 		var model []flight
-		order := uint64(0)
+		order := 0
 		for range rapid.IntRange(0, 200).Draw(t, "steps") {
 			if len(model) > 0 && rapid.IntRange(0, 2).Draw(t, "pop") == 0 {
 				got := q.pop()
-				if want := model[0]; got.due != want.due || got.order != want.order {
+				if want := model[0]; got.due != want.due || got.link != want.link {
 					t.Fatalf("got %+v, want %+v", got, want)
 				}
 				model = model[1:]
 				continue
 			}
 			order++
-			f := flight{due: rapid.Int64Range(0, 9).Draw(t, "due"), order: order}
+			f := flight{due: rapid.Int64Range(0, 9).Draw(t, "due"), link: order}
 			q.push(f)
 			model = append(model, f)
 			slices.SortStableFunc(model, func(a, b flight) int { return int(a.due - b.due) })

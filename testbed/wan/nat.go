@@ -2,18 +2,13 @@
 
 package wan
 
-import (
-	"container/list"
-	"encoding/binary"
-)
+import "encoding/binary"
 
 const (
 	protocolTCP = 6
 	protocolUDP = 17
-	// Unmapped ports get public ports from dynamicFirst on. A host has at most dynamicMax of
-	// them, TCP and UDP together; the least recently used is evicted.
+	// Unmapped ports get public ports from dynamicFirst on.
 	dynamicFirst = 40_000
-	dynamicMax   = 4096
 )
 
 // nat is the address translation of all hosts that have one. Mapping and
@@ -28,11 +23,10 @@ type nat struct {
 
 // translation is that of one host.
 type translation struct {
-	public  [4]byte
-	out     map[endpoint]*mapping // by port of the host
-	in      map[endpoint]*mapping // by public port
-	dynamic *list.List            // of *mapping, last used first
-	next    uint16                // dynamic port to try
+	public [4]byte
+	out    map[endpoint]uint16 // from a port of the host to its public port
+	in     map[endpoint]uint16 // and back
+	next   uint16              // dynamic port to try
 }
 
 type endpoint struct {
@@ -40,22 +34,13 @@ type endpoint struct {
 	port     uint16
 }
 
-type mapping struct {
-	protocol       byte
-	inside, public uint16
-	used           *list.Element // nil for one that is configured
-}
-
 func newNAT(configs []NAT) *nat {
 	n := &nat{hosts: map[int]*translation{}, byPublic: map[[4]byte]int{}}
 	for _, c := range configs {
-		t := &translation{
-			public: c.Public.As4(), next: dynamicFirst, dynamic: list.New(),
-			out: map[endpoint]*mapping{}, in: map[endpoint]*mapping{},
-		}
+		t := &translation{public: c.Public.As4(), next: dynamicFirst, out: map[endpoint]uint16{}, in: map[endpoint]uint16{}}
 		for _, p := range c.Ports {
-			t.add(&mapping{protocol: protocolTCP, inside: p.Inside, public: p.Public})
-			t.add(&mapping{protocol: protocolUDP, inside: p.Inside, public: p.Public})
+			t.add(protocolTCP, p)
+			t.add(protocolUDP, p)
 		}
 		n.hosts[c.Host] = t
 		n.byPublic[t.public] = c.Host
@@ -63,48 +48,21 @@ func newNAT(configs []NAT) *nat {
 	return n
 }
 
-func (t *translation) add(m *mapping) {
-	t.out[endpoint{m.protocol, m.inside}] = m
-	t.in[endpoint{m.protocol, m.public}] = m
+func (t *translation) add(protocol byte, p Port) {
+	t.out[endpoint{protocol, p.Inside}] = p.Public
+	t.in[endpoint{protocol, p.Public}] = p.Inside
 }
 
-// outgoing is the mapping of a port of the host, made if there is none.
-func (t *translation) outgoing(protocol byte, inside uint16) *mapping {
-	if m, ok := t.out[endpoint{protocol, inside}]; ok {
-		t.touch(m)
-		return m
+// outgoing returns the public port for a port of the host, and chooses one if there is none.
+// There are as many public ports as the host has ports, so one is always free.
+func (t *translation) outgoing(protocol byte, inside uint16) uint16 {
+	for t.out[endpoint{protocol, inside}] == 0 {
+		if t.next != 0 && t.in[endpoint{protocol, t.next}] == 0 {
+			t.add(protocol, Port{Public: t.next, Inside: inside})
+		}
+		t.next++
 	}
-	if t.dynamic.Len() >= dynamicMax {
-		oldest := t.dynamic.Remove(t.dynamic.Back()).(*mapping)
-		delete(t.out, endpoint{protocol: oldest.protocol, port: oldest.inside})
-		delete(t.in, endpoint{protocol: oldest.protocol, port: oldest.public})
-	}
-	// There are more dynamic ports than can be in use, so one is free.
-	for t.in[endpoint{protocol, t.next}] != nil {
-		t.advance()
-	}
-	m := &mapping{protocol: protocol, inside: inside, public: t.next}
-	m.used = t.dynamic.PushFront(m)
-	t.add(m)
-	t.advance()
-	return m
-}
-
-func (t *translation) advance() { t.next = max(t.next+1, dynamicFirst) } // 65535 wraps to 0
-
-// incoming is the mapping of a public port, nil if there is none.
-func (t *translation) incoming(protocol byte, public uint16) *mapping {
-	m := t.in[endpoint{protocol, public}]
-	if m != nil {
-		t.touch(m)
-	}
-	return m
-}
-
-func (t *translation) touch(m *mapping) {
-	if m.used != nil {
-		t.dynamic.MoveToFront(m.used)
-	}
+	return t.out[endpoint{protocol, inside}]
 }
 
 // translate rewrites a well-formed packet from host and returns its destination, or nobody
@@ -132,15 +90,14 @@ func (n *nat) translate(host int, packet []byte) (dst int, ok bool) {
 		return nobody, false
 	}
 	if public {
-		m := n.hosts[dst].incoming(s.protocol, s.port(2))
-		if m == nil {
+		port, mapped := n.hosts[dst].in[endpoint{s.protocol, s.port(2)}]
+		if !mapped {
 			return nobody, false
 		}
-		s.rewrite(16, address4(dst).As4(), 2, m.inside)
+		s.rewrite(16, address4(dst).As4(), 2, port)
 	}
 	if from != nil {
-		m := from.outgoing(s.protocol, s.port(0))
-		s.rewrite(12, from.public, 0, m.public)
+		s.rewrite(12, from.public, 0, from.outgoing(s.protocol, s.port(0)))
 	}
 	return dst, true
 }

@@ -201,7 +201,7 @@ func TestASegmentShorterThanItsHeaderDoesNotPass(t *testing.T) {
 	}
 }
 
-func TestTheTableOfMappingsIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
+func TestEveryPortKeepsAPublicPortOfItsOwn(t *testing.T) {
 	n := newNAT(twoNATs())
 	to := netip.AddrPortFrom(address4(2), 1)
 	out := func(protocol byte, port uint16) netip.AddrPort {
@@ -222,16 +222,11 @@ func TestTheTableOfMappingsIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
 			}
 		}
 	}
-	for port := uint16(59_000); port < 60_000; port++ {
+	for port := uint16(1); port < 60_000; port++ {
 		seen[out(protocolUDP, port)] = true
 	}
-	if len(seen) != 1000 {
-		t.Errorf("1000 ports share %d mappings", len(seen))
-	}
-	x := n.hosts[0]
-	fixed := 2 * 2 // two ports, two protocols
-	if x.dynamic.Len() != dynamicMax || len(x.in) != dynamicMax+fixed || len(x.out) != dynamicMax+fixed {
-		t.Errorf("%d dynamic, %d in, %d out", x.dynamic.Len(), len(x.in), len(x.out))
+	if len(seen) != 59_999 {
+		t.Errorf("59999 ports share %d mappings", len(seen))
 	}
 }
 

@@ -109,7 +109,7 @@ func settled(t testing.TB, n *Net, received int64) Stats {
 	t.Helper()
 	for end := time.Now().Add(patience); ; {
 		s := n.Stats()
-		if s.Received >= received && s.InFlight == 0 && ended(s) == s.Received+s.Duplicated {
+		if s.Received >= received && s.InFlight == 0 && ended(s) == s.Received {
 			return s
 		}
 		if time.Now().After(end) {
@@ -225,7 +225,7 @@ func TestABlockedHostKeepsItsLoopbackAndUnixSockets(t *testing.T) {
 func fates(t *testing.T, seed uint64, packets int) (Stats, []string) {
 	n := network(t, Config{Hosts: []string{"ams", "fra"}, Seed: seed})
 	n.Set(func(src, dst int, r *Rule) {
-		*r = Rule{Loss: 200_000, Duplicate: 100_000, Reorder: 50_000, Jitter: time.Millisecond}
+		*r = Rule{Loss: 200_000, Jitter: time.Millisecond}
 	})
 	x := packetSocket(t, n.Hosts()[0], n.Hosts()[0].V6)
 	y := packetSocket(t, n.Hosts()[1], n.Hosts()[1].V6)
@@ -257,14 +257,13 @@ func TestTheSameSeedGivesTheSameFates(t *testing.T) {
 	one, first := fates(t, 7, packets)
 	two, second := fates(t, 7, packets)
 	other, third := fates(t, 8, packets)
-	if one.Lost != two.Lost || one.Duplicated != two.Duplicated || one.Reordered != two.Reordered ||
-		!slices.Equal(first, second) {
+	if one.Lost != two.Lost || !slices.Equal(first, second) {
 		t.Errorf("seed 7 twice: %+v and %+v", one, two)
 	}
 	if slices.Equal(first, third) {
 		t.Errorf("seed 8 is as seed 7: %+v", other)
 	}
-	if one.Lost < packets/10 || one.Lost > packets*3/10 || one.Duplicated == 0 || one.Reordered == 0 {
+	if one.Lost < packets/10 || one.Lost > packets*3/10 {
 		t.Errorf("the rule did not bite as asked: %+v", one)
 	}
 }

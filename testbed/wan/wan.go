@@ -6,7 +6,7 @@
 // one for each ordered pair of hosts. Programs in the hosts are real, with real
 // TCP and UDP sockets over IPv4 and IPv6; only the wire is emulated.
 //
-// The switch delays, drops, duplicates, reorders and blocks packets. The fate of a
+// The switch delays, drops and blocks packets. The fate of a
 // pair's k-th packet depends only on the seed, the pair, k and the rule, so counts are
 // reproducible. Timing is real, and only as exact as the machine.
 //
@@ -16,7 +16,7 @@
 // real-time priority where that is allowed, so that neither a busy machine nor a
 // busy caller makes packets late. New starts it, Close ends it.
 //
-// fate.go, queue.go, core.go and nat.go do no I/O; wire.go connects them to the devices.
+// fate.go, core.go and nat.go do no I/O; wire.go connects them to the devices.
 //
 // Units: times are time.Duration,  lengths bytes of the IP packet,
 // chances parts per million. Hosts are named by their position in Config.Hosts.
@@ -34,9 +34,8 @@ type Rule struct {
 	// Delay is how long a packet travels. Jitter changes it by up to +-Jitter,
 	// uniformly; packets stay in order all the same.
 	Delay, Jitter time.Duration
-	// Loss, Duplicate and Reorder are chances in ppm: dropped; delivered twice;
-	// held back by half of Delay (at least 1 ms) so that later ones overtake it.
-	Loss, Duplicate, Reorder int64
+	// Loss is the chance that a packet is dropped, in ppm.
+	Loss int64
 	// Block cuts this direction, packets in flight included.
 	Block bool
 }
@@ -52,9 +51,8 @@ type Config struct {
 }
 
 // NAT hides a host behind a public IPv4 address. A mapped port appears as its public port.
-// Any other gets one from 40000 on, and keeps it while it is among the 4096 most recently
-// used. Any sender can reach a public port that is in use. Only unfragmented TCP and UDP
-// pass; IPv6 is not affected.
+// Any other gets one from 40000 on, and keeps it. Any sender can reach a public port that is
+// in use. Only unfragmented TCP and UDP pass; IPv6 is not affected.
 type NAT struct {
 	Host int // position in Config.Hosts
 	// Public is an IPv4 address outside 10.77.0.0/16, best one for documentation
@@ -76,12 +74,12 @@ type Host struct {
 	inside inside
 }
 
-// Stats counts packets since New. Once the switch is at rest, Received +
-// Duplicated = Delivered + Lost + Blocked +  Overflow + Unroutable +
+// Stats counts packets since New. Once the switch is at rest, Received =
+// Delivered + Lost + Blocked + Overflow + Unroutable +
 // Malformed + Untranslated + Refused + InFlight.
 type Stats struct {
 	Received   int64 // read from the hosts
-	Delivered  int64 // written to a host, duplicates included
+	Delivered  int64 // written to a host
 	Lost       int64 // by Rule.Loss
 	Blocked    int64 // by Rule.Block, on entry or in flight
 	Overflow   int64 // because the switch was full
@@ -91,8 +89,6 @@ type Stats struct {
 	// hidden address, fragments, and what is neither TCP nor UDP.
 	Untranslated int64
 	Refused      int64 // by the kernel of the receiving host
-	Duplicated   int64 // second copies
-	Reordered    int64 // held back
 	Late         int64 // delivered more than 1 ms after its time
 	LateMax      time.Duration
 	InFlight     int64 // right now

@@ -62,7 +62,7 @@ type conn struct {
 	unwatch func() bool // keeps the end of the context from closing nc
 }
 
-func newConn(s Stream, dial Dialer, timeout time.Duration) (*conn, error) {
+func newConn(s Stream, timeout time.Duration) (*conn, error) {
 	u, err := url.Parse(s.URL)
 	if err != nil {
 		return nil, fmt.Errorf("load: stream %s: %w", s.Name, err)
@@ -73,7 +73,7 @@ func newConn(s Stream, dial Dialer, timeout time.Duration) (*conn, error) {
 	}
 	head := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host)
 	return &conn{
-		dial: dial, addr: addr, head: head, clients: s.Clients > 0, timeout: timeout,
+		dial: s.Dial, addr: addr, head: head, clients: s.Clients > 0, timeout: timeout,
 		reader: bufio.NewReaderSize(nil, 4<<10),
 	}, nil
 }
@@ -186,4 +186,25 @@ func kindOf(err error) string {
 		return kindReset
 	}
 	return kindOther
+}
+
+// Endless is a client that delays a drain. It sends one request and reads the response
+// until that ends, the connection breaks or ctx ends; the last is not an error. It returns
+// the status (0 without a response) and the body's length.
+func Endless(ctx context.Context, dial Dialer, target string) (status int, bytes int64, err error) {
+	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
+	if err != nil {
+		return 0, 0, fmt.Errorf("load: %w", err)
+	}
+	resp, err := transport.RoundTrip(req)
+	if err == nil {
+		status = resp.StatusCode
+		bytes, err = io.Copy(io.Discard, resp.Body)
+		_ = resp.Body.Close() // it has been read as far as it goes
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, io.EOF) {
+		return status, bytes, fmt.Errorf("load: endless request: %w", err)
+	}
+	return status, bytes, nil
 }

@@ -54,7 +54,7 @@ type Stream struct {
 	// Conns is the number of connections (default 16): the most requests under
 	// way at once. Raising it costs a socket and some 10 kB each.
 	Conns int
-	// Dial opens this stream's connections (default: Config.Dial).
+	// Dial opens this stream's connections (default: net.Dialer).
 	Dial Dialer
 }
 
@@ -74,8 +74,6 @@ type Config struct {
 	Late time.Duration
 	// Bin is the resolution of the series (default 100 ms).
 	Bin time.Duration
-	// Dial opens connections of streams without a Dial (default: net.Dialer).
-	Dial Dialer
 }
 
 func (c *Config) setDefaults() {
@@ -83,9 +81,6 @@ func (c *Config) setDefaults() {
 	c.Queue = cmp.Or(c.Queue, 4096)
 	c.Late = cmp.Or(c.Late, 20*time.Millisecond)
 	c.Bin = cmp.Or(c.Bin, 100*time.Millisecond)
-	if c.Dial == nil {
-		c.Dial = (&net.Dialer{}).DialContext
-	}
 }
 
 // Generator is one run. Make it by [New], run it once.
@@ -130,12 +125,11 @@ func New(cfg Config) (*Generator, error) {
 			sum:   newTally(s.Name, len(cfg.Phases), end, cfg.Bin),
 		}
 		s.Conns = cmp.Or(s.Conns, 16)
-		dial := s.Dial
-		if dial == nil {
-			dial = cfg.Dial
+		if s.Dial == nil {
+			s.Dial = (&net.Dialer{}).DialContext
 		}
 		for range s.Conns {
-			c, err := newConn(s, dial, cfg.Timeout)
+			c, err := newConn(s, cfg.Timeout)
 			if err != nil {
 				return nil, err
 			}

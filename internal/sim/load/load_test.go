@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -64,7 +65,10 @@ func inBubble(t *testing.T, cfg Config, h http.HandlerFunc) Report {
 		b := newBubble()
 		srv := &http.Server{Handler: h}
 		go func() { _ = srv.Serve(b) }()
-		cfg.Dial = b.dial
+		cfg.Streams = slices.Clone(cfg.Streams)
+		for i := range cfg.Streams {
+			cfg.Streams[i].Dial = b.dial
+		}
 		g, err := New(cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -285,7 +289,7 @@ func TestCancellingEndsTheRunAndKeepsTheSum(t *testing.T) {
 func BenchmarkRequest(b *testing.B) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok\n") }))
 	defer srv.Close()
-	c, err := newConn(Stream{Name: "s", URL: srv.URL, Clients: 10}, (&net.Dialer{}).DialContext, time.Minute)
+	c, err := newConn(Stream{Name: "s", URL: srv.URL, Clients: 10, Dial: (&net.Dialer{}).DialContext}, time.Minute)
 	if err != nil {
 		b.Fatal(err)
 	}

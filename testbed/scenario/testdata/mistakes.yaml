@@ -1,29 +1,24 @@
-name: Mistakes                     # FAULT name: has characters that are not allowed; lower-case
+name: blunders                     # FAULT name: is not the file's; write mistakes
 title: ""                          # FAULT title: is missing; in a line
 why: everything that can be wrong with a scenario, once
 group: mine
 ci: true
 color: red                         # FAULT color: unknown field; write one of
-seed: -1                           # FAULT seed: is negative; from 0
 topology: five
 variants:
   - {name: subak, lengths: {clam: 3s}}   # FAULT variants[0].lengths.clam: there is no phase; did you mean calm?
-  - name: subak                    # FAULT variants[1].name: is listed twice; remove one
+  - name: subak                    # FAULT variants[1].name: is listed twice; each variant once
   - {name: naiv}                   # FAULT variants[2].name: unknown value "naiv"; did you mean naive?
 absent: [sin, ber]                 # FAULT absent[1]: there is no node "ber"; write one of
 budget:
   limit: 0.5/s                     # FAULT budget.limit: no whole number; such as 2000/s
-  burst: 1ms                       # FAULT budget.burst: not between 10ms and 10s; 500ms
-  insurance: 200%                  # FAULT budget.insurance: not between; percentage
-  extra: -1                        # FAULT budget.extra: not between; 0 for none
-  classes:                         # FAULT budget.classes: add up to 90%; 100%
+  classes:
     - {name: gold, reserve: 60%}
     - {name: tin, reserve: 30%}
 cluster:
-  tick: 1ms                        # FAULT cluster.tick: not between 20ms and 5s; 200ms
   nat: [gru, gru]                  # FAULT cluster.nat[1]: is listed twice; remove one
-  older: {commit: HEAD, nodes: []} # FAULT cluster.older.commit: is no commit; hex digits # FAULT cluster.older.nodes: is missing; list the nodes
-links: {loss: 130%, delay: -5ms}   # FAULT links.loss: not between; percentage # FAULT links.delay: not between 0s and 10s; 20ms
+  older: {commit: eb9d0e4, nodes: []} # FAULT cluster.older.nodes: is missing; list the nodes
+links: {loss: 130%, jitter: -5ms}   # FAULT links.loss: not between; percentage # FAULT links.jitter: not between 0s and 10s; 20ms
 load:
   - {class: silver, rate: 10%}     # FAULT load[0].class: there is no class "silver"; gold, tin
   - {class: gold}                  # FAULT load[1].rate: is missing or 0; 800/s
@@ -35,7 +30,7 @@ phases:
 steps: {count: 0, gap: 1s, rest: 1s, class: gold, rate: 10%}  # FAULT steps.count: not between; 20 # FAULT steps.nodes: is missing; take turns
 faults:
   - {name: a, kind: partition, in: calm}       # FAULT faults[0].groups: is missing; partition needs it
-  - {name: a, kind: isolate, in: calm}         # FAULT faults[1].name: is the name of faults[0] too; its own name
+  - {name: a, kind: isolate, in: calm}         # FAULT faults[1].name: is listed twice; its own name
   - {name: c, kind: slow, in: calm, nodes: [gru], cpu: 5%, rest: 1s}  # FAULT faults[2].rest: means nothing for kind slow; remove it
   - {name: d, kind: kill, in: night, nodes: [gru]}   # FAULT faults[3].in: there is no phase "night"; calm
   - {name: e, kind: kill, at: 1m, nodes: [gru]}      # FAULT faults[4].at: after the end of the run; add a phase

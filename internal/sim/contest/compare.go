@@ -1,15 +1,10 @@
-// Package contention plays a contention scenario on whole nodes in virtual time, twice: with
-// the budget shared, and with every node limited to its base. The testbed sets its real
-// processes beside the result. Package contest describes the simulation. All functions are safe
-// for concurrent use.
-package contention
+package contest
 
 import (
 	"cmp"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/contest"
-	scenarios "github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
@@ -49,8 +44,8 @@ type Score struct {
 	Objection string  `json:"objection,omitempty"` // the first failed check
 }
 
-// Play runs a contest with and without sharing. It fails only on invalid settings.
-func Play(c contest.Contest) (Row, error) {
+// Compare plays a contest with and without sharing. It fails only on invalid settings.
+func (c Contest) Compare() (Row, error) {
 	c.Static = false
 	shared, err := c.Play()
 	if err != nil {
@@ -58,11 +53,11 @@ func Play(c contest.Contest) (Row, error) {
 	}
 	c.Static = true
 	static, err := c.Play()
-	return Row{c.Scenario, scenarios.Title(c.Scenario), scoreOf(c, shared), scoreOf(c, static)}, err
+	return Row{c.Scenario, contention.Title(c.Scenario), scoreOf(c, shared), scoreOf(c, static)}, err
 }
 
-func scoreOf(c contest.Contest, r contest.Result) Score {
-	all := contest.Served{Offered: r.High.Offered + r.Low.Offered, Admitted: r.High.Admitted + r.Low.Admitted}
+func scoreOf(c Contest, r Result) Score {
+	all := Served{Offered: r.High.Offered + r.Low.Offered, Admitted: r.High.Admitted + r.Low.Admitted}
 	f := Score{
 		High: r.High.Percent(), Legit: r.Legit.Percent(), Low: r.Low.Percent(), Total: all.Percent(),
 		Over: max(0, float64(r.PeakPPM-1_000_000)/10_000), Objection: r.Objection,
@@ -76,7 +71,7 @@ func scoreOf(c contest.Contest, r contest.Result) Score {
 }
 
 // Claims judges the row of a contest.
-func (r Row) Claims(c contest.Contest) []report.Claim {
+func (r Row) Claims(c Contest) []report.Claim {
 	about := c.Topology.Name + ", " + r.Scenario + ": "
 	objection := cmp.Or(r.Subak.Objection, r.Static.Objection)
 	claims := []report.Claim{

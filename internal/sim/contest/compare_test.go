@@ -1,21 +1,20 @@
-package contention
+package contest
 
 import (
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-func short() contest.Contest {
-	c := contest.Default()
+func twoCycles() Contest {
+	c := Default()
 	c.Topology, c.Scenario, c.Limit, c.Cycle, c.Cycles = topology.Five(), "S1", 2000, 500*time.Millisecond, 2
 	return c
 }
 
-func broken(r Row, c contest.Contest) (words string) {
+func broken(r Row, c Contest) (words string) {
 	for _, claim := range r.Claims(c) {
 		if !claim.Kept {
 			words += claim.Claim + "\n"
@@ -26,9 +25,9 @@ func broken(r Row, c contest.Contest) (words string) {
 
 func TestAScenarioIsPlayedSharedAndStatic(t *testing.T) {
 	for _, scenario := range []string{"S1", "S2", "S4"} {
-		c := short()
+		c := twoCycles()
 		c.Scenario, c.InsurancePPM = scenario, 0
-		r, err := Play(c)
+		r, err := c.Compare()
 		if err != nil || broken(r, c) != "" || r.Title == "" || r.Subak.High < 50 || r.Static.Total > 60 || scenario != "S1" && r.Subak.Total <= r.Static.Total { // S1 is uniform: nothing to share
 			t.Errorf("%+v, %v", r, err)
 		}
@@ -36,16 +35,16 @@ func TestAScenarioIsPlayedSharedAndStatic(t *testing.T) {
 }
 
 func TestWhatCannotBePlayedIsRefused(t *testing.T) {
-	for want, spoil := range map[string]func(*contest.Contest){
-		"one of S1":         func(c *contest.Contest) { c.Scenario = "S9" },
-		"cycle 1ms":         func(c *contest.Contest) { c.Cycle = time.Millisecond },
-		"0 cycles":          func(c *contest.Contest) { c.Cycles = 0 },
-		"at most 1000000/s": func(c *contest.Contest) { c.Limit = 5_000_000 },
-		"insurance above":   func(c *contest.Contest) { c.InsurancePPM = 10_000_000 },
+	for want, spoil := range map[string]func(*Contest){
+		"one of S1":         func(c *Contest) { c.Scenario = "S9" },
+		"cycle 1ms":         func(c *Contest) { c.Cycle = time.Millisecond },
+		"0 cycles":          func(c *Contest) { c.Cycles = 0 },
+		"at most 1000000/s": func(c *Contest) { c.Limit = 5_000_000 },
+		"insurance above":   func(c *Contest) { c.InsurancePPM = 10_000_000 },
 	} {
-		c := short()
+		c := twoCycles()
 		spoil(&c)
-		if _, err := Play(c); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := c.Compare(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -53,7 +52,7 @@ func TestWhatCannotBePlayedIsRefused(t *testing.T) {
 
 func TestEachFaultBreaksAClaim(t *testing.T) {
 	fine := Row{Scenario: "S1", Subak: Score{High: 90, Idle: 8, Insured: 6}, Static: Score{High: 80, Idle: 30}}
-	full := contest.Contest{Cycle: claimedFrom, InsurancePPM: claimedInsured}
+	full := Contest{Cycle: claimedFrom, InsurancePPM: claimedInsured}
 	if got := broken(fine, full); got != "" {
 		t.Errorf("nothing wrong: %s", got)
 	}
@@ -74,7 +73,7 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 		if got := broken(bad, full); !strings.Contains(got, c.want) {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
-		for _, less := range []contest.Contest{{Cycle: claimedFrom - 1, InsurancePPM: claimedInsured}, {Cycle: claimedFrom}} {
+		for _, less := range []Contest{{Cycle: claimedFrom - 1, InsurancePPM: claimedInsured}, {Cycle: claimedFrom}} {
 			if got := broken(bad, less); (got != "") != c.least {
 				t.Errorf("%q with settings of which less is claimed: %q", c.want, got)
 			}
