@@ -1,6 +1,4 @@
-// Package socket listens on unix sockets that only their owner and group may use. Its
-// listeners are safe for concurrent use.
-package socket
+package envoy
 
 import (
 	"context"
@@ -15,8 +13,8 @@ import (
 	"time"
 )
 
-// listener removes its path when it closes, once.
-type listener struct {
+// socket is a unix listener that removes its path when it closes, once.
+type socket struct {
 	*net.UnixListener
 	path  string
 	once  sync.Once
@@ -24,11 +22,11 @@ type listener struct {
 }
 
 // Addr is where the socket is now, not where it was bound.
-func (s *listener) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
+func (s *socket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
 
 // Close closes the listener, then removes the path unless another process has
 // put its own socket there meanwhile.
-func (s *listener) Close() error {
+func (s *socket) Close() error {
 	err := s.UnixListener.Close()
 	s.once.Do(func() {
 		if now, statErr := os.Lstat(s.path); statErr == nil && os.SameFile(now, s.inode) {
@@ -38,10 +36,10 @@ func (s *listener) Close() error {
 	return err
 }
 
-// Listen binds a socket that owner and group may use. It creates the socket in a
+// listenUnix binds a socket that owner and group may use. It creates the socket in a
 // private directory, sets its mode and renames it into place. Others can therefore
 // never connect, and a socket left by a crash is replaced.
-func Listen(ctx context.Context, path string) (net.Listener, error) {
+func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	if err := refuseTaken(ctx, path); err != nil {
 		return nil, err
 	}
@@ -61,7 +59,7 @@ func Listen(ctx context.Context, path string) (net.Listener, error) {
 		l.Close()
 		return nil, err
 	}
-	return &listener{UnixListener: l, path: path, inode: inode}, nil
+	return &socket{UnixListener: l, path: path, inode: inode}, nil
 }
 
 // refuseTaken fails if path must not be overwritten: it is in use, or is not a socket.
