@@ -22,8 +22,9 @@ func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.
 	var rtt time.Duration
 	done, start := make(chan error, 1), time.Now()
 	go func() {
-		var err error
-		rtt, err = s.ml.Load().Ping(name, addr)
+		// memberlist starts its clock after the send, so its own figure can be below zero.
+		_, err := s.ml.Load().Ping(name, addr)
+		rtt = time.Since(start)
 		done <- err
 	}()
 	select {
