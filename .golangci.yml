@@ -62,6 +62,8 @@ linters:
           list-mode: strict
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
+          list-mode: lax
+          allow: [github.com/subak-io/subak/internal/socket]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
+
+	"github.com/subak-io/subak/internal/socket"
 )
 
 // Part is a gRPC service that a Server offers. A part with long streams ends them
@@ -115,7 +117,7 @@ func (c ServerConfig) rescueStream(srv any, ss grpc.ServerStream, _ *grpc.Stream
 // is replaced; a new one is for its owner and group.
 func Listen(ctx context.Context, address string) (net.Listener, error) {
 	if path, ok := strings.CutPrefix(address, "unix:"); ok {
-		return listenUnix(ctx, path)
+		return socket.Listen(ctx, path)
 	}
 	return new(net.ListenConfig).Listen(ctx, "tcp", address)
 }

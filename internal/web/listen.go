@@ -8,7 +8,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/internal/socket"
 )
 
 // address is a parsed and resolved listen address: a TCP address or the path of
@@ -48,7 +48,7 @@ func (a address) exposed() bool { return a.tcp != nil && !a.tcp.IP.IsLoopback() 
 
 func (a address) listen() (l net.Listener, err error) {
 	if a.tcp == nil {
-		l, err = envoy.Listen(context.Background(), "unix:"+a.path) // by the same rules as a door's socket
+		l, err = socket.Listen(context.Background(), a.path)
 	} else {
 		l, err = net.ListenTCP("tcp", a.tcp)
 	}

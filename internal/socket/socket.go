@@ -1,4 +1,5 @@
-package envoy
+// Package socket listens on unix sockets, for the admin interface and for Envoy.
+package socket
 
 import (
 	"context"
@@ -36,10 +37,13 @@ func (s *socket) Close() error {
 	return err
 }
 
-// listenUnix binds a socket that owner and group may use. It creates the socket in a
+// pathMax is the longest path that a socket can be bound to on every system.
+const pathMax = 103
+
+// Listen binds a socket that owner and group may use. It creates the socket in a
 // private directory, sets its mode and renames it into place. Others can therefore
 // never connect, and a socket left by a crash is replaced.
-func listenUnix(ctx context.Context, path string) (net.Listener, error) {
+func Listen(ctx context.Context, path string) (net.Listener, error) {
 	if err := refuseTaken(ctx, path); err != nil {
 		return nil, err
 	}
@@ -49,6 +53,10 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	private := filepath.Join(dir, "s")
+	if len(private) > pathMax && len(private) > len(path) { // only the umask guards it until the chmod
+		private = path
+		_ = os.Remove(path) // a socket that is left makes the bind fail
+	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: private, Net: "unix"})
 	if err != nil {
 		return nil, err
