@@ -23,6 +23,9 @@ func (a *Agent) followMajority(now int64) {
 		if m.since = 0; c == nil || now-m.seenAt > int64(a.cfg.RemoveAfter) {
 			m.before = 0
 		}
+		if now < m.lostAt && a.pledgeBroken() { // waiting would only keep two lineages running
+			m.lostAt = now - int64(a.cfg.RemoveAfter)
+		}
 		return
 	}
 	m.since = earliest(earliest(m.before, max(a.news.WallMillis, 1)), a.neighbours.since(c.Epoch().Root))

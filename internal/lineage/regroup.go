@@ -104,6 +104,17 @@ func (a *Agent) regroup(now int64) {
 	}
 }
 
+// pledgeBroken reports whether a process that this one has invited runs another lineage: it has
+// restarted from its disk before it could join.
+func (a *Agent) pledgeBroken() bool {
+	for name := range a.group.invited {
+		if n := a.neighbours.heard[name]; n != nil && n.Lineage != 0 && n.Lineage != a.lineage() {
+			return true
+		}
+	}
+	return false
+}
+
 // leaderOf returns the first name that is not leaving, or "".
 func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 	if i := slices.IndexFunc(peers, func(n *neighbour) bool { return !n.Leaving }); i >= 0 {

@@ -231,6 +231,9 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 		return Plan{}, ErrNoCanary
 	}
 	parent := c.lineage.known[r.Epoch.Parent]
+	if parent == nil && c.lineage.cur.Canary == "" { // it restarted under a change that the trial has overtaken
+		parent = c.lineage.cur
+	}
 	if parent == nil {
 		return Plan{}, fmt.Errorf("%w: the content before the trial is not known here", ErrNotReady)
 	}
@@ -239,6 +242,10 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 
 func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
 	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.sized(c.Document()), c.sized(doc))}
+	// From a node that is behind, the end would be the child of an older roster, which may have no majority.
+	if name := c.judgeElsewhere(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
+		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
+	}
 	r, err := c.derive(now, epoch.Edit{Document: doc.Clone()}, true)
 	if err != nil {
 		return p, err

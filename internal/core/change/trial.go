@@ -94,3 +94,13 @@ func dropsAllowance(before, after *epoch.Document) bool {
 	}
 	return false
 }
+
+// judgeElsewhere returns the live peer that began the trial, or "".
+func (c *Tracker) judgeElsewhere(now int64) string {
+	for _, id := range c.lineage.top.Epoch.ParentRoster {
+		if _, role := c.node.PeerPart(id, ledger.TagTrial); id != c.node.ID && c.node.Ledger.Live(now, id) && len(role) > 0 && role[0] == judge {
+			return c.node.Dir.Name(id)
+		}
+	}
+	return ""
+}
