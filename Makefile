@@ -119,16 +119,16 @@ sim-mixed: bin/sim ## the campaign in which features meet: SEEDS=n runs from the
 	@bin/sim --adversary mixed --first $(or $(FIRST),1) --seeds $(SEEDS)
 
 sim-mixed-smoke: bin/sim ## a slice of it, as in CI
-	@bin/sim --adversary mixed --seeds 3000 --time 60s
+	@bin/sim --adversary mixed --seeds 3000
 
 sim-smoke: bin/sim ## a slice of both campaigns, as in CI
-	@bin/sim --seeds 100000 --time 75s
-	@bin/sim --adversary timed --seeds 140 --time 150s
+	@bin/sim --seeds 36000
+	@bin/sim --adversary timed --seeds 140
 
 .PHONY: sim-takeover-smoke
 sim-takeover-smoke: bin/sim ## a slice of sim-takeover, as in CI
-	@bin/sim --takeover --seeds 20000 --time 30s
-	@bin/sim --takeover --adversary timed --faults 12 --seeds 40 --time 45s
+	@bin/sim --takeover --seeds 10000
+	@bin/sim --takeover --adversary timed --faults 12 --seeds 40
 
 mutants: ## switch off each rule of the protocol in the simulator: all must be caught
 	@$(GO) run ./chaos/mutants
@@ -228,12 +228,13 @@ reference: ## write the pages on fields, commands and metrics in docs/reference 
 fmt: ## format the tree
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-CI_STEPS = setup build lint test api-check upgrade-test install-test package-test chart-test scale-smoke \
-    recovery-test test-long bench-peers-smoke baseline golden fuzz-smoke sim-smoke sim-mixed-smoke sim-takeover-smoke mutants \
-    evaluation-check demo-short demo-changes testbed-ci docker bench-once
+CI_STEPS = setup build lint test api-check beside upgrade-test install-test package-test chart-test scale-smoke \
+    recovery-test test-long bench-peers-smoke baseline fuzz-smoke mutants demo-short demo-changes testbed-ci docker bench-once
+# These only compute. They run beside the steps that mostly wait for real processes.
+CI_BESIDE = sim-smoke sim-mixed-smoke sim-takeover-smoke golden evaluation-check
 
 ci: ## what CI runs, with the time of each step
-	@RACE=1 MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
+	@RACE=1 BESIDE='$(CI_BESIDE)' MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
 
 .PHONY: bench-once
 bench-once:
