@@ -31,6 +31,7 @@ func helper(role string) int {
 	case "stubborn": // does not end when asked to
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("hanging")
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGUSR1) // or the runtime would end it as deadlocked
 		select {}
 	case "burns": // all the CPU it can get
 		fmt.Println("burning")
