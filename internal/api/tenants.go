@@ -13,7 +13,7 @@ import (
 // Tenants is the answer of GET /v1/tenants.
 type Tenants struct {
 	Node  string `json:"node"`
-	Month string `json:"month"` // of the totals, in UTC, such as 2026-03
+	Month string `json:"month"` // of the totals, named after its first day, such as 2026-03
 	// Names says whether this node shows the names of tenants beside their ids.
 	Names      bool          `json:"names"`
 	Classes    []TenantClass `json:"classes"`

@@ -3,7 +3,7 @@ package config
 import "cmp"
 
 // ParseChange reads what a running cluster can take from a file: cluster.name,
-// nodes, budgets and the costs that doors name. The file may be a whole configuration, whose other fields are
+// the calendar, nodes, budgets and the costs that doors name. The file may be a whole configuration, whose other fields are
 // decoded but not checked, or those fields alone. If it lists no nodes, roster is used;
 // if it lists no budgets, Budgets stays empty. cluster.name may be missing. name is the
 // file's name in messages; "" is "the change". The error, if any, is a [Faults] with
@@ -29,7 +29,11 @@ func (k *checker) change(roster []Node) {
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
 	}
-	if !k.Given("nodes") && !k.Given("budgets") && k.OK() {
+	k.calendar()
+	if whole := k.Given("cluster") && k.Given("nodes") && k.Given("budgets"); !whole {
+		k.c.keepsZone, k.c.keepsFirstDay = !k.Given("cluster.time_zone"), !k.Given("cluster.first_day")
+	}
+	if !k.Given("nodes") && !k.Given("budgets") && k.c.keepsZone && k.c.keepsFirstDay && k.OK() {
 		k.Unreadable(k.Place(""), "", "changes nothing: it has neither nodes nor budgets", "write the whole list of budgets, of nodes, or both, as in the output of subak config example")
 		return
 	}

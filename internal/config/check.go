@@ -55,6 +55,7 @@ func between[T int | int64 | time.Duration | Percent](r *strict.Report, path str
 func check(r *strict.Report, c *Config, self bool) {
 	k := &checker{r, c, self}
 	k.cluster()
+	k.calendar()
 	k.nodes()
 	k.membership()
 	k.ownMembership()

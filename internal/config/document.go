@@ -9,7 +9,7 @@ import (
 
 // Document is the part of a configuration that all nodes must agree on.
 func (c *Config) Document() *epoch.Document {
-	d := &epoch.Document{Cluster: c.Cluster.Name, Sizes: c.Sizes()}
+	d := &epoch.Document{Cluster: c.Cluster.Name, Calendar: c.Cluster.Calendar(), Sizes: c.Sizes()}
 	for _, n := range c.Roster() {
 		d.Nodes = append(d.Nodes, epoch.Node{Name: n.Name, Weight: n.Weight})
 	}
@@ -42,7 +42,7 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	if d = d.Over(present); len(d.Budgets) == 0 {
 		d = present.WithNodes(d.Nodes)
 	}
-	d.Auto = auto
+	d.Auto, d.Calendar = auto, c.calendarOver(present.Calendar)
 	return d
 }
 

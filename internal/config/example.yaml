@@ -23,6 +23,10 @@ cluster:
   # Durable state, a few hundred bytes. Default empty: a restarted node waits
   # for a peer to vouch for it before it uses its own base again.
   data_dir: /var/lib/subak
+  # Where the days of allowances and usage begin, such as Europe/Berlin. Default UTC.
+  time_zone: UTC
+  # The day on which their months begin; in a shorter month, its last. Default 1.
+  first_day: 1
 
 # ---- this process -----------------------------------------------------------
 node:
@@ -245,7 +249,7 @@ budgets:
   # A budget in bytes, for responses. It has the same fields.
   - name: egress
     limit: 800Mbit/s
-    # Amounts per calendar day and month (UTC) over all nodes, beside the limit,
+    # Amounts per calendar day and month over all nodes, beside the limit,
     # such as [2TB/day, 20TB/month]. Default none.
     allowances: []
     classes: [{name: pages, reserve: 70%}, {name: downloads, reserve: 30%}]

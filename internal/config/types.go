@@ -50,8 +50,9 @@ type Config struct {
 	Envoy []Envoy `yaml:"envoy"`
 
 	warnings     []string
-	keepsNodes   bool        // a file from ParseChange says nothing about nodes
 	droppedCosts epoch.Sizes // those of the doors that ParseChange has dropped
+	// What a file from ParseChange says nothing about.
+	keepsNodes, keepsZone, keepsFirstDay bool
 }
 
 // Warnings lists valid settings that weaken a guarantee or may surprise an operator.
@@ -76,6 +77,12 @@ type Cluster struct {
 	// files. Default empty: nothing is saved. A restarted node then only borrows until a
 	// majority confirms it, and a restart of all nodes at once is a first start.
 	DataDir string `yaml:"data_dir"`
+	// TimeZone is where the days and months of allowances and usage begin at midnight, such as
+	// Europe/Berlin. It changes as budgets do, and has no flag and no variable. Default UTC.
+	TimeZone string `yaml:"time_zone" default:"UTC" flag:"-"`
+	// FirstDay is the day on which those months begin, 1 to 31. A month without that day begins
+	// on its last. It changes as time_zone does. Default 1.
+	FirstDay int `yaml:"first_day" default:"1" flag:"-"`
 }
 
 // State is cluster.state.

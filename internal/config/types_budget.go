@@ -9,7 +9,7 @@ type Budget struct {
 	// Limit is what all nodes together may admit: requests (20000/s, 600/min),
 	// bytes (5MB/s, 100Mbit/s) or any plural (200000 tokens/min). Above 0. Required.
 	Limit Limit `yaml:"limit"`
-	// Allowances are what all nodes together may admit in a calendar day or month (UTC),
+	// Allowances are what all nodes together may admit in a day or month of cluster.time_zone,
 	// such as 2M/month. They apply beside the limit, and survive restarts. Default none.
 	Allowances []Allowance `yaml:"allowances,omitempty"`
 	// Burst is the size of a bucket in seconds of its rate: in any window of w

@@ -19,6 +19,7 @@ const manyNodes = 100
 func (k *checker) warn() {
 	c := k.c
 	say := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
+	k.warnCalendar()
 	c.warnings = append(c.warnings, k.Warnings()...)
 	if c.Node.Name == "" {
 		say("node.name is not set: give it by --node or SUBAK_NODE when running")

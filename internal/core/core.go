@@ -178,7 +178,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 		node.Urgent = true
 	}
 	node.Ledger.Control(now)
-	c.accounts.replaceBudgets(now, budgets)
+	c.accounts.replaceBudgets(now, c.Document(), budgets)
 	c.timing.stage = c.timing.presentStage()
 	return c, nil
 }
@@ -188,7 +188,7 @@ func (c *Core) prepare(now int64, rec *epoch.Record) (install func(), err error)
 	budgets, err := c.shares.Draft(now, rec)
 	return func() {
 		c.members.Adopted(now)
-		c.accounts.replaceBudgets(now, budgets)
+		c.accounts.replaceBudgets(now, rec.Doc, budgets)
 		if c.cfg.Installed != nil {
 			c.cfg.Installed(budgets)
 		}

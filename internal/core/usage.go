@@ -23,6 +23,8 @@ const WallOrigin = 1_704_067_200_000
 // Usage connects tenants and allowances to the world. Every field may be zero.
 type Usage struct {
 	Record tenants.Recorder
+	// Calendar is told the calendar in force, at the start and when it changes.
+	Calendar func(calendar.Calendar)
 	// Stored, Save and SetAside are as in [allowance.Config]. Stored may be of another lineage.
 	Stored   *allowance.Stored
 	Save     func(allowance.Stored) error
@@ -40,10 +42,12 @@ type Accounts struct {
 	credits    *credits.Book
 	tenants    *tenants.Tracker
 	allowances *allowance.Book
+
+	tellCalendar func(calendar.Calendar) // or nil
 }
 
 func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parcel.Post) *Accounts {
-	a, u := &Accounts{node: node, shares: shares}, cfg.Usage
+	a, u := &Accounts{node: node, shares: shares, tellCalendar: cfg.Usage.Calendar}, cfg.Usage
 	a.tenants = tenants.New(a.node, a.shares, u.Record)
 	a.allowances = allowance.New(allowance.Config{
 		Self: cfg.Self, Root: a.node.Epoch.Root, Life: a.node.Ledger.Incarnation,
@@ -70,9 +74,12 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parc
 	return a
 }
 
-// replaceBudgets puts drafted budgets in force, with their credits, tenants and allowances.
-func (a *Accounts) replaceBudgets(now int64, budgets []*Budget) {
-	a.tenants.Collect(now) // a class may be about to go
+// replaceBudgets puts a document's drafted budgets in force, with their credits, tenants and allowances.
+func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Budget) {
+	a.tenants.Collect(now)         // a class may be about to go
+	days, _ := doc.Calendar.Load() // the epoch was validated
+	a.allowances.SetCalendar(days)
+	a.noteCalendar()
 	a.credits.Replace(now, budgets)
 	a.shares.Replace(now, budgets)
 	a.tenants.Replace(now)
@@ -92,14 +99,24 @@ func (a *Accounts) replaceBudgets(now int64, budgets []*Budget) {
 	a.allowances.Configure(limited, allowance.Roster{Names: roster, Auto: a.node.Epoch.Auto})
 }
 
+func (a *Accounts) noteCalendar() {
+	if a.tellCalendar != nil {
+		a.tellCalendar(a.allowances.Calendar())
+	}
+}
+
 func (a *Accounts) tick(now int64, wallMillis uint64, leaving bool) {
 	a.tenants.Tick(now)
 	a.credits.Tick(now)
 	if leaving {
 		a.allowances.Leave()
 	}
+	before := a.allowances.Calendar().Spec()
 	if a.allowances.Step(now, time.UnixMilli(WallOrigin+int64(wallMillis)), a.node.Ledger.Active() == a.node.Epoch.ID) {
 		a.node.Urgent = true
+	}
+	if a.allowances.Calendar().Spec() != before {
+		a.noteCalendar()
 	}
 }
 

@@ -51,6 +51,7 @@ func Diff(old, fresh *Document) []Difference {
 	if old.Cluster != fresh.Cluster {
 		out = append(out, Difference{"cluster", "name", old.Cluster, fresh.Cluster})
 	}
+	out = append(out, diffCalendar(old.Calendar, fresh.Calendar)...)
 	out = append(out, diffAuto(old.Auto, fresh.Auto)...)
 	union(old.Nodes, fresh.Nodes, func(n Node) string { return n.Name }, func(a, b *Node) {
 		switch {

@@ -30,6 +30,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/calendar"
 )
 
 // Document is the content of a config epoch, in canonical order.
@@ -39,6 +40,9 @@ type Document struct {
 	Budgets []Budget `json:"budgets"`
 	// Auto is nil if the operator lists the nodes. It is never changed in place.
 	Auto *Auto `json:"auto,omitempty"`
+	// Calendar says when days and months begin. It is not in the annex: a version that would
+	// count other windows must refuse the epoch.
+	Calendar calendar.Spec `json:"calendar,omitzero"`
 	// Sizes is nil if each node takes them from its own file. They travel in the annex, and are
 	// no part of the content's hash.
 	Sizes Sizes `json:"-"`
@@ -189,7 +193,7 @@ func drop[T any](list []T, i int) []T {
 // Validate reports every problem of a document. One that came from a peer has passed no
 // local check.
 func (d *Document) Validate() error {
-	errs := []error{d.Auto.validate(), d.validateSizes()}
+	errs := []error{d.Auto.validate(), d.validateSizes(), validateCalendar(d.Calendar)}
 	if len(d.Nodes) == 0 || len(d.Budgets) == 0 {
 		errs = append(errs, errors.New("epoch: a document needs nodes and budgets"))
 	}

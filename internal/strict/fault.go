@@ -154,11 +154,12 @@ func (r *Report) Fault(path, what, fix string) {
 // DoubtNumber records the [NumberWarning] of a value, if it has one.
 func (r *Report) DoubtNumber(path, text string) {
 	if w := NumberWarning(text); w != "" {
-		r.warn(path, w)
+		r.Warn(path, w)
 	}
 }
 
-func (r *Report) warn(path, what string) {
+// Warn reports a value that is valid, but may not do what its writer meant.
+func (r *Report) Warn(path, what string) {
 	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, path, what))
 }
 

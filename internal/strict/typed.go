@@ -50,9 +50,9 @@ func unknownField(key string, names []string) (what, fix string) {
 // doubtText warns about an unquoted text that was probably damaged by copying.
 func (r *Report) doubtText(path, text string) {
 	if first, _ := utf8.DecodeRuneInString(text); strings.ContainsRune("“„‘", first) {
-		r.warn(path, fmt.Sprintf(`the curly quotes of %s count as part of the value; use straight quotes (")`, text))
+		r.Warn(path, fmt.Sprintf(`the curly quotes of %s count as part of the value; use straight quotes (")`, text))
 	} else if c, ok := invisible(text); ok {
-		r.warn(path, fmt.Sprintf("the invisible character %U counts as part of %q; type the value again, or put it in quotes", c, text))
+		r.Warn(path, fmt.Sprintf("the invisible character %U counts as part of %q; type the value again, or put it in quotes", c, text))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/epoch"
 )
 
@@ -31,6 +32,9 @@ type Store struct {
 	mu      sync.Mutex
 	present string
 	months  map[string]*month // the present one, and those that are not saved yet
+
+	calendar   calendar.Calendar
+	newestFile string // the month of it, at the start
 }
 
 type month struct {
@@ -46,7 +50,12 @@ type month struct {
 
 // NewStore returns a store with an empty book. The first Flush adds the month's files to it.
 func NewStore(cfg Config, now time.Time) *Store {
-	return &Store{cfg: cfg, present: now.UTC().Format(monthLayout), months: map[string]*month{}}
+	s := &Store{cfg: cfg, months: map[string]*month{}}
+	if cfg.Dir != "" {
+		s.newestFile = slices.Max(append(monthsIn(cfg.Dir), ""))
+	}
+	s.SetCalendar(calendar.Calendar{}, now)
+	return s
 }
 
 func (s *Store) monthLocked(name string) *month {
@@ -98,7 +107,7 @@ func (s *Store) Flush(now time.Time) (err error) {
 	s.disk.Lock()
 	defer s.disk.Unlock()
 	s.mu.Lock()
-	s.present = now.UTC().Format(monthLayout)
+	s.present = s.monthAtLocked(now)
 	s.monthLocked(s.present)
 	months := maps.Clone(s.months)
 	s.mu.Unlock()
@@ -226,5 +235,7 @@ func (s *Store) Attach(b *Book) {
 // month that has ended could not be seen. The next one may have begun at another node.
 func (s *Store) Keeps(name string, now time.Time) bool {
 	first, err := time.Parse(monthLayout, name)
-	return err == nil && first.Before(now.Add(24*time.Hour)) && (s.cfg.Dir != "" || name >= now.UTC().Format(monthLayout))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return err == nil && first.Before(now.Add(24*time.Hour)) && (s.cfg.Dir != "" || name >= s.monthAtLocked(now))
 }

@@ -48,8 +48,9 @@ func (p *program) applyCommand() *cobra.Command {
 		Use:   "apply -f FILE",
 		Short: "Change the nodes and budgets of a running cluster",
 		Long: `Send the nodes and budgets of a file to any node, which puts them in force in the
-whole cluster. Only the sections "nodes" and "budgets" are applied. If the file
-leaves one of them out, that section stays unchanged.
+whole cluster. Only the sections "nodes" and "budgets" are applied, with
+cluster.time_zone and cluster.first_day. If the file leaves out a section, that
+stays unchanged.
 
 The command first prints the plan: the changes, and the nodes that must
 acknowledge them. Decreases take effect at once; increases wait until all those

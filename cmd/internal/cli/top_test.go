@@ -38,7 +38,8 @@ func (p *process) call(tenant string) bool {
 
 func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	t.Parallel()
-	if left := time.Until(calendar.Month.Start(time.Now(), 1)); left < time.Minute {
+	_, end := calendar.Calendar{}.Window(calendar.Month, time.Now())
+	if left := time.Until(end); left < time.Minute {
 		<-time.After(left) // both start from 0 then
 	}
 	dir, id, admitted := t.TempDir(), epoch.IDOf("sk-secret").String(), 0

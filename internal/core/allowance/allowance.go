@@ -17,8 +17,9 @@
 //
 // table.go has these rules, and policy.go decides how much to claim. Tables travel in rows
 // (part.go) and in sheets (sheet.go), to new nodes and from leaving ones (handover.go), and
-// between lineages (counts.go). fold.go keeps them small, and correct.go lets an operator
-// change them. One goroutine owns a Book. The package is told the time.
+// between lineages (counts.go). fold.go keeps them small, correct.go lets an operator change
+// them, and calendar.go moves them to other windows. One goroutine owns a Book.
+// The package is told the time.
 package allowance
 
 import (
@@ -79,7 +80,11 @@ type Book struct {
 
 	tables map[uint64]*table // by key
 	open   []*table          // the present and the next window of each allowance
-	day    time.Time         // for which open was made
+
+	day, dayEnd time.Time // for which open was made
+
+	calendar, wishedCalendar calendar.Calendar // in force, and of the adopted epoch
+	hasCalendar              bool
 
 	unsaved bool
 	disk    Disk
@@ -144,6 +149,7 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	if b.adopted != nil && active {
 		b.enter(*b.adopted)
 	}
+	b.followCalendar(active)
 	if len(b.budgets) == 0 {
 		b.stocked = b.stocked || b.peers.members[b.self]
 		clear(b.peers.heard)
@@ -162,6 +168,7 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 		b.fold(t, now, wall)
 		b.plan(t, now, wall)
 		b.noteHandover(t)
+		b.noteShared(t, wall)
 	}
 	b.forgetEndedOnce()
 	b.part = b.part[:0]
@@ -195,35 +202,39 @@ func (b *Book) followRoster(wall time.Time, active bool) {
 }
 
 func (b *Book) openWindows(wall time.Time) {
-	day := calendar.Day.Start(wall, 0)
-	if day.Equal(b.day) {
+	if !b.day.IsZero() && !wall.Before(b.day) && wall.Before(b.dayEnd) {
 		return
 	}
 	b.forgetEnded()
-	b.day, b.open = day, b.open[:0]
+	b.day, b.dayEnd = b.calendar.Window(calendar.Day, wall)
+	b.open = b.open[:0]
 	for _, t := range b.tables {
 		t.budget = nil
 	}
 	for i := range b.budgets {
 		for _, a := range b.budgets[i].Allowances {
-			for n := range 2 {
-				b.open = append(b.open, b.openTable(&b.budgets[i], a, a.Per.Start(wall, n)))
-			}
+			present := b.openTable(&b.budgets[i], a, wall)
+			b.open = append(b.open, present, b.openTable(&b.budgets[i], a, present.end()))
 		}
 	}
+	b.carryStrays(wall)
 }
 
-func (b *Book) openTable(budget *Budget, a epoch.Allowance, start time.Time) *table {
+// openTable opens the window that holds a time.
+func (b *Book) openTable(budget *Budget, a epoch.Allowance, at time.Time) *table {
+	start, end := b.calendar.Window(a.Per, at)
+	former, _ := b.calendar.Window(a.Per, start.Add(-1))
 	s := StoredTable{Budget: budget.Name, Per: a.Per, Start: start}
 	t := b.tables[s.key()]
 	if t == nil {
-		s.Complete = start.After(a.Per.Start(b.since, 1)) // it was not open before since
+		s.Complete = b.since.Before(former) // it was not open before since
 		t = newTable(s)
 		b.tables[t.id] = t
 	}
-	if before := b.tables[(&StoredTable{Budget: s.Budget, Per: s.Per, Start: a.Per.Start(start, -1)}).key()]; t.Amount == 0 && before != nil {
+	if before := b.tables[(&StoredTable{Budget: s.Budget, Per: s.Per, Start: former}).key()]; t.Amount == 0 && before != nil {
 		t.Amount = before.Amount // a change may be under way for longer than a window
 	}
+	t.setEnd(end)
 	t.budget, t.wish = budget, a.Amount
 	return t
 }
@@ -276,5 +287,3 @@ func (b *Book) install(now int64, wall time.Time) {
 func (s *StoredTable) key() uint64 {
 	return xxhash.Sum64String(fmt.Sprintf("%s %d %s", s.Per, s.Start.Unix(), s.Budget))
 }
-
-func (s *StoredTable) end() time.Time { return s.Per.Start(s.Start, 1) }

@@ -30,6 +30,7 @@ type member struct {
 	disk     *Stored
 	diskFull bool
 	pending  bool // its epoch is not in force
+	calendar calendar.Calendar
 	inbox    map[string][]letter
 }
 
@@ -64,6 +65,7 @@ func (l *lab) start(m *member) {
 }
 
 func (l *lab) configure(m *member) {
+	m.SetCalendar(m.calendar)
 	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6}}, Roster{Names: l.roster})
 	l.step(m)
 }

@@ -19,11 +19,16 @@ import (
 //	counts  format, root (8 bytes), tables, hash of all that (8)
 //	table   0 for a day or 1 for a month, start in Unix seconds, length of the budget's
 //	        name, the name, number of claims, whole claims
+//
+// A window that is no day or month of UTC has 2 or 3, and its length in seconds after the start.
 const (
 	countsFormat = 1
 	countsMax    = 64 << 20 // bytes
 	tablesMax    = 1 << 14
 	nameMax      = 1 << 10
+	secondsMax   = 33 * 24 * 60 * 60 // of a window
+
+	kindMonth, kindWithEnd = 1, 2
 )
 
 // Counts returns all that was or may have been spent, or nil if that is nothing. Equal
@@ -36,11 +41,7 @@ func (b *Book) Counts() []byte {
 		if len(t.Claims) == 0 {
 			continue
 		}
-		p = append(p, 0)
-		if t.Per == calendar.Month {
-			p[len(p)-1] = 1
-		}
-		p = binary.AppendUvarint(binary.AppendUvarint(p, uint64(t.Start.Unix())), uint64(len(t.Budget)))
+		p = binary.AppendUvarint(t.appendWindow(p), uint64(len(t.Budget)))
 		p = binary.AppendUvarint(append(p, t.Budget...), uint64(len(t.Claims)))
 		for _, c := range t.Claims {
 			if c.Node == b.self {
@@ -53,6 +54,28 @@ func (b *Book) Counts() []byte {
 		return nil
 	}
 	return binary.BigEndian.AppendUint64(p, xxhash.Sum64(p))
+}
+
+func (s *StoredTable) appendWindow(p []byte) []byte {
+	var kind byte
+	if s.Per == calendar.Month {
+		kind = kindMonth
+	}
+	if s.End.IsZero() {
+		return binary.AppendUvarint(append(p, kind), uint64(s.Start.Unix()))
+	}
+	p = binary.AppendUvarint(append(p, kind|kindWithEnd), uint64(s.Start.Unix()))
+	return binary.AppendUvarint(p, uint64(s.End.Unix()-s.Start.Unix()))
+}
+
+func readWindow(r *varint.Reader) (t StoredTable, ok bool) {
+	kind := r.Uint(kindMonth | kindWithEnd)
+	t = StoredTable{Per: [...]calendar.Period{calendar.Day, calendar.Month}[kind&kindMonth], Start: time.Unix(int64(r.Uint(1<<37)), 0).UTC()}
+	if kind&kindWithEnd == 0 {
+		return t, t.in(calendar.Calendar{})
+	}
+	t.End = t.Start.Add(time.Duration(r.Uint(secondsMax)) * time.Second)
+	return t, t.End.After(t.Start)
 }
 
 // Inherit joins the result of any book's Counts to the tables. It reports false, and
@@ -73,9 +96,9 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 	r := varint.Reader{Rest: counts[:end]}
 	format := r.Fixed(1)
 	for s.Root = r.Fixed(8); len(r.Rest) > 0; {
-		t := StoredTable{Per: [...]calendar.Period{calendar.Day, calendar.Month}[r.Uint(1)], Start: time.Unix(int64(r.Uint(1<<37)), 0).UTC()}
+		t, valid := readWindow(&r)
 		size := int(r.Uint(nameMax))
-		if size > len(r.Rest) || !t.Per.Start(t.Start, 0).Equal(t.Start) || len(s.Tables) == tablesMax {
+		if size > len(r.Rest) || !valid || len(s.Tables) == tablesMax {
 			return s, false
 		}
 		t.Budget, r.Rest = string(r.Rest[:size]), r.Rest[size:]
@@ -93,7 +116,8 @@ func (b *Book) join(s *Stored) {
 			continue
 		}
 		if t == nil {
-			t = newTable(StoredTable{Budget: from.Budget, Per: from.Per, Start: from.Start})
+			t = newTable(StoredTable{Budget: from.Budget, Per: from.Per, Start: from.Start, End: from.End})
+			b.day = time.Time{} // it may be of another calendar
 			b.tables[t.id] = t
 		}
 		claims := make([]Claim, 0, len(from.Claims))

@@ -149,6 +149,7 @@ func (b *Book) take(now int64, node uint64, isVote bool, e *entry) {
 	}
 	b.learn(t, e.claims)
 	if isVote {
+		t.voted = true
 		t.votes[node] = vote{e.digest, e.flags&flagComplete != 0, int64(e.spent)}
 		if e.digest == b.digest(t) && b.peers.members[node] {
 			t.matched[node] = true

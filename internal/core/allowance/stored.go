@@ -16,6 +16,8 @@ type Stored struct {
 	Since  time.Time     `json:"since"`
 	Roster uint64        `json:"roster"`
 	Tables []StoredTable `json:"tables"`
+	// Calendar is the one that was in force.
+	Calendar calendar.Spec `json:"calendar,omitzero"`
 	// Outdated says that the node may have gone on after it saved this. Then the claims
 	// count, its own as spent, and the node has the standing of one without a disk.
 	Outdated bool `json:"-"`
@@ -28,6 +30,10 @@ type StoredTable struct {
 	Start  time.Time       `json:"start"`
 	Amount int64           `json:"amount"` // 0 until an epoch that has it is in force
 	Claims []Claim         `json:"claims"` // sorted by node
+	// End is zero for a day or a month of UTC.
+	End time.Time `json:"end,omitzero"`
+	// Shared is about when a peer last spoke of the window; zero if that is unknown.
+	Shared time.Time `json:"shared,omitzero"`
 	// Complete says that the node has forgotten no claim, so it counts towards a majority.
 	Complete bool `json:"complete"`
 	// Granted is the confirmed part of the node's own claim. It has spent at most Mark.
@@ -56,6 +62,9 @@ func (b *Book) restore(s Stored) {
 		return
 	}
 	b.since, b.sinceUnder = s.Since, s.Roster
+	if c, err := s.Calendar.Load(); err == nil { // otherwise the epoch's counts at once
+		b.SetCalendar(c)
+	}
 	for _, t := range s.Tables {
 		t.Claims = slices.Clone(t.Claims)
 		b.tables[t.key()] = newTable(t)
@@ -81,7 +90,7 @@ func (b *Book) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
 		return true
 	}
-	s := Stored{Root: b.cfg.Root, Since: b.since, Roster: b.sinceUnder}
+	s := Stored{Root: b.cfg.Root, Since: b.since, Roster: b.sinceUnder, Calendar: b.calendar.Spec()}
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		t := b.tables[key].StoredTable
 		t.Claims = slices.Clone(t.Claims)

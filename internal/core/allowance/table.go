@@ -26,6 +26,7 @@ type table struct {
 	agreed   agreement       // at this step
 	synced   bool            // a majority has had this life's table, so it knows its own last claim
 	claimed  bool            // this life has written a claim
+	voted    bool            // a peer has spoken of it since the last step
 	withdraw bool            // the claim is to be lowered to Granted
 
 	appetite

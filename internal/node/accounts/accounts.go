@@ -77,6 +77,7 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 		a.totals.store.Add(usage.Class{Budget: budget, Name: class}, id,
 			usage.Account{Name: x.Name, Requests: x.Requests, Used: x.Used, Refusals: x.Refusals, Refused: x.Refused})
 	}}
+	c.Calendar = func(days calendar.Calendar) { a.totals.store.SetCalendar(days, time.Now()) }
 	if a.deps.hasDisk() && !provisional {
 		c.Stored, c.Save, c.SetAside = a.counts.stored, a.counts.save, a.counts.setAside
 	}
@@ -113,7 +114,7 @@ func (a *Accounts) Run(ctx context.Context) error {
 			a.courier.pass(ctx, usage.UnsavedPart, true)
 		}
 		if a.on.Load() || a.totals.failure() != nil {
-			due = time.After(min(usageEvery, time.Until(calendar.Day.Start(time.Now(), 1))))
+			due = time.After(min(usageEvery, time.Until(a.totals.store.Midnight(time.Now()))))
 		}
 	}
 }

@@ -1,0 +1,103 @@
+package allowance
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+)
+
+// Another calendar has other windows. So that the change gives nothing away, each node moves the
+// claims of the running windows into the new calendar's present one, before it votes on that
+// (rule "count-follows-calendar"). Any majority there then has every claim that a majority had
+// confirmed before. The claims travel as they do between lineages, so they count once, however
+// many nodes bring them.
+
+// SetCalendar gives the calendar of the adopted epoch. It counts once that is in force: until
+// then the change may be abandoned, and a member may be of a version without calendars.
+func (b *Book) SetCalendar(c calendar.Calendar) {
+	if b.wishedCalendar = c; !b.hasCalendar {
+		b.calendar, b.hasCalendar = c, true
+	}
+}
+
+// Calendar returns the calendar in force.
+func (b *Book) Calendar() calendar.Calendar { return b.calendar }
+
+func (b *Book) followCalendar(active bool) {
+	//mutant:calendar-changes-last set true at 1
+	if active && b.wishedCalendar.Spec() != b.calendar.Spec() {
+		b.calendar, b.day, b.unsaved = b.wishedCalendar, time.Time{}, true
+	}
+}
+
+// end returns when the window ends.
+func (s *StoredTable) end() time.Time {
+	if !s.End.IsZero() {
+		return s.End
+	}
+	_, end := calendar.Calendar{}.Window(s.Per, s.Start)
+	return end
+}
+
+// setEnd leaves End empty for the windows that every version knows.
+func (s *StoredTable) setEnd(end time.Time) {
+	if s.End = end; s.in(calendar.Calendar{}) {
+		s.End = time.Time{}
+	}
+}
+
+// in reports whether the table is a window of c.
+func (s *StoredTable) in(c calendar.Calendar) bool {
+	start, end := c.Window(s.Per, s.Start)
+	return start.Equal(s.Start) && end.Equal(s.end())
+}
+
+// carryStrays empties the tables of other calendars that have not ended. They come from a change,
+// from another lineage, or from new rules for the same zone.
+func (b *Book) carryStrays(wall time.Time) {
+	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
+		from := b.tables[key]
+		if from.budget != nil || !from.end().After(wall) || from.in(b.calendar) {
+			continue
+		}
+		to := b.present(from.Budget, from.Per)
+		if to == nil {
+			continue // the allowance may come back
+		}
+		delete(b.tables, key)
+		from.lower(0)
+		b.unsaved = true
+		// A node that has been away since before the new window began knows nothing of it. The
+		// others have carried its claims into the window of that time.
+		//mutant:count-follows-calendar set false at 1
+		if from.Shared.IsZero() || !from.Shared.Before(to.Start) {
+			b.carry(from, to)
+		}
+	}
+}
+
+func (b *Book) carry(from, to *table) {
+	if own := from.claimOf(b.self); own.Units != from.spent() {
+		from.merge(Claim{Node: b.self, Version: own.Version + 1, Units: from.spent()})
+	}
+	var claims []Claim
+	for _, c := range from.Claims {
+		if c.Node != floorID {
+			claims = append(claims, c.moved(b.cfg.Root^from.id, b.cfg.Root^to.id))
+		}
+	}
+	b.learn(to, claims)
+	to.Complete = to.Complete && from.Complete
+	for _, p := range b.peers.heard {
+		p.due = true // only a sheet has room for such claims
+	}
+}
+
+// noteShared keeps [StoredTable].Shared. It is not worth a save of its own.
+func (m *membership) noteShared(t *table, wall time.Time) {
+	if t.voted || m.peers.others(m.self) == 0 {
+		t.Shared, t.voted = wall.UTC().Truncate(time.Second), false
+	}
+}

@@ -1,0 +1,35 @@
+package usage
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+)
+
+// SetCalendar says when months begin from now on.
+func (s *Store) SetCalendar(c calendar.Calendar, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calendar = c
+	s.present = s.monthAtLocked(now)
+}
+
+// Midnight returns the next time at which a month may end.
+func (s *Store) Midnight(now time.Time) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, end := s.calendar.Window(calendar.Day, now)
+	return end
+}
+
+// monthAtLocked names a month by the date of its first day. A change of calendar can make that
+// the month before one that has counts. Its bill may have been sent, so counting stays in the later.
+func (s *Store) monthAtLocked(now time.Time) string {
+	start, end := s.calendar.Window(calendar.Month, now)
+	next := s.calendar.In(end).Format(monthLayout)
+	begun := s.newestFile == next || s.months[next] != nil && len(s.months[next].book.Classes) > 0
+	if begun && s.calendar.Spec() != (calendar.Spec{}) {
+		return next
+	}
+	return s.calendar.In(start).Format(monthLayout)
+}
