@@ -92,7 +92,7 @@ func TestACrowdOfKeysInOneSetLeavesNoKeyTwiceAndSpendsNoCreditOfTheFuture(t *tes
 	}
 	wg.Wait()
 	seen := map[uint64]bool{}
-	s := &table.sets[0]
+	s := &table.pages.At(0)[0]
 	for w := range ways {
 		key := s[w].key.Load()
 		if key == busy || seen[key] && key != 0 {
@@ -238,7 +238,7 @@ func TestAMillionKeysStayInTheTableOfAHundredThousand(t *testing.T) {
 func TestOfTwoBucketsOfOneKeyTheOneThatLookupsFindStays(t *testing.T) {
 	table := New(1)
 	_, at := table.home(2)
-	s := &table.sets[0]
+	s := &table.pages.At(0)[0]
 	first, second := (at+3)%ways, (at+5)%ways // two have found it new at once
 	s[second].key.Store(2)
 	s[first].key.Store(2)

@@ -16,9 +16,9 @@
 //
 // Credit, caps and costs are in the caller's unit of credit, and at most MaxCap. Credit
 // wraps around at 2^64; a bucket left alone for so long that its word seems to be far ahead
-// of the credit is full. A key takes 64 bytes, and a table never grows: it has twice as
-// many buckets as it is made for keys, so that with that many about one set in fifty has
-// more keys than buckets.
+// of the credit is full. A key takes 64 bytes, and a table has twice as many buckets as it is
+// made for keys, so that with that many about one set in fifty has more keys than buckets. It
+// gets that memory a page at a time, as keys arrive.
 //
 // # Invariants
 //
@@ -31,7 +31,7 @@
 //
 // # Concurrency
 //
-// Every method may be called at any time from any goroutine. None takes a lock, waits or
-// allocates; a call that loses its bucket to other keys four times in a row gives up and
-// lets its request pass. The package reads no clock.
+// Every method may be called at any time from any goroutine. Only the first key of a page takes
+// a lock or allocates. A call that loses its bucket to other keys four times in a row gives up
+// and lets its request pass. The package reads no clock.
 package keyed

@@ -1,9 +1,12 @@
 package keyed
 
 import (
+	"hash/maphash"
 	"math/bits"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/subak-io/subak/enforce/internal/paged"
 )
 
 const (
@@ -12,6 +15,8 @@ const (
 	busy     = 1   // the key of a bucket that is being handed over
 	attempts = 4   // lookups of one call
 	setBytes = 256 // of one set
+
+	pageSets = paged.Bytes / setBytes
 )
 
 // MaxCap bounds Terms.Cap and Terms.Need.
@@ -30,7 +35,9 @@ type Terms struct {
 
 // Table is a bounded table of buckets. The zero value is unusable.
 type Table struct {
-	sets    []set
+	sets    uint64
+	id      uint64 // random; its buckets have it too
+	pages   paged.Array[[pageSets]set]
 	evicted atomic.Int64
 }
 
@@ -44,16 +51,23 @@ type Bucket struct {
 	// asked is what used would be if the work passed to Ask had been admitted. It is
 	// meaningful only while it is ahead of used.
 	asked atomic.Uint64
-	_     uint64
+	table uint64 // Table.id
 }
 
 // New returns a table for a number of keys, at least one.
 func New(keys int) *Table {
-	return &Table{sets: make([]set, max(1, (keys*perKey+ways-1)/ways))}
+	sets := max(1, (keys*perKey+ways-1)/ways)
+	t := &Table{sets: uint64(sets), id: maphash.String(maphash.MakeSeed(), "")}
+	t.pages.Init((sets+pageSets-1)/pageSets, func(page *[pageSets]set, _ uint64) {
+		for i := range pageSets * ways {
+			page[i/ways][i%ways].table = t.id
+		}
+	})
+	return t
 }
 
-// Bytes returns the table's size in memory.
-func (t *Table) Bytes() int { return len(t.sets) * setBytes }
+// Bytes returns the table's size in memory once it is full.
+func (t *Table) Bytes() int { return int(t.sets) * setBytes }
 
 // Evicted returns how many keys were forgotten for others.
 func (t *Table) Evicted() int64 { return t.evicted.Load() }
@@ -91,18 +105,28 @@ func (c Terms) inDebt(have uint64) bool { return -have-1 < max(c.Cap, c.Late) }
 
 // home returns the set of a key, and the way at which to look first.
 func (t *Table) home(key uint64) (*set, int) {
-	hi, lo := bits.Mul64(key, uint64(len(t.sets)))
-	return &t.sets[hi], int(lo >> (64 - 3))
+	hi, lo := bits.Mul64(key, t.sets)
+	return &t.pages.At(hi / pageSets)[hi%pageSets], int(lo >> (64 - 3))
 }
 
 // Fetch prefetches the first bucket to probe for a key.
-func (t *Table) Fetch(key uint64) { prefetch(unsafe.Pointer(t.First(key))) }
+func (t *Table) Fetch(key uint64) {
+	hi, lo := bits.Mul64(key, t.sets)
+	if page := t.pages.Peek(hi / pageSets); page != nil {
+		prefetch(unsafe.Pointer(&page[hi%pageSets][lo>>(64-3)]))
+	}
+}
 
 // find returns the bucket of a key, nil if it has none. If there are two, it is the
 // one that everybody else finds.
 func (t *Table) find(key uint64) *Bucket {
-	s, at := t.home(key)
-	for i := range ways {
+	hi, lo := bits.Mul64(key, t.sets)
+	page := t.pages.Peek(hi / pageSets)
+	if page == nil {
+		return nil
+	}
+	s, at := &page[hi%pageSets], lo>>(64-3)
+	for i := range uint64(ways) {
 		if b := &s[(at+i)%ways]; b.key.Load() == key {
 			return b
 		}
@@ -120,8 +144,7 @@ func (p *Place) Fetch() { prefetch(unsafe.Pointer(p.bucket.Load())) }
 // At returns the bucket at p, or nil if it is not in this table. Bucket.Take checks the
 // key.
 func (t *Table) At(p *Place) *Bucket {
-	b := p.bucket.Load()
-	if uintptr(unsafe.Pointer(b))-uintptr(unsafe.Pointer(unsafe.SliceData(t.sets))) < uintptr(len(t.sets))*setBytes {
+	if b := p.bucket.Load(); b != nil && b.table == t.id {
 		return b
 	}
 	return nil

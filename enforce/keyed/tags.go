@@ -4,15 +4,20 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"unsafe"
+
+	"github.com/subak-io/subak/enforce/internal/paged"
 )
 
 // Tags is a bounded table of one counter, a tag, for each key. It is set-associative like
 // [Table] but takes only 28 bytes for a key. It stores 31 bits of each key, so two keys of
 // one set share a tag about once in 2^28 lookups of new keys.
 type Tags struct {
-	sets    [][ways]Tag
+	sets    uint64
+	pages   paged.Array[[pageTagSets][ways]Tag]
 	evicted atomic.Int64
 }
+
+const pageTagSets = paged.Bytes / ways / uint64(unsafe.Sizeof(Tag{}))
 
 // Tag is one slot of Tags. A caller that is paused while its slot passes to another key
 // updates that key's Value once.
@@ -23,29 +28,37 @@ type Tag struct {
 
 // NewTags returns a table for a number of keys, with seven slots for every four.
 func NewTags(keys int) *Tags {
-	return &Tags{sets: make([][ways]Tag, max(1, (keys*7/4+ways-1)/ways))}
+	t := &Tags{sets: uint64(max(1, (keys*7/4+ways-1)/ways))}
+	t.pages.Init(int((t.sets+pageTagSets-1)/pageTagSets), nil)
+	return t
 }
 
 // Evicted returns how many keys were forgotten for others.
 func (t *Tags) Evicted() int64 { return t.evicted.Load() }
 
-func (t *Tags) home(key uint64) (set *[ways]Tag, first, fingerprint uint64) {
+func (t *Tags) home(key uint64) (set, first, fingerprint uint64) {
 	key *= 0x9e3779b97f4a7c15 // spreads keys that are small numbers
-	hi, lo := bits.Mul64(key, uint64(len(t.sets)))
-	return &t.sets[hi], lo >> (64 - 3), uint64(uint32(key) | 1<<31)
+	hi, lo := bits.Mul64(key, t.sets)
+	return hi, lo >> (64 - 3), uint64(uint32(key) | 1<<31)
 }
 
 // Fetch prefetches the first slot that Find will read.
 func (t *Tags) Fetch(key uint64) {
 	set, first, _ := t.home(key)
-	prefetch(unsafe.Pointer(&set[first]))
+	if page := t.pages.Peek(set / pageTagSets); page != nil {
+		prefetch(unsafe.Pointer(&page[set%pageTagSets][first]))
+	}
 }
 
 // Find returns the slot of a key, or nil.
 func (t *Tags) Find(key uint64) *Tag {
 	set, first, fingerprint := t.home(key)
+	page := t.pages.Peek(set / pageTagSets)
+	if page == nil {
+		return nil
+	}
 	for i := range uint64(ways) {
-		if slot := &set[(first+i)%ways]; slot.id.Load()>>32 == fingerprint {
+		if slot := &page[set%pageTagSets][(first+i)%ways]; slot.id.Load()>>32 == fingerprint {
 			return slot
 		}
 	}
@@ -55,7 +68,8 @@ func (t *Tags) Find(key uint64) *Tag {
 // Insert returns the slot of a key. A new key starts with the given value and note 0. In a
 // full set it replaces the key of least worth.
 func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
-	set, first, fingerprint := t.home(key)
+	at, first, fingerprint := t.home(key)
+	set := &t.pages.At(at / pageTagSets)[at%pageTagSets]
 	for {
 		var victim *Tag
 		var was uint64

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/paged"
 )
 
 // Table remembers, for a bounded number of refused requests, when their Retry-After
@@ -20,12 +21,15 @@ import (
 // full set the mark that ends sooner is evicted. A lost mark makes a repeat count as new, a
 // clash of tags makes a new request count as a repeat.
 //
-// The first mark allocates the words: they are most of a limiter's memory, and many budgets
-// never refuse anything.
+// Marks allocate the words: they are most of a limiter's memory, and many budgets refuse little.
 type Table struct {
 	size  int // a power of two
-	words atomic.Pointer[[]atomic.Uint64]
+	words paged.Array[page]
 }
+
+const pageWords = paged.Bytes / 8
+
+type page [pageWords]atomic.Uint64
 
 const (
 	grain     = int64(10 * time.Millisecond)
@@ -34,23 +38,13 @@ const (
 
 // NewTable returns a table of at least n entries.
 func NewTable(n int) *Table {
-	return &Table{size: 1 << bits.Len(uint(max(n, 2)-1))}
+	t := &Table{size: 1 << bits.Len(uint(max(n, 2)-1))}
+	t.words.Init(max(t.size/pageWords, 1), nil)
+	return t
 }
 
 // Size returns the number of entries.
 func (t *Table) Size() int { return t.size }
-
-// allocated returns the words, allocating them on first use.
-func (t *Table) allocated() []atomic.Uint64 {
-	if words := t.words.Load(); words != nil {
-		return *words
-	}
-	words := make([]atomic.Uint64, t.size)
-	if t.words.CompareAndSwap(nil, &words) {
-		return words
-	}
-	return *t.words.Load()
-}
 
 // Mix makes one key of client and class (the finaliser of splitmix64).
 func Mix(client uint64, class int) uint64 {
@@ -60,8 +54,11 @@ func Mix(client uint64, class int) uint64 {
 	return x ^ x>>31
 }
 
-func setOf(words []atomic.Uint64, key uint64) (a, b *atomic.Uint64) {
-	i := key & uint64(len(words)-1)
+// pageOf returns the index of a key's page.
+func (t *Table) pageOf(key uint64) uint64 { return key & uint64(t.size-1) / pageWords }
+
+func (t *Table) setOf(words *page, key uint64) (a, b *atomic.Uint64) {
+	i := key & uint64(t.size-1) % pageWords
 	return &words[i], &words[i^1]
 }
 
@@ -122,11 +119,11 @@ func (m Mark) Known() bool { return m.state != unmarked }
 
 // Find returns the mark of a request.
 func (t *Table) Find(now int64, key uint64) Mark {
-	words := t.words.Load()
+	words := t.words.Peek(t.pageOf(key))
 	if words == nil {
-		return Mark{} // nothing was ever marked
+		return Mark{} // nothing was ever marked there
 	}
-	word, other := setOf(*words, key)
+	word, other := t.setOf(words, key)
 	w := word.Load()
 	if (w^key)>>tagShift != 0 {
 		if word, w = other, other.Load(); (w^key)>>tagShift != 0 {
@@ -167,7 +164,7 @@ func (t *Table) Refused(now int64, key uint64, m Mark, after time.Duration) {
 		m.watch(now, after)
 		return
 	}
-	a, b := setOf(t.allocated(), key)
+	a, b := t.setOf(t.words.At(t.pageOf(key)), key)
 	// A key keeps its word: Find looks no further than the first with its tag.
 	if wa, wb := a.Load(), b.Load(); (wa^key)>>tagShift != 0 && ((wb^key)>>tagShift == 0 || left(now, wa) > left(now, wb)) {
 		a = b

@@ -8,7 +8,7 @@ import (
 
 func TestTheTableOfRetriesIsMadeByTheFirstMarkOnce(t *testing.T) {
 	table := NewTable(1 << 10)
-	if table.Find(0, 1).Repeat() || table.words.Load() != nil {
+	if table.Find(0, 1).Repeat() || table.words.Peek(0) != nil {
 		t.Error("looking made the table, or found something in none")
 	}
 	var all sync.WaitGroup
@@ -21,7 +21,7 @@ func TestTheTableOfRetriesIsMadeByTheFirstMarkOnce(t *testing.T) {
 			t.Errorf("mark %d is lost: it went into a table that another one replaced", k)
 		}
 	}
-	if got := len(*table.words.Load()); got != 1<<10 {
-		t.Errorf("%d words, want %d", got, 1<<10)
+	if table.words.Peek(1) != nil {
+		t.Error("a page without marks was made")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/paged"
 )
 
 // Every tenant has a tag, but only a few thousand have an account: a name, counters, a rule
@@ -42,6 +43,7 @@ type account struct {
 	length    uint8 // of label
 	label     [labelMax]byte
 	name      string // label, once the control loop has needed it; guarded by roster.mu
+	heat      int64  // recent units, fading; guarded by roster.mu
 }
 
 // entry is all of an account that the usual admission touches. Entries are in an array of
@@ -75,34 +77,48 @@ func (u *usage) admit(cost int64) {
 // roster is the accounts of a class. A tenant's tag has a note of its account's index, and of
 // the edition of the pinned names against which the tenant's name was checked.
 type roster struct {
-	accounts *[accounts + bucket.StripesMax]account // [0] is unused; see restOf for the last ones
-	entries  *[accounts + bucket.StripesMax*restSpacing]entry
+	accounts paged.Array[[pageAccounts]account] // the first is unused; see restOf for the last ones
+	entries  paged.Array[[pageEntries]entry]
 	edition  atomic.Uint32 // 16 bits, never 0
 	pinned   atomic.Pointer[map[string]*account]
 	free     atomic.Int32 // accounts that requests may take
 	cursor   atomic.Int64 // where to look for one, modulo their number
 
 	mu      sync.Mutex // guards what follows, and every change of state but an opening
-	heat    [accounts]int64
 	weights map[string]Weight
 	rules   map[string]Rule
 	pending []Use // of accounts that were freed between two calls of Collect
 }
 
+// Accounts are opened in order, so a class with few tenants has one page of each array.
+const pageAccounts, pageEntries = 16, 256
+
 func newRoster() *roster {
-	b := &roster{accounts: new([accounts + bucket.StripesMax]account), entries: new([accounts + bucket.StripesMax*restSpacing]entry)}
-	for core := range bucket.StripesMax {
-		b.accounts[restOf(core)].entry = &b.entries[restEntry(core)]
-	}
-	for i := range accounts {
-		b.accounts[i].index, b.accounts[i].entry = uint16(i), &b.entries[i]
-	}
-	b.accounts[0].state.Store(accountBusy)
+	b := &roster{}
+	b.entries.Init((accounts+bucket.StripesMax*restSpacing)/pageEntries, nil)
+	b.accounts.Init((accounts+bucket.StripesMax)/pageAccounts, b.prepare)
 	b.free.Store(accounts - 1)
 	b.edition.Store(1)
 	b.pinned.Store(&map[string]*account{})
 	return b
 }
+
+// prepare connects a new page of accounts to their entries.
+func (b *roster) prepare(page *[pageAccounts]account, index uint64) {
+	for k := range page {
+		i := int(index)*pageAccounts + k
+		at := i
+		if i >= accounts {
+			at = restEntry(i - accounts)
+		}
+		page[k].index, page[k].entry = uint16(i), &b.entries.At(uint64(at / pageEntries))[at%pageEntries]
+	}
+	if index == 0 {
+		page[0].state.Store(accountBusy)
+	}
+}
+
+func (b *roster) account(i uint64) *account { return &b.accounts.At(i / pageAccounts)[i%pageAccounts] }
 
 // restOf returns the index at which a core counts all tenants that have no account.
 func restOf(core int) int { return accounts + core&(bucket.StripesMax-1) }
@@ -116,7 +132,7 @@ func (b *roster) usageOf(a *account, core int) *usage {
 	if a != nil {
 		return &a.usage
 	}
-	return &b.accounts[restOf(core)].usage
+	return &b.account(uint64(restOf(core))).usage
 }
 
 // noted returns the account of a note, if it is still the tenant's, and whether the note is
@@ -126,7 +142,7 @@ func (b *roster) noted(note uint32, key uint64) (a *account, current bool) {
 	if uint16(note) == 0 {
 		return nil, current && b.free.Load() <= 0
 	}
-	if a = &b.accounts[note%accounts]; a.key.Load() != key {
+	if a = b.account(uint64(note % accounts)); a.key.Load() != key {
 		return nil, false
 	}
 	return a, current
@@ -159,7 +175,7 @@ func (b *roster) open(name string) *account {
 		}
 	}
 	for i := b.cursor.Load(); ; i++ { // one of the free accounts is now this caller's
-		if a := &b.accounts[i%accounts]; a.state.Load() == accountFree && a.state.CompareAndSwap(accountFree, accountBusy) {
+		if a := b.account(uint64(i % accounts)); a.state.Load() == accountFree && a.state.CompareAndSwap(accountFree, accountBusy) {
 			bucket.Raise(&b.cursor, i+1)
 			a.begin(name)
 			return a
@@ -221,14 +237,14 @@ func (f *Fair) Collect() (uses []Use) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range b.opened() {
-		a := &b.accounts[i]
+		a := b.account(uint64(i))
 		state := a.state.Load()
 		if state < accountOpen {
 			continue
 		}
 		b.drain(a)
 		if state == accountClosing {
-			b.heat[i] = 0
+			a.heat = 0
 			a.key.Store(0)
 			a.state.Store(accountFree)
 			b.free.Add(1)
@@ -242,8 +258,12 @@ func (f *Fair) Collect() (uses []Use) {
 		}
 	}
 	rest := Use{Rest: true}
-	for core := range bucket.StripesMax {
-		b.accounts[restOf(core)].drainTo(&rest)
+	for i := uint64(accounts); i < accounts+bucket.StripesMax; i += pageAccounts {
+		if page := b.accounts.Peek(i / pageAccounts); page != nil {
+			for k := range page {
+				page[k].drainTo(&rest)
+			}
+		}
 	}
 	if uses, b.pending = b.pending, nil; rest != (Use{Rest: true}) {
 		uses = append(uses, rest)
@@ -255,8 +275,7 @@ func (f *Fair) Collect() (uses []Use) {
 func (b *roster) drain(a *account) {
 	var use Use
 	a.drainTo(&use)
-	heat := &b.heat[a.index]
-	*heat += min(max(use.Used+use.Refused, 0), bucket.MaxCost)<<10 - *heat/64
+	a.heat += min(max(use.Used+use.Refused, 0), bucket.MaxCost)<<10 - a.heat/64
 	if use != (Use{}) {
 		use.Name = a.tenant()
 		b.pending = append(b.pending, use)
@@ -265,11 +284,11 @@ func (b *roster) drain(a *account) {
 
 // lightest returns the open accounts that are not pinned, the least used first.
 func (b *roster) lightest(pinned map[string]*account) (all []*account) {
-	for i := range b.accounts {
-		if a := &b.accounts[i]; a.state.Load() == accountOpen && pinned[a.tenant()] != a {
+	for i := range b.opened() {
+		if a := b.account(uint64(i)); a.state.Load() == accountOpen && pinned[a.tenant()] != a {
 			all = append(all, a)
 		}
 	}
-	slices.SortFunc(all, func(x, y *account) int { return cmp.Compare(b.heat[x.index], b.heat[y.index]) })
+	slices.SortFunc(all, func(x, y *account) int { return cmp.Compare(x.heat, y.heat) })
 	return all
 }

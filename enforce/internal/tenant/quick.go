@@ -95,17 +95,22 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	note, was, front := tag.Note(), tag.Value.Load(), v.at.Load()
 	index := uint64(note % accounts)
 	none := uint64(int64(index-1) >> 63) // all ones if the tenant has no account
-	e := &b.entries[index|none&uint64(restEntry(core))]
+	at := index | none&uint64(restEntry(core))
+	entries := b.entries.Peek(at / pageEntries)
+	if entries == nil {
+		return false
+	}
+	e := &entries[at%pageEntries]
 	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.edition.Load()) != 0 {
 		return false
 	}
 	// Flows and runs matter little at rates that have leases. Below those, they are worth a cache miss.
-	if !leased && (g.Deep() || index != 0 && b.accounts[index].mixed(r)) {
+	if !leased && (g.Deep() || index != 0 && b.account(index).mixed(r)) {
 		return false
 	}
 	step, large := min(r.Cost*unitStep, stepMax), min(max(r.Cost, f.largest)*unitStep, stepMax)
 	if note&pinnedNote != 0 {
-		a := &b.accounts[index]
+		a := b.account(index)
 		w := a.weight.Load()
 		if a.limit.Load() != nil || a.tagWeight.Load() != w {
 			return false
@@ -123,7 +128,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	own.CountAdmitted(r.Cost, false, false)
 	e.requests.Add(1)
 	if r.Cost != 1 {
-		b.accounts[index|none&uint64(restOf(core))].extra.Add(r.Cost - 1)
+		b.account(index | none&uint64(restOf(core))).extra.Add(r.Cost - 1)
 	}
 	return true
 }

@@ -65,7 +65,7 @@ func (b *roster) pin() {
 // else that of the lightest tenant.
 func (b *roster) supply(pinned map[string]*account) {
 	for i := range b.opened() {
-		if a := &b.accounts[i]; a.state.Load() == accountOpen {
+		if a := b.account(uint64(i)); a.state.Load() == accountOpen {
 			if have, wanted := pinned[a.tenant()]; wanted && have == nil {
 				pinned[a.name] = a
 			}

@@ -29,8 +29,8 @@ type Request struct {
 	Flow           uint64 // see FlowOf
 }
 
-// Table is the tenants of one class. Its size is fixed, however many names clients invent. A nil
-// Table is a class that does not tell tenants apart.
+// Table is the tenants of one class. Its memory follows use up to a bound, however many names
+// clients invent. A nil Table is a class that does not tell tenants apart.
 type Table struct {
 	buckets *bucket.Group
 	class   int

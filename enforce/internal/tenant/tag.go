@@ -71,7 +71,7 @@ const unknownLag = 1 << 62
 func (f *Fair) insert(key, front uint64) *keyed.Tag {
 	return f.tags.Insert(key, front-unknownLag, func(t *keyed.Tag) int64 {
 		worth := -lagOf(t.Value.Load(), front, leadMax)
-		if i := t.Note() % accounts; i != 0 && f.tags.Find(f.roster.accounts[i].key.Load()) == t {
+		if i := t.Note() % accounts; i != 0 && f.tags.Find(f.roster.account(uint64(i)).key.Load()) == t {
 			worth += 4 * leadMax
 		}
 		return worth
