@@ -51,11 +51,7 @@ func (t *Tenant) AllowN(n int64) bool {
 }
 
 func (t *Tenant) decide(b *bound, now, n int64) bool {
-	name := ""
-	if b.way.Fair(b.class) {
-		name = t.name
-	}
-	v := b.way.DecideRequest(now, &admit.Request{Class: b.class, Cost: n, Tenant: t.key, Name: name}, &t.place)
+	v := b.way.DecideRequest(now, &admit.Request{Class: b.class, Cost: n, Tenant: t.key, Name: t.name}, &t.place)
 	return v.OK || t.class.moved(b) && t.AllowN(n)
 }
 

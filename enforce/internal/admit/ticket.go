@@ -167,6 +167,9 @@ const ownWait time.Duration = -1
 // wait has passed, a refused request counts as a repeat.
 func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
+	if t.why != cause.None && t.why != cause.Sibling {
+		t.tenant.NoteRefusal(now, r.Name)
+	}
 	switch {
 	case t.why == cause.None:
 		t.tenant.CountAdmitted(int(t.core), dominant, t.mark)

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/paged"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -34,9 +35,10 @@ type Request struct {
 type Table struct {
 	buckets *bucket.Group
 	class   int
-	part    *bucket.Part // what each bound is granted; nil if there are none
-	bounds  *keyed.Table // what each has spent
-	fair    *Fair        // nil unless the class is fair
+	part    *bucket.Part             // what each bound is granted; nil if there are none
+	bounds  *keyed.Table             // what each has spent
+	fair    *Fair                    // nil unless the class is fair
+	refused *paged.Array[refusedSet] // nil if it is
 
 	_      [64]byte
 	excess atomic.Int64 // units that were refused and are no demand
@@ -52,9 +54,13 @@ func NewTable(buckets *bucket.Group, class, keys int, fair *FairConfig, now int6
 	}
 	if fair != nil {
 		tb.fair = newFair(buckets, class, *fair, now)
-	} else if tb.part == nil {
+		return tb
+	}
+	if tb.part == nil {
 		return nil
 	}
+	tb.refused = new(paged.Array[refusedSet])
+	tb.refused.Init(refusedSets, nil)
 	return tb
 }
 
@@ -66,6 +72,9 @@ func (tb *Table) Inherit(old *Table) {
 	tb.excess.Store(old.excess.Load())
 	if tb.part.Continues(old.part) && tb.bounds.Bytes() == old.bounds.Bytes() {
 		tb.bounds = old.bounds
+	}
+	if tb.refused != nil && old.refused != nil {
+		tb.refused = old.refused
 	}
 	if tb.fair != nil && old.fair != nil {
 		tb.fair.inherit(old.fair)

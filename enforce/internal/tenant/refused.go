@@ -1,0 +1,128 @@
+package tenant
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A class that only bounds its tenants has no accounts, because an admission there counts nothing
+// by name. To say who is refused, it remembers the tenants that were refused most lately. A new
+// one replaces the least refused of its set, so invented names displace only each other.
+
+const (
+	refusedSets, refusedWays = 32, 8
+	// Rates are averaged over refusedSpan.
+	refusedSpan = int64(5 * time.Second)
+)
+
+// Refused is a tenant of a class that is not fair, since its first refusal that is remembered.
+type Refused struct {
+	Name            string
+	Refusals, Units int64
+	Rate            float64 // recent units per second
+}
+
+type refusedTenant struct {
+	key             atomic.Uint64
+	refusals, units atomic.Int64
+	// The units of the span with this number, and of the one before.
+	span, present, past atomic.Int64
+
+	length uint8 // of label; both are guarded by the set's lock
+	label  [labelMax]byte
+}
+
+type refusedSet struct {
+	mu      sync.Mutex // requests only try it
+	tenants [refusedWays]refusedTenant
+}
+
+// NoteRefusal counts a refusal by name in a class that is not fair.
+func (t *Tenant) NoteRefusal(now int64, name string) {
+	if !t.bounded || t.fair != nil {
+		return
+	}
+	set := t.table.refused.At(t.key % refusedSets)
+	if x := set.find(t.key); x != nil {
+		x.count(now, t.cost)
+	} else if set.mu.TryLock() {
+		set.add(now, t.key, name).count(now, t.cost)
+		set.mu.Unlock()
+	}
+}
+
+func (s *refusedSet) find(key uint64) *refusedTenant {
+	for i := range s.tenants {
+		if s.tenants[i].key.Load() == key {
+			return &s.tenants[i]
+		}
+	}
+	return nil
+}
+
+// add needs the lock.
+func (s *refusedSet) add(now int64, key uint64, name string) *refusedTenant {
+	if x := s.find(key); x != nil {
+		return x
+	}
+	x := &s.tenants[0]
+	least := x.recent(now)
+	for i := 1; i < refusedWays; i++ {
+		y := &s.tenants[i]
+		if recent := y.recent(now); recent < least || recent == least && y.refusals.Load() < x.refusals.Load() {
+			x, least = y, recent
+		}
+	}
+	x.key.Store(key)
+	for _, n := range [...]*atomic.Int64{&x.refusals, &x.units, &x.present, &x.past} {
+		n.Store(0)
+	}
+	x.length = uint8(len(appendLabel(x.label[:0], name)))
+	return x
+}
+
+func (x *refusedTenant) count(now, cost int64) {
+	if span, was := now/refusedSpan, x.span.Load(); span > was && x.span.CompareAndSwap(was, span) {
+		if x.past.Store(x.present.Swap(0)); span > was+1 {
+			x.past.Store(0)
+		}
+	}
+	x.refusals.Add(1)
+	x.units.Add(cost)
+	x.present.Add(cost)
+}
+
+// recent estimates the units of the last refusedSpan.
+func (x *refusedTenant) recent(now int64) float64 {
+	left := 1 - float64(now%refusedSpan)/float64(refusedSpan)
+	switch age := now/refusedSpan - x.span.Load(); {
+	case age <= 0:
+		return float64(x.present.Load()) + left*float64(x.past.Load())
+	case age == 1:
+		return left * float64(x.present.Load())
+	}
+	return 0
+}
+
+// MostRefused returns the tenants that are remembered, and false if the class does not count them.
+// tb may be nil.
+func (tb *Table) MostRefused(now int64) (list []Refused, counted bool) {
+	if tb == nil || tb.refused == nil {
+		return nil, false
+	}
+	for i := range uint64(refusedSets) {
+		set := tb.refused.Peek(i)
+		if set == nil {
+			continue
+		}
+		set.mu.Lock()
+		for k := range set.tenants {
+			if x := &set.tenants[k]; x.key.Load() != 0 {
+				list = append(list, Refused{string(x.label[:x.length]), x.refusals.Load(), x.units.Load(), x.recent(now) / time.Duration(refusedSpan).Seconds()})
+			}
+		}
+		set.mu.Unlock()
+	}
+	return list, true
+}
