@@ -63,7 +63,7 @@ type Options struct {
 	// Log receives the node's log; nil discards it.
 	Log *slog.Logger
 	// Drain bounds how long Close waits for requests at the node's own listeners.
-	// 0 means 10 s.
+	// 0 means node.drain of the configuration.
 	Drain time.Duration
 	// Version is shown in the status and in budget_node_info. "" means Subak's own
 	// version, which budget_build_info names in any case.

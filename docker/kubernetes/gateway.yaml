@@ -194,7 +194,7 @@ spec:
           type: RuntimeDefault
       serviceAccountName: subak
       automountServiceAccountToken: false
-      # After the preStop delay, draining takes up to 8 s and leaving a few more.
+      # After the preStop delay, draining takes up to node.drain and leaving a few seconds more.
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname

@@ -165,7 +165,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       automountServiceAccountToken: false
-      # After the preStop delay, draining takes up to 8 s and leaving a few more.
+      # After the preStop delay, draining takes up to node.drain and leaving a few seconds more.
       terminationGracePeriodSeconds: 30
       containers:
         - name: subak

@@ -17,6 +17,7 @@ type call struct {
 	home    *Door    // whose pool it comes from
 	judged  []judged // by descriptor
 	tickets []admit.Ticket
+	decided bool // the tickets have outcomes, and not those of their last use
 	now     int64
 	out     out
 }
@@ -26,6 +27,7 @@ type judged struct {
 	class  *class // nil: nothing can be charged
 	ticket int    // index, -1 for none
 	ok     bool   // ignoring the other descriptors
+	denied bool   // by OnUnknown
 	reason enforce.Reason
 	// For the answer.
 	quota enforce.Quota
@@ -49,12 +51,13 @@ func (s *Service) answer(c *call) {
 	allowed := true
 	for i := range c.descriptors {
 		j := s.classify(c, &c.descriptors[i])
-		allowed = allowed && j.ok
+		allowed, j.denied = allowed && j.ok, !j.ok
 		c.judged = append(c.judged, j)
 	}
 	c.now = s.deps.Now()
 	// A call that OnUnknown denies is not demand: no share could admit it.
-	ok := (allowed || s.cfg.Shadow) && s.decide(c) && allowed
+	c.decided = allowed || s.cfg.Shadow
+	ok := c.decided && s.decide(c) && allowed
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/accesslog"
 )
 
 // Config describes one rate limit service. Name is required, and so is Default under
@@ -98,6 +99,8 @@ type Deps struct {
 	Rand func() uint64
 	// Log gets panics, with their stack; nil discards.
 	Log *slog.Logger
+	// Access is the access log of a node, or nil.
+	Access *accesslog.Log
 }
 
 // Validate returns every error in the configuration that does not depend on the

@@ -52,7 +52,7 @@ func (d *Door) Register(r grpc.ServiceRegistrar) {
 const keepRaw = 16 << 10
 
 // handle answers one call. codec.Marshal returns the call to the pool.
-func handle(srv any, _ context.Context, receive func(any) error, _ grpc.UnaryServerInterceptor) (res any, err error) {
+func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryServerInterceptor) (res any, err error) {
 	d := srv.(*Door)
 	c, _ := d.calls.Get().(*call)
 	if c == nil {
@@ -71,6 +71,7 @@ func handle(srv any, _ context.Context, receive func(any) error, _ grpc.UnarySer
 		}
 	}()
 	s.answer(c)
+	s.logAccess(ctx, c)
 	return c, nil
 }
 

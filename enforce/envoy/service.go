@@ -128,7 +128,7 @@ func (s *Service) class(to *Target) (*class, error) {
 
 // ShouldRateLimit judges one call, all of its descriptors or none. It never fails: an Envoy
 // that fails open would let the request pass.
-func (s *Service) ShouldRateLimit(_ context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
+func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
 	var c call
 	var err error
 	if c.raw, err = (proto.MarshalOptions{AllowPartial: true}).Marshal(r); err != nil {
@@ -138,6 +138,7 @@ func (s *Service) ShouldRateLimit(_ context.Context, r *ratelimitv3.RateLimitReq
 		return nil, err
 	}
 	s.answer(&c)
+	s.logAccess(ctx, &c)
 	res := &ratelimitv3.RateLimitResponse{}
 	return res, proto.Unmarshal(c.out, res)
 }

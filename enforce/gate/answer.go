@@ -52,6 +52,9 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 	c.measurement.Begin(x, r.URL.Path)
 	defer c.measurement.End()
 	res, problem := x.Send() //nolint:bodyclose // Relay closes it
+	if to := x.Out().URL; to != r.URL {
+		c.backend = to.Host
+	}
 	if problem == nil {
 		c.measurement.Answered(res)
 		h := x.Head()
@@ -149,6 +152,9 @@ func (g *Gate) unread(w http.ResponseWriter, r *http.Request) {
 
 // writeProblem sends an error response other than a rate limit refusal.
 func (g *Gate) writeProblem(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
+	if logged, ok := w.(*recorder); ok {
+		logged.problem = p
+	}
 	h := w.Header()
 	if p.Retry {
 		h["Retry-After"] = []string{"1"}

@@ -17,6 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/internal/accesslog"
 )
 
 // Config describes one listener's gate. Name is required; a gate without backends serves
@@ -37,6 +38,9 @@ type Config struct {
 	// TrustedPeers, if not empty, are the only addresses whose headers are trusted. From
 	// others, forwarding headers are ignored and rules on headers do not match.
 	TrustedPeers []netip.Prefix
+	// ProxyProtocolFrom are the peers whose connections begin with a header of the PROXY
+	// protocol. The address in it takes the peer's place. Used by NewServer.
+	ProxyProtocolFrom []netip.Prefix
 	// Headers selects the quota fields of responses.
 	Headers HeaderMode
 	// QuietAdmitted leaves them off admitted responses (about 0.4 us each).
@@ -227,6 +231,8 @@ type Deps struct {
 	// Log gets backend failures: the start and end of an outage, and at debug level each
 	// request that failed; nil discards.
 	Log *slog.Logger
+	// Access is the access log of a node, or nil.
+	Access *accesslog.Log
 }
 
 // Validate returns every error in the configuration that does not depend on

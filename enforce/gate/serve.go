@@ -10,28 +10,40 @@ import (
 
 // ServeHTTP judges and then forwards or refuses one request.
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var c call
+	if g.deps.Access.On() {
+		g.serveLogged(w, r, &c)
+	} else {
+		g.serve(w, r, &c)
+	}
+}
+
+func (g *Gate) isCheck(r *http.Request) bool {
+	return g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path
+}
+
+func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 	switch {
-	case g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path:
-		g.serveCheck(w, r)
+	case g.isCheck(r):
+		g.serveCheck(w, r, c)
 	case len(g.cfg.Backends) == 0:
 		g.writeProblem(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "this listener only serves " + g.cfg.Check.Path})
 	default:
-		g.serveProxy(w, r)
+		g.serveProxy(w, r, c)
 	}
 }
 
 // serveProxy charges last. What Arrive turns away (a loop, too many in flight, too large a
 // body) and what gets no seat has paid nothing.
-func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request) {
+func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem := g.proxy.Arrive(r); problem != nil {
 		g.turnAway(w, r, problem)
 		return
 	}
 	defer g.proxy.Depart()
 
-	var c call
 	c.request.Read(r, &g.trust)
-	g.match(&c)
+	g.match(c)
 	if g.proxy.HasSeats() && c.request.Problem == "" {
 		tenant, class, classes := c.bill.Rank()
 		var problem *proxy.Problem
@@ -41,9 +53,9 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request) {
 		}
 		defer c.seat.Leave()
 	}
-	switch g.decide(&c, r) {
+	switch c.verdict = g.decide(c, r); c.verdict {
 	case http.StatusOK:
-		g.pass(w, r, &c)
+		g.pass(w, r, c)
 	case http.StatusTooManyRequests:
 		g.refuse(w, r, &c.bill)
 	case http.StatusForbidden:
@@ -54,15 +66,15 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request) {
 }
 
 // serveCheck judges the request that a forward-auth request describes.
-func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request) {
-	var c call
+func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	if !c.request.ReadCheck(r, &g.trust) {
 		g.tally.forged.Add(1)
 		g.refuseCheck(w, r, http.StatusForbidden)
 		return
 	}
-	g.match(&c)
-	g.answerCheck(w, r, &c.bill, g.decide(&c, nil))
+	g.match(c)
+	c.verdict = g.decide(c, nil)
+	g.answerCheck(w, r, &c.bill, c.verdict)
 }
 
 // call is one request on its way through the gate. It stays on the stack.
@@ -74,6 +86,8 @@ type call struct {
 	unmatched, ruled bool
 	seat             *proxy.Seat          // nil unless the proxy has seats
 	measurement      *billing.Measurement // nil if all costs are fixed
+	verdict          int                  // of decide; 0 if the request did not get that far
+	backend          string               // the last that was tried
 }
 
 // match writes the bill of the rules that match. Renew has compiled each rule's charges, and

@@ -28,6 +28,7 @@ func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	s, err := httpserver.New(httpserver.Config{
 		HeaderBytes: l.HeaderBytes, Connections: l.Connections, HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout,
 		WriteStall: l.WriteStall, TLS: cfg.TLS, Fast: cfg.Check.Enabled && len(cfg.Backends) == 0,
+		ProxyProtocolFrom: cfg.ProxyProtocolFrom,
 	}, h, logOf(log, cfg.Name))
 	if err != nil {
 		return nil, err
@@ -39,10 +40,13 @@ func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 // http.ErrServerClosed. It may be called once.
 func (s *Server) Serve(ln net.Listener) error { return s.server.Serve(ln) }
 
-// Shutdown accepts nothing more and tells clients: HTTP/1.1 by Connection:
-// close, HTTP/2 by GOAWAY, WebSockets by a close frame (1001, going away). It
-// waits until ctx ends for what is under way, then returns ctx's error and
-// leaves the rest to Close.
+// ShutdownGrace is how long Shutdown still takes requests on the connections that are open.
+const ShutdownGrace = httpserver.Grace
+
+// Shutdown accepts no more connections and tells clients: HTTP/1.1 by Connection: close, and
+// HTTP/2 by GOAWAY. WebSockets get a close frame (1001, going away) 8 s before ctx's deadline,
+// or at once if it has none. Shutdown waits until ctx ends for what is under way, then returns
+// ctx's error and leaves the rest to Close.
 func (s *Server) Shutdown(ctx context.Context) error { return s.server.Shutdown(ctx) }
 
 // Close cuts everything off.

@@ -60,6 +60,7 @@ func check(r *strict.Report, c *Config, self bool) {
 	k.membership()
 	k.ownMembership()
 	k.node()
+	k.drain()
 	k.gossip()
 	k.protocol()
 	k.admin()

@@ -43,6 +43,7 @@ func (k doorChecker) listener(path string, l *Listener) {
 		k.backend(fmt.Sprintf("%s.backends[%d]", path, i), &l.Backends[i])
 	}
 	k.masked(path+".trusted_peers", l.TrustedPeers)
+	k.masked(path+".proxy_protocol_from", l.ProxyProtocolFrom)
 	between(k.Report, path+".retry_jitter", l.RetryJitter, 0, maxJitter, jitterFix)
 	between(k.Report, path+".response_timeout", l.ResponseTimeout, 1, maxResponse, "write 60s")
 	k.headers(path+".add_headers", l.AddHeaders)

@@ -43,6 +43,8 @@ node:
   # true reloads this file when it changes, as SIGHUP does (flag --watch). It also
   # follows a Kubernetes ConfigMap. Default false.
   watch: false
+  # How long requests under way may go on when the node stops. 1s to 24h. Default 8s.
+  drain: 8s
 
 # ---- gossip between the nodes -----------------------------------------------
 gossip:
@@ -103,6 +105,13 @@ log:
   level: info
   # text or json. Default text.
   format: text
+
+# A line of JSON for each request. A reload changes both fields.
+access_log:
+  # none, refused or all. Default none.
+  requests: none
+  # Default empty: standard output.
+  file: ""
 
 # What the node records about the tenants of fair classes; see subak top.
 usage:
@@ -294,6 +303,8 @@ listeners:
     # The networks of those proxies. From other addresses, forwarding headers are
     # ignored and rules on headers do not match. Default none: any peer.
     trusted_peers: [10.0.0.0/8]
+    # The networks of TCP load balancers that send the PROXY protocol. Default none.
+    proxy_protocol_from: []
     # Rate-limit headers in responses: ietf, draft03, x or off. Default ietf.
     headers: ietf
     # How to recognize a repeat of a refused request, which gets only the capacity

@@ -1,6 +1,9 @@
 package config
 
-import "reflect"
+import (
+	"reflect"
+	"strings"
+)
 
 // NeedRestart names the settings in which next differs from c and that a running
 // node does not take up.
@@ -9,6 +12,9 @@ func (c *Config) NeedRestart(next *Config) (paths []string) {
 	for _, s := range settings() {
 		// A reload sets the level, and the state means nothing after the start.
 		if s.path == "log.level" || s.path == "cluster.state" {
+			continue
+		}
+		if s.path == "node.drain" || strings.HasPrefix(s.path, "access_log.") { // the doors take these up
 			continue
 		}
 		a, b := was.FieldByIndex(s.index), is.FieldByIndex(s.index)

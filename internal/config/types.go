@@ -30,6 +30,8 @@ type Config struct {
 	Admin Admin `yaml:"admin"`
 	// Log says what is written to standard error.
 	Log Log `yaml:"log"`
+	// AccessLog has a line of JSON for each request, or for each refusal.
+	AccessLog AccessLog `yaml:"access_log"`
 	// Usage says what the node records and shows about tenants.
 	Usage Usage `yaml:"usage"`
 
@@ -114,6 +116,11 @@ type Self struct {
 	// as SIGHUP does; also when they are replaced through a link, as in a Kubernetes
 	// ConfigMap. Default false. With true, saving the file changes the whole cluster.
 	Watch bool `yaml:"watch" flag:"watch" default:"false"`
+	// Drain is how long requests under way may go on when the node stops, or when a reload
+	// removes or restarts their listener. 1s to 24h. Default 8s, which fits into the 10 s after
+	// which Docker kills a container. The chart and the systemd unit wait longer by themselves.
+	// A reload changes it.
+	Drain time.Duration `yaml:"drain" default:"8s"`
 }
 
 // Gossip is how nodes talk to each other.

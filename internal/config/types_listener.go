@@ -39,6 +39,10 @@ type Listener struct {
 	// forwarding header is read at all, and no rule on a header matches. Default
 	// none: any peer.
 	TrustedPeers []netip.Prefix `yaml:"trusted_peers,omitempty"`
+	// ProxyProtocolFrom are the networks of TCP load balancers that send the PROXY protocol,
+	// version 1 or 2. They must send it, and nobody else may. The address that it names then
+	// counts as the peer, also for trusted_peers. Default none.
+	ProxyProtocolFrom []netip.Prefix `yaml:"proxy_protocol_from,omitempty"`
 	// Headers are the rate-limit headers of responses: ietf (RateLimit and
 	// RateLimit-Policy), draft03 (the triple RateLimit-Limit, -Remaining,
 	// -Reset), x (the same with X-) or off. Default ietf.

@@ -42,6 +42,7 @@ func (k *checker) warn() {
 	if a := c.Admin; !a.Listen.Loopback() && a.TokenFile == "" {
 		say("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node", a.Listen)
 	}
+	c.warnEdge(say)
 	if len(c.Nodes) > manyNodes {
 		say("%d nodes: each sends its row to all others each tick; above about 300 this is too much", len(c.Nodes))
 	}

@@ -15,6 +15,7 @@
 package doors
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -28,6 +29,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -45,8 +47,10 @@ type Deps struct {
 	Ready func() (ok bool, reason string)
 	// OnCut is told of a usage report that was not believed.
 	OnCut func(quota.Cut)
-	// DrainMax bounds how long requests may delay the end of a door.
+	// DrainMax, unless it is 0, takes the place of node.drain.
 	DrainMax time.Duration
+
+	access *accesslog.Log // set by New
 }
 
 // Doors are all listeners of a node.
@@ -71,6 +75,7 @@ type starter = func(func(context.Context) error)
 // New returns a node's doors with none open. cfg is the file at the start, whose data
 // directory and gossip.term hold until the node ends.
 func New(cfg *config.Config, deps Deps) *Doors {
+	deps.access = newAccessLog(cfg, deps.Log)
 	return &Doors{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steered{next: make(chan []worker, 1)}}
 }
 
@@ -107,6 +112,9 @@ func (ds *Doors) apply(cfg *config.Config) error {
 	if err == nil {
 		envoys, err = plan(e, ds.envoys, cfg.Envoy, func() *envoyDoor { return &envoyDoor{deps: ds.deps, planners: ds.planners} },
 			func(c *config.Envoy) (string, string) { return c.Name, c.Listen.String() })
+	}
+	if err == nil {
+		err = e.planAccessLog(cfg.AccessLog)
 	}
 	if err != nil {
 		return errors.Join(err, e.undo())
@@ -167,15 +175,27 @@ func (ds *Doors) ReloadTLS() {
 	}
 }
 
+const cutOff = "requests still under way were cut off; if they need longer, raise node.drain"
+
+// DrainMax returns how long requests may delay the end of a door.
+func (ds *Doors) DrainMax() time.Duration {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	return ds.drainMaxLocked()
+}
+
+func (ds *Doors) drainMaxLocked() time.Duration { return cmp.Or(ds.deps.DrainMax, ds.cfg.Node.Drain) }
+
 // retire drains a server in the background. ds.mu is held.
 func (ds *Doors) retire(d leaver) {
 	ds.retiring.Add(1)
+	most := ds.drainMaxLocked()
 	ds.start(func(ctx context.Context) error {
 		defer ds.retiring.Done()
-		ctx, cancel := context.WithTimeout(ctx, ds.deps.DrainMax)
+		ctx, cancel := context.WithTimeout(ctx, most)
 		defer cancel()
 		if d.drain(ctx) {
-			ds.deps.Log.Warn("door closed: requests still under way were cut off", "listener", d.name)
+			ds.deps.Log.Warn("door closed: "+cutOff, "listener", d.name, "after", most)
 		}
 		_ = d.close() // drained: nothing is left to fail
 		return nil
@@ -204,13 +224,14 @@ func (ds *Doors) end() (all []leaver) {
 // Drain refuses new connections, and waits for the requests under way and for the quotas
 // that were assigned, for at most DrainMax.
 func (ds *Doors) Drain() {
-	ctx, cancel := context.WithTimeout(context.Background(), ds.deps.DrainMax)
+	most := ds.DrainMax()
+	ctx, cancel := context.WithTimeout(context.Background(), most)
 	defer cancel()
 	var draining sync.WaitGroup
 	for _, d := range ds.end() {
 		draining.Go(func() {
 			if d.drain(ctx) {
-				ds.deps.Log.Warn("leaving: requests still under way were cut off", "listener", d.name)
+				ds.deps.Log.Warn("leaving: "+cutOff, "listener", d.name, "after", most)
 			}
 		})
 	}
@@ -221,23 +242,24 @@ func (ds *Doors) Drain() {
 	}
 }
 
-// Close releases the sockets and the connections to backends.
+// Close releases the sockets, the connections to backends and the access log.
 func (ds *Doors) Close() (err error) {
 	for _, d := range ds.end() {
 		err = errors.Join(err, d.close())
 	}
+	ds.deps.access.Close()
 	return err
 }
 
 // Collectors returns the metrics of whatever doors are open at a scrape.
 func (ds *Doors) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{
+	return append(accessCollectors(ds.deps.access),
 		gate.NewCollector(each(ds, &ds.listeners, func(d *door[*listener]) *gate.Gate { return d.kind.gate.Load() })),
 		gate.NewServerCollector(each(ds, &ds.listeners, func(d *door[*listener]) *gate.Server { return d.tenure.server.(*gate.Server) })),
 		gate.NewLimitCollector(ds.deps.Budgets),
 		envoy.NewCollector(each(ds, &ds.envoys, func(d *door[*envoyDoor]) *envoy.Service { return d.kind.service() })),
 		quota.NewCollector(ds.quotaServices),
-	}
+	)
 }
 
 // each returns a function that lists one part of every door that has it.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
@@ -49,13 +50,14 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 	if err != nil {
 		return renewal{}, fmt.Errorf("node: listener %q: %w", l.Name, err)
 	}
-	r := renewal{restart: "TLS, limits or mode", discard: g.Close, commit: func() {
+	r := renewal{restart: "TLS, limits, PROXY protocol or mode", discard: g.Close, commit: func() {
 		d.cfg = *l
 		if d.gate.Store(g); before != nil {
 			before.Close()
 		}
 	}}
-	if before != nil && d.cfg.TLS == l.TLS && reflect.DeepEqual(d.cfg.Limits, l.Limits) && checksOnly(&d.cfg) == checksOnly(l) {
+	if before != nil && d.cfg.TLS == l.TLS && reflect.DeepEqual(d.cfg.Limits, l.Limits) && checksOnly(&d.cfg) == checksOnly(l) &&
+		slices.Equal(d.cfg.ProxyProtocolFrom, l.ProxyProtocolFrom) {
 		return r, nil
 	}
 	if r.server, err = gate.NewServer(gc, d, d.deps.Log); err != nil {
@@ -71,7 +73,7 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 		return g.Renew(gc, d.deps.Budgets())
 	}
 	return gate.New(gc, gate.Deps{
-		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log,
+		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
 		Missing: func(t gate.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},

@@ -5,7 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/member"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/node/accounts"
@@ -15,27 +17,43 @@ import (
 // leaveMax bounds how long the announcement of a leave may take.
 const leaveMax = 1500 * time.Millisecond
 
-// DefaultDrain bounds how long requests under way may delay shutdown. It leaves time to hand
-// over and save the counts before Docker kills the process, after 10 s.
-const DefaultDrain = 8 * time.Second
+const (
+	// lastRequests is how long a door that closes may still get a request: its grace, and a moment
+	// to read what came at the end of it.
+	lastRequests = gate.ShutdownGrace + 100*time.Millisecond
+	// shareMax bounds how long quotas and paced bodies delay the removal from the roster.
+	shareMax = config.DefaultDrain / 2
+	// savingMax allows for the steps after the drain.
+	savingMax = 15 * time.Second
+)
 
 // leave stops the node in this order:
 //
 //  1. It is not ready, and closes its doors, so that no request is refused for lack of a share.
 //  2. It returns its loans, hands over its base, and leaves the roster. None of that waits for
-//     slow requests: a process that is killed before it is removed has crashed.
+//     slow requests: a process that is killed before it is removed has crashed. Only bodies that
+//     are paid for piece by piece keep the share through a longer drain than the default.
 //  3. It waits for the requests under way, whose costs are still counted.
 //  4. It hands over its counts, and tells gossip that it has left.
 func (n *Node) leave() {
-	deadline := time.Now().Add(n.opts.DrainMax + accounts.CountsMax)
+	drain := n.doors.DrainMax()
+	deadline := time.Now().Add(drain + accounts.CountsMax)
 	n.leaving.Store(true)
+	if n.opts.Stopping != nil {
+		n.opts.Stopping(drain + n.removalMax() + savingMax)
+	}
 	n.doors.SuspendQuotas()
 	drained := make(chan struct{})
 	go func() {
 		defer close(drained)
-		n.log.Info("leaving: draining requests", "at_most", n.opts.DrainMax)
+		n.log.Info("leaving: draining requests", "at_most", drain)
 		n.doors.Drain()
 	}()
+	if longer := drain - config.DefaultDrain; longer > lastRequests && n.pacesBodies() {
+		await(drained, longer)
+	} else {
+		await(drained, lastRequests)
+	}
 	n.returnCapacity()
 	last := n.withdraw(drained)
 	if !n.accounts.InUse() { // nothing more to tell the peers
@@ -75,21 +93,16 @@ func (n *Node) returnCapacity() {
 
 // withdraw waits until the members of an automatic roster have removed this node, and reports
 // whether it is the last one instead. Stopping earlier would count as a crash, and the crash
-// of half of the nodes ends the cluster. The wait allows for the removal of a crashed member,
-// which must come first.
+// of half of the nodes ends the cluster.
 func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
-	auto := n.force.Load().auto
-	if auto == nil {
+	most := n.removalMax()
+	if most == 0 {
 		return false
 	}
-	if n.drainNeedsShare() {
-		select {
-		case <-drained:
-		case <-time.After(n.opts.DrainMax / 2):
-		}
+	if n.doors.AssignQuotas() || n.pacesBodies() { // a door for Envoys stays open until its quotas have ended
+		await(drained, shareMax)
 	}
 	linger := n.cfg.Membership.WaitForSuccessor
-	most := linger + auto.RemoveAfter + max(4*n.cfg.Gossip.Term, 12*time.Second)
 	n.log.Info("leaving: waiting for the members to remove this node", "at_most", most)
 	for start := time.Now(); time.Since(start) < most; time.Sleep(loop.PollEvery) {
 		switch d, _ := loop.Answer(n.calls, func(t loop.Turn) (member.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
@@ -104,10 +117,26 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	return false
 }
 
-// drainNeedsShare reports whether work under way may still ask the limiters: a body is paid for
-// piece by piece, and a door for Envoys stays open until its quotas have ended.
-func (n *Node) drainNeedsShare() bool {
-	return n.doors.AssignQuotas() || n.calls.Is(func(t loop.Turn) bool {
+// removalMax bounds the wait in withdraw, and is 0 with a listed roster. It allows for the removal
+// of a crashed member, which must come first.
+func (n *Node) removalMax() time.Duration {
+	auto := n.force.Load().auto
+	if auto == nil {
+		return 0
+	}
+	return n.cfg.Membership.WaitForSuccessor + auto.RemoveAfter + max(4*n.cfg.Gossip.Term, 12*time.Second)
+}
+
+func await(done <-chan struct{}, atMost time.Duration) {
+	select {
+	case <-done:
+	case <-time.After(atMost):
+	}
+}
+
+// pacesBodies reports whether an answer under way may still ask the limiters.
+func (n *Node) pacesBodies() bool {
+	return n.calls.Is(func(t loop.Turn) bool {
 		return slices.ContainsFunc(t.Core.Document().Budgets, func(b epoch.Budget) bool { return b.Unit == "B/s" })
 	})
 }

@@ -70,8 +70,7 @@ import (
 type Options struct {
 	Log     *slog.Logger
 	Version string
-	// DrainMax bounds how long requests under way may delay shutdown; 0 means
-	// DefaultDrain.
+	// DrainMax, unless it is 0, takes the place of node.drain.
 	DrainMax time.Duration
 	// Load, if set, reads the configuration again when Reload receives a value (SIGHUP).
 	// Listeners change at this node; nodes and budgets change in the whole cluster.
@@ -90,6 +89,8 @@ type Options struct {
 	Baseline string
 	// Started, if set, is called once all listeners accept.
 	Started func(*Node)
+	// Stopping, if set, is told at the beginning of the stop how long that may take.
+	Stopping func(atMost time.Duration)
 }
 
 // Node is one running node.

@@ -68,6 +68,7 @@ type setup struct {
 	baseline, bootstrapFile          string
 	more                             string        // lines at the end of the file
 	drain                            time.Duration // 0 means half a second
+	drainOfFile                      bool          // node.drain counts instead
 }
 
 func (s setup) yaml() string {
@@ -130,6 +131,9 @@ func beginText(t *testing.T, s setup, text string) *live {
 		Started: func(n *Node) { up <- n }, Baseline: s.baseline, BootstrapFile: s.bootstrapFile,
 		Load:   func() (*config.Config, error) { return config.Parse(s.name+".yaml", []byte(*l.file.Load())) },
 		Reload: l.hangup,
+	}
+	if s.drainOfFile {
+		opts.DrainMax = 0
 	}
 	if s.watched != "" {
 		cfg.Node.Watch, opts.Files = true, []string{s.watched}

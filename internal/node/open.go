@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"hash/maphash"
 	"strconv"
@@ -37,7 +36,6 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	opts.DrainMax = cmp.Or(opts.DrainMax, DefaultDrain)
 	n := &Node{
 		cfg: cfg, costs: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: clock.NewBoot(), reg: prometheus.NewRegistry(),
 		calls: make(loop.Calls), board: status.NewBoard(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/internal/config"
 )
 
 func proxyNode(dir, more string) string {
@@ -65,7 +66,7 @@ func TestProxiesShareThePlannerOfEnvoysAndFollowReloads(t *testing.T) {
 
 func TestAfterAPlannedStopTheNextLifeAssignsAtOnce(t *testing.T) {
 	t.Parallel()
-	s := setup{name: "a", dir: t.TempDir(), drain: DefaultDrain}
+	s := setup{name: "a", dir: t.TempDir(), drain: config.DefaultDrain}
 	a := beginText(t, s, proxyNode(s.dir, ""))
 	a.awaitQuota(t, 500, 1000)
 	a.end()

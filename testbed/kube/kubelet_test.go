@@ -38,7 +38,7 @@ func scratchDir() (dir string, remove func()) {
 	}
 }
 
-// kubelet runs the first container of every pod. It restarts one only when a test says so.
+// kubelet runs the first container of every pod, which may be a sidecar. It restarts one only when a test says so.
 type kubelet struct {
 	dir     string
 	network *network
@@ -103,7 +103,7 @@ type pod struct {
 func (k *kubelet) newPod(o object) *pod {
 	p := &pod{
 		k: k, namespace: o.text("metadata.namespace"), name: o.text("metadata.name"), uid: o.text("metadata.uid"),
-		spec: o.at("spec"), container: o.list("spec.containers")[0], host: k.network.hostFor(o), projected: map[string]map[string]string{},
+		spec: o.at("spec"), container: append(o.list("spec.initContainers"), o.list("spec.containers")...)[0], host: k.network.hostFor(o), projected: map[string]map[string]string{},
 	}
 	p.root, p.client = filepath.Join(k.dir, p.uid), clientOn(p.host)
 	p.latest.Store(&o)

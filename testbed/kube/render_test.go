@@ -98,6 +98,7 @@ func TestBadValuesGetOneLineOfAdvice(t *testing.T) {
 		{"autoscaled", "pop.name=ams", "list the PoPs"},
 		{"gateway", "config.membership.without_majority=witnes", "must be one of"},
 		{"gateway", "extraEnv[0].name=SUBAK_MEMBERSHIP_WITHOUT_MAJORITY", "set config.membership.without_majority"},
+		{"gateway", "extraEnv[0].name=SUBAK_NODE_DRAIN", "set config.node.drain"},
 		{"pop", "config.membership.without_majority=witness", "only the pods of one Kubernetes cluster"},
 		{"pop", "pop.name=", "remove it, or set pop.name"},
 		{"pop", "pop.name=lhr", "list every PoP"},

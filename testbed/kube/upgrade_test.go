@@ -25,7 +25,7 @@ func TestHelmTemplateAddsNoWitnessUnasked(t *testing.T) {
 	t.Parallel()
 	r, old := release{t, "default"}, releasedChart(t)
 	harmless := regexp.MustCompile(`(?m)^( *#.*|.*SUBAK_USAGE_HAND_OVER.*)\n`)
-	for _, name := range []string{"gateway", "sidecar", "pop", "autoscaled"} {
+	for _, name := range []string{"gateway", "pop", "autoscaled"} { // the sidecar has become a native one
 		if was, is := r.helm("template", old, example(name)), r.helm("template", chart, example(name)); harmless.ReplaceAllString(was, "") != harmless.ReplaceAllString(is, "") {
 			t.Errorf("%s was:\n%s\nand is:\n%s", name, was, is)
 		}

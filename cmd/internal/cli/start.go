@@ -37,6 +37,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	tuning, stop := context.WithCancel(ctx)
 	defer stop()
 	opts.Log, opts.Version, opts.Reload = log, readBuild().Version, hangup
+	opts.Stopping = p.systemd().stopping
 	opts.Started = func(n *node.Node) {
 		setTimerSlack()
 		go tuneGC(tuning, p.getenv("GOGC"), n.Asked)

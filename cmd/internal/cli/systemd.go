@@ -45,6 +45,13 @@ func (s systemd) started(ctx context.Context, ready func() (bool, string), term 
 	s.notify("READY=1")
 }
 
+// stopping keeps systemd from killing a node whose drain is longer than TimeoutStopSec.
+func (s systemd) stopping(atMost time.Duration) {
+	if s.socket != "" {
+		s.notify(fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", atMost.Microseconds()))
+	}
+}
+
 // ended shows the node's error in systemctl status, and chooses the exit code.
 func (s systemd) ended(err error) error {
 	if s.socket == "" || err == nil {

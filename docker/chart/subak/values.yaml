@@ -93,7 +93,8 @@ resources:
   requests: {cpu: 100m, memory: 96Mi}
   limits: {memory: 512Mi}
 
-# How long a terminating pod keeps serving while it is removed from the Services.
+# How long a terminating pod keeps serving while it is removed from the Services. After that,
+# answers under way have config.node.drain (default 8s). The grace period follows both.
 shutdownDelaySeconds: 5
 
 podDisruptionBudget:
@@ -148,8 +149,10 @@ affinity: {}
 # Default: spread over machines and zones where possible.
 topologySpreadConstraints: []
 
-# Your application or proxy, when Subak is its sidecar.
+# Your application or proxy. Subak is then a native sidecar, which starts first and stops last.
 extraContainers: []
+# How long those containers may take to stop. It is added to the pod's grace period.
+extraContainersGraceSeconds: 30
 extraVolumes: []
 # For the Subak container, such as TLS certificates under /etc/tls.
 extraVolumeMounts: []

@@ -22,6 +22,7 @@ import (
 type conns struct {
 	begin  time.Time
 	coarse atomic.Int64 // time of the last sweep, nanoseconds after begin
+	heads  openHeads
 
 	mu   sync.Mutex // guards the following; locked before a connection's
 	all  map[*conn]struct{}
@@ -40,6 +41,7 @@ func (s *conns) keep(raw net.Conn, cfg *Config) *conn {
 		return nil
 	}
 	c := &conn{Conn: raw, of: s, stall: cfg.WriteStall}
+	c.head.conn, c.head.of = c, &s.heads
 	s.all[c] = struct{}{}
 	if s.none == nil {
 		s.none = make(chan struct{})
@@ -100,6 +102,7 @@ func (s *conns) count() int64 {
 type conn struct {
 	net.Conn
 	of      *conns
+	head    head
 	stall   time.Duration // 0 means no limit
 	renewal atomic.Int64  // of the write deadline, in nanoseconds after begin
 
@@ -107,6 +110,12 @@ type conn struct {
 	// want and armed are the read deadline that was set, and the one that the poller has,
 	// in nanoseconds after begin; 0 is none. Guarded by mu.
 	want, armed int64
+}
+
+func (c *conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.head.grow(n)
+	return n, err
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
@@ -167,6 +176,7 @@ func (c *conn) CloseWrite() error { return CloseWrite(c.Conn) }
 
 func (c *conn) Close() error {
 	c.of.drop(c)
+	c.head.await(false)
 	return c.Conn.Close()
 }
 

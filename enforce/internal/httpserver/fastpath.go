@@ -28,7 +28,9 @@ type fastConn struct {
 	net.Conn
 	cfg     *Config
 	http    *http.Server // for its handler and its log
+	leaving context.Context
 	stopped context.Context
+	awaited *head
 	tls     *tls.ConnectionState // nil in clear text
 	peer    string
 	in      *bufio.Reader
@@ -53,7 +55,10 @@ var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fa
 // serveFast answers plain requests. It returns the connection for net/http at the first
 // other request, or nil when the connection has ended.
 func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *guarded) {
-	c := &fastConn{Conn: conn, cfg: &s.cfg, http: s.http, stopped: s.stopped, tls: state, peer: conn.RemoteAddr().String()}
+	c := &fastConn{
+		Conn: conn, cfg: &s.cfg, http: s.http, leaving: s.leaving, stopped: s.stopped, awaited: headOf(conn),
+		tls: state, peer: conn.RemoteAddr().String(),
+	}
 	defer context.AfterFunc(s.stopped, c.closeIfIdle)()
 	c.in = fastReaders.Get().(*bufio.Reader)
 	c.in.Reset(conn)
@@ -138,10 +143,11 @@ func (c *fastConn) plain(head []byte) *http.Request {
 
 // answer serves one request, and reports whether there may be another.
 func (c *fastConn) answer(r *http.Request) (more bool) {
+	c.awaited.forget()
 	c.out.reset()
 	c.http.Handler.ServeHTTP(&c.out, r)
 	now := time.Now()
-	c.out.finish(now, c.stopped.Err() != nil)
+	c.out.finish(now, c.leaving.Err() != nil)
 	if _, err := c.Write(c.out.text.Bytes()); err != nil || c.out.last {
 		return false
 	}

@@ -47,6 +47,7 @@ const (
 
 const (
 	lineMax      = HeaderBytesMax + 4096 // net/http's own limit is below
+	lineKept     = 1 << 10               // the largest buffer that a connection keeps for its next line
 	chunkLineMax = 256                   // size and extensions
 	blankMax     = 256                   // bytes of line ends between two requests
 )
@@ -98,7 +99,9 @@ func (f *framing) check(p []byte) int {
 		if f.problem = f.read(line); f.problem != "" {
 			return i
 		}
-		f.line = f.line[:0]
+		if f.line = f.line[:0]; cap(f.line) > lineKept {
+			f.line = nil
+		}
 		i += end + 1
 	}
 	return len(p)

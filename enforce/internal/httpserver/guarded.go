@@ -53,7 +53,9 @@ var errFraming = errors.New("the connection's framing is ambiguous")
 // framing checked, until it is hijacked. In clear text it may turn out to be HTTP/2.
 type guarded struct {
 	net.Conn
+	head      *head
 	begin     time.Time // of the server
+	leaving   <-chan struct{}
 	draining  <-chan struct{}
 	misframed *atomic.Int64
 	log       *slog.Logger
@@ -66,6 +68,7 @@ type guarded struct {
 	complete    atomic.Bool // a whole request was handed on and is not yet answered
 	surplus     atomic.Bool // the client may have sent more than was read
 	reused      atomic.Bool // a request was answered before
+	last        atomic.Bool // an answer has said that the connection ends with it
 	hijacked    atomic.Bool
 	closed      atomic.Bool
 	pausing     atomic.Bool
@@ -85,6 +88,8 @@ func (c *guarded) Read(p []byte) (int, error) {
 		return c.next(p)
 	case c.complete.Load():
 		return 0, c.watchClient(p)
+	case c.last.Load() && c.framing.between():
+		return 0, io.EOF
 	}
 	for c.framing.problem == "" {
 		n, err := c.next(p)
@@ -119,6 +124,9 @@ func (c *guarded) pass(p []byte) int {
 		p = p[:copy(p, p[blank:])]
 	}
 	n := c.framing.check(p)
+	if c.framing.state == atField { // the head goes on
+		c.head.grow(fieldWeight * bytes.Count(p[:n], []byte{'\n'}))
+	}
 	switch {
 	case c.framing.problem != "":
 		c.misframed.Add(1)
@@ -220,13 +228,29 @@ func (c *guarded) socket() net.Conn {
 func (c *guarded) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	c.answering = c.answering || !interim(p)
+	text := p
+	if !c.answering && !interim(p) {
+		c.answering, text = true, c.opening(p)
+	}
 	sent := 0
 	if c.probed && len(p) > 0 {
 		c.probed, sent = false, len(firstByte)
 	}
-	n, err := c.Conn.Write(p[sent:])
-	return sent + n, err
+	n, err := c.Conn.Write(text[sent:])
+	return max(0, sent+n-(len(text)-len(p))), err
+}
+
+// opening returns what to send for the first bytes of a final answer.
+func (c *guarded) opening(p []byte) []byte {
+	select {
+	case <-c.leaving:
+		if text := withClose(p); text != nil && !c.hijacked.Load() {
+			c.last.Store(true)
+			return text
+		}
+	default:
+	}
+	return p
 }
 
 // interim reports whether p is a whole 1xx answer, so that another head follows it.
@@ -300,6 +324,7 @@ func (c *guardedTLS) ConnectionState() tls.ConnectionState { return c.tls.Connec
 
 // follow tells a connection what net/http does with it.
 func follow(c net.Conn, state http.ConnState) {
+	headOf(c).await(state == http.StateNew || state == http.StateIdle)
 	if g, ok := c.(interface{ follow(http.ConnState) }); ok { // not HTTP/2 over TLS
 		g.follow(state)
 	}
@@ -316,7 +341,7 @@ func (c *guarded) follow(state http.ConnState) {
 
 // Hijacked is what a handler gets if it takes over a connection of a Server.
 type Hijacked interface {
-	// Draining is closed when Shutdown or Close begins.
+	// Draining is closed when the connection should end, because it will soon be cut.
 	Draining() <-chan struct{}
 	// AwaitReset returns when a client that has stopped sending is gone, or the connection
 	// is closed.

@@ -4,7 +4,9 @@
 // net/http parses the requests and calls the handler. Below it, each connection is wrapped
 // to bound a client that stalls (conn.go), and in HTTP/1 to refuse ambiguous
 // framing (framing.go) and to decide when a request ends (guarded.go). A handler that
-// answers at once gets plain requests without net/http's server (fastpath.go).
+// answers at once gets plain requests without net/http's server (fastpath.go). Unfinished
+// heads share a bounded amount of memory (heads.go). A load balancer may name the client
+// (proxyprotocol.go). shutdown.go has the order in which connections end.
 //
 // A Server is safe for concurrent use. Its goroutines end with Serve, except those of
 // connections, which end with Shutdown or Close.
@@ -19,6 +21,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,10 +39,16 @@ type Config struct {
 	// Fast lets plain requests bypass net/http's server. The handler must neither wait nor
 	// stream.
 	Fast bool
+	// ProxyProtocolFrom are the peers that must begin with a header of the PROXY protocol.
+	ProxyProtocolFrom []netip.Prefix
 }
 
 // HeaderBytesMax is the largest Config.HeaderBytes.
 const HeaderBytesMax = 16 << 20
+
+// frameMax is the largest frame of HTTP/2, which is the protocol's default. net/http would let
+// nine bytes from a client reserve a megabyte.
+const frameMax = 16 << 10
 
 // Server serves one listener.
 type Server struct {
@@ -49,17 +58,19 @@ type Server struct {
 	tls   *tls.Config     // likewise
 	log   *slog.Logger
 	conns *conns
+	relay relays
 
 	refused, misframed, handshakes atomic.Int64
 
-	stop    context.CancelFunc // ends handshakes, idle fast connections and the watch over files
-	stopped context.Context
+	leaving stage // no connection is accepted, and each answer is the last of its connection
+	stopped stage // no request is read; it ends handshakes, idle connections and the watch over files
+	ending  stage // WebSockets are told to go
 }
 
 // New returns a server for h, and reads the TLS files.
 func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
-	s := &Server{cfg: cfg, log: log, conns: newConns()}
-	s.stopped, s.stop = context.WithCancel(context.Background())
+	s := &Server{cfg: cfg, log: log, conns: newConns(), leaving: newStage(), stopped: newStage(), ending: newStage()}
+	s.conns.heads.room = max(headsRoom, headsAtLeast*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
 		Handler:           h,
 		ReadHeaderTimeout: cfg.HeaderTimeout,
@@ -70,7 +81,7 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 		ConnState:         follow,
 	}
 	// Pings detect a dead client while its streams are idle.
-	s.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second}
+	s.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second, MaxReadFrameSize: frameMax}
 	s.http.Protocols.SetHTTP1(true)
 	s.http.Protocols.SetHTTP2(true)
 	s.http.Protocols.SetUnencryptedHTTP2(cfg.TLS == nil)
@@ -94,30 +105,38 @@ func (s *Server) Serve(ln net.Listener) error {
 		defer stop()
 		watch.Go(func() { s.files.Watch(serving, s.log) })
 	}
-	return s.http.Serve(&intake{ln, s.accept})
+	in := &intake{ln, s.accept, sync.OnceValue(ln.Close)}
+	defer context.AfterFunc(s.leaving, func() { _ = in.Close() })() // net/http reports the error
+	return s.http.Serve(in)
 }
 
 // intake is the listener that net/http accepts from.
 type intake struct {
 	net.Listener
 	accept func(net.Listener) (net.Conn, error)
+	close  func() error
 }
 
 func (in *intake) Accept() (net.Conn, error) { return in.accept(in.Listener) }
+func (in *intake) Close() error              { return in.close() }
 
-// accept counts, limits and wraps connections. Those that need a TLS handshake or take the
-// fast path reach net/http later, through handOver.
+// accept counts, limits and wraps connections. Those that begin with the PROXY protocol, need
+// a TLS handshake or take the fast path reach net/http later, through handOver.
 func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 	for {
 		raw, err := ln.Accept()
+		if err != nil && s.leaving.Err() != nil {
+			return nil, http.ErrServerClosed
+		}
 		if err != nil {
 			return nil, err
 		}
+		raw, isRelayed := expectRelay(raw, s.cfg.ProxyProtocolFrom)
 		switch c := s.conns.keep(raw, &s.cfg); {
 		case c == nil:
 			s.refused.Add(1)
 			raw.Close()
-		case s.files == nil && !s.cfg.Fast:
+		case s.files == nil && !s.cfg.Fast && !isRelayed:
 			return s.guard(c), nil
 		default:
 			go s.place(c)
@@ -127,11 +146,21 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 
 // guard wraps an HTTP/1 connection for net/http.
 func (s *Server) guard(c net.Conn) *guarded {
-	return &guarded{Conn: c, begin: s.conns.begin, draining: s.stopped.Done(), misframed: &s.misframed, log: s.log, wake: make(chan struct{}, 1)}
+	return &guarded{
+		Conn: c, head: headOf(c), begin: s.conns.begin, leaving: s.leaving.Done(), draining: s.ending.Done(),
+		misframed: &s.misframed, log: s.log, wake: make(chan struct{}, 1),
+	}
 }
 
-// place runs the TLS handshake and the fast path, where they apply.
+// place runs the PROXY protocol, the TLS handshake and the fast path, where they apply.
 func (s *Server) place(c *conn) {
+	if r, ok := c.Conn.(*relayed); ok && !s.readRelay(c, r) {
+		return
+	}
+	if s.files == nil && !s.cfg.Fast {
+		s.handOver(s.guard(c))
+		return
+	}
 	if s.files == nil {
 		if g := s.serveFast(c, nil); g != nil {
 			s.handOver(g)
@@ -203,39 +232,14 @@ func (l *single) Addr() net.Addr { return l.LocalAddr() }
 // Close implements net.Listener; the connection stays open.
 func (l *single) Close() error { return nil }
 
-// Shutdown accepts nothing more, tells the clients, and waits for them until ctx ends.
-func (s *Server) Shutdown(ctx context.Context) error {
-	s.stop()
-	err := s.http.Shutdown(ctx)
-	if _, none := s.conns.open(); none != nil { // those that net/http does not keep
-		select {
-		case <-none:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return err
-}
-
-// Close cuts everything off.
-func (s *Server) Close() error {
-	s.stop()
-	err := s.http.Close()
-	left, _ := s.conns.open()
-	for _, c := range left {
-		_ = c.Close() // fails on one that has just been closed
-	}
-	return err
-}
-
 // Counts are what a server has seen of connections.
 type Counts struct {
-	Open, Refused, Misframed, FailedHandshakes int64
+	Open, Refused, Misframed, FailedHandshakes, Evicted, BadProxyHeaders int64
 }
 
 // Counts returns the present figures.
 func (s *Server) Counts() Counts {
-	return Counts{s.conns.count(), s.refused.Load(), s.misframed.Load(), s.handshakes.Load()}
+	return Counts{s.conns.count(), s.refused.Load(), s.misframed.Load(), s.handshakes.Load(), s.conns.heads.evicted.Load(), s.relay.failures.Load()}
 }
 
 // Files returns the certificate files, or nil without TLS.

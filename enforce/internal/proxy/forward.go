@@ -94,7 +94,9 @@ func (x *Exchange) header(f *match.Request) http.Header {
 			delete(h, name)
 		}
 	}
-	delete(h, "Forwarded")
+	if !f.Trusted {
+		delete(h, "Forwarded")
+	}
 	if !x.in.ProtoAtLeast(1, 1) {
 		delete(h, "Expect") // the body comes unasked (RFC 9110, 10.1.1)
 	}

@@ -35,6 +35,8 @@
 {{- range .Values.extraEnv }}
   {{- if has .name (list "SUBAK_CLUSTER_STATE" "SUBAK_CLUSTER_SINGLE") }}
     {{- fail (print "extraEnv would let every future pod start a second cluster: remove " .name "; " $once) }}
+  {{- else if eq .name "SUBAK_NODE_DRAIN" }}
+    {{- fail "the pods' grace period must follow the drain: remove SUBAK_NODE_DRAIN, and set config.node.drain" }}
   {{- else if eq .name "SUBAK_MEMBERSHIP_WITHOUT_MAJORITY" }}
     {{- fail "the chart must know what extraEnv chooses: remove SUBAK_MEMBERSHIP_WITHOUT_MAJORITY, and set config.membership.without_majority" }}
   {{- end }}

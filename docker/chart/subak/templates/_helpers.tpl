@@ -95,11 +95,16 @@ new one gets one. helm template cannot tell new from old, so there the answer is
 {{- end }}
 
 {{/*
+A sidecar begins to drain only when the other containers have ended.
 With nodes: auto a stopping pod also waits to be removed from the roster. Killing it earlier
 would be a crash.
 */}}
 {{- define "subak.grace" -}}
-{{- $seconds := add .Values.shutdownDelaySeconds 25 }}
+{{- $drain := (.Values.config.node).drain | default "8s" }}
+{{- $seconds := add .Values.shutdownDelaySeconds (include "subak.seconds" $drain) 17 }}
+{{- if .Values.extraContainers }}
+  {{- $seconds = add $seconds (dig "extraContainersGraceSeconds" 30 .Values.AsMap) }}
+{{- end }}
 {{- if include "subak.auto" . }}
   {{- $config := include "subak.config" . | fromYaml }}
   {{- $term := dig "gossip" "term" "3s" $config }}
@@ -156,7 +161,7 @@ would be a crash.
 {{/* A hash of the settings that a node reads only at its start. */}}
 {{- define "subak.restartHash" -}}
 {{- $config := include "subak.config" . | fromYaml }}
-{{- $settings := list (omit $config "nodes" "membership" "budgets" "listeners" "envoy" "log") (omit (default dict $config.log) "level") }}
+{{- $settings := list (omit $config "nodes" "membership" "budgets" "listeners" "envoy" "log" "access_log") (omit (default dict $config.log) "level") }}
 {{- if has ($config.membership).without_majority (list "regroup" "witness") }}
   {{- $settings = append $settings (ternary (pick $config.membership "without_majority") $config.membership (kindIs "string" $config.nodes)) }}
 {{- end }}

@@ -29,6 +29,9 @@ spec:
         {{- merge (include "subak.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       annotations:
         subak.io/restart-hash: {{ include "subak.restartHash" . | quote }}
+        {{- if and .Values.extraContainers (not (hasKey .Values.podAnnotations "kubectl.kubernetes.io/default-container")) }}
+        kubectl.kubernetes.io/default-container: subak
+        {{- end }}
         {{- include "subak.optional" (list 8 .Values.podAnnotations) }}
     spec:
       {{- include "subak.pod" . | nindent 6 }}
@@ -36,7 +39,7 @@ spec:
       serviceAccountName: {{ include "subak.account" . }}
       {{- end }}
       automountServiceAccountToken: {{ not (empty .Values.serviceAccountName) }}
-      # After the preStop delay, draining takes up to 8 s and leaving a few more.
+      # After the preStop delay, draining takes up to node.drain and leaving a few seconds more.
       terminationGracePeriodSeconds: {{ include "subak.grace" . }}
       {{- include "subak.optional" (list 6 (pick .Values "affinity" "topologySpreadConstraints")) }}
       {{- if not (or .Values.topologySpreadConstraints $pop.name) }}
@@ -50,8 +53,24 @@ spec:
               {{- include "subak.selector" $ | nindent 14 }}
         {{- end }}
       {{- end }}
+      {{- with .Values.extraContainers }}
       containers:
+        {{- toYaml . | nindent 8 }}
+      # A native sidecar: it starts before those containers, and stops after them.
+      initContainers:
+      {{- else }}
+      containers:
+      {{- end }}
         - name: subak
+          {{- if .Values.extraContainers }}
+          restartPolicy: Always
+          # Not /readyz: a node that waits for its peers must not be restarted.
+          startupProbe:
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 1
+            timeoutSeconds: 3
+            failureThreshold: 60
+          {{- end }}
           {{- include "subak.container" . | nindent 10 }}
           args: [run, --watch{{ if $annotated }}, --bootstrap-file=/etc/subak-pod/bootstrap{{ end }}]
           env:
@@ -104,7 +123,6 @@ spec:
             {{- end }}
             - {name: state, mountPath: /var/lib/subak}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
-        {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}

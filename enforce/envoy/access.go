@@ -1,0 +1,72 @@
+package envoy
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/internal/accesslog"
+)
+
+// logAccess writes the line of a call that was answered. Any value of a descriptor may be a
+// secret, so it has only the client's address and the tenant.
+func (s *Service) logAccess(ctx context.Context, c *call) {
+	if !s.deps.Access.On() {
+		return
+	}
+	e := accesslog.Entry{Listener: s.cfg.Name, Door: "rls", Domain: c.domain, Decision: accesslog.Admitted}
+	if c.explain(&e); e.Decision == accesslog.Refused && s.cfg.Shadow {
+		e.Decision = accesslog.Shadowed
+	}
+	if !s.deps.Access.Wants(e.Decision) {
+		return
+	}
+	if address, ok := firstValue(c.pairs, "remote_address"); ok {
+		e.Client, _ = netip.ParseAddr(address) // anything else counts as no address
+	}
+	if parents := metadata.ValueFromIncomingContext(ctx, "traceparent"); len(parents) == 1 {
+		e.Traceparent = parents[0]
+	}
+	e.Time = time.Now()
+	s.deps.Access.Write(&e)
+}
+
+// explain fills in the descriptor that the answer speaks of, unless another was treated worse.
+// That happens in shadow mode.
+func (c *call) explain(e *accesslog.Entry) {
+	if len(c.judged) == 0 {
+		e.Decision, e.Cause, e.Detail = accesslog.Refused, accesslog.BadRequest, "too many descriptors"
+		return
+	}
+	j := c.decisive()
+	e.Decision, e.Cause = c.decision(j)
+	for i := 0; i < len(c.judged) && e.Decision != accesslog.Refused; i++ {
+		if d, why := c.decision(&c.judged[i]); d != accesslog.Admitted && d != e.Decision {
+			j, e.Decision, e.Cause = &c.judged[i], d, why
+		}
+	}
+	if j.ticket >= 0 {
+		r := &c.tickets[j.ticket].Request
+		e.Budget, e.Class, e.Tenant, e.Cost = j.class.budget, j.class.name, r.Name, r.Cost
+	}
+}
+
+func (c *call) decision(j *judged) (d accesslog.Decision, why string) {
+	if j.denied {
+		return accesslog.Refused, accesslog.NoRule
+	}
+	if j.ticket < 0 || !c.decided {
+		return accesslog.Admitted, ""
+	}
+	switch t := &c.tickets[j.ticket]; {
+	case t.Cause() == cause.None || t.Cause() == cause.Sibling:
+		return accesslog.Admitted, ""
+	case t.OK():
+		return accesslog.Shadowed, t.Cause().String()
+	default:
+		return accesslog.Refused, t.Cause().String()
+	}
+}

@@ -1,0 +1,106 @@
+package gate
+
+import (
+	"bufio"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/accesslog"
+)
+
+// recorder notes what the access log says about an answer.
+type recorder struct {
+	http.ResponseWriter
+	began   time.Time
+	status  int
+	bytes   int64
+	problem *proxy.Problem // if the gate has answered with one
+	ended   bool           // without a panic, by which the proxy aborts an answer
+}
+
+func (w *recorder) WriteHeader(status int) {
+	if status >= http.StatusOK && w.status == 0 {
+		w.status = status
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *recorder) Write(p []byte) (int, error) {
+	n, err := w.ResponseWriter.Write(p)
+	w.bytes += int64(n)
+	return n, err
+}
+
+func (w *recorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	c, buffered, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err == nil {
+		w.status = http.StatusSwitchingProtocols
+	}
+	return c, buffered, err
+}
+
+// Unwrap lets an http.ResponseController flush and set deadlines.
+func (w *recorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// serveLogged is serve with a line in the access log.
+func (g *Gate) serveLogged(w http.ResponseWriter, r *http.Request, c *call) {
+	rec := &recorder{ResponseWriter: w, began: time.Now()}
+	defer g.logAccess(rec, r, c)
+	g.serve(rec, r, c)
+	rec.ended = true
+}
+
+func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
+	e := accesslog.Entry{Listener: g.cfg.Name, Door: "proxy", Status: w.status, Bytes: w.bytes, Cut: !w.ended, Backend: c.backend}
+	if g.isCheck(r) || len(g.cfg.Backends) == 0 {
+		e.Door = "check"
+	}
+	if c.explain(&e, w.problem); !g.deps.Access.Wants(e.Decision) {
+		return
+	}
+	f := &c.request
+	if f.Method == "" { // turned away before it was read
+		f.Read(r, &g.trust)
+	}
+	e.Client, e.Method, e.Host, e.Path = f.Client, f.Method, f.Host, f.Path
+	if agents := r.Header["User-Agent"]; len(agents) > 0 {
+		e.UserAgent = agents[0]
+	}
+	if parents := r.Header["Traceparent"]; len(parents) == 1 {
+		e.Traceparent = parents[0]
+	}
+	e.Took = time.Since(w.began)
+	e.Time = w.began.Add(e.Took)
+	g.deps.Access.Write(&e)
+}
+
+// explain fills in who has paid or was refused, and why. problem may be nil.
+func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
+	if !c.bill.Free() {
+		charge, ticket := c.bill.Logged()
+		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, ticket.Request.Cost
+		if why := ticket.Cause(); why != cause.None {
+			e.Cause = why.String()
+		}
+	}
+	e.Decision, e.Detail = accesslog.Refused, c.request.Problem
+	if problem != nil {
+		e.Detail = problem.Detail
+	}
+	switch {
+	case c.verdict == http.StatusOK && e.Cause == "":
+		e.Decision = accesslog.Admitted
+	case c.verdict == http.StatusOK:
+		e.Decision = accesslog.Shadowed
+	case c.verdict == http.StatusTooManyRequests:
+	case c.verdict == http.StatusForbidden:
+		e.Cause = accesslog.NoRule
+	case problem != nil && problem.Retry:
+		e.Cause = accesslog.Busy
+	default:
+		e.Cause = accesslog.BadRequest
+	}
+}

@@ -1,0 +1,108 @@
+package httpserver
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/pires/go-proxyproto"
+)
+
+const (
+	textHeaderMax = 107         // of version 1
+	warnEvery     = time.Minute // a load balancer that sends no header does so on every connection
+)
+
+// relayed is a connection from a load balancer that names its client by the PROXY protocol.
+// readRelay fills it in before anything else reads from it.
+type relayed struct {
+	net.Conn
+	client net.Addr
+	ahead  []byte // what was read beyond the header
+}
+
+// relays is what a server has seen of the PROXY protocol.
+type relays struct {
+	failures atomic.Int64
+	nextWarn atomic.Int64 // in nanoseconds after conns.begin
+}
+
+// expectRelay wraps the connection if its peer is in one of the networks. Such a peer must send
+// the header: if it could be left out, a load balancer that sends none would pass on the one
+// that a client forges.
+func expectRelay(c net.Conn, from []netip.Prefix) (_ net.Conn, isRelayed bool) {
+	peer, ok := c.RemoteAddr().(*net.TCPAddr)
+	if !ok || !slices.ContainsFunc(from, func(n netip.Prefix) bool { return n.Contains(peer.AddrPort().Addr().Unmap().WithZone("")) }) {
+		return c, false
+	}
+	return &relayed{Conn: c, client: peer}, true
+}
+
+func (r *relayed) RemoteAddr() net.Addr { return r.client }
+
+func (r *relayed) Read(p []byte) (int, error) {
+	if len(r.ahead) == 0 {
+		return r.Conn.Read(p)
+	}
+	n := copy(p, r.ahead)
+	r.ahead = r.ahead[n:]
+	return n, nil
+}
+
+// CloseWrite lets net/http half-close the connection.
+func (r *relayed) CloseWrite() error { return CloseWrite(r.Conn) }
+
+// readRelay reads the header from c, which wraps r. If that fails, it closes c.
+func (s *Server) readRelay(c *conn, r *relayed) (ok bool) {
+	defer context.AfterFunc(s.stopped, func() { _ = c.Close() })()
+	_ = c.SetReadDeadline(time.Now().Add(s.cfg.HeaderTimeout)) // if it fails, so does the read
+	in := bufio.NewReaderSize(r.Conn, textHeaderMax)
+	first, err := in.Peek(1)
+	if err != nil { // a health check that only connects
+		_ = c.Close()
+		return false
+	}
+	if first[0] == proxyproto.SIGV1[0] {
+		awaitLine(in)
+	}
+	header, err := proxyproto.Read(in)
+	if err != nil {
+		s.failRelay(r, err)
+		_ = c.Close()
+		return false
+	}
+	if client, ok := header.SourceAddr.(*net.TCPAddr); ok && header.Command.IsProxy() { // else the load balancer itself asks
+		r.client = client
+	}
+	r.ahead, _ = in.Peek(in.Buffered())
+	_ = c.SetReadDeadline(time.Time{})
+	return true
+}
+
+// awaitLine fills in up to the end of a line, because the library refuses a header of version 1
+// that comes in pieces.
+func awaitLine(in *bufio.Reader) {
+	for {
+		if have, _ := in.Peek(in.Buffered()); bytes.IndexByte(have, '\n') >= 0 {
+			return
+		}
+		if _, err := in.Peek(in.Buffered() + 1); err != nil {
+			return
+		}
+	}
+}
+
+func (s *Server) failRelay(r *relayed, err error) {
+	s.relay.failures.Add(1)
+	now, next := int64(time.Since(s.conns.begin)), s.relay.nextWarn.Load()
+	if now >= next && s.relay.nextWarn.CompareAndSwap(next, now+int64(warnEvery)) {
+		s.log.Warn("connection closed: its peer is in proxy_protocol_from, but sent no valid PROXY header; "+
+			"fix: turn the PROXY protocol on at the load balancer, also for its health checks, or take this peer off the list",
+			"peer", r.client.String(), "err", err)
+	}
+}

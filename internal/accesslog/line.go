@@ -1,0 +1,190 @@
+package accesslog
+
+import (
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Decision is what became of a request at the door.
+type Decision string
+
+// The decisions.
+const (
+	Admitted Decision = "admitted"
+	Refused  Decision = "refused"
+	Shadowed Decision = "shadow" // it passed, but would have been refused without shadow mode
+)
+
+// The causes of refusals that no limit of a budget has made.
+const (
+	NoRule     = "no-rule"
+	Busy       = "busy"
+	BadRequest = "bad-request"
+)
+
+// Entry is one request. Fields with their zero value are left out of the line.
+type Entry struct {
+	Time           time.Time // of its end
+	Took           time.Duration
+	Listener, Door string
+
+	Client                     netip.Addr
+	Method, Host, Path, Domain string // Path has no query, which may hold a token
+	UserAgent                  string
+	Traceparent                string // as the client sent it
+
+	Decision      Decision
+	Cause, Detail string
+	Budget, Class string
+	Tenant        string // its name
+	Cost          int64
+
+	Backend string
+	Status  int
+	Bytes   int64 // of the answer's body
+	Cut     bool  // the answer broke off
+}
+
+// A client must not fill the disk with a few requests. Longer texts end in an ellipsis.
+const (
+	pathMax = 1024
+	textMax = 256
+)
+
+func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
+	b = appendTime(append(b, `{"time":"`...), e.Time)
+	b = text(b, `,"node":"`, cfg.Node)
+	b = text(b, `,"listener":"`, e.Listener)
+	b = text(b, `,"door":"`, e.Door)
+	if e.Client.IsValid() {
+		b = append(e.Client.WithZone("").AppendTo(append(b, `,"client":"`...)), '"')
+	}
+	b = text(b, `,"method":"`, e.Method)
+	b = text(b, `,"host":"`, e.Host)
+	b = textUpTo(b, `,"path":"`, e.Path, pathMax)
+	b = text(b, `,"domain":"`, e.Domain)
+	b = number(b, `,"status":`, int64(e.Status))
+	b = text(b, `,"decision":"`, string(e.Decision))
+	b = text(b, `,"cause":"`, e.Cause)
+	b = text(b, `,"detail":"`, e.Detail)
+	b = text(b, `,"budget":"`, e.Budget)
+	b = text(b, `,"class":"`, e.Class)
+	if e.Tenant != "" {
+		b = append(appendHex(append(b, `,"tenant_id":"`...), cfg.TenantID(e.Tenant), 16), '"')
+	}
+	if cfg.Names {
+		b = text(b, `,"tenant":"`, e.Tenant)
+	}
+	b = number(b, `,"cost":`, e.Cost)
+	b = text(b, `,"backend":"`, e.Backend)
+	b = number(b, `,"bytes":`, e.Bytes)
+	if e.Cut {
+		b = append(b, `,"cut":true`...)
+	}
+	if micros := e.Took.Microseconds(); micros > 0 {
+		b = appendThousandths(strconv.AppendInt(append(b, `,"duration_ms":`...), micros/1000, 10), int(micros%1000))
+	}
+	trace, span := parseTraceparent(e.Traceparent)
+	b = text(b, `,"trace_id":"`, trace)
+	b = text(b, `,"span_id":"`, span)
+	b = text(b, `,"user_agent":"`, e.UserAgent)
+	return append(b, "}\n"...)
+}
+
+// appendTime writes RFC 3339 with milliseconds, and the closing quote. Only the layout without
+// a fraction is both fast and of a fixed width.
+func appendTime(b []byte, t time.Time) []byte {
+	b = t.UTC().AppendFormat(b, time.RFC3339)
+	return append(appendThousandths(b[:len(b)-len("Z")], t.Nanosecond()/1e6), `Z"`...)
+}
+
+func appendThousandths(b []byte, n int) []byte {
+	return append(b, '.', byte('0'+n/100), byte('0'+n/10%10), byte('0'+n%10))
+}
+
+const hexDigits = "0123456789abcdef"
+
+func appendHex(b []byte, n uint64, digits int) []byte {
+	for i := digits - 1; i >= 0; i-- {
+		b = append(b, hexDigits[n>>(4*i)&15])
+	}
+	return b
+}
+
+func number(b []byte, key string, n int64) []byte {
+	if n == 0 {
+		return b
+	}
+	return strconv.AppendInt(append(b, key...), n, 10)
+}
+
+func text(b []byte, key, s string) []byte { return textUpTo(b, key, s, textMax) }
+
+// textUpTo writes a JSON string; key ends with its opening quote. It escapes more than JSON
+// asks for: all that a terminal would not show as it is.
+func textUpTo(b []byte, key, s string, most int) []byte {
+	if s == "" {
+		return b
+	}
+	b = append(b, key...)
+	i, copied := 0, 0
+	for end := min(len(s), most); i < end; {
+		if c := s[i]; ' ' <= c && c <= '~' && c != '"' && c != '\\' {
+			i++
+			continue
+		}
+		r, size := utf8.DecodeRuneInString(s[i:])
+		b = appendRune(append(b, s[copied:i]...), r)
+		i += size
+		copied = i
+	}
+	if b = append(b, s[copied:i]...); i < len(s) {
+		b = append(b, "…"...)
+	}
+	return append(b, '"')
+}
+
+func appendRune(b []byte, r rune) []byte {
+	switch high, low := utf16.EncodeRune(r); {
+	case r == '"' || r == '\\':
+		return append(b, '\\', byte(r))
+	case unicode.IsPrint(r):
+		return utf8.AppendRune(b, r)
+	case r > 0xffff:
+		return appendEscape(appendEscape(b, high), low)
+	}
+	return appendEscape(b, r)
+}
+
+func appendEscape(b []byte, r rune) []byte { return appendHex(append(b, `\u`...), uint64(r), 4) }
+
+// parseTraceparent returns the ids of trace and parent, or nothing if the header is invalid
+// (W3C Trace Context, 3.2). Later versions may add fields.
+func parseTraceparent(s string) (trace, span string) {
+	const length = len("00-") + 32 + len("-") + 16 + len("-01")
+	if len(s) < length || s[2] != '-' || s[35] != '-' || s[52] != '-' {
+		return "", ""
+	}
+	version, trace, span, flags := s[:2], s[3:35], s[36:52], s[53:length]
+	if version == "ff" || len(s) > length && (version == "00" || s[length] != '-') ||
+		!isHex(version) || !isHex(flags) || !isID(trace) || !isID(span) {
+		return "", ""
+	}
+	return trace, span
+}
+
+func isID(s string) bool { return isHex(s) && strings.TrimLeft(s, "0") != "" }
+
+func isHex(s string) bool {
+	for i := range len(s) {
+		if c := s[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,228 @@
+// Package accesslog writes a line of JSON for each request that a door decides.
+//
+// A request formats its line (line.go) and appends it to a bounded buffer. It never waits for
+// the disk or for a reader: a line that finds no room is dropped and counted. One goroutine
+// writes the buffer in batches, and follows the file through rotations (output.go).
+//
+// A Log is safe for concurrent use. Its goroutine begins when it is first turned on, and ends
+// with Close.
+package accesslog
+
+import (
+	"bytes"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Requests says which requests are logged.
+type Requests int32
+
+// The choices.
+const (
+	None Requests = iota
+	Refusals
+	All
+)
+
+const (
+	pendingMax = 4 << 20 // about 12,000 lines; as much again is being written
+	batchBytes = 64 << 10
+	batchTime  = 100 * time.Millisecond // how long a smaller batch waits for more
+	closeMax   = time.Second            // for the last batch
+	warnEvery  = time.Minute
+	lineUsual  = 1 << 10 // such a line is formatted on the stack
+)
+
+// Config is what does not change while a node runs.
+type Config struct {
+	Node string
+	// TenantID returns the id by which the node shows a tenant everywhere else.
+	TenantID func(name string) uint64
+	// Names adds the tenants' names, which may be API keys.
+	Names bool
+	// Log hears of lines that are lost.
+	Log *slog.Logger
+}
+
+// Log is a node's access log. It begins with None. A nil Log stays so.
+type Log struct {
+	cfg              Config
+	requests         atomic.Int32
+	written, dropped atomic.Int64
+
+	wake       chan struct{} // the first line of a batch is there, or the batch is full
+	stop, done chan struct{}
+
+	mu      sync.Mutex
+	pending []byte
+	path    string  // of the newest output
+	next    *output // until the writer takes it
+	started bool
+	closed  bool
+}
+
+// New returns a log that is off.
+func New(cfg Config) *Log {
+	return &Log{cfg: cfg, wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
+}
+
+// Prepare opens a file, or with "" the standard output, and changes nothing. Either commit or
+// discard must follow, before the next Prepare.
+func (l *Log) Prepare(requests Requests, path string) (commit, discard func(), err error) {
+	l.mu.Lock()
+	same := l.On() && l.path == path
+	l.mu.Unlock()
+	if same || requests == None {
+		return func() { l.requests.Store(int32(requests)) }, func() {}, nil
+	}
+	out, err := open(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	return func() { l.use(out); l.requests.Store(int32(requests)) }, out.close, nil
+}
+
+func (l *Log) use(out *output) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.next.close() // it never got a line
+	l.next, l.path = out, out.path
+	if !l.started {
+		l.started = true
+		go l.run()
+	}
+}
+
+// On reports whether any request is logged.
+func (l *Log) On() bool { return l != nil && Requests(l.requests.Load()) != None }
+
+// Wants reports whether requests with this decision are logged.
+func (l *Log) Wants(d Decision) bool {
+	requests := Requests(l.requests.Load())
+	return requests == All || requests == Refusals && d != Admitted
+}
+
+// Write adds the line of a request. It keeps nothing of e.
+func (l *Log) Write(e *Entry) {
+	var room [lineUsual]byte
+	line := e.appendLine(room[:0], &l.cfg)
+	l.mu.Lock()
+	before := len(l.pending)
+	fits := before+len(line) <= pendingMax && !l.closed
+	if fits {
+		l.pending = append(l.pending, line...)
+	}
+	l.mu.Unlock()
+	switch {
+	case !fits:
+		l.dropped.Add(1)
+	case before == 0 || before < batchBytes && before+len(line) >= batchBytes:
+		select {
+		case l.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Counts returns how many lines were written, and how many were lost.
+func (l *Log) Counts() (written, dropped int64) { return l.written.Load(), l.dropped.Load() }
+
+// Close writes what is pending. It does not wait long for an output that takes nothing.
+func (l *Log) Close() {
+	l.mu.Lock()
+	running := l.started && !l.closed
+	l.closed = true
+	l.mu.Unlock()
+	if !running {
+		return
+	}
+	close(l.stop)
+	select {
+	case <-l.done:
+	case <-time.After(closeMax):
+	}
+}
+
+// writer is the state of the log's goroutine.
+type writer struct {
+	*Log
+	out      *output
+	batch    []byte
+	reported int64 // of the dropped lines
+	warned   time.Time
+}
+
+func (l *Log) run() {
+	defer close(l.done)
+	w := writer{Log: l}
+	defer func() {
+		w.flush()
+		w.out.close()
+	}()
+	for l.await(nil) && (l.full() || l.await(time.After(batchTime))) {
+		w.flush()
+	}
+}
+
+// await waits for a line or for the timer, and returns false at Close.
+func (l *Log) await(timer <-chan time.Time) bool {
+	select {
+	case <-l.stop:
+		return false
+	case <-l.wake:
+	case <-timer:
+	}
+	return true
+}
+
+func (l *Log) full() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.pending) >= batchBytes
+}
+
+func (w *writer) flush() {
+	if cap(w.batch) > 4*batchBytes && len(w.batch) < batchBytes { // the stall that it grew in is over
+		w.batch = nil
+	}
+	w.mu.Lock()
+	next := w.next
+	w.batch, w.pending, w.next = w.pending, w.batch[:0], nil
+	w.mu.Unlock()
+	if next != nil {
+		w.out.close()
+		w.out = next
+	}
+	if len(w.batch) == 0 {
+		return
+	}
+	if err := w.out.follow(); err != nil {
+		w.warn("access_log.file was rotated and cannot be opened again; the old file gets the lines", "err", err)
+	}
+	n, err := w.out.write(w.batch)
+	w.written.Add(lines(w.batch[:n]))
+	dropped := w.dropped.Add(lines(w.batch[n:]))
+	if dropped == w.reported {
+		return
+	}
+	why := "its output does not keep up"
+	if err != nil {
+		why = err.Error()
+	}
+	if w.warn("the access log has dropped lines", "lines", dropped-w.reported, "why", why) {
+		w.reported = dropped
+	}
+}
+
+func lines(p []byte) int64 { return int64(bytes.Count(p, []byte{'\n'})) }
+
+func (w *writer) warn(msg string, args ...any) (said bool) {
+	if !w.warned.IsZero() && time.Since(w.warned) < warnEvery {
+		return false
+	}
+	w.warned = time.Now()
+	w.cfg.Log.Warn(msg, args...)
+	return true
+}

@@ -1,0 +1,113 @@
+//go:build linux
+
+package accesslog
+
+import (
+	"bufio"
+	"encoding/json"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func logTo(t *testing.T, path string) (l *Log, said *strings.Builder) {
+	said = new(strings.Builder)
+	l = New(Config{TenantID: lengthAsID, Log: slog.New(slog.NewTextHandler(said, nil))})
+	commit, _, err := l.Prepare(All, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	commit()
+	t.Cleanup(l.Close)
+	return l, said
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantLines(t *testing.T, path string, want int) {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if got := lines(b); err != nil || got != int64(want) || want > 0 && b[0] != '{' {
+		t.Errorf("%s has %d lines, want %d: %q, %v", filepath.Base(path), got, want, b, err)
+	}
+}
+
+func TestLinesFollowEveryKindOfRotation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "logs")
+		must(t, os.Mkdir(dir, 0o700))
+		path := filepath.Join(dir, "access.log")
+		l, said := logTo(t, path)
+		write := func() { l.Write(usual()); time.Sleep(batchTime); synctest.Wait() }
+		write()
+		for _, rotate := range []func(){
+			func() { must(t, os.Rename(path, path+".1")) },
+			func() { must(t, os.Rename(path, path+".2")); must(t, os.WriteFile(path, nil, 0o600)) },
+			func() { must(t, os.Truncate(path, 0)) },
+			func() { must(t, os.Remove(path)) },
+		} {
+			rotate()
+			write()
+			wantLines(t, path, 1)
+		}
+		wantLines(t, path+".1", 1)
+		must(t, os.Rename(dir, dir+".old"))
+		l.Write(usual())
+		l.Close()
+		wantLines(t, dir+".old/access.log", 2)
+		if written, dropped := l.Counts(); written != 6 || dropped != 0 || !strings.Contains(said.String(), "cannot be opened again") {
+			t.Errorf("%d written, %d dropped, and it says %q", written, dropped, said)
+		}
+	})
+}
+
+func TestAReaderThatStandsStillCostsCountedLinesAndHoldsNobodyUp(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "pipe")
+	must(t, syscall.Mkfifo(path, 0o600))
+	if _, _, err := New(Config{}).Prepare(All, path); err == nil {
+		t.Fatal("a pipe without a reader was opened")
+	}
+	reader, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	must(t, err)
+	defer reader.Close()
+	l, said := logTo(t, path)
+	const sent = 30_000
+	for e, i := usual(), 0; i < sent; i++ {
+		l.Write(e)
+	}
+	go l.Close()
+	var read int64
+	for s := bufio.NewScanner(reader); s.Scan(); read++ {
+		if !json.Valid(s.Bytes()) {
+			t.Fatalf("line %d is %q", read, s.Text())
+		}
+	}
+	<-l.done
+	if written, dropped := l.Counts(); written != read || dropped == 0 || written+dropped != sent || !strings.Contains(said.String(), "does not keep up") {
+		t.Errorf("%d read, %d written, %d dropped, and it says %q", read, written, dropped, said)
+	}
+}
+
+func TestAFullDiskIsCountedAndSaidOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, said := logTo(t, "/dev/full")
+		for range 3 {
+			l.Write(usual())
+			time.Sleep(time.Second)
+		}
+		l.Close()
+		if written, dropped := l.Counts(); written != 0 || dropped != 3 || strings.Count(said.String(), "no space left") != 1 {
+			t.Errorf("%d written, %d dropped, and it says %q", written, dropped, said)
+		}
+	})
+}

@@ -1,0 +1,39 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// DefaultDrain is node.drain's default. It leaves time to hand over and save the counts before
+// Docker kills the process, after 10 s.
+const DefaultDrain = 8 * time.Second
+
+func (k *checker) drain() {
+	drain := k.c.Node.Drain
+	between(k.Report, "node.drain", drain, time.Second, 24*time.Hour, "write how long your slowest answers take, such as 60s")
+	quotas := slices.ContainsFunc(k.c.Listeners, func(l Listener) bool { return l.Quota.Enabled }) ||
+		slices.ContainsFunc(k.c.Envoy, func(e Envoy) bool { return e.Quota.Enabled })
+	if quotas && drain >= time.Second && drain < DefaultDrain {
+		k.Fault("node.drain", fmt.Sprintf("%v may end before the quotas that this node has assigned", drain), fmt.Sprintf("write at least %v", DefaultDrain))
+	}
+}
+
+// warnEdge finds settings of the access log and the PROXY protocol that do not do what they seem to.
+func (c *Config) warnEdge(say func(string, ...any)) {
+	if c.AccessLog.File != "" && c.AccessLog.Requests == "none" {
+		say("access_log.file stays empty: set access_log.requests to refused or all")
+	}
+	for i := range c.Listeners {
+		l := &c.Listeners[i]
+		for _, network := range l.ProxyProtocolFrom {
+			if network.Bits() == 0 {
+				say("listener %s: anyone who reaches it can name any address as the client's: replace %v in proxy_protocol_from by the network of your load balancer", l.Name, network)
+			}
+		}
+		if len(l.ProxyProtocolFrom) > 0 && l.TrustedHops > 0 && len(l.TrustedPeers) == 0 {
+			say("listener %s: a TCP load balancer passes on the X-Forwarded-For that a client forges: remove trusted_hops, or name your HTTP proxies in trusted_peers", l.Name)
+		}
+	}
+}
