@@ -78,6 +78,9 @@ func (s *Service) count(ok bool) {
 func (s *Service) classify(c *call, d *descriptor) judged {
 	pairs := c.pairs[d.from:d.to]
 	to, known := s.matcher.Find(c.domain, pairs)
+	if to != nil && to.Allow {
+		return judged{ticket: -1, ok: true}
+	}
 	var p place
 	if to != nil {
 		p = s.places[to.at]

@@ -70,6 +70,8 @@ type Rule struct {
 	Tenant string // descriptor key whose value names the tenant; "" means none
 	// TenantKey and TenantPriority are the descriptor keys of an [enforce.Flow]; "" means none.
 	TenantKey, TenantPriority string
+	// Allow lets the descriptors pass uncharged. Only Match counts besides.
+	Allow bool
 }
 
 // Target is what descriptors are charged to.
@@ -79,6 +81,8 @@ type Target struct {
 	Tenant        string // descriptor key whose value names the tenant; "" means none
 	// TenantKey and TenantPriority are as in a Rule.
 	TenantKey, TenantPriority string
+	// Allow marks the target of a rule that allows. It has no budget, and is not among Matcher.Targets.
+	Allow bool
 
 	at int // its place in Matcher.Targets
 }

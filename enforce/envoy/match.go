@@ -74,7 +74,7 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 	}
 	for i, r := range d.Rules {
 		r.Budget, r.Class = cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)
-		t, err := m.target(Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost, Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority})
+		t, err := m.targetOf(r)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 			continue
@@ -86,6 +86,13 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 		c.rules = append(c.rules, n)
 	}
 	return c, errors.Join(errs...)
+}
+
+func (m *Matcher) targetOf(r Rule) (*Target, error) {
+	if r.Allow {
+		return &Target{Allow: true, Cost: 1}, nil
+	}
+	return m.target(Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost, Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority})
 }
 
 // target finds or makes a target.
@@ -108,7 +115,7 @@ func (m *Matcher) target(t Target) (*Target, error) {
 	return &t, nil
 }
 
-// Targets returns every target that Find can return.
+// Targets returns every target that Find can return and that is charged.
 func (m *Matcher) Targets() []*Target { return m.targets }
 
 // Find returns a descriptor's target, or nil if OnUnknown decides. known is true if a rule

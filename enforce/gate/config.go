@@ -144,6 +144,8 @@ type Rule struct {
 	Charges []Charge     // nil means the listener's
 	Egress  Target       // zero means the listener's
 	Tenant  TenantSource // zero means the listener's
+	// Allow lets the requests pass uncharged. Only Match counts besides.
+	Allow bool
 }
 
 // Match is a conjunction; an empty field matches everything. In patterns, *

@@ -106,15 +106,19 @@ func (g *Gate) compileRules() error {
 		}
 	}
 	for i, charges := range g.charges {
-		g.rules[i].Void = charges == nil
-		g.rules[i].Cheap = charges != nil && g.fallback != nil && charges[0].Cost < g.fallback[0].Cost
+		allow := g.cfg.Rules[i].Allow
+		g.rules[i].Void = charges == nil && !allow
+		g.rules[i].Cheap = allow || charges != nil && g.fallback != nil && charges[0].Cost < g.fallback[0].Cost
 	}
 	return errors.Join(errs...)
 }
 
 // chargesOf returns all that a rule's requests pay, with the listener's settings as defaults.
-// It returns nil if one of the budgets is missing.
+// It returns nil if they pay nothing, or if one of the budgets is missing.
 func (g *Gate) chargesOf(r Rule) ([]billing.Charge, error) {
+	if r.Allow {
+		return nil, nil
+	}
 	first := billing.Charge{Cost: max(r.Target.Cost, 1), Tenant: cmp.Or(r.Tenant, g.cfg.Tenant).canonical()}
 	var err error
 	if first.To, err = g.class(r.Target); first.To == nil {

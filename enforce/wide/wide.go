@@ -1,7 +1,11 @@
 // Package wide multiplies and divides integers whose product needs 128 bits.
 package wide
 
-import "math/bits"
+import (
+	"math"
+	"math/bits"
+	"time"
+)
 
 // MulDiv returns a*b/c rounded down, or most if that is less or c is 0. No argument may be
 // negative.
@@ -12,4 +16,20 @@ func MulDiv(a, b, c, most int64) int64 {
 	}
 	q, _ := bits.Div64(hi, lo, uint64(c))
 	return int64(min(q, uint64(most)))
+}
+
+// Earned returns the whole units that a rate, in micro-units a second, earns in some time. A rate
+// such as 5/min was rounded down when it was read, so a unit counts if only that rounding
+// withholds it. exact says that no fraction of a unit is left over.
+func Earned(rate int64, d time.Duration) (units int64, exact bool) {
+	const perUnit = uint64(time.Second) * 1e6
+	hi, lo := bits.Mul64(uint64(rate), uint64(d))
+	if hi >= perUnit/2 {
+		return math.MaxInt64, false
+	}
+	whole, rest := bits.Div64(hi, lo, perUnit)
+	if rest > 0 && perUnit-rest < uint64(d) {
+		return int64(whole) + 1, true
+	}
+	return int64(whole), rest == 0
 }

@@ -93,6 +93,10 @@ func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 			k.Fault(at, fmt.Sprintf("the pattern of %s is longer than %d bytes", key, maxTextBytes), "write a shorter one")
 		}
 	}
+	if r.Allow {
+		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "tenant_key", "tenant_priority")
+		return
+	}
 	r.Class = k.c.classOrOnly(r.Budget, r.Class)
 	budget, class := cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)
 	asDomain := r.Budget == "" && r.Class == "" && d.Class != ""

@@ -72,7 +72,9 @@ func (k doorChecker) listenerBudget(path string, l *Listener) bool {
 		return true
 	}
 	for i := range l.Rules {
-		l.Rules[i].Budget = cmp.Or(l.Rules[i].Budget, l.Budget)
+		if !l.Rules[i].Allow {
+			l.Rules[i].Budget = cmp.Or(l.Rules[i].Budget, l.Budget)
+		}
 	}
 	if !k.known(path+".budget", "budget", l.Budget, namesOf(k.c.Budgets)) {
 		return false
@@ -146,6 +148,11 @@ func (k doorChecker) target(path, budget, class string) {
 }
 
 func (k doorChecker) rule(path string, r *ClassRule) {
+	if r.Allow {
+		k.match(path+".match", &r.Match)
+		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "charges", "egress")
+		return
+	}
 	r.Class = k.c.classOrOnly(r.Budget, r.Class)
 	k.target(path, r.Budget, r.Class)
 	between(k.Report, path+".cost", r.Cost, 1, maxCost, "write a whole number from 1")

@@ -17,7 +17,7 @@ func (e *Envoy) Service() envoy.Config {
 		domain := envoy.Domain{Name: d.Name, Budget: d.Budget, Class: d.Class}
 		for _, r := range d.Rules {
 			domain.Rules = append(domain.Rules, envoy.Rule{
-				Match: r.Match, Budget: r.Budget, Class: r.Class, Cost: r.Cost,
+				Match: r.Match, Allow: r.Allow, Budget: r.Budget, Class: r.Class, Cost: r.Cost,
 				Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority,
 			})
 		}

@@ -226,7 +226,8 @@ budgets:
           named:
             - name: acme
               weight: 3
-              # The most that it gets at all nodes together. Default none.
+              # The most that it gets at all nodes together, in place of "each";
+              # or blocked. Default none.
               limit: 5000/s
               # Like those of a budget. Default none.
               allowances: []
@@ -244,7 +245,8 @@ budgets:
           # a low value rewards clients that use several.
           each: 75%
           # Seconds of its rate that a tenant can save up, at least two requests.
-          # 10ms to 1h. Default 0s: the budget's burst.
+          # A new tenant has them at once. 10ms to 1h. Default 0s: the period of an
+          # "each" such as 5/min, or else the budget's burst.
           burst: 0s
           # How many tenants a node tracks at once, at 28 bytes for "fair" and 64
           # for "each". Default 100000.
@@ -411,6 +413,9 @@ listeners:
           header: {X-Verified: "1"}
           # Networks of the client's address. Default any.
           network: [10.0.0.0/8, "2001:db8::/32"]
+        # true exempts the requests from all limits, and takes none of the fields
+        # below. Default false.
+        allow: false
         budget: origin
         class: confirmed
         # Whole requests, or bytes for a budget in bytes. Default 1.
@@ -462,6 +467,8 @@ envoy:
           # Keys of the descriptor and patterns, where * stands for any text. All
           # must be there. Required.
           - match: {path: /api/*}
+            # true exempts the descriptors, as in a listener's rule. Default false.
+            allow: false
             # Default: the domain's.
             budget: origin
             class: confirmed

@@ -38,9 +38,9 @@ func (l *Listener) Gate() (gate.Config, error) {
 			Match: gate.Match{
 				Methods: r.Match.Method, Path: r.Match.Path, Host: r.Match.Host, Headers: r.Match.Header, Network: r.Match.Network,
 			},
-			Charges: gateCharges(r.Charges),
-			Target:  gate.Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost},
-			Tenant:  r.Tenant.source(), Egress: r.Egress.target(),
+			Allow: r.Allow, Charges: gateCharges(r.Charges),
+			Target: gate.Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost},
+			Tenant: r.Tenant.source(), Egress: r.Egress.target(),
 		})
 	}
 	return g, nil

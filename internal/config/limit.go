@@ -16,8 +16,18 @@ type Limit struct {
 	Written string        // where there is a period
 }
 
-// UnmarshalText is ParseAmount.
+// blocked is the word for a tenant's limit of 0.
+const blocked = "blocked"
+
+// Blocked reports whether a tenant's limit admits nothing. l may be nil.
+func (l *Limit) Blocked() bool { return l != nil && l.Rate == 0 }
+
+// UnmarshalText is ParseAmount, and takes the word blocked for 0.
 func (l *Limit) UnmarshalText(text []byte) error {
+	if strings.EqualFold(strings.TrimSpace(string(text)), blocked) {
+		*l = Limit{Written: blocked}
+		return nil
+	}
 	amount, err := ParseAmount(string(text))
 	*l = Limit{Amount: amount}
 	_, per, _ := cutRate(string(text))

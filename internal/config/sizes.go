@@ -18,6 +18,7 @@ func (c *Config) Sizes() epoch.Sizes {
 			size.Period = b.Limit.Period
 		}
 		sizes[b.Name] = size.Raised(sizes[b.Name])
+		b.addTenantSizes(sizes)
 	}
 	return sizes
 }
@@ -62,7 +63,8 @@ func (c *Config) sizesOver(present epoch.Sizes) epoch.Sizes {
 	sizes := c.Sizes()
 	if c.doorCosts() == nil {
 		for name, s := range sizes {
-			sizes[name] = epoch.Size{Period: s.Period, Typical: cmp.Or(s.Typical, present[name].Typical), Largest: present[name].Largest}
+			s.Typical, s.Largest = cmp.Or(s.Typical, present[name].Typical), present[name].Largest
+			sizes[name] = s
 		}
 	}
 	return sizes

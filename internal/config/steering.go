@@ -39,7 +39,7 @@ func (l *Listener) charged() (budgets []string) {
 		budgets = append(budgets, l.Default.Budget)
 	}
 	for _, r := range l.Rules {
-		if !slices.Contains(budgets, r.Budget) {
+		if !r.Allow && !slices.Contains(budgets, r.Budget) {
 			budgets = append(budgets, r.Budget)
 		}
 	}

@@ -76,6 +76,9 @@ type DescriptorRule struct {
 	// Match maps keys of the descriptor to the pattern that their values must
 	// fit, where * stands for any text. Required; at least one key.
 	Match map[string]string `yaml:"match"`
+	// Allow lets the descriptors pass without any limit or charge. Such a rule has only match
+	// besides. Default false.
+	Allow bool `yaml:"allow,omitempty" default:"false"`
 	// Budget is the name of an entry of budgets. Default none: the domain's.
 	Budget string `yaml:"budget,omitempty"`
 	// Class is the name of a class of that budget. Default its only class, or else

@@ -251,10 +251,13 @@ type Target struct {
 type ClassRule struct {
 	// Match says which requests; every part given must apply. Required.
 	Match Match `yaml:"match"`
+	// Allow lets the requests pass without any limit or charge, as a health check needs. Such
+	// a rule has only match besides. Default false.
+	Allow bool `yaml:"allow,omitempty" default:"false"`
 	// Budget is the name of an entry of budgets. Default the listener's.
-	Budget string `yaml:"budget"`
+	Budget string `yaml:"budget,omitempty"`
 	// Class is the name of a class of that budget. Required if it has several.
-	Class string `yaml:"class"`
+	Class string `yaml:"class,omitempty"`
 	// Cost is what one request takes from the budget, in whole units: requests,
 	// or bytes for a budget in bytes. From 1 to 1,000,000,000. Default 1. Every
 	// bucket has room for one request of the largest cost. So a cost above a node's

@@ -26,7 +26,9 @@ type Tenants struct {
 	// reserve of 0 has no base, and needs a rate. Above 0. Required, unless the class is fair.
 	Each Portion `yaml:"each,omitzero"`
 	// Burst is how many seconds of its rate or fair part a tenant can save up, at least
-	// two requests. Range 10ms to 1h. Default 0s, which means the budget's burst.
+	// two requests. Under each, a new tenant has that many seconds at once. Range 10ms to 1h.
+	// Default 0s: the period of each if that is longer than a second, so that 5/min lets five
+	// pass at once, and else the budget's burst.
 	Burst time.Duration `yaml:"burst" default:"0s"`
 	// Keys is how many tenants the node tracks at once in this class, 1 to 16,000,000.
 	// Each takes 28 bytes for fair and 64 for each. Default 100000. Beyond that, the least
@@ -42,7 +44,8 @@ type NamedTenant struct {
 	// Weight is the tenant's part relative to others, a whole number from 1 to 1000.
 	// Default 1.
 	Weight int64 `yaml:"weight" default:"1"`
-	// Limit is the most that the tenant gets at all nodes together. Default none.
+	// Limit is the most that the tenant gets at all nodes together. It replaces each, so it
+	// may be higher. blocked, or 0/s, refuses all of the tenant's requests. Default none.
 	Limit *Limit `yaml:"limit,omitempty"`
 	// Allowances are the tenant's own, like those of a budget. Default none.
 	Allowances []Allowance `yaml:"allowances,omitempty"`

@@ -112,9 +112,7 @@ func (k *checker) tenantLimits(path string, b *Budget, t *Tenants) {
 		at := fmt.Sprintf("%s.named[%d]", path, i)
 		k.allowances(at, b, n.Allowances)
 		switch at += ".limit"; {
-		case n.Limit == nil || k.Bad(at):
-		case n.Limit.Rate == 0:
-			k.Fault(at, "is 0: the tenant would get nothing", "write a rate above 0, or remove it")
+		case n.Limit == nil || k.Bad(at) || n.Limit.Blocked():
 		case b.Limit.Unit != "" && n.Limit.Unit != b.Limit.Unit:
 			k.Fault(at, fmt.Sprintf("%v is not in the unit of the budget's limit, %v", n.Limit, b.Limit), "write it in the same unit")
 		}
@@ -125,6 +123,7 @@ func (k *checker) tenantLimits(path string, b *Budget, t *Tenants) {
 type limitedTenant struct {
 	name       string
 	limit      Limit // the budget's, if the tenant has only allowances
+	written    bool  // the limit is the tenant's own
 	allowances []epoch.Allowance
 	classes    []string
 	differs    bool // the classes do not agree
@@ -138,6 +137,9 @@ func (b *Budget) limitedTenants() (list []*limitedTenant) {
 				continue
 			}
 			t := &limitedTenant{name: n.Name, limit: *cmp.Or(n.Limit, &b.Limit), allowances: epochAllowances(n.Allowances)}
+			if t.written = n.Limit != nil; n.Limit.Blocked() {
+				t.limit = Limit{Amount: Amount{Rate: epoch.BlockedRate}}
+			}
 			if byName[n.Name] == nil {
 				byName[n.Name], list = t, append(list, t)
 			}

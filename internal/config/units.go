@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
@@ -235,12 +236,14 @@ type Portion struct {
 	Amount  Amount  // when IsRate
 	Percent Percent // otherwise
 	IsRate  bool
+	Period  time.Duration // of a rate, as in a Limit
+	Written string        // likewise
 }
 
 // MarshalText writes whichever form was given.
 func (p Portion) MarshalText() ([]byte, error) {
 	if p.IsRate {
-		return p.Amount.MarshalText()
+		return Limit{p.Amount, p.Period, p.Written}.MarshalText()
 	}
 	return p.Percent.MarshalText()
 }
@@ -249,8 +252,9 @@ func (p Portion) MarshalText() ([]byte, error) {
 func (p *Portion) UnmarshalText(text []byte) (err error) {
 	s := string(text)
 	if _, _, isRate := cutRate(s); isRate {
-		*p = Portion{IsRate: true}
-		p.Amount, err = ParseAmount(s)
+		var l Limit
+		err = l.UnmarshalText(text)
+		*p = Portion{IsRate: true, Amount: l.Amount, Period: l.Period, Written: l.Written}
 		return err
 	}
 	*p = Portion{}

@@ -31,7 +31,6 @@ func TestWrongLimitsAndAllowancesAreNamed(t *testing.T) {
 		"allowances: [5MB/day]":                                           "not in the unit",
 		"allowances: [5/day, 6/day]":                                      "second allowance per day",
 		"allowances: [~]":                                                 "allowances[0]",
-		"tenants: {named: [{name: a, limit: 0/s}]}":                       "would get nothing",
 		"tenants: {named: [{name: a, limit: 1MB/s}]}":                     "not in the unit",
 		"tenants: {named: [{name: a, limit: 100/month}]}":                 "allowances: [100/month]",
 		"classes: [" + classOf("x", "1") + ", " + classOf("y", "2") + "]": "different limits",

@@ -131,7 +131,11 @@ func (c *Config) warnListener(l *Listener, say func(string, ...any)) {
 	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().Unmap().IsLoopback()
 	for i, r := range l.Rules {
 		if _, host := r.Match.Header["Host"]; open && len(r.Match.Header) > 0 && !(host && len(r.Match.Header) == 1) {
-			say("listener %s, rule %d trusts headers from any client: add trusted_peers, unless clients may choose class %s", l.Name, i, r.Class)
+			choice := "choose class " + r.Class
+			if r.Allow {
+				choice = "exempt themselves from all limits"
+			}
+			say("listener %s, rule %d trusts headers from any client: add trusted_peers, unless clients may %s", l.Name, i, choice)
 		}
 		if r.Cost > 1 {
 			if b := c.budget(r.Budget); b != nil && r.Cost > over(b.Limit.Rate, b.BurstInForce()) {

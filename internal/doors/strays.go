@@ -37,7 +37,9 @@ func (ds *Doors) Strays(doc *epoch.Document) (warnings []string) {
 		door := "envoy door " + c.Name
 		for _, d := range c.Domains {
 			for i, r := range d.Rules {
-				stray(door, fmt.Sprintf("rules[%d] of domain %s sends to", i, d.Name), cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class), unknown)
+				if !r.Allow {
+					stray(door, fmt.Sprintf("rules[%d] of domain %s sends to", i, d.Name), cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class), unknown)
+				}
 			}
 			if d.Class != "" {
 				stray(door, "domain "+d.Name+" sends to", d.Budget, d.Class, unknown)

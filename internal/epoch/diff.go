@@ -66,14 +66,15 @@ func Diff(old, fresh *Document) []Difference {
 	union(old.Budgets, fresh.Budgets, func(b Budget) string { return b.Name }, func(a, b *Budget) {
 		switch {
 		case a == nil:
-			out = append(out, Difference{"budget " + b.Name, "added", "", rate(b.Spec.Budget, b.Unit)})
+			out = append(out, Difference{"budget " + b.Name, "added", "", b.limitWords()})
 		case b == nil:
-			out = append(out, Difference{"budget " + a.Name, "removed", rate(a.Spec.Budget, a.Unit), ""})
+			out = append(out, Difference{"budget " + a.Name, "removed", a.limitWords(), ""})
 		default:
 			c := comparison{subject: "budget " + a.Name, unit: b.Unit, out: out}
 			c.budget(a, b)
 			if old.Sizes != nil && fresh.Sizes != nil {
 				c.size(old.Sizes[a.Name], fresh.Sizes[b.Name], a.Burst == enforce.DefaultBurst && b.Burst == a.Burst)
+				c.tenantSizes(old.Sizes, fresh.Sizes, b)
 			}
 			c.limits(a, b)
 			c.cells(old, fresh, &a.Spec, &b.Spec)
@@ -143,7 +144,7 @@ func (c *comparison) note(what, before, after string) {
 }
 
 func (c *comparison) budget(a, b *Budget) {
-	c.note("limit", rate(a.Spec.Budget, a.Unit), rate(b.Spec.Budget, b.Unit))
+	c.note("limit", a.limitWords(), b.limitWords())
 	c.note("burst", a.Burst.String(), b.Burst.String())
 	c.note("revocable", yes(a.Revocable), yes(b.Revocable))
 	c.note("takeover", takeover(a.TakeoverPPM), takeover(b.TakeoverPPM))

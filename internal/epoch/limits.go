@@ -52,20 +52,38 @@ type TenantOf struct {
 	Classes []string `json:"classes"`
 }
 
-// ForTenant returns the budget that limits a tenant of b over all nodes. Its name has a
-// slash, which the budgets of a file cannot have.
+// BlockedRate is the limit of a tenant that is blocked. Released versions refuse a budget of 0,
+// and under this one they admit a request in eleven days.
+const BlockedRate allocator.Rate = 1
+
+// Blocks reports whether the budget is the limit of a blocked tenant.
+func (b *Budget) Blocks() bool { return b.Tenant != nil && b.Spec.Budget == BlockedRate }
+
+func (b *Budget) limitWords() string {
+	if b.Blocks() {
+		return "blocked"
+	}
+	return rate(b.Spec.Budget, b.Unit)
+}
+
+// LimitOf returns the name of the budget that limits a tenant of another. It has a slash, which
+// the budgets of a file cannot have.
+func LimitOf(budget, tenant string) string {
+	if len(budget) > 47 {
+		budget = budget[:31] + IDOf(budget).String()
+	}
+	return budget + "/" + IDOf(tenant).String()
+}
+
+// ForTenant returns the budget that limits a tenant of b over all nodes.
 func (b *Budget) ForTenant(of TenantOf, limit allocator.Rate) Budget {
 	of.Budget = b.Name
-	prefix := b.Name
-	if len(prefix) > 47 {
-		prefix = prefix[:31] + IDOf(prefix).String()
-	}
 	class := allocator.ClassSpec{
 		Name: "tenant", Reservation: limit, Rule: allocator.MaxMin,
 		Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole,
 	}
 	return Budget{
-		Name: prefix + "/" + IDOf(of.Name).String(), Unit: b.Unit, Burst: b.Burst, TakeoverPPM: b.TakeoverPPM, Tenant: &of,
+		Name: LimitOf(b.Name, of.Name), Unit: b.Unit, Burst: b.Burst, TakeoverPPM: b.TakeoverPPM, Tenant: &of,
 		Spec: allocator.Spec{Budget: limit, Weights: slices.Clone(b.Spec.Weights), Classes: []allocator.ClassSpec{class}},
 	}
 }

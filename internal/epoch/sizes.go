@@ -20,15 +20,21 @@ type Size struct {
 	Typical int64 `json:"typical_cost,omitempty"`
 	// Largest is the cost of the most expensive rule; 0 means 1.
 	Largest int64 `json:"largest_cost,omitempty"`
+	// Written marks a tenant's limit that was written as high as its budget's. A tenant that has
+	// only allowances has the same record.
+	Written bool `json:"written,omitempty"`
 }
 
 // Raised returns s with costs that are at least those of least.
 func (s Size) Raised(least Size) Size {
-	return Size{s.Period, max(s.Typical, least.Typical), max(s.Largest, least.Largest)}
+	return Size{s.Period, max(s.Typical, least.Typical), max(s.Largest, least.Largest), s.Written}
 }
 
-// Sizes are by the budget's name. They are never changed in place.
+// Sizes are by the budget's name, or by [EachOf]. They are never changed in place.
 type Sizes map[string]Size
+
+// EachOf returns the name under which Sizes has the period of a class's tenants.each.
+func EachOf(budget, class string) string { return budget + "/" + class + "/each" }
 
 // Raised returns s with costs that are at least those of least. It is never nil.
 func (s Sizes) Raised(least Sizes) Sizes {
@@ -72,6 +78,11 @@ func (d *Document) WithSizes(s Sizes) *Document {
 		if size != (Size{}) {
 			out.Sizes[b.Name] = size
 		}
+		for _, t := range b.Tenants {
+			if each := EachOf(b.Name, t.Class); s[each].Period != 0 {
+				out.Sizes[each] = Size{Period: s[each].Period}
+			}
+		}
 	}
 	return &out
 }
@@ -100,15 +111,39 @@ func FileOf(d *Document) File {
 // SizeOf returns the size that a node with this file gives a budget of an epoch. The node's own
 // costs always count, or its buckets could never pay for its most expensive rule.
 func (f File) SizeOf(d *Document, b *Budget) Size {
-	sizes := d.Sizes
-	if sizes == nil {
-		sizes = f.Sizes
-	}
+	sizes := f.sizesOf(d)
 	if b.Tenant == nil {
 		return sizes[b.Name].Raised(f.Sizes[b.Name])
 	}
 	// A tenant's limit has a period of its own, and sees the requests of the tenant's budget.
 	return Size{Period: b.Tenant.Period}.Raised(sizes[b.Tenant.Budget]).Raised(f.Sizes[b.Tenant.Budget])
+}
+
+func (f File) sizesOf(d *Document) Sizes {
+	if d.Sizes == nil {
+		return f.Sizes
+	}
+	return d.Sizes
+}
+
+// PeriodOfEach returns the time that a class's tenants.each was written for; 0 for a second.
+func (f File) PeriodOfEach(d *Document, b *Budget, class string) time.Duration {
+	return f.sizesOf(d)[EachOf(b.Name, class)].Period
+}
+
+// WrittenForTenant reports whether b is a limit that was written for a tenant. That of a tenant
+// with only allowances is a copy of its budget's.
+func (f File) WrittenForTenant(d *Document, b *Budget) bool {
+	copied := func(o Budget) bool { return o.Name == b.Tenant.Budget && o.Spec.Budget == b.Spec.Budget }
+	return b.Tenant != nil && (len(b.Allowances) == 0 || f.sizesOf(d)[b.Name].Written || !slices.ContainsFunc(d.Budgets, copied))
+}
+
+func (c *comparison) tenantSizes(before, after Sizes, b *Budget) {
+	c.note("replaces each", yes(before[b.Name].Written), yes(after[b.Name].Written))
+	for _, t := range b.Tenants {
+		each := EachOf(b.Name, t.Class)
+		c.note("class "+t.Class+": period of each", max(before[each].Period, time.Second).String(), max(after[each].Period, time.Second).String())
+	}
 }
 
 func (c *comparison) size(a, b Size, defaultBurst bool) {

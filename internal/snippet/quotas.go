@@ -86,6 +86,10 @@ func (w *writer) ignored(what string) {
 }
 
 func (w *writer) addRoute(p *plan, r config.ClassRule) {
+	if r.Allow {
+		p.routes = append(p.routes, route{match: r.Match})
+		return
+	}
 	at := slices.IndexFunc(p.Buckets, func(b *bucket) bool { return b.budget == r.Budget && b.class == r.Class && b.Cost == r.Cost })
 	if at < 0 {
 		at = len(p.Buckets)

@@ -197,7 +197,7 @@ func (p *planner) join(now int64, s *sub) {
 		p.seen.unknown++
 	}
 	s.target, s.cost = t, 1
-	if t != nil {
+	if t != nil && !t.Allow {
 		s.cost, s.pot = t.Cost, p.potOf(t)
 	}
 	if s.pot == nil {
@@ -406,15 +406,14 @@ func (p *planner) missed(now int64, actions []action) {
 // blankets lets everything pass, or nothing: for buckets that belong to no pot,
 // and in shadow mode.
 func (p *planner) blankets(now int64, subs []*sub, pass bool) {
-	a := action{verb: deny, ttl: p.t.ttl, order: 1}
-	if pass || p.cfg.Shadow {
-		a.verb = allow
-	}
 	for _, s := range subs {
 		if p.stopped || s.asks != nil || s.meter.silent(now) || s.assigned && now-s.sentAt < renewal(p.t.ttl) {
 			continue
 		}
-		a.sub, a.before = s, s.lastSent(now)
+		a := action{verb: deny, ttl: p.t.ttl, order: 1, sub: s, before: s.lastSent(now)}
+		if pass || p.cfg.Shadow || s.target != nil && s.target.Allow {
+			a.verb = allow
+		}
 		s.assigned, s.sentAt, s.ttl, s.current = true, now, p.t.ttl, grant{}
 		a.stream, a.id = s.stream, s.id
 		p.out = append(p.out, a)

@@ -26,7 +26,7 @@ func (g *game) readDoors() {
 	paces := func(t *config.Target) { d.pacesOnly = d.pacesOnly || t != nil && t.Budget == g.budget.Name }
 	for i := range g.cfg.Listeners {
 		l := &g.cfg.Listeners[i]
-		rules := slices.Clone(l.Rules)
+		rules := slices.DeleteFunc(slices.Clone(l.Rules), func(r config.ClassRule) bool { return r.Allow })
 		if l.OnUnknown == config.ToDefault {
 			rules = append(rules, config.ClassRule{Budget: l.Default.Budget, Class: l.Default.Class, Cost: 1})
 		}
@@ -40,7 +40,7 @@ func (g *game) readDoors() {
 		for _, domain := range e.Domains {
 			d.envoyDefault = d.envoyDefault || g.classOf(domain.Budget, domain.Class) == g.class
 			for _, r := range domain.Rules {
-				if g.addDoor(cmp.Or(r.Budget, domain.Budget), cmp.Or(r.Class, domain.Class), r.Cost) {
+				if !r.Allow && g.addDoor(cmp.Or(r.Budget, domain.Budget), cmp.Or(r.Class, domain.Class), r.Cost) {
 					g.policy.anonymous = g.policy.anonymous || r.Tenant == ""
 					g.policy.inventsNames = g.policy.inventsNames || r.TenantKey == "" || r.Tenant == "remote_address"
 					g.policy.keyless = g.policy.keyless || r.TenantKey == ""
