@@ -20,14 +20,14 @@ type Source interface {
 }
 
 // File is the path of a configuration file; subak config example prints one with every
-// field explained. Environment variables and flags are ignored. The node opens the admin
-// interface and all listeners that the file names.
+// field explained. Flags are ignored, and so is the environment but for ${env:NAME} in values.
+// The node opens the admin interface and all listeners that the file names.
 type File string
 
 func (f File) load() (*config.Config, error) { return config.LoadShared([]string{string(f)}, nil, nil) }
 func (f File) admin() bool                   { return true }
 
-// YAML is the text of such a file.
+// YAML is the text of such a file. It cannot refer to variables or files.
 type YAML string
 
 func (y YAML) load() (*config.Config, error) { return config.Parse("YAML", []byte(y)) }

@@ -12,6 +12,9 @@ type ChangeRequest struct {
 	// leaves nodes and budgets as they are.
 	Name string `json:"name,omitempty"`
 	File string `json:"file,omitempty"`
+	// Values are the texts of the file's references, by env:NAME or file:PATH. The node
+	// never reads its own environment or files for a change.
+	Values map[string]string `json:"values,omitempty"`
 	// Forget lists nodes that the operator declares dead: their process does not
 	// run and will not come back under its present incarnation.
 	Forget []string `json:"forget,omitempty"`

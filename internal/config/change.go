@@ -9,8 +9,14 @@ import "cmp"
 // file's name in messages; "" is "the change". The error, if any, is a [Faults] with
 // everything that is wrong.
 func ParseChange(name string, data []byte, roster []Node) (*Config, error) {
+	return Values(nil).ParseChange(name, data, roster)
+}
+
+// ParseChange is the function of that name for a file with references.
+func (v Values) ParseChange(name string, data []byte, roster []Node) (*Config, error) {
 	name = cmp.Or(name, "the change")
 	c, r := Default(), newReport(name)
+	r.Sources = v.sources()
 	r.Decode(name, data, c)
 	if !r.Bad("") {
 		k := &checker{r, c, false}
@@ -24,6 +30,13 @@ func ParseChange(name string, data []byte, roster []Node) (*Config, error) {
 }
 
 func (k *checker) change(roster []Node) {
+	if !k.Given("cluster.name") { // a whole configuration has such sections as a matter of course
+		for _, section := range []string{"node", "gossip", "protocol", "admin", "log", "access_log", "usage", "listeners", "envoy"} {
+			if k.Given(section) {
+				k.Warn(section, "is each node's own, and a change leaves it as it is; edit the nodes' files and reload them")
+			}
+		}
+	}
 	k.c.droppedCosts = k.c.doorCosts()
 	k.c.Listeners, k.c.Envoy = nil, nil // each node's own
 	if k.Given("cluster.name") {
@@ -49,5 +62,9 @@ func (k *checker) change(roster []Node) {
 	}
 	if k.OK() {
 		k.specs()
+	}
+	if k.OK() {
+		k.warnCalendar()
+		k.idle((*idler).budgets)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/steer"
 	"github.com/subak-io/subak/enforce/route"
+	"github.com/subak-io/subak/internal/strict"
 )
 
 const (
@@ -41,6 +42,9 @@ func (k doorChecker) steering() {
 		}
 		for j := range l.Backends {
 			k.steeredBackend(fmt.Sprintf("%s.backends[%d]", path, j), l, j)
+		}
+		if on, ok := strict.ParseBool(l.LoadMetric); ok && !on {
+			l.LoadMetric = "off"
 		}
 		if !l.Metric().Valid() {
 			k.Fault(path+".load_metric", fmt.Sprintf("%q is not a utilization in a load report", l.LoadMetric),

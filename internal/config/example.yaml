@@ -5,6 +5,8 @@
 # gossip.listen is SUBAK_GOSSIP_LISTEN and --gossip-listen. Flags win over the
 # environment, the environment wins over the file.
 #
+# Any value may contain ${env:NAME}, ${env:NAME:-default} or ${file:PATH}.
+#
 # Check a file with: subak config check FILE
 
 # The version of this file's format; it has no flag and no variable. Default 1.

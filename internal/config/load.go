@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,7 +26,7 @@ func Default() *Config {
 // Load reads files, each over the one before it, then env (NAME=VALUE, as
 // os.Environ gives it), then the changed flags of flags (see [AddFlags]; nil
 // for none), and checks the result. The error, if any, is a [Faults] with
-// everything that is wrong.
+// everything that is wrong. If env is nil, only ${env:NAME} reads the environment.
 func Load(files, env []string, flags *pflag.FlagSet) (*Config, error) {
 	return load(files, env, flags, true)
 }
@@ -41,6 +42,7 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 	if len(files) > 0 {
 		r = newReport(files[0])
 	}
+	r.Sources = localSources(env)
 	for _, file := range files {
 		data, err := textfile.ReadFile(file, strict.MaxBytes)
 		if err != nil {
@@ -52,6 +54,7 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 	}
 	applyEnv(r, c, env)
 	applyFlags(r, c, flags)
+	c.references, c.standalone = r.References(), flags != nil
 	return checked(r, c, self)
 }
 
@@ -63,6 +66,9 @@ func checked(r *strict.Report, c *Config, self bool) (*Config, error) {
 	if !r.OK() {
 		return nil, r.Faults()
 	}
+	for i, w := range c.warnings {
+		c.warnings[i] = c.references.Hide("", w)
+	}
 	return c, nil
 }
 
@@ -70,6 +76,7 @@ func checked(r *strict.Report, c *Config, self bool) (*Config, error) {
 // environment and flags.
 func Parse(name string, data []byte) (*Config, error) {
 	c, r := Default(), newReport(name)
+	r.Sources = noSources()
 	r.Decode(name, data, c)
 	return checked(r, c, false)
 }
@@ -106,8 +113,20 @@ func applyEnv(r *strict.Report, c *Config, env []string) {
 			assign(r, s, c, value, strict.Origin{File: "env " + name})
 		} else if best := strict.Nearest(name, names); best != "" {
 			c.warnings = append(c.warnings, fmt.Sprintf("environment variable %s is unknown and ignored; did you mean %s?", name, best))
+		} else if looksLikeField(name) {
+			c.warnings = append(c.warnings, fmt.Sprintf("environment variable %s is ignored: that field can be set only in the file, where you can write ${env:NAME}", name))
 		}
 	}
+}
+
+// serviceLink matches the variables that Kubernetes invents for a service.
+var serviceLink = regexp.MustCompile(`_(SERVICE_(HOST|PORT)|PORT(_\d+_\w+)?$)`)
+
+// looksLikeField reports whether a variable is named like a field of a section of the file.
+func looksLikeField(name string) bool {
+	return !serviceLink.MatchString(name) && slices.ContainsFunc(strict.FieldNames(reflect.TypeFor[Config]()), func(section string) bool {
+		return strings.HasPrefix(name+"_", EnvPrefix+strings.ToUpper(section)+"_")
+	})
 }
 
 // The environment variables behind flags that are not fields: --admin and

@@ -1,26 +1,59 @@
 package config
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/subak-io/subak/internal/strict"
 )
 
 // redacted stands for a secret in everything that is printed.
 const redacted = "(redacted)"
 
 // YAML writes the effective configuration: files, environment and flags put
-// together, defaults filled in, secrets redacted. Without secrets in it, it
-// loads again to the same configuration.
+// together, defaults filled in, secrets redacted, references as they were written.
+// Without secrets in it, it loads again to the same configuration.
 func (c *Config) YAML() ([]byte, error) {
 	shown := *c
 	shown.Gossip.Keys = slices.Repeat([]string{redacted}, len(c.Gossip.Keys))
-	out, err := yaml.MarshalWithOptions(&shown, yaml.UseSingleQuote(false), yaml.IndentSequence(true))
+	out, err := marshal(&shown)
+	if err == nil && (c.references != nil || bytes.Contains(out, []byte("${"))) {
+		var tree yaml.MapSlice
+		if err = yaml.UnmarshalWithOptions(out, &tree, yaml.UseOrderedMap()); err == nil {
+			out, err = marshal(c.asWritten("", tree))
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("print configuration: %w", err)
 	}
 	return out, nil
+}
+
+func marshal(v any) ([]byte, error) {
+	return yaml.MarshalWithOptions(v, yaml.UseSingleQuote(false), yaml.IndentSequence(true))
+}
+
+// asWritten puts the references back into a decoded value, and escapes what looks like one.
+func (c *Config) asWritten(path string, value any) any {
+	if written, ok := c.references.Written(path); ok {
+		return written
+	}
+	switch v := value.(type) {
+	case yaml.MapSlice:
+		for i, item := range v {
+			v[i].Value = c.asWritten(strict.Join(path, fmt.Sprint(item.Key)), item.Value)
+		}
+	case []any:
+		for i := range v {
+			v[i] = c.asWritten(fmt.Sprintf("%s[%d]", path, i), v[i])
+		}
+	case string:
+		return strict.Escape(v)
+	}
+	return value
 }
 
 // JSON is [Config.YAML] as JSON.

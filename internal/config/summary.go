@@ -17,6 +17,7 @@ type Summary struct {
 	Listeners []ListenerSummary `json:"listeners"`
 
 	WithoutMajority WithoutMajority `json:"without_majority,omitempty"` // empty for a list that refuses
+	Calendar        string          `json:"calendar,omitempty"`         // in words; empty if nothing is counted by it
 }
 
 // NodeSummary is one node of the roster.
@@ -35,8 +36,9 @@ type BudgetSummary struct {
 	PeriodSeconds int64          `json:"period_s,omitempty"` // that the limit was written for; rates are per second
 	Mode          string         `json:"mode"`
 	Classes       []ClassSummary `json:"classes"`
-	Bases         []float64      `json:"bases"`  // in the order of Nodes
-	Unused        float64        `json:"unused"` // capacity above all caps
+	Bases         []float64      `json:"bases"`             // in the order of Nodes
+	Unused        float64        `json:"unused"`            // capacity above all caps
+	Details       []string       `json:"details,omitempty"` // allowances and tenants, in words
 }
 
 // ClassSummary is one class.
@@ -50,11 +52,12 @@ type ClassSummary struct {
 
 // ListenerSummary is one door.
 type ListenerSummary struct {
-	Name    string `json:"name"`
-	Listen  string `json:"listen"`
-	Serves  string `json:"serves"`
-	Rules   int    `json:"rules"`
-	Unknown string `json:"unknown"`
+	Name    string   `json:"name"`
+	Listen  string   `json:"listen"`
+	Serves  string   `json:"serves"`
+	Rules   int      `json:"rules"`
+	Unknown string   `json:"unknown"`
+	Details []string `json:"details,omitempty"` // tenants and charges, in words
 }
 
 // Summary computes what a loaded configuration amounts to.
@@ -68,9 +71,14 @@ func (c *Config) Summary() *Summary {
 	}
 	for i, spec := range c.Specs() {
 		s.Budgets = append(s.Budgets, c.Budgets[i].summary(&spec))
+		s.Budgets[i].Details = c.budgetDetails(i)
+	}
+	if c.countAllowances() > 0 || c.anyClass(func(t *Tenants) bool { return t.Fair }) {
+		s.Calendar = c.Cluster.calendarWords()
 	}
 	for i := range c.Listeners {
 		s.Listeners = append(s.Listeners, c.Listeners[i].summary())
+		s.Listeners[i].Details = c.listenerDetails(&c.Listeners[i])
 	}
 	for i := range c.Envoy {
 		s.Listeners = append(s.Listeners, c.Envoy[i].summary())
@@ -136,7 +144,7 @@ func (u OnUnknown) words(t Target) string {
 }
 
 func (e *Envoy) summary() ListenerSummary {
-	s := ListenerSummary{Name: e.Name, Listen: e.Listen.String(), Unknown: e.OnUnknown.words(e.Default)}
+	s := ListenerSummary{Name: e.Name, Listen: e.Listen.String(), Unknown: e.OnUnknown.words(e.Default), Details: e.details()}
 	for _, d := range e.Domains {
 		s.Rules += len(d.Rules)
 	}

@@ -22,6 +22,7 @@ func (k *checker) inheritTenants(path string, b *Budget) {
 	for i := range b.Classes {
 		if class := &b.Classes[i]; class.Tenants == nil {
 			class.Tenants = b.Tenants
+			k.CopyReferences(path+".tenants", fmt.Sprintf("%s.classes[%d].tenants", path, i))
 			unreserved = unreserved || k.unreserved(fmt.Sprintf("%s.classes[%d]", path, i), class)
 		}
 	}

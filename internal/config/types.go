@@ -52,7 +52,9 @@ type Config struct {
 	Envoy []Envoy `yaml:"envoy"`
 
 	warnings     []string
-	droppedCosts epoch.Sizes // those of the doors that ParseChange has dropped
+	droppedCosts epoch.Sizes        // those of the doors that ParseChange has dropped
+	references   *strict.References // of the files that Load has read; nil for none
+	standalone   bool               // it was loaded with flags, so no Go program embeds the node
 	// What a file from ParseChange says nothing about.
 	keepsNodes, keepsZone, keepsFirstDay bool
 }

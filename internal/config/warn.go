@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"math/big"
 	"slices"
@@ -20,6 +19,7 @@ func (k *checker) warn() {
 	c := k.c
 	say := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
 	k.warnCalendar()
+	k.idle((*idler).node, (*idler).budgets, (*idler).listeners, (*idler).envoys, (*idler).wiring)
 	c.warnings = append(c.warnings, k.Warnings()...)
 	if c.Node.Name == "" {
 		say("node.name is not set: give it by --node or SUBAK_NODE when running")
@@ -71,7 +71,6 @@ func (k *checker) warn() {
 	for i := range c.Envoy {
 		c.warnEnvoy(&c.Envoy[i], say)
 	}
-	c.warnTenants(say)
 }
 
 func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
@@ -83,44 +82,6 @@ func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
 	}
 	if !e.Listen.Loopback() && e.TLS.ClientCAFile == "" {
 		say("envoy door %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
-	}
-}
-
-// warnTenants finds tenant limits that have no effect because no door identifies tenants.
-func (c *Config) warnTenants(say func(string, ...any)) {
-	told := map[Target]bool{}
-	for i := range c.Listeners {
-		l := &c.Listeners[i]
-		for _, charge := range l.allCharges() {
-			if len(l.tenantSources()) > 0 {
-				told[Target{charge.Budget, charge.Class}] = true
-			}
-		}
-		if l.Tenant != nil {
-			told[l.Default] = true
-		}
-		for _, r := range l.Rules {
-			if t := cmp.Or(r.Tenant, l.Tenant); t != nil {
-				told[Target{r.Budget, r.Class}] = true
-			}
-		}
-	}
-	for i := range c.Envoy {
-		for _, d := range c.Envoy[i].Domains {
-			for _, r := range d.Rules {
-				if r.Tenant != "" {
-					told[Target{cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)}] = true
-				}
-			}
-		}
-	}
-	for _, b := range c.Budgets {
-		for _, class := range b.Classes {
-			// In a fair class, a listener falls back to the client's address.
-			if class.Tenants != nil && (!class.Tenants.Fair || len(c.Listeners) == 0 && len(c.Envoy) > 0) && !told[Target{b.Name, class.Name}] {
-				say("budget %s, class %s bounds its tenants, but no door of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy door", b.Name, class.Name)
-			}
-		}
 	}
 }
 

@@ -124,9 +124,11 @@ func (d *decoder) structure(path string, n ast.Node, v reflect.Value) {
 // list decodes a sequence, replacing what an earlier file wrote.
 func (d *decoder) list(path string, n ast.Node, v reflect.Value) {
 	if list, ok := v.Addr().Interface().(WordOrList); ok {
-		if word, _, ok := scalar(n); ok && list.SetWord(word) {
-			d.forget(path + "[")
-			return
+		if word, _, ok := scalar(n); ok {
+			if word, _, ok = d.expand(path, word); !ok || list.SetWord(word) {
+				d.forget(path + "[")
+				return
+			}
 		}
 	}
 	s, ok := n.(*ast.SequenceNode)
@@ -135,6 +137,7 @@ func (d *decoder) list(path string, n ast.Node, v reflect.Value) {
 		return
 	}
 	if v.Len() > 0 {
+		d.warnReplaced(path, v.Len())
 		d.forget(path + "[")
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(s.Values), len(s.Values)))
@@ -144,10 +147,23 @@ func (d *decoder) list(path string, n ast.Node, v reflect.Value) {
 		}
 		at := fmt.Sprintf("%s[%d]", path, i)
 		d.origins[at] = d.origin(start(child))
+		if whole, ok := cutAtComma(s, i, v.Type().Elem()); ok {
+			d.Unreadable(d.Place(path), path, fmt.Sprintf("the comma in %s ends an entry of the list", whole),
+				"write thousands without a separator and decimals with a point, such as 2500 or 2.5")
+			return
+		}
 		if v.Index(i).Kind() == reflect.Struct && !IsLeaf(v.Index(i).Type()) {
 			SetDefaults(v.Index(i))
 		}
 		d.value(at, child, v.Index(i))
+	}
+}
+
+// warnReplaced is for those who expect a later file to add to a list, or to change one field
+// of an entry.
+func (d *decoder) warnReplaced(path string, entries int) {
+	if was, ok := d.origins[path+"[0]"]; ok {
+		d.Warn(path, fmt.Sprintf("replaces the whole list of %s (%d there), with all its fields; to vary one value, write ${env:NAME} in one file", was.File, entries))
 	}
 }
 
@@ -166,7 +182,11 @@ func start(n ast.Node) *token.Token {
 // table decodes a mapping with free keys.
 func (d *decoder) table(path string, n ast.Node, v reflect.Value) {
 	v.Set(reflect.MakeMap(v.Type()))
-	d.mapping(path, n, func(key string, _ Origin, child ast.Node) {
+	d.mapping(path, n, func(key string, at Origin, child ast.Node) {
+		if opening.MatchString(key) {
+			d.Unreadable(at, Join(path, key), "has a reference in its name", "write the name here: only values are replaced")
+			return
+		}
 		item := reflect.New(v.Type().Elem()).Elem()
 		d.value(Join(path, key), child, item)
 		v.SetMapIndex(reflect.ValueOf(key), item)
@@ -181,7 +201,11 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 		d.wrongKind(path, n, "a single value", "write one value after the colon")
 		return
 	}
-	if kind := v.Kind(); quoted && (kind == reflect.Bool || kind == reflect.Int || kind == reflect.Int64) && isPlain(v) {
+	text, refers, ok := d.expand(path, text)
+	if !ok {
+		return
+	}
+	if kind := v.Kind(); quoted && !refers && (kind == reflect.Bool || kind == reflect.Int || kind == reflect.Int64) && isPlain(v) {
 		d.Unreadable(d.Place(path), path, fmt.Sprintf("%q is a quoted string", text), "remove the quotes")
 		return
 	}
@@ -190,9 +214,13 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 		return
 	}
 	if bad, ok := errors.AsType[*ValueError](SetText(v, text)); ok {
-		d.Unreadable(d.Place(path), path, bad.What, bad.Fix)
+		fix := bad.Fix
+		if m := otherReference.FindStringSubmatch(text); m != nil && !refers {
+			fix = fmt.Sprintf("for a variable write ${env:%s}", m[1])
+		}
+		d.Unreadable(d.Place(path), path, bad.What, fix)
 	} else if v.Kind() != reflect.String {
-		d.DoubtNumber(path, text)
+		d.doubtValue(path, text, v)
 	} else if !quoted {
 		d.doubtText(path, text)
 	}

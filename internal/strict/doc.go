@@ -9,6 +9,9 @@
 // an UnmarshalText read their own, and may return a [*ValueError] to say how
 // to fix it. A text with a fixed set of values has a method Choices.
 //
+// A value may refer to a variable or a file, as ${env:NAME} or ${file:PATH}. The caller
+// supplies the texts through [Sources], and messages show the reference in their place.
+//
 // Nothing stops at the first mistake. A [Report] collects every [Fault] with the
 // file, the line, the path of the field, what is wrong and what to write
 // instead; code that checks the decoded values adds errors by path and need not

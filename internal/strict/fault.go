@@ -77,6 +77,10 @@ func (o Origin) Fault(field, what, fix string) Fault {
 
 // Report collects mistakes and remembers where each field was written.
 type Report struct {
+	// Sources replaces references. Set it before Decode; without it they are refused.
+	Sources Sources
+
+	refs     References
 	main     Origin            // stands in for fields that were written nowhere
 	origins  map[string]Origin // by field path
 	bad      map[string]bool   // fields with a mistake
@@ -93,6 +97,7 @@ func New(main, start string) *Report {
 	return &Report{
 		main: Origin{File: main, Line: 1}, start: start, origins: map[string]Origin{},
 		bad: map[string]bool{}, broken: map[string]bool{}, misspelt: map[string]bool{},
+		refs: References{map[string]referring{}, map[string]string{}},
 	}
 }
 
@@ -119,11 +124,15 @@ func (r *Report) OK() bool { return len(r.faults) == 0 }
 func (r *Report) Written() []string { return slices.Sorted(maps.Keys(r.origins)) }
 
 // Override notes that the value of path comes from another place than before.
-func (r *Report) Override(path string, from Origin) { r.origins[path] = from }
+func (r *Report) Override(path string, from Origin) {
+	r.origins[path] = from
+	maps.DeleteFunc(r.refs.fields, func(at string, _ referring) bool { return at == path || strings.HasPrefix(at, path+"[") })
+}
 
 // forget drops the fields below prefix, which a later file has replaced.
 func (r *Report) forget(prefix string) {
 	maps.DeleteFunc(r.origins, func(path string, _ Origin) bool { return strings.HasPrefix(path, prefix) })
+	maps.DeleteFunc(r.refs.fields, func(path string, _ referring) bool { return strings.HasPrefix(path, prefix) })
 }
 
 // parent cuts the last part off a path: a.b[1] gives a.b, that gives a.
@@ -132,7 +141,7 @@ func parent(path string) string { return path[:max(0, strings.LastIndexAny(path,
 // Unreadable reports a value that could not be read. Later checks of it and of
 // what belongs inside it stay silent: one mistake gives one message.
 func (r *Report) Unreadable(at Origin, path, what, fix string) {
-	r.faults = append(r.faults, at.Fault(path, what, fix))
+	r.faults = append(r.faults, at.Fault(path, r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 	r.bad[path] = true
 	r.broken[path] = true
 }
@@ -146,7 +155,7 @@ func (r *Report) Fault(path, what, fix string) {
 		}
 	}
 	if !r.bad[path] {
-		r.faults = append(r.faults, r.Place(path).Fault(path, what, fix))
+		r.faults = append(r.faults, r.Place(path).Fault(path, r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 		r.bad[path] = true
 	}
 }
@@ -160,7 +169,7 @@ func (r *Report) DoubtNumber(path, text string) {
 
 // Warn reports a value that is valid, but may not do what its writer meant.
 func (r *Report) Warn(path, what string) {
-	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, path, what))
+	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, path, r.refs.Hide(path, what)))
 }
 
 // Warnings are about values that were read, but may not be what the writer meant.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
@@ -49,7 +48,7 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 			root, ok = nil, refuse(top, fmt.Sprintf("the YAML parser failed: %v", p), "simplify the file")
 		}
 	}()
-	tokens := lexer.Tokenize(plainSpaces(string(data)))
+	tokens := scan(plainSpaces(string(data)))
 	if at, why := tooBig(tokens); why != "" {
 		return nil, refuse(d.origin(at), why, "write it flatter and shorter; no field needs this")
 	}

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -18,6 +17,10 @@ type Chooser interface{ Choices() []string }
 // WordOrList is a list that may also be written as one word. SetWord reports whether it
 // knows the word.
 type WordOrList interface{ SetWord(word string) bool }
+
+// Doubter is a value that people may write with another meaning in mind. Doubt returns a
+// warning about the text that it was read from, or "".
+type Doubter interface{ Doubt(text string) string }
 
 // IsLeaf reports whether values of t are written as one text.
 func IsLeaf(t reflect.Type) bool {
@@ -117,12 +120,13 @@ func setBasic(v reflect.Value, text string) error {
 		}
 		v.SetString(text)
 	case reflect.Bool:
-		if !strings.EqualFold(text, "true") && !strings.EqualFold(text, "false") {
+		b, ok := ParseBool(text)
+		if !ok {
 			return &ValueError{fmt.Sprintf("%q is neither true nor false", text), "write true or false"}
 		}
-		v.SetBool(strings.EqualFold(text, "true"))
+		v.SetBool(b)
 	case reflect.Int, reflect.Int64:
-		n, err := strconv.ParseInt(text, 10, 64)
+		n, err := parseInt(text)
 		if err != nil || v.OverflowInt(n) {
 			return &ValueError{fmt.Sprintf("%q is not a whole number", text), "write a whole number such as 5"}
 		}
@@ -134,6 +138,13 @@ func setBasic(v reflect.Value, text string) error {
 }
 
 func setChoice(v reflect.Value, text string, choices []string) error {
+	switch on, ok := ParseBool(text); {
+	case !ok || !slices.Contains(choices, "off"):
+	case on:
+		return &ValueError{fmt.Sprintf("%q does not say which kind", text), "write " + OneOf(choices)}
+	default:
+		text = "off"
+	}
 	if slices.Contains(choices, text) {
 		v.SetString(text)
 		return nil

@@ -2,10 +2,13 @@ package strict
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/ast"
 )
 
 // This file is about text that looks right on the screen and means something else.
@@ -53,7 +56,36 @@ func (r *Report) doubtText(path, text string) {
 		r.Warn(path, fmt.Sprintf(`the curly quotes of %s count as part of the value; use straight quotes (")`, text))
 	} else if c, ok := invisible(text); ok {
 		r.Warn(path, fmt.Sprintf("the invisible character %U counts as part of %q; type the value again, or put it in quotes", c, text))
+	} else if (text == "true" || text == "false") && strings.HasSuffix(path, ".name") {
+		r.Warn(path, fmt.Sprintf("is %s, which Helm and other tools make of no, off, n, yes, on and y; put the name in quotes", text))
 	}
+}
+
+// doubtValue warns about a value that may have been meant differently.
+func (r *Report) doubtValue(path, text string, v reflect.Value) {
+	r.DoubtNumber(path, text)
+	if d, ok := v.Interface().(Doubter); ok && d.Doubt(text) != "" {
+		r.Warn(path, d.Doubt(text))
+	}
+}
+
+// cutAtComma reports whether entry i of a list such as [2,500/day] is only the start of a number,
+// and returns all of that.
+func cutAtComma(list *ast.SequenceNode, i int, entry reflect.Type) (whole string, ok bool) {
+	whole, quoted, _ := scalar(list.Values[i])
+	if !list.IsFlowStyle || quoted || !isNumber(whole) || !IsLeaf(entry) || SetText(reflect.New(entry).Elem(), whole) == nil {
+		return "", false
+	}
+	for _, n := range list.Values[i+1:] {
+		next, _, _ := scalar(n)
+		if next == "" || !unicode.IsDigit(rune(next[0])) {
+			break
+		}
+		if whole, ok = whole+","+next, true; !isNumber(next) {
+			break
+		}
+	}
+	return whole, ok
 }
 
 var grouped = regexp.MustCompile(`^([1-9]\d{0,2})[.,](\d{3})([^\d.,].*)?$`)

@@ -3,6 +3,8 @@ package strict
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -53,4 +55,28 @@ func ParseAddrPort(s string) (netip.AddrPort, error) {
 		fix = "write 127.0.0.1:" + port
 	}
 	return netip.AddrPort{}, &ValueError{fmt.Sprintf("%q is not an IP address with a port", s), fix}
+}
+
+// ParseBool reads every word that YAML 1.1 takes for a boolean. Helm and other tools of that
+// version turn each into true or false, so they all must mean the same.
+func ParseBool(s string) (value, ok bool) {
+	switch strings.ToLower(s) {
+	case "true", "yes", "y", "on":
+		return true, true
+	case "false", "no", "n", "off":
+		return false, true
+	}
+	return false, false
+}
+
+// exponent matches 1e+06, as Helm writes a million.
+var exponent = regexp.MustCompile(`^(\d)(?:\.(\d+))?e\+(\d\d)$`)
+
+func parseInt(s string) (int64, error) {
+	if m := exponent.FindStringSubmatch(s); m != nil {
+		if power, _ := strconv.Atoi(m[3]); power >= len(m[2]) {
+			s = m[1] + m[2] + strings.Repeat("0", power-len(m[2]))
+		}
+	}
+	return strconv.ParseInt(s, 10, 64)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/textfile"
 )
 
@@ -184,7 +185,10 @@ func readChange(file string, in io.Reader) (name, text string, err error) {
 }
 
 // change asks for a change, prints its plan and follows it.
-func (c *changer) change(ctx context.Context, r api.ChangeRequest) error {
+func (c *changer) change(ctx context.Context, r api.ChangeRequest) (err error) {
+	if r.Values, err = config.ValuesOf(cmp.Or(r.Name, "the change"), []byte(r.File), c.env); err != nil {
+		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
+	}
 	return c.ask(ctx, func(ctx context.Context, client *api.Client) error {
 		made, err := client.Change(ctx, r)
 		if err != nil {

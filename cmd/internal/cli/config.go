@@ -116,6 +116,9 @@ func summaryPart(p *page, s *config.Summary) {
 	p.line("")
 	rosterPart(p, s)
 	withoutMajorityPart(p, s.WithoutMajority)
+	if s.Calendar != "" {
+		p.line("  %s", s.Calendar)
+	}
 	for _, b := range s.Budgets {
 		unit := api.InPeriod(b.Unit, b.PeriodSeconds)
 		p.line("")
@@ -125,11 +128,13 @@ func summaryPart(p *page, s *config.Summary) {
 			rows = append(rows, []string{c.Name, rate(c.Reservation, unit), percent(c.Reservation, b.Limit), c.Level1, c.Lend, c.Borrow})
 		}
 		p.table("  ", []string{"CLASS", ">RESERVED", ">OF LIMIT", "LEVEL1", ">LENDS", ">BORROWS"}, rows)
+		p.each("  ", b.Details)
 	}
 	for _, l := range s.Listeners {
 		p.line("")
 		p.line("listener %s on %s: %s, %s", l.Name, l.Listen, l.Serves, count(l.Rules, "rule", "rules"))
 		p.line("  no rule matches: %s", l.Unknown)
+		p.each("  ", l.Details)
 	}
 	if len(s.Budgets)+len(s.Listeners) > 0 {
 		p.line("")

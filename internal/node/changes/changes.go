@@ -107,7 +107,7 @@ func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) 
 	}
 	var warnings []string
 	if r.File != "" {
-		cfg, err := config.ParseChange(r.Name, []byte(r.File), config.RosterOf(present))
+		cfg, err := config.Values(r.Values).ParseChange(r.Name, []byte(r.File), config.RosterOf(present))
 		if err != nil {
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}

@@ -54,6 +54,7 @@ type Deps struct {
 // File is a node's configuration file, and how much of it is in force.
 type File struct {
 	deps     Deps
+	reader   *reader
 	doc      *epoch.Document
 	compared compared
 	outcome  api.Reload // but for Problems, which are made of the three errors
@@ -70,7 +71,7 @@ var errAtStart = errors.New("the cluster had a different configuration when this
 
 // New returns the file as it was at the start.
 func New(deps Deps) *File {
-	r := &File{deps: deps, doc: canonical(deps.Config)}
+	r := &File{deps: deps, reader: newReader(deps), doc: canonical(deps.Config)}
 	if r.watching() { // a watched file is expected to be in force
 		r.shared = errAtStart
 	}
@@ -108,7 +109,7 @@ func (r *File) Run(ctx context.Context) error {
 			files.Mark()
 			r.reloadOnce(ctx)
 		case <-looks:
-			if files.Changed() {
+			if values := r.reader.values.Changed(); files.Changed() || values {
 				r.reloadOnce(ctx)
 			}
 		}
@@ -124,7 +125,7 @@ func (r *File) reloadOnce(ctx context.Context) {
 	if r.deps.Load == nil {
 		return
 	}
-	cfg, err := r.deps.Load()
+	cfg, err := r.reader.read()
 	var restart []string
 	if err == nil {
 		restart = r.needRestart(cfg)

@@ -25,7 +25,11 @@ type Budget struct {
 // ReadBudget reads a file with nodes and budgets, which may be a node's configuration. name
 // may be empty if there is one budget.
 func ReadBudget(file string, text []byte, name string) (*Budget, error) {
-	cfg, err := config.ParseChange(file, text, nil)
+	values, err := config.ValuesOf(file, text, nil)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := values.ParseChange(file, text, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -44,9 +44,18 @@ spec:
             - /etc/subak/subak.yaml
             - --admin={{ include "subak.name" $ }}-admin:7947
             - --wait-max={{ $.Values.hooks.timeout }}
+          {{- if contains "${env:" (include "subak.config" $) }}
+          # What the references in the file may need.
+          env:
+            - {name: SUBAK_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            {{- with $.Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          {{- end }}
+          {{- $files := contains "${file:" (include "subak.config" $) }}
           volumeMounts:
             - {name: config, mountPath: /etc/subak, readOnly: true}
             - {name: secret, mountPath: /etc/subak-secret, readOnly: true}
+            {{- with and $files $.Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
           downwardAPI:
@@ -55,4 +64,5 @@ spec:
         # Optional, so that a missing Secret is reported at once and not as a timeout.
         - name: secret
           secret: {secretName: {{ include "subak.secret" $ | quote }}, optional: true, defaultMode: 288}
+        {{- with and $files $.Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
 {{- end }}

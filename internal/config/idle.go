@@ -1,0 +1,97 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/strict"
+)
+
+// idler warns of settings that have no effect, in a configuration without errors. Files that
+// released versions ran must still run, so none of this is an error.
+type idler struct {
+	*checker
+	said map[string]int    // by format
+	last map[string]string // the last path that was said, by format
+}
+
+// sameMost is how often one warning is given, so that a thousand budgets do not bury the others.
+const sameMost = 3
+
+// idle runs checks, and sums up what they have left unsaid.
+func (k *checker) idle(checks ...func(*idler)) {
+	d := &idler{k, map[string]int{}, map[string]string{}}
+	for _, check := range checks {
+		check(d)
+	}
+	for _, format := range slices.Sorted(maps.Keys(d.said)) {
+		if more := d.said[format] - sameMost; more > 0 {
+			k.Warn(d.last[format], fmt.Sprintf("the same warning applies to %d more", more))
+		}
+	}
+}
+
+func (d *idler) say(path, format string, args ...any) {
+	if d.said[format]++; d.said[format] <= sameMost {
+		d.last[format] = path
+		d.Warn(path, fmt.Sprintf(format, args...))
+	}
+}
+
+// unused names those fields of the section at path that are not at their default. A default is
+// no request for anything, and subak config print writes them all.
+func (d *idler) unused(path string, section any, why string, fields ...string) {
+	set := reflect.Indirect(reflect.ValueOf(section))
+	unset := reflect.New(set.Type()).Elem()
+	strict.SetDefaults(unset)
+	for f, value := range set.Fields() {
+		name := strict.FieldName(f)
+		if !slices.Contains(fields, name) || value.Kind() == reflect.Slice && value.Len() == 0 {
+			continue
+		}
+		if !reflect.DeepEqual(value.Interface(), unset.FieldByIndex(f.Index).Interface()) {
+			d.say(strict.Join(path, name), "has no effect "+strings.ReplaceAll(why, "%", "%%"))
+		}
+	}
+}
+
+// node is about the settings outside of lists.
+func (d *idler) node() {
+	c := d.c
+	if c.standalone {
+		d.unused("node", c.Node, "in the subak command, only in a Go program that embeds the node", "coarse_clock")
+	}
+	switch a := c.Admin; {
+	case a.TokenFile != "":
+		d.unused("admin", a, "with admin.token_file: the token is required anyway", "insecure")
+	case a.Listen.Loopback():
+		d.unused("admin", a, "while only this machine reaches admin.listen", "insecure")
+	}
+	quotas := slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Quota.Enabled })
+	if !quotas && (c.Admin.TokenFile != "" || c.Admin.Listen.Network == "unix") {
+		d.unused("admin", c.Admin, "with a token or a unix socket: any host name works then", "hosts")
+	}
+	if c.Cluster.Single {
+		d.unused("admin", c.Admin, "with cluster.single: there are no peers to lose", "ready_when_isolated")
+	}
+	if !c.anyClass(func(*Tenants) bool { return true }) && c.AccessLog.Requests == "none" {
+		d.unused("usage", c.Usage, "while no budget has tenants", "names")
+	}
+	if !c.anyClass(func(t *Tenants) bool { return t.Fair }) {
+		d.unused("usage", c.Usage, "while no class is fair: only those have totals; add fair: true to tenants", "tenants", "metrics")
+	}
+	if c.Cluster.DataDir == "" {
+		d.unused("usage", c.Usage, "without cluster.data_dir: such a node always hands over", "hand_over")
+	} else if c.Cluster.Single {
+		d.unused("usage", c.Usage, "with cluster.single: no other node can take the totals, so they go to the log", "hand_over")
+	}
+}
+
+func (c *Config) anyClass(has func(*Tenants) bool) bool {
+	return slices.ContainsFunc(c.Budgets, func(b Budget) bool {
+		return slices.ContainsFunc(b.Classes, func(class Class) bool { return class.Tenants != nil && has(class.Tenants) })
+	})
+}

@@ -1,0 +1,161 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+)
+
+const day = 24 * time.Hour
+
+// longest returns how long a day or a month can be, with daylight saving.
+func longest(per calendar.Period) time.Duration {
+	if per == calendar.Month {
+		return 31*day + time.Hour
+	}
+	return day + time.Hour
+}
+
+// budgets is about what a change can contain too.
+func (d *idler) budgets() {
+	for i := range d.c.Budgets {
+		path, b := fmt.Sprintf("budgets[%d]", i), &d.c.Budgets[i]
+		d.sharing(path, b)
+		d.reachable(path, b.Allowances, b.Limit, b.BurstInForce(), nil)
+		if b.Limit.Period > day {
+			d.spread(path+".limit", b.Limit)
+		}
+		for j, cell := range b.Cells {
+			if cell.Cap != nil && cell.Cap.Rate >= b.Limit.Rate {
+				d.say(fmt.Sprintf("%s.cells[%d].cap", path, j), "has no effect: it is not below the limit, %v", b.Limit)
+			}
+		}
+		if d.Given(path+".tenants") && !slices.ContainsFunc(d.tenantSections(i), func(s tenantSection) bool { return s.path == path+".tenants" }) {
+			d.say(path+".tenants", "has no effect: every class has its own tenants, which replace these whole")
+		}
+		for _, s := range d.tenantSections(i) {
+			d.tenantBounds(s, b)
+		}
+	}
+	if len(d.c.Budgets) > 0 && !d.c.anyClass(func(t *Tenants) bool { return t.Fair }) {
+		d.windows()
+	}
+}
+
+// windows is for files without fair classes, whose usage is counted by the month.
+func (d *idler) windows() {
+	var all []Allowance
+	for _, b := range d.c.Budgets {
+		all = append(all, b.Allowances...)
+	}
+	if len(all) == 0 {
+		d.unused("cluster", d.c.Cluster, "without allowances or a fair class: a limit such as 1000/day is a rate, and knows no midnight", "time_zone", "first_day")
+	} else if !slices.ContainsFunc(all, func(a Allowance) bool { return a.Per == calendar.Month }) {
+		d.unused("cluster", d.c.Cluster, "without a monthly allowance or a fair class", "first_day")
+	}
+}
+
+// sharing is about how classes and nodes share a budget.
+func (d *idler) sharing(path string, b *Budget) {
+	if d.c.Cluster.Single {
+		d.unused(path, b, "with cluster.single: it is about several nodes", "headroom", "takeover")
+	}
+	if len(b.Classes) == 1 {
+		const why = "in a budget with one class"
+		d.unused(path, b, why, "revocable")
+		d.unused(path+".classes[0]", b.Classes[0], why, "lend", "borrow", "protect", "preempts")
+		if d.c.Cluster.Single {
+			d.unused(path, b, why+" and one node", "mode", "insurance")
+		}
+		return
+	}
+	for i, class := range b.Classes {
+		at := fmt.Sprintf("%s.classes[%d]", path, i)
+		if !slices.ContainsFunc(b.Classes[i+1:], func(c Class) bool { return c.Protect < Whole }) {
+			d.unused(at, class, "while no lower class has protect below 100%", "preempts")
+		}
+		if class.Reserve.Percent == 0 && class.Reserve.Amount.Rate == 0 {
+			d.unused(at, class, "in a class that reserves nothing", "lend", "protect")
+			if class.Borrow != Unlimited {
+				d.say(at+".borrow", "is a percentage of a reserve of 0, so the class never gets anything; remove it, or bound the class by cells")
+			}
+		} else if b.Credits == 0 && !slices.ContainsFunc(b.Classes[:i], func(c Class) bool { return c.Preempts }) {
+			d.unused(at, class, "without the budget's credits, or a higher class with preempts: true", "protect")
+		}
+	}
+}
+
+// reachable finds allowances that can never be spent, because a limit or another one comes first.
+func (d *idler) reachable(path string, own []Allowance, limit Limit, burst time.Duration, outer []Allowance) {
+	for i, a := range own {
+		at := fmt.Sprintf("%s.allowances[%d]", path, i)
+		tighter := func(o Allowance) bool {
+			if o.Per == calendar.Day && a.Per == calendar.Month {
+				return o.Amount < a.Amount/31
+			}
+			return o.Amount < a.Amount
+		}
+		all := slices.Concat(own, outer)
+		if j := slices.IndexFunc(all, tighter); j >= 0 {
+			d.say(at, "%s is never reached: the allowance %s ends sooner", a.Written, all[j].Written)
+		} else if most := over(limit.Rate, longest(a.Per)+burst); limit.Rate > 0 && most < a.Amount {
+			d.say(at, "%s is never reached: the limit %v admits at most %s in a %s", a.Written, limit, amountWords(float64(most), a.Unit), a.Per)
+		}
+	}
+}
+
+// spread is for a limit that was probably meant as an allowance.
+func (d *idler) spread(path string, l Limit) {
+	d.say(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour))
+}
+
+// tenantSection is a tenants field of the file, and the classes that it applies to.
+type tenantSection struct {
+	*Tenants
+	path    string
+	classes []int
+}
+
+func (k *checker) tenantSections(budget int) (list []tenantSection) {
+	for i, class := range k.c.Budgets[budget].Classes {
+		if class.Tenants == nil {
+			continue
+		}
+		at := slices.IndexFunc(list, func(s tenantSection) bool { return s.Tenants == class.Tenants })
+		if at < 0 {
+			path := fmt.Sprintf("budgets[%d].classes[%d].tenants", budget, i)
+			if !k.Given(path) {
+				path = fmt.Sprintf("budgets[%d].tenants", budget)
+			}
+			at, list = len(list), append(list, tenantSection{Tenants: class.Tenants, path: path})
+		}
+		list[at].classes = append(list[at].classes, i)
+	}
+	return list
+}
+
+func (d *idler) tenantBounds(s tenantSection, b *Budget) {
+	if s.Each.IsRate && s.Each.Amount.Rate > b.Limit.Rate {
+		d.say(s.path+".each", "is more than the whole budget, %v, so it has no lasting effect", b.Limit)
+	}
+	for i, n := range s.Named {
+		at, limit := fmt.Sprintf("%s.named[%d]", s.path, i), b.Limit
+		switch l := n.Limit; {
+		case l == nil:
+		case l.Blocked() && len(n.Allowances) > 0:
+			d.say(at+".allowances", "has no effect while the tenant is blocked")
+		case l.Rate > b.Limit.Rate:
+			d.say(at+".limit", "%v is %s, %.3g times the whole budget of %v, so it is never reached", l, l.words(), float64(l.Rate)/float64(b.Limit.Rate), b.Limit)
+		case l.Rate > 0:
+			if limit = *l; l.Period >= day {
+				d.spread(at+".limit", limit)
+			}
+		}
+		d.reachable(at, n.Allowances, limit, time.Hour, b.Allowances)
+		if _, ok := d.References().Written(at + ".name"); ok {
+			d.say(at+".name", "stays no secret: all nodes store it, and the plans of changes show it")
+		}
+	}
+}

@@ -1,0 +1,134 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/glob"
+)
+
+func (d *idler) listeners() {
+	for i := range d.c.Listeners {
+		path, l := fmt.Sprintf("listeners[%d]", i), &d.c.Listeners[i]
+		if len(l.Backends) == 0 {
+			const why = "on a listener without backends, which only answers checks"
+			d.unused(path, l, why, "response_timeout", "rewrite_host", "retry", "egress")
+			d.unused(path+".limits", l.Limits, why, "in_flight", "stream_idle")
+		} else if len(l.Backends) == 1 {
+			d.unused(path+".backends[0]", l.Backends[0], "on the only backend", "weight")
+		}
+		if !l.Check.Enabled {
+			d.unused(path+".check", l.Check, "until check.enabled is true", "path", "refusal_status")
+		}
+		d.door(path, l.TLS, l.OnUnknown)
+		if c := l.Concurrency; c != nil && c.Queue == 0 {
+			d.unused(path+".concurrency", c, "without a queue", "queue_timeout")
+		}
+		d.charges(path, l.Charges)
+		if l.OnUnknown != ToDefault && !slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return !r.Allow && len(r.Charges) == 0 }) {
+			d.unused(path, l, "while every rule has its own, and nothing goes to a default", "charges")
+		}
+		d.rules(path, l)
+	}
+}
+
+// door is about what listeners and doors for Envoy have in common.
+func (d *idler) door(path string, tls TLS, unknown OnUnknown) {
+	if tls.CertFile == "" {
+		d.unused(path+".tls", tls, "without cert_file: this door speaks no TLS", "min_version")
+	}
+	if unknown != ToDefault && d.Given(path+".default") {
+		d.say(path+".default", "has no effect with on_unknown: %s", unknown)
+	}
+}
+
+func (d *idler) charges(path string, list []Charge) {
+	for i, c := range list {
+		at, r := fmt.Sprintf("%s.charges[%d]", path, i), c.Rule()
+		if r.Measure == cost.None {
+			d.unused(at, c, "without a measure; response_timeout bounds the wait for any answer", "timeout", "unreported")
+		}
+		if r.Estimate != cost.ByBody && !r.Measure.ReadsBody() {
+			d.unused(at, c, "without estimate: body or a measure that reads text", "bytes_per_unit")
+		}
+	}
+}
+
+// comparedMost bounds the earlier rules that a rule is compared with, which is quadratic work.
+const comparedMost = 200
+
+func (d *idler) rules(path string, l *Listener) {
+	for i, r := range l.Rules {
+		at := fmt.Sprintf("%s.rules[%d]", path, i)
+		d.charges(at, r.Charges)
+		if len(l.Backends) == 0 {
+			d.unused(at, r, "on a listener without backends, which only answers checks", "egress")
+		}
+		if j := slices.IndexFunc(l.Rules[:min(i, comparedMost)], func(o ClassRule) bool { return o.Match.covers(&r.Match) }); j >= 0 {
+			d.say(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
+		}
+		if strings.Contains(r.Match.Path, "?") {
+			d.say(at+".match.path", "has a ?, but the query is no part of the path")
+		}
+		d.pattern(at+".match.path", r.Match.Path)
+		d.pattern(at+".match.host", r.Match.Host)
+	}
+}
+
+// pattern finds the syntax of routers and of regular expressions, which would match only itself.
+func (d *idler) pattern(path, p string) {
+	if strings.Contains(p, "/:") || strings.Contains(p, "/.*") && !strings.HasSuffix(p, "*/.*") || strings.ContainsAny(p, `{}[]|^\`) || strings.HasSuffix(p, "$") {
+		d.say(path, "is matched letter by letter, and only * stands for other text, as in /users/*")
+	}
+}
+
+// covers reports whether m matches every request that o does.
+func (m *Match) covers(o *Match) bool {
+	inNetwork := func(p netip.Prefix) bool {
+		return slices.ContainsFunc(m.Network, func(n netip.Prefix) bool { return n.Bits() <= p.Bits() && n.Contains(p.Addr()) })
+	}
+	return wider(m.Path, o.Path) && wider(m.Host, o.Host) && allWider(m.Header, o.Header) &&
+		(len(m.Method) == 0 || len(o.Method) > 0 && every(o.Method, func(method string) bool { return slices.Contains(m.Method, method) })) &&
+		(len(m.Network) == 0 || len(o.Network) > 0 && every(o.Network, inNetwork))
+}
+
+// wider reports whether pattern p matches all that pattern q does: only a star of p can match one of q.
+func wider(p, q string) bool {
+	if q == "" {
+		q = "*"
+	}
+	g := glob.New(p)
+	return g.Matches(q)
+}
+
+func allWider(p, q map[string]string) bool {
+	return every(slices.Collect(maps.Keys(p)), func(key string) bool { _, ok := q[key]; return ok && wider(p[key], q[key]) })
+}
+
+func every[T any](list []T, holds func(T) bool) bool {
+	return !slices.ContainsFunc(list, func(x T) bool { return !holds(x) })
+}
+
+func (d *idler) envoys() {
+	for i := range d.c.Envoy {
+		path, e := fmt.Sprintf("envoy[%d]", i), &d.c.Envoy[i]
+		d.door(path, e.TLS, e.OnUnknown)
+		if !e.Quota.Enabled {
+			d.unused(path+".quota", e.Quota, "until quota.enabled is true", "ttl")
+		}
+		if !e.RLS {
+			d.unused(path, e, "with rls: false, because Envoy then decides and answers by itself", "client_key", "headers", "retry_jitter", "metadata")
+		}
+		for j, domain := range e.Domains {
+			for k, r := range domain.Rules {
+				if first := slices.IndexFunc(domain.Rules[:min(k, comparedMost)], func(o DescriptorRule) bool { return allWider(o.Match, r.Match) }); first >= 0 {
+					d.say(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; put the narrower rule first", first)
+				}
+			}
+		}
+	}
+}

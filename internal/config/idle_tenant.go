@@ -1,0 +1,198 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// way is one way in which a door charges a class.
+type way struct {
+	Target
+	naming naming
+	// source is the path of the field that identifies the tenant, or "".
+	source string
+	// fairOnly are the paths of the fields of that source that only a fair class reads.
+	fairOnly []string
+}
+
+// naming says which names the tenants of a way can have.
+type naming uint8
+
+const (
+	noName        naming = iota
+	addressIfFair        // a listener without a tenant field
+	address
+	anyName
+)
+
+// ways lists all ways of all doors.
+func (c *Config) ways() (all []way) {
+	for i := range c.Listeners {
+		path, l := fmt.Sprintf("listeners[%d]", i), &c.Listeners[i]
+		add := func(to Target, source string, t *TenantSource, charges []Charge, egress *Target) {
+			w := t.way(source)
+			for _, charge := range append([]Charge{{Budget: to.Budget, Class: to.Class}}, charges...) {
+				w.Target = Target{charge.Budget, charge.Class}
+				all = append(all, w)
+			}
+			if egress != nil {
+				all = append(all, way{Target: *egress})
+			}
+		}
+		if l.OnUnknown == ToDefault {
+			add(l.Default, path+".tenant", l.Tenant, l.Charges, l.Egress)
+		}
+		for j, r := range l.Rules {
+			source, charges := path+".tenant", l.Charges
+			if r.Tenant != nil {
+				source = fmt.Sprintf("%s.rules[%d].tenant", path, j)
+			}
+			if len(r.Charges) > 0 {
+				charges = r.Charges
+			}
+			if !r.Allow {
+				add(Target{r.Budget, r.Class}, source, cmp.Or(r.Tenant, l.Tenant), charges, cmp.Or(r.Egress, l.Egress))
+			}
+		}
+	}
+	for i := range c.Envoy {
+		all = append(all, c.Envoy[i].ways(fmt.Sprintf("envoy[%d]", i))...)
+	}
+	return all
+}
+
+func (t *TenantSource) way(path string) way {
+	if t == nil {
+		return way{naming: addressIfFair}
+	}
+	w := way{naming: anyName, source: path, fairOnly: written(path+".key", t.Key, path+".priority", t.Priority)}
+	if t.Client {
+		w.naming = address
+	}
+	return w
+}
+
+func (e *Envoy) ways(path string) (all []way) {
+	if e.OnUnknown == ToDefault {
+		all = append(all, way{Target: e.Default})
+	}
+	for i, d := range e.Domains {
+		all = append(all, way{Target: Target{d.Budget, d.Class}})
+		for j, r := range d.Rules {
+			if r.Allow {
+				continue
+			}
+			at := fmt.Sprintf("%s.domains[%d].rules[%d]", path, i, j)
+			w := way{Target: Target{cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)}, fairOnly: written(at+".tenant_key", r.TenantKey, at+".tenant_priority", r.TenantPriority)}
+			if r.Tenant != "" {
+				w.naming, w.source = anyName, at+".tenant"
+			}
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+// written takes paths and values in turn, and returns the paths whose value is not empty.
+func written(pairs ...string) (paths []string) {
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[1] != "" {
+			paths = append(paths, pair[0])
+		}
+	}
+	return paths
+}
+
+// wiring compares what the budgets say about tenants with what the doors know of them.
+func (d *idler) wiring() {
+	ways, tenants, named := d.c.ways(), map[Target]*Tenants{}, map[Target]naming{}
+	for _, w := range ways {
+		named[w.Target] = max(named[w.Target], w.naming)
+	}
+	for i, b := range d.c.Budgets {
+		for j, class := range b.Classes {
+			tenants[Target{b.Name, class.Name}] = class.Tenants
+			// A Go program charges classes without a door.
+			if _, charged := named[Target{b.Name, class.Name}]; !charged && d.c.standalone && len(ways) > 0 {
+				path := fmt.Sprintf("budgets[%d]", i)
+				if len(b.Classes) > 1 {
+					path += fmt.Sprintf(".classes[%d]", j)
+				}
+				d.say(path, "limits nothing at this node: no listener, rule or door for Envoy charges it")
+			}
+		}
+		for _, s := range d.tenantSections(i) {
+			best, charged := noName, false
+			for _, j := range s.classes {
+				n, ok := named[Target{b.Name, b.Classes[j].Name}]
+				if !s.Fair && n <= addressIfFair && (ok || !d.c.standalone) || ok && n == noName {
+					d.say(s.path, "budget %s, class %s bounds its tenants, but no door of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy door", b.Name, b.Classes[j].Name)
+				}
+				best, charged = max(best, n), charged || ok
+			}
+			if !charged || best == noName { // names may come from a Go program, or from other nodes' doors
+				best = anyName
+			}
+			d.names(s, best)
+		}
+	}
+	d.sources(ways, tenants)
+}
+
+// names finds the named tenants that no request can be.
+func (d *idler) names(s tenantSection, best naming) {
+	for i, n := range s.Named {
+		at := fmt.Sprintf("%s.named[%d].name", s.path, i)
+		ip, notIP := netip.ParseAddr(n.Name)
+		_, notNetwork := netip.ParsePrefix(n.Name)
+		switch {
+		case strings.Contains(n.Name, "*") || notNetwork == nil:
+			d.say(at, "%q is one name, not a pattern or a network; list each tenant, or send such requests to a class of their own by a rule", n.Name)
+		case best != anyName && notIP != nil:
+			d.say(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; add tenant: {header: X-Tenant} to the listener", n.Name)
+		case best != anyName && clientName(ip) != n.Name:
+			d.say(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientName(ip))
+		case strings.TrimSpace(n.Name) != n.Name:
+			d.say(at, "no request can be tenant %q: a header has no space at either end", n.Name)
+		}
+	}
+}
+
+// clientName is the tenant of an address at a listener.
+func clientName(ip netip.Addr) string {
+	if ip = ip.Unmap().WithZone(""); ip.Is6() {
+		ip = netip.PrefixFrom(ip, 64).Masked().Addr()
+	}
+	return ip.String()
+}
+
+// sources finds the fields that identify tenants for classes that do not ask.
+func (d *idler) sources(ways []way, tenants map[Target]*Tenants) {
+	read, readIfFair := map[string]bool{}, map[string]bool{}
+	for _, w := range ways {
+		t := tenants[w.Target]
+		read[w.source] = read[w.source] || t != nil
+		for _, path := range w.fairOnly {
+			readIfFair[path] = readIfFair[path] || t != nil && t.Fair
+		}
+	}
+	for i, l := range d.c.Listeners {
+		if l.Concurrency != nil && l.Concurrency.PerTenant > 0 {
+			maps.DeleteFunc(read, func(path string, _ bool) bool { return strings.HasPrefix(path, fmt.Sprintf("listeners[%d].", i)) })
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(read)) {
+		if path != "" && !read[path] && d.c.AccessLog.Requests == "none" { // the log shows tenants too
+			d.say(path, "limits no tenant: no class that these requests pay has a tenants field; add one to the budget, such as tenants: {each: 10/s}")
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(readIfFair)) {
+		if !readIfFair[path] {
+			d.say(path, "has no effect: no class that these requests pay is fair; add fair: true to its tenants")
+		}
+	}
+}
