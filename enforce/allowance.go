@@ -1,6 +1,10 @@
 package enforce
 
-import "github.com/subak-io/subak/enforce/internal/bucket"
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+)
 
 // Allowance bounds what a limiter admits in long windows, such as a day and a month, on
 // top of its rate. A request is paid from one purse of each window, and a control loop
@@ -49,3 +53,17 @@ func (p *Purse) Denied() (units, last int64) { return p.inner().Denied() }
 // SetFinal says whether the purse will get nothing more, so that refused clients should
 // wait for the next window.
 func (p *Purse) SetFinal(final bool) { p.inner().SetFinal(final) }
+
+// Whole is the allowance that a purse is a part of, for what clients are told.
+type Whole struct {
+	Per    string // day or month
+	Amount int64
+	Length time.Duration // of the window
+	// Outside is the units that no node has spent and that are not in this purse.
+	Outside int64
+	// Sure says that no more than that can come, because every node has reported.
+	Sure bool
+}
+
+// SetWhole describes the purse's allowance. Call it after each change of the content but Take.
+func (p *Purse) SetWhole(w Whole) { p.inner().SetWhole(bucket.Whole(w)) }

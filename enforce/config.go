@@ -124,10 +124,13 @@ type TenantConfig struct {
 	// Rate is each tenant's rate at each node.
 	Rate allocator.Rate
 	// Burst sizes the bucket: the tenant's rate x Burst, at least two requests of
-	// LargestCost. 0 means the limiter's own, and in a fair class at least DeepRequests.
+	// LargestCost. A new tenant has rate x Burst at once. 0 means Period, or else the
+	// limiter's own, and then in a fair class at least DeepRequests.
 	Burst time.Duration
+	// Period is the time that Rate was written for, such as a minute; 0 for a second.
+	Period time.Duration
 	// Keys is how many tenants the table is made for. 0 means DefaultKeys. 64 bytes each.
-	// Beyond that, idle tenants are evicted and lose their saved tokens.
+	// Beyond that, the tenants with the fullest buckets are evicted, and come back as new.
 	Keys int
 }
 
@@ -151,6 +154,9 @@ func (c TenantConfig) validate() error {
 	if c.Burst < 0 {
 		errs = append(errs, fmt.Errorf("burst %v: want a positive duration", c.Burst))
 	}
+	if c.Period < 0 || c.Period%time.Second != 0 {
+		errs = append(errs, fmt.Errorf("period %v: want whole seconds", c.Period))
+	}
 	if c.Keys < 0 || c.Keys > MaxKeys {
 		errs = append(errs, fmt.Errorf("keys %d: want 1..%d", c.Keys, MaxKeys))
 	}
@@ -165,7 +171,7 @@ func (c *LimiterConfig) buckets() bucket.Config {
 	}
 	for k := range c.Classes {
 		t, fair := entry(c.Tenants, k), entry(c.Fair, k) != nil
-		b.Parts = append(b.Parts, bucket.PartConfig{Share: t.Share, Base: t.Base, Rate: t.Rate, Burst: t.Burst, Fair: fair})
+		b.Parts = append(b.Parts, bucket.PartConfig{Share: t.Share, Base: t.Base, Rate: t.Rate, Burst: t.Burst, Period: t.Period, Fair: fair})
 		b.Coarse = b.Coarse && !fair // Prepaid would admit without charging a tenant
 		if c.Revocable {
 			b.Lends, b.Borrows = append(b.Lends, c.Lends == nil || c.Lends[k]), append(b.Borrows, c.Borrows == nil || c.Borrows[k])

@@ -49,7 +49,7 @@ type Verdict struct {
 	From   int8   // the class whose tokens paid, -1 when nothing was charged
 }
 
-func verdict(v admit.Verdict) Verdict { return Verdict{v.OK, Reason(v.Reason), v.From} }
+func verdict(v admit.Verdict) Verdict { return Verdict{v.OK, Reason(v.Cause.Reason()), v.From} }
 
 // Decide admits or refuses one request of the given class and cost (1..MaxCost units). It
 // charges both class and budget, or neither. A cost below 1 is refused and not counted.

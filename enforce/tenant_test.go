@@ -39,6 +39,15 @@ func (m *tenantModel) rate(class allocator.Rate) *big.Rat {
 	return big.NewRat(int64(m.cfg.Rate), 1e6)
 }
 
+// begin gives a new tenant the whole units of its burst, and at least its first request.
+func (m *tenantModel) begin(class allocator.Rate, burst time.Duration, cost *big.Rat) {
+	all := m.rate(class)
+	all.Mul(all, big.NewRat(int64(burst), 1e9))
+	if m.tokens = new(big.Rat).SetInt(new(big.Int).Quo(all.Num(), all.Denom())); m.tokens.Cmp(cost) < 0 {
+		m.tokens.Set(cost)
+	}
+}
+
 // pass moves on by some nanoseconds at one rate of the class.
 func (m *tenantModel) pass(class allocator.Rate, ns int64) {
 	gain := m.rate(class)
@@ -95,7 +104,8 @@ func TestATenantGetsWhatASlowModelOfItsBucketSays(t *testing.T) {
 				m, cost := models[r.Tenant], big.NewRat(r.Cost, 1)
 				v := l.DecideRequest(now, r)
 				if m == nil {
-					m = &tenantModel{cfg: cfg, tokens: new(big.Rat).Set(cost), loss: new(big.Rat)}
+					m = &tenantModel{cfg: cfg, loss: new(big.Rat)}
+					m.begin(class, own, cost)
 				}
 				models[r.Tenant] = m
 				have := m.holds(class, own)
@@ -303,11 +313,11 @@ func TestTenantsLiveOnThroughAChangeOfTheLimiter(t *testing.T) {
 			if n != 5 {
 				t.Errorf("%d in the half second after, want 5", n)
 			}
-			// Other bounds: everybody begins again, nobody with a burst.
+			// Other bounds: everybody is new, and has the new burst.
 			cfg.Tenants = []enforce.TenantConfig{{}, {Share: 200_000}}
 			other := next.Succeed(now, cfg, []int{0, 1}, perSecond(10, 100))
-			if !other.DecideRequest(now, saved).OK || other.DecideRequest(now, saved).OK {
-				t.Error("a tenant under new bounds has more or less than its first request")
+			if got := other.QuotaRequest(now, spent).Tokens; got != 20 {
+				t.Errorf("a tenant under new bounds has %d, want a fifth of 100", got)
 			}
 		})
 	}
@@ -328,7 +338,9 @@ func TestAChangeOfTheBoundLowersNoCount(t *testing.T) {
 func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Shadow: true, Tenants: tenths(1)}, perSecond(100))
 	r := enforce.Request{Tenant: 7, Cost: 1}
-	l.DecideRequest(sec, r)
+	for range 10 {
+		l.DecideRequest(sec, r)
+	}
 	if v := l.DecideRequest(sec, r); !v.OK || v.Reason != enforce.TenantEmpty || v.From != -1 {
 		t.Errorf("%+v", v)
 	}
@@ -342,6 +354,9 @@ func TestACrowdOfTenantsKeepsEachToItsBound(t *testing.T) {
 	cfg := enforce.LimiterConfig{Classes: 2, Burst: 50 * time.Millisecond, Revocable: true, Tenants: tenths(2)}
 	l := limiter(cfg, perSecond(limit, limit))
 	var clock atomic.Int64
+	// The class is full and never refuses. If it did, tokens would go back to a tenant's bucket that
+	// may have overflowed meanwhile, and the tenant would be one request ahead.
+	clock.Store(sec)
 	var mu sync.Mutex
 	admitted := make([][]bound.Admission, tenants)
 	var wg sync.WaitGroup
@@ -372,7 +387,7 @@ func TestACrowdOfTenantsKeepsEachToItsBound(t *testing.T) {
 		if err != nil || !r.OK() {
 			t.Errorf("tenant %d: %v\n%v", i, err, r)
 		}
-		if want := clock.Load() * limit / 10 / sec * 9 / 10; r.Total < want {
+		if want := (clock.Load() - sec) * limit / 10 / sec * 9 / 10; r.Total < want {
 			t.Errorf("tenant %d: %d admitted, want at least %d", i, r.Total, want)
 		}
 	}

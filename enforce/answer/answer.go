@@ -1,23 +1,22 @@
 // Package answer writes HTTP refusals and quota headers. The doors share it, so that
 // clients get the same response from each.
 //
-// To add a header to every refusal, change [Class.Deny]. The quota headers are written by
-// Class.fields, in the format that [Fields] selects. Envoy's door encodes the same headers
-// as protobuf, in enforce/envoy/respond.go.
+// To add a header to every refusal, change [Class.Deny]. Every door hands over one
+// [enforce.Binding]. fields.go renders it as quota fields and document.go as a problem document.
+// Envoy's door takes the same text, and encodes it as protobuf.
 //
 // # Model
 //
 // A refusal is status 429, Retry-After in whole seconds, the quota fields that were chosen,
-// and a problem document (RFC 9457) of the RateLimit draft's type quota-exceeded. The
-// constant parts are rendered once, by [NewClass]. A gRPC call gets the same as a gRPC
-// status.
+// and a problem document (RFC 9457) of the RateLimit draft's type quota-exceeded. It names the
+// limit that refused. A gRPC call gets the same as a gRPC status.
 //
 // # Units
 //
 // Fields are in whole units and whole seconds, as the drafts want it: counts rounded down,
 // times rounded up and at least one second, because a client told "0" comes back at once. A
 // client that spreads what remains over the time until the reset never goes faster than the
-// policy: see [Reset].
+// policy, except at the end of an allowance's day or month.
 //
 // # Concurrency
 //
@@ -26,14 +25,16 @@ package answer
 
 import (
 	"encoding/json"
-	"fmt"
 	"math/bits"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
 // Fields selects the quota fields of answers.
@@ -52,9 +53,12 @@ const QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exc
 
 // Class answers for one class of a budget.
 type Class struct {
-	policy  string // its name as a structured string, quotes included
-	refusal body
-	never   body // where no wait would help
+	policy string // its name as a structured string, quotes included
+	style  Style
+	// Its names in quotes: for a sentence, and for a sentence inside a JSON string.
+	plain, escaped names
+	// Its names as JSON. name lacks the closing quote, so that a limit's name can follow.
+	members, name string
 }
 
 // NewClass renders the constant parts of a class's responses.
@@ -72,41 +76,55 @@ const (
 
 // NewClass is [NewClass] in this style.
 func (s Style) NewClass(budget, class string) *Class {
-	refusal := func(detail string) body {
-		return s.render(map[string]any{
-			"type":              QuotaExceeded,
-			"title":             "Request cannot be satisfied as assigned quota has been exceeded",
-			"status":            http.StatusTooManyRequests,
-			"detail":            detail,
-			"violated-policies": []string{budget + "/" + class},
-			"budget":            budget,
-			"class":             class,
-		})
-	}
-	return &Class{
-		policy:  quote(budget + "/" + class),
-		refusal: refusal(fmt.Sprintf("budget %q has no capacity left for class %q at this node", budget, class)),
-		never:   refusal(fmt.Sprintf("this request costs more than the burst of class %q in budget %q at this node: waiting does not help", class, budget)),
-	}
+	c := &Class{policy: quote(budget + "/" + class), style: s, plain: names{strconv.Quote(budget), strconv.Quote(class)}}
+	c.escaped = names{escape(c.plain.budget), escape(c.plain.class)}
+	c.members = `"budget":"` + escape(budget) + `","class":"` + escape(class) + `"`
+	c.name = `"` + escape(budget+"/"+class)
+	return c
 }
 
 // Policy returns the name of the class's policy in the RateLimit fields, quoted.
 func (c *Class) Policy() string { return c.policy }
 
-// Document returns the problem document of a refusal. It is not to be changed.
-func (c *Class) Document() []byte { return c.refusal.json }
+// Document returns the problem document of a refusal by the class, without figures.
+func (c *Class) Document() []byte {
+	return c.AppendDocument(nil, &enforce.Binding{Cause: cause.Class}, 0)
+}
 
 // Refusal describes one refused request.
 type Refusal struct {
+	// Binding is the limit that refused. If it is set, Wait and Quota are not read.
+	Binding enforce.Binding
 	// Wait is the time until the request could pass. Jitter, in whole seconds, is added so
 	// that refused clients do not return together.
 	Wait, Jitter time.Duration
-	// Never means that waiting cannot help (see [Never]), so no Retry-After is sent.
+	// Never means that waiting cannot help (see [Never]), so no Retry-After is sent. A Binding
+	// with a final cause implies it.
 	Never  bool
 	Quota  enforce.Quota // not read where Fields is Off
 	Fields Fields
 	// Request may be nil. If it is a gRPC call, it gets a gRPC status.
 	Request *http.Request
+}
+
+// binding returns the limit that refused, with a final cause if waiting cannot help.
+func (r *Refusal) binding() enforce.Binding {
+	b := r.Binding
+	if !b.Exists() {
+		b = binding.OfBucket(r.Quota.Rate, r.Quota.Cap)
+		if b.Reset, b.Cause = r.Wait, cause.Class; r.Never {
+			b.Cause = cause.TooLarge
+		}
+	}
+	if r.Never && !b.Cause.Final() {
+		b.Cause = cause.UnknownClass
+	}
+	return b
+}
+
+// retryAfter returns the seconds of Retry-After.
+func retryAfter(b *enforce.Binding, jitter time.Duration) int64 {
+	return Seconds(b.Reset) + int64(jitter/time.Second)
 }
 
 // Never reports whether a request that is refused for this reason would be refused
@@ -117,75 +135,38 @@ func Never(r enforce.Reason) bool {
 
 // Refuse writes a whole refusal. Fields that are set already are sent too.
 func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
-	c.Deny(w.Header(), r)
-	doc := &c.refusal
-	if r.Never {
-		doc = &c.never
-	}
-	kind, isCall := isGRPC(r.Request)
-	if !isCall {
-		doc.write(w, http.StatusTooManyRequests)
+	b := r.binding()
+	c.deny(w.Header(), r.Fields, &b, r.Jitter)
+	if kind, isCall := isGRPC(r.Request); isCall {
+		w.Header().Set(PushbackField, Pushback(b.Cause.Final(), b.Reset+r.Jitter))
+		endCall(w, kind, grpcResourceExhausted, c.Detail(b, r.Jitter))
 		return
 	}
-	w.Header().Set(PushbackField, Pushback(r.Never, r.Wait+r.Jitter))
-	endCall(w, kind, grpcResourceExhausted, doc.detail)
+	buf := documents.Get().(*[]byte)
+	*buf = c.AppendDocument((*buf)[:0], &b, r.Jitter)
+	writeDocument(w, http.StatusTooManyRequests, *buf)
+	documents.Put(buf)
 }
+
+// documents has buffers, because what is handed to a ResponseWriter cannot be on the stack.
+var documents = sync.Pool{New: func() any { return new([]byte) }} //nolint:gochecknoglobals // keeps no state
 
 // Deny sets the headers of a refusal, without status and body.
 func (c *Class) Deny(h http.Header, r Refusal) {
-	if r.Never {
-		c.limit(h, r.Fields, &r.Quota)
-		return
-	}
-	secs := Seconds(r.Wait)
-	h["Retry-After"] = []string{strconv.FormatInt(secs+int64(r.Jitter/time.Second), 10)}
-	c.fields(h, r.Fields, &r.Quota, 0, secs) // report 0 remaining, even if a cheaper request could pass
+	b := r.binding()
+	c.deny(h, r.Fields, &b, r.Jitter)
 }
 
-// Admit writes the quota fields of a request that passes.
+func (c *Class) deny(h http.Header, f Fields, b *enforce.Binding, jitter time.Duration) {
+	if !b.Cause.Final() {
+		h["Retry-After"] = []string{strconv.FormatInt(retryAfter(b, jitter), 10)}
+	}
+	c.Tell(h, f, *b)
+}
+
+// Admit is [Class.Tell] for a request that passes, and of which only the bucket is known.
 func (c *Class) Admit(h http.Header, f Fields, q enforce.Quota) {
-	c.fields(h, f, &q, q.Tokens, Reset(q))
-}
-
-// limit writes only the quota field that states the limit.
-func (c *Class) limit(h http.Header, f Fields, q *enforce.Quota) {
-	switch f {
-	case Off:
-	case Draft03:
-		h["Ratelimit-Limit"] = []string{strconv.FormatInt(q.Cap, 10)}
-	case X:
-		h["X-Ratelimit-Limit"] = []string{strconv.FormatInt(q.Cap, 10)}
-	default:
-		h["Ratelimit-Policy"] = []string{fmt.Sprintf("%s;q=%d;w=%d", c.policy, q.Cap, Window(*q))}
-	}
-}
-
-// fields writes the quota fields. The keys are in canonical form.
-func (c *Class) fields(h http.Header, f Fields, q *enforce.Quota, left, reset int64) {
-	switch f {
-	case Off:
-	case Draft03:
-		triple(h, "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset", q.Cap, left, reset)
-	case X:
-		triple(h, "X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset", q.Cap, left, reset)
-	default:
-		var buf [192]byte
-		b := append(append(buf[:0], c.policy...), ";q="...)
-		b = append(strconv.AppendInt(b, q.Cap, 10), ";w="...)
-		b = strconv.AppendInt(b, Window(*q), 10)
-		n := len(b)
-		b = append(append(b, c.policy...), ";r="...)
-		b = append(strconv.AppendInt(b, left, 10), ";t="...)
-		both := string(strconv.AppendInt(b, reset, 10)) // one string for two values
-		v := []string{both[:n], both[n:]}
-		h["Ratelimit-Policy"], h["Ratelimit"] = v[:1:1], v[1:]
-	}
-}
-
-func triple(h http.Header, limit, remaining, reset string, l, r, t int64) {
-	h[limit] = []string{strconv.FormatInt(l, 10)}
-	h[remaining] = []string{strconv.FormatInt(r, 10)}
-	h[reset] = []string{strconv.FormatInt(t, 10)}
+	c.Tell(h, f, binding.OfBucket(q.Rate, q.Cap).With(q.Tokens, q.Full))
 }
 
 // Window returns the seconds that an empty bucket takes to fill: w of RateLimit-Policy.
@@ -216,7 +197,7 @@ func Reset(q enforce.Quota) int64 {
 
 // Seconds rounds up to at least 1, because Retry-After: 0 invites a busy loop.
 func Seconds(d time.Duration) int64 {
-	return max(1, int64((d+time.Second-1)/time.Second))
+	return max(1, int64((d-1)/time.Second)+1)
 }
 
 // Problem answers with a generic problem document.
@@ -232,9 +213,9 @@ func ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string
 func (s Style) ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string) {
 	kind, isCall := isGRPC(r)
 	if !isCall {
-		s.render(map[string]any{
+		writeDocument(w, status, s.render(map[string]any{
 			"type": "about:blank", "title": http.StatusText(status), "status": status, "detail": detail,
-		}).write(w, status)
+		}))
 		return
 	}
 	if status == http.StatusRequestEntityTooLarge {
@@ -246,13 +227,7 @@ func (s Style) ProblemTo(w http.ResponseWriter, r *http.Request, status int, det
 	endCall(w, kind, grpcCode(status), detail)
 }
 
-// body is a problem document with its length.
-type body struct {
-	json           []byte
-	length, detail string
-}
-
-func (s Style) render(doc map[string]any) body {
+func (s Style) render(doc map[string]any) []byte {
 	if s == WithError {
 		kind := "api_error"
 		if doc["status"] == http.StatusTooManyRequests {
@@ -264,16 +239,14 @@ func (s Style) render(doc map[string]any) body {
 	if err != nil {
 		panic("answer: problem document: " + err.Error()) // strings and numbers only
 	}
-	return body{append(b, '\n'), strconv.Itoa(len(b) + 1), doc["detail"].(string)}
+	return append(b, '\n')
 }
 
-func (b body) write(w http.ResponseWriter, status int) {
-	h := w.Header()
-	h["Content-Type"] = []string{"application/problem+json"}
-	h["Content-Length"] = []string{b.length}
-	h["Cache-Control"] = []string{"no-store"}
+func writeDocument(w http.ResponseWriter, status int, doc []byte) {
+	h, v := w.Header(), []string{"application/problem+json", strconv.Itoa(len(doc)), "no-store"}
+	h["Content-Type"], h["Content-Length"], h["Cache-Control"] = v[:1:1], v[1:2:2], v[2:]
 	w.WriteHeader(status)
-	_, _ = w.Write(b.json) // the client may be gone
+	_, _ = w.Write(doc) // the client may be gone
 }
 
 // quote makes a structured-field string (RFC 9651, 3.3.3). Names are validated

@@ -41,7 +41,7 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 	admitted := admit.DecideAll(now, ts)
 	for i := range b.Charges {
 		v := ts[i].Verdict()
-		b.Verdicts[i], b.Charges[i].Request.Cost = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Reason), From: v.From}, ts[i].Request.Cost
+		b.Verdicts[i], b.Charges[i].Request.Cost = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Cause.Reason()), From: v.From}, ts[i].Request.Cost
 	}
 	for i, t := range b.Tariffs {
 		if admitted && t != nil {

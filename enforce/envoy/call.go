@@ -3,7 +3,6 @@ package envoy
 import (
 	"hash/maphash"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
@@ -30,8 +29,8 @@ type judged struct {
 	denied bool   // by OnUnknown
 	reason enforce.Reason
 	// For the answer.
-	quota enforce.Quota
-	wait  time.Duration // of a refusal
+	limit enforce.Binding
+	cost  int64
 }
 
 // answer judges a decoded call and writes the response to c.out.
@@ -143,7 +142,7 @@ func (s *Service) decide(c *call) bool {
 		if t.Peek {
 			s.tally.peeks.Add(1)
 		} else {
-			j.class.counts[j.reason].Add(1)
+			j.class.counts[t.Cause()].Add(1)
 		}
 	}
 	return ok

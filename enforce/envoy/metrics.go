@@ -11,8 +11,8 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 type collector struct {
-	services                                            func() []*Service
-	calls, decisions, unknown, ignored, peeks, failures *prometheus.Desc
+	services                                                      func() []*Service
+	calls, decisions, refusals, unknown, ignored, peeks, failures *prometheus.Desc
 }
 
 // NewCollector collects what the present services of a process count. Series are
@@ -24,6 +24,8 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 			"outcome"),
 		decisions: desc("decisions_total", "Descriptors decided, by reason; in shadow mode refusals pass.",
 			"budget", "class", "reason"),
+		refusals: desc("refusals_total", "Descriptors refused, by the limit that refused them; in shadow mode they pass. A cause appears with its first refusal.",
+			"budget", "class", "cause"),
 		unknown: desc("unknown_total", "Descriptors with an unlisted domain or no matching rule, and calls without descriptors.",
 			"what"),
 		ignored: desc("ignored_total", "Descriptor fields that were ignored: limit overrides and negative hits.",
@@ -34,7 +36,7 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.calls, c.decisions, c.unknown, c.ignored, c.peeks, c.failures} {
+	for _, d := range []*prometheus.Desc{c.calls, c.decisions, c.refusals, c.unknown, c.ignored, c.peeks, c.failures} {
 		ch <- d
 	}
 }
@@ -59,8 +61,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		count(c.failures, t.panics.Load(), "panic")
 		for _, cl := range s.classes {
 			for r := range enforce.Reason(enforce.Reasons) {
-				count(c.decisions, cl.counts[r].Load(), cl.budget, cl.name, r.String())
+				count(c.decisions, cl.counts.OfReason(uint8(r)), cl.budget, cl.name, r.String())
 			}
+			cl.counts.Refusals(func(cause string, n int64) { count(c.refusals, n, cl.budget, cl.name, cause) })
 		}
 	}
 }

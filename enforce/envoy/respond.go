@@ -3,6 +3,7 @@ package envoy
 import (
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -10,12 +11,12 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 const (
-	codeOK     = uint64(ratelimitv3.RateLimitResponse_OK)
-	codeOver   = uint64(ratelimitv3.RateLimitResponse_OVER_LIMIT)
-	unitSecond = uint64(ratelimitv3.RateLimitResponse_RateLimit_SECOND)
+	codeOK   = uint64(ratelimitv3.RateLimitResponse_OK)
+	codeOver = uint64(ratelimitv3.RateLimitResponse_OVER_LIMIT)
 )
 
 // write writes the response to a judged call.
@@ -36,18 +37,19 @@ func (s *Service) write(c *call, ok bool) {
 		s.writeStatus(o, &c.judged[i])
 		o.end(at)
 	}
-	secs := int64(0)
-	if !ok {
-		secs = s.writeRetry(c)
+	decisive, jitter := c.decisive(), time.Duration(0)
+	if !ok && !decisive.never() {
+		jitter = s.writeRetry(c, decisive)
 	}
 	if fields {
-		s.writeFields(c)
+		s.writeFields(c, decisive)
 	}
-	decisive := c.decisive()
-	if !ok && !s.cfg.NoBody && decisive.class != nil && secs > 0 {
+	if !ok && !s.cfg.NoBody && decisive.class != nil {
 		o.header("content-type", []byte("application/problem+json"))
 		o.header("cache-control", []byte("no-store"))
-		o.bytes(responseBody, decisive.class.document)
+		at := o.begin(responseBody)
+		*o = decisive.class.answers.AppendDocument(*o, &decisive.limit, jitter)
+		o.end(at)
 	}
 	if s.cfg.Metadata {
 		s.writeMetadata(o, decisive)
@@ -71,178 +73,163 @@ func code(ok bool) uint64 {
 	return codeOver
 }
 
-// measure reads the quota and wait of every descriptor.
+// measure finds the limit that binds each descriptor.
 func (c *call) measure() {
 	for i := range c.judged {
 		j := &c.judged[i]
 		if j.class == nil {
 			continue
 		}
-		if before := c.sameClass(i); before != nil {
-			j.quota = before.quota
+		if j.ticket < 0 { // its hits were ignored
+			t := admit.Ticket{Limiter: j.class.limiter, Request: admit.Request{Class: j.class.index}}
+			j.limit = t.Left(c.now)
+			continue
+		}
+		t := &c.tickets[j.ticket]
+		if j.cost = t.Request.Cost; j.ok {
+			j.limit = t.Left(c.now) // also where only the door's shadow mode lets it pass
 		} else {
-			j.quota = enforce.Quota(j.class.limiter.Quota(c.now, j.class.index))
-		}
-		if j.never() {
-			j.wait = math.MaxInt64 // makes it decisive; never sent
-		} else if !j.ok {
-			j.wait = c.tickets[j.ticket].StaggeredRetryAfter(c.now)
+			j.limit = t.Binding(c.now)
 		}
 	}
 }
 
-// sameClass returns an earlier descriptor of the class of descriptor i, or nil.
-func (c *call) sameClass(i int) *judged {
-	for k := range i {
-		if c.judged[k].class == c.judged[i].class {
-			return &c.judged[k]
-		}
-	}
-	return nil
-}
-
-// decisive returns the refused descriptor with the longest wait, or else the one with the
-// fewest tokens.
+// decisive returns the descriptor that binds the call.
 func (c *call) decisive() *judged {
 	d := &c.judged[0]
 	for i := range c.judged {
-		j := &c.judged[i]
-		switch {
-		case j.ok != d.ok:
-			if d.ok {
-				d = j
-			}
-		case !j.ok && j.wait > d.wait, j.ok && j.class != nil && (d.class == nil || j.quota.Tokens < d.quota.Tokens):
+		if j := &c.judged[i]; j.binds(d) {
 			d = j
 		}
 	}
 	return d
 }
 
-// left is 0 for a refused request, even if a cheaper one could pass.
-func (j *judged) left() int64 {
-	if !j.ok {
-		return 0
+// binds reports whether the client should hear of j rather than of another descriptor.
+func (j *judged) binds(other *judged) bool {
+	switch {
+	case j.ok != other.ok:
+		return other.ok
+	case j.class == nil || other.class == nil:
+		return j.ok == (other.class == nil) // no wait helps a refused one without a class
 	}
-	return j.quota.Tokens
-}
-
-func (j *judged) reset() time.Duration {
-	if !j.ok {
-		return j.wait
-	}
-	return time.Duration(min(answer.Reset(j.quota), math.MaxInt32)) * time.Second
+	return admit.Binds(&j.limit, j.cost, &other.limit, other.cost)
 }
 
 // never reports whether the descriptor would be refused after any wait.
-func (j *judged) never() bool { return !j.ok && (j.class == nil || answer.Never(j.reason)) }
+func (j *judged) never() bool { return !j.ok && (j.class == nil || j.limit.Cause.Final()) }
 
-// writeStatus writes a DescriptorStatus. The limit is what the gate's fields call
-// q and w: so many units, earned in so many seconds.
+// writeStatus writes a DescriptorStatus. The limit is what the gate's fields call q and w.
 func (s *Service) writeStatus(o *out, j *judged) {
 	o.varint(statusCode, code(j.ok))
 	if j.class == nil || s.cfg.QuietStatus {
 		return
 	}
 	at := o.begin(statusLimit)
-	o.varint(limitRequests, clamp32(j.quota.Cap))
-	o.varint(limitUnit, unitSecond)
-	o.string(limitName, j.class.label)
-	if w := answer.Window(j.quota); w > 1 {
+	unit, times := unitOf(&j.limit)
+	o.varint(limitRequests, clamp32(j.limit.Quota))
+	o.varint(limitUnit, uint64(unit))
+	name := o.begin(limitName)
+	*o = answer.AppendName(*o, j.class.label, &j.limit)
+	o.end(name)
+	if times > 1 {
 		at := o.begin(limitMultiplier)
-		o.varint(wrapperValue, clamp32(w))
+		o.varint(wrapperValue, clamp32(times))
 		o.end(at)
 	}
 	o.end(at)
-	if n := clamp32(j.left()); n > 0 {
+	if n := clamp32(j.limit.Remaining); n > 0 {
 		o.varint(statusRemaining, n)
 	}
 	if j.never() {
 		return
 	}
+	d := j.limit.Reset
+	if j.ok {
+		d = time.Duration(min(answer.Seconds(d), math.MaxInt32)) * time.Second
+	}
 	at = o.begin(statusReset)
-	if d := j.reset(); d > 0 {
-		if secs := uint64(d / time.Second); secs > 0 {
-			o.varint(durationSeconds, secs)
-		}
-		if ns := uint64(d % time.Second); ns > 0 {
-			o.varint(durationNanos, ns)
-		}
+	if secs := uint64(d / time.Second); secs > 0 {
+		o.varint(durationSeconds, secs)
+	}
+	if ns := uint64(d % time.Second); ns > 0 {
+		o.varint(durationNanos, ns)
 	}
 	o.end(at)
 }
 
-// writeRetry writes and returns Retry-After for the whole call, or returns 0 if waiting
-// cannot help.
-func (s *Service) writeRetry(c *call) int64 {
-	secs := int64(0)
-	for i := range c.judged {
-		if j := &c.judged[i]; !j.ok {
-			if j.never() {
-				return 0
-			}
-			secs = max(secs, answer.Seconds(j.wait))
-		}
+// unitOf returns a limit's window as a multiple of one of Envoy's units. It prefers the unit
+// itself, because older Envoys ignore the multiple.
+func unitOf(b *enforce.Binding) (unit ratelimitv3.RateLimitResponse_RateLimit_Unit, times int64) {
+	switch {
+	case strings.HasSuffix(b.Name, "month"):
+		return ratelimitv3.RateLimitResponse_RateLimit_MONTH, 1
+	case strings.HasSuffix(b.Name, "day"), b.Window == 24*time.Hour:
+		return ratelimitv3.RateLimitResponse_RateLimit_DAY, 1
+	case b.Window == time.Hour:
+		return ratelimitv3.RateLimitResponse_RateLimit_HOUR, 1
+	case b.Window == time.Minute:
+		return ratelimitv3.RateLimitResponse_RateLimit_MINUTE, 1
 	}
-	if j := uint64(s.cfg.RetryJitter / time.Second); j > 0 && s.deps.Rand != nil {
-		secs += int64(s.deps.Rand() % (j + 1))
+	return ratelimitv3.RateLimitResponse_RateLimit_SECOND, int64(b.Window / time.Second)
+}
+
+// writeRetry writes Retry-After for the whole call, and returns the jitter in it.
+func (s *Service) writeRetry(c *call, decisive *judged) (jitter time.Duration) {
+	if most := uint64(s.cfg.RetryJitter / time.Second); most > 0 && s.deps.Rand != nil {
+		jitter = time.Duration(s.deps.Rand()%(most+1)) * time.Second
 	}
 	var b [20]byte
-	c.out.header("retry-after", strconv.AppendInt(b[:0], secs, 10))
-	return secs
+	c.out.header("retry-after", strconv.AppendInt(b[:0], answer.Seconds(decisive.limit.Reset)+int64(jitter/time.Second), 10))
+	return jitter
 }
 
 // writeFields writes the quota fields: of every class in the IETF's lists, of the
 // decisive one in the older triples.
-func (s *Service) writeFields(c *call) {
+func (s *Service) writeFields(c *call, decisive *judged) {
 	switch s.cfg.Headers {
 	case gate.HeadersDraft03:
-		c.triple("ratelimit-limit", "ratelimit-remaining", "ratelimit-reset")
+		c.out.triple(decisive, "ratelimit-limit", "ratelimit-remaining", "ratelimit-reset")
 	case gate.HeadersX:
-		c.triple("x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset")
+		c.out.triple(decisive, "x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset")
 	default:
-		c.list("ratelimit-policy", ";q=", ";w=", func(j *judged) (int64, int64) { return j.quota.Cap, answer.Window(j.quota) })
-		if d := c.decisive(); d.class != nil && d.never() {
-			return
+		c.list("ratelimit-policy", (*answer.Class).AppendPolicy)
+		if decisive.class == nil || !decisive.never() {
+			c.list("ratelimit", (*answer.Class).AppendState)
 		}
-		c.list("ratelimit", ";r=", ";t=", func(j *judged) (int64, int64) { return j.left(), answer.Seconds(j.reset()) })
 	}
 }
 
-func (c *call) triple(limit, remaining, reset string) {
-	d := c.decisive()
+func (o *out) triple(d *judged, limit, remaining, reset string) {
 	if d.class == nil {
 		return
 	}
 	var b [20]byte
-	c.out.header(limit, strconv.AppendInt(b[:0], d.quota.Cap, 10))
+	o.header(limit, strconv.AppendInt(b[:0], d.limit.Quota, 10))
 	if d.never() {
 		return
 	}
-	c.out.header(remaining, strconv.AppendInt(b[:0], d.left(), 10))
-	c.out.header(reset, strconv.AppendInt(b[:0], answer.Seconds(d.reset()), 10))
+	o.header(remaining, strconv.AppendInt(b[:0], d.limit.Remaining, 10))
+	o.header(reset, strconv.AppendInt(b[:0], answer.Seconds(d.limit.Reset), 10))
 }
 
-// list writes one header with an entry for each class, preferring refused descriptors.
-func (c *call) list(name, first, second string, of func(*judged) (int64, int64)) {
+// list writes one header with an item for each class: that of the descriptor that binds it.
+func (c *call) list(name string, item func(*answer.Class, []byte, *enforce.Binding) []byte) {
 	o := &c.out
 	start := len(*o)
 	at := o.begin(responseHeaders)
 	o.string(headerKey, name)
 	value, n := o.begin(headerValue), 0
 	for i := range c.judged {
-		j := &c.judged[i]
-		if j.class == nil || c.sameClass(i) != nil {
+		j := c.speaker(i)
+		if j == nil {
 			continue
 		}
 		if n > 0 {
 			*o = append(*o, ", "...)
 		}
 		n++
-		a, b := of(c.worst(j))
-		*o = append(append(*o, j.class.policy...), first...)
-		*o = append(strconv.AppendInt(*o, a, 10), second...)
-		*o = strconv.AppendInt(*o, b, 10)
+		*o = item(j.class.answers, *o, &j.limit)
 	}
 	o.end(value)
 	o.end(at)
@@ -251,11 +238,16 @@ func (c *call) list(name, first, second string, of func(*judged) (int64, int64))
 	}
 }
 
-// worst returns the first refused descriptor of j's class, or j.
-func (c *call) worst(j *judged) *judged {
-	for i := range c.judged {
-		if k := &c.judged[i]; k.class == j.class && !k.ok {
-			return k
+// speaker returns the descriptor that binds the class of descriptor i, or nil if an earlier one
+// has that class or i has none.
+func (c *call) speaker(i int) *judged {
+	j := &c.judged[i]
+	for k := range c.judged {
+		switch other := &c.judged[k]; {
+		case j.class == nil, k < i && other.class == j.class:
+			return nil
+		case other.class == j.class && other.binds(j):
+			j = other
 		}
 	}
 	return j

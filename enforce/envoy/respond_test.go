@@ -19,6 +19,7 @@ func TestARequestThatCanNeverPassIsToldNoTime(t *testing.T) {
 			cfg.Headers = mode
 			res := ask(t, newWorld(t, 10, 10).service(cfg), edge(web(), hits(web(), n)))
 			wantCodes(t, res, "- +-")
+			want["content-type"], want["cache-control"] = "application/problem+json", "no-store"
 			wantHeaders(t, res, want)
 			if d := res.Statuses[1].DurationUntilReset; d != nil {
 				t.Errorf("%d hits: the status names a time, %v", n, d.AsDuration())

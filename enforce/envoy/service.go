@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -41,13 +42,9 @@ type class struct {
 	label        string // budget/name
 	limiter      *admit.Limiter
 	index        int
-	policy       string // its name as a structured string, quotes included
-	document     []byte
-	counts       *counts
+	answers      *answer.Class
+	counts       *cause.Counts // of descriptors
 }
-
-// counts are descriptors judged, by reason.
-type counts [enforce.Reasons]atomic.Int64
 
 // tally has the counters, which survive Renew.
 type tally struct {
@@ -57,7 +54,7 @@ type tally struct {
 	peeks                                  atomic.Int64
 	malformed, oversized, panics           atomic.Int64
 	// decisions is keyed by budget and class. Only New and Renew use the map.
-	decisions map[[2]string]*counts
+	decisions map[[2]string]*cause.Counts
 }
 
 // New compiles a configuration against the limiters. It returns every error.
@@ -66,7 +63,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		seed := maphash.MakeSeed()
 		deps.Hash = func(name string) uint64 { return keyed.Hash(seed, name) }
 	}
-	return compile(cfg, deps, maphash.MakeSeed(), &tally{decisions: map[[2]string]*counts{}})
+	return compile(cfg, deps, maphash.MakeSeed(), &tally{decisions: map[[2]string]*cause.Counts{}})
 }
 
 // Renew returns a service for another configuration or other limiters, with the same
@@ -111,16 +108,15 @@ func (s *Service) class(to *Target) (*class, error) {
 		s.deps.Missing(*to)
 		return nil, nil
 	}
-	answers := answer.NewClass(to.Budget, to.Class)
 	key := [2]string{to.Budget, to.Class}
 	n := s.tally.decisions[key]
 	if n == nil {
-		n = &counts{}
+		n = &cause.Counts{}
 		s.tally.decisions[key] = n
 	}
 	c := &class{
 		budget: to.Budget, name: to.Class, label: to.Budget + "/" + to.Class,
-		limiter: admit.Of(lim), index: k, policy: answers.Policy(), document: answers.Document(), counts: n,
+		limiter: admit.Of(lim), index: k, answers: answer.NewClass(to.Budget, to.Class), counts: n,
 	}
 	s.classes = append(s.classes, c)
 	return c, nil

@@ -430,7 +430,9 @@ func TestATenantIsNamedByTheValueOfItsKeyAndBoundByItself(t *testing.T) {
 	cfg.Domains[0].Rules[1].Tenant = "key"
 	s := w.service(cfg)
 	from := func(key string) *descriptor { return describe(entry("user", "vip"), entry("key", key)) }
-	wantCodes(t, ask(t, s, edge(from("a"))), "+ +") // a new tenant has one request, not a burst
+	for range 3 { // a new tenant has its burst
+		wantCodes(t, ask(t, s, edge(from("a"))), "+ +")
+	}
 	res := ask(t, s, edge(from("a")))
 	wantCodes(t, res, "- -")
 	if got := header(res, "retry-after"); got != "1" {
@@ -438,7 +440,7 @@ func TestATenantIsNamedByTheValueOfItsKeyAndBoundByItself(t *testing.T) {
 	}
 	wantCodes(t, ask(t, s, edge(from("b"), web())), "+ ++")
 	wantCodes(t, ask(t, s, edge(vip(), vip(), vip(), vip())), "+ ++++") // nobody's
-	w.wantLeft(94, 99)
+	w.wantLeft(92, 99)
 	if got := metric(t, s, "decisions_total", "class=high", "reason=tenant-empty"); got != 1 {
 		t.Errorf("%v refused for the tenant, want 1", got)
 	}

@@ -32,15 +32,12 @@ func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, bill *billing.Bill
 }
 
 func (g *Gate) refusal(bill *billing.Bill) (*answer.Class, answer.Refusal) {
-	charge, ticket := bill.Shown()
-	r := answer.Refusal{Wait: ticket.StaggeredRetryAfter(bill.Decided), Never: answer.Never(reasonOf(ticket)), Fields: g.cfg.Headers}
+	class, limit := bill.Binding(bill.Decided)
+	r := answer.Refusal{Binding: limit, Fields: g.cfg.Headers}
 	if most := uint64(g.cfg.RetryJitter / time.Second); most > 0 && g.deps.Rand != nil {
 		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
 	}
-	if r.Fields != HeadersOff {
-		r.Quota = enforce.Quota(ticket.Quota(bill.Decided))
-	}
-	return charge.To.Answers, r
+	return class.Answers, r
 }
 
 func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
@@ -77,8 +74,8 @@ func (g *Gate) addQuota(h http.Header, bill *billing.Bill, now int64) {
 		return
 	}
 	policy, limit := h["Ratelimit-Policy"], h["Ratelimit"]
-	charge, ticket := bill.Shown()
-	charge.To.Answers.Admit(h, g.cfg.Headers, enforce.Quota(ticket.Quota(now)))
+	class, binding := bill.Binding(now)
+	class.Answers.Tell(h, g.cfg.Headers, binding)
 	if g.cfg.Headers == HeadersIETF && len(policy)+len(limit) > 0 {
 		h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], policy...)
 		h["Ratelimit"] = append(h["Ratelimit"], limit...)

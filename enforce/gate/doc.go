@@ -15,7 +15,7 @@
 //  7. internal/tenant/reserve.go says what a tenant of a fair class must leave for the others.
 //  8. internal/bucket/take.go takes the tokens of class and budget.
 //  9. gate/answer.go writes the refusal, or passes the request on and adds the quota fields.
-//  10. internal/admit/after.go gives it Retry-After and the quota, from the ticket.
+//  10. internal/admit/binding.go finds the limit that binds it, and Retry-After, from the ticket.
 //  11. internal/proxy/forward.go sends an admitted request to a backend.
 //  12. internal/proxy/relay.go brings the answer back.
 //

@@ -72,10 +72,15 @@ func collectDecisions(c *collector[*Gate]) {
 	c.add("gate_decisions_total", "Requests decided, by reason; in shadow mode refusals pass.", func(g *Gate, put put) {
 		for _, class := range g.biller.Classes() {
 			for r := range enforce.Reason(enforce.Reasons) {
-				put(class.Decisions[r].Load(), class.Budget, class.Name, r.String())
+				put(class.Decisions.OfReason(uint8(r)), class.Budget, class.Name, r.String())
 			}
 		}
 	}, "budget", "class", "reason")
+	c.add("gate_refusals_total", "Requests refused, by the limit that refused them; in shadow mode they pass. A cause appears with its first refusal.", func(g *Gate, put put) {
+		for _, class := range g.biller.Classes() {
+			class.Decisions.Refusals(func(cause string, n int64) { put(n, class.Budget, class.Name, cause) })
+		}
+	}, "budget", "class", "cause")
 	c.one("gate_unknown_total", "Requests that no rule matched.", func(g *Gate) int64 { return g.tally.unknown.Load() })
 	c.one("gate_check_forged_total", "Check requests refused because they describe the request twice.", func(g *Gate) int64 { return g.tally.forged.Load() })
 	c.one("gate_malformed_total", "Requests refused because their target or host is malformed.", func(g *Gate) int64 { return g.tally.malformed.Load() })

@@ -91,8 +91,7 @@ type call struct {
 }
 
 // match writes the bill of the rules that match. Renew has compiled each rule's charges, and
-// those of the default as the fallback. That comes last, so that an answer's quota fields are
-// those of a rule.
+// those of the default as the fallback. That comes last, so that a rule's class ranks the request.
 func (g *Gate) match(c *call) {
 	if c.request.Problem != "" {
 		return

@@ -71,14 +71,13 @@ func TestOneTenantAloneCannotSpendTheClassAndIsToldWhenToComeBack(t *testing.T) 
 				}
 				return ask(g, from, tc.path, keys...)
 			}
-			flood(0) // a new tenant begins without a burst
 			w.now.Add(int64(10 * time.Second))
 			passed := 0
 			for i := range 50 {
 				a := flood(i)
 				if a.Code == 204 {
 					passed++
-				} else if got := a.Header().Get("Ratelimit-Policy"); a.Code != 429 || a.Header().Get("Retry-After") != "1" || got != `"origin/low";q=10;w=1` {
+				} else if got := a.Header().Get("Ratelimit-Policy"); a.Code != 429 || a.Header().Get("Retry-After") != "1" || got != `"origin/low/each";q=10;w=1` {
 					t.Fatalf("refused with %d, Retry-After %q, policy %s", a.Code, a.Header().Get("Retry-After"), got)
 				}
 			}
@@ -92,8 +91,8 @@ func TestOneTenantAloneCannotSpendTheClassAndIsToldWhenToComeBack(t *testing.T) 
 			if a := flood(0); a.Code != 204 {
 				t.Errorf("%d after the second it was told to wait", a.Code)
 			}
-			if c := w.counts(1); c.Offered != 13 || c.Refused != 40 || c.Excess != 40 {
-				t.Errorf("%+v: want 13 offered, and 40 refused that are no demand", c)
+			if c := w.counts(1); c.Offered != 12 || c.Refused != 40 || c.Excess != 40 {
+				t.Errorf("%+v: want 12 offered, and 40 refused that are no demand", c)
 			}
 			if got := metric(t, collector(g), "budget_gate_decisions_total", "reason=tenant-empty"); got != 40 {
 				t.Errorf("%v decisions tenant-empty, want 40", got)

@@ -108,6 +108,19 @@ func TestACrowdOfKeysInOneSetLeavesNoKeyTwiceAndSpendsNoCreditOfTheFuture(t *tes
 	}
 }
 
+func TestANewKeyHasItsStartUpToTheCap(t *testing.T) {
+	for start, want := range map[uint64]int{0: 1, 2: 1, 15: 5, 1000: 16} {
+		table, c, passed := New(1), Terms{Credit: 7, Cap: 50, Need: 3, Start: start}, 0
+		level := table.Level(2, c)
+		for _, out := table.Take(2, c); out == Taken; _, out = table.Take(2, c) {
+			passed++
+		}
+		if passed != want || int(level/3) != want {
+			t.Errorf("start %d: %d passed from a level of %d, want %d", start, passed, level, want)
+		}
+	}
+}
+
 func TestANewKeyBeginsWithItsFirstRequestAndSoDoesAForgottenOne(t *testing.T) {
 	table := New(1) // one set
 	c := Terms{Credit: 1000, Cap: 50, Need: 3}

@@ -9,8 +9,8 @@
 // in any of them. A key that is not there takes a free one, or else the fullest of the
 // eight, which is the one that was idle for longest: its key loses the least.
 //
-// A new key starts with the cost of its first request. A full bucket would give an evicted
-// key a second burst, and an empty one would refuse every first request.
+// A new key starts with [Terms].Start, and at least the cost of its first request. A key that
+// is evicted gains little by coming back as new, because its bucket was the fullest of its set.
 //
 // # Units
 //

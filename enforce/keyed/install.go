@@ -1,6 +1,7 @@
 package keyed
 
-// install gives a key a bucket that contains c.Need. It returns nil if it loses a race.
+// install gives a key a bucket that contains what a new key starts with. It returns nil if it
+// loses a race.
 func (t *Table) install(key uint64, c Terms) *Bucket {
 	s, at := t.home(key)
 	b, old := s.victim(at, c)
@@ -8,8 +9,8 @@ func (t *Table) install(key uint64, c Terms) *Bucket {
 		return nil
 	}
 	// The bucket now matches no key. Earlier readers will find the word or the key changed.
-	b.used.Store(c.Credit - c.Need)
-	b.asked.Store(c.Credit - c.Need)
+	b.used.Store(c.Credit - c.first())
+	b.asked.Store(c.Credit - c.first())
 	b.key.Store(key)
 	if old != 0 {
 		t.evicted.Add(1)

@@ -31,7 +31,12 @@ type Terms struct {
 	// caller with a stale Credit may see that much debt. Debt beyond both Late and Cap
 	// means that Credit has wrapped around.
 	Late uint64
+	// Start is what a new key has, up to Cap. It has at least Need.
+	Start uint64
 }
+
+// first returns the content of a new key's bucket.
+func (c Terms) first() uint64 { return max(min(c.Start, c.Cap), c.Need) }
 
 // Table is a bounded table of buckets. The zero value is unusable.
 type Table struct {
@@ -267,12 +272,11 @@ func (b *Bucket) ask(key uint64, c Terms) bool {
 	}
 }
 
-// Level returns a key's tokens, negative in debt. An unknown key has the cost of one
-// request.
+// Level returns a key's tokens, negative in debt. An unknown key has what a new one starts with.
 func (t *Table) Level(key uint64, c Terms) int64 {
 	b := t.find(key)
 	if b == nil {
-		return int64(min(c.Need, c.Cap))
+		return int64(min(c.first(), c.Cap))
 	}
 	return c.level(b.used.Load())
 }

@@ -69,8 +69,8 @@ func (c *Class) Wait(ctx context.Context) error { return c.WaitN(ctx, 1) }
 //
 // It fails at once with [ErrDeadline] if the current share cannot supply the tokens before
 // the context's deadline, with [ErrCrowded] if the queue is full, and with [ErrCost],
-// [ErrUnknown] or [ErrClosed] if waiting cannot help. A waiting caller counts as demand
-// once.
+// [ErrBlocked], [ErrUnknown] or [ErrClosed] if waiting cannot help. A waiting caller counts as
+// demand once.
 func (c *Class) WaitN(ctx context.Context, n int64) error { return wait(ctx, c, n) }
 
 // Reserve takes n tokens that [Reservation.Cancel] can give back. Unlike
@@ -107,6 +107,7 @@ type Decision struct {
 	way     *admit.Limiter
 	request admit.Request
 	now     int64
+	why     enforce.Cause
 }
 
 // fill writes a call into an empty request, all but its class. Returning a copy is slower.
@@ -137,7 +138,7 @@ func (c *Class) Decide(call Call) (d Decision) {
 		d.way, d.now = b.way, c.now()
 		v := b.way.DecideRequest(d.now, r, nil)
 		if v.OK || !c.moved(b) {
-			d.Verdict = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Reason), From: v.From}
+			d.Verdict, d.why = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Cause.Reason()), From: v.From}, v.Cause
 			return d
 		}
 	}
@@ -150,7 +151,18 @@ func (d Decision) RetryAfter() time.Duration {
 	return (&admit.Ticket{Limiter: d.way, Request: d.request}).StaggeredRetryAfter(d.now)
 }
 
-// Quota returns what the class has on this node just after the decision.
+// Cause returns which limit refused the call, or would have in shadow mode.
+func (d Decision) Cause() enforce.Cause { return d.why }
+
+// Binding returns what to tell the caller: the limit that refused it and when to come back, or
+// else the limit that it will run into first and what it has left of that.
+func (d Decision) Binding() enforce.Binding {
+	t := admit.Ticket{Limiter: d.way, Request: d.request}
+	t.Restore(d.why, int(d.From))
+	return t.Binding(d.now)
+}
+
+// Quota returns what the whole class has on this node just after the decision.
 func (d Decision) Quota() enforce.Quota { return enforce.Quota(d.way.Quota(d.now, d.request.Class)) }
 
 func (c *Class) at() (*bound, admit.Request) {

@@ -550,7 +550,7 @@ func TestAHandleFindsItsTenantsBucketAfterEveryChangeOfTheLimiter(t *testing.T) 
 			cfg, steps := tenanted(each)
 			o.limiter.Store(o.limiter.Load().Succeed(c.now(), cfg, []int{0}, steps))
 			s.Renew(o)
-			held.Allow() // a new tenant begins with this
+			held.Allow() // so that the handle knows its bucket
 			time.Sleep(time.Minute)
 			for i := range each {
 				ok := false
@@ -583,6 +583,7 @@ func TestCallersOfOneHandleWaitInOneLine(t *testing.T) {
 		o.limiter.Store(o.limiter.Load().Succeed(c.now(), cfg, []int{0}, steps))
 		s.Renew(o)
 		held := c.For("ams")
+		time.Sleep(time.Second) // for the class to fill
 		for held.Allow() {
 		}
 		const waiters = 50
@@ -622,6 +623,7 @@ func TestWhoComesToAHandleLaterTakesNothingFromWhoWaits(t *testing.T) {
 		o.limiter.Store(o.limiter.Load().Succeed(c.now(), cfg, []int{0}, steps))
 		s.Renew(o)
 		held := c.For("ams")
+		time.Sleep(time.Second) // for the class to fill
 		for held.Allow() {
 		}
 		served := make(chan error)

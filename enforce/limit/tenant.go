@@ -12,7 +12,7 @@ import (
 // and the budget, or to none. If the class does not limit tenants, it acts like [Class].
 //
 // Keep the handle while the tenant is active: it is small, and faster than naming
-// the tenant in each [Call]. An idle tenant may still be evicted and lose its saved tokens.
+// the tenant in each [Call]. An idle tenant may still be evicted, and comes back as new.
 type Tenant struct {
 	class *Class
 	key   uint64

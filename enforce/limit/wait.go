@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
 // Errors of Wait, besides those of its context.
@@ -25,6 +26,8 @@ var (
 	// ErrCost means that the cost is below 1 or above the current size of this node's
 	// bucket.
 	ErrCost = errors.New("limit: the cost is below 1 or exceeds this node's burst")
+	// ErrBlocked means that the tenant's limit is written as blocked.
+	ErrBlocked = errors.New("limit: the tenant is blocked")
 )
 
 const (
@@ -74,12 +77,14 @@ func offer(t taker, n int64) (counted bool) {
 
 // permanentError returns an error if waiting cannot help a ticket.
 func (b *bound) permanentError(t *admit.Ticket) error {
-	switch reason := enforce.Reason(t.Cause().Reason()); {
+	switch why := t.Cause(); {
 	case t.OK():
 		return nil
 	case b.gone != nil:
 		return b.gone
-	case reason == enforce.CostOverBurst, reason == enforce.BadCost:
+	case why == cause.Blocked:
+		return ErrBlocked
+	case why.Final():
 		return ErrCost
 	}
 	return nil
@@ -176,12 +181,14 @@ func (w *waiter) take(ctx context.Context, t taker) error {
 
 // try asks once for tokens. Only what was counted as demand is charged.
 func (w *waiter) try(t taker) (ok bool, err error) {
-	if w.counted = w.counted || offer(t, w.cost); !w.counted {
-		b, _ := t.at()
-		return false, b.gone
-	}
 	var ticket admit.Ticket
 	b := ticketOf(&ticket, t, w.cost)
+	if w.counted = w.counted || ticket.Offer(t.reading()); !w.counted {
+		if ticket.Check(t.reading(), nil); !ticket.OK() && ticket.Cause() == cause.Blocked {
+			return false, ErrBlocked
+		}
+		return false, b.gone
+	}
 	ok = ticket.Again(t.reading())
 	return ok, b.permanentError(&ticket)
 }

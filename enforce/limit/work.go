@@ -63,8 +63,8 @@ func Try(call Call, uses ...Use) *Work {
 }
 
 // Await calls [Try] until it succeeds, as a client does that obeys Retry-After. Callers are
-// not served in order. It fails with the context's error, or with [ErrCost], [ErrUnknown] or
-// [ErrClosed] if waiting cannot help.
+// not served in order. It fails with the context's error, or with [ErrCost], [ErrBlocked],
+// [ErrUnknown] or [ErrClosed] if waiting cannot help.
 func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 	for ctx.Err() == nil {
 		w := Try(call, uses...)

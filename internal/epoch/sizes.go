@@ -89,7 +89,7 @@ func (d *Document) WithSizes(s Sizes) *Document {
 
 func (d *Document) validateSizes() error {
 	for _, name := range slices.Sorted(maps.Keys(d.Sizes)) {
-		if s := d.Sizes[name]; s.Period < 0 || min(s.Typical, s.Largest) < 0 || max(s.Typical, s.Largest) > enforce.MaxCost {
+		if s := d.Sizes[name]; s.Period < 0 || s.Period%time.Second != 0 || min(s.Typical, s.Largest) < 0 || max(s.Typical, s.Largest) > enforce.MaxCost {
 			return fmt.Errorf("epoch: budget %q: a period of %v, or a cost of %d or %d, is out of range", name, s.Period, s.Typical, s.Largest)
 		}
 	}

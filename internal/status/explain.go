@@ -50,6 +50,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 		shares := make([]allocator.Rate, b.Classes())
 		b.Limiter.ShareWithCarved(v.Now, shares)
 		e.Share = Units(shares[k])
+		e.Words = append(e.Words, refusalWords(b, k, v.Now)...)
 	}
 	switch {
 	case i == c.Position() && v.Fenced():

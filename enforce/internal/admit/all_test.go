@@ -35,7 +35,7 @@ func TestWhatWasTakenIsGivenBackWhereATokenWentSinceTheCheck(t *testing.T) {
 	}
 	v := ls[0].buckets.At(now)
 	got := [4]int64{v.Tokens(bucket.Budget), v.Tokens(0), v.Tokens(1), ts[0].Quota(now).Tokens}
-	if want := [4]int64{30e6, 20e6, 10e6, 7}; got != want {
+	if want := [4]int64{30e6, 20e6, 10e6, 8}; got != want {
 		t.Errorf("budget, classes and tenant hold %v, want %v as before", got, want)
 	}
 }

@@ -9,7 +9,7 @@
 //     get their tokens back, and the ticket has the cause that it gave.
 //  4. Count records the outcome as demand, in the tenant's standing, and against repeats.
 //
-// The door keeps the tickets, to ask for Retry-After and the quota, and to adjust or refund.
+// The door keeps the tickets, to ask for the limit that binds, and to adjust or refund.
 //
 // # Reading order
 //
@@ -18,6 +18,7 @@
 //  3. ../tenant/reserve.go: what a tenant of a fair class must leave for the others.
 //  4. ../bucket/take.go: the tokens of class and budget.
 //  5. after.go: what the door does with the ticket on the way back.
+//  6. binding.go: which limit the client is told of.
 //
 // all.go takes the same steps for several tickets. quick.go is for speed only: it decides the
 // usual cases without a ticket, and as a ticket would.

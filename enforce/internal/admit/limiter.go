@@ -18,6 +18,7 @@ type Limiter struct {
 	repeats *repeat.Table // nil when off
 
 	rests     []rest         // by class
+	lately    []lately       // by class
 	waited    []atomic.Int64 // by class: units admitted by Again
 	successor atomic.Pointer[Limiter]
 }
@@ -27,7 +28,7 @@ type Limiter struct {
 func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
-		rests: make([]rest, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
+		rests: make([]rest, len(tenants)), lately: make([]lately, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
 	}
 	for k, table := range tenants {
 		if table.Fair() != nil {

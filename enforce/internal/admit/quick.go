@@ -12,15 +12,15 @@ import (
 // The shortcuts. A request that needs no tenant and no mark goes straight to the buckets, and
 // a tenant with plenty of tokens is admitted at once. All else takes a ticket.
 
-// Verdict is enforce.Verdict: the outcome for a caller that keeps no ticket.
+// Verdict is the outcome for a caller that keeps no ticket.
 type Verdict struct {
-	OK     bool
-	Reason uint8
-	From   int8
+	OK    bool
+	Cause cause.Cause
+	From  int8
 }
 
 // Verdict returns the ticket's outcome.
-func (t *Ticket) Verdict() Verdict { return Verdict{t.OK(), t.why.Reason(), t.from} }
+func (t *Ticket) Verdict() Verdict { return Verdict{t.OK(), t.why, t.from} }
 
 // Prepaid is [bucket.Group.Prepaid].
 func (l *Limiter) Prepaid(class int, cost int64) bool {
@@ -42,7 +42,8 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	}
 	if why != cause.None {
 		c.CountRefused(cost, false)
-		return Verdict{l.shadow, why.Reason(), -1}
+		l.noteRefusal(now, class, why)
+		return Verdict{l.shadow, why, -1}
 	}
 	c.CountAdmitted(cost, false, from != class)
 	return Verdict{OK: true, From: int8(from)}
@@ -58,7 +59,8 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 		if m.Impatient() {
 			if why := l.refusedLately(c, now, r, true); why != cause.None {
 				c.CountRefused(r.Cost, true)
-				return Verdict{l.shadow, why.Reason(), -1}
+				l.noteRefusal(now, r.Class, why)
+				return Verdict{l.shadow, why, -1}
 			}
 		} else if !m.Known() && c.Spend(l.buckets, now, r.Cost) {
 			c.CountAdmitted(r.Cost, false, false)

@@ -170,6 +170,9 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	if t.why != cause.None && t.why != cause.Sibling {
 		t.tenant.NoteRefusal(now, r.Name)
 	}
+	if t.why != cause.None && t.stripe != nil {
+		l.noteRefusal(now, r.Class, t.why)
+	}
 	switch {
 	case t.why == cause.None:
 		t.tenant.CountAdmitted(int(t.core), dominant, t.mark)

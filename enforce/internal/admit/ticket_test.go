@@ -164,8 +164,8 @@ func TestAFloodOfRepeatsKeepsTheCauseOfItsRefusal(t *testing.T) {
 				t.Errorf("repeat %d: %v, want %v", i, ticket.Cause(), want)
 			}
 		}
-		if got := l.DecideRequest(now, &r, nil).Reason; got != want.Reason() {
-			t.Errorf("without a ticket: %v, want %v", enforce.Reason(got), want)
+		if got := l.DecideRequest(now, &r, nil).Cause; got != want {
+			t.Errorf("without a ticket: %v, want %v", got, want)
 		}
 	}
 }

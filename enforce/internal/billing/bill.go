@@ -8,7 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/keyed"
 )
@@ -61,7 +61,7 @@ type Bill struct {
 	charges []Charge
 	one     [1]admit.Ticket
 	several []admit.Ticket // in the place of one
-	shown   int            // the charge that the answer speaks of
+	shown   int            // the first charge, or the one that refused
 }
 
 func (bill *Bill) tickets() []admit.Ticket {
@@ -170,23 +170,40 @@ func follow(t *admit.Ticket) {
 	}
 }
 
-// count counts the decisions. The answer speaks of the first charge, or of the refused one with
-// the longest wait.
+// count counts the decisions. Of several refusals, the answer speaks of the one that lasts longest.
 func (bill *Bill) count() {
 	tickets, refused := bill.tickets(), false
 	for i := range tickets {
-		t := &tickets[i]
-		bill.charges[i].To.Decisions[t.Cause().Reason()].Add(1)
-		if !t.OK() && t.Cause() != cause.Sibling && (!refused || t.RetryAfter(bill.Decided) > tickets[bill.shown].RetryAfter(bill.Decided)) {
-			bill.shown, refused = i, true
+		bill.charges[i].To.Decisions[tickets[i].Cause()].Add(1)
+		refused = refused || !tickets[i].OK()
+	}
+	if refused && len(tickets) > 1 {
+		bill.shown, _ = bill.binding(bill.Decided)
+	}
+}
+
+// Binding returns the limit that binds the request, of all its charges, and the class of that
+// charge. The bill must not be free.
+func (bill *Bill) Binding(now int64) (*Class, binding.Limit) {
+	i, limit := bill.binding(now)
+	return bill.charges[i].To, limit
+}
+
+func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
+	tickets := bill.tickets()
+	for i := range tickets {
+		follow(&tickets[i])
+		if l := tickets[i].Binding(now); i == 0 || admit.Binds(&l, bill.charges[i].Cost, &limit, bill.charges[at].Cost) {
+			at, limit = i, l
 		}
 	}
+	return at, limit
 }
 
 // Free reports whether the bill has no charge.
 func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 
-// Shown returns the charge that the answer speaks of, and its ticket. The bill must not be free.
+// Shown returns the first charge, or the one that refused, and its ticket. The bill must not be free.
 func (bill *Bill) Shown() (*Charge, *admit.Ticket) {
 	t := &bill.tickets()[bill.shown]
 	follow(t)

@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -45,13 +46,10 @@ type lasting struct {
 	hash      func(string) uint64
 	seed      maphash.Seed // secret, so that nobody can aim at another client's slot
 	waits     atomic.Int64
-	decisions map[[2]string]*Decisions // by budget and class
-	outcomes  map[string]*Outcomes     // by budget
-	tariffs   map[string]*Tariff       // by their terms
+	decisions map[[2]string]*cause.Counts // by budget and class
+	outcomes  map[string]*Outcomes        // by budget
+	tariffs   map[string]*Tariff          // by their terms
 }
-
-// Decisions are counted by reason.
-type Decisions [enforce.Reasons]atomic.Int64
 
 // Outcomes are the measured requests that have ended, and what they paid.
 type Outcomes [cost.Outcomes]struct{ Requests, Units atomic.Int64 }
@@ -65,7 +63,7 @@ func New(now func() int64, hash func(string) uint64) *Biller {
 	}
 	return &Biller{lasting: &lasting{
 		now: now, hash: hash, seed: seed,
-		decisions: map[[2]string]*Decisions{}, outcomes: map[string]*Outcomes{}, tariffs: map[string]*Tariff{},
+		decisions: map[[2]string]*cause.Counts{}, outcomes: map[string]*Outcomes{}, tariffs: map[string]*Tariff{},
 	}}
 }
 
@@ -88,7 +86,7 @@ func entry[K comparable, C any](m map[K]*C, key K) *C {
 type Class struct {
 	Budget, Name string
 	Answers      *answer.Class
-	Decisions    *Decisions
+	Decisions    *cause.Counts
 
 	limiter        *admit.Limiter
 	index, classes int    // its place in the limiter, and of how many

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -88,19 +89,36 @@ func (a *Allowance) wait(now, cost int64) (wait time.Duration) {
 		return 0
 	}
 	for _, w := range a.load() {
-		switch p, until := w.purse(now); {
-		case p != nil && p.Left() >= cost:
-		case p != nil && p.final.Load():
-			wait = max(wait, time.Duration(until-now))
-		default:
-			wait = max(wait, refillTime)
-		}
+		p, until := w.purse(now)
+		wait = max(wait, p.wait(cost, time.Duration(until-now)))
 	}
 	return wait
 }
 
+// wait is that for one window, which ends after some time. p may be nil.
+func (p *Purse) wait(cost int64, ends time.Duration) time.Duration {
+	if p == nil {
+		return refillTime
+	}
+	switch left, w := p.Left(), p.whole.Load(); {
+	case left >= cost:
+		return 0
+	case p.final.Load(), w != nil && w.Sure && left+w.Outside < cost:
+		return ends
+	}
+	return refillTime
+}
+
 // Spent reports whether the allowance admits nothing more until a window ends.
-func (a *Allowance) Spent(now int64) bool { return a.wait(now, MaxCost) > refillTime }
+func (a *Allowance) Spent(now int64) bool {
+	if a == nil {
+		return false
+	}
+	return slices.ContainsFunc(a.load(), func(w Window) bool {
+		p, until := w.purse(now)
+		return p != nil && p.final.Load() && p.wait(MaxCost, time.Duration(until-now)) > refillTime
+	})
+}
 
 // Open reports whether every purse of the group's allowance contains something.
 func (g *Group) Open(now int64) bool { return g.allowance.wait(now, 1) == 0 }
@@ -114,6 +132,7 @@ type Purse struct {
 	left           atomic.Int64 // negative in debt
 	denied, lacked atomic.Int64 // the sum of the refused costs, and the last of them
 	final          atomic.Bool
+	whole          atomic.Pointer[Whole]
 }
 
 // Left returns the content, which is negative in debt.

@@ -40,6 +40,7 @@ type Group struct {
 	corrections    []correction   // by class
 	deep           atomic.Bool
 	successor      atomic.Pointer[succession]
+	written        atomic.Pointer[Written]
 
 	_       [64]byte
 	changes atomic.Uint64 // incremented to invalidate cached refusals; see dry.go

@@ -7,14 +7,17 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/enforce/wide"
 )
 
 // PartConfig has the rate of an enforce.TenantConfig. Without Share and Rate there is no part.
 type PartConfig struct {
 	Share      int64 // parts per million
 	Base, Rate allocator.Rate
-	Burst      time.Duration // 0 means the group's
+	Burst      time.Duration // 0 means Period, or else the group's
+	Period     time.Duration // that Rate was written for; 0 for a second
 	Fair       bool          // the class is fair
 }
 
@@ -25,19 +28,21 @@ type PartConfig struct {
 // share alone, a lone tenant would cap the class's demand, the share would follow that demand,
 // and both would shrink to zero.
 type Part struct {
-	line  atomic.Pointer[partLine] // the newest
-	reach atomic.Int64             // enforce.Leeway.Reach of the class
-	cfg   PartConfig
-	class int
-	shape shape
-	role  role
+	line    atomic.Pointer[partLine] // the newest
+	reach   atomic.Int64             // enforce.Leeway.Reach of the class
+	cfg     PartConfig
+	class   int
+	shape   shape
+	role    role
+	written binding.Limit // of a fixed rate
 }
 
 // partLine is each tenant's credit from the start of one segment on.
 type partLine struct {
 	seg *segment // nil for a fixed rate, which counts from time 0
 	line
-	late uint64 // what is granted in lateMax
+	late  uint64 // what is granted in lateMax
+	start uint64 // what a new tenant has
 }
 
 // lateMax is the longest that a caller may be paused between its reading of the
@@ -49,18 +54,24 @@ func newPart(c PartConfig, class int, sh shape, now int64) *Part {
 	if c.Share == 0 && c.Rate == 0 {
 		return nil
 	}
-	sh.burst = cmp.Or(c.Burst, sh.burst)
-	p := &Part{cfg: c, class: class, shape: sh, role: role{tenant: true, sorts: c.Fair && c.Burst == 0}}
+	burst := cmp.Or(c.Burst, c.Period)
+	sh.burst = cmp.Or(burst, sh.burst)
+	p := &Part{cfg: c, class: class, shape: sh, role: role{tenant: true, sorts: c.Fair && burst == 0}, written: binding.AsWritten(c.Rate, c.Period)}
 	if c.Rate > 0 {
-		p.line.Store(newPartLine(nil, p.lineAt(0, point{})))
+		p.line.Store(p.newLine(nil, p.lineAt(0, point{})))
 	} else {
-		p.line.Store(newPartLine(&segment{t0: now, until: now}, line{}))
+		p.line.Store(p.newLine(&segment{t0: now, until: now}, line{}))
 	}
 	return p
 }
 
-func newPartLine(s *segment, ln line) *partLine {
-	return &partLine{s, ln, min((&line{mult: ln.mult}).pointAt(int64(lateMax)).credit, keyed.MaxCap)}
+// newLine adds the burst as it was written, which a new tenant begins with. The room that
+// [shape.depth] adds for being late or for sorting keys has to be earned.
+func (p *Part) newLine(s *segment, ln line) *partLine {
+	units, _ := wide.Earned(int64(ln.rate), p.shape.burst)
+	start := uint64(min(units, capMax/Unit) * Unit)
+	ln.cap = max(ln.cap, start)
+	return &partLine{s, ln, min((&line{mult: ln.mult}).pointAt(int64(lateMax)).credit, keyed.MaxCap), start}
 }
 
 // Part returns the part of each tenant of a class, or nil.
@@ -86,7 +97,7 @@ func (p *Part) Terms(v View, cost int64) keyed.Terms {
 		}
 		t0 = ln.seg.t0
 	}
-	return keyed.Terms{Credit: ln.at(max(v.now-t0, 0)), Cap: ln.cap, Late: ln.late, Need: uint64(cost * Unit)}
+	return keyed.Terms{Credit: ln.at(max(v.now-t0, 0)), Cap: ln.cap, Late: ln.late, Start: ln.start, Need: uint64(cost * Unit)}
 }
 
 // Current is the first half of Terms for the fast path, in pieces that the compiler can inline.
@@ -119,7 +130,7 @@ func (p *Part) follow(g *Group, s *segment) *partLine {
 			from = lowest.pointAt(gap)
 		}
 		class := s.lines[1+p.class].rate
-		fresh := newPartLine(s, p.lineAt(class, from))
+		fresh := p.newLine(s, p.lineAt(class, from))
 		if class == 0 {
 			fresh.cap = max(fresh.cap, old.cap) // nothing gets in; what was saved stays
 		}
@@ -156,6 +167,15 @@ func (p *Part) TimeToEarn(v View, amount int64) time.Duration {
 		at = s.until
 	}
 	return NoToken
+}
+
+// TimeAtFixedRate is TimeToEarn without an upper bound. It is 0 for a percentage, whose rate
+// may rise at any time.
+func (p *Part) TimeAtFixedRate(amount int64) time.Duration {
+	if p.cfg.Rate == 0 {
+		return 0
+	}
+	return time.Duration(timeFor(amount, p.line.Load().mult))
 }
 
 // Quota describes a tenant's bucket of some size that holds have micro-units, and may spend at

@@ -77,18 +77,22 @@ type Quota struct {
 	Full        time.Duration
 }
 
-// Quota returns the state of a class's bucket.
-func (v View) Quota(class int) Quota {
-	ln, have := &v.s.lines[1+class], v.Tokens(class)
+// Bucket returns the state of a class's bucket.
+func (v View) Bucket(class int) Quota {
+	ln := &v.s.lines[1+class]
 	if v.s.exact != nil {
 		ln = &v.s.exact.lines[1+class]
 	}
-	// A purse's content would understate what is left, because it is refilled all the time.
-	// So the allowance shows only when it is empty.
+	return ln.quota(v.Tokens(class), v.Tokens(Budget)/Unit)
+}
+
+// Quota is Bucket without tokens while the allowance admits nothing.
+func (v View) Quota(class int) Quota {
+	q := v.Bucket(class)
 	if !v.g.Open(v.now) {
-		return ln.quota(have, 0)
+		q.Tokens = 0
 	}
-	return ln.quota(have, v.Tokens(Budget)/Unit)
+	return q
 }
 
 // quota describes a bucket that holds have micro-units, and may spend at most most units.

@@ -33,7 +33,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 	bucket.Set(g, 0, bucket.SharesOf(1000))
 	var p keyed.Place
 	r := admit.Request{Tenant: 7, Cost: 1}
-	l.DecideRequest(sec, &r, &p) // a new tenant begins with this
+	l.DecideRequest(sec, &r, &p) // so that p knows its bucket
 	bucket.LeaseNow(g, 10*sec, 0)
 	for core := range g.Cores() { // whatever core this runs on
 		g.Take(g.StripeOf(core, 0), 10*sec, 0, 1)
@@ -58,7 +58,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 		}
 	}
 	for range each {
-		if v := l.DecideRequest(10*sec, &r, &p); v.Reason != cause.Each.Reason() {
+		if v := l.DecideRequest(10*sec, &r, &p); v.Cause != cause.Each {
 			t.Fatalf("after its tokens: %+v", v)
 		}
 	}

@@ -1,5 +1,5 @@
 // Package cause names why a request was refused. The code that refuses sets the cause, so
-// nothing has to work it out afterwards. The package has only constants.
+// nothing has to work it out afterwards.
 package cause
 
 // Cause is why a request was refused, or would have been in shadow mode.
@@ -23,6 +23,9 @@ const (
 	TenantLimit       // the limit of this named tenant is spent
 	TenantAllowance   // likewise its allowance
 	TooLargeForTenant // the cost is above what the tenant's bound or limit can hold
+	Blocked           // the tenant is blocked
+
+	Count = iota // how many there are
 )
 
 // Reason returns the number of the enforce.Reason by which metrics and headers report c.
@@ -32,7 +35,7 @@ func (c Cause) Reason() uint8 {
 		c = Budget
 	case FairShare, Repeat:
 		c = Class
-	case TenantLimit, TenantAllowance:
+	case TenantLimit, TenantAllowance, Blocked:
 		c = Each
 	case TooLargeForTenant:
 		c = TooLarge
@@ -47,10 +50,37 @@ func (c Cause) OfTenant() bool { return c.Reason() == uint8(Each) || c == TooLar
 // Shortage reports whether class or budget has too little at present.
 func (c Cause) Shortage() bool { return c.Reason() == uint8(Class) || c.Reason() == uint8(Budget) }
 
-// String returns the cause's name.
+// Final reports whether the request would be refused after any wait.
+func (c Cause) Final() bool {
+	return c == TooLarge || c == TooLargeForTenant || c == BadCost || c == UnknownClass || c == Blocked
+}
+
+// String returns the cause's name, as metrics and problem documents have it.
 func (c Cause) String() string {
-	return [...]string{
+	return [Count]string{
 		"none", "class", "budget", "too-large", "no-share", "unknown-class", "bad-cost", "each", "sibling",
-		"allowance", "fair-share", "repeat", "tenant-limit", "tenant-allowance", "too-large-for-tenant",
+		"allowance", "fair-share", "repeat", "tenant-limit", "tenant-allowance", "too-large-for-tenant", "blocked",
+	}[c]
+}
+
+// Words says it to an operator, as a clause that can follow "because".
+func (c Cause) Words() string {
+	return [Count]string{
+		None:              "nothing refused it",
+		Class:             "the class had spent its share at this node",
+		Budget:            "this node had spent its share of the budget",
+		TooLarge:          "the cost was above what the bucket of the class can hold",
+		NoShare:           "this node had no share",
+		UnknownClass:      "there was no such class",
+		BadCost:           "the cost was under 1",
+		Each:              "the tenant was over tenants.each",
+		Sibling:           "another budget refused the same request",
+		Allowance:         "the budget's allowance was spent, or this node's advance on it",
+		FairShare:         "the tenant had had its fair part",
+		Repeat:            "the client came back before its Retry-After",
+		TenantLimit:       "the tenant had spent this node's share of its own limit",
+		TenantAllowance:   "the tenant's allowance was spent, or this node's advance on it",
+		TooLargeForTenant: "the cost was above what the tenant's bucket can hold",
+		Blocked:           "the tenant is blocked",
 	}[c]
 }

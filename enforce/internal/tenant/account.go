@@ -37,6 +37,7 @@ type account struct {
 	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
 	runUntil  atomic.Int64  // see Fair.run
 	retryAt   atomic.Uint64 // the last time to come back that was given out
+	refusal   atomic.Int64  // the last one; see noteRefusal
 	refusedIn atomic.Uint32 // 1 + the round of its last refusal
 	state     atomic.Uint32
 	index     uint16
@@ -193,6 +194,7 @@ func (a *account) begin(name string) {
 	a.runUntil.Store(0)
 	a.retryAt.Store(1 << 63)
 	a.refusedIn.Store(0)
+	a.refusal.Store(0)
 	a.flow.Store(0)
 	a.state.Store(accountOpen)
 }

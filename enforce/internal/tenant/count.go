@@ -62,8 +62,11 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 	if again {
 		u.repeated.Add(cost)
 	}
-	if t.limit != nil {
+	if t.limit != nil && why != cause.Blocked {
 		t.limit.Stripe(0).CountRefused(cost, false)
+	}
+	if st.account != nil {
+		st.account.noteRefusal(now, why)
 	}
 	if !why.Shortage() {
 		return
@@ -104,7 +107,7 @@ func (f *Fair) noteShortage(st *standing, now, cost int64) (starved bool) {
 
 // Offer counts work that will wait as the tenant's demand, unless its bound or limit refuses it.
 func (t *Tenant) Offer(now int64) (counted bool) {
-	if t.checkBound(now, 0) != cause.None {
+	if t.limit.Blocked() || t.checkBound(now, 0) != cause.None {
 		return false
 	}
 	if t.checkLimit(now) != cause.None {

@@ -13,14 +13,15 @@ import (
 // its bound by key, because a slot may pass to another tenant while the request is under way.
 //
 // It may have two buckets of its own: the bound that every tenant of its class has, and a limit
-// that was set for its name. In a fair class, locate looks up that limit and measures the
+// that was set for its name. A limit that was written for it replaces the bound. In a fair class, locate looks up that limit and measures the
 // standing that reserve.go judges by. keptInside shares both buckets among the tenant's callers.
 type Tenant struct {
-	table   *Table
-	fair    *Fair // the table's
-	cost    int64 // of the request
-	named   bool  // the request has a name
-	bounded bool
+	table     *Table
+	fair      *Fair // the table's
+	cost      int64 // of the request
+	named     bool  // the request has a name
+	boundable bool  // the class has bounds, and the request a tenant
+	bounded   bool  // and no limit replaces the bound
 	standing
 }
 
@@ -41,7 +42,7 @@ func (tb *Table) Identify(r *Request) uint64 {
 func (tb *Table) Find(t *Tenant, r *Request, again bool) {
 	key := tb.Identify(r)
 	t.table, t.fair = tb, tb.fair
-	t.key, t.bounded = cmp.Or(key, anonymous), key != 0 && tb.part != nil
+	t.key, t.boundable = cmp.Or(key, anonymous), key != 0 && tb.part != nil
 	if tb.fair != nil {
 		t.sender = senderOf(r)
 	}
@@ -66,6 +67,7 @@ func (tb *Table) update(t *Tenant, r *Request, again bool) {
 	if t.limit = nil; tb.fair != nil {
 		tb.fair.locate(&t.standing, r, again)
 	}
+	t.bounded = t.boundable && !t.limit.Own()
 }
 
 // Forget makes t no tenant.
@@ -89,6 +91,9 @@ func (t *Tenant) Check(now, earlier int64) cause.Cause {
 	if !t.bounded && t.limit == nil {
 		return cause.None
 	}
+	if t.limit.Blocked() {
+		return cause.Blocked
+	}
 	if why := cmp.Or(t.keptInside(now), t.checkBound(now, earlier)); why != cause.None {
 		return why
 	}
@@ -104,7 +109,7 @@ func (t *Tenant) checkBound(now, earlier int64) cause.Cause {
 		return cause.TooLargeForTenant
 	}
 	if earlier > 0 {
-		c.Need = uint64(earlier) // what a new tenant's bucket begins with
+		c.Need = uint64(earlier) // the least that a new tenant's bucket begins with
 	}
 	if t.table.bounds.Level(t.key, c)-earlier < t.cost*bucket.Unit {
 		return cause.Each
@@ -129,6 +134,9 @@ func (t *Tenant) Take(now int64) cause.Cause {
 }
 
 func (t *Tenant) take(now int64) cause.Cause {
+	if t.limit.Blocked() {
+		return cause.Blocked
+	}
 	if why := t.keptInside(now); why != cause.None {
 		return why
 	}
@@ -190,6 +198,9 @@ func (t *Tenant) Adjust(now, delta int64) {
 
 // RetryAfter returns when the tenant could pay, if its class can after wait.
 func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
+	if t.limit.Blocked() {
+		return max(wait, bucket.NoToken)
+	}
 	if t.fair != nil {
 		bound, limit := t.waitInside(v.Now())
 		wait = max(wait, bound, limit, t.fair.classWait(&t.standing, v, t.cost))
@@ -210,23 +221,4 @@ func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 // boundWait returns when the bound holds c.Need.
 func (t *Tenant) boundWait(v bucket.View, c keyed.Terms) time.Duration {
 	return t.table.part.TimeToEarn(v, int64(c.Need)-t.table.bounds.Level(t.key, c))
-}
-
-// Quota narrows the quota of the class to what the tenant can have of it.
-func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
-	if t.fair != nil {
-		if q.Tokens = min(q.Tokens, t.fair.spendable(&t.standing, v, t.cost)); t.keptInside(v.Now()) != cause.None {
-			q.Tokens = 0
-		}
-	}
-	if t.limit != nil {
-		if own := t.limit.At(v.Now()).Quota(0); own.Tokens <= q.Tokens {
-			q = own
-		}
-	}
-	if t.bounded {
-		c := t.table.part.Terms(v, t.cost)
-		q = t.table.part.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), q.Tokens)
-	}
-	return q
 }

@@ -161,14 +161,14 @@ func (c *Config) judge(ctx context.Context, method string, refused func(never bo
 		return nil
 	}
 	if refused != nil {
-		refused(never(class, d), d.RetryAfter())
+		refused(never(class, d), d.Binding().Reset)
 	}
 	return Refusal(class, d)
 }
 
 // never reports whether no wait would help.
 func never(class *limit.Class, d limit.Decision) bool {
-	return answer.Never(d.Reason) || class.Err() != nil
+	return d.Cause().Final() || answer.Never(d.Reason) || class.Err() != nil
 }
 
 // spend waits for the tokens of a client's RPC, or decides at once.
@@ -198,21 +198,26 @@ func (c *Config) spend(ctx context.Context, method string) error {
 }
 
 // Refusal is the error of a refused call: RESOURCE_EXHAUSTED with google.rpc.RetryInfo,
-// which says when to retry, and with google.rpc.QuotaFailure, which names budget and class.
-// RetryInfo is omitted if waiting cannot help: the cost exceeds the bucket, or the class is
-// gone.
+// which says when to retry, and with google.rpc.QuotaFailure, which names the limit that refused.
+// RetryInfo is omitted if waiting cannot help: the cost exceeds the bucket, the tenant is blocked,
+// or the class is gone.
 func Refusal(class *limit.Class, d limit.Decision) error {
-	name := class.Budget() + "/" + class.Name()
-	s := status.Newf(codes.ResourceExhausted, "subak: no capacity left for %s at this node: %s", name, d.Reason)
+	b := d.Binding()
+	name := string(answer.AppendName(nil, class.Budget()+"/"+class.Name(), &b))
+	detail := answer.NewClass(class.Budget(), class.Name()).Detail(b, 0)
+	if err := class.Err(); err != nil {
+		detail = err.Error()
+	}
+	s := status.Newf(codes.ResourceExhausted, "subak: %s (%s: %s)", detail, name, d.Reason)
 	quota := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{
-		Subject: name, Description: d.Reason.String(),
+		Subject: name, Description: d.Reason.String(), QuotaValue: b.Quota,
 	}}}
 	var with *status.Status
 	var err error
 	if never(class, d) {
 		with, err = s.WithDetails(quota)
 	} else {
-		with, err = s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(d.RetryAfter())}, quota)
+		with, err = s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(b.Reset)}, quota)
 	}
 	if err != nil { // cannot happen with these details
 		return s.Err()

@@ -103,7 +103,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !h.cfg.QuietAdmitted && h.cfg.Fields != answer.Off {
-		h.answersFor(class).Admit(w.Header(), h.cfg.Fields, d.Quota())
+		h.answersFor(class).Tell(w.Header(), h.cfg.Fields, d.Binding())
 	}
 	h.next.ServeHTTP(w, r)
 }
@@ -117,8 +117,7 @@ func (h handler) refuse(w http.ResponseWriter, r *http.Request, class *limit.Cla
 		jitter = time.Duration(rand.Int64N(int64(most)+1)) * time.Second
 	}
 	h.answersFor(class).Refuse(w, answer.Refusal{
-		Wait: d.RetryAfter(), Jitter: jitter, Never: answer.Never(d.Reason) || class.Err() != nil,
-		Quota: d.Quota(), Fields: h.cfg.Fields, Request: r,
+		Binding: d.Binding(), Jitter: jitter, Never: class.Err() != nil, Fields: h.cfg.Fields, Request: r,
 	})
 }
 

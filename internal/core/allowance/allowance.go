@@ -277,6 +277,7 @@ func (b *Book) install(now int64, wall time.Time) {
 		for i := range windows {
 			for n, t := range open[:2] {
 				windows[i][n].Purse, windows[i][n].Until = &t.purse, now+int64(t.end().Sub(wall))
+				b.describe(t)
 			}
 			open = open[2:]
 		}

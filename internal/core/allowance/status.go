@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/calendar"
 )
 
@@ -47,4 +48,14 @@ func (m *membership) reported(t *table) (sum int64) {
 		sum = min(sum+c.Units, unitsMax)
 	}
 	return sum
+}
+
+// describe tells a purse what is left of its allowance at all nodes, so that clients can be told
+// that. Once every node has reported it all as spent, they need not wait for [table.final].
+func (b *Book) describe(t *table) {
+	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued) // the purse counts as spent here
+	t.purse.SetWhole(enforce.Whole{
+		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.wish), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),
+		Sure: t.synced && t.Amount == t.wish && b.settled() && b.allReported(t),
+	})
 }

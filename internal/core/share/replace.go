@@ -16,7 +16,7 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 	budgets := make([]*Budget, len(rec.Doc.Budgets))
 	for i := range budgets {
 		doc := &rec.Doc.Budgets[i]
-		b, err := s.draftBudget(now, doc, s.node.File.SizeOf(rec.Doc, doc), i, rec.Epoch.Position(s.node.ID))
+		b, err := s.draftBudget(now, rec.Doc, i, rec.Epoch.Position(s.node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("core: budget %q: %w", doc.Name, err)
 		}
@@ -51,6 +51,9 @@ func (s *Set) Replace(now int64, budgets []*Budget) {
 		s.settleOne(now, b)
 	}
 	s.InstallAll(now)
+	for _, b := range budgets {
+		b.Limiter.SetWritten(b.written)
+	}
 }
 
 // Retire ends all budgets: their limiters never admit again.
@@ -65,7 +68,7 @@ func (s *Set) Retire(now int64) {
 func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
 		cost, pace := sized(b.Doc, s.node.File.SizeOf(present, b.Doc))
-		return cost != b.shape.LargestCost || pace != b.Pace()
+		return cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
 	})
 }
 
@@ -78,14 +81,15 @@ func sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace demand.P
 	return largestCost, pace
 }
 
-func (s *Set) draftBudget(now int64, doc *epoch.Budget, size epoch.Size, index, pos int) (*Budget, error) {
+func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {
+	doc, file := &all.Budgets[index], s.node.File
 	alloc, err := allocator.New(doc.Spec)
 	if err != nil {
 		return nil, err
 	}
 	k, n := alloc.Classes(), alloc.Nodes()
 	b := &Budget{
-		Name: doc.Name, Index: index, Doc: doc, Alloc: alloc,
+		Name: doc.Name, Index: index, Doc: doc, Alloc: alloc, written: writtenOf(file, all, doc),
 		Target: make([]allocator.Rate, k*n), Total: make([]allocator.Rate, n),
 		static: make([]allocator.Rate, k), zero: make([]allocator.Rate, k*n),
 	}
@@ -93,10 +97,10 @@ func (s *Set) draftBudget(now int64, doc *epoch.Budget, size epoch.Size, index, 
 	for i, class := range doc.Spec.Classes {
 		lends[i], borrows[i] = class.Lend != 0, class.Borrow != 0
 	}
-	cost, pace := sized(doc, size)
+	cost, pace := sized(doc, file.SizeOf(all, doc))
 	b.shape = enforce.LimiterConfig{
 		Classes: k, Burst: pace.Burst, LargestCost: cost, Revocable: doc.Revocable,
-		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.coarse, Tenants: tenants(doc, alloc, pos),
+		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.coarse, Tenants: tenants(file, all, doc, alloc, pos),
 		Fair: doc.FairConfigs(),
 	}
 	b.shapeLimits(Named(s.budgets, b.Name))
@@ -107,14 +111,14 @@ func (s *Set) draftBudget(now int64, doc *epoch.Budget, size epoch.Size, index, 
 }
 
 // tenants returns each class's tenant limits at a roster position, or nil if there are none.
-func tenants(doc *epoch.Budget, alloc *allocator.Allocator, pos int) []enforce.TenantConfig {
+func tenants(file epoch.File, all *epoch.Document, doc *epoch.Budget, alloc *allocator.Allocator, pos int) []enforce.TenantConfig {
 	if len(doc.Tenants) == 0 {
 		return nil
 	}
 	out := make([]enforce.TenantConfig, len(doc.Spec.Classes))
 	for k, class := range doc.Spec.Classes {
 		if t := doc.TenantsOf(class.Name); t.Bounded() {
-			out[k] = enforce.TenantConfig{Share: t.SharePPM, Rate: t.Rate, Burst: t.Burst, Keys: t.Keys}
+			out[k] = enforce.TenantConfig{Share: t.SharePPM, Rate: t.Rate, Burst: t.Burst, Keys: t.Keys, Period: file.PeriodOfEach(all, doc, class.Name)}
 			if t.SharePPM > 0 && pos >= 0 {
 				out[k].Base = alloc.Base(k, pos)
 			}

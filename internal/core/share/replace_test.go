@@ -18,7 +18,7 @@ func TestOnlyTenantsWithAShareGetABase(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := tenants(doc, alloc, 1); got[0].Base != 0 || got[1].Base != 300*allocator.Unit {
+	if got := tenants(epoch.File{}, &epoch.Document{}, doc, alloc, 1); got[0].Base != 0 || got[1].Base != 300*allocator.Unit {
 		t.Errorf("got %+v, want bases of 0 and 300/s", got)
 	}
 }

@@ -62,6 +62,7 @@ type Budget struct {
 	Returning []int
 
 	shape         enforce.LimiterConfig
+	written       enforce.Written
 	firstTried    bool  // see triesFirstLimit
 	origins       []int // each class's index in the old limiter, while that awaits its successor
 	steps         []ledger.Step

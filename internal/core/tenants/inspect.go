@@ -1,6 +1,7 @@
 package tenants
 
 import (
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/epoch"
 )
 
@@ -17,6 +18,8 @@ type Tenant struct {
 	Weight    float64 // as configured
 	Limit     float64 // over all nodes; 0 for none
 	LimitName string  // of the budget that is the limit
+	Blocked   bool
+	Refusal   enforce.TenantRefusal // its last one at this node, if any
 	Places    []Place
 	Credits   float64 // units
 	Boost     float64 // its weight counts 1+Boost times, because of credits or moves
@@ -41,10 +44,18 @@ func (t *Tracker) Classes() []Class {
 			id := epoch.IDOf(named.Name)
 			x := tenants[id]
 			x.Name, x.Weight = named.Name, c.weightOf(id)
-			if l := c.limits[named.Name]; l != nil && l.Doc.Spec.Budget < c.budget.Doc.Spec.Budget {
+			if l := c.limits[named.Name]; l != nil && l.Doc.Blocks() {
+				x.Blocked = true
+			} else if l != nil && l.Doc.Spec.Budget < c.budget.Doc.Spec.Budget {
 				x.Limit, x.LimitName = units(l.Doc.Spec.Budget), l.Name
 			}
 			tenants[id] = x
+		}
+		for name, last := range c.fair.Refusals(c.readAt) {
+			if x, ok := tenants[epoch.IDOf(name)]; ok {
+				x.Refusal = last
+				tenants[epoch.IDOf(name)] = x
+			}
 		}
 		all[i] = Class{c.budget.Name, c.name, c.budget.Doc.Unit, c.shownLevel(), tenants}
 	}

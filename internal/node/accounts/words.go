@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core/tenants"
@@ -17,7 +18,7 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	say := func(format string, args ...any) { words = append(words, fmt.Sprintf(format, args...)) }
 	rate := c.RateWords
 	slices.SortFunc(x.Places, func(a, b tenants.Place) int { return cmp.Compare(b.Used, a.Used) })
-	var places []string
+	var places, elsewhere []string
 	for _, p := range x.Places {
 		places = append(places, rate(p.Used)+" at "+p.Node)
 	}
@@ -29,32 +30,41 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	if x.Credits >= 1 {
 		say("It has credits of %s.", api.AmountWords(int64(x.Credits), c.Unit))
 	}
-	part := explainPart(c, x, say)
+	explainPart(c, x, say)
+	if x.Blocked {
+		say("It is blocked: all its requests are refused.")
+	}
 	if t.Limit > 0 {
 		say("Its limit over all nodes is %s; `subak explain %s` shows this node's share of that.", rate(t.Limit), x.LimitName)
 	}
-	allowed := true
 	for _, a := range all.Allowances {
 		if a.Budget == c.Budget {
 			say("The %s.", allowanceWords(&a))
-			allowed = allowed && a.State == "ok"
 		}
 	}
-	if t.RefusedRate > t.Rate/100 {
-		say("Requests are refused %s.", refusalCause(t, part, allowed))
+	if last := x.Refusal; last.Cause != 0 {
+		say("%s last refused it %v ago, because %s (%v).", all.Node, last.Ago.Round(time.Second), last.Cause.Words(), last.Cause)
+	}
+	for _, p := range x.Places {
+		if p.Node != all.Node && p.Refused > t.Rate/100 {
+			elsewhere = append(elsewhere, p.Node)
+		}
+	}
+	if len(elsewhere) > 0 {
+		say("It is refused at %s; ask there for the cause.", strings.Join(api.Few(elsewhere, 10), ", "))
 	}
 	say("In %s, %s admitted %s of its requests at a cost of %s, and refused %s.", all.Month, all.Node,
 		api.AmountWords(t.Total.Requests, ""), api.AmountWords(t.Total.Used, c.Unit), api.AmountWords(t.Total.Refusals, ""))
 	return words
 }
 
-// explainPart returns the rate that a tenant's part gives it, or 0 without overload.
-func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any)) float64 {
+// explainPart says what a tenant's part gives it.
+func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any)) {
 	const slight = 0.05
 	t := &c.Tenants[0]
 	if c.Part == 0 {
 		say("The class is not overloaded, so its weight of %s does not bound it.", api.NumberWords(t.Weight))
-		return 0
+		return
 	}
 	part, counted := t.Weight*c.Part, 0.0
 	say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), c.RateWords(part))
@@ -71,19 +81,6 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 		say("Its requests take more of another budget and count %s times their cost here, so that part gives it %s.",
 			api.NumberWords(counted/t.Rate), c.RateWords(part))
 	}
-	return part
-}
-
-func refusalCause(t *api.Tenant, part float64, allowed bool) string {
-	switch asked := t.Rate + t.RefusedRate; {
-	case !allowed:
-		return "because of an allowance"
-	case t.Limit > 0 && asked > t.Limit && (part == 0 || t.Limit < part):
-		return "because it asks for more than its limit"
-	case part > 0 && asked > part:
-		return "because it asks for more than its part"
-	}
-	return "by another budget that they are charged to, by tenants.each, or because they come in bursts"
 }
 
 func allowanceWords(a *api.Allowance) string {

@@ -1,0 +1,153 @@
+package answer
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+// names are those of a budget and a class, in quotes.
+type names struct{ budget, class string }
+
+// escape returns a text as it stands inside a JSON string.
+func escape(text string) string {
+	b, _ := json.Marshal(text) // cannot fail for a string
+	return string(b[1 : len(b)-1])
+}
+
+// AppendDocument appends the problem document of a refusal. Its retry_after is the value of
+// Retry-After, to which jitter is added.
+func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Duration) []byte {
+	dst = append(dst, `{"type":"`+QuotaExceeded+`","title":"Request cannot be satisfied as assigned quota has been exceeded","status":429,"detail":"`...)
+	from := len(dst)
+	dst = appendDetail(dst, &c.escaped, b, jitter)
+	detail := dst[from:]
+	dst = AppendName(append(dst, `","violated-policies":[`...), c.name, b)
+	dst = append(append(dst, `"],`...), c.members...)
+	if hasFigures(b) {
+		dst = append(append(dst, `,"cause":"`...), b.Cause.String()...)
+		dst = append(appendLimit(append(dst, `","limit":"`...), b), '"')
+		if !b.Cause.Final() {
+			dst = strconv.AppendInt(append(dst, `,"retry_after":`...), retryAfter(b, jitter), 10)
+		}
+	}
+	if c.style == WithError {
+		dst = append(append(append(dst, `,"error":{"message":"`...), detail...), `","type":"rate_limit_error"}`...)
+	}
+	return append(dst, "}\n"...)
+}
+
+// hasFigures reports whether a limit is known as it was written. A limiter that was not told
+// knows only its tenants' bounds.
+func hasFigures(b *enforce.Binding) bool { return b.Unit != "" || b.Name != "" }
+
+// Detail says in one sentence which limit refused a request, and when to come back.
+func (c *Class) Detail(b enforce.Binding, jitter time.Duration) string {
+	return string(appendDetail(nil, &c.plain, &b, jitter))
+}
+
+// sentence returns the words for a refusal. %b stands for the budget, %c for the class, %l for
+// the limit and %p for the limit in parentheses, if it is known.
+func sentence(b *enforce.Binding) string {
+	switch b.Cause {
+	case cause.Each:
+		return "this client is over its limit of %l in budget %b"
+	case cause.TenantLimit:
+		return "this client is over its limit of %l in budget %b, or over this node's share of it"
+	case cause.Blocked:
+		return "this client is blocked in budget %b"
+	case cause.TenantAllowance:
+		if b.Renews {
+			return "this client has spent its allowance of %l in budget %b"
+		}
+		return "this node is waiting for more of this client's allowance%p in budget %b"
+	case cause.Allowance:
+		if b.Renews {
+			return "budget %b has spent its allowance of %l"
+		}
+		return "this node is waiting for more of the allowance%p of budget %b"
+	case cause.FairShare:
+		return "budget %b is busy, and this client has had its fair part of class %c%p"
+	case cause.Repeat:
+		return "this request was repeated before its Retry-After, and budget %b keeps what is left of class %c%p for new requests"
+	case cause.NoShare:
+		return "budget %b has no share for class %c%p at this node"
+	case cause.TooLargeForTenant:
+		return "this request costs more than the burst of this client's limit of %l in budget %b"
+	case cause.TooLarge:
+		return "this request costs more than the burst of class %c%p in budget %b at this node"
+	case cause.BadCost:
+		return "this request has no valid cost in budget %b"
+	case cause.UnknownClass:
+		return "class %c of budget %b is not in force at this node"
+	default:
+		return "budget %b has no capacity left for class %c%p at this node"
+	}
+}
+
+func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration) []byte {
+	for rest := sentence(b); rest != ""; {
+		before, after, found := strings.Cut(rest, "%")
+		if dst = append(dst, before...); !found {
+			break
+		}
+		switch rest = after[1:]; {
+		case after[0] == 'b':
+			dst = append(dst, n.budget...)
+		case after[0] == 'c':
+			dst = append(dst, n.class...)
+		case after[0] == 'l':
+			dst = appendLimit(dst, b)
+		case hasFigures(b):
+			dst = append(appendLimit(append(dst, " ("...), b), ')')
+		}
+	}
+	switch {
+	case b.Cause.Final():
+		return append(dst, ": waiting does not help"...)
+	case !hasFigures(b):
+		return dst
+	case b.Renews:
+		return appendTime(append(dst, "; it renews in "...), Seconds(b.Reset))
+	}
+	return appendTime(append(dst, "; try again in "...), retryAfter(b, jitter))
+}
+
+// appendLimit writes a limit as a file would, such as 100/min or 200000 tokens/day.
+func appendLimit(dst []byte, b *enforce.Binding) []byte {
+	if dst = strconv.AppendInt(dst, b.Quota, 10); b.Unit != "" && b.Unit != "requests" {
+		dst = appendWord(append(dst, ' '), b.Unit)
+	}
+	dst = append(dst, '/')
+	switch {
+	case strings.HasSuffix(b.Name, "month"):
+		return append(dst, "month"...)
+	case strings.HasSuffix(b.Name, "day"), b.Window == 24*time.Hour: // a calendar's day may be an hour off
+		return append(dst, "day"...)
+	case b.Window == time.Hour:
+		return append(dst, "hour"...)
+	case b.Window == time.Minute:
+		return append(dst, "min"...)
+	case b.Window == time.Second:
+		return append(dst, 's')
+	}
+	return appendTime(dst, int64(b.Window/time.Second))
+}
+
+// appendTime writes seconds as 12s, 5m or 3d4h20m5s.
+func appendTime(dst []byte, seconds int64) []byte {
+	for _, unit := range [...]struct {
+		seconds int64
+		letter  byte
+	}{{86400, 'd'}, {3600, 'h'}, {60, 'm'}, {1, 's'}} {
+		if seconds >= unit.seconds {
+			dst = append(strconv.AppendInt(dst, seconds/unit.seconds, 10), unit.letter)
+			seconds %= unit.seconds
+		}
+	}
+	return dst
+}

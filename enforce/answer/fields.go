@@ -1,0 +1,84 @@
+package answer
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+)
+
+// Tell writes the quota fields of the limit that binds a request. Where waiting cannot help, it
+// writes only the field that states the limit. The keys are in canonical form.
+func (c *Class) Tell(h http.Header, f Fields, b enforce.Binding) {
+	switch f {
+	case Off:
+	case Draft03:
+		triple(h, "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset", &b)
+	case X:
+		triple(h, "X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset", &b)
+	default:
+		var buf [256]byte
+		policy := c.AppendPolicy(buf[:0], &b)
+		both := string(c.AppendState(policy, &b)) // one string for two values
+		v := []string{both[:len(policy)], both[len(policy):]}
+		if h["Ratelimit-Policy"] = v[:1:1]; !b.Cause.Final() {
+			h["Ratelimit"] = v[1:]
+		}
+	}
+}
+
+func triple(h http.Header, limit, remaining, reset string, b *enforce.Binding) {
+	if h[limit] = []string{strconv.FormatInt(b.Quota, 10)}; !b.Cause.Final() {
+		h[remaining] = []string{strconv.FormatInt(b.Remaining, 10)}
+		h[reset] = []string{strconv.FormatInt(Seconds(b.Reset), 10)}
+	}
+}
+
+// AppendPolicy appends the limit's item of RateLimit-Policy.
+func (c *Class) AppendPolicy(dst []byte, b *enforce.Binding) []byte {
+	dst = appendInteger(c.appendItem(dst, b), ";q=", b.Quota)
+	switch b.Unit {
+	case "", "requests": // the draft's default
+	case "bytes":
+		dst = append(dst, `;qu="content-bytes"`...)
+	default:
+		dst = append(appendWord(append(dst, `;qu="`...), b.Unit), '"')
+	}
+	return appendInteger(dst, ";w=", int64(b.Window/time.Second))
+}
+
+// AppendState appends the limit's item of RateLimit.
+func (c *Class) AppendState(dst []byte, b *enforce.Binding) []byte {
+	return appendInteger(appendInteger(c.appendItem(dst, b), ";r=", b.Remaining), ";t=", Seconds(b.Reset))
+}
+
+func (c *Class) appendItem(dst []byte, b *enforce.Binding) []byte {
+	return append(AppendName(dst, c.policy[:len(c.policy)-1], b), '"')
+}
+
+// AppendName appends the name of a limit of the class that is named BUDGET/CLASS.
+func AppendName(dst []byte, class string, b *enforce.Binding) []byte {
+	if dst = append(dst, class...); b.Name != "" {
+		dst = appendWord(append(dst, '/'), b.Name)
+	}
+	return dst
+}
+
+// integerMax is the largest integer of a structured field (RFC 9651, 3.3.1). A parser drops the
+// whole field for a larger one.
+const integerMax = 999_999_999_999_999
+
+func appendInteger(dst []byte, key string, n int64) []byte {
+	return strconv.AppendInt(append(dst, key...), min(n, integerMax), 10)
+}
+
+// appendWord drops what would need an escape in a field or in JSON.
+func appendWord(dst []byte, word string) []byte {
+	for _, c := range []byte(word) {
+		if c >= 0x20 && c < 0x7f && c != '"' && c != '\\' {
+			dst = append(dst, c)
+		}
+	}
+	return dst
+}

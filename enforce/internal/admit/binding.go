@@ -1,0 +1,105 @@
+package admit
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+// Binding returns what the client of a decided ticket is told: the limit that refused it, or
+// else the one that it will run into first. A further kind of limit joins both choices here.
+func (t *Ticket) Binding(now int64) binding.Limit {
+	switch {
+	case t.OK() || t.why == cause.Sibling:
+		return t.Left(now)
+	case !t.Limiter.Has(t.Request.Class):
+		return binding.Limit{Window: time.Second, Cause: cause.UnknownClass}
+	}
+	return t.refusing(t.Limiter.buckets.At(now))
+}
+
+// Left is Binding for a request that passes, whatever the ticket says.
+func (t *Ticket) Left(now int64) binding.Limit {
+	l, r := t.Limiter, &t.Request
+	if !l.Has(r.Class) {
+		return binding.Limit{Window: time.Second}
+	}
+	if table := l.tenants[r.Class]; table != nil && t.valid() {
+		table.KeepTime(now)
+		t.follow(l.markOf(now, r).Repeat())
+	} else {
+		t.tenant.Forget()
+	}
+	return t.tightest(l.buckets.At(now))
+}
+
+// tightest chooses the limit that has least left, with one exception. A tenant is told its own
+// limit rather than a class that refills faster and is still half full: it will not run into that.
+func (t *Ticket) tightest(v bucket.View) binding.Limit {
+	q := t.tenant.Spendable(v, v.Bucket(t.Request.Class))
+	l, rate := t.tenant.Tightest(v)
+	if !l.Exists() || q.Tokens < l.Remaining && (q.Rate < rate || 2*q.Tokens < q.Cap) {
+		l = v.Limit(t.Request.Class, q)
+	}
+	l.Tighten(v.Allowance(0))
+	return l
+}
+
+// refusing describes the limit that the ticket's cause names.
+func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
+	wait := t.StaggeredRetryAfter(v.Now()) // which also brings the tenant up to date
+	switch {
+	case t.why == cause.Allowance:
+		l = v.Allowance(t.Request.Cost)
+	case t.why.OfTenant():
+		l = t.tenant.Refusing(v, t.why)
+	}
+	if !l.Exists() {
+		l = v.Limit(t.Request.Class, v.Bucket(t.Request.Class))
+		l.Reset = 0
+	}
+	if l.Renews && l.Remaining >= t.Request.Cost { // the advance has arrived since the refusal
+		l.Reset, l.Renews = 0, false
+	}
+	l.Remaining, l.Reset, l.Cause = 0, max(l.Reset, wait), t.why
+	return l
+}
+
+// Binds reports whether a client should hear of limit a rather than b, which belong to charges
+// of one request: a refusal before an admission, then the longer wait or the fewer requests left.
+func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
+	switch {
+	case (a.Cause == cause.None) != (b.Cause == cause.None):
+		return b.Cause == cause.None
+	case a.Cause == cause.None:
+		return a.Remaining/max(costA, 1) < b.Remaining/max(costB, 1)
+	case a.Cause.Final() || b.Cause.Final():
+		return !b.Cause.Final()
+	}
+	return a.Reset > b.Reset
+}
+
+// lately has the time of a class's last refusal for each cause, or 0. It is written at most
+// once in lateStep, so that a flood of refusals only reads it.
+type lately [cause.Count]atomic.Int64
+
+const lateStep = int64(time.Second)
+
+func (l *Limiter) noteRefusal(now int64, class int, why cause.Cause) {
+	if last := &l.lately[class][why]; last.Load() == 0 || now-last.Load() > lateStep {
+		last.Store(now | 1)
+	}
+}
+
+// RefusedSince returns the causes for which a class has refused since an instant, to the second.
+func (l *Limiter) RefusedSince(since int64, class int) (causes []cause.Cause) {
+	for why := range cause.Cause(cause.Count) {
+		if last := l.lately[class][why].Load(); last != 0 && last >= since {
+			causes = append(causes, why)
+		}
+	}
+	return causes
+}

@@ -1,0 +1,108 @@
+// Package binding has what a client is told: the one limit that binds its request. The code
+// that enforces a limit describes it as a [Limit], package admit chooses among those, and package
+// answer renders the choice for every door. Everything here is a pure function.
+package binding
+
+import (
+	"math"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/wide"
+)
+
+// Limit is one limit as it was written, with what a client has left of it.
+type Limit struct {
+	// Name tells the limits of one class apart: each, tenant, day, month, tenant-day or
+	// tenant-month. It is "" for the class itself.
+	Name string
+	// Unit is requests, bytes or another plural; "" if the limiter was not told.
+	Unit string
+	// Quota units are allowed in each Window, which is whole seconds.
+	Quota  int64
+	Window time.Duration
+	// Remaining is in whole units. It is 0 for a refused request, even if a cheaper one could pass.
+	Remaining int64
+	// Reset is, for a refused request, the time until it could pass. Otherwise it is the time
+	// until the client can count on its quota again.
+	Reset time.Duration
+	// Renews says that Reset is the end of a day or month.
+	Renews bool
+	// Cause is why the request was refused; the zero value if it was not.
+	Cause cause.Cause
+}
+
+// The names of a tenant's limits. Allowances are named by their period.
+const (
+	Each   = "each"
+	Tenant = "tenant"
+)
+
+// OfTenant returns the name of a tenant's allowance for a period.
+func OfTenant(period string) string {
+	if period == "day" {
+		return Tenant + "-day"
+	}
+	return Tenant + "-month"
+}
+
+// AsWritten returns the quota and window of a rate that was written for a period, or for a second
+// if that is 0. A fraction such as 0.5/s is given for a longer window, because clients read
+// whole numbers.
+func AsWritten(rate allocator.Rate, period time.Duration) Limit {
+	period = max(period, time.Second)
+	for _, window := range [...]time.Duration{period, time.Minute, time.Hour, 24 * time.Hour} {
+		if quota, exact := wide.Earned(int64(rate), window); exact && window >= period {
+			return Limit{Quota: quota, Window: window}
+		}
+	}
+	return About(rate, period)
+}
+
+// About is AsWritten for a rate that was computed. It rounds down.
+func About(rate allocator.Rate, window time.Duration) Limit {
+	window = max(window, time.Second)
+	if quota, _ := wide.Earned(int64(rate), window); quota > 0 || rate == 0 {
+		return Limit{Quota: quota, Window: window}
+	}
+	return Limit{Quota: 1, Window: time.Duration((allocator.Unit-1)/rate+1) * time.Second}
+}
+
+// OfBucket describes a bucket whose limit is not known: so many units, earned in so many seconds.
+func OfBucket(rate allocator.Rate, size int64) Limit {
+	if rate <= 0 {
+		return Limit{Quota: size, Window: time.Second}
+	}
+	seconds := (size*int64(allocator.Unit)-1)/int64(rate) + 1
+	return Limit{Quota: size, Window: time.Duration(min(max(seconds, 1), longest)) * time.Second}
+}
+
+// longest bounds a time in seconds, far from overflow.
+const longest = math.MaxInt32
+
+// With returns l for a bucket that holds some units, and is full after some time. Reset is no
+// less than the time in which the limit earns those units, so that a client that spreads them
+// over it does not go faster than the limit.
+func (l Limit) With(units int64, full time.Duration) Limit {
+	l.Remaining, l.Reset = units, full
+	if l.Quota > 0 && units > 0 {
+		window := int64(l.Window / time.Second)
+		seconds := wide.MulDiv(units, window, l.Quota, longest)
+		if wide.MulDiv(seconds, l.Quota, window, math.MaxInt64) < units {
+			seconds++
+		}
+		l.Reset = max(full, time.Duration(seconds)*time.Second)
+	}
+	return l
+}
+
+// Exists reports whether l is a limit, and not the zero value.
+func (l *Limit) Exists() bool { return l.Window > 0 }
+
+// Tighten replaces l by another limit of the same request if that has no more left, or if l is none.
+func (l *Limit) Tighten(other Limit) {
+	if other.Exists() && (!l.Exists() || other.Remaining <= l.Remaining) {
+		*l = other
+	}
+}

@@ -1,0 +1,125 @@
+package tenant
+
+import (
+	"math"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+// What a tenant has left, and of which limit.
+
+// Spendable narrows the quota of a fair class to what the tenant can have of it.
+func (t *Tenant) Spendable(v bucket.View, q bucket.Quota) bucket.Quota {
+	if t.fair != nil {
+		q.Tokens = min(q.Tokens, t.fair.spendable(&t.standing, v, t.cost))
+	}
+	return q
+}
+
+// Quota narrows the quota of the class to what the tenant can have of it.
+func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
+	if q = t.Spendable(v, q); t.keptInside(v.Now()) != cause.None {
+		q.Tokens = 0
+	}
+	if t.limit != nil {
+		if own := t.limit.At(v.Now()).Quota(0); own.Tokens <= q.Tokens {
+			q = own
+		}
+	}
+	if t.bounded {
+		q = t.boundQuota(v, q.Tokens)
+	}
+	return q
+}
+
+func (t *Tenant) boundQuota(v bucket.View, most int64) bucket.Quota {
+	c := t.table.part.Terms(v, t.cost)
+	return t.table.part.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), most)
+}
+
+// Tightest describes the tenant's own limit that has least left, and returns the rate at which
+// that refills at this node. It is the zero Limit if the tenant has none.
+func (t *Tenant) Tightest(v bucket.View) (l binding.Limit, rate allocator.Rate) {
+	switch {
+	case t.bounded:
+		l, rate = t.describeBound(v)
+	case t.limit.Own():
+		l, rate = t.describeLimit(v.Now())
+	}
+	if t.keptInside(v.Now()) != cause.None {
+		l.Remaining = 0
+	}
+	if l.Tighten(t.describeAllowance(v.Now(), 0)); l.Renews {
+		rate = 0
+	}
+	return l, rate
+}
+
+// Refusing describes the tenant's limit that refused for a cause. Reset is at least the time
+// that this limit needs, even beyond the longest wait that buckets report.
+func (t *Tenant) Refusing(v bucket.View, why cause.Cause) (l binding.Limit) {
+	switch {
+	case why == cause.TenantAllowance:
+		return t.describeAllowance(v.Now(), t.cost)
+	case t.bounded && why != cause.TenantLimit:
+		l, _ = t.describeBound(v)
+		c := t.table.part.Terms(v, t.cost)
+		l.Reset = t.table.part.TimeAtFixedRate(int64(c.Need) - t.table.bounds.Level(t.key, c))
+	case t.limit != nil:
+		l, _ = t.describeLimit(v.Now())
+		l.Reset = 0
+	}
+	return l
+}
+
+func (t *Tenant) describeBound(v bucket.View) (binding.Limit, allocator.Rate) {
+	q := t.boundQuota(v, math.MaxInt64)
+	return t.table.part.Limit(v, q), q.Rate
+}
+
+func (t *Tenant) describeLimit(now int64) (binding.Limit, allocator.Rate) {
+	v := t.limit.At(now)
+	q := v.Bucket(0)
+	l := v.Limit(0, q)
+	l.Name = binding.Tenant
+	return l, q.Rate
+}
+
+func (t *Tenant) describeAllowance(now, cost int64) (l binding.Limit) {
+	if t.limit != nil {
+		l = t.limit.At(now).Allowance(cost)
+		l.Name = binding.OfTenant(l.Name)
+	}
+	return l
+}
+
+// Refusal is the last refusal of a tenant at this node.
+type Refusal struct {
+	Cause cause.Cause
+	Ago   time.Duration
+}
+
+// causeBits is how much of an instant gives way to a cause, so that one word has both.
+const causeBits = 1<<8 - 1
+
+func (a *account) noteRefusal(now int64, why cause.Cause) {
+	a.refusal.Store(now&^causeBits | int64(why))
+}
+
+// Refusals returns the last refusal of each tenant that has an account and was refused, by [Label].
+func (f *Fair) Refusals(now int64) map[string]Refusal {
+	b, all := f.roster, map[string]Refusal{}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range b.opened() {
+		if a := b.account(uint64(i)); a.state.Load() == accountOpen && a.refusal.Load() != 0 {
+			last := a.refusal.Load()
+			all[a.tenant()] = Refusal{cause.Cause(last & causeBits), time.Duration(max(now-last, 0))}
+		}
+	}
+	return all
+}

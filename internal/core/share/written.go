@@ -1,0 +1,43 @@
+package share
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// writtenOf returns how the limit of a budget of an epoch was written, by a node's file.
+func writtenOf(file epoch.File, all *epoch.Document, doc *epoch.Budget) enforce.Written {
+	w := enforce.Written{
+		Limit: doc.Spec.Budget, Period: file.SizeOf(all, doc).Period, Unit: nounOf(doc.Unit), ForTenant: file.WrittenForTenant(all, doc),
+	}
+	if doc.Blocks() {
+		w.Limit = 0
+	}
+	for _, class := range doc.Spec.Classes {
+		most := w.Limit
+		if class.Borrow != allocator.Unlimited {
+			most = allocator.Rate(wide.MulDiv(int64(class.Reservation), allocator.Whole+class.Borrow, allocator.Whole, int64(most)))
+		}
+		w.Most = append(w.Most, most)
+	}
+	return w
+}
+
+// nounOf turns a unit such as "/s", "B/s" or " tokens/s" into a plural.
+func nounOf(unit string) string {
+	if unit == "B/s" {
+		return "bytes"
+	}
+	return cmp.Or(strings.TrimSpace(strings.TrimSuffix(unit, "/s")), "requests")
+}
+
+// rewritten reports whether a node's file now says otherwise how the budget's limits were written.
+func (b *Budget) rewritten(file epoch.File, all *epoch.Document, pos int) bool {
+	return file.WrittenForTenant(all, b.Doc) != b.written.ForTenant || !slices.Equal(tenants(file, all, b.Doc, b.Alloc, pos), b.shape.Tenants)
+}

@@ -1,0 +1,211 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/dunglas/httpsfv"
+	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
+)
+
+// clientDoors are the doors that tell a client about its limit.
+var clientDoors = []string{"proxy", "forward-auth", "rls", "middleware"}
+
+// told is what a client learns from one answer.
+type told struct {
+	status     int
+	retryAfter string
+	policy     string // the name in RateLimit-Policy
+	q, w, r, t int64  // -1 where missing
+	unit       string
+	body       struct {
+		Detail, Cause, Limit string
+		Violated             []string `json:"violated-policies"`
+	}
+}
+
+// shop is a node of its own cluster, with a budget api behind every door.
+type shop struct {
+	*live
+	rls  rlsv3.RateLimitServiceClient
+	text func(budget string) string
+}
+
+// openShop takes the fields of the budget, and of a rule for /health if there is one.
+func openShop(t *testing.T, budget, health string) *shop {
+	t.Helper()
+	rule, dir, url := "", t.TempDir(), backend(t)
+	if health != "" {
+		rule = "{match: {path: /health}, " + health + "}, "
+	}
+	s := &shop{text: func(budget string) string {
+		return fmt.Sprintf(`
+cluster: {name: test, single: true, data_dir: %q}
+node: {name: a}
+gossip: {listen: "127.0.0.1:0", keys: [%q], profile: local, tick: 100ms, term: 5s}
+admin: {listen: "127.0.0.1:0"}
+nodes: [{name: a}]
+budgets: [{name: api, %s}]
+listeners:
+  - {name: edge, listen: "127.0.0.1:0", backends: [{url: %q}], budget: api, tenant: {header: X-Tenant},
+     trusted_hops: 1, check: {enabled: true, refusal_status: 429}, rules: [%[5]s{match: {path: /other}}]}
+envoy:
+  - {name: envoys, listen: "127.0.0.1:0", on_unknown: deny,
+     domains: [{name: edge, budget: api, rules: [%[5]s{match: {path: "*"}, tenant: tenant}]}]}
+`, dir, testKey, budget, url, rule)
+	}}
+	s.live = beginText(t, setup{name: "a"}, s.text(budget))
+	s.rls = rlsv3.NewRateLimitServiceClient(s.dialEnvoy(t, insecure.NewCredentials()))
+	eventually(t, "it is ready", func() bool { return s.status().Ready })
+	return s
+}
+
+// await waits until the class holds so many units.
+func (s *shop) await(units int64) *limit.Class {
+	s.t.Helper()
+	class, err := s.node.Class("api", "default")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	eventually(s.t, "the class has filled", func() bool { return class.Quota().Tokens >= units })
+	return class
+}
+
+// ask sends one request of a tenant to a door.
+func (s *shop) ask(door, tenant, path string) told {
+	s.t.Helper()
+	switch door {
+	case "rls":
+		return s.askRLS(tenant, path)
+	case "middleware":
+		wrap, err := httplimit.New(httplimit.Config{
+			Class: s.await(0), Classify: func(*http.Request) (*limit.Class, limit.Call) { return nil, limit.Call{Tenant: tenant} },
+		})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		w := httptest.NewRecorder()
+		wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		return s.read(w.Code, w.Header(), w.Body.Bytes())
+	}
+	h := http.Header{"X-Tenant": {tenant}}
+	if door == "forward-auth" {
+		h["X-Original-Uri"], path = []string{path}, "/v1/check"
+	}
+	r, _ := http.NewRequestWithContext(s.t.Context(), "GET", s.url(path), nil)
+	r.Header, r.Close = h, true
+	res, err := http.DefaultClient.Do(r)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer res.Body.Close()
+	body, _ := io.ReadAll(res.Body)
+	return s.read(res.StatusCode, res.Header, body)
+}
+
+func (s *shop) callRLS(ctx context.Context, tenant, path string) *rlsv3.RateLimitResponse {
+	s.t.Helper()
+	res, err := s.rls.ShouldRateLimit(ctx, &rlsv3.RateLimitRequest{Domain: "edge", Descriptors: []*commonv3.RateLimitDescriptor{{
+		Entries: []*commonv3.RateLimitDescriptor_Entry{{Key: "path", Value: path}, {Key: "tenant", Value: tenant}},
+	}}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return res
+}
+
+func (s *shop) askRLS(tenant, path string) told {
+	s.t.Helper()
+	res, h, status := s.callRLS(s.t.Context(), tenant, path), http.Header{}, http.StatusOK
+	for _, field := range res.ResponseHeadersToAdd {
+		h.Add(field.Key, field.Value)
+	}
+	if res.OverallCode != rlsv3.RateLimitResponse_OK {
+		status = http.StatusTooManyRequests
+	}
+	return s.read(status, h, res.RawBody)
+}
+
+// read parses the quota fields as structured fields, with a parser that is not ours.
+func (s *shop) read(status int, h http.Header, body []byte) told {
+	s.t.Helper()
+	a := told{status: status, retryAfter: h.Get("Retry-After"), q: -1, w: -1, r: -1, t: -1}
+	for _, field := range []string{"RateLimit-Policy", "RateLimit"} {
+		list, err := httpsfv.UnmarshalList(h.Values(field))
+		if err != nil || len(list) > 1 {
+			s.t.Fatalf("%s: %q: %v", field, h.Values(field), err)
+		}
+		for _, member := range list {
+			item := member.(httpsfv.Item)
+			if name := item.Value.(string); a.policy == "" {
+				a.policy = name
+			} else if name != a.policy {
+				s.t.Errorf("RateLimit speaks of %q, and RateLimit-Policy of %q", name, a.policy)
+			}
+			for key, to := range map[string]*int64{"q": &a.q, "w": &a.w, "r": &a.r, "t": &a.t} {
+				if v, ok := item.Params.Get(key); ok {
+					*to = v.(int64)
+				}
+			}
+			if v, ok := item.Params.Get("qu"); ok {
+				a.unit = v.(string)
+			}
+		}
+	}
+	if strings.Contains(h.Get("Content-Type"), "json") {
+		if err := json.Unmarshal(body, &a.body); err != nil {
+			s.t.Fatalf("%s: %v", body, err)
+		}
+	}
+	return a
+}
+
+// spend sends requests until one is refused, and returns how many passed.
+func (s *shop) spend(door, tenant string) (passed int, refusal told) {
+	s.t.Helper()
+	for ; passed < 5000; passed++ {
+		if refusal = s.ask(door, tenant, "/"); refusal.status != http.StatusOK {
+			return passed, refusal
+		}
+	}
+	s.t.Fatalf("%s never refuses %s", door, tenant)
+	return 0, told{}
+}
+
+// states checks the limit that an answer names.
+func (a told) states(t *testing.T, door, policy string, q, w int64) {
+	t.Helper()
+	if a.policy != policy || a.q != q || w > 0 && a.w != w {
+		t.Errorf("%s: told %q;q=%d;w=%d, want %q;q=%d;w=%d", door, a.policy, a.q, a.w, policy, q, w)
+	}
+}
+
+// blames checks the problem document, which forward-auth does not have.
+func (a told) blames(t *testing.T, door, cause string, words ...string) {
+	t.Helper()
+	if a.status != http.StatusTooManyRequests {
+		t.Errorf("%s: status %d, want 429", door, a.status)
+	}
+	if door == "forward-auth" {
+		return
+	}
+	if a.body.Cause != cause || len(a.body.Violated) != 1 || a.body.Violated[0] != a.policy {
+		t.Errorf("%s: %+v, want the cause %s and the policy %s", door, a.body, cause, a.policy)
+	}
+	for _, w := range words {
+		if !strings.Contains(a.body.Detail, w) {
+			t.Errorf("%s: %q is not in: %s", door, w, a.body.Detail)
+		}
+	}
+}
