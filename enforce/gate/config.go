@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -228,8 +229,10 @@ type Deps struct {
 	Hash func(string) uint64
 	// Rand returns random bits for jitter; nil means none. Called concurrently.
 	Rand func() uint64
-	// Transport carries requests to backends; nil means a tuned one per backend.
+	// Transport carries requests to backends; nil means a tuned one for each of their addresses.
 	Transport http.RoundTripper
+	// Resolver finds those addresses, unless Transport is set; nil means the system's.
+	Resolver *net.Resolver
 	// Log gets backend failures: the start and end of an outage, and at debug level each
 	// request that failed; nil discards.
 	Log *slog.Logger

@@ -16,7 +16,7 @@
 //  8. internal/bucket/take.go takes the tokens of class and budget.
 //  9. gate/answer.go writes the refusal, or passes the request on and adds the quota fields.
 //  10. internal/admit/binding.go finds the limit that binds it, and Retry-After, from the ticket.
-//  11. internal/proxy/forward.go sends an admitted request to a backend.
+//  11. internal/proxy/send.go sends an admitted request to a backend.
 //  12. internal/proxy/relay.go brings the answer back.
 //
 // Four steps exist only where they are configured: seats and shedding before the charge
@@ -39,9 +39,10 @@
 //
 // Forwarding headers count only from trusted hops. A request that matches no rule is
 // counted and handled as OnUnknown says. A request is charged once, and never goes to a
-// second backend if the first may have seen it. Metrics are labelled only by configured
+// second backend if the first may have processed it. Metrics are labelled only by configured
 // names, so clients cannot create series.
 //
 // A Gate is safe for concurrent use and New starts nothing. A Server's goroutines end with
-// Serve, except those of connections, which end with Shutdown or Close.
+// Serve, except those of connections, which end with Shutdown or Close. The lookup of a
+// backend's name ends with the last gate that has the backend.
 package gate

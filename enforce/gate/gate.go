@@ -48,7 +48,7 @@ type tally struct {
 func New(cfg Config, deps Deps) (*Gate, error) {
 	empty := &Gate{
 		deps: deps, tally: &tally{}, biller: billing.New(deps.Now, deps.Hash),
-		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport}),
+		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver}),
 	}
 	return empty.Renew(cfg, deps.Limits)
 }

@@ -200,21 +200,7 @@ func TestABackendThatKeepsSayingItCannotServeIsAvoidedForAWhile(t *testing.T) {
 	}
 }
 
-func TestAnErrorOfTheApplicationPutsNoBackendOut(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
-	var status, sick, well, ok atomic.Int64
-	status.Store(500)
-	ok.Store(200)
-	u := serve(t, w.gate(gate.Config{Backends: to(statusBackend(t, &status, &sick), statusBackend(t, &ok, &well))}))
-	for range 40 {
-		send(t, "GET", u, "/")
-	}
-	if sick.Load() != 20 || well.Load() != 20 {
-		t.Errorf("%d and %d requests, want 20 each", sick.Load(), well.Load())
-	}
-}
-
-func TestNeverMoreThanHalfAreAvoidedForWhatTheyAnswer(t *testing.T) {
+func TestAShortRunOfErrorsPutsAtMostHalfOfTheBackendsOut(t *testing.T) {
 	w := newWorld(t, 1000, 1000)
 	var status atomic.Int64
 	status.Store(503)
@@ -224,7 +210,7 @@ func TestNeverMoreThanHalfAreAvoidedForWhatTheyAnswer(t *testing.T) {
 		bs = append(bs, statusBackend(t, &status, &hits[i]))
 	}
 	u := serve(t, w.gate(gate.Config{Backends: to(bs...)}))
-	for range 90 {
+	for range 40 {
 		wantStatus(t, send(t, "GET", u, "/"), 503) // the backends' own
 	}
 	out := 0

@@ -58,9 +58,10 @@ type Table struct {
 
 type state struct {
 	Sample
-	seed    uint64
-	credit  float64 // of smooth weighted round robin
-	backlog float64 // requests sent ahead of the allotment
+	seed     uint64
+	capacity float64
+	credit   float64 // of smooth weighted round robin
+	backlog  float64 // requests sent ahead of the allotment
 }
 
 // NewTable returns a table that splits by capacity until it gets a plan. Nodes that use the
@@ -72,7 +73,7 @@ func NewTable(names []string, capacities []float64) *Table {
 		total += c
 	}
 	for j, name := range names {
-		t.routes = append(t.routes, state{seed: xxhash.Sum64String(name)})
+		t.routes = append(t.routes, state{seed: xxhash.Sum64String(name), capacity: capacities[j]})
 		t.plan.Split, t.plan.Order = append(t.plan.Split, capacities[j]/total), append(t.plan.Order, j)
 	}
 	return t
@@ -190,12 +191,30 @@ func (t *Table) byKey(key uint64) int {
 	}
 	best, earliest := -1, math.Inf(1)
 	for j, w := range weights {
-		uniform := (float64(mix(key^t.routes[j].seed)>>12) + 0.5) / (1 << 52)
-		if draw := -math.Log(uniform) / w; draw < earliest && t.ahead(j) <= spillStickyAfter {
+		if draw := t.routes[j].draw(key, w); draw < earliest && t.ahead(j) <= spillStickyAfter {
 			best, earliest = j, draw
 		}
 	}
 	return best
+}
+
+// Home returns the backend outside of except that a key has by the capacities alone, or -1. It
+// charges nothing.
+func (t *Table) Home(key string, except Set) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	hash, best, earliest := xxhash.Sum64String(key), -1, math.Inf(1)
+	for j := range t.routes {
+		if draw := t.routes[j].draw(hash, t.routes[j].capacity); draw < earliest && !except.Has(j) {
+			best, earliest = j, draw
+		}
+	}
+	return best
+}
+
+func (s *state) draw(key uint64, weight float64) float64 {
+	uniform := (float64(mix(key^s.seed)>>12) + 0.5) / (1 << 52)
+	return -math.Log(uniform) / weight
 }
 
 // mix is the finalizer of SplitMix64.

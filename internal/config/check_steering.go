@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net/netip"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,7 +27,7 @@ func (k doorChecker) steering() {
 	total := 0
 	for i := range k.c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i]
-		if !l.Steering.On() {
+		if k.probe(path+".probe", l); !l.Steering.On() {
 			k.unsteered(path, l)
 			continue
 		}
@@ -51,7 +50,6 @@ func (k doorChecker) steering() {
 				"write auto, off, application_utilization, cpu_utilization, mem_utilization, utilization.NAME or named_metrics.NAME")
 		}
 		k.sticky(path+".sticky", l.Sticky)
-		k.probe(path+".probe", l.Probe)
 		k.exportWeights(path, l)
 	}
 }
@@ -62,7 +60,7 @@ func (k doorChecker) unsteered(path string, l *Listener) {
 	if l.Steering != "" || k.Bad(path+".steering") {
 		return
 	}
-	fields := []string{"sticky", "load_metric", "probe", "export_weights"}
+	fields := []string{"sticky", "load_metric", "export_weights"}
 	for j := range l.Backends {
 		fields = append(fields, fmt.Sprintf("backends[%d].capacity", j), fmt.Sprintf("backends[%d].penalty", j))
 	}
@@ -130,16 +128,6 @@ func (k doorChecker) sticky(path string, s *Sticky) {
 	if s.Client || s.Header != "" && s.Cookie != "" || !httpguts.ValidHeaderFieldName(s.Header+s.Cookie) {
 		k.Fault(path, "does not name exactly one key", "write {header: X-Session-Id}, {cookie: session} or {client: true}")
 	}
-}
-
-func (k doorChecker) probe(path string, p *Probe) {
-	if p == nil {
-		return
-	}
-	if _, err := url.ParseRequestURI(p.Path); p.Path != "" && (err != nil || p.Path[0] != '/') {
-		k.Fault(path+".path", fmt.Sprintf("%q is not a path", p.Path), "write a path such as /healthz")
-	}
-	k.interval(path+".interval", p.Interval, time.Minute)
 }
 
 func (k doorChecker) interval(path string, d, most time.Duration) {

@@ -279,15 +279,16 @@ listeners:
       # backend saturates; required) and penalty (added to its latency; default 0s).
       - {url: "http://10.0.0.5:80", weight: 1, name: main, capacity: 25000/s, penalty: 0s}
     # Send requests where they are served fastest: off, price or market. Default off.
-    # The next four fields take effect only with steering.
+    # sticky, load_metric and export_weights take effect only with steering.
     steering: off
     # Keep requests at one backend by a header, a cookie or the client. Default none.
     sticky: {header: "", cookie: session, client: false}
     # The utilization in the backends' load reports (ORCA): auto, off, or a name such as
     # named_metrics.kv_cache_usage_perc. Default auto.
     load_metric: auto
-    # Active health checks. Default none: only backends that are down are probed.
-    probe: {path: /healthz, interval: 1s}
+    # Active health checks, with or without steering. Default none: only backends that are
+    # down are probed. host: default the one in the backend's url. headers: default none.
+    probe: {path: /healthz, host: www.example.com, headers: {Accept: text/plain}, interval: 1s}
     # Give the split to a proxy that sends the requests itself. Default none.
     export_weights:
       envoy: {file: /var/lib/subak-weights/site.json, cluster: site}

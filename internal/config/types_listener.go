@@ -23,7 +23,7 @@ type Listener struct {
 	// LoadMetric names the utilization in the load reports (ORCA) of steered backends, or is
 	// off. Default auto: application_utilization, or else cpu_utilization.
 	LoadMetric string `yaml:"load_metric,omitempty"`
-	// Probe checks steered backends all the time. Default none: only those that are down.
+	// Probe checks the backends all the time, with or without steering. Default none: only those that are down.
 	Probe *Probe `yaml:"probe,omitempty"`
 	// ExportWeights gives the split to a proxy that sends the requests itself. Default none.
 	ExportWeights *ExportWeights `yaml:"export_weights,omitempty"`
@@ -161,8 +161,8 @@ type Limits struct {
 
 // Retry is when a listener tries another backend.
 type Retry struct {
-	// Attempts is how often to retry a request if the connection failed before the backend
-	// received any of it. Other requests are never retried. 0 to 10. Default 1.
+	// Attempts is how often to retry a request at another backend, if the first could not be
+	// connected or declared it unprocessed. Other requests are never retried. 0 to 10. Default 1.
 	Attempts int `yaml:"attempts" default:"1"`
 }
 
@@ -185,7 +185,8 @@ type TenantSource struct {
 
 // Backend is one upstream server.
 type Backend struct {
-	// URL is http://, https:// or h2c:// with host and optional port. Required.
+	// URL is http://, https:// or h2c:// with host and optional port. All addresses of a name
+	// share the backend's requests. Required.
 	URL string `yaml:"url"`
 	// Weight is the backend's part of the requests. A whole number from 1 to
 	// 1,000,000. Default 1.

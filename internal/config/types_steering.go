@@ -20,11 +20,16 @@ type Sticky struct {
 	Client bool `yaml:"client,omitempty" default:"false"`
 }
 
-// Probe is an active health check of each backend.
+// Probe is an active health check of each address of each backend.
 type Probe struct {
 	// Path is requested with GET, and a status below 400 passes. Default none: a probe only
 	// opens a connection.
 	Path string `yaml:"path,omitempty"`
+	// Host is the probe's Host header and, with https, the server name that the certificate must
+	// have. Default the host in the backend's url.
+	Host string `yaml:"host,omitempty"`
+	// Headers are sent with each probe, by name. Default none.
+	Headers map[string]string `yaml:"headers,omitempty"`
 	// Interval is the time between two probes of a backend by each node. 100ms to 1m. Default 1s.
 	Interval time.Duration `yaml:"interval" default:"1s"`
 }

@@ -153,3 +153,24 @@ func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
 		t.Error("a budget that is gone still has quotas")
 	}
 }
+
+func TestAListenerWithoutSteeringProbesItsBackendsAndRaisesAnAlarm(t *testing.T) {
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Host == "www.example.com" && r.Header.Get("X-Key") == "k" {
+			w.WriteHeader(http.StatusTeapot)
+		}
+	}))
+	defer backend.Close()
+	ds, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low},
+  backends: [{url: %q}], probe: {path: /, host: www.example.com, headers: {X-Key: k}, interval: 100ms}}]`, backend.URL)))
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	done := make(chan error)
+	go func() { done <- ds.steering.run(ctx) }()
+	defer func() { cancel(); <-done }()
+	for len(ds.Alarms()) == 0 && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if got := fmt.Sprint(ds.Alarms()); !strings.Contains(got, "it answers 418 to GET /") {
+		t.Errorf("alarms: %s", got)
+	}
+}

@@ -17,7 +17,7 @@ import (
 	"github.com/subak-io/subak/internal/weights"
 )
 
-// steered runs what steering needs beside the requests: probes, and the export of weights.
+// steered runs what backends need beside the requests: probes, and the export of weights.
 // Doors.mu guards the lists.
 type steered struct {
 	listeners []steering.Listener
@@ -70,15 +70,10 @@ func (s *steered) follow(cfg *config.Config, listeners []*door[*listener]) {
 	var workers []worker
 	for _, d := range listeners {
 		l, g := &d.kind.cfg, d.kind.gate.Load()
-		if !l.Steering.On() {
+		if workers = append(workers, prober(l, g)); !l.Steering.On() {
 			continue
 		}
 		s.listeners = append(s.listeners, steeredListener(cfg, l, g.Routes()))
-		prober := g.Prober()
-		if prober.Always = l.Probe != nil || l.ExportWeights != nil; l.Probe != nil {
-			prober.Path, prober.Interval = l.Probe.Path, l.Probe.Interval
-		}
-		workers = append(workers, prober)
 		for _, e := range exporters(l, g.Routes()) {
 			s.exporters, workers = append(s.exporters, e), append(workers, e)
 		}
@@ -88,6 +83,16 @@ func (s *steered) follow(cfg *config.Config, listeners []*door[*listener]) {
 	default:
 	}
 	s.next <- workers
+}
+
+func prober(l *config.Listener, g *gate.Gate) *gate.Prober {
+	p := g.Prober()
+	// Exported weights and sticky keys depend on the latency of probes.
+	p.Always = l.Probe != nil || l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
+	if c := l.Probe; c != nil {
+		p.Path, p.Interval, p.Host, p.Headers = c.Path, c.Interval, c.Host, c.Headers
+	}
+	return p
 }
 
 func steeredListener(cfg *config.Config, l *config.Listener, table *route.Table) steering.Listener {
@@ -156,15 +161,20 @@ func (ds *Doors) Steered() []steering.Listener {
 	return ds.steering.listeners
 }
 
-// Alarms names the proxies that do not get their weights.
+// Alarms names the backends that fail, and the proxies that do not get their weights.
 func (ds *Doors) Alarms() []api.Alarm {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	var problems []string
+	var backends, problems []string
+	for _, d := range ds.listeners {
+		for _, fault := range d.kind.gate.Load().BackendFaults() {
+			backends = append(backends, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, fault))
+		}
+	}
 	for _, e := range ds.steering.exporters {
 		if err := e.Err(); err != nil {
 			problems = append(problems, fmt.Sprintf("a proxy keeps its old weights: %v", err))
 		}
 	}
-	return api.AlarmOf(api.AlarmWeights, problems)
+	return append(api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems)...)
 }

@@ -68,10 +68,10 @@ func nodeFamilies() []Family[Scrape] {
 func readAlarms(s *Scrape, add Add) {
 	kinds := []api.AlarmKind{
 		api.AlarmSplit, api.AlarmRegrouped, api.AlarmWitness,
-		api.AlarmTwin, api.AlarmClock, api.AlarmDisk, api.AlarmMemory, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport,
+		api.AlarmTwin, api.AlarmClock, api.AlarmDisk, api.AlarmMemory, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
 	}
 	if len(s.Steering) > 0 {
-		kinds = append(kinds, api.AlarmBackend, api.AlarmCapacity, api.AlarmWeights)
+		kinds = append(kinds, api.AlarmCapacity, api.AlarmWeights)
 	}
 	for _, k := range kinds {
 		add(bit(slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == k })), string(k))

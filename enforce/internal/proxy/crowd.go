@@ -190,14 +190,15 @@ func (s *Seat) moveTo(b *backend, p *pool, most int) *backend {
 // left. crowd.mu must be held.
 func (p *pool) withRoom(full, not *backend, most int) (best *backend) {
 	var unfit route.Set
+	standing := p.best(nil)
 	for j, b := range p.backends {
-		if b.host.seated >= most || b == not || !p.healthy(b) {
+		if b.host.seated >= most || b == not || !p.serves(b, standing) {
 			unfit |= 1 << j
 		} else if best == nil || b.host.seated < best.host.seated {
 			best = b
 		}
 	}
-	if p.routes == nil || best == nil {
+	if p.routes == nil || best == nil || standing == failsProbes {
 		return best
 	}
 	if j := p.routes.Move(full.index, unfit); j >= 0 {

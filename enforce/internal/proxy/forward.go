@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/netip"
 	"net/textproto"
 	"net/url"
 	"strings"
@@ -18,11 +19,12 @@ import (
 // Exchange is one admitted request on its way to a backend and back. It is one allocation,
 // and is not reused: the transport may still use parts of it after the response.
 type Exchange struct {
-	proxy *Proxy
-	w     http.ResponseWriter
-	in    *http.Request
-	path  string // as the client sent it
-	seat  *Seat  // nil unless the proxy has seats
+	proxy  *Proxy
+	w      http.ResponseWriter
+	in     *http.Request
+	path   string // as the client sent it
+	seat   *Seat  // nil unless the proxy has seats
+	client netip.Addr
 
 	out     *http.Request
 	url     url.URL
@@ -34,10 +36,14 @@ type Exchange struct {
 	steered *steered // nil without steering
 
 	// Send sets these.
-	sent    bool
-	backend *backend // that has answered
-	res     *http.Response
-	back    io.Writer // to the backend, if it has switched protocols
+	sent     bool
+	backend  *backend  // of the last attempt
+	endpoint *endpoint // its address
+	trial    *endpoint // that is out, and that the next attempt is to try
+	who      uint64    // see caller
+	kept     *kept     // nil unless the body may have to be sent again
+	res      *http.Response
+	back     io.Writer // to the backend, if it has switched protocols
 
 	mu    sync.Mutex // guards w against an informational answer that comes late
 	final bool       // the attempt is over, guarded by mu
@@ -51,7 +57,7 @@ type Call struct {
 
 // Prepare makes the outgoing request, all but the backend's address. Call End in any case.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
-	x := &Exchange{proxy: p, w: w, in: r, path: f.Path, seat: c.Seat}
+	x := &Exchange{proxy: p, w: w, in: r, path: f.Path, seat: c.Seat, client: f.Client}
 	x.trace.Got1xxResponse = x.informational
 	ctx := r.Context()
 	if p.cfg.StreamIdle > 0 || c.Cuttable {
@@ -77,6 +83,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 
 // End releases the client's body and the timers.
 func (x *Exchange) End() {
+	x.kept.end()
 	x.body.end()
 	x.idle.stop()
 }
@@ -124,52 +131,6 @@ func (x *Exchange) header(f *match.Request) http.Header {
 		h["Upgrade"] = []string{strings.Join(x.offers, ", ")}
 	}
 	return h
-}
-
-// Send sends the request to the backend whose turn it is, and to another if that cannot be
-// reached. It returns the head of the answer or a problem. After an answer, call Head and
-// then Relay; its body may be wrapped before.
-func (x *Exchange) Send() (*http.Response, *Problem) {
-	b := x.choose(nil)
-	if b == nil {
-		x.body.answering(x.w)
-		return nil, errNoBackend
-	}
-	for left := x.proxy.cfg.Retries; ; left-- {
-		res, err := x.attempt(b)
-		if err == nil {
-			return x.answered(b, res)
-		}
-		next := b
-		if again := x.failed(b, err); again && left > 0 {
-			next = x.choose(b)
-		}
-		if next == b || next == nil { // a refused connection is refused again
-			return nil, x.problem(err)
-		}
-		b = next
-		x.body.aborted.Store(false) // the failed attempt has closed it, unread
-		x.proxy.counts[Retried].Add(1)
-	}
-}
-
-// choose returns the backend for an attempt and seats the request there, or returns nil.
-func (x *Exchange) choose(failed *backend) *backend {
-	return x.seat.moveTo(x.pick(failed), x.proxy.pool, x.proxy.cfg.Concurrency.PerBackend)
-}
-
-// attempt passes on informational answers while it waits.
-func (x *Exchange) attempt(b *backend) (*http.Response, error) {
-	x.target(b)
-	x.setFinal(false)
-	transport := b.link.transport
-	if len(x.offers) > 0 {
-		transport = b.link.upgrades
-	}
-	res, err := transport.RoundTrip(x.out)
-	x.setFinal(true)
-	x.sent = err == nil || !neverConnected(err) && x.BodyBytes() >= x.in.ContentLength
-	return res, err
 }
 
 // target points the outgoing request to a backend. Path and query go out as they were
@@ -227,47 +188,6 @@ func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	x.w.WriteHeader(code)
 	clear(h)
 	return nil
-}
-
-// answered records the head of an answer.
-func (x *Exchange) answered(b *backend, res *http.Response) (*http.Response, *Problem) {
-	x.proxy.pool.answered(b, res.StatusCode)
-	x.measure(b, res)
-	x.backend, x.res = b, res
-	if res.StatusCode != http.StatusSwitchingProtocols {
-		return res, nil
-	}
-	if x.back, _ = res.Body.(io.Writer); x.back == nil || !hasToken(x.offers, res.Header.Get("Upgrade")) {
-		res.Body.Close()
-		x.proxy.pool.warn(b, "backend gives no answer", "it switches to a protocol that was not offered", nil)
-		return nil, &Problem{Status: http.StatusBadGateway, Detail: "the backend switched to another protocol"}
-	}
-	return res, nil
-}
-
-// failed records a failed attempt and reports whether another backend may be tried. That
-// requires that no connection was made, so that the backend saw nothing. (The transport
-// itself resends an idempotent request without a body if an idle connection was closed.)
-func (x *Exchange) failed(b *backend, err error) (again bool) {
-	gone := x.in.Context().Err() != nil
-	if gone {
-		x.body.awaitRead()
-	}
-	if gone || x.idle.expired() || x.body.failure() != nil {
-		return false
-	}
-	b.host.failures.Add(1)
-	x.proxy.pool.log.Debug("backend failed", "backend", b.name, "err", err)
-	if neverConnected(err) {
-		x.proxy.pool.unreachable(b, err)
-		return !x.body.begun()
-	}
-	if x.steered != nil {
-		x.steered.Table.Failed(b.index)
-	}
-	x.proxy.pool.warn(b, "backend gives no answer", causeOf(err), err)
-	x.proxy.pool.soft(b, "it does not answer")
-	return false
 }
 
 // problem says why a request got no answer from a backend.

@@ -1,136 +1,200 @@
 package proxy
 
 import (
-	"errors"
-	"net/http"
+	"slices"
+	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 )
 
 const (
-	// A failing backend is avoided ("out") for outMin, doubling with each further failure
-	// up to outMax. Any good response resets that.
-	outMin = time.Second
-	outMax = 8 * time.Second
+	// A failing address is avoided for its Retry-After, or else for outMin, doubling with each
+	// further failure up to outMax. Any good answer ends that.
+	outMin, outMax = time.Second, 8 * time.Second
+	// retryAfterMax keeps one wrong header from costing a backend for hours. A backend that
+	// means it says so again to the next trial.
+	retryAfterMax = time.Minute
 
-	// softMax soft failures in a row (502, 503, 504 or no response) put a backend out.
-	softMax = 5
+	// streakMin failures in a row get an address avoided. If more than half would then be out,
+	// it takes streakSure: backends that are overloaded together fail often but not always,
+	// and avoiding most of them would crush the rest.
+	streakMin, streakSure = 5, 20
+
+	// Failures of fewer than callersMin callers may be the callers' own: their quota is spent,
+	// or their request meets a bug. They count only if the address has not just served someone
+	// else, which vouches for it for vouchLasts.
+	callersMin, vouchLasts = 3, 10 * time.Second
 )
 
-// health tracks a backend passively, from its responses. Times are on the lease clock.
+// standing ranks the addresses. Requests go to those with the best standing there is, so they
+// still go somewhere when all fail.
+type standing int32
+
+const (
+	inUse       standing = iota
+	avoided              // for its answers
+	failsProbes          // though it accepts connections
+	unreachable
+)
+
+// health is all that requests and probes have shown of one address, with or without steering.
+// Times are on the lease clock.
 type health struct {
-	until   atomic.Int64 // out before it; 0 when in
-	probing atomic.Bool  // a request was let through since, and has not come back
-	inRow   atomic.Int64 // times it was put out without a good answer in between
-	soft    atomic.Int64 // soft failures in a row
-	outage  outageLog
+	// These two sum up the rest, so that a healthy address costs a request no lock.
+	rank     atomic.Int32 // a standing
+	troubled atomic.Bool  // a good answer would change something
+
+	mu sync.Mutex // guards what follows
+	// Why it is unreachable, fails its probes or is avoided; empty if it is not.
+	dialFault, probeFault, answerFault string
+
+	until    int64 // when a request may try it again; 0 unless it is unreachable or avoided
+	promised int64 // the end of its Retry-After
+	trying   bool  // a trial is under way
+	trials   int   // times it went out without a good answer in between
+
+	streak     int      // failures in a row
+	callers    []uint64 // who met them, up to callersMin
+	strangerAt int64    // when another caller may try it
+	vouched    int64    // until when
+	last       uint64   // the caller of the last failure, until it is served; or 0
+	lastAt     int64
 }
 
-// admits reports whether a request may go to the backend. After its time out, one request
-// per outMin probes it until it answers.
-func (h *health) admits(now int64) bool {
-	until := h.until.Load()
-	if until == 0 {
+func (h *health) standing() standing { return standing(h.rank.Load()) }
+
+// unlock publishes the changes that were made under the lock.
+func (h *health) unlock() {
+	s, _ := h.faultLocked()
+	h.rank.Store(int32(s))
+	h.troubled.Store(h.until != 0 || h.streak > 0 || h.last != 0)
+	h.mu.Unlock()
+}
+
+func (h *health) faultLocked() (standing, string) {
+	switch {
+	case h.dialFault != "":
+		return unreachable, h.dialFault
+	case h.probeFault != "":
+		return failsProbes, h.probeFault
+	case h.answerFault != "":
+		return avoided, h.answerFault
+	}
+	return inUse, ""
+}
+
+func (h *health) fault() (standing, string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.faultLocked()
+}
+
+// claimTrial reports whether a request may try an address that is out. One may in each outMin
+// after its time is up. So may a caller that it has not failed yet, while it has failed few.
+func (h *health) claimTrial(now int64, caller uint64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case h.until == 0 || h.probeFault != "":
+		return false
+	case h.until <= now:
+		h.until, h.trying = now+int64(outMin), true
+		return true
+	case h.streak > 0 && h.strangerAt <= now && len(h.callers) < callersMin && !slices.Contains(h.callers, caller):
+		h.strangerAt = now + int64(outMin)
 		return true
 	}
-	if until > now || !h.until.CompareAndSwap(until, now+int64(outMin)) {
-		return false
-	}
-	h.probing.Store(true)
-	return true
+	return false
 }
 
-// good notes an answer.
-func (h *health) good() {
-	if h.soft.Load() != 0 {
-		h.soft.Store(0)
+// served notes a good answer.
+func (h *health) served(now int64, caller uint64) {
+	h.mu.Lock()
+	defer h.unlock()
+	if h.streak > 0 && !slices.Contains(h.callers, caller) {
+		h.vouched = now + int64(vouchLasts)
 	}
-	if h.until.Load() == 0 {
+	if caller == h.last || now-h.lastAt > int64(vouchLasts) {
+		h.last = 0
+	}
+	h.streak, h.callers = 0, h.callers[:0]
+	h.readmitLocked()
+}
+
+func (h *health) readmitLocked() {
+	h.dialFault, h.answerFault, h.until, h.promised, h.trying, h.trials = "", "", 0, 0, false, 0
+}
+
+// failure is a bad answer, or none, to a request that reached its backend.
+type failure struct {
+	caller     uint64
+	why        string
+	retryAfter time.Duration // 0 without
+}
+
+// failed notes a failure, and avoids the address if that makes streak in a row. repeated says
+// that the failure before was the same caller's, which has not been served since.
+func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
+	h.mu.Lock()
+	defer h.unlock()
+	if h.dialFault != "" {
+		h.readmitLocked()
+	}
+	repeated, h.last, h.lastAt = h.last == f.caller, f.caller, now
+	if h.streak++; len(h.callers) < callersMin && !slices.Contains(h.callers, f.caller) {
+		h.callers, h.strangerAt = append(h.callers, f.caller), now
+	}
+	if h.until == 0 && (h.streak < streak || len(h.callers) < callersMin && now < h.vouched) {
+		return false, repeated
+	}
+	h.answerFault = f.why
+	if h.backOffLocked(now); f.retryAfter > 0 {
+		h.promised = now + int64(min(max(f.retryAfter, outMin), retryAfterMax))
+		h.until = h.promised
+	}
+	return true, repeated
+}
+
+// backOffLocked sets the time of the next trial. Requests that were under way when the address
+// went out do not prolong it.
+func (h *health) backOffLocked(now int64) {
+	if h.until > now && !h.trying {
 		return
 	}
-	h.until.Store(0)
-	h.probing.Store(false)
-	h.inRow.Store(0)
+	h.until, h.trying = now+int64(min(outMin<<min(h.trials, 8), outMax)), false
+	h.trials++
 }
 
-// out puts the backend out. Of the requests that were under way when it went out,
-// only the first counts.
-func (h *health) out(now int64) {
-	if h.until.Load() > now && !h.probing.Swap(false) {
-		return
+// notConnected notes a connection that could not be made. If only requests can show that the
+// fault is over, as with a certificate, the address counts as avoided.
+func (h *health) notConnected(now int64, s standing, why string) {
+	h.mu.Lock()
+	defer h.unlock()
+	if s == unreachable {
+		h.dialFault = why
+	} else {
+		h.dialFault, h.answerFault = "", why
 	}
-	wait := outMin << min(h.inRow.Add(1)-1, 3)
-	h.until.Store(now + int64(min(wait, outMax)))
+	h.streak, h.callers = 0, h.callers[:0]
+	h.backOffLocked(now)
 }
 
-func unavailable(status int) bool {
-	return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
+// probed notes the verdict of the probes, which is empty if they pass. The address has accepted
+// their connection. That says nothing about its answers to requests.
+func (h *health) probed(fault string) {
+	h.mu.Lock()
+	defer h.unlock()
+	if h.probeFault = fault; h.dialFault != "" {
+		h.readmitLocked()
+	}
 }
 
-// answered notes a backend's status.
-func (p *pool) answered(b *backend, status int) {
-	if unavailable(status) {
-		p.soft(b, "it keeps answering 502, 503 or 504")
-		return
+// pardon takes an avoided address back, unless it has asked for time. Its streak stays, so its
+// next failure puts it out again.
+func (h *health) pardon(now int64) {
+	h.mu.Lock()
+	defer h.unlock()
+	if h.dialFault == "" && h.promised <= now {
+		h.readmitLocked()
 	}
-	if status == http.StatusLoopDetected && p.routes != nil { // it would be the closest backend
-		p.soft(b, "it leads back to this listener")
-		return
-	}
-	b.health.good()
-}
-
-// unreachable notes a connection that could not be made.
-func (p *pool) unreachable(b *backend, err error) {
-	if !p.eject(b, err) {
-		b.health.out(p.Now())
-	}
-	p.warn(b, "backend cannot be reached", causeOf(err), err)
-}
-
-// soft records a failure that the request may have caused. It puts the backend out after
-// softMax in a row, or if it was being probed. At most half of the backends go out this
-// way: if all answer 503, avoiding some gains nothing.
-func (p *pool) soft(b *backend, why string) {
-	if b.health.soft.Add(1) < softMax && b.health.until.Load() == 0 {
-		return
-	}
-	out := 1
-	for _, other := range p.backends {
-		if other != b && !p.healthy(other) {
-			out++
-		}
-	}
-	if 2*out > len(p.backends) {
-		return
-	}
-	b.health.soft.Store(0)
-	b.health.out(p.Now())
-	p.warn(b, "backend is avoided for a while", why, nil)
-}
-
-func (p *pool) healthy(b *backend) bool { return b.health.until.Load() == 0 && !p.ejected(b) }
-
-// usable counts the backends that are not out. If all are, one still gets requests.
-func (p *pool) usable() (n int) {
-	for _, b := range p.backends {
-		if p.healthy(b) {
-			n++
-		}
-	}
-	return max(n, 1)
-}
-
-// eject leaves a backend that accepts no connections to the probes, and reports whether it did.
-func (p *pool) eject(b *backend, err error) bool {
-	if p.routes == nil || !failedIn(err, "dial") || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return false
-	}
-	p.routes.Eject(b.index, causeOf(err))
-	return true
-}
-
-func (p *pool) ejected(b *backend) bool {
-	return p.routes != nil && p.routes.Health(b.index).Down != ""
 }

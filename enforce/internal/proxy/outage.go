@@ -52,23 +52,36 @@ func (o *outageLog) recovered() bool {
 	return o.open.Swap(false)
 }
 
-// warn logs a failure of a backend, unless the log has it already.
-func (p *pool) warn(b *backend, msg, cause string, err error) {
-	if !b.health.outage.failed(p.Now(), msg+cause) {
+// warn logs a failure of the last attempt's address.
+func (x *Exchange) warn(msg, cause string, err error) {
+	x.proxy.pool.warn(x.backend, x.endpoint, msg, cause, err)
+}
+
+// warn logs a failure of a backend's address, unless the log has it already.
+func (p *pool) warn(b *backend, e *endpoint, msg, cause string, err error) {
+	if !e.outage.failed(p.Now(), msg+cause) {
 		return
 	}
-	args := []any{"backend", b.name, "cause", cause}
+	args := append(logged(b, e), "cause", cause)
 	if err != nil {
 		args = append(args, "err", err)
 	}
 	p.log.Warn(msg, args...)
 }
 
-// served notes that a backend has given a whole answer.
-func (p *pool) served(b *backend, status int) {
-	if !unavailable(status) && b.health.outage.recovered() {
-		p.log.Info("backend answers again", "backend", b.name)
+// recovered notes that an address has given a whole, good answer. While it fails its probes,
+// that ends no outage.
+func (p *pool) recovered(b *backend, e *endpoint) {
+	if e.standing() != failsProbes && e.outage.recovered() {
+		p.log.Info("backend answers again", logged(b, e)...)
 	}
+}
+
+func logged(b *backend, e *endpoint) []any {
+	if e.address.IsValid() {
+		return []any{"backend", b.name, "address", e.address}
+	}
+	return []any{"backend", b.name}
 }
 
 func isA[E error](err error) bool {
@@ -114,6 +127,8 @@ func causeOf(err error) string {
 		return "nothing listens at its address"
 	case failedIn(err, "dial"):
 		return "no connection to it can be opened"
+	case unprocessed(err) > 0:
+		return "it turns requests away unprocessed"
 	case timedOut(err):
 		return "it does not answer in time"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), isA[*net.OpError](err),

@@ -2,15 +2,14 @@ package proxy
 
 import (
 	"log/slog"
+	"math"
 	"net"
-	"net/http"
 	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/descriptors"
 	"github.com/subak-io/subak/enforce/route"
 )
 
@@ -18,6 +17,8 @@ const (
 	// WeightMax is the largest weight of a backend.
 	WeightMax = 1_000_000
 	slotsMax  = 4096 // entries of the round-robin table at most
+
+	never time.Duration = math.MaxInt64
 )
 
 // Backend is one upstream. Weight 0 means 1.
@@ -53,37 +54,23 @@ type pool struct {
 
 // backend is an upstream in one pool. What it points to outlives the pool.
 type backend struct {
-	index  int    // in the pool
-	url    string // as configured
-	name   string // its host and port
-	scheme string
-	base   string // path prefix, escaped, without a slash at its end
-	query  string // of the configured URL, sent before the client's
+	index    int    // in the pool
+	url      string // as configured
+	name     string // its host and port
+	hostPort string // the same with the scheme's port as the default
+	scheme   string
+	base     string // path prefix, escaped, without a slash at its end
+	query    string // of the configured URL, sent before the client's
 
-	health *health
-	host   *host
-	link   *link
+	site *site
+	host *host
+	link *link
 }
 
 // host is what all backends of one name count together.
 type host struct {
 	failures atomic.Int64
 	seated   int // guarded by crowd.mu
-}
-
-// link has the connections to a backend.
-type link struct {
-	linkKey
-	transport http.RoundTripper
-	upgrades  http.RoundTripper // HTTP/1.1 only: HTTP/2 has no Upgrade
-	closeIdle func()
-	users     atomic.Int64 // backends of open pools
-}
-
-// linkKey is all that a link's connections depend on.
-type linkKey struct {
-	scheme, host string
-	timeout      time.Duration
 }
 
 // renew returns the pool of another configuration.
@@ -112,19 +99,19 @@ func (p *pool) inherit(u *url.URL, timeout time.Duration) *backend {
 	}
 	b := &backend{
 		url: u.String(), name: u.Host, scheme: wireScheme(u), base: strings.TrimSuffix(u.EscapedPath(), "/"), query: u.RawQuery,
-		health: &health{}, host: p.hosts[u.Host],
+		hostPort: Backend{URL: u}.Address(), site: newSite(u, p.Deps), host: p.hosts[u.Host],
 	}
 	key := linkKey{u.Scheme, u.Host, timeout}
 	for _, old := range p.backends {
 		if old.url == b.url {
-			b.health = old.health
+			b.site = old.site
 		}
-		if old.link.linkKey == key {
+		if old.link.linkKey == key && old.link.open.Err() == nil {
 			b.link = old.link
 		}
 	}
 	if b.link == nil {
-		b.link = newLink(key, p.Transport)
+		b.link = newLink(key, p.Deps)
 	}
 	return b
 }
@@ -145,68 +132,9 @@ func (p *pool) close() {
 	})
 	for _, b := range p.backends {
 		if b.link.users.Load() == 0 {
-			b.link.closeIdle()
+			b.link.close()
 		}
 	}
-}
-
-// newLink uses given, unless that is nil.
-func newLink(key linkKey, given http.RoundTripper) *link {
-	if given != nil {
-		return &link{linkKey: key, transport: given, upgrades: given, closeIdle: func() {}}
-	}
-	t, up := newTransport(key.timeout, key.scheme == "h2c"), newTransport(key.timeout, false)
-	up.Protocols = new(http.Protocols)
-	up.Protocols.SetHTTP1(true)
-	return &link{linkKey: key, transport: t, upgrades: up, closeIdle: func() {
-		t.CloseIdleConnections()
-		up.CloseIdleConnections()
-	}}
-}
-
-// newTransport is tuned for a proxy: no environment proxies, many idle
-// connections, bodies passed on as they are.
-func newTransport(response time.Duration, h2c bool) *http.Transport {
-	t := &http.Transport{
-		DialContext:           (&net.Dialer{Timeout: 3 * time.Second, KeepAlive: 30 * time.Second, Control: descriptors.DialControl}).DialContext,
-		MaxIdleConnsPerHost:   1024,
-		IdleConnTimeout:       90 * time.Second,
-		TLSHandshakeTimeout:   5 * time.Second,
-		ExpectContinueTimeout: time.Second,
-		ResponseHeaderTimeout: response,
-		DisableCompression:    true,
-		ForceAttemptHTTP2:     true,
-	}
-	if h2c {
-		t.Protocols = new(http.Protocols)
-		t.Protocols.SetUnencryptedHTTP2(true)
-	}
-	return t
-}
-
-// pick returns the next healthy backend, skipping not. If all are out it still returns one,
-// because requests are the only probes.
-func (p *pool) pick(not *backend) *backend {
-	if len(p.backends) == 1 {
-		return p.backends[0]
-	}
-	now := p.Now()
-	turn := p.turn.Add(1) - 1
-	n := uint64(len(p.table))
-	last := p.backends[p.table[turn%n]]
-	for i := range n {
-		b := p.backends[p.table[(turn+i)%n]]
-		if b == not {
-			continue
-		}
-		if last == not {
-			last = b
-		}
-		if b.health.admits(now) {
-			return b
-		}
-	}
-	return last
 }
 
 // roundRobin lays out one period of smooth weighted round robin: in each step every backend

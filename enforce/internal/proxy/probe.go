@@ -2,55 +2,82 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/subak-io/subak/enforce/descriptors"
 	"github.com/subak-io/subak/enforce/orca"
-	"github.com/subak-io/subak/enforce/route"
 )
 
 const (
 	probeTimeout = 3 * time.Second
-	// probeFailures in a row eject a backend.
+	// probeFailures in a row put an address out.
 	probeFailures = 2
-	// firstProbes measure each route at the start.
+	// firstProbes measure each steered route at the start.
 	firstProbes = 3
 )
 
-// Probe watches one backend of a routing table; gate.Prober explains the fields.
+// Probe says how backends are probed; gate.Prober explains the fields.
 type Probe struct {
-	Backend
-	Table    *route.Table
-	Index    int // of the backend in the table
-	Interval time.Duration
-	Path     string
-	Metric   orca.Metric
-	Always   bool
+	Interval   time.Duration
+	Path, Host string
+	Header     http.Header
+	Metric     orca.Metric
+	Always     bool
 }
 
-// Run probes until ctx ends.
-func (p *Probe) Run(ctx context.Context) {
-	transport := newTransport(probeTimeout, p.URL.Scheme == "h2c")
-	defer transport.CloseIdleConnections()
-	ticker := time.NewTicker(p.Interval)
+// Watch probes every address of every backend until ctx ends. It goes on to serve later proxies,
+// for the backends whose URL stays.
+func (p *Proxy) Watch(ctx context.Context, probe Probe) {
+	var wg sync.WaitGroup
+	for _, b := range p.pool.backends {
+		w := &watcher{Probe: probe, pool: p.pool, backend: b, probers: map[*endpoint]*prober{}}
+		wg.Go(func() { w.run(ctx) })
+	}
+	wg.Wait()
+}
+
+// watcher probes one backend.
+type watcher struct {
+	Probe
+	pool    *pool
+	backend *backend
+	probers map[*endpoint]*prober
+}
+
+// prober probes one address.
+type prober struct {
+	*watcher
+	endpoint    *endpoint
+	transport   *http.Transport
+	passed, bad int           // ever, and in a row
+	latency     time.Duration // of this round's probe, if it passed
+}
+
+func (w *watcher) run(ctx context.Context) {
+	site := w.backend.site
+	site.watchers.Add(1)
+	defer site.watchers.Add(-1)
+	defer w.keepOnly(nil)
+	ticker := time.NewTicker(w.Interval)
 	defer ticker.Stop()
-	for good, bad := 0, 0; ctx.Err() == nil; {
-		if p.Always || good < firstProbes || p.Table.Health(p.Index).Down != "" {
-			latency, cause := p.probe(ctx, transport)
-			if cause == "" {
-				good, bad = good+1, 0
-				p.Table.Probed(p.Index, latency)
-			} else if bad++; bad >= probeFailures && ctx.Err() == nil {
-				p.Table.Eject(p.Index, cause)
-			}
+	for ctx.Err() == nil {
+		if w.Always || w.pool.routes != nil || site.asked.Load() {
+			w.pool.follow(ctx, w.backend, lookupEvery, lookupStale)
 		}
+		w.round(ctx)
 		select {
 		case <-ctx.Done():
 		case <-ticker.C:
@@ -58,42 +85,139 @@ func (p *Probe) Run(ctx context.Context) {
 	}
 }
 
-// probe returns the time of one round trip, without name lookup and handshakes, or else the
-// cause of its failure.
-func (p *Probe) probe(ctx context.Context, transport *http.Transport) (latency time.Duration, cause string) {
+// round probes the addresses that need it, and tells steering the result.
+func (w *watcher) round(ctx context.Context) {
+	b, routes, list := w.backend, w.pool.routes, w.backend.site.list()
+	w.keepOnly(list)
+	var wg sync.WaitGroup
+	for _, e := range list {
+		p := w.proberOf(e)
+		p.latency = 0
+		if w.Always || e.standing() >= failsProbes || routes != nil && (p.passed < firstProbes || w.pool.ejected(b)) {
+			wg.Go(func() { p.probe(ctx) })
+		}
+	}
+	if wg.Wait(); routes == nil || ctx.Err() != nil {
+		return
+	}
+	least := never
+	for _, p := range w.probers {
+		if p.latency > 0 {
+			least = min(least, p.latency)
+		}
+	}
+	if least < never {
+		routes.Probed(b.index, least)
+	} else {
+		w.pool.mirror(b)
+	}
+}
+
+func (w *watcher) keepOnly(list []*endpoint) {
+	for e, p := range w.probers {
+		if !slices.Contains(list, e) {
+			p.transport.CloseIdleConnections()
+			delete(w.probers, e)
+		}
+	}
+}
+
+func (w *watcher) proberOf(e *endpoint) *prober {
+	if w.probers[e] == nil {
+		dial := dialing(&net.Dialer{Timeout: dialTimeout, Resolver: w.pool.Resolver}, e.address)
+		t := newTransport(dial, probeTimeout, w.backend.link.scheme == "h2c")
+		t.TLSClientConfig = &tls.Config{ServerName: (&url.URL{Host: w.Host}).Hostname(), MinVersion: tls.VersionTLS12}
+		w.probers[e] = &prober{watcher: w, endpoint: e, transport: t}
+	}
+	return w.probers[e]
+}
+
+// badStatus is the error of a probe that was answered.
+type badStatus string
+
+func (s badStatus) Error() string { return string(s) }
+
+// probe probes once, and gives the verdict to the address's health.
+func (p *prober) probe(ctx context.Context) {
+	e := p.endpoint
+	latency, connected, err := p.roundTrip(ctx)
+	if connected {
+		e.connected()
+	}
+	if err == nil {
+		p.passed, p.bad, p.latency = p.passed+1, 0, max(latency, 1)
+		if e.probed(""); e.standing() == inUse && p.Path != "" {
+			p.pool.recovered(p.backend, e)
+		}
+		return
+	}
+	if ctx.Err() != nil || descriptors.IsShortage(err) {
+		return
+	}
+	if p.bad++; p.bad < probeFailures {
+		return
+	}
+	cause := causeOf(err)
+	switch {
+	case isA[badStatus](err):
+		cause, err = err.Error(), nil
+	case isA[x509.HostnameError](err) && p.Host != "":
+		cause = "its certificate is not for the host in probe.host"
+	}
+	if connected {
+		e.probed(cause)
+	} else {
+		e.notConnected(p.pool.Now(), unreachable, cause)
+	}
+	if p.Always && !p.backend.site.spare(e) {
+		p.pool.warn(p.backend, e, "backend fails its probes", cause, err)
+	}
+}
+
+// roundTrip returns the time of one round trip, without name lookup and handshakes.
+func (p *prober) roundTrip(ctx context.Context) (latency time.Duration, connected bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var began atomic.Pointer[time.Time]
 	begin := func() { began.Store(new(time.Now())) }
 	begin()
+	b := p.backend
 	if p.Path == "" {
-		dialer := net.Dialer{Control: func(string, string, syscall.RawConn) error { begin(); return nil }}
-		conn, err := dialer.DialContext(ctx, "tcp", p.Address())
+		dialer := net.Dialer{Resolver: p.pool.Resolver, Control: func(string, string, syscall.RawConn) error { begin(); return nil }}
+		conn, err := dialer.DialContext(ctx, "tcp", at(p.endpoint.address, b.hostPort))
 		if err != nil {
-			return 0, causeOf(err)
+			return 0, false, err
 		}
 		defer conn.Close()
-		return time.Since(*began.Load()), ""
+		return time.Since(*began.Load()), true, nil
 	}
 
-	site := url.URL{Scheme: wireScheme(p.URL), Host: p.URL.Host}
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { begin() }})
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, site.String()+p.Path, nil)
+	var open atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		TLSHandshakeStart: func() { open.Store(true) },
+		GotConn:           func(httptrace.GotConnInfo) { open.Store(true); begin() },
+	})
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, (&url.URL{Scheme: b.scheme, Host: b.name}).String()+p.Path, nil)
 	if err != nil {
-		return 0, err.Error()
+		return 0, true, badStatus(err.Error())
 	}
 	req.Header.Set("User-Agent", "subak-probe")
-	p.Metric.Request(req.Header)
-	res, err := transport.RoundTrip(req)
+	maps.Copy(req.Header, p.Header)
+	if p.Metric.Request(req.Header); p.Host != "" {
+		req.Host = p.Host
+	}
+	res, err := p.transport.RoundTrip(req)
 	if err != nil {
-		return 0, causeOf(err)
+		return 0, open.Load() && !failedIn(err, "dial"), err
 	}
 	defer res.Body.Close()
 	latency = time.Since(*began.Load())
 	_, _ = io.CopyN(io.Discard, res.Body, bufferBytes) // so that the connection can be reused
 	if res.StatusCode >= http.StatusBadRequest {
-		return 0, fmt.Sprintf("it answers %d to GET %s", res.StatusCode, p.Path)
+		return 0, true, badStatus(fmt.Sprintf("it answers %d to GET %s", res.StatusCode, p.Path))
 	}
-	p.Table.Reported(p.Index, p.Metric.Take(res.Header))
-	return latency, ""
+	if routes := p.pool.routes; routes != nil {
+		routes.Reported(b.index, p.Metric.Take(res.Header))
+	}
+	return latency, true, nil
 }

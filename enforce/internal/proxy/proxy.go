@@ -3,7 +3,13 @@
 // [Problem].
 //
 // A request counts as in flight from [Proxy.Arrive], takes a [Seat] if seats are limited
-// (crowd.go), and then becomes an [Exchange] (forward.go, relay.go).
+// (crowd.go), and then becomes an [Exchange] (forward.go, send.go, relay.go).
+//
+// # Backends
+//
+// A backend's name has addresses (site.go), each with its connections (link.go) and one health
+// (health.go). Requests (verdict.go) and probes (probe.go) change that health, and pick.go
+// reads it. Steering gets a summary for each backend in its routing table.
 //
 // # What outlives a change
 //
@@ -11,16 +17,17 @@
 // share all that still applies:
 //
 //   - the counters, the seats, the shedder's level and the turn among the backends;
-//   - a backend's health, while its URL is the same;
+//   - a backend's addresses and their health, while its URL is the same;
 //   - its idle connections, while its scheme, host and the response timeout are the same.
 //
-// Probes and ejections are in the routing table, which its owner passes on.
+// The owner of the routing table passes that on.
 //
 // A Proxy is safe for concurrent use, but for Renew. An Exchange belongs to its handler.
 package proxy
 
 import (
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -50,7 +57,8 @@ type Config struct {
 // Deps are a proxy's dependencies, which Renew keeps.
 type Deps struct {
 	Now       func() int64      // the lease clock
-	Transport http.RoundTripper // nil means a tuned one for each backend
+	Transport http.RoundTripper // nil means a tuned one for each address
+	Resolver  *net.Resolver     // nil means the system's
 }
 
 // Proxy is a listener's backends under one configuration.
@@ -65,10 +73,11 @@ type Proxy struct {
 
 // lasting is what all proxies of a listener share, whatever their configurations.
 type lasting struct {
-	via     *via
-	crowd   *crowd
-	counts  [events]atomic.Int64
-	buffers sync.Pool // of *[bufferBytes]byte
+	via       *via
+	crowd     *crowd
+	counts    [events]atomic.Int64
+	keptBytes atomic.Int64 // of bodies that may have to be sent again
+	buffers   sync.Pool    // of *[bufferBytes]byte
 }
 
 // New returns a proxy that has no backends yet. Renew gives it some.
@@ -105,6 +114,7 @@ type Event uint8
 const (
 	Gone     Event = iota // a client left before its answer
 	Retried               // an attempt after the first
+	Resent                // a backend declared a request unprocessed
 	Looped                // a request came back to this listener
 	Declined              // an offer to upgrade was not forwarded
 	BadBody               // too large, too slow or malformed
@@ -124,6 +134,9 @@ const (
 
 // Count returns how often an event has happened at the listener.
 func (p *Proxy) Count(e Event) int64 { return p.counts[e].Load() }
+
+// KeptBytes returns the memory of the bodies that may have to be sent again.
+func (p *Proxy) KeptBytes() int64 { return p.keptBytes.Load() }
 
 // Failures returns the attempts that got no answer, by the host of each present backend.
 func (p *Proxy) Failures() map[string]int64 {

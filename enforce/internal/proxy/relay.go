@@ -47,6 +47,7 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	}
 	if res.ProtoMajor >= 2 {
 		defer x.body.release()
+		defer x.kept.end()
 	}
 	announced := announce(h, res.Trailer)
 	if announced > 0 && x.in.ProtoMajor < 2 && x.in.Method != http.MethodHead {
@@ -62,9 +63,11 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 		panic(http.ErrAbortHandler)
 	}
 	out.deadline(true) // for the bytes that net/http has buffered
-	x.takeLoadReport(x.backend, res.Trailer)
+	x.takeLoadReport(res.Trailer)
 	trail(h, res.Trailer, announced)
-	x.proxy.pool.served(x.backend, res.StatusCode)
+	if !failing(effectiveStatus(res)) {
+		x.proxy.pool.recovered(x.backend, x.endpoint)
+	}
 	return nil
 }
 
@@ -140,7 +143,7 @@ func (x *Exchange) countCut(err error) {
 		return
 	}
 	x.proxy.counts[CutByBackend].Add(1)
-	x.proxy.pool.warn(x.backend, "backend broke off its answer", causeOf(err), err)
+	x.warn("backend broke off its answer", causeOf(err), err)
 }
 
 // bufferBytes is the size of a copy buffer, and so the most that a client must read within

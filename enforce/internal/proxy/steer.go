@@ -3,6 +3,7 @@ package proxy
 import (
 	"net/http"
 	"net/http/httptrace"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -56,53 +57,73 @@ func (s Sticky) key(r *http.Request, f *match.Request) string {
 	return r.Header.Get(s.Header)
 }
 
-// pick returns the backend for the next attempt, or failed if there is no other. failed is
-// nil for the first attempt.
-func (x *Exchange) pick(failed *backend) *backend {
-	p, s := x.proxy.pool, x.steered
-	if s == nil {
-		return p.pick(failed)
+// stickyKey is empty unless the request is sticky.
+func (x *Exchange) stickyKey() string {
+	if x.steered == nil {
+		return ""
 	}
-	now := p.Now()
-	var failing route.Set
+	return x.steered.key
+}
+
+// bySteering asks the routing table, and tells it which backends are avoided.
+func (x *Exchange) bySteering(failed *backend) *backend {
+	p, s := x.proxy.pool, x.steered
+	best := p.best(nil)
+	if best == failsProbes { // more likely the probe is wrong than all backends
+		return x.despiteProbes(failed)
+	}
+	var out route.Set
 	for j, b := range p.backends {
-		if b.health.until.Load() == 0 {
+		if b.site.standing() != avoided || best == avoided {
 			continue
 		}
-		// Only a request can show that a reachable backend answers properly again.
-		if failed == nil && !p.ejected(b) && b.health.admits(now) {
+		// Only a request can show that a reachable backend answers properly again. One that
+		// belongs elsewhere is taken only if no other has come for long.
+		overdue := int64(0)
+		if s.key != "" && s.Table.Home(s.key, 0) != j {
+			overdue = int64(outMax)
+		}
+		if failed == nil && !p.ejected(b) && x.claimTrial(b, overdue) {
 			return b
 		}
-		failing |= 1 << j
+		out |= 1 << j
 	}
-	if j := s.Table.Pick(now, s.key, failing); j >= 0 {
+	if j := s.Table.Pick(p.Now(), s.key, out); j >= 0 {
 		return p.backends[j]
 	}
 	return failed
 }
 
-// measure records a response for steering.
-func (x *Exchange) measure(b *backend, res *http.Response) {
-	if s := x.steered; s != nil {
-		s.Table.Answered(b.index, effectiveStatus(res), time.Duration(max(0, x.proxy.pool.Now()-s.connected.Load())))
-		x.takeLoadReport(b, res.Header)
+// despiteProbes spreads requests by capacity over the backends that accept connections.
+func (x *Exchange) despiteProbes(failed *backend) *backend {
+	p, s := x.proxy.pool, x.steered
+	var out route.Set
+	for j, b := range p.backends {
+		if b == failed || b.site.standing() == unreachable {
+			out |= 1 << j
+		}
 	}
+	key := s.key
+	if key == "" {
+		key = strconv.FormatUint(p.turn.Add(1), 36)
+	}
+	if j := s.Table.Home(key, out); j >= 0 {
+		return p.backends[j]
+	}
+	return failed
 }
 
-// effectiveStatus sees through the 200 of a gRPC call that failed before its first message.
-func effectiveStatus(res *http.Response) int {
-	switch res.Header.Get("Grpc-Status") {
-	case "", "0":
-		return res.StatusCode
-	case "2", "13", "14", "15": // UNKNOWN, INTERNAL, UNAVAILABLE, DATA_LOSS
-		return http.StatusInternalServerError
+// measure records the head of an answer for steering.
+func (x *Exchange) measure(status int, h http.Header) {
+	if s := x.steered; s != nil {
+		s.Table.Answered(x.backend.index, status, time.Duration(max(0, x.proxy.pool.Now()-s.connected.Load())))
+		x.takeLoadReport(h)
 	}
-	return http.StatusBadRequest
 }
 
 // takeLoadReport also keeps the report from the client.
-func (x *Exchange) takeLoadReport(b *backend, h http.Header) {
+func (x *Exchange) takeLoadReport(h http.Header) {
 	if s := x.steered; s != nil {
-		s.Table.Reported(b.index, s.Metric.Take(h))
+		s.Table.Reported(x.backend.index, s.Metric.Take(h))
 	}
 }

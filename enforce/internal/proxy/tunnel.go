@@ -40,7 +40,7 @@ func (x *Exchange) upgrades() (offers []string) {
 // flows to the client goes through out.
 func (x *Exchange) tunnel(out outlet) *Problem {
 	res, h := x.res, x.w.Header()
-	x.proxy.pool.served(x.backend, res.StatusCode)
+	x.proxy.pool.recovered(x.backend, x.endpoint)
 	h["Connection"] = []string{"Upgrade"}
 	h["Upgrade"] = res.Header["Upgrade"]
 	client, buffered, err := http.NewResponseController(x.w).Hijack()

@@ -25,12 +25,14 @@ type meter struct {
 	errors   errorRate
 
 	// utilization is that of the last load report, and gap how far reports lie above the model.
-	utilization, gap float64
-	reported         notice
-	badReport        notice
-	reportError      string
-	looped, erring   notice
-	overloaded       float64 // for how many seconds
+	utilization, gap   float64
+	reported           notice
+	badReport          notice
+	reportError        string
+	unreported         int // successful responses since the last report
+	noReport, strained notice
+	looped, erring     notice
+	overloaded         float64 // for how many seconds
 }
 
 // notice is a fact that expires.
@@ -44,6 +46,8 @@ const (
 	stuckAfter = 8
 	// reportLasts is how long a load report is believed.
 	reportLasts = 10 * time.Second
+	// unreportedMax responses without a report show that a backend sends none.
+	unreportedMax = 10
 	// reportSmoothing exceeds the second over which servers usually average their utilization.
 	reportSmoothing = 2 * time.Second
 	// problemLasts is how long a problem shows after it was last seen.
@@ -84,11 +88,16 @@ func (m *meter) latency(now int64, service float64) float64 {
 }
 
 // readReport compares a load report with the utilization that the nodes' loads explain.
-func (m *meter) readReport(now int64, metric orca.Metric, r orca.Report, modelled float64) {
-	if r == (orca.Report{}) {
+func (m *meter) readReport(now int64, metric orca.Metric, s *route.Sample, modelled float64) {
+	if s.Report == (orca.Report{}) {
+		m.unreported += s.Timed
+		if asked := metric != orca.Auto && metric != orca.Off && metric != ""; asked && s.Timed > 0 && m.unreported >= unreportedMax && !m.reported.active(now) {
+			m.noReport.raise(now, problemLasts)
+		}
 		return
 	}
-	switch u, err := metric.Utilization(r); {
+	m.unreported, m.noReport = 0, notice{}
+	switch u, err := metric.Utilization(s.Report); {
 	case errors.Is(err, orca.ErrAbsent):
 	case err != nil:
 		m.reportError = err.Error()

@@ -49,6 +49,8 @@ type pool struct {
 	solver           steer.Node
 	plan             *steer.Plan // nil before the first tick
 	average, weights []float64   // nil until all routes are known
+	replicas         route.Set   // empty unless requests are sticky
+	inForce          []float64   // see levelled
 
 	// Scratch space.
 	samples       []route.Sample
@@ -93,6 +95,8 @@ func (p *pool) tick(now int64) {
 	p.measureTraffic(now, elapsed)
 	p.measureBackends(now, elapsed)
 	p.describeRoutes(now)
+	p.replicas = p.findReplicas(now)
+	p.levelLatencies()
 	p.readSources(now)
 	p.agreeOnBackends(now)
 	p.plan = p.solver.Step(p.view)
@@ -185,7 +189,7 @@ func (p *pool) measureBackends(now int64, elapsed float64) {
 			m.overloaded = 0
 			continue
 		}
-		m.readReport(now, p.Metric, s.Report, p.load[j]/b.Capacity)
+		m.readReport(now, p.Metric, s, p.load[j]/b.Capacity)
 		m.capacity.observe(now, elapsed, s, conditions{
 			load: burst * p.load[j] / (p.part * configured), longAbove: m.answers.least() + longQueue*m.queue.delay(configured),
 		})
@@ -242,7 +246,7 @@ func (p *pool) moveWeights(elapsed float64) {
 }
 
 func (p *pool) install(now int64) {
-	plan := route.Plan{Split: p.scratch, Weights: p.weights, Allotment: p.plan.Allotment, Order: p.plan.Order, Burst: time.Second}
+	plan := route.Plan{Split: p.scratch, Weights: p.levelled(), Allotment: p.plan.Allotment, Order: p.plan.Order, Burst: time.Second}
 	copy(plan.Split, p.plan.Split)
 	for _, j := range plan.Order {
 		if m := &p.meters[j]; m.answers.count < warmAfter && m.errors < manyErrors && m.unanswered < stuckAfter {

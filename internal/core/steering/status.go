@@ -55,8 +55,8 @@ func (p *pool) backendStatus(now int64, j int) api.SteeredBackend {
 	if m.reported.active(now) {
 		s.Utilization, s.Reports = m.utilization, true
 	}
-	if (p.Sticky || p.Exported) && p.weights != nil {
-		s.Weight = p.weights[j]
+	if (p.Sticky || p.Exported) && p.inForce != nil {
+		s.Weight = p.inForce[j]
 	}
 	return s
 }
@@ -83,16 +83,20 @@ func (p *pool) problem(now int64, j int) string {
 	switch capacity := p.view.Backends[j].Capacity / p.part; {
 	case m.looped.active(now):
 		return "leads back to this listener (508); fix: correct its url, or the DNS name in it"
+	case m.Down != "" && !slices.ContainsFunc(p.meters, func(m meter) bool { return m.Down == "" }):
+		return "is down, like all others, because " + m.Down + "; fix: bring it back, or correct the probe; any backend that accepts connections still gets requests"
 	case m.Down != "":
 		return "gets no requests because " + m.Down + "; fix: bring it back, or remove it from the file"
 	case m.Failing:
-		return "is avoided because it keeps failing or sends no valid answers; fix: see its log and this node's"
+		return "is avoided because it keeps answering 429 or 5xx, or sends no valid answers; fix: see its log and this node's"
 	case now-m.stuckSince > int64(longSilence):
 		return "accepts requests but has stopped answering; fix: restart it, and set probe.path to eject it sooner"
 	case m.erring.active(now):
 		return "fails more than a tenth of its requests, so other backends are preferred; fix: see its log, and lower its capacity if it is overloaded"
 	case m.badReport.active(now):
 		return "sends a load report that is ignored because " + m.reportError + "; fix: correct the report, or set load_metric"
+	case m.noReport.active(now):
+		return "answers without the load report that load_metric asks for, so its load is only estimated; fix: make it send reports (vLLM sends none with streamed answers), or remove load_metric"
 	case capacity < lowCapacity*configured:
 		return fmt.Sprintf("queues up below its capacity of %s and counts as %s for now; fix: repair it, or lower its capacity", rate(configured), rate(capacity))
 	case m.overloaded > longOverload:
@@ -140,7 +144,7 @@ func (p *pool) shedding() bool {
 	for i := range p.peers {
 		wanted += p.admittedBy(i)
 	}
-	return p.Sheds && wanted > 1.01*p.part*p.admissible()
+	return p.Sheds && p.shedTo() > 0 && wanted > 1.01*p.part*p.admissible()
 }
 
 func rate(x float64) string { return api.RateWords(x, "/s") }

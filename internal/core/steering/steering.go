@@ -4,6 +4,7 @@
 //	measure  requests and probes -> rate, latencies, capacities    (measure.go, estimate.go)
 //	view     these and the peers' reports -> one view               (view.go, report.go)
 //	step     package steer: view -> split and allotments            (pool.go)
+//	level    sticky keys -> replicas, by their capacities           (replicas.go)
 //	shed     less healthy capacity than the limit -> lower shares   (pool.go)
 //
 // Rates are requests per second and latencies are seconds, in floating point. Steering can

@@ -1,0 +1,130 @@
+package proxy
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/descriptors"
+)
+
+const dialTimeout = 3 * time.Second
+
+// link has the connections to a backend, apart for each of its addresses. With one set for
+// all, a single HTTP/2 connection would carry everything, and outlast its address in DNS.
+type link struct {
+	linkKey
+	deps  Deps
+	users atomic.Int64    // backends of open pools
+	open  context.Context // ends when there are none
+	end   context.CancelFunc
+
+	mu    sync.Mutex                           // held to replace wires
+	wires atomic.Pointer[map[netip.Addr]*wire] // never changed in place
+}
+
+// linkKey is all that a link's connections depend on.
+type linkKey struct {
+	scheme, host string
+	timeout      time.Duration
+}
+
+// wire has the connections to one address.
+type wire struct {
+	transport http.RoundTripper
+	upgrades  http.RoundTripper // HTTP/1.1 only: HTTP/2 has no Upgrade
+	closeIdle func()
+}
+
+func newLink(key linkKey, deps Deps) *link {
+	l := &link{linkKey: key, deps: deps}
+	l.open, l.end = context.WithCancel(context.Background())
+	l.wires.Store(&map[netip.Addr]*wire{})
+	return l
+}
+
+// to returns the wire to one of a site's addresses. Making one drops those of former addresses.
+func (l *link) to(s *site, address netip.Addr) *wire {
+	if w := (*l.wires.Load())[address]; w != nil {
+		return w
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	next := map[netip.Addr]*wire{}
+	for a, w := range *l.wires.Load() {
+		if a == address || slices.ContainsFunc(s.list(), func(e *endpoint) bool { return e.address == a }) {
+			next[a] = w
+		} else {
+			w.closeIdle()
+		}
+	}
+	if next[address] == nil {
+		next[address] = l.newWire(address)
+	}
+	l.wires.Store(&next)
+	return next[address]
+}
+
+func (l *link) newWire(address netip.Addr) *wire {
+	if given := l.deps.Transport; given != nil {
+		return &wire{transport: given, upgrades: given, closeIdle: func() {}}
+	}
+	dial := dialing(&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, Control: descriptors.DialControl, Resolver: l.deps.Resolver}, address)
+	t, up := newTransport(dial, l.timeout, l.scheme == "h2c"), newTransport(dial, l.timeout, false)
+	up.Protocols = new(http.Protocols)
+	up.Protocols.SetHTTP1(true)
+	return &wire{transport: t, upgrades: up, closeIdle: func() {
+		t.CloseIdleConnections()
+		up.CloseIdleConnections()
+	}}
+}
+
+func (l *link) close() {
+	l.end()
+	for _, w := range *l.wires.Load() {
+		w.closeIdle()
+	}
+}
+
+type dialFunc = func(ctx context.Context, network, hostPort string) (net.Conn, error)
+
+// dialing dials address, if it is valid, in place of a URL's host. TLS still verifies that host.
+func dialing(d *net.Dialer, address netip.Addr) dialFunc {
+	return func(ctx context.Context, network, hostPort string) (net.Conn, error) {
+		return d.DialContext(ctx, network, at(address, hostPort))
+	}
+}
+
+// at replaces a host by address, if that is valid.
+func at(address netip.Addr, hostPort string) string {
+	if !address.IsValid() {
+		return hostPort
+	}
+	_, port, _ := net.SplitHostPort(hostPort)
+	return net.JoinHostPort(address.String(), port)
+}
+
+// newTransport is tuned for a proxy: no environment proxies, many idle
+// connections, bodies passed on as they are.
+func newTransport(dial dialFunc, response time.Duration, h2c bool) *http.Transport {
+	t := &http.Transport{
+		DialContext:           dial,
+		MaxIdleConnsPerHost:   1024,
+		IdleConnTimeout:       90 * time.Second,
+		TLSHandshakeTimeout:   5 * time.Second,
+		ExpectContinueTimeout: time.Second,
+		ResponseHeaderTimeout: response,
+		DisableCompression:    true,
+		ForceAttemptHTTP2:     true,
+	}
+	if h2c {
+		t.Protocols = new(http.Protocols)
+		t.Protocols.SetUnencryptedHTTP2(true)
+	}
+	return t
+}

@@ -1,0 +1,156 @@
+package proxy
+
+import (
+	"math/bits"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// A request picks a backend, by weight or by steering, and then one of its addresses.
+
+// choose returns the backend for an attempt and seats the request there, or returns nil.
+// failed is nil for the first attempt, and is returned if there is no other.
+func (x *Exchange) choose(failed *backend) *backend {
+	var b *backend
+	if x.trial = nil; x.steered != nil {
+		b = x.bySteering(failed)
+	} else {
+		b = x.byWeight(failed)
+	}
+	seated := x.seat.moveTo(b, x.proxy.pool, x.proxy.cfg.Concurrency.PerBackend)
+	if seated != b {
+		x.trial = nil
+	}
+	return seated
+}
+
+// byWeight uses up the turns of backends that are out. If it only looked past them, the next
+// in the list would get all their requests.
+func (x *Exchange) byWeight(not *backend) *backend {
+	p := x.proxy.pool
+	if len(p.backends) == 1 {
+		return p.backends[0]
+	}
+	for range p.table {
+		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
+		if b == not {
+			continue
+		}
+		if s := b.site.standing(); s == inUse || x.claimTrial(b, 0) || s <= p.best(not) {
+			return b
+		}
+	}
+	return p.soundest(not) // other requests took the good turns
+}
+
+// claimTrial reports whether the request is to try one of a backend's addresses that are out.
+// The trial must have been due for overdue nanoseconds.
+func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
+	x.proxy.pool.follow(x.out.Context(), b, lookupEvery, never) // it may have moved
+	for _, e := range b.site.list() {
+		if x.tries(b, e, overdue) {
+			x.trial = e
+			return true
+		}
+	}
+	return false
+}
+
+// tries leaves an unreachable address to the probes, if there are any: a request might wait
+// seconds for its connection.
+func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
+	if e.standing() == unreachable && b.site.watchers.Load() > 0 {
+		return false
+	}
+	return e.claimTrial(x.proxy.pool.Now()-overdue, x.caller())
+}
+
+// address returns the address of b for an attempt. It returns nil if there is only failed.
+func (x *Exchange) address(b *backend, failed *endpoint) *endpoint {
+	if e := x.trial; e != nil {
+		x.trial = nil
+		return e
+	}
+	x.proxy.pool.follow(x.out.Context(), b, lookupEvery, lookupStale)
+	list, best := b.site.list(), b.site.soundest(failed)
+	if len(list) == 1 || best == nil {
+		return best
+	}
+	fits := func(e *endpoint) bool {
+		return e != failed && (e.standing() <= best.standing() || failed == nil && x.tries(b, e, 0))
+	}
+	if key := x.stickyKey(); key != "" {
+		if home := favorite(key, list, func(*endpoint) bool { return true }); fits(home) {
+			return home
+		}
+		if e := favorite(key, list, func(e *endpoint) bool { return e != failed && e.standing() <= best.standing() }); e != nil {
+			return e
+		}
+	}
+	for range list {
+		if e := list[(b.site.turn.Add(1)-1)%uint64(len(list))]; fits(e) {
+			return e
+		}
+	}
+	return best
+}
+
+// favorite is rendezvous hashing: a key moves only if its address goes, or to one that is new.
+func favorite(key string, list []*endpoint, fits func(*endpoint) bool) (best *endpoint) {
+	hash, highest := xxhash.Sum64String(key), uint64(0)
+	for _, e := range list {
+		high, low := bits.Mul64(hash^e.seed, e.seed|1)
+		if score := high ^ low; score >= highest && fits(e) {
+			best, highest = e, score
+		}
+	}
+	return best
+}
+
+// soundest returns a backend with the best standing, other than not if there is another.
+func (p *pool) soundest(not *backend) *backend {
+	best, rank := not, unreachable+1
+	for _, b := range p.backends {
+		if s := b.site.standing(); b != not && s < rank {
+			if best, rank = b, s; s == inUse {
+				break
+			}
+		}
+	}
+	return best
+}
+
+// best returns the standing of the backends that get requests, leaving out not.
+func (p *pool) best(not *backend) standing { return p.soundest(not).site.standing() }
+
+// serves reports whether a backend gets requests. best is that of its pool.
+func (p *pool) serves(b *backend, best standing) bool {
+	if p.routes != nil && best < failsProbes && p.ejected(b) {
+		return false
+	}
+	return b.site.standing() <= best
+}
+
+func (p *pool) ejected(b *backend) bool { return p.routes.Health(b.index).Down != "" }
+
+// usable counts the backends that get requests.
+func (p *pool) usable() (n int) {
+	best := p.best(nil)
+	for _, b := range p.backends {
+		if p.serves(b, best) {
+			n++
+		}
+	}
+	return max(n, 1)
+}
+
+// endpoints yields all addresses with their backends.
+func (p *pool) endpoints(yield func(*endpoint, *backend) bool) {
+	for _, b := range p.backends {
+		for _, e := range b.site.list() {
+			if !yield(e, b) {
+				return
+			}
+		}
+	}
+}

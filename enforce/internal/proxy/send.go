@@ -1,0 +1,149 @@
+package proxy
+
+import (
+	"io"
+	"net/http"
+	"time"
+)
+
+const (
+	// A request that a backend declares unprocessed goes there again until it has cost
+	// resendsMax. A GOAWAY costs 1: a server that ends connections after a few requests turns
+	// away many, and still makes progress. A refused stream costs refusalCost.
+	resendsMax, refusalCost = 64, 16
+	// Each resend but the first waits resendPause for each unit of cost so far.
+	resendPause = time.Millisecond
+	// addressesFor is how long a request may go from one address of a backend to the next.
+	addressesFor = 2 * dialTimeout
+)
+
+// Send sends the request to the backend whose turn it is, and to another if that has processed
+// none of it. It returns the head of the answer or a problem. After an answer, call Head and
+// then Relay; its body may be wrapped before.
+func (x *Exchange) Send() (*http.Response, *Problem) {
+	b := x.choose(nil)
+	if b == nil {
+		x.body.answering(x.w)
+		return nil, errNoBackend
+	}
+	defer func() { x.kept.settle() }()
+	for left := x.proxy.cfg.Retries; ; left-- {
+		res, again, err := x.sendTo(b)
+		if err == nil {
+			return x.answered(res)
+		}
+		next := b
+		if again && left > 0 {
+			next = x.choose(b)
+		}
+		if next == b || next == nil { // a refused connection is refused again
+			return nil, x.problem(err)
+		}
+		b = next
+		x.proxy.counts[Retried].Add(1)
+	}
+}
+
+// sendTo tries a backend's addresses until one accepts a connection, as any client of its name
+// would. again says that the request may go to another backend.
+func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error) {
+	p, e := x.proxy.pool, x.address(b, nil)
+	var giveUp int64
+	for tried := 1; ; tried++ {
+		x.backend, x.endpoint = b, e
+		if res, err = x.insist(); err == nil {
+			return res, false, nil
+		}
+		if again = x.failed(err); !again || !neverConnected(err) {
+			return nil, again, err
+		}
+		if tried == 1 {
+			giveUp = p.Now() + int64(addressesFor)
+		}
+		if b.site.standing() == unreachable && e.address.IsValid() {
+			p.follow(x.out.Context(), b, lookupSoonest, 0) // it may have moved
+		}
+		e = x.address(b, e)
+		if e == nil || p.Now() > giveUp || tried >= len(b.site.list()) && e.standing() != inUse {
+			return nil, true, err
+		}
+	}
+}
+
+// insist repeats an attempt while the backend declares it unprocessed.
+func (x *Exchange) insist() (*http.Response, error) {
+	for spent := 0; ; {
+		res, err := x.attempt()
+		cost := unprocessed(err)
+		if cost == 0 || spent+cost >= resendsMax || !x.rewind() {
+			return res, err
+		}
+		if spent > 0 {
+			select {
+			case <-time.After(time.Duration(spent) * resendPause):
+			case <-x.out.Context().Done():
+				return nil, err
+			}
+		}
+		spent += cost
+		x.proxy.counts[Resent].Add(1)
+	}
+}
+
+// attempt passes on informational answers while it waits.
+func (x *Exchange) attempt() (*http.Response, error) {
+	b := x.backend
+	x.target(b)
+	x.setFinal(false)
+	wire := b.link.to(b.site, x.endpoint.address)
+	transport := wire.transport
+	if len(x.offers) > 0 {
+		transport = wire.upgrades
+	} else if b.link.scheme != "http" { // only HTTP/2 can declare a request unprocessed
+		x.keepBody()
+	}
+	res, err := transport.RoundTrip(x.out)
+	x.setFinal(true)
+	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.BodyBytes() >= x.in.ContentLength
+	return res, err
+}
+
+// answered records the head of an answer.
+func (x *Exchange) answered(res *http.Response) (*http.Response, *Problem) {
+	x.measure(x.judge(res), res.Header)
+	x.res = res
+	if res.StatusCode != http.StatusSwitchingProtocols {
+		return res, nil
+	}
+	if x.back, _ = res.Body.(io.Writer); x.back == nil || !hasToken(x.offers, res.Header.Get("Upgrade")) {
+		res.Body.Close()
+		x.warn("backend gives no answer", "it switches to a protocol that was not offered", nil)
+		return nil, &Problem{Status: http.StatusBadGateway, Detail: "the backend switched to another protocol"}
+	}
+	return res, nil
+}
+
+// failed records a failed attempt and reports whether the request may be sent elsewhere. That
+// requires that the backend has processed nothing, and that the whole body can still be had. (The
+// transport itself resends an idempotent request without a body if an idle connection was closed.)
+func (x *Exchange) failed(err error) (again bool) {
+	gone := x.in.Context().Err() != nil
+	if gone {
+		x.body.awaitRead()
+	}
+	if gone || x.idle.expired() || x.body.failure() != nil {
+		return false
+	}
+	b := x.backend
+	x.proxy.pool.log.Debug("backend failed", "backend", b.name, "err", err)
+	if neverConnected(err) {
+		x.notConnected(err)
+		return x.rewind()
+	}
+	b.host.failures.Add(1)
+	x.warn("backend gives no answer", causeOf(err), err)
+	if repeated := x.blame("it does not answer", 0); !repeated && x.steered != nil {
+		x.steered.Table.Failed(b.index)
+	}
+	return unprocessed(err) > 0 && x.rewind()
+}

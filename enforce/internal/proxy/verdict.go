@@ -1,0 +1,196 @@
+package proxy
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/enforce/descriptors"
+)
+
+// What an attempt says about the health of its address.
+
+// effectiveStatus sees through the 200 of a gRPC call that failed before its first message.
+func effectiveStatus(res *http.Response) int {
+	status := res.Header["Grpc-Status"]
+	if len(status) == 0 {
+		return res.StatusCode
+	}
+	switch status[0] {
+	case "", "0":
+		return res.StatusCode
+	case "2", "13", "14", "15": // UNKNOWN, INTERNAL, UNAVAILABLE, DATA_LOSS
+		return http.StatusInternalServerError
+	case "8": // RESOURCE_EXHAUSTED
+		return http.StatusTooManyRequests
+	}
+	return http.StatusBadRequest
+}
+
+// failing reports whether another backend might have done better. 501 and 505 are about the request.
+func failing(status int) bool {
+	return status == http.StatusTooManyRequests ||
+		status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusHTTPVersionNotSupported
+}
+
+// retryAfter returns the time that an answer asks for, or 0. A date is compared with the
+// answer's own, so that the backend's clock may be wrong.
+func retryAfter(h http.Header) time.Duration {
+	value := strings.TrimSpace(h.Get("Retry-After"))
+	if value == "" {
+		return 0
+	}
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil || errors.Is(err, strconv.ErrRange) {
+		if !(seconds > 0) {
+			return 0
+		}
+		return time.Duration(min(seconds, retryAfterMax.Seconds()) * float64(time.Second))
+	}
+	at, err := http.ParseTime(value)
+	if err != nil {
+		return 0
+	}
+	if now, err := http.ParseTime(h.Get("Date")); err == nil {
+		return max(0, at.Sub(now))
+	}
+	return max(0, time.Until(at))
+}
+
+// caller tells one user of the backends from another, as far as a backend could: by address,
+// tenant and credentials. It is never 0. Only addresses in trouble ask for it.
+func (x *Exchange) caller() uint64 {
+	if x.who != 0 {
+		return x.who
+	}
+	var d xxhash.Digest
+	d.Reset()
+	address := x.client.As16()
+	if x.client.Is6() {
+		clear(address[8:]) // a site has all of these
+	}
+	_, _ = d.Write(address[:])
+	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, x.proxy.cfg.Judged} {
+		for _, name := range names {
+			for _, value := range x.out.Header[name] {
+				_, _ = d.WriteString(value)
+			}
+		}
+	}
+	_, _ = d.WriteString(x.stickyKey())
+	x.who = d.Sum64() | 1
+	return x.who
+}
+
+// judge notes the head of an answer, and returns the status that steering should count.
+func (x *Exchange) judge(res *http.Response) (status int) {
+	p, e := x.proxy.pool, x.endpoint
+	e.connected()
+	if status = effectiveStatus(res); failing(status) {
+		why := "it keeps answering " + strconv.Itoa(status)
+		if status == http.StatusLoopDetected {
+			why = "it leads back to this listener"
+		}
+		if x.blame(why, retryAfter(res.Header)) && status != http.StatusLoopDetected {
+			return http.StatusBadRequest // one caller's errors must not move everybody's traffic
+		}
+		return status
+	}
+	if !e.troubled.Load() {
+		return status
+	}
+	now, allOut := p.Now(), p.best(nil) == avoided
+	if e.served(now, x.caller()); allOut {
+		// What all had in common is over, such as a database that was down. The first to
+		// show it must not get the load of all.
+		for other := range p.endpoints {
+			other.pardon(now)
+		}
+	}
+	return status
+}
+
+// blame notes a failure of a request that reached its backend, and reports whether it only
+// repeats the same caller's last one.
+func (x *Exchange) blame(why string, wait time.Duration) (repeated bool) {
+	p, streak := x.proxy.pool, streakMin
+	all, out := 0, 1
+	for e, b := range p.endpoints {
+		if b.site.spare(e) {
+			continue
+		}
+		if all++; e != x.endpoint && e.standing() != inUse {
+			out++
+		}
+	}
+	if 2*out > all {
+		streak = streakSure
+	}
+	isOut, repeated := x.endpoint.failed(p.Now(), failure{x.caller(), why, wait}, streak)
+	switch {
+	case isOut && out < all:
+		x.warn("backend is avoided for a while", why, nil)
+	case isOut:
+		x.warn("backend keeps failing, and no other is better", why, nil)
+	}
+	return repeated
+}
+
+// notConnected notes a connection that could not be made.
+func (x *Exchange) notConnected(err error) {
+	p, b, s := x.proxy.pool, x.backend, avoided
+	if failedIn(err, "dial") && !descriptors.IsShortage(err) {
+		s = unreachable
+	}
+	x.endpoint.notConnected(p.Now(), s, causeOf(err))
+	if b.site.spare(x.endpoint) {
+		return
+	}
+	b.host.failures.Add(1)
+	p.mirror(b)
+	x.warn("backend cannot be reached", causeOf(err), err)
+}
+
+// mirror tells steering of a backend that has no address left which accepts connections and
+// passes its probes.
+func (p *pool) mirror(b *backend) {
+	if p.routes == nil {
+		return
+	}
+	if s, why := b.site.soundest(nil).fault(); s >= failsProbes {
+		p.routes.Eject(b.index, why)
+	}
+}
+
+// Faults describes what is wrong with the backends, each as "backend NAME ...", but for what the
+// routing table shows already.
+func (p *Proxy) Faults() (faults []string) {
+	for _, b := range p.pool.backends {
+		if p.pool.routes != nil && !p.pool.routes.Health(b.index).Usable() {
+			continue
+		}
+		if b.site.stale.Load() {
+			faults = append(faults, fmt.Sprintf("backend %s keeps its last addresses because its name does not resolve; fix: check the name and this node's DNS", b.name))
+		}
+		for _, e := range b.site.list() {
+			s, why := e.fault()
+			if s == inUse || b.site.spare(e) {
+				continue
+			}
+			name, state := b.name, "is avoided"
+			if e.address.IsValid() {
+				name += " at " + e.address.String()
+			}
+			if s <= p.pool.best(nil) {
+				state = "still gets requests, as no other is better, but fails"
+			}
+			fixes := [...]string{avoided: "see its log and this node's", failsProbes: "repair it, or correct probe.path, probe.host or probe.headers", unreachable: "bring it back, or remove it"}
+			faults = append(faults, fmt.Sprintf("backend %s %s because %s; fix: %s", name, state, why, fixes[s]))
+		}
+	}
+	return faults
+}
