@@ -277,7 +277,7 @@ listeners:
     backends:
       # For steering: name (default host and port), capacity (the rate at which the
       # backend saturates; required) and penalty (added to its latency; default 0s).
-      - {url: "http://10.0.0.5:80", weight: 1, name: main, capacity: 25000/s, penalty: 0s}
+      - {url: "http://127.0.0.1:9000", weight: 1, name: main, capacity: 25000/s, penalty: 0s}
     # Send requests where they are served fastest: off, price or market. Default off.
     # sticky, load_metric and export_weights take effect only with steering.
     steering: off
