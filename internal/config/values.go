@@ -46,11 +46,11 @@ func readValue(file string) (string, error) {
 	}
 	data, err := textfile.ReadFile(file, maxSecretBytes)
 	if err == nil {
-		return oneLine(file, string(data))
+		return oneLine("the file "+file, string(data))
 	}
 	what, fix := unreadable(err, "write the value to it and let this user read it; a relative path starts at the working directory")
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", unset(file+" "+what, fix)
+		return "", unset("the file "+file+" "+what, fix)
 	}
 	return "", strict.Wrong(file+": "+what, fix)
 }

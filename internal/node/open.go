@@ -56,7 +56,9 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Budgets: func() gate.Budgets { return n.force.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },
 	})
-	n.changes = changes.New(changes.Deps{Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays})
+	n.changes = changes.New(changes.Deps{
+		Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays, Peers: func() []gossip.Member { return n.gossip.Members() },
+	})
 	n.file = reload.New(reload.Deps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
 		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, Swap: n.swapFile, Done: n.snapshot,

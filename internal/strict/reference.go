@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // A reference in a value stands for a text from outside the file: ${env:NAME}, ${file:PATH}, or
@@ -159,8 +161,11 @@ func (f *References) Hide(path, message string) string {
 		return cmp.Or(cmp.Compare(len(f.texts[b]), len(f.texts[a])), cmp.Compare(a, b))
 	}
 	for _, source := range slices.SortedFunc(maps.Keys(f.texts), longestFirst) {
-		if text := f.texts[source]; len(text) >= hiddenAnywhere || len(text) >= hiddenAtField && slices.Contains(own.sources, source) {
-			pairs = append(pairs, text, "${"+source+"}", strings.TrimSuffix(strconv.Quote(text)[1:], `"`), "${"+source+"}")
+		switch text, ref := f.texts[source], "${"+source+"}"; {
+		case len(text) >= hiddenAnywhere:
+			pairs = append(pairs, text, ref, strings.TrimSuffix(strconv.Quote(text)[1:], `"`), ref)
+		case len(text) >= hiddenAtField && slices.Contains(own.sources, source):
+			message = replaceWord(message, text, ref)
 		}
 	}
 	// A message may also quote a part of the value, such as its unit.
@@ -171,4 +176,17 @@ func (f *References) Hide(path, message string) string {
 		}
 		return quoted
 	})
+}
+
+// replaceWord leaves old where a letter follows, so that 1M/m does not spoil the advice 1M/min.
+func replaceWord(s, old, with string) string {
+	parts := strings.Split(s, old)
+	for i := 1; i < len(parts); i++ {
+		if next, _ := utf8.DecodeRuneInString(parts[i]); unicode.IsLetter(next) {
+			parts[i] = old + parts[i]
+		} else {
+			parts[i] = with + parts[i]
+		}
+	}
+	return strings.Join(parts, "")
 }

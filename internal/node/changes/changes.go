@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -32,6 +33,8 @@ type Deps struct {
 	Calls  loop.Calls
 	// Strays warns of this node's rules that a document would leave without a target.
 	Strays func(*epoch.Document) []string
+	// Peers is called on the loop, once the node runs.
+	Peers func() []gossip.Member
 }
 
 // Desk takes changes, and says how far they have come.
@@ -134,7 +137,7 @@ func (d *Desk) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Chang
 	if t.Provisional { // the core stands for the file alone
 		return api.Change{}, change.ErrNotReady
 	}
-	if err := d.checkAuto(ch.Document); err != nil {
+	if err := errors.Join(d.checkAuto(ch.Document), d.checkCalendar(ch.Document, t.Core.Document())); err != nil {
 		return api.Change{}, err
 	}
 	plan, err := t.Core.Apply(t.Now, loop.WallMillis(), ch)
