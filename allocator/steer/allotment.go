@@ -13,48 +13,65 @@ type allotments struct {
 	of [][]float64
 	// room is what a backend has left, and kept the part of its load that fits.
 	room, kept, own []float64
+	// claims and wanted are the sums of the last division.
+	claims []claims
+	wanted float64
 }
 
 func newAllotments(sources, backends int) allotments {
 	row := func() []float64 { return make([]float64, backends) }
-	return allotments{of: Matrix(sources, backends), room: row(), kept: row(), own: row()}
+	return allotments{of: Matrix(sources, backends), room: row(), kept: row(), own: row(), claims: make([]claims, backends)}
 }
+
+// claims sums what the sources with a route to one backend bring to its division.
+type claims struct{ want, load, rate, count float64 }
 
 // divide returns the node's own allotments. Each source keeps its planned load, cut in
 // proportion where a backend has too much. The room that is left goes first to sources that
 // may admit more than they keep, and then by load, by rate and evenly.
 func (a *allotments) divide(c *cluster) []float64 {
 	a.reserve(c)
-	var wanted float64
+	a.wanted = 0
 	for i := range c.sources {
 		if s := &c.sources[i]; !s.Silent {
-			s.want = max(0, max(s.Limit, s.Rate)-floats.Dot(a.kept, s.planned))
-			wanted += s.want
+			s.want = a.want(s)
+			a.wanted += s.want
 		}
 	}
-	urgent := min(0.95, part(wanted, floats.Sum(a.room)))
+	urgent := a.urgent(a.wanted)
 	for j, b := range c.backends {
-		var want, load, rate, count float64
+		var all claims
 		for i := range c.sources {
 			if s := &c.sources[i]; !s.Silent && finite(s.Delay[j]) {
-				want, load, rate, count = want+s.want, load+s.planned[j], rate+s.bid, count+1
+				all = claims{all.want + s.want, all.load + s.planned[j], all.rate + s.bid, all.count + 1}
 			}
 		}
 		for i := range c.sources {
-			s := &c.sources[i]
-			if s.Silent {
-				continue
-			}
-			a.of[i][j] = 0
-			if finite(s.Delay[j]) {
-				by := func(x, whole float64) float64 { return (x + 1e-9) / (whole + 1e-9*count) }
-				weight := urgent*by(s.want, want) + (1-urgent)*(0.4*by(s.planned[j], load)+0.4*by(s.bid, rate)+0.2/count)
-				a.of[i][j] = (a.kept[j]*s.planned[j] + weight*a.room[j]) / b.Capacity
+			if s := &c.sources[i]; !s.Silent {
+				a.of[i][j] = 0
+				if finite(s.Delay[j]) {
+					a.of[i][j] = a.allot(s, j, all, urgent) / b.Capacity
+				}
 			}
 		}
-		a.own[j] = a.of[c.self][j] * b.Capacity
+		a.claims[j], a.own[j] = all, a.of[c.self][j]*b.Capacity
 	}
 	return a.own
+}
+
+func (a *allotments) want(s *source) float64 {
+	return max(0, max(s.Limit, s.Rate)-floats.Dot(a.kept, s.planned))
+}
+
+// urgent is the part of the room that goes by want.
+func (a *allotments) urgent(wanted float64) float64 {
+	return min(0.95, part(wanted, floats.Sum(a.room)))
+}
+
+func (a *allotments) allot(s *source, j int, all claims, urgent float64) float64 {
+	by := func(x, whole float64) float64 { return (x + 1e-9) / (whole + 1e-9*all.count) }
+	weight := urgent*by(s.want, all.want) + (1-urgent)*(0.4*by(s.planned[j], all.load)+0.4*by(s.bid, all.rate)+0.2/all.count)
+	return a.kept[j]*s.planned[j] + weight*a.room[j]
 }
 
 // reserve sets room and kept. A silent source may still be sending behind a partition, so it

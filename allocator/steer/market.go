@@ -28,7 +28,9 @@ type market struct {
 	choice            []float64
 	// shed scales the rates down to what the allotments will let through.
 	shed float64
-	warm bool
+	// softness is that of the last solution.
+	softness float64
+	warm     bool
 }
 
 func newMarket(backends int) market {
@@ -59,6 +61,7 @@ func (m *market) solve(c *cluster, split []float64) {
 	}
 	m.shed = min(1, part(room, bids))
 	softness := min(softest, queue)
+	m.softness = softness
 
 	if !m.warm || !m.search(c, softness, 12) {
 		// Newton's method needs a start nearby, and a softer market gives one.

@@ -100,7 +100,7 @@ func (n *Node) Step(v View) *Plan {
 	})
 	changed := c.read(v)
 	n.echo.delayed(&c.sources[c.self], c.stale)
-	n.rank()
+	p.rank(c.backends, c.load, c.sources[c.self].Delay)
 	n.market.solve(c, n.target)
 	copy(p.Allotment, n.allotments.divide(c))
 
@@ -114,16 +114,21 @@ func (n *Node) Step(v View) *Plan {
 		n.followPrices()
 	}
 
+	p.follow(n.split, n.Explore)
+	return p
+}
+
+// follow sets the plan's split: the given one, with a part spread over all routes.
+func (p *Plan) follow(split []float64, explore float64) {
 	clear(p.Split)
 	p.Spread = 0
-	explore := min(amount(n.Explore), 1)
+	explore = min(amount(explore), 1)
 	for _, j := range p.Order {
-		p.Split[j] = (1-explore)*n.split[j] + explore/float64(len(p.Order))
-		if n.split[j] >= usedRoute {
+		p.Split[j] = (1-explore)*split[j] + explore/float64(len(p.Order))
+		if split[j] >= usedRoute {
 			p.Spread = p.Cost[j] - p.Cost[p.Order[0]]
 		}
 	}
-	return p
 }
 
 // outgrown reports whether the split no longer fits into the allotments.
@@ -143,16 +148,20 @@ func (n *Node) resize(sources, backends int) {
 	n.echo = echo{delay: Matrix(echoTicks, backends)}
 	n.allotments = newAllotments(sources, backends)
 	n.split, n.target = row(), row()
-	n.plan = Plan{Split: row(), Allotment: row(), Load: row(), Price: row(), Cost: row(), Order: make([]int, 0, backends)}
+	n.plan = newPlan(backends)
 }
 
-// rank prices the backends at the reported loads and orders the node's routes by cost.
-func (n *Node) rank() {
-	c, p := &n.cluster, &n.plan
+func newPlan(backends int) Plan {
+	row := func() []float64 { return make([]float64, backends) }
+	return Plan{Split: row(), Allotment: row(), Load: row(), Price: row(), Cost: row(), Order: make([]int, 0, backends)}
+}
+
+// rank prices the backends at the reported loads and orders a source's routes by cost.
+func (p *Plan) rank(backends []Backend, load, delay []float64) {
 	p.Order = p.Order[:0]
-	for j, b := range c.backends {
-		p.Load[j], p.Price[j] = c.load[j], b.Price(c.load[j])
-		if p.Cost[j] = c.sources[c.self].Delay[j] + p.Price[j]; finite(p.Cost[j]) {
+	for j, b := range backends {
+		p.Load[j], p.Price[j] = load[j], b.Price(load[j])
+		if p.Cost[j] = delay[j] + p.Price[j]; finite(p.Cost[j]) {
 			p.Order = append(p.Order, j)
 		}
 	}

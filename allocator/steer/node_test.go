@@ -65,7 +65,7 @@ func TestPriceDescendsWithoutDelay(t *testing.T) {
 			v, next := viewOf(p, flow), Matrix(len(p.Rate), len(p.Backends))
 			for v.Self = range flow {
 				n.cluster.read(v)
-				n.rank()
+				n.plan.rank(n.cluster.backends, n.cluster.load, n.cluster.sources[n.cluster.self].Delay)
 				floats.ScaleTo(n.split, 1/p.Rate[v.Self], flow[v.Self])
 				n.followPrices()
 				floats.ScaleTo(next[v.Self], p.Rate[v.Self], n.split)

@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// nodes runs a steer.Node for each location, each with its own view.
+// nodes runs a steer.Node for each view of the rows. In a small network every location has its
+// own; in a large one that would take time by the square of their number.
 type nodes struct {
 	*world
 	nodes []steer.Node
@@ -19,16 +20,34 @@ type nodes struct {
 	random *rand.Rand
 }
 
+const (
+	// manyLocations is the size above which all nodes plan by the market, whatever their method.
+	// Those with the same rows can then share one solution.
+	manyLocations = 50
+	// lossyViews is how many groups of nodes then lose different rows.
+	lossyViews = 16
+)
+
 func newNodes(method steer.Method) func(*world) router {
 	return func(w *world) router {
-		count := len(w.ticks[0].Rate)
-		r := &nodes{world: w, plans: make([]*steer.Plan, count), random: rand.New(rand.NewPCG(w.seed, 2))}
-		for range count {
-			r.nodes = append(r.nodes, steer.Node{Method: method, Explore: steer.DefaultExplore})
-			r.newest = append(r.newest, make([]int, count))
+		switch count := len(w.ticks[0].Rate); {
+		case count <= manyLocations:
+			return w.newNodes(method, count)
+		case w.loss > 0:
+			return w.newNodes(method, lossyViews)
 		}
-		return r
+		return w.newNodes(method, 1)
 	}
+}
+
+func (w *world) newNodes(method steer.Method, views int) *nodes {
+	count := len(w.ticks[0].Rate)
+	r := &nodes{world: w, plans: make([]*steer.Plan, count), random: rand.New(rand.NewPCG(w.seed, 2))}
+	for range views {
+		r.nodes = append(r.nodes, steer.Node{Method: method, Explore: steer.DefaultExplore})
+		r.newest = append(r.newest, make([]int, count))
+	}
+	return r
 }
 
 func (r *nodes) observe(t int, flow [][]float64) {
@@ -40,10 +59,34 @@ func (r *nodes) observe(t int, flow [][]float64) {
 			rows[i].Delay = append(rows[i].Delay, steer.DecodeDelay(steer.EncodeDelay(d)))
 		}
 	}
-	r.rows = append(r.rows, rows)
+	if r.rows = append(r.rows, rows); len(r.nodes) < len(rows) {
+		r.planTogether(t)
+	} else {
+		r.planEach(t)
+	}
+}
 
-	view := steer.View{Backends: m.Backends, Sources: make([]steer.Source, len(rows))}
-	ages := make([]int, len(rows))
+// planTogether solves the market once for each view, and derives the plans of all who have it.
+func (r *nodes) planTogether(t int) {
+	view := steer.View{Backends: r.ticks[t].Backends, Sources: make([]steer.Source, len(r.plans))}
+	for k, newest := range r.newest {
+		r.hear(t, newest, r.random)
+		for i, tick := range newest {
+			view.Sources[i] = r.rows[tick][i]
+		}
+		r.nodes[k].Step(view)
+		for i := k; i < len(r.plans); i += len(r.nodes) {
+			own := r.rows[t][i]
+			own.Limit = r.ticks[t+1].share[i]
+			plan := r.nodes[k].Peer(i, own)
+			r.plans[i] = &plan
+		}
+	}
+}
+
+func (r *nodes) planEach(t int) {
+	view := steer.View{Backends: r.ticks[t].Backends, Sources: make([]steer.Source, len(r.plans))}
+	ages := make([]int, len(r.plans))
 	for self, newest := range r.newest {
 		r.hear(t, newest, r.random)
 		newest[self] = t

@@ -119,3 +119,38 @@ func TestARunCanBeInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func sixtyLocations() *network.Network {
+	n := network.Large()
+	n.Locations, n.Backends = n.Locations[:60], n.Backends[:4]
+	for i := range n.Locations {
+		n.Locations[i].Demand = n.Capacity() * 0.7 / 60
+	}
+	return n
+}
+
+func TestNodesThatShareASolutionRouteAsNodesThatEachFindIt(t *testing.T) {
+	for _, name := range []string{"flash", "half-lost", "slow-link"} {
+		w := newWorld(Case{scenario(name), sixtyLocations(), 30, 1}, 2, 1)
+		each, shared := w.flows(w.newNodes(steer.Price, 60)), w.flows(newNodes(steer.Price)(w))
+		for tick := 1; tick < len(w.ticks); tick++ {
+			want, _ := each(tick)
+			got, _ := shared(tick)
+			for i, rate := range w.ticks[tick].Rate {
+				if off := floats.Distance(got[i], want[i], 1) / rate; off > 0.02 {
+					t.Fatalf("%s, tick %d, location %d: got %.0f, want %.0f", name, tick, i, got[i], want[i])
+				}
+			}
+		}
+	}
+}
+
+// A node's step reads the rows of all locations, so the steps of a tick must not grow with them.
+func TestALargeNetworkTakesAFixedNumberOfStepsEachTick(t *testing.T) {
+	for name, want := range map[string]int{"flash": 1, "loss": lossyViews} {
+		w := newWorld(Case{scenario(name), network.Large(), 20, 1}, 2, 1)
+		if r, _ := newNodes(steer.Market)(w).(*nodes); len(r.nodes) != want {
+			t.Errorf("%s: %d steps, want %d", name, len(r.nodes), want)
+		}
+	}
+}

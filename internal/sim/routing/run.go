@@ -30,8 +30,7 @@ type Case struct {
 	Seeds   int              `json:"seeds"`
 }
 
-// Large returns the flash crowds on 330 locations and 20 backends. It is short, because each
-// tick runs 330 nodes.
+// Large returns the flash crowds on 330 locations and 20 backends.
 func Large() Case {
 	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, network.Large(), 100, 1}
 }

@@ -17,6 +17,11 @@ const (
 	longestTime  = 10 // seconds
 )
 
+// demandWords are the headings of a column of demand, the surest first.
+func demandWords() []string {
+	return []string{"demand", "rps", "qps", "rpm", "requests", "request", "reqs", "req", "queries", "calls", "hits", "traffic", "load", "rate", "volume"}
+}
+
 // readLatencies reads a row for each location, with its round trip in ms to each place and
 // optionally its demand or weight and its time zone.
 func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
@@ -26,7 +31,7 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 		return nil, err
 	}
 	head := s.header.Cells
-	demand, weight, utc := column(head, "demand", "rps"), column(head, "weight"), column(head, "utc")
+	demand, weight, utc := column(head, demandWords()...), column(head, "weight"), column(head, "utc")
 	*n = Network{weighted: demand < 0}
 	var places []int
 	for c := 1; c < len(head); c++ {
@@ -47,6 +52,7 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 	if demand < 0 {
 		demand = weight
 	}
+	n.even = demand < 0
 	for _, row := range s.rows {
 		l := Location{Name: s.name(row, 0, n.LocationNames()), Demand: 1}
 		if demand >= 0 {

@@ -3,6 +3,7 @@ package network
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -72,8 +73,32 @@ func (in Input) read(n *Network) (warnings []string, err error) {
 	} else {
 		err = readFile(in.Backends, n.readBackends, &warnings)
 	}
+	if err == nil && n.even {
+		warnings = append(warnings, in.Latencies+": "+n.askAboutDemand())
+	}
 	return warnings, err
 }
+
+// askAboutDemand is the warning for a table without demand. A column under a heading that we do
+// not know was read as a place, and shows by having no backend.
+func (n *Network) askAboutDemand() string {
+	const assumed = "no column is named demand, so all locations send the same"
+	var idle []string
+	for _, place := range n.Places {
+		if !slices.ContainsFunc(n.Backends, func(b Backend) bool { return b.Place == place }) {
+			idle = append(idle, table.Quote(place))
+		}
+	}
+	if len(idle) == 0 {
+		return assumed
+	}
+	if len(idle) > idleShown {
+		idle = append(idle[:idleShown], "another")
+	}
+	return fmt.Sprintf("%s. Is %s the demand? It was read as round trips to a place without a backend; if so, name it demand", assumed, strings.Join(idle, " or "))
+}
+
+const idleShown = 3
 
 func readFile(name string, read func([]byte) ([]string, error), warnings *[]string) error {
 	text, err := textfile.ReadFile(name, maxBytes)

@@ -48,6 +48,8 @@ type Network struct {
 	Backends []Backend
 	// weighted says that the demands are only proportions so far.
 	weighted bool
+	// even says that they are equal, because a table gave none.
+	even bool
 }
 
 // FromTopology returns a network without backends, in which every place is a location.

@@ -102,3 +102,20 @@ func FuzzFiles(f *testing.F) {
 		}
 	})
 }
+
+func TestAColumnOfDemandIsUsedOrAskedAbout(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for heading, want := range map[string]float64{
+		"requests": 1200, "Requests/s": 1200, "req/min": 20, "requests_per_minute": 20, "Request rate": 1200, "RPM": 20, "QPS": 1200, "Traffic": 1200, "Anfragen": 0,
+	} {
+		os.WriteFile("l.csv", []byte("location,"+heading+",fra,iad\nberlin,1200,12,98\nnew-york,60,88,7\n"), 0o600)
+		n, warnings, err := Input{Latencies: "l.csv", Backends: "fra=2000/s,iad=2000/s"}.Load()
+		if err != nil {
+			t.Fatalf("%s: %v", heading, err)
+		}
+		asked := strings.Contains(strings.Join(warnings, "\n"), `Is "`+heading+`" the demand?`)
+		if got := n.Locations[0].Demand; asked != (want == 0) || !asked && (math.Abs(got-want) > 1e-6 || len(warnings) > 0) {
+			t.Errorf("%s: got %g/s and %q, want %g/s", heading, got, warnings, want)
+		}
+	}
+}

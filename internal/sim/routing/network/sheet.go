@@ -80,8 +80,15 @@ func (s *sheet) finish() ([]string, error) {
 // heading splits a header cell such as "Capacity (req/s)" or "queue_ms" into word and unit.
 func heading(cell string) (word, unit string) {
 	cell = strings.Replace(strings.ToLower(cell), " time", "", 1)
-	if at := strings.IndexAny(cell, " _(["); at >= 0 {
-		return cell[:at], strings.Trim(cell[at:], " _()[]")
+	if at := strings.IndexAny(cell, " _([/"); at >= 0 {
+		word, unit = cell[:at], strings.Trim(cell[at:], " _()[]")
+		if unit == "rate" || unit == "count" { // as in "request rate"
+			unit = ""
+		}
+		return word, unit
+	}
+	if cell == "rpm" {
+		return cell, "/min"
 	}
 	return cell, ""
 }

@@ -1,0 +1,35 @@
+package steer
+
+// Peer returns the plan that another source makes by [Market] from the rows of the last
+// [Node.Step], if it knows its own newer Rate, Limit and Load. Its routes are those of its row.
+//
+// Sources that have the same rows solve the same market. So a simulation can step one node and
+// ask it for the plans of all others, at a cost that does not grow with their number.
+func (n *Node) Peer(index int, own Source) Plan {
+	c, a := &n.cluster, &n.allotments
+	heard, p := &c.sources[index], newPlan(len(c.backends))
+	s, sent := *heard, 0.0
+	for j := range p.Load {
+		load := amount(at(own.Load, j))
+		p.Load[j], sent = max(0, c.load[j]-heard.Load[j])+load, sent+load
+	}
+	p.rank(c.backends, p.Load, s.Delay)
+	if p.Method = Market; !s.moves {
+		p.Order = p.Order[:0]
+		return p
+	}
+
+	s.Rate, s.Limit = max(amount(own.Rate), sent), amount(own.Limit)
+	s.want = a.want(&s)
+	urgent := a.urgent(max(0, a.wanted-heard.want) + s.want)
+	for _, j := range p.Order {
+		all := a.claims[j]
+		all.want = max(0, all.want-heard.want) + s.want
+		p.Allotment[j] = a.allot(&s, j, all, urgent)
+	}
+
+	split := make([]float64, len(c.backends))
+	choose(split, c.backends, s.Delay, n.market.price, n.market.softness)
+	p.follow(split, n.Explore)
+	return p
+}
