@@ -24,7 +24,9 @@ func (k *checker) warn() {
 	if c.Node.Name == "" {
 		say("node.name is not set: give it by --node or SUBAK_NODE when running")
 	}
-	if len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == "" && !c.Gossip.Listen.Addr().Unmap().IsLoopback() {
+	if keyless := len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == ""; keyless && c.Nodes.Auto() {
+		say("nodes: auto has no gossip key: any process that reaches %v can join, take nearly all of every limit from the others, and change the limits; add gossip.key_file (subak keygen)", c.Gossip.Listen)
+	} else if keyless && !c.Gossip.Listen.Addr().Unmap().IsLoopback() {
 		say("gossip on %v is not encrypted: anyone who reaches the port can read and forge it; add gossip.keys (subak keygen)", c.Gossip.Listen)
 	}
 	if slices.ContainsFunc(c.Gossip.Keys, func(key string) bool { return strings.Contains(example, key) }) {
