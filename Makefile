@@ -222,7 +222,7 @@ lint: $(GOLANGCI) ## gofmt, vet, import direction, size of types, clocks in pure
 	@$(GOLANGCI) run ./... && echo "lint: ok"
 
 .PHONY: reference
-reference: ## write the pages on fields, commands and metrics in docs/reference from the source
+reference: ## write the pages on fields, commands and metrics, the JSON Schema and the OpenAPI description from the source
 	@$(GO) run ./cmd/internal/reference && echo "reference: ok"
 
 fmt: ## format the tree

@@ -149,6 +149,10 @@ func (r *reader) session(text string) {
 		lines := strings.Split(part, "\n")
 		command, background := strings.CutSuffix(lines[0], " &")
 		jobs, kill := strings.CutPrefix(command, "kill ")
+		if strings.HasPrefix(command, "subak init") {
+			r.initialize(step{command, lines[1:]}, text)
+			continue
+		}
 		if !background && !kill {
 			steps = append(steps, step{command, lines[1:]})
 			continue
@@ -165,7 +169,7 @@ func (r *reader) session(text string) {
 }
 
 func (r *reader) start(command string) {
-	p, err := r.rig.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec ` + command, r.dir}})
+	p, err := r.rig.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: r.env, Args: []string{"-c", `cd "$0" && exec env ` + command, r.dir}})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -203,17 +207,54 @@ func (r *reader) repeat(steps []step) {
 
 func (r *reader) try(steps []step) error {
 	for _, s := range steps {
-		cmd := exec.CommandContext(r.t.Context(), "/bin/sh", "-c", s.command)
-		cmd.Dir, cmd.Env = r.dir, r.env
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("$ %s: %w\n%s", s.command, err, out)
-		}
-		if line := missing(s.shown, string(out)); line != "" {
-			return fmt.Errorf("$ %s\ndoes not print\n%s\nbut\n%s", s.command, line, out)
+		if _, err := r.run(s); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+func (r *reader) run(s step) (string, error) {
+	cmd := exec.CommandContext(r.t.Context(), "/bin/sh", "-c", s.command)
+	cmd.Dir, cmd.Env = r.dir, r.env
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("$ %s: %w\n%s", s.command, err, out)
+	}
+	if line := missing(s.shown, string(out)); line != "" {
+		return "", fmt.Errorf("$ %s\ndoes not print\n%s\nbut\n%s", s.command, line, out)
+	}
+	return string(out), nil
+}
+
+// initialize runs subak init once. The session must start nodes by the commands that it prints.
+// Another page may want the ports that it has found free, so its files get others.
+func (r *reader) initialize(s step, session string) {
+	out, err := r.run(s)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for line := range strings.Lines(loopback.ReplaceAllString(session, "ADDRESS")) {
+		if strings.Contains(line, "subak run") && !strings.Contains(loopback.ReplaceAllString(out, "ADDRESS"), strings.TrimSpace(line[1:])) {
+			r.t.Errorf("subak init does not print %s", line)
+		}
+	}
+	moved := map[string]string{r.addresses[service]: r.addresses[service]}
+	for _, path := range glob(r.t, filepath.Join(r.dir, "*.yaml")) {
+		text := loopback.ReplaceAllStringFunc(read(r.t, path), func(a string) string {
+			if moved[a] == "" {
+				free, err := rig.FreePorts("127.0.0.1", 1)
+				if err != nil {
+					r.t.Fatal(err)
+				}
+				moved[a] = free[0]
+			}
+			return moved[a]
+		})
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			r.t.Fatal(err)
+		}
+	}
 }
 
 func (r *reader) logs() (all string) {

@@ -38,6 +38,12 @@ func LoadShared(files, env []string, flags *pflag.FlagSet) (*Config, error) {
 }
 
 func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error) {
+	r, c := read(files, env, flags)
+	return checked(r, c, self)
+}
+
+// read decodes all sources, and checks nothing across fields.
+func read(files, env []string, flags *pflag.FlagSet) (*strict.Report, *Config) {
 	c, r := Default(), newReport("")
 	if len(files) > 0 {
 		r = newReport(files[0])
@@ -46,7 +52,7 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 	for _, file := range files {
 		data, err := textfile.ReadFile(file, strict.MaxBytes)
 		if err != nil {
-			what, fix := unreadable(err, "name a readable file, or write one with subak config example")
+			what, fix := unreadable(err, "name a readable file, or write one with subak init")
 			r.Unreadable(strict.Origin{File: file, Line: 1}, "", what, fix)
 			continue
 		}
@@ -55,7 +61,7 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 	applyEnv(r, c, env)
 	applyFlags(r, c, flags)
 	c.references, c.standalone = r.References(), flags != nil
-	return checked(r, c, self)
+	return r, c
 }
 
 func checked(r *strict.Report, c *Config, self bool) (*Config, error) {

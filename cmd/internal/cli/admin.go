@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,15 +23,25 @@ type asker struct {
 	*program
 	address, tokenFile string
 	timeout            time.Duration
+	sendsToken         bool
 }
 
 // withFlags adds the flags that locate the node to cmd, and --json.
 func (a *asker) withFlags(cmd *cobra.Command) *cobra.Command {
-	flags := cmd.Flags()
-	flags.StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin address, HOST:PORT or unix:/PATH (env %s; default %s)", config.EnvAdmin, defaultAdmin))
-	flags.StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("file with the node's admin token (env %s)", config.EnvTokenFile))
-	flags.DurationVar(&a.timeout, "timeout", 5*time.Second, "how long to wait for an answer")
+	a.withConfig(cmd)
+	a.withAddress(cmd)
+	a.withToken(cmd)
+	cmd.Flags().DurationVar(&a.timeout, "timeout", 5*time.Second, "how long to wait for an answer")
 	return a.withJSON(cmd)
+}
+
+func (a *asker) withAddress(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin `ADDRESS`, HOST:PORT or unix:/PATH (env %s; default admin.listen of --config, or %s)", config.EnvAdmin, defaultAdmin))
+}
+
+func (a *asker) withToken(cmd *cobra.Command) {
+	a.sendsToken = true
+	cmd.Flags().StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("`FILE` with the node's admin token (env %s; default admin.token_file of --config)", config.EnvTokenFile))
 }
 
 func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {
@@ -37,20 +49,47 @@ func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// token is that of the flag's file, or else of the environment's; "" without either.
-func (a *asker) token() (string, error) {
-	if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile)); file != "" {
+// token is that of the flag's file, or else of the environment's, or else of the file given;
+// "" without any.
+func (a *asker) token(otherwise string) (string, error) {
+	if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile), otherwise); file != "" {
 		return config.ReadToken(file)
 	}
 	return "", nil
 }
 
+// locate returns the node's address and token. Flags win over the environment, and an address
+// over a file that names one.
+func (a *asker) locate() (address, token string, err error) {
+	address, named := a.address, len(a.configs) > 0
+	if !named {
+		address = cmp.Or(address, a.getenv(config.EnvAdmin))
+	}
+	var admin config.Admin
+	if files := a.files(nil); len(files) > 0 && (named || address == "") {
+		// The environment's file may be for root alone, while anybody may ask the node.
+		if admin, err = config.LoadAdmin(files, a.env); err != nil && named && address == "" {
+			return "", "", err
+		}
+	}
+	if address == "" {
+		address = cmp.Or(admin.Listen.Dial().String(), defaultAdmin)
+		if admin.Listen.Network == "tcp" && strings.HasSuffix(address, ":0") {
+			return "", "", &failure{exitBroken, errors.New("admin.listen has port 0 (any free port), so the node's address is unknown"), "set a port in admin.listen, or pass --admin"}
+		}
+	}
+	if a.sendsToken {
+		token, err = a.token(admin.TokenFile)
+	}
+	return address, token, err
+}
+
 func (a *asker) ask(ctx context.Context, question func(context.Context, *api.Client) error) error {
-	token, err := a.token()
+	address, token, err := a.locate()
 	if err != nil {
 		return err
 	}
-	c, err := api.NewClient(api.ClientConfig{Address: cmp.Or(a.address, a.getenv(config.EnvAdmin), defaultAdmin), Token: token, Timeout: a.timeout})
+	c, err := api.NewClient(api.ClientConfig{Address: address, Token: token, Timeout: a.timeout})
 	if err != nil {
 		return &failure{exitUsage, err, "write --admin 127.0.0.1:7947 or --admin unix:/run/subak.sock"}
 	}

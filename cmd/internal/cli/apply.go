@@ -70,6 +70,9 @@ cannot be applied by accident.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
+			if file == "" && len(p.configs) == 1 {
+				file = p.configs[0]
+			}
 			if r.Name, r.File, err = readChange(file, cmd.InOrStdin()); err != nil {
 				return err
 			}
@@ -83,7 +86,7 @@ cannot be applied by accident.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&file, "file", "f", "", "file with nodes, budgets or both; - reads standard input")
+	flags.StringVarP(&file, "file", "f", "", "`FILE` with nodes, budgets or both; - reads standard input (default: the one file of --config)")
 	flags.StringVar(&r.Canary, "canary", "", "try the change on this node first")
 	flags.DurationVar(&trial, "trial", 10*time.Second, "how long the canary must stay healthy")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")

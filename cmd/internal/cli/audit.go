@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"math"
 
@@ -20,31 +19,34 @@ type auditResult struct {
 }
 
 func (p *program) auditCommand() *cobra.Command {
-	var file string
+	var policy string
+	var quiet bool
 	var o audit.Options
 	cmd := &cobra.Command{
-		Use:   "audit --policy FILE",
+		Use:   "audit [FILE...]",
 		Short: "Measure what a client gains by tricks against a configuration",
 		Long: `Play ten strategies against each class of a configuration, on simulated nodes.
 Print what a client gets with and without each trick, and the setting that removes
 the gain. Exit with 1 if a gain is above --max-gain. No running cluster is needed
 or touched.`,
-		Example: `  subak audit --policy subak.yaml
-  subak audit --policy subak.yaml --max-gain 1.25 --json`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if file == "" {
-				return &failure{exitUsage, errors.New("no configuration to audit"), "pass --policy FILE"}
+		Example: `  subak audit --config subak.yaml
+  subak audit --config subak.yaml --max-gain 1.25 --json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if policy != "" {
+				p.configs = append(p.configs, policy)
 			}
+			return p.needsFiles(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.MaxGain < 1 || math.IsNaN(o.MaxGain) || math.IsInf(o.MaxGain, 0) {
 				return &failure{exitUsage, fmt.Errorf("--max-gain %v is not a factor of 1 or more", o.MaxGain), "write 1.1 to allow a gain of 10%"}
 			}
-			cfg, err := config.LoadShared([]string{file}, p.env, nil)
+			cfg, err := config.LoadShared(p.files(args), p.env, nil)
 			if err != nil {
 				return err
 			}
 			var stop func()
-			o.Progress, stop = p.progress("strategies", false)
+			o.Progress, stop = p.progress("strategies", quiet)
 			report, err := audit.Run(cmd.Context(), cfg, o)
 			stop()
 			if err != nil {
@@ -54,7 +56,10 @@ or touched.`,
 			return judged(p.show(r, r.page()), r.Over == 0)
 		},
 	}
-	cmd.Flags().StringVar(&file, "policy", "", "configuration file to audit")
+	p.withConfig(cmd)
+	cmd.Flags().StringVar(&policy, "policy", "", "the same as --config")
+	fold(cmd, "policy")
+	cmd.Flags().BoolVar(&quiet, "quiet", false, "do not show progress")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "seed of the simulated traffic")
 	cmd.Flags().Float64Var(&o.MaxGain, "max-gain", 1.1, "highest gain that passes")
 	return p.withJSON(cmd)

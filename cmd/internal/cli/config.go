@@ -14,11 +14,11 @@ import (
 func (p *program) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Check, print and create configuration files",
+		Short: "Check and print configuration files, and look up their fields",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(p.configCheckCommand(), p.configExampleCommand(), p.configPrintCommand())
+	cmd.AddCommand(p.configCheckCommand(), p.configExampleCommand(), p.configPrintCommand(), p.configSchemaCommand())
 	return cmd
 }
 
@@ -37,12 +37,7 @@ func (p *program) configCheckCommand() *cobra.Command {
 		Long: `Report every error in a configuration, with its line, its field and a fix.
 Environment variables and flags apply as in "subak run". With several files, a
 later one overrides an earlier one.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(p.files(args)) == 0 {
-				return fmt.Errorf("%w: pass it as an argument, or set %s", errNoConfig, config.EnvConfig)
-			}
-			return nil
-		},
+		Args: p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files := p.files(args)
 			cfg, err := config.LoadShared(files, p.env, cmd.Flags())
@@ -59,7 +54,7 @@ later one overrides an earlier one.`,
 			return judged(p.show(result, result.page(strings.Join(files, " "))), result.OK)
 		},
 	}
-	config.AddFlags(cmd.Flags())
+	p.withFields(cmd, "node")
 	return p.withJSON(cmd)
 }
 
@@ -145,10 +140,11 @@ func (p *program) configExampleCommand() *cobra.Command {
 	var short bool
 	cmd := &cobra.Command{
 		Use:   "example",
-		Short: "Print a complete configuration with a comment on every field",
-		Example: `  subak config example --short > subak.yaml
-  subak config example | less`,
-		Args: cobra.NoArgs,
+		Short: "Print a reference file with a comment on every field",
+		Long: `Print a file that shows and explains every field. It is for looking things up.
+To get a short file that does your job, run "subak init".`,
+		Example: `  subak config example | less`,
+		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			text := config.Example()
 			if short {
@@ -175,12 +171,7 @@ func (p *program) configPrintCommand() *cobra.Command {
 		Short: "Print the effective configuration, secrets redacted",
 		Long: `Print the configuration that results from the files, the environment and the
 flags, with defaults filled in and secrets redacted.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(p.files(args)) == 0 {
-				return errNoConfig
-			}
-			return nil
-		},
+		Args: p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.LoadShared(p.files(args), p.env, cmd.Flags())
 			if err != nil {
@@ -189,7 +180,7 @@ flags, with defaults filled in and secrets redacted.`,
 			return p.printConfig(cfg)
 		},
 	}
-	config.AddFlags(cmd.Flags())
+	p.withFields(cmd, "node")
 	return p.withJSON(cmd)
 }
 

@@ -58,7 +58,7 @@ The demo picks free ports and leaves no processes or files behind.`,
 	cmd.Flags().BoolVar(&short, "short", false, "run in a third of the time")
 	cmd.Flags().BoolVar(&changes, "changes", false, "change budget, classes and nodes under load, in place of floods and a crash")
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 1, "random seed of the load generator")
-	cmd.Flags().Int64Var(&o.Limit, "limit", 0, "the budget in requests/s; the load grows with it (default: what this machine carries, at most 1000)")
+	cmd.Flags().Var((*perSecond)(&o.Limit), "limit", "the `RATE` of the budget; the load grows with it (default: what this machine carries, at most 1000/s)")
 	cmd.Flags().BoolVar(&tokens, "tokens", false, "share a provider's requests and tokens among teams, in place of floods and a crash")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "changes")
 	cmd.MarkFlagsMutuallyExclusive("tokens", "limit")

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -19,9 +18,8 @@ type examined struct {
 
 func (p *program) doctorCommand() *cobra.Command {
 	a := &asker{program: p}
-	var files []string
 	cmd := &cobra.Command{
-		Use:   "doctor",
+		Use:   "doctor [FILE...]",
 		Short: "Diagnose a node's configuration, machine and network",
 		Long: `Check the configuration, the machine and the network: whether the seeds answer
 over UDP and TCP, and whether peers can reach the address that this node
@@ -35,18 +33,14 @@ then see a node called NAME.doctor, which gets no share.
 The exit code is 1 if any check says FAIL. It is only a warning if no peer is up
 before the first start, or if a running node has not received any request.`,
 		Example: `  subak doctor --config /etc/subak.yaml --node ams`,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			names := p.files(files)
-			if len(names) == 0 {
-				return &failure{exitUsage, errNoConfig, "pass --config FILE or set " + config.EnvConfig}
-			}
-			cfg, err := config.Load(names, p.env, cmd.Flags())
+		Args:    p.needsFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, err := config.Load(p.files(args), p.env, cmd.Flags())
 			if err != nil {
 				return a.printChecks(doctor.Faults(err))
 			}
 			opts := doctor.Options{Admin: cmp.Or(a.address, a.getenv(config.EnvAdmin))}
-			if opts.Token, err = a.token(); err != nil {
+			if opts.Token, err = a.token(""); err != nil {
 				return err
 			}
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
@@ -54,11 +48,9 @@ before the first start, or if a running node has not received any request.`,
 			})
 		},
 	}
-	flags := cmd.Flags()
-	flags.StringArrayVarP(&files, "config", "c", nil, "configuration file; a later one overrides an earlier one (env "+config.EnvConfig+")")
-	flags.StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin address, if it is not admin.listen (env %s)", config.EnvAdmin))
-	flags.StringVar(&a.tokenFile, "token-file", "", fmt.Sprintf("file with the node's admin token, if it is not admin.token_file (env %s)", config.EnvTokenFile))
-	config.AddFlags(flags)
+	a.withAddress(cmd)
+	a.withToken(cmd)
+	p.withFields(cmd, "node")
 	return p.withJSON(cmd)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,11 +16,14 @@ import (
 // that fails gives a reason while one that hangs does not.
 const healthTimeout = 2 * time.Second
 
+// healthPoll is the pause between two questions of --wait.
+const healthPoll = 200 * time.Millisecond
+
 // healthCommand is the probe for images that have no HTTP client.
 func (p *program) healthCommand() *cobra.Command {
 	a := &asker{program: p}
-	var files []string
-	var live bool
+	var live, wait bool
+	var waitMax time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Exit with 0 if a node is ready (for container health checks)",
@@ -39,38 +41,41 @@ The node's address is the first of: --admin, admin.listen in the --config file,
   HEALTHCHECK --start-period=10s CMD ["subak", "health", "--live"]     in a Dockerfile`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.locate(files); err != nil {
-				return err
-			}
-			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error { return a.probe(ctx, c, live) })
+			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
+				if wait {
+					awaitHealth(ctx, c, live, waitMax)
+				}
+				return a.probe(ctx, c, live)
+			})
 		},
 	}
+	p.withConfig(cmd)
+	a.withAddress(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&a.address, "admin", "", fmt.Sprintf("the node's admin address, HOST:PORT or unix:/PATH (env %s)", config.EnvAdmin))
-	flags.StringArrayVarP(&files, "config", "c", nil, "configuration file to read the admin address from (env "+config.EnvConfig+")")
 	flags.BoolVar(&live, "live", false, "check liveness instead of readiness")
-	flags.DurationVar(&a.timeout, "timeout", healthTimeout, "how long to wait for the answer")
+	flags.BoolVar(&wait, "wait", false, "wait until the node runs and passes the check; fail after --wait-max")
+	flags.DurationVar(&waitMax, "wait-max", 30*time.Second, "time limit of --wait")
+	flags.DurationVar(&a.timeout, "timeout", healthTimeout, "how long to wait for an answer")
 	return p.withJSON(cmd)
 }
 
-// locate reads the admin address from the configuration, unless a source with higher
-// precedence gives it.
-func (a *asker) locate(files []string) error {
-	if a.address != "" || len(files) == 0 && a.getenv(config.EnvAdmin) != "" {
-		return nil
+// awaitHealth returns when the node passes the check, or the time is over.
+func awaitHealth(ctx context.Context, c *api.Client, live bool, most time.Duration) {
+	ask := c.Ready
+	if live {
+		ask = c.Live
 	}
-	if files = a.files(files); len(files) == 0 {
-		return nil
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	for ctx.Err() == nil {
+		if ok, _, _ := ask(ctx); ok {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(healthPoll):
+		}
 	}
-	cfg, err := config.LoadShared(files, a.env, nil)
-	if err != nil {
-		return err
-	}
-	a.address = cfg.Admin.Listen.Dial().String()
-	if _, port, err := net.SplitHostPort(a.address); err == nil && port == "0" {
-		return &failure{exitBroken, errors.New("admin.listen has port 0 (any free port), so the node's address is unknown"), "set a port in admin.listen, or pass --admin"}
-	}
-	return nil
 }
 
 // probe prints the node's answer. Every failure exits with 1, the only failure code

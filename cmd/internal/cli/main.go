@@ -44,10 +44,12 @@ const exitCodes = `Exit codes:
 
 // program is the environment and output of one invocation.
 type program struct {
-	env      []string // NAME=VALUE
+	env      []string  // NAME=VALUE
+	in       io.Reader // nil unless a person answers there
 	out, err io.Writer
-	json     bool // --json, of whichever command runs
-	started  bool // a command has begun; errors before that are usage errors
+	json     bool     // --json, of whichever command runs
+	configs  []string // --config, likewise
+	started  bool     // a command has begun; errors before that are usage errors
 }
 
 // Main runs the command line of the process and exits. linked is the version that the
@@ -55,6 +57,9 @@ type program struct {
 func Main(linked string) {
 	buildinfo.Linked = linked
 	p := &program{env: os.Environ(), out: os.Stdout, err: os.Stderr}
+	if isTerminal(os.Stdin) && isTerminal(os.Stderr) {
+		p.in = os.Stdin
+	}
 	os.Exit(p.main(context.Background(), os.Args[1:]))
 }
 
@@ -112,7 +117,7 @@ func (p *program) failure(ran *cobra.Command, err error) *failure {
 		return &failure{exitBroken, fmt.Errorf("%s:\n%w", count(len(faults), "error", "errors"), faults), ""}
 	}
 	if _, ok := errors.AsType[*api.Unreachable](err); ok {
-		return &failure{exitUnreachable, err, "is the node running? give its admin address with --admin HOST:PORT, --admin unix:/PATH or " + config.EnvAdmin}
+		return &failure{exitUnreachable, err, "is the node running? give its file with --config, or its admin address with --admin HOST:PORT, --admin unix:/PATH or " + config.EnvAdmin}
 	}
 	if refused, ok := errors.AsType[*api.Refused](err); ok {
 		return refusal(refused)
@@ -160,20 +165,22 @@ many locations and service classes without a controller. Run one node per
 location; together they never admit more than the budget.
 
 ` + exitCodes,
-		Example: `  subak demo                                  watch five nodes share a budget
-  subak config example > subak.yaml           create a configuration
-  subak run --config subak.yaml --node ams    run a node
-  subak status                                show its state
-  subak apply -f subak.yaml                   change nodes and budgets at run time`,
+		Example: `  subak init                       write a first configuration, and print the next commands
+  subak demo                       watch five nodes share a budget
+  subak run --config subak.yaml    run a node
+  subak status                     show its state
+  subak apply -f subak.yaml        change nodes and budgets at run time`,
 		SilenceErrors:    true,
 		SilenceUsage:     true,
 		PersistentPreRun: func(*cobra.Command, []string) { p.started = true },
 	}
 	root.SetOut(p.out)
 	root.SetErr(p.err)
-	root.AddCommand(p.runCommand(), p.demoCommand(),
-		p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), p.explainCommand(), p.correctCommand(), p.freezeCommand(), p.unfreezeCommand(),
-		p.applyCommand(), p.forgetCommand(), p.changeCommand(), p.simCommand(), p.auditCommand(), p.traceCommand(),
-		p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
+	addGroup(root, "Start", p.initCommand(), p.runCommand(), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
+	addGroup(root, "Watch", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), p.explainCommand())
+	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.correctCommand(), p.freezeCommand(), p.unfreezeCommand())
+	addGroup(root, "Ask what if", p.simCommand(), p.auditCommand(), p.traceCommand())
+	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
+	shortenHelp(root)
 	return root
 }

@@ -50,13 +50,17 @@ token for admin.token_file.`,
 		Example: `  (umask 077; subak keygen > gossip.keys)`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			key := make([]byte, 32)
-			rand.Read(key) // never fails: the program ends if the system has no randomness
-			text := base64.StdEncoding.EncodeToString(key)
+			text := newKey()
 			return p.show(map[string]string{"key": text}, lineOf("%s", text))
 		},
 	}
 	return p.withJSON(cmd)
+}
+
+func newKey() string {
+	key := make([]byte, 32)
+	rand.Read(key) // never fails: the program ends if the system has no randomness
+	return base64.StdEncoding.EncodeToString(key)
 }
 
 // Commands returns the tree of commands, for the reference in the manual.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"os/signal"
 	"syscall"
 
@@ -12,22 +11,11 @@ import (
 	"github.com/subak-io/subak/internal/node"
 )
 
-var errNoConfig = errors.New("no configuration file given")
-
-// files returns the configuration files of a command.
-func (p *program) files(flag []string) []string {
-	if len(flag) == 0 && p.getenv(config.EnvConfig) != "" {
-		return []string{p.getenv(config.EnvConfig)}
-	}
-	return flag
-}
-
 func (p *program) runCommand() *cobra.Command {
-	var files []string
 	var bootstrapFile string
 	var baseline *string
 	cmd := &cobra.Command{
-		Use:   "run",
+		Use:   "run [FILE...]",
 		Short: "Run one node",
 		Long: `Run one node until it receives SIGTERM or SIGINT. It then returns borrowed
 capacity, tells its peers, drains requests and exits. A second signal ends it at once.
@@ -38,16 +26,13 @@ changes. The sections "listeners" and "envoy" change on this node; "nodes" and
 changes nothing, and "subak status" reports it.
 
 Every configuration field outside a list is also a flag and an environment
-variable; "subak config example" explains each one. Flags override the environment,
-which overrides the file.`,
+variable: gossip.listen is --gossip-listen and SUBAK_GOSSIP_LISTEN. Flags override the
+environment, which overrides the file. "subak config example" explains each field.`,
 		Example: `  subak run --config subak.yaml --node ams
   subak run --config subak.yaml --node ams --bootstrap     first start of the whole cluster`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			names := p.files(files)
-			if len(names) == 0 {
-				return &failure{exitUsage, errNoConfig, "pass --config FILE or set " + config.EnvConfig + "; subak config example writes one"}
-			}
+		Args: p.needsFiles,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			names := p.files(args)
 			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }
 			cfg, err := load()
 			if err != nil {
@@ -57,10 +42,10 @@ which overrides the file.`,
 			return untilSignal(cmd.Context(), func(ctx context.Context) error { return startNode(ctx, p, cfg, opts) })
 		},
 	}
-	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "configuration file; a later one overrides an earlier one (env "+config.EnvConfig+")")
-	config.AddFlags(cmd.Flags())
+	p.withFields(cmd, "node", "bootstrap", "watch")
 	baseline = addBaseline(cmd.Flags())
 	cmd.Flags().StringVar(&bootstrapFile, "bootstrap-file", "", "like --bootstrap, but only once this file contains \"true\" and the peers confirm that the cluster is new")
+	fold(cmd, "bootstrap-file")
 	return cmd
 }
 

@@ -3,15 +3,12 @@ package cli
 import (
 	"context"
 	"fmt"
-	"os"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/subak-io/subak/internal/atomicfile"
 	"github.com/subak-io/subak/internal/sim/contest"
@@ -115,11 +112,11 @@ func (p *program) simRunCommand() *cobra.Command {
 		Use:   "run [all | SCENARIO | FILE.yaml]...",
 		Short: "Simulate scenarios or a trace and print what is served",
 		Long: `Print how much of the demand each method of sharing serves. Give scenario names,
-scenario files or "all". To simulate your own traffic, give --trace and --budget.
+scenario files or "all". To simulate your own traffic, give --trace and --config.
 
 A trace is CSV with the columns time, location, class and demand: seconds or dates,
 nodes and classes of the budget, and units per second. An optional column, legit, is
-the legitimate part of the demand. The budget file holds nodes and budgets; a node's
+the legitimate part of the demand. The file needs only nodes and budgets; a node's
 configuration works too. The result is one line for each class; --tables compares
 all methods.
 
@@ -128,25 +125,31 @@ with a changed one. The clients of a lost node go to the others, by weight.`,
 		Example: `  subak sim run all
   subak sim run S3 S5 --method paper,pool-first,revocable --lag 1
   subak sim run mine.yaml --seeds 1
-  subak sim run --trace my.csv --budget subak.yaml
-  subak sim run --trace my.csv --budget subak.yaml --without fra --set-limit 15000/s
+  subak sim run --trace my.csv --config subak.yaml
+  subak sim run --trace my.csv --config subak.yaml --without fra --set-limit 15000/s
   subak sim run all --json > figures.json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// These flags say what the tables hold, or how they are written.
 			s.tables = s.tables || slices.ContainsFunc([]string{"method", "lag", "json", "csv", "markdown", "report"}, cmd.Flags().Changed)
+			if err := s.findBudget(); err != nil {
+				return err
+			}
 			return s.run(cmd.Context(), args)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.methods, "method", "", "methods to compare, such as paper,pool-first (see subak sim methods); default all")
 	f.StringVar(&s.lags, "lag", "1,0", "cycles by which targets lag behind demand: 0, 1 or both")
-	f.Int64Var(&s.limit, "limit", 100_000, "budget of a scenario, per second")
+	s.limit = 100_000
+	f.Var((*perSecond)(&s.limit), "limit", "the `RATE` of a scenario's budget")
 	f.StringVar(&s.topology, "topology", "cities22", "places of a scenario: cities22, five or a .csv of round trips")
 	f.StringVar(&s.trace, "trace", "", "CSV of your own demand")
 	f.StringVar(&s.decimal, "decimal", "", "decimal mark of the trace, point or comma; by default its numbers decide")
 	f.BoolVar(&s.tables, "tables", false, "with --trace, print the tables of all methods instead of the summary")
-	f.StringVar(&s.budget, "budget", "", "file with nodes and budgets for --trace")
-	f.StringVar(&s.budgetName, "budget-name", "", "budget to use, if the file has several")
+	p.withConfig(cmd)
+	f.StringVar(&s.budget, "budget", "", "the budget's `NAME`, if --config has several; without --config, the file")
+	f.StringVar(&s.budgetName, "budget-name", "", "the budget's name, if --budget is the file")
+	fold(cmd, "budget-name")
 	f.StringVar(&s.against, "against", "", "another file with a budget for the same nodes and classes, to compare with")
 	f.StringVar(&s.change.Limit, "set-limit", "", "what if the limit were this, such as 12000/s")
 	f.StringToStringVar(&s.change.Reserve, "set-reserve", nil, "what if classes had these reservations, such as high=70%,low=30%")
@@ -301,7 +304,7 @@ func (s *simRun) plan(args []string) (plan *evaluation.Plan, judged bool, err er
 	}
 	if s.trace != "" || s.budget != "" {
 		if len(args) > 0 || s.trace == "" || s.budget == "" {
-			return nil, false, usage("a trace is played by --trace FILE.csv with --budget FILE.yaml, and without scenarios")
+			return nil, false, usage("a trace is played by --trace FILE.csv with --config FILE.yaml, and without scenarios")
 		}
 		plan.Seeds = []uint64{0}
 		plan.Cases, err = s.recorded()
@@ -382,22 +385,6 @@ func (s *simRun) readScenario(arg string, top topology.Topology) (contention.Sce
 		s.warn(fmt.Sprintf("%s: flood.place: the topology has no place %q, so the flood goes to the place with the largest weight; %s", arg, place, strict.Suggestion(place, top.Names())))
 	}
 	return one, nil
-}
-
-// progress shows a counter on a terminal. tell is nil if there is no terminal.
-func (p *program) progress(what string, quiet bool) (tell func(done, all int), stop func()) {
-	f, ok := p.err.(*os.File)
-	if quiet || !ok || !term.IsTerminal(int(f.Fd())) {
-		return nil, func() {}
-	}
-	started, said := time.Now(), time.Time{}
-	tell = func(done, all int) {
-		if now := time.Now(); now.Sub(said) > 100*time.Millisecond || done == all {
-			said = now
-			fmt.Fprintf(p.err, "\r%s: %d of %d, %s ", what, done, all, now.Sub(started).Round(100*time.Millisecond))
-		}
-	}
-	return tell, func() { fmt.Fprint(p.err, "\r\x1b[K") }
 }
 
 func (s *simRun) print(r *outcome.Report) error {

@@ -127,7 +127,7 @@ func TestWhatCannotBeSimulatedIsSaidWithItsPlaceAndFix(t *testing.T) {
 		{"twice the same", []string{"S1", "S1"}, exitUsage, "two scenarios are called S1"},
 		{"too few cycles", []string{"S1", "--cycles", "2"}, exitUsage, "3 to 1000000 cycles"},
 		{"bad scenario", []string{in("bad.yaml")}, exitBroken, "bad.yaml:2: high.demand"},
-		{"trace alone", []string{"--trace", in("my.csv")}, exitUsage, "with --budget FILE.yaml"},
+		{"trace alone", []string{"--trace", in("my.csv")}, exitUsage, "with --config FILE.yaml"},
 		{"trace and scenario", []string{"S1", "--trace", in("my.csv"), "--budget", in("my.yaml")}, exitUsage, "and without scenarios"},
 		{"what if without a trace", []string{"S1", "--without", "fra"}, exitUsage, "change the budget of a --trace"},
 		{"bad trace", []string{"--trace", in("bad.csv"), "--budget", in("my.yaml")}, exitBroken, `bad.csv: line 10, column 2: location "lhr" is not in the budget file; fix: write one of ams, fra`},

@@ -44,7 +44,7 @@ and five backends or on your own network. The scenarios are:
 
   paper      the price iteration of the source paper, beside the centralized solution
   placement  where the optimum sends the mean demand
-` + scenarios.String() + `  large      the flash crowds on 330 locations and 20 backends; takes about a minute
+` + scenarios.String() + `  large      the flash crowds on 330 locations and 20 backends
 
 The default is all but placement and large. With your own network or a what-if, it is
 placement, steady, flash and half-lost.
@@ -133,12 +133,8 @@ func (s *simSteer) checkFlags() error {
 	return nil
 }
 
-// manyRoutes is the size of a network above which scenarios take minutes, and so run only
-// when they are named. The time grows with the square of the locations.
-const manyRoutes = 50 * 50 * 10
-
 // chosen returns the names of the scenarios to run.
-func (s *simSteer) chosen(args []string, n *network.Network) ([]string, error) {
+func (s *simSteer) chosen(args []string) ([]string, error) {
 	var timed []string
 	for _, one := range routing.Scenarios() {
 		timed = append(timed, one.Name)
@@ -163,9 +159,6 @@ func (s *simSteer) chosen(args []string, n *network.Network) ([]string, error) {
 		return args, nil
 	case s.builtIn():
 		return append(timed, "paper"), nil
-	case len(n.Locations)*len(n.Locations)*len(n.Backends) > manyRoutes:
-		s.warn("a scenario can take minutes on a network of this size, so none is run; to run one, add: flash --seeds 1 --ticks 100")
-		return []string{"placement"}, nil
 	}
 	return []string{"placement", "steady", "flash", "half-lost"}, nil
 }
@@ -179,7 +172,7 @@ func (s *simSteer) simulate(ctx context.Context, r *findings.Report, args []stri
 	if err != nil {
 		return err
 	}
-	names, err := s.chosen(args, changed)
+	names, err := s.chosen(args)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -16,6 +17,22 @@ func (p *program) warn(warnings ...string) {
 	for _, w := range warnings {
 		fmt.Fprintln(p.err, "warning:", w)
 	}
+}
+
+// findBudget leaves the file of a trace's budget in budget, and its name in budgetName.
+func (s *simRun) findBudget() error {
+	files := s.configs
+	if s.trace != "" && s.budget == "" {
+		files = s.files(nil)
+	}
+	switch len(files) {
+	case 0:
+	case 1:
+		s.budget, s.budgetName = files[0], cmp.Or(s.budgetName, s.budget)
+	default:
+		return usage("--config: give the one file that has the nodes and budgets")
+	}
+	return nil
 }
 
 func (s *simRun) readBudget(name string) (*simulate.Budget, error) {

@@ -40,12 +40,12 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 			if len(args) == 0 || !slices.Contains(proxies, args[0]) {
 				return fmt.Errorf("name a proxy first: %s", strings.Join(proxies, ", "))
 			}
-			files = p.files(append(files, args[1:]...))
+			files = p.files(args[1:])
 			switch {
 			case (lua || o.Module != "") && snippet.Module(args[0]) == "":
 				return fmt.Errorf("%s needs no Lua module", args[0])
 			case !lua && len(files) == 0:
-				return fmt.Errorf("%w: pass it as an argument, or set %s", errNoConfig, config.EnvConfig)
+				return p.needsFiles(nil, args[1:])
 			}
 			return nil
 		},
@@ -65,14 +65,13 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVarP(&files, "config", "c", nil, "the node's configuration `FILE`, instead of the argument")
 	f.StringVar(&o.Door, "door", "", "`NAME` of the listener or Envoy door, if several fit")
 	f.StringVar(&o.Domain, "domain", "", "`NAME` of Envoy's domain, if the door has several")
 	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the door (default: where it listens)")
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is gone: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
-	config.AddFlags(f)
+	p.withFields(cmd)
 	return p.withJSON(cmd)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/subak-io/subak/cmd/internal/cli"
+	"github.com/subak-io/subak/internal/config"
 )
 
 func commands() *page {
@@ -27,11 +28,18 @@ func (p *page) command(cmd *cobra.Command) {
 	if cmd.HasAvailableLocalFlags() {
 		p.printf("\n| Flag | Meaning |\n| --- | --- |\n")
 	}
+	ofFields := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(ofFields)
+	hasFields := cmd.Flags().Lookup("bootstrap") != nil
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden {
+		// The flags of the configuration's fields are listed once.
+		if !f.Hidden && (cmd.Name() == "run" || !hasFields || f.Name == "node" || ofFields.Lookup(f.Name) == nil) {
 			p.flag(path, f)
 		}
 	})
+	if hasFields && cmd.Name() != "run" {
+		p.printf("\nIt also takes the flags of [`subak run`](#subak-run) that set fields.\n")
+	}
 
 	below := slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
 	if len(below) > 0 {

@@ -1,5 +1,6 @@
 // Command reference writes the generated pages of docs/reference: configuration fields, commands
-// and metrics. Run it from the top of the repository, as make reference does.
+// and metrics. It also writes the JSON Schema and the OpenAPI description in internal/schemas.
+// Run it from the top of the repository, as make reference does.
 //
 // It has no descriptions of its own. They are the doc comments in internal/config, the commands'
 // help and the metrics' help. Whatever lacks one is an error.
@@ -31,17 +32,19 @@ func generate(root string) (map[string]string, error) {
 	pages := map[string]string{}
 	var faults []error
 	for name, p := range map[string]*page{
-		"configuration": configuration(filepath.Join(root, "internal/config")),
-		"commands":      commands(),
-		"metrics":       metrics(),
+		"docs/reference/configuration.md":    configuration(filepath.Join(root, "internal/config")),
+		"docs/reference/commands.md":         commands(),
+		"docs/reference/metrics.md":          metrics(),
+		"internal/schemas/subak.schema.json": configurationSchema(filepath.Join(root, "internal/config")),
+		"internal/schemas/openapi.json":      openAPI(filepath.Join(root, "internal/api")),
 	} {
-		pages[filepath.Join(root, "docs/reference", name+".md")] = p.text.String()
+		pages[filepath.Join(root, name)] = p.text.String()
 		faults = append(faults, p.faults...)
 	}
 	return pages, errors.Join(faults...)
 }
 
-// page is Markdown in the making, and what went wrong with it.
+// page is a file in the making, and what went wrong with it.
 type page struct {
 	text   strings.Builder
 	faults []error

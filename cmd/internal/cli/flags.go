@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/config"
+)
+
+// This file has the flags that several commands share, so that each means the same in all.
+
+// withConfig adds --config.
+func (p *program) withConfig(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVarP(&p.configs, "config", "c", nil, "the node's configuration `FILE`; a later one overrides an earlier one (env "+config.EnvConfig+")")
+}
+
+// withFields adds --config, and a flag for each field of the configuration. Help lists only
+// those that are named.
+func (p *program) withFields(cmd *cobra.Command, shown ...string) {
+	p.withConfig(cmd)
+	fields := pflag.NewFlagSet("", pflag.ContinueOnError)
+	config.AddFlags(fields)
+	cmd.Flags().AddFlagSet(fields)
+	fields.VisitAll(func(f *pflag.Flag) {
+		if !slices.Contains(shown, f.Name) {
+			fold(cmd, f.Name)
+		}
+	})
+	// These are the fields that people set by flag, so their names alone are too little.
+	for name, meaning := range map[string]string{"node": "the `NAME` of this node: ", "watch": "reload whenever a file changes: "} {
+		fields.Lookup(name).Usage = meaning + fields.Lookup(name).Usage
+	}
+}
+
+// files returns the configuration files of a command: those of --config and the arguments, or
+// else that of the environment.
+func (p *program) files(args []string) []string {
+	files := slices.Concat(p.configs, args)
+	if len(files) == 0 && p.getenv(config.EnvConfig) != "" {
+		return []string{p.getenv(config.EnvConfig)}
+	}
+	return files
+}
+
+// needsFiles checks the arguments of a command that cannot do without a configuration.
+func (p *program) needsFiles(_ *cobra.Command, args []string) error {
+	if len(p.files(args)) == 0 {
+		return &failure{exitUsage, errors.New("no configuration file given"), "pass --config FILE or set " + config.EnvConfig + "; subak init writes one"}
+	}
+	return nil
+}
+
+// perSecond is a flag for a whole number of requests a second, written as a rate or as that number.
+type perSecond int64
+
+func (r *perSecond) Type() string   { return "rate" }
+func (r *perSecond) String() string { return strconv.FormatInt(int64(*r), 10) }
+
+func (r *perSecond) Set(text string) error {
+	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
+		*r = perSecond(n)
+		return nil
+	}
+	amount, err := config.ParseAmount(text)
+	if err != nil {
+		return err
+	}
+	if amount.Unit != config.Requests || amount.Rate%allocator.Unit != 0 {
+		return fmt.Errorf("%s is not a whole number of requests a second, such as 500/s", text)
+	}
+	*r = perSecond(amount.Rate / allocator.Unit)
+	return nil
+}

@@ -1,0 +1,228 @@
+package cli
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/schemas"
+	"github.com/subak-io/subak/internal/starter"
+)
+
+// initer is one `subak init`.
+type initer struct {
+	*program
+	starter.Options
+	force, yes bool
+}
+
+// initialized is the JSON output of init.
+type initialized struct {
+	Written  []string       `json:"written"`
+	Kept     []string       `json:"kept"`
+	Warnings []string       `json:"warnings"`
+	Steps    []starter.Step `json:"steps"`
+}
+
+func (p *program) initCommand() *cobra.Command {
+	n := &initer{program: p, Options: starter.Options{Answers: starter.Answers{}, Free: canListen}}
+	cmd := &cobra.Command{
+		Use:   "init",
+		Short: "Write a first configuration, and print the commands that run it",
+		Long: `Write subak.yaml and a gossip key into this directory, and print what to do next.
+At a terminal, init asks what the flags do not say. Elsewhere it takes the defaults.
+It replaces no file without --force, and never a key. The jobs are:
+
+` + jobList(),
+		Example: `  subak init
+  subak init --nodes 3 --limit 100/s --backend localhost:3000
+  subak init --job per-client --each 5/s --limit 1000/s --nodes 10.0.0.1,10.0.0.2,10.0.0.3`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, q := range starter.Questions() {
+				if f := cmd.Flags().Lookup(q.Name); f.Changed {
+					n.Answers[q.Name] = f.Value.String()
+				}
+			}
+			err := n.run()
+			if m, ok := errors.AsType[*starter.Mistake](err); ok {
+				return &failure{exitUsage, fmt.Errorf("--%s: %s", m.Question, m.What), m.Fix}
+			}
+			return err
+		},
+	}
+	flags := cmd.Flags()
+	flags.SortFlags = false
+	for _, q := range starter.Questions() {
+		flags.String(q.Name, q.Default, q.Help)
+	}
+	flags.BoolVar(&n.Auto, "auto", false, "let further nodes join by starting and leave by stopping (nodes: auto)")
+	flags.BoolVarP(&n.yes, "yes", "y", false, "ask nothing, and take the defaults")
+	flags.BoolVar(&n.force, "force", false, "replace configuration files that exist")
+	return p.withJSON(cmd)
+}
+
+func jobList() string {
+	var lines []string
+	for i, job := range starter.Jobs() {
+		lines = append(lines, fmt.Sprintf("  %d  %-11s %s", i+1, job.Name, job.About))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// canListen tries TCP and UDP, because gossip needs both.
+func canListen(a netip.AddrPort) bool {
+	l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(a))
+	if err != nil {
+		return false
+	}
+	defer l.Close()
+	u, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(a))
+	return err == nil && u.Close() == nil
+}
+
+func (n *initer) run() error {
+	if n.in != nil && !n.yes && !n.json {
+		// Nobody should answer questions in vain.
+		if err := n.mayWrite(starter.SharedFile); err != nil {
+			return err
+		}
+		if err := n.interview(); err != nil {
+			return err
+		}
+	}
+	start, err := starter.New(n.Options)
+	if err != nil {
+		return err
+	}
+	done, err := n.write(start)
+	if err != nil {
+		return err
+	}
+	if n.json {
+		return printJSON(n.out, done)
+	}
+	n.warn(done.Warnings...)
+	page := lineOf("Wrote %s.", strings.Join(done.Written, ", "))
+	if len(done.Kept) > 0 {
+		page.line("Kept %s.", strings.Join(done.Kept, ", "))
+	}
+	for _, step := range done.Steps {
+		page.line("\n%s:\n", step.Purpose)
+		page.each("  ", step.Commands)
+	}
+	return page.writeTo(n.out)
+}
+
+// interview asks each open question until its answer can be used.
+func (n *initer) interview() error {
+	lines, flags := bufio.NewScanner(n.in), maps.Clone(n.Answers)
+	for _, q := range starter.Questions() {
+		if _, given := flags[q.Name]; given || q.Prompt == "" || !n.Answers.Applies(q.Name) {
+			continue
+		}
+		if q.Name == starter.JobName {
+			fmt.Fprintf(n.err, "%s\n\n", jobList())
+		}
+		for {
+			fmt.Fprintf(n.err, "%s [%s]: ", q.Prompt, q.Default)
+			if !lines.Scan() {
+				fmt.Fprintln(n.err)
+				return &failure{exitUsage, errors.New("no answer, so nothing was written"), "answer each question, or pass --yes for the defaults"}
+			}
+			n.Answers[q.Name] = answerTo(q, strings.TrimSpace(lines.Text()))
+			_, err := starter.New(n.Options)
+			m, ok := errors.AsType[*starter.Mistake](err)
+			if !ok || m.Question != q.Name {
+				break // a later answer may mend another mistake
+			}
+			fmt.Fprintf(n.err, "  %s\n  fix: %s\n", m.What, m.Fix)
+		}
+	}
+	fmt.Fprintln(n.err)
+	return nil
+}
+
+// answerTo reads an empty line as the default, and a job's number as its name.
+func answerTo(q starter.Question, text string) string {
+	if text == "" {
+		return q.Default
+	}
+	if number, err := strconv.Atoi(text); err == nil && q.Name == starter.JobName && number >= 1 && number <= len(starter.Jobs()) {
+		return starter.Jobs()[number-1].Name
+	}
+	return text
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func (n *initer) mayWrite(name string) error {
+	if !n.force && exists(name) {
+		return &failure{exitBroken, fmt.Errorf("%s exists already, so nothing was written", name), "run subak init in an empty directory, or replace the file with --force"}
+	}
+	return nil
+}
+
+func (n *initer) write(start *starter.Start) (*initialized, error) {
+	done := &initialized{Kept: []string{}, Warnings: []string{}, Steps: start.Steps}
+	files := append(slices.Clone(start.Files), starter.File{Name: starter.SchemaFile, Text: schemas.Config()})
+	for _, f := range files {
+		if err := n.mayWrite(f.Name); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range start.Secrets {
+		// Running nodes may depend on a key, and a lost one cannot be written again.
+		if exists(name) {
+			done.Kept = append(done.Kept, name)
+			continue
+		}
+		if err := atomicfile.Replace(atomicfile.File{Path: name, Data: []byte(newKey() + "\n")}); err != nil {
+			return nil, &failure{exitBroken, err, "run subak init in a directory that you may write to"}
+		}
+		done.Written = append(done.Written, name)
+	}
+	for _, f := range files {
+		if err := atomicfile.Publish(f.Name, atomicfile.Bytes([]byte(f.Text))); err != nil {
+			return nil, err
+		}
+		done.Written = append(done.Written, f.Name)
+	}
+	done.Warnings = append(done.Warnings, n.warnings(start)...)
+	return done, nil
+}
+
+// warnings are what the first node will say when it starts, and what is left of an earlier cluster.
+func (n *initer) warnings(start *starter.Start) []string {
+	names := []string{start.Files[0].Name}
+	if len(start.Files) > 1 {
+		names = append(names, start.Files[1].Name)
+	}
+	cfg, err := config.Load(names, []string{config.EnvPrefix + "NODE=" + start.First}, nil)
+	if err == nil {
+		_, err = cfg.Secrets()
+	}
+	if err != nil {
+		return []string{err.Error()}
+	}
+	warnings := cfg.Warnings()
+	if cfg.Cluster.DataDir != "" && exists(cfg.Cluster.DataDir) {
+		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", starter.DataDir, starter.SharedFile))
+	}
+	return warnings
+}

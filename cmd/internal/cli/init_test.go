@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+)
+
+func contentOf(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+const machines = "a.example,b.example,c.example"
+
+// answering runs a command at a terminal at which somebody types the text.
+func answering(t *testing.T, typed string, args ...string) result {
+	var out, errs bytes.Buffer
+	code := (&program{in: strings.NewReader(typed), out: &out, err: &errs}).main(t.Context(), args)
+	return result{code, out.String(), errs.String()}
+}
+
+func TestInitAsksWhatTheFlagsLeaveOpenAndAgainAfterAMistake(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if got := answering(t, "2\n", "init", "--nodes", machines); got.code != exitUsage || exists("subak.yaml") || exists("gossip.keys") {
+		t.Fatalf("after half of the answers: %+v", got)
+	}
+	got := answering(t, "2\n600\n600/min\r\n\nlocalhost:3000\n", "init", "--nodes", machines)
+	if got.code != exitOK || strings.Count(got.err, "The limit of all nodes") != 2 || strings.Contains(got.err, "How many") || strings.Contains(got.err, "The header") {
+		t.Fatalf("got %+v", got)
+	}
+	for _, want := range []string{"limit: 600/min, tenants: {each: 10/s}", `"http://localhost:3000"`, "key_file: gossip.keys"} {
+		if text := contentOf(t, "subak.yaml"); !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
+	}
+}
+
+func TestInitReplacesNoFileUnaskedAndNeverAKey(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if got := subak(t, nil, "init", "--nodes", machines); got.code != exitOK || got.err != "" {
+		t.Fatalf("got %+v", got)
+	}
+	key, file := contentOf(t, "gossip.keys"), contentOf(t, "subak.yaml")
+	if info, err := os.Stat("gossip.keys"); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the key: %v, %v", info, err)
+	}
+	got := subak(t, nil, "init", "--nodes", machines, "--limit", "70/s")
+	if got.code != exitBroken || !strings.Contains(got.err, "--force") || contentOf(t, "subak.yaml") != file {
+		t.Errorf("a second time: %+v", got)
+	}
+	if err := os.Mkdir("data", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	got = subak(t, nil, "init", "--nodes", machines, "--limit", "70/s", "--force")
+	if got.code != exitOK || !strings.Contains(contentOf(t, "subak.yaml"), "70/s") || contentOf(t, "gossip.keys") != key ||
+		!strings.Contains(got.out, "Kept gossip.keys") || !strings.Contains(got.err, "data exists") {
+		t.Errorf("with --force: %+v", got)
+	}
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/term"
+)
+
+// How often progress is shown. A terminal has one line that changes; a log gets a new line
+// each time, and none from work that ends soon.
+const (
+	progressOnTerminal = 100 * time.Millisecond
+	progressInLog      = 5 * time.Second
+)
+
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// progress shows a counter on standard error, until stop is called. tell is nil if nobody reads it.
+func (p *program) progress(what string, quiet bool) (tell func(done, all int), stop func()) {
+	if _, ok := p.err.(*os.File); quiet || !ok {
+		return nil, func() {}
+	}
+	if !isTerminal(p.err) {
+		return countAloud(p.err, what+": %d of %d, %s\n", progressInLog)
+	}
+	tell, end := countAloud(p.err, "\r"+what+": %d of %d, %s ", progressOnTerminal)
+	return tell, func() {
+		end()
+		fmt.Fprint(p.err, "\r\x1b[K")
+	}
+}
+
+// countAloud prints by the clock and not by the count, so that one long step is not silent.
+func countAloud(w io.Writer, format string, every time.Duration) (tell func(done, all int), stop func()) {
+	var latest atomic.Pointer[[2]int]
+	var printer sync.WaitGroup
+	started, ticker, ended := time.Now(), time.NewTicker(every), make(chan struct{})
+	printer.Go(func() {
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ended:
+				return
+			case <-ticker.C:
+				if count := latest.Load(); count != nil {
+					fmt.Fprintf(w, format, count[0], count[1], time.Since(started).Round(progressOnTerminal))
+				}
+			}
+		}
+	})
+	return func(done, all int) { latest.Store(&[2]int{done, all}) }, func() {
+		close(ended)
+		printer.Wait()
+	}
+}

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/schemas"
+)
+
+func (p *program) configSchemaCommand() *cobra.Command {
+	return p.printing(schemas.Config, &cobra.Command{
+		Use:   "schema",
+		Short: "Print the JSON Schema of the configuration, for editors",
+		Long: `Print a JSON Schema with which an editor completes, explains and checks fields.
+Save it beside the file, and begin the file with the line
+
+  # yaml-language-server: $schema=subak.schema.json
+
+as "subak init" does. Save it again after an upgrade. The schema knows names and
+kinds of values; "subak config check" also knows how they must fit together.`,
+		Example: "  subak config schema > subak.schema.json",
+	})
+}
+
+func (p *program) openAPICommand() *cobra.Command {
+	return p.printing(schemas.OpenAPI, &cobra.Command{
+		Use:     "openapi",
+		Short:   "Print the OpenAPI description of the admin API",
+		Example: "  subak openapi > openapi.json",
+	})
+}
+
+// printing makes cmd print a text that is JSON, with or without --json.
+func (p *program) printing(text func() string, cmd *cobra.Command) *cobra.Command {
+	cmd.Args = cobra.NoArgs
+	cmd.RunE = func(*cobra.Command, []string) error {
+		_, err := io.WriteString(p.out, text())
+		return err
+	}
+	return p.withJSON(cmd)
+}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/node"
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+const budgets = `
+budgets:
+  - name: api
+    limit: %d/s
+    allowances: [1M/month]
+    tenants: {named: [{name: acme, limit: 50/s, allowances: [1000/day]}]}
+`
+
+// startNodes runs two real nodes with tenants, allowances and steering, and sends one a request.
+func startNodes(t *testing.T) (admin string) {
+	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(service.Close)
+	at, err := rig.FreePorts("127.0.0.1", 6)
+	must(t, err)
+	for name, own := range map[string][]string{"one": at[:3], "two": at[3:]} {
+		cfg, err := config.Parse("subak.yaml", fmt.Appendf(nil, `
+cluster: {name: shop, state: new}
+node: {name: %s}
+nodes: [{name: one}, {name: two}]
+gossip: {listen: %q, seeds: [%q, %q], term: 2s}
+admin: {listen: %q}
+listeners:
+  - {name: web, listen: %q, budget: api, tenant: {header: X-Tenant}, steering: price, backends: [{name: a, url: %q, capacity: 1000/s}]}`+budgets,
+			name, own[0], at[0], at[3], own[1], own[2], service.URL, 100))
+		must(t, err)
+		ended := make(chan error)
+		go func() { ended <- node.Run(t.Context(), cfg, node.Options{Log: slog.New(slog.DiscardHandler)}) }()
+		t.Cleanup(func() { must(t, <-ended) })
+	}
+	patience, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must(t, rig.Await(patience, 50*time.Millisecond, func() bool {
+		return answers("http://"+at[1]+"/readyz", "") && answers("http://"+at[4]+"/readyz", "") && answers("http://"+at[2], "") &&
+			answers("http://"+at[1]+"/v1/history?budget=api", "") && answers("http://"+at[1]+"/v1/tenants", `"refused`)
+	}))
+	return "http://" + at[1]
+}
+
+func answers(url, with string) bool {
+	r, _ := http.NewRequest(http.MethodGet, url, nil)
+	r.Header.Set("X-Tenant", "acme")
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return false
+	}
+	defer answer.Body.Close()
+	body, _ := io.ReadAll(answer.Body)
+	return answer.StatusCode == http.StatusOK && strings.Contains(string(body), with)
+}
+
+func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
+	p := openAPI(root + "/internal/api")
+	doc, err := openapi3.NewLoader().LoadFromData([]byte(p.text.String()))
+	must(t, err)
+	must(t, doc.Validate(t.Context()))
+	for _, schema := range doc.Components.Schemas { // clients must accept new fields, but this test must not
+		schema.Value.AdditionalProperties.Has = new(false)
+	}
+	admin, succeeded := startNodes(t), map[string]bool{}
+	call := func(method, target, body string, want int) {
+		path, _, _ := strings.Cut(target, "?")
+		got := validatedCall(t, &routers.Route{Spec: doc, Path: path, Method: method, PathItem: doc.Paths.Value(path), Operation: doc.Paths.Value(path).GetOperation(method)}, admin+target, body)
+		if succeeded[path] = succeeded[path] || got == http.StatusOK; got != want {
+			t.Errorf("%s %s: got %d, want %d", method, target, got, want)
+		}
+	}
+	change := func(limit int, more string) string {
+		return fmt.Sprintf(`{"file": %q%s}`, fmt.Sprintf(budgets, limit), more)
+	}
+	call("GET", "/v1/explain?budget=api&class=default", "", 200)
+	call("GET", "/v1/explain?budget=none&class=default", "", 404)
+	call("GET", "/v1/history?budget=api", "", 200)
+	call("GET", "/v1/tenants?by=use&top=3", "", 200)
+	call("POST", "/v1/correct", `{"tenant": "acme", "used": 5}`, 200)
+	call("POST", "/v1/apply", change(90, `, "dry_run": true`), 200)
+	call("POST", "/v1/apply", `{"file": "budgets: 1"}`, 400)
+	call("POST", "/v1/promote", "", 409)
+	call("POST", "/v1/apply", change(90, `, "canary": "one", "canary_seconds": 600`), 200)
+	call("POST", "/v1/abandon", "", 200)
+	call("POST", "/v1/apply", change(80, `, "canary": "one", "canary_seconds": 600, "replace": true`), 200)
+	call("POST", "/v1/promote", "", 200)
+	// All others need nothing. A new route that does fails here, and gets a line above.
+	for _, path := range doc.Paths.InMatchingOrder() {
+		for method := range doc.Paths.Value(path).Operations() {
+			if !succeeded[path] {
+				call(method, path, "", 200)
+			}
+		}
+	}
+}
+
+// validatedCall checks a request and its answer against a route, and returns the status.
+func validatedCall(t *testing.T, route *routers.Route, url, body string) int {
+	r, err := http.NewRequestWithContext(t.Context(), route.Method, url, strings.NewReader(body))
+	must(t, err)
+	r.Header.Set("Content-Type", "application/json")
+	options := &openapi3filter.Options{IncludeResponseStatus: true, MultiError: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc}
+	request := &openapi3filter.RequestValidationInput{Request: r, Route: route, Options: options}
+	must(t, openapi3filter.ValidateRequest(t.Context(), request))
+	answer, err := http.DefaultClient.Do(r)
+	must(t, err)
+	defer answer.Body.Close()
+	if kind := answer.Header.Get("Content-Type"); kind == "text/event-stream" { // it never ends
+		options.ExcludeResponseBody = route.Operation.Responses.Status(200).Value.Content.Get(kind) != nil
+	}
+	if err := openapi3filter.ValidateResponse(t.Context(), &openapi3filter.ResponseValidationInput{
+		RequestValidationInput: request, Status: answer.StatusCode, Header: answer.Header, Body: answer.Body, Options: options,
+	}); err != nil {
+		t.Errorf("%s %s: %.2000v", route.Method, url, err)
+	}
+	return answer.StatusCode
+}

@@ -1,0 +1,191 @@
+package main
+
+import (
+	"encoding/json"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/strict"
+)
+
+// object is a JSON object in the making.
+type object = map[string]any
+
+// jsonPage writes a value as a file. Keys are sorted, so the same source gives the same bytes.
+func jsonPage(value object, faults ...error) *page {
+	p := &page{}
+	out := json.NewEncoder(&p.text)
+	out.SetEscapeHTML(false)
+	out.SetIndent("", " ")
+	p.faults = append(faults, out.Encode(value))
+	return p
+}
+
+// fileSchema writes the JSON Schema of the configuration, in draft 7, which editors know best.
+//
+// It must accept every file that loads, because a false alarm teaches people to ignore the
+// editor. So it asks the decoder which spellings a field takes, and leaves the rest to config check.
+type fileSchema struct {
+	comments
+	definitions object
+}
+
+func configurationSchema(dir string) *page {
+	s := fileSchema{readComments(dir), object{
+		"reference": object{"type": "string", "pattern": `\$\{(env|file):[^}]+\}`},
+		"duration":  object{"type": "string", "pattern": `^\s*[-+]?(0|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+)\s*$`},
+	}}
+	root := s.structure(reflect.TypeFor[config.Config](), false)
+	root["$schema"], root["title"] = "http://json-schema.org/draft-07/schema#", "Subak configuration"
+	root["patternProperties"] = object{"^x-": object{"description": "A place for anchors. Subak ignores it."}}
+	root["definitions"] = s.definitions
+	return jsonPage(root)
+}
+
+func definition(name string) object { return object{"$ref": "#/definitions/" + name} }
+
+// always finds the comments of fields that are required without a condition.
+var always = regexp.MustCompile(`Required(\.|, unique)`)
+
+// structure requires fields only in the entries of lists: all others may come from another
+// file, a flag or the environment.
+func (s fileSchema) structure(t reflect.Type, inList bool) object {
+	properties, required := object{}, []string{}
+	for field := range t.Fields() {
+		name := strict.FieldName(field)
+		if name == "" {
+			continue
+		}
+		value, about := s.value(field.Type, false), s.of(t.Name(), field.Name, name)
+		if value["$ref"] != nil { // draft 7 ignores what stands beside $ref
+			value = object{"allOf": []any{value}}
+		}
+		if text, ok := field.Tag.Lookup("default"); ok {
+			value["default"] = asWritten(field.Type, text)
+		}
+		if value["description"], properties[name] = about, value; inList && always.MatchString(about) {
+			required = append(required, name)
+		}
+	}
+	out := object{"type": "object", "properties": properties, "additionalProperties": false}
+	if len(required) > 0 {
+		out["required"] = required
+	}
+	return out
+}
+
+func (s fileSchema) value(t reflect.Type, inList bool) object {
+	switch {
+	case t.Kind() == reflect.Pointer:
+		return s.value(t.Elem(), inList)
+	case strict.IsLeaf(t):
+		return leaf(t)
+	case t.Kind() == reflect.Map:
+		return object{"type": "object", "additionalProperties": s.value(t.Elem(), false)}
+	case t.Kind() == reflect.Slice:
+		list := object{"type": "array", "items": s.value(t.Elem(), true)}
+		if l, ok := reflect.New(t).Interface().(strict.WordOrList); ok {
+			words := slices.DeleteFunc([]string{"auto", "all", "none"}, func(word string) bool { return !l.SetWord(word) })
+			return object{"anyOf": []any{list, object{"enum": words}, definition("reference")}}
+		}
+		return list
+	}
+	name := t.Name()
+	if inList {
+		name += "Entry"
+	}
+	if s.definitions[name] == nil {
+		s.definitions[name] = object{} // a type may contain itself
+		s.definitions[name] = s.structure(t, inList)
+	}
+	return definition(name)
+}
+
+// takes reports whether a field of type t can be written as the text.
+func takes(t reflect.Type, text string) bool {
+	return strict.SetText(reflect.New(t).Elem(), text) == nil
+}
+
+// leaf describes one value. An editor reads 1.2 as a number and false as a boolean, where the
+// decoder sees only their text.
+func leaf(t reflect.Type) object {
+	var forms []any
+	var words []string
+	chooser, chooses := reflect.New(t).Interface().(strict.Chooser)
+	switch {
+	case chooses:
+		words = chooser.Choices()
+	case t.Kind() == reflect.Bool:
+		words = []string{"true", "false"}
+	case t == reflect.TypeFor[time.Duration]():
+		forms = append(forms, definition("duration"), object{"const": 0})
+	case t.PkgPath() == "" && t.Kind() != reflect.String:
+		forms = append(forms, object{"type": "integer"})
+	default:
+		kinds := []string{"string"}
+		if takes(t, "1") {
+			kinds = append(kinds, "number")
+		}
+		if takes(t, "false") {
+			kinds = append(kinds, "boolean")
+		}
+		if !takes(t, "1") && takes(t, "0") {
+			return object{"anyOf": []any{object{"type": kinds}, object{"const": 0}}}
+		}
+		return object{"type": kinds}
+	}
+	if len(words) > 0 {
+		forms = append(forms, spellings(t, words)...)
+	}
+	return object{"anyOf": append(forms, definition("reference"))}
+}
+
+// spellings lists the words of a field for completion, and accepts its other spellings silently.
+func spellings(t reflect.Type, words []string) []any {
+	var offered []any
+	for _, word := range words {
+		offered = append(offered, asWritten(t, word))
+	}
+	forms := []any{object{"enum": offered}}
+	var others []any
+	for _, word := range slices.Concat(words, []string{"true", "false", "yes", "no", "on", "off", "y", "n"}) {
+		for _, text := range []string{word, strings.ToUpper(word[:1]) + word[1:], strings.ToUpper(word)} {
+			if !takes(t, text) {
+				continue
+			}
+			for _, v := range []any{text, asScalar(text)} {
+				if !slices.Contains(offered, v) && !slices.Contains(others, v) {
+					others = append(others, v)
+				}
+			}
+		}
+	}
+	if len(others) > 0 {
+		forms = append(forms, object{"enum": others, "doNotSuggest": true})
+	}
+	return forms
+}
+
+// asWritten is a value of type t as a file has it: a number or boolean only if t is one.
+func asWritten(t reflect.Type, text string) any {
+	if t.Kind() == reflect.String {
+		return text
+	}
+	return asScalar(text)
+}
+
+// asScalar is what a YAML parser makes of a text without quotes.
+func asScalar(text string) any {
+	if text == "true" || text == "false" {
+		return text == "true"
+	}
+	if number, err := strconv.ParseFloat(text, 64); err == nil {
+		return number
+	}
+	return text
+}

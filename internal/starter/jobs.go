@@ -1,0 +1,75 @@
+package starter
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/strict"
+)
+
+// Job is something that a first cluster does. Its texts are templates over [values].
+type Job struct {
+	Name, About string
+	// Asks names the questions that only some jobs have.
+	Asks []string
+	// file is the budgets and the doors.
+	file string
+	// port is where its door listens by default. A door that is for a proxy on the same
+	// machine stays on loopback; a public one takes every address of a machine of its own.
+	port   uint16
+	public bool
+	// purpose says what command does, once the nodes run.
+	purpose, command string
+}
+
+// Jobs returns all jobs. The first is the default.
+func Jobs() []Job {
+	return []Job{
+		proxy("limit", "one limit in front of a service", "", ""),
+		proxy("per-client", "the same, and a limit for each client address", ", tenants: {each: {{.each}}}", "\n    tenant: {client: true}", Each),
+		proxy("fair", "one limit, shared fairly among tenants that a header names", ", tenants: {fair: true}", "\n    tenant: {header: {{.header}}}", Header),
+		beside("nginx", "nginx decides, from quotas that the node assigns", quotaDoor, "subak.conf"),
+		beside("haproxy", "HAProxy decides, from quotas that the node assigns", quotaDoor, "subak.cfg"),
+		beside("caddy", "Caddy asks the node about each request", checkDoor, "subak.caddy"),
+		beside("traefik", "Traefik asks the node about each request", checkDoor, "traefik-subak.yaml"),
+		beside("envoy", "Envoy asks the node about each request", envoyDoor, "envoy-subak.yaml"),
+	}
+}
+
+const (
+	listener  = "listeners:\n  - name: web\n    listen: {{.listen}}\n    budget: api"
+	quotaDoor = listener + "\n    quota: {enabled: true}"
+	checkDoor = listener + "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
+	envoyDoor = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
+)
+
+func budget(more string) string { return "budgets:\n  - {name: api, limit: {{.limit}}" + more + "}\n" }
+
+// proxy is a job in which the node forwards requests itself.
+func proxy(name, about, ofBudget, ofListener string, asks ...string) Job {
+	return Job{
+		Name: name, About: about, Asks: append(asks, Backend), port: 8080, public: true,
+		file:    budget(ofBudget) + listener + "\n    backends: [{url: {{.backend}}}]" + ofListener,
+		purpose: "Send a request. Over the limit it gets 429; 502 means that your service does not answer",
+		command: "curl -i {{.url}}",
+	}
+}
+
+// beside is a job in which the node decides for the proxy of that name.
+func beside(name, about, door, output string) Job {
+	return Job{
+		Name: name, About: about, file: budget("") + door, port: 8081,
+		purpose: "Write the proxy's side. Its first lines say how to include it",
+		command: "subak snippet " + name + " -c " + SharedFile + " > " + output,
+	}
+}
+
+func findJob(name string) (Job, error) {
+	var names []string
+	for _, job := range Jobs() {
+		names = append(names, job.Name)
+	}
+	if i := slices.Index(names, name); i >= 0 {
+		return Jobs()[i], nil
+	}
+	return Job{}, &Mistake{JobName, "there is no job " + quote(name), strict.Suggestion(name, names)}
+}

@@ -1,0 +1,102 @@
+package web
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+// Operation is a route of the API, as its OpenAPI description shows it.
+type Operation struct {
+	Method, Path string
+	// Open says that it needs no token.
+	Open bool
+	// ID is the name of its function in a generated client.
+	ID, Summary string
+	Query       []Parameter
+	// Body and Answer are the types of the JSON. Without Answer, Text is the answer's media type.
+	Body, Answer reflect.Type
+	Text         string
+}
+
+// Parameter is one key of a query.
+type Parameter struct {
+	Name, About      string
+	Required, Number bool
+	Choices          []string
+}
+
+// descriptions says what routes() cannot: the meaning and the types, by path.
+func descriptions() map[string]Operation {
+	const plain = "text/plain"
+	change, frozen := reflect.TypeFor[api.Change](), reflect.TypeFor[api.Frozen]()
+	budget := Parameter{Name: "budget", About: "The name of a budget.", Required: true}
+	oneBudget := Parameter{Name: "budget", About: "Only this budget."}
+	return map[string]Operation{
+		"/healthz": {ID: "getLiveness", Summary: "200 while the decision loop runs, otherwise 503, with the reason", Text: plain},
+		"/readyz":  {ID: "getReadiness", Summary: "200 if the node should get requests, otherwise 503, with the reason", Text: plain},
+		"/metrics": {ID: "getMetrics", Summary: "The metrics, for Prometheus", Text: plain},
+
+		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Answer: reflect.TypeFor[api.Status]()},
+		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Answer: reflect.TypeFor[api.Shares]()},
+		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Answer: reflect.TypeFor[api.Steering]()},
+		"/v1/history":  {ID: "getHistory", Summary: "The last minutes of a budget", Answer: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
+		"/v1/events": {
+			ID: "streamEvents", Summary: "Server-sent events: history (a History) once, then status (a Status) twice a second",
+			Text: "text/event-stream", Query: []Parameter{oneBudget},
+		},
+		"/v1/explain": {ID: "explain", Summary: "Where a share comes from", Answer: reflect.TypeFor[api.Explanation](), Query: []Parameter{
+			budget, {Name: "class", About: "The name of one of its classes.", Required: true}, {Name: "node", About: "Another node than the one that answers."},
+		}},
+		"/v1/tenants": {ID: "getTenants", Summary: "The heaviest tenants, and the allowances", Answer: reflect.TypeFor[api.Tenants](), Query: []Parameter{
+			oneBudget,
+			{Name: "class", About: "Only this class."},
+			{Name: "id", About: "Only this tenant: the first 16 hexadecimal digits of the SHA-256 of its name."},
+			{Name: "by", About: "The order. Default use.", Choices: api.TenantOrders()},
+			{Name: "top", About: fmt.Sprintf("How many tenants of each class, 1 to %d. Default %d.", api.TenantsMax, api.TenantsDefault), Number: true},
+		}},
+
+		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Answer: change, Query: []Parameter{
+			{Name: "epoch", About: "Its epoch, as VERSION-HASH. Default the latest."},
+		}},
+		applyPath:       {ID: "apply", Summary: "Start or plan a change of nodes and budgets", Body: reflect.TypeFor[api.ChangeRequest](), Answer: change},
+		"/v1/promote":   {ID: "promote", Summary: "End a canary's trial, and give the change to all nodes", Answer: change},
+		"/v1/abandon":   {ID: "abandon", Summary: "End a canary's trial, and roll the change back", Answer: change},
+		api.CorrectPath: {ID: "correct", Summary: "Set the count of an allowance", Body: reflect.TypeFor[api.Correction](), Answer: reflect.TypeFor[api.Corrected]()},
+		"/v1/freeze":    {ID: "freeze", Summary: "Turn the kill switch on", Answer: frozen},
+		"/v1/unfreeze":  {ID: "unfreeze", Summary: "Turn the kill switch off", Answer: frozen},
+		"/v1/reach":     {ID: "reach", Summary: "Test whether peers can reach this node", Answer: reflect.TypeFor[api.Reach]()},
+	}
+}
+
+// Operations describes the routes that a server has. It fails if one lacks a description.
+func Operations() ([]Operation, error) {
+	s := &Server{cfg: Config{Gatherer: prometheus.NewRegistry()}, backend: struct{ Backend }{}}
+	return describe(s.routes())
+}
+
+func describe(routes []route) (all []Operation, err error) {
+	unused := descriptions()
+	for _, r := range routes {
+		// The dashboard's files and Go's profiles are no part of the API.
+		if r.scope == public || strings.HasPrefix(r.path, "/debug/") {
+			continue
+		}
+		op, ok := unused[r.path]
+		if !ok {
+			err = errors.Join(err, fmt.Errorf("route %s has no description in internal/web/describe.go", r.path))
+		}
+		delete(unused, r.path)
+		op.Method, op.Path, op.Open = r.method, r.path, r.scope == probe
+		all = append(all, op)
+	}
+	for path := range unused {
+		err = errors.Join(err, fmt.Errorf("%s is described, but is no route", path))
+	}
+	return all, err
+}
