@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/status"
 )
 
 func baselineWorld(t *testing.T, name string, seed uint64) *world {
@@ -104,5 +105,27 @@ func TestBaselineOfNoneIsTheProduct(t *testing.T) {
 	w.run(5 * time.Second)
 	if got := w.hosts[2].percent(); got < 99.5 {
 		t.Errorf("share of the only busy node is %.2f %% of the budget, want at least 99.5", got)
+	}
+}
+
+func TestBaselineNaiveSeesItsExcessInTheTurnThatMakesIt(t *testing.T) {
+	t.Parallel()
+	w := baselineWorld(t, core.BaselineNaive, 6)
+	w.lenient = true
+	w.start()
+	w.run(5 * time.Second)
+	busy, board, seen := w.hosts[2], status.NewBoard(nil), 0
+	busy.load[1] = 20_000
+	w.during = func() {
+		if busy.share() <= busy.base() {
+			return
+		}
+		if s := busy.seenSum(board); s.Share <= s.Limit {
+			t.Fatalf("it enforces %d with a base of %d and no loan, and sees %v of %v", busy.share(), busy.base(), s.Share, s.Limit)
+		}
+		seen++
+	}
+	if w.run(time.Second); seen == 0 {
+		t.Error("it never took more than its base")
 	}
 }

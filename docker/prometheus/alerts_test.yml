@@ -9,6 +9,12 @@ tests:
       - {series: 'budget_limit_rate{budget="origin", pop="fra"}', values: "600x60"}
       - {series: 'budget_share_rate{budget="origin", pop="ams"}', values: "300x20 400x40"}
       - {series: 'budget_share_rate{budget="origin", pop="fra"}', values: "300 400 300x58"}
+      - {series: 'budget_borrowed_rate{budget="origin", pop="ams"}', values: "0x60"}
+      - {series: 'budget_borrowed_rate{budget="origin", pop="fra"}', values: "0x60"}
+      - {series: 'budget_lent_rate{budget="origin", pop="ams"}', values: "0x60"}
+      - {series: 'budget_lent_rate{budget="origin", pop="fra"}', values: "0x60"}
+      - {series: 'budget_taken_over_rate{budget="origin", pop="ams"}', values: "0x60"}
+      - {series: 'budget_taken_over_rate{budget="origin", pop="fra"}', values: "0x60"}
     alert_rule_test:
       - {eval_time: 36s, alertname: SubakOverBudget, exp_alerts: []}
       - {eval_time: 60s, alertname: SubakOverBudget, exp_alerts: []}
@@ -19,6 +25,21 @@ tests:
             exp_annotations:
               summary: "Budget origin: the nodes enforce 700 units/s together, more than its limit"
               description: "This must not happen. Look for two processes of one name (budget_node_alarm), or two clusters that spend one budget; keep the logs and subak status --json of all nodes."
+  - name: a loan that goes back and forth, and that every scrape finds at its borrower, is no alarm
+    interval: 2s
+    input_series:
+      - {series: 'budget_limit_rate{budget="origin", pop="ams"}', values: "600x60"}
+      - {series: 'budget_limit_rate{budget="origin", pop="fra"}', values: "600x60"}
+      - {series: 'budget_share_rate{budget="origin", pop="ams"}', values: "550x60"}
+      - {series: 'budget_share_rate{budget="origin", pop="fra"}', values: "550x60"}
+      - {series: 'budget_borrowed_rate{budget="origin", pop="ams"}', values: "250x60"}
+      - {series: 'budget_borrowed_rate{budget="origin", pop="fra"}', values: "250x60"}
+      - {series: 'budget_lent_rate{budget="origin", pop="ams"}', values: "0x60"}
+      - {series: 'budget_lent_rate{budget="origin", pop="fra"}', values: "0x60"}
+      - {series: 'budget_taken_over_rate{budget="origin", pop="ams"}', values: "0x60"}
+      - {series: 'budget_taken_over_rate{budget="origin", pop="fra"}', values: "0x60"}
+    alert_rule_test:
+      - {eval_time: 76s, alertname: SubakOverBudget, exp_alerts: []}
   - name: a node without peers is told, one that is meant to be alone is not
     interval: 2s
     input_series:

@@ -4,7 +4,7 @@
 package api
 
 import (
-	"slices"
+	"cmp"
 	"time"
 )
 
@@ -47,6 +47,8 @@ type Status struct {
 	Digests int      `json:"digests"`
 	Members []Member `json:"members"`
 	Budgets []Budget `json:"budgets"`
+	// Summary is set only in a page; see [PageQuery].
+	Summary *Summary `json:"summary,omitempty"`
 	// Steering lists the listeners that steer.
 	Steering []SteeredListener `json:"steering,omitempty"`
 	// Dropped counts refused messages and queue overflows, by reason.
@@ -55,10 +57,12 @@ type Status struct {
 	DroppedWords []string `json:"dropped_words,omitempty"`
 }
 
-// Budget returns the budget of a name, or nil.
+// Budget returns the budget of a name or a title, or nil.
 func (s *Status) Budget(name string) *Budget {
-	if at := slices.IndexFunc(s.Budgets, func(b Budget) bool { return b.Name == name }); at >= 0 {
-		return &s.Budgets[at]
+	for i := range s.Budgets {
+		if b := &s.Budgets[i]; b.Name == name || b.ShownName() == name {
+			return b
+		}
 	}
 	return nil
 }
@@ -114,6 +118,8 @@ type Budget struct {
 	BurstSeconds float64 `json:"burst_seconds"`
 	Mode         string  `json:"mode"`
 	Shadow       bool    `json:"shadow"`
+	// Title is BUDGET/NAME for the limit of a tenant, if this node has usage.names. Name has the tenant's id.
+	Title string `json:"title,omitempty"`
 	// PeriodSeconds is the time that the limit was written for, such as 60, or 0 for a second.
 	// It is for display: all rates here are per second.
 	PeriodSeconds int64 `json:"period_s,omitempty"`
@@ -128,7 +134,8 @@ type Budget struct {
 	Target  float64 `json:"target"`
 	Lent    float64 `json:"lent"`     // outstanding bound, not just the newest row
 	Borrow  float64 `json:"borrowed"` // in force now
-	// Sums over the live nodes, in this node's view.
+	// Sums over the live nodes, in this node's view. SumShare counts a loan at its lender, so it
+	// does not depend on the ages of the rows. The cells' shares do, and need not add up to it.
 	SumDemand float64    `json:"sum_demand"`
 	SumShare  float64    `json:"sum_share"`
 	Classes   []Class    `json:"classes"` // this node
@@ -148,6 +155,9 @@ type Budget struct {
 	// Takeover is nil unless the setting is in force for this budget.
 	Takeover *Takeover `json:"takeover,omitempty"`
 }
+
+// ShownName returns what people call the budget.
+func (b *Budget) ShownName() string { return cmp.Or(b.Title, b.Name) }
 
 // ShownUnit returns the unit for [RateWords].
 func (b *Budget) ShownUnit() string { return InPeriod(b.Unit, b.PeriodSeconds) }

@@ -16,7 +16,7 @@ import (
 
 // Bounds on what a node may answer, so that a wrong address cannot fill memory.
 const (
-	maxBody  = 32 << 20 // a status of 10,000 nodes is a few MB
+	maxBody  = 128 << 20 // a whole status of 300 nodes and 1,000 budgets can pass 50 MB
 	maxError = 64 << 10
 )
 
@@ -114,7 +114,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 
 // Members asks for the members in the node's view.
 func (c *Client) Members(ctx context.Context) ([]Member, error) {
-	s, err := c.Status(ctx)
+	s, err := c.Page(ctx, PageQuery{})
 	s.Describe(s.Term())
 	return s.Members, err
 }

@@ -20,13 +20,16 @@ type Tenants struct {
 	Allowances []Allowance   `json:"allowances"`
 }
 
-// TenantClass is the tenants of one fair class. Rates are in units per second.
+// TenantClass is the tenants of one class. Rates are in units per second.
 type TenantClass struct {
 	Budget string `json:"budget"`
 	Class  string `json:"class"`
 	Unit   string `json:"unit"`
 	// PeriodSeconds is as in [Budget].
 	PeriodSeconds int64 `json:"period_s,omitempty"`
+	// RefusalsOnly marks a class with tenants.each that is not fair. It lists only whom this node
+	// has refused most lately, with that rate and the refusals since the tenant is listed.
+	RefusalsOnly bool `json:"refusals_only,omitempty"`
 	// Part is what a busy tenant of weight 1 gets over all nodes; 0 while all demand is met.
 	Part    float64  `json:"part"`
 	Known   int      `json:"known"` // tenants, including those not listed
@@ -40,6 +43,8 @@ type Tenant struct {
 	Name   string  `json:"name,omitempty"` // percent-encoded where it is not plain text
 	Weight float64 `json:"weight"`
 	Limit  float64 `json:"limit,omitempty"` // over all nodes
+	// LimitPeriodSeconds is the time that Limit was written for, or 0 for a second.
+	LimitPeriodSeconds int64 `json:"limit_period_s,omitempty"`
 	// Rate and RefusedRate are recent, and sums over the nodes that report the tenant.
 	Rate        float64 `json:"rate"`
 	RefusedRate float64 `json:"refused_rate"`
@@ -121,4 +126,14 @@ func AmountWords(n int64, unit string) string {
 // RateWords writes a rate per second in the period of the class's limit.
 func (c *TenantClass) RateWords(x float64) string {
 	return RateWords(x, InPeriod(c.Unit, c.PeriodSeconds))
+}
+
+// Of returns the class with the period in which a tenant's rates are shown: that of its own limit,
+// if it has one.
+func (c *TenantClass) Of(t *Tenant) *TenantClass {
+	shown := *c
+	if t.Limit > 0 {
+		shown.PeriodSeconds = t.LimitPeriodSeconds
+	}
+	return &shown
 }

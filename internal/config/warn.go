@@ -48,6 +48,7 @@ func (k *checker) warn() {
 	if len(c.Nodes) > manyNodes {
 		say("%d nodes: each sends its row to all others each tick; above about 300 this is too much", len(c.Nodes))
 	}
+	c.warnSize(say)
 	if len(c.Listeners)+len(c.Envoy) == 0 {
 		say("there are no listeners and no doors for Envoy: this node decides nothing and lends all it has")
 	}

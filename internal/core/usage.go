@@ -142,6 +142,9 @@ func (a *Accounts) Collect(now int64) { a.tenants.Collect(now) }
 // Tenants is [tenants.Tracker.Classes].
 func (a *Accounts) Tenants() []tenants.Class { return a.tenants.Classes() }
 
+// TenantName is [tenants.Tracker.Name].
+func (a *Accounts) TenantName(id epoch.TenantID) string { return a.tenants.Name(id) }
+
 // Allowances is [allowance.Book.Status].
 func (a *Accounts) Allowances(now int64) []allowance.Status { return a.allowances.Status(now) }
 

@@ -26,31 +26,17 @@ type admin struct {
 // facts gathers what the parts know for the status.
 func (n *Node) facts(t loop.Turn) status.Facts {
 	return status.Facts{
-		Turn: t, Config: n.cfg, Gossip: n.gossip, Leaving: n.leaving.Load(), Lineage: n.joining.Words(t.Now), Change: n.changes.Summary(t),
+		Turn: t, Config: n.cfg, File: n.costs, Gossip: n.gossip, Leaving: n.leaving.Load(), Lineage: n.joining.Words(t.Now), Change: n.changes.Summary(t),
 		Alarms: slices.Concat(n.accounts.Alarms(t), n.joining.Alarms(t.Now), n.mishaps.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.doors.Alarms()),
 		Given: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
-			FileDiffers: n.file.Differs(t), Reload: n.file.Status(t), Tenants: n.accounts.InUse(),
+			FileDiffers: n.file.Differs(t), Reload: n.file.Status(t), Tenants: n.accounts.Shown(),
 		},
 	}
 }
 
-func (n *Node) snapshot(t loop.Turn) { n.last.Store(n.board.Status(n.facts(t))) }
-
-// Status returns a snapshot that is at most a second old, unless the loop is stalled.
-// Frequent callers get four new ones a second.
-func (n *Node) Status() api.Status {
-	switch age := time.Since(n.last.Load().Time); {
-	case age >= time.Second:
-		n.calls.Ask(n.snapshot)
-	case age >= statusEvery/2:
-		n.wanted.Store(true)
-	}
-	return *n.last.Load()
-}
-
 func (n *Node) scrape() *status.Scrape {
-	s := &status.Scrape{Status: n.Status()}
+	s := &status.Scrape{Status: n.brief("")}
 	s.Stalls, s.Silent = n.watchdog.stalls.Load(), n.watchdog.silent(n.clock.Now())
 	s.Dropped, s.Limiters = n.drops.Counts(), n.force.Load().budgets
 	_, s.Suspended = n.clock.Jumps()
@@ -59,7 +45,7 @@ func (n *Node) scrape() *status.Scrape {
 
 // Ready implements web.Backend.
 func (n *Node) Ready() (bool, string) {
-	s := n.Status()
+	s := n.brief("")
 	return s.Ready, s.Reason
 }
 

@@ -91,7 +91,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Token: secrets.Token, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return remedy.Listen("admin.listen", err)

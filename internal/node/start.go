@@ -30,6 +30,7 @@ func (n *Node) openCore() error {
 	}
 	n.accounts, err = accounts.Open(accounts.Deps{
 		Config: n.cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Mishaps: n.mishaps, Drops: &n.drops,
+		File:  func() *config.Config { return n.costs },
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load,
 	})
 	if err != nil {

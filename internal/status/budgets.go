@@ -9,15 +9,11 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/usage"
 )
 
 // Units converts a rate for people.
 func Units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
-
-func periodSeconds(b *core.Budget) int64 { return int64(b.Pace().Period / time.Second) }
-
-// shownUnit returns a budget's unit for [api.RateWords].
-func shownUnit(b *core.Budget) string { return api.InPeriod(b.Doc.Unit, periodSeconds(b)) }
 
 // ownCell is this node's entry of a table by class and roster position; a node
 // outside the roster has none.
@@ -35,14 +31,17 @@ func modeName(m allocator.Mode) string {
 	return "pool-first"
 }
 
-func (v *view) budgetStatus(b *core.Budget) api.Budget {
+func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
 	led := v.ledger.Budgets[b.Index]
 	s := api.Budget{
 		Name: b.Name, Unit: b.Doc.Unit, Limit: Units(b.Doc.Spec.Budget), BurstSeconds: b.Pace().Burst.Seconds(),
 		Mode: modeName(b.Doc.Spec.Mode), Shadow: b.Doc.Shadow, Base: Units(led.Base), Ceiling: Units(led.Ceiling),
 		Target: Units(ownCell(b.Total, v.Core.Position(), 0, 1)), Lent: Units(led.Lent), Borrow: Units(led.Borrowed),
-		Loans: []api.Loan{}, Idle: v.idle(b), Takeover: v.takeoverStatus(b), ShedTo: Units(b.ShedTo()),
-		PeriodSeconds: periodSeconds(b), Refills: b.Refills(),
+		SumShare: Units(v.enforced(b)), Idle: v.idle(b), Takeover: v.takeoverStatus(b), ShedTo: Units(b.ShedTo()),
+		PeriodSeconds: v.periods.Seconds(v.File, b), Refills: b.Refills(),
+	}
+	if t := b.Doc.Tenant; t != nil && v.Config.Usage.Names {
+		s.Title = t.Budget + "/" + usage.Printable(t.Name)
 	}
 	if b.LargestCost() > 1 {
 		s.LargestCost = b.LargestCost()
@@ -60,18 +59,26 @@ func (v *view) budgetStatus(b *core.Budget) api.Budget {
 			Borrowed: uint64(counts[k].Borrowed), RefusedRate: Units(b.Refused(v.Now, k, counts)), AdmittedRate: Units(b.Admitted(v.Now, k, counts)),
 		})
 	}
-	v.cells(&s, b)
+	v.cells(&s, b, withCells)
 	return s
 }
 
+// loansOf returns the loans of a budget that the rows show.
+func (v *view) loansOf(b *core.Budget) []ledger.LoanStatus {
+	if v.loans == nil {
+		v.loans = make([][]ledger.LoanStatus, len(v.ledger.Budgets))
+		for _, loan := range v.ledger.Loans {
+			v.loans[loan.Budget] = append(v.loans[loan.Budget], loan)
+		}
+	}
+	return v.loans[b.Index]
+}
+
 // shares estimates each roster node's share from the rows: its ceiling, plus loans in,
-// less loans out. This node's entry is exact.
+// less loans out. This node's entry is exact. They are of different ages; see enforced for their sum.
 func (v *view) shares(b *core.Budget) []float64 {
 	shares := make([]float64, len(b.Total))
-	for _, loan := range v.ledger.Loans {
-		if loan.Budget != b.Index {
-			continue
-		}
+	for _, loan := range v.loansOf(b) {
 		amount := Units(loan.Amount)
 		if i := v.Core.Epoch().Position(loan.From); i >= 0 {
 			shares[i] -= amount
@@ -102,28 +109,26 @@ func repeats(v *ledger.View, class, position int) allocator.Rate {
 	return 0
 }
 
-// cells fills the columns of every roster node and the loans, by the rows seen.
-func (v *view) cells(s *api.Budget, b *core.Budget) {
-	for _, loan := range v.ledger.Loans {
-		if loan.Budget == b.Index {
+// cells adds up the traffic of all roster nodes, by the rows seen. If keep, it also lists each
+// node's figures and the loans.
+func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
+	shares := v.shares(b)
+	nodes, classes := len(b.Total), b.Classes()
+	kept := 1
+	if keep {
+		kept, s.Cells, s.Loans = nodes, make([]api.Location, 0, nodes), []api.Loan{}
+		for _, loan := range v.loansOf(b) {
 			s.Loans = append(s.Loans, api.Loan{From: v.Core.NodeName(loan.From), To: v.Core.NodeName(loan.To), Amount: Units(loan.Amount)})
 		}
 	}
-	shares := v.shares(b)
-	nodes, classes := len(b.Total), b.Classes()
-	figures := make([]float64, 3*nodes*classes) // of all cells in one piece
-	column := func() []float64 {
-		c := figures[:classes:classes]
-		figures = figures[classes:]
-		return c
-	}
-	s.Cells = make([]api.Location, 0, nodes)
+	figures := make([]float64, 3*kept*classes) // of all cells in one piece
 	for i, m := range v.Core.Epoch().Roster {
 		c := api.Location{Node: v.Core.NodeName(m.ID), Live: b.View.Live[i], Ceiling: Units(b.View.Ceilings[i]), Share: shares[i]}
 		if i == v.Core.Position() {
 			c.Ceiling = s.Ceiling
 		}
-		c.Demand, c.Target, c.Refused = column(), column(), column()
+		own := figures[i%kept*3*classes:]
+		c.Demand, c.Target, c.Refused = own[:classes:classes], own[classes:2*classes:2*classes], own[2*classes:3*classes:3*classes]
 		reached := 1.0 // of its target: loans may be on their way, or never come
 		if total := Units(b.ShedTarget(i)); c.Share < total {
 			reached = c.Share / total
@@ -144,20 +149,10 @@ func (v *view) cells(s *api.Budget, b *core.Budget) {
 			s.SumRefused += c.Refused[k]
 			s.SumDemand += demand
 		}
-		s.SumShare += c.Share
-		s.Cells = append(s.Cells, c)
+		if keep {
+			s.Cells = append(s.Cells, c)
+		}
 	}
-}
-
-func (v *view) sum(b *core.Budget) api.Sum {
-	s := api.Sum{Budget: b.Name, Unit: b.Doc.Unit, Limit: Units(b.Doc.Spec.Budget)}
-	for _, share := range v.shares(b) {
-		s.Share += share
-	}
-	for _, demand := range b.View.Demand {
-		s.Demand += Units(demand)
-	}
-	return s
 }
 
 // Shares reads the limiters directly, so it works while the loop is stalled.

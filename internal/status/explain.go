@@ -44,7 +44,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 		Repeats: Units(x.ForRepeats), Tenants: Units(x.ForTenants), Credits: Units(x.Credits),
 		Budget: budgetName, Class: class, Node: c.NodeName(c.Epoch().Roster[i].ID),
 		Demand: Units(x.Demand), Base: Units(x.Base), Kept: Units(x.Kept), Level1: Units(x.InClass), Borrowed: sumOf(x.Borrowed) + sumOf(x.Seized),
-		Lent: Units(x.GivenInClass) + sumOf(x.Lent), Headroom: Units(x.Headroom + x.Insurance), Target: Units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(Units(r), shownUnit(b)) }),
+		Lent: Units(x.GivenInClass) + sumOf(x.Lent), Headroom: Units(x.Headroom + x.Insurance), Target: Units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(Units(r), v.shownUnit(b)) }),
 	}
 	if i == c.Position() {
 		shares := make([]allocator.Rate, b.Classes())
@@ -67,7 +67,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	}
 	if to := b.ShedTo(); to > 0 {
 		e.Words = append(e.Words, fmt.Sprintf("The healthy backends can take only %s, so %s enforces at most %s over all classes.",
-			api.RateWords(Units(to), shownUnit(b)), e.Node, api.RateWords(Units(b.ShedTarget(i)), shownUnit(b))))
+			api.RateWords(Units(to), v.shownUnit(b)), e.Node, api.RateWords(Units(b.ShedTarget(i)), v.shownUnit(b))))
 	}
 	if !b.View.Live[i] {
 		e.Words = append(e.Words, e.Node+" is not live, so its demand is unknown and the figures above are zero.")

@@ -103,7 +103,7 @@ func (v *view) idle(b *core.Budget) (list []api.Idle) {
 		if list[i].Cause == api.CauseChange && len(v.Change.Awaited) > 0 {
 			list[i].Nodes = v.Change.Awaited
 		}
-		list[i].Describe(shownUnit(b), time.Now())
+		list[i].Describe(v.shownUnit(b), time.Now())
 		v.adviseOnAbsence(b, &list[i])
 	}
 	slices.SortStableFunc(list, func(a, b api.Idle) int { return cmp.Compare(b.Rate, a.Rate) })

@@ -91,7 +91,7 @@ func (v *view) outsideWords() string {
 		return not + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE"
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
-	switch _, remedy := v.Core.Silent(v.Now); {
+	switch _, remedy := v.silent(); {
 	case remedy == core.Return:
 		return not + "too few members answer" + v.silentWords()
 	case remedy != core.NobodySilent:
@@ -115,7 +115,7 @@ func (v *view) pendingWords() string {
 
 // silentWords are sentences to append: who is not heard, and what to do. They are empty if all are.
 func (v *view) silentWords() string {
-	names, _ := v.Core.Silent(v.Now)
+	names, _ := v.silent()
 	if names == nil {
 		return ""
 	}
@@ -124,7 +124,7 @@ func (v *view) silentWords() string {
 
 // remedyWords says what to do if the silent nodes are gone, or "" if there are none.
 func (v *view) remedyWords() string {
-	names, remedy := v.Core.Silent(v.Now)
+	names, remedy := v.silent()
 	switch remedy {
 	case core.NobodySilent:
 		return ""

@@ -16,12 +16,14 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/node/loop"
 )
 
@@ -29,6 +31,7 @@ import (
 type Facts struct {
 	loop.Turn
 	Config  *config.Config // as at the start
+	File    *config.Config // as last loaded
 	Gossip  *gossip.Gossip
 	Leaving bool
 	Lineage Lineage
@@ -60,22 +63,29 @@ type Board struct {
 	ledger  ledger.Status // scratch
 	absent  map[ledger.NodeID]absence
 	alarmed map[alarmKey]int64 // when each active alarm was logged last, lease clock
-	said    *bool              // the readiness logged last
+	live    map[string]bool    // the peers that were ever live, and whether they are
+	periods Periods
+	said    *bool // the readiness logged last
 }
 
-// NewBoard returns a board that logs the changes of readiness and alarms.
+// NewBoard returns a board that logs the changes of readiness, alarms and peers.
 func NewBoard(log *slog.Logger) *Board { return &Board{log: log} }
 
 // view is the facts of one turn, with what most answers derive from them. Its methods change nothing.
 type view struct {
 	Facts
-	ledger *ledger.Status
-	absent map[ledger.NodeID]absence
+	ledger  *ledger.Status
+	absent  map[ledger.NodeID]absence
+	periods *Periods
+	// silent is [core.Core.Silent], which is too costly to ask for each budget.
+	silent func() ([]string, core.Remedy)
+	loans  [][]ledger.LoanStatus // by budget; see loansOf
 }
 
 func (b *Board) view(f Facts) *view {
 	f.Core.Ledger().Status(f.Now, &b.ledger)
-	v := &view{Facts: f, ledger: &b.ledger}
+	v := &view{Facts: f, ledger: &b.ledger, periods: &b.periods}
+	v.silent = sync.OnceValues(func() ([]string, core.Remedy) { return f.Core.Silent(f.Now) })
 	b.absent = v.absences(b.absent)
 	v.absent = b.absent
 	return v
@@ -90,10 +100,14 @@ func (b *Board) Watch(f Facts) {
 		b.log.Info("readiness", "ready", ready, "reason", reason)
 	}
 	b.logAlarms(v)
+	b.logPeers(v)
 }
 
-// Status returns a snapshot that the caller may keep.
-func (b *Board) Status(f Facts) *api.Status {
+// AllBudgets is no name of a budget, and stands for all.
+const AllBudgets = "\x00"
+
+// Status returns a snapshot that the caller may keep. Only some budgets have cells and loans.
+func (b *Board) Status(f Facts, withCells func(budget string) bool) *api.Status {
 	v, c, s := b.view(f), f.Core, new(f.Given)
 	s.Time, s.Node, s.Cluster = time.Now(), f.Config.Node.Name, f.Config.Cluster.Name
 	s.TickMillis, s.TermMillis = Millis(f.Config.Gossip.Tick), Millis(f.Config.Gossip.Term)
@@ -114,7 +128,7 @@ func (b *Board) Status(f Facts) *api.Status {
 	v.noteUnheard(s)
 	s.Describe(f.Config.LiveFor())
 	for _, budget := range c.Budgets() {
-		s.Budgets = append(s.Budgets, v.budgetStatus(budget))
+		s.Budgets = append(s.Budgets, v.budgetStatus(budget, withCells(budget.Name)))
 	}
 	s.NoteTakeover()
 	return s

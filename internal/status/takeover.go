@@ -37,7 +37,7 @@ func (v *view) takeoverStatus(b *core.Budget) *api.Takeover {
 	for _, p := range led.Portions(v.Now, b.Index) {
 		t.Portions = append(t.Portions, api.Portion{From: v.Core.NodeName(p.From), To: v.Core.NodeName(p.To), Amount: Units(p.Amount)})
 	}
-	t.Describe(shownUnit(b))
+	t.Describe(v.shownUnit(b))
 	return t
 }
 
@@ -49,7 +49,7 @@ func (v *view) takeoverWords(b *core.Budget, i int) (words []string) {
 	}
 	if has, base := b.View.Ceilings[i], e.Budgets[b.Index].Base[i]; len(t.Words) > 0 && has > 0 && has != base {
 		words = append(words, fmt.Sprintf("The base above includes takeover: over all classes, %s has %s instead of its configured %s.",
-			v.Core.NodeName(e.Roster[i].ID), api.RateWords(Units(has), shownUnit(b)), api.RateWords(Units(base), shownUnit(b))))
+			v.Core.NodeName(e.Roster[i].ID), api.RateWords(Units(has), v.shownUnit(b)), api.RateWords(Units(base), v.shownUnit(b))))
 	}
 	for _, w := range t.Words {
 		words = append(words, w+".")
@@ -85,12 +85,12 @@ func (v *view) adviseOnAbsence(b *core.Budget, idle *api.Idle) {
 	if !idle.Cause.Silent() && idle.Cause != api.CauseStopped {
 		return
 	}
-	switch _, remedy := v.Core.Silent(v.Now); {
+	switch _, remedy := v.silent(); {
 	case remedy == core.Removal:
 		idle.Fix = v.remedyWords()
 		return
 	case v.inMinority() && idle.Cause.Silent():
-		idle.DescribeFromMinority(shownUnit(b), time.Now())
+		idle.DescribeFromMinority(v.shownUnit(b), time.Now())
 	case b.Doc.TakeoverPPM != nil && *b.Doc.TakeoverPPM < allocator.Whole && idle.Cause.Silent():
 		idle.Fix = fmt.Sprintf("Takeover leaves %g%% of a base to its node. %s", float64(allocator.Whole-*b.Doc.TakeoverPPM)/10_000, idle.Fix)
 	}

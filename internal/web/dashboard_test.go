@@ -88,6 +88,8 @@ func TestDashboard(t *testing.T) {
 		{"the dashboard works with a token", testTheDashboardWorksWithAToken},
 		{"a phone needs no sideways scrolling", testAPhoneNeedsNoSidewaysScrolling},
 		{"many nodes and budgets stay usable", testManyNodesAndBudgetsStayUsable},
+		{"a thousand budgets come in pages", testAThousandBudgetsComeInPages},
+		{"labels do not overprint, and views have no hashes", testLabelsAreApartAndViewsHaveNoHashes},
 		{"figures read well", testFiguresReadWell},
 	} {
 		t.Run(c.claim, func(t *testing.T) { c.test(t, chromium) })

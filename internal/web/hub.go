@@ -15,29 +15,32 @@ import (
 // interval: full snapshots of many budgets would dominate an idle node's CPU time. One
 // goroutine (run) samples; request goroutines add and remove streams.
 type hub struct {
-	backend Backend
+	backend source
 	every   time.Duration
 	start   time.Time
 	history *history
 	metrics *metrics
 	nudges  chan struct{} // ask for a sample now; one waiting nudge is enough
 
-	mu         sync.Mutex
-	streams    map[*stream]struct{} // guarded by mu
-	last       api.Status           // newest snapshot; guarded by mu
-	lastMillis int64                // when it was taken; 0 when there is none; guarded by mu
+	mu      sync.Mutex
+	streams map[*stream]struct{} // guarded by mu
 }
 
 const unwatchedEach = 2
 
+// A stream of pages skips a sample for each pageBytesPerSample of its last one, which many nodes
+// make long. It skips at most skipMax in a row, or the dashboard would call its figures old.
+const pageBytesPerSample, skipMax = 32 << 10, 2
+
 // stream is one subscriber. frames is closed when the stream must end; the hub
 // alone closes it, under its lock.
 type stream struct {
-	budget string // whose cells and loans are sent; "" means all
+	selection
+	skip   int // samples; guarded by hub.mu
 	frames chan []byte
 }
 
-func newHub(b Backend, every time.Duration, m *metrics) *hub {
+func newHub(b source, every time.Duration, m *metrics) *hub {
 	return &hub{
 		backend: b,
 		every:   every,
@@ -80,31 +83,30 @@ func (h *hub) nudge() {
 	}
 }
 
-// sample records the present and offers a snapshot to all streams.
+// sample records the present and offers a snapshot to the streams whose turn it is.
 func (h *hub) sample(millis int64) {
-	var st api.Status
-	watched := h.watched()
 	var sums []api.Sum
-	if watched {
-		st = h.backend.Status()
-		sums = st.Sums()
-	} else {
+	frames := map[selection][]byte{} // encoded once per sample
+	due := h.due()
+	for _, s := range due {
+		if frames[s.selection] == nil {
+			st := h.backend.status(s.selection)
+			sums, frames[s.selection] = st.Sums(), frame("status", millis, s.cut(&st))
+		}
+	}
+	if len(due) == 0 {
 		sums = h.backend.Sums()
 	}
 	h.metrics.budgetsDropped.Add(float64(h.history.record(millis, sums)))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.last, h.lastMillis = st, 0
-	if !watched {
-		return
-	}
-	h.lastMillis = millis
-	frames := map[string][]byte{} // by budget asked for: encoded once per sample
-	for s := range h.streams {
-		frame, ok := frames[s.budget]
-		if !ok {
-			frame = statusFrame(millis, &st, s.budget)
-			frames[s.budget] = frame
+	for _, s := range due {
+		if _, open := h.streams[s]; !open {
+			continue
+		}
+		frame := frames[s.selection]
+		if s.paged {
+			s.skip = min(len(frame)/pageBytesPerSample, skipMax)
 		}
 		select {
 		case s.frames <- frame:
@@ -123,27 +125,27 @@ func (h *hub) watched() bool {
 	return len(h.streams) > 0
 }
 
-// latest returns the snapshot last sent to the streams, or else a new one, with its
-// time.
-func (h *hub) latest() (millis int64, _ api.Status) {
+// due returns the streams that get this sample.
+func (h *hub) due() (due []*stream) {
 	h.mu.Lock()
-	millis, st := h.lastMillis, h.last
-	h.mu.Unlock()
-	if millis == 0 {
-		millis, st = h.millis(), h.backend.Status()
+	defer h.mu.Unlock()
+	for s := range h.streams {
+		if s.skip--; s.skip < 0 {
+			s.skip, due = 0, append(due, s)
+		}
 	}
-	return millis, st
+	return due
 }
 
 // subscribe adds a stream, or returns nil when there are too many.
-func (h *hub) subscribe(budget string) *stream {
+func (h *hub) subscribe(sel selection) *stream {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.streams) >= streamsMax {
 		h.metrics.streamsClosed.WithLabelValues("limit").Inc()
 		return nil
 	}
-	s := &stream{budget: budget, frames: make(chan []byte, streamQueue)}
+	s := &stream{selection: sel, frames: make(chan []byte, streamQueue)}
 	h.streams[s] = struct{}{}
 	h.metrics.streams.Inc()
 	return s
@@ -165,26 +167,8 @@ func (h *hub) removeLocked(s *stream) {
 	h.metrics.streams.Dec()
 }
 
-// statusFrame is one server-sent event. Its id is the sample's time, by which
-// the page plots it. With a budget named, the cells and loans of the others are
-// left out: they are most of the bytes and the page shows one budget.
-func statusFrame(millis int64, st *api.Status, budget string) []byte {
-	if budget != "" {
-		slim := *st
-		slim.Budgets = make([]api.Budget, len(st.Budgets))
-		for i, b := range st.Budgets {
-			if b.Name != budget {
-				b.Cells, b.Loans = nil, nil
-			}
-			slim.Budgets[i] = b
-		}
-		st = &slim
-	}
-	return frame("status", millis, st)
-}
-
 // frame encodes one server-sent event; JSON has no raw newlines, so one data
-// line is enough.
+// line is enough. The id is the sample's time, by which the page plots it.
 func frame(event string, id int64, value any) []byte {
 	data, err := json.Marshal(value)
 	if err != nil { // a figure that JSON cannot represent, such as NaN

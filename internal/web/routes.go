@@ -94,10 +94,6 @@ func (s *Server) guarded(rt route) http.Handler {
 	})
 }
 
-func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request) {
-	reply(w, http.StatusOK, s.backend.Status())
-}
-
 func (s *Server) serveShares(w http.ResponseWriter, _ *http.Request) {
 	reply(w, http.StatusOK, s.backend.Shares())
 }
@@ -152,17 +148,17 @@ func (s *Server) serveFreeze(on bool) http.HandlerFunc {
 }
 
 // serveEvents streams the history once, then every snapshot. ?budget=NAME asks
-// for the cells, loans and history of that budget only.
+// for the cells, loans and history of that budget only, and ?limit=N for pages.
 func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
-	var budget string
-	if !name(w, r, "budget", &budget) {
+	sel, ok := selectionOf(w, r)
+	if !ok {
 		return
 	}
 	if r.Method == http.MethodHead {
 		w.Header().Set("Content-Type", "text/event-stream")
 		return
 	}
-	sub := s.hub.subscribe(budget)
+	sub := s.hub.subscribe(sel)
 	if sub == nil {
 		w.Header().Set("Retry-After", "5")
 		fail(w, http.StatusServiceUnavailable, fmt.Sprintf("%d event streams are open already", streamsMax))
@@ -178,7 +174,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		_, err := w.Write(data)
 		return err == nil && control.Flush() == nil
 	}
-	if !send(s.firstFrames(budget)) {
+	if !send(s.firstFrames(sel)) {
 		return
 	}
 	for {
@@ -195,9 +191,9 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 
 // firstFrames starts a new stream: the reconnection delay, the history
 // of the budget asked for (or of all), and the newest snapshot.
-func (s *Server) firstFrames(budget string) []byte {
-	names := []string{budget}
-	if budget == "" {
+func (s *Server) firstFrames(sel selection) []byte {
+	names := []string{sel.Budget}
+	if sel.Budget == "" && !sel.paged {
 		names = s.hub.history.names()
 	}
 	out := []byte("retry: 2000\n\n")
@@ -206,9 +202,8 @@ func (s *Server) firstFrames(budget string) []byte {
 			out = append(out, frame("history", past.Millis[len(past.Millis)-1], past)...)
 		}
 	}
-	millis, st := s.hub.latest()
-	out = append(out, statusFrame(millis, &st, budget)...)
-	return out
+	millis, st := s.hub.millis(), s.hub.backend.status(sel)
+	return append(out, frame("status", millis, sel.cut(&st))...)
 }
 
 // serveProbe answers 200 or 503, with the reason as text.

@@ -21,6 +21,8 @@ func testTenantsAreListedAndExplained(t *testing.T, chromium context.Context) {
 	b.open()
 	b.reads("#tenants tbody", "<b>by use")
 	b.reads("#tenants tbody", "74,040/min")
+	b.reads("#tenants-now", "Over all nodes")
+	b.reads("#tenants-totals", "At ")
 	b.reads("#allowances", "9,000 tokens of 9,000 tokens used today")
 	evaluate[bool](b, `!document.querySelector('#tenants-order button:last-child').click()`)
 	b.reads("#tenants tbody", "<b>by cost")

@@ -59,8 +59,6 @@ func testTroubleIsReported(t *testing.T, chromium context.Context) {
 	} {
 		b.reads(selector, want)
 	}
-	// Shares over the limit in one snapshot may be rows of different age; shares
-	// that stay over it are what this page is for.
 	backend.set(func(s *scripted) {
 		s.edit = func(st *api.Status) { st.Budgets[0].SumShare = 21000 }
 	})

@@ -114,6 +114,9 @@ type Config struct {
 	// Hosts are further names by which browsers and scrapers may reach a server
 	// without a token, besides IP addresses, localhost and the name in Listen.
 	Hosts []string
+	// Brief is Backend.Status with the cells and loans of one budget at least, or of none for "".
+	// It spares a large node the rest. nil means Backend.Status.
+	Brief func(budget string) api.Status
 	// Gatherer is what /metrics shows; nil means no /metrics.
 	Gatherer prometheus.Gatherer
 	// Registerer takes the server's own metrics; nil means they are not shown.
@@ -160,7 +163,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 		return nil, fmt.Errorf("admin: register metrics: %w", err)
 	}
 	s.guard = newGuard(&s.cfg, addr)
-	s.hub = newHub(b, cfg.SampleEvery, &s.metrics)
+	s.hub = newHub(source{b, cfg.Brief}, cfg.SampleEvery, &s.metrics)
 	s.http = &http.Server{
 		Handler:           s.handler(),
 		ReadHeaderTimeout: headerTimeout,

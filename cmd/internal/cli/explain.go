@@ -59,7 +59,7 @@ func (a *asker) explainShare(ctx context.Context, c *api.Client, budget, class, 
 	}
 	// Only the status has the unit. The figures are useful without it.
 	unit := "/s"
-	if s, err := c.Status(ctx); err == nil {
+	if s, err := c.Page(ctx, api.PageQuery{Budget: e.Budget}); err == nil {
 		unit = unitOf(&s, e.Budget)
 	}
 	return explainPage(&e, unit).writeTo(a.out)
@@ -70,7 +70,7 @@ func classOf(ctx context.Context, c *api.Client, budget, named string) (string, 
 	if named != "" {
 		return named, nil
 	}
-	s, err := c.Status(ctx)
+	s, err := c.Page(ctx, api.PageQuery{Budget: budget})
 	if err != nil {
 		return "", err
 	}

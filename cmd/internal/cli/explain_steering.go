@@ -36,7 +36,7 @@ const inUse = 0.02
 
 // namesListener reports whether the node has a steered listener of that name, and no such budget.
 func namesListener(ctx context.Context, c *api.Client, name string) bool {
-	s, err := c.Status(ctx)
+	s, err := c.Page(ctx, api.PageQuery{Budget: name})
 	return err == nil && s.Budget(name) == nil &&
 		slices.ContainsFunc(s.Steering, func(l api.SteeredListener) bool { return l.Name == name })
 }

@@ -19,26 +19,34 @@ import (
 func (p *program) statusCommand() *cobra.Command {
 	a := &asker{program: p}
 	var watch time.Duration
+	var q statusQuery
 	cmd := &cobra.Command{
-		Use:   "status",
+		Use:   "status [BUDGET]",
 		Short: "Show a node's readiness, alarms, budgets and traffic",
 		Long: `Show one node's view of itself, its peers and its budgets. With --watch, repeat
 until Ctrl-C, even while the node does not answer.
+
+Of more than 20 budgets, it sums up all and lists a page; name one to see it in full.
+--json has them all, unless you name a budget or a page.
 
 ` + exitCodes,
 		Example: `  subak status
   subak status --watch          every second
   subak status --watch=10s --json`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q.budget, q.whole = append(args, "")[0], a.json
+			if cmd.Flags().Changed("page") && (q.page < 1 || q.page > pageMax || q.budget != "") {
+				return &failure{exitUsage, fmt.Errorf("--page %d cannot be shown", q.page), "give a page from 1 on, or the name of a budget, but not both"}
+			}
 			if watch != 0 && (watch < watchMin || watch > watchMax) {
 				return &failure{exitUsage, fmt.Errorf("--watch %v is not between %v and %v", watch, watchMin, watchMax), "write --watch for every second, or --watch=5s"}
 			}
 			return a.ask(cmd.Context(), func(ctx context.Context, c *api.Client) error {
 				if watch != 0 {
-					return a.watchStatus(ctx, c, watch)
+					return a.watchStatus(ctx, c, q, watch)
 				}
-				s, err := c.Status(ctx)
+				s, err := q.ask(ctx, c)
 				if err == nil {
 					err = a.printStatus(&s)
 				}
@@ -49,6 +57,7 @@ until Ctrl-C, even while the node does not answer.
 			})
 		},
 	}
+	cmd.Flags().IntVar(&q.page, "page", 0, "which page of many budgets to list, from 1")
 	cmd.Flags().DurationVar(&watch, "watch", 0, "repeat at this interval until Ctrl-C")
 	cmd.Flags().Lookup("watch").NoOptDefVal = "1s"
 	return a.withFlags(cmd)
@@ -64,7 +73,7 @@ const (
 const clearScreen = "\x1b[H\x1b[2J"
 
 // watchStatus prints the status, or the reason why there is none, until ctx ends.
-func (a *asker) watchStatus(ctx context.Context, c *api.Client, every time.Duration) error {
+func (a *asker) watchStatus(ctx context.Context, c *api.Client, q statusQuery, every time.Duration) error {
 	before := ""
 	if f, ok := a.out.(*os.File); ok && term.IsTerminal(int(f.Fd())) && !a.json {
 		before = clearScreen
@@ -72,7 +81,7 @@ func (a *asker) watchStatus(ctx context.Context, c *api.Client, every time.Durat
 	ticks := time.NewTicker(every)
 	defer ticks.Stop()
 	for {
-		s, err := c.Status(ctx)
+		s, err := q.ask(ctx, c)
 		fmt.Fprint(a.out, before)
 		switch {
 		case ctx.Err() != nil:
@@ -103,16 +112,13 @@ func (a *asker) printStatus(s *api.Status) error {
 // verdict turns a status into an exit code. The page has already given the reason.
 func verdict(s *api.Status) error {
 	switch {
-	case s.Epoch.Active && slices.ContainsFunc(s.Budgets, func(b api.Budget) bool { return exceeds(&b) }):
+	case s.Epoch.Active && summaryOf(s).Over.Count > 0:
 		return &failure{code: exitBroken}
 	case !s.Ready:
 		return &failure{code: exitNotReady}
 	}
 	return judged(nil, len(s.Reload.Problems) == 0)
 }
-
-// exceeds allows a thousandth for rounding.
-func exceeds(b *api.Budget) bool { return b.SumShare > b.Limit*1.001 }
 
 func statusPage(s *api.Status) *page {
 	s.Describe(s.Term())
@@ -136,10 +142,7 @@ func statusPage(s *api.Status) *page {
 	p.fact("change", s.Change)
 	p.fact("frozen", frozenWords(s))
 	p.fact("gossip", s.DroppedWords...)
-	for i := range s.Budgets {
-		p.line("")
-		budgetPart(p, &s.Budgets[i])
-	}
+	budgetsPart(p, s)
 	steeringPart(p, s.Steering)
 	return p
 }
@@ -200,34 +203,6 @@ func alarmWords(alarms []api.Alarm) (words []string) {
 	return words
 }
 
-// keptWords says whether any budget is over its limit, by the shares in the
-// node's view.
-func keptWords(s *api.Status) []string {
-	if len(s.Budgets) == 0 {
-		return []string{"none configured"}
-	}
-	var kept, over, words []string
-	for i := range s.Budgets {
-		b := &s.Budgets[i]
-		sum := fmt.Sprintf("%s %s of %s", b.Name, rate(b.SumShare, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
-		if exceeds(b) {
-			over = append(over, sum)
-		} else {
-			kept = append(kept, sum)
-		}
-		if b.Shadow {
-			words = append(words, fmt.Sprintf("SHADOW: budget %s refuses nothing", b.Name))
-		}
-	}
-	switch {
-	case len(over) > 0 && s.Epoch.Active:
-		return append([]string{"BROKEN: the live nodes enforce more than the limit: " + list(over)}, words...)
-	case len(over) > 0:
-		return append([]string{"changing, the new configuration is not in force everywhere yet: " + list(over)}, words...)
-	}
-	return append([]string{"kept: the live nodes enforce " + list(kept)}, words...)
-}
-
 // viewWords says whether the live nodes see the same demand, and names the exceptions.
 func viewWords(s *api.Status) []string {
 	live, listed := 0, 0
@@ -260,12 +235,15 @@ func idleWords(s *api.Status) []string {
 	var words, fixes []string
 	for i := range s.Budgets {
 		for _, idle := range s.Budgets[i].Idle {
-			words = append(words, fmt.Sprintf("%s (budget %s)", idle.Words, s.Budgets[i].Name))
+			words = append(words, fmt.Sprintf("%s (budget %s)", idle.Words, s.Budgets[i].ShownName()))
 			if !slices.ContainsFunc(fixes, func(f string) bool { return strings.HasSuffix(f, idle.Fix) }) {
 				fixes = slices.DeleteFunc(fixes, func(f string) bool { return strings.HasSuffix(idle.Fix, f) })
 				fixes = append(fixes, idle.Fix)
 			}
 		}
+	}
+	if sum := summaryOf(s); sum.Listed < sum.Budgets && sum.Idle.Count > 1 {
+		words = append(words[:min(len(words), 1)], "part of the limit is idle in "+count(sum.Idle.Count, "budget", "budgets"))
 	}
 	return append(api.Few(words, 8), fixes...)
 }
@@ -333,7 +311,10 @@ func budgetPart(p *page, b *api.Budget) {
 		notes += ", SHADOW: refuses nothing"
 		refused = "over the limit but let through"
 	}
-	p.line("BUDGET %s: %s, burst %s, %s", b.Name, rate(b.Limit, unit), span(b.BurstSeconds), notes)
+	if b.Title != "" {
+		notes += "; " + b.Name + " in metrics and subak explain"
+	}
+	p.line("BUDGET %s: %s, burst %s, %s", b.ShownName(), rate(b.Limit, unit), span(b.BurstSeconds), notes)
 	if b.RefusesMore {
 		refused = "or more " + refused + " (ask the busy nodes for exact figures)"
 	}

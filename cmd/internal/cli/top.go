@@ -24,10 +24,11 @@ func (p *program) topCommand() *cobra.Command {
 		Use:   "top [BUDGET [CLASS]]",
 		Short: "List the heaviest tenants, and the allowances",
 		Long: `List the heaviest tenants of each fair class, and how much of each allowance is used.
+Of a class with only tenants.each, list the tenants that this node refuses most.
 
   USE, REFUSED              recent rates over all nodes
   NODES                     how many nodes report the tenant
-  REQUESTS, COST, REFUSALS  this month's totals at the node that you query
+  REQUESTS, COST, REFUSALS  marked HERE: this month's totals at the node that you query
 
 Tenants are shown by id unless the node has usage.names set, because a name may be
 an API key.`,
@@ -128,7 +129,11 @@ func tenantPage(all *api.Tenants) *page {
 func topPage(all *api.Tenants) *page {
 	p := &page{}
 	for i := range all.Classes {
-		p.tenantTable(&all.Classes[i])
+		if c := &all.Classes[i]; c.RefusalsOnly {
+			p.refusedTable(all.Node, c)
+		} else {
+			p.tenantTable(c)
+		}
 	}
 	var rows [][]string
 	for _, a := range all.Allowances {
@@ -145,11 +150,13 @@ func topPage(all *api.Tenants) *page {
 		p.line("No tenants are counted. To count them, give the budget or a class `tenants: {fair: true}`.")
 		return p
 	}
-	p.line("Rates are over all nodes. Totals are those of %s in %s.", all.Node, all.Month)
+	if slices.ContainsFunc(all.Classes, func(c api.TenantClass) bool { return !c.RefusalsOnly }) {
+		p.line("USE and REFUSED are rates over all nodes. Totals marked HERE are those of %s in %s.", all.Node, all.Month)
+	}
 	if !all.Names {
 		p.line("Names are hidden because they may be secrets; set usage.names to show them.")
 	} else if slices.ContainsFunc(all.Classes, lacksNames) {
-		p.line("An id stands for a tenant that has called only other nodes; ask those for its name.")
+		p.line("An id stands for a tenant that calls only nodes that do not give its name; ask one of them.")
 	}
 	return p
 }
@@ -166,7 +173,7 @@ func (p *page) tenantTable(c *api.TenantClass) {
 	p.line("%s / %s: %s, %s", c.Budget, c.Class, count(c.Known, "tenant", "tenants"), load)
 	var rows [][]string
 	for _, t := range c.Tenants {
-		limit := "-"
+		limit, c := "-", c.Of(&t)
 		if t.Limit > 0 {
 			limit = c.RateWords(t.Limit)
 		}
@@ -177,7 +184,20 @@ func (p *page) tenantTable(c *api.TenantClass) {
 		})
 	}
 	if len(rows) > 0 {
-		p.table("  ", []string{">USE", ">REFUSED", ">NODES", ">WEIGHT", ">LIMIT", ">REQUESTS", ">COST", ">REFUSALS", "TENANT"}, rows)
+		p.table("  ", []string{">USE", ">REFUSED", ">NODES", ">WEIGHT", ">LIMIT", ">REQUESTS HERE", ">COST HERE", ">REFUSALS HERE", "TENANT"}, rows)
+	}
+	p.line("")
+}
+
+// refusedTable writes a class that is not fair.
+func (p *page) refusedTable(node string, c *api.TenantClass) {
+	p.line("%s / %s: %s has refused %s; for their use and other nodes, set tenants.fair", c.Budget, c.Class, node, count(c.Known, "tenant", "tenants"))
+	var rows [][]string
+	for _, t := range c.Tenants {
+		rows = append(rows, []string{c.RateWords(t.RefusedRate), number(float64(t.Total.Refusals)), cmp.Or(t.Name, t.ID)})
+	}
+	if len(rows) > 0 {
+		p.table("  ", []string{">REFUSED HERE", ">REFUSALS HERE", "TENANT"}, rows)
 	}
 	p.line("")
 }

@@ -23,6 +23,8 @@ type Tag uint8
 const (
 	Allowances Tag = 1 + iota
 	Usage
+	NameQuestions
+	NameAnswers
 )
 
 const (

@@ -62,6 +62,16 @@ func (t *Tracker) Classes() []Class {
 	return all
 }
 
+// Name returns the name of a tenant that has called this node lately, or "".
+func (t *Tracker) Name(id epoch.TenantID) string {
+	for _, c := range t.classes {
+		if x := c.known[id]; x != nil && x.name != "" {
+			return x.name
+		}
+	}
+	return ""
+}
+
 // shownLevel leaves out a level beyond the budget. That arises where other budgets keep the
 // tenants from using this one.
 func (c *class) shownLevel() float64 {

@@ -33,7 +33,8 @@ import (
 
 // Deps is what the accounts need of their node.
 type Deps struct {
-	Config  *config.Config // as at the start
+	Config  *config.Config        // as at the start
+	File    func() *config.Config // as last loaded; loop only
 	Log     *slog.Logger
 	Now     func() int64 // lease clock
 	Calls   loop.Calls
@@ -55,12 +56,15 @@ type Accounts struct {
 	totals  *totals
 	courier *courier
 	counts  counts
+	names   names
+	periods status.Periods // loop only
+	bounded bool           // some class has only tenants.each; loop only
 }
 
 // Open reads what former lives have counted. The data directory must be locked. Close the
 // accounts even after an error.
 func Open(deps Deps) (*Accounts, error) {
-	a := &Accounts{deps: deps, begun: make(chan struct{}, 1), totals: openTotals(deps), counts: counts{cfg: deps.Config}}
+	a := &Accounts{deps: deps, begun: make(chan struct{}, 1), totals: openTotals(deps), counts: counts{cfg: deps.Config}, names: names{deps: deps}}
 	a.courier = newCourier(deps, a.totals)
 	if !deps.hasDisk() {
 		return a, nil
@@ -70,6 +74,9 @@ func Open(deps Deps) (*Accounts, error) {
 
 // InUse reports whether any budget in force has a fair class or an allowance.
 func (a *Accounts) InUse() bool { return a.on.Load() }
+
+// Shown reports whether Tenants has anything to show. Loop only.
+func (a *Accounts) Shown() bool { return a.InUse() || a.bounded }
 
 // ForCore connects a new core. A provisional one saves nothing.
 func (a *Accounts) ForCore(provisional bool) core.Usage {
@@ -87,6 +94,8 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 // Follow takes note of a new core, or of its new budgets.
 func (a *Accounts) Follow(t loop.Turn) {
 	t.Core.Parcels().Handle(parcel.Usage, a.courier.receive)
+	a.names.listen(t)
+	a.bounded = slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return boundsTenants(t.Now, b) })
 	on := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return len(b.Divisions) > 0 || b.Allowance() != nil })
 	if a.on.Store(on); on {
 		select {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/api"
@@ -19,11 +18,12 @@ import (
 // Tenants implements web.Backend. The loop only copies the figures.
 func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
-	periods := map[string]time.Duration{}
+	var refused []api.TenantClass
+	periods := map[string]int64{}
 	allowances, err := loop.Answer(a.deps.Calls, func(t loop.Turn) ([]api.Allowance, error) {
-		classes = t.Core.Accounts().Tenants()
+		classes, refused = t.Core.Accounts().Tenants(), a.refusedTenants(t, q)
 		for _, b := range t.Core.Budgets() {
-			periods[b.Name] = b.Pace().Period
+			periods[b.Name] = a.periods.Seconds(a.deps.File(), b)
 		}
 		return a.allowances(t), checkNames(t, q)
 	})
@@ -35,21 +35,53 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	all.Allowances = slices.DeleteFunc(allowances, func(x api.Allowance) bool {
 		return !selects(q.Budget, x.Budget) || x.Tenant != "" && !selects(q.ID, x.Tenant)
 	})
+	unnamed := map[epoch.TenantID]string{} // and a node that it calls
 	for _, c := range classes {
 		if !selects(q.Budget, c.Budget) || !selects(q.Class, c.Name) {
 			continue
 		}
 		shown := a.tenantClass(&c, book.Classes[usage.Class{Budget: c.Budget, Name: c.Name}], q)
-		shown.PeriodSeconds = int64(periods[c.Budget] / time.Second)
+		shown.PeriodSeconds = periods[c.Budget]
+		for i := range shown.Tenants {
+			t := &shown.Tenants[i]
+			id, _ := epoch.ParseID(t.ID)
+			x := c.Tenants[id]
+			if t.LimitPeriodSeconds = periods[x.LimitName]; all.Names && t.Name == "" && len(x.Places) > 0 {
+				unnamed[id] = x.Places[0].Node
+			}
+		}
 		if id, one := epoch.ParseID(q.ID); one {
 			if len(shown.Tenants) == 0 {
 				continue
 			}
-			shown.Tenants[0].Words = tenantWords(&all, &shown, c.Tenants[id])
+			shown.Tenants[0].Words = tenantWords(&all, shown.Of(&shown.Tenants[0]), c.Tenants[id])
 		}
 		all.Classes = append(all.Classes, shown)
 	}
+	a.nameFromPeers(all.Classes, unnamed)
+	for _, c := range refused {
+		if a.keepTop(&c, "refusals", q.Top); q.ID != "" {
+			if len(c.Tenants) == 0 {
+				continue
+			}
+			c.Tenants[0].Words = refusedWords(all.Node, &c)
+		}
+		all.Classes = append(all.Classes, c)
+	}
 	return all, nil
+}
+
+// nameFromPeers fills in the names that only other nodes know.
+func (a *Accounts) nameFromPeers(classes []api.TenantClass, nodeOf map[epoch.TenantID]string) {
+	a.names.fetch(nodeOf)
+	for _, c := range classes {
+		for i := range c.Tenants {
+			if t := &c.Tenants[i]; t.Name == "" {
+				id, _ := epoch.ParseID(t.ID)
+				t.Name = a.shownName(t.ID, a.names.of(id))
+			}
+		}
+	}
 }
 
 func selects(wanted, name string) bool { return wanted == "" || wanted == name }
@@ -83,12 +115,17 @@ func (a *Accounts) tenantClass(c *tenants.Class, accounts usage.Accounts, q api.
 			out.Tenants = append(out.Tenants, t)
 		}
 	}
-	slices.SortFunc(out.Tenants, func(x, y api.Tenant) int { return cmp.Or(compareTenants(&y, &x, q.By), cmp.Compare(x.ID, y.ID)) })
-	out.Tenants = out.Tenants[:min(len(out.Tenants), q.Top)]
-	for i := range out.Tenants {
-		out.Tenants[i].Name = a.shownName(out.Tenants[i].ID, out.Tenants[i].Name)
-	}
+	a.keepTop(&out, q.By, q.Top)
 	return out
+}
+
+// keepTop keeps the first tenants of an order, and hides their names unless they may be shown.
+func (a *Accounts) keepTop(c *api.TenantClass, by string, top int) {
+	slices.SortFunc(c.Tenants, func(x, y api.Tenant) int { return cmp.Or(compareTenants(&y, &x, by), cmp.Compare(x.ID, y.ID)) })
+	c.Tenants = c.Tenants[:min(len(c.Tenants), top)]
+	for i := range c.Tenants {
+		c.Tenants[i].Name = a.shownName(c.Tenants[i].ID, c.Tenants[i].Name)
+	}
 }
 
 // shownName is the only way by which a tenant's name reaches the admin interface.

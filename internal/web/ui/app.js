@@ -23,7 +23,6 @@ const state = {
   heard: 0, // performance.now() of the newest data
   problem: '', // why the stream is down
   lost: false, // whether the page shows that it has lost the node
-  watch: new verdict.Watch(),
 };
 
 const plot = new Plot(byId('plot'), byId('plot-legend'));
@@ -39,7 +38,6 @@ const stream = new Stream({
     keep(status);
     state.heard = performance.now();
     state.problem = '';
-    state.watch.update(status.budgets ?? []);
     const b = current();
     if (b) plot.samples.add({ t: millis, limit: b.limit, share: b.sum_share, demand: b.sum_demand });
     render();
@@ -70,14 +68,17 @@ function choose(budget) {
   }
   state.budget = budget;
   history.replaceState(null, '', `#${new URLSearchParams({ budget })}`);
-  stream.open(budget);
+  follow();
 }
 
-// start fetches the status once, to learn the budgets' names and whether a token is
+const follow = () => stream.open({ ...budgets.page, budget: state.budget });
+
+// start fetches the status once, to learn which budget to show and whether a token is
 // needed.
 async function start() {
+  const wanted = (new URLSearchParams(location.hash.slice(1)).get('budget') ?? '').slice(0, 256);
   try {
-    keep(await get('v1/status'));
+    keep(await get('v1/status', { ...budgets.page, budget: wanted }));
   } catch (error) {
     if (error instanceof Refused && error.status === 401) {
       askToken(token.get() ? 'This token is not accepted.' : '');
@@ -94,7 +95,6 @@ async function start() {
   byId('sign-out').hidden = !token.get();
   state.heard = performance.now();
   const all = (state.status.budgets ?? []).map((b) => b.name);
-  const wanted = new URLSearchParams(location.hash.slice(1)).get('budget');
   choose(all.includes(wanted) ? wanted : all[0] ?? '');
   render();
 }
@@ -123,7 +123,7 @@ function render() {
   text(byId('foot').firstElementChild, `Subak ${name(s.version)} \u00b7 all figures as seen by ${name(s.node)}`);
   byId('links').hidden = Boolean(token.get()); // a plain link cannot carry the token
   showFrozen(s);
-  budgets.show(s.budgets ?? [], state.budget, choose);
+  budgets.show(s, state.budget, choose);
   tenants.show(s, state.budget);
   members.show(s.members ?? [], s.term_ms || 3000);
   const b = current();
@@ -131,11 +131,12 @@ function render() {
   node.show(s, b);
   steering.show(s);
   if (!b) return;
-  text(byId('plot-title'), `${name(b.name)}: shares and demand`);
+  text(byId('plot-title'), `${name(b.title ?? b.name)}: shares and demand`);
   text(byId('plot-note'), `${b.refills ? 'Demand is what nodes ask for to refill their buckets, not the traffic' : 'Demand leaves out most repeats of refused requests'}. Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
   plot.unit = b.unit;
   plot.most = b.refills ? 3 : Infinity; // a few large calls at once would flatten all lines
   plot.draw();
+  if (!b.cells) return; // they come with this budget's stream
   heat.draw(b, s.node);
   flow.draw(byId('flow'), b.loans ?? [], b.unit);
 }
@@ -144,7 +145,7 @@ function render() {
 function showVerdict() {
   const s = state.status;
   if (!s) return;
-  const judged = verdict.judge(s, state.watch.exceeded(), current());
+  const judged = verdict.judge(s, current());
   const shown = state.lost ? verdict.outdated(judged) : judged;
   verdict.show(shown);
   document.title = `${{ ok: '\u2713', idle: '?', warn: '!', bad: '\u2717' }[shown.level]} ${name(s.node)} \u00b7 Subak`;
@@ -188,7 +189,7 @@ function confirmFreeze() {
   byId('confirm-text').textContent = frozen
     ? `${name(state.status.node)} will lend and borrow again.`
     : `${name(state.status.node)} will stop lending and borrowing, and use only its own base` +
-      `${b ? ` (${rate(b.base, b.unit)} of ${name(b.name)})` : ''} until unfrozen. The other nodes keep sharing. Requests above the base are refused here.`;
+      `${b ? ` (${rate(b.base, b.unit)} of ${name(b.title ?? b.name)})` : ''} until unfrozen. The other nodes keep sharing. Requests above the base are refused here.`;
   byId('confirm-error').textContent = '';
   byId('confirm-yes').textContent = frozen ? 'Unfreeze' : 'Freeze';
   byId('confirm').showModal();
@@ -212,6 +213,7 @@ segments(byId('plot-span'), [['60000', '1 min'], ['300000', '5 min']], '300000',
 segments(byId('plot-zoom'), [['all', 'Fit demand'], ['limit', 'Fit limit']], 'all', (v) => { plot.fit = v === 'limit'; plot.draw(); });
 segments(byId('heat-metric'), METRICS, heat.metric, (v) => { heat.metric = v; render(); });
 segments(byId('heat-order'), [['roster', 'Roster order'], ['high', 'Highest first']], heat.order, (v) => { heat.order = v; render(); });
+budgets.listen(follow);
 byId('freeze').addEventListener('click', confirmFreeze);
 byId('confirm-no').addEventListener('click', () => byId('confirm').close());
 byId('confirm-yes').addEventListener('click', doFreeze);

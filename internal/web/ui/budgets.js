@@ -1,12 +1,42 @@
-// The list of budgets: one button each, with the limit against the sums.
+// The list of budgets: one button each, with the limit against the sums. Of many budgets it
+// shows a page, with a search by name.
 
 import { byId, el, keyed, text, attr } from './dom.js';
-import { name, shortRate } from './format.js';
+import { grouped, name, shortRate } from './format.js';
+
+// page is the query for the budgets that are listed.
+export const page = { limit: 24, offset: 0, match: '' };
+
+// listen calls changed whenever page has changed.
+export function listen(changed) {
+  const turn = (pages) => {
+    page.offset = Math.max(0, page.offset + pages * page.limit);
+    changed();
+  };
+  byId('budgets-back').addEventListener('click', () => turn(-1));
+  byId('budgets-next').addEventListener('click', () => turn(1));
+  let typing;
+  byId('budgets-match').addEventListener('input', (e) => {
+    clearTimeout(typing);
+    typing = setTimeout(() => {
+      Object.assign(page, { offset: 0, match: e.target.value.trim() });
+      changed();
+    }, 200);
+  });
+}
+
+function showPages({ budgets, matching, offset, listed }) {
+  byId('budgets-pages').hidden = budgets <= page.limit && !page.match && !offset;
+  text(byId('budgets-range'), listed ? `${grouped(offset + 1)} to ${grouped(offset + listed)} of ${grouped(matching)}` : 'none');
+  byId('budgets-back').disabled = offset === 0;
+  byId('budgets-next').disabled = offset + listed >= matching;
+}
 
 // show draws the list when there is a choice; choose is called with a name.
-export function show(budgets, chosen, choose) {
-  byId('budget-list').hidden = budgets.length < 2;
-  keyed(byId('budgets'), budgets, (b) => b.name,
+export function show({ budgets, summary }, chosen, choose) {
+  byId('budget-list').hidden = summary.budgets < 2;
+  showPages(summary);
+  keyed(byId('budgets'), budgets.slice(0, summary.listed), (b) => b.name,
     (b) => {
       const button = el('button', { type: 'button', class: 'budget' },
         el('span', { class: 'budget-name' }),
@@ -19,8 +49,8 @@ export function show(budgets, chosen, choose) {
       // The track is 1.25 limits long, so that an excess has room to show.
       const at = (v) => Math.max(0, Math.min(1, v / (b.limit * 1.25 || 1)));
       attr(button, 'aria-pressed', String(b.name === chosen));
-      text(button.querySelector('.budget-name'), name(b.name) + (b.shadow ? ' (shadow)' : ''));
+      text(button.querySelector('.budget-name'), name(b.title ?? b.name) + (b.shadow ? ' (shadow)' : ''));
       button.querySelector('.fill').style.width = `${100 * at(b.sum_demand)}%`;
-      text(button.querySelector('.budget-figures'), `${shortRate(b.sum_admitted, b.unit)} of ${shortRate(b.limit, b.unit)}, ${shortRate(b.sum_refused, b.unit)} ${b.shadow ? 'over' : 'refused'}`);
+      text(button.querySelector('.budget-figures'), `${shortRate(b.sum_admitted, b.unit)} admitted of ${shortRate(b.limit, b.unit)}, ${shortRate(b.sum_refused, b.unit)} ${b.shadow ? 'over' : 'refused'}`);
     });
 }

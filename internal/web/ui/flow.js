@@ -8,6 +8,7 @@ const SIDES = 6; // nodes drawn on each side; the smallest are put together
 const BANDS = 130; // px for all loans together
 const SLOT = 34; // px a node needs for its two lines of text
 const GAP = 8;
+const LINE = 16; // px of a band's label
 const REST = '\0rest';
 
 // layout sums the loans up by side: {lenders, borrowers, bands}, largest first,
@@ -117,13 +118,17 @@ function drawBands(lenders, borrowers, bands, left, right, scale, unit, verb) {
     borrowers[b.j].used += b.thick;
   }
   const bend = (right - left) * 0.45;
-  return ordered.flatMap((b) => {
+  const taken = []; // the heights of the labels so far
+  return ordered.sort((p, q) => q.thick - p.thick).flatMap((b) => {
     const d = `M${left} ${b.y0}C${left + bend} ${b.y0} ${right - bend} ${b.y1} ${right} ${b.y1}`;
     const words = `${label(lenders[b.i])} ${verb} ${label(borrowers[b.j])} ${rate(b.amount, unit)}`;
     const out = [svg('path', { class: 'flow-band', d, 'stroke-width': b.thick }, svg('title', {}, words))];
-    if (b.thick >= 14 && ordered.length <= 8) {
-      // A third of the way over: bands that end together are still apart there.
-      out.push(svg('text', { class: 'flow-band-label', x: left + (right - left) * 0.3, y: b.y0 + (b.y1 - b.y0) * 0.216 + 4, 'text-anchor': 'middle' }, figure(b.amount, unit)));
+    // A third of the way over, bands that end together are still apart. Where bands cross there,
+    // only the thickest has a label.
+    const y = b.y0 + (b.y1 - b.y0) * 0.216 + 4;
+    if (b.thick >= LINE && ordered.length <= 8 && taken.every((other) => Math.abs(other - y) >= LINE)) {
+      taken.push(y);
+      out.push(svg('text', { class: 'flow-band-label', x: left + (right - left) * 0.3, y, 'text-anchor': 'middle' }, figure(b.amount, unit)));
     }
     return out;
   });

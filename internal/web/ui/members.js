@@ -36,7 +36,7 @@ export function show(members, staleAfter) {
   text(byId('members-sum'), `${listed.filter((m) => m.live).length} of ${listed.length} live`);
   keyed(byId('members').tBodies[0], [...members].sort(order), (m) => m.name,
     () => el('tr', {}, el('th', { scope: 'row' }), el('td', { class: 'state' }, el('div', { class: 'sign' }, el('span'))), el('td', { class: 'num', 'data-label': 'age' }),
-      el('td', { class: 'num', 'data-label': 'RTT' }), el('td', { class: 'view' }, el('div', { class: 'sign' }, el('span'), el('code'))),
+      el('td', { class: 'num', 'data-label': 'RTT' }), el('td', { class: 'view' }, el('div', { class: 'sign' }, el('span'))),
       el('td', { class: 'num', 'data-label': 'weight' }), el('td', { class: 'address' })),
     (tr, m) => update(tr, m, staleAfter));
 }
@@ -56,7 +56,6 @@ function update(tr, m, staleAfter) {
   const sign = seen.firstElementChild;
   setIcon(sign, v.level);
   text(sign.children[1], v.words);
-  text(sign.lastElementChild, m.digest ? name(m.digest).slice(0, 8) : '');
   text(weight, String(m.weight));
   text(address, m.address ? name(m.address) : '');
   attr(address, 'title', m.address ? name(m.address) : null);

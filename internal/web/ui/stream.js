@@ -78,11 +78,11 @@ export class Stream {
     this.run = 0; // counts opens; an older run stops by itself
   }
 
-  // open starts over, asking for the details of one budget.
-  open(budget) {
+  // open starts over, asking for a page and the details of one budget.
+  open(query) {
     const run = ++this.run;
     this.abort?.abort();
-    this.loop(run, budget);
+    this.loop(run, query);
   }
 
   close() {
@@ -90,10 +90,10 @@ export class Stream {
     this.abort?.abort();
   }
 
-  async loop(run, budget) {
+  async loop(run, query) {
     for (let attempt = 0; run === this.run; attempt++) {
       try {
-        await this.read(budget, () => { attempt = 0; });
+        await this.read(query, () => { attempt = 0; });
         throw new Error('the node closed the stream');
       } catch (error) {
         if (run !== this.run) return;
@@ -108,12 +108,12 @@ export class Stream {
   }
 
   // read reads one stream to its end; alive is called for each piece.
-  async read(budget, alive) {
+  async read(query, alive) {
     const abort = new AbortController();
     this.abort = abort;
     let watchdog = setTimeout(() => abort.abort(), SILENCE);
     try {
-      const response = await ask(`v1/events?${new URLSearchParams({ budget })}`, { signal: abort.signal });
+      const response = await ask(`v1/events?${new URLSearchParams(query)}`, { signal: abort.signal });
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       const feed = parser((event) => this.emit(event));
       for (;;) {

@@ -2,7 +2,7 @@
 // status, so they are fetched while the page is visible.
 
 import { byId, el, keyed, segments, text, attr } from './dom.js';
-import { grouped, name, rate, short, shownUnit } from './format.js';
+import { grouped, name, names, rate, short, shownUnit } from './format.js';
 import { get } from './stream.js';
 
 const EVERY = 1500; // ms between two fetches
@@ -13,6 +13,8 @@ const state = { budget: '', by: 'use', chosen: null, asked: -Infinity, turn: 0, 
 
 const amount = (n, unit) => (unit === 'B/s' ? `${short(n)}B` : grouped(n) + unit.replace(/\/s$/, ''));
 const rateIn = (n, c) => rate(n, shownUnit(c));
+// A tenant with a limit of its own is shown in the period of that limit.
+const periodOf = (c, t) => (t.limit ? { ...c, period_s: t.limit_period_s } : c);
 const label = (t) => name(t.name || t.id || t.tenant, 40);
 
 // show is called on every status.
@@ -48,8 +50,13 @@ function draw(all, one) {
   keyed(byId('tenants-words'), [...lines.entries()], ([i]) => String(i), () => el('li'), (li, [, words]) => text(li, words));
   keyed(byId('allowances'), all.allowances, (a) => `${a.tenant} ${a.per}`, () => el('label', {}, el('meter'), el('span')), updateAllowance);
   const notes = all.classes.filter((c) => c.part > 0).map((c) => `${name(c.class)} is overloaded: a tenant of weight 1 gets ${rateIn(c.part, c)}.`);
-  if (all.classes.length) notes.push(`Rates are over all nodes. Totals are those of ${name(all.node)} in ${all.month}.`, all.names ? '' : 'Set usage.names to see names instead of ids.');
-  if (all.names && all.classes.some((c) => c.tenants.some((t) => !t.name))) notes.push('An id stands for a tenant that has called only other nodes.');
+  const bounded = all.classes.filter((c) => c.refusals_only).map((c) => c.class);
+  const here = bounded.length === all.classes.length;
+  text(byId('tenants-now'), here ? `At ${name(all.node)}, now` : 'Over all nodes, now');
+  text(byId('tenants-totals'), here ? `At ${name(all.node)}, so far` : `At ${name(all.node)} in ${all.month}`);
+  if (bounded.length) notes.push(`In ${names(bounded)}, only the refusals of ${name(all.node)} are counted by tenant; set tenants.fair for more.`);
+  if (all.classes.length && !all.names) notes.push('Set usage.names to see names instead of ids.');
+  if (all.names && all.classes.some((c) => c.tenants.some((t) => !t.name))) notes.push('An id stands for a tenant that calls only nodes that do not give its name.');
   text(byId('tenants-note'), notes.join(' '));
 }
 
@@ -66,8 +73,10 @@ function updateRow(tr, { c, t }) {
   const [who, ...cells] = tr.children;
   text(who.firstElementChild, label(t));
   attr(who.firstElementChild, 'aria-pressed', String(state.chosen?.id === t.id && state.chosen.class === c.class));
-  [name(c.class), rateIn(t.rate, c), rateIn(t.refused_rate, c), grouped(t.nodes), grouped(t.weight), t.limit ? rateIn(t.limit, c) : '\u2013',
-    amount(t.total.used, c.unit), grouped(t.total.refusals)].forEach((value, i) => text(cells[i], value));
+  const its = (n) => rateIn(n, periodOf(c, t));
+  const fair = (words) => (c.refusals_only ? '\u2013' : words);
+  [name(c.class), fair(its(t.rate)), its(t.refused_rate) + (c.refusals_only ? ' here' : ''), fair(grouped(t.nodes)), fair(grouped(t.weight)), t.limit ? its(t.limit) : '\u2013',
+    fair(amount(t.total.used, c.unit)), grouped(t.total.refusals)].forEach((value, i) => text(cells[i], value));
 }
 
 function updateAllowance(row, a) {

@@ -2,45 +2,25 @@
 // pure; show draws its result.
 
 import { byId, el, keyed, setIcon, text, attr } from './dom.js';
-import { name, names, perPeriod, rate } from './format.js';
+import { grouped, name, names, perPeriod, rate } from './format.js';
 
-// Shares are read from rows of different age, so the sum seen may be over the
-// limit for a moment while the sum enforced is not. Only a lasting excess counts.
-const OVER_SAMPLES = 4;
-const OVER_FACTOR = 1.0005;
+// some writes the budgets that a summary counts.
+const some = ({ count, names: first }, most) => names(first.slice(0, most)) + (count > most ? ` and ${count - most} more` : '');
 
-// Watch counts, per budget, for how many samples in a row it looked exceeded.
-export class Watch {
-  constructor() {
-    this.over = new Map();
+// The node's sum does not depend on the ages of its data, so one excess is enough.
+function judgeBudgets({ budgets, summary, epoch }) {
+  if (!summary.budgets) return { key: 'budget', level: 'idle', title: 'No budget', detail: 'nothing is configured' };
+  if (summary.over.count) {
+    const first = budgets.find((b) => (b.title ?? b.name) === summary.over.names[0]);
+    const detail = first ? `shares ${rate(first.sum_share, first.unit)}, limit ${rate(first.limit, first.unit)}` : '';
+    if (!epoch.active) return { key: 'budget', level: 'warn', title: `New limit not in force everywhere: ${some(summary.over, 4)}`, detail };
+    return { key: 'budget', level: 'bad', title: `Over budget: ${some(summary.over, 4)}`, detail };
   }
-
-  update(budgets) {
-    const next = new Map();
-    for (const b of budgets) {
-      if (b.sum_share > b.limit * OVER_FACTOR) next.set(b.name, (this.over.get(b.name) ?? 0) + 1);
-    }
-    this.over = next;
-  }
-
-  exceeded() {
-    return [...this.over].filter(([, n]) => n >= OVER_SAMPLES).map(([name]) => name);
-  }
-}
-
-function judgeBudgets(status, exceeded) {
-  const budgets = status.budgets ?? [];
-  if (!budgets.length) return { key: 'budget', level: 'idle', title: 'No budget', detail: 'nothing is configured' };
-  if (exceeded.length) {
-    const worst = budgets.find((b) => b.name === exceeded[0]);
-    const detail = worst ? `shares seen ${rate(worst.sum_share, worst.unit)}, limit ${rate(worst.limit, worst.unit)}` : '';
-    return { key: 'budget', level: 'bad', title: `Over budget: ${names(exceeded)}`, detail };
-  }
-  if (budgets.length === 1) {
+  if (summary.budgets === 1 && budgets.length) {
     const [b] = budgets;
     return { key: 'budget', level: 'ok', title: 'Budget kept', detail: `shares ${rate(b.sum_share, b.unit)} of ${rate(b.limit, b.unit)}` };
   }
-  return { key: 'budget', level: 'ok', title: `All ${budgets.length} budgets kept`, detail: 'shares add up to no more than each limit' };
+  return { key: 'budget', level: 'ok', title: `All ${grouped(summary.budgets)} budgets kept`, detail: 'shares add up to no more than each limit' };
 }
 
 function judgeViews(status) {
@@ -83,16 +63,15 @@ function traffic(b, several) {
     ? `${of(b.sum_admitted + b.sum_refused)} admitted, limit ${of(b.limit)}; ${refused} would be refused (shadow)`
     : `${of(b.sum_admitted)} admitted, limit ${of(b.limit)}; ${refused} refused`;
   const part = refusing(b) && !b.shadow && !b.refuses_more ? ` (${Math.floor((100 * b.sum_refused) / (b.sum_admitted + b.sum_refused))}\u00a0%)` : '';
-  return (several ? `${name(b.name)}: ` : '') + words + part;
+  return (several ? `${name(b.title ?? b.name)}: ` : '') + words + part;
 }
 
 // concerns lists the problems that have no tile.
 function concerns(status) {
-  const budgets = status.budgets ?? [];
-  const short = budgets.filter((b) => !b.shadow && refusing(b)).map((b) => b.name);
+  const { budgets, refusing: short, idle } = status.summary;
   return [
-    short.length && { level: 'warn', title: `requests are refused${budgets.length > 1 ? ` in ${names(short, 2)}` : ''}` },
-    budgets.some((b) => b.idle) && { level: 'warn', title: 'part of the limit cannot be shared' },
+    short.count && { level: 'warn', title: `requests are refused${budgets > 1 ? ` in ${some(short, 2)}` : ''}` },
+    idle.count && { level: 'warn', title: 'part of the limit cannot be shared' },
     status.alarms && { level: 'bad', title: 'there is an alarm' },
     status.reload?.problems && { level: 'bad', title: 'the configuration file is not in force' },
     status.frozen && { level: 'warn', title: 'this node is frozen' },
@@ -103,14 +82,15 @@ const RANK = { ok: 0, idle: 1, warn: 2, bad: 3 };
 
 // judge returns the headline for budget b, the tiles and a summary. Screen readers
 // announce the summary, so it has no figures that keep changing.
-export function judge(status, exceeded, b) {
-  const tiles = [judgeBudgets(status, exceeded), judgeViews(status), judgeMembers(status), judgeNode(status)];
+export function judge(status, b) {
+  const exceeded = status.summary.over.count > 0;
+  const tiles = [judgeBudgets(status), judgeViews(status), judgeMembers(status), judgeNode(status)];
   const all = [...tiles, ...concerns(status)];
   const level = all.reduce((worst, t) => (RANK[t.level] > RANK[worst] ? t.level : worst), 'ok');
   const wrong = all.slice(1).filter((t) => RANK[t.level] >= RANK.warn).map((t) => t.title.replace(/^This node is/, 'this node is'));
-  const say = tiles[0].title + (wrong.length ? `${exceeded.length ? ';' : ', but'} ${wrong.join(', ')}` : '');
+  const say = tiles[0].title + (wrong.length ? `${exceeded ? ';' : ', but'} ${wrong.join(', ')}` : '');
   // A broken budget goes before everything else.
-  return { level, line: b && !exceeded.length ? traffic(b, status.budgets.length > 1) : tiles[0].title, say, tiles };
+  return { level, line: b && !exceeded ? traffic(b, status.summary.budgets > 1) : tiles[0].title, say, tiles };
 }
 
 // outdated marks a judgement as stale after the connection was lost.

@@ -3,10 +3,11 @@
 groups:
   - name: subak-page
     rules:
-      # Nodes are not scraped at the same instant: while capacity moves, one sum may
-      # be over though the true one never is. One that stays over is real.
+      # Nodes are not scraped at the same instant, so capacity that moves would count twice.
+      # Here a loan counts at its lender, and a base at its own node, whoever uses them.
+      # The wait covers a change of weights between two scrapes.
       - alert: SubakOverBudget
-        expr: sum by (budget) (budget_share_rate) > 1.001 * max by (budget) (budget_limit_rate)
+        expr: sum by (budget) (budget_share_rate - budget_borrowed_rate + budget_lent_rate - budget_taken_over_rate) > 1.001 * max by (budget) (budget_limit_rate)
         for: 30s
         labels: {severity: page}
         annotations:

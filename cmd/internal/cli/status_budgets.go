@@ -1,0 +1,112 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+// budgetsPerPage is how many budgets subak status shows in full. Of more, it shows a line each.
+const budgetsPerPage = 20
+
+// pageMax keeps the offset from overflowing.
+const pageMax = 1 << 20
+
+// statusQuery is the arguments of subak status.
+type statusQuery struct {
+	budget string
+	page   int  // from 1; 0 if none was asked for
+	whole  bool // scripts get every budget unless they ask for less
+}
+
+func (q statusQuery) ask(ctx context.Context, c *api.Client) (api.Status, error) {
+	switch {
+	case q.budget != "":
+		s, err := c.Page(ctx, api.PageQuery{Budget: q.budget})
+		if err == nil && len(s.Budgets) == 0 {
+			err = &failure{exitRefused, fmt.Errorf("there is no budget %q", q.budget), "see subak status for the names"}
+		}
+		return s, err
+	case q.whole && q.page == 0:
+		return c.Status(ctx)
+	}
+	s, err := c.Page(ctx, api.PageQuery{Urgent: true, Offset: max(q.page-1, 0) * budgetsPerPage, Limit: budgetsPerPage})
+	if err == nil && q.page > 1 && len(s.Budgets) == 0 {
+		err = &failure{exitUsage, fmt.Errorf("there is no page %d", q.page), fmt.Sprintf("the last is --page %d", pagesOf(s.Summary))}
+	}
+	return s, err
+}
+
+func pagesOf(sum *api.Summary) int { return max((sum.Budgets+budgetsPerPage-1)/budgetsPerPage, 1) }
+
+func summaryOf(s *api.Status) *api.Summary {
+	if s.Summary == nil {
+		return s.Summarize()
+	}
+	return s.Summary
+}
+
+// keptWords says whether any budget is over its limit, by the shares in the node's view.
+func keptWords(s *api.Status) []string {
+	sum := summaryOf(s)
+	figures := func(names ...string) (words []string) {
+		for _, name := range names {
+			if b := s.Budget(name); b != nil {
+				name += fmt.Sprintf(" %s of %s", rate(b.SumShare, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
+			}
+			words = append(words, name)
+		}
+		return words
+	}
+	var words []string
+	switch over := (api.Some{Count: sum.Over.Count, Names: figures(sum.Over.Names...)}); {
+	case sum.Budgets == 0:
+		return []string{"none configured"}
+	case over.Count > 0 && s.Epoch.Active:
+		words = append(words, "BROKEN: the live nodes enforce more than the limit: "+over.String())
+	case over.Count > 0:
+		words = append(words, "changing, the new configuration is not in force everywhere yet: "+over.String())
+	case len(s.Budgets) < sum.Budgets:
+		words = append(words, fmt.Sprintf("kept: the live nodes enforce no more than the limit in all %s budgets", number(float64(sum.Budgets))))
+	default:
+		var names []string
+		for i := range s.Budgets {
+			names = append(names, s.Budgets[i].ShownName())
+		}
+		words = append(words, "kept: the live nodes enforce "+list(figures(names...)))
+	}
+	if len(s.Budgets) < sum.Budgets && sum.Refusing.Count > 0 {
+		words = append(words, "requests are refused in "+sum.Refusing.String())
+	}
+	switch {
+	case sum.Shadow.Count == 1:
+		words = append(words, fmt.Sprintf("SHADOW: budget %s refuses nothing", sum.Shadow))
+	case sum.Shadow.Count > 1:
+		words = append(words, fmt.Sprintf("SHADOW: budgets %s refuse nothing", sum.Shadow))
+	}
+	return words
+}
+
+// budgetsPart writes the budgets in full, or a line for each if they are a page of many.
+func budgetsPart(p *page, s *api.Status) {
+	sum := summaryOf(s)
+	if sum.Listed == sum.Budgets || sum.Listed == 0 {
+		for i := range s.Budgets {
+			p.line("")
+			budgetPart(p, &s.Budgets[i])
+		}
+		return
+	}
+	var rows [][]string
+	for i := range s.Budgets {
+		b := &s.Budgets[i]
+		unit := b.ShownUnit()
+		rows = append(rows, []string{b.ShownName(), rate(b.Limit, unit), rate(b.SumAdmitted, unit), rate(b.SumRefused, unit), rate(b.SumShare, unit), rate(b.Share, unit)})
+	}
+	p.line("")
+	p.table("", []string{"BUDGET", ">LIMIT", ">ALL ADMIT", ">ALL REFUSE", ">ALL ENFORCE", ">THIS NODE ENFORCES"}, rows)
+	p.line("")
+	p.line("Page %d of %d; budgets in trouble and the fullest come first. For more: subak status --page N, or subak status BUDGET",
+		sum.Offset/budgetsPerPage+1, pagesOf(sum))
+}

@@ -1,0 +1,174 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A whole status has a cell for each node in each budget, which is megabytes in a large cluster.
+// A page has the node, its members, a summary of all budgets, and the figures of a few.
+
+// PageQuery selects a page.
+type PageQuery struct {
+	// Budget is the only one with cells and loans. It follows the page if that does not list it.
+	Budget string
+	// Match keeps the budgets whose name contains it.
+	Match string
+	// Urgent puts budgets in trouble first, and then the fullest. Otherwise they are in the order of their names.
+	Urgent bool
+	// The page lists at most Limit budgets, from Offset on.
+	Offset, Limit int
+}
+
+// Summary describes all budgets of a status that lists only a page of them.
+type Summary struct {
+	Budgets  int `json:"budgets"`
+	Matching int `json:"matching"`
+	Offset   int `json:"offset"`
+	// Listed is how many of the status's budgets are the page. If that is not all budgets, they
+	// lack their classes, and only the first with idle capacity names its nodes and the fix.
+	Listed   int  `json:"listed"`
+	Over     Some `json:"over"` // see [Budget.Exceeded]
+	Refusing Some `json:"refusing"`
+	Idle     Some `json:"idle"`
+	Shadow   Some `json:"shadow"`
+}
+
+// Some counts budgets, and names the first few.
+type Some struct {
+	Count int      `json:"count"`
+	Names []string `json:"names,omitempty"`
+}
+
+func (s *Some) add(name string, counts bool) {
+	const named = 8
+	if !counts {
+		return
+	}
+	if s.Count++; len(s.Names) < named {
+		s.Names = append(s.Names, name)
+	}
+}
+
+// String lists the names, and says how many more there are.
+func (s Some) String() string {
+	words := strings.Join(s.Names, ", ")
+	if more := s.Count - len(s.Names); more > 0 {
+		words += " and " + strconv.Itoa(more) + " more"
+	}
+	return words
+}
+
+// Exceeded reports whether the live nodes enforce more than the limit. That is a fault unless a
+// change is under way. A thousandth is allowed for rounding.
+func (b *Budget) Exceeded() bool { return b.SumShare > b.Limit*1.001 }
+
+// refusing reports overload. Refusals below a hundredth of the traffic are bursts and rounding.
+func (b *Budget) refusing() bool {
+	const slight = 0.01
+	return !b.Shadow && (b.RefusesMore || PerPeriod(b.SumRefused, b.ShownUnit()) >= slight && b.SumRefused > slight*(b.SumAdmitted+b.SumRefused))
+}
+
+// Summarize describes the budgets that the status lists.
+func (s *Status) Summarize() *Summary {
+	n := len(s.Budgets)
+	sum := &Summary{Budgets: n, Matching: n, Listed: n}
+	for i := range s.Budgets {
+		b := &s.Budgets[i]
+		sum.Over.add(b.ShownName(), b.Exceeded())
+		sum.Refusing.add(b.ShownName(), b.refusing())
+		sum.Idle.add(b.ShownName(), len(b.Idle) > 0)
+		sum.Shadow.add(b.ShownName(), b.Shadow)
+	}
+	return sum
+}
+
+// Page returns a page of a status that lists all budgets. It does not change s.
+func (s *Status) Page(q PageQuery) Status {
+	var found []*Budget
+	for i := range s.Budgets {
+		if b := &s.Budgets[i]; strings.Contains(b.Name, q.Match) || strings.Contains(b.Title, q.Match) {
+			found = append(found, b)
+		}
+	}
+	if q.Urgent && len(found) > q.Limit {
+		slices.SortStableFunc(found, func(a, b *Budget) int {
+			return cmp.Or(cmp.Compare(b.trouble(), a.trouble()), cmp.Compare(b.fullness(), a.fullness()))
+		})
+	}
+	page, sum := *s, s.Summarize()
+	sum.Matching, sum.Offset = len(found), min(q.Offset, len(found))
+	sum.Listed = min(q.Limit, len(found)-sum.Offset)
+	page.Summary, page.Budgets = sum, make([]Budget, 0, sum.Listed+1)
+	advised, chosen := false, s.Budget(q.Budget)
+	for _, b := range found[sum.Offset:][:sum.Listed] {
+		entry := *b
+		if b != chosen {
+			entry.Cells, entry.Loans = nil, nil
+			if sum.Listed < sum.Budgets {
+				entry.shorten(advised)
+			}
+		}
+		page.Budgets, advised = append(page.Budgets, entry), advised || len(b.Idle) > 0
+	}
+	if chosen != nil && page.Budget(chosen.Name) == nil {
+		page.Budgets = append(page.Budgets, *chosen)
+	}
+	return page
+}
+
+// shorten drops what grows with the numbers of classes and nodes.
+func (b *Budget) shorten(advised bool) {
+	b.Classes = nil
+	if b.Takeover != nil {
+		t := *b.Takeover
+		t.Portions, t.Words, b.Takeover = nil, Few(t.Words, 3), &t
+	}
+	if advised {
+		b.Idle = slices.Clone(b.Idle)
+		for i := range b.Idle {
+			b.Idle[i].Nodes, b.Idle[i].Fix = nil, ""
+		}
+	}
+}
+
+func (b *Budget) trouble() int {
+	switch {
+	case b.Exceeded():
+		return 3
+	case b.refusing():
+		return 2
+	case len(b.Idle) > 0:
+		return 1
+	}
+	return 0
+}
+
+// fullness is the admitted part of the limit, in whole percent so that the order rests.
+func (b *Budget) fullness() int { return int(100 * b.SumAdmitted / cmp.Or(b.Limit, 1)) }
+
+// Page asks the node for a page of its status. An older node answers with the whole, which is
+// then cut here.
+func (c *Client) Page(ctx context.Context, q PageQuery) (Status, error) {
+	query := url.Values{"limit": {strconv.Itoa(q.Limit)}}
+	for key, value := range map[string]string{"budget": q.Budget, "match": q.Match} {
+		if value != "" {
+			query.Set(key, value)
+		}
+	}
+	if q.Offset > 0 {
+		query.Set("offset", strconv.Itoa(q.Offset))
+	}
+	if q.Urgent {
+		query.Set("order", "urgent")
+	}
+	s, err := get[Status](ctx, c, "/v1/status", query)
+	if err == nil && s.Summary == nil {
+		s = s.Page(q)
+	}
+	return s, err
+}

@@ -1,0 +1,36 @@
+package config
+
+import "fmt"
+
+// A node keeps figures of every node for every budget and class, and reads their rows. So its
+// memory and CPU time follow the products. docs/reference/measurements.md has both at these sizes.
+const (
+	maxNodeBudgets = 30_000
+	maxNodeClasses = 100_000
+)
+
+// warnSize finds a cluster that is too large as a whole, though each of its numbers is allowed.
+func (c *Config) warnSize(say func(string, ...any)) {
+	nodes, fix := len(c.Nodes), "divide the budgets among several clusters"
+	of := fmt.Sprintf("%d nodes", nodes)
+	if c.Nodes.Auto() {
+		nodes, fix = c.Membership.MaxNodes, "lower membership.max_nodes, or "+fix
+		of = fmt.Sprintf("up to %d nodes", nodes)
+	}
+	budgets, classes := 0, 0
+	for i := range c.Budgets {
+		own := len(c.Budgets[i].limitedTenants()) // each is a budget of one class
+		budgets, classes = budgets+1+own, classes+max(len(c.Budgets[i].Classes), 1)+own
+	}
+	what, n, most := "budgets", budgets, maxNodeBudgets
+	if nodes*n <= most {
+		what, n, most = "classes", classes, maxNodeClasses
+	}
+	if budgets > len(c.Budgets) {
+		what += " (tenants with a limit count too)"
+	}
+	if nodes*n > most {
+		say("%s times %d %s is %d, and a cluster is made for at most %d: each node needs more memory and CPU, and shares move later; %s",
+			of, n, what, nodes*n, most, fix)
+	}
+}

@@ -1,0 +1,72 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/status"
+)
+
+// The cells of all budgets are most of the work and memory of a snapshot, and probes, metrics and
+// pages need few or none. So a snapshot has only those that were asked for lately.
+
+// askedFor is how long a budget's cells stay in the snapshots. It outlasts the gaps of a stream.
+const askedFor = 3 * time.Second
+
+// askedCells remembers whose cells were asked for. It is safe for concurrent use.
+type askedCells struct {
+	mu sync.Mutex
+	at map[string]time.Time // by budget, or status.AllBudgets
+}
+
+func (a *askedCells) note(budget string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.at == nil {
+		a.at = map[string]time.Time{}
+	}
+	a.at[budget] = time.Now()
+}
+
+func (a *askedCells) lately() map[string]time.Time {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.at, func(_ string, at time.Time) bool { return time.Since(at) > askedFor })
+	return maps.Clone(a.at)
+}
+
+func (n *Node) snapshot(t loop.Turn) {
+	asked := n.asked.lately()
+	_, all := asked[status.AllBudgets]
+	n.last.Store(n.board.Status(n.facts(t), func(budget string) bool {
+		_, one := asked[budget]
+		return all || one
+	}))
+}
+
+// Status returns a snapshot that is at most a second old, unless the loop is stalled.
+// Frequent callers get four new ones a second.
+func (n *Node) Status() api.Status { return n.brief(status.AllBudgets) }
+
+// brief is Status with the cells and loans of one budget at least. "" asks for none.
+func (n *Node) brief(budget string) api.Status {
+	last, lacking := n.last.Load(), false
+	if budget == status.AllBudgets {
+		n.asked.note(budget)
+		lacking = slices.ContainsFunc(last.Budgets, func(b api.Budget) bool { return b.Cells == nil })
+	} else if b := last.Budget(budget); b != nil {
+		n.asked.note(b.Name)
+		lacking = b.Cells == nil
+	}
+	switch age := time.Since(last.Time); {
+	case age >= time.Second || lacking:
+		n.calls.Ask(n.snapshot)
+	case age >= statusEvery/2:
+		n.wanted.Store(true)
+	}
+	return *n.last.Load()
+}
