@@ -4,6 +4,7 @@
 #   As root on Debian (or a derivative): installs what is missing through apt.
 #   With micromamba on the PATH: what Debian does not have comes from conda-forge, into
 #   bin/tools, where the tests look and which `make clean` removes.
+#   With apt: the current releases of nginx and HAProxy are unpacked into bin/current.
 #   Anywhere else: prints what is missing and how a test behaves without it.
 #
 # Quiet, safe to run again, never asks. Exit status 0 unless apt itself failed.
@@ -22,6 +23,7 @@ needs() {
 		nginx-lua|/usr/lib/nginx/modules/ngx_http_lua_module.so|Debian|libnginx-mod-http-lua|the doors test and make bench-peers|
 		caddy|caddy|Debian|caddy|the doors test|
 		haproxy|haproxy /usr/sbin/haproxy|Debian|haproxy|the doors test|
+		current-proxies|bin/current/bin/haproxy|a newer Debian|haproxy nginx|the doors test|
 		curl|curl|Debian|curl|the doors test|
 		traefik|traefik|conda-forge|traefik=3.7.1|the doors test|
 		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the doors test|
@@ -152,6 +154,16 @@ from_debian() {
 	fi
 }
 
+# from_newer_debian LINES: a failure is told and no more.
+from_newer_debian() {
+	if [ ! -e /etc/debian_version ]; then
+		tell "$1"
+		return 0
+	fi
+	echo "setup: unpacking a newer $(packages "$1") into bin/current" >&2
+	quietly scripts/current-proxies.sh || tell "$1"
+}
+
 lacking=$(missing conda-forge)
 if [ -n "$lacking" ]; then
 	from_forge "$lacking"
@@ -159,4 +171,9 @@ fi
 lacking=$(missing Debian)
 if [ -n "$lacking" ]; then
 	from_debian "$lacking"
+fi
+# Last, because it finds the mirror in the lists that apt has just read.
+lacking=$(missing "a newer Debian")
+if [ -n "$lacking" ]; then
+	from_newer_debian "$lacking"
 fi
