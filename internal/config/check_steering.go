@@ -173,6 +173,9 @@ func (k doorChecker) exportWeights(listener string, l *Listener) {
 		if _, err := netip.ParseAddrPort(b.Address()); err != nil && e.Envoy != nil && !k.Bad(at+".url") {
 			k.Fault(at+".url", "has a host name, which Envoy's endpoint discovery does not resolve", "write the IP address")
 		}
+		if e.Nginx != nil && !k.Bad(at+".url") && strings.Trim(b.Address(), nameLetters+":[]") != "" {
+			k.Fault(at+".url", "has characters that would change the meaning of nginx's file", "write an IP address, or a host name of letters, digits, dots and dashes")
+		}
 		if b.Name == "" && e.HAProxy != nil {
 			k.Fault(at+".name", "is missing", "write the name of this server in HAProxy's backend")
 		}

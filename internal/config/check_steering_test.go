@@ -50,6 +50,10 @@ listeners:
 		{good, on + "export_weights: {envoy: {file: e.json, cluster: c}}", "does not resolve"},
 		{good, on + "export_weights: {haproxy: {socket: /s, backend: b}}", "backends[1].name: is missing"},
 		{good, on + "export_weights: {nginx: {file: f, reload: [nginx -s reload]}}", "not run by a shell"},
+		{`url: "http://b;c", capacity: 500/s`, on + "export_weights: {nginx: {file: f}}", "would change the meaning of nginx's file"},
+		{`url: "http://$host", capacity: 500/s`, on + "export_weights: {nginx: {file: f}}", "would change the meaning of nginx's file"},
+		{`url: "http://[::1]:81", capacity: 500/s`, on + "export_weights: {nginx: {file: f}}", ""},
+		{good + `, name: "b;c"`, on + "export_weights: {nginx: {file: f}}", "not allowed in a name"},
 		{good, on + "export_weights: {nginx: {file: f}}, rules: [{match: {path: /a}, cost: 2}]", "how many requests"},
 	} {
 		cfg, err := Parse("c.yaml", fmt.Appendf(nil, file, c[0], c[1]))
