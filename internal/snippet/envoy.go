@@ -55,6 +55,9 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	if p.Pass, err = w.passOrRefuse(!p.Quotas); err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(d.Rules, func(r config.DescriptorRule) bool { return r.Match["path"] != "" }) {
+		w.warn("Envoy sends a path as it is spelled, with its query: /login?x and /LOGIN do not match /login; end the pattern with *, and limit the other paths too")
+	}
 	if !p.Quotas {
 		p.Actions = w.envoyActions(e, d)
 		return p, nil

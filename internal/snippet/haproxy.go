@@ -1,11 +1,10 @@
 package snippet
 
 import (
-	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/subak-io/subak/internal/config"
 )
@@ -13,132 +12,180 @@ import (
 const (
 	// ticketSpacing is SPACING in lua/haproxy.lua.
 	ticketSpacing int64 = 10_000_000_000
-	// listedTenantsMax bounds a table that the Lua task reads whole, once a second.
-	listedTenantsMax = 10_000
+	// wordsMax is the most that HAProxy reads in a line, and valuesMax leaves room for the rest of one.
+	wordsMax, valuesMax = 64, 40
+	// peerPort is next to that of gossip.
+	peerPort = 7949
+	// tickets and refusals are the lists that the module fills.
+	tickets, refusals = "/dev/./null", "/dev/././null"
 )
 
 func (b *bucket) id() int64 { return int64(b.Number) * ticketSpacing }
 
 // Word quotes an argument for HAProxy.
-func (*plan) Word(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+func (*plan) Word(text string) string { return word(text) }
 
-// HAProxyRules returns the actions that classify a request. A later one overrides an
-// earlier one, so the routes come in reverse.
-func (p *plan) HAProxyRules() (lines []string) {
-	if slices.ContainsFunc(p.routes, func(r route) bool { return r.match.Path != "" }) {
-		lines = append(lines, `deny deny_status 400 if { path -m reg -i '(/|%2f)(\.|%2e){1,2}(/|%2f|;|$)' } # dot segments would avoid the rules`)
+func word(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
+// headerArgument escapes a header's name inside the brackets of a fetch.
+func headerArgument(name string) string { return strings.ReplaceAll(name, "'", `\'`) }
+
+// frontend collects the lines that HAProxy runs for each request.
+type frontend struct {
+	*plan
+	lines []string
+	lists int
+}
+
+func (f *frontend) comment(text string) { f.lines = append(f.lines, "# "+text) }
+
+func (f *frontend) do(action, condition string) {
+	if condition != "" {
+		action += " if" + condition
 	}
+	f.lines = append(f.lines, "http-request "+action)
+}
+
+// set gives the variable txn.subak_NAME the value of an expression.
+func (f *frontend) set(name, expression, condition string) {
+	f.do("set-var(txn.subak_"+name+") "+expression, condition)
+}
+
+// anyOf returns the condition that a sample has one of some values. It declares a long list first.
+func (f *frontend) anyOf(sample string, values []string) string {
+	if len(values) <= 4 {
+		return " { " + sample + " " + strings.Join(values, " ") + " }"
+	}
+	f.lists++
+	name := fmt.Sprint("subak_list_", f.lists)
+	for part := range slices.Chunk(values, valuesMax) {
+		f.lines = append(f.lines, "acl "+name+" "+sample+" "+strings.Join(part, " "))
+	}
+	return " " + name
+}
+
+func words[T any](prefix string, list []T) (quoted []string) {
+	for _, x := range list {
+		if text := fmt.Sprint(x); oneLine(text) {
+			quoted = append(quoted, word(prefix+text))
+		}
+	}
+	return quoted
+}
+
+// HAProxyFrontend returns the lines of a frontend that is limited.
+func (p *plan) HAProxyFrontend() ([]string, error) {
+	f := &frontend{plan: p}
+	f.classify()
+	f.comment("The module fills the lists that are read from /dev/null here. Lua runs in a request only during a start or reload.")
+	f.do("lua.subak_wait", " { stopping } || !{ int(9999999999) -m int -f "+tickets+" }")
+	f.tenants()
+	f.comment("The request draws a ticket, and passes if the list has its number.")
+	sc := fmt.Sprint("sc", p.counters.bucket)
+	f.do("track-"+sc+" var(txn.subak) table subak_buckets", "")
+	if counted := " { " + sc + "_inc_gpc0 ge 0 }"; slices.ContainsFunc(p.Buckets, (*bucket).refuses) {
+		if p.Blocks() {
+			f.refuse(p.blockedHeaders(), "", "%[var(txn.subak_policy)]", overLimit+" { var(txn.subak_blocked) -m found }"+counted)
+		}
+		f.refuse(p.refusalHeaders(), "%[var(txn.subak_wait)]", "%[var(txn.subak_policy)]", overLimit+counted)
+	}
+	const lookup = "%[var(txn.subak),map_str(" + refusals + ",1:subak),field("
+	f.refuse(p.refusalHeaders(), lookup+"1,:)]", lookup+"2,:)]", " !{ "+sc+"_inc_gpc0,add(txn.subak) -m int -f "+tickets+" } !{ "+sc+"_inc_gpc1 lt 0 }")
+	if p.HasTenants() {
+		f.do(fmt.Sprintf("sc-inc-gpc0(%d)", p.counters.tenant), "")
+	}
+	for _, line := range f.lines {
+		if countWords(line) >= wordsMax {
+			return nil, fmt.Errorf("HAProxy reads only %d words in a line; use fewer add_headers, or match fewer headers in one rule (%.60s)", wordsMax, line)
+		}
+	}
+	return f.lines, nil
+}
+
+func countWords(line string) (n int) {
+	quoted := false
+	for _, c := range strings.ReplaceAll(line, `'\''`, "") {
+		if c == '#' && !quoted {
+			break
+		}
+		if quoted = quoted != (c == '\''); c == ' ' && !quoted {
+			n++
+		}
+	}
+	return n + 1
+}
+
+// classify finds the request's bucket and tenant. A later line overrides an earlier one, so the
+// routes come in reverse.
+func (f *frontend) classify() {
+	malformed := malformedPath
+	if f.matchesPaths() { // HAProxy does not resolve them, so they would avoid the rules
+		malformed += "|" + dotSegment
+	}
+	f.do("deny deny_status 400", " { path -m reg -i "+word(malformed)+" }")
+	f.comment("The request's bucket: the last line that matches decides.")
 	anyTenant := false
-	for _, r := range slices.Backward(p.routes) {
-		condition := p.haproxyCondition(r.match)
+	for _, r := range slices.Backward(f.routes) {
+		condition := f.condition(r)
 		id, what := int64(0), "no limit"
 		if r.bucket != nil {
 			id, what = r.bucket.id(), r.bucket.name()
 		} else if r.deny {
 			id, what = -1, "denied"
 		}
-		lines = append(lines, fmt.Sprintf("set-var(txn.subak) int(%d)%s # %s", id, condition, what))
-		if r.tenant != nil {
+		f.do(fmt.Sprintf("set-var(txn.subak) int(%d)", id), condition)
+		f.lines[len(f.lines)-1] += " # " + what
+		if r.tenant != "" {
 			anyTenant = true
-			lines = append(lines, "set-var-fmt(txn.subak_tenant) "+p.Word("=%["+tenantSample(r.tenant)+"]")+condition)
+			f.nameTenant(r.tenant, condition)
 		} else if anyTenant {
-			lines = append(lines, "unset-var(txn.subak_tenant)"+condition)
+			f.do("unset-var(txn.subak_tenant)", condition)
 		}
 	}
-	if p.OnUnknown == config.Deny {
-		lines = append(lines, "deny if { var(txn.subak) -m int lt 0 }")
+	if f.OnUnknown == config.Deny {
+		f.do("deny", " { var(txn.subak) -m int lt 0 }")
 	}
-	return lines
 }
 
-func tenantSample(t *config.TenantSource) string {
-	switch strings.ToLower(t.Header) {
-	case "":
-		return "src,ipmask(32,64)"
-	case "host":
-		return "req.fhdr(host),field(1,:),lower"
-	}
-	return "req.fhdr(" + t.Header + ",1)"
-}
-
-func (p *plan) haproxyCondition(m config.Match) string {
-	var text string
+func (f *frontend) condition(r route) (text string) {
+	m := r.match
 	if len(m.Method) > 0 {
-		text += " { method " + strings.Join(m.Method, " ") + " }"
+		text += f.anyOf("method --", words("", m.Method))
 	}
 	if m.Path != "" {
-		text += " { path,url_dec -m reg " + p.Word(pathPattern(m.Path)) + " }"
+		text += " { path,url_dec -m reg " + word(r.pathPattern()) + " }"
+		if r.exempt {
+			text += " !{ path -m reg -i " + word(ambiguousPath) + " }"
+		}
 	}
-	for _, h := range headerPatterns(m) {
-		text += " { " + p.Word("req.fhdr("+h[0]+",1)") + " -m reg " + p.Word(h[1]) + " }"
+	for _, h := range headerPatterns(m) { // every value must match
+		values := word("req.fhdr(" + headerArgument(h[0]) + ")")
+		text += " { " + values + " -m found } !{ " + values + " -m reg " + word("^(?!"+h[1]+")") + " }"
 	}
 	if len(m.Network) > 0 {
-		text += " { src " + strings.Trim(fmt.Sprint(m.Network), "[]") + " }"
-	}
-	if text == "" {
-		return ""
-	}
-	return " if" + text
-}
-
-// HAProxyTenants returns the actions that count tenants and limit them. A request over its
-// tenant's limit gets a negative bucket, which has no valid tickets.
-func (p *plan) HAProxyTenants() (lines []string) {
-	for _, b := range p.Buckets {
-		if !b.HasTenants() {
-			continue
-		}
-		here := fmt.Sprintf(" if { var(txn.subak) -m int %d }", b.id())
-		lines = append(lines, fmt.Sprintf("track-sc1 var(txn.subak_tenant) table subak_tenants_%d%s", b.Number, here))
-		if b.each == 0 {
-			continue
-		}
-		add := fmt.Sprint(b.Cost)
-		for _, other := range p.sameClass(b) {
-			lines = append(lines, fmt.Sprintf("set-var(txn.subak_used) var(txn.subak_tenant),table_gpc0_rate(subak_tenants_%d),mul(%d),add(%s)%s", other.Number, other.Cost, add, here))
-			add = "txn.subak_used"
-		}
-		most := int64(b.each*p.period(b).Seconds() + 1e-6)
-		lines = append(lines, fmt.Sprintf("set-var(txn.subak) var(txn.subak),neg%s { var(txn.subak_used) -m int gt %d }", here, most))
-	}
-	if len(lines) == 0 {
-		return nil
-	}
-	return append(lines, "sc-set-gpt0(1) date if { sc1_get_gpt0 eq 0 }", "sc-inc-gpc1(1) if { var(txn.subak) -m int lt 0 }")
-}
-
-func (p *plan) sameClass(b *bucket) []*bucket {
-	return slices.DeleteFunc(slices.Clone(p.Buckets), func(x *bucket) bool { return x.name() != b.name() || !x.HasTenants() })
-}
-
-// period is the window of a tenant's limit. It has room for two of the largest requests.
-func (p *plan) period(b *bucket) time.Duration {
-	if b.each == 0 {
-		return time.Second
-	}
-	largest := slices.MaxFunc(p.sameClass(b), func(x, y *bucket) int { return cmp.Compare(x.Cost, y.Cost) }).Cost
-	seconds := min(2*float64(largest)/b.each, 7*24*3600) // HAProxy's timers end at 24 days
-	return max(b.burst, time.Duration(seconds*1e3+1)*time.Millisecond)
-}
-
-// TenantTable returns the stick table of a bucket's tenants.
-func (p *plan) TenantTable(b *bucket) string {
-	size, period := b.keys, p.period(b).Milliseconds()
-	if b.usage {
-		size = min(size, listedTenantsMax)
-	}
-	return fmt.Sprintf("type string len 129 size %d expire %dms store http_req_cnt,gpt0,gpc0,gpc1,gpc0_rate(%dms)", size, max(2*period, 10_000), period)
-}
-
-// HAProxyRefusal returns the headers of a refusal as arguments of http-request return.
-func (p *plan) HAProxyRefusal() string {
-	const lookup = "%[var(txn.subak),map_str(/dev/././null,1:subak),field("
-	marks := strings.NewReplacer("%", "%%", waitMark, lookup+"1,:)]", classMark, lookup+"2,:)]", originMark, "%[req.fhdr(origin)]")
-	var text string
-	for _, h := range p.refusal() {
-		if h[1] != "" {
-			text += " hdr " + p.Word(h[0]) + " " + p.Word(marks.Replace(h[1]))
-		}
+		text += f.anyOf("src", words("", m.Network))
 	}
 	return text
+}
+
+func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
+	marks := strings.NewReplacer("%", "%%", waitMark, wait, classMark, policy, originMark, "%[req.fhdr(origin)]")
+	action := "return status 429"
+	for _, h := range headers {
+		if h[1] != "" {
+			action += " hdr " + word(h[0]) + " " + word(marks.Replace(h[1]))
+		}
+	}
+	f.do(action, condition)
+}
+
+// HAProxyPeer returns the address at which a new process gets the tables of the one that it
+// replaces, or "" if there is nothing to keep. Each file gets a loopback address of its own. A
+// unix socket cannot be reached from a chroot, and an abstract one crashes HAProxy 2.6.12 on -sf.
+func (p *plan) HAProxyPeer() string {
+	if !slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.limits()) > 0 }) {
+		return ""
+	}
+	sum := sha256.Sum256(fmt.Append(nil, p.node, p.into))
+	return fmt.Sprintf("127.%d.%d.%d:%d", 128|sum[0]>>2, sum[1], sum[2], peerPort)
 }

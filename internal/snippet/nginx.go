@@ -5,8 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-
-	"github.com/subak-io/subak/internal/config"
 )
 
 // NginxRules returns the body of the Lua function that classifies a request.
@@ -17,14 +15,14 @@ func (p *plan) NginxRules() (lines []string) {
 		case r.deny:
 			line = `return "deny"`
 		case r.bucket == nil:
-		case r.tenant == nil:
+		case r.tenant == "":
 			line = fmt.Sprintf("return %d", r.bucket.Number)
-		case r.tenant.Header == "":
+		case r.tenant == byClient:
 			line = fmt.Sprintf(`return %d, "client"`, r.bucket.Number)
 		default:
-			line = fmt.Sprintf("return %d, %q", r.bucket.Number, nginxVariable(r.tenant.Header))
+			line = fmt.Sprintf("return %d, %q", r.bucket.Number, nginxVariable(r.tenant))
 		}
-		if condition := luaCondition(r.match); condition != "" {
+		if condition := luaCondition(r); condition != "" {
 			line = "if " + condition + " then " + line + " end"
 		}
 		lines = append(lines, line)
@@ -32,16 +30,17 @@ func (p *plan) NginxRules() (lines []string) {
 	return lines
 }
 
-func luaCondition(m config.Match) string {
+func luaCondition(r route) string {
+	m := r.match
 	var all []string
 	if len(m.Method) > 0 {
 		all = append(all, luaAny(m.Method, func(method string) string { return fmt.Sprintf("var.request_method == %q", method) }))
 	}
 	if m.Path != "" {
-		all = append(all, luaPath(m.Path))
+		all = append(all, luaPath(r))
 	}
 	for _, h := range headerPatterns(m) {
-		all = append(all, fmt.Sprintf("subak.matches(var[%q], [[%s]])", nginxVariable(h[0]), h[1]))
+		all = append(all, fmt.Sprintf("subak.header_matches(%q, [[%s]])", nginxVariable(h[0]), h[1]))
 	}
 	if len(m.Network) > 0 {
 		all = append(all, luaAny(m.Network, luaNetwork))
@@ -50,12 +49,22 @@ func luaCondition(m config.Match) string {
 }
 
 // luaPath avoids a regular expression for the usual pattern, a prefix.
-func luaPath(pattern string) string {
-	if prefix, ok := strings.CutSuffix(pattern, "*"); ok && literal(prefix, "/") == prefix && !strings.Contains(prefix, "//") {
+func luaPath(r route) string {
+	matches := "subak.matches(var.uri, [[" + r.pathPattern() + "]])"
+	if r.exempt {
+		return matches + " and not subak.matches(var.request_uri, " + beforeQuery(ambiguousPath) + ")"
+	}
+	if prefix, ok := strings.CutSuffix(r.match.Path, "*"); ok && literal(prefix, "/") == prefix && !strings.Contains(prefix, "//") {
 		return fmt.Sprintf("var.uri:sub(1, %d):lower() == %q", len(prefix), strings.ToLower(prefix))
 	}
-	return "subak.matches(var.uri, [[" + pathPattern(pattern) + "]])"
+	return matches
 }
+
+// beforeQuery returns a pattern in Lua that looks for another in the path of a request's target.
+func beforeQuery(pattern string) string { return `[[(?i)^[^?]*?(?:` + pattern + `)]]` }
+
+// NginxMalformed returns the pattern of the targets that get 400.
+func (*plan) NginxMalformed() string { return beforeQuery(malformedPath) }
 
 func luaAny[T any](list []T, condition func(T) string) string {
 	if len(list) == 1 {
@@ -85,16 +94,21 @@ func nginxVariable(header string) string {
 }
 
 func luaString(text string) string {
-	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`).Replace(text) + "'"
+	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`, "\x00", `\000`).Replace(text) + "'"
 }
 
 // NginxModule returns the module's path in Lua.
 func (p *plan) NginxModule() string { return luaString(p.Module) }
 
 // NginxRefusal returns the entries of a Lua table with the headers of a refusal.
-func (p *plan) NginxRefusal() (lines []string) {
+func (p *plan) NginxRefusal() []string { return luaHeaders(p.refusalHeaders()) }
+
+// NginxBlocked is NginxRefusal for a blocked tenant.
+func (p *plan) NginxBlocked() []string { return luaHeaders(p.blockedHeaders()) }
+
+func luaHeaders(headers [][2]string) (lines []string) {
 	marks := strings.NewReplacer(waitMark, "' .. wait .. '", classMark, "' .. class .. '", originMark, "' .. ngx.var.http_origin .. '")
-	for _, h := range p.refusal() {
+	for _, h := range headers {
 		value := strings.TrimSuffix(strings.TrimPrefix(marks.Replace(luaString(h[1])), "'' .. "), " .. ''")
 		lines = append(lines, fmt.Sprintf("[%q] = %s,", h[0], value))
 	}
@@ -106,7 +120,7 @@ func (p *plan) TenantMegabytes() int {
 	const perMegabyte = 4000 // entries of 256 bytes
 	keys, seen := 0, map[string]bool{}
 	for _, b := range p.Buckets {
-		if b.each > 0 && !seen[b.name()] {
+		if len(b.limits()) > 0 && !seen[b.name()] {
 			keys, seen[b.name()] = keys+b.keys, true
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -20,31 +19,37 @@ type plan struct {
 	Buckets []*bucket
 	node    netip.AddrPort
 	routes  []route // the first that matches decides; the last matches everything
+
+	counters counters // of HAProxy
+	into     string   // the path of HAProxy's file, if it is known
 }
 
 // bucket is the requests of one class that have the same cost. HAProxy counts only by one.
 type bucket struct {
 	Number        int // from 1
 	Cost          int64
+	largestCost   int64 // of the class
 	budget, class string
 	fallback      string // in Lua
 	tenants
-}
-
-// tenants is what a proxy does about the tenants of a class. The zero value ignores them.
-type tenants struct {
-	each  float64 // units per second; 0 for no limit
-	burst time.Duration
-	keys  int
-	usage bool // the node wants their counts by name
 }
 
 type route struct {
 	match  config.Match
 	bucket *bucket // nil: the request passes uncharged, or is denied
 	deny   bool
-	tenant *config.TenantSource
+	exempt bool   // by a rule that says allow
+	tenant string // a header in lower case, byClient, or "" for none
 }
+
+const (
+	plainLetters = "abcdefghijklmnopqrstuvwxyz0123456789-"
+	// byClient is no header's name.
+	byClient = "(client)"
+	// A tenant's name of more than nameMax bytes is cut to nameKept, and gets a hash of the whole.
+	// lua/common.lua has the same numbers.
+	nameMax, nameKept = 128, 64
+)
 
 func (b *bucket) name() string { return b.budget + "/" + b.class }
 
@@ -61,7 +66,7 @@ func (w *writer) quotas() (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{Listener: l, Module: w.Module, node: at}
+	p := &plan{Listener: l, Module: w.Module, node: at, counters: counters{tenant: 1, bucket: 2}, into: w.Into.Path}
 	if l.FreePreflights {
 		p.routes = append(p.routes, route{match: config.Match{
 			Method: []string{"OPTIONS"}, Header: map[string]string{"Origin": "*", "Access-Control-Request-Method": "*"},
@@ -75,10 +80,45 @@ func (w *writer) quotas() (*plan, error) {
 	} else {
 		p.routes = append(p.routes, route{deny: l.OnUnknown == config.Deny})
 	}
-	if l.RetryJitter > 0 {
+	for _, b := range p.Buckets {
+		for _, o := range append(p.otherCosts(b), b) {
+			b.largestCost = max(b.largestCost, o.Cost)
+		}
+	}
+	w.warnOfDifferences(p)
+	return p, w.setFallbacks(p.Buckets)
+}
+
+// warnOfDifferences says where the proxy answers otherwise than the listener would.
+func (w *writer) warnOfDifferences(p *plan) {
+	if p.RetryJitter > 0 {
 		w.ignored("retry_jitter")
 	}
-	return p, w.setFallbacks(p.Buckets)
+	if w.proxy == "haproxy" && p.matchesPaths() {
+		w.warn("haproxy answers 400 to a path with a . or .. segment, which a node would resolve")
+	}
+	for _, r := range p.routes {
+		if path := r.match.Path; path != "" && !r.exempt && !strings.HasSuffix(path, "*") {
+			w.warn("%s takes spellings such as /login.json and /login;x for other paths than /login; if your backend does not, end the rule's path with *", w.proxy)
+		}
+		for _, name := range append(slices.Sorted(maps.Keys(r.match.Header)), r.tenant) {
+			if w.proxy == "nginx" && name != byClient && strings.Trim(strings.ToLower(name), plainLetters) != "" {
+				w.warn("nginx drops the header %s unless ignore_invalid_headers is off; use a name of letters, digits and dashes", name)
+			}
+		}
+	}
+}
+
+func (p *plan) matchesPaths() bool {
+	return slices.ContainsFunc(p.routes, func(r route) bool { return r.match.Path != "" })
+}
+
+// HasTenants reports whether the proxy tells any tenants apart.
+func (p *plan) HasTenants() bool { return slices.ContainsFunc(p.Buckets, (*bucket).HasTenants) }
+
+// Blocks reports whether any tenant is blocked.
+func (p *plan) Blocks() bool {
+	return slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.blocked) > 0 })
 }
 
 func (w *writer) ignored(what string) {
@@ -87,7 +127,7 @@ func (w *writer) ignored(what string) {
 
 func (w *writer) addRoute(p *plan, r config.ClassRule) {
 	if r.Allow {
-		p.routes = append(p.routes, route{match: r.Match})
+		p.routes = append(p.routes, route{match: r.Match, exempt: true})
 		return
 	}
 	at := slices.IndexFunc(p.Buckets, func(b *bucket) bool { return b.budget == r.Budget && b.class == r.Class && b.Cost == r.Cost })
@@ -97,8 +137,11 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 	}
 	to := route{match: r.Match, bucket: p.Buckets[at]}
 	budget := slices.IndexFunc(w.cfg.Budgets, func(b config.Budget) bool { return b.Name == r.Budget })
-	if t, source := w.tenantsOf(budget, r.Class), cmp.Or(r.Tenant, p.Tenant); t.usage || t.each > 0 && source != nil {
-		to.bucket.tenants, to.tenant = t, cmp.Or(source, &config.TenantSource{Client: true})
+	if t, source := w.tenantsOf(budget, r.Class), cmp.Or(r.Tenant, p.Tenant); t.usage || t.refuses() && source != nil {
+		to.bucket.tenants, to.tenant = t, byClient
+		if source != nil && source.Header != "" {
+			to.tenant = strings.ToLower(source.Header)
+		}
 	}
 	if w.proxy == "haproxy" && w.cfg.Budgets[budget].BurstInForce() < 50*time.Millisecond {
 		w.warn("budget %s: HAProxy reaches the full rate only with a burst of 50ms or more", r.Budget)
@@ -112,50 +155,13 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 	p.routes = append(p.routes, to)
 }
 
-func (w *writer) tenantsOf(budget int, class string) tenants {
-	b := &w.cfg.Budgets[budget]
-	k := slices.IndexFunc(b.Classes, func(c config.Class) bool { return c.Name == class })
-	given := b.Classes[k].Tenants
-	if given == nil {
-		return tenants{}
-	}
-	t := tenants{each: perSecond(given.Each.Amount.Rate), burst: cmp.Or(given.Burst, b.BurstInForce()), keys: given.Keys, usage: given.Fair}
-	if given.Fair {
-		w.warn("%s/%s: %s counts tenants and applies tenants.each, but no fair sharing, and no weight, limit or allowance of a named tenant", b.Name, class, w.proxy)
-	}
-	if !given.Each.IsRate && given.Each.Percent > 0 {
-		t.each = perSecond(w.base(budget, k)) * float64(given.Each.Percent) / 1e6
-		w.warn("%s/%s: a tenant's %v becomes a fixed %s/s in each proxy", b.Name, class, given.Each.Percent, number(t.each))
-	}
-	return t
-}
-
-// base returns the base of a class at this node, or its average if no node is named.
-func (w *writer) base(budget, class int) allocator.Rate {
-	spec := w.cfg.Specs()[budget]
-	if a, err := allocator.New(spec); err == nil {
-		for i, n := range w.cfg.Roster() {
-			if n.Name == w.cfg.Node.Name && a.Base(class, i) > 0 {
-				return a.Base(class, i)
-			}
-		}
-	}
-	return spec.Classes[class].Reservation / allocator.Rate(max(1, len(spec.Weights)))
-}
-
-// HasTenants reports whether the proxy tells the bucket's tenants apart.
-func (b *bucket) HasTenants() bool { return b.each > 0 || b.usage }
-
-// Lua returns the bucket's entry in the settings of a module.
+// Lua returns the bucket's fields in the settings of a module.
 func (b *bucket) Lua() string {
-	text := fmt.Sprintf("{ budget = %q, class = %q, cost = %d, fallback = %s", b.budget, b.class, b.Cost, b.fallback)
-	if b.each > 0 {
-		text += fmt.Sprintf(", each = %s, each_burst = %s", number(b.each), number(b.burst.Seconds()))
-	}
+	text := fmt.Sprintf("budget = %q, class = %q, cost = %d, fallback = %s", b.budget, b.class, b.Cost, b.fallback)
 	if b.usage {
 		text += ", usage = true"
 	}
-	return text + " }"
+	return text
 }
 
 // Node returns the node's address in the settings of a module.
@@ -174,8 +180,8 @@ const (
 	originMark = "\x03"
 )
 
-// refusal lists the names and values of a refusal's headers.
-func (p *plan) refusal() [][2]string {
+// refusalHeaders lists the names and values of a refusal's headers.
+func (p *plan) refusalHeaders() [][2]string {
 	list := [][2]string{{"Retry-After", waitMark}, {"Cache-Control", "no-store"}}
 	switch p.Headers {
 	case "ietf":
@@ -185,68 +191,30 @@ func (p *plan) refusal() [][2]string {
 	case "x":
 		list = append(list, [2]string{"X-RateLimit-Remaining", "0"}, [2]string{"X-RateLimit-Reset", waitMark})
 	}
+	return p.withAdded(list)
+}
+
+// blockedHeaders is refusalHeaders for a tenant that no wait helps.
+func (p *plan) blockedHeaders() [][2]string {
+	list := [][2]string{{"Cache-Control", "no-store"}}
+	switch p.Headers {
+	case "ietf":
+		list = append(list, [2]string{"RateLimit-Policy", `"` + classMark + `";q=0;w=1`})
+	case "draft03":
+		list = append(list, [2]string{"RateLimit-Limit", "0"})
+	case "x":
+		list = append(list, [2]string{"X-RateLimit-Limit", "0"})
+	}
+	return p.withAdded(list)
+}
+
+func (p *plan) withAdded(list [][2]string) [][2]string {
 	for _, name := range slices.Sorted(maps.Keys(p.AddHeaders)) {
 		value := p.AddHeaders[name]
 		if value == "$http_origin" {
 			value = originMark
 		}
 		list = append(list, [2]string{name, value})
-	}
-	return list
-}
-
-// pcre translates a pattern of a rule; end is what may follow it. The result has no quotes,
-// blanks or closing double brackets. Inner parts match at their first occurrence only,
-// which keeps a long path from taking polynomial time.
-func pcre(flags, pattern, slash, end string) string {
-	parts := strings.Split(cmp.Or(pattern, "*"), "*")
-	text := "(?" + flags + ")^" + literal(parts[0], slash)
-	for i := 1; i < len(parts)-1; i++ {
-		text += "(?>.*?" + literal(parts[i], slash) + ")"
-	}
-	if last := parts[len(parts)-1]; len(parts) > 1 {
-		if last == "" {
-			return text
-		}
-		text += ".*" + literal(last, slash)
-	}
-	return text + end + `\z`
-}
-
-func literal(text, slash string) string {
-	var out strings.Builder
-	for i, c := range []byte(text) {
-		switch {
-		case c == '/' && slash != "/" && i > 0 && text[i-1] == '/':
-		case c == '/':
-			out.WriteString(slash)
-		case c == '.':
-			out.WriteString(`\.`)
-		case 'a' <= c|0x20 && c|0x20 <= 'z', '0' <= c && c <= '9', c == '-', c == '_':
-			out.WriteByte(c)
-		default:
-			fmt.Fprintf(&out, `\x%02x`, c)
-		}
-	}
-	return out.String()
-}
-
-// pathPattern ignores case, repeated slashes and a trailing one, as many origins do.
-func pathPattern(pattern string) string { return pcre("is", pattern, "/++", "/*+") }
-
-func hostPattern(pattern string) string { return pcre("i", pattern, "/", `\.?(:\d*)?`) }
-
-// headerPatterns lists the names and patterns of the headers that a rule matches, Host included.
-func headerPatterns(m config.Match) (list [][2]string) {
-	if m.Host != "" {
-		list = append(list, [2]string{"host", hostPattern(m.Host)})
-	}
-	for _, name := range slices.Sorted(maps.Keys(m.Header)) {
-		pattern := pcre("s", m.Header[name], "/", "")
-		if strings.EqualFold(name, "host") {
-			pattern = hostPattern(m.Header[name])
-		}
-		list = append(list, [2]string{strings.ToLower(name), pattern})
 	}
 	return list
 }

@@ -30,6 +30,7 @@ type Options struct {
 	Address  string   // IP:PORT at which the proxy reaches the door
 	Module   string   // path of the Lua module; required for nginx and HAProxy
 	Fallback []string // each [BUDGET/CLASS=]refuse|pass|RATE
+	Into     File     // HAProxy's own file, if the snippet is to go into it
 }
 
 // Snippet is a proxy's configuration, and where its behaviour differs from the node's file.
@@ -64,6 +65,8 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	var data any
 	switch {
 	case err != nil:
+	case o.Into.Path != "" && proxy != "haproxy":
+		err = errors.New("--into applies only to haproxy; other proxies can include a file")
 	case proxy == "envoy":
 		data, err = w.envoy()
 	case o.Domain != "":
@@ -79,6 +82,10 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	t, err := template.New(proxy+".tmpl").Delims("<<", ">>").ParseFS(files, "templates/"+proxy+".tmpl")
 	if err != nil {
 		return Snippet{}, err
+	}
+	if p, ok := data.(*plan); ok && o.Into.Path != "" {
+		text, err := p.insert(t, o.Into)
+		return Snippet{text, w.warnings}, err
 	}
 	var text strings.Builder
 	err = t.Execute(&text, data)
@@ -168,6 +175,9 @@ func (w *writer) forwardAuth() (any, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if strings.Trim(strings.ToLower(l.Check.Path), plainLetters+"/._~") != "" {
+		return nil, fmt.Errorf("check.path %q would change the meaning of %s's file; use letters, digits, slashes and dashes", l.Check.Path, w.proxy)
 	}
 	pass, err := w.passOrRefuse(true)
 	return map[string]any{"Name": l.Name, "Address": at, "Path": l.Check.Path, "Pass": pass}, err

@@ -22,6 +22,33 @@ budgets:
 	return Write(proxy, cfg, o)
 }
 
+func into(text string) Options { return Options{Into: File{"h.cfg", text}} }
+
+func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
+	const (
+		own    = "global\n\tnbthread 2\n\n# The shop.\nfrontend a\n\t# subak\n\tbind :80\nfrontend open\nlisten b\n  # subak\n"
+		before = "listeners: [{name: x, listen: '127.0.0.1:1', budget: t, tenant: {client: true}, quota: {enabled: true}}]"
+		after  = "listeners: [{name: x, listen: '127.0.0.1:1', budget: b, quota: {enabled: true}}]"
+	)
+	run := func(doors, text string) string {
+		s, err := write("haproxy", doors, into(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s.Text
+	}
+	got := run(after, run(before, own))
+	if want := run(after, own); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+	if lines, _ := usersLines(File{Text: got}); strings.Join(lines, "\n")+"\n" != own || !strings.Contains(got, "# The shop.\nfrontend a\n") {
+		t.Errorf("the user's lines have changed:\n%s", got)
+	}
+	if loads, limited := strings.Count(got, "lua-load"), strings.Count(got, "lua.subak_wait"); loads != 1 || limited != 2 {
+		t.Errorf("%d loads of the module and %d limited frontends, want 1 and 2", loads, limited)
+	}
+}
+
 func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 	const (
 		plain = "listeners:\n- name: x\n  listen: 127.0.0.1:1\n  budget: b\n"
@@ -52,6 +79,17 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"haproxy", quota + "  rules: [{match: {path: /a}, cost: 5}]\n", Options{Fallback: []string{"600/min"}}, "cost = 5, fallback = 1 }"},
 		{"haproxy", quota + "  rules: [{match: {path: /a}, budget: t, tenant: {client: true}}]\n", Options{}, "10% becomes a fixed 10/s"},
 		{"haproxy", quota + "  retry_jitter: 2s\n", Options{}, "retry_jitter has no effect"},
+		{"nginx", quota + "  rules: [{match: {header: {X_Plan: a}}}]\n", Options{}, "nginx drops the header X_Plan"},
+		{"haproxy", quota + "  add_headers: {" + strings.Join(strings.Split("abcdefghijklmnopqrst", ""), ": v, ") + ": v}\n", Options{}, "use fewer add_headers"},
+		{"caddy", plain + "  trusted_hops: 1\n  check: {refusal_status: 429, path: '/a{b}'}\n", Options{}, "would change the meaning of caddy's file"},
+		{"nginx", quota, into("frontend f\n# subak\n"), "applies only to haproxy"},
+		{"haproxy", quota, into("frontend f\n"), "no frontend is marked"},
+		{"haproxy", quota, into("defaults\n# subak\n"), "outside a frontend"},
+		{"haproxy", quota, into("frontend f from subak\n# subak\n"), `remove "from subak"`},
+		{"haproxy", quota, into("frontend f\n# subak\nglobal\n"), "move it up"},
+		{"haproxy", quota, into("frontend f\n# subak\n" + blockBegin + "\n bind :80\n"), "h.cfg:3: the lines of an earlier run have no end"},
+		{"haproxy", quota, into("listen f\r\n\t# subak\r\n tcp-request content track-sc2 src\r\n# http-request track-sc1 src\r\n"), "track-sc1 var(txn.subak) "},
+		{"haproxy", quota, into("frontend f\n# subak\n" + "a track-sc0 b\na track-sc1 b\na track-sc2 b\n"), "your rules leave 0"},
 		{"traefik", plain + "  trusted_hops: 1\n  check: {refusal_status: 429}\n", Options{Fallback: []string{"5/s"}}, "can only refuse or pass"},
 	} {
 		s, err := write(tc.proxy, tc.doors, tc.o)

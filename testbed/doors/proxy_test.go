@@ -170,26 +170,6 @@ func TestAClientsForgeriesChangeNothing(t *testing.T) {
 	})
 }
 
-// Or all clients would be one to the node.
-func TestTheNodeIsToldOfTheClientsAddress(t *testing.T) {
-	each(t, func(t *testing.T, p proxy) {
-		r := prepareStage(t)
-		r.configure(func(text string) string {
-			return strings.ReplaceAll(text, `path: "/api/*"`, `path: "/api/*", network: [127.0.0.0/31]`)
-		})
-		r.startNode()
-		p.start(t, r, patient)
-		wantAdmitted(t, send(t, "POST", r.url("/api/x"), ""), "POST /api/x ")
-		from := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
-		other := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.DialContext}}
-		a, err := request(other, "POST", r.url("/api/x"), "", "X-Forwarded-For: 127.0.0.1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantRefused(t, a, "uncleared")
-	})
-}
-
 // relayed is within, with a relay between the proxy and the node.
 func relayed(t *testing.T, p proxy) (*stage, *relay) {
 	t.Helper()

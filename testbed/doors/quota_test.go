@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -16,49 +15,19 @@ import (
 	"github.com/subak-io/subak/internal/api"
 )
 
-// No budget here earns a token during the test, so a refusal names the class of any request.
-const (
-	emptyBudgets = `[{name: b, limit: 0.001/s, classes: [{name: path, reserve: 20%}, {name: host, reserve: 20%},
-    {name: header, reserve: 20%}, {name: net, reserve: 20%}, {name: post, reserve: 20%}]}, {name: tried, limit: 0.001/s, shadow: true}]`
-	manyRules = `
+// The table of cases has the rules. These are a listener's other settings.
+func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *testing.T) {
+	eachDecider(t, func(t *testing.T, name string) {
+		d := quotaStage(t, "[{name: b, limit: 0.001/s}, {name: tried, limit: 0.001/s, shadow: true}]", `
     budget: b
     on_unknown: deny
-    free_preflights: true
     add_headers: {Access-Control-Allow-Origin: $http_origin, X-Note: "it's 100% {\"full\"} \\ # $x"}
-    rules:
-      - {match: {path: /shadow}, budget: tried}
-      - {match: {method: [POST, PURGE], path: "/api/*"}, class: post}
-      - {match: {path: "/api/*/x/*.json"}, class: path, cost: 5}
-      - {match: {path: "/it's (a) ]]}"}, class: path}
-      - {match: {path: "/re*"}, class: path}
-      - {match: {host: "*.example.com"}, class: host}
-      - {match: {header: {X-Plan: "gold, *"}}, class: header}
-      - {match: {path: /far, network: [127.0.0.2/31, "2001:db8::/32"]}, class: net}
-      - {match: {path: /near, network: [10.0.0.0/9, 127.0.0.0/31]}, class: net}
-`
-)
-
-func TestAProxyThatDecidesFollowsTheListenersRules(t *testing.T) {
-	eachDecider(t, func(t *testing.T, name string) {
-		d := quotaStage(t, emptyBudgets, manyRules).decide(name, 1)
+    rules: [{match: {path: /shadow}, budget: tried}, {match: {path: "/re*", header: {"X-It's#": "*"}}}, {match: {path: "/re*"}}, {match: {path: /near}}]
+`).decide(name, 1)
 		d.await("/shadow", http.StatusOK)
-		for request, want := range map[string]string{
-			"POST|/api/a/x/b.json": "post", "PURGE|//%41pi/": "post", "GET|/api/a": "403", "GET|/api/a/x/b_json": "403",
-			"GET|/api/a/x/x/b.json?q": "path", "GET|//%41pi/a//x/b.json/": "path", "GET|/it's%20(a)%20%5D%5D%7D": "path",
-			"GET|/rewritten": "path", "GET|/redirected": "path", "GET|/near": "net", "GET|/far": "403",
-			"GET|/|Host: WWW.example.com.:80": "host", "GET|/|Host: www.example.com.org": "403",
-			"GET|/|X-Plan: gold, yearly": "header", "GET|/|X-Plan: Gold, yearly": "403",
-			"OPTIONS|/near|Origin: o|Access-Control-Request-Method: GET": "200", "OPTIONS|/near|Origin: o": "net",
-			"GET|/x/%2e./near": map[string]string{"nginx": "net", "haproxy": "400"}[name],
-		} {
-			parts := strings.Split(request, "|")
-			a := send(t, parts[0], d.url(parts[1]), "", parts[2:]...)
-			got := fmt.Sprint(a.StatusCode)
-			if a.StatusCode == http.StatusTooManyRequests {
-				got, _, _ = strings.Cut(strings.TrimPrefix(a.Header.Get("RateLimit"), `"b/`), `";r=0;t=`)
-			}
-			if got != want {
-				t.Errorf("%s: %s, want %s", request, got, want)
+		for path, want := range map[string]int{"/other": 403, "/rewritten": 429, "/redirected": 429} {
+			if got := d.get(path).StatusCode; got != want {
+				t.Errorf("%s: %d, want %d", path, got, want)
 			}
 		}
 		d.seldom("a wait that fits the rate", func() bool { return d.get("/near").Header.Get("Retry-After") == "60" })
@@ -176,8 +145,8 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 				}
 				return len(a.Header.Get("Retry-After")) > 2
 			})
-			if used.Requests != 2 {
-				t.Errorf("%v: %d admitted, want the two that a tenant's bucket has room for", request, used.Requests)
+			if used.Requests != 1 {
+				t.Errorf("%v: %d admitted, want the one that a new tenant has", request, used.Requests)
 			}
 			d.get("/empty")
 			used.Used, used.Refused = 3*used.Requests, 3*used.Refusals
@@ -213,13 +182,7 @@ func TestHAProxysCountersMayWrapAndBeCleared(t *testing.T) {
 	d := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n").decide("haproxy", 1)
 	d.await("/plain", http.StatusOK)
 	for _, command := range []string{"set table subak_buckets key 1410065408 data.gpc0 4294967290 data.gpc1 4294967280", "clear table subak_buckets"} {
-		conn, err := net.Dial("unix", d.dir+"/stats")
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Fprintln(conn, command)
-		said, _ := io.ReadAll(conn)
-		if _ = conn.Close(); len(said) > 1 {
+		if said := d.askHAProxy(command); len(said) > 1 {
 			t.Fatalf("%s: %s", command, said)
 		}
 		var seen admissions

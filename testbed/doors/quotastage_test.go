@@ -48,6 +48,7 @@ func (r *stage) subak(args ...string) string {
 	if err != nil {
 		r.t.Fatalf("subak %v: %v\n%s", args, err, &problems)
 	}
+	r.warnings = problems.String()
 	return string(out)
 }
 
@@ -55,12 +56,21 @@ func (r *stage) subak(args ...string) string {
 func (r *stage) snippet(proxy string, flags ...string) (text, added string) {
 	r.t.Helper()
 	text = r.subak(append([]string{"snippet", proxy, r.dir + "/subak.yaml"}, flags...)...)
-	for line := range strings.Lines(text) {
+	return text, linesToAdd(text)
+}
+
+func linesToAdd(snippet string) (added string) {
+	for line := range strings.Lines(snippet) {
 		if rest, ok := strings.CutPrefix(line, "#     "); ok {
 			added += rest
 		}
 	}
-	return text, added
+	return added
+}
+
+// module saves a proxy's Lua module, and returns its path.
+func (r *stage) module(proxy string) string {
+	return r.write(proxy+".lua", r.subak("snippet", proxy, "--lua"))
 }
 
 // decider is a proxy that decides by itself, with a directory and an address of its own.
@@ -81,7 +91,7 @@ func eachDecider(t *testing.T, f func(t *testing.T, name string)) {
 	}
 }
 
-const luaModules = "load_module /usr/lib/nginx/modules/ndk_http_module.so;\nload_module /usr/lib/nginx/modules/ngx_http_lua_module.so;\n"
+const luaModules = "load_module %[1]s/usr/lib/nginx/modules/ndk_http_module.so;\nload_module %[1]s/usr/lib/nginx/modules/ngx_http_lua_module.so;\n"
 
 const nginxSite = `
 server {
@@ -102,9 +112,11 @@ global
 defaults
     mode http
     timeout connect 30s
+    timeout client 50s
     timeout server 30s
-%s
+frontend web
     bind %s
+    %s
     option idle-close-on-response
     http-request return status 200 content-type text/plain lf-string %%pid if { path /plain }
     default_backend site
@@ -113,7 +125,7 @@ backend site
 `
 
 // decide starts nginx or HAProxy on the unchanged output of subak snippet.
-func (r *stage) decide(name string, workers int, flags ...string) *decider {
+func (r *stage) decide(name string, workers int, fallbacks ...string) *decider {
 	r.t.Helper()
 	own := *r
 	own.site = freePorts(r.t, 1)[0]
@@ -121,25 +133,44 @@ func (r *stage) decide(name string, workers int, flags ...string) *decider {
 	if own.dir, err = os.MkdirTemp(r.dir, ""); err != nil {
 		r.t.Fatal(err)
 	}
-	d := &decider{stage: &own, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
-	text, added := r.snippet(name, append(flags, "--module", d.write("module.lua", r.subak("snippet", name, "--lua")))...)
-	if name == "nginx" {
-		d.process = runNginx(d.stage, luaModules, workers, text+fmt.Sprintf(nginxSite, d.site, added, r.origin.addr))
+	d := own.decider(name)
+	flags := append(fallbacks, "--module", d.module(name))
+	if text, added := r.snippet(name, flags...); name == "nginx" {
+		d.startNginx(workers, text)
 	} else {
-		site := fmt.Sprintf(haproxySite, workers, d.dir, added, d.site, r.origin.addr)
-		d.process = d.startProxy(program(r.t, name), "-W", "-db", "-f", d.write("subak.cfg", text), "-f", d.write("site.cfg", site))
+		file := d.write("haproxy.cfg", fmt.Sprintf(haproxySite, workers, d.dir, d.site, added, r.origin.addr))
+		r.snippet(name, append(flags, "--into", file)...)
+		d.process = d.startProxy(d.program(name), "-W", "-db", "-f", file)
 	}
+	d.checkWith(r, len(fallbacks) > 0)
+	return d
+}
+
+func (r *stage) decider(name string) *decider {
+	return &decider{stage: r, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+}
+
+func (d *decider) startNginx(workers int, snippet string) {
+	root := ""
+	if d.current {
+		root = absolute(d.t, currentRoot)
+		snippet = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + snippet
+	}
+	d.process = runNginx(d.stage, fmt.Sprintf(luaModules, root), workers, snippet+fmt.Sprintf(nginxSite, d.site, linesToAdd(snippet), d.origin.addr))
+}
+
+// checkWith ends the test with a look at what the stage's node thinks of the proxy.
+func (d *decider) checkWith(r *stage, fallback bool) {
 	r.t.Cleanup(func() {
 		d.client.CloseIdleConnections()
 		if r.server.Running() {
-			r.wantBelieved(slices.ContainsFunc(flags, func(f string) bool { return strings.HasPrefix(f, "--fallback") }))
+			r.wantBelieved(fallback)
 		}
 		r.node.Kill() // it would wait until its quotas have run out
 		if r.t.Failed() {
-			r.t.Logf("%s said:\n%s\nthe node said:\n%s", name, d.process.Last(20), r.node.Last(10))
+			r.t.Logf("%s said:\n%s\nthe node said:\n%s", d.name, d.process.Last(20), r.node.Last(10))
 		}
 	})
-	return d
 }
 
 // wantBelieved fails if the node has doubted a proxy. Only what a fallback admits may be cut.

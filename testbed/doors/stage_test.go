@@ -38,6 +38,9 @@ type stage struct {
 	node   *rig.Process      // the latest of server
 	doors  map[string]string // where the node listens, by the address in the files
 	site   string            // where the proxy listens
+
+	current  bool   // nginx and HAProxy are the current releases, not the machine's
+	warnings string // of the latest subak command
 }
 
 // origin is the server behind the proxy.
@@ -230,12 +233,52 @@ func program(t *testing.T, name string) string {
 			return path
 		}
 	}
+	lacks(t, name)
+	return ""
+}
+
+func lacks(t *testing.T, name string) {
+	t.Helper()
 	text := "no " + name + " on this machine: what the manual says of it is NOT tested; scripts/setup.sh installs it, or says how"
 	if os.Getenv("CI") == "true" {
 		t.Fatal(text)
 	}
 	t.Skip(text)
-	return ""
+}
+
+// scripts/current-proxies.sh unpacks the current releases of nginx and HAProxy here.
+const (
+	currentPrograms = "../../bin/current/bin"
+	currentRoot     = "../../bin/current/root"
+)
+
+// program finds a proxy in the stage's release.
+func (r *stage) program(name string) string {
+	r.t.Helper()
+	if !r.current {
+		return program(r.t, name)
+	}
+	path, err := exec.LookPath(filepath.Join(currentPrograms, name))
+	if err != nil {
+		lacks(r.t, "current "+name)
+	}
+	return absolute(r.t, path)
+}
+
+func withRelease(name string, current bool) string {
+	if current {
+		return name + " current"
+	}
+	return name
+}
+
+func absolute(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 // answer is what a client got.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -78,11 +77,11 @@ http {
     include %[3]s;
 }
 `, head, r.dir, r.write("site.conf", text), workers))
-	return r.startProxy(program(r.t, "nginx"), "-e", "stderr", "-p", r.dir, "-c", conf)
+	return r.startProxy(r.program("nginx"), "-e", "stderr", "-p", r.dir, "-c", conf)
 }
 
 func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
-	text := once(t, r.addressed("Caddyfile"), "example.com {", "http://"+r.site+" {")
+	text := once(t, r.addressed("Caddyfile"), "example.com {", "http://"+r.site[strings.IndexByte(r.site, ':'):]+" {\n\tbind 127.0.0.1") // for any host
 	if p == closed {
 		at := strings.Index(text, "\n\t# Subak did not answer")
 		if at < 0 {
@@ -96,17 +95,13 @@ func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
 }
 
 func startHAProxy(t *testing.T, r *stage, p policy) *rig.Process {
-	return r.startProxy(program(t, "haproxy"), "-db", "-f", r.write("haproxy.cfg", haproxyFile(t, r, p)))
+	return r.startProxy(r.program("haproxy"), "-db", "-f", r.write("haproxy.cfg", haproxyFile(t, r, p)))
 }
 
 func haproxyFile(t *testing.T, r *stage, p policy) string {
 	r.doors[haproxyAddr] = freePorts(t, 1)[0]
 	text := once(t, r.addressed("haproxy.cfg"), "bind :80", "bind "+r.site)
-	lua, err := filepath.Abs("subak.lua")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text = once(t, text, "/etc/haproxy/subak.lua", lua)
+	text = once(t, text, "/etc/haproxy/subak.lua", absolute(t, "subak.lua"))
 	if p == closed {
 		text = once(t, text, "# http-request return status 503", "http-request return status 503")
 	}
@@ -115,7 +110,7 @@ func haproxyFile(t *testing.T, r *stage, p policy) string {
 
 func startTraefik(t *testing.T, r *stage, p policy) *rig.Process {
 	r.doors[traefikAddr] = freePorts(t, 1)[0]
-	site := once(t, r.addressed("traefik-site.yaml"), "`example.com`", "`127.0.0.1`")
+	site := once(t, r.addressed("traefik-site.yaml"), "Host(`example.com`)", "PathPrefix(`/`)")
 	if p == closed {
 		site = once(t, site, "service: subak-or-pass", "service: subak")
 	}

@@ -28,7 +28,8 @@ nginx and HAProxy decide by themselves, from quotas that the node assigns: their
 listener needs quota: {enabled: true}. Print the snippet again after changing rules.
 Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
-  subak snippet haproxy subak.yaml --fallback 20/s --fallback origin/confirmed=pass
+  subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
+  subak snippet nginx subak.yaml --fallback 20/s --fallback origin/confirmed=pass
   subak snippet nginx --lua > nginx.lua`,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 0 {
@@ -44,6 +45,8 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 			switch {
 			case (lua || o.Module != "") && snippet.Module(args[0]) == "":
 				return fmt.Errorf("%s needs no Lua module", args[0])
+			case lua && o.Into.Path != "":
+				return fmt.Errorf("--lua prints the module, which does not go into %s", o.Into.Path)
 			case !lua && len(files) == 0:
 				return p.needsFiles(nil, args[1:])
 			}
@@ -57,9 +60,15 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 			if err != nil {
 				return err
 			}
+			if err := readInto(&o.Into); err != nil {
+				return err
+			}
 			s, err := writeSnippet(args[0], cfg, o)
 			if err != nil {
 				return err
+			}
+			if o.Into.Path != "" {
+				return p.saveInto(o.Into, s)
 			}
 			return p.printSnippet(s)
 		},
@@ -70,6 +79,7 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the door (default: where it listens)")
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is gone: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
+	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each frontend that has the line \"# subak\"")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	p.withFields(cmd)
 	return p.withJSON(cmd)

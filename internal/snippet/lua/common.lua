@@ -9,7 +9,7 @@ local min, max, floor = math.min, math.max, math.floor
 local AGAIN = 0.25 -- between questions, unless the node says otherwise
 local TIMEOUT = 1 -- of a question
 local UNLIMITED = 1e9 -- tokens
-local NAME_MAX = 128 -- bytes of a tenant's name
+local NAME_MAX, NAME_KEPT = 128, 64 -- bytes of a tenant's name, and of a longer one before its hash
 
 -- The state of a bucket has tokens as of the time `at`, and an assignment: rate and burst
 -- until `till`. After that the fallback rate applies. A new bucket has nothing until the
@@ -104,7 +104,7 @@ local function decode(body, sent)
 			burst = min(number_in(object, "burst") / cost, UNLIMITED),
 			till = sent + min(number_in(object, "ttl"), 10),
 		}
-		if object:find '"shadow":true' then quota.rate, quota.burst = UNLIMITED, UNLIMITED end
+		if object:find '"shadow":true' then quota.rate, quota.burst, quota.shadow = UNLIMITED, UNLIMITED, true end
 		answer.quotas[key_of { budget = object:match '"budget":"(.-)"', class = object:match '"class":"(.-)"', cost = cost }] = quota
 	end
 	return answer

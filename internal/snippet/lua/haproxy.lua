@@ -10,6 +10,7 @@ local SPACING = 10000000000 -- between the ticket numbers of two buckets
 local WRAP = 1 << 32 -- of HAProxy's counters
 local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
 local TICK = 0.01 -- also the resolution of the clock
+local RELOAD_MAX = 30 -- seconds in which the tables of the old process may arrive
 local WAIT_MAX, WAITING_MAX = 1, 1000 -- seconds and requests, during a reload
 
 -- core.now() leaves out time in which the process was stopped. Files are opened here,
@@ -58,6 +59,14 @@ local function set_wait(bucket, id, seconds)
 	core.set_map(REFUSALS, tostring(id), ("%d:%s/%s"):format(seconds, bucket.budget, bucket.class))
 end
 
+-- set_shadow tells the rules whether tenants over their limits pass.
+local function set_shadow(bucket, shadow)
+	if shadow == bucket.shadow then return end
+	bucket.shadow = shadow
+	local change = shadow and core.add_acl or core.del_acl
+	change(TICKETS, tostring(bucket.id + WRAP))
+end
+
 local function refill(bucket)
 	local state, drawn, failed = bucket.state, counters(bucket.id)
 	local requests, refused = since(bucket.drawn, drawn), since(bucket.failed, failed)
@@ -66,7 +75,10 @@ local function refill(bucket)
 	bucket.admitted, bucket.refused = bucket.admitted + requests - refused, bucket.refused + refused
 	local now, quota = clock(), bucket.next
 	advance(state, bucket, now, requests - refused, now)
-	if quota then assign(state, quota) end
+	if quota then
+		assign(state, quota)
+		set_shadow(bucket, quota.shadow)
+	end
 	-- Another thread may have drawn a valid ticket and not yet have looked it up.
 	bucket.behind = requests <= bucket.offered and min(bucket.behind + requests, 10000) or 0
 	bucket.offered = max(0, floor(state.tokens))
@@ -78,13 +90,23 @@ local function refill(bucket)
 	bucket.wait = wait
 end
 
--- tenant_counts lists what has changed in the bucket's table of tenants. gpt0 is when an
--- entry was made, which tells it from an earlier one that has expired.
+local started, young_till -- the date in milliseconds, and a time of the clock
+
+-- inherited reports whether an entry came in a reload. The old process has reported its counts.
+local function inherited(entry)
+	return (entry.gpt or 0) ~= 0 and clock() < young_till and (entry.gpt - started) % WRAP > 2 * RELOAD_MAX * 1000
+end
+
+-- tenant_counts lists what has changed in the bucket's table of tenants. An entry's first tag is
+-- when it was made, which tells it from an earlier one that has expired.
 local function tenant_counts(bucket)
-	local list, entries = {}, core.backends["subak_tenants_" .. bucket.id // SPACING].stktable:dump()
+	local list, entries = {}, core.backends[bucket.table].stktable:dump()
 	for key, entry in pairs(entries) do
 		local before = bucket.entries[key]
-		if not before or before.gpt0 ~= entry.gpt0 and before.gpt0 ~= 0 then before = {} end
+		entry.made = entry.gpt or entry.gpt0
+		if not before or before.made ~= entry.made and before.made ~= 0 then
+			before = inherited(entry) and entry or {}
+		end
 		local function moved(field) return since(before[field] or 0, entry[field]) or 0 end
 		local counts = { admitted = moved "gpc0", limited = moved "gpc1" }
 		-- A request that is still being decided looks refused, and is deducted next time.
@@ -150,6 +172,8 @@ end
 -- quotas. Otherwise its successor would have to wait until they run out.
 local function keep_asking()
 	local report = reporter(settings, core.Warning)
+	local date = core.now()
+	started, young_till = date.sec * 1000 + date.usec // 1000, clock() + RELOAD_MAX
 	while true do
 		local last = finished()
 		local ok, answer = pcall(ask, last)
@@ -169,6 +193,7 @@ local function keep_refilling()
 	core.add_acl(TICKETS, "0:" .. WRAP) -- requests that no limit applies to
 	for _, bucket in ipairs(settings.buckets) do
 		begin(bucket.state, clock())
+		-- Only the snippets of earlier releases have each.
 		if bucket.each then set_wait(bucket, -bucket.id, math.ceil(bucket.cost / bucket.each)) end
 	end
 	while true do
@@ -190,6 +215,7 @@ end
 for i, bucket in ipairs(settings.buckets) do
 	clear(bucket)
 	bucket.id, bucket.state, bucket.ranges, bucket.entries = i * SPACING, {}, {}, {}
+	bucket.table = bucket.table or "subak_tenants_" .. i
 	bucket.drawn, bucket.failed, bucket.over, bucket.listed = 0, 0, 0, 0
 	bucket.offered, bucket.behind, bucket.unclaimed = 0, 0, 0
 end

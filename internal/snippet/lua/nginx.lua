@@ -35,6 +35,7 @@ local function refill(bucket, change, argument)
 	state.limited = state.limited + bucket.limited
 	clear(bucket)
 	if change then change(state, argument) end
+	bucket.shadow = state.rate == UNLIMITED
 	state.offered, bucket.wait = floor(state.tokens), retry_after(state, bucket)
 	bucket.due = state.at + (state.rate > 0 and min(max(state.burst / state.rate / 50, GAP_MIN), GAP_MAX) or GAP_MIN)
 	state.due = max(state.due, bucket.due) -- no worker takes a token later without a refill
@@ -63,9 +64,25 @@ local function client_address()
 	return #bytes == 16 and bytes:match "^%z%z%z%z%z%z%z%z%z%z\255\255(....)" or bytes
 end
 
+-- Since 1.23, nginx joins the values of a repeated header. Before, it showed only the first.
+local JOINS = ngx.config.nginx_version >= 1023000
+
+-- header returns the value of a variable such as http_x_team, or a list if there are several.
+local function header(variable)
+	local value = var[variable]
+	if not value or variable == "host" or JOINS and not find(value, "[,;]", "jo") then return value end
+	return ngx.req.get_headers(0)[variable:sub(#"http_" + 1)] or value
+end
+
+local function hex(byte) return ("%02X"):format(byte:byte()) end
+
 -- tenant_name names an IPv6 client by its first 64 bits, spelled as the node does.
 local function tenant_name(source)
-	if source ~= "client" then return (var[source] or ""):sub(1, NAME_MAX) end
+	if source ~= "client" then
+		local name = header(source)
+		if type(name) ~= "string" then return "" end -- missing or repeated
+		return #name <= NAME_MAX and name or name:sub(1, NAME_KEPT) .. "~" .. ngx.sha1_bin(name):gsub(".", hex)
+	end
 	local bytes = client_address()
 	if #bytes == 4 then return ("%d.%d.%d.%d"):format(bytes:byte(1, 4)) end
 	if #bytes ~= 16 then return "" end
@@ -86,20 +103,30 @@ local function count_tenant(bucket, name, outcome)
 	counts[outcome] = counts[outcome] + 1
 end
 
--- take_for is take within a tenant's own limit. A tenant's clock is the time by which its
--- requests so far are paid for.
+-- pay charges a tenant's own limit, and returns the seconds by which the request is too early. A
+-- tenant's clock is the time by which its requests so far are paid for.
+local function pay(key, limit, step, now)
+	local full = limit.depth / limit.rate
+	local paid = tenant_clocks:incr(key, step, now + full - limit.start / limit.rate) or now
+	if paid < now + step then tenant_clocks:set(key, now + step) end
+	return paid - now - full - step * 1e-3 -- the last request of a burst is not lost to rounding
+end
+
+-- take_for is take within a tenant's own limit. If that refuses, it returns the limit too, and
+-- the seconds to wait.
 local function take_for(name, bucket, now)
-	local key, step
-	if bucket.each then
-		key, step = bucket.name .. " " .. name, bucket.cost / bucket.each
-		local paid = tenant_clocks:incr(key, step, now) or now
-		if paid < now + step then tenant_clocks:set(key, now + step) end
-		local early = paid - now - max(bucket.each_burst, 2 * step)
+	local limit, key, step = bucket.named[name] or bucket.limit, nil, nil
+	if limit and not bucket.shadow then
+		local early = 1
+		if not limit.blocked then
+			key, step = limit.key .. name, bucket.cost / limit.rate
+			early = pay(key, limit, step, now)
+		end
 		if early > 0 then
-			tenant_clocks:incr(key, -step)
+			if key then tenant_clocks:incr(key, -step) end
 			bucket.limited = bucket.limited + 1
 			count_tenant(bucket, name, "limited")
-			return false, math.ceil(early)
+			return false, limit, math.ceil(early)
 		end
 	end
 	local ok = take(bucket, now)
@@ -108,31 +135,49 @@ local function take_for(name, bucket, now)
 	return ok
 end
 
-local function refuse(bucket, wait)
-	for name, value in pairs(settings.refusal(bucket.name, wait)) do ngx.header[name] = value end
+local function refuse(headers)
+	for name, value in pairs(headers) do ngx.header[name] = value end
 	return "429"
 end
 
 local M = {}
 
--- check decides the request. It returns the status of a refusal, or nothing.
+-- check is decide for servers that have no line for 400, as earlier releases wrote them.
 function M.check()
 	if is_internal() then return end -- a redirect or subrequest of a request that was decided
 	local number, source = classify(var, M)
 	local bucket = settings.buckets[number]
 	if not bucket then return number ~= "pass" and "403" or nil end
-	local ok, wait
+	local ok, limit, wait
 	if source then
-		ok, wait = take_for(tenant_name(source), bucket, clock())
+		ok, limit, wait = take_for(tenant_name(source), bucket, clock())
 	else
 		ok = take(bucket, clock())
 	end
-	if not ok then return refuse(bucket, wait or bucket.wait) end
+	if ok then return end
+	if not limit then return refuse(settings.refusal(bucket.name, bucket.wait)) end
+	return refuse((limit.blocked and settings.blocked or settings.refusal)(limit.policy, wait))
 end
 
--- matches and client_between are for the rules.
+-- decide returns the status of a refusal, or nothing.
+function M.decide()
+	if settings.malformed and not is_internal() and find(var.request_uri, settings.malformed, "jo") then return "400" end
+	return M.check()
+end
+
+-- matches, header_matches and client_between are for the rules.
 function M.matches(text, pattern)
 	return text ~= nil and find(text, pattern, "jo") ~= nil
+end
+
+-- Every value must match, or a client could add one beside that of a trusted proxy.
+function M.header_matches(variable, pattern)
+	local values = header(variable)
+	if type(values) ~= "table" then return M.matches(values, pattern) end
+	for _, value in ipairs(values) do
+		if not M.matches(value, pattern) then return false end
+	end
+	return true
 end
 
 function M.client_between(first, last)
@@ -140,10 +185,10 @@ function M.client_between(first, last)
 	return #bytes == #first and first <= bytes and bytes <= last
 end
 
--- flush passes this worker's counts on to the one that asks.
+-- flush passes this worker's counts on to the one that asks, and learns of shadow mode.
 local function flush()
 	for _, bucket in ipairs(settings.buckets) do
-		if bucket.admitted + bucket.refused + bucket.limited > 0 then refill(bucket) end
+		if bucket.admitted + bucket.refused + bucket.limited > 0 or bucket.limits then refill(bucket) end
 		if bucket.names > 0 then
 			local list = {}
 			for name, counts in pairs(bucket.tenants) do list[#list + 1] = encode_tenant(name, counts, bucket.cost) end
@@ -194,6 +239,19 @@ local function poll(report)
 	return AGAIN
 end
 
+local function prepare_limits(bucket)
+	if bucket.each then -- as the snippets of earlier releases say it
+		local depth = max(bucket.each * bucket.each_burst, 2 * bucket.cost)
+		bucket.limit = { rate = bucket.each, start = depth, depth = depth, policy = bucket.name }
+	end
+	bucket.named = bucket.named or {}
+	local function prepare(limit) -- under another rate, a tenant is new
+		limit.key, bucket.limits = ("%s %g "):format(bucket.name, limit.rate or 0), true
+	end
+	if bucket.limit then prepare(bucket.limit) end
+	for _, limit in pairs(bucket.named) do prepare(limit) end
+end
+
 -- start belongs in init_worker_by_lua_block.
 function M.start(given)
 	settings, classify = given, given.classify
@@ -204,6 +262,7 @@ function M.start(given)
 		local key = key_of(bucket)
 		bucket.left, bucket.state, bucket.lock, bucket.late = key, key .. " state", key .. " lock", key .. " late"
 		bucket.name, bucket.due, bucket.wait, bucket.tenants, bucket.names = bucket.budget .. "/" .. bucket.class, 0, 1, {}, 0
+		prepare_limits(bucket)
 		shared:safe_add(bucket.left, 0)
 		shared:safe_add(bucket.late, 0)
 		shared:safe_add(bucket.state, ffi.string(begin(State(), clock()), STATE_SIZE))

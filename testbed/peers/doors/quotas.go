@@ -115,6 +115,9 @@ func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
 			added += rest
 		}
 	}
+	if p.name == "haproxy" { // the snippet's defaults section has the rules for a frontend
+		added = "frontend web from subak"
+	}
 	return p.start(ctx, r, string(text)+fmt.Sprintf(p.site, added), &node)
 }
 

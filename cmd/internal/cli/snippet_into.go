@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/snippet"
+)
+
+// readInto reads the file that --into names, if it names one.
+func readInto(f *snippet.File) (err error) {
+	if f.Path == "" {
+		return nil
+	}
+	if f.Path, err = filepath.Abs(f.Path); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(f.Path)
+	if err != nil {
+		return fmt.Errorf("--into: %w", err)
+	}
+	f.Text = string(text)
+	return nil
+}
+
+// saveInto writes the file in place, which keeps its owner, its mode and links to it. A copy of
+// the old text comes first.
+func (p *program) saveInto(f snippet.File, s snippet.Snippet) error {
+	done := f.Path + " is up to date\n"
+	if s.Text != f.Text {
+		backup := f.Path + ".bak"
+		if err := atomicfile.Replace(atomicfile.File{Path: backup, Data: []byte(f.Text)}); err != nil {
+			return fmt.Errorf("--into: keep a copy of the file: %w", err)
+		}
+		if err := os.WriteFile(f.Path, []byte(s.Text), 0o600); err != nil {
+			return fmt.Errorf("--into: %w; the old text is in %s", err, backup)
+		}
+		done = fmt.Sprintf("wrote %s, and kept the old text in %s; now reload HAProxy\n", f.Path, backup)
+	}
+	return p.printSnippet(snippet.Snippet{Text: done, Warnings: s.Warnings})
+}

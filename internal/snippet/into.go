@@ -1,0 +1,136 @@
+package snippet
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+)
+
+// HAProxy cannot include a file, and no order of two files works: Lua must be loaded after the
+// user's global section and before the frontends, which must keep the user's defaults. So the
+// snippet goes into the user's file, in blocks that the next run replaces.
+
+const (
+	marker     = "# subak"
+	blockBegin = "# subak: begin. Written by subak snippet haproxy --into, which replaces these lines."
+	blockEnd   = "# subak: end"
+)
+
+// File is a file of the user's.
+type File struct{ Path, Text string }
+
+// counters are the numbers of the sticky counters that the rules use.
+type counters struct{ tenant, bucket int }
+
+// usersLines returns a file without the blocks of an earlier run.
+func usersLines(f File) (lines []string, err error) {
+	begun := 0
+	for i, line := range strings.Split(strings.TrimSuffix(f.Text, "\n"), "\n") {
+		switch text := strings.TrimSpace(line); {
+		case text == blockBegin && begun == 0:
+			begun = i + 1
+		case text == blockEnd && begun > 0:
+			begun = 0
+		case text == blockBegin:
+			return nil, unended(f, begun)
+		case begun == 0:
+			lines = append(lines, line)
+		}
+	}
+	if begun > 0 {
+		return nil, unended(f, begun)
+	}
+	return lines, nil
+}
+
+func unended(f File, line int) error {
+	return fmt.Errorf("%s:%d: the lines of an earlier run have no end; put %q after the last of them", f.Path, line, blockEnd)
+}
+
+func keywords(line string) []string {
+	text, _, _ := strings.Cut(line, "#")
+	return strings.Fields(text)
+}
+
+// freeCounters chooses counters that the user's rules do not track. HAProxy would silently ignore
+// the second rule that tracks one.
+func freeCounters(lines []string, tenants bool) (counters, error) {
+	free, tracks := []int{0, 1, 2}, regexp.MustCompile(`^[^#]*\strack-sc(\d)\s`)
+	for _, line := range lines {
+		if found := tracks.FindStringSubmatch(line); found != nil {
+			free = slices.DeleteFunc(free, func(n int) bool { return strconv.Itoa(n) == found[1] })
+		}
+	}
+	need := 1
+	if tenants {
+		need = 2
+	}
+	if len(free) < need {
+		return counters{}, fmt.Errorf("the snippet needs %d of the sticky counters sc0 to sc2, and your rules leave %d; free one", need, len(free))
+	}
+	return counters{tenant: free[len(free)-need], bucket: free[len(free)-1]}, nil
+}
+
+// firstLimited returns the line before which Subak's sections go: that of the first frontend with
+// a marker, or the comment above it.
+func firstLimited(lines []string) (at int, err error) {
+	sections := strings.Fields("global defaults frontend listen backend peers resolvers userlist mailers cache program ring http-errors fcgi-app log-forward crt-store")
+	at, section, kind := -1, 0, ""
+	for i, line := range lines {
+		if k := keywords(line); len(k) > 0 && slices.Contains(sections, k[0]) {
+			section, kind = i, k[0]
+			if len(k) == 4 && k[2] == "from" && k[3] == "subak" {
+				return 0, fmt.Errorf("%s %s takes the rules from a separate snippet; remove \"from subak\", and stop loading that file", kind, k[1])
+			}
+			if kind == "global" && at >= 0 {
+				return 0, errors.New("a global section follows a frontend that is to be limited; move it up, because Lua must be loaded after it")
+			}
+		}
+		switch {
+		case strings.TrimSpace(line) != marker:
+		case kind != "frontend" && kind != "listen":
+			return 0, fmt.Errorf("the line %q is outside a frontend or listen section; move it into one", marker)
+		case at < 0:
+			at = section
+		}
+	}
+	if at < 0 {
+		return 0, fmt.Errorf("no frontend is marked; add the line %q to each one that is to be limited, where its limits are to apply", marker)
+	}
+	for at > 0 && strings.HasPrefix(lines[at-1], "#") {
+		at--
+	}
+	return at, nil
+}
+
+// insert returns the user's file with the snippet in it.
+func (p *plan) insert(t *template.Template, f File) (string, error) {
+	lines, err := usersLines(f)
+	if err != nil {
+		return "", err
+	}
+	at, errAt := firstLimited(lines)
+	p.counters, err = freeCounters(lines, p.HasTenants())
+	if err := errors.Join(errAt, err); err != nil {
+		return "", fmt.Errorf("%s: %w", f.Path, err)
+	}
+	var out strings.Builder
+	block := func(indent, name string) {
+		out.WriteString(indent + blockBegin)
+		err = errors.Join(err, t.ExecuteTemplate(&out, name, p))
+		out.WriteString("\n" + indent + blockEnd + "\n")
+	}
+	for i, line := range lines {
+		if i == at {
+			block("", "sections")
+		}
+		if out.WriteString(line + "\n"); strings.TrimSpace(line) == marker {
+			block("    ", "rules")
+		}
+	}
+	return out.String(), err
+}

@@ -1,0 +1,86 @@
+package snippet
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+// These look at a path as it was sent, and ignore case. enforce/internal/match/path.go has the
+// reasons.
+const (
+	dots = `(?:\.|%2e){1,2}`
+	// malformedPath finds what a node answers with 400: a broken escape, a control character, a
+	// backslash, a fragment, or a dot segment behind an escape or a parameter.
+	malformedPath = `%(?![0-9a-f]{2})|%[01]|%7f|[\x00-\x1f\x7f\x5c\x23]|` +
+		`/` + dots + `(?:%2f|%5c|;)|(?:%2f|%5c)` + dots + `(?:[/;?]|%2f|%5c|$)`
+	dotSegment = `/` + dots + `(?:[/?]|$)`
+	// ambiguousPath finds what origins read in different ways. No such path is exempt.
+	ambiguousPath = `;|%2f|%5c|` + dotSegment
+)
+
+// pcre translates a pattern of a rule; end is what may follow it. The result has no quotes,
+// blanks or closing double brackets. Inner parts match at their first occurrence only,
+// which keeps a long path from taking polynomial time.
+func pcre(flags, pattern, slash, end string) string {
+	parts := strings.Split(cmp.Or(pattern, "*"), "*")
+	text := "(?" + flags + ")^" + literal(parts[0], slash)
+	for i := 1; i < len(parts)-1; i++ {
+		text += "(?>.*?" + literal(parts[i], slash) + ")"
+	}
+	if last := parts[len(parts)-1]; len(parts) > 1 {
+		if last == "" {
+			return text
+		}
+		text += ".*" + literal(last, slash)
+	}
+	return text + end + `\z`
+}
+
+func literal(text, slash string) string {
+	var out strings.Builder
+	for i, c := range []byte(text) {
+		switch {
+		case c == '/' && slash != "/" && i > 0 && text[i-1] == '/':
+		case c == '/':
+			out.WriteString(slash)
+		case c == '.':
+			out.WriteString(`\.`)
+		case 'a' <= c|0x20 && c|0x20 <= 'z', '0' <= c && c <= '9', c == '-', c == '_':
+			out.WriteByte(c)
+		default:
+			fmt.Fprintf(&out, `\x%02x`, c)
+		}
+	}
+	return out.String()
+}
+
+// pathPattern ignores case, repeated slashes and a trailing one, as many origins do. A path is
+// exempt only as it is written.
+func (r route) pathPattern() string {
+	if r.exempt {
+		return pcre("s", r.match.Path, "/++", "")
+	}
+	return pcre("is", r.match.Path, "/++", "/*+")
+}
+
+func hostPattern(pattern string) string { return pcre("i", pattern, "/", `\.?(:\d*)?`) }
+
+// headerPatterns lists the names and patterns of the headers that a rule matches, Host included.
+func headerPatterns(m config.Match) (list [][2]string) {
+	if m.Host != "" {
+		list = append(list, [2]string{"host", hostPattern(m.Host)})
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Header)) {
+		pattern := pcre("s", m.Header[name], "/", "")
+		if strings.EqualFold(name, "host") {
+			pattern = hostPattern(m.Header[name])
+		}
+		list = append(list, [2]string{strings.ToLower(name), pattern})
+	}
+	return list
+}
