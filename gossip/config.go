@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -95,8 +94,8 @@ type Config struct {
 	// Seeds are host:port of nodes to contact; names are resolved at each try.
 	// This node's own address among them is harmless.
 	Seeds []string
-	// Keys is the AES-256 key ring, 32 bytes each. The first one encrypts,
-	// all decrypt. Empty means unencrypted.
+	// Keys is the AES-256 key ring, 32 bytes each. All decrypt, and the first one that all
+	// live peers have encrypts. Empty means unencrypted. SetKeys replaces them.
 	Keys [][]byte
 	// Profile selects memberlist's timing. The zero value is LAN.
 	Profile Profile
@@ -145,19 +144,7 @@ func (c *Config) Validate() error {
 			add("gossip seed %d %q: want host:port", i, s)
 		}
 	}
-	if len(c.Keys) > maxKeys {
-		add("gossip keys: %d are too many, at most %d", len(c.Keys), maxKeys)
-	}
-	for i, k := range c.Keys {
-		if len(k) != keyBytes {
-			add("gossip key %d: %d bytes, want %d (AES-256)", i, len(k), keyBytes)
-		}
-		for j := range i {
-			if bytes.Equal(k, c.Keys[j]) {
-				add("gossip key %d: same as key %d", i, j)
-			}
-		}
-	}
+	errs = append(errs, keyErrors(c.Keys)...)
 	if c.Profile > Local {
 		add("gossip profile %d: unknown", c.Profile)
 	}
@@ -179,8 +166,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// memberlist builds memberlist's own configuration, without delegates.
-func (c *Config) memberlist() (*memberlist.Config, error) {
+// memberlist builds memberlist's own configuration, without delegates and keys.
+func (c *Config) memberlist() *memberlist.Config {
 	var m *memberlist.Config
 	switch c.Profile {
 	case WAN:
@@ -198,14 +185,7 @@ func (c *Config) memberlist() (*memberlist.Config, error) {
 	m.EnableCompression = false // rows are small and already dense
 	// A node that died and comes back elsewhere may take its name again.
 	m.DeadNodeReclaimTime = 5 * time.Second
-	if len(c.Keys) > 0 {
-		ring, err := memberlist.NewKeyring(c.Keys, c.Keys[0])
-		if err != nil {
-			return nil, fmt.Errorf("gossip keys: %w", err)
-		}
-		m.Keyring = ring
-	}
-	return m, nil
+	return m
 }
 
 // pingEvery is the time between direct pings to one peer.

@@ -17,7 +17,7 @@ type delegate struct{ g *Gossip }
 
 // NodeMeta is announced with our name and address.
 func (d delegate) NodeMeta(limit int) []byte {
-	m := encodeMeta(d.g.Fingerprint())
+	m := d.g.keys.announced.Load().appendTo(encodeMeta(d.g.Fingerprint()))
 	return m[:min(limit, len(m))]
 }
 
@@ -227,6 +227,7 @@ func (d delegate) NotifyUpdate(n *memberlist.Node) {
 	if !d.g.peers.joined(n, fp, time.Now()) {
 		d.g.metrics.refused.WithLabelValues(reasonTable).Inc()
 	}
+	d.g.keys.changed()
 }
 
 // NotifyLeave is called for nodes that left and for nodes declared dead alike,
@@ -237,6 +238,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	}
 	s := d.g.peers.gone(n.Name, time.Now())
 	d.g.coords.ForgetNode(n.Name)
+	d.g.keys.changed()
 	d.g.log.Info("peer gone", "peer", n.Name, "addr", n.Address(), "state", s.String())
 }
 

@@ -107,6 +107,7 @@ const (
 	metaVersion = 1
 	metaBytes   = 1 + 8
 	flagGreets  = 1
+	flagHeld    = 2 // the IDs of its secrets follow, see keys.go
 )
 
 func encodeMeta(fingerprint uint64) []byte {

@@ -99,6 +99,7 @@ type station struct {
 	limit   *logLimit
 	lookup  lookupFunc
 	peers   *peerTable
+	keys    keyring
 	coords  *coordinate.Client
 
 	rngMu sync.Mutex
@@ -165,12 +166,11 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 }
 
 // listen opens the network and memberlist for the first time.
-func (g *Gossip) listen() error {
-	mc, err := g.cfg.memberlist()
-	if err != nil {
+func (g *Gossip) listen() (err error) {
+	if err := g.keys.open(g.cfg.Keys); err != nil {
 		return err
 	}
-	g.relay = newRelayQueue(mc.RetransmitMult, func() int { return int(g.peers.members.Load()) + 1 }, g.metrics)
+	g.relay = newRelayQueue(g.cfg.memberlist().RetransmitMult, func() int { return int(g.peers.members.Load()) + 1 }, g.metrics)
 	if g.cfg.Transport == nil {
 		if g.bound, err = bindAddress(g.ctx, g.lookup, g.cfg.Listen); err != nil {
 			return err
@@ -185,10 +185,8 @@ func (g *Gossip) listen() error {
 
 // start creates memberlist on a new transport, and updates g.bound and g.adv.
 func (g *Gossip) start() error {
-	mc, err := g.cfg.memberlist()
-	if err != nil {
-		return err
-	}
+	mc := g.cfg.memberlist()
+	mc.Keyring = g.keys.ring
 	logger := log.New(&logBridge{log: g.log, metrics: g.metrics, limit: g.limit}, "", 0)
 	inner := g.cfg.Transport
 	if inner == nil {
@@ -231,7 +229,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		g.life.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop} {
+	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop} {
 		g.wg.Go(loop)
 	}
 	g.pingWG.Go(g.pingLoop)

@@ -151,6 +151,12 @@ func (k *caller) rejoinLost() {
 // contact does a push/pull with the given addresses and says whether it worked.
 func (k *caller) contact(who string, addrs []string) bool {
 	_, err := k.ml.Load().Join(addrs)
+	if err != nil && len(*k.peers.reach.Load()) == 0 && strings.Contains(err.Error(), "o installed keys could decrypt") {
+		k.keys.tryOthers(func() bool {
+			_, err = k.ml.Load().Join(addrs)
+			return err == nil
+		})
+	}
 	if err == nil {
 		k.metrics.rejoins.WithLabelValues(resultOK).Inc()
 		return true

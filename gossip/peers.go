@@ -60,6 +60,7 @@ type Member struct {
 	Estimate    time.Duration // by Vivaldi coordinates; 0 if unknown
 	LossPPM     int           // estimated one-way loss of direct rows, parts per million
 	Lossy       bool          // changed rows are sent to it twice
+	Held        Held
 }
 
 // peer is one entry of the table; guarded by the table's lock unless said
@@ -395,7 +396,7 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy,
 		}
 		if p.node != nil {
-			m.Addr, m.Greets = p.at().Address(), metaGreets(p.at().Meta)
+			m.Addr, m.Greets, m.Held = p.at().Address(), metaGreets(p.at().Meta), heldIn(p.at().Meta).words()
 		}
 		if p.successor != nil {
 			m.State = Alive

@@ -287,9 +287,8 @@ func TestProfilesHaveNamesAndNoCompression(t *testing.T) {
 			t.Errorf("%v: %v %v", p, got, err)
 		}
 		c := Config{Cluster: "c", Name: "n", Profile: p}
-		m, err := c.memberlist()
-		if err != nil || m.EnableCompression || m.Label != "c" || m.UDPBufferSize != datagramBytes {
-			t.Errorf("%v: %+v %v", p, m, err)
+		if m := c.memberlist(); m.EnableCompression || m.Label != "c" || m.UDPBufferSize != datagramBytes {
+			t.Errorf("%v: %+v", p, m)
 		}
 	}
 	if _, err := ParseProfile("moon"); err == nil {

@@ -106,6 +106,10 @@ type Member struct {
 	Clock       *Clock  `json:"clock,omitempty"`       // nil until measured
 	Provisional bool    `json:"provisional,omitempty"` // it has no epoch yet
 	Note        string  `json:"note,omitempty"`        // its problem, if any; completes "NAME is ..."
+	// Keys are the IDs of its gossip keys; it encrypts with the first. Tokens is one ID for all
+	// its admin tokens. Older releases announce neither.
+	Keys   []string `json:"keys,omitempty"`
+	Tokens string   `json:"tokens,omitempty"`
 	// TakenOverBy are the nodes that use part of its base.
 	TakenOverBy []string `json:"taken_over_by,omitempty"`
 }

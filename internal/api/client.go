@@ -9,8 +9,10 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -43,9 +45,14 @@ type Client struct {
 type Unreachable struct {
 	Address string
 	Err     error
+	// Unsure says that a request to change something was sent, so the change may have been made.
+	Unsure bool
 }
 
 func (e *Unreachable) Error() string {
+	if e.Unsure {
+		return fmt.Sprintf("the node at %s got the request and gave no answer, so it may or may not take effect: %v", e.Address, e.Err)
+	}
 	return fmt.Sprintf("cannot reach the node at %s: %v", e.Address, e.Err)
 }
 
@@ -210,6 +217,8 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	if len(query) > 0 {
 		target += "?" + query.Encode()
 	}
+	var sent atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
 	request, err := http.NewRequestWithContext(ctx, method, target, body)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", c.address, err)
@@ -225,7 +234,7 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 		if wrapped, ok := errors.AsType[*url.Error](err); ok {
 			err = wrapped.Err // Unreachable already names the address
 		}
-		return nil, &Unreachable{c.address, err}
+		return nil, &Unreachable{c.address, err, method == http.MethodPost && sent.Load()}
 	}
 	return response, nil
 }
@@ -235,7 +244,7 @@ func (c *Client) decode(body io.Reader, out any) error {
 	data, err := io.ReadAll(io.LimitReader(body, maxBody+1))
 	switch {
 	case err != nil:
-		return &Unreachable{c.address, err}
+		return &Unreachable{Address: c.address, Err: err}
 	case len(data) > maxBody:
 		return &Garbled{c.address, fmt.Errorf("it is longer than %d bytes", maxBody)}
 	}

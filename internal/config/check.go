@@ -287,6 +287,9 @@ func (k *checker) admin() {
 	if !a.Listen.Loopback() && a.TokenFile == "" && !a.Insecure {
 		k.Fault("admin.listen", fmt.Sprintf("%s is open to the network without a token", a.Listen), "set admin.token_file, or listen on 127.0.0.1:7947 or unix:/run/subak.sock")
 	}
+	if a.ReadTokenFile != "" && a.TokenFile == "" {
+		k.Fault("admin.read_token_file", "has no effect: without admin.token_file, everybody may change everything", "set admin.token_file too")
+	}
 	for i, host := range a.Hosts {
 		if host == "" || strings.ContainsAny(host, ":/*, ") {
 			k.Fault(fmt.Sprintf("admin.hosts[%d]", i), fmt.Sprintf("%q is not a host name", host), "write each name in full, without scheme, port or path: subak.example.com")

@@ -91,8 +91,10 @@ admin:
   # IP:PORT or unix:/path. Any address but loopback needs a token. Default
   # 127.0.0.1:7947.
   listen: 127.0.0.1:7947
-  # File with the bearer token that requests must send. Default empty: none.
+  # File with bearer tokens, one on each line; requests must send one. Default empty: none.
   token_file: ""
+  # File with tokens that only read, for Prometheus. Default empty: none.
+  read_token_file: ""
   # true allows an open address without a token. Default false.
   insecure: false
   # Host names by which it may be reached without a token, besides IP addresses

@@ -36,7 +36,7 @@ func TestKeysAndTokensAreTheSameHoweverTheyWereSaved(t *testing.T) {
 		return c.Secrets()
 	}
 	for name, text := range textfiletest.Saved(line + "\n") {
-		if got, err := secrets(text); err != nil || !reflect.DeepEqual(got, Secrets{[][]byte{[]byte(key)}, line}) {
+		if got, err := secrets(text); err != nil || !reflect.DeepEqual(got, Secrets{Keys: [][]byte{[]byte(key)}, Tokens: []string{line}}) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}

@@ -2,6 +2,7 @@ package config
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -16,6 +17,9 @@ func (c *Config) NeedRestart(next *Config) (paths []string) {
 		}
 		if s.path == "node.drain" || strings.HasPrefix(s.path, "access_log.") { // the doors take these up
 			continue
+		}
+		if slices.Contains([]string{"gossip.keys", "gossip.key_file", "admin.token_file", "admin.read_token_file"}, s.path) {
+			continue // a reload reads the secrets again
 		}
 		a, b := was.FieldByIndex(s.index), is.FieldByIndex(s.index)
 		if bothEmpty := s.list && a.Len()+b.Len() == 0; !bothEmpty && !reflect.DeepEqual(a.Interface(), b.Interface()) {

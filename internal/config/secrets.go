@@ -1,10 +1,10 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/enforce/tlsfiles"
@@ -14,17 +14,18 @@ import (
 
 // Secrets are what the configuration names but must never print.
 type Secrets struct {
-	Keys  [][]byte // gossip keys of 32 bytes, the first one encrypts; none = unencrypted
-	Token string   // of the admin interface; empty = none required
+	Keys       [][]byte // gossip keys of 32 bytes, in the operator's order; none = unencrypted
+	Tokens     []string // of the admin interface; none = not required
+	ReadTokens []string // those that only read
+	Warnings   []string // about lines that were skipped
 }
 
 const (
 	maxSecretBytes = 64 << 10
-	minTokenBytes  = 16
 	maxKeys        = 64
 )
 
-// Secrets reads the gossip keys and the admin token, from the configuration and
+// Secrets reads the gossip keys and the admin tokens, from the configuration and
 // from the files it names. Loading does not, so that a configuration can be
 // checked on a machine without the secrets. The error is a [Faults].
 func (c *Config) Secrets() (Secrets, error) {
@@ -42,17 +43,25 @@ func (c *Config) Secrets() (Secrets, error) {
 		s.Keys, fs = readKeys(file)
 		faults = append(faults, fs...)
 	}
-	if file := c.Admin.TokenFile; file != "" {
-		token, err := ReadToken(file)
-		if fault, ok := errors.AsType[Fault](err); ok {
-			faults = append(faults, fault)
-		}
-		s.Token = token
+	tokens := func(field, file string) []string {
+		found, warnings, fs := readTokens(field, file)
+		s.Warnings, faults = append(s.Warnings, warnings...), append(faults, fs...)
+		return found
+	}
+	s.Tokens, s.ReadTokens = tokens("admin.token_file", c.Admin.TokenFile), tokens("admin.read_token_file", c.Admin.ReadTokenFile)
+	if slices.ContainsFunc(s.ReadTokens, func(t string) bool { return slices.Contains(s.Tokens, t) }) {
+		faults = append(faults, strict.Origin{File: c.Admin.ReadTokenFile, Line: 1}.Fault("admin.read_token_file",
+			"has a token of admin.token_file, which may change everything", "write another output of subak keygen"))
 	}
 	if len(faults) > 0 {
 		return Secrets{}, faults
 	}
 	return s, nil
+}
+
+// SecretFiles names the files that Secrets reads. Some names may be empty.
+func (c *Config) SecretFiles() []string {
+	return []string{c.Gossip.KeyFile, c.Admin.TokenFile, c.Admin.ReadTokenFile}
 }
 
 func readKeys(file string) (keys [][]byte, faults Faults) {
@@ -82,26 +91,6 @@ func readKeys(file string) (keys [][]byte, faults Faults) {
 	return keys, faults
 }
 
-// ReadToken reads an admin token: the first line of a file that is not empty.
-// The error is a [Fault].
-func ReadToken(file string) (string, error) {
-	at := strict.Origin{File: file, Line: 1}
-	data, err := textfile.ReadFile(file, maxSecretBytes)
-	if err != nil {
-		what, fix := unreadable(err, "write a token to it, for example with subak keygen, readable by this user")
-		return "", at.Fault("admin.token_file", what, fix)
-	}
-	line, _, _ := bytes.Cut(bytes.TrimSpace(data), []byte("\n"))
-	token := strings.TrimSpace(string(line))
-	if !ascii(token) {
-		return "", at.Fault("admin.token_file", "the first line is not a token: it has a space or a character that is not ASCII", "write only the token on it, such as the output of subak keygen")
-	}
-	if len(token) < minTokenBytes {
-		return "", at.Fault("admin.token_file", fmt.Sprintf("the first line is not a token of at least %d characters", minTokenBytes), "write the output of subak keygen")
-	}
-	return token, nil
-}
-
 // ascii reports whether s is valid in an HTTP header.
 func ascii(s string) bool {
 	return strings.IndexFunc(s, func(r rune) bool { return r <= ' ' || r > '~' }) < 0
@@ -122,7 +111,7 @@ func (c *Config) missingFiles() []string {
 		}
 		return regular
 	}
-	there(c.Gossip.KeyFile, c.Admin.TokenFile)
+	there(c.SecretFiles()...)
 	door := func(path string, t TLS) {
 		files := t.Files()
 		if files == nil || !there(t.CertFile, t.KeyFile, t.ClientCAFile) {

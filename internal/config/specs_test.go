@@ -94,8 +94,8 @@ func TestSecretsAreReadFromTheirFilesAndNeverRepeated(t *testing.T) {
 	c := Default()
 	c.Gossip.KeyFile, c.Admin.TokenFile = keys, token
 	s, err := c.Secrets()
-	if err != nil || len(s.Keys) != 2 || len(s.Keys[0]) != 32 || s.Token != "0123456789abcdef-secret" {
-		t.Fatalf("got %d keys, token %q, %v", len(s.Keys), s.Token, err)
+	if err != nil || len(s.Keys) != 2 || len(s.Keys[0]) != 32 || s.Tokens[0] != "0123456789abcdef-secret" {
+		t.Fatalf("got %d keys, token %q, %v", len(s.Keys), s.Tokens, err)
 	}
 	c.Gossip.KeyFile, c.Admin.TokenFile = write(t, "hidden-thing\n"+key[:20]+"\n"), write(t, "short\n")
 	_, err = c.Secrets()

@@ -138,8 +138,8 @@ type Gossip struct {
 	// and resolves the names each time. Required unless cluster.single; naming the node
 	// itself does no harm.
 	Seeds []string `yaml:"seeds"`
-	// Keys are base64 texts of 32 bytes (subak keygen) for AES-256. The first one encrypts,
-	// and all of them decrypt, so that keys can be changed node by node.
+	// Keys are base64 texts of 32 bytes (subak keygen) for AES-256. All of them decrypt, and
+	// the first one that all live peers have encrypts. A reload changes them.
 	// Default none: anyone who reaches the port can read and forge gossip.
 	Keys []string `yaml:"keys" secret:"true"`
 	// KeyFile is a file with one key on each line, instead of keys. Default
@@ -197,14 +197,17 @@ type Admin struct {
 	// Listen is IP:PORT or unix:/path/of/socket; port 0 takes a free one. Any
 	// address but loopback and unix needs a token. Default 127.0.0.1:7947.
 	Listen Endpoint `yaml:"listen" default:"127.0.0.1:7947"`
-	// TokenFile holds the bearer token that every request must carry. Default
-	// empty: no token, for loopback and unix sockets only.
+	// TokenFile has one bearer token on each line. Every request must carry one of them. A
+	// reload reads it again. Default empty: no token, for loopback and unix sockets only.
 	TokenFile string `yaml:"token_file"`
+	// ReadTokenFile has further tokens, which can read metrics and status but change nothing.
+	// It needs token_file. Default empty: none.
+	ReadTokenFile string `yaml:"read_token_file"`
 	// Insecure allows an address open to the network without a token: anybody
 	// who reaches it may freeze the node. Default false.
 	Insecure bool `yaml:"insecure" default:"false"`
 	// Hosts are the host names by which scrapers, proxies and browsers reach an
-	// interface that has no token. Default none: only IP addresses and localhost
+	// interface that has no token, or a listener's /v1/quota. Default none: only IP addresses and localhost
 	// work, so that a web page cannot reach the node through DNS rebinding.
 	Hosts []string `yaml:"hosts"`
 	// ReadyWhenIsolated keeps a node ready after it lost its peers: it then

@@ -128,7 +128,9 @@ func (x *examination) checkSecrets() bool {
 		return false
 	}
 	x.secrets = secrets
-	x.opts.Token = cmp.Or(x.opts.Token, secrets.Token)
+	if len(secrets.Tokens) > 0 {
+		x.opts.Token = cmp.Or(x.opts.Token, secrets.Tokens[0])
+	}
 	return true
 }
 

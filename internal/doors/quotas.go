@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/samesite"
 )
 
 // planner is a quota service that can be stopped. It outlives servers, because Envoys use
@@ -130,6 +131,7 @@ func (ps *planners) proxiesConfig() (quota.Config, error) {
 type quotaDoor struct {
 	service *quota.Service
 	peers   []netip.Prefix // empty only on a loopback address
+	site    *samesite.Guard
 }
 
 func (d *quotaDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -140,7 +142,14 @@ func (d *quotaDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, peer.String()+" is not in the listener's trusted_peers", http.StatusForbidden)
 		return
 	}
-	d.service.ServeHTTP(w, r)
+	switch { // a browser may run on a trusted peer
+	case !d.site.Knows(r.Host):
+		http.Error(w, fmt.Sprintf("no quotas under the host %.255q: add the name to admin.hosts and restart the node, or use its IP address", r.Host), http.StatusMisdirectedRequest)
+	case d.site.Foreign(r):
+		http.Error(w, "requests made by another web site are refused", http.StatusForbidden)
+	default:
+		d.service.ServeHTTP(w, r)
+	}
 }
 
 // renewQuotaDoors points the listeners to the planner and limiters in force. ds.mu is held.
@@ -159,7 +168,7 @@ func (ds *Doors) renewQuotaDoors() {
 			ds.deps.Log.Error("listener assigns no quotas", "listener", d.kind.cfg.Name, "err", err)
 			continue
 		}
-		d.kind.quota.Store(&quotaDoor{p.Service, d.kind.cfg.TrustedPeers})
+		d.kind.quota.Store(&quotaDoor{p.Service, d.kind.cfg.TrustedPeers, samesite.New(ds.planners.started.Admin.Hosts, true)})
 		ds.planners.fed.Store(p.Service)
 	}
 }

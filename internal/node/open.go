@@ -61,7 +61,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	})
 	n.file = reload.New(reload.Deps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
-		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, Swap: n.swapFile, Done: n.snapshot,
+		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.snapshot,
 	})
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, BootstrapFile: opts.BootstrapFile,
@@ -90,13 +90,16 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	n.snapshot(n.turn()) // until the loop runs, it is what status says
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
-			Listen: n.cfg.Admin.Listen.String(), Token: secrets.Token, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
+			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
 			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return remedy.Listen("admin.listen", err)
 		}
 		n.web = server
+	}
+	if err := n.setSecrets(secrets); err != nil {
+		return err
 	}
 	for _, c := range append(n.doors.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(),
 		buildinfo.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) {

@@ -75,7 +75,7 @@ func TestAnOpenAddressNeedsATokenOrAnExplicitInsecure(t *testing.T) {
 		"loopback":  {Listen: "127.0.0.1:0"},
 		"loopback6": {Listen: "[::1]:0"},
 		"localhost": {Listen: "localhost:0"},
-		"token":     {Listen: "0.0.0.0:0", Token: "t"},
+		"token":     {Listen: "0.0.0.0:0", Tokens: Tokens{Admin: []string{"t"}}},
 		"insecure":  {Listen: "0.0.0.0:0", Insecure: true},
 	} {
 		s, err := New(cfg, &scripted{scene: fiveCities()})
@@ -120,7 +120,7 @@ func concrete(path string) string {
 }
 
 func TestEveryRouteButProbesAndThePageNeedsTheToken(t *testing.T) {
-	s := serve(t, Config{Token: "full", Gatherer: prometheus.NewRegistry()}, &scripted{scene: fiveCities()})
+	s := serve(t, Config{Tokens: Tokens{Admin: []string{"full"}}, Gatherer: prometheus.NewRegistry()}, &scripted{scene: fiveCities()})
 	free := map[string]bool{"/": true, "/ui/app.js": true, "/nothing-here": true, "/healthz": true, "/readyz": true}
 	for _, rt := range s.routes() {
 		path := concrete(rt.path)
@@ -144,7 +144,7 @@ func TestSharesAreReadByThoseWhoMayRead(t *testing.T) {
 	if resp, body := call(t, open, "GET", "/v1/shares"); resp.StatusCode != 200 || !strings.Contains(body, `"total":`) {
 		t.Errorf("shares: %d %s", resp.StatusCode, body)
 	}
-	if resp, _ := call(t, serve(t, Config{Token: "full"}, &scripted{scene: fiveCities()}), "GET", "/v1/shares"); resp.StatusCode != 401 {
+	if resp, _ := call(t, serve(t, Config{Tokens: Tokens{Admin: []string{"full"}}}, &scripted{scene: fiveCities()}), "GET", "/v1/shares"); resp.StatusCode != 401 {
 		t.Errorf("without the token: %d, want 401", resp.StatusCode)
 	}
 }
@@ -197,7 +197,7 @@ func TestReadsForAnotherSiteAreRefusedButLinksWork(t *testing.T) {
 func TestAReboundHostNameIsRefusedWithoutAToken(t *testing.T) {
 	open := serve(t, Config{Hosts: []string{"Admin.Example"}}, &scripted{scene: fiveCities()})
 	insecure := serve(t, Config{Listen: "0.0.0.0:0", Insecure: true}, &scripted{scene: fiveCities()})
-	token := serve(t, Config{Token: "t"}, &scripted{scene: fiveCities()})
+	token := serve(t, Config{Tokens: Tokens{Admin: []string{"t"}}}, &scripted{scene: fiveCities()})
 	for _, c := range []struct {
 		name string
 		s    *Server
@@ -292,7 +292,7 @@ func TestFreezeReachesTheNodeAndItsFaultTheCaller(t *testing.T) {
 
 func TestProbesTellReadinessApartFromHealth(t *testing.T) {
 	backend := &scripted{scene: fiveCities()}
-	s := serve(t, Config{Token: "t"}, backend)
+	s := serve(t, Config{Tokens: Tokens{Admin: []string{"t"}}}, backend)
 	if resp, body := call(t, s, "GET", "/readyz"); resp.StatusCode != 503 || body != "not ok: no config epoch is in force yet\n" {
 		t.Errorf("not ready: %d %q", resp.StatusCode, body)
 	}

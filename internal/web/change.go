@@ -13,7 +13,12 @@ import (
 // applyPath is the only route that reads a large body.
 const applyPath = "/v1/apply"
 
+// serveChange takes few files at once, because parsing one takes many times its size.
 func (s *Server) serveChange(w http.ResponseWriter, r *http.Request) {
+	inTurn(s.changing, w, r, s.takeChange)
+}
+
+func (s *Server) takeChange(w http.ResponseWriter, r *http.Request) {
 	var request *api.ChangeRequest // nil when the body says null
 	body := json.NewDecoder(r.Body)
 	body.DisallowUnknownFields()

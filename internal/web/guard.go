@@ -1,23 +1,32 @@
 package web
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
 	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
 	"strings"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/samesite"
 )
 
 // scope is the permission that a route requires.
 type scope uint8
 
 const (
-	probe   scope = iota // anyone, by any host name: health checks
-	public               // anyone: the dashboard's files, which contain no data
-	private              // the token, and never another web site
+	probe      scope = iota // anyone, by any host name: health checks
+	public                  // anyone: the dashboard's files, which contain no data
+	private                 // any token, and never another web site
+	privileged              // likewise, but not a token that only reads
 )
+
+// needs returns the scope of a route. No route can forget to keep readers out: all but a GET is
+// privileged. So are profiles, which slow the node and show its command line.
+func (rt *route) needs() scope {
+	if rt.scope == private && (rt.method != http.MethodGet || strings.HasPrefix(rt.path, "/debug/")) {
+		return privileged
+	}
+	return rt.scope
+}
 
 // refusal is why a request was turned away; the reason is a metric label.
 type refusal struct {
@@ -28,28 +37,14 @@ type refusal struct {
 
 // guard decides whether a request may reach its route.
 type guard struct {
-	token   [sha256.Size]byte // of the token; meaningless when open
-	open    bool              // no token is configured
-	socket  bool              // a unix socket, which browsers cannot reach
-	dotless bool              // accept names without a dot (Insecure: service names)
-	hosts   map[string]bool
-	origin  *http.CrossOriginProtection
+	tokens atomic.Pointer[tokenSums]
+	socket bool // a unix socket, which browsers cannot reach
+	site   *samesite.Guard
 }
 
-func newGuard(cfg *Config, addr address) guard {
-	g := guard{
-		token:   sha256.Sum256([]byte(cfg.Token)),
-		open:    cfg.Token == "",
-		socket:  addr.path != "",
-		dotless: cfg.Insecure,
-		hosts:   map[string]bool{"localhost": true},
-		origin:  http.NewCrossOriginProtection(),
-	}
-	for _, h := range append([]string{addr.host}, cfg.Hosts...) {
-		if h != "" {
-			g.hosts[canonicalHost(h)] = true
-		}
-	}
+func newGuard(cfg *Config, addr address) *guard {
+	g := &guard{socket: addr.path != "", site: samesite.New(append([]string{addr.host}, cfg.Hosts...), cfg.Insecure)}
+	g.tokens.Store(cfg.Tokens.sums())
 	return g
 }
 
@@ -58,67 +53,18 @@ func (g *guard) check(r *http.Request, s scope) *refusal {
 	if s == probe {
 		return nil
 	}
-	if g.open && !g.socket && !g.hostAllowed(r.Host) {
+	tokens := g.tokens.Load()
+	if tokens.open() && !g.socket && !g.site.Knows(r.Host) {
 		return &refusal{http.StatusMisdirectedRequest, "host",
 			fmt.Sprintf("this node does not answer to the host %.255q: add the name to admin.hosts and restart the node, or use its IP address or localhost", r.Host)}
 	}
 	if s == public {
 		return nil
 	}
-	if g.foreign(r) {
+	if g.site.Foreign(r) {
 		return &refusal{http.StatusForbidden, "origin", "requests made by another web site are refused; a proxy in front must pass the Host header on unchanged (nginx: proxy_set_header Host $http_host)"}
 	}
-	return g.authorize(r)
-}
-
-// authorize compares the bearer token, in constant time and whatever its
-// length, with the configured one.
-func (g *guard) authorize(r *http.Request) *refusal {
-	if g.open {
-		return nil
-	}
-	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	sum := sha256.Sum256([]byte(strings.TrimSpace(given)))
-	if subtle.ConstantTimeCompare(sum[:], g.token[:]) == 1 && strings.EqualFold(scheme, "Bearer") {
-		return nil
-	}
-	return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
-}
-
-// foreign reports whether a browser made the request for a page of another origin.
-// Following a link does not count.
-func (g *guard) foreign(r *http.Request) bool {
-	if g.origin.Check(r) != nil {
-		return true
-	}
-	switch r.Header.Get("Sec-Fetch-Site") {
-	case "cross-site", "same-site":
-		return r.Header.Get("Sec-Fetch-Mode") != "navigate"
-	}
-	return false
-}
-
-// hostAllowed guards against DNS rebinding. A page that rebinds its name to our address
-// sends that name as Host, so only known names and IP addresses are accepted.
-func (g *guard) hostAllowed(host string) bool {
-	name := host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		name = h
-	}
-	name = canonicalHost(name)
-	if _, err := netip.ParseAddr(name); err == nil {
-		return true
-	}
-	if g.hosts[name] || strings.HasSuffix(name, ".localhost") {
-		return true
-	}
-	return g.dotless && name != "" && !strings.Contains(name, ".")
-}
-
-// canonicalHost is the lower-case name without brackets and closing dot.
-func canonicalHost(name string) string {
-	name = strings.TrimSuffix(strings.TrimPrefix(name, "["), "]")
-	return strings.ToLower(strings.TrimSuffix(name, "."))
+	return tokens.authorize(r, s)
 }
 
 // policy is the Content-Security-Policy: only our own files. It permits the styles that

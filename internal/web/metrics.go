@@ -10,7 +10,7 @@ import (
 type metrics struct {
 	streams        prometheus.Gauge
 	streamsClosed  *prometheus.CounterVec // by reason: slow, limit
-	refused        *prometheus.CounterVec // by reason: host, origin, token
+	refused        *prometheus.CounterVec // by reason: host, origin, token, read-only, connections
 	budgetsDropped prometheus.Counter
 }
 
@@ -26,7 +26,7 @@ func newMetrics() metrics {
 		}, []string{"reason"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "budget_admin_refused_total",
-			Help: "Admin requests refused, by the check that failed.",
+			Help: "Admin requests refused, by the check that failed. The reason connections counts unused connections that were closed to make room.",
 		}, []string{"reason"}),
 		budgetsDropped: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "budget_admin_history_dropped_total",

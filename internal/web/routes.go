@@ -72,7 +72,7 @@ func (s *Server) handler() http.Handler {
 func (s *Server) guarded(rt route) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
-		if no := s.guard.check(r, rt.scope); no != nil {
+		if no := s.guard.check(r, rt.needs()); no != nil {
 			s.metrics.refused.WithLabelValues(no.reason).Inc()
 			if no.status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", `Bearer realm="subak"`)
@@ -90,7 +90,11 @@ func (s *Server) guarded(rt route) http.Handler {
 			most = changeBytesMax
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, most)
-		rt.serve(w, r)
+		if rt.scope == private {
+			s.room.work(w, r, rt.serve)
+		} else {
+			rt.serve(w, r)
+		}
 	})
 }
 
@@ -182,7 +186,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		case <-r.Context().Done():
 			return
 		case data, ok := <-sub.frames:
-			if !ok || !send(data) {
+			if !ok || s.guard.check(r, private) != nil || !send(data) { // its token may have been removed
 				return
 			}
 		}

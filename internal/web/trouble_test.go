@@ -152,7 +152,7 @@ func testTheSilenceOfTheNodeShows(t *testing.T, chromium context.Context) {
 }
 
 func testTheDashboardWorksWithAToken(t *testing.T, chromium context.Context) {
-	b, _ := stage(t, chromium, fiveCities(), Config{Token: "correct horse"}, nil)
+	b, _ := stage(t, chromium, fiveCities(), Config{Tokens: Tokens{Admin: []string{"correct horse"}}}, nil)
 	b.do(chromedp.Navigate(b.url), chromedp.WaitVisible("#token"))
 	b.shoot("web-login")
 	b.do(chromedp.SendKeys("#token", "wrong"+kb.Enter))

@@ -5,7 +5,7 @@
 // the open event streams, and keeps five to ten minutes of each budget's sums. All
 // other routes query the Backend when they are called.
 //
-// The listener must be loopback or a unix socket unless Token or Insecure is set. With
+// The listener must be loopback or a unix socket unless a token or Insecure is set. With
 // a token, every route requires it in an Authorization header, except the probes and
 // the dashboard's static files. Without one, the Host header must be a name that an
 // attacker's DNS cannot own. Cross-site browser requests are refused.
@@ -29,7 +29,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/net/netutil"
 
 	"github.com/subak-io/subak/internal/api"
 )
@@ -39,7 +38,10 @@ const DefaultListen = "127.0.0.1:7947"
 
 // The bounds of the server.
 const (
-	connectionsMax    = 256              // open at once; more wait in the kernel's queue
+	connectionsMax    = 256              // open at once; one more closes the longest unused, see room
+	requestsMax       = 96               // private ones at once, streams included; more wait
+	changesMax        = 1                // files that are read and checked at once; more wait
+	slotTimeout       = 4 * time.Second  // for either wait; the client's default timeout is longer
 	headerBytesMax    = 16 << 10         // request line and headers
 	bodyBytesMax      = 4 << 10          // on routes that expect no body
 	changeBytesMax    = 4 << 20          // of a change: a file of 1 MiB in JSON, every byte escaped
@@ -105,9 +107,8 @@ type Config struct {
 	// Listen is host:port, or unix:/path of a socket. "" means DefaultListen.
 	// Port 0 picks a free one; see Server.Addr.
 	Listen string
-	// Token is the bearer token of all routes. "" means none, which is accepted
-	// on a loopback address and a unix socket only.
-	Token string
+	// Tokens are those at the start; see Server.SetTokens.
+	Tokens Tokens
 	// Insecure accepts a non-loopback address without a token: anyone who reaches
 	// the port can then freeze the node.
 	Insecure bool
@@ -135,7 +136,9 @@ type Server struct {
 	log      *slog.Logger
 	listener net.Listener
 	address  address
-	guard    guard
+	guard    *guard
+	room     *room
+	changing chan struct{} // a slot for each of changesMax
 	metrics  metrics
 	hub      *hub
 	http     *http.Server
@@ -163,6 +166,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 		return nil, fmt.Errorf("admin: register metrics: %w", err)
 	}
 	s.guard = newGuard(&s.cfg, addr)
+	s.room, s.changing = newRoom(s.metrics.refused.WithLabelValues("connections").Inc), make(chan struct{}, changesMax)
 	s.hub = newHub(source{b, cfg.Brief}, cfg.SampleEvery, &s.metrics)
 	s.http = &http.Server{
 		Handler:           s.handler(),
@@ -171,25 +175,31 @@ func New(cfg Config, b Backend) (*Server, error) {
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    headerBytesMax,
+		ConnState:         s.room.track,
+		ConnContext:       withConn,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 	}
 	return s, nil
 }
 
-// allow refuses an exposed address unless Token or Insecure is set, and warns
+// allow refuses an exposed address unless a token or Insecure is set, and warns
 // otherwise.
 func (c *Config) allow(addr address) error {
 	switch {
 	case !addr.exposed():
-	case c.Token != "":
+	case len(c.Tokens.Admin) > 0:
 		c.Log.Warn("the admin token travels unencrypted: put TLS in front of the admin address", "address", addr.String())
 	case c.Insecure:
 		c.Log.Warn("the admin interface is open to everyone who reaches it", "address", addr.String())
 	default:
-		return fmt.Errorf("admin: %s can be reached by other machines and there is no token: "+
-			"set admin.token_file, or listen on 127.0.0.1 or unix:/path, or set admin.insecure: true", addr)
+		return errExposed(addr)
 	}
 	return nil
+}
+
+func errExposed(addr address) error {
+	return fmt.Errorf("admin: %s can be reached by other machines and there is no token: "+
+		"set admin.token_file, or listen on 127.0.0.1 or unix:/path, or set admin.insecure: true", addr)
 }
 
 // Addr is where the server listens: host:port with the port in use, or
@@ -223,7 +233,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { s.hub.run(ctx) })
 	served := make(chan error, 1)
-	running.Go(func() { served <- s.http.Serve(netutil.LimitListener(s.listener, connectionsMax)) })
+	running.Go(func() { served <- s.http.Serve(s.listener) })
 
 	var err error
 	select {

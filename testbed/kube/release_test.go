@@ -42,7 +42,7 @@ func newRelease(t *testing.T, namespace, level string) release {
 	r := release{t, namespace}
 	r.call("POST", "/api/v1/namespaces", fmt.Sprintf(
 		"metadata: {name: %s, labels: {pod-security.kubernetes.io/enforce: %s, pod-security.kubernetes.io/warn: %[2]s}}", namespace, level))
-	r.call("POST", core(namespace, "secrets"), fmt.Sprintf("metadata: {name: subak}\nstringData: {gossip-keys: %s, admin-token: %s}", gossipKey, adminToken))
+	r.call("POST", core(namespace, "secrets"), fmt.Sprintf("metadata: {name: subak}\nstringData: {gossip-keys: %s, admin-token: %s, read-token: a-token-that-only-reads}", gossipKey, adminToken))
 	r.await("the namespace is set up", func() bool {
 		return get(core(namespace, "serviceaccounts/default")).has("kind") && get(core(namespace, "configmaps/kube-root-ca.crt")).has("kind")
 	})

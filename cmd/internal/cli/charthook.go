@@ -27,7 +27,7 @@ func (p *program) chartHookCommand() *cobra.Command {
 				return &failure{exitBroken, err, "correct config in the chart's values"}
 			}
 			if _, err := cfg.Secrets(); err != nil {
-				return &failure{exitBroken, err, "create or correct the release's Secret: its entries gossip-keys and admin-token each need a line from subak keygen"}
+				return &failure{exitBroken, err, "create or correct the release's Secret: its entries gossip-keys, admin-token and, with a ServiceMonitor, read-token each need a line from subak keygen"}
 			}
 			c.tokenFile, c.wait = cfg.Admin.TokenFile, true
 			switch step {
@@ -67,7 +67,7 @@ func (c *changer) shrinkRoster(ctx context.Context, nodes []config.Node) error {
 		return c.printLine("no pod is ready, so the roster is left as it is: %v", err)
 	}
 	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusUnauthorized {
-		return &failure{exitRefused, err, "the pods use an older admin-token: restart them with kubectl rollout restart, or upgrade with --no-hooks"}
+		return &failure{exitRefused, err, "the pods use an older admin-token: wait a minute until they have the Secret, or upgrade with --no-hooks"}
 	}
 	if err != nil || len(status.Budgets) == 0 {
 		return err

@@ -116,7 +116,9 @@ func (p *program) failure(ran *cobra.Command, err error) *failure {
 	if faults, ok := errors.AsType[config.Faults](err); ok {
 		return &failure{exitBroken, fmt.Errorf("%s:\n%w", count(len(faults), "error", "errors"), faults), ""}
 	}
-	if _, ok := errors.AsType[*api.Unreachable](err); ok {
+	if silent, ok := errors.AsType[*api.Unreachable](err); ok && silent.Unsure {
+		return &failure{exitUnreachable, err, "look at subak change and subak status before you repeat it; a busy node needs a longer --timeout"}
+	} else if ok {
 		return &failure{exitUnreachable, err, "is the node running? give its file with --config, or its admin address with --admin HOST:PORT, --admin unix:/PATH or " + config.EnvAdmin}
 	}
 	if refused, ok := errors.AsType[*api.Refused](err); ok {

@@ -21,7 +21,9 @@ func (p *program) membersCommand() *cobra.Command {
   LIVE    recent data flows in both directions; only live nodes share capacity
   AGE     age of the latest data from that node
   RTT     round-trip time
-  VIEW    whether that node sees the same demand as this one`,
+  VIEW    whether that node sees the same demand as this one
+
+Below the table, the IDs of gossip keys and admin tokens show how far a rotation has come.`,
 		Args: cobra.NoArgs,
 		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
 			members, err := c.Members(ctx)
@@ -59,5 +61,5 @@ func membersPage(members []api.Member) *page {
 	}
 	p := &page{}
 	p.table("", []string{"NODE", "ADDRESS", "GOSSIP", "LIVE", ">AGE", ">RTT", ">WEIGHT", "VIEW", "NOTE"}, rows)
-	return p
+	return p.each("", secretsWords(members))
 }

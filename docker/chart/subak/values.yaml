@@ -108,7 +108,8 @@ networkPolicy:
   # NetworkPolicyPeers, such as your Prometheus.
   adminFrom: []
 
-# These two need the Prometheus Operator.
+# These two need the Prometheus Operator. Prometheus sends the Secret's entry read-token, which
+# can change nothing.
 serviceMonitor:
   enabled: false
   interval: 5s

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	"net/http"
 	"slices"
@@ -19,9 +18,8 @@ import (
 const Path = "/v1/quota"
 
 const (
-	questionBytesMax = 8 << 20
-	questionWithin   = 5 * time.Second
-	holderBytesMax   = 64
+	questionWithin = 5 * time.Second
+	holderBytesMax = 64
 	// planGap keeps many proxies from causing a plan each.
 	planGap = int64(10 * time.Millisecond)
 )
@@ -71,6 +69,9 @@ type bucketQuota struct {
 }
 
 func parseQuestion(body []byte) (*question, error) {
+	if err := checkLists(body); err != nil {
+		return nil, err
+	}
 	var q question
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
@@ -84,8 +85,6 @@ func parseQuestion(body []byte) (*question, error) {
 		b.Cost = cmp.Or(b.Cost, 1)
 		key := bucketQuota{Budget: b.Budget, Class: b.Class, Cost: b.Cost}
 		switch {
-		case i == reportsEach:
-			return nil, fmt.Errorf("buckets: want at most %d", reportsEach)
 		case b.Cost < 1 || b.Cost > enforce.MaxCost:
 			return nil, fmt.Errorf("buckets[%d].cost: want 1 to %d", i, int64(enforce.MaxCost))
 		case seen[key]:
@@ -110,26 +109,36 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(questionWithin))
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, questionBytesMax))
-	var q *question
-	if err == nil {
-		q, err = parseQuestion(body)
+	var body []byte
+	var invalid, unable error
+	err := s.intake.take(http.MaxBytesReader(w, r.Body, questionBytesMax), func(text []byte) {
+		var q *question
+		if q, invalid = parseQuestion(text); invalid == nil {
+			body, unable = s.answerTo(q)
+		}
+	})
+	if errors.Is(err, errCrowded) {
+		err, unable = nil, err
 	}
-	if err != nil {
-		http.Error(w, "not a question: "+err.Error(), http.StatusBadRequest)
+	if invalid = cmp.Or(err, invalid); invalid != nil {
+		http.Error(w, "not a question: "+invalid.Error(), http.StatusBadRequest)
 		return
 	}
-	a, err := s.ask(q)
-	if err == nil {
-		body, err = json.Marshal(a)
-	}
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	if unable != nil {
+		http.Error(w, unable.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body))) // the Lua clients read no chunks
 	_, _ = w.Write(body)
+}
+
+func (s *Service) answerTo(q *question) ([]byte, error) {
+	a, err := s.ask(q)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(a)
 }
 
 func (s *Service) ask(q *question) (answer, error) {

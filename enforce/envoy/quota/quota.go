@@ -19,7 +19,8 @@ import (
 // Service is the door. It implements envoy.Part.
 type Service struct {
 	pb.UnimplementedRateLimitQuotaServiceServer
-	deps Deps
+	deps   Deps
+	intake intake
 
 	mu        sync.Mutex
 	planner   *planner

@@ -29,7 +29,7 @@ func (t Turn) Automatic() bool { return !t.Provisional && t.Core.Document().Auto
 // Fenced reports whether this node has lost its lease, and has not been heard since.
 func (t Turn) Fenced() bool { return t.Automatic() && t.Core.Membership(t.Now).Fenced }
 
-// Calls takes work to the loop.
+// Calls takes work to the loop. It has no buffer, so that work which was sent has begun.
 type Calls chan func(Turn)
 
 const (
@@ -41,10 +41,11 @@ const (
 	HandoverPoll = 10 * time.Millisecond
 )
 
-// ErrBusy says that the decision loop did not answer in time.
-var ErrBusy = errors.New("the decision loop does not answer; try again, and look at /healthz")
+// ErrBusy says that the decision loop did not take a call in time. The call has no effect.
+var ErrBusy = errors.New("the decision loop does not answer, and nothing was changed; try again, and look at /healthz")
 
-// Ask runs f on the loop and waits for it, for at most patience.
+// Ask runs f on the loop, and reports whether it did. It waits at most patience for the loop to
+// begin, and then until f has ended: what has begun takes effect, so false would be a lie.
 func (c Calls) Ask(f func(Turn)) bool {
 	done := make(chan struct{})
 	limit := time.NewTimer(patience)
@@ -54,12 +55,8 @@ func (c Calls) Ask(f func(Turn)) bool {
 	case <-limit.C:
 		return false
 	}
-	select {
-	case <-done:
-		return true
-	case <-limit.C:
-		return false
-	}
+	<-done
+	return true
 }
 
 // Is returns the loop's answer to a question, or false if there is none.
@@ -81,8 +78,7 @@ func Answer[T any](c Calls, f func(Turn) (T, error)) (T, error) {
 	var v T
 	var err error
 	if !c.Ask(func(t Turn) { v, err = f(t) }) {
-		var none T
-		return none, ErrBusy // v may still be written
+		return v, ErrBusy
 	}
 	return v, err
 }

@@ -44,6 +44,8 @@ type Deps struct {
 	Signals   <-chan os.Signal
 	Changes   *changes.Desk
 	ReloadTLS func()
+	// SetSecrets puts keys and tokens in force. It is called beside the loop.
+	SetSecrets func(config.Secrets) error
 	// Swap calls changeBudgets, and then puts the file's listeners in force. It returns why
 	// those stay as they are.
 	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func()) error
@@ -57,9 +59,10 @@ type File struct {
 	reader   *reader
 	doc      *epoch.Document
 	compared compared
-	outcome  api.Reload // but for Problems, which are made of the three errors
-	// Why the whole file, its listeners, and its nodes and budgets are not in force.
-	file, doors, shared error
+	outcome  api.Reload // but for Problems, which are made of the errors
+	// Why the whole file, its keys and tokens, its listeners, and its nodes and budgets are not
+	// in force.
+	file, secrets, doors, shared error
 	// pending is a change that the node could not make yet, and over is what was in
 	// force then (nil if that was not known).
 	pending *core.Change
@@ -90,15 +93,21 @@ func (r *File) Document() *epoch.Document { return r.doc }
 // Run reads the configuration again when it is told to or a watched file has
 // changed, until ctx ends.
 func (r *File) Run(ctx context.Context) error {
-	files := filewatch.New()
+	files, secretFiles := filewatch.New(), []string(nil)
+	follow := func(cfg *config.Config) {
+		if r.watching() && cfg != nil && !slices.Equal(secretFiles, cfg.SecretFiles()) {
+			secretFiles = cfg.SecretFiles()
+			files = filewatch.New(slices.Concat(secretFiles, r.deps.Files)...)
+		}
+	}
+	follow(r.deps.Config)
 	var looks <-chan time.Time
 	if r.watching() {
-		files = filewatch.New(append([]string{r.deps.Config.Gossip.KeyFile, r.deps.Config.Admin.TokenFile}, r.deps.Files...)...)
 		ticker := time.NewTicker(lookEvery)
 		defer ticker.Stop()
 		looks = ticker.C
-		if cfg, err := r.deps.Load(); err != nil || !reflect.DeepEqual(cfg, r.deps.Config) { // changed while the node started
-			r.reloadOnce(ctx)
+		if r.changedSinceStart() {
+			follow(r.reloadOnce(ctx))
 		}
 	}
 	for {
@@ -107,61 +116,76 @@ func (r *File) Run(ctx context.Context) error {
 			return nil
 		case <-r.deps.Signals:
 			files.Mark()
-			r.reloadOnce(ctx)
+			follow(r.reloadOnce(ctx))
 		case <-looks:
 			if values := r.reader.values.Changed(); files.Changed() || values {
-				r.reloadOnce(ctx)
+				follow(r.reloadOnce(ctx))
 			}
 		}
 	}
 }
 
+// changedSinceStart reports whether a file changed before it was watched.
+func (r *File) changedSinceStart() bool {
+	cfg, err := r.deps.Load()
+	if err != nil || !reflect.DeepEqual(cfg, r.deps.Config) {
+		return true
+	}
+	secrets, err := cfg.Secrets()
+	return err != nil || !reflect.DeepEqual(secrets, r.deps.Secrets)
+}
+
 func (r *File) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
 
 // reloadOnce reads the TLS files and the configuration, and hands that to the loop.
-// It waits for a loop that is busy: a watched change comes only once.
-func (r *File) reloadOnce(ctx context.Context) {
+// It waits for a loop that is busy: a watched change comes only once. It returns the
+// configuration, or nil if that has errors.
+func (r *File) reloadOnce(ctx context.Context) *config.Config {
 	r.deps.ReloadTLS()
 	if r.deps.Load == nil {
-		return
+		return nil
 	}
 	cfg, err := r.reader.read()
 	var restart []string
-	if err == nil {
-		restart = r.needRestart(cfg)
+	var secrets error
+	if err != nil {
+		cfg = nil
+	} else {
+		restart, secrets = r.deps.Config.NeedRestart(cfg), r.takeSecrets(cfg)
+		slices.Sort(restart)
 		if r.deps.Level != nil {
 			r.deps.Level.Set(cfg.Log.Level.Level())
 		}
 	}
 	r.deps.Calls.Send(ctx, func(t loop.Turn) {
-		r.outcome.Time, r.file = time.Now(), err
+		r.outcome.Time, r.file, r.secrets = time.Now(), err, secrets
 		if err != nil {
 			r.deps.Log.Error("reload: the configuration has errors; nothing is changed", "err", err)
 		} else {
 			r.take(t, cfg, restart)
 		}
-		if errors.Join(r.file, r.doors, r.shared) == nil {
+		if errors.Join(r.file, r.secrets, r.doors, r.shared) == nil {
 			r.outcome.Succeeded++
 		} else {
 			r.outcome.Failed++
 		}
 		r.deps.Done(t)
 	})
+	return cfg
 }
 
-// needRestart lists the changed settings that a reload cannot apply.
-func (r *File) needRestart(cfg *config.Config) []string {
-	paths := r.deps.Config.NeedRestart(cfg)
-	if secrets, err := r.deps.Config.Secrets(); err == nil {
-		if !reflect.DeepEqual(secrets.Keys, r.deps.Secrets.Keys) {
-			paths = append(paths, "gossip.key_file")
-		}
-		if secrets.Token != r.deps.Secrets.Token {
-			paths = append(paths, "admin.token_file")
-		}
+// takeSecrets reads the keys and tokens, and puts them in force.
+func (r *File) takeSecrets(cfg *config.Config) error {
+	s, err := cfg.Secrets()
+	if err == nil {
+		err = r.deps.SetSecrets(s)
 	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
+	if err != nil {
+		r.deps.Log.Error("reload: keys or tokens stay as they are", "err", err)
+	} else if len(s.Keys)+len(s.Tokens) > 0 {
+		r.deps.Log.Info("reload: keys and tokens are as in the files", "keys", len(s.Keys), "tokens", len(s.Tokens), "read_tokens", len(s.ReadTokens))
+	}
+	return err
 }
 
 // take puts a checked configuration in force: listeners here, nodes and budgets in
@@ -229,6 +253,9 @@ func (r *File) Status(t loop.Turn) api.Reload {
 	if r.file != nil {
 		s.Problems = append(s.Problems, fmt.Sprintf("the reload at %s failed; the last good configuration stays in force", api.TimeWords(r.outcome.Time, time.Now())))
 		s.Problems = append(s.Problems, api.Few(strings.Split(r.file.Error(), "\n"), 5)...)
+	}
+	if r.secrets != nil {
+		s.Problems = append(s.Problems, "the files' keys or tokens are not in force, the last good ones stay: "+strings.ReplaceAll(r.secrets.Error(), "\n", "; "))
 	}
 	if r.doors != nil {
 		s.Problems = append(s.Problems, "the file's listeners are not in force, the last good ones stay: "+r.doors.Error())

@@ -116,7 +116,7 @@
   {{- $secretName := include "subak.secret" . }}
   {{- $secret := lookup "v1" "Secret" .Release.Namespace $secretName }}
   {{- if not $secret }}
-    {{- fail (printf "Secret %s is missing: run kubectl -n %s create secret generic %s --from-literal=gossip-keys=$(openssl rand -base64 32) --from-literal=admin-token=$(openssl rand -base64 32)" $secretName .Release.Namespace $secretName) }}
+    {{- fail (printf "Secret %s is missing: run kubectl -n %s create secret generic %s --from-literal=gossip-keys=$(openssl rand -base64 32) --from-literal=admin-token=$(openssl rand -base64 32) --from-literal=read-token=$(openssl rand -base64 32)" $secretName .Release.Namespace $secretName) }}
   {{- end }}
   {{- range list "gossip-keys" "admin-token" }}
     {{- if not (dig "data" . "" $secret) }}

@@ -115,6 +115,18 @@ would be a crash.
 {{- $seconds }}
 {{- end }}
 
+{{/*
+The Secret's entry that Prometheus sends. A Secret that is seen to lack read-token is from before
+that entry existed, and its scrapes must go on.
+*/}}
+{{- define "subak.scrapeToken" -}}
+{{- if .Values.serviceMonitor.enabled }}
+  {{- $secret := dict }}
+  {{- if .Values.hooks.enabled }}{{ $secret = lookup "v1" "Secret" .Release.Namespace (include "subak.secret" .) }}{{ end }}
+  {{- if and $secret (not (dig "data" "read-token" "" $secret)) }}admin-token{{ else }}read-token{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The configuration file. */}}
 {{- define "subak.config" -}}
 {{- $name := include "subak.name" . }}

@@ -44,9 +44,16 @@ spec:
             - /etc/subak/subak.yaml
             - --admin={{ include "subak.name" $ }}-admin:7947
             - --wait-max={{ $.Values.hooks.timeout }}
-          {{- if contains "${env:" (include "subak.config" $) }}
-          # What the references in the file may need.
+          {{- $references := contains "${env:" (include "subak.config" $) }}
+          {{- $reads := eq (include "subak.scrapeToken" $) "read-token" }}
+          {{- if or $references $reads }}
           env:
+          {{- end }}
+          {{- if $reads }}
+            - {name: SUBAK_ADMIN_READ_TOKEN_FILE, value: /etc/subak-secret/read-token}
+          {{- end }}
+          {{- if $references }}
+            # What the references in the file may need.
             - {name: SUBAK_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             {{- with $.Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}

@@ -77,6 +77,10 @@ spec:
             - {name: SUBAK_CONFIG, value: /etc/subak/subak.yaml}
             # For commands run by kubectl exec.
             - {name: SUBAK_TOKEN_FILE, value: /etc/subak-secret/admin-token}
+            {{- if eq (include "subak.scrapeToken" .) "read-token" }}
+            # Not in the file, which pods of an older release read too.
+            - {name: SUBAK_ADMIN_READ_TOKEN_FILE, value: /etc/subak-secret/read-token}
+            {{- end }}
             {{- if $pop.name }}
             - {name: SUBAK_NODE, value: {{ quote $pop.name }}}
             - {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+// secretsWords says which nodes have which gossip keys and admin tokens, so that an operator
+// sees when a step of a rotation has reached all of them.
+func secretsWords(members []api.Member) []string {
+	keys := func(m *api.Member) string {
+		if len(m.Keys) < 2 {
+			return strings.Join(m.Keys, "")
+		}
+		return m.Keys[0] + " encrypts, " + strings.Join(slices.Sorted(slices.Values(m.Keys[1:])), " and ") + " also accepted"
+	}
+	return slices.Concat(whoHas("gossip keys", members, keys), whoHas("admin tokens", members, func(m *api.Member) string { return m.Tokens }))
+}
+
+// whoHas groups the members by a secret. It says nothing if none has one.
+func whoHas(what string, members []api.Member, secret func(*api.Member) string) []string {
+	groups, some := map[string][]string{}, false
+	for i := range members {
+		m := &members[i]
+		has := secret(m)
+		some = some || has != ""
+		switch running := m.Gossip == "alive" && m.Refused == ""; {
+		case running:
+			has = cmp.Or(has, "none, or an older release")
+		case m.Listed:
+			has = "unknown, not heard"
+		default:
+			continue
+		}
+		groups[has] = append(groups[has], m.Name)
+	}
+	if !some {
+		return nil
+	}
+	kinds := slices.Sorted(maps.Keys(groups))
+	if len(kinds) == 1 {
+		return []string{fmt.Sprintf("%s: the same at all nodes (%s)", what, kinds[0])}
+	}
+	lines := []string{what + ": NOT the same at all nodes"}
+	for _, has := range kinds {
+		lines = append(lines, fmt.Sprintf("  %s: %s", strings.Join(api.Few(groups[has], 8), ", "), has))
+	}
+	return lines
+}

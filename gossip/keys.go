@@ -1,0 +1,263 @@
+package gossip
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// Keys are replaced while the cluster runs. Every node announces the IDs of its keys, and
+// encrypts with the first of its own that all live peers have. So a new key can be put first
+// at one node after another, and comes into use when the last one has it.
+
+// ErrEncryption says that a running node cannot begin or cease to encrypt.
+var ErrEncryption = errors.New("gossip: encryption is turned on or off only at the start")
+
+// idBytes is the length of a key's ID and of a stamp: enough to tell a few apart, and too
+// little to confirm a guess.
+const idBytes = 3
+
+type keyID [idBytes]byte
+
+func idOf(secret []byte) keyID {
+	sum := sha256.Sum256(append([]byte("subak gossip id\x00"), secret...))
+	return keyID(sum[:idBytes])
+}
+
+func (id keyID) String() string { return hex.EncodeToString(id[:]) }
+
+// Held is what a node announces of its secrets. It is empty for an older release.
+type Held struct {
+	// Keys are the IDs of its keys, separated by spaces. It encrypts with the first.
+	Keys string
+	// Stamp is the ID of what it gave to [Gossip.SetStamp].
+	Stamp string
+}
+
+// held is the end of a node's metadata: stamp(3) count(1) IDs(3 each). A stamp of zeros is none.
+type held struct {
+	stamp keyID
+	keys  []keyID
+}
+
+func (h *held) appendTo(meta []byte) []byte {
+	meta[metaBytes] |= flagHeld
+	meta = append(append(meta, h.stamp[:]...), byte(len(h.keys)))
+	for _, id := range h.keys {
+		meta = append(meta, id[:]...)
+	}
+	return meta
+}
+
+// heldIn reads untrusted metadata.
+func heldIn(meta []byte) (h held) {
+	const stampAt, countAt = metaBytes + 1, metaBytes + 1 + idBytes
+	if len(meta) <= countAt || meta[metaBytes]&flagHeld == 0 {
+		return h
+	}
+	h.stamp = keyID(meta[stampAt:countAt])
+	for rest := meta[countAt+1:]; len(rest) >= idBytes && len(h.keys) < min(int(meta[countAt]), maxKeys); rest = rest[idBytes:] {
+		h.keys = append(h.keys, keyID(rest[:idBytes]))
+	}
+	return h
+}
+
+func (h held) words() (w Held) {
+	if h.stamp != (keyID{}) {
+		w.Stamp = h.stamp.String()
+	}
+	ids := make([]string, len(h.keys))
+	for i, id := range h.keys {
+		ids[i] = id.String()
+	}
+	w.Keys = strings.Join(ids, " ")
+	return w
+}
+
+// keyring is a node's keys. It outlives memberlist, which is replaced when the node moves.
+type keyring struct {
+	ring      *memberlist.Keyring // nil without encryption
+	announced atomic.Pointer[held]
+	review    chan struct{} // capacity 1: the peers or the keys have changed
+
+	mu    sync.Mutex // guards the fields below, and changes of ring
+	keys  [][]byte   // in the operator's order
+	stamp keyID
+}
+
+func (k *keyring) open(keys [][]byte) (err error) {
+	k.keys, k.review = keys, make(chan struct{}, 1)
+	if len(keys) > 0 {
+		if k.ring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
+			return fmt.Errorf("gossip keys: %w", err)
+		}
+	}
+	k.announced.Store(k.heldLocked())
+	return nil
+}
+
+// inUse returns the keys, with the one that encrypts first.
+func (k *keyring) inUse() [][]byte {
+	if k.ring == nil {
+		return nil
+	}
+	return k.ring.GetKeys()
+}
+
+func (k *keyring) heldLocked() *held {
+	h := &held{stamp: k.stamp}
+	for _, key := range k.inUse() {
+		h.keys = append(h.keys, idOf(key))
+	}
+	return h
+}
+
+// changed never blocks, so that memberlist's callbacks can call it.
+func (k *keyring) changed() {
+	select {
+	case k.review <- struct{}{}:
+	default:
+	}
+}
+
+// replace installs valid keys. The ring's errors are only about unknown and invalid ones.
+func (k *keyring) replace(keys [][]byte, peers []target) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.keys = keys
+	for _, key := range keys {
+		_ = k.ring.AddKey(key)
+	}
+	// RemoveKey writes to a slice that readers may hold, unless the key is the last one.
+	for _, key := range slices.Backward(keys) {
+		_ = k.ring.UseKey(key)
+	}
+	for _, key := range slices.Backward(k.ring.GetKeys()[len(keys):]) {
+		_ = k.ring.RemoveKey(key)
+	}
+	k.chooseLocked(peers)
+}
+
+// chooseLocked encrypts with the first key that the fewest peers lack. Older releases do not
+// say what they have, so they follow the operator's order alone.
+func (k *keyring) chooseLocked(peers []target) {
+	if len(k.keys) < 2 {
+		return
+	}
+	has := map[keyID]int{}
+	for _, p := range peers {
+		for _, id := range heldIn(p.node.Meta).keys {
+			has[id]++
+		}
+	}
+	_ = k.ring.UseKey(slices.MaxFunc(k.keys, func(a, b []byte) int { return has[idOf(a)] - has[idOf(b)] }))
+}
+
+// update chooses the key again, and reports whether there is something new to announce.
+func (k *keyring) update(peers []target) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.chooseLocked(peers)
+	now := k.heldLocked()
+	return k.announced.Swap(now).words() != now.words()
+}
+
+// tryOthers calls try with each key but the one in use, until it succeeds. A node without
+// peers cannot know which of its keys they have.
+func (k *keyring) tryOthers(try func() bool) {
+	defer k.changed()
+	for i, key := range k.inUse() {
+		k.mu.Lock()
+		usable := i > 0 && k.ring.UseKey(key) == nil // it may have been removed since
+		k.mu.Unlock()
+		if usable && try() {
+			return
+		}
+	}
+}
+
+// Keys returns the keys in force, which the caller must not change. All of them open messages.
+// Seal with the first: the live peers have it. Ask for each use, because a reload replaces them.
+func (g *Gossip) Keys() [][]byte { return g.keys.inUse() }
+
+// SetKeys replaces Config.Keys at a running node.
+func (g *Gossip) SetKeys(keys [][]byte) error {
+	if err := errors.Join(keyErrors(keys)...); err != nil {
+		return err
+	}
+	if (len(keys) == 0) != (g.keys.ring == nil) {
+		return ErrEncryption
+	}
+	if len(keys) > 0 {
+		g.keys.replace(slices.Clone(keys), *g.peers.reach.Load())
+		g.keys.changed()
+		g.warnOfStrangers()
+	}
+	return nil
+}
+
+// warnOfStrangers names the live peers that cannot read this node any more.
+func (g *Gossip) warnOfStrangers() {
+	var names []string
+	sealing := idOf(g.Keys()[0])
+	for _, p := range *g.peers.reach.Load() {
+		if theirs := heldIn(p.node.Meta).keys; theirs != nil && !slices.Contains(theirs, sealing) {
+			names = append(names, p.name)
+		}
+	}
+	if names != nil {
+		g.log.Warn("these peers lack the gossip key, and are cut off until they get it; keep an old key in the list until subak members shows the new one at all nodes",
+			"peers", strings.Join(names, ","))
+	}
+}
+
+// SetStamp announces an ID of secrets that are not gossip's, so that an operator can see which
+// nodes have the same. An empty secret has none.
+func (g *Gossip) SetStamp(secret []byte) {
+	g.keys.mu.Lock()
+	defer g.keys.mu.Unlock()
+	if g.keys.stamp = (keyID{}); len(secret) > 0 {
+		g.keys.stamp = idOf(secret)
+	}
+	g.keys.changed()
+}
+
+// Held returns what this node announces.
+func (g *Gossip) Held() Held { return g.keys.announced.Load().words() }
+
+// keysLoop keeps the choice of the key and its announcement up to date.
+func (g *Gossip) keysLoop() {
+	for {
+		select {
+		case <-g.ctx.Done():
+			return
+		case <-g.keys.review:
+		}
+		if g.keys.update(*g.peers.reach.Load()) && !g.leaving.Load() && !g.offline.Load() {
+			g.announce()
+		}
+	}
+}
+
+func keyErrors(keys [][]byte) (errs []error) {
+	if len(keys) > maxKeys {
+		errs = append(errs, fmt.Errorf("gossip keys: %d are too many, at most %d", len(keys), maxKeys))
+	}
+	for i, k := range keys {
+		if len(k) != keyBytes {
+			errs = append(errs, fmt.Errorf("gossip key %d: %d bytes, want %d (AES-256)", i, len(k), keyBytes))
+		}
+		if j := slices.IndexFunc(keys[:i], func(other []byte) bool { return bytes.Equal(k, other) }); j >= 0 {
+			errs = append(errs, fmt.Errorf("gossip key %d: same as key %d", i, j))
+		}
+	}
+	return errs
+}

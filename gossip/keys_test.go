@@ -1,0 +1,117 @@
+package gossip
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func keysOf(letters string) (keys [][]byte) {
+	for _, c := range []byte(letters) {
+		keys = append(keys, bytes.Repeat([]byte{c}, keyBytes))
+	}
+	return keys
+}
+
+func withKeys(letters string) func(*Config) { return func(c *Config) { c.Keys = keysOf(letters) } }
+
+func (n *node) setKeys(t *testing.T, letters string) {
+	t.Helper()
+	if err := n.SetKeys(keysOf(letters)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// keyedCluster starts three nodes with the key o.
+func keyedCluster(t *testing.T) *cluster {
+	c := newCluster(t, 1)
+	for i := range 3 {
+		c.start(i, withKeys("o"))
+	}
+	c.within(time.Minute, "all meet", c.see(2))
+	return c
+}
+
+// allUse reports whether every node has these keys, the first to encrypt, and sees that of all.
+func (c *cluster) allUse(letters string) func() bool {
+	return func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
+			return !slices.EqualFunc(n.Keys(), keysOf(letters), bytes.Equal) ||
+				slices.ContainsFunc(n.Members(), func(m Member) bool { return m.Held != n.Held() })
+		})
+	}
+}
+
+func TestANewKeyThatIsPutFirstIsUsedOnlyWhenAllHaveIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := keyedCluster(t)
+		defer c.stop()
+		for _, step := range []string{"no", "n"} {
+			for i, n := range c.nodes {
+				n.setKeys(t, step)
+				time.Sleep(30 * time.Second)
+				if early := step == "no" && i < 2; early != (n.Keys()[0][0] == 'o') || !c.see(2)() {
+					t.Fatalf("with %s at node %d, it encrypts with %c and sees %d peers", step, i, n.Keys()[0][0], n.Joined().Live)
+				}
+			}
+			c.within(time.Second, "all show "+step, c.allUse(step))
+		}
+		for i, n := range c.nodes {
+			if lost := n.logs.count("decrypt") + n.logs.count("lack the gossip key"); lost > 0 {
+				t.Errorf("node %d could not read %d messages", i, lost)
+			}
+		}
+		stranger := c.start(3, withKeys("o"))
+		if time.Sleep(time.Minute); stranger.Joined().Live > 0 {
+			t.Error("the old key still opens the cluster")
+		}
+	})
+}
+
+func TestANodeThatStartsWithAKeyThatItsPeersLackJoinsByItsOtherOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := keyedCluster(t)
+		defer c.stop()
+		for i := range 3 {
+			c.kill(i)
+			c.start(i, withKeys("no"))
+			c.within(3*time.Second, "it is back", c.see(2))
+			time.Sleep(10 * time.Second)
+		}
+		c.within(10*time.Second, "all use the new key", c.allUse("no"))
+	})
+}
+
+func TestKeysThatCannotWorkAreRefusedOrNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := keyedCluster(t)
+		defer c.stop()
+		n := c.nodes[0]
+		if err := n.SetKeys(nil); !errors.Is(err, ErrEncryption) {
+			t.Errorf("no keys: got %v", err)
+		}
+		if err := n.SetKeys(keysOf("nn")); err == nil || !strings.Contains(err.Error(), "same as") || !c.allUse("o")() {
+			t.Errorf("one key twice: got %v", err)
+		}
+		if n.setKeys(t, "n"); n.logs.count("peers=n01,n02") != 1 {
+			t.Error("the log does not name the peers that are cut off")
+		}
+	})
+}
+
+func TestAnnouncedSecretsSurviveAnyLengthOfMetadata(t *testing.T) {
+	h := held{stamp: idOf([]byte("t")), keys: []keyID{idOf([]byte("a")), idOf([]byte("b"))}}
+	meta := h.appendTo(encodeMeta(7))
+	if got := heldIn(append(slices.Clone(meta), "later"...)); got.words() != h.words() || !metaGreets(meta) {
+		t.Errorf("got %v, want %v", got, h)
+	}
+	for n := range meta {
+		if got := heldIn(meta[:n]); len(got.keys) > 1 {
+			t.Errorf("%d bytes have %v", n, got)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/textfile"
+)
+
+const minTokenBytes = 16
+
+// ReadToken reads the token that a client sends: the first of a file. The error is a [Fault].
+func ReadToken(file string) (string, error) {
+	tokens, _, faults := readTokens("admin.token_file", file)
+	if len(faults) > 0 {
+		return "", faults[0]
+	}
+	return tokens[0], nil
+}
+
+// readTokens reads a token from each line, but for empty lines and comments. Earlier releases
+// read only the first, so a later line that is no token is skipped with a warning.
+func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
+	if file == "" {
+		return nil, nil, nil
+	}
+	at := strict.Origin{File: file, Line: 1}
+	data, err := textfile.ReadFile(file, maxSecretBytes)
+	if err != nil {
+		what, fix := unreadable(err, "write a token to it, for example with subak keygen, readable by this user")
+		return nil, nil, Faults{at.Fault(field, what, fix)}
+	}
+	for i, line := range strings.Split(string(data), "\n") {
+		line = strings.TrimSpace(line)
+		what, fix := tokenProblem(line)
+		switch {
+		case what == "" && (line[0] != '#' || tokens == nil): // a first token could always begin with #
+			tokens = append(tokens, line)
+		case line == "" || line[0] == '#':
+		case tokens == nil:
+			return nil, nil, Faults{at.Fault(field, "the first line "+what, fix)}
+		default:
+			warnings = append(warnings, fmt.Sprintf("%s:%d: %s: this line is ignored, because it %s", file, i+1, field, what))
+		}
+	}
+	if tokens == nil {
+		what, fix := tokenProblem("")
+		faults = Faults{at.Fault(field, "the first line "+what, fix)}
+	}
+	return tokens, warnings, faults
+}
+
+func tokenProblem(line string) (what, fix string) {
+	switch {
+	case !ascii(line):
+		return "is not a token: it has a space or a character that is not ASCII", "write only the token on it, such as the output of subak keygen"
+	case len(line) < minTokenBytes:
+		return fmt.Sprintf("is not a token of at least %d characters", minTokenBytes), "write the output of subak keygen"
+	}
+	return "", ""
+}

@@ -1,0 +1,27 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestEveryLineOfATokenFileCountsOrIsNamed(t *testing.T) {
+	const first, second = "0123456789abcdef-1", "0123456789abcdef-2"
+	c := Default()
+	c.Admin.TokenFile = write(t, "# until May\r\n"+first+"\r\n\r\n#"+first+"\r\nshort\r\n  "+second)
+	s, err := c.Secrets()
+	if err != nil || !slices.Equal(s.Tokens, []string{first, second}) || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], ":5: ") {
+		t.Errorf("got %v, %v", s, err)
+	}
+	if sent, err := ReadToken(c.Admin.TokenFile); sent != first {
+		t.Errorf("a client sends %q, %v", sent, err)
+	}
+	c.Admin.ReadTokenFile = write(t, second)
+	if _, err := c.Secrets(); err == nil || !strings.Contains(err.Error(), "may change everything") {
+		t.Errorf("an admin token among the read tokens: got %v", err)
+	}
+	if _, err := Parse("x", []byte(small+"admin: {read_token_file: /r}")); err == nil || !strings.Contains(err.Error(), "has no effect") {
+		t.Errorf("read tokens alone: got %v", err)
+	}
+}

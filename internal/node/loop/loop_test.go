@@ -1,0 +1,33 @@
+package loop
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestACallIsRefusedOnlyIfItHasNoEffect(t *testing.T) {
+	for name, c := range map[string]struct{ busy, work time.Duration }{
+		"a quick call":              {0, 0},
+		"a slow call":               {0, 5 * patience},
+		"a call that begins late":   {patience - time.Millisecond, time.Second},
+		"a loop that is never free": {5 * patience, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			calls, took := make(Calls), false
+			go func() {
+				time.Sleep(c.busy)
+				for f := range calls {
+					f(Turn{})
+				}
+			}()
+			_, err := Answer(calls, func(Turn) (int, error) { time.Sleep(c.work); took = true; return 0, nil })
+			time.Sleep(10 * patience)
+			synctest.Wait()
+			if close(calls); took == errors.Is(err, ErrBusy) || took != (c.busy < patience) {
+				t.Errorf("%s: took effect %v, with the answer %v", name, took, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,34 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// setSecrets puts gossip keys and admin tokens in force. Either may fail without the other.
+func (n *Node) setSecrets(s config.Secrets) error {
+	for _, warning := range s.Warnings {
+		n.log.Warn(warning)
+	}
+	err := n.gossip.SetKeys(s.Keys)
+	if errors.Is(err, gossip.ErrEncryption) {
+		err = errors.New("gossip.keys: encryption is turned on or off only at the start; fix: restart all nodes")
+	}
+	if n.web == nil {
+		return err
+	}
+	if refused := n.web.SetTokens(web.Tokens{Admin: s.Tokens, Read: s.ReadTokens}); refused != nil {
+		return errors.Join(err, refused)
+	}
+	var stamp []byte
+	if len(s.Tokens) > 0 { // a node accepts its tokens in any order
+		stamp = fmt.Append(nil, slices.Sorted(slices.Values(s.Tokens)), slices.Sorted(slices.Values(s.ReadTokens)))
+	}
+	n.gossip.SetStamp(stamp)
+	return err
+}

@@ -1,0 +1,65 @@
+package web
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"strings"
+)
+
+// Tokens are the bearer tokens of the admin interface. Several are valid at once, so that
+// clients can move to a new one.
+type Tokens struct {
+	// Admin open all routes. None is accepted on a loopback address and a unix socket only.
+	Admin []string
+	// Read open the routes that only show something.
+	Read []string
+}
+
+// tokenSums are hashes, so that a comparison takes the same time for a token of any length.
+type tokenSums struct{ admin, read [][sha256.Size]byte }
+
+func (t Tokens) sums() *tokenSums {
+	hash := func(tokens []string) (sums [][sha256.Size]byte) {
+		for _, token := range tokens {
+			sums = append(sums, sha256.Sum256([]byte(token)))
+		}
+		return sums
+	}
+	return &tokenSums{hash(t.Admin), hash(t.Read)}
+}
+
+// open reports whether no token is needed.
+func (t *tokenSums) open() bool { return len(t.admin) == 0 }
+
+// authorize returns nil if the request's token opens a route of the scope.
+func (t *tokenSums) authorize(r *http.Request, s scope) *refusal {
+	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	sum := sha256.Sum256([]byte(strings.TrimSpace(given)))
+	among := func(sums [][sha256.Size]byte) bool {
+		found := 0
+		for i := range sums {
+			found |= subtle.ConstantTimeCompare(sum[:], sums[i][:])
+		}
+		return found == 1 && strings.EqualFold(scheme, "Bearer")
+	}
+	switch {
+	case t.open() || among(t.admin):
+		return nil
+	case !among(t.read):
+		return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
+	case s == privileged:
+		return &refusal{http.StatusForbidden, "read-only", "this token only reads: use one from admin.token_file"}
+	}
+	return nil
+}
+
+// SetTokens replaces the tokens, and ends the event streams of those that are gone. It refuses
+// to leave an exposed address without one.
+func (s *Server) SetTokens(t Tokens) error {
+	if s.address.exposed() && len(t.Admin) == 0 && !s.cfg.Insecure {
+		return errExposed(s.address)
+	}
+	s.guard.tokens.Store(t.sums())
+	return nil
+}
