@@ -71,7 +71,7 @@ func (b *Book) carryStrays(wall time.Time) {
 		b.unsaved = true
 		// A node that has been away since before the new window began knows nothing of it. The
 		// others have carried its claims into the window of that time.
-		//mutant:count-follows-calendar set false at 1
+		//mutant:count-follows-calendar set false
 		if from.Shared.IsZero() || !from.Shared.Before(to.Start) {
 			b.carry(from, to)
 		}
