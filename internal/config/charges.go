@@ -52,15 +52,6 @@ func (s *Shed) load() shed.Load {
 	return shed.Load{Delay: s.Delay, Memory: int64(s.Memory), InFlight: int64(s.InFlight)}
 }
 
-// allCharges lists the charges of the listener and of its rules.
-func (l *Listener) allCharges() []Charge {
-	all := slices.Clone(l.Charges)
-	for i := range l.Rules {
-		all = append(all, l.Rules[i].Charges...)
-	}
-	return all
-}
-
 func checkTypicalCosts(r *strict.Report, budgets []Budget) {
 	for i, b := range budgets {
 		between(r, fmt.Sprintf("budgets[%d].typical_cost", i), b.TypicalCost, 0, maxCost, "write what one call costs, such as 2000")

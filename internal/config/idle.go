@@ -5,7 +5,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/subak-io/subak/internal/strict"
 )
@@ -14,8 +13,8 @@ import (
 // released versions ran must still run, so none of this is an error.
 type idler struct {
 	*checker
-	said map[string]int    // by format
-	last map[string]string // the last path that was said, by format
+	said map[string]int    // by kind
+	last map[string]string // the last path that was said, by kind
 }
 
 // sameMost is how often one warning is given, so that a thousand budgets do not bury the others.
@@ -27,17 +26,21 @@ func (k *checker) idle(checks ...func(*idler)) {
 	for _, check := range checks {
 		check(d)
 	}
-	for _, format := range slices.Sorted(maps.Keys(d.said)) {
-		if more := d.said[format] - sameMost; more > 0 {
-			k.Warn(d.last[format], fmt.Sprintf("the same warning applies to %d more", more))
+	for _, kind := range slices.Sorted(maps.Keys(d.said)) {
+		if more := d.said[kind] - sameMost; more > 0 {
+			k.Warn(d.last[kind], fmt.Sprintf("the same warning applies to %d more", more))
 		}
 	}
 }
 
 func (d *idler) say(path, format string, args ...any) {
-	if d.said[format]++; d.said[format] <= sameMost {
-		d.last[format] = path
-		d.Warn(path, fmt.Sprintf(format, args...))
+	d.sayAs(format, path, fmt.Sprintf(format, args...))
+}
+
+func (d *idler) sayAs(kind, path, what string) {
+	if d.said[kind]++; d.said[kind] <= sameMost {
+		d.last[kind] = path
+		d.Warn(path, what)
 	}
 }
 
@@ -53,7 +56,7 @@ func (d *idler) unused(path string, section any, why string, fields ...string) {
 			continue
 		}
 		if !reflect.DeepEqual(value.Interface(), unset.FieldByIndex(f.Index).Interface()) {
-			d.say(strict.Join(path, name), "has no effect "+strings.ReplaceAll(why, "%", "%%"))
+			d.sayAs(name+why, strict.Join(path, name), "has no effect "+why)
 		}
 	}
 }

@@ -77,14 +77,12 @@ type Book struct {
 	cfg     Config
 	budgets []Budget
 	membership
+	calendars
 
 	tables map[uint64]*table // by key
 	open   []*table          // the present and the next window of each allowance
 
 	day, dayEnd time.Time // for which open was made
-
-	calendar, wishedCalendar calendar.Calendar // in force, and of the adopted epoch
-	hasCalendar              bool
 
 	unsaved bool
 	disk    Disk
@@ -149,7 +147,9 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	if b.adopted != nil && active {
 		b.enter(*b.adopted)
 	}
-	b.followCalendar(active)
+	if b.followCalendar(active) {
+		b.day, b.unsaved = time.Time{}, true
+	}
 	if len(b.budgets) == 0 {
 		b.stocked = b.stocked || b.peers.members[b.self]
 		clear(b.peers.heard)

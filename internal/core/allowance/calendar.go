@@ -14,22 +14,29 @@ import (
 // confirmed before. The claims travel as they do between lineages, so they count once, however
 // many nodes bring them.
 
+// calendars are the one in force and the one of the adopted epoch.
+type calendars struct {
+	calendar, wished calendar.Calendar
+	known            bool
+}
+
 // SetCalendar gives the calendar of the adopted epoch. It counts once that is in force: until
 // then the change may be abandoned, and a member may be of a version without calendars.
-func (b *Book) SetCalendar(c calendar.Calendar) {
-	if b.wishedCalendar = c; !b.hasCalendar {
-		b.calendar, b.hasCalendar = c, true
+func (c *calendars) SetCalendar(adopted calendar.Calendar) {
+	if c.wished = adopted; !c.known {
+		c.calendar, c.known = adopted, true
 	}
 }
 
 // Calendar returns the calendar in force.
-func (b *Book) Calendar() calendar.Calendar { return b.calendar }
+func (c *calendars) Calendar() calendar.Calendar { return c.calendar }
 
-func (b *Book) followCalendar(active bool) {
+func (c *calendars) followCalendar(active bool) (changed bool) {
 	//mutant:calendar-changes-last set true at 1
-	if active && b.wishedCalendar.Spec() != b.calendar.Spec() {
-		b.calendar, b.day, b.unsaved = b.wishedCalendar, time.Time{}, true
+	if active && c.wished.Spec() != c.calendar.Spec() {
+		c.calendar, changed = c.wished, true
 	}
+	return changed
 }
 
 // end returns when the window ends.
