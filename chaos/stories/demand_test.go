@@ -247,3 +247,27 @@ func TestExplainAccountsForRepeats(t *testing.T) {
 		}
 	})
 }
+
+// Repeats that get nothing have taken no headroom, so there is nothing to claim back from them.
+func TestARefusalClaimsNothingFromNewRequestsElsewhere(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 5, func() *epoch.Document { return oneClass(testDocument(900, 1, 1, 1)) })
+	w.start()
+	busy, quiet := w.hosts[0], w.hosts[1]
+	busy.send(850, enforce.Request{})
+	busy.send(200, enforce.Request{Client: 7})
+	quiet.send(100, enforce.Request{})
+	w.run(3 * time.Second)
+	before := busy.share()
+	w.during = func() {
+		if busy.share() < before*95/100 {
+			t.Fatalf("the busy node's share fell from %d to %d", before, busy.share())
+		}
+	}
+	// Only the refusal is news: the demand that it adds is small.
+	l := quiet.Core.Budgets()[0].Limiter
+	for l.Decide(quiet.Reading(), 0, 1).OK {
+		continue
+	}
+	w.run(2 * time.Second)
+}

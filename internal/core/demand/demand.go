@@ -26,12 +26,15 @@ type Config struct {
 type Meter struct {
 	Demand   []allocator.Rate // by class, as of the last Claim
 	Pressure ledger.Pressure  // likewise
+	// RepeatsHold is set by the caller: repeats somewhere hold capacity that would be headroom.
+	RepeatsHold bool
 
 	cfg            Config
 	classes        []*class
 	counts, before []enforce.Counts // the last two readings
 	recent         recent
 	rest           rest
+	stalls         stalls
 	first, second  []allocator.Rate // scratch of Claim
 }
 
@@ -80,6 +83,9 @@ func (m *Meter) Fresh(k int) allocator.Rate { return m.classes[k].freshRate }
 // target is below its ceiling. Read reports whether peers should hear the result at
 // once, and whether there is any demand.
 func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt, lending bool) (jumped, busy bool) {
+	if m.stalls.skip(now, m.cfg.Tick) && !m.Resting() {
+		return false, true
+	}
 	m.counts, m.before = m.before, m.counts
 	l.Counts(m.counts)
 	m.recent.note(now, m.counts, m.cfg.Pace)
@@ -88,10 +94,10 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 		return false, false
 	}
 	m.wake()
-	span := m.claimSpan(cluster)
 	refills := m.refillsAmong(cluster)
 	for k, c := range m.classes {
 		jump, claimed := m.readClass(now, l, k), c.claiming
+		span := m.claimSpan(cluster, claimed)
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
 		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillMemory*m.cfg.Pace.interval)
 		jumped = m.readBucket(now, l, k) || jumped || jump || c.claiming && !claimed && lending
@@ -153,9 +159,11 @@ const claimTicks = 2
 
 // claimSpan returns how long a class claims the node's base after it refused a request.
 // The estimate alone needs many requests to show a shortage, which is too slow where
-// requests are rare or repeats have taken the headroom.
-func (m *Meter) claimSpan(cluster []ledger.PressureAt) time.Duration {
-	if !m.cfg.Pace.slow() && slices.ContainsFunc(cluster, func(p ledger.PressureAt) bool { return p.Repeats != nil }) {
+// requests are rare or repeats have taken the headroom. If repeats hold nothing, a claim
+// would only take from new requests elsewhere. One that has begun may itself be why they hold nothing.
+func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration {
+	repeats := func(p ledger.PressureAt) bool { return p.Repeats != nil }
+	if !m.cfg.Pace.slow() && (m.RepeatsHold || begun && slices.ContainsFunc(cluster, repeats)) {
 		return claimTicks * m.cfg.Tick
 	}
 	return m.cfg.Pace.claim

@@ -31,6 +31,7 @@ type Set struct {
 	wasQuiet    bool   // at the last tick
 	viewChanges uint64
 	second      []allocator.Rate // scratch of secondDemand
+	before      []allocator.Rate // scratch of shareSpare
 	ceilings    []allocator.Rate // scratch of entitled
 }
 

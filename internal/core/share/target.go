@@ -70,7 +70,7 @@ func (s *Set) allocate(b *Budget) bool {
 		s.node.CountDrop("demand-overflow")
 		return false
 	}
-	b.reach = nil
+	b.reach, b.RepeatsHold = nil, false
 	if len(view.Pressures) > 0 {
 		s.shareSpare(b, demand)
 	}
@@ -98,7 +98,9 @@ func (s *Set) shareSpare(b *Budget, demand []allocator.Rate) {
 			b.reach[k] = could[k*b.View.N+s.node.Pos]
 		}
 	}
+	s.before = append(s.before[:0], b.Target...)
 	b.Alloc.ShareSpare(b.Target, demand, s.secondDemand(b, 0))
+	b.RepeatsHold = !slices.Equal(s.before, b.Target)
 }
 
 // secondDemand returns the repeats of all cells, in scratch memory. A cell whose
