@@ -20,6 +20,7 @@ import (
 func TestNodesOfAllDoorsHaveAValidConfiguration(t *testing.T) {
 	for name, door := range map[string]string{
 		"check": checkDoor, "check with tenants": tenantDoor, "proxy": proxyDoor("127.0.0.1:9"), "rls": rpcDoor(""), "rls with tenants": rpcDoor("api_key"),
+		"access log": loggingDoor("127.0.0.1:9", "all", "access.log"),
 	} {
 		for _, tenants := range []string{"", keyTenants} {
 			if _, err := config.Parse(name, []byte(nodeFile("127.0.0.1:7", "127.0.0.1:8", "127.0.0.1:9", tenants, door))); err != nil {

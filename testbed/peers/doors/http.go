@@ -122,7 +122,7 @@ func (b *Bench) Floors() []measure.Case {
 
 // Cases are the cases of all doors.
 func (b *Bench) Cases() []measure.Case {
-	all := []measure.Case{b.rls(), b.check(), b.proxy()}
+	all := []measure.Case{b.rls(), b.check(), b.proxy(), b.accessLog()}
 	all = append(all, b.quotaCases()...)
 	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
 	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)
