@@ -140,13 +140,6 @@ func (g *Gate) turnAway(w http.ResponseWriter, r *http.Request, p *proxy.Problem
 	g.writeProblem(w, r, p)
 }
 
-// unread bounds how long net/http drains an unwanted body in order to reuse the connection.
-func (g *Gate) unread(w http.ResponseWriter, r *http.Request) {
-	if r.ContentLength != 0 && g.bodyStall > 0 {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(g.bodyStall))
-	}
-}
-
 // writeProblem sends an error response other than a rate limit refusal.
 func (g *Gate) writeProblem(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
 	if logged, ok := w.(*recorder); ok {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -71,6 +72,29 @@ func TestUnfinishedHeadsMakeRoomForClientsThatFinishTheirs(t *testing.T) {
 				ask(slow, "\r\n")
 				ask(s.connect(t), large)
 			})
+		})
+	}
+}
+
+func TestABodyThatNobodyWantsKeepsNoLargeHeadInMemory(t *testing.T) {
+	for _, tc := range []struct {
+		path, status string
+		cookie       int
+		want         time.Duration
+	}{
+		{"/refused", "403", 60_000, time.Second},
+		{"/v1/check", "429", 60_000, time.Second},
+		{"/v1/check", "429", 10, gate.DefaultBodyStall + time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := gate.Config{Backends: to(mustURL("http://127.0.0.1:1")), Check: gate.Check{Enabled: true}, OnUnknown: gate.UnknownDeny}
+			c := newPipeServer(t, cfg, newWorld(t, 1, 1).gate(cfg).ServeHTTP).connect(t)
+			fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nCookie: %s\r\n\r\n", tc.path, strings.Repeat("a", tc.cookie))
+			c.SetReadDeadline(time.Now().Add(tc.want))
+			if answer, err := io.ReadAll(c); err != nil || !strings.HasPrefix(string(answer), "HTTP/1.1 "+tc.status) {
+				t.Errorf("%s with a cookie of %d bytes: %.40q, %v", tc.path, tc.cookie, answer, err)
+			}
+			time.Sleep(time.Second) // the connection lingers
 		})
 	}
 }

@@ -25,9 +25,10 @@ func (g *Gate) isCheck(r *http.Request) bool {
 func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 	switch {
 	case g.isCheck(r):
+		g.unread(w, r)
 		g.serveCheck(w, r, c)
 	case len(g.cfg.Backends) == 0:
-		g.writeProblem(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "this listener only serves " + g.cfg.Check.Path})
+		g.turnAway(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "this listener only serves " + g.cfg.Check.Path})
 	default:
 		g.serveProxy(w, r, c)
 	}
