@@ -83,8 +83,8 @@ func TestABodyThatNobodyWantsKeepsNoLargeHeadInMemory(t *testing.T) {
 		want         time.Duration
 	}{
 		{"/refused", "403", 60_000, time.Second},
-		{"/v1/check", "429", 60_000, time.Second},
-		{"/v1/check", "429", 10, gate.DefaultBodyStall + time.Second},
+		{"/v1/check", "403", 60_000, time.Second},
+		{"/v1/check", "403", 10, gate.DefaultBodyStall + time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := gate.Config{Backends: to(mustURL("http://127.0.0.1:1")), Check: gate.Check{Enabled: true}, OnUnknown: gate.UnknownDeny}

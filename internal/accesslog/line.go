@@ -89,9 +89,10 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	if micros := e.Took.Microseconds(); micros > 0 {
 		b = appendThousandths(strconv.AppendInt(append(b, `,"duration_ms":`...), micros/1000, 10), int(micros%1000))
 	}
-	trace, span := parseTraceparent(e.Traceparent)
-	b = text(b, `,"trace_id":"`, trace)
-	b = text(b, `,"span_id":"`, span)
+	if trace, span := parseTraceparent(e.Traceparent); trace != "" {
+		b = append(append(b, `,"trace_id":"`...), trace...)
+		b = append(append(append(b, `","span_id":"`...), span...), '"')
+	}
 	b = text(b, `,"user_agent":"`, e.UserAgent)
 	return append(b, "}\n"...)
 }
@@ -134,9 +135,8 @@ func textUpTo(b []byte, key, s string, most int) []byte {
 	b = append(b, key...)
 	i, copied := 0, 0
 	for end := min(len(s), most); i < end; {
-		if c := s[i]; ' ' <= c && c <= '~' && c != '"' && c != '\\' {
-			i++
-			continue
+		if i += plainPrefix(s[i:end]); i == end {
+			break
 		}
 		r, size := utf8.DecodeRuneInString(s[i:])
 		b = appendRune(append(b, s[copied:i]...), r)
@@ -147,6 +147,16 @@ func textUpTo(b []byte, key, s string, most int) []byte {
 		b = append(b, "…"...)
 	}
 	return append(b, '"')
+}
+
+// plainPrefix returns how many bytes at the front of s need no escape.
+func plainPrefix(s string) int {
+	for i := range len(s) {
+		if c := s[i]; c-' ' > '~'-' ' || c == '"' || c == '\\' { // below ' ' the difference wraps around
+			return i
+		}
+	}
+	return len(s)
 }
 
 func appendRune(b []byte, r rune) []byte {

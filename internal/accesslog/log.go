@@ -27,8 +27,8 @@ const (
 )
 
 const (
-	pendingMax = 4 << 20 // about 12,000 lines; as much again is being written
-	batchBytes = 64 << 10
+	pendingMax = 4 << 20                // about 12,000 lines; as much again is being written
+	batchBytes = 256 << 10              // a line costs half as much to write as in batches of 64 KiB
 	batchTime  = 100 * time.Millisecond // how long a smaller batch waits for more
 	closeMax   = time.Second            // for the last batch
 	warnEvery  = time.Minute
@@ -184,7 +184,7 @@ func (l *Log) full() bool {
 }
 
 func (w *writer) flush() {
-	if cap(w.batch) > 4*batchBytes && len(w.batch) < batchBytes { // the stall that it grew in is over
+	if cap(w.batch) > 2*batchBytes && len(w.batch) < batchBytes { // the stall that it grew in is over
 		w.batch = nil
 	}
 	w.mu.Lock()
