@@ -210,11 +210,11 @@ func (p *plan) steps() []Step {
 
 func (p *plan) startSteps() []Step {
 	const run = "subak run -c " + SharedFile
-	copyFiles := "Copy " + SharedFile + " and " + strings.Join(p.secrets(), " and ") + " into a directory on "
+	copyFiles := "Copy " + SharedFile + " and " + strings.Join(p.secrets(), " and ") + " into a directory on"
 	if first := p.nodes[0]; len(p.nodes) == 1 {
 		start := Step{"Start the node", []string{run + " 2>subak.log &"}}
 		if !p.local() {
-			start.Purpose = copyFiles + first.host + ", and start the node there"
+			start.Purpose = copyFiles + " " + first.host + ", and start the node there"
 		}
 		return []Step{start}
 	}
@@ -229,7 +229,7 @@ func (p *plan) startSteps() []Step {
 		}
 		return []Step{start}
 	}
-	start := Step{Purpose: fmt.Sprintf("%seach machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
+	start := Step{Purpose: fmt.Sprintf("%s each machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
 	for _, n := range p.nodes {
 		// Without advertise, a machine with several addresses may tell its peers the wrong one.
 		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s 2>subak.log &", run, n.name, word(n.seed()), firstStart))

@@ -88,7 +88,7 @@ func canListen(a netip.AddrPort) bool {
 	if err != nil {
 		return false
 	}
-	defer l.Close()
+	defer func() { _ = l.Close() }()
 	u, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(a))
 	return err == nil && u.Close() == nil
 }

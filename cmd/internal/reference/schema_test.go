@@ -76,7 +76,7 @@ func TestTheSchemaTakesWhatTheDecoderTakesAndMarksMistakes(t *testing.T) {
 		`listeners: [{name: a, listen: "0.0.0.0:${env:PORT}", steering: false, tls: {min_version: 1.3}}]`:                                true,
 		`{x-anything: [1], format: 1, cluster: {name: 2024}, protocol: {live: 0}, nodes: auto}`:                                          true,
 
-		`budgest: []`:                      false,
+		`quotas: []`:                       false,
 		`gossip: {sedes: []}`:              false,
 		`gossip: {seeds: a}`:               false,
 		`gossip: {tick: 200}`:              false,
