@@ -92,6 +92,8 @@ func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
 	call("GET", "/v1/explain?budget=api&class=default", "", 200)
 	call("GET", "/v1/explain?budget=none&class=default", "", 404)
 	call("GET", "/v1/history?budget=api", "", 200)
+	call("GET", "/v1/status", "", 200)
+	call("GET", "/v1/status?limit=1&order=urgent", "", 200)
 	call("GET", "/v1/tenants?by=use&top=3", "", 200)
 	call("POST", "/v1/correct", `{"tenant": "acme", "used": 5}`, 200)
 	call("POST", "/v1/apply", change(90, `, "dry_run": true`), 200)
