@@ -53,6 +53,9 @@ func (c *Class) Detail(b enforce.Binding, jitter time.Duration) string {
 // sentence returns the words for a refusal. %b stands for the budget, %c for the class, %l for
 // the limit and %p for the limit in parentheses, if it is known.
 func sentence(b *enforce.Binding) string {
+	if b.Name == "" && (b.Cause == cause.Allowance || b.Cause == cause.TenantAllowance) {
+		return "this node has not learned yet what is left of an allowance in budget %b"
+	}
 	switch b.Cause {
 	case cause.Each:
 		return "this client is over its limit of %l in budget %b"
@@ -64,12 +67,12 @@ func sentence(b *enforce.Binding) string {
 		if b.Renews {
 			return "this client has spent its allowance of %l in budget %b"
 		}
-		return "this node is waiting for more of this client's allowance%p in budget %b"
+		return "this node is waiting for more of this client's allowance of %l in budget %b"
 	case cause.Allowance:
 		if b.Renews {
 			return "budget %b has spent its allowance of %l"
 		}
-		return "this node is waiting for more of the allowance%p of budget %b"
+		return "this node is waiting for more of the allowance of %l in budget %b"
 	case cause.FairShare:
 		return "budget %b is busy, and this client has had its fair part of class %c%p"
 	case cause.Repeat:

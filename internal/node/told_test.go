@@ -58,12 +58,12 @@ func TestANewTenantHasItsBurstAndCountsItDownAtEveryDoor(t *testing.T) {
 	}
 }
 
-func TestAPageOfFiveRequestsPassesAndTheClassBoundsInventedNames(t *testing.T) {
+func TestAPageOfManyRequestsPassesAndTheClassBoundsInventedNames(t *testing.T) {
 	t.Parallel()
 	s := openShop(t, "limit: 40/s, tenants: {each: 30/s}", "")
 	class := s.await(40)
-	for i := range 5 {
-		if a := s.ask("proxy", "visitor", "/"); a.status != http.StatusOK {
+	for i := range 30 {
+		if a := s.ask("middleware", "visitor", "/"); a.status != http.StatusOK {
 			t.Fatalf("request %d of the page: %+v", i+1, a)
 		}
 	}
@@ -108,7 +108,7 @@ func TestANamedLimitReplacesEachAndAnAllowanceAloneDoesNot(t *testing.T) {
 	s := openShop(t, idle+`tenants: {each: 2/hour, named: [{name: big, limit: 5000/s}, {name: heavy, weight: 3},
     {name: metered, allowances: [1000/month]}, {name: all, limit: 100000/s, allowances: [1G/month]}]}`, "")
 	s.await(60_000)
-	for tenant, policy := range map[string]string{"big": "api/default/tenant", "all": "api/default/tenant"} {
+	for _, tenant := range []string{"big", "all"} {
 		for _, door := range clientDoors {
 			for range 10 {
 				var a told
@@ -116,7 +116,7 @@ func TestANamedLimitReplacesEachAndAnAllowanceAloneDoesNot(t *testing.T) {
 					a = s.ask(door, tenant, "/")
 					return a.status == http.StatusOK || a.policy == "api/default/each"
 				})
-				if a.status != http.StatusOK || tenant == "big" && door != "forward-auth" && (a.policy != policy || a.q != 5000) {
+				if a.status != http.StatusOK || tenant == "big" && door != "forward-auth" && (a.policy != "api/default/tenant" || a.q != 5000) {
 					t.Fatalf("%s: %s is told %+v", door, tenant, a)
 				}
 			}
@@ -192,14 +192,16 @@ func TestClientsAreToldALimitAsItWasWritten(t *testing.T) {
 		"limit: 500/10s":                          {q: 500, w: 10},
 		"limit: 5MB/s":                            {q: 5_000_000, w: 1, unit: "content-bytes"},
 		"limit: 200k tokens/min":                  {q: 200_000, w: 60, unit: "tokens"},
-		"limit: 100000M/hour, allowances: []":     {q: 100_000_000_000, w: 3600},
+		"limit: 100000M/hour":                     {q: 100_000_000_000, w: 3600},
 		idle + "tenants: {each: 600/min}":         {q: 600, w: 60},
 		idle + "tenants: {each: 0.5/s}":           {q: 30, w: 60},
 		"limit: 60M/min, tenants: {each: 0.001%}": {q: 600, w: 60},
 	} {
 		meanwhile(t, &all, budget, func(t *testing.T) {
 			s := openShop(t, budget, "")
-			s.await(map[bool]int64{true: 60_000, false: 4}[strings.Contains(budget, "tenants")])
+			if s.await(4); strings.Contains(budget, "tenants") {
+				s.await(60_000) // or the class would have less left than the tenant
+			}
 			for _, door := range []string{"proxy", "rls", "middleware"} {
 				if a := s.ask(door, door, "/"); a.q != want.q || a.w != want.w || a.unit != want.unit || a.r*a.w > a.q*a.t {
 					t.Errorf("%s: %+v, want q=%d;qu=%q;w=%d, and no faster pace", door, a, want.q, want.unit, want.w)

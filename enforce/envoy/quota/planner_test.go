@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -169,6 +170,20 @@ func TestUnknownBucketsGoTheWayOfOnUnknown(t *testing.T) {
 		got := turns(p, sec, 2*sec, map[string]string{"what": "ever"})
 		if len(got) != 2 || got[0].verb != c.want || p.seen.unknown != 1 {
 			t.Errorf("on_unknown %v: %+v, %d unknown", c.on, got, p.seen.unknown)
+		}
+	}
+}
+
+func TestABucketOfARuleThatAllowsPassesWhileUnknownOnesAreDenied(t *testing.T) {
+	health := map[string]string{"path": "/health"}
+	m, err := envoy.NewMatcher(envoy.Config{OnUnknown: gate.UnknownDeny, Domains: []envoy.Domain{{Name: "edge", Rules: []envoy.Rule{{Match: health, Allow: true}}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, id := range map[verb]map[string]string{allow: health, deny: high} {
+		p, _ := single(t, Config{OnUnknown: gate.UnknownDeny, Matcher: m}, 100)
+		if got := turns(p, sec, 2*sec, id); len(got) == 0 || got[0].verb != want {
+			t.Errorf("%v: %+v", id, got)
 		}
 	}
 }

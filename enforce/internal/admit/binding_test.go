@@ -1,0 +1,74 @@
+package admit
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/tenant"
+)
+
+// bounded returns a ticket of a tenant with so many units for a period, in a class of some rate.
+func bounded(class allocator.Rate, units int64, period time.Duration) *Ticket {
+	part := bucket.PartConfig{Rate: allocator.Rate(units * 1e6 / int64(period/time.Second)), Period: period}
+	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1, Cores: 1, Parts: []bucket.PartConfig{part}}, 0)
+	g.SetSchedule(0, []bucket.Step{{Until: math.MaxInt64, Total: class * 1e6, Classes: []allocator.Rate{class * 1e6}}})
+	return &Ticket{Limiter: New(g, []*tenant.Table{tenant.NewTable(g, 0, 10, nil, 0)}, nil, false), Request: Request{Cost: 1, Tenant: 7}}
+}
+
+func TestATenantHearsOfItsClassOnlyIfItWillRunIntoThatFirst(t *testing.T) {
+	const now = 2 * int64(time.Second)
+	for name, c := range map[string]struct {
+		class        allocator.Rate
+		each, others int64 // a minute; units that others have just taken
+		limit        string
+		left         int64
+	}{
+		"the class has more":                 {1000, 100, 0, "each", 99},
+		"it has less, but refills faster":    {50, 100, 0, "each", 99},
+		"it is running out":                  {50, 100, 40, "", 9},
+		"it is running out, but has more":    {1000, 100, 800, "each", 99},
+		"it is slower than the tenant's own": {10, 6000, 0, "", 9},
+	} {
+		ticket := bounded(c.class, c.each, time.Minute)
+		ticket.Limiter.Decide(now, 0, c.others)
+		ticket.Decide(now)
+		if got := ticket.Binding(now); got.Name != c.limit || got.Remaining != c.left {
+			t.Errorf("%s: %+v, want %d of %q", name, got, c.left, c.limit)
+		}
+	}
+}
+
+func TestAWaitOfHoursIsToldInFull(t *testing.T) {
+	now, ticket := 2*int64(time.Second), bounded(100, 2, 24*time.Hour)
+	for ticket.Decide(now) {
+	}
+	wait := ticket.Binding(now).Reset
+	if ticket.Decide(now+int64(wait-time.Minute)) || !ticket.Decide(now+int64(wait)) {
+		t.Errorf("told to wait %v", wait)
+	}
+}
+
+func TestOfSeveralChargesTheOneThatStopsTheClientBinds(t *testing.T) {
+	ordered := []struct { // from the one that binds most
+		binding.Limit
+		cost int64
+	}{
+		{binding.Limit{Cause: cause.Blocked}, 1},
+		{binding.Limit{Cause: cause.Allowance, Reset: time.Hour}, 1},
+		{binding.Limit{Cause: cause.Class, Reset: time.Second}, 1},
+		{binding.Limit{Remaining: 4000}, 2000},
+		{binding.Limit{Remaining: 3}, 1},
+	}
+	for i, a := range ordered {
+		for j, b := range ordered {
+			if got := Binds(&a.Limit, a.cost, &b.Limit, b.cost); got != (i < j) {
+				t.Errorf("%+v before %+v: %v", a, b, got)
+			}
+		}
+	}
+}
