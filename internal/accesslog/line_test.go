@@ -2,6 +2,7 @@ package accesslog
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -20,6 +21,17 @@ func usual() *Entry {
 	}
 }
 
+// lineOf takes an entry through a batch, behind another one.
+func lineOf(e *Entry, cfg *Config) (line string) {
+	var b batch
+	b.add(&Entry{Detail: "of another request", Backend: "b", Cut: true})
+	b.add(e)
+	for e := range b.entries() {
+		line = string(e.appendLine(nil, cfg))
+	}
+	return line
+}
+
 func lengthAsID(name string) uint64 { return uint64(len(name)) }
 
 func TestALineNamesClientAndLimitButNoTenantsName(t *testing.T) {
@@ -27,7 +39,7 @@ func TestALineNamesClientAndLimitButNoTenantsName(t *testing.T) {
 		`"host":"example.com","path":"/a","status":429,"decision":"refused","cause":"each","budget":"origin","class":"low",` +
 		`"tenant_id":"0000000000000006","cost":1,"bytes":12,"duration_ms":1.020,"trace_id":"4bf92f3577b34da6a3ce929d0e0e4736",` +
 		`"span_id":"00f067aa0ba902b7","user_agent":"curl/8"}` + "\n"
-	if got := string(usual().appendLine(nil, &Config{Node: "a", TenantID: lengthAsID})); got != want {
+	if got := lineOf(usual(), &Config{Node: "a", TenantID: lengthAsID}); got != want {
 		t.Errorf("got  %swant %s", got, want)
 	}
 }
@@ -42,13 +54,16 @@ func FuzzAClientsTextStaysText(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		e := usual()
 		e.Method, e.Host, e.Path, e.Domain, e.UserAgent, e.Tenant, e.Traceparent = s, s, s, s, s, s, s
-		line, _ := strings.CutSuffix(string(e.appendLine(nil, &Config{TenantID: lengthAsID, Names: true})), "\n")
+		line, _ := strings.CutSuffix(lineOf(e, &Config{TenantID: lengthAsID, Names: true}), "\n")
 		if !utf8.ValidString(line) || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
 			t.Fatalf("a terminal would not show %q", line)
 		}
 		var got map[string]any
 		if err := json.Unmarshal([]byte(line), &got); err != nil || got["decision"] != "refused" {
 			t.Fatalf("%v: %s", err, line)
+		}
+		if id, _ := got["tenant_id"].(string); s != "" && id != fmt.Sprintf("%016x", len(s)) {
+			t.Errorf("the id %s is not that of the whole name", id)
 		}
 		var want string
 		reference, _ := json.Marshal(s)
@@ -78,16 +93,16 @@ func TestOnlyAValidTraceparentIsLogged(t *testing.T) {
 	}
 }
 
-func TestALineAllocatesNothing(t *testing.T) {
+func TestARequestAllocatesNothingForItsEntry(t *testing.T) {
 	l, e := New(Config{TenantID: lengthAsID}), usual()
-	l.pending = make([]byte, 0, pendingMax)
+	l.pending = batch{make([]record, 0, 200), make([]byte, 0, batchBytes)}
 	if n := testing.AllocsPerRun(100, func() { l.Write(e) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
 func BenchmarkLine(b *testing.B) {
-	e, cfg, room := usual(), &Config{TenantID: lengthAsID}, make([]byte, 0, lineUsual)
+	e, cfg, room := usual(), &Config{TenantID: lengthAsID}, make([]byte, 0, 1000)
 	for b.Loop() {
 		e.appendLine(room, cfg)
 	}

@@ -1,8 +1,8 @@
 // Package accesslog writes a line of JSON for each request that a door decides.
 //
-// A request formats its line (line.go) and appends it to a bounded buffer. It never waits for
-// the disk or for a reader: a line that finds no room is dropped and counted. One goroutine
-// writes the buffer in batches, and follows the file through rotations (output.go).
+// A request copies its entry to a bounded batch (batch.go). It never waits for the disk or for
+// a reader: an entry that finds no room is dropped and counted. One goroutine formats the batch
+// (line.go), writes it, and follows the file through rotations (output.go).
 //
 // A Log is safe for concurrent use. Its goroutine begins when it is first turned on, and ends
 // with Close.
@@ -10,6 +10,7 @@ package accesslog
 
 import (
 	"bytes"
+	"cmp"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -27,12 +28,11 @@ const (
 )
 
 const (
-	pendingMax = 4 << 20                // about 12,000 lines; as much again is being written
+	pendingMax = 4 << 20                // about 12,000 entries; as much again is being written
 	batchBytes = 256 << 10              // a line costs half as much to write as in batches of 64 KiB
 	batchTime  = 100 * time.Millisecond // how long a smaller batch waits for more
 	closeMax   = time.Second            // for the last batch
 	warnEvery  = time.Minute
-	lineUsual  = 1 << 10 // such a line is formatted on the stack
 )
 
 // Config is what does not change while a node runs.
@@ -56,7 +56,7 @@ type Log struct {
 	stop, done chan struct{}
 
 	mu      sync.Mutex
-	pending []byte
+	pending batch
 	path    string  // of the newest output
 	next    *output // until the writer takes it
 	started bool
@@ -106,19 +106,18 @@ func (l *Log) Wants(d Decision) bool {
 
 // Write adds the line of a request. It keeps nothing of e.
 func (l *Log) Write(e *Entry) {
-	var room [lineUsual]byte
-	line := e.appendLine(room[:0], &l.cfg)
 	l.mu.Lock()
-	before := len(l.pending)
-	fits := before+len(line) <= pendingMax && !l.closed
+	before := l.pending.size()
+	fits := before < pendingMax && !l.closed
 	if fits {
-		l.pending = append(l.pending, line...)
+		l.pending.add(e)
 	}
+	after := l.pending.size()
 	l.mu.Unlock()
 	switch {
 	case !fits:
 		l.dropped.Add(1)
-	case before == 0 || before < batchBytes && before+len(line) >= batchBytes:
+	case before == 0 || before < batchBytes && after >= batchBytes:
 		select {
 		case l.wake <- struct{}{}:
 		default:
@@ -149,7 +148,8 @@ func (l *Log) Close() {
 type writer struct {
 	*Log
 	out      *output
-	batch    []byte
+	batch    batch
+	lines    []byte
 	reported int64 // of the dropped lines
 	warned   time.Time
 }
@@ -180,30 +180,33 @@ func (l *Log) await(timer <-chan time.Time) bool {
 func (l *Log) full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.pending) >= batchBytes
+	return l.pending.size() >= batchBytes
 }
 
 func (w *writer) flush() {
-	if cap(w.batch) > 2*batchBytes && len(w.batch) < batchBytes { // the stall that it grew in is over
-		w.batch = nil
-	}
+	w.batch.empty()
 	w.mu.Lock()
 	next := w.next
-	w.batch, w.pending, w.next = w.pending, w.batch[:0], nil
+	w.batch, w.pending, w.next = w.pending, w.batch, nil
 	w.mu.Unlock()
 	if next != nil {
 		w.out.close()
 		w.out = next
 	}
-	if len(w.batch) == 0 {
+	if w.batch.size() == 0 {
 		return
 	}
 	if err := w.out.follow(); err != nil {
 		w.warn("access_log.file was rotated and cannot be opened again; the old file gets the lines", "err", err)
 	}
-	n, err := w.out.write(w.batch)
-	w.written.Add(lines(w.batch[:n]))
-	dropped := w.dropped.Add(lines(w.batch[n:]))
+	var err error
+	for e := range w.batch.entries() {
+		if w.lines = e.appendLine(w.lines, &w.cfg); len(w.lines) >= batchBytes {
+			err = cmp.Or(w.write(), err)
+		}
+	}
+	err = cmp.Or(w.write(), err)
+	dropped := w.dropped.Load()
 	if dropped == w.reported {
 		return
 	}
@@ -214,6 +217,15 @@ func (w *writer) flush() {
 	if w.warn("the access log has dropped lines", "lines", dropped-w.reported, "why", why) {
 		w.reported = dropped
 	}
+}
+
+// write passes on the lines that are formatted.
+func (w *writer) write() error {
+	n, err := w.out.write(w.lines)
+	w.written.Add(lines(w.lines[:n]))
+	w.dropped.Add(lines(w.lines[n:]))
+	w.lines = w.lines[:0]
+	return err
 }
 
 func lines(p []byte) int64 { return int64(bytes.Count(p, []byte{'\n'})) }

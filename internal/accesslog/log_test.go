@@ -81,7 +81,7 @@ func TestAReaderThatStandsStillCostsCountedLinesAndHoldsNobodyUp(t *testing.T) {
 	must(t, err)
 	defer reader.Close()
 	l, said := logTo(t, path)
-	const sent = 30_000
+	const sent = 40_000
 	for e, i := usual(), 0; i < sent; i++ {
 		l.Write(e)
 	}

@@ -1,0 +1,81 @@
+package accesslog
+
+import (
+	"iter"
+	"net/netip"
+	"time"
+	"unicode/utf8"
+)
+
+// batch holds copies of entries until they are formatted. Formatting many at once is cheaper
+// than one in each request, where the code for it has always left the processor's caches.
+type batch struct {
+	records []record
+	text    []byte // the texts of all records, one after another
+}
+
+// record is an Entry without its texts.
+type record struct {
+	time        time.Time
+	took        time.Duration
+	client      netip.Addr
+	cost, bytes int64
+	status      int
+	cut         bool
+	lengths     [textFields]int32
+}
+
+const (
+	textFields  = 15
+	recordBytes = 144
+	// keptMax is enough of a text to write it, and to see that it goes on.
+	keptMax = pathMax + utf8.UTFMax
+)
+
+// texts begins with the tenant, whose id needs the whole name.
+func (e *Entry) texts() [textFields]*string {
+	return [...]*string{
+		&e.Tenant, &e.Listener, &e.Door, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
+		(*string)(&e.Decision), &e.Cause, &e.Detail, &e.Budget, &e.Class, &e.Backend,
+	}
+}
+
+func (b *batch) size() int { return len(b.records)*recordBytes + len(b.text) }
+
+func (b *batch) add(e *Entry) {
+	r := record{time: e.Time, took: e.Took, client: e.Client, cost: e.Cost, bytes: e.Bytes, status: e.Status, cut: e.Cut}
+	for i, field := range e.texts() {
+		s := *field
+		if i > 0 && len(s) > keptMax {
+			s = s[:keptMax]
+		}
+		b.text, r.lengths[i] = append(b.text, s...), int32(len(s))
+	}
+	b.records = append(b.records, r)
+}
+
+// entries yields one Entry again and again, with the contents of each record.
+func (b *batch) entries() iter.Seq[*Entry] {
+	return func(yield func(*Entry) bool) {
+		var e Entry
+		text, fields := string(b.text), e.texts()
+		for i := range b.records {
+			r := &b.records[i]
+			e.Time, e.Took, e.Client, e.Cost, e.Bytes, e.Status, e.Cut = r.time, r.took, r.client, r.cost, r.bytes, r.status, r.cut
+			for k, n := range r.lengths {
+				*fields[k], text = text[:n], text[n:]
+			}
+			if !yield(&e) {
+				return
+			}
+		}
+	}
+}
+
+// empty keeps the memory, unless that has grown during a stall which is over.
+func (b *batch) empty() {
+	if b.size() < 2*batchBytes && cap(b.records)*recordBytes+cap(b.text) > 4*batchBytes {
+		*b = batch{}
+	}
+	b.records, b.text = b.records[:0], b.text[:0]
+}
