@@ -49,7 +49,7 @@ linters:
           allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide]
           list-mode: strict
         leaves:
-          files: ["**/enforce/glob/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/textfile/*.go", "!$test"]
+          files: ["**/enforce/glob/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/accesslog/*.go", "**/internal/textfile/*.go", "!$test"]
           allow: [$gostd]
           list-mode: strict
         tlsfiles:
@@ -63,7 +63,7 @@ linters:
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/socket]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/socket]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
