@@ -63,7 +63,7 @@ linters:
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/socket]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/keys, github.com/subak-io/subak/internal/socket]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
@@ -88,7 +88,7 @@ linters:
         - {pattern: '^(print|println|panic\(err\))$'}
   exclusions:
     rules:
-      - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage))/'
+      - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage|keys/(count|homes|link|table|wire)))/'
         linters: [forbidigo]
       # The doors are shells: they read clocks and wait.
       - path: 'enforce/(answer|envoy|gate|internal/(billing|httpserver|proxy)|limit|seats|tlsfiles)/'

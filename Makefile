@@ -71,7 +71,7 @@ test-long: setup ## the random searches, at full length
 
 # A pure package starts no goroutine (make lint holds it to that), so that there is
 # nothing to race; their tests are the longest, ten times so under the detector.
-PURE = allocator|allocator/ledger(/.*)?|allocator/steer|gossip/wire|chaos/(churn|schedule|stories|timed)|internal/sim/(bound|contest|engine|evaluation/contention)|internal/(core(/.*)?|drift|epoch)
+PURE = allocator|allocator/ledger(/.*)?|allocator/steer|gossip/wire|chaos/(churn|keyed|schedule|stories|timed)|internal/sim/(bound|contest|engine|evaluation/contention)|internal/(core(/.*)?|drift|epoch|keys/(count|homes|link|table|wire))
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(PURE))$$'
 
 race: ## every test under the race detector, but for the pure packages

@@ -1,0 +1,213 @@
+package count
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+// Terms say how units are taken.
+type Terms struct {
+	// Sole says that no other node counts this key, or that a majority will check the result. A lot
+	// that another node opened may then be raised.
+	Sole bool
+	// Stay is how long the units must remain usable, for their way to the node that asked.
+	Stay time.Duration
+}
+
+// Taken says where units were counted.
+type Taken struct {
+	Tag        uint32
+	From, Used int64 // the lot's amount before and after
+	Net        int64 // Used, less what was given back
+	Until      int64 // the units may be used before this time
+}
+
+const (
+	// A sliding window has about this many lots, and renews late by that part of its period. Up to
+	// this limit, each request has a lot of its own.
+	slidingLots = 24
+	// The units of a sliding window stay usable for at least this part of its period.
+	slidingStay = 128
+	// A debt is carried into at most this many windows.
+	debtWindows = 24
+)
+
+// Take counts n units, also if they exceed Rest. It fails only if the table is full.
+func (k *Key) Take(n int64, t Terms) (got Taken, ok bool) {
+	switch k.rule.Kind {
+	case Bucket:
+		got, ok = k.takeBucket(n)
+	case Sliding:
+		got, ok = k.takeSliding(n, t)
+	default:
+		got, ok = k.takeWindow(n, t)
+	}
+	k.add()
+	level := int64(table.MaxLevel)
+	if most := k.rule.Most(); k.Rest > 0 {
+		level = (most - k.Rest) * (table.MaxLevel + 1) / most
+	}
+	for i := range k.lots {
+		k.lots[i].SetLevel(level)
+	}
+	return got, ok
+}
+
+func (k *Key) takeBucket(n int64) (Taken, bool) {
+	l := withTag(k.lots, bucketTag)
+	if l == nil {
+		if l = k.open(bucketTag, k.now); l == nil {
+			return Taken{}, false
+		}
+	}
+	setFullAt(l, min(max(k.last, k.now)+k.rule.timeFor(n), k.now+farthest))
+	k.counts.touch(l)
+	return Taken{Until: k.now + farthest}, true
+}
+
+func (k *Key) takeSliding(n int64, t Terms) (Taken, bool) {
+	period := int64(k.rule.Period)
+	least := k.now + period + int64(t.Stay)
+	l := k.writable(t, func(end int64) bool { return end >= least })
+	if l == nil {
+		end := least
+		if t.Stay > 0 {
+			end = max(end, k.now+period+period/slidingStay)
+		}
+		if k.rule.Limit > slidingLots {
+			end += period / slidingLots
+		}
+		if l = k.open(k.counts.newTag(), end); l == nil {
+			return Taken{}, false
+		}
+	}
+	return k.raise(l, n, l.End()-period), true
+}
+
+// takeWindow counts what fits in the present window, and the rest in the following ones.
+func (k *Key) takeWindow(n int64, t Terms) (Taken, bool) {
+	end := k.windowEnd()
+	if t.Sole && len(k.lots) > 1 && !k.rule.Strict && k.rule.Period >= LastingPeriod {
+		k.fold(end)
+	}
+	fits := min(n, max(0, k.Rest))
+	got, ok := k.takeIn(end, fits, t)
+	windows := debtWindows
+	if k.rule.Left > 0 {
+		windows = 1 // the length of the one after the next is not known here
+	}
+	for n -= fits; ok && n > 0 && windows > 0; windows-- {
+		end += int64(k.rule.Period)
+		fits = n
+		if windows > 1 {
+			fits = min(n, k.roomIn(end))
+		}
+		if fits > 0 {
+			k.takeIn(end, fits, t)
+		}
+		n -= fits
+	}
+	return got, ok
+}
+
+func (k *Key) takeIn(end, n int64, t Terms) (Taken, bool) {
+	l := k.writable(t, func(e int64) bool { return e == end || k.near(e, end) })
+	if l == nil {
+		if l = k.open(k.counts.newTag(), end); l == nil {
+			return Taken{}, false
+		}
+	}
+	return k.raise(l, n, l.End()), true
+}
+
+func (k *Key) roomIn(end int64) int64 {
+	room := k.rule.Limit
+	for i := range k.lots {
+		if l := &k.lots[i]; !IsBack(l) && k.near(l.End(), end) {
+			room -= k.net(l)
+		}
+	}
+	return max(0, room)
+}
+
+// writable returns a lot that this node may raise and whose end suits, or nil.
+func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
+	for i := range k.lots {
+		l := &k.lots[i]
+		if (t.Sole || l.Is(table.Mine)) && !IsBack(l) && l.End() > k.now && suits(l.End()) {
+			return l
+		}
+	}
+	return nil
+}
+
+// fold joins the lots of one window, or a month's key would gain a lot with every deploy.
+func (k *Key) fold(end int64) {
+	inWindow := func(e int64) bool { return k.near(e, end) }
+	for {
+		into := k.writable(Terms{Sole: true}, inWindow)
+		var from *table.Lot
+		for i := range k.lots {
+			if l := &k.lots[i]; l != into && !IsBack(l) && l.End() > k.now && inWindow(l.End()) {
+				from = l
+			}
+		}
+		if from == nil {
+			return
+		}
+		k.raise(into, k.net(from), 0)
+		for _, tag := range []uint32{from.Tag, from.Tag | backBit} {
+			k.counts.folded = append(k.counts.folded, Copy{ID: k.id, Tag: tag})
+			k.counts.Remove(k.id, tag)
+		}
+		k.lots = k.counts.Find(k.id)
+	}
+}
+
+func (k *Key) open(tag uint32, end int64) (l *table.Lot) {
+	if k.lots, l = k.counts.open(k.now, k.id, tag, k.lots); l != nil {
+		l.SetEnd(end)
+		if k.rule.Period >= LastingPeriod {
+			l.Set(table.Lasting)
+		}
+	}
+	return l
+}
+
+func (k *Key) raise(l *table.Lot, n, until int64) Taken {
+	from := l.Used()
+	l.SetUsed(from + n)
+	k.counts.touch(l)
+	return Taken{Tag: l.Tag, From: from, Used: l.Used(), Net: k.net(l), Until: until}
+}
+
+// Return gives back n units that were counted in a lot and not used. After that lot's end there
+// is nothing to give back.
+func (k *Key) Return(tag uint32, n int64) {
+	l := withTag(k.lots, tag)
+	switch {
+	case l == nil || l.End() <= k.now || tag&backBit != 0:
+		return
+	case tag == bucketTag:
+		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))
+	default:
+		back, end := withTag(k.lots, tag|backBit), l.End()
+		if back == nil {
+			back = k.open(tag|backBit, end)
+		}
+		if back != nil {
+			back.SetEnd(max(back.End(), end))
+			k.raise(back, n, 0)
+		}
+	}
+	k.add()
+}
+
+// Copy returns the copy of one of the key's lots, and whether it still counts.
+func (k *Key) Copy(tag uint32) (Copy, bool) {
+	if l := withTag(k.lots, tag); l != nil && l.End() > k.now {
+		return CopyOf(k.now, l), true
+	}
+	return Copy{}, false
+}

@@ -1,0 +1,128 @@
+// Package keys gives every key a limit of its own, over all nodes.
+//
+// A [Service] turns a request's key into claims, by the limits in force. Its [Counter] decides
+// claims. That is a thin shell around the pure core in package homes: a lock, a clock, and one
+// goroutine that sends. Everything here is safe for concurrent use.
+package keys
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/homes"
+)
+
+// Config describes a node's counter.
+type Config struct {
+	Name    string
+	Members []string
+	homes.Tuning
+	Now func() int64 // ns of a clock that never steps back
+	// Send hands a packet to the network. Only Run calls it. It must not keep the bytes.
+	Send func(peer string, packet []byte)
+}
+
+// Counter decides claims, and exchanges counts with the other nodes.
+type Counter struct {
+	now  func() int64
+	send func(string, []byte)
+	wake chan struct{}
+
+	mu   sync.Mutex // guards the rest
+	core *homes.Core
+	out  outbox
+}
+
+// outbox keeps a turn's packets, so that they are sent without the lock.
+type outbox struct {
+	bytes   []byte
+	packets []outgoing
+}
+
+type outgoing struct {
+	peer string
+	end  int
+}
+
+// NewCounter returns a counter without counts. It decides nothing for others until Run.
+func NewCounter(cfg Config) *Counter {
+	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1)}
+	c.core = homes.New(homes.Config{Name: cfg.Name, Life: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
+	return c
+}
+
+func (c *Counter) queue(peer string, packet []byte) {
+	c.out.bytes = append(c.out.bytes, packet...)
+	c.out.packets = append(c.out.packets, outgoing{peer, len(c.out.bytes)})
+}
+
+// Run turns the core until ctx ends. What gathers while it sends goes into the next packets, so
+// they grow with the load.
+func (c *Counter) Run(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var out outbox
+	for due := int64(0); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.wake:
+		case <-timer.C:
+			due = 0
+		}
+		c.mu.Lock()
+		now := c.now()
+		next := c.core.Turn(now)
+		out, c.out = c.out, outbox{out.bytes[:0], out.packets[:0]}
+		c.mu.Unlock()
+		start := 0
+		for _, p := range out.packets {
+			c.send(p.peer, out.bytes[start:p.end])
+			start = p.end
+		}
+		if due == 0 || next < due {
+			due = next
+			timer.Reset(time.Duration(next - now))
+		}
+	}
+}
+
+func (c *Counter) poke() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// With calls f with the core and the time, under the lock. f must be brief.
+func (c *Counter) With(f func(core *homes.Core, now int64)) {
+	c.mu.Lock()
+	f(c.core, c.now())
+	c.mu.Unlock()
+	c.poke()
+}
+
+// Receive takes in a packet, and does not keep it.
+func (c *Counter) Receive(from string, packet []byte) {
+	c.With(func(core *homes.Core, now int64) { core.Receive(now, from, packet) })
+}
+
+// Leave hands this node's counts over, and returns when others have them or ctx ends.
+func (c *Counter) Leave(ctx context.Context) error {
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		var left bool
+		c.With(func(core *homes.Core, _ int64) { core.Leave(); left = core.Left() })
+		if left {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+	}
+}

@@ -1,0 +1,176 @@
+package keys
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// Claim is what a request asks of one amount of one limit, and then the answer.
+type Claim struct {
+	homes.Request
+	homes.Verdict
+	Entry  *Entry
+	Amount policy.Amount // as it was written
+	Key    uint64        // the hash of the key, the same for all amounts of the entry
+
+	paid    bool
+	pending bool
+}
+
+// Refuses reports whether the claim turns its request away.
+func (c *Claim) Refuses() bool { return !c.OK && !c.Entry.Shadow }
+
+// answerTime is the part of a caller's deadline that is left for the answer's way back.
+const answerTime = 3
+
+// Decide pays all claims or none, and reports which. It may wait for other nodes, but not beyond
+// ctx. After a refusal, claims that were not looked at are OK, with a Remaining of -1.
+func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
+	ok, waits := true, false
+	c.mu.Lock()
+	now := c.now()
+	for i := range claims {
+		cl := &claims[i]
+		if !ok {
+			cl.Verdict = homes.Verdict{OK: true, Remaining: -1}
+			continue
+		}
+		var decided bool
+		cl.Verdict, decided = c.core.Take(now, &cl.Request)
+		cl.paid, cl.pending = cl.OK, !decided
+		ok, waits = ok && (!decided || !cl.Refuses()), waits || !decided
+	}
+	if waits && ok {
+		ok = c.awaitLocked(ctx, now, claims)
+	}
+	if !ok {
+		c.refundLocked(claims)
+	}
+	c.unlock()
+	return ok
+}
+
+func (c *Counter) unlock() {
+	pending := c.core.Pending()
+	c.mu.Unlock()
+	if pending {
+		c.poke()
+	}
+}
+
+// wait is the claims of one request that wait together. It is guarded by the counter's lock.
+type wait struct {
+	slots []*waitSlot
+	open  int
+	done  chan struct{}
+}
+
+type waitSlot struct {
+	homes.Waiter
+	verdict homes.Verdict
+}
+
+var waits = sync.Pool{New: func() any { return &wait{done: make(chan struct{}, 1)} }}
+
+func (w *wait) slot(i int) *waitSlot {
+	for len(w.slots) <= i {
+		s := &waitSlot{}
+		s.Done = func(v homes.Verdict) {
+			s.verdict = v
+			if w.open--; w.open == 0 {
+				w.done <- struct{}{}
+			}
+		}
+		w.slots = append(w.slots, s)
+	}
+	return w.slots[i]
+}
+
+// awaitLocked asks for the pending claims, and gives up the lock while it waits.
+func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (ok bool) {
+	w := waits.Get().(*wait)
+	defer waits.Put(w)
+	for i := range claims {
+		if claims[i].pending {
+			w.open++
+			c.core.Wait(now, &claims[i].Request, &w.slot(i).Waiter)
+		}
+	}
+	c.unlock()
+	answered := w.sleep(ctx)
+	c.mu.Lock()
+	ok = true
+	for i := range claims {
+		cl := &claims[i]
+		if cl.pending {
+			if !answered {
+				c.core.Hurry(c.now(), cl.ID, &w.slots[i].Waiter)
+			}
+			cl.Verdict, cl.paid, cl.pending = w.slots[i].verdict, w.slots[i].verdict.OK, false
+		}
+		ok = ok && !cl.Refuses()
+	}
+	if !answered {
+		<-w.done
+	}
+	return ok
+}
+
+// sleep reports whether all answers came in time. The core ends every wait while Run runs; the
+// timer is for a caller's deadline, and for a node that stops.
+func (w *wait) sleep(ctx context.Context) bool {
+	most := 5 * time.Second
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		most = min(most, left-left/answerTime)
+	}
+	timer := time.NewTimer(most)
+	defer timer.Stop()
+	select {
+	case <-w.done:
+		return true
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// Refund gives back what claims have paid, as when a budget refuses their request.
+func (c *Counter) Refund(claims []Claim) {
+	c.mu.Lock()
+	c.refundLocked(claims)
+	c.unlock()
+}
+
+func (c *Counter) refundLocked(claims []Claim) {
+	for i := range claims {
+		switch cl := &claims[i]; {
+		case cl.pending:
+			cl.Verdict, cl.pending = homes.Verdict{OK: true, Remaining: -1}, false
+		case cl.paid:
+			cl.Remaining = min(cl.Remaining+cl.Cost, cl.Rule.Most())
+			c.correctLocked(cl, 0)
+			cl.paid = false
+		}
+	}
+}
+
+// Correct sets the true cost of a claim that was paid. A higher one becomes a debt if need be.
+func (c *Counter) Correct(cl *Claim, cost int64) {
+	if cl.paid {
+		c.mu.Lock()
+		c.correctLocked(cl, cost)
+		c.unlock()
+	}
+}
+
+func (c *Counter) correctLocked(cl *Claim, cost int64) {
+	if by := cl.Request; cost != cl.Cost {
+		by.Cost, cl.Cost = cost-cl.Cost, cost
+		c.core.Correct(c.now(), &by, cl.Tag)
+	}
+}

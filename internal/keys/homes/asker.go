@@ -1,0 +1,328 @@
+package homes
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/wire"
+)
+
+const (
+	// waitMost is the longest wait of a request. It covers the death of a home and a slow round trip.
+	waitMost = int64(2500 * time.Millisecond)
+	// askLife is when an ask is given up for another.
+	askLife = int64(3 * time.Second)
+	// sweepHolders is the time in which every holder is looked at.
+	sweepHolders = int64(500 * time.Millisecond)
+	// holdersMost is how many keys are remembered. Beyond it, a key is forgotten when its ask is over.
+	holdersMost = 1 << 16
+	// stayLeast is added to the round trips for which tokens must stay usable.
+	stayLeast = 20 * time.Millisecond
+)
+
+// asker gets tokens from the homes, and spends them.
+type asker struct {
+	*cluster
+	counts  *count.Counts // may have a copy of a key
+	holders map[uint64]*holder
+	kept    ring[*holder] // all of them, but those beyond holdersMost
+	asking  []*holder     // with requests that wait or are owed
+}
+
+func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
+	now, far := a.now, a.far(home) && !r.Rule.Strict
+	if r.Rule.Strict && a.present < a.majority() && a.metAll() {
+		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
+	}
+	h := a.holders[r.ID]
+	if h == nil && !far {
+		return v, false
+	}
+	h = a.holderOf(h, r)
+	h.note(now, r.Cost, keepOf(&r.Rule, far))
+	switch {
+	case now < h.until && h.spend(r.Cost):
+		a.stats.FromTokens++
+		return h.admit(now), true
+	case h.refuses(now, r.Cost):
+		if now-h.answeredAt > recheckAfter {
+			if !far {
+				return v, false
+			}
+			a.ask(h)
+		}
+		a.stats.FromRefusal++
+		return h.refuse(now, wire.Spent), true
+	case far && len(h.waiters) == 0 && a.guess(h).advance(r.Cost, max(1, a.serving)):
+		a.stats.Advanced++
+		a.ask(h)
+		return h.admit(now), true
+	}
+	return v, false
+}
+
+// holderOf returns h, or a new holder if that is nil, under the request's rule.
+func (a *asker) holderOf(h *holder, r *Request) *holder {
+	if h == nil {
+		h = &holder{id: r.ID, rule: r.Rule, usedAt: a.now}
+		if a.holders[r.ID] = h; a.kept.len() < holdersMost {
+			a.kept.push(h)
+		} else {
+			h.passing = true
+			a.list(h)
+		}
+	}
+	if h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst { // another plan, or a new limit
+		a.giveBack(h)
+		h.final, h.resetAt, h.retryAt = false, 0, 0
+	}
+	h.rule = r.Rule
+	return h
+}
+
+// guess renews what a holder believes to be left, once the last answer is out of date. This node's
+// own copy of the key, if it has one, is better than nothing.
+func (a *asker) guess(h *holder) *holder {
+	if a.now >= max(h.resetAt, h.retryAt) {
+		var k count.Key
+		k.Open(a.counts, a.now, h.id, &h.rule)
+		h.rest, h.advanced, h.final = max(0, k.Rest), h.owed+h.ask.owed, false
+		h.resetAt = a.now + max(int64(k.Reset()), recheckAfter)
+		h.retryAt = a.now + int64(k.Until(1))
+	}
+	return h
+}
+
+func (a *asker) wait(r *Request, w *Waiter) {
+	h := a.holders[r.ID]
+	isNew := h == nil
+	if h = a.holderOf(h, r); isNew {
+		h.note(a.now, r.Cost, 0)
+	}
+	h.waiters = append(h.waiters, w)
+	a.stats.Waited++
+	a.ask(h)
+}
+
+func (a *asker) list(h *holder) {
+	if !h.listed {
+		h.listed, a.asking = true, append(a.asking, h)
+	}
+}
+
+// ask sends an ask, unless one is on its way or there is no home yet.
+func (a *asker) ask(h *holder) {
+	a.list(h)
+	to, substitute := a.route(h.id)
+	if h.ask.to != nil || to == nil {
+		return
+	}
+	a.giveBack(h)
+	ask := wire.Ask{Number: a.number(), ID: h.id, Rule: h.rule, Owed: h.owed, Forwarded: substitute}
+	cost := int64(1)
+	for _, w := range h.waiters {
+		if ask.Need, cost = min(ask.Need+w.cost, count.MaxLimit), max(cost, w.cost); w.cost > 0 && (ask.Least == 0 || w.cost < ask.Least) {
+			ask.Least = w.cost
+		}
+	}
+	switch lately := h.lately / latelyUnit; {
+	case h.rule.Strict || a.leaving || h.passing || h.refuses(a.now, 1):
+	case a.far(to):
+		ask.Want = lately * 7 / 10
+	case lately >= hotRequests*cost:
+		ask.Want = lately
+	}
+	ask.Stay = max(h.ask.stay, stayLeast+2*time.Duration(to.link.RTT()))
+	if to != h.source && h.used > 0 && h.rule.Kind == count.Window && a.now < h.resetAt {
+		ask.Seen = count.Copy{Tag: h.tag, Used: h.used, Left: time.Duration(h.resetAt - a.now)}
+	}
+	h.ask, h.owed = openAsk{to, to.session, ask.Number, a.now, ask.Need, ask.Owed, h.ask.stay}, 0
+	ask.Code(a.begin(wire.KindAsk))
+	a.to(to)
+}
+
+// giveBack returns a holder's tokens to the node that they came from.
+func (a *asker) giveBack(h *holder) {
+	if h.tokens > 0 {
+		h.rest += h.tokens
+		a.back(h.source, &wire.Back{ID: h.id, Tokens: h.tokens, Rule: h.rule, Tag: h.tag, All: true})
+	}
+	h.tokens, h.until = 0, 0
+}
+
+func (a *asker) back(to *peer, b *wire.Back) {
+	if to == nil || !to.live {
+		to, _ = a.route(b.ID)
+	}
+	b.Code(a.begin(wire.KindBack))
+	a.to(to)
+}
+
+func (a *asker) answered(from *peer, in *wire.Answer) {
+	h, now := a.holders[in.ID], a.now
+	if h == nil || h.ask.to == nil || h.ask.number != in.Number {
+		if h != nil && in.Tokens > 0 { // the ask was given up
+			a.back(from, &wire.Back{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
+		}
+		return
+	}
+	short, usable := in.Tokens < h.ask.need, h.ask.sent+int64(in.Hold)
+	h.ask.to, h.ask.owed = nil, 0
+	h.rest, h.advanced, h.final = in.Rest, h.owed, in.Cause == wire.Spent && (short || !in.Lent)
+	h.answeredAt, h.resetAt, h.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
+	if h.tokens, h.used = in.Tokens, in.Used; in.Tokens > 0 {
+		h.tag, h.source, h.until = in.Tag, from, min(usable, now+keepOf(&h.rule, a.far(from)))
+	}
+	// Tokens that come late would count in another period than the home thinks. Only a plain window
+	// can bear that.
+	if in.Tokens > 0 && now >= usable && (h.rule.Strict || h.rule.Kind != count.Window) {
+		h.ask.stay, h.final = min(2*time.Duration(now-h.ask.sent), time.Duration(askLife)), false
+		a.giveBack(h)
+	} else {
+		a.serve(h, in.Cause)
+	}
+	if short || now >= h.until {
+		a.giveBack(h)
+	}
+	if len(h.waiters) > 0 || h.owed > 0 {
+		a.ask(h)
+	}
+}
+
+// serve decides the waiting requests that an answer decides.
+func (a *asker) serve(h *holder, cause wire.Cause) {
+	h.waiters = slices.DeleteFunc(h.waiters, func(w *Waiter) bool {
+		switch {
+		case cause != wire.Spent:
+			w.Done(h.refuse(a.now, cause))
+		case h.spend(w.cost) || w.cost == 0 && h.rest > 0:
+			w.Done(h.admit(a.now))
+		case (h.final || w.cost == 0) && max(w.cost, 1) > h.tokens+h.rest:
+			w.Done(h.refuse(a.now, wire.Spent))
+		default:
+			return false
+		}
+		return true
+	})
+	paid := min(h.owed, h.tokens)
+	h.tokens, h.owed, h.advanced = h.tokens-paid, h.owed-paid, h.advanced-paid
+}
+
+func (a *asker) recalled(from *peer, id uint64) {
+	if h := a.holders[id]; h != nil && h.tokens > 0 && h.source == from {
+		a.giveBack(h)
+	} else {
+		a.back(from, &wire.Back{ID: id, All: true})
+	}
+}
+
+func (a *asker) hurry(id uint64, w *Waiter) {
+	h := a.holders[id]
+	if h == nil {
+		return
+	}
+	if i := slices.Index(h.waiters, w); i >= 0 {
+		h.waiters = slices.Delete(h.waiters, i, i+1)
+		a.decideAlone(h, w)
+	}
+}
+
+// decideAlone decides without the home. Refusing a key within its limit is the worse error, unless
+// the limit is strict.
+func (a *asker) decideAlone(h *holder, w *Waiter) {
+	a.stats.Hurried++
+	switch {
+	case h.rule.Strict:
+		w.Done(h.refuse(a.now, wire.Unreachable))
+	case a.guess(h).advance(w.cost, 1):
+		w.Done(h.admit(a.now))
+	default:
+		w.Done(h.refuse(a.now, wire.Spent))
+	}
+}
+
+func (a *asker) correct(r *Request, tag uint32) {
+	h := a.holderOf(a.holders[r.ID], r)
+	if r.Cost > 0 {
+		var paid int64
+		if a.now < h.until {
+			paid = min(r.Cost, h.tokens)
+		}
+		h.tokens, h.owed, h.advanced = h.tokens-paid, min(h.owed+r.Cost-paid, count.MaxLimit), min(h.advanced+r.Cost-paid, count.MaxLimit)
+		if h.owed > 0 {
+			a.ask(h)
+		}
+		return
+	}
+	unowed := min(-r.Cost, h.owed)
+	h.owed, h.advanced = h.owed-unowed, max(0, h.advanced-unowed)
+	switch n := -r.Cost - unowed; {
+	case n == 0:
+	case h.tokens > 0 && tag == h.tag && a.now < h.until: // the home knows of this loan
+		h.tokens += n
+	default:
+		h.rest += n
+		a.back(nil, &wire.Back{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
+	}
+}
+
+func (a *asker) tick(gap int64) {
+	a.asking = slices.DeleteFunc(a.asking, func(h *holder) bool {
+		a.watch(h)
+		if h.listed = h.busy(); !h.listed && h.passing {
+			a.giveBack(h)
+			delete(a.holders, h.id)
+		}
+		return !h.listed
+	})
+	due := (int64(a.kept.len())*min(gap, sweepHolders) + sweepHolders - 1) / sweepHolders
+	if a.leaving {
+		due = int64(a.kept.len())
+	}
+	for range due {
+		h := a.kept.pop()
+		if a.now >= h.until || a.leaving {
+			a.giveBack(h)
+		}
+		if h.listed || h.tokens > 0 || a.worthKeeping(h) {
+			a.kept.push(h)
+		} else {
+			delete(a.holders, h.id)
+		}
+	}
+}
+
+// worthKeeping reports whether a holder without tokens still knows something. Without it, a node
+// far from the home would advance a key that is nearly spent.
+func (a *asker) worthKeeping(h *holder) bool {
+	home, _ := a.route(h.id)
+	far := a.far(home)
+	return a.now-h.usedAt < keepOf(&h.rule, far) ||
+		far && a.now < max(h.resetAt, h.retryAt) && h.rest < h.rule.Most()/2 && a.kept.len() < holdersMost/2
+}
+
+// watch sends an ask anew if its answer will not come, and ends the waits that are too long.
+func (a *asker) watch(h *holder) {
+	for len(h.waiters) > 0 && a.now-h.waiters[0].since > waitMost {
+		a.hurry(h.id, h.waiters[0])
+	}
+	if ask := &h.ask; ask.to != nil {
+		to, _ := a.route(h.id)
+		if ask.session == ask.to.session && a.now-ask.sent < askLife && (!ask.to.silent || to == ask.to) {
+			return
+		}
+		h.owed += ask.owed
+		ask.to, ask.owed = nil, 0
+	}
+	if h.busy() {
+		a.ask(h)
+	}
+}
+
+func (h *holder) busy() bool { return h.ask.to != nil || len(h.waiters) > 0 || h.owed > 0 }
+
+// settled reports whether this node owes nothing and holds no tokens.
+func (a *asker) settled() bool {
+	return len(a.asking) == 0 && !slices.ContainsFunc(a.kept.items[a.kept.head:], func(h *holder) bool { return h.tokens > 0 })
+}

@@ -1,0 +1,119 @@
+package homes
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/wire"
+)
+
+const (
+	// Spare tokens are kept for a quarter of the period, and at most this long. Those from a near
+	// home go back sooner: asking again is cheap, and the key's figures are exact without them.
+	keepFar  = int64(15 * time.Second)
+	keepNear = int64(time.Second)
+	// A near home is asked for spare tokens from this many recent requests on.
+	hotRequests = 4
+	// A refusal is checked with the home after this long, since tokens may have come back.
+	recheckAfter = int64(time.Second)
+)
+
+func keepOf(r *count.Rule, far bool) int64 {
+	if far {
+		return min(int64(r.Period)/4, keepFar)
+	}
+	return min(int64(r.Period)/4, keepNear)
+}
+
+// holder is what a node knows of a key whose home is elsewhere, or whose limit is strict.
+type holder struct {
+	id     uint64
+	rule   count.Rule
+	tokens int64
+	until  int64 // they may be spent before this
+	tag    uint32
+
+	final      bool  // rest is all there is
+	listed     bool  // among those that are asking
+	passing    bool  // forgotten when it stops asking
+	rest       int64 // at the home, by its last answer
+	advanced   int64 // spent without tokens since
+	owed       int64 // spent without tokens, and not yet in an ask
+	answeredAt int64
+	resetAt    int64
+	retryAt    int64
+	source     *peer // of the tokens
+	used       int64 // the amount of their lot
+
+	lately, usedAt int64 // a fading sum of costs, and its time
+
+	waiters []*Waiter
+	ask     openAsk
+}
+
+// openAsk is the one ask that a holder has on its way.
+type openAsk struct {
+	to              *peer // nil if there is none
+	session, number uint64
+	sent            int64
+	need, owed      int64
+	stay            time.Duration // outlives the ask
+}
+
+// note adds a request to what the key used lately.
+func (h *holder) note(now, cost, keep int64) {
+	if age := now - h.usedAt; age >= keep {
+		h.lately = 0
+	} else if age > 0 {
+		h.lately = wide.MulDiv(h.lately, keep-age, keep, h.lately)
+	}
+	h.lately, h.usedAt = min(h.lately+cost*latelyUnit, count.MaxLimit*latelyUnit), now
+}
+
+// latelyUnit keeps fractions, so that rounding does not eat the sum.
+const latelyUnit = 1 << 12
+
+// left returns what the key has left, as far as this node knows.
+func (h *holder) left(now int64) int64 {
+	if now >= h.until {
+		return max(0, h.rest-h.advanced)
+	}
+	return max(0, h.rest-h.advanced) + h.tokens
+}
+
+func (h *holder) admit(now int64) Verdict {
+	return Verdict{OK: true, Tag: h.tag, Remaining: h.left(now), Reset: time.Duration(max(0, h.resetAt-now))}
+}
+
+func (h *holder) refuse(now int64, cause wire.Cause) Verdict {
+	v := Verdict{Cause: cause, Remaining: h.left(now), Reset: time.Duration(max(0, h.resetAt-now)), Retry: time.Second}
+	if cause == wire.Spent {
+		v.Retry = max(time.Duration(h.retryAt-now), time.Millisecond)
+	}
+	return v
+}
+
+// spend pays a request from tokens, if there are enough.
+func (h *holder) spend(cost int64) bool {
+	if h.tokens < max(cost, 1) {
+		return false
+	}
+	h.tokens -= cost
+	return true
+}
+
+// refuses reports whether the home has said that a request cannot pass yet.
+func (h *holder) refuses(now, cost int64) bool {
+	return h.final && now < h.retryAt && max(cost, 1) > h.tokens+h.rest
+}
+
+// advance spends without tokens, up to a part of what the key had left, and at least one request.
+func (h *holder) advance(cost int64, parts int) bool {
+	if max(cost, 1) > h.rest-h.advanced || h.advanced > 0 && h.advanced+cost > h.rest/int64(parts) {
+		return false
+	}
+	h.advanced += cost
+	h.owed += cost
+	return true
+}

@@ -1,0 +1,77 @@
+package homes
+
+import (
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/keys/wire"
+)
+
+// Stats are a node's counters, and its present figures.
+type Stats struct {
+	// How requests were decided.
+	AtHome, FromTokens, FromRefusal, Advanced, Waited int64
+	Hurried                                           int64 // of those that waited, without the answer
+
+	Sent, Received, Dropped int64 // packets; the last were malformed
+	Recalls, Rounds         int64
+	Evicted                 int64 // counts that a full table gave up
+	Uncounted               int64 // new keys that found no room; strict ones were refused
+
+	Lots, StrictLots, Holders int
+	Bytes                     int // of both tables
+	State                     wire.State
+	Members, Live             int
+	Minority                  bool // limits are cut to this side's fraction
+	StrictServes              bool // a majority can confirm strict counts
+	Whole                     bool // this node has a full vote on them
+}
+
+// Stats returns the node's figures.
+func (c *Core) Stats() Stats {
+	cl, strict := c.cluster, c.rounds.counts
+	s := cl.stats
+	s.Evicted, s.Lots, s.StrictLots, s.Holders = c.counts.Evicted(), c.counts.Len(), strict.Len(), len(c.asker.holders)
+	s.Bytes, s.State, s.Members, s.Live = c.counts.Bytes()+strict.Bytes(), cl.state(), len(cl.members), cl.present
+	s.Minority, s.StrictServes, s.Whole = cl.minority(), c.rounds.possible(), c.council.whole
+	return s
+}
+
+// Saved is a count on disk.
+type Saved struct {
+	count.Copy
+	Strict bool
+}
+
+// Export appends the counts of one slot that are worth saving.
+func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
+	for _, counts := range []*count.Counts{c.counts, c.rounds.counts} {
+		for lots := counts.Next(slot, table.First(slot)); lots != nil; {
+			for i := range lots {
+				if l := &lots[i]; l.Is(table.Lasting) && l.End() > now {
+					to = append(to, Saved{count.CopyOf(now, l), counts != c.counts})
+				}
+			}
+			if next := lots[0].ID + 1; next != 0 {
+				lots = counts.Next(slot, next)
+			} else {
+				break
+			}
+		}
+	}
+	return to
+}
+
+// Import takes in a saved count. Call it before the first Turn or Receive, so that it is handed on.
+func (c *Core) Import(now int64, s Saved) {
+	if s.ID == 0 || s.Left <= 0 {
+		return
+	}
+	if s.Lasting = true; s.Strict {
+		c.rounds.counts.Merge(now, s.Copy, false)
+	} else {
+		c.counts.Merge(now, s.Copy, false)
+	}
+}
+
+// Whole is Stats().Whole, at no cost.
+func (c *Core) Whole() bool { return c.council.whole }

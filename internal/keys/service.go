@@ -1,0 +1,192 @@
+package keys
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+
+	"github.com/dchest/siphash"
+
+	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+// Service is what a door needs for key limits. It lives as long as the node, and its zero value
+// has no limits.
+type Service struct{ limits atomic.Pointer[Limits] }
+
+// Limits returns the limits in force, or nil if there are none. A request keeps to one result.
+func (s *Service) Limits() *Limits {
+	if s == nil {
+		return nil
+	}
+	return s.limits.Load()
+}
+
+// Set puts limits in force; nil is none.
+func (s *Service) Set(l *Limits) { s.limits.Store(l) }
+
+// Secret keys the hash, so that neither a packet nor a disk shows a key. All nodes need the same.
+type Secret [16]byte
+
+// Overrides are what support staff have set for single keys.
+type Overrides interface {
+	// Find returns the override of a key's hash, if it has one. Its Allowed is nil if only the count
+	// was reset. A new Reset makes the key begin anew. Find must be fast, and allocate nothing.
+	Find(key uint64) (Override, bool)
+}
+
+// Override is one of them.
+type Override struct {
+	Allowed *policy.Allowed
+	Reset   uint64
+}
+
+// Limits are the key limits of one configuration. They do not change.
+type Limits struct {
+	*Counter
+	Entries []*Entry
+}
+
+// Setting is what limits need beside their policy.
+type Setting struct {
+	Counter   *Counter
+	Secret    Secret
+	Calendar  calendar.Calendar
+	Overrides Overrides // may be nil
+	Wall      func() time.Time
+}
+
+// Entry is one limit.
+type Entry struct {
+	policy.Limit
+	setting    Setting
+	k0, k1     uint64
+	keys       map[uint64]*policy.Allowed
+	plans      map[string]*policy.Allowed
+	day, month atomic.Pointer[window]
+}
+
+// window is the present day or month, and the length of the next.
+type window struct {
+	start, end time.Time
+	next       time.Duration
+}
+
+// NewLimits prepares checked limits. A key keeps its counts while the secret, its limit's name,
+// and an amount's period and kind stay the same.
+func NewLimits(limits []policy.Limit, s Setting) *Limits {
+	l := &Limits{Counter: s.Counter}
+	for _, limit := range limits {
+		e := &Entry{Limit: limit, setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
+		e.k0, e.k1 = siphash.Hash128(binary.LittleEndian.Uint64(s.Secret[:]), binary.LittleEndian.Uint64(s.Secret[8:]), []byte(limit.Name))
+		for text, allowed := range limit.Keys {
+			e.keys[e.Hash([]byte(text))] = &allowed
+		}
+		for name, allowed := range limit.Plans {
+			e.plans[name] = &allowed
+		}
+		l.Entries = append(l.Entries, e)
+	}
+	return l
+}
+
+// Hash returns the hash of a key's whole text.
+func (e *Entry) Hash(key []byte) uint64 { return siphash.Hash(e.k0, e.k1, key) }
+
+// AllowedFor returns what a key may use: by its override, its own entry, its plan or the default,
+// whichever comes first. An unknown plan has the default.
+func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, reset uint64) {
+	if e.setting.Overrides != nil {
+		if o, ok := e.setting.Overrides.Find(key); ok {
+			allowed, reset = o.Allowed, o.Reset
+		}
+	}
+	if allowed == nil && len(e.keys) > 0 {
+		allowed = e.keys[key]
+	}
+	if allowed == nil && plan != "" {
+		allowed = e.plans[plan]
+	}
+	if allowed == nil {
+		allowed = &e.Default
+	}
+	return allowed, reset
+}
+
+// Claims appends a request's claims on this limit, unless the key is blocked.
+func (e *Entry) Claims(to []Claim, key uint64, plan string, cost int64) (claims []Claim, blocked bool) {
+	allowed, reset := e.AllowedFor(key, plan)
+	for _, amount := range allowed.Amounts {
+		rule, kind := e.rule(allowed, amount)
+		// The key alone chooses the slot, so that all its amounts have one home.
+		id := table.First(table.SlotOf(key)) | scramble(key+scramble(kind+reset))/table.Slots | 1
+		to = append(to, Claim{Request: homes.Request{ID: id, Rule: rule, Cost: min(cost, count.MaxLimit+1)}, Entry: e, Amount: amount, Key: key})
+	}
+	return to, allowed.Blocked
+}
+
+// rule returns how an amount is counted, and a number that differs where counts must not mix.
+func (e *Entry) rule(allowed *policy.Allowed, a policy.Amount) (r count.Rule, kind uint64) {
+	r = count.Rule{Strict: e.Strict, Limit: a.Units, Period: a.Period}
+	switch kind = uint64(a.Period); {
+	case a.Calendar != "":
+		now := e.setting.Wall()
+		w := e.window(a.Calendar, now)
+		r.Period, r.Left, kind = w.next, w.end.Sub(now), uint64(len(a.Calendar))
+	case e.Burst > 0 && a == shortest(allowed):
+		r.Kind, r.Burst = count.Bucket, e.burstOf(a)
+	case e.Sliding:
+		r.Kind = count.Sliding
+	}
+	if kind = kind*8 + uint64(r.Kind); r.Strict {
+		r, kind = r.Counted(), kind+4
+	}
+	return r, kind
+}
+
+func shortest(allowed *policy.Allowed) (least policy.Amount) {
+	for _, a := range allowed.Amounts {
+		if a.Period > 0 && (least.Period == 0 || a.Period < least.Period) {
+			least = a
+		}
+	}
+	return least
+}
+
+// burstOf scales the burst by an amount's rate, so that a plan with ten times the rate has ten
+// times the burst.
+func (e *Entry) burstOf(a policy.Amount) int64 {
+	base := shortest(&e.Default)
+	if base.Period == 0 || a == base {
+		return e.Burst
+	}
+	scaled := wide.MulDiv(e.Burst, a.Units, base.Units, count.MaxLimit)
+	return max(1, wide.MulDiv(scaled, int64(base.Period), int64(a.Period), count.MaxLimit))
+}
+
+func (e *Entry) window(p calendar.Period, now time.Time) *window {
+	kept := &e.day
+	if p == calendar.Month {
+		kept = &e.month
+	}
+	w := kept.Load()
+	if w == nil || now.Before(w.start) || !now.Before(w.end) {
+		w = &window{}
+		w.start, w.end = e.setting.Calendar.Window(p, now)
+		_, after := e.setting.Calendar.Window(p, w.end)
+		w.next = after.Sub(w.end)
+		kept.Store(w)
+	}
+	return w
+}
+
+// scramble is one round of multiplying and folding. Its input is a hash already.
+func scramble(x uint64) uint64 {
+	x *= 0x9e3779b97f4a7c15
+	return x ^ x>>32
+}
