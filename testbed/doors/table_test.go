@@ -71,12 +71,12 @@ func TestEveryDoorGivesTheSameAnswers(t *testing.T) {
 
 func (d door) answers(t *testing.T) {
 	r := prepareStage(t)
-	r.current = d.current
+	r.current, r.origin.addr = d.current, serveAnything(t)
 	cases := slices.DeleteFunc(doorCases(), func(c doorCase) bool { return c.needs > d.has })
 	ask := d.open(r, cases)
 	for _, c := range cases {
+		c.awaitTokens(t, ask)
 		t.Run(c.name, func(t *testing.T) {
-			c.awaitTokens(t, ask)
 			start := time.Now()
 			for _, s := range c.steps {
 				if other, differs := s.unlike[d.kind]; differs {
@@ -88,6 +88,26 @@ func (d door) answers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// serveAnything is an origin that never answers 400 itself, as net/http would.
+func serveAnything(t *testing.T) (address string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			go func() {
+				for lines := bufio.NewScanner(conn); lines.Scan() && lines.Text() != ""; {
+				}
+				fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 7\r\n\r\norigin:")
+				_ = conn.Close()
+			}()
+		}
+	}()
+	return l.Addr().String()
 }
 
 // awaitTokens returns when new tenants pass. Buckets begin empty.
