@@ -3,6 +3,7 @@ package doors
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // A doorCase is some requests, and what every door answers to them. It has a budget of its name,
@@ -34,6 +35,8 @@ type step struct {
 	// want is "pass", "blocked", a status, or the policy that a 429 names.
 	want string
 	wait int // Retry-After at the start of the case, if it is claimed
+	// after makes the request repeat until it passes, which must be no sooner after the start of the case.
+	after time.Duration
 	// unlike has the other answers of some kinds of door.
 	unlike map[string]difference
 }
@@ -74,6 +77,10 @@ func tenantCases() []doorCase {
 			passes(5, "POST /login|X-Tenant: a"), waits("POST /login|X-Tenant: a", "login/c/each", 12), passes(5, "POST /login|X-Tenant: b"),
 		}},
 		{name: "single", tenants: "{each: 1/h}", steps: []step{passes(1, "GET /single|X-Tenant: a"), waits("GET /single|X-Tenant: a", "single/c/each", 3600)}},
+		{name: "again", tenants: "{each: 2/s, burst: 1s}", steps: []step{
+			passes(2, "GET /again|X-Tenant: a"),
+			{request: "GET /again|X-Tenant: a", after: 500 * time.Millisecond}, {request: "GET /again|X-Tenant: a", after: time.Second},
+		}},
 		{name: "costs", tenants: "{each: 10/h}", steps: []step{
 			passes(2, "GET /costs/3|X-Tenant: a"), passes(2, "GET /costs|X-Tenant: a"), waits("GET /costs/3|X-Tenant: a", "costs/c/each", 360),
 			passes(2, "GET /costs|X-Tenant: a"), waits("GET /costs|X-Tenant: a", "costs/c/each", 360),

@@ -145,6 +145,9 @@ func (c doorCase) paths() []string {
 }
 
 func (s step) check(t *testing.T, ask asker, start time.Time) {
+	if s.after > 0 {
+		s.awaitPass(t, ask, start)
+	}
 	for i := range s.times {
 		a, err := ask(s.request)
 		if err != nil {
@@ -160,6 +163,19 @@ func (s step) check(t *testing.T, ask asker, start time.Time) {
 			t.Errorf("%.80s: Retry-After is %d, want %d", s.request, wait, s.wait)
 		}
 	}
+}
+
+func (s step) awaitPass(t *testing.T, ask asker, start time.Time) {
+	const coarse = 20 * time.Millisecond // HAProxy reads the clock once for many requests
+	for tick := time.Tick(100 * time.Millisecond); time.Since(start) < time.Minute; <-tick {
+		if a, err := ask(s.request); err == nil && verdict(a) == "pass" {
+			if took := time.Since(start); took < s.after-coarse {
+				t.Errorf("%s passed after %v, want %v", s.request, took, s.after)
+			}
+			return
+		}
+	}
+	t.Errorf("%s never passed again", s.request)
 }
 
 func verdict(a answer) string {
