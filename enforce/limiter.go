@@ -139,6 +139,9 @@ type Leeway struct {
 	// Reach[k] is the rate that class k could get at this node. A tenant's Share is
 	// a part of that, where it is more than the class has. It may be nil.
 	Reach []allocator.Rate
+	// Wait, unless 0, is the longest wait for tokens that a client is told: the node expects
+	// more than its present rate.
+	Wait time.Duration
 }
 
 // DeepRequests is the size of a deep bucket. With random arrivals at twice its rate
@@ -146,11 +149,20 @@ type Leeway struct {
 const DeepRequests = bucket.DeepRequests
 
 // Equal reports whether both allow the same.
-func (w Leeway) Equal(o Leeway) bool { return w.Deep == o.Deep && slices.Equal(w.Reach, o.Reach) }
+func (w Leeway) Equal(o Leeway) bool {
+	return w.Deep == o.Deep && w.Wait == o.Wait && slices.Equal(w.Reach, o.Reach)
+}
 
 // SetLeeway replaces the leeway. Call SetSchedule next, which puts it in force. No
 // bucket gains a token by it.
-func (l *Limiter) SetLeeway(w Leeway) { l.buckets.SetLeeway(w.Deep, w.Reach) }
+func (l *Limiter) SetLeeway(w Leeway) { l.buckets.SetLeeway(w.Deep, w.Reach, w.Wait) }
+
+// Transfer fills the buckets of a class and of the budget up to units, or takes that many out if
+// negative. It reports whether they had the room or the tokens, and counts no request. What is
+// put in adds to the bound, unless it was taken out elsewhere.
+func (l *Limiter) Transfer(now int64, class int, units int64) bool {
+	return uint(class) < uint(l.Classes()) && bucket.ValidCost(max(units, -units)) && l.buckets.Transfer(now, class, units)
+}
 
 // Share returns the total rate enforced at now and puts the class rates in dst.
 func (l *Limiter) Share(now int64, dst []allocator.Rate) allocator.Rate {

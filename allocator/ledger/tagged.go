@@ -15,6 +15,7 @@ const (
 	TagCredits
 	TagTraffic
 	TagTrial
+	TagTurns
 
 	tagCount = 16
 )

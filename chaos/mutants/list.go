@@ -66,6 +66,7 @@ func Mutants() []Mutant {
 		{"self-expiry/on-ticks", "only the control loop ends loans", wholeNodes},
 		{"suspend-clock", "the lease clock stops during a pause", search("all", "", 500)},
 		{"no-fresh-burst", "a change of share fills the buckets", wholeNodes},
+		{"one-first-request", "a restart brings another first request", Adversary{Tests: "chaos/stories"}},
 		{"scaled-burst", "each bucket is sized for five nodes", wholeNodes},
 		{"fallback-waits", "the watchdog uses the ceiling a term early", search("all", "", 500)},
 		{"deterministic", "the settlement visits lenders in random order",

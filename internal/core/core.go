@@ -142,6 +142,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	node := &local.Node{
 		Name: cfg.Self, ID: self, Dir: dir, Epoch: e, Pos: e.Position(self),
 		Tick: cfg.Tick, Term: cfg.Term, Live: cfg.Live, CountDrop: cfg.CountDrop, KeepsBase: cfg.KeepsBase, File: cfg.File,
+		Founds: cfg.Bootstrap && cfg.Stored == nil,
 	}
 	node.Ledger, err = ledger.New(ledger.Config{
 		Self: self, Inc: cfg.Inc, Term: cfg.Term, Live: cfg.Live, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard,

@@ -70,6 +70,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parc
 	a.node.Attach(ledger.TagCredits, a.credits.AppendPart)
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)
+	a.node.Attach(ledger.TagTurns, a.shares.AppendTurns)
 	a.node.Attach(ledger.TagWindows, a.allowances.AppendPart)
 	return a
 }

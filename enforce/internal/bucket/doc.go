@@ -28,7 +28,7 @@
 //   - Credit rounds down: from one instant to another a bucket never gives more than rate x
 //     time + cap, to within one micro-unit (a millionth of a request).
 //   - A bucket begins empty. A node that restarts must not grant a second burst next to the
-//     one its former life may just have granted.
+//     one its former life may just have granted. Only [Group.Transfer] adds tokens.
 //   - A bucket whose rate is 0 keeps nothing.
 //   - Refused work takes no token.
 //   - In any window of w seconds the admitted cost is at most rate*w + rate*burst, plus one

@@ -39,6 +39,7 @@ type Group struct {
 	withheld       []atomic.Int64 // by class; see Withhold
 	corrections    []correction   // by class
 	deep           atomic.Bool
+	expected       atomic.Int64 // enforce.Leeway.Wait
 	successor      atomic.Pointer[succession]
 	written        atomic.Pointer[Written]
 
@@ -103,8 +104,9 @@ func (g *Group) Largest() int64 { return g.shape.largest }
 func (g *Group) Deep() bool { return g.deep.Load() }
 
 // SetLeeway stores the fields of enforce.Leeway for the next schedule.
-func (g *Group) SetLeeway(deep bool, reach []allocator.Rate) {
+func (g *Group) SetLeeway(deep bool, reach []allocator.Rate, wait time.Duration) {
 	g.deep.Store(deep)
+	g.expected.Store(int64(wait))
 	for k, rate := range copyRates(make([]allocator.Rate, g.classes), reach) {
 		if p := g.parts[k]; p != nil {
 			p.reach.Store(int64(rate))

@@ -83,7 +83,9 @@ func (v View) Bucket(class int) Quota {
 	if v.s.exact != nil {
 		ln = &v.s.exact.lines[1+class]
 	}
-	return ln.quota(v.Tokens(class), v.Tokens(Budget)/Unit)
+	q := ln.quota(v.Tokens(class), v.Tokens(Budget)/Unit)
+	q.Full = v.g.soonest(q.Full)
+	return q
 }
 
 // Quota is Bucket without tokens while the allowance admits nothing.
@@ -122,7 +124,15 @@ func (v View) TimeUntil(class int, amount int64) time.Duration {
 	if !ok || !ok2 {
 		return NoToken
 	}
-	return min(time.Duration(max(wait, total)), waitMax)
+	return min(v.g.soonest(time.Duration(max(wait, total))), waitMax)
+}
+
+// soonest shortens a wait at the present rate to what the node expects.
+func (g *Group) soonest(wait time.Duration) time.Duration {
+	if expected := time.Duration(g.expected.Load()); expected > 0 {
+		return min(wait, expected)
+	}
+	return wait
 }
 
 // TimeToEarn returns the nanoseconds in which class k, which must have a rate, earns an amount.

@@ -79,6 +79,13 @@ func (m *Meter) Pace() Pace { return m.cfg.Pace }
 // Fresh returns the rate of new requests in class k.
 func (m *Meter) Fresh(k int) allocator.Rate { return m.classes[k].freshRate }
 
+// Decided returns the units that the first class was asked for and has admitted, as of the last
+// Read. What a tenant's own bound refused is left out.
+func (m *Meter) Decided() (asked, admitted int64) {
+	c := &m.counts[0]
+	return c.Admitted + c.Refused - c.Excess, c.Admitted
+}
+
 // Read updates the estimates from the limiter's counters. lending says that the node's
 // target is below its ceiling. Read reports whether peers should hear the result at
 // once, and whether there is any demand.

@@ -15,6 +15,10 @@ import (
 type Pace struct {
 	Burst  time.Duration // a bucket's size, as time at its rate
 	Period time.Duration // 0 for a second
+	// Turn is the time in which the cluster earns a request, if the budget is so scarce that its
+	// nodes take turns; else 0. Pooled says that the node whose turn it is gets the whole rate.
+	Turn   time.Duration
+	Pooled bool
 	// The rest is 0 unless the budget is slow: a node earns few requests a second.
 	interval time.Duration  // between two readings of the slow estimate
 	busy     allocator.Rate // from here on the fast estimate has enough to go by
@@ -32,6 +36,13 @@ const (
 	claimRequests  = 4  // claim is the time in which an average node earns these
 	recentRequests = 24 // recent is the time in which the cluster earns these
 	pauseRequests  = 16 // refusing is the time in which the cluster earns these
+)
+
+// A budget is scarce if the average node takes scarceEach to earn a request, and a turn is long
+// beside the rounds of gossip that begin it.
+const (
+	scarceEach = 5 * time.Second
+	turnMin    = 2 * time.Second
 )
 
 func (p Pace) slow() bool { return p.interval > 0 }
@@ -66,6 +77,11 @@ func PaceOf(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 		if p.fair { // at 1/min, refusals are more than a period apart
 			p.refusing = max(p.refusing, pauseRequests/2*earn(1))
 			p.enough = enforce.DeepRequests * largest
+		}
+		if spec := &doc.Spec; each >= scarceEach && earn(1) >= turnMin && len(spec.Classes) == 1 && spec.Floors == nil && spec.Caps == nil {
+			// A bucket without a rate keeps one request, so a longer burst would be lost. Fair
+			// classes follow their buckets instead.
+			p.Turn, p.Pooled = earn(1), p.Burst <= 2*each && !p.fair
 		}
 	}
 	return p

@@ -20,6 +20,7 @@ import (
 // slow budget with the default burst, whose bound already allows deep buckets.
 func (p Pace) Refilling() Pace {
 	p.refills = p.refusing > 0
+	p.Pooled = p.Pooled && !p.refills
 	return p
 }
 

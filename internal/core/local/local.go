@@ -26,6 +26,8 @@ type Node struct {
 
 	File epoch.File // this node's own
 
+	Founds bool // this life is at the first start of its cluster
+
 	// Until is when this life ends unless package member extends it. No schedule lasts longer.
 	Until int64
 	// KeepsBase exempts the schedules from that: the operator prefers service to the bound.

@@ -35,7 +35,7 @@ func (s *Set) installOne(now int64, b *Budget) {
 		b.origins = nil
 	}
 	s.fallBack(now, b)
-	leeway := enforce.Leeway{Deep: b.Deep(now, b.View.Pressures), Reach: b.reach}
+	leeway := enforce.Leeway{Deep: b.Deep(now, b.View.Pressures), Reach: b.reach, Wait: b.waitForTurn()}
 	changed := !leeway.Equal(b.leeway) || !slices.EqualFunc(b.plan, b.applied, sameStep) || b.Plane.overridden() || b.Limiter.Lapsed(now)
 	if changed && !succeeds {
 		b.Plane.set(now, b.plan, leeway)

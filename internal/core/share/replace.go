@@ -23,6 +23,8 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 		old := Named(s.budgets, b.Name)
 		if b.firstTried = s.triesFirstLimit(rec, b, old); old != nil {
 			b.follow(old)
+		} else if s.beginsHere(rec) {
+			b.turn.first = firstRequest{had: true, due: true, mine: true}
 		}
 		budgets[i] = b
 	}
@@ -89,7 +91,7 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 	}
 	k, n := alloc.Classes(), alloc.Nodes()
 	b := &Budget{
-		Name: doc.Name, Index: index, Doc: doc, Alloc: alloc, written: writtenOf(file, all, doc),
+		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Alloc: alloc, written: writtenOf(file, all, doc),
 		Target: make([]allocator.Rate, k*n), Total: make([]allocator.Rate, n),
 		static: make([]allocator.Rate, k), zero: make([]allocator.Rate, k*n),
 	}
@@ -130,7 +132,8 @@ func tenants(file epoch.File, all *epoch.Document, doc *epoch.Budget, alloc *all
 // follow takes over the demand and the limiter of the budget's predecessor. If the
 // limiter no longer fits, a successor gets its tokens (rule "no-fresh-burst").
 func (b *Budget) follow(old *Budget) {
-	b.Plane, b.Limiter = old.Plane, old.Limiter
+	b.Plane, b.Limiter, b.turn = old.Plane, old.Limiter, old.turn
+	b.turn.queue, b.turn.first.until = queue{}, 0 // positions belong to an epoch
 	fits := sameShape(&b.shape, &old.shape)
 	from := make([]int, b.Classes())
 	for k, class := range b.Doc.Spec.Classes {

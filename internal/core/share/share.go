@@ -56,11 +56,15 @@ type Budget struct {
 	due    bool             // View has changed since Target was computed
 	reach  []allocator.Rate // for Leeway; replaced, never modified
 	shed   shed
+	turn   turn
+	heard  queue // scratch of takeTurns
 
 	Credits []allocator.Rate // by class, as given to Alloc
 
 	// Returning are the roster positions with demand that lack their base and wait for votes.
 	Returning []int
+	// InTurn is the roster position that Target gives the whole of a scarce budget, or -1.
+	InTurn int
 
 	shape         enforce.LimiterConfig
 	written       enforce.Written
@@ -111,6 +115,9 @@ func (s *Set) Sample(now int64, leaving bool) (r Sampled) {
 			s.Mark(b.Index)
 		}
 		s.report(b)
+	}
+	if s.takeTurns(now, leaving) {
+		r.Changed, r.Jumped = true, true
 	}
 	return r
 }

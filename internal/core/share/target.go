@@ -75,6 +75,7 @@ func (s *Set) allocate(b *Budget) bool {
 		s.shareSpare(b, demand)
 	}
 	s.divideByTenants(b, demand)
+	b.poolForTurn()
 	n := len(b.Total)
 	for i := range b.Total {
 		b.Total[i] = 0

@@ -197,6 +197,7 @@ func (w *World) agree(h *Host, i int) {
 	for _, c := range b.Credits {
 		view.Add(uint64(c))
 	}
+	view.Add(uint64(b.InTurn))
 	hashCurves(&view, b)
 	for _, t := range b.Target {
 		target.Add(uint64(t))

@@ -1,0 +1,184 @@
+//go:build recovery
+
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+// longAnswer is in lines, one a second.
+const longAnswer = 60
+
+// slowBackend answers /long line by line, and all else at once.
+func slowBackend(w http.ResponseWriter, r *http.Request) {
+	for i := 0; r.URL.Path == "/long" && i < longAnswer && rig.Sleep(r.Context(), time.Second) == nil; i++ {
+		fmt.Fprintln(w, i)
+		_ = http.NewResponseController(w).Flush() // the client notices what is missing
+	}
+	fmt.Fprint(w, "end")
+}
+
+// nginxBefore starts nginx as a balancer over the nodes, and returns its URL. Nothing but a
+// refused connection makes it try another node for a POST.
+func nginxBefore(t *testing.T, f *fleet.Fleet, nodes []*fleet.Node) string {
+	listen, servers := f.FreeAddress(), ""
+	for _, n := range nodes {
+		servers += "server " + n.Door + " max_fails=0; "
+	}
+	dir := t.TempDir()
+	file := f.File(fmt.Sprintf(`daemon off; master_process off; pid %[1]s/pid; error_log stderr; events {}
+http {
+  access_log off; client_body_temp_path %[1]s; proxy_temp_path %[1]s;
+  fastcgi_temp_path %[1]s; uwsgi_temp_path %[1]s; scgi_temp_path %[1]s;
+  upstream subak { %[2]s }
+  server { listen %[3]s; location / { proxy_pass http://subak; proxy_http_version 1.1; proxy_buffering off; } }
+}`, dir, servers, listen))
+	if _, err := fleet.Rig(t).Start(rig.Launch{Name: "nginx", Path: "nginx", Args: []string{"-e", "stderr", "-c", file}}); err != nil {
+		t.Fatal(err)
+	}
+	f.Await("nginx passes requests on", func() bool { return send(http.MethodGet, "http://"+listen, "") == http.StatusOK })
+	return "http://" + listen
+}
+
+// outcomes counts what clients saw, by path and result.
+type outcomes struct {
+	running sync.WaitGroup
+	mu      sync.Mutex
+	seen    map[string]int
+}
+
+// every sends requests until ctx ends.
+func (o *outcomes) every(ctx context.Context, gap time.Duration, method, base, path string) {
+	o.running.Go(func() {
+		for rig.Sleep(ctx, gap) == nil {
+			o.running.Go(func() {
+				r, _ := http.NewRequest(method, base+path, nil) // the URL is the test's own
+				result := outcome(r)
+				o.mu.Lock()
+				defer o.mu.Unlock()
+				o.seen[path+" "+result]++
+			})
+		}
+	})
+}
+
+func outcome(r *http.Request) string {
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return "no answer"
+	}
+	defer answer.Body.Close()
+	if body, err := io.ReadAll(answer.Body); err != nil || answer.StatusCode == http.StatusOK && !strings.HasSuffix(string(body), "end") {
+		return "cut off"
+	}
+	return fmt.Sprint(answer.StatusCode)
+}
+
+func TestARollingRestartWithNewKeysAndTokensFailsNoClient(t *testing.T) {
+	t.Parallel()
+	backend := httptest.NewServer(http.HandlerFunc(slowBackend))
+	t.Cleanup(backend.Close)
+	f := fleet.New(t, fmt.Sprintf(`
+node: {drain: 90s}
+nodes: [{name: a}, {name: b}, {name: c}]
+budgets: [{name: origin, limit: 300/s}, {name: tight, limit: 6/s}]
+listeners:
+  - {name: door, listen: "$DOOR", backends: [{url: %q}], default: {budget: origin}, rules: [{match: {path: /tight}, budget: tight}]}
+`, backend.URL))
+	nodes, dir, common := []*fleet.Node{f.Node("a"), f.Node("b"), f.Node("c")}, t.TempDir(), f.Config
+	oldKey, newKey, oldToken, newToken := rig.NewKey(), rig.NewKey(), rig.NewKey(), rig.NewKey()
+	tokenFile := func(n *fleet.Node) string { return filepath.Join(dir, n.Name) }
+	give := func(n *fleet.Node, keys, tokens string) {
+		f.Config = common + fmt.Sprintf("gossip: {keys: [%s]}\n", keys)
+		n.Configure(f.Config)
+		if err := os.WriteFile(tokenFile(n), []byte(tokens), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start := func(n *fleet.Node, keys, tokens string, flags ...string) {
+		give(n, keys, tokens)
+		n.Start(fleet.Options{Disk: true, Flags: append(flags, "--admin-token-file", tokenFile(n))})
+	}
+	reload := func(n *fleet.Node, keys, tokens string) {
+		give(n, keys, tokens)
+		if err := n.Process().Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+	}
+	awaitSame := func(token string, keys int) {
+		for _, n := range nodes {
+			f.Await(n.Name+" sees the same secrets at all nodes", func() bool {
+				out, _ := n.Run("members", "--token-file", f.File(token))
+				return strings.Count(out, ": the same at all nodes") == 2 && strings.Count(out, "also accepted") == keys-1
+			})
+		}
+	}
+	opens := func(n *fleet.Node, token string) bool {
+		return send(http.MethodGet, "http://"+n.AdminAddress+"/metrics", "", "Authorization", "Bearer "+token) == http.StatusOK
+	}
+
+	for _, n := range nodes {
+		start(n, oldKey, oldToken, "--bootstrap")
+	}
+	f.AwaitReady(nodes...)
+	url := nginxBefore(t, f, nodes)
+	ctx, stop := context.WithCancel(t.Context())
+	clients := outcomes{seen: map[string]int{}}
+	defer clients.running.Wait()
+	defer stop()
+	clients.every(ctx, 50*time.Millisecond, http.MethodPost, url, "/short")
+	clients.every(ctx, 100*time.Millisecond, http.MethodGet, url, "/tight")
+	clients.every(ctx, 700*time.Millisecond, http.MethodGet, url, "/long")
+	_ = rig.Sleep(ctx, 5*time.Second) // until each node has long answers under way
+
+	// a gets the new secrets by its restart, while its peers lack them. The others reload.
+	bothKeys, bothTokens := newKey+", "+oldKey, oldToken+"\n"+newToken
+	restart := func(n *fleet.Node, keys, tokens string) {
+		if code := n.Stop(2 * time.Minute); code != 0 {
+			t.Errorf("%s exits with %d", n.Name, code)
+		}
+		start(n, keys, tokens)
+		f.AwaitReady(n)
+	}
+	restart(nodes[0], bothKeys, bothTokens)
+	reload(nodes[2], bothKeys, bothTokens)
+	restart(nodes[1], bothKeys, bothTokens)
+	awaitSame(oldToken, 2)
+	awaitSame(newToken, 2)
+	reload(nodes[0], newKey, newToken)
+	restart(nodes[2], newKey, newToken)
+	reload(nodes[1], newKey, newToken)
+	awaitSame(newToken, 1)
+	for _, n := range nodes {
+		if opens(n, oldToken) || !opens(n, newToken) {
+			t.Errorf("%s must take the new token alone", n.Name)
+		}
+	}
+
+	stop()
+	clients.running.Wait()
+	t.Log(clients.seen)
+	for _, want := range []string{"/short 200", "/long 200", "/tight 200", "/tight 429"} {
+		if clients.seen[want] == 0 {
+			t.Errorf("no client saw %s", want)
+		}
+		delete(clients.seen, want)
+	}
+	if len(clients.seen) > 0 {
+		t.Errorf("clients saw errors that the limit did not cause: %v", clients.seen)
+	}
+}
