@@ -65,6 +65,16 @@ spec:
 	}
 }
 
+func TestPrometheusGetsATokenThatOnlyReads(t *testing.T) {
+	t.Parallel()
+	out := release{t, "default"}.helm("template", chart, everything, "--api-versions=monitoring.coreos.com/v1")
+	for _, want := range []string{"key: read-token}", "{name: SUBAK_ADMIN_READ_TOKEN_FILE, value: /etc/subak-secret/read-token}"} {
+		if !strings.Contains(out, want) || strings.Contains(out, "key: admin-token") {
+			t.Errorf("the manifests lack %s, or give the admin token away", want)
+		}
+	}
+}
+
 func TestHelmDoesNotDistortNumbersOrOff(t *testing.T) {
 	t.Parallel()
 	var configMap struct{ Data map[string]string }
