@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/keys"
 )
 
 // Config describes one rate limit service. Name is required, and so is Default under
@@ -105,6 +106,8 @@ type Deps struct {
 	Log *slog.Logger
 	// Access is the access log of a node, or nil.
 	Access *accesslog.Log
+	// Keys has the key limits of a node, or is nil.
+	Keys *keys.Service
 }
 
 // Validate returns every error in the configuration that does not depend on the

@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/keys"
 )
 
 // Config describes one listener's gate. Name is required; a gate without backends serves
@@ -238,6 +239,8 @@ type Deps struct {
 	Log *slog.Logger
 	// Access is the access log of a node, or nil.
 	Access *accesslog.Log
+	// Keys has the key limits of a node, or is nil.
+	Keys *keys.Service
 }
 
 // Validate returns every error in the configuration that does not depend on

@@ -31,6 +31,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keys"
 )
 
 // Deps is what the doors need of their node. The functions are called from any goroutine.
@@ -43,6 +44,8 @@ type Deps struct {
 	// Budgets returns the limiters in force, and Limit a budget's rate over all nodes.
 	Budgets func() gate.Budgets
 	Limit   func(budget string) allocator.Rate
+	// Keys has the key limits in force. It may be nil.
+	Keys *keys.Service
 	// Ready answers the health checks of Envoys.
 	Ready func() (ok bool, reason string)
 	// OnCut is told of a usage report that was not believed.

@@ -91,6 +91,7 @@ func (d *envoyDoor) nextService(name string, ec envoy.Config) (*envoy.Service, e
 	}
 	return envoy.New(ec, envoy.Deps{
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Rand: rand.Uint64, Hash: d.deps.Tenant, Log: d.deps.Log, Access: d.deps.access,
+		Keys: d.deps.Keys,
 		Missing: func(t envoy.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its descriptors are handled by on_unknown", "listener", name, "budget", t.Budget, "class", t.Class)
 		},

@@ -58,12 +58,16 @@ type Setting struct {
 	Secret    Secret
 	Calendar  calendar.Calendar
 	Overrides Overrides // may be nil
+	Refusals  Refusals  // may be nil
+	Tally     *Tally    // may be nil
 	Wall      func() time.Time
 }
 
 // Entry is one limit.
 type Entry struct {
 	policy.Limit
+	Counts *Counts
+
 	setting    Setting
 	k0, k1     uint64
 	keys       map[uint64]*policy.Allowed
@@ -82,7 +86,7 @@ type window struct {
 func NewLimits(limits []policy.Limit, s Setting) *Limits {
 	l := &Limits{Counter: s.Counter}
 	for _, limit := range limits {
-		e := &Entry{Limit: limit, setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
+		e := &Entry{Limit: limit, Counts: s.Tally.Of(limit.Name), setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
 		e.k0, e.k1 = siphash.Hash128(binary.LittleEndian.Uint64(s.Secret[:]), binary.LittleEndian.Uint64(s.Secret[8:]), []byte(limit.Name))
 		for text, allowed := range limit.Keys {
 			e.keys[e.Hash([]byte(text))] = &allowed
