@@ -44,7 +44,7 @@ listeners: [{name: proxy, listen: "127.0.0.1:0", on_unknown: allow, backends: [{
 		t.Error(said)
 	}
 	failed := make(chan error, 1)
-	go func() { _, err := http.Get(l.url("/")); failed <- err }() //nolint:bodyclose // there is no answer
+	go func() { _, err := http.Get(l.url("/")); failed <- err }()
 	<-arrived
 	l.end()
 	mustSay(t, l.logged.String(), "at_most=1s", "raise node.drain")

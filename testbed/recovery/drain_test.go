@@ -81,7 +81,7 @@ listeners: [{name: door, listen: "$DOOR", backends: [{url: %q}], default: {budge
 	nodes := foundCluster(f, false, "a", "b")
 	var body io.ReadCloser
 	f.Await("the download is admitted", func() bool {
-		res, err := http.Get("http://" + nodes[1].Door) //nolint:bodyclose // below
+		res, err := http.Get("http://" + nodes[1].Door)
 		if err != nil {
 			return false
 		}
