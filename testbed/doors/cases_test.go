@@ -145,6 +145,7 @@ func ruleCases() []doorCase {
 				gets("GET /paths/a/x/x/b.json", empty), passes(1, "GET /paths/a/x/b_json"), gets("GET /paths/it's%20(a)%20%5D%5D%7D", empty),
 				gets("GET /paths/search/100%25", empty), gets("GET /paths/search/100%", "400"), gets("GET /paths/search/%zz", "400"),
 				gets("GET /paths/login%00", "400"), gets("GET /paths/login%0a", "400"), gets("GET /paths/x/..;/login", "400"),
+				gets(`GET /paths/x\..\login`, "400"),
 				gets("GET /paths/x/../login", empty).but("400", "a . or .. segment", haproxyQuotas),
 				gets("GET /paths/login.json", empty).but("pass", "/login.json", nginxQuotas, haproxyQuotas),
 			},

@@ -159,9 +159,16 @@ function M.check()
 	return refuse((limit.blocked and settings.blocked or settings.refusal)(limit.policy, wait))
 end
 
+-- malformed first looks for the bytes that such a target must have, which is faster than the
+-- pattern. nginx itself refuses control characters.
+local function malformed(target)
+	local odd = target:find("%", 1, true) or target:find(";", 1, true) or target:find("\\", 1, true) or target:find("#", 1, true)
+	return odd and settings.malformed and find(target, settings.malformed, "jo")
+end
+
 -- decide returns the status of a refusal, or nothing.
 function M.decide()
-	if settings.malformed and not is_internal() and find(var.request_uri, settings.malformed, "jo") then return "400" end
+	if malformed(var.request_uri or "") and not is_internal() then return "400" end
 	return M.check()
 end
 
