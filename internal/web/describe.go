@@ -37,18 +37,25 @@ func descriptions() map[string]Operation {
 	change, frozen := reflect.TypeFor[api.Change](), reflect.TypeFor[api.Frozen]()
 	budget := Parameter{Name: "budget", About: "The name of a budget.", Required: true}
 	oneBudget := Parameter{Name: "budget", About: "Only this budget."}
+	page := []Parameter{
+		{Name: "limit", About: "Asks for a page: a summary of all budgets, and at most this many of them.", Number: true},
+		{Name: "offset", About: "How many budgets the page skips.", Number: true},
+		{Name: "order", About: "The order of the pages; urgent puts budgets in trouble first.", Choices: []string{"name", "urgent"}},
+		{Name: "match", About: "The page lists only budgets whose name contains this."},
+		{Name: "budget", About: "The only budget with cells and loans, in a page or a stream."},
+	}
 	return map[string]Operation{
 		"/healthz": {ID: "getLiveness", Summary: "200 while the decision loop runs, otherwise 503, with the reason", Text: plain},
 		"/readyz":  {ID: "getReadiness", Summary: "200 if the node should get requests, otherwise 503, with the reason", Text: plain},
 		"/metrics": {ID: "getMetrics", Summary: "The metrics, for Prometheus", Text: plain},
 
-		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Answer: reflect.TypeFor[api.Status]()},
+		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Answer: reflect.TypeFor[api.Status](), Query: page},
 		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Answer: reflect.TypeFor[api.Shares]()},
 		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Answer: reflect.TypeFor[api.Steering]()},
 		"/v1/history":  {ID: "getHistory", Summary: "The last minutes of a budget", Answer: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
 		"/v1/events": {
 			ID: "streamEvents", Summary: "Server-sent events: history (a History) once, then status (a Status) twice a second",
-			Text: "text/event-stream", Query: []Parameter{oneBudget},
+			Text: "text/event-stream", Query: page,
 		},
 		"/v1/explain": {ID: "explain", Summary: "Where a share comes from", Answer: reflect.TypeFor[api.Explanation](), Query: []Parameter{
 			budget, {Name: "class", About: "The name of one of its classes.", Required: true}, {Name: "node", About: "Another node than the one that answers."},

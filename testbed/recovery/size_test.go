@@ -51,11 +51,27 @@ func TestAThousandIdleFairBudgetsFitIn100MiB(t *testing.T) {
 	}
 }
 
+func TestStatusAnswersWithinASecondAtTheLargestStatedSizes(t *testing.T) {
+	t.Parallel()
+	for nodes, budgets := range map[int]int{300: 100, 30: 1000} {
+		f := fleet.New(t, sized(nodes, budgets, ""))
+		n := f.Node("n0").Start(fleet.Options{})
+		f.AwaitReady(n)
+		f.Await("a status with a new snapshot takes less than a second", func() bool { // the machine may be busy
+			asked := time.Now()
+			out, _ := n.Run("status", "--json", "--page", "1")
+			var s api.Status
+			return json.Unmarshal([]byte(out), &s) == nil && s.Time.After(asked) && time.Since(asked) < time.Second
+		})
+		n.Kill()
+	}
+}
+
 func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, sized(300, 1000, ""))
 	n := f.Node("n0").Start(fleet.Options{})
-	if out, _ := n.Run("config", "check", n.File, "--node", "n0", "--gossip-seeds", n.Gossip); !strings.Contains(out, "300 nodes times 1000 budgets") {
+	if out, _ := n.Run("config", "check", n.File, "--cluster-name", "fleet", "--node", "n0", "--gossip-seeds", n.Gossip); !strings.Contains(out, "300 nodes times 1000 budgets") {
 		t.Errorf("config check does not warn of the size:\n%.1000s", out)
 	}
 	for want, args := range map[string][]string{"Page 1 of 50": nil, "Page 50 of 50": {"--page", "50"}, "BUDGET b777: 300/s": {"b777"}} {
@@ -170,11 +186,12 @@ func TestTopNamesWhomABoundRefuses(t *testing.T) {
 	n := f.Node("n0").Start(fleet.Options{Flags: []string{"--cluster-single"}})
 	f.AwaitReady(n)
 	refused := 0
-	for refused < 30 {
-		if n.Check(http.Header{"X-Tenant": {"greedy"}}) == http.StatusTooManyRequests {
+	f.Await("30 requests are refused", func() bool {
+		if n.Check(http.Header{"X-Tenant": {"greedy"}}) == http.StatusForbidden {
 			refused++
 		}
-	}
+		return refused == 30
+	})
 	if out := n.MustRun("top"); !strings.Contains(out, " 30  greedy") {
 		t.Errorf("top does not show 30 refusals of greedy:\n%s", out)
 	}
