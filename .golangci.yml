@@ -49,8 +49,8 @@ linters:
           allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide]
           list-mode: strict
         leaves:
-          files: ["**/enforce/glob/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/accesslog/*.go", "**/internal/textfile/*.go", "!$test"]
-          allow: [$gostd]
+          files: ["**/enforce/glob/*.go", "**/enforce/internal/paged/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/accesslog/*.go", "**/internal/textfile/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/enforce/internal/paged]
           list-mode: strict
         tlsfiles:
           files: ["**/enforce/tlsfiles/*.go", "!$test"]
