@@ -121,6 +121,13 @@ sim-mixed: bin/sim ## the campaign in which features meet: SEEDS=n runs from the
 sim-mixed-smoke: bin/sim ## a slice of it, as in CI
 	@bin/sim --adversary mixed --seeds 3000
 
+.PHONY: sim-keys sim-keys-smoke
+sim-keys: ## the campaign against strict key limits: SEEDS=n runs from the seed FIRST
+	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keyed -first $(or $(FIRST),1) -seeds $(SEEDS)
+
+sim-keys-smoke: ## a slice of it, as in CI
+	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=2000
+
 sim-smoke: bin/sim ## a slice of both campaigns, as in CI
 	@bin/sim --seeds 36000
 	@bin/sim --adversary timed --seeds 140
@@ -231,7 +238,7 @@ fmt: ## format the tree
 CI_STEPS = setup build lint test api-check beside upgrade-test install-test package-test chart-test scale-smoke \
     recovery-test test-long bench-peers-smoke baseline fuzz-smoke mutants demo-short demo-changes testbed-ci docker bench-once
 # These only compute. They run beside the steps that mostly wait for real processes.
-CI_BESIDE = sim-smoke sim-mixed-smoke sim-takeover-smoke golden evaluation-check
+CI_BESIDE = sim-smoke sim-mixed-smoke sim-keys-smoke sim-takeover-smoke golden evaluation-check
 
 ci: ## what CI runs, with the time of each step
 	@RACE=1 BESIDE='$(CI_BESIDE)' MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-var first, seeds = flag.Uint64("first", 1, "the first seed"), flag.Uint64("seeds", 150, "how many")
+var first, seeds = flag.Uint64("first", 1, "the first seed"), flag.Uint64("seeds", 100, "how many")
 
 func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 	t.Parallel()

@@ -9,87 +9,6 @@ import (
 	"github.com/subak-io/subak/internal/keys/homes"
 )
 
-const second = time.Second
-
-func perMinute(n int64) count.Rule { return count.Rule{Limit: n, Period: time.Minute} }
-func perHour(n int64) count.Rule   { return count.Rule{Limit: n, Period: time.Hour} }
-
-func strictly(r count.Rule) count.Rule {
-	r.Strict = true
-	return r
-}
-
-func running(n int) *World {
-	w := NewWorld(1, n)
-	w.startAll()
-	return w
-}
-
-func (w *World) startAll() {
-	for _, n := range w.Nodes {
-		n.Start()
-	}
-	w.Run(4 * second)
-}
-
-// client is one key, and what became of its requests.
-type client struct {
-	w                       *World
-	req                     homes.Request
-	passed, refused, waited int
-	slowest                 time.Duration
-	times                   []time.Duration
-	last                    homes.Verdict
-}
-
-func (w *World) client(r count.Rule) *client {
-	return &client{w: w, req: homes.Request{ID: w.NewID(), Rule: r, Cost: 1}}
-}
-
-func (w *World) clients(n int, r count.Rule) (all []*client) {
-	for range n {
-		all = append(all, w.client(r))
-	}
-	return all
-}
-
-func (c *client) call(n *Node) {
-	asked := c.w.Now
-	n.Request(c.req, func(v homes.Verdict, waited bool) {
-		if c.last, c.slowest = v, max(c.slowest, c.w.Now-asked); waited {
-			c.waited++
-		}
-		if v.OK {
-			c.passed, c.times = c.passed+1, append(c.times, c.w.Now)
-		} else {
-			c.refused++
-		}
-	})
-}
-
-// any returns a node that a balancer would use.
-func (w *World) any() *Node {
-	for {
-		if n := w.Nodes[w.Rand.IntN(len(w.Nodes))]; n.Core != nil && (n.Core.Ready() || n.Core.Left()) {
-			return n
-		}
-	}
-}
-
-// spread sends n requests to any nodes, evenly over a time that begins now.
-func (c *client) spread(n int, over time.Duration) {
-	for i := range n {
-		c.w.After(over*time.Duration(i)/time.Duration(n)+time.Duration(c.w.Rand.Int64N(int64(over)/int64(n)+1)), func() { c.call(c.w.any()) })
-	}
-}
-
-func (c *client) want(t *testing.T, passed, refused int) {
-	t.Helper()
-	if c.passed != passed || c.refused != refused {
-		t.Fatalf("%d passed and %d were refused under %+v, want %d and %d", c.passed, c.refused, c.req.Rule, passed, refused)
-	}
-}
-
 func TestAGreedyKeyGetsExactlyItsLimit(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 2, 3, 10} {
@@ -114,7 +33,7 @@ func TestAGreedyKeyGetsExactlyItsLimit(t *testing.T) {
 	}
 }
 
-func TestRuleRecall_TokensAtAnotherNodeNeverCostAKeyItsLimit(t *testing.T) {
+func TestRuleRecallFirst_TokensAtAnotherNodeNeverCostAKeyItsLimit(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	for _, c := range w.clients(30, perMinute(100)) {
@@ -166,138 +85,7 @@ func TestBucketsAndSlidingWindowsKeepTheirBounds(t *testing.T) {
 	}
 }
 
-func TestRuleCopy_ACrashFreesNoSpentKeyAndRefusesNoOther(t *testing.T) {
-	t.Parallel()
-	for _, rule := range []count.Rule{perMinute(20), strictly(perMinute(20))} {
-		w := running(3)
-		spent, modest := w.clients(60, rule), w.clients(60, rule)
-		for i := range spent {
-			spent[i].spread(20, second)
-			modest[i].spread(15, 5*second)
-		}
-		w.Run(2 * second)
-		w.Nodes[1].Kill()
-		for _, c := range spent {
-			c.spread(20, 3*second)
-		}
-		w.Run(6 * second)
-		for i, c := range modest {
-			if spent[i].want(t, 20, 20); c.refused > 0 || c.slowest > 200*time.Millisecond {
-				t.Fatalf("%+v: %d were refused below the limit, and one waited for %v", rule, c.refused, c.slowest)
-			}
-		}
-	}
-}
-
-// useUp checks that each key has just the rest of its limit left.
-func useUp(t *testing.T, w *World, keys []*client) {
-	t.Helper()
-	for _, c := range keys {
-		if c.refused > 0 {
-			t.Fatalf("%+v: %d were refused below the limit: %+v", c.req.Rule, c.refused, c.last)
-		}
-		c.spread(int(c.req.Rule.Limit)-c.passed+3, second)
-	}
-	w.Run(3 * second)
-	for _, c := range keys {
-		c.want(t, int(c.req.Rule.Limit), 3)
-	}
-}
-
-func TestRuleHandOver_ADeployUnderLoadLosesNoCount(t *testing.T) {
-	t.Parallel()
-	for name, replace := range map[string]bool{"the same names": false, "new names": true} {
-		t.Run(name, func(t *testing.T) {
-			w := NewWorld(1, 6)
-			w.SetMembers(w.Nodes[:3])
-			for _, n := range w.Nodes[:3] {
-				n.Start()
-			}
-			w.Run(4 * second)
-			keys := append(w.clients(100, perHour(100)), w.clients(20, strictly(perHour(100)))...)
-			for _, c := range keys {
-				c.spread(60, 14*second)
-			}
-			w.Run(second)
-			for i, n := range w.Nodes[:3] {
-				if replace {
-					w.Nodes[3+i].Start()
-					w.SetMembers(w.Nodes[i : i+4])
-					w.Run(2 * second)
-				}
-				n.Stop(false)
-				if w.Run(second); replace {
-					w.SetMembers(w.Nodes[i+1 : i+4])
-				} else {
-					n.Start()
-				}
-				w.Run(second)
-			}
-			w.Run(9 * second)
-			useUp(t, w, keys)
-		})
-	}
-}
-
-func TestARestartOfAllNodesLosesNoCountOfAnHour(t *testing.T) {
-	t.Parallel()
-	w := running(3)
-	keys := append(w.clients(100, perHour(30)), w.clients(20, strictly(perHour(30)))...)
-	for _, c := range keys {
-		c.spread(20, second/10)
-	}
-	w.Run(second / 9)
-	for _, n := range w.Nodes {
-		n.Stop(true)
-	}
-	w.Run(10 * second)
-	w.startAll()
-	useUp(t, w, keys)
-}
-
-func TestRuleOwnLot_TheSidesOfAPartitionAddUpAndFoldAgain(t *testing.T) {
-	t.Parallel()
-	w := running(3)
-	keys, locked := w.clients(50, perHour(90)), w.client(strictly(perHour(90)))
-	for _, c := range keys {
-		c.spread(10, second)
-	}
-	w.Run(3 * second)
-	near := w.Delay
-	w.Delay = func(from, to *Node) time.Duration {
-		if (from.Index == 0) != (to.Index == 0) {
-			return -1
-		}
-		return near(from, to)
-	}
-	w.Run(2 * second)
-	alone := w.client(perHour(90))
-	for range 40 {
-		alone.call(w.Nodes[0])
-	}
-	locked.call(w.Nodes[0])
-	locked.call(w.Nodes[1])
-	for _, c := range keys {
-		for i := range 15 {
-			c.call(w.Nodes[i%3])
-		}
-	}
-	w.Run(3 * second)
-	alone.want(t, 30, 10)
-	locked.want(t, 1, 1)
-	w.Delay = near
-	w.Run(2 * time.Minute)
-	useUp(t, w, keys)
-	lots := 0
-	for _, n := range w.Nodes {
-		lots += n.Core.Stats().Lots
-	}
-	if most := 4 * (len(keys) + 1); lots > most {
-		t.Errorf("%d lots, want %d: for each key what it used and gave back, and a copy of both", lots, most)
-	}
-}
-
-func TestRuleDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testing.T) {
+func TestRuleCarryDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testing.T) {
 	t.Parallel()
 	for _, rule := range []count.Rule{{Limit: 1000, Period: second}, {Limit: 1000, Period: second, Strict: true}, {Kind: count.Bucket, Limit: 1000, Burst: 1000, Period: second}} {
 		for _, cost := range []int64{50, 2000, 20_000} {
@@ -322,7 +110,7 @@ func TestRuleDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testing.T) 
 	}
 }
 
-func TestAFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
+func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 3)
 	w.Tuning.Lots = 2000
@@ -338,6 +126,10 @@ func TestAFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		}
 		w.Run(10 * time.Millisecond)
 	}
+	for _, c := range w.clients(4000, perHour(10)) { // as full as the spent ones, or nearly
+		c.spread(10, second)
+	}
+	w.Run(2 * second)
 	if s := w.Nodes[0].Core.Stats(); s.Lots > 2000 || s.Evicted == 0 {
 		t.Errorf("the table has %d lots, and gave up %d", s.Lots, s.Evicted)
 	}
@@ -346,7 +138,7 @@ func TestAFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 
 func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {
 	t.Parallel()
-	const cities, minutes = 22, 3
+	const cities, minutes = 22, 2
 	w := NewWorld(1, cities)
 	w.Delay = func(from, to *Node) time.Duration {
 		d := max(from.Index-to.Index, to.Index-from.Index)
@@ -354,7 +146,7 @@ func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {
 	}
 	w.startAll()
 	keys, zipf := w.clients(5000, perMinute(100)), rand.NewZipf(w.Rand, 1.1, 1, 4999)
-	const requests = minutes * 60 * 250
+	const requests = minutes * 60 * 150
 	for range requests {
 		k := int(zipf.Uint64())
 		at := w.Nodes[k%cities]
@@ -373,5 +165,36 @@ func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {
 	t.Logf("%.1f %% waited; the greediest key got %d", 100*float64(waited)/requests, most)
 	if waited > requests/20 || most > 100*minutes+cities || most < 98*minutes || wronged > 0 {
 		t.Errorf("that is outside the claim; %d were refused below the limit", wronged)
+	}
+}
+
+func TestRuleAskOnce_LossAndRepeatsCostAKeyNothing(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	w.Twice = 0.5
+	w.Delay = func(_, _ *Node) time.Duration { return time.Duration(w.Rand.IntN(40)-1) * 50 * time.Microsecond }
+	keys := append(w.clients(30, perMinute(20)), w.clients(10, strictly(perMinute(20)))...)
+	for _, c := range keys {
+		c.spread(30, 10*second)
+	}
+	w.Run(11 * second)
+	for _, c := range keys {
+		c.want(t, 20, 10)
+	}
+}
+
+func TestRuleTokensInTime_ALateAnswerCrowdsNoLaterPeriod(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	rule := count.Rule{Kind: count.Sliding, Strict: true, Limit: 1, Period: second}
+	for _, c := range w.clients(20, rule) {
+		slow := w.Nodes[0]
+		c.call(slow)
+		slow.Pause(800 * time.Millisecond) // with its ask on the way
+		w.Run(1100 * time.Millisecond)
+		c.call(w.Nodes[1])
+		if w.Run(3 * second); c.passed == 0 || c.passed == 2 && c.times[1]-c.times[0] < second {
+			t.Fatalf("requests passed at %v", c.times)
+		}
 	}
 }

@@ -44,6 +44,7 @@ func Mutants() []Mutant {
 	wholeNodes := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	stories, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
+	keys := Adversary{Tests: "chaos/keyed"}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
@@ -150,5 +151,18 @@ func Mutants() []Mutant {
 		{"count-once", "inherited claims forget their lineage", amounts},
 		{"count-follows-calendar", "a new calendar counts from 0", amounts},
 		{"calendar-changes-last", "a calendar counts as soon as its epoch is adopted", amounts},
+		{"ask-once", "a repeated packet is taken again", keys},
+		{"recall-first", "a home refuses while others hold tokens", keys},
+		{"tokens-in-time", "tokens are spent however late they come", keys},
+		{"carry-debt", "what exceeds a window is forgotten", keys},
+		{"copy-changes", "a home keeps its changes to itself", keys},
+		{"hand-over", "a new holder gets no counts", keys},
+		{"own-lot", "every home raises the same lot", keys},
+		{"keep-spent", "a full table gives up any key", keys},
+		{"majority-records", "a home grants strict tokens by itself", keys},
+		{"number-once", "a round goes on although a voter has seen its numbers", keys},
+		{"number-once/sum", "a round ignores the key's other lots", keys},
+		{"whole-vote", "a node without memory has a full vote", keys},
+		{"whole-vote/roster", "a new roster counts without the old one", keys},
 	}
 }

@@ -76,7 +76,7 @@ func (k *Key) Until(n int64) time.Duration {
 		return 0
 	}
 	if k.rule.Kind == Bucket {
-		return time.Duration(max(1, k.last-k.now-k.rule.timeFor(k.rule.Burst-n)+1))
+		return time.Duration(max(1, k.last-k.now-k.rule.timeFor(k.rule.Burst-n)))
 	}
 	at := k.now
 	for rest := k.Rest; rest < n && at < k.last; {

@@ -61,7 +61,7 @@ func (r *Rule) Valid() bool {
 // burst: that has the same rate, never admits more, and can be agreed on without a common clock.
 func (r Rule) Counted() Rule {
 	if r.Kind == Bucket && r.Strict {
-		return Rule{Kind: Sliding, Strict: true, Limit: r.Burst, Period: min(time.Duration(r.timeFor(r.Burst)), MaxPeriod)}
+		return Rule{Kind: Sliding, Strict: true, Limit: r.Burst, Period: min(time.Duration(r.timeFor(r.Burst)+1), MaxPeriod)}
 	}
 	return r
 }
@@ -81,14 +81,9 @@ func (r Rule) Part(some, all int) Rule {
 	return r
 }
 
-// timeFor returns the time in which a bucket earns n units, rounded up.
-func (r *Rule) timeFor(n int64) int64 {
-	ns := wide.MulDiv(n, int64(r.Period), r.Limit, farthest)
-	if r.earned(ns) < n {
-		ns++
-	}
-	return ns
-}
+// timeFor returns the time in which a bucket earns n units. It rounds down, or a burst taken one by
+// one would come out a unit short.
+func (r *Rule) timeFor(n int64) int64 { return wide.MulDiv(n, int64(r.Period), r.Limit, farthest) }
 
 // earned returns the whole units that a bucket earns in ns.
 func (r *Rule) earned(ns int64) int64 {

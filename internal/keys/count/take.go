@@ -93,6 +93,7 @@ func (k *Key) takeWindow(n int64, t Terms) (Taken, bool) {
 	}
 	fits := min(n, max(0, k.Rest))
 	got, ok := k.takeIn(end, fits, t)
+	//mutant:carry-debt set 0
 	windows := debtWindows
 	if k.rule.Left > 0 {
 		windows = 1 // the length of the one after the next is not known here
@@ -135,6 +136,7 @@ func (k *Key) roomIn(end int64) int64 {
 func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 	for i := range k.lots {
 		l := &k.lots[i]
+		//mutant:own-lot set true at 1
 		if (t.Sole || l.Is(table.Mine)) && !IsBack(l) && l.End() > k.now && suits(l.End()) {
 			return l
 		}

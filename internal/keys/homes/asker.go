@@ -176,6 +176,7 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 	}
 	// Tokens that come late would count in another period than the home thinks. Only a plain window
 	// can bear that.
+	//mutant:tokens-in-time set false
 	if in.Tokens > 0 && now >= usable && (h.rule.Strict || h.rule.Kind != count.Window) {
 		h.ask.stay, h.final = min(2*time.Duration(now-h.ask.sent), time.Duration(askLife)), false
 		a.giveBack(h)

@@ -106,6 +106,7 @@ func (c *copier) copy(lot count.Copy) {
 	if i := slices.Index(o[:], c.self); i >= 0 {
 		o[i] = nil
 	}
+	//mutant:copy-changes set false
 	if o != (order{}) {
 		c.begin(wire.KindCopy).Copy(&lot)
 		c.to(o[:]...)
@@ -119,6 +120,7 @@ func (c *copier) handOver(p *peer) {
 		if *word&bit != 0 || !c.slots[at.slot].has(p) {
 			continue
 		}
+		//mutant:hand-over set false
 		if c.counts.LenOf(at.slot) > 0 {
 			if !c.pour(p, wire.KindCopy, c.counts, at) {
 				return

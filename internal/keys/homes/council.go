@@ -64,6 +64,7 @@ func (c *council) weight() wire.Weight {
 		return wire.Whole
 	}
 	for _, f := range c.formers {
+		//mutant:whole-vote/roster set false
 		if c.among(f.names, func(p *peer) bool { return p.member }) < blocking(len(f.names)) {
 			return wire.NoWeight // even all members together may lack a count
 		}
@@ -84,6 +85,7 @@ func (c *council) hasTold(p *peer) bool { return p.hello.Told && p.hello.Roster 
 
 // update makes this node whole once it has been told enough.
 func (c *council) update() {
+	//mutant:whole-vote set true at 2
 	if !c.whole && (c.succeeds() || c.recovers() || c.heardAll() || c.waitedOut()) {
 		c.whole, c.wholeIn, c.formers = true, c.current, nil
 	}

@@ -97,6 +97,7 @@ func (h *home) correct(r *Request, tag uint32, substitute bool) {
 
 func (h *home) lentOut(id uint64) bool {
 	l := h.loans[id]
+	//mutant:recall-first set false
 	return l != nil && len(l.holders) > 0 && h.now < l.until
 }
 

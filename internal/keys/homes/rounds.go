@@ -56,6 +56,7 @@ func (t *tally) add(w wire.Weight) {
 }
 
 func (r *rounds) carries(t tally) bool {
+	//mutant:majority-records set true
 	return t.whole >= r.majority() || t.whole+t.plain == len(r.members) && len(r.members) > 0
 }
 
@@ -162,6 +163,7 @@ func (r *rounds) voted(from *peer, v *wire.Vote) {
 			v.Weight = wire.NoWeight
 		}
 	}
+	//mutant:number-once set false
 	if contested {
 		r.fail(d)
 		return
@@ -174,6 +176,7 @@ func (r *rounds) judge(d *desk) {
 	var k count.Key
 	k.Open(r.counts, r.now, d.id, &d.grants[0].Rule)
 	switch {
+	//mutant:number-once/sum set false at 1
 	case k.Rest < 0 || r.now >= d.ends || d.roster != r.roster:
 		r.fail(d)
 	case r.carries(d.tally):

@@ -230,6 +230,7 @@ func (t *Table) makeRoom(now int64, id uint64) bool {
 			}
 		}
 	}
+	//mutant:keep-spent set false at 3
 	if !t.evicts || victim == nil || victim.Level() >= keptLevel {
 		return false
 	}

@@ -1,0 +1,93 @@
+package count
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+const second = int64(time.Second)
+
+func open(c *Counts, now int64, r Rule) *Key {
+	k := &Key{}
+	k.Open(c, now, 1, &r)
+	return k
+}
+
+func someRule(t *rapid.T) Rule {
+	return Rule{
+		Kind: Kind(rapid.IntRange(0, int(Kinds)-1).Draw(t, "kind")), Limit: rapid.Int64Range(1, 1e12).Draw(t, "limit"),
+		Burst: rapid.Int64Range(1, 200).Draw(t, "burst"), Period: time.Duration(rapid.Int64Range(1, 3600).Draw(t, "period") * second),
+	}
+}
+
+func TestAKeyPassesAtTheTimeItIsToldAndNotBefore(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c, r, now := New(100, true, rand.Uint64), someRule(t), second
+		for range 40 {
+			now += rapid.Int64Range(0, int64(r.Period)/8).Draw(t, "pause")
+			n := rapid.Int64Range(1, r.Most()).Draw(t, "cost")
+			if wait := int64(open(c, now, r).Until(n)); wait > 0 {
+				if early := now + wait - 3; wait > 3 && open(c, early, r).Rest >= n {
+					t.Fatalf("%d passes before %v are over", n, time.Duration(wait))
+				}
+				now += wait
+			}
+			k := open(c, now, r)
+			if k.Rest < n {
+				t.Fatalf("%d does not pass when it was told: %d are left", n, k.Rest)
+			}
+			k.Take(n, Terms{})
+		}
+	})
+}
+
+func TestANewBucketGivesItsWholeBurstAtOnce(t *testing.T) {
+	for _, r := range []Rule{{Bucket, false, 100, 20, time.Minute, 0}, {Bucket, false, 7, 20, time.Second, 0}, {Bucket, false, 3, 1000, time.Hour, 0}} {
+		c, passed := New(100, true, rand.Uint64), int64(0)
+		for k := open(c, second, r); k.Rest > 0; passed++ {
+			k.Take(1, Terms{})
+		}
+		if passed != r.Burst {
+			t.Errorf("%+v: %d passed", r, passed)
+		}
+	}
+}
+
+func TestCopiesInAnyOrderAddUpToWhatAllNodesUsed(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		r := Rule{Kind: Kind(rapid.IntRange(0, 1).Draw(t, "kind")), Limit: 10_000, Period: time.Hour}
+		nodes := []*Counts{New(100, true, rand.Uint64), New(100, true, rand.Uint64)}
+		var copies []Copy
+		var used int64
+		for range 20 {
+			c, n := rapid.SampledFrom(nodes).Draw(t, "node"), rapid.Int64Range(1, 50).Draw(t, "cost")
+			back := rapid.Int64Range(0, n).Draw(t, "back")
+			k := open(c, second, r)
+			got, _ := k.Take(n, Terms{})
+			k.Return(got.Tag, back)
+			used += n - back
+			c.Changes(second, 10, func(l Copy) { copies = append(copies, l, l) })
+		}
+		for _, l := range rapid.Permutation(copies).Draw(t, "order") {
+			nodes[0].Merge(second, l, false)
+		}
+		if got := r.Limit - open(nodes[0], second, r).Rest; got != used {
+			t.Fatalf("%d used, want %d", got, used)
+		}
+	})
+}
+
+func TestACalendarWindowEndsWithItsDayAndCarriesItsDebt(t *testing.T) {
+	c, r := New(100, true, rand.Uint64), Rule{Limit: 10, Period: 23 * time.Hour, Left: time.Minute}
+	k := open(c, second, r)
+	if k.Take(13, Terms{}); k.Reset() != time.Minute {
+		t.Errorf("the day ends in %v", k.Reset())
+	}
+	r.Left = 23 * time.Hour
+	if k = open(c, 61*second, r); k.Rest != 7 || k.Reset() != r.Left {
+		t.Errorf("the next day has %d for %v", k.Rest, k.Reset())
+	}
+}

@@ -1,0 +1,71 @@
+package table
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+func TestATableHoldsWhatAMapHolds(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	tab, model := New(1<<20, true), map[uint64][]uint32{}
+	var ids []uint64
+	for range 1500 { // in the first and the last slot, crowded at both ends of each
+		id := First(rng.IntN(2)*(Slots-1)) | rng.Uint64()>>(slotBits+rng.IntN(4)) | 1
+		ids = append(ids, id, id^(1<<(64-slotBits)-2))
+	}
+	for tag := range uint32(30_000) {
+		id := ids[rng.IntN(len(ids))]
+		if tags := model[id]; len(tags) > 0 && rng.IntN(2) == 0 {
+			tab.Remove(id, tags[0])
+			model[id] = tags[1:]
+		} else {
+			lots := tab.Insert(1, id, tag)
+			lots[len(lots)-1].SetEnd(1e9)
+			model[id] = append(tags, tag)
+		}
+	}
+	all := 0
+	for id, want := range model {
+		var got []uint32
+		for _, l := range tab.Find(id) {
+			got = append(got, l.Tag)
+		}
+		if all += len(want); !slices.Equal(got, want) {
+			t.Fatalf("ID %x has the tags %v, want %v", id, got, want)
+		}
+	}
+	walked := 0
+	for _, slot := range []int{0, Slots - 1} {
+		for lots := tab.Next(slot, First(slot)); lots != nil; lots = tab.Next(slot, lots[0].ID+1) {
+			walked += len(lots)
+		}
+		tab.Sweep(1e9, slot)
+	}
+	if walked != all || tab.Len() != 0 {
+		t.Errorf("a walk met %d of %d lots, and %d are left after their end", walked, all, tab.Len())
+	}
+}
+
+func TestTheFieldsOfALotDoNotTouchEachOther(t *testing.T) {
+	var l Lot
+	l.SetUsed(MaxUsed + 5)
+	l.SetEnd(maxEnd*millisecond - 1)
+	l.SetLevel(MaxLevel + 1)
+	l.Set(Dirty)
+	if l.Used() != MaxUsed || l.End() != maxEnd*millisecond || l.Level() != MaxLevel || !l.Is(Dirty) || l.Is(Mine|Lasting) {
+		t.Errorf("%+v", l)
+	}
+}
+
+func TestALotTakesUnder32Bytes(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	tab := New(1<<30, true)
+	const slots = 64
+	for n := 1; n <= slots*2500; n++ { // as ten million in all slots
+		tab.Insert(1, rng.Uint64()/(Slots/slots)|1, 2)[0].SetEnd(1e9)
+		if n%(slots*250) == 0 && tab.Bytes() > 31*n {
+			t.Fatalf("%d lots take %d bytes each", n, tab.Bytes()/n)
+		}
+	}
+}
