@@ -104,7 +104,7 @@ func TestRuleCarryDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testin
 				})
 			}
 			if w.Run(61 * second); used > 61_000+cost || used < 55_000 {
-				t.Errorf("%+v: calls of %d used %d in a minute", rule, cost, used)
+				object(t, int(used), 60_000, "%+v: calls of %d used %d in a minute", rule, cost, used)
 			}
 		}
 	}
@@ -126,8 +126,9 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		}
 		w.Run(10 * time.Millisecond)
 	}
-	for _, c := range w.clients(4000, perHour(10)) { // as full as the spent ones, or nearly
-		c.spread(10, second)
+	for _, c := range w.clients(4000, perHour(10)) { // as full as the spent ones
+		c.req.Cost = 10
+		c.spread(1, second)
 	}
 	w.Run(2 * second)
 	if s := w.Nodes[0].Core.Stats(); s.Lots > 2000 || s.Evicted == 0 {
@@ -194,7 +195,7 @@ func TestRuleTokensInTime_ALateAnswerCrowdsNoLaterPeriod(t *testing.T) {
 		w.Run(1100 * time.Millisecond)
 		c.call(w.Nodes[1])
 		if w.Run(3 * second); c.passed == 0 || c.passed == 2 && c.times[1]-c.times[0] < second {
-			t.Fatalf("requests passed at %v", c.times)
+			object(t, c.passed, 1, "requests passed at %v", c.times)
 		}
 	}
 }

@@ -8,7 +8,7 @@ func atMost(t *testing.T, keys []*client, limit int) {
 	t.Helper()
 	for _, c := range keys {
 		if c.passed > limit || c.passed == 0 {
-			t.Fatalf("%d passed under a limit of %d", c.passed, limit)
+			object(t, c.passed, limit, "%d passed under a limit of %d", c.passed, limit)
 		}
 	}
 }
