@@ -3,8 +3,8 @@ package config
 import "cmp"
 
 // ParseChange reads what a running cluster can take from a file: cluster.name,
-// the calendar, nodes, budgets and the costs that doors name. The file may be a whole configuration, whose other fields are
-// decoded but not checked, or those fields alone. If it lists no nodes, roster is used;
+// the calendar, nodes, budgets, key limits and the costs that doors name. The file may be a whole
+// configuration, whose other fields are decoded but not checked, or those fields alone. If it lists no nodes, roster is used;
 // if it lists no budgets, Budgets stays empty. cluster.name may be missing. name is the
 // file's name in messages; "" is "the change". The error, if any, is a [Faults] with
 // everything that is wrong.
@@ -43,11 +43,13 @@ func (k *checker) change(roster []Node) {
 		k.name("cluster.name", k.c.Cluster.Name)
 	}
 	k.calendar()
-	if whole := k.Given("cluster") && k.Given("nodes") && k.Given("budgets"); !whole {
+	limits := k.Given("budgets") || k.Given("key_limits")
+	if whole := k.Given("cluster") && k.Given("nodes") && limits; !whole {
+		k.c.keepsBudgets, k.c.keepsKeyLimits = !k.Given("budgets"), !k.Given("key_limits")
 		k.c.keepsZone, k.c.keepsFirstDay = !k.Given("cluster.time_zone"), !k.Given("cluster.first_day")
 	}
-	if !k.Given("nodes") && !k.Given("budgets") && k.c.keepsZone && k.c.keepsFirstDay && k.OK() {
-		k.Unreadable(k.Place(""), "", "changes nothing: it has neither nodes nor budgets", "write the whole list of budgets, of nodes, or both, as in the output of subak config example")
+	if !k.Given("nodes") && !limits && k.c.keepsZone && k.c.keepsFirstDay && k.OK() {
+		k.Unreadable(k.Place(""), "", "changes nothing: it has neither nodes nor budgets nor key_limits", "write the whole list of one or more of them, as in the output of subak config example")
 		return
 	}
 	if k.Given("nodes") {
@@ -56,10 +58,11 @@ func (k *checker) change(roster []Node) {
 		k.c.Nodes, k.c.keepsNodes = roster, true
 	}
 	k.membership()
-	if k.Given("budgets") {
+	if !k.c.keepsBudgets {
 		k.budgets()
 		checkTypicalCosts(k.Report, k.c.Budgets)
 	}
+	keyChecker{k}.limits()
 	if k.OK() {
 		k.specs()
 	}

@@ -66,6 +66,8 @@ func check(r *strict.Report, c *Config, self bool) {
 	k.admin()
 	k.usage()
 	k.budgets()
+	k.keyTuning()
+	keyChecker{k}.limits()
 	doorChecker{k}.listeners()
 	doorChecker{k}.envoys()
 	k.ports()

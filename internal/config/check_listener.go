@@ -51,7 +51,7 @@ func (k doorChecker) listener(path string, l *Listener) {
 	k.checkDoor(path, l)
 	k.listenerQuota(path, l)
 	if k.listenerBudget(path, l) {
-		k.onUnknown(path, l.OnUnknown, &l.Default)
+		k.onUnknown(path, &l.OnUnknown, &l.Default)
 	}
 	k.tls(path+".tls", &l.TLS)
 	k.limits(path+".limits", &l.Limits)
@@ -129,13 +129,18 @@ func (k doorChecker) checkDoor(path string, l *Listener) {
 }
 
 // onUnknown checks where a door sends what none of its rules matches.
-func (k doorChecker) onUnknown(path string, choice OnUnknown, t *Target) {
+func (k doorChecker) onUnknown(path string, choice *OnUnknown, t *Target) {
 	given := *t != Target{} || k.Given(path+".default")
 	switch {
 	case given:
 		t.Class = k.c.classOrOnly(t.Budget, t.Class)
 		k.target(path+".default", t.Budget, t.Class)
-	case choice == ToDefault:
+	case *choice != ToDefault:
+	case len(k.c.Budgets) == 0 && k.Given("key_limits"): // there is nothing else to pay
+		*choice = Allow
+	case k.Given("key_limits"):
+		k.Fault(path+".default", "is missing", "write default: {budget: ..., class: ...}, or on_unknown: allow to apply only key_limits")
+	default:
 		k.Fault(path+".default", "is missing", "write default: {budget: ..., class: ...}, or on_unknown: deny")
 	}
 }

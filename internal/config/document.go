@@ -9,7 +9,7 @@ import (
 
 // Document is the part of a configuration that all nodes must agree on.
 func (c *Config) Document() *epoch.Document {
-	d := &epoch.Document{Cluster: c.Cluster.Name, Calendar: c.Cluster.Calendar(), Sizes: c.Sizes()}
+	d := &epoch.Document{Cluster: c.Cluster.Name, Calendar: c.Cluster.Calendar(), Sizes: c.Sizes(), KeyLimits: c.KeyPolicy()}
 	for _, n := range c.Roster() {
 		d.Nodes = append(d.Nodes, epoch.Node{Name: n.Name, Weight: n.Weight})
 	}
@@ -39,8 +39,11 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	if c.keepsNodes {
 		auto = present.Auto
 	}
-	if d = d.Over(present); len(d.Budgets) == 0 {
+	if d = d.Over(present); c.keepsBudgets {
 		d = present.WithNodes(d.Nodes)
+	}
+	if d.KeyLimits = present.KeyLimits; !c.keepsKeyLimits {
+		d.KeyLimits = c.keyPolicyBeside(d.Budgets)
 	}
 	d.Auto, d.Calendar = auto, c.calendarOver(present.Calendar)
 	return d

@@ -47,6 +47,10 @@ node:
   watch: false
   # How long requests under way may go on when the node stops. 1s to 24h. Default 8s.
   drain: 8s
+  # The most counts of key_limits that this node keeps, at about 30 bytes each. Default 4000000.
+  key_table: 4000000
+  # The longest round trip that a request waits for the node that counts its key. Default 10ms.
+  key_wait: 10ms
 
 # ---- gossip between the nodes -----------------------------------------------
 gossip:
@@ -268,6 +272,31 @@ budgets:
     # such as [2TB/day, 20TB/month]. Default none.
     allowances: []
     classes: [{name: pages, reserve: 70%}, {name: downloads, reserve: 30%}]
+
+# ---- a limit for every key, over all nodes. Default none ---------------------
+# Every entry that matches applies, at every door. A file with these needs no budget.
+key_limits:
+  - name: accounts
+    # What a key is. With several sources, each combination is a key. Required.
+    per: [{header: X-Account, client: false, query: "", cookie: "", path: false, tenant: false, descriptor: ""}]
+    # Which requests, as in a listener's rule; descriptor is for Envoy. Default all.
+    match: {method: [], path: /api/*, host: "", header: {}, network: [], descriptor: {}}
+    # One amount, several that all apply, unlimited or blocked. Required.
+    limit: [10/s, 50000/day]
+    # Other limits, named by a header that your own proxy sets, or by a descriptor. Default none.
+    plans: {header: X-Plan, descriptor: "", limits: {pro: [100/s, 5M/month], staff: unlimited}}
+    # Other limits for single keys, at most 1000 in the file. Default none.
+    keys: {}
+    # Makes the shortest period a token bucket of this size. Default none: a window.
+    burst: 20
+    # fixed, or sliding: no period at all holds more than the limit. Default fixed.
+    window: fixed
+    # true never exceeds the limit, and refuses without a majority of nodes. Default false.
+    strict: false
+    # true counts and reports, but refuses nothing. Default false.
+    shadow: false
+    # A budget whose costs count here too, such as tokens. Default none: a request counts 1.
+    cost_of: ""
 
 # ---- the doors for requests. Default none -----------------------------------
 listeners:

@@ -10,5 +10,7 @@ type Faults = strict.Faults
 
 // newReport begins a report about the file main.
 func newReport(main string) *strict.Report {
-	return strict.New(main, "start from the output of subak config example")
+	r := strict.New(main, "start from the output of subak config example")
+	r.Public = withoutKey
+	return r
 }

@@ -19,6 +19,7 @@ const redacted = "(redacted)"
 func (c *Config) YAML() ([]byte, error) {
 	shown := *c
 	shown.Gossip.Keys = slices.Repeat([]string{redacted}, len(c.Gossip.Keys))
+	shown.KeyLimits = c.keyLimitsToPrint()
 	out, err := marshal(&shown)
 	if err == nil && (c.references != nil || bytes.Contains(out, []byte("${"))) {
 		var tree yaml.MapSlice

@@ -42,9 +42,12 @@ type Config struct {
 	Nodes NodeList `yaml:"nodes"`
 	// Membership says how nodes come and go, and what they do without a majority.
 	Membership Membership `yaml:"membership"`
-	// Budgets are the capacities to share. Required. Each adds bytes to every row; about
-	// forty budgets of two classes fit one packet.
+	// Budgets are the capacities to share. Required unless there are key_limits. Each adds bytes
+	// to every row; about forty budgets of two classes fit one packet.
 	Budgets []Budget `yaml:"budgets"`
+	// KeyLimits give every API key, address or other key a limit of its own, over all nodes. All
+	// that match a request apply, at every door. At most 100. Default none.
+	KeyLimits []KeyLimit `yaml:"key_limits,omitempty"`
 	// Listeners are the doors for requests. Default none: the node takes part
 	// in the cluster but decides nothing, and lends all it has.
 	Listeners []Listener `yaml:"listeners"`
@@ -56,7 +59,7 @@ type Config struct {
 	references   *strict.References // of the files that Load has read; nil for none
 	standalone   bool               // it was loaded with flags, so no Go program embeds the node
 	// What a file from ParseChange says nothing about.
-	keepsNodes, keepsZone, keepsFirstDay bool
+	keepsNodes, keepsBudgets, keepsKeyLimits, keepsZone, keepsFirstDay bool
 }
 
 // Warnings lists valid settings that weaken a guarantee or may surprise an operator.
@@ -123,6 +126,14 @@ type Self struct {
 	// which Docker kills a container. The chart and the systemd unit wait longer by themselves.
 	// A reload changes it.
 	Drain time.Duration `yaml:"drain" default:"8s"`
+	// KeyTable is the most counts of key_limits that this node keeps, at about 30 bytes each. A key
+	// has one for each amount of its limit, at two nodes. Strict limits have a second table of this
+	// size. 10000 to 1,000,000,000. Default 4000000.
+	KeyTable int `yaml:"key_table" default:"4000000"`
+	// KeyWait is the longest round trip that a request waits for the node that counts its key. If
+	// that is farther away, this node decides and reports afterwards, unless the limit is strict.
+	// 1ms to 1s. Default 10ms.
+	KeyWait time.Duration `yaml:"key_wait" default:"10ms"`
 }
 
 // Gossip is how nodes talk to each other.

@@ -108,7 +108,7 @@ func (v Values) sources() strict.Sources {
 // shared reports whether a change uses the field.
 func shared(path string) bool {
 	switch section := path[:strings.IndexAny(path+".", ".[")]; section {
-	case "nodes", "budgets":
+	case "nodes", "budgets", "key_limits":
 		return true
 	case "listeners", "envoy": // see doorCosts
 		return (strings.HasSuffix(path, ".budget") || strings.HasSuffix(path, ".cost")) && !strings.Contains(path, ".match.")

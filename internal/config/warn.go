@@ -77,7 +77,7 @@ func (k *checker) warn() {
 }
 
 func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
-	if e.OnUnknown == Allow {
+	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 {
 		say("envoy door %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
 	if e.Shadow {
@@ -89,7 +89,7 @@ func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
 }
 
 func (c *Config) warnListener(l *Listener, say func(string, ...any)) {
-	if l.OnUnknown == Allow {
+	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 {
 		say("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
 	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().Unmap().IsLoopback()

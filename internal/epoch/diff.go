@@ -45,7 +45,7 @@ type BaseChange struct {
 }
 
 // Diff returns what differs from old to fresh, both in canonical order: nodes
-// first, then budgets, by name. It compares sizes only if both have some.
+// first, then budgets, then key limits, by name. It compares sizes only if both have some.
 func Diff(old, fresh *Document) []Difference {
 	var out []Difference
 	if old.Cluster != fresh.Cluster {
@@ -81,7 +81,7 @@ func Diff(old, fresh *Document) []Difference {
 			out = c.out
 		}
 	})
-	return out
+	return append(out, diffKeyLimits(old.KeyLimits, fresh.KeyLimits)...)
 }
 
 // Bases returns the bases that differ between two epochs, by budget and node.

@@ -31,6 +31,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/keys/policy"
 )
 
 // Document is the content of a config epoch, in canonical order.
@@ -43,6 +44,9 @@ type Document struct {
 	// Calendar says when days and months begin. It is not in the annex: a version that would
 	// count other windows must refuse the epoch.
 	Calendar calendar.Spec `json:"calendar,omitzero"`
+	// KeyLimits are in the order of their names, and never changed in place. They are not in the
+	// annex either: a version that would let every key pass must refuse the epoch.
+	KeyLimits []policy.Limit `json:"key_limits,omitempty"`
 	// Sizes is nil if each node takes them from its own file. They travel in the annex, and are
 	// no part of the content's hash.
 	Sizes Sizes `json:"-"`
@@ -193,9 +197,9 @@ func drop[T any](list []T, i int) []T {
 // Validate reports every problem of a document. One that came from a peer has passed no
 // local check.
 func (d *Document) Validate() error {
-	errs := []error{d.Auto.validate(), d.validateSizes(), validateCalendar(d.Calendar)}
-	if len(d.Nodes) == 0 || len(d.Budgets) == 0 {
-		errs = append(errs, errors.New("epoch: a document needs nodes and budgets"))
+	errs := []error{d.Auto.validate(), d.validateSizes(), validateCalendar(d.Calendar), d.validateKeyLimits()}
+	if len(d.Nodes) == 0 || len(d.Budgets)+len(d.KeyLimits) == 0 {
+		errs = append(errs, errors.New("epoch: a document needs nodes and budgets, or nodes and key limits"))
 	}
 	if !utf8.ValidString(d.Cluster) {
 		errs = append(errs, errors.New("epoch: the name of the cluster is not UTF-8"))

@@ -132,6 +132,11 @@ func (d *decoder) list(path string, n ast.Node, v reflect.Value) {
 		}
 	}
 	s, ok := n.(*ast.SequenceNode)
+	if _, one := v.Interface().(OneOrList); one && !ok {
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		d.entry(path, n, v.Index(0))
+		return
+	}
 	if !ok {
 		d.wrongKind(path, n, "a list", "write each entry on its own line after a dash, or [a, b]")
 		return
@@ -152,11 +157,16 @@ func (d *decoder) list(path string, n ast.Node, v reflect.Value) {
 				"write thousands without a separator and decimals with a point, such as 2500 or 2.5")
 			return
 		}
-		if v.Index(i).Kind() == reflect.Struct && !IsLeaf(v.Index(i).Type()) {
-			SetDefaults(v.Index(i))
-		}
-		d.value(at, child, v.Index(i))
+		d.entry(at, child, v.Index(i))
 	}
+}
+
+// entry decodes one entry of a list, over its defaults.
+func (d *decoder) entry(path string, n ast.Node, v reflect.Value) {
+	if v.Kind() == reflect.Struct && !IsLeaf(v.Type()) {
+		SetDefaults(v)
+	}
+	d.value(path, n, v)
 }
 
 // warnReplaced is for those who expect a later file to add to a list, or to change one field

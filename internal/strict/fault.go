@@ -79,6 +79,8 @@ func (o Origin) Fault(field, what, fix string) Fault {
 type Report struct {
 	// Sources replaces references. Set it before Decode; without it they are refused.
 	Sources Sources
+	// Public, if set, returns a path as messages may show it, for maps whose keys are secrets.
+	Public func(path string) string
 
 	refs     References
 	main     Origin            // stands in for fields that were written nowhere
@@ -138,10 +140,17 @@ func (r *Report) forget(prefix string) {
 // parent cuts the last part off a path: a.b[1] gives a.b, that gives a.
 func parent(path string) string { return path[:max(0, strings.LastIndexAny(path, ".["))] }
 
+func (r *Report) public(path string) string {
+	if r.Public == nil {
+		return path
+	}
+	return r.Public(path)
+}
+
 // Unreadable reports a value that could not be read. Later checks of it and of
 // what belongs inside it stay silent: one mistake gives one message.
 func (r *Report) Unreadable(at Origin, path, what, fix string) {
-	r.faults = append(r.faults, at.Fault(path, r.refs.Hide(path, what), r.refs.Hide(path, fix)))
+	r.faults = append(r.faults, at.Fault(r.public(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 	r.bad[path] = true
 	r.broken[path] = true
 }
@@ -155,7 +164,7 @@ func (r *Report) Fault(path, what, fix string) {
 		}
 	}
 	if !r.bad[path] {
-		r.faults = append(r.faults, r.Place(path).Fault(path, r.refs.Hide(path, what), r.refs.Hide(path, fix)))
+		r.faults = append(r.faults, r.Place(path).Fault(r.public(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 		r.bad[path] = true
 	}
 }
@@ -169,7 +178,7 @@ func (r *Report) DoubtNumber(path, text string) {
 
 // Warn reports a value that is valid, but may not do what its writer meant.
 func (r *Report) Warn(path, what string) {
-	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, path, r.refs.Hide(path, what)))
+	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, r.public(path), r.refs.Hide(path, what)))
 }
 
 // Warnings are about values that were read, but may not be what the writer meant.

@@ -18,6 +18,9 @@ type Chooser interface{ Choices() []string }
 // knows the word.
 type WordOrList interface{ SetWord(word string) bool }
 
+// OneOrList is a list whose only entry may also be written without the brackets.
+type OneOrList interface{ OneOrList() }
+
 // Doubter is a value that people may write with another meaning in mind. Doubt returns a
 // warning about the text that it was read from, or "".
 type Doubter interface{ Doubt(text string) string }

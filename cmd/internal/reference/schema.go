@@ -93,6 +93,9 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 			words := slices.DeleteFunc([]string{"auto", "all", "none"}, func(word string) bool { return !l.SetWord(word) })
 			return object{"anyOf": []any{list, object{"enum": words}, definition("reference")}}
 		}
+		if _, ok := reflect.Zero(t).Interface().(strict.OneOrList); ok {
+			return object{"anyOf": []any{list["items"], list}}
+		}
 		return list
 	}
 	name := t.Name()

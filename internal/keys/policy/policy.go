@@ -28,6 +28,8 @@ type Limit struct {
 	// CostOf names a budget. A request then costs what it is charged there, in that budget's unit,
 	// with the same correction afterwards. Without it a request costs 1.
 	CostOf string `json:"cost_of,omitempty"`
+	// Unit is what the amounts count, such as tokens or bytes. It is empty for requests.
+	Unit string `json:"unit,omitempty"`
 }
 
 // Separator stands between the parts of a key where a person writes one.

@@ -137,7 +137,7 @@ func (d *Desk) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Chang
 	if t.Provisional { // the core stands for the file alone
 		return api.Change{}, change.ErrNotReady
 	}
-	if err := errors.Join(d.checkAuto(ch.Document), d.checkCalendar(ch.Document, t.Core.Document())); err != nil {
+	if err := errors.Join(d.checkAuto(ch.Document), d.checkVersions(ch.Document, t.Core.Document())); err != nil {
 		return api.Change{}, err
 	}
 	plan, err := t.Core.Apply(t.Now, loop.WallMillis(), ch)

@@ -1,0 +1,222 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/strict"
+)
+
+const (
+	minKeyTable = 10_000 // a few counts for each slot of the table
+	perFix      = "write {header: X-Api-Key} or {client: true}; there are also query, cookie, path, tenant and descriptor"
+)
+
+func (k *checker) keyTuning() {
+	between(k.Report, "node.key_table", k.c.Node.KeyTable, minKeyTable, maxCount, "write 4000000, which takes about 120 MB when full")
+	between(k.Report, "node.key_wait", k.c.Node.KeyWait, time.Millisecond, time.Second, "write 10ms")
+}
+
+// keyChecker validates key_limits, once the budgets are checked.
+type keyChecker struct{ *checker }
+
+func (k keyChecker) limits() {
+	limits, keys := k.c.KeyLimits, 0
+	for i := range limits {
+		keys += len(limits[i].Keys)
+	}
+	switch {
+	case len(limits) > policy.MaxLimits:
+		k.Fault("key_limits", fmt.Sprintf("lists %d limits; at most %d are possible", len(limits), policy.MaxLimits), "write one limit with plans, or with path: true in per")
+		return
+	case keys > policy.MaxKeys:
+		k.Fault("key_limits", fmt.Sprintf("names %d single keys; a file can have at most %d", keys, policy.MaxKeys), "use plans, or set the keys with subak key set")
+		return
+	}
+	k.unique("key_limits", len(limits), func(i int) string { return limits[i].Name })
+	for i := range limits {
+		k.limit(fmt.Sprintf("key_limits[%d]", i), &limits[i])
+	}
+}
+
+func (k keyChecker) limit(path string, l *KeyLimit) {
+	before := len(k.Faults())
+	k.per(path+".per", l.Per)
+	p := l.policy()
+	if len(k.Faults()) == before && len(p.Per) > 0 {
+		k.keys(path+".keys", l, &p)
+	}
+	k.match(path+".match", l.Match)
+	k.amounts(path+".limit", l.Limit, p.Unit)
+	k.plans(path+".plans", l.Plans, p.Unit)
+	if len(k.Faults()) == before && !slices.ContainsFunc(l.Limit, KeyAmount.unread) {
+		k.kind(path, &p)
+		k.cost(path, &p)
+	}
+}
+
+func (k keyChecker) per(path string, sources KeySources) {
+	parts := sources.parts()
+	for i, s := range sources {
+		at := fmt.Sprintf("%s[%d]", path, i)
+		if !k.Given(at) {
+			at = path
+		}
+		k.source(at, s, perFix)
+	}
+	for i, part := range parts {
+		if slices.Contains(parts[:i], part) {
+			k.Fault(path, fmt.Sprintf("names %v twice", part), "keep one of the two")
+		}
+	}
+	if len(sources) == 0 {
+		k.Fault(path, "is missing", perFix+"; one limit for all requests together is a budget")
+	} else if len(parts) > policy.MaxParts {
+		k.Fault(path, fmt.Sprintf("has more than %d sources", policy.MaxParts), "write fewer")
+	}
+}
+
+func (k keyChecker) source(path string, s KeySource, fix string) {
+	switch {
+	case s == KeySource{} && k.readWell(path):
+		k.Fault(path, "names no part of a request", fix)
+	case s.Header != "" && !httpguts.ValidHeaderFieldName(s.Header):
+		k.Fault(path+".header", fmt.Sprintf("%q is not a header name", s.Header), "write a name such as X-Api-Key")
+	case s.Cookie != "" && !httpguts.ValidHeaderFieldName(s.Cookie):
+		k.Fault(path+".cookie", fmt.Sprintf("%q is not the name of a cookie", s.Cookie), "write a name such as session")
+	case strings.ContainsAny(s.Query, "?&="):
+		k.Fault(path+".query", fmt.Sprintf("%q is not the name of a parameter", s.Query), "write the name only, such as api_key")
+	}
+	for field, name := range map[string]string{"header": s.Header, "query": s.Query, "cookie": s.Cookie, "descriptor": s.Descriptor} {
+		if _, isBool := strict.ParseBool(name); isBool && len(name) > len("off") {
+			k.Fault(path+"."+field, fmt.Sprintf("is %s, where a name is expected", name), fmt.Sprintf("write the name of the %s", field))
+		} else if len(name) > maxTextBytes {
+			k.Fault(path+"."+field, fmt.Sprintf("is longer than %d bytes", maxTextBytes), "write a shorter name")
+		}
+	}
+}
+
+// readWell reports whether no field below path has a mistake, such as an unknown name.
+func (k keyChecker) readWell(path string) bool {
+	return !slices.ContainsFunc(k.Faults(), func(f Fault) bool { return strings.HasPrefix(f.Field, path+".") })
+}
+
+func (k keyChecker) match(path string, m *KeyMatch) {
+	if m == nil {
+		return
+	}
+	if r := m.request(); describes(r) || len(r.Header) > 0 {
+		doorChecker(k).match(path, &r)
+	}
+	for key, pattern := range m.Descriptor {
+		at := path + ".descriptor"
+		if doorChecker(k).text(at, key, "write keys of the descriptors, such as generic_key") && len(pattern) > maxTextBytes {
+			k.Fault(at, fmt.Sprintf("the pattern of %s is longer than %d bytes", key, maxTextBytes), "write a shorter one")
+		}
+	}
+}
+
+func (k keyChecker) amounts(path string, a KeyAmounts, unit string) {
+	if what, fix := a.problem(unit); what != "" {
+		k.Fault(path, what, fix)
+	}
+}
+
+func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
+	if p == nil {
+		return
+	}
+	k.source(path, p.source(), "write header: X-Plan, or a descriptor")
+	switch {
+	case p.Header != "" && p.Descriptor != "":
+		k.Fault(path, "names a header and a descriptor", "keep one of the two")
+	case len(p.Limits) == 0:
+		k.Fault(path+".limits", "is missing", "write each plan with its limit, such as {pro: 1000/min, staff: unlimited}")
+	case len(p.Limits) > policy.MaxPlans:
+		k.Fault(path+".limits", fmt.Sprintf("has more than %d plans", policy.MaxPlans), "write fewer, and use keys for single customers")
+	}
+	for name, amounts := range p.Limits {
+		at := strict.Join(path+".limits", name)
+		k.label(at, name)
+		k.amounts(at, amounts, unit)
+	}
+}
+
+// label checks a written key or the name of a plan, without repeating it.
+func (k keyChecker) label(path, text string) {
+	switch {
+	case strings.TrimSpace(text) == "":
+		k.Fault(path, "has an entry without a name", "write the value that requests have")
+	case len(text) > policy.MaxKeyBytes:
+		k.Fault(path, fmt.Sprintf("has a name of more than %d bytes", policy.MaxKeyBytes), "write a shorter one; subak key set takes longer keys")
+	case strings.ContainsRune(text, utf8.RuneError):
+		k.Fault(path, "has a name that is not UTF-8", "save the file as UTF-8")
+	case strings.HasPrefix(text, redacted):
+		k.Fault(path, "has a key that subak config print has redacted", "write the key itself, from the original file")
+	case strings.Contains(text, "*"):
+		k.Warn(path, "has a name with *, which stands only for itself here; use match for a pattern")
+	}
+}
+
+func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
+	first := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
+		at := strict.Join(path, key)
+		k.label(at, key)
+		k.amounts(at, l.Keys[key], p.Unit)
+		spelt, err := p.Spell(key)
+		if err != nil {
+			k.Fault(at, "has a key that no request can have: "+err.Error(), "write it so, in quotes; for a network, write a limit with match: {network: [...]}")
+		} else if other, again := first[spelt]; again {
+			k.Fault(at, fmt.Sprintf("has the same key on line %d", k.Place(other).Line), "keep one of the two; all IPv6 addresses of a /64 are one client")
+		}
+		first[spelt] = at
+	}
+}
+
+// kind checks that burst and window have amounts to work on. Days and months always follow the calendar.
+func (k keyChecker) kind(path string, p *policy.Limit) {
+	periods := 0 // the most that one key has
+	for _, allowed := range p.All() {
+		periods = max(periods, len(slices.DeleteFunc(slices.Clone(allowed.Amounts), func(a policy.Amount) bool { return a.Period == 0 })))
+	}
+	const calendarFix = "write an amount such as 100/min, or 24h in place of day"
+	if k.Given(path + ".burst") {
+		between(k.Report, path+".burst", p.Burst, 1, policy.MaxUnits, "write how many may pass at once, such as 20, or remove it")
+	}
+	switch {
+	case p.Burst > 0 && periods == 0:
+		k.Fault(path+".burst", "needs an amount that is not per day or month, which follow the calendar", calendarFix)
+	case p.Sliding && periods == 0:
+		k.Fault(path+".window", "needs an amount that is not per day or month, which follow the calendar", calendarFix)
+	case p.Sliding && p.Burst > 0 && periods == 1:
+		k.Fault(path+".window", "has no effect, because burst makes the limit a token bucket", "keep one of the two")
+	}
+}
+
+// cost checks that a budget measures what the limit counts. A change without budgets is checked
+// against those in force, by the epoch.
+func (k keyChecker) cost(path string, p *policy.Limit) {
+	unit, names := cmp.Or(p.Unit, "requests"), budgetsIn(p.Unit, k.c.budgetUnits())
+	switch at := path + ".cost_of"; {
+	case k.c.keepsBudgets || slices.ContainsFunc(k.c.Budgets, func(b Budget) bool { return b.Limit.Unit == "" }):
+	case p.CostOf != "":
+		if k.known(at, "budget", p.CostOf, namesOf(k.c.Budgets)) && !slices.Contains(names, p.CostOf) {
+			k.Fault(at, fmt.Sprintf("%s is in %s, but this limit is in %s", p.CostOf, k.c.budget(p.CostOf).Limit.Unit.noun(), unit), "write both in the same unit")
+		}
+	case p.Unit == "":
+	case len(names) == 0:
+		k.Fault(path+".limit", fmt.Sprintf("is in %s, but no budget is, so nothing says what a request costs", unit),
+			fmt.Sprintf("add a budget in %s, which may be as high as you like, and charge it in the listener's charges", unit))
+	case len(names) > 1:
+		k.Fault(at, fmt.Sprintf("is missing, and several budgets are in %s", unit), "write "+strict.OneOf(names))
+	}
+}

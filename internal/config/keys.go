@@ -1,0 +1,157 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// KeyPolicy returns the key limits in the order of their names; nil if there are none.
+func (c *Config) KeyPolicy() []policy.Limit { return c.keyPolicyBeside(c.budgetUnits()) }
+
+// budgetUnits returns the file's budgets with only their names and units.
+func (c *Config) budgetUnits() (budgets []epoch.Budget) {
+	for _, b := range c.Budgets {
+		budgets = append(budgets, epoch.Budget{Name: b.Name, Unit: string(b.Limit.Unit)})
+	}
+	return budgets
+}
+
+// keyPolicyBeside is KeyPolicy in a cluster with these budgets, which a change need not repeat.
+func (c *Config) keyPolicyBeside(budgets []epoch.Budget) (limits []policy.Limit) {
+	for i := range c.KeyLimits {
+		l := c.KeyLimits[i].policy()
+		if names := budgetsIn(l.Unit, budgets); l.Unit != "" && l.CostOf == "" && len(names) == 1 {
+			l.CostOf = names[0]
+		}
+		limits = append(limits, l)
+	}
+	slices.SortFunc(limits, func(a, b policy.Limit) int { return cmp.Compare(a.Name, b.Name) })
+	return limits
+}
+
+func budgetsIn(unit string, budgets []epoch.Budget) (names []string) {
+	for i := range budgets {
+		if b := &budgets[i]; b.Tenant == nil && b.Noun() == unit {
+			names = append(names, b.Name)
+		}
+	}
+	return names
+}
+
+func (l *KeyLimit) policy() policy.Limit {
+	p := policy.Limit{
+		Name: l.Name, Match: l.Match.policy(), Per: l.Per.parts(), Default: l.Limit.allowed(), Unit: l.unit(),
+		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
+	}
+	if l.Plans != nil {
+		p.Plans = map[string]policy.Allowed{}
+		for _, s := range l.Plans.source().parts() {
+			p.PlanBy = s
+		}
+		for name, amounts := range l.Plans.Limits {
+			p.Plans[name] = amounts.allowed()
+		}
+	}
+	if len(l.Keys) > 0 {
+		p.Keys = map[string]policy.Allowed{}
+	}
+	for key, amounts := range l.Keys {
+		if spelt, err := p.Spell(key); err == nil { // the check reports the others
+			p.Keys[spelt] = amounts.allowed()
+		}
+	}
+	return p
+}
+
+// unit is that of the first amount, of which the default may have none.
+func (l *KeyLimit) unit() string {
+	all := slices.Clone(l.Limit)
+	for _, table := range []map[string]KeyAmounts{cmp.Or(l.Plans, &KeyPlans{}).Limits, l.Keys} {
+		for _, name := range slices.Sorted(maps.Keys(table)) {
+			all = append(all, table[name]...)
+		}
+	}
+	if i := slices.IndexFunc(all, func(a KeyAmount) bool { return a.Amount.Units > 0 }); i >= 0 {
+		return all[i].Unit
+	}
+	return ""
+}
+
+func (p *KeyPlans) source() KeySource { return KeySource{Header: p.Header, Descriptor: p.Descriptor} }
+
+func (s KeySources) parts() (parts []policy.Source) {
+	for _, source := range s {
+		parts = append(parts, source.parts()...)
+	}
+	return parts
+}
+
+func (s KeySource) parts() (parts []policy.Source) {
+	add := func(given bool, from policy.From, name string) {
+		if given {
+			parts = append(parts, policy.Source{From: from, Name: name})
+		}
+	}
+	add(s.Header != "", policy.Header, http.CanonicalHeaderKey(s.Header))
+	add(s.Client, policy.Client, "")
+	add(s.Query != "", policy.Query, s.Query)
+	add(s.Cookie != "", policy.Cookie, s.Cookie)
+	add(s.Path, policy.Path, "")
+	add(s.Tenant, policy.Tenant, "")
+	add(s.Descriptor != "", policy.Descriptor, s.Descriptor)
+	return parts
+}
+
+// request returns the conditions that a listener's rule has too.
+func (m *KeyMatch) request() Match {
+	return Match{Method: m.Method, Path: m.Path, Host: m.Host, Header: m.Header, Network: m.Network}
+}
+
+// policy leaves empty lists and maps nil, as they come back from an epoch.
+func (m *KeyMatch) policy() (p policy.Match) {
+	if m == nil {
+		return p
+	}
+	p.Methods, p.Host, p.Path = slices.Compact(slices.Sorted(slices.Values(m.Method))), m.Host, m.Path
+	if len(m.Header) > 0 {
+		p.Headers = map[string]string{}
+	}
+	for name, pattern := range m.Header {
+		p.Headers[http.CanonicalHeaderKey(name)] = pattern
+	}
+	for _, network := range m.Network {
+		p.Networks = append(p.Networks, network.String())
+	}
+	if len(m.Descriptor) > 0 {
+		p.Descriptor = m.Descriptor
+	}
+	return p
+}
+
+var writtenKey = regexp.MustCompile(`^key_limits\[\d+\]\.keys\b`)
+
+// withoutKey cuts a written key off a path. Messages reach logs, and their line is enough.
+func withoutKey(path string) string { return cmp.Or(writtenKey.FindString(path), path) }
+
+// keyLimitsToPrint returns the limits without the keys that may be secrets.
+func (c *Config) keyLimitsToPrint() []KeyLimit {
+	limits := slices.Clone(c.KeyLimits)
+	for i, l := range limits {
+		p := policy.Limit{Per: l.Per.parts()}
+		if !p.Secret() || len(l.Keys) == 0 {
+			continue
+		}
+		limits[i].Keys = map[string]KeyAmounts{}
+		for n, key := range slices.Sorted(maps.Keys(l.Keys)) {
+			limits[i].Keys[fmt.Sprintf("%s %d %s", redacted, n+1, p.Show(key))] = l.Keys[key]
+		}
+	}
+	return limits
+}

@@ -1,0 +1,141 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/strict"
+)
+
+// KeyAmount is an amount such as 100/min, or the word blocked or unlimited.
+type KeyAmount struct {
+	Amount  policy.Amount // zero for a word
+	Unit    string        // as in a policy.Limit
+	Blocked bool
+	Written string
+}
+
+// MarshalText returns the amount as it was written.
+func (a KeyAmount) MarshalText() ([]byte, error) { return []byte(a.Written), nil }
+
+// UnmarshalText reads the spellings of a rate and of an allowance. An amount of 0 is blocked.
+func (a *KeyAmount) UnmarshalText(text []byte) error {
+	s := strings.TrimSpace(string(text))
+	bad := func(what string) error {
+		return strict.Wrong(fmt.Sprintf("%q %s", s, what), "write an amount such as 100/min, 10/5s, 5M/month or 200k tokens/day, or unlimited, or blocked")
+	}
+	if *a = (KeyAmount{Written: s, Blocked: strings.EqualFold(s, blocked)}); a.Blocked || strings.EqualFold(s, "unlimited") {
+		return nil
+	}
+	if strings.Count(s, "/") > 1 {
+		return strict.Wrong(fmt.Sprintf("%q has several amounts in one text", s), "write a list, such as [10/s, 1000/hour]")
+	}
+	if err := checkSeparators(s); err != nil {
+		return err
+	}
+	left, per, ok := cutRate(s)
+	if !ok {
+		return bad("has no period")
+	}
+	amount, ok := keyPeriod(strings.TrimSpace(per))
+	if !ok {
+		return bad("is not per day, per month, or per a time from 1s to 366d")
+	}
+	mantissa, decimals, word, ok := cutNumber(strings.TrimSpace(left))
+	if !ok {
+		return bad("does not start with a plain decimal number")
+	}
+	unit, scale, divisor, err := unitOf(word, s)
+	if err != nil {
+		return bad(fmt.Sprintf("has an unknown unit %q", word))
+	}
+	n, rest := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(scale)), new(big.Int).Mul(pow10(decimals), big.NewInt(divisor)), new(big.Int))
+	switch {
+	case rest.Sign() != 0:
+		return strict.Wrong(fmt.Sprintf("%q is not a whole number in its period", s), "write a longer period, such as 1/2s for 0.5/s, or a smaller unit, such as cents")
+	case n.Cmp(big.NewInt(policy.MaxUnits)) > 0:
+		return strict.Wrong(fmt.Sprintf("%q is more than %s", s, humanize.Comma(policy.MaxUnits)), "write less, or unlimited")
+	case n.Sign() == 0:
+		a.Blocked = true
+	default:
+		amount.Units = n.Int64()
+		if a.Amount = amount; unit != Requests {
+			a.Unit = unit.noun()
+		}
+	}
+	return nil
+}
+
+// keyPeriod returns an amount that has only its period.
+func keyPeriod(words string) (policy.Amount, bool) {
+	if p := calendarPeriod(words); p != "" {
+		return policy.Amount{Calendar: p}, true
+	}
+	if strings.EqualFold(words, "week") {
+		words = "7d"
+	}
+	seconds, ok := periodSeconds(words)
+	return policy.Amount{Period: time.Duration(seconds) * time.Second}, ok && seconds <= int64(policy.MaxPeriod/time.Second)
+}
+
+// allowed returns the amounts in their one spelling.
+func (a KeyAmounts) allowed() (out policy.Allowed) {
+	for _, x := range a {
+		if out.Blocked = out.Blocked || x.Blocked; x.Amount.Units > 0 {
+			out.Amounts = append(out.Amounts, x.Amount)
+		}
+	}
+	slices.SortFunc(out.Amounts, policy.Amount.Compare)
+	return out
+}
+
+// problem says why the amounts do not go together, or not with a limit in this unit.
+func (a KeyAmounts) problem(unit string) (what, fix string) {
+	switch {
+	case len(a) == 0:
+		return "is missing", "write an amount such as 100/min, or unlimited, or blocked"
+	case len(a) > policy.MaxAmounts:
+		return fmt.Sprintf("has more than %d amounts", policy.MaxAmounts), "write fewer"
+	}
+	for i, x := range a {
+		switch {
+		case x.unread():
+		case x.Amount.Units == 0 && len(a) > 1:
+			return fmt.Sprintf("has %s beside other amounts", x.Written), "write it alone, or remove it"
+		case x.Amount.Units == 0:
+		case x.Unit != unit:
+			return fmt.Sprintf("%s is not in %s, as the rest of this limit is", x.Written, cmp.Or(unit, "requests")), "write the same unit everywhere, and another entry of key_limits for another unit"
+		case slices.ContainsFunc(a[:i], func(o KeyAmount) bool { return o.Amount.Compare(x.Amount) == 0 }):
+			return fmt.Sprintf("%s is a second amount for the same period", x.Written), "keep one of the two"
+		}
+	}
+	return "", ""
+}
+
+// ParseKeyAllowed reads what one key of a limit may use, as a file would write it. unit is the
+// limit's; an amount without one is taken to be in it.
+func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
+	amounts := make(KeyAmounts, len(texts))
+	for i, text := range texts {
+		if err := amounts[i].UnmarshalText([]byte(text)); err != nil {
+			return policy.Allowed{}, err
+		}
+		amounts[i].Unit = cmp.Or(amounts[i].Unit, unit)
+	}
+	if what, fix := amounts.problem(unit); what != "" {
+		return policy.Allowed{}, strict.Wrong("the limit: "+what, fix)
+	}
+	return amounts.allowed(), nil
+}
+
+// unread reports whether the text was wrong, which the decoder has reported.
+func (a KeyAmount) unread() bool {
+	return a.Amount.Units == 0 && !a.Blocked && !strings.EqualFold(a.Written, "unlimited")
+}

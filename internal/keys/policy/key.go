@@ -1,0 +1,66 @@
+package policy
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// clientBits is the part of an IPv6 address that a client cannot choose.
+const clientBits = 64
+
+// AppendClient appends a client's address as a part of a key: 192.0.2.1, or 2001:db8::/64.
+func AppendClient(to []byte, a netip.Addr) []byte {
+	if a = a.Unmap(); !a.Is6() {
+		return a.AppendTo(to)
+	}
+	return netip.PrefixFrom(a, clientBits).Masked().AppendTo(to)
+}
+
+// Spell returns a key that a person wrote as the doors spell it. The error does not repeat the key.
+func (l *Limit) Spell(key string) (string, error) {
+	parts := strings.SplitN(key, Separator, len(l.Per))
+	if len(parts) < len(l.Per) {
+		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(l.Per), Separator, l.KeyWords())
+	}
+	for i, s := range l.Per {
+		part := strings.TrimSpace(parts[i])
+		switch {
+		case s.From == Client:
+			a, err := netip.ParseAddr(part)
+			if p, bad := netip.ParsePrefix(part); bad == nil && (p.Bits() == clientBits || p.IsSingleIP()) {
+				a, err = p.Addr(), nil
+			}
+			if err != nil {
+				return "", errors.New("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/64")
+			}
+			part = string(AppendClient(nil, a))
+		case s.From == Path && !strings.HasPrefix(part, "/"):
+			return "", errors.New("a path begins with /")
+		}
+		parts[i] = part
+	}
+	return strings.Join(parts, Separator), nil
+}
+
+// Secret reports whether a key may be a credential. Only addresses and paths are known not to be.
+func (l *Limit) Secret() bool {
+	return slices.ContainsFunc(l.Per, func(s Source) bool { return s.From != Client && s.From != Path })
+}
+
+// Hidden stands for what Show leaves out.
+const Hidden = "…"
+
+// Show returns a key as plans and logs may show it. Of a secret that is a few characters from both
+// ends: enough for its owner to recognize it, and too few to use it.
+func (l *Limit) Show(key string) string {
+	const most, oneIn = 4, 8
+	if !l.Secret() {
+		return key
+	}
+	r := []rune(key)
+	n := min(most, (len(r)+oneIn/2)/oneIn)
+	return string(r[:n]) + Hidden + string(r[len(r)-n:])
+}

@@ -1,0 +1,40 @@
+package changes
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/epoch"
+)
+
+// checkVersions refuses to give a calendar or key limits to members that cannot read them. They
+// would never adopt the epoch, and so would confirm no advance on an allowance and count no key.
+func (d *Desk) checkVersions(doc, present *epoch.Document) error {
+	var fields string
+	switch {
+	case doc == nil:
+		return nil
+	case len(doc.KeyLimits) > 0 && len(present.KeyLimits) == 0:
+		fields = "key_limits"
+	case doc.Calendar != present.Calendar && doc.Calendar != (calendar.Spec{}):
+		fields = "cluster.time_zone and cluster.first_day"
+	default:
+		return nil
+	}
+	var older []string
+	nodes := doc.Over(present).Nodes
+	for _, m := range d.deps.Peers() {
+		member := slices.ContainsFunc(nodes, func(n epoch.Node) bool { return n.Name == m.Name })
+		// The versions without greetings are those without these fields.
+		if member && !m.Greets && m.Refused == "" && m.State <= gossip.Suspect {
+			older = append(older, m.Name)
+		}
+	}
+	if len(older) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s are unknown to the version that runs on %s; fix: upgrade all nodes first", fields, strings.Join(older, ", "))
+}
