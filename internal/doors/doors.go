@@ -138,8 +138,15 @@ func (ds *Doors) Serve(start func(func(context.Context) error)) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	ds.start = start
-	for _, s := range ds.sockets() {
-		start(s.tenure.run)
+	for _, d := range ds.listeners {
+		if run := d.socket.tenure.run; len(d.kind.cfg.Backends) > 0 {
+			start(ds.warmed(run))
+		} else {
+			start(run)
+		}
+	}
+	for _, d := range ds.envoys {
+		start(d.socket.tenure.run)
 	}
 	begin(start, ds.allPlanners())
 	start(ds.steering.run)

@@ -139,7 +139,7 @@ func TestAReloadThatFailsAtItsLastDoorChangesNone(t *testing.T) {
 func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
 	without, _, _ := strings.Cut(steeredAndQuotas, "envoy:")
 	ds, _ := open(t, parse(t, without))
-	question := httptest.NewRequest(http.MethodPost, quota.Path, strings.NewReader(`{"holder": "nginx", "buckets": [{"budget": "origin", "class": "low"}]}`))
+	question := httptest.NewRequest(http.MethodPost, "http://subak"+quota.Path, strings.NewReader(`{"holder": "nginx", "buckets": [{"budget": "origin", "class": "low"}]}`))
 	question.Header.Set("Content-Type", "application/json")
 	ds.listeners[1].kind.ServeHTTP(httptest.NewRecorder(), question)
 	classes := func() int {

@@ -59,6 +59,7 @@ type outcomes struct {
 	running sync.WaitGroup
 	mu      sync.Mutex
 	seen    map[string]int
+	errors  []string // their times, to find them in the logs
 }
 
 // every sends requests until ctx ends.
@@ -70,7 +71,9 @@ func (o *outcomes) every(ctx context.Context, gap time.Duration, method, base, p
 				result := outcome(r)
 				o.mu.Lock()
 				defer o.mu.Unlock()
-				o.seen[path+" "+result]++
+				if o.seen[path+" "+result]++; result != "200" && path != "/tight" {
+					o.errors = append(o.errors, time.Now().Format("15:04:05.000"))
+				}
 			})
 		}
 	})
@@ -179,6 +182,6 @@ listeners:
 		delete(clients.seen, want)
 	}
 	if len(clients.seen) > 0 {
-		t.Errorf("clients saw errors that the limit did not cause: %v", clients.seen)
+		t.Errorf("clients saw errors that the limit did not cause: %v, at %v", clients.seen, clients.errors)
 	}
 }
