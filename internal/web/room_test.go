@@ -36,7 +36,7 @@ func TestProbesAnswerHoweverManyClientsKeepAConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, Config{Tokens: Tokens{Admin: []string{"t"}}}, &scripted{scene: fiveCities()})
 			stream := bufio.NewReader(hold(t, s, "GET /v1/events HTTP/1.1\r\n"+token+"\r\n"))
-			events, err := http.ReadResponse(stream, nil) //nolint:bodyclose // closed with its connection
+			events, err := http.ReadResponse(stream, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -31,8 +31,8 @@ const (
 	ticketsMax = 16
 	// keepAlive is the rate of a node whose turn it is not. At 0 it would lose its tokens. It is
 	// left out where it would add up to more than 1/keepAliveWithin of the limit.
-	keepAlive       allocator.Rate = 1
-	keepAliveWithin                = 32
+	keepAlive       = allocator.Rate(1)
+	keepAliveWithin = 32
 )
 
 // turn is one node's state in the queue of a budget.
