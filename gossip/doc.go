@@ -16,6 +16,9 @@
 // seconds therefore yields to the publisher's next packet, and one forged packet with a
 // huge sequence number cannot silence a node.
 //
+// SendExpress is for packets that a request waits for. They are encrypted with the same keys and
+// pass only within one lineage, but go straight from socket to socket (express.go).
+//
 // # Admission
 //
 // The cluster name is memberlist's label, and the key ring encrypts all traffic with

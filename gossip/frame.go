@@ -108,13 +108,16 @@ const (
 	metaBytes   = 1 + 8
 	flagGreets  = 1
 	flagHeld    = 2 // the IDs of its secrets follow, see keys.go
+	flagExpress = 4 // it reads express packets; an older release would report them as another cluster's
 )
 
 func encodeMeta(fingerprint uint64) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress)
 }
 
-func metaGreets(b []byte) bool { return len(b) > metaBytes && b[metaBytes]&flagGreets != 0 }
+func metaGreets(b []byte) bool { return metaHas(b, flagGreets) }
+
+func metaHas(b []byte, flag byte) bool { return len(b) > metaBytes && b[metaBytes]&flag != 0 }
 
 func parseMeta(b []byte) (fingerprint uint64, ok bool) {
 	if len(b) < metaBytes || b[0] < metaVersion {

@@ -69,8 +69,9 @@ type Message struct {
 // call Run; or Close it.
 type Gossip struct {
 	*station
-	caller *caller
-	reach  *reach
+	caller  *caller
+	reach   *reach
+	express *express
 
 	seen      *seenTable
 	relay     *relayQueue
@@ -152,6 +153,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
 		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
 	}
+	g.express = &express{station: s, bytes: s.metrics.wireBytes.WithLabelValues("out", "udp")}
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
 		cancel()
@@ -200,6 +202,8 @@ func (g *Gossip) start() error {
 			return err
 		}
 		mc.BindPort = int(bound.Port())
+		nt.express.Store(new(g.receiveExpress))
+		g.express.sockets.Store(nt)
 	}
 	d := delegate{g}
 	mc.Logger = logger

@@ -340,8 +340,9 @@ func (t *peerTable) publishLocked() {
 }
 
 // find returns where to send to a live peer.
-func (t *peerTable) find(name string) (target, bool) {
-	targets := *t.reach.Load()
+func (t *peerTable) find(name string) (target, bool) { return findTarget(*t.reach.Load(), name) }
+
+func findTarget(targets []target, name string) (target, bool) {
 	i, ok := slices.BinarySearchFunc(targets, name, func(a target, n string) int { return cmp.Compare(a.name, n) })
 	if !ok {
 		return target{}, false

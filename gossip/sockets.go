@@ -31,11 +31,13 @@ type sockets struct {
 	logger *log.Logger
 	// received counts the bytes of datagrams, from when it is set.
 	received atomic.Pointer[prometheus.Counter]
-	packets  chan *memberlist.Packet
-	streams  chan net.Conn
-	down     chan struct{}
-	once     sync.Once
-	wg       sync.WaitGroup
+	// express gets the express packets, from when it is set.
+	express atomic.Pointer[func([]byte)]
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+	down    chan struct{}
+	once    sync.Once
+	wg      sync.WaitGroup
 }
 
 var _ memberlist.Transport = (*sockets)(nil)
@@ -83,6 +85,12 @@ func (s *sockets) receive() {
 		}
 		if c := s.received.Load(); c != nil {
 			(*c).Add(float64(n))
+		}
+		if buffer[0] == expressMark {
+			if take := s.express.Load(); take != nil {
+				(*take)(buffer[:n])
+			}
+			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buffer[:n]...), From: net.UDPAddrFromAddrPort(from), Timestamp: at}
 		select {
