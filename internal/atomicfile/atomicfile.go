@@ -56,6 +56,21 @@ func Replace(files ...File) error {
 	return err
 }
 
+// Stream is [Replace] for one file that is too large to be kept in memory.
+func Stream(path string, write func(io.Writer) error) error {
+	written, err := writeBeside(path+".*", 0o600, write)
+	if err == nil {
+		err = os.Rename(written, path)
+	}
+	if err == nil {
+		return SyncDir(filepath.Dir(path))
+	}
+	if written != "" {
+		_ = os.Remove(written) // else a later sweep does
+	}
+	return err
+}
+
 // SyncDir makes the renames and removals in a directory durable.
 func SyncDir(path string) error {
 	dir, err := os.Open(path)

@@ -15,6 +15,9 @@ func (c *Config) NeedRestart(next *Config) (paths []string) {
 		if s.path == "log.level" || s.path == "cluster.state" {
 			continue
 		}
+		if s.path == "node.key_table" || s.path == "node.key_wait" { // the counter takes these up
+			continue
+		}
 		if s.path == "node.drain" || strings.HasPrefix(s.path, "access_log.") { // the doors take these up
 			continue
 		}

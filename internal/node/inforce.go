@@ -36,6 +36,7 @@ func (n *Node) putInForce() {
 	}
 	n.force.Store(f)
 	n.accounts.Follow(t)
+	n.followKeys(t)
 }
 
 // installed switches the doors to new limiters, because the old ones admit nothing now.

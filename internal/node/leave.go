@@ -30,6 +30,7 @@ const (
 // leave stops the node in this order:
 //
 //  1. It is not ready, and closes its doors, so that no request is refused for lack of a share.
+//     Its keys begin to move to their next homes.
 //  2. It returns its loans, hands over its base, and leaves the roster. None of that waits for
 //     slow requests: a process that is killed before it is removed has crashed. Only bodies that
 //     are paid for piece by piece keep the share through a longer drain than the default.
@@ -42,6 +43,7 @@ func (n *Node) leave() {
 	if n.opts.Stopping != nil {
 		n.opts.Stopping(drain + n.removalMax() + savingMax)
 	}
+	n.keys.Leave()
 	n.doors.SuspendQuotas()
 	drained := make(chan struct{})
 	go func() {
@@ -56,7 +58,7 @@ func (n *Node) leave() {
 	}
 	n.returnCapacity()
 	last := n.withdraw(drained)
-	if !n.accounts.InUse() { // nothing more to tell the peers
+	if !n.accounts.InUse() && !n.keys.InUse() { // nothing more to tell the peers
 		n.accounts.Finish()
 		n.announceLeave()
 		<-drained
@@ -70,6 +72,7 @@ func (n *Node) leave() {
 		<-drained
 	}
 	n.accounts.HandOverCounts()
+	n.keys.HandOver()
 	if last {
 		n.awaitLeavers(deadline)
 	}

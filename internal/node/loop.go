@@ -60,6 +60,7 @@ func (n *Node) work(at *schedule, news bool) time.Duration {
 		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), news))
 	}
 	t := n.turn()
+	n.followKeys(t)
 	n.changes.NoteEpoch(t)
 	n.changes.WatchTrial(t)
 	if now >= at.state {

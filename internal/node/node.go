@@ -22,6 +22,7 @@
 //	./changes        the operator's changes, and trials
 //	./reload         the configuration file
 //	./accounts       tenants' totals and allowances' counts
+//	./keylimits      the counter of key limits
 //
 // # Start and end
 //
@@ -59,6 +60,7 @@ import (
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/joining"
+	"github.com/subak-io/subak/internal/node/keylimits"
 	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/node/reload"
 	"github.com/subak-io/subak/internal/state"
@@ -113,6 +115,7 @@ type Node struct {
 	changes  *changes.Desk
 	file     *reload.File
 	accounts *accounts.Accounts
+	keys     *keylimits.Keys
 	mishaps  *status.Mishaps
 	drops    status.Drops
 	watchdog watchdog
@@ -122,7 +125,8 @@ type Node struct {
 	board     *status.Board
 	costs     *config.Config // the last file whose rules are in force
 	reloading bool           // the doors are about to get other rules
-	namesMost int            // see shedNames
+	keysFrom  keysSource
+	namesMost int // see shedNames
 
 	force   atomic.Pointer[inForce]
 	last    atomic.Pointer[api.Status]

@@ -51,8 +51,10 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
 	n.mishaps = status.NewMishaps(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
+	n.keys = n.newKeys(secrets)
 	n.doors = doors.New(cfg, doors.Deps{
-		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
+		Keys: n.keys.Service(),
+		Log:  n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.force.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },
 	})
@@ -126,9 +128,13 @@ func (n *Node) openGossip(keys [][]byte) error {
 		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, Listen: c.Listen.String(), Advertise: c.Advertise,
 		Seeds: c.Seeds, Keys: keys, Profile: profile, Fingerprint: root, Key: rowKey,
 	}, n.log, n.reg)
+	if err != nil {
+		return remedy.Listen("gossip.listen", err)
+	}
 	n.outbox.gossip = n.gossip
+	n.keys.Connect(n.gossip)
 	n.joining.Connect(n.gossip)
-	return remedy.Listen("gossip.listen", err)
+	return nil
 }
 
 // rowKey tells gossip which rows replace each other.
@@ -157,6 +163,7 @@ func (n *Node) close() error {
 		errs = append(errs, n.gossip.Close())
 	}
 	n.joining.Close()
+	n.keys.Close()
 	if n.accounts != nil {
 		errs = append(errs, n.accounts.Close(n.core))
 	}

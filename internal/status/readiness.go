@@ -24,6 +24,9 @@ func (v *view) readiness(join api.JoinState) (bool, string) {
 	if o := v.Core.Obstacle(v.Now); o != core.NoObstacle {
 		return false, v.obstacleWords(o)
 	}
+	if v.Unready != "" {
+		return false, v.Unready
+	}
 	if join == api.LostPeers && !v.Config.Admin.ReadyWhenIsolated {
 		return false, "lost all peers, and admin.ready_when_isolated is off"
 	}

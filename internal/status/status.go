@@ -34,6 +34,7 @@ type Facts struct {
 	File    *config.Config // as last loaded
 	Gossip  *gossip.Gossip
 	Leaving bool
+	Unready string // what another part of the node still waits for
 	Lineage Lineage
 	Change  Change
 	// Alarms are those that the node's other parts raise.

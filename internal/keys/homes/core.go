@@ -121,6 +121,9 @@ func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 	if r.Cost > r.Rule.Most() {
 		return Verdict{Cause: wire.TooLarge}, true
 	}
+	if len(c.cluster.members) == 0 { // the node does not know its cluster, so nobody would count
+		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
+	}
 	to, substitute := c.cluster.route(r.ID)
 	if to == c.cluster.self && !r.Rule.Strict {
 		return c.home.take(r, substitute)

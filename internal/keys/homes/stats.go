@@ -66,6 +66,7 @@ func (c *Core) Import(now int64, s Saved) {
 	if s.ID == 0 || s.Left <= 0 {
 		return
 	}
+	c.cluster.began = now // the time to meet the others begins when the disk has been read
 	if s.Lasting = true; s.Strict {
 		c.rounds.counts.Merge(now, s.Copy, false)
 	} else {

@@ -1,0 +1,180 @@
+package keylimits
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/state"
+)
+
+const (
+	// saveEvery is what a crash of all nodes at once loses. A large table is saved less often: the
+	// rest after a save is restFactor times as long as the save, up to saveEveryMost.
+	saveEvery     = 10 * time.Second
+	restFactor    = 100
+	saveEveryMost = 5 * time.Minute
+
+	countsFile = "counts"
+)
+
+// disk is the directory keys inside cluster.data_dir, which is made when it is first needed. The
+// other nodes have what it holds, so no failure here stops the node.
+type disk struct {
+	deps    Deps
+	failure atomic.Pointer[error] // of the last saves
+
+	mu                   sync.Mutex // guards the rest
+	dir                  *state.Dir // has the secret
+	secret               secret     // as saved
+	hasCounts            bool       // the file may have some
+	secretErr, countsErr error
+}
+
+func (d *disk) path(name string) string { return filepath.Join(d.deps.DataDir, "keys", name) }
+
+func (d *disk) openLocked() (err error) {
+	if d.dir == nil {
+		d.dir, err = state.Open(d.path(""), d.deps.Cluster, d.deps.Name)
+	}
+	return err
+}
+
+func (d *disk) loadSecret() (s secret, found bool) {
+	if d.deps.DataDir == "" {
+		return s, false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, err := os.Stat(d.path("")); errors.Is(err, fs.ErrNotExist) {
+		return s, false
+	}
+	err := d.openLocked()
+	if err == nil {
+		found, err = d.dir.Load(&s)
+	}
+	if err != nil {
+		d.deps.Log.Warn("cluster.data_dir: cannot read the secret of key limits; this node takes that of the others", "err", err)
+		return secret{}, false
+	}
+	d.secret = s
+	return s, found
+}
+
+func (d *disk) saveSecret(s secret) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.deps.DataDir == "" || !s.settled() || s == d.secret {
+		return
+	}
+	if d.secretErr = d.openLocked(); d.secretErr == nil {
+		d.secretErr = d.dir.Save(s)
+	}
+	if d.secretErr == nil {
+		d.secret = s
+	}
+	d.noteLocked()
+}
+
+func (d *disk) loadCounts(counter *keys.Counter) {
+	if d.deps.DataDir == "" {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	entries, _ := os.ReadDir(d.path(""))
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), countsFile+".") { // a crash interrupted a save
+			_ = os.Remove(d.path(e.Name()))
+		}
+	}
+	file, err := os.Open(d.path(countsFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	read := 0
+	if d.hasCounts = true; err == nil {
+		err = readCounts(file, time.Now, func(saved []homes.Saved) {
+			read += len(saved)
+			counter.With(func(core *homes.Core, now int64) {
+				for _, s := range saved {
+					core.Import(now, s)
+				}
+			})
+		})
+		_ = file.Close()
+	}
+	if err != nil {
+		d.deps.Log.Warn("cluster.data_dir: cannot read all saved counts of keys; the rest comes from the other nodes, or begins anew",
+			"file", d.path(countsFile), "read", read, "err", err)
+	}
+}
+
+// saveCounts holds the counter's lock for one slot at a time. Short windows alone cost no write.
+func (d *disk) saveCounts(counter *keys.Counter) {
+	if d.deps.DataDir == "" {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var saved []homes.Saved
+	slot := 0
+	next := func() bool {
+		for saved = saved[:0]; len(saved) == 0 && slot < table.Slots; slot++ {
+			counter.With(func(core *homes.Core, now int64) { saved = core.Export(now, slot, saved) })
+		}
+		return len(saved) > 0
+	}
+	some := next()
+	if !some && !d.hasCounts {
+		return
+	}
+	if d.countsErr = d.openLocked(); d.countsErr == nil {
+		d.countsErr = atomicfile.Stream(d.path(countsFile), func(file io.Writer) error {
+			out := bufio.NewWriterSize(file, 1<<16)
+			_, err := out.WriteString(firstLine)
+			for more := some; more && err == nil; more = next() {
+				_, err = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
+			}
+			_, _ = out.Write(appendBlock(nil, time.Now(), nil)) // Flush returns the first error
+			return out.Flush()
+		})
+	}
+	d.hasCounts = some || d.countsErr != nil
+	d.noteLocked()
+}
+
+func (d *disk) noteLocked() {
+	err := cmp.Or(d.countsErr, d.secretErr)
+	if before := d.failure.Swap(&err); err != nil && (before == nil || *before == nil) {
+		d.deps.Log.Error("cannot save the counts of keys; free or replace the disk of cluster.data_dir", "err", err)
+	}
+}
+
+func (d *disk) failed() error {
+	if err := d.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+func (d *disk) close() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.dir != nil {
+		_ = d.dir.Close() // it only gives up the lock
+		d.dir = nil
+	}
+}

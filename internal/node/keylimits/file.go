@@ -1,0 +1,92 @@
+package keylimits
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/homes"
+)
+
+// The file of counts is its first line, a block for each slot that has counts, and an empty block.
+// Numbers are little-endian.
+//
+//	block: length(4) CRC-32(4) of the rest; wall clock in ms(8); counts
+//	count: ID(8) tag(4) used(8) ms left(8) level(1) strict(1)
+//
+// Damage to a block's counts costs only that block.
+const (
+	firstLine  = "subak key counts 1\n"
+	blockHead  = 4 + 4
+	clockBytes = 8
+	countBytes = 8 + 4 + 8 + 8 + 1 + 1
+	// leftMost is beyond the end of any debt.
+	leftMost = uint64(32 * count.MaxPeriod / time.Millisecond)
+)
+
+var errDamaged = errors.New("it is damaged")
+
+// appendBlock appends counts whose times are from wall.
+func appendBlock(b []byte, wall time.Time, saved []homes.Saved) []byte {
+	le, start := binary.LittleEndian, len(b)
+	b = le.AppendUint64(append(b, make([]byte, blockHead)...), uint64(wall.UnixMilli()))
+	for _, s := range saved {
+		b = le.AppendUint32(le.AppendUint64(b, s.ID), s.Tag)
+		b = le.AppendUint64(le.AppendUint64(b, uint64(s.Used)), uint64((s.Left+time.Millisecond-1)/time.Millisecond))
+		if b = append(b, byte(s.Level), 0); s.Strict {
+			b[len(b)-1] = 1
+		}
+	}
+	body := b[start+blockHead:]
+	le.PutUint32(b[start:], uint32(len(body)))
+	le.PutUint32(b[start+4:], crc32.ChecksumIEEE(body))
+	return b
+}
+
+// readCounts calls take with the counts of each whole block, less the time since it was saved.
+func readCounts(file io.Reader, wall func() time.Time, take func([]homes.Saved)) (err error) {
+	le, in := binary.LittleEndian, bufio.NewReader(file)
+	if line, _ := in.Peek(len(firstLine)); string(line) != firstLine {
+		return fmt.Errorf("%w, or of a later version", errDamaged)
+	}
+	_, _ = in.Discard(len(firstLine))
+	var saved []homes.Saved
+	for head := make([]byte, blockHead); ; {
+		if _, cut := io.ReadFull(in, head); cut != nil {
+			return errDamaged
+		}
+		length := int64(le.Uint32(head))
+		if length%countBytes != clockBytes {
+			return errDamaged
+		}
+		body, _ := io.ReadAll(io.LimitReader(in, length)) // it grows with the file, not with a false length
+		switch {
+		case int64(len(body)) != length || crc32.ChecksumIEEE(body) != le.Uint32(head[4:]):
+			err = errDamaged
+		case length == clockBytes:
+			return err
+		default:
+			saved = appendCounts(saved[:0], body, wall())
+			take(saved)
+		}
+	}
+}
+
+func appendCounts(to []homes.Saved, body []byte, wall time.Time) []homes.Saved {
+	le := binary.LittleEndian
+	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back lengthens nothing
+	for b := body[clockBytes:]; len(b) > 0; b = b[countBytes:] {
+		if left := min(le.Uint64(b[20:]), leftMost); left > passed {
+			to = append(to, homes.Saved{Strict: b[29] == 1, Copy: count.Copy{
+				ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
+				Left: time.Duration(left-passed) * time.Millisecond, Level: int64(b[28]), Lasting: true,
+			}})
+		}
+	}
+	return to
+}

@@ -1,0 +1,216 @@
+// Package keylimits runs the counter of key limits inside a node: its packets, the secret of its
+// hash (secret.go), its files (disk.go) and its status (status.go).
+//
+// It starts nothing until the node has key limits, or a member has them. So a canary that tries the
+// first ones finds homes for its keys, and one that tries to do without them remains a home.
+//
+// Neither requests nor packets pass the node's loop. Everything is safe for concurrent use.
+package keylimits
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// Deps is what key limits need of their node.
+type Deps struct {
+	Cluster, Name string
+	DataDir       string // "" without a disk
+	GossipKey     []byte // the first one at the start, or nil
+	Log           *slog.Logger
+	Now           func() int64 // lease clock
+}
+
+// Network carries datagrams within the node's lineage, as [gossip.Gossip] does.
+type Network interface {
+	SendExpress(peer string, packet []byte) bool
+	OnExpress(func(from string, packet []byte))
+}
+
+// Setting is what the node has in force.
+type Setting struct {
+	Limits   []policy.Limit
+	Calendar calendar.Spec
+	// Members is nil while the node does not know its cluster. Whatever a limit applies to is then
+	// refused.
+	Members []string
+	homes.Tuning
+}
+
+// Channel is the first byte of a packet, and says which part it is for.
+type Channel byte
+
+// The channels. A packet of an unknown one is ignored.
+const (
+	counts Channel = iota
+	secrets
+	Overrides
+)
+
+// MaxPacket is the most bytes for Send. With all headers they fit an MTU of 1280.
+const MaxPacket = 1100
+
+// Staff keeps what support staff have set for single keys.
+type Staff interface {
+	keys.Overrides
+	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
+	Receive(from string, packet []byte)
+	// Run is called whenever the counter starts, and ctx ends when that stops.
+	Run(ctx context.Context)
+	// Ready reports whether a node that starts has the overrides.
+	Ready() bool
+}
+
+// Keys is the key limits of one node.
+type Keys struct {
+	deps    Deps
+	service keys.Service
+	tally   keys.Tally
+	staff   Staff // may be nil
+	network atomic.Pointer[Network]
+	running atomic.Pointer[run] // nil while nothing runs; written under mu
+	wg      sync.WaitGroup
+	disk    disk
+
+	mu       sync.Mutex // guards the rest
+	setting  Setting
+	secret   secret
+	wantedAt int64 // when this node or a member was last known to have limits
+	served   bool  // the node has been ready, and stays so
+	leaving  bool
+	closed   bool
+	troubles troubles
+}
+
+// New returns key limits that do nothing until Follow.
+func New(deps Deps) *Keys { return &Keys{deps: deps, disk: disk{deps: deps}} }
+
+// Attach adds the overrides. Call it before Follow and Connect.
+func (k *Keys) Attach(s Staff) { k.staff = s }
+
+// Connect gives the way to the other nodes.
+func (k *Keys) Connect(n Network) {
+	k.network.Store(&n)
+	n.OnExpress(k.receive)
+}
+
+// Service returns what the doors ask.
+func (k *Keys) Service() *keys.Service { return &k.service }
+
+// InUse reports whether the counter runs.
+func (k *Keys) InUse() bool { return k.running.Load() != nil }
+
+// Members returns the roster, which the caller must not change.
+func (k *Keys) Members() []string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.setting.Members
+}
+
+// Secret returns the secret of the hash, and whether the members have had their say on it. Even then
+// it changes if the node meets an older one, as when two clusters merge.
+func (k *Keys) Secret() (s keys.Secret, settled bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.secret.Value, k.secret.settled()
+}
+
+// Follow puts a setting in force. The first one with limits reads the saved counts.
+func (k *Keys) Follow(s Setting) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	before := k.setting
+	if k.setting = s; len(before.Limits) > 0 {
+		k.wantedAt = k.deps.Now()
+	}
+	// Limits that come to a running cluster must not make all its nodes unready at once.
+	k.served = k.served || len(s.Limits) == 0 && slices.Contains(s.Members, k.deps.Name)
+	switch r := k.running.Load(); {
+	case s.Members == nil:
+	case r != nil:
+		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); core.SetMembers(now, s.Members) })
+	case len(s.Limits) > 0:
+		k.startLocked()
+	}
+	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar {
+		k.publishLocked()
+	}
+}
+
+// publishLocked gives the doors the limits.
+func (k *Keys) publishLocked() {
+	days, _ := k.setting.Calendar.Load() // the epoch was validated
+	s := keys.Setting{Secret: k.secret.Value, Calendar: days, Wall: time.Now, Tally: &k.tally}
+	switch r := k.running.Load(); {
+	case len(k.setting.Limits) == 0:
+		k.service.Set(nil)
+		return
+	case r == nil || k.setting.Members == nil: // a counter without members refuses
+		s.Counter = keys.NewCounter(keys.Config{Name: k.deps.Name, Now: k.deps.Now})
+	default:
+		s.Counter = r.counter
+	}
+	if k.staff != nil {
+		s.Overrides = k.staff
+	}
+	k.service.Set(keys.NewLimits(k.setting.Limits, s))
+}
+
+var buffers = sync.Pool{New: func() any { return new([1 + MaxPacket]byte) }}
+
+// Send sends a datagram of at most MaxPacket bytes, which may be lost or repeated. It does not keep
+// the bytes.
+func (k *Keys) Send(peer string, channel Channel, packet []byte) {
+	if n := k.network.Load(); n != nil {
+		b := buffers.Get().(*[1 + MaxPacket]byte)
+		(*n).SendExpress(peer, append(append(b[:0], byte(channel)), packet...))
+		buffers.Put(b)
+	}
+}
+
+func (k *Keys) receive(from string, packet []byte) {
+	if len(packet) == 0 {
+		return
+	}
+	switch channel, r := Channel(packet[0]), k.running.Load(); {
+	case channel == secrets:
+		k.receiveNote(from, packet[1:])
+	case r == nil:
+	case channel == counts:
+		r.counter.Receive(from, packet[1:])
+	case channel == Overrides && k.staff != nil:
+		k.staff.Receive(from, packet[1:])
+	}
+}
+
+// Unready says what a node that starts still waits for, or is empty.
+func (k *Keys) Unready() string {
+	k.mu.Lock()
+	r, served, settled := k.running.Load(), k.served, k.secret.settled()
+	k.mu.Unlock()
+	if r == nil || served {
+		return ""
+	}
+	var counted bool
+	r.counter.With(func(core *homes.Core, _ int64) { counted = core.Ready() })
+	switch {
+	case !settled || !counted:
+		return "starting: taking over its part of the keys' counts from the other nodes"
+	case k.staff != nil && !k.staff.Ready():
+		return "starting: fetching the overrides of keys from the other nodes"
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.served = slices.Contains(k.setting.Members, k.deps.Name)
+	return ""
+}

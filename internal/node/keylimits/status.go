@@ -1,0 +1,3 @@
+package keylimits
+
+type troubles struct{}

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/node/keylimits"
+	"github.com/subak-io/subak/internal/node/loop"
+)
+
+// keysSource is all that the setting of key limits follows from.
+type keysSource struct {
+	doc             *epoch.Document
+	adopted, active ledger.EpochID
+	provisional     bool
+	tuning          homes.Tuning
+}
+
+func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
+	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Now}
+	if len(secrets.Keys) > 0 {
+		deps.GossipKey = secrets.Keys[0]
+	}
+	return keylimits.New(deps)
+}
+
+// Keys returns the key limits, for a program that embeds the node.
+func (n *Node) Keys() *keys.Service { return n.keys.Service() }
+
+// followKeys passes a new epoch or tuning on. Limits apply as soon as this node has adopted them,
+// which a canary does alone. A new roster applies only once it is in force: until then it may
+// be abandoned. Loop only, or before it runs.
+func (n *Node) followKeys(t loop.Turn) {
+	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait}}
+	if from == n.keysFrom {
+		return
+	}
+	n.keysFrom = from
+	s := keylimits.Setting{Limits: from.doc.KeyLimits, Calendar: from.doc.Calendar, Members: n.keys.Members(), Tuning: from.tuning}
+	if from.provisional || from.active == from.adopted {
+		s.Members = nil
+	}
+	if !from.provisional && s.Members == nil {
+		for _, node := range from.doc.Nodes {
+			s.Members = append(s.Members, node.Name)
+		}
+	}
+	n.keys.Follow(s)
+}
