@@ -75,6 +75,10 @@ type undecided struct {
 // judge compares a row's digest with this node's copies of the rows that it lists.
 // It returns false if one is missing.
 func (a *Tracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
+	if len(a.shares.Budgets()) == 0 { // a cluster with only key limits allocates nothing
+		a.trailOf(r.Node).agreed = now
+		return true
+	}
 	live := a.shares.Budgets()[0].View.Live // as of the last pass
 	for i, m := range a.node.Epoch.Roster {
 		if m.ID == r.Node || !live[i] || int(m.ID) >= len(r.Heard) {

@@ -128,7 +128,7 @@ func (s *Set) hearTurns(now int64) {
 		for r := (varint.Reader{Rest: part}); len(r.Rest) > 0; {
 			index, ticket := r.Uint(uint64(len(s.budgets)-1)), r.Uint(ticketMax)
 			to := life{int(r.Uint(uint64(len(s.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
-			if r.Failed {
+			if r.Failed || len(s.budgets) == 0 {
 				s.node.CountDrop("turns-malformed")
 				break
 			}
