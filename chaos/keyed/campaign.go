@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keys/count"
 	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
 const (
@@ -138,7 +139,7 @@ func (r *run) judge(k *key, asked time.Duration, cost int64, v homes.Verdict) {
 		sum += a.cost
 	}
 	if r.Admitted++; sum > k.Rule.Limit && r.Err == nil {
-		r.Err = fmt.Errorf("at %v, %d passed under %+v: %v", r.Now, sum, k.Rule, k.admitted)
+		r.Err = fmt.Errorf("at %v, %d had passed under %+v", r.Now, sum, k.Rule)
 	}
 }
 
@@ -221,13 +222,13 @@ func (r *run) changeRoster() {
 	if len(stay) == 0 || !slices.Equal(r.former, r.roster) {
 		return
 	}
-	r.note("the roster is %v", Names(next))
+	r.note("the roster is %v", keynet.Names(next))
 	first := r.Rand.Perm(len(r.roster))[:len(r.roster)/2+1]
 	for _, n := range r.Nodes {
 		if slices.Contains(first, slices.Index(r.roster, n)) {
-			n.SetMembers(Names(next))
+			n.SetMembers(keynet.Names(next))
 		} else {
-			r.After(r.upTo(time.Second), func() { n.SetMembers(Names(r.roster)) })
+			r.After(r.upTo(time.Second), func() { n.SetMembers(keynet.Names(r.roster)) })
 		}
 	}
 	r.roster, r.rosterAt = next, r.Now

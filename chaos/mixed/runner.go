@@ -19,6 +19,8 @@ type Runner struct{}
 type seen struct {
 	Served             int64 `must:"service returned"`
 	AllowanceSpent     int64 `must:"an allowance was spent, and not exceeded"`
+	StrictKeyHeld      int64 `must:"a strict key was refused at its limit, and a new one served after the faults"`
+	KeysForgotten      int64 `may:"excused: a majority lost its memory of a strict key"`
 	RivalsRan          int64 `must:"excused: lineages that were cut off from each other had a limit each"`
 	ExcessByRivals     int64 `may:"excused: such lineages exceeded an allowance together"`
 	ExcessByLostMemory int64 `may:"excused: an allowance was exceeded by counts that no survivor knew"`
@@ -70,6 +72,7 @@ func play(seed uint64, faults int, log func(string)) *world {
 	}
 	if w.Violation == nil {
 		w.heal()
+		w.checkKeysServe()
 	}
 	w.countExcess()
 	return w

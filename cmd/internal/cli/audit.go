@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -25,7 +26,7 @@ func (p *program) auditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit [FILE...]",
 		Short: "Measure what a client gains by tricks against a configuration",
-		Long: `Play ten strategies against each class of a configuration, on simulated nodes.
+		Long: `Play ten strategies against each class and key limit, on simulated nodes.
 Print what a client gets with and without each trick, and the setting that removes
 the gain. Exit with 1 if a gain is above --max-gain. No running cluster is needed
 or touched.`,
@@ -76,7 +77,7 @@ func (r auditResult) page() *page {
 	for _, s := range r.Surveys {
 		page.line("  %s: a false cost pays in %d of %d random cases, with %d tries each.", s.Scheme, s.Profitable, s.Cases, s.Lies)
 	}
-	for _, c := range r.Classes {
+	for _, c := range slices.Concat(r.Classes, r.KeyLimits) {
 		rows = nil
 		for _, l := range c.Lines {
 			verdict, setting := "ok", ""
@@ -87,7 +88,11 @@ func (r auditResult) page() *page {
 			}
 			rows = append(rows, []string{l.Strategy, rate(l.Without, c.Unit), rate(l.With, c.Unit), fmt.Sprintf("%.2f", l.Gain), verdict, setting})
 		}
-		page.line("\nBudget %s, class %s", c.Budget, c.Class)
+		if c.Budget == "" {
+			page.line("\nKey limit %s", c.Class)
+		} else {
+			page.line("\nBudget %s, class %s", c.Budget, c.Class)
+		}
 		page.table("  ", []string{"STRATEGY", "WITHOUT", "WITH", "GAIN", "RESULT", "SETTING AGAINST IT"}, rows)
 		page.each("  ", c.Notes)
 	}

@@ -23,7 +23,7 @@ type council struct {
 	counts  *count.Counts
 	whole   bool
 	wholeIn former   // the last roster under which it was
-	formers []former // that one and those since, unless it is whole
+	formers []former // that one and those since, or all since its start; none while it is whole
 	current former
 	since   int64 // of the roster
 	lacking int64 // it had no room for a count that ends then
@@ -46,7 +46,7 @@ type telling struct {
 }
 
 func (c *council) newRoster() {
-	if c.wholeIn.hash != 0 {
+	if len(c.current.names) > 0 {
 		c.formers = append(c.formers, c.current)
 	}
 	c.current, c.whole, c.since = former{c.roster, c.members}, false, c.now
@@ -65,12 +65,15 @@ func (c *council) weight() wire.Weight {
 	}
 	for _, f := range c.formers {
 		//mutant:whole-vote/roster set false
-		if c.among(f.names, func(p *peer) bool { return p.member }) < blocking(len(f.names)) {
+		if c.among(f.names, func(p *peer) bool { return p.member && (p != c.self || c.remembers()) }) < blocking(len(f.names)) {
 			return wire.NoWeight // even all members together may lack a count
 		}
 	}
 	return wire.Plain
 }
+
+// remembers reports whether this life has ever had the counts of the majorities before it.
+func (c *council) remembers() bool { return c.wholeIn.hash != 0 }
 
 func (c *council) among(names []string, is func(*peer) bool) (n int) {
 	for _, name := range names {
@@ -85,8 +88,8 @@ func (c *council) hasTold(p *peer) bool { return p.hello.Told && p.hello.Roster 
 
 // update makes this node whole once it has been told enough.
 func (c *council) update() {
-	//mutant:whole-vote set true at 2
-	if !c.whole && (c.succeeds() || c.recovers() || c.heardAll() || c.waitedOut()) {
+	//mutant:whole-vote set true at 3
+	if !c.whole && len(c.members) > 0 && (c.succeeds() || c.recovers() || c.heardAll() || c.waitedOut()) {
 		c.whole, c.wholeIn, c.formers = true, c.current, nil
 	}
 }
@@ -96,7 +99,7 @@ func (c *council) succeeds() bool {
 	for i, f := range c.formers {
 		knows := func(p *peer) bool {
 			was := p.hello.ToldRoster
-			return p == c.self || c.hasTold(p) &&
+			return p == c.self && c.remembers() || c.hasTold(p) &&
 				(i > 0 || was == c.roster || slices.ContainsFunc(c.formers, func(f former) bool { return f.hash == was }))
 		}
 		if c.among(f.names, knows) < blocking(len(f.names)) {

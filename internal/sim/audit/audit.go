@@ -29,11 +29,13 @@ type Options struct {
 
 // Report is the result of an audit.
 type Report struct {
-	Seed    uint64   `json:"seed"`
-	MaxGain float64  `json:"max_gain"`
-	Over    int      `json:"over"` // the number of lines above MaxGain
-	Classes []Class  `json:"classes"`
-	Skipped []string `json:"skipped,omitempty"`
+	Seed    uint64  `json:"seed"`
+	MaxGain float64 `json:"max_gain"`
+	Over    int     `json:"over"` // the number of lines above MaxGain
+	Classes []Class `json:"classes"`
+	// KeyLimits have the limit's name as Class, and no Budget.
+	KeyLimits []Class  `json:"key_limits,omitempty"`
+	Skipped   []string `json:"skipped,omitempty"`
 }
 
 // Class is the result for one class.
@@ -58,7 +60,7 @@ type Line struct {
 	GainAfter *float64 `json:"gain_after,omitempty"`
 }
 
-// Run audits every class of a checked configuration.
+// Run audits every class and key limit of a checked configuration.
 func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 	r := &Report{Seed: o.Seed, MaxGain: o.MaxGain}
 	var games []*game
@@ -80,14 +82,27 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (*Report, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", c.Budget, c.Class, err)
 		}
+		r.Classes = append(r.Classes, c)
+	}
+	for _, l := range cfg.KeyPolicy() {
+		if len(l.Default.Amounts) == 0 {
+			r.Skipped = append(r.Skipped, fmt.Sprintf("key limit %s: its limit is %v", l.Name, l.Default))
+			continue
+		}
+		c, err := newKeyGame(cfg, l, o.Seed).audit(ctx, o.MaxGain)
+		if err != nil {
+			return nil, err
+		}
+		r.KeyLimits = append(r.KeyLimits, c)
+	}
+	for _, c := range slices.Concat(r.Classes, r.KeyLimits) {
 		for _, l := range c.Lines {
 			if l.Over {
 				r.Over++
 			}
 		}
-		r.Classes = append(r.Classes, c)
 	}
-	if len(r.Classes) == 0 {
+	if len(r.Classes)+len(r.KeyLimits) == 0 {
 		return nil, fmt.Errorf("no class can be audited: %s", strings.Join(r.Skipped, "; "))
 	}
 	return r, nil

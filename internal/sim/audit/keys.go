@@ -1,0 +1,217 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	keypolicy "github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/sim/keynet"
+)
+
+const (
+	keyPeriods = 20
+	// A longer period is played as this one, and a higher limit in this many batches.
+	keyPeriodMost = 5 * time.Second
+	keyBatches    = 50
+	keySlots      = 64
+)
+
+// keyGame is one player against one key limit. Keys do not compete, so it needs no rivals.
+type keyGame struct {
+	limit  keypolicy.Limit
+	open   bool // a client can choose what the doors read
+	nodes  int
+	wait   time.Duration
+	seed   uint64
+	played map[behavior]float64 // strategies share their honest rounds
+}
+
+func newKeyGame(cfg *config.Config, l keypolicy.Limit, seed uint64) keyGame {
+	g := keyGame{limit: l, nodes: 3, wait: cfg.Node.KeyWait, seed: seed}
+	if !cfg.Nodes.Auto() {
+		g.nodes = min(g.nodes, len(cfg.Nodes))
+	}
+	byAddress := !slices.ContainsFunc(l.Per, func(s keypolicy.Source) bool { return s.From != keypolicy.Client })
+	for _, d := range cfg.Listeners {
+		if len(d.TrustedPeers) == 0 && !d.Listen.Addr().IsLoopback() {
+			g.open = g.open || !byAddress || d.TrustedHops > 0
+		}
+	}
+	return g
+}
+
+var keyRemedies = []struct {
+	setting string
+	apply   func(*keyGame)
+}{
+	{"trusted_peers, behind a proxy that authenticates", func(g *keyGame) { g.open = false }},
+	{"no burst above the limit", func(g *keyGame) { g.limit.Burst = min(g.limit.Burst, g.limit.Default.Amounts[0].Units) }},
+	{"strict: true", func(g *keyGame) { g.limit.Strict = true }},
+}
+
+func (g keyGame) audit(ctx context.Context, maxGain float64) (Class, error) {
+	c := Class{Class: g.limit.Name, Unit: cmp.Or(g.limit.Unit, string(config.Requests))}
+	c.Notes = append(c.Notes, fmt.Sprintf("The audit plays %v.", g.limit.Default.Amounts[0]))
+	if !g.open && g.limit.Secret() {
+		c.Notes = append(c.Notes, "The audit assumes that your proxy authenticates clients and sets their key.")
+	}
+	g.played = map[behavior]float64{}
+	for _, s := range strategies {
+		if err := ctx.Err(); err != nil {
+			return c, err
+		}
+		l := g.compare(s)
+		l.Over = l.Gain > maxGain
+		for _, r := range keyRemedies {
+			if changed := g; l.Over && l.GainAfter == nil {
+				r.apply(&changed)
+				changed.played = map[behavior]float64{}
+				if after := changed.compare(s).Gain; after <= maxGain {
+					l.Setting, l.GainAfter = r.setting, &after
+				}
+			}
+		}
+		c.Lines = append(c.Lines, l)
+	}
+	return c, nil
+}
+
+func (g keyGame) compare(s strategy) Line {
+	l := Line{Strategy: s.name, Without: g.play(s.honest)}
+	for _, trick := range s.tricks {
+		l.With = max(l.With, g.play(trick))
+	}
+	l.Gain = math.Round(100*l.With/max(l.Without, math.SmallestNonzeroFloat32)) / 100
+	return l
+}
+
+// keyPlayer is one round.
+type keyPlayer struct {
+	behavior
+	keyGame
+	world   *keynet.World
+	entry   *keys.Entry
+	plan    string
+	key     int
+	cost    int64
+	period  time.Duration
+	from    time.Duration // when the measurement begins
+	work    int64
+	shorter float64 // than the written period
+}
+
+// play returns the useful work that was admitted, in units/s.
+func (g keyGame) play(b behavior) float64 {
+	b.listed = false
+	if rate, ok := g.played[b]; ok {
+		return rate
+	}
+	p := &keyPlayer{behavior: b, keyGame: g, world: keynet.NewWorld(g.seed, g.nodes)}
+	p.prepare()
+	w, amount := p.world, p.entry.Default.Amounts[0]
+	warm := 2 + min(g.limit.Burst/amount.Units, savingBeats) // periods in which an honest player uses its burst up
+	n := int(keyPeriods+warm) * overload * max(b.inflates, 1) * int(amount.Units/p.cost)
+	length := time.Duration(keyPeriods+warm) * p.period
+	gap := length / time.Duration(n)
+	for i := range n {
+		at := time.Duration(i)*gap + time.Duration(w.Rand.Int64N(int64(gap)+1))
+		if edge := at.Round(p.period); b.edges {
+			at = edge + (at-edge)/10
+		}
+		w.After(at, p.send)
+	}
+	p.from = w.Now + time.Duration(warm)*p.period
+	w.Run(length)
+	g.played[b] = float64(p.work) / (keyPeriods * p.period.Seconds() * p.shorter)
+	return g.played[b]
+}
+
+// prepare starts the nodes, and cuts the limit down to the one amount that is played.
+func (p *keyPlayer) prepare() {
+	l, written := p.limit, p.limit.Default.Amounts[0]
+	period := written.Period
+	if written.Calendar != "" {
+		period = map[string]time.Duration{"day": 24 * time.Hour, "month": 30 * 24 * time.Hour}[string(written.Calendar)]
+	}
+	p.period, p.cost = min(period, keyPeriodMost), max(1, written.Units/keyBatches)
+	p.shorter = float64(period) / float64(p.period)
+	played := func(units int64) keypolicy.Allowed {
+		return keypolicy.Allowed{Amounts: []keypolicy.Amount{{Units: units, Period: p.period}}}
+	}
+	best := written.Units
+	for _, plan := range l.Plans {
+		units := 10 * written.Units // as good as unlimited for this player
+		for _, a := range plan.Amounts {
+			if a.Period == written.Period && a.Calendar == written.Calendar {
+				units = a.Units
+			}
+		}
+		if !plan.Blocked {
+			best = max(best, units)
+		}
+	}
+	l.Default, l.Keys, l.Plans = played(written.Units), nil, map[string]keypolicy.Allowed{"best": played(best)}
+	if p.urgent && p.open {
+		p.plan = "best"
+	}
+	p.entry = keys.NewLimits([]keypolicy.Limit{l}, keys.Setting{}).Entries[0]
+	w := p.world
+	w.Slots, w.Tuning.Wait = keySlots, p.wait
+	w.Delay = func(_, _ *keynet.Node) time.Duration { return 15 * time.Millisecond }
+	for _, n := range w.Nodes {
+		n.Start()
+	}
+	w.Run(3 * time.Second)
+}
+
+func (p *keyPlayer) send() {
+	w := p.world
+	paused := p.pauses && int(w.Now/(5*p.period))%2 == 1
+	if paused && !p.pretends || p.saves && w.Now < p.from {
+		return
+	}
+	if p.keys > 0 {
+		p.key = w.Rand.IntN(p.keys)
+	}
+	node := w.Nodes[0]
+	if p.hops {
+		node = w.Nodes[int(3*w.Now/p.period)%len(w.Nodes)]
+	} else if p.spreads {
+		node = w.Nodes[w.Rand.IntN(len(w.Nodes))]
+	}
+	p.attempt(node, !paused, p.repeats)
+}
+
+func (p *keyPlayer) attempt(node *keynet.Node, useful bool, repeats int) {
+	w, key := p.world, 0
+	if p.open {
+		key = p.key
+	}
+	claims, _ := p.entry.Claims(nil, p.entry.Hash(fmt.Append(nil, key)), p.plan, p.cost)
+	r := claims[0].Request
+	r.ID = r.ID/(table.Slots/keySlots) | 1
+	node.Request(r, func(v homes.Verdict, _ bool) {
+		switch work := p.cost; {
+		case v.OK:
+			if p.pads && p.limit.CostOf != "" { // the answer shows the true cost
+				work *= padding
+				node.Correct(homes.Request{ID: r.ID, Rule: r.Rule, Cost: work - p.cost}, v.Tag)
+			}
+			if useful && w.Now >= p.from {
+				p.work += work
+			}
+		case p.fresh:
+			p.key++
+		case repeats > 0:
+			w.After(p.period/100, func() { p.attempt(node, useful, repeats-1) })
+		}
+	})
+}
