@@ -68,6 +68,6 @@ func (k *checker) change(roster []Node) {
 	}
 	if k.OK() {
 		k.warnCalendar()
-		k.idle((*idler).budgets)
+		k.idle((*idler).budgets, (*idler).keyLimits)
 	}
 }

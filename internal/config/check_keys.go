@@ -184,10 +184,7 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 
 // kind checks that burst and window have amounts to work on. Days and months always follow the calendar.
 func (k keyChecker) kind(path string, p *policy.Limit) {
-	periods := 0 // the most that one key has
-	for _, allowed := range p.All() {
-		periods = max(periods, len(slices.DeleteFunc(slices.Clone(allowed.Amounts), func(a policy.Amount) bool { return a.Period == 0 })))
-	}
+	periods := periodsOf(p)
 	const calendarFix = "write an amount such as 100/min, or 24h in place of day"
 	if k.Given(path + ".burst") {
 		between(k.Report, path+".burst", p.Burst, 1, policy.MaxUnits, "write how many may pass at once, such as 20, or remove it")

@@ -33,5 +33,10 @@ func (Amount) Doubt(text string) string { return doubt(text) }
 // Doubt implements [strict.Doubter].
 func (Portion) Doubt(text string) string { return doubt(text) }
 
+// Doubt implements [strict.Doubter]. A key's limit takes a month as it takes a minute.
+func (KeyAmount) Doubt(text string) string {
+	return strings.NewReplacer("allowances: [", "", "/month]", "/month").Replace(doubt(text))
+}
+
 // Doubt implements [strict.Doubter].
 func (Allowance) Doubt(text string) string { return doubt(text) }

@@ -11,6 +11,6 @@ type Faults = strict.Faults
 // newReport begins a report about the file main.
 func newReport(main string) *strict.Report {
 	r := strict.New(main, "start from the output of subak config example")
-	r.Public = withoutKey
+	r.Public, r.Instead = withoutKey, "; for many keys, use plans or subak key set"
 	return r
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/keys/policy"
 )
 
 const day = 24 * time.Hour
@@ -39,7 +41,7 @@ func (d *idler) budgets() {
 			d.tenantBounds(s, b)
 		}
 	}
-	if len(d.c.Budgets) > 0 && !d.c.anyClass(func(t *Tenants) bool { return t.Fair }) {
+	if !d.c.keepsBudgets && !d.c.anyClass(func(t *Tenants) bool { return t.Fair }) {
 		d.windows()
 	}
 }
@@ -50,10 +52,15 @@ func (d *idler) windows() {
 	for _, b := range d.c.Budgets {
 		all = append(all, b.Allowances...)
 	}
+	for _, per := range []calendar.Period{calendar.Day, calendar.Month} {
+		if d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar == per }) {
+			all = append(all, Allowance{Allowance: epoch.Allowance{Per: per}})
+		}
+	}
 	if len(all) == 0 {
-		d.unused("cluster", d.c.Cluster, "without allowances or a fair class: a limit such as 1000/day is a rate, and knows no midnight", "time_zone", "first_day")
+		d.unused("cluster", d.c.Cluster, "without allowances, a fair class or a key limit per day or month: a budget's limit such as 1000/day is a rate, and knows no midnight", "time_zone", "first_day")
 	} else if !slices.ContainsFunc(all, func(a Allowance) bool { return a.Per == calendar.Month }) {
-		d.unused("cluster", d.c.Cluster, "without a monthly allowance or a fair class", "first_day")
+		d.unused("cluster", d.c.Cluster, "without a monthly allowance, a monthly key limit or a fair class", "first_day")
 	}
 }
 
@@ -108,7 +115,7 @@ func (d *idler) reachable(path string, own []Allowance, limit Limit, burst time.
 
 // spread is for a limit that was probably meant as an allowance.
 func (d *idler) spread(path string, l Limit) {
-	d.say(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour))
+	d.say(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour, 1))
 }
 
 // tenantSection is a tenants field of the file, and the classes that it applies to.

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/internal/keys/policy"
 )
 
 // way is one way in which a door charges a class.
@@ -45,6 +47,8 @@ func (c *Config) ways() (all []way) {
 		}
 		if l.OnUnknown == ToDefault {
 			add(l.Default, path+".tenant", l.Tenant, l.Charges, l.Egress)
+		} else if l.OnUnknown == Allow && len(c.KeyLimits) > 0 {
+			add(Target{}, path+".tenant", l.Tenant, nil, nil)
 		}
 		for j, r := range l.Rules {
 			source, charges := path+".tenant", l.Charges
@@ -173,9 +177,10 @@ func clientName(ip netip.Addr) string {
 // sources finds the fields that identify tenants for classes that do not ask.
 func (d *idler) sources(ways []way, tenants map[Target]*Tenants) {
 	read, readIfFair := map[string]bool{}, map[string]bool{}
+	byKeyLimit := slices.ContainsFunc(d.c.KeyPolicy(), func(l policy.Limit) bool { return reads(&l, policy.Tenant) })
 	for _, w := range ways {
 		t := tenants[w.Target]
-		read[w.source] = read[w.source] || t != nil
+		read[w.source] = read[w.source] || t != nil || byKeyLimit
 		for _, path := range w.fairOnly {
 			readIfFair[path] = readIfFair[path] || t != nil && t.Fair
 		}
@@ -187,7 +192,7 @@ func (d *idler) sources(ways []way, tenants map[Target]*Tenants) {
 	}
 	for _, path := range slices.Sorted(maps.Keys(read)) {
 		if path != "" && !read[path] && d.c.AccessLog.Requests == "none" { // the log shows tenants too
-			d.say(path, "limits no tenant: no class that these requests pay has a tenants field; add one to the budget, such as tenants: {each: 10/s}")
+			d.say(path, "limits no tenant: no class that these requests pay has a tenants field; add tenants: {fair: true} to the budget, or a key limit with per: {tenant: true}")
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(readIfFair)) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/keys/policy"
 )
 
 // Summary is what a configuration amounts to, for people and JSON. Rates are
@@ -15,6 +16,7 @@ type Summary struct {
 	Auto      bool              `json:"auto,omitempty"` // nodes: auto; Nodes has one entry for all
 	Budgets   []BudgetSummary   `json:"budgets"`
 	Listeners []ListenerSummary `json:"listeners"`
+	KeyLimits []KeyLimitSummary `json:"key_limits,omitempty"`
 
 	WithoutMajority WithoutMajority `json:"without_majority,omitempty"` // empty for a list that refuses
 	Calendar        string          `json:"calendar,omitempty"`         // in words; empty if nothing is counted by it
@@ -73,7 +75,8 @@ func (c *Config) Summary() *Summary {
 		s.Budgets = append(s.Budgets, c.Budgets[i].summary(&spec))
 		s.Budgets[i].Details = c.budgetDetails(i)
 	}
-	if c.countAllowances() > 0 || c.anyClass(func(t *Tenants) bool { return t.Fair }) {
+	s.KeyLimits = c.keySummaries()
+	if c.countAllowances() > 0 || c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" }) || c.anyClass(func(t *Tenants) bool { return t.Fair }) {
 		s.Calendar = c.Cluster.calendarWords()
 	}
 	for i := range c.Listeners {
@@ -82,6 +85,11 @@ func (c *Config) Summary() *Summary {
 	}
 	for i := range c.Envoy {
 		s.Listeners = append(s.Listeners, c.Envoy[i].summary())
+	}
+	for i, door := range s.Listeners {
+		if door.Unknown == string(Allow) && len(c.KeyLimits) > 0 {
+			s.Listeners[i].Unknown = "only the key limits apply"
+		}
 	}
 	return s
 }

@@ -26,7 +26,8 @@ func amountWords(n float64, unit Unit) string {
 	return humanize.Commaf(n) + " " + noun
 }
 
-func rateWords(a Amount, period time.Duration) string {
+// rateWords writes a multiple of a rate.
+func rateWords(a Amount, period time.Duration, times int) string {
 	period = max(period, time.Second)
 	n := units(a.Rate) * period.Seconds()
 	// The rate was rounded down to a millionth per second.
@@ -34,10 +35,10 @@ func rateWords(a Amount, period time.Duration) string {
 		n = whole
 	}
 	per := map[time.Duration]string{time.Second: "a second", time.Minute: "a minute", time.Hour: "an hour", day: "a day"}[period]
-	return amountWords(math.Round(n*1e6)/1e6, a.Unit) + " " + cmp.Or(per, "in "+period.String())
+	return amountWords(math.Round(n*float64(times)*1e6)/1e6, a.Unit) + " " + cmp.Or(per, "in "+period.String())
 }
 
-func (l Limit) words() string { return rateWords(l.Amount, l.Period) }
+func (l Limit) words() string { return rateWords(l.Amount, l.Period, 1) }
 
 func allowanceWords(list []Allowance) (words []string) {
 	for _, a := range list {
@@ -62,7 +63,7 @@ func (c *Config) budgetDetails(i int) (lines []string) {
 		if t == nil {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf("tenants of %s: %s", class.Name, t.words()))
+		lines = append(lines, fmt.Sprintf("tenants of %s: %s", class.Name, c.tenantsWords(t)))
 		for n, named := range t.Named[:min(len(t.Named), listedMost)] {
 			name, _ := c.references.Written(fmt.Sprintf("budgets[%d].classes[%d].tenants.named[%d].name", i, j, n))
 			lines = append(lines, fmt.Sprintf("  %q: %s", cmp.Or(name, named.Name), named.words()))
@@ -74,13 +75,13 @@ func (c *Config) budgetDetails(i int) (lines []string) {
 	return lines
 }
 
-func (t *Tenants) words() string {
+func (c *Config) tenantsWords(t *Tenants) string {
 	var parts []string
 	if t.Fair {
 		parts = append(parts, "share by weight")
 	}
 	if t.Each.IsRate {
-		parts = append(parts, "each gets at most "+rateWords(t.Each.Amount, t.Each.Period)+" at each node")
+		parts = append(parts, "each gets at most "+rateWords(t.Each.Amount, t.Each.Period, 1)+" at each node"+c.eachOverAll(t.Each))
 	} else if t.Each.Percent > 0 {
 		parts = append(parts, fmt.Sprintf("each gets at most %v of the class", t.Each.Percent))
 	}

@@ -84,7 +84,7 @@ type Cluster struct {
 	// files. Default empty: nothing is saved. A restarted node then only borrows until a
 	// majority confirms it, and a restart of all nodes at once is a first start.
 	DataDir string `yaml:"data_dir"`
-	// TimeZone is where the days and months of allowances and usage begin at midnight, such as
+	// TimeZone is where the days and months of allowances, key limits and usage begin at midnight, such as
 	// Europe/Berlin. It changes as budgets do, and has no flag and no variable. Default UTC.
 	TimeZone string `yaml:"time_zone" default:"UTC" flag:"-"`
 	// FirstDay is the day on which those months begin, 1 to 31. A month without that day begins

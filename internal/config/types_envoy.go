@@ -15,8 +15,8 @@ type Envoy struct {
 	// Shadow decides and counts and answers OK to everything. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
 	// OnUnknown is what happens to descriptors of a domain that is not listed
-	// or that no rule matches: default (the class below), deny, or allow without
-	// any limit. Default default.
+	// or that no rule matches: default (the class below), deny, or allow under
+	// the key limits alone. Default default; allow without budgets.
 	OnUnknown OnUnknown `yaml:"on_unknown" default:"default"`
 	// Default is where such descriptors go. Required unless on_unknown is deny
 	// or allow.

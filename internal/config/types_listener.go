@@ -70,13 +70,13 @@ type Listener struct {
 	// false.
 	Debug bool `yaml:"debug" default:"false"`
 	// OnUnknown is what happens when no rule matches: default (the class
-	// below), deny, or allow without any limit. Default default.
+	// below), deny, or allow under the key limits alone. Default default; allow without budgets.
 	OnUnknown OnUnknown `yaml:"on_unknown" default:"default"`
 	// Budget is the budget of default and of every rule that names none. If it has
 	// one class, the listener needs neither default nor rules. Default none.
 	Budget string `yaml:"budget,omitempty"`
 	// Default is where requests go that match no rule. Required unless
-	// on_unknown is deny or allow, or the listener's budget has only one class.
+	// on_unknown is deny or allow, the listener's budget has only one class, or there are no budgets.
 	Default Target `yaml:"default,omitempty"`
 	// Rules are tried in order; the first match decides. Default none.
 	Rules []ClassRule `yaml:"rules"`

@@ -24,6 +24,7 @@ type Tenants struct {
 	// percentage is of what the class could get at the node, or of its base there if that is
 	// more. Over all nodes, a tenant then gets about that part of the class. A class with a
 	// reserve of 0 has no base, and needs a rate. Above 0. Required, unless the class is fair.
+	// For a limit over all nodes, use key_limits.
 	Each Portion `yaml:"each,omitzero"`
 	// Burst is how many seconds of its rate or fair part a tenant can save up, at least
 	// two requests. Under each, a new tenant has that many seconds at once. Range 10ms to 1h.

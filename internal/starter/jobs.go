@@ -24,9 +24,11 @@ type Job struct {
 // Jobs returns all jobs. The first is the default.
 func Jobs() []Job {
 	return []Job{
-		proxy("limit", "one limit in front of a service", "", ""),
-		proxy("per-client", "the same, and a limit for each client address", ", tenants: {each: {{.each}}}", "\n    tenant: {client: true}", Each),
-		proxy("fair", "one limit, shared fairly among tenants that a header names", ", tenants: {fair: true}", "\n    tenant: {header: {{.header}}}", Header),
+		proxy("limit", "one limit in front of a service", budget("")+listener, Limit),
+		proxy("per-client", "the same, and a limit for each client address", budget("")+keyLimit("per-client", "client: true")+listener, Limit, Each),
+		perKey(),
+		proxy("fair", "one limit, shared fairly among tenants that a header names",
+			budget(", tenants: {fair: true}")+listener+"\n    tenant: {header: {{.header}}}", Limit, Header),
 		beside("nginx", "nginx decides, from quotas that the node assigns", quotaDoor, "subak.conf"),
 		beside("haproxy", "HAProxy decides, from quotas that the node assigns", quotaDoor, "subak.cfg"),
 		beside("caddy", "Caddy asks the node about each request", checkDoor, "subak.caddy"),
@@ -36,19 +38,31 @@ func Jobs() []Job {
 }
 
 const (
-	listener  = "listeners:\n  - name: web\n    listen: {{.listen}}\n    budget: api"
-	quotaDoor = listener + "\n    quota: {enabled: true}"
-	checkDoor = listener + "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
-	envoyDoor = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
+	bareListener = "listeners:\n  - name: web\n    listen: {{.listen}}"
+	listener     = bareListener + "\n    budget: api"
+	quotaDoor    = listener + "\n    quota: {enabled: true}"
+	checkDoor    = listener + "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
+	envoyDoor    = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
 )
 
 func budget(more string) string { return "budgets:\n  - {name: api, limit: {{.limit}}" + more + "}\n" }
 
-// proxy is a job in which the node forwards requests itself.
-func proxy(name, about, ofBudget, ofListener string, asks ...string) Job {
+func keyLimit(name, per string) string {
+	return "key_limits:\n  - {name: " + name + ", per: {" + per + "}, limit: {{.each}}}\n"
+}
+
+func perKey() Job {
+	const header = `{{index . "` + KeyHeader + `"}}`
+	job := proxy("per-key", "a limit for each API key, over all nodes", keyLimit("per-key", "header: "+header)+bareListener, Each, KeyHeader)
+	job.command = "curl -i -H {{.sample}} {{.url}}"
+	return job
+}
+
+// proxy is a job in which the node forwards requests itself. The file ends with its listener.
+func proxy(name, about, file string, asks ...string) Job {
 	return Job{
 		Name: name, About: about, Asks: append(asks, Backend), port: 8080, public: true,
-		file:    budget(ofBudget) + listener + "\n    backends: [{url: {{.backend}}}]" + ofListener,
+		file:    file + "\n    backends: [{url: {{.backend}}}]",
 		purpose: "Send a request. Over the limit it gets 429; 502 means that your service does not answer",
 		command: "curl -i {{.url}}",
 	}
@@ -57,7 +71,7 @@ func proxy(name, about, ofBudget, ofListener string, asks ...string) Job {
 // beside is a job in which the node decides for the proxy of that name.
 func beside(name, about, door, output string) Job {
 	return Job{
-		Name: name, About: about, file: budget("") + door, port: 8081,
+		Name: name, About: about, Asks: []string{Limit}, file: budget("") + door, port: 8081,
 		purpose: "Write the proxy's side. Its first lines say how to include it",
 		command: "subak snippet " + name + " -c " + SharedFile + " > " + output,
 	}

@@ -10,16 +10,17 @@ import (
 
 // The names of the questions, which are also their flags.
 const (
-	JobName = "job"
-	Nodes   = "nodes"
-	Limit   = "limit"
-	Each    = "each"
-	Header  = "header"
-	Backend = "backend"
-	Listen  = "listen"
-	Cluster = "cluster-name"
-	Admin   = "admin-listen"
-	Gossip  = "gossip-listen"
+	JobName   = "job"
+	Nodes     = "nodes"
+	Limit     = "limit"
+	Each      = "each"
+	Header    = "header"
+	KeyHeader = "key-header"
+	Backend   = "backend"
+	Listen    = "listen"
+	Cluster   = "cluster-name"
+	Admin     = "admin-listen"
+	Gossip    = "gossip-listen"
 )
 
 // Question is one thing that a user may say.
@@ -40,7 +41,8 @@ func Questions() []Question {
 		{Nodes, "1", "How many nodes on this machine? Or list machines, such as 10.0.0.1,10.0.0.2,10.0.0.3",
 			"a number of `NODES` on this machine, or a list of machines, each as HOST or NAME=HOST", `^(nodes|node\.|gossip\.)`},
 		{Limit, "100/s", "The limit of all nodes together, such as 100/s or 600/min", "the `RATE` that all nodes together admit", `^budgets\[0\](\.limit|$)`},
-		{Each, "10/s", "The limit of each client address, at each node", "for per-client, the `RATE` of each client address at each node", `\.each$`},
+		{Each, "10/s", "The limit of each one, over all nodes, such as 10/s or 100/min", "for per-client and per-key, the `AMOUNT` of each address or key, over all nodes", `^key_limits\[0\]\.limit`},
+		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
 		{Header, "X-Tenant", "The header that names the tenant", "for fair, the `HEADER` that names the tenant", `\.tenant\b`},
 		{Backend, "http://127.0.0.1:9000", "The address of your service", "the `URL` of your service", `\.backends\b`},
 		{Listen, "", "", "`IP:PORT` at which the first node takes requests (default: port 8080, or 8081 beside a proxy, or the next free one)", `^(listeners|envoy)\[0\]`},

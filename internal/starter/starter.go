@@ -75,6 +75,9 @@ func New(o Options) (*Start, error) {
 	for _, q := range Questions() {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
 			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
+			if q.Name == Limit { // most jobs have it, so the user meant the limit of this one
+				return nil, &Mistake{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
+			}
 			return nil, &Mistake{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
 		}
 	}
@@ -178,7 +181,8 @@ func (p *plan) shared(door string) string {
 	return b.String() + p.fill(p.job.file, door) + "\n"
 }
 
-// values are what a job's templates can use: each answer as YAML, and the first node's url.
+// values are what a job's templates can use: each answer as YAML, the first node's url, and
+// a sample of a key's header for a shell.
 type values map[string]string
 
 func (p *plan) fill(text, door string) string {
@@ -188,6 +192,7 @@ func (p *plan) fill(text, door string) string {
 	}
 	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), door
 	v["url"] = word("http://" + dial(p.nodes[0].door) + "/")
+	v["sample"] = "'" + strings.ReplaceAll(p.answers.get(KeyHeader), "'", `'\''`) + ": test'"
 	var b strings.Builder
 	if err := template.Must(template.New("").Option("missingkey=error").Parse(text)).Execute(&b, v); err != nil {
 		panic(fmt.Sprintf("starter: job %s: %v", p.job.Name, err))

@@ -100,6 +100,15 @@ func TestAnAdminAddressThatOthersReachGetsAToken(t *testing.T) {
 	}
 }
 
+func TestTheJobsForEachClientAndKeyCountOverAllNodes(t *testing.T) {
+	for job, want := range map[string]string{"per-client": "client", "per-key": "header X-Api-Key"} {
+		limits := loadAll(t, Options{Answers{JobName: job, Nodes: "3", Each: "100 per minute"}, false, allFree})[0].KeyPolicy()
+		if len(limits) != 1 || limits[0].KeyWords() != want || limits[0].Default.String() != "100/min" {
+			t.Errorf("%s: got %+v", job, limits)
+		}
+	}
+}
+
 func TestAnswersStayText(t *testing.T) {
 	cfg := loadAll(t, Options{Answers{Cluster: "007", Nodes: "no=a.example,null=b.example", Limit: "600 per minute", Backend: "3000"}, false, allFree})[1]
 	if cfg.Cluster.Name != "007" || cfg.Node.Name != "null" || cfg.Listeners[0].Backends[0].URL != "http://127.0.0.1:3000" {
@@ -114,13 +123,14 @@ func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 			{Nodes: "0"}, {Nodes: "10"}, {Nodes: ""}, {Nodes: ","}, {Nodes: "auto"}, {Nodes: "a,a"}, {Nodes: "x=a,x=b"}, {Nodes: "10.0.0.1:7946"},
 			{Nodes: "10.0.0.300,b"}, {Nodes: "localhost,b"}, {Nodes: "a b=c$(d)"}, {Nodes: "$x=a,b"},
 		},
-		Limit:   {{Limit: "100"}, {Limit: ""}, {Limit: "1,000/s"}, {Limit: "1/s}\nx: {"}},
-		Each:    {{JobName: "per-client", Each: "many"}, {Each: "5/s"}},
-		Header:  {{JobName: "fair", Header: "X Tenant"}},
-		Backend: {{Backend: "ftp://x"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
-		Listen:  {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}},
-		Cluster: {{Cluster: "my shop"}},
-		Admin:   {{Listen: "8000", Admin: "8000"}},
+		Limit:     {{Limit: "100"}, {Limit: ""}, {Limit: "1,000/s"}, {Limit: "1/s}\nx: {"}, {JobName: "per-key", Limit: "5/s"}},
+		KeyHeader: {{JobName: "per-key", KeyHeader: "API key"}, {JobName: "per-key", KeyHeader: ""}, {KeyHeader: "X-Key"}},
+		Each:      {{JobName: "per-client", Each: "many"}, {Each: "5/s"}, {JobName: "per-key", Each: "5 tokens/s"}},
+		Header:    {{JobName: "fair", Header: "X Tenant"}},
+		Backend:   {{Backend: "ftp://x"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
+		Listen:    {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}},
+		Cluster:   {{Cluster: "my shop"}},
+		Admin:     {{Listen: "8000", Admin: "8000"}},
 	} {
 		for _, a := range answers {
 			_, err := New(Options{a, false, allFree})

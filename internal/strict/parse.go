@@ -50,7 +50,7 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 	}()
 	tokens := scan(plainSpaces(string(data)))
 	if at, why := tooBig(tokens); why != "" {
-		return nil, refuse(d.origin(at), why, "write it flatter and shorter; no field needs this")
+		return nil, refuse(d.origin(at), why, "write it flatter and shorter"+d.Instead)
 	}
 	if at := tooManyEmpty(tokens); at != nil {
 		return nil, refuse(d.origin(at), fmt.Sprintf("this field and more than %d others have no value", maxEmpty), "write their values or remove them")

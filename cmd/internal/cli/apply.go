@@ -47,11 +47,12 @@ func (p *program) applyCommand() *cobra.Command {
 	var trial time.Duration
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Change the nodes and budgets of a running cluster",
-		Long: `Send the nodes and budgets of a file to any node, which puts them in force in the
-whole cluster. Only the sections "nodes" and "budgets" are applied, with
-cluster.time_zone and cluster.first_day. If the file leaves out a section, that
-stays unchanged.
+		Short: "Change the nodes, budgets and key limits of a running cluster",
+		Long: `Send a file to any node, which puts it in force in the whole cluster. Only the
+sections "nodes", "budgets" and "key_limits" are applied, with cluster.time_zone
+and cluster.first_day. If the file leaves out a section, that stays unchanged.
+But a whole configuration, with "cluster", "nodes" and one of the other two,
+removes the budgets or key limits that it does not have.
 
 The command first prints the plan: the changes, and the nodes that must
 acknowledge them. Decreases take effect at once; increases wait until all those

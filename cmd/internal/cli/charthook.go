@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,10 +70,11 @@ func (c *changer) shrinkRoster(ctx context.Context, nodes []config.Node) error {
 	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusUnauthorized {
 		return &failure{exitRefused, err, "the pods use an older admin-token: wait a minute until they have the Secret, or upgrade with --no-hooks"}
 	}
-	if err != nil || len(status.Budgets) == 0 {
+	present := len(slices.DeleteFunc(status.Members, func(m api.Member) bool { return !m.Listed }))
+	if err != nil || present == 0 {
 		return err
 	}
-	switch present := len(status.Budgets[0].Cells); {
+	switch {
 	case len(nodes) >= 2*present:
 		return &failure{exitRefused, errors.New("new pods must be confirmed by a majority of the new roster"),
 			fmt.Sprintf("scale to at most %d replicas first, and further when those are ready", 2*present-1)}

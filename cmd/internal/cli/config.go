@@ -125,13 +125,20 @@ func summaryPart(p *page, s *config.Summary) {
 		p.table("  ", []string{"CLASS", ">RESERVED", ">OF LIMIT", "LEVEL1", ">LENDS", ">BORROWS"}, rows)
 		p.each("  ", b.Details)
 	}
+	for _, l := range s.KeyLimits {
+		p.line("")
+		p.line("key limit %s: %s, over all nodes", l.Name, l.Limit)
+		p.line("  for each: %s", l.Per)
+		p.line("  applies to: %s", l.Match)
+		p.each("  ", l.Details)
+	}
 	for _, l := range s.Listeners {
 		p.line("")
 		p.line("listener %s on %s: %s, %s", l.Name, l.Listen, l.Serves, count(l.Rules, "rule", "rules"))
 		p.line("  no rule matches: %s", l.Unknown)
 		p.each("  ", l.Details)
 	}
-	if len(s.Budgets)+len(s.Listeners) > 0 {
+	if len(s.Budgets)+len(s.KeyLimits)+len(s.Listeners) > 0 {
 		p.line("")
 	}
 }

@@ -48,6 +48,7 @@ It replaces no file without --force, and never a key. The jobs are:
 ` + jobList(),
 		Example: `  subak init
   subak init --nodes 3 --limit 100/s --backend localhost:3000
+  subak init --job per-key --each 100/min --nodes 3
   subak init --job per-client --each 5/s --limit 1000/s --nodes 10.0.0.1,10.0.0.2,10.0.0.3`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

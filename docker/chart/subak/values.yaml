@@ -30,7 +30,7 @@ autoscaling:
 # the StatefulSet. The chart never generates keys, so no upgrade can replace them.
 secretName: ""
 
-# Subak's configuration, as `subak config example` explains it. budgets is required.
+# Subak's configuration, as `subak config example` explains it. It needs budgets or key_limits.
 # The chart fills in the node's name, addresses and paths and, unless this is a PoP,
 # the roster and the seeds.
 #

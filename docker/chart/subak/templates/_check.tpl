@@ -8,8 +8,8 @@
 {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
   {{- fail (printf "%q cannot name a StatefulSet and its Services: set fullnameOverride to at most 52 lower-case letters, digits and dashes, a letter first" $name) }}
 {{- end }}
-{{- if not $config.budgets }}
-  {{- fail "config.budgets is empty: copy the chart's examples/gateway.yaml, edit it and pass it with --values" }}
+{{- if not (or $config.budgets $config.key_limits) }}
+  {{- fail "config.budgets is empty, and so is config.key_limits: copy the chart's examples/gateway.yaml, edit it and pass it with --values" }}
 {{- end }}
 
 {{- $once := "with config.membership.without_majority: witness a cluster starts by itself; otherwise run kubectl annotate on the pods as helm install shows" }}

@@ -173,7 +173,7 @@ that entry existed, and its scrapes must go on.
 {{/* A hash of the settings that a node reads only at its start. */}}
 {{- define "subak.restartHash" -}}
 {{- $config := include "subak.config" . | fromYaml }}
-{{- $settings := list (omit $config "nodes" "membership" "budgets" "listeners" "envoy" "log" "access_log") (omit (default dict $config.log) "level") }}
+{{- $settings := list (omit $config "nodes" "membership" "budgets" "key_limits" "listeners" "envoy" "log" "access_log") (omit (default dict $config.log) "level") }}
 {{- if has ($config.membership).without_majority (list "regroup" "witness") }}
   {{- $settings = append $settings (ternary (pick $config.membership "without_majority") $config.membership (kindIs "string" $config.nodes)) }}
 {{- end }}

@@ -1,0 +1,125 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/strict"
+)
+
+// keyLimits is about the limits themselves, so it applies to a change too.
+func (d *idler) keyLimits() {
+	for i := range d.c.KeyLimits {
+		path, l := fmt.Sprintf("key_limits[%d]", i), &d.c.KeyLimits[i]
+		p := l.policy()
+		d.keyAmounts(path+".limit", p.Default, &p)
+		for _, name := range slices.Sorted(maps.Keys(p.Plans)) {
+			d.keyAmounts(strict.Join(path+".plans.limits", name), p.Plans[name], &p)
+		}
+		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
+			d.keyAmounts(strict.Join(path+".keys", key), l.Keys[key].allowed(), &p)
+		}
+		if strings.Contains(p.Match.Path, "?") {
+			d.say(path+".match.path", "has a ?, but the query is no part of the path")
+		}
+		d.pattern(path+".match.path", p.Match.Path)
+		d.pattern(path+".match.host", p.Match.Host)
+		for _, s := range p.Per {
+			if s.From == policy.Header && slices.Contains([]string{"X-Forwarded-For", "Forwarded"}, s.Name) {
+				d.say(path+".per", "a client can put anything into %s, and so have a new key for each request; write {client: true}, and trusted_hops in the listener", s.Name)
+			}
+		}
+		if p.Shadow {
+			d.say(path+".shadow", "%s is in shadow mode: it refuses nothing", p.Name)
+		}
+		if p.Strict && len(d.c.Nodes) == 2 {
+			d.say(path+".strict", "needs a majority, so with two nodes %s refuses every key while one is down, also in a deploy; run three", p.Name)
+		}
+	}
+}
+
+// keyAmounts finds the amounts of one key that do less than they seem to.
+func (d *idler) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit) {
+	for i, a := range allowed.Amounts {
+		if a.Calendar != "" && p.Sliding {
+			d.say(path, "%s follows the calendar and does not slide; write 24h or 30d for a period that does", a.In(p.Unit))
+		}
+		// A longer window can end within a shorter one, which then sees twice its amount.
+		if j := slices.IndexFunc(allowed.Amounts, func(o policy.Amount) bool { return lengthOf(o) > lengthOf(a) && 2*o.Units <= a.Units }); j >= 0 && (i > 0 || p.Burst == 0) {
+			d.say(path, "%s is never reached: %s applies too", a.In(p.Unit), allowed.Amounts[j].In(p.Unit))
+		}
+	}
+}
+
+// lengthOf returns the period of an amount, or the usual length of its day or month.
+func lengthOf(a policy.Amount) time.Duration {
+	switch a.Calendar {
+	case calendar.Day:
+		return day
+	case calendar.Month:
+		return 30 * day
+	}
+	return a.Period
+}
+
+// anyKeyAmount reports whether a key limit, one of its plans or one of its keys has such an amount.
+func (c *Config) anyKeyAmount(is func(policy.Amount) bool) bool {
+	return slices.ContainsFunc(c.KeyPolicy(), func(l policy.Limit) bool {
+		return slices.ContainsFunc(l.All(), func(a policy.Allowed) bool { return slices.ContainsFunc(a.Amounts, is) })
+	})
+}
+
+// keyDoors compares what the key limits read with what this node's doors can know of a request.
+func (d *idler) keyDoors() {
+	if len(d.c.KeyLimits) == 0 {
+		d.unused("node", d.c.Node, "without key_limits", "key_table", "key_wait")
+		return
+	}
+	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.LastingPeriod }) {
+		d.say("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
+	}
+	for i := range d.c.KeyLimits {
+		path, p := fmt.Sprintf("key_limits[%d]", i), d.c.KeyLimits[i].policy()
+		forEnvoy := reads(&p, policy.Descriptor) || len(p.Match.Descriptor) > 0
+		switch {
+		case len(d.c.Envoy) > 0 || !d.c.standalone:
+		case forEnvoy:
+			d.say(path, "limits nothing at this node: it reads descriptors, and there is no door for Envoy")
+		case p.PlanBy.From == policy.Descriptor:
+			d.say(path+".plans.descriptor", "has no effect at this node: there is no door for Envoy")
+		}
+		for j := range d.c.Listeners {
+			if !forEnvoy {
+				d.keyListener(path, &p, &d.c.Listeners[j])
+			}
+		}
+		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(d.c.ways(), func(w way) bool { return w.source != "" }) {
+			d.say(path+".per", "no door of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
+		}
+	}
+}
+
+func reads(p *policy.Limit, from policy.From) bool {
+	return slices.ContainsFunc(p.Per, func(s policy.Source) bool { return s.From == from })
+}
+
+func (d *idler) keyListener(path string, p *policy.Limit, l *Listener) {
+	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().Unmap().IsLoopback()
+	if open && p.PlanBy.From == policy.Header {
+		d.say(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
+	}
+	if open && len(p.Match.Headers) > 0 {
+		d.say(path+".match.header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
+	}
+	original := reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query) ||
+		len(p.Match.Methods)+len(p.Match.Networks) > 0 || p.Match.Path+p.Match.Host != ""
+	if original && l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 {
+		d.say(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops", l.Name)
+	}
+}

@@ -1,0 +1,97 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// KeyLimitSummary is one key limit, in words.
+type KeyLimitSummary struct {
+	Name    string   `json:"name"`
+	Per     string   `json:"per"`
+	Match   string   `json:"match"`
+	Limit   string   `json:"limit"`
+	Details []string `json:"details,omitempty"` // how it counts, its plans, and its keys without their secrets
+}
+
+func (c *Config) keySummaries() (all []KeyLimitSummary) {
+	for _, l := range c.KeyPolicy() {
+		s := KeyLimitSummary{Name: l.Name, Per: l.KeyWords(), Match: l.Match.String(), Limit: allowedWords(l.Default, l.Unit), Details: countingWords(&l)}
+		for _, name := range slices.Sorted(maps.Keys(l.Plans)) {
+			s.Details = append(s.Details, fmt.Sprintf("plan %q in %v: %s", name, l.PlanBy, allowedWords(l.Plans[name], l.Unit)))
+		}
+		keys := slices.Sorted(maps.Keys(l.Keys))
+		for _, key := range keys[:min(len(keys), listedMost)] {
+			s.Details = append(s.Details, fmt.Sprintf("key %q: %s", l.Show(key), allowedWords(l.Keys[key], l.Unit)))
+		}
+		if more := len(keys) - listedMost; more > 0 {
+			s.Details = append(s.Details, fmt.Sprintf("and %d more keys", more))
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+func allowedWords(allowed policy.Allowed, unit string) string {
+	if len(allowed.Amounts) == 0 {
+		return allowed.String()
+	}
+	var words []string
+	for _, a := range allowed.Amounts {
+		period := "in each calendar " + string(a.Calendar)
+		if a.Calendar == "" {
+			_, written, _ := strings.Cut(a.String(), "/")
+			period = cmp.Or(map[time.Duration]string{time.Second: "a second", time.Minute: "a minute", time.Hour: "an hour"}[a.Period], "in "+written)
+		}
+		words = append(words, amountWords(float64(a.Units), Unit(cmp.Or(unit, "requests")))+" "+period)
+	}
+	return strings.Join(words, " and ")
+}
+
+// countingWords says how a limit's amounts renew, and what else sets it apart.
+func countingWords(l *policy.Limit) (lines []string) {
+	add := func(when bool, line string) {
+		if when {
+			lines = append(lines, line)
+		}
+	}
+	periods := periodsOf(l)
+	if l.Burst > 0 {
+		periods--
+	}
+	add(l.Burst > 0, fmt.Sprintf("the shortest period is a token bucket: %s at once, then evenly", humanize.Comma(l.Burst)))
+	add(periods > 0 && l.Sliding, "windows slide: no period at all holds more")
+	add(periods > 0 && !l.Sliding, "a window opens with the key's first request")
+	add(l.CostOf != "", "a request costs what it pays to budget "+l.CostOf)
+	add(l.Strict, "strict: never exceeded, and refused without a majority of the nodes")
+	add(l.Shadow, "shadow: counted, but nothing is refused")
+	return lines
+}
+
+// periodsOf returns the most amounts that one key has beside those of the calendar.
+func periodsOf(l *policy.Limit) (most int) {
+	for _, allowed := range l.All() {
+		most = max(most, len(slices.DeleteFunc(slices.Clone(allowed.Amounts), func(a policy.Amount) bool { return a.Period == 0 })))
+	}
+	return most
+}
+
+// eachOverAll says what a rate in tenants.each comes to for a tenant that calls every node.
+func (c *Config) eachOverAll(each Portion) string {
+	const advice = "; key_limits count over all nodes"
+	switch n := len(c.Nodes); {
+	case c.Nodes.Auto():
+		return ", so as many times that as there are nodes" + advice
+	case n > 1:
+		return fmt.Sprintf(", so up to %s over the %d nodes", rateWords(each.Amount, each.Period, n), n) + advice
+	}
+	return ""
+}

@@ -1,0 +1,75 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+func keyLimitFile(amount string) string {
+	return "key_limits: [{name: l, per: {header: K}, limit: " + amount + "}]\n"
+}
+
+// onlyKeyLimits is the node's file with a key limit in place of its budgets.
+func (s setup) onlyKeyLimits(amount string) string {
+	head, _, _ := strings.Cut(s.yaml(), "budgets:")
+	return head + keyLimitFile(amount) + "listeners: [{name: edge, listen: '127.0.0.1:0'}]\n"
+}
+
+// awaitKeyLimit waits until the doors of the nodes have that limit.
+func awaitKeyLimit(t *testing.T, amount string, nodes ...*live) {
+	t.Helper()
+	eventually(t, "the key limit is "+amount, func() bool {
+		return !slices.ContainsFunc(nodes, func(l *live) bool {
+			limits := l.node.Keys().Limits()
+			return !l.status().Ready || limits == nil || limits.Entries[0].Default.String() != amount
+		})
+	})
+}
+
+func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
+	t.Parallel()
+	var nodes []*live
+	var setups []setup
+	for _, name := range []string{"a", "b", "c"} {
+		s := setup{name: name, dir: t.TempDir()}
+		if len(nodes) > 0 {
+			s.seed = nodes[0].node.gossip.Addr()
+		}
+		nodes, setups = append(nodes, beginText(t, s, s.onlyKeyLimits("5/min"))), append(setups, s)
+	}
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	awaitKeyLimit(t, "5/min", nodes...)
+	eventually(t, "the nodes agree", func() bool { return a.liveMembers() == 3 && a.status().Digests == 1 })
+
+	change := a.change(api.ChangeRequest{File: keyLimitFile("6/min")})
+	mustSay(t, strings.Join(change.Plan, "\n"), "key limit l: limit 5/min -> 6/min")
+	a.ends(change.Epoch, api.ChangeInForce)
+	awaitKeyLimit(t, "6/min", nodes...)
+
+	a.change(api.ChangeRequest{File: keyLimitFile("7/min"), Canary: "b", CanarySeconds: 600})
+	awaitKeyLimit(t, "7/min", b)
+	awaitKeyLimit(t, "6/min", a, c)
+	change, err := a.client().Promote(context.Background())
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.ends(change.Epoch, api.ChangeInForce)
+	awaitKeyLimit(t, "7/min", nodes...)
+
+	mustSay(t, b.reload(setups[1].onlyKeyLimits("8/min")), "7/min -> 8/min")
+	awaitKeyLimit(t, "8/min", nodes...)
+
+	// It has lost its disk, and its file has a budget and no key limit.
+	c.end()
+	c = begin(t, setup{name: "c", seed: setups[2].seed, existing: true})
+	awaitKeyLimit(t, "8/min", c)
+	for _, l := range []*live{a, b} {
+		if log := l.logged.String(); strings.Contains(log, "level=ERROR") {
+			t.Errorf("%s logged an error", l.name)
+		}
+	}
+}
