@@ -102,6 +102,29 @@ tests:
             exp_annotations:
               summary: "gru sees 2 different views among its live peers"
               description: "The nodes work from different demand, so capacity is not where it should be. It is safe. Look for loss between them."
+  - name: a table of keys that fills up and homes that do not answer are told
+    interval: 1m
+    input_series:
+      - {series: 'budget_key_table_counts{table="default", pop="ams"}', values: "900x12"}
+      - {series: 'budget_key_table_counts{table="strict", pop="ams"}', values: "700x12"}
+      - {series: 'budget_key_table_max_counts{pop="ams"}', values: "1000x12"}
+      - {series: 'budget_key_unanswered_total{pop="ams"}', values: "0+120x12"}
+      - {series: 'budget_key_unanswered_total{pop="fra"}', values: "0+6x12"}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: SubakKeyTableFilling
+        exp_alerts:
+          - exp_labels: {severity: ticket, table: default, pop: ams}
+            exp_annotations:
+              summary: "ams: the default table of keys is over 80 % full"
+              description: "When it is full, keys that have used little are forgotten, and a strict limit refuses new keys. Raise node.key_table and reload."
+      - eval_time: 11m
+        alertname: SubakKeyHomesSilent
+        exp_alerts:
+          - exp_labels: {severity: ticket, pop: ams}
+            exp_annotations:
+              summary: "ams decides 2 requests/s without the answer of their key's home"
+              description: "Such keys can exceed their limit, or are refused if it is strict. Look for lost UDP packets, a node that lacks CPU, or callers with very short timeouts."
   - name: idle capacity is told once, in the words of the larger side
     interval: 1m
     input_series:

@@ -51,6 +51,8 @@ type Status struct {
 	Summary *Summary `json:"summary,omitempty"`
 	// Steering lists the listeners that steer.
 	Steering []SteeredListener `json:"steering,omitempty"`
+	// Keys is nil in a cluster without key limits.
+	Keys *KeyCounter `json:"keys,omitempty"`
 	// Dropped counts refused messages and queue overflows, by reason.
 	Dropped map[string]uint64 `json:"dropped"`
 	// DroppedWords says the same for people.

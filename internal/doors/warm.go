@@ -21,14 +21,24 @@ const (
 func (ds *Doors) warmed(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var waited time.Duration
-		for ; !hasShare(ds.deps.Now(), ds.deps.Budgets()); waited += warmPoll {
+		for ; !ds.isWarm(); waited += warmPoll {
 			if waited >= warmMax || !pause(ctx, warmPoll) {
 				return run(ctx)
 			}
 		}
-		pause(ctx, waited) // buckets begin empty, and must pay for all that has queued up
+		if len(ds.deps.Budgets()) > 0 {
+			pause(ctx, waited) // buckets begin empty, and must pay for all that has queued up
+		}
 		return run(ctx)
 	}
+}
+
+// isWarm asks only for the epoch if the node has key limits alone.
+func (ds *Doors) isWarm() bool {
+	if budgets := ds.deps.Budgets(); len(budgets) > 0 || ds.deps.HasEpoch == nil {
+		return hasShare(ds.deps.Now(), budgets)
+	}
+	return ds.deps.HasEpoch()
 }
 
 func hasShare(now int64, budgets gate.Budgets) bool {

@@ -26,9 +26,10 @@ type Config struct {
 
 // Counter decides claims, and exchanges counts with the other nodes.
 type Counter struct {
-	now  func() int64
-	send func(string, []byte)
-	wake chan struct{}
+	now   func() int64
+	send  func(string, []byte)
+	wake  chan struct{}
+	waits sync.Pool
 
 	mu   sync.Mutex // guards the rest
 	core *homes.Core
@@ -48,7 +49,7 @@ type outgoing struct {
 
 // NewCounter returns a counter without counts. It decides nothing for others until Run.
 func NewCounter(cfg Config) *Counter {
-	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1)}
+	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1), waits: sync.Pool{New: newWait}}
 	c.core = homes.New(homes.Config{Name: cfg.Name, Life: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
 	return c
 }

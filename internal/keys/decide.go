@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/keys/homes"
@@ -74,7 +73,7 @@ type waitSlot struct {
 	verdict homes.Verdict
 }
 
-var waits = sync.Pool{New: func() any { return &wait{done: make(chan struct{}, 1)} }}
+func newWait() any { return &wait{done: make(chan struct{}, 1)} }
 
 func (w *wait) slot(i int) *waitSlot {
 	for len(w.slots) <= i {
@@ -92,8 +91,8 @@ func (w *wait) slot(i int) *waitSlot {
 
 // awaitLocked asks for the pending claims, and gives up the lock while it waits.
 func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (ok bool) {
-	w := waits.Get().(*wait)
-	defer waits.Put(w)
+	w := c.waits.Get().(*wait)
+	defer c.waits.Put(w)
 	for i := range claims {
 		if claims[i].pending {
 			w.open++

@@ -211,13 +211,20 @@ func (n *Node) GossipAddr() string { return n.gossip.Addr() }
 // Metrics gathers what /metrics of the admin interface shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 
-// Asked returns the total cost of all requests since the start.
+// Asked returns the total cost of all requests since the start. Each key limit counts a request as 1.
 func (n *Node) Asked() (sum int64) {
 	for _, b := range n.force.Load().budgets {
 		counts := make([]enforce.Counts, len(b.Classes))
 		b.Limiter.Counts(counts)
 		for _, c := range counts {
 			sum += c.Admitted + c.Refused
+		}
+	}
+	if limits := n.Keys().Limits(); limits != nil {
+		for _, e := range limits.Entries {
+			for result := range e.Counts {
+				sum += e.Counts[result].Load()
+			}
 		}
 	}
 	return sum

@@ -53,8 +53,8 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.keys = n.newKeys(secrets)
 	n.doors = doors.New(cfg, doors.Deps{
-		Keys: n.keys.Service(),
-		Log:  n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
+		Keys: n.keys.Service(), HasEpoch: func() bool { return n.keys.Members() != nil },
+		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.force.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },
 	})
@@ -103,7 +103,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.setSecrets(secrets); err != nil {
 		return err
 	}
-	for _, c := range append(n.doors.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(),
+	for _, c := range append(n.doors.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(), n.keys.Collector(),
 		buildinfo.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) {
 		if err := n.reg.Register(c); err != nil {
 			return err

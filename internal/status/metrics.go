@@ -73,6 +73,9 @@ func readAlarms(s *Scrape, add Add) {
 	if len(s.Steering) > 0 {
 		kinds = append(kinds, api.AlarmCapacity, api.AlarmWeights)
 	}
+	if s.Keys != nil {
+		kinds = append(kinds, api.AlarmKeyTable, api.AlarmKeyMinority, api.AlarmKeyStrict, api.AlarmKeyDisk)
+	}
 	for _, k := range kinds {
 		add(bit(slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == k })), string(k))
 	}

@@ -40,7 +40,7 @@ type Facts struct {
 	// Alarms are those that the node's other parts raise.
 	Alarms []api.Alarm
 	// Given has the fields of the status that need no words: Version, Baseline, Uptime,
-	// Dropped, FileDiffers, Reload and Tenants.
+	// Dropped, FileDiffers, Reload, Tenants and Keys.
 	Given api.Status
 }
 

@@ -143,6 +143,7 @@ func statusPage(s *api.Status) *page {
 	p.fact("frozen", frozenWords(s))
 	p.fact("gossip", s.DroppedWords...)
 	budgetsPart(p, s)
+	keyCounterPart(p, s.Keys)
 	steeringPart(p, s.Steering)
 	return p
 }

@@ -157,10 +157,7 @@ func (d *disk) saveCounts(counter *keys.Counter) {
 }
 
 func (d *disk) noteLocked() {
-	err := cmp.Or(d.countsErr, d.secretErr)
-	if before := d.failure.Swap(&err); err != nil && (before == nil || *before == nil) {
-		d.deps.Log.Error("cannot save the counts of keys; free or replace the disk of cluster.data_dir", "err", err)
-	}
+	d.failure.Store(new(cmp.Or(d.countsErr, d.secretErr)))
 }
 
 func (d *disk) failed() error {

@@ -146,5 +146,8 @@ func (k *Keys) Close() {
 	if k.wg.Wait(); r != nil {
 		k.save(r)
 	}
+	if err := k.disk.failed(); err != nil {
+		k.deps.Log.Error("cannot save the counts of keys; they last only if another node has them", "err", err)
+	}
 	k.disk.close()
 }

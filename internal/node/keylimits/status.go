@@ -1,3 +1,150 @@
 package keylimits
 
-type troubles struct{}
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keys/wire"
+	"github.com/subak-io/subak/internal/status"
+)
+
+const (
+	// alarmAfter is how long members must be missing. A start or a change of the roster takes less.
+	alarmAfter = int64(5 * time.Second)
+	// fullFor is how long the alarm outlasts the last count that a full table lost.
+	fullFor = int64(5 * time.Minute)
+)
+
+// troubles is what alarms must remember. Times are of the lease clock, and 0 is never.
+type troubles struct {
+	minoritySince, strictSince int64
+	lost, lostAt               int64 // counts that were evicted or found no room
+}
+
+// lasts notes since when something holds, and reports whether that is long enough for an alarm.
+func lasts(since *int64, now int64, holds bool) bool {
+	if !holds {
+		*since = 0
+	} else if *since == 0 {
+		*since = now
+	}
+	return holds && now-*since > alarmAfter
+}
+
+// report is a status with the figures that only metrics show.
+type report struct {
+	api.KeyCounter
+	stats homes.Stats
+}
+
+// report returns nil while the counter does not run.
+func (k *Keys) report() *report {
+	running := k.running.Load()
+	if running == nil {
+		return nil
+	}
+	var s homes.Stats
+	running.counter.With(func(core *homes.Core, _ int64) { s = core.Stats() })
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := &report{stats: s, KeyCounter: api.KeyCounter{
+		State: [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving"}[s.State],
+		Live:  s.Live, Members: s.Members, Minority: s.Minority, StrictServes: s.StrictServes,
+		Counts: s.Lots, StrictCounts: s.StrictLots, Most: k.setting.Lots, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
+		Limits: []api.KeyLimitCount{},
+	}}
+	for _, l := range k.setting.Limits {
+		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.String(), Strict: l.Strict, Shadow: l.Shadow, Requests: map[string]int64{}}
+		for result := range keys.Results {
+			c.Requests[result.String()] = k.tally.Of(l.Name)[result].Load()
+		}
+		r.Limits = append(r.Limits, c)
+	}
+	return r
+}
+
+// Status returns the counter's status and alarms, or nothing while it does not run. Call it about
+// once a second, so that alarms begin on time.
+func (k *Keys) Status() (*api.KeyCounter, []api.Alarm) {
+	r := k.report()
+	if r == nil {
+		return nil, nil
+	}
+	return &r.KeyCounter, k.alarms(&r.KeyCounter)
+}
+
+func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	raise := func(kind api.AlarmKind, format string, args ...any) {
+		list = append(list, api.Alarm{Kind: kind, Words: fmt.Sprintf(format, args...)})
+	}
+	const repair = "fix: start the missing nodes or repair the network (UDP on the gossip port); subak members lists them"
+	now, t, serves := k.deps.Now(), &k.troubles, len(k.setting.Limits) > 0 && k.setting.Members != nil && !k.leaving
+	if lost := c.Evicted + c.Uncounted; lost != t.lost {
+		t.lost, t.lostAt = lost, now
+	}
+	if t.lostAt != 0 && now-t.lostAt < fullFor {
+		raise(api.AlarmKeyTable, "the table of keys is full at %d counts: %d counts of keys that had used little were given up, and %d new ones found no room, "+
+			"which only a strict limit refuses; fix: raise node.key_table and reload, or stop the client that invents keys", c.Most, c.Evicted, c.Uncounted)
+	}
+	if lasts(&t.minoritySince, now, serves && c.Minority) {
+		raise(api.AlarmKeyMinority, "only %d of %d nodes answer here, so each key gets only that fraction of its limit; %s", c.Live, c.Members, repair)
+	}
+	strict := slices.ContainsFunc(k.setting.Limits, func(l policy.Limit) bool { return l.Strict && !l.Shadow })
+	switch {
+	case !lasts(&t.strictSince, now, serves && strict && !c.StrictServes):
+	case 2*c.Live <= c.Members:
+		raise(api.AlarmKeyStrict, "strict key limits refuse every request: they need a majority, and only %d of %d nodes answer here; %s", c.Live, c.Members, repair)
+	default:
+		raise(api.AlarmKeyStrict, "strict key limits refuse every request: too many of the %d nodes that answer have restarted or are new, and may lack counts. "+
+			"That ends within 70 s, or once all %d nodes answer", c.Live, c.Members)
+	}
+	if err := k.disk.failed(); err != nil {
+		raise(api.AlarmKeyDisk, "cannot save the counts of keys (%v): limits hold, but a restart of all nodes would forget them; fix: free or replace the disk of cluster.data_dir", err)
+	}
+	return list
+}
+
+// Collector exports the counter's figures while it runs.
+func (k *Keys) Collector() prometheus.Collector {
+	one := status.Each(func(r *report, f func(*report, ...string)) { f(r) })
+	return &status.Collector[report]{Read: k.report, Families: []status.Family[report]{
+		status.NewFamily("key_requests_total", "Requests that a key limit decided, by result: admitted, refused, blocked, no-majority, table-full or shadowed.", func(r *report, add status.Add) {
+			for _, l := range r.Limits {
+				for result, n := range l.Requests {
+					add(float64(n), l.Name, result)
+				}
+			}
+		}, "limit", "result"),
+		status.NewFamily("key_decisions_total", "Decisions on one amount of one key: at its home, from tokens at hand, from a refusal that is remembered, in advance of a far home, or after a wait.", func(r *report, add status.Add) {
+			add(float64(r.stats.AtHome), "home")
+			add(float64(r.stats.FromTokens), "tokens")
+			add(float64(r.stats.FromRefusal), "refusal")
+			add(float64(r.stats.Advanced), "advance")
+			add(float64(r.stats.Waited), "wait")
+		}, "how"),
+		one("key_unanswered_total", "Waits for a key's home that ended without its answer.", func(r *report) float64 { return float64(r.stats.Hurried) }),
+		status.NewFamily("key_packets_total", "Packets of key limits: sent, received or malformed.", func(r *report, add status.Add) {
+			add(float64(r.stats.Sent), "sent")
+			add(float64(r.stats.Received), "received")
+			add(float64(r.stats.Dropped), "malformed")
+		}, "result"),
+		status.NewFamily("key_table_counts", "Counts of keys at this node, copies included, in the table default or strict.", func(r *report, add status.Add) {
+			add(float64(r.Counts), "default")
+			add(float64(r.StrictCounts), "strict")
+		}, "table"),
+		one("key_table_max_counts", "The most counts in each table: node.key_table.", func(r *report) float64 { return float64(r.Most) }),
+		one("key_table_bytes", "Memory of both tables.", func(r *report) float64 { return float64(r.Bytes) }),
+		one("key_table_evicted_total", "Counts that a full table gave up before their end.", func(r *report) float64 { return float64(r.Evicted) }),
+		one("key_table_uncounted_total", "New counts that found no room. Only a strict limit refuses their requests.", func(r *report) float64 { return float64(r.Uncounted) }),
+		one("key_live_members", "Members that answer the packets of key limits, this node included.", func(r *report) float64 { return float64(r.Live) }),
+	}}
+}

@@ -162,6 +162,20 @@ groups:
         annotations:
           summary: "{{ $labels.pop }}: {{ $labels.backend }} fails {{ $value | humanize }} admitted requests/s"
           description: "Check the backend and the network path to it."
+      - alert: SubakKeyTableFilling
+        expr: budget_key_table_counts / ignoring (table) group_left () budget_key_table_max_counts > 0.8
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.pop }}: the {{ $labels.table }} table of keys is over 80 % full"
+          description: "When it is full, keys that have used little are forgotten, and a strict limit refuses new keys. Raise node.key_table and reload."
+      - alert: SubakKeyHomesSilent
+        expr: rate(budget_key_unanswered_total[5m]) > 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.pop }} decides {{ $value | humanize }} requests/s without the answer of their key's home"
+          description: "Such keys can exceed their limit, or are refused if it is strict. Look for lost UDP packets, a node that lacks CPU, or callers with very short timeouts."
       - alert: SubakFrozen
         expr: budget_node_frozen == 1
         for: 10m

@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+func keyCounterPart(p *page, c *api.KeyCounter) {
+	if c == nil {
+		return
+	}
+	p.line("")
+	p.line("key limits: %s, %d of %d nodes answer", c.State, c.Live, c.Members)
+	strict := ""
+	if c.StrictCounts > 0 {
+		strict = fmt.Sprintf(", and %d strict ones", c.StrictCounts)
+	}
+	p.line("  table: %d of %d counts%s, in %.1f MB", c.Counts, c.Most, strict, float64(c.Bytes)/1e6)
+	var rows [][]string
+	for _, l := range c.Limits {
+		var refused int64
+		for result, n := range l.Requests {
+			if result != "admitted" {
+				refused += n
+			}
+		}
+		each, refusals := l.Default, fmt.Sprint(refused)
+		if l.Strict {
+			each += ", strict"
+		}
+		if l.Shadow {
+			each, refusals = each+", shadow", "("+refusals+")"
+		}
+		rows = append(rows, []string{l.Name, each, fmt.Sprint(l.Requests["admitted"]), refusals})
+	}
+	if rows != nil {
+		p.table("  ", []string{"limit", "each key", ">admitted here", ">refused here"}, rows)
+	}
+}

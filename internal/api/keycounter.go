@@ -1,0 +1,42 @@
+package api
+
+// The alarms of key limits.
+const (
+	AlarmKeyTable    AlarmKind = "key-table"    // the table of counts is full
+	AlarmKeyMinority AlarmKind = "key-minority" // this node hears less than half of the members, and cuts the limits
+	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
+	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts cannot be saved
+)
+
+// KeyCounter is how this node counts key limits.
+type KeyCounter struct {
+	// State is joining while the node collects its counts, serving, leaving while it hands them over,
+	// or guest if it is the home of no key.
+	State string `json:"state"`
+	// Live is how many of the Members answer, this node included.
+	Live    int `json:"live"`
+	Members int `json:"members"`
+	// Minority says that the limits are cut to the fraction of the members that are live.
+	Minority bool `json:"minority"`
+	// StrictServes says that a majority can confirm the counts of strict limits.
+	StrictServes bool `json:"strict_serves"`
+	// Counts and StrictCounts are the use of the two tables, copies included. Each takes Most.
+	Counts       int `json:"counts"`
+	StrictCounts int `json:"strict_counts"`
+	Most         int `json:"most"`
+	Bytes        int `json:"bytes"` // of both
+	// Evicted is how many counts a full table gave up, and Uncounted how many found no room.
+	Evicted   int64           `json:"evicted"`
+	Uncounted int64           `json:"uncounted"`
+	Limits    []KeyLimitCount `json:"limits"`
+}
+
+// KeyLimitCount is what one key limit has decided at this node since its start.
+type KeyLimitCount struct {
+	Name    string `json:"name"`
+	Default string `json:"default"` // what a key without a plan may use
+	Strict  bool   `json:"strict,omitempty"`
+	Shadow  bool   `json:"shadow,omitempty"`
+	// Requests are by result: admitted, refused, blocked, no-majority, table-full or shadowed.
+	Requests map[string]int64 `json:"requests"`
+}

@@ -1,0 +1,163 @@
+package keylimits
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// world is nodes in virtual time, on a network that takes a millisecond.
+type world struct {
+	t       *testing.T
+	began   time.Time
+	members []string
+	limits  []policy.Limit
+	lots    int
+	log     lockedBuffer
+	packets atomic.Int64
+
+	mu    sync.Mutex
+	nodes map[string]*node
+}
+
+type node struct {
+	*Keys
+	w       *world
+	cut     atomic.Bool
+	receive func(string, []byte)
+}
+
+type lockedBuffer struct {
+	sync.Mutex
+	b bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(p []byte) (int, error) { l.Lock(); defer l.Unlock(); return l.b.Write(p) }
+func (l *lockedBuffer) String() string              { l.Lock(); defer l.Unlock(); return l.b.String() }
+
+const perHour = 12
+
+func hourly(strict bool) []policy.Limit {
+	return []policy.Limit{{Name: "api", Strict: strict, Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}}
+}
+
+func inWorld(t *testing.T, story func(*world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, began: time.Now().Add(-time.Hour), members: []string{"a", "b", "c"}, limits: hourly(false), lots: 10_000, nodes: map[string]*node{}}
+		defer func() {
+			for _, n := range w.all() {
+				n.Close()
+			}
+			time.Sleep(time.Second) // for the packets on their way
+		}()
+		story(w)
+	})
+}
+
+func (w *world) all() (all []*node) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, n := range w.nodes {
+		all = append(all, n)
+	}
+	return all
+}
+
+func (w *world) setting() Setting {
+	return Setting{Limits: w.limits, Members: w.members, Tuning: homes.Tuning{Lots: w.lots, Wait: 10 * time.Millisecond}}
+}
+
+// add makes a node that follows nothing yet.
+func (w *world) add(deps Deps) *node {
+	deps.Cluster, deps.Log, deps.Now = "c", slog.New(slog.NewTextHandler(&w.log, nil)), func() int64 { return int64(time.Since(w.began)) }
+	n := &node{Keys: New(deps), w: w}
+	n.Connect(n)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.nodes[deps.Name] = n
+	return n
+}
+
+func (w *world) start(deps Deps) *node {
+	n := w.add(deps)
+	n.Follow(w.setting())
+	return n
+}
+
+func (w *world) startAll() (a, b, c *node) {
+	a, b, c = w.start(Deps{Name: "a"}), w.start(Deps{Name: "b"}), w.start(Deps{Name: "c"})
+	w.awaitReady(a, b, c)
+	return a, b, c
+}
+
+func (w *world) awaitReady(nodes ...*node) {
+	w.t.Helper()
+	for start := time.Now(); slices.ContainsFunc(nodes, func(n *node) bool { return n.Unready() != "" }); time.Sleep(time.Millisecond) {
+		if time.Since(start) > 5*time.Second {
+			w.t.Fatal("a node does not get ready")
+		}
+	}
+}
+
+func (n *node) OnExpress(f func(string, []byte)) { n.receive = f }
+
+func (n *node) SendExpress(peer string, packet []byte) bool {
+	n.w.packets.Add(1)
+	n.w.mu.Lock()
+	to, kept := n.w.nodes[peer], slices.Clone(packet)
+	n.w.mu.Unlock()
+	if to != nil && !to.cut.Load() && !n.cut.Load() {
+		time.AfterFunc(time.Millisecond, func() { to.receive(n.deps.Name, kept) })
+	}
+	return true
+}
+
+func (n *node) stop() {
+	n.Leave()
+	n.HandOver()
+	n.Close()
+}
+
+// ask returns how many of a key's requests are admitted.
+func (n *node) ask(key string, requests int) (admitted int) {
+	for range requests {
+		l := n.Service().Limits()
+		e := l.Entries[0]
+		var claims []keys.Claim
+		if claims, _ = e.Claims(claims, e.Hash([]byte(key)), "", 1); l.Decide(context.Background(), claims) {
+			admitted++
+		}
+	}
+	return admitted
+}
+
+func (n *node) expect(what, key string, want int) {
+	n.w.t.Helper()
+	if got := n.ask(key, 2*perHour); got != want {
+		n.w.t.Errorf("%s: %s admits %d of %s, want %d", what, n.deps.Name, got, key, want)
+	}
+}
+
+// alarmsAfter watches the node for a while, as its loop does, and returns the last alarms.
+func (n *node) alarmsAfter(d time.Duration) (kinds []api.AlarmKind) {
+	for range d / time.Second {
+		n.Status()
+		time.Sleep(time.Second)
+	}
+	_, alarms := n.Status()
+	for _, a := range alarms {
+		kinds = append(kinds, a.Kind)
+	}
+	return kinds
+}
