@@ -129,6 +129,7 @@ func (x *Exchange) header(f *match.Request) http.Header {
 	if len(x.offers) > 0 {
 		h["Connection"] = []string{"Upgrade"}
 		h["Upgrade"] = []string{strings.Join(x.offers, ", ")}
+		spellWebSocket(h)
 	}
 	return h
 }

@@ -13,7 +13,12 @@ import (
 	"github.com/subak-io/subak/enforce/descriptors"
 )
 
-const dialTimeout = 3 * time.Second
+const (
+	dialTimeout = 3 * time.Second
+	// briefIdle is below the time for which servers keep an idle connection: 2 s in gunicorn, and
+	// 5 s in Node.js, uvicorn and Apache.
+	briefIdle = 1500 * time.Millisecond
+)
 
 // link has the connections to a backend, apart for each of its addresses. With one set for
 // all, a single HTTP/2 connection would carry everything, and outlast its address in DNS.
@@ -37,7 +42,9 @@ type linkKey struct {
 // wire has the connections to one address.
 type wire struct {
 	transport http.RoundTripper
-	upgrades  http.RoundTripper // HTTP/1.1 only: HTTP/2 has no Upgrade
+	// brief speaks only HTTP/1.1, and closes idle connections before the backend does. It takes
+	// upgrades, which HTTP/2 lacks, and requests that would be lost if they crossed that close.
+	brief     http.RoundTripper
 	closeIdle func()
 }
 
@@ -72,13 +79,14 @@ func (l *link) to(s *site, address netip.Addr) *wire {
 
 func (l *link) newWire(address netip.Addr) *wire {
 	if given := l.deps.Transport; given != nil {
-		return &wire{transport: given, upgrades: given, closeIdle: func() {}}
+		return &wire{transport: given, brief: given, closeIdle: func() {}}
 	}
 	dial := dialing(&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, Control: descriptors.DialControl, Resolver: l.deps.Resolver}, address)
 	t, up := newTransport(dial, l.timeout, l.scheme == "h2c"), newTransport(dial, l.timeout, false)
 	up.Protocols = new(http.Protocols)
 	up.Protocols.SetHTTP1(true)
-	return &wire{transport: t, upgrades: up, closeIdle: func() {
+	up.IdleConnTimeout = briefIdle
+	return &wire{transport: t, brief: up, closeIdle: func() {
 		t.CloseIdleConnections()
 		up.CloseIdleConnections()
 	}}
@@ -96,7 +104,11 @@ type dialFunc = func(ctx context.Context, network, hostPort string) (net.Conn, e
 // dialing dials address, if it is valid, in place of a URL's host. TLS still verifies that host.
 func dialing(d *net.Dialer, address netip.Addr) dialFunc {
 	return func(ctx context.Context, network, hostPort string) (net.Conn, error) {
-		return d.DialContext(ctx, network, at(address, hostPort))
+		c, err := d.DialContext(ctx, network, at(address, hostPort))
+		if err != nil {
+			return nil, err
+		}
+		return newBackendConn(c), nil
 	}
 }
 

@@ -97,8 +97,8 @@ func (x *Exchange) attempt() (*http.Response, error) {
 	x.setFinal(false)
 	wire := b.link.to(b.site, x.endpoint.address)
 	transport := wire.transport
-	if len(x.offers) > 0 {
-		transport = wire.upgrades
+	if len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out) {
+		transport = wire.brief
 	} else if b.link.scheme != "http" { // only HTTP/2 can declare a request unprocessed
 		x.keepBody()
 	}
@@ -106,6 +106,15 @@ func (x *Exchange) attempt() (*http.Response, error) {
 	x.setFinal(true)
 	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.BodyBytes() >= x.in.ContentLength
 	return res, err
+}
+
+// repeatable reports whether net/http sends a request again if its idle connection was closed.
+func repeatable(r *http.Request) bool {
+	switch r.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
+		return r.Body == nil
+	}
+	return false
 }
 
 // answered records the head of an answer.

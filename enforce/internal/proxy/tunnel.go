@@ -36,6 +36,17 @@ func (x *Exchange) upgrades() (offers []string) {
 	return offers
 }
 
+// spellWebSocket gives the fields of a handshake the case that RFC 6455 writes, in place of Go's
+// "Sec-Websocket". Many small servers and clients know no other.
+func spellWebSocket(h http.Header) {
+	for name, v := range h {
+		if rest, ok := strings.CutPrefix(name, "Sec-Websocket-"); ok {
+			delete(h, name)
+			h["Sec-WebSocket-"+rest] = v
+		}
+	}
+}
+
 // tunnel joins client and backend after a 101. The whole of it is one request, and what
 // flows to the client goes through out.
 func (x *Exchange) tunnel(out outlet) *Problem {
@@ -49,6 +60,7 @@ func (x *Exchange) tunnel(out outlet) *Problem {
 		return &Problem{Status: http.StatusInternalServerError, Detail: "this connection cannot be upgraded"}
 	}
 	defer client.Close()
+	spellWebSocket(h)
 	head := http.Response{
 		StatusCode: res.StatusCode, Status: res.Status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: h,
 	}

@@ -1,0 +1,55 @@
+package proxy
+
+import (
+	"net"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/httpserver"
+)
+
+// lastWordsFor bounds the wait for the reader of a broken connection, which may be held up
+// by a slow client.
+const lastWordsFor = time.Second
+
+// backendConn reports a failed write only when all that the backend has sent is read. A backend
+// that refuses an upload answers and hangs up, and net/http drops that answer if it learns
+// of the failed write first.
+type backendConn struct {
+	net.Conn
+	once    sync.Once
+	drained chan struct{} // closed when nothing more will be read
+}
+
+func newBackendConn(c net.Conn) *backendConn {
+	return &backendConn{Conn: c, drained: make(chan struct{})}
+}
+
+func (c *backendConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		c.endReading()
+	}
+	return n, err
+}
+
+func (c *backendConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		select {
+		case <-c.drained:
+		case <-time.After(lastWordsFor):
+		}
+	}
+	return n, err
+}
+
+func (c *backendConn) Close() error {
+	c.endReading()
+	return c.Conn.Close()
+}
+
+// CloseWrite passes on the half-close of a tunnel.
+func (c *backendConn) CloseWrite() error { return httpserver.CloseWrite(c.Conn) }
+
+func (c *backendConn) endReading() { c.once.Do(func() { close(c.drained) }) }
