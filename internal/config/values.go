@@ -94,6 +94,14 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	return values, nil
 }
 
+// HasDoors reports whether a file has listeners or Envoy doors, which a change leaves as they are.
+func HasDoors(data []byte) bool {
+	c, r := Default(), newReport("")
+	r.Sources = strict.Sources{Needed: func(string) bool { return false }}
+	r.Decode("", data, c)
+	return len(c.Listeners)+len(c.Envoy) > 0
+}
+
 func (v Values) sources() strict.Sources {
 	return strict.Sources{Needed: shared, Read: func(source string) (string, error) {
 		text, ok := v[source]

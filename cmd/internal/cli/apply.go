@@ -198,7 +198,11 @@ func (c *changer) change(ctx context.Context, r api.ChangeRequest) (err error) {
 		if err != nil {
 			return refusedChange(err)
 		}
-		if err := c.print(planPage(&made)); err != nil {
+		plan := planPage(&made)
+		if r.File != "" && config.HasDoors([]byte(r.File)) {
+			plan.line("note: apply leaves doors and their rules as they are; if you changed those, reload each node with SIGHUP")
+		}
+		if err := c.print(plan); err != nil {
 			return err
 		}
 		if made.State.Done() {

@@ -166,3 +166,14 @@ func TestApplyNeedsAFileThatCanBeRead(t *testing.T) {
 		}
 	}
 }
+
+func TestApplySaysThatTheDoorsOfAWholeFileNeedAReload(t *testing.T) {
+	const whole, doors = "cluster: {name: shop}\nbudgets: []\n", "listeners: [{name: web, listen: '${env:UNSET}'}]\n"
+	for text, want := range map[string]bool{whole: false, whole + doors: true, whole + "envoy: [{name: e}]\n": true} {
+		address, _ := changing(t, 200, api.Change{Epoch: "3-0000000000000099", State: api.ChangeNone})
+		got := subak(t, nil, "apply", "-f", file(t, text), "--admin", address)
+		if got.code != exitOK || strings.Contains(got.out, "SIGHUP") != want {
+			t.Errorf("%s: exit code %d\n%s%s", text, got.code, got.out, got.err)
+		}
+	}
+}

@@ -134,7 +134,7 @@ func refusal(err *api.Refused) *failure {
 	f := &failure{exitRefused, err, ""}
 	switch err.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:
-		f.fix = "pass the node's token with --token-file or " + config.EnvTokenFile
+		f.fix = "pass the node's token with --token-file or " + config.EnvTokenFile + ", or give all of the node's files with --config"
 	case http.StatusNotFound:
 		f.fix = "see subak status and subak members for the names"
 	}
