@@ -13,7 +13,8 @@
 //
 // A handle ([limit.Class]) has Allow, Wait, Reserve and For (one tenant). Package
 // [github.com/subak-io/subak/enforce/limit/httplimit] wraps it as net/http middleware, and
-// [github.com/subak-io/subak/enforce/limit/grpclimit] as gRPC interceptors.
+// [github.com/subak-io/subak/enforce/limit/grpclimit] as gRPC interceptors. Both also take
+// [Node.Keys], for limits such as 100 a minute for every API key.
 //
 // # Changes
 //
@@ -51,6 +52,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/keylimit"
 	"github.com/subak-io/subak/internal/buildinfo"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
@@ -76,6 +78,7 @@ type Options struct {
 // Node is a running node.
 type Node struct {
 	node   *node.Node
+	keys   *keylimit.Limits
 	leave  context.CancelFunc
 	done   chan struct{} // closed when everything has stopped
 	err    error         // set before done is closed
@@ -122,6 +125,7 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	}()
 	select {
 	case n.node = <-up:
+		n.keys = keylimit.New(n.node.Keys(), n.done)
 		return n, nil
 	case <-n.done:
 		leave()
@@ -156,6 +160,9 @@ func identify(cfg *config.Config, name string) error {
 func (n *Node) Class(budget, class string) (*limit.Class, error) {
 	return n.node.Class(budget, class)
 }
+
+// Keys returns the handle of the key limits, which a [File] or [YAML] lists under key_limits.
+func (n *Node) Keys() *keylimit.Limits { return n.keys }
 
 // Ready reports whether the node has its share in force, and why or why not. It
 // agrees with /readyz.

@@ -51,7 +51,7 @@ const (
 // QuotaExceeded is the registered problem type of the RateLimit draft.
 const QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exceeded"
 
-// Class answers for one class of a budget.
+// Class answers for one class of a budget, or for one key limit.
 type Class struct {
 	policy string // its name as a structured string, quotes included
 	style  Style
@@ -76,10 +76,18 @@ const (
 
 // NewClass is [NewClass] in this style.
 func (s Style) NewClass(budget, class string) *Class {
-	c := &Class{policy: quote(budget + "/" + class), style: s, plain: names{strconv.Quote(budget), strconv.Quote(class)}}
-	c.escaped = names{escape(c.plain.budget), escape(c.plain.class)}
+	c := &Class{policy: quote(budget + "/" + class), style: s, plain: names{budget: strconv.Quote(budget), class: strconv.Quote(class)}}
+	c.escaped = names{budget: escape(c.plain.budget), class: escape(c.plain.class)}
 	c.members = `"budget":"` + escape(budget) + `","class":"` + escape(class) + `"`
 	c.name = `"` + escape(budget+"/"+class)
+	return c
+}
+
+// NewKeyLimit is NewClass for a key limit. Its policy has the limit's name.
+func (s Style) NewKeyLimit(name string) *Class {
+	c := &Class{policy: quote(name), style: s, plain: names{keyLimit: strconv.Quote(name)}}
+	c.escaped = names{keyLimit: escape(c.plain.keyLimit)}
+	c.members, c.name = `"key_limit":"`+escape(name)+`"`, `"`+escape(name)
 	return c
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// names are those of a budget and a class, in quotes.
-type names struct{ budget, class string }
+// names are those of a budget and a class, or that of a key limit, in quotes.
+type names struct{ budget, class, keyLimit string }
 
 // escape returns a text as it stands inside a JSON string.
 func escape(text string) string {
@@ -92,8 +92,30 @@ func sentence(b *enforce.Binding) string {
 	}
 }
 
+// keySentence is sentence for a key limit, whose name is %k.
+func keySentence(b *enforce.Binding) string {
+	switch b.Cause {
+	case cause.Blocked:
+		return "this client is blocked in key limit %k"
+	case cause.TooLargeForKey:
+		return "this request costs more than this client may use at once of its %l in key limit %k"
+	case cause.NoMajority:
+		return "key limit %k is strict, and this node got no answer from a majority of the nodes"
+	case cause.TableFull:
+		return "key limit %k is strict, and has no room for a new key"
+	case cause.BadKey:
+		return "the key of this request is ambiguous or malformed for key limit %k"
+	default:
+		return "this client is over its limit of %l in key limit %k"
+	}
+}
+
 func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration) []byte {
-	for rest := sentence(b); rest != ""; {
+	rest := sentence(b)
+	if n.keyLimit != "" {
+		rest = keySentence(b)
+	}
+	for rest != "" {
 		before, after, found := strings.Cut(rest, "%")
 		if dst = append(dst, before...); !found {
 			break
@@ -103,6 +125,8 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 			dst = append(dst, n.budget...)
 		case after[0] == 'c':
 			dst = append(dst, n.class...)
+		case after[0] == 'k':
+			dst = append(dst, n.keyLimit...)
 		case after[0] == 'l':
 			dst = appendLimit(dst, b)
 		case hasFigures(b):

@@ -48,6 +48,11 @@ func (c *call) explain(e *accesslog.Entry) {
 			j, e.Decision, e.Cause = &c.judged[i], d, why
 		}
 	}
+	if c.tab.Log(e) && e.Decision != accesslog.Refused {
+		if e.Decision = accesslog.Refused; c.decided { // only a limit in shadow mode objects
+			e.Decision = accesslog.Shadowed
+		}
+	}
 	if j.ticket >= 0 {
 		r := &c.tickets[j.ticket].Request
 		e.Budget, e.Class, e.Tenant, e.Cost = j.class.budget, j.class.name, r.Name, r.Cost

@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"runtime"
@@ -83,7 +84,7 @@ func TestAMillionDescriptorValuesLeaveNoTraceInMemoryOrMetrics(t *testing.T) {
 		if err := c.decode(); err != nil {
 			t.Fatal(err)
 		}
-		s.answer(c)
+		s.answer(context.Background(), c)
 	}
 	for i := range 20_000 {
 		send(i)
@@ -127,7 +128,7 @@ func TestACallAllocatesNothing(t *testing.T) {
 			if err := c.decode(); err != nil {
 				t.Fatal(err)
 			}
-			s.answer(c)
+			s.answer(context.Background(), c)
 		}); got != 0 {
 			t.Errorf("%d descriptors: %v allocations, admitted and refused", n, got)
 		}
@@ -158,7 +159,7 @@ func BenchmarkAnswer(b *testing.B) {
 				if err := c.decode(); err != nil {
 					b.Fatal(err)
 				}
-				s.answer(c)
+				s.answer(context.Background(), c)
 			}
 		})
 	}

@@ -1,13 +1,16 @@
 package envoy
 
 import (
+	"context"
 	"hash/maphash"
 	"slices"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
 )
 
 // call is the state of one RPC. It is pooled, so nothing may keep a reference into it.
@@ -19,6 +22,10 @@ type call struct {
 	decided bool // the tickets have outcomes, and not those of their last use
 	now     int64
 	out     out
+
+	tab     *keydoor.Tab // nil without key limits
+	entries []keydoor.Entry
+	keyed   []keydoor.Descriptor
 }
 
 // judged is the result for one descriptor.
@@ -27,14 +34,27 @@ type judged struct {
 	ticket int    // index, -1 for none
 	ok     bool   // ignoring the other descriptors
 	denied bool   // by OnUnknown
+	exempt bool   // by a rule that allows
+	tenant string // the entry that names it
 	reason enforce.Reason
-	// For the answer.
-	limit enforce.Binding
-	cost  int64
+	// For the answer: the limit that binds it, of its class or of a key. answers is nil if none does.
+	answers *answer.Class
+	label   string
+	ofKey   bool
+	limit   enforce.Binding
+	cost    int64
+}
+
+// serve answers a decoded call, and logs it.
+func (s *Service) serve(ctx context.Context, c *call) {
+	c.tab = s.keys.Open()
+	s.answer(ctx, c)
+	s.logAccess(ctx, c)
+	c.tab.Close()
 }
 
 // answer judges a decoded call and writes the response to c.out.
-func (s *Service) answer(c *call) {
+func (s *Service) answer(ctx context.Context, c *call) {
 	c.out = c.out[:0]
 	c.judged, c.tickets = c.judged[:0], c.tickets[:0]
 	if c.count > maxDescriptors {
@@ -53,10 +73,13 @@ func (s *Service) answer(c *call) {
 		allowed, j.denied = allowed && j.ok, !j.ok
 		c.judged = append(c.judged, j)
 	}
+	// A call that OnUnknown or a key denies is not demand: no share could admit it.
+	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
 	c.now = s.deps.Now()
-	// A call that OnUnknown denies is not demand: no share could admit it.
-	c.decided = allowed || s.cfg.Shadow
 	ok := c.decided && s.decide(c) && allowed
+	if c.decided {
+		c.tab.Finish(ok)
+	}
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
 }
@@ -78,7 +101,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	pairs := c.pairs[d.from:d.to]
 	to, known := s.matcher.Find(c.domain, pairs)
 	if to != nil && to.Allow {
-		return judged{ticket: -1, ok: true}
+		return judged{ticket: -1, ok: true, exempt: true}
 	}
 	var p place
 	if to != nil {
@@ -90,13 +113,16 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 			p = s.places[f.at]
 		}
 	}
-	if !known && c.count > 0 {
+	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.tab == nil) {
 		s.unknown(c.domain)
 	}
 	if d.limit {
 		s.tally.limits.Add(1) // a data plane cannot override the cluster's budget
 	}
 	j := judged{class: p.class, ticket: -1, ok: true}
+	if p.class != nil {
+		j.answers, j.label, j.tenant = p.class.answers, p.class.label, p.tenant.name
+	}
 	switch {
 	case p.class == nil:
 		j.ok = s.cfg.OnUnknown == gate.UnknownAllow

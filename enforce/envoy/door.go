@@ -70,8 +70,7 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 			res, err = nil, recovered(s.deps.Log, p)
 		}
 	}()
-	s.answer(c)
-	s.logAccess(ctx, c)
+	s.serve(ctx, c)
 	return c, nil
 }
 

@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"context"
 	"testing"
 
 	ratelimitcommon "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -71,7 +72,7 @@ func FuzzRequest(f *testing.F) {
 // checkAnswer answers a call and reads the answer as an Envoy would.
 func checkAnswer(t *testing.T, s *Service, c *call) {
 	n := c.count
-	s.answer(c)
+	s.answer(context.Background(), c)
 	var res ratelimitv3.RateLimitResponse
 	if err := proto.Unmarshal(c.out, &res); err != nil {
 		t.Fatalf("answer %x: %v", c.out, err)

@@ -29,6 +29,7 @@ func (s *Service) write(c *call, ok bool) {
 	}
 	if !s.cfg.QuietStatus || fields || !ok {
 		c.measure()
+		c.hearKeys(ok)
 	}
 	o := &c.out
 	o.varint(responseCode, code(ok))
@@ -44,11 +45,11 @@ func (s *Service) write(c *call, ok bool) {
 	if fields {
 		s.writeFields(c, decisive)
 	}
-	if !ok && !s.cfg.NoBody && decisive.class != nil {
+	if !ok && !s.cfg.NoBody && decisive.answers != nil {
 		o.header("content-type", []byte("application/problem+json"))
 		o.header("cache-control", []byte("no-store"))
 		at := o.begin(responseBody)
-		*o = decisive.class.answers.AppendDocument(*o, &decisive.limit, jitter)
+		*o = decisive.answers.AppendDocument(*o, &decisive.limit, jitter)
 		o.end(at)
 	}
 	if s.cfg.Metadata {
@@ -110,19 +111,19 @@ func (j *judged) binds(other *judged) bool {
 	switch {
 	case j.ok != other.ok:
 		return other.ok
-	case j.class == nil || other.class == nil:
-		return j.ok == (other.class == nil) // no wait helps a refused one without a class
+	case j.answers == nil || other.answers == nil:
+		return j.ok == (other.answers == nil) // no wait helps a refused one without a class
 	}
 	return admit.Binds(&j.limit, j.cost, &other.limit, other.cost)
 }
 
 // never reports whether the descriptor would be refused after any wait.
-func (j *judged) never() bool { return !j.ok && (j.class == nil || j.limit.Cause.Final()) }
+func (j *judged) never() bool { return !j.ok && (j.answers == nil || j.limit.Cause.Final()) }
 
 // writeStatus writes a DescriptorStatus. The limit is what the gate's fields call q and w.
 func (s *Service) writeStatus(o *out, j *judged) {
 	o.varint(statusCode, code(j.ok))
-	if j.class == nil || s.cfg.QuietStatus {
+	if j.answers == nil || s.cfg.QuietStatus {
 		return
 	}
 	at := o.begin(statusLimit)
@@ -130,7 +131,7 @@ func (s *Service) writeStatus(o *out, j *judged) {
 	o.varint(limitRequests, clamp32(j.limit.Quota))
 	o.varint(limitUnit, uint64(unit))
 	name := o.begin(limitName)
-	*o = answer.AppendName(*o, j.class.label, &j.limit)
+	*o = answer.AppendName(*o, j.label, &j.limit)
 	o.end(name)
 	if times > 1 {
 		at := o.begin(limitMultiplier)
@@ -194,14 +195,14 @@ func (s *Service) writeFields(c *call, decisive *judged) {
 		c.out.triple(decisive, "x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset")
 	default:
 		c.list("ratelimit-policy", (*answer.Class).AppendPolicy)
-		if decisive.class == nil || !decisive.never() {
+		if decisive.answers == nil || !decisive.never() {
 			c.list("ratelimit", (*answer.Class).AppendState)
 		}
 	}
 }
 
 func (o *out) triple(d *judged, limit, remaining, reset string) {
-	if d.class == nil {
+	if d.answers == nil {
 		return
 	}
 	var b [20]byte
@@ -229,7 +230,7 @@ func (c *call) list(name string, item func(*answer.Class, []byte, *enforce.Bindi
 			*o = append(*o, ", "...)
 		}
 		n++
-		*o = item(j.class.answers, *o, &j.limit)
+		*o = item(j.answers, *o, &j.limit)
 	}
 	o.end(value)
 	o.end(at)
@@ -244,9 +245,9 @@ func (c *call) speaker(i int) *judged {
 	j := &c.judged[i]
 	for k := range c.judged {
 		switch other := &c.judged[k]; {
-		case j.class == nil, k < i && other.class == j.class:
+		case j.answers == nil, k < i && other.answers == j.answers:
 			return nil
-		case other.class == j.class && other.binds(j):
+		case other.answers == j.answers && other.binds(j):
 			j = other
 		}
 	}
@@ -256,7 +257,10 @@ func (c *call) speaker(i int) *judged {
 // writeMetadata writes a google.protobuf.Struct.
 func (s *Service) writeMetadata(o *out, j *judged) {
 	at := o.begin(responseMetadata)
-	if j.class != nil {
+	if j.ofKey && !j.ok {
+		o.entry("key_limit", j.label)
+		o.entry("reason", j.limit.Cause.String())
+	} else if j.class != nil {
 		o.entry("budget", j.class.budget)
 		o.entry("class", j.class.name)
 		o.entry("reason", j.reason.String())

@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -26,6 +27,7 @@ type Service struct {
 	places  []place // by Target.at
 	classes []*class
 	tally   *tally
+	keys    *keydoor.Door
 }
 
 // place is a target as this service charges it; class is nil where the limiters
@@ -79,7 +81,7 @@ func compile(cfg Config, deps Deps, seed maphash.Seed, t *tally) (*Service, erro
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, tally: t}
+	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, tally: t, keys: keydoor.New(deps.Keys, answer.Plain)}
 	var errs []error
 	for _, to := range m.Targets() {
 		c, err := s.class(to)
@@ -133,8 +135,7 @@ func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitR
 	if err := c.decode(); err != nil {
 		return nil, err
 	}
-	s.answer(&c)
-	s.logAccess(ctx, &c)
+	s.serve(ctx, &c)
 	res := &ratelimitv3.RateLimitResponse{}
 	return res, proto.Unmarshal(c.out, res)
 }

@@ -82,10 +82,11 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 	if !c.bill.Free() {
 		charge, ticket := c.bill.Logged()
 		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, ticket.Request.Cost
-		if why := ticket.Cause(); why != cause.None {
+		if why := ticket.Cause(); why != cause.None && !c.keyRefused {
 			e.Cause = why.String()
 		}
 	}
+	c.tab.Log(e)
 	e.Decision, e.Detail = accesslog.Refused, c.request.Problem
 	if problem != nil {
 		e.Detail = problem.Detail
@@ -95,7 +96,7 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 		e.Decision = accesslog.Admitted
 	case c.verdict == http.StatusOK:
 		e.Decision = accesslog.Shadowed
-	case c.verdict == http.StatusTooManyRequests:
+	case c.verdict == http.StatusTooManyRequests, c.keyRefused:
 	case c.verdict == http.StatusForbidden:
 		e.Cause = accesslog.NoRule
 	case problem != nil && problem.Retry:

@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/billing"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
@@ -22,22 +21,22 @@ const (
 var errNoRule = &proxy.Problem{Status: http.StatusForbidden, Detail: "no rule matches this request"}
 
 // refuse answers a request that a limit has refused.
-func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, bill *billing.Bill) {
+func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, c *call) {
 	g.unread(w, r)
 	g.addOwn(w.Header(), r)
-	g.explain(w.Header(), bill)
-	answers, no := g.refusal(bill)
+	g.explain(w.Header(), c)
+	answers, no := g.refusal(c)
 	no.Request = r
 	answers.Refuse(w, no)
 }
 
-func (g *Gate) refusal(bill *billing.Bill) (*answer.Class, answer.Refusal) {
-	class, limit := bill.Binding(bill.Decided)
-	r := answer.Refusal{Binding: limit, Fields: g.cfg.Headers}
+func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
+	told := c.told(c.bill.Decided)
+	r := answer.Refusal{Binding: told.Limit, Fields: g.cfg.Headers}
 	if most := uint64(g.cfg.RetryJitter / time.Second); most > 0 && g.deps.Rand != nil {
 		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
 	}
-	return class.Answers, r
+	return told.Answers, r
 }
 
 func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
@@ -56,9 +55,9 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 		c.measurement.Answered(res)
 		h := x.Head()
 		if !g.cfg.QuietAdmitted {
-			g.addQuota(h, &c.bill, g.deps.Now())
+			g.addQuota(h, c, g.deps.Now())
 		}
-		g.explain(h, &c.bill)
+		g.explain(h, c)
 		problem = x.Relay(c.bill.Pacer())
 	}
 	if problem != nil {
@@ -69,22 +68,28 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 // addQuota writes the quota fields of a request that was admitted. RateLimit is a list, so a
 // backend's entries stay. now must be recent: as of an earlier time, a bucket seems short of
 // tokens that it has.
-func (g *Gate) addQuota(h http.Header, bill *billing.Bill, now int64) {
-	if g.cfg.Headers == HeadersOff || bill.Free() {
+func (g *Gate) addQuota(h http.Header, c *call, now int64) {
+	if g.cfg.Headers == HeadersOff {
+		return
+	}
+	told := c.told(now)
+	if told.Answers == nil {
 		return
 	}
 	policy, limit := h["Ratelimit-Policy"], h["Ratelimit"]
-	class, binding := bill.Binding(now)
-	class.Answers.Tell(h, g.cfg.Headers, binding)
+	told.Answers.Tell(h, g.cfg.Headers, told.Limit)
 	if g.cfg.Headers == HeadersIETF && len(policy)+len(limit) > 0 {
 		h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], policy...)
 		h["Ratelimit"] = append(h["Ratelimit"], limit...)
 	}
 }
 
-func (g *Gate) explain(h http.Header, bill *billing.Bill) {
-	switch {
+func (g *Gate) explain(h http.Header, decided *call) {
+	switch bill := &decided.bill; {
 	case !g.cfg.Debug:
+	case decided.keyRefused:
+		told := decided.tab.Told()
+		h[decisionField] = []string{fmt.Sprintf("key_limit=%q, cost=%d, cause=%s", told.Name, told.Cost, told.Limit.Cause)}
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}
 	default:
@@ -103,12 +108,13 @@ func (g *Gate) explain(h http.Header, bill *billing.Bill) {
 //
 // No response has a body: nginx and Caddy would close the connection after it, and their
 // clients get the proxy's body anyway. Optional headers are left out for speed.
-func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, bill *billing.Bill, status int) {
+func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, c *call) {
+	status := c.verdict
 	if g.cfg.Debug && status != http.StatusBadRequest {
-		g.explain(w.Header(), bill)
+		g.explain(w.Header(), c)
 	}
 	if status == http.StatusTooManyRequests {
-		answers, no := g.refusal(bill)
+		answers, no := g.refusal(c)
 		answers.Deny(w.Header(), no)
 	}
 	if status != http.StatusOK {
@@ -116,7 +122,7 @@ func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, bill *billing
 		return
 	}
 	if g.cfg.Check.AdmittedFields {
-		g.addQuota(w.Header(), bill, bill.Decided)
+		g.addQuota(w.Header(), c, c.bill.Decided)
 	}
 	w.WriteHeader(http.StatusOK) // as cheap as 204, and every proxy accepts it
 }

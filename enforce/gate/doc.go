@@ -19,8 +19,9 @@
 //  11. internal/proxy/send.go sends an admitted request to a backend.
 //  12. internal/proxy/relay.go brings the answer back.
 //
-// Four steps exist only where they are configured: seats and shedding before the charge
-// (internal/proxy/crowd.go), several tickets that pass all or none (internal/admit/all.go),
+// Five steps exist only where they are configured: seats and shedding before the charge
+// (internal/proxy/crowd.go), key limits between steps 3 and 5 (gate/keys.go, which leads to
+// internal/keydoor/tab.go), several tickets that pass all or none (internal/admit/all.go),
 // costs that show in the answer (internal/billing/measure.go), and pacing by egress
 // (internal/billing/egress.go).
 //

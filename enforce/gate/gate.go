@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
@@ -29,6 +30,8 @@ type Gate struct {
 	rules    match.Rules
 	charges  [][]billing.Charge // of each rule
 	fallback []billing.Charge   // for requests that no rule matches; nil without a default
+	keys     *keydoor.Door
+	tenant   billing.TenantSource // of the listener
 
 	// Renew derives these from those of the gate before.
 	biller *billing.Biller
@@ -68,6 +71,7 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 		trust: match.Trust{Hops: cfg.TrustedHops, Peers: cfg.TrustedPeers}, tally: g.tally,
 	}
 	next.deps.Limits = limits
+	next.keys, next.tenant = keydoor.New(g.deps.Keys, next.style), cfg.Tenant.canonical()
 	for name, value := range cfg.AddHeaders {
 		next.added.Set(name, value)
 	}

@@ -1,9 +1,11 @@
 package gate
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
@@ -16,6 +18,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else {
 		g.serve(w, r, &c)
 	}
+	c.tab.Close()
 }
 
 func (g *Gate) isCheck(r *http.Request) bool {
@@ -54,11 +57,11 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 		}
 		defer c.seat.Leave()
 	}
-	switch c.verdict = g.decide(c, r); c.verdict {
+	switch c.verdict = g.decide(r.Context(), c, r); c.verdict {
 	case http.StatusOK:
 		g.pass(w, r, c)
 	case http.StatusTooManyRequests:
-		g.refuse(w, r, &c.bill)
+		g.refuse(w, r, c)
 	case http.StatusForbidden:
 		g.turnAway(w, r, errNoRule)
 	default:
@@ -74,8 +77,8 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	g.match(c)
-	c.verdict = g.decide(c, nil)
-	g.answerCheck(w, r, &c.bill, c.verdict)
+	c.verdict = g.decide(r.Context(), c, nil)
+	g.answerCheck(w, r, c)
 }
 
 // call is one request on its way through the gate. It stays on the stack.
@@ -85,6 +88,9 @@ type call struct {
 	// unmatched says that some reading of the path matches no rule, and ruled that some
 	// rule is charged.
 	unmatched, ruled bool
+	exempt           bool                 // only rules that allow match
+	tab              *keydoor.Tab         // nil without key limits
+	keyRefused       bool                 // so the bill was not decided
 	seat             *proxy.Seat          // nil unless the proxy has seats
 	measurement      *billing.Measurement // nil if all costs are fixed
 	verdict          int                  // of decide; 0 if the request did not get that far
@@ -99,8 +105,9 @@ func (g *Gate) match(c *call) {
 	}
 	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // room on the stack
 	var charges []billing.Charge
+	c.exempt = !unmatched
 	for _, i := range rules {
-		charges = billing.Merge(charges, g.charges[i])
+		charges, c.exempt = billing.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
 	}
 	if c.unmatched, c.ruled = unmatched, len(rules) > 0; unmatched {
 		charges = billing.Merge(charges, g.fallback)
@@ -110,7 +117,7 @@ func (g *Gate) match(c *call) {
 
 // decide admits or refuses a request, and returns the status that stands for that. proxied is
 // nil for a check.
-func (g *Gate) decide(c *call, proxied *http.Request) (status int) {
+func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (status int) {
 	if c.request.Problem != "" {
 		g.tally.malformed.Add(1)
 		return http.StatusBadRequest
@@ -125,12 +132,18 @@ func (g *Gate) decide(c *call, proxied *http.Request) (status int) {
 		c.bill = billing.Bill{}
 		return http.StatusForbidden
 	}
-	if !c.ruled {
+	status = g.payKeys(ctx, c) // first, so that what a key refuses is no demand on a budget
+	if !c.ruled && (len(g.rules) > 0 || c.tab == nil) {
 		g.tally.unknown.Add(1)
 	}
+	if status != http.StatusOK {
+		return status
+	}
 	var admitted bool
-	if c.measurement, admitted = g.biller.Pay(&c.bill, proxied); !admitted {
+	c.measurement, admitted = g.biller.Pay(&c.bill, proxied)
+	if c.tab.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
+	c.measurement.Share(c.tab)
 	return http.StatusOK
 }

@@ -26,7 +26,7 @@ type record struct {
 }
 
 const (
-	textFields  = 15
+	textFields  = 16
 	recordBytes = 144
 	// keptMax is enough of a text to write it, and to see that it goes on.
 	keptMax = pathMax + utf8.UTFMax
@@ -36,7 +36,7 @@ const (
 func (e *Entry) texts() [textFields]*string {
 	return [...]*string{
 		&e.Tenant, &e.Listener, &e.Door, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
-		(*string)(&e.Decision), &e.Cause, &e.Detail, &e.Budget, &e.Class, &e.Backend,
+		(*string)(&e.Decision), &e.Cause, &e.Detail, &e.Budget, &e.Class, &e.Backend, &e.KeyLimit,
 	}
 }
 

@@ -44,6 +44,10 @@ type Entry struct {
 	Tenant        string // its name
 	Cost          int64
 
+	KeyLimit     string // the one that binds the request; the next two count only with it
+	KeyID        uint64 // the hash of the key
+	KeyRemaining int64
+
 	Backend string
 	Status  int
 	Bytes   int64 // of the answer's body
@@ -81,6 +85,10 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 		b = text(b, `,"tenant":"`, e.Tenant)
 	}
 	b = number(b, `,"cost":`, e.Cost)
+	if e.KeyLimit != "" {
+		b = appendHex(append(text(b, `,"key_limit":"`, e.KeyLimit), `,"key_id":"`...), e.KeyID, 16)
+		b = strconv.AppendInt(append(b, `","key_remaining":`...), e.KeyRemaining, 10)
+	}
 	b = text(b, `,"backend":"`, e.Backend)
 	b = number(b, `,"bytes":`, e.Bytes)
 	if e.Cut {

@@ -173,6 +173,15 @@ func (e *Entry) burstOf(a policy.Amount) int64 {
 	return max(1, wide.MulDiv(scaled, int64(base.Period), int64(a.Period), count.MaxLimit))
 }
 
+// Length returns the period of an amount, or the length of the present day or month.
+func (e *Entry) Length(a policy.Amount) time.Duration {
+	if a.Calendar == "" {
+		return a.Period
+	}
+	w := e.window(a.Calendar, e.setting.Wall())
+	return w.end.Sub(w.start)
+}
+
 func (e *Entry) window(p calendar.Period, now time.Time) *window {
 	kept := &e.day
 	if p == calendar.Month {

@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/keyface"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/keyed"
 )
@@ -182,11 +183,10 @@ func (bill *Bill) count() {
 	}
 }
 
-// Binding returns the limit that binds the request, of all its charges, and the class of that
-// charge. The bill must not be free.
-func (bill *Bill) Binding(now int64) (*Class, binding.Limit) {
+// Told returns the limit that binds the request, of all its charges. The bill must not be free.
+func (bill *Bill) Told(now int64) keyface.Told {
 	i, limit := bill.binding(now)
-	return bill.charges[i].To, limit
+	return keyface.Told{Answers: bill.charges[i].To.Answers, Limit: limit, Cost: bill.charges[i].Cost}
 }
 
 func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {

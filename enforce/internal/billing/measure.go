@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/hatch"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -26,6 +28,9 @@ const timeChargedEvery = time.Second
 // It is nil if all costs are fixed, and its exported methods then do nothing.
 type Measurement struct {
 	gauges   []gauge
+	charges  []Charge
+	tickets  []admit.Ticket // of the charges
+	tab      *keydoor.Tab   // nil unless keys pay too
 	now      func() int64
 	log      *slog.Logger
 	x        *proxy.Exchange
@@ -60,7 +65,7 @@ func (b *Biller) measure(bill *Bill, bodyBytes int64) *Measurement {
 	if copy(bill.tickets(), tickets); !admitted {
 		return nil
 	}
-	m := &Measurement{now: b.now, log: b.cfg.Log}
+	m := &Measurement{charges: bill.charges, tickets: tickets, now: b.now, log: b.cfg.Log}
 	for i, meter := range own.Meters {
 		if meter != nil {
 			m.gauges = append(m.gauges, gauge{meter, bill.charges[i].Tariff})
@@ -251,4 +256,5 @@ func (m *Measurement) endLocked(whole bool) {
 				"fix", "check measure and fields; OpenAI's chat streams need ask_usage: true")
 		}
 	}
+	eachBudget(m.charges, m.tickets, m.tab.Settle)
 }

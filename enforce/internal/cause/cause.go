@@ -23,7 +23,13 @@ const (
 	TenantLimit       // the limit of this named tenant is spent
 	TenantAllowance   // likewise its allowance
 	TooLargeForTenant // the cost is above what the tenant's bound or limit can hold
-	Blocked           // the tenant is blocked
+	Blocked           // the tenant or the key is blocked
+
+	KeyLimit       // the key has spent its limit
+	TooLargeForKey // the cost is above the key's whole limit, or its burst
+	NoMajority     // a strict key limit could not be confirmed by a majority of the nodes
+	TableFull      // a strict key limit has no room for a new key
+	BadKey         // backends could read the key in several ways
 
 	Count = iota // how many there are
 )
@@ -35,9 +41,9 @@ func (c Cause) Reason() uint8 {
 		c = Budget
 	case FairShare, Repeat:
 		c = Class
-	case TenantLimit, TenantAllowance, Blocked:
+	case TenantLimit, TenantAllowance, Blocked, KeyLimit, NoMajority, TableFull, BadKey:
 		c = Each
-	case TooLargeForTenant:
+	case TooLargeForTenant, TooLargeForKey:
 		c = TooLarge
 	}
 	return uint8(c)
@@ -52,7 +58,8 @@ func (c Cause) Shortage() bool { return c.Reason() == uint8(Class) || c.Reason()
 
 // Final reports whether the request would be refused after any wait.
 func (c Cause) Final() bool {
-	return c == TooLarge || c == TooLargeForTenant || c == BadCost || c == UnknownClass || c == Blocked
+	return c == TooLarge || c == TooLargeForTenant || c == BadCost || c == UnknownClass || c == Blocked ||
+		c == TooLargeForKey || c == BadKey
 }
 
 // String returns the cause's name, as metrics and problem documents have it.
@@ -60,6 +67,7 @@ func (c Cause) String() string {
 	return [Count]string{
 		"none", "class", "budget", "too-large", "no-share", "unknown-class", "bad-cost", "each", "sibling",
 		"allowance", "fair-share", "repeat", "tenant-limit", "tenant-allowance", "too-large-for-tenant", "blocked",
+		"key-limit", "too-large-for-key", "no-majority", "table-full", "bad-key",
 	}[c]
 }
 
@@ -82,5 +90,10 @@ func (c Cause) Words() string {
 		TenantAllowance:   "the tenant's allowance was spent, or this node's advance on it",
 		TooLargeForTenant: "the cost was above what the tenant's bucket can hold",
 		Blocked:           "the tenant is blocked",
+		KeyLimit:          "the key had spent its limit",
+		TooLargeForKey:    "the cost was above what the key may use at once",
+		NoMajority:        "no majority of the nodes confirmed the count of a strict limit",
+		TableFull:         "the table of strict limits had no room for a new key",
+		BadKey:            "the key was ambiguous or malformed",
 	}[c]
 }

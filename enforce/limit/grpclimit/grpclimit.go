@@ -19,7 +19,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
@@ -29,7 +28,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/keyface"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -42,6 +43,13 @@ type Config struct {
 	// name ("/package.Service/Method"). nil charges Class with a cost of 1. The call's Address
 	// defaults to the connection's.
 	Classify func(ctx context.Context, method string) (*limit.Class, limit.Call)
+	// Keys, if set, applies the node's key limits to a server's calls: it is Keys() of a
+	// subak.Node. A call is a POST to its full method name, and its metadata are the headers. With
+	// Keys, neither Class nor Classify is needed.
+	Keys keyface.Keys
+	// TrustedHops is how many proxies in front append to x-forwarded-for. Key limits find the
+	// client that many entries from the right; with 0 it is the connection's peer.
+	TrustedHops int
 	// Messages charges a server's streams the same again for each message received
 	// after the first, and ends them when one is refused.
 	Messages bool
@@ -144,25 +152,31 @@ func addressOf(ctx context.Context) netip.Addr {
 
 // admit judges a server's RPC. It sets the pushback trailer, because retry policies ignore
 // RetryInfo.
-func (c *Config) admit(ctx context.Context, method string) error {
-	return c.judge(ctx, method, func(never bool, wait time.Duration) {
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(never, wait))) // fails where there is no server's stream
-	})
-}
-
-// judge decides without waiting. After a refusal it calls refused, which may be nil.
-func (c *Config) judge(ctx context.Context, method string, refused func(never bool, wait time.Duration)) error {
-	class, call, err := c.find(ctx, method)
-	if err != nil {
-		return err
+func (c *Config) admit(ctx context.Context, method string) (err error) {
+	var class *limit.Class
+	var call limit.Call
+	if c.Class != nil || c.Classify != nil || c.Keys == nil {
+		if class, call, err = c.find(ctx, method); err != nil {
+			return err
+		}
+	}
+	if c.Keys != nil {
+		if tab := c.Keys.Open(); tab != nil {
+			defer tab.Close()
+			if err := c.payKeys(ctx, tab, method, class, &call); err != nil {
+				return err
+			}
+			defer func() { tab.Finish(err == nil) }()
+		}
+	}
+	if class == nil {
+		return nil
 	}
 	d := class.Decide(call)
 	if d.OK {
 		return nil
 	}
-	if refused != nil {
-		refused(never(class, d), d.Binding().Reset)
-	}
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(never(class, d), d.Binding().Reset))) // fails where there is no server's stream
 	return Refusal(class, d)
 }
 
@@ -173,12 +187,15 @@ func never(class *limit.Class, d limit.Decision) bool {
 
 // spend waits for the tokens of a client's RPC, or decides at once.
 func (c *Config) spend(ctx context.Context, method string) error {
-	if c.Refuse {
-		return c.judge(ctx, method, nil)
-	}
 	class, call, err := c.find(ctx, method)
 	if err != nil {
 		return err
+	}
+	if c.Refuse {
+		if d := class.Decide(call); !d.OK {
+			return Refusal(class, d)
+		}
+		return nil
 	}
 	n := max(call.Cost, 1)
 	if call.Tenant != "" {
@@ -208,13 +225,17 @@ func Refusal(class *limit.Class, d limit.Decision) error {
 	if err := class.Err(); err != nil {
 		detail = err.Error()
 	}
-	s := status.Newf(codes.ResourceExhausted, "subak: %s (%s: %s)", detail, name, d.Reason)
+	return exhausted(name, detail, d.Reason.String(), &b, never(class, d))
+}
+
+func exhausted(name, detail, reason string, b *enforce.Binding, never bool) error {
+	s := status.Newf(codes.ResourceExhausted, "subak: %s (%s: %s)", detail, name, reason)
 	quota := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{
-		Subject: name, Description: d.Reason.String(), QuotaValue: b.Quota,
+		Subject: name, Description: reason, QuotaValue: b.Quota,
 	}}}
 	var with *status.Status
 	var err error
-	if never(class, d) {
+	if never {
 		with, err = s.WithDetails(quota)
 	} else {
 		with, err = s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(b.Reset)}, quota)

@@ -6,8 +6,8 @@
 // # Model
 //
 // [New] makes a wrapper for handlers. [Config.Class] charges all requests alike, and
-// [Config.Classify] chooses for each. A request is charged on arrival, and is not refunded
-// if its handler fails.
+// [Config.Classify] chooses for each. [Config.Keys] adds the node's key limits. A request is
+// charged on arrival, and is not refunded if its handler fails.
 //
 // A handler, and everything made here, is safe for concurrent use.
 package httplimit
@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/keyface"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -33,6 +34,12 @@ type Config struct {
 	// returns a nil class, Class is used; if that is nil too, the request gets 403. A nil
 	// Classify charges Class with a cost of 1. The call's Address defaults to the connection's.
 	Classify func(*http.Request) (*limit.Class, limit.Call)
+	// Keys, if set, applies the node's key limits too: it is Keys() of a subak.Node. With Keys,
+	// neither Class nor Classify is needed.
+	Keys keyface.Keys
+	// TrustedHops is how many proxies in front append to X-Forwarded-For. Key limits find the
+	// client that many entries from the right; with 0 it is the connection's peer.
+	TrustedHops int
 	// Fields selects the quota fields of answers; the zero value is answer.IETF.
 	Fields answer.Fields
 	// QuietAdmitted leaves them off admitted answers.
@@ -40,7 +47,7 @@ type Config struct {
 	// RetryJitter adds up to this much at random to Retry-After, so that refused
 	// clients do not come back together. Whole seconds.
 	RetryJitter time.Duration
-	// Refused, if set, is called with each request that is refused, before the
+	// Refused, if set, is called with each request that its class refuses, before the
 	// answer: to log or count it.
 	Refused func(*http.Request, limit.Decision)
 }
@@ -48,8 +55,11 @@ type Config struct {
 // Validate returns every error in the configuration.
 func (c Config) Validate() error {
 	var errs []error
-	if c.Class == nil && c.Classify == nil {
-		errs = append(errs, errors.New("httplimit: neither Class nor Classify is set"))
+	if c.Class == nil && c.Classify == nil && c.Keys == nil {
+		errs = append(errs, errors.New("httplimit: neither Class nor Classify is set, nor Keys"))
+	}
+	if c.TrustedHops < 0 {
+		errs = append(errs, fmt.Errorf("httplimit: TrustedHops: %d is negative", c.TrustedHops))
 	}
 	if c.Fields > answer.Off {
 		errs = append(errs, fmt.Errorf("httplimit: Fields: no such choice: %d", c.Fields))
@@ -89,36 +99,76 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			class = other
 		}
 	}
-	if class == nil {
+	if class == nil && h.cfg.Classify != nil {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
 	}
+	var tab keyface.Tab
+	if h.cfg.Keys != nil {
+		tab = h.cfg.Keys.Open()
+	}
+	if h.admit(w, r, tab, class, &call) {
+		h.next.ServeHTTP(w, r)
+	}
+}
+
+// admit makes the keys pay and then the class, and writes the refusal or the quota fields. tab and
+// class may be nil.
+func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.Tab, class *limit.Class, call *limit.Call) bool {
+	var told keyface.Told
+	ok := true
+	if tab != nil {
+		defer tab.Close()
+		request := keyface.Request{HTTP: r, TrustedHops: m.cfg.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
+		if class != nil {
+			request.Budget = class.Budget()
+		}
+		if told, ok = tab.PayFor(r.Context(), request); !ok {
+			m.refuse(w, r, &told, false)
+			return false
+		}
+	}
+	tells := !m.cfg.QuietAdmitted && m.cfg.Fields != answer.Off
+	var d limit.Decision
+	if class != nil {
+		d = decide(r, class, call)
+		if ok = d.OK; tells || !ok {
+			told.Or(keyface.Told{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
+		}
+	}
+	if tab != nil {
+		tab.Finish(ok)
+	}
+	switch {
+	case !ok:
+		if m.cfg.Refused != nil {
+			m.cfg.Refused(r, d)
+		}
+		m.refuse(w, r, &told, class.Err() != nil)
+	case tells && told.Answers != nil:
+		told.Answers.Tell(w.Header(), m.cfg.Fields, told.Limit)
+	}
+	return ok
+}
+
+func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decision {
 	if class.Fair() && call.Address == 0 {
 		from, _ := netip.ParseAddrPort(r.RemoteAddr) // a Unix socket has none
 		call.Address = class.Address(from.Addr())
 	}
-	d := class.Decide(call)
-	if !d.OK {
-		h.refuse(w, r, class, d)
-		return
-	}
-	if !h.cfg.QuietAdmitted && h.cfg.Fields != answer.Off {
-		h.answersFor(class).Tell(w.Header(), h.cfg.Fields, d.Binding())
-	}
-	h.next.ServeHTTP(w, r)
+	return class.Decide(*call)
 }
 
-func (h handler) refuse(w http.ResponseWriter, r *http.Request, class *limit.Class, d limit.Decision) {
-	if h.cfg.Refused != nil {
-		h.cfg.Refused(r, d)
+func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, told *keyface.Told, never bool) {
+	if told.Problem != "" {
+		answer.ProblemTo(w, r, http.StatusBadRequest, told.Problem)
+		return
 	}
 	var jitter time.Duration
-	if most := h.cfg.RetryJitter / time.Second; most > 0 {
+	if most := m.cfg.RetryJitter / time.Second; most > 0 {
 		jitter = time.Duration(rand.Int64N(int64(most)+1)) * time.Second
 	}
-	h.answersFor(class).Refuse(w, answer.Refusal{
-		Binding: d.Binding(), Jitter: jitter, Never: class.Err() != nil, Fields: h.cfg.Fields, Request: r,
-	})
+	told.Answers.Refuse(w, answer.Refusal{Binding: told.Limit, Jitter: jitter, Never: never, Fields: m.cfg.Fields, Request: r})
 }
 
 func (m *middleware) answersFor(c *limit.Class) *answer.Class {

@@ -40,7 +40,7 @@ func (l *Limit) Spell(key string) (string, error) {
 		case s.From == Path && !strings.HasPrefix(part, "/"):
 			return "", errors.New("a path begins with /")
 		}
-		parts[i] = part
+		parts[i] = s.Normal(part)
 	}
 	return strings.Join(parts, Separator), nil
 }

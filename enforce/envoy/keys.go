@@ -1,0 +1,57 @@
+package envoy
+
+import (
+	"context"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/keyface"
+)
+
+// payKeys makes the keys of a classified call pay, and reports whether they admit it.
+func (s *Service) payKeys(ctx context.Context, c *call) bool {
+	if c.tab == nil {
+		return true
+	}
+	c.tab.Shadow = s.cfg.Shadow
+	c.entries, c.keyed = c.entries[:0], c.keyed[:0]
+	for _, p := range c.pairs {
+		c.entries = append(c.entries, keydoor.Entry(p))
+	}
+	for i := range c.judged {
+		j, d := &c.judged[i], &c.descriptors[i]
+		if j.exempt || d.negative {
+			continue
+		}
+		hits := max(c.hits, 1)
+		if d.set {
+			hits = d.hits
+		}
+		c.keyed = append(c.keyed, keydoor.Descriptor{
+			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Tenant: j.tenant,
+		})
+		if j.ticket >= 0 {
+			c.tab.Charged(keydoor.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1))})
+		}
+	}
+	c.tab.AddDescriptors(c.keyed)
+	return c.tab.Pay(ctx)
+}
+
+// hearKeys lets a descriptor speak of one of its keys, where that binds it rather than its class.
+func (c *call) hearKeys(ok bool) {
+	for i := 0; !c.tab.Empty() && i < len(c.judged); i++ {
+		j, told := &c.judged[i], c.tab.ToldFor(i)
+		if ok {
+			told.Limit.Cause = cause.None // the door is in shadow mode
+		}
+		if told.Answers == nil || j.denied {
+			continue
+		}
+		if told.Or(keyface.Told{Answers: j.answers, Limit: j.limit, Cost: j.cost}); told.Name != "" {
+			j.answers, j.label, j.limit, j.cost, j.ofKey = told.Answers, told.Name, told.Limit, told.Cost, true
+			j.ok = told.Limit.Cause == cause.None
+		}
+	}
+}

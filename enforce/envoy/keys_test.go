@@ -1,0 +1,106 @@
+package envoy_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+func (w *world) keyed(cfg envoy.Config, n *keystest.Node) *envoy.Service {
+	deps := w.deps()
+	deps.Keys = &n.Service
+	s, err := envoy.New(cfg, deps)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return s
+}
+
+func key(value string) *descriptor { return describe(entry("x_api_key", value)) }
+
+func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
+	s := newWorld(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keystest.New(t, true, keystest.Limit(2)))
+	res := ask(t, s, edge(web(), key("a"), key("a")))
+	wantHeaders(t, res, map[string]string{"ratelimit-policy": `"per-key";q=2;w=60`, "ratelimit": `"per-key";r=1;t=60`})
+	if st := res.GetStatuses()[1]; st.GetLimitRemaining() != 1 || st.GetCurrentLimit().GetName() != "per-key" ||
+		st.GetCurrentLimit().GetRequestsPerUnit() != 2 || st.GetCurrentLimit().GetUnit().String() != "MINUTE" {
+		t.Errorf("status %v", st)
+	}
+	wantCodes(t, ask(t, s, edge(hits(key("a"), 0))), "+ +") // only asks
+	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
+	res = ask(t, s, edge(key("b"), key("a")))
+	if wantCodes(t, res, "- +-"); header(res, "retry-after") != "60" || !strings.Contains(string(res.GetRawBody()), `"key_limit":"per-key"`) {
+		t.Errorf("refusal %v", res)
+	}
+	wantCodes(t, ask(t, s, edge(hits(key("b"), 2))), "+ +") // b has paid nothing
+	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")    // calls without a key share one
+	wantCodes(t, ask(t, s, edge(key(""))), "- -")
+	wantCodes(t, ask(t, s, edge()), "- ")
+	res = ask(t, s, edge(describe(entry("x-api-key", "c"), entry("x-api-key", "d"))))
+	if wantCodes(t, res, "- -"); header(res, "retry-after") != "" {
+		t.Errorf("a key given twice: %v", res)
+	}
+}
+
+func TestACallPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
+	w, cfg := newWorld(t, 5, 100), rules()
+	cfg.Domains[0].Rules = append(cfg.Domains[0].Rules, envoy.Rule{Match: map[string]string{"path": "/health"}, Allow: true})
+	l := keystest.Limit(7)
+	l.CostOf = "origin"
+	s := w.keyed(cfg, keystest.New(t, true, l))
+	wantCodes(t, ask(t, s, edge(pay())), "+ +")
+	wantCodes(t, ask(t, s, edge(vip())), "- -") // by its class
+	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")
+	wantCodes(t, ask(t, s, edge(web())), "- -") // by its key
+	w.wantLeft(0, 98)
+	wantCodes(t, ask(t, s, edge(describe(entry("path", "/health")))), "+ +")
+}
+
+func TestEnvoysPathsAndAddressesAreReadAsAListenerReadsThem(t *testing.T) {
+	l := keystest.Limit(1, policy.Source{From: policy.Client}, policy.Source{From: policy.Query, Name: "user"})
+	l.Match = policy.Match{Methods: []string{"POST"}, Path: "/login"}
+	n := keystest.New(t, true, l)
+	s := newWorld(t, 100, 100).keyed(rules(), n)
+	for _, c := range [][4]string{
+		{"POST", "/login?user=a", "2001:db8::1", "+ +"},
+		{"POST", "//%4cogin/?x&user=%61", "2001:db8::2", "- -"},
+		{"POST", "/login%zz?user=a", "2001:db8::3", "- -"},
+		{"POST", "/login?user=b", "2001:db8::1", "+ +"},
+		{"POST", "/other?user=a", "2001:db8::1", "+ +"},
+		{"GET", "/login?user=a", "2001:db8::1", "+ +"},
+	} {
+		wantCodes(t, ask(t, s, edge(describe(entry(":method", c[0]), entry("path", c[1]), entry("remote_address", c[2])))), c[3])
+	}
+}
+
+func TestADoorInShadowModeCountsWhatKeysWouldRefuse(t *testing.T) {
+	cfg, n := rules(), keystest.New(t, true, keystest.Limit(1))
+	cfg.Shadow = true
+	s := newWorld(t, 100, 100).keyed(cfg, n)
+	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
+	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
+	if n.Count(keys.Shadowed) != 1 || n.Count(keys.Refused) != 0 {
+		t.Errorf("counted %d shadowed and %d refused", n.Count(keys.Shadowed), n.Count(keys.Refused))
+	}
+}
+
+// The node's clock stands still, so only the deadline can end the wait for the silent others.
+func TestEnvoyGetsAnAnswerBeforeItsDeadline(t *testing.T) {
+	l := keystest.Limit(5)
+	l.Strict = true
+	s := newWorld(t, 100, 100).keyed(rules(), keystest.New(t, false, l))
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	began := time.Now()
+	res, err := s.ShouldRateLimit(ctx, edge(key("a")))
+	if took := time.Since(began); err != nil || took > 3*time.Second || !strings.Contains(string(res.GetRawBody()), "no-majority") {
+		t.Errorf("after %v: %v, %v", took, res, err)
+	}
+}

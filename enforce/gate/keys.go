@@ -1,0 +1,39 @@
+package gate
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keyface"
+)
+
+// payKeys makes the request's keys pay, and returns the status that stands for the result.
+func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
+	if c.exempt {
+		return http.StatusOK
+	}
+	if c.tab = g.keys.Open(); c.tab == nil {
+		return http.StatusOK
+	}
+	c.tab.AddRequest(&c.request, c.bill.ShowTo(c.tab, &c.request, g.tenant))
+	if c.tab.Pay(ctx) {
+		return http.StatusOK
+	}
+	c.keyRefused = true
+	if told := c.tab.Told(); told.Limit.Cause == cause.BadKey {
+		g.tally.malformed.Add(1)
+		c.request.Problem = told.Problem
+		return http.StatusBadRequest
+	}
+	return http.StatusTooManyRequests
+}
+
+// told returns the limit that binds a decided request, among those of its keys and its budgets.
+func (c *call) told(now int64) keyface.Told {
+	told := c.tab.Told()
+	if !c.keyRefused && !c.bill.Free() {
+		told.Or(c.bill.Told(now))
+	}
+	return told
+}

@@ -1,0 +1,48 @@
+package billing
+
+import (
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/match"
+)
+
+// ShowTo tells a tab the charges of a bill that is not paid yet, and returns where the request's
+// tenant is found. A free request has that of its listener.
+func (bill *Bill) ShowTo(tab *keydoor.Tab, f *match.Request, listeners TenantSource) keydoor.Tenant {
+	for i := range bill.charges {
+		c := &bill.charges[i]
+		tab.Charged(keydoor.Cost{Budget: c.To.Budget, Units: c.Cost, Varies: c.Tariff != nil})
+	}
+	switch {
+	case !bill.Free():
+		return keydoor.Tenant{Header: bill.charges[0].Tenant.Header, Name: bill.tickets()[0].Request.Name}
+	case listeners.Client:
+		return keydoor.Tenant{Name: f.ClientName()}
+	}
+	return keydoor.Tenant{Header: listeners.Header}
+}
+
+// Share makes the keys of a tab pay what the measurement's charges do: the estimates now, and the
+// true costs at the end.
+func (m *Measurement) Share(tab *keydoor.Tab) {
+	if m != nil && !tab.Empty() {
+		m.tab = tab
+		eachBudget(m.charges, m.tickets, tab.Estimate)
+	}
+}
+
+// eachBudget visits the budget of each charge that varies, with all that the tickets pay to it.
+func eachBudget(charges []Charge, tickets []admit.Ticket, visit func(budget string, units int64)) {
+	for _, c := range charges {
+		if c.Tariff == nil {
+			continue
+		}
+		var units int64
+		for i := range charges {
+			if charges[i].To.Budget == c.To.Budget {
+				units += tickets[i].Request.Cost
+			}
+		}
+		visit(c.To.Budget, units)
+	}
+}

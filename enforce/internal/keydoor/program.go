@@ -1,0 +1,52 @@
+package keydoor
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// PayFor adds the keys of a request that a Go program serves, and pays them.
+func (t *Tab) PayFor(ctx context.Context, r keyface.Request) (told keyface.Told, ok bool) {
+	var f match.Request
+	if f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops}); f.Problem != "" {
+		return keyface.Told{Problem: f.Problem}, false
+	}
+	f.Header = r.HTTP.Header // the handler also sees the fields that Connection names
+	if r.Budget != "" {
+		t.Charged(Cost{Budget: r.Budget, Units: max(r.Cost, 1)})
+	}
+	t.AddRequest(&f, Tenant{Name: r.Tenant})
+	ok = t.Pay(ctx)
+	return t.Told(), ok
+}
+
+// AddKey adds a key that a program has read by itself, and returns the budget for Settle. found
+// says whether there is such a limit.
+func (t *Tab) AddKey(name, plan string, cost Cost, parts []string) (budget string, found bool, err error) {
+	at := slices.IndexFunc(t.limits, func(l limit) bool { return l.Name == name })
+	if at < 0 {
+		return "", false, nil
+	}
+	it, from := item{limit: &t.limits[at], plan: plan, cost: cost}, len(t.text)
+	if len(parts) != len(it.per) {
+		return "", true, fmt.Errorf("a key of %s is made of %s, but %d parts were given", name, it.KeyWords(), len(parts))
+	}
+	for k, part := range parts {
+		var f match.Request
+		if it.per[k].From == policy.Client {
+			if f.Client, err = netip.ParseAddr(part); err != nil {
+				return "", true, fmt.Errorf("a key of %s: %w", name, err)
+			}
+			part = ""
+		}
+		t.appendPart(&it, k, &f, part, sound)
+	}
+	t.add(it, from)
+	return it.CostOf, true, nil
+}

@@ -1,0 +1,219 @@
+package keydoor
+
+import (
+	"context"
+	"sync"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/wire"
+)
+
+// Tab is what one request owes to its keys. Its methods do nothing on a nil Tab.
+type Tab struct {
+	*compiled
+	// Shadow says that the door lets the request pass in any case.
+	Shadow bool
+
+	costs  []Cost
+	items  []item
+	claims []keys.Claim
+	text   []byte // of all keys
+	ok     bool
+}
+
+// Cost is what a request is charged in one budget.
+type Cost struct {
+	Budget string
+	Units  int64
+	// Varies says that Units are only the typical cost.
+	Varies bool
+}
+
+// item is one key of one limit.
+type item struct {
+	*limit
+	key        uint64
+	text, own  span // of the tab's text, and of its claims
+	descriptor int  // that the key was read from
+	plan       string
+	cost       Cost
+	free       bool        // the request is not charged in the budget of the limit
+	why        cause.Cause // of a refusal that needs no count
+	problem    string      // with cause.BadKey
+}
+
+type span struct{ from, to int }
+
+var tabs = sync.Pool{New: func() any { return new(Tab) }} //nolint:gochecknoglobals // keeps no state
+
+// keptText is the largest buffer that a pooled tab keeps.
+const keptText = 4 << 10
+
+// Close ends the use of the tab. What it has paid stays paid.
+func (t *Tab) Close() {
+	if t == nil || cap(t.text) > keptText {
+		return
+	}
+	clear(t.items) // they have parts of the request
+	*t = Tab{costs: t.costs[:0], items: t.items[:0], claims: t.claims[:0], text: t.text[:0]}
+	tabs.Put(t)
+}
+
+// Empty reports whether no limit applies.
+func (t *Tab) Empty() bool { return t == nil || len(t.items) == 0 }
+
+// Charged notes a charge of the request, for the limits that count in its budget's unit. It must
+// come before the keys.
+func (t *Tab) Charged(c Cost) { t.costs = append(t.costs, c) }
+
+// add takes in a key, whose text is the end of the tab's. A key that is there already pays once.
+func (t *Tab) add(it item, from int) {
+	it.text, it.key = span{from, len(t.text)}, it.Hash(t.text[from:])
+	if it.problem != "" {
+		it.why = cause.BadKey
+	}
+	for i := len(t.items) - 1; i >= 0 && t.items[i].limit == it.limit; i-- {
+		if have := &t.items[i]; have.key == it.key && have.plan == it.plan && have.why == it.why {
+			have.cost.Units, t.text = max(have.cost.Units, it.cost.Units), t.text[:from]
+			return
+		}
+	}
+	t.items = append(t.items, it)
+}
+
+// itemOf returns an item without a key, for a request that counts as so many.
+func (t *Tab) itemOf(l *limit, hits int64) item {
+	if l.CostOf == "" {
+		return item{limit: l, cost: Cost{Units: hits}}
+	}
+	it := item{limit: l, free: true}
+	for _, c := range t.costs {
+		if c.Budget == l.CostOf {
+			it.cost, it.free = Cost{c.Budget, it.cost.Units + c.Units, it.cost.Varies || c.Varies}, false
+		}
+	}
+	return it
+}
+
+// Pay makes all keys pay or none, and reports which. It may wait for other nodes, but not beyond ctx.
+func (t *Tab) Pay(ctx context.Context) bool {
+	if t.Empty() {
+		return true
+	}
+	t.ok = true
+	for i := range t.items {
+		it := &t.items[i]
+		t.claim(it)
+		t.ok = t.ok && (it.why == cause.None || it.Shadow)
+	}
+	if !t.ok {
+		for i := range t.claims {
+			t.claims[i].OK, t.claims[i].Remaining = true, -1 // as those that Decide has not looked at
+		}
+	} else if len(t.claims) > 0 {
+		t.ok = t.Decide(ctx, t.claims)
+	}
+	if !t.ok {
+		t.report(false)
+	}
+	return t.ok
+}
+
+func (t *Tab) claim(it *item) {
+	from := len(t.claims)
+	if it.why == cause.None {
+		var blocked bool
+		if t.claims, blocked = it.Claims(t.claims, it.key, it.plan, it.cost.Units); blocked {
+			it.why = cause.Blocked
+		}
+	}
+	if it.free {
+		t.claims = t.claims[:from]
+	}
+	it.own = span{from, len(t.claims)}
+	for i := from; i < len(t.claims) && it.cost.Varies; i++ {
+		// A guess must not be too large for ever: the true cost may fit.
+		t.claims[i].Cost = min(t.claims[i].Cost, t.claims[i].Rule.Most())
+	}
+}
+
+// Finish follows a Pay that succeeded, when the budgets have decided. If they have refused, the
+// keys get back what they paid.
+func (t *Tab) Finish(admitted bool) {
+	switch {
+	case t.Empty():
+	case admitted:
+		t.report(true)
+	case len(t.claims) > 0:
+		t.Refund(t.claims)
+	}
+}
+
+// report counts the limits that refuse, and the others only if the request is admitted.
+func (t *Tab) report(admitted bool) {
+	for i := range t.items {
+		it, result := &t.items[i], keys.Refused
+		switch why, _ := t.refusalOf(it); {
+		case why == cause.None && !admitted:
+			continue
+		case why == cause.None:
+			result = keys.Admitted
+		case it.Shadow || t.Shadow:
+			result = keys.Shadowed
+		case why == cause.Blocked:
+			result = keys.Blocked
+		case why == cause.NoMajority:
+			result = keys.NoMajority
+		case why == cause.TableFull:
+			result = keys.TableFull
+		}
+		it.Report(result, it.key, t.text[it.text.from:it.text.to])
+	}
+}
+
+// refusalOf returns why an item refuses or would, and the claim that says so if one does.
+func (t *Tab) refusalOf(it *item) (why cause.Cause, by *keys.Claim) {
+	for i := it.own.from; i < it.own.to; i++ {
+		if c := &t.claims[i]; !c.OK {
+			return causeOf(c), c
+		}
+	}
+	return it.why, nil
+}
+
+func causeOf(c *keys.Claim) cause.Cause {
+	switch {
+	case c.OK:
+		return cause.None
+	case c.Cause == wire.TooLarge:
+		return cause.TooLargeForKey
+	case c.Cause == wire.Unreachable:
+		return cause.NoMajority
+	case c.Cause == wire.Full:
+		return cause.TableFull
+	}
+	return cause.KeyLimit
+}
+
+// Estimate raises what an admitted request pays in a budget's unit, but not beyond what the key has
+// left. A debt is spread over later windows, and could not be taken back if the guess was too high.
+func (t *Tab) Estimate(budget string, units int64) {
+	t.correct(budget, func(c *keys.Claim) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
+}
+
+// Settle sets the true cost in a budget's unit. What the key does not have becomes a debt.
+func (t *Tab) Settle(budget string, units int64) {
+	t.correct(budget, func(*keys.Claim) int64 { return min(units, count.MaxLimit) })
+}
+
+func (t *Tab) correct(budget string, cost func(*keys.Claim) int64) {
+	for i := 0; t != nil && i < len(t.claims); i++ {
+		if c := &t.claims[i]; c.Entry.CostOf == budget && c.OK {
+			before := c.Cost
+			t.Correct(c, cost(c))
+			c.Remaining = min(max(c.Remaining+before-c.Cost, 0), c.Rule.Most())
+		}
+	}
+}

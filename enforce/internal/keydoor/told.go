@@ -1,0 +1,80 @@
+package keydoor
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/count"
+)
+
+// Told returns what the client of a decided tab hears: the limit that refused it, or else the one
+// that it will run into first. A limit in shadow mode does not show.
+func (t *Tab) Told() keyface.Told { return t.told(func(it *item) bool { return !it.Shadow }) }
+
+// ToldFor is Told for the keys that were read from one descriptor.
+func (t *Tab) ToldFor(descriptor int) keyface.Told {
+	return t.told(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
+}
+
+func (t *Tab) told(counts func(*item) bool) (told keyface.Told) {
+	for i := 0; t != nil && i < len(t.items); i++ {
+		it := &t.items[i]
+		if !counts(it) {
+			continue
+		}
+		if it.why != cause.None {
+			told.Or(it.tell(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.why}, 1))
+		}
+		for k := it.own.from; k < it.own.to; k++ {
+			if c := &t.claims[k]; c.Remaining >= 0 {
+				told.Or(it.tell(it.describe(c), c.Cost))
+			}
+		}
+	}
+	return told
+}
+
+func (it *item) tell(l binding.Limit, cost int64) keyface.Told {
+	return keyface.Told{Answers: it.answers, Limit: l, Cost: cost, Name: it.Name, Key: it.key, Problem: it.problem, Lasts: it.CostOf == ""}
+}
+
+func (l *limit) unit() string { return cmp.Or(l.Unit, "requests") }
+
+func (l *limit) describe(c *keys.Claim) binding.Limit {
+	b := binding.Limit{
+		Name: string(c.Amount.Calendar), Unit: l.unit(), Quota: c.Amount.Units, Window: l.Length(c.Amount),
+		Remaining: c.Remaining, Reset: c.Reset, Cause: causeOf(c),
+	}
+	switch {
+	case !c.OK:
+		b.Remaining, b.Reset = 0, c.Retry
+		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit
+	case c.Rule.Kind == count.Bucket:
+		b = b.With(c.Remaining, c.Reset)
+	}
+	return b
+}
+
+// Log adds the key that binds a request to its line of the access log, and reports whether that
+// refused it or would have. It prefers one that did.
+func (t *Tab) Log(e *accesslog.Entry) (refuses bool) {
+	if t.Empty() {
+		return false
+	}
+	told := t.Told()
+	if !told.Refuses() && e.Cause == "" {
+		told.Or(t.told(func(it *item) bool { return it.Shadow }))
+	}
+	if told.Name != "" {
+		e.KeyLimit, e.KeyID, e.KeyRemaining = told.Name, told.Key, told.Limit.Remaining
+	}
+	if told.Refuses() {
+		e.Cause, e.Detail = told.Limit.Cause.String(), told.Problem
+	}
+	return told.Refuses()
+}

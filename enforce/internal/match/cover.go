@@ -1,0 +1,66 @@
+package match
+
+import (
+	"slices"
+	"strings"
+)
+
+// Covers reports whether any origin may take a request for one that the rule describes. A key
+// limit applies to all of those. Unlike a rule of a class it only ever restricts, so one value of
+// a header is enough, whoever has sent it.
+func (r *Rule) Covers(f *Request) bool {
+	if len(r.methods) > 0 && !slices.ContainsFunc(r.methods, func(m string) bool { return strings.EqualFold(m, f.Method) }) ||
+		!r.host.Matches(f.Hostname) || len(r.network) > 0 && !within(r.network, f.Client) {
+		return false
+	}
+	for i := range r.headers {
+		if h := &r.headers[i]; !h.matchesAny(f) {
+			return false
+		}
+	}
+	if r.path.text == "" || r.coversReading(f, f.text) {
+		return true
+	}
+	return slices.ContainsFunc(f.also, func(path string) bool { return r.coversReading(f, path) })
+}
+
+func (h *headerGlob) matchesAny(f *Request) bool {
+	if h.name == "Host" {
+		return h.want.Matches(f.Hostname)
+	}
+	return slices.ContainsFunc(f.Header[h.name], h.want.Matches)
+}
+
+func (r *Rule) coversReading(f *Request, path string) bool {
+	if path == "" { // a descriptor without one
+		return false
+	}
+	if r.path.written.Matches(path) {
+		return true
+	}
+	names := aliasesOf(path, f.Path, false)
+	return names.match(&r.path)
+}
+
+// FoldedPath returns one text for all spellings of the request's path.
+func (f *Request) FoldedPath() string {
+	if len(f.also) == 0 {
+		return fold(f.text)
+	}
+	text, _ := reading(f.Path, splitsAtSlash|splitsAtBackslash|cutsParameters) // setPath has found no problem in it
+	return fold(text)
+}
+
+// Vouched reports whether the request's headers come from a peer that may set them.
+func (f *Request) Vouched() bool { return f.vouched }
+
+// Describe fills a zero Request from what an Envoy says. Each argument may be empty.
+func (f *Request) Describe(method, target, host, client string) {
+	f.Method, f.URI, f.vouched = method, target, true
+	f.Client, _ = parseHop(client) // anything else counts as no address
+	if target != "" {
+		f.Problem = f.set(target, host)
+	} else if _, f.Hostname, _ = normalHost(host); f.Hostname == "" && host != "" {
+		f.Problem = "the host is malformed"
+	}
+}

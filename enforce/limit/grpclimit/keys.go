@@ -1,0 +1,52 @@
+package grpclimit
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/limit"
+)
+
+// payKeys makes the keys of a server's RPC pay. class may be nil.
+func (c *Config) payKeys(ctx context.Context, tab keyface.Tab, method string, class *limit.Class, call *limit.Call) error {
+	r := keyface.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
+	if class != nil {
+		r.Budget = class.Budget()
+	}
+	told, ok := tab.PayFor(ctx, r)
+	switch b := told.Limit; {
+	case ok:
+		return nil
+	case told.Problem != "":
+		return status.Error(codes.InvalidArgument, "subak: "+told.Problem)
+	default:
+		_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails where there is no server's stream
+		return exhausted(string(answer.AppendName(nil, told.Name, &b)), told.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
+	}
+}
+
+// asRequest returns an RPC as a listener would see it.
+func asRequest(ctx context.Context, method string) *http.Request {
+	r := &http.Request{Method: http.MethodPost, RequestURI: method, Header: http.Header{}}
+	if from := addressOf(ctx); from.IsValid() {
+		r.RemoteAddr = netip.AddrPortFrom(from, 0).String()
+	}
+	md, _ := metadata.FromIncomingContext(ctx)
+	for name, values := range md {
+		if name != ":authority" {
+			r.Header[http.CanonicalHeaderKey(name)] = values
+		} else if len(values) > 0 && !strings.ContainsAny(values[0], "/%") { // some clients send the path of a Unix socket
+			r.Host = values[0]
+		}
+	}
+	return r
+}

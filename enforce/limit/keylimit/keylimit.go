@@ -1,0 +1,115 @@
+// Package keylimit is the door to key limits for Go code. The limits are those of key_limits in
+// the node's configuration, and a key has one count at all doors of all nodes.
+//
+// Give [Limits] to httplimit or grpclimit, which read the keys from each request as a listener
+// does. Or name a limit and a key yourself:
+//
+//	d, err := node.Keys().Decide(ctx, keylimit.Call{Limit: "per-account"}, account)
+//	if err == nil && !d.OK { /* come back after d.Reset */ }
+//
+// Unlike a class of a budget, a key may need one round trip to the node that counts it.
+package keylimit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/internal/keys"
+)
+
+// ErrUnknown says that no key limit of that name is in force.
+var ErrUnknown = errors.New("keylimit: no such key limit")
+
+// Limits is the handle of a node's key limits. It follows their changes, and is safe for
+// concurrent use.
+type Limits struct {
+	door *keydoor.Door
+	done <-chan struct{}
+}
+
+// New is for the node, which closes done when it has ended. Programs call Keys of their subak.Node.
+func New(service *keys.Service, done <-chan struct{}) *Limits {
+	return &Limits{keydoor.New(service, answer.Plain), done}
+}
+
+// Open is for httplimit and grpclimit.
+func (l *Limits) Open() keyface.Tab {
+	if tab := l.door.Open(); tab != nil {
+		return tab
+	}
+	return nil
+}
+
+// Call describes one piece of work.
+type Call struct {
+	// Limit is the name of an entry of key_limits. Its match is not looked at.
+	Limit string
+	// Plan is the key's plan. An unknown one has the limit's default.
+	Plan string
+	// Cost is in the limit's unit; 0 means 1.
+	Cost int64
+	// Estimate says that Cost is a guess, which [Decision.SetCost] will correct.
+	Estimate bool
+}
+
+// Decision is the answer to a [Call]. It has the amount that refused the call, or else the one
+// with least left. That is zero for an unlimited key, and in shadow mode.
+type Decision struct {
+	OK bool
+	enforce.Binding
+
+	tab    *keydoor.Tab // of an estimate that was admitted
+	budget string
+}
+
+// Decide admits or refuses a call, and charges its key if so. key has a part for each source of the
+// limit's per, in that order; a client is an IP address.
+//
+// If the answer of another node does not come before ctx ends, this node decides alone, and a
+// strict limit refuses. The error is [ErrUnknown], [limit.ErrClosed] or a mistake in the call.
+func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decision, err error) {
+	select {
+	case <-l.done:
+		return d, limit.ErrClosed
+	default:
+	}
+	if call.Cost < 0 {
+		return d, fmt.Errorf("keylimit: the cost %d is negative", call.Cost)
+	}
+	tab, found := l.door.Open(), false
+	if tab != nil {
+		d.budget, found, err = tab.AddKey(call.Limit, call.Plan, keydoor.Cost{Units: cmp.Or(call.Cost, 1), Varies: call.Estimate}, key)
+	}
+	switch {
+	case !found:
+		err = fmt.Errorf("%w: %s", ErrUnknown, call.Limit)
+	case err != nil:
+		err = fmt.Errorf("keylimit: %w", err)
+	default:
+		if d.OK = tab.Pay(ctx); d.OK {
+			tab.Finish(true)
+		}
+		d.Binding = tab.Told().Limit
+	}
+	if d.OK && call.Estimate {
+		d.tab = tab
+	} else {
+		tab.Close()
+	}
+	return d, err
+}
+
+// SetCost replaces an admitted estimate by the true cost. The difference is given back, or becomes
+// a debt of the key. Call it once. It ignores other calls, and a negative cost.
+func (d Decision) SetCost(cost int64) {
+	if cost >= 0 {
+		d.tab.Settle(d.budget, cost)
+	}
+}
