@@ -19,8 +19,8 @@ type Config struct {
 	Name    string
 	Members []string
 	homes.Tuning
-	Now func() int64 // ns of a clock that never steps back
-	// Send hands a packet to the network. Only Run calls it. It must not keep the bytes.
+	Now func() int64 // ns of a clock; a reading may be a microsecond behind one on another core
+	// Send hands a packet to the network. Only Turn calls it. It must not keep the bytes.
 	Send func(peer string, packet []byte)
 }
 
@@ -33,7 +33,10 @@ type Counter struct {
 
 	mu   sync.Mutex // guards the rest
 	core *homes.Core
+	last int64 // the latest time that the core was told
 	out  outbox
+
+	sending outbox // belongs to Turn
 }
 
 // outbox keeps a turn's packets, so that they are sent without the lock.
@@ -54,6 +57,12 @@ func NewCounter(cfg Config) *Counter {
 	return c
 }
 
+// nowLocked never steps back.
+func (c *Counter) nowLocked() int64 {
+	c.last = max(c.last, c.now())
+	return c.last
+}
+
 func (c *Counter) queue(peer string, packet []byte) {
 	c.out.bytes = append(c.out.bytes, packet...)
 	c.out.packets = append(c.out.packets, outgoing{peer, len(c.out.bytes)})
@@ -64,7 +73,6 @@ func (c *Counter) queue(peer string, packet []byte) {
 func (c *Counter) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var out outbox
 	for due := int64(0); ; {
 		select {
 		case <-ctx.Done():
@@ -73,21 +81,27 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-timer.C:
 			due = 0
 		}
-		c.mu.Lock()
-		now := c.now()
-		next := c.core.Turn(now)
-		out, c.out = c.out, outbox{out.bytes[:0], out.packets[:0]}
-		c.mu.Unlock()
-		start := 0
-		for _, p := range out.packets {
-			c.send(p.peer, out.bytes[start:p.end])
-			start = p.end
-		}
-		if due == 0 || next < due {
+		if now, next := c.Turn(); due == 0 || next < due {
 			due = next
 			timer.Reset(time.Duration(next - now))
 		}
 	}
+}
+
+// Turn is one step of Run, for a caller that keeps its own time instead. It returns its own time,
+// and the latest for the next step. Calls must not overlap.
+func (c *Counter) Turn() (now, next int64) {
+	c.mu.Lock()
+	now = c.nowLocked()
+	next = c.core.Turn(now)
+	c.sending, c.out = c.out, outbox{c.sending.bytes[:0], c.sending.packets[:0]}
+	c.mu.Unlock()
+	start := 0
+	for _, p := range c.sending.packets {
+		c.send(p.peer, c.sending.bytes[start:p.end])
+		start = p.end
+	}
+	return now, next
 }
 
 func (c *Counter) poke() {
@@ -100,7 +114,7 @@ func (c *Counter) poke() {
 // With calls f with the core and the time, under the lock. f must be brief.
 func (c *Counter) With(f func(core *homes.Core, now int64)) {
 	c.mu.Lock()
-	f(c.core, c.now())
+	f(c.core, c.nowLocked())
 	c.mu.Unlock()
 	c.poke()
 }

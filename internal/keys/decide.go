@@ -30,12 +30,21 @@ const answerTime = 3
 // ctx. After a refusal, claims that were not looked at are OK, with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
 	ok, waits := true, false
+	for i := range claims {
+		c.core.Expect(claims[i].ID)
+	}
+	now := c.now() // before the lock, so that it overlaps that fetch
 	c.mu.Lock()
-	now := c.now()
+	now = max(now, c.last)
+	c.last = now
 	for i := range claims {
 		cl := &claims[i]
 		if !ok {
 			cl.Verdict = homes.Verdict{OK: true, Remaining: -1}
+			continue
+		}
+		if c.core.Spend(now, &cl.Request, &cl.Verdict) {
+			cl.paid, cl.pending = true, false
 			continue
 		}
 		var decided bool
@@ -107,7 +116,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (o
 		cl := &claims[i]
 		if cl.pending {
 			if !answered {
-				c.core.Hurry(c.now(), cl.ID, &w.slots[i].Waiter)
+				c.core.Hurry(c.nowLocked(), cl.ID, &w.slots[i].Waiter)
 			}
 			cl.Verdict, cl.paid, cl.pending = w.slots[i].verdict, w.slots[i].verdict.OK, false
 		}
@@ -170,6 +179,6 @@ func (c *Counter) Correct(cl *Claim, cost int64) {
 func (c *Counter) correctLocked(cl *Claim, cost int64) {
 	if by := cl.Request; cost != cl.Cost {
 		by.Cost, cl.Cost = cost-cl.Cost, cost
-		c.core.Correct(c.now(), &by, cl.Tag)
+		c.core.Correct(c.nowLocked(), &by, cl.Tag)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/subak-io/subak/enforce/wide"
 	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/keys/count"
-	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/table"
 )
@@ -125,32 +124,34 @@ func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, re
 // Claims appends a request's claims on this limit, unless the key is blocked.
 func (e *Entry) Claims(to []Claim, key uint64, plan string, cost int64) (claims []Claim, blocked bool) {
 	allowed, reset := e.AllowedFor(key, plan)
-	for _, amount := range allowed.Amounts {
-		rule, kind := e.rule(allowed, amount)
+	for i := range allowed.Amounts {
+		to = append(to, Claim{})
+		cl, amount := &to[len(to)-1], &allowed.Amounts[i] // filled in place, which is much faster
+		kind := e.rule(&cl.Rule, allowed, amount)
 		// The key alone chooses the slot, so that all its amounts have one home.
-		id := table.First(table.SlotOf(key)) | scramble(key+scramble(kind+reset))/table.Slots | 1
-		to = append(to, Claim{Request: homes.Request{ID: id, Rule: rule, Cost: min(cost, count.MaxLimit+1)}, Entry: e, Amount: amount, Key: key})
+		cl.ID = table.First(table.SlotOf(key)) | scramble(key+scramble(kind+reset))/table.Slots | 1
+		cl.Cost, cl.Entry, cl.Amount, cl.Key = min(cost, count.MaxLimit+1), e, *amount, key
 	}
 	return to, allowed.Blocked
 }
 
-// rule returns how an amount is counted, and a number that differs where counts must not mix.
-func (e *Entry) rule(allowed *policy.Allowed, a policy.Amount) (r count.Rule, kind uint64) {
-	r = count.Rule{Strict: e.Strict, Limit: a.Units, Period: a.Period}
+// rule sets an empty r to how an amount is counted. It returns a number that differs where counts must not mix.
+func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (kind uint64) {
+	r.Strict, r.Limit, r.Period = e.Strict, a.Units, a.Period
 	switch kind = uint64(a.Period); {
 	case a.Calendar != "":
 		now := e.setting.Wall()
 		w := e.window(a.Calendar, now)
 		r.Period, r.Left, kind = w.next, w.end.Sub(now), uint64(len(a.Calendar))
-	case e.Burst > 0 && a == shortest(allowed):
-		r.Kind, r.Burst = count.Bucket, e.burstOf(a)
+	case e.Burst > 0 && *a == shortest(allowed):
+		r.Kind, r.Burst = count.Bucket, e.burstOf(*a)
 	case e.Sliding:
 		r.Kind = count.Sliding
 	}
 	if kind = kind*8 + uint64(r.Kind); r.Strict {
-		r, kind = r.Counted(), kind+4
+		*r, kind = r.Counted(), kind+4
 	}
-	return r, kind
+	return kind
 }
 
 func shortest(allowed *policy.Allowed) (least policy.Amount) {

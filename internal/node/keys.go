@@ -19,7 +19,7 @@ type keysSource struct {
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
-	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Now}
+	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Relaxed}
 	if len(secrets.Keys) > 0 {
 		deps.GossipKey = secrets.Keys[0]
 	}

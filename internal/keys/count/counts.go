@@ -108,6 +108,9 @@ func (c *Counts) Changes(now int64, keys int, visit func(Copy)) (more bool) {
 // Changed reports whether Changes has something to visit.
 func (c *Counts) Changed() bool { return len(c.dirty) > 0 }
 
+// Waiting returns about how many keys that is.
+func (c *Counts) Waiting() int { return len(c.dirty) }
+
 // open returns an empty lot for a key, and all its lots. It reuses one that has ended.
 func (c *Counts) open(now int64, id uint64, tag uint32, lots []table.Lot) ([]table.Lot, *table.Lot) {
 	for i := range lots {

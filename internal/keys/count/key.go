@@ -102,8 +102,10 @@ const (
 	sameWindowMost = int64(time.Minute)
 )
 
-func (k *Key) near(a, b int64) bool {
-	return max(a-b, b-a) <= min(int64(k.rule.Period)/sameWindowPart, sameWindowMost)
+func (k *Key) near(a, b int64) bool { return k.rule.near(a, b) }
+
+func (r *Rule) near(a, b int64) bool {
+	return max(a-b, b-a) <= min(int64(r.Period)/sameWindowPart, sameWindowMost)
 }
 
 // windowEnd returns the end of the window in which a request now would count.

@@ -26,6 +26,7 @@ type asker struct {
 	*cluster
 	counts  *count.Counts // may have a copy of a key
 	holders map[uint64]*holder
+	atHand  atHand
 	kept    ring[*holder] // all of them, but those beyond holdersMost
 	asking  []*holder     // with requests that wait or are owed
 }
@@ -40,10 +41,12 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 		return v, false
 	}
 	h = a.holderOf(h, r)
-	h.note(now, r.Cost, keepOf(&r.Rule, far))
+	h.keep = keepOf(&r.Rule, far)
+	h.note(now, r.Cost)
 	switch {
 	case now < h.until && h.spend(r.Cost):
 		a.stats.FromTokens++
+		a.atHand.of(h.id).Store(h)
 		return h.admit(now), true
 	case h.refuses(now, r.Cost):
 		if now-h.answeredAt > recheckAfter {
@@ -98,7 +101,7 @@ func (a *asker) wait(r *Request, w *Waiter) {
 	h := a.holders[r.ID]
 	isNew := h == nil
 	if h = a.holderOf(h, r); isNew {
-		h.note(a.now, r.Cost, 0)
+		h.note(a.now, r.Cost)
 	}
 	h.waiters = append(h.waiters, w)
 	a.stats.Waited++
@@ -272,8 +275,7 @@ func (a *asker) tick(gap int64) {
 	a.asking = slices.DeleteFunc(a.asking, func(h *holder) bool {
 		a.watch(h)
 		if h.listed = h.busy(); !h.listed && h.passing {
-			a.giveBack(h)
-			delete(a.holders, h.id)
+			a.pass(h)
 		}
 		return !h.listed
 	})
@@ -289,9 +291,14 @@ func (a *asker) tick(gap int64) {
 		if h.listed || h.tokens > 0 || a.worthKeeping(h) {
 			a.kept.push(h)
 		} else {
-			delete(a.holders, h.id)
+			a.forget(h)
 		}
 	}
+}
+
+func (a *asker) forget(h *holder) {
+	delete(a.holders, h.id)
+	a.atHand.of(h.id).CompareAndSwap(h, nil)
 }
 
 // worthKeeping reports whether a holder without tokens still knows something. Without it, a node

@@ -136,7 +136,7 @@ func (c *cluster) begin(k wire.Kind) *wire.Coder { return c.items.Begin(k) }
 func (c *cluster) to(peers ...*peer) {
 	item := c.items.Take()
 	for _, p := range peers {
-		if p != nil && p.live {
+		if p != nil && p.live && p.link.Backlog() < backlogMost {
 			p.link.Add(item)
 			c.pending = true
 		}

@@ -34,6 +34,14 @@ type handover struct {
 	mark   uint64 // of the link, after the last whole slot
 }
 
+// again has a slot sent whole once more, when the link has room.
+func (h *handover) again(slot int) {
+	h.sent[slot/64] &^= 1 << (slot % 64)
+	if slot <= h.cursor.slot {
+		h.cursor = cursor{slot: slot}
+	}
+}
+
 // cursor is a place in a table.
 type cursor struct {
 	slot int
@@ -88,7 +96,7 @@ func (c *copier) newView() {
 
 // send queues changes and whole slots, and reports whether more changes wait.
 func (c *copier) send() (more bool) {
-	if c.now >= c.due {
+	if c.now >= c.due && !c.holdsBack() {
 		if more = c.counts.Changes(c.now, copyKeys, c.copy); !more {
 			c.due = c.now + copyEvery
 		}
@@ -105,6 +113,12 @@ func (c *copier) copy(lot count.Copy) {
 	o := c.slots[table.SlotOf(lot.ID)]
 	if i := slices.Index(o[:], c.self); i >= 0 {
 		o[i] = nil
+	}
+	for i, p := range o {
+		if p != nil && p.congested() {
+			p.handed.again(table.SlotOf(lot.ID))
+			o[i] = nil
+		}
 	}
 	//mutant:copy-changes set false
 	if o != (order{}) {

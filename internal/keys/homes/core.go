@@ -92,7 +92,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.council = &council{cluster: c.cluster, counts: strict}
 	c.rounds = &rounds{cluster: c.cluster, council: c.council, counts: strict, desks: map[uint64]*desk{}}
 	c.home = newHome(c.cluster, c.counts, c.rounds)
-	c.asker = &asker{cluster: c.cluster, counts: c.counts, holders: map[uint64]*holder{}}
+	c.asker = &asker{cluster: c.cluster, counts: c.counts, holders: map[uint64]*holder{}, atHand: newAtHand(len(c.cluster.slots))}
 	c.SetMembers(now, members)
 	return c
 }
@@ -117,6 +117,9 @@ func (c *Core) Tune(t Tuning) {
 // Take decides a request if that needs no answer from another node. If it does, nothing has been
 // taken, and the caller goes on with Wait. The rule must be valid.
 func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
+	if c.Spend(now, r, &v) {
+		return v, true
+	}
 	c.cluster.now = now
 	if r.Cost > r.Rule.Most() {
 		return Verdict{Cause: wire.TooLarge}, true
@@ -127,6 +130,11 @@ func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 	to, substitute := c.cluster.route(r.ID)
 	if to == c.cluster.self && !r.Rule.Strict {
 		return c.home.take(r, substitute)
+	}
+	if c.asker.flooded(r.ID, to) {
+		if v, decided = c.takeInFlood(r); decided {
+			return v, true
+		}
 	}
 	return c.asker.take(r, to)
 }
@@ -150,6 +158,8 @@ func (c *Core) Correct(now int64, r *Request, tag uint32) {
 	c.cluster.now = now
 	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self && !r.Rule.Strict {
 		c.home.correct(r, tag, substitute)
+	} else if !r.Rule.Strict && c.asker.flooded(r.ID, to) {
+		c.home.correct(r, tag, true)
 	} else {
 		c.asker.correct(r, tag)
 	}

@@ -28,25 +28,26 @@ func keepOf(r *count.Rule, far bool) int64 {
 
 // holder is what a node knows of a key whose home is elsewhere, or whose limit is strict.
 type holder struct {
-	id     uint64
-	rule   count.Rule
-	tokens int64
-	until  int64 // they may be spent before this
-	tag    uint32
+	// What Core.Spend reads comes first, in two lines of the cache.
+	id             uint64
+	tokens         int64
+	until          int64 // they may be spent before this
+	rest           int64 // at the home, by its last answer
+	advanced       int64 // spent without tokens since
+	resetAt        int64
+	lately, usedAt int64 // a fading sum of costs, and its time
+	keep           int64 // the time in which it fades
+	tag            uint32
+	final          bool // rest is all there is
+	listed         bool // among those that are asking
+	passing        bool // forgotten when it stops asking
+	rule           count.Rule
 
-	final      bool  // rest is all there is
-	listed     bool  // among those that are asking
-	passing    bool  // forgotten when it stops asking
-	rest       int64 // at the home, by its last answer
-	advanced   int64 // spent without tokens since
 	owed       int64 // spent without tokens, and not yet in an ask
 	answeredAt int64
-	resetAt    int64
 	retryAt    int64
 	source     *peer // of the tokens
 	used       int64 // the amount of their lot
-
-	lately, usedAt int64 // a fading sum of costs, and its time
 
 	waiters []*Waiter
 	ask     openAsk
@@ -62,17 +63,28 @@ type openAsk struct {
 }
 
 // note adds a request to what the key used lately.
-func (h *holder) note(now, cost, keep int64) {
-	if age := now - h.usedAt; age >= keep {
-		h.lately = 0
-	} else if age > 0 {
-		h.lately = wide.MulDiv(h.lately, keep-age, keep, h.lately)
+func (h *holder) note(now, cost int64) {
+	if now-h.usedAt >= h.keep/fadeSteps {
+		h.fade(now)
 	}
-	h.lately, h.usedAt = min(h.lately+cost*latelyUnit, count.MaxLimit*latelyUnit), now
+	h.lately = min(h.lately+cost*latelyUnit, count.MaxLimit*latelyUnit)
 }
 
-// latelyUnit keeps fractions, so that rounding does not eat the sum.
-const latelyUnit = 1 << 12
+func (h *holder) fade(now int64) {
+	if age := now - h.usedAt; age >= h.keep {
+		h.lately = 0
+	} else {
+		h.lately = wide.MulDiv(h.lately, h.keep-age, h.keep, h.lately)
+	}
+	h.usedAt = now
+}
+
+const (
+	// latelyUnit keeps fractions, so that rounding does not eat the sum.
+	latelyUnit = 1 << 12
+	// The sum fades in at most this many steps, which spares a busy key most divisions.
+	fadeSteps = 64
+)
 
 // left returns what the key has left, as far as this node knows.
 func (h *holder) left(now int64) int64 {

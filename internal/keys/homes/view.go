@@ -15,7 +15,8 @@ const calmAfter = int64(time.Minute)
 // view is where the slots live, as this node sees it.
 type view struct {
 	slots     []order
-	stale     bool // rank must run
+	own       [table.Slots / 64]uint64 // the slots whose home is this node; it stays in the cache
+	stale     bool                     // rank must run
 	changedAt int64
 	serving   int // nodes that are homes
 	present   int // members that are live
@@ -66,6 +67,7 @@ func (c *cluster) rank() {
 		c.tally(p)
 	}
 	steady := slices.Equal(now, soon)
+	clear(c.own[:])
 	for slot := range c.slots {
 		var o order
 		if o[0], o[1] = topTwo(slot, now); !steady {
@@ -77,7 +79,9 @@ func (c *cluster) rank() {
 				o[3] = second
 			}
 		}
-		c.slots[slot] = o
+		if c.slots[slot] = o; o[0] == c.self {
+			c.own[slot/64] |= 1 << (slot % 64)
+		}
 	}
 	c.serving, c.stale, c.changedAt = len(now), false, c.now
 }

@@ -1,0 +1,51 @@
+package keyed
+
+import (
+	"testing"
+	"time"
+)
+
+// Nothing slows this flood down, since the node waits for no home. Its link carries a tenth of it.
+func TestAFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
+	t.Parallel()
+	const invented, limit = 320_000, 100
+	w := NewWorld(1, 2)
+	w.Delay = func(_, _ *Node) time.Duration { return 100 * time.Millisecond }
+	w.startAll()
+	flooded, other := w.Nodes[0], w.Nodes[1]
+	spent := w.clients(20, perHour(limit))
+	for _, c := range spent {
+		for range limit {
+			c.call(other)
+		}
+	}
+	w.Run(2 * second)
+	holders, refused := 0, 0
+	for step := range invented / 1000 {
+		for _, c := range w.clients(1000, perHour(limit)) {
+			c.call(flooded)
+			refused += c.refused
+		}
+		for _, c := range spent {
+			if step >= 150 { // the node remembers no more keys by now
+				c.call(flooded)
+			}
+		}
+		w.Run(10 * time.Millisecond)
+		holders = max(holders, flooded.Core.Stats().Holders)
+	}
+	if holders > 1<<17 || refused > 0 {
+		t.Fatalf("the node held %d keys, and refused %d new ones", holders, refused)
+	}
+	w.Run(2 * time.Minute)
+	for _, n := range w.Nodes {
+		if s := n.Core.Stats(); s.Lots < invented || s.Holders > len(spent) {
+			t.Errorf("after the flood, %s has %d counts and holds %d keys", n.Name, s.Lots, s.Holders)
+		}
+	}
+	for _, c := range spent {
+		if c.passed > limit+limit/2 {
+			t.Errorf("a spent key got %d more, want one node's part at most", c.passed-limit)
+		}
+	}
+}

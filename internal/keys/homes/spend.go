@@ -1,0 +1,62 @@
+package homes
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+// atHand finds the holders that spent tokens lately, faster than a map. Each ID has one place, and
+// the last holder to use a place has it.
+type atHand []atomic.Pointer[holder] // atomic for Expect
+
+const placesOfSlot = 16
+
+func newAtHand(slots int) atHand { return make(atHand, slots*placesOfSlot) }
+
+func (t atHand) of(id uint64) *atomic.Pointer[holder] {
+	return &t[id/(1<<64/(table.Slots*placesOfSlot))]
+}
+
+// Expect starts to fetch from memory what Spend will need. Unlike all other methods, it may be called
+// while another one runs.
+func (c *Core) Expect(id uint64) { c.asker.atHand.of(id).Load() }
+
+// Spend is the short way of Take, for the usual request that passes: at its key's home, or with
+// tokens at hand. If it reports false, nothing has changed. It fills in the verdict, since returning
+// one takes as long as all the rest.
+func (c *Core) Spend(now int64, r *Request, v *Verdict) bool {
+	cl := c.cluster
+	if r.Rule.Strict || r.Cost == 0 || len(cl.members) == 0 {
+		return false
+	}
+	if slot := uint(table.SlotOf(r.ID)); cl.own[slot/64]>>(slot%64)&1 != 0 {
+		return c.spendAtHome(now, r, v)
+	}
+	h := c.asker.atHand.of(r.ID).Load()
+	if h == nil || h.id != r.ID || now >= h.until || h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst || !h.spend(r.Cost) {
+		return false
+	}
+	h.note(now, r.Cost)
+	cl.stats.FromTokens++
+	v.admit(h.tag, h.left(now), max(0, h.resetAt-now))
+	return true
+}
+
+func (c *Core) spendAtHome(now int64, r *Request, v *Verdict) bool {
+	if c.cluster.minority() {
+		return false
+	}
+	l := c.counts.Quick(now, r.ID, &r.Rule, r.Cost)
+	if l == nil {
+		return false
+	}
+	c.cluster.stats.AtHome++
+	v.admit(l.Tag, r.Rule.Limit-l.Used(), l.End()-now)
+	return true
+}
+
+func (v *Verdict) admit(tag uint32, remaining, reset int64) {
+	v.OK, v.Cause, v.Tag, v.Remaining, v.Reset, v.Retry = true, 0, tag, remaining, time.Duration(reset), 0
+}
