@@ -26,7 +26,7 @@ const (
 
 // heap chooses GOGC once a second.
 type heap struct {
-	percent int // in force
+	percent int // by the load
 	quiet   int // seconds in a row without a collection
 }
 
@@ -50,6 +50,18 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 	return h.percent
 }
 
+// besideTables lowers a percentage until live bytes without pointers, such as the counts of
+// millions of keys, get no more room than roomBytes. A collection does not read them, so it costs
+// no more for them, and their size would otherwise double.
+func besideTables(percent int, alive, scanned uint64) int {
+	const least = 5
+	room := max(roomBytes, scanned*uint64(percent)/100)
+	for percent > least && alive*uint64(percent)/100 > room+roomBytes/2 {
+		percent = percent * 2 / 3
+	}
+	return percent
+}
+
 // tuneGC adjusts the garbage collector until ctx ends, unless the user has set GOGC.
 // asked returns the units requested since the start.
 func tuneGC(ctx context.Context, goGC string, asked func() int64) {
@@ -62,20 +74,22 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64) {
 	h := heap{percent: calmPercent}
 	now := samples()
 	metrics.Read(now)
-	for {
-		last, before, percent := now[0].Value.Uint64(), asked(), h.percent
+	for set := calmPercent; ; {
+		last, before := now[0].Value.Uint64(), asked()
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
 		metrics.Read(now)
-		if h.next(asked()-before, now[0].Value.Uint64()-last, now[1].Value.Uint64()) != percent {
-			debug.SetGCPercent(h.percent)
+		alive := now[1].Value.Uint64()
+		if percent := besideTables(h.next(asked()-before, now[0].Value.Uint64()-last, alive), alive, now[2].Value.Uint64()); percent != set {
+			set = percent
+			debug.SetGCPercent(set)
 		}
 	}
 }
 
 func samples() []metrics.Sample {
-	return []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}}
+	return []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 }

@@ -31,6 +31,19 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	}
 }
 
+func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
+	const mb = 1 << 20
+	for _, tc := range []struct {
+		percent        int
+		alive, scanned uint64
+		want           int
+	}{{busyPercent, 4 * mb, mb, busyPercent}, {fullPercent, 200 * mb, 200 * mb, fullPercent}, {fullPercent, 200 * mb, 10 * mb, 19}} {
+		if got := besideTables(tc.percent, tc.alive, tc.scanned); got != tc.want {
+			t.Errorf("%+v: %d percent", tc, got)
+		}
+	}
+}
+
 func TestTheRuntimeKnowsTheNamesThatAreRead(t *testing.T) {
 	now := samples()
 	metrics.Read(now)
