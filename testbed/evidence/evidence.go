@@ -70,6 +70,8 @@ type Run struct {
 
 	Origin Origin   `json:"origin"`
 	Series []Series `json:"series"` // one for each node
+	// Keys are those of a scenario that has any, the most frequent first.
+	Keys []Key `json:"keys,omitempty"`
 	// Backends are those of a scenario that lists any. Origin has their sum.
 	Backends []Backend `json:"backends,omitempty"`
 	// Earlier has [Run.MeanLatencies] of the scenario's variants that ran before this one.

@@ -108,6 +108,8 @@ var rules = map[scenario.ClaimKind]rule{
 	scenario.Faster:         single(faster),
 	scenario.CapacityKept:   single(capacityKept),
 	scenario.Ejected:        single(ejected),
+	scenario.KeysAtHand:     single(keysAtHand),
+	scenario.KeysKept:       keysKept,
 	scenario.Gossip:         single(gossipSent),
 }
 

@@ -108,7 +108,7 @@ func (r *session) newCluster() error {
 	cfg := cluster.Config{
 		Binary: r.opt.Binaries.Subak, Origin: r.at(r.nodes, originPort),
 		Limit: int64(math.Round(s.Limit())), Burst: scenario.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
-		Tick: s.Cluster.Tick, Term: s.Cluster.Term, Profile: string(s.Cluster.Profile),
+		Tick: s.Cluster.Tick, Term: s.Cluster.Term, Profile: string(s.Cluster.Profile), KeyLimits: keyLimits(s.Keys),
 	}
 	if v := r.opt.Variant; v.NeedsBaseline() {
 		cfg.Binary, cfg.Args = r.opt.Binaries.Baseline, []string{"--baseline", string(v)}
@@ -137,6 +137,9 @@ func (r *session) newCluster() error {
 		return fmt.Errorf("run: %w", err)
 	}
 	var counters []string
+	if s.Keys != nil {
+		counters = []string{evidence.KeyDecisions, evidence.KeyWaits}
+	}
 	for _, c := range s.Claims {
 		if c.Counter != "" {
 			counters = append(counters, c.Counter)
@@ -187,6 +190,9 @@ func (r *session) newLoad() error {
 			s := load.Visitors(r.name(i), class, r.at(i, proxyPort))
 			s.Rates, s.Every, s.Dial = rates[k*r.nodes+i], r.story.Every(), r.host(i).DialContext
 			s.Conns = connsFor(s.Rates)
+			if k := r.story.Keys; k != nil {
+				s.Draw, s.Answered = drawFrom(k.Sums(i, r.nodes)), r.keys.answered
+			}
 			if len(r.backends) > 0 {
 				s.Conns += int(slices.Max(s.Rates) * queuedTime.Seconds())
 			}

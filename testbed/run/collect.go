@@ -57,6 +57,7 @@ func (r *session) collect() evidence.Run {
 	r.record.fill(&out)
 	out.Load = r.gen.Report()
 	out.Series = r.sampler.Series(r.record.start, scenario.Bin, int(out.Length/scenario.Bin), len(out.Classes))
+	out.Keys = r.keys.all()
 	r.addLoad(&out)
 	r.addLegit(&out)
 	r.addOrigin(&out)

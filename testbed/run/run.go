@@ -109,6 +109,7 @@ type session struct {
 	gen      *load.Generator
 	record   *recorder
 	strain   *strain
+	keys     keyClients
 	servers  []context.CancelFunc
 	served   sync.WaitGroup // the servers
 }

@@ -37,6 +37,7 @@ func (c *checker) check() {
 	}
 	c.cluster()
 	c.backends()
+	c.keys()
 	c.load()
 	seen := map[string]bool{}
 	for i := range c.s.Faults {

@@ -183,6 +183,8 @@ func (c *checker) ends(at string, f *Fault) {
 // claimKinds has every kind of claim, with what it takes beside its variant.
 var claimKinds = map[ClaimKind]takes{
 	BoundKept:      {},
+	KeysKept:       {},
+	KeysAtHand:     {needs: []string{"least"}},
 	BoundBroken:    {needs: []string{"least"}},
 	Served:         {needs: []string{"least"}, allows: []string{"class", "nodes", "phase"}},
 	Simulated:      {needs: []string{"class", "most"}},

@@ -127,6 +127,10 @@ const (
 	// Ejected: the backends of Fault get no request from Within after its start until its end,
 	// and get requests again afterwards.
 	Ejected ClaimKind = "ejected"
+	// KeysAtHand: at least Least of the decisions on keys wait for no other node.
+	KeysAtHand ClaimKind = "keys-at-hand"
+	// KeysKept: no key gets more than the windows of the run hold, and none within one is refused.
+	KeysKept ClaimKind = "keys-kept"
 )
 
 // Choices lists the kinds.

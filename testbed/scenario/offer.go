@@ -87,6 +87,8 @@ func (s *Scenario) divide(l Load, t topology.Topology) []float64 {
 		switch {
 		case len(l.Nodes) > 0 && !slices.Contains(l.Nodes, p.Name):
 		case len(l.Nodes) == 0 && slices.Contains(s.Absent, p.Name):
+		case s.Keys != nil:
+			parts[i] = s.Keys.Sums(i, len(parts))[s.Keys.Count-1]
 		case l.Spread == Equally:
 			parts[i] = 1
 		default:

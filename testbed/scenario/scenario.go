@@ -56,6 +56,8 @@ type Scenario struct {
 
 	Budget  Budget  `yaml:"budget"`
 	Cluster Cluster `yaml:"cluster"`
+	// Keys adds a key limit.
+	Keys *Keys `yaml:"keys,omitempty"`
 	// Backends replace the origin by several with queues, over which the nodes steer. Their
 	// links have the topology's delay and no faults.
 	Backends []Backend `yaml:"backends"`

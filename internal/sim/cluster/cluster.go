@@ -83,6 +83,8 @@ type Config struct {
 	Classes   []Class       // by priority, two at least
 	// Extra is the number of additional idle budgets, which have the same classes.
 	Extra int
+	// KeyLimits, unless empty, is the value of key_limits.
+	KeyLimits string
 	// Policy, if set, returns a node's budgets and listeners in place of those described above.
 	Policy func(Node) string
 

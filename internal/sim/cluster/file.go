@@ -42,6 +42,9 @@ func (c *Cluster) File(i int, state string) string {
 		return b.String() + c.cfg.Policy(n)
 	}
 	b.WriteString(c.cfg.budgets(now))
+	if c.cfg.KeyLimits != "" {
+		f("key_limits: %s", c.cfg.KeyLimits)
+	}
 	b.WriteString(c.cfg.listener(n.Proxy, n.Routing))
 	return b.String()
 }

@@ -25,6 +25,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -45,7 +46,11 @@ type Stream struct {
 	// Clients is the number of distinct clients that the requests come from, up
 	// to 2^24: each request names a random one in X-Forwarded-For, as behind a
 	// proxy. 0 sends no such header: everything is one client.
-	Clients  uint32
+	Clients uint32
+	// Draw, if set, chooses each request's client, where otherwise all are as likely.
+	Draw func(*rand.Rand) uint32
+	// Answered, if set, is told of every response. Calls may overlap.
+	Answered func(client uint32, status int)
 	Arrivals Arrivals
 	// Rates is the offered rate in requests/s for each phase or, if Every is set, for each
 	// interval of that length. Nothing is offered after the last one.
@@ -102,7 +107,8 @@ type stream struct {
 	away  atomic.Bool
 	lives atomic.Int64 // how often the target went away: older connections are dead
 
-	sum *tally
+	sum      *tally
+	answered func(client uint32, status int) // may be nil
 }
 
 // New prepares a run.
@@ -119,10 +125,11 @@ func New(cfg Config) (*Generator, error) {
 			return nil, fmt.Errorf("load: stream %q: %d rates for %d phases", s.Name, len(s.Rates), len(cfg.Phases))
 		}
 		st := &stream{
-			cfg:   &g.cfg,
-			plan:  newSchedule(cfg.Seed, i, s, g.ends),
-			queue: make(chan arrival, cfg.Queue),
-			sum:   newTally(s.Name, len(cfg.Phases), end, cfg.Bin),
+			cfg:      &g.cfg,
+			answered: s.Answered,
+			plan:     newSchedule(cfg.Seed, i, s, g.ends),
+			queue:    make(chan arrival, cfg.Queue),
+			sum:      newTally(s.Name, len(cfg.Phases), end, cfg.Bin),
 		}
 		s.Conns = cmp.Or(s.Conns, 16)
 		if s.Dial == nil {
@@ -227,6 +234,9 @@ func (s *stream) work(ctx context.Context, c *conn) {
 		late := time.Since(s.start)-a.at > s.cfg.Late
 		status, err := c.do(ctx, a.client)
 		took := time.Since(s.start) - a.at
+		if err == nil && s.answered != nil {
+			s.answered(a.client, status)
+		}
 		if err != nil && s.away.Load() {
 			s.sum.notSent(a)
 		} else {

@@ -36,9 +36,10 @@ type schedule struct {
 	every   time.Duration   // length of each stretch; 0: the stretches are the phases
 	rates   []float64       // requests/s in each stretch
 	clients uint32
-	phase   int     // of the last arrival
-	stretch int     // of the time reached
-	at      float64 // seconds since the start
+	draw    func(*rand.Rand) uint32 // may be nil
+	phase   int                     // of the last arrival
+	stretch int                     // of the time reached
+	at      float64                 // seconds since the start
 	first   bool
 }
 
@@ -50,6 +51,7 @@ func newSchedule(seed uint64, stream int, s Stream, ends []time.Duration) *sched
 		every:   s.Every,
 		rates:   s.Rates,
 		clients: s.Clients,
+		draw:    s.Draw,
 		first:   true,
 	}
 }
@@ -96,6 +98,9 @@ func (s *schedule) gap() float64 {
 }
 
 func (s *schedule) client() uint32 {
+	if s.draw != nil {
+		return s.draw(s.rng)
+	}
 	if s.clients == 0 {
 		return 0
 	}
