@@ -28,6 +28,7 @@ needs() {
 		traefik|traefik|conda-forge|traefik=3.7.1|the doors test|
 		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the doors test|
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
+		redis|redis-server|Debian|redis-server|make bench-peers|
 		qemu|qemu-aarch64-static qemu-aarch64|Debian|qemu-user-static|running the arm64 golden-hash test|
 		helm|helm|conda-forge|kubernetes-helm=4.2.0|make chart-test|kube
 		kubernetes|kube-apiserver|conda-forge|kubernetes-server=1.34.3|make chart-test|kube

@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/testbed/peers/drive"
 	"github.com/subak-io/subak/testbed/peers/floor"
 	"github.com/subak-io/subak/testbed/peers/place"
+	"github.com/subak-io/subak/testbed/peers/store"
 )
 
 const (
@@ -85,6 +86,8 @@ func serveCommand(out io.Writer) *cobra.Command {
 				return floor.Allow(l)
 			case "always-ok":
 				return floor.AlwaysOK(l)
+			case "redis", "redis-batched":
+				return store.Serve(l, backend, args[0] == "redis-batched")
 			case "backend":
 				return floor.Backend(l)
 			case "proxy", "proxy-tuned":

@@ -22,6 +22,7 @@ import (
 	"github.com/subak-io/subak/testbed/peers/doors"
 	"github.com/subak-io/subak/testbed/peers/library"
 	"github.com/subak-io/subak/testbed/peers/measure"
+	"github.com/subak-io/subak/testbed/peers/perkey"
 	"github.com/subak-io/subak/testbed/peers/place"
 	"github.com/subak-io/subak/testbed/peers/show"
 )
@@ -114,8 +115,10 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 	lib := library.Scale{Batch: 4 * time.Millisecond, Batches: 10}
 	span := 10 * time.Second
 	door := doors.Scale{Batch: 125 * time.Millisecond, Batches: 8, Keys: 1_000_000}
+	perKey := perkey.Scale{Decisions: 200_000, Batches: 4, Few: 100_000, Many: 10_000_000, Flood: 2_000_000}
 	if o.smoke {
 		o.rounds = 1
+		perKey = perkey.Scale{Decisions: 2000, Batches: 1, Few: 1000, Many: 10_000, Flood: 30_000, Smoke: true}
 		lib = library.Scale{Batch: time.Millisecond, Batches: 2}
 		span = time.Second
 		door = doors.Scale{Batch: 50 * time.Millisecond, Batches: 2, Keys: 20_000, Smoke: true}
@@ -134,7 +137,8 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 	}
 	all := append(lib.Cases(), counters.Scale(lib).Cases(o.repo)...)
 	all = append(all, library.Stress(span)...)
-	return append(all, b.Cases()...), b.Place, nil
+	// The largest heap comes last, so that no other case pays for it.
+	return slices.Concat(all, b.Cases(), perKey.Cases()), b.Place, nil
 }
 
 func list(w io.Writer, cases []measure.Case) {

@@ -26,7 +26,9 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,7 +49,7 @@ const (
 // Target is a server and the requests for it.
 type Target struct {
 	Kind Kind
-	Addr string // host:port
+	Addr string // host:port, or several with commas between them, which the connections take in turn
 	// Conns is the number of connections; Streams, of gRPC, how many requests are
 	// in flight on each. 0 means 1.
 	Conns   int
@@ -60,6 +62,8 @@ type Target struct {
 	// requests take Keys keys in turn. Keys 0 means that no key comes twice.
 	Vary int
 	Keys uint32
+	// Zipf, if over 1, draws the keys by Zipf's law with this exponent instead.
+	Zipf float64
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
 	Empty bool
 	// Answer is how every answer message of gRPC must begin.
@@ -75,6 +79,7 @@ type Driver struct {
 	raw    []net.Conn
 	conns  []conn // by raw
 	keys   atomic.Uint32
+	drawn  []uint32 // with Zipf, the keys in their order
 }
 
 // conn is one connection of either kind.
@@ -89,8 +94,12 @@ func Dial(t Target) (*Driver, error) {
 		return nil, fmt.Errorf("drive: no protocol %q", t.Kind)
 	}
 	d := &Driver{target: t}
-	for range max(t.Conns, 1) {
-		raw, err := net.DialTimeout("tcp", t.Addr, timeout)
+	if t.Zipf > 1 {
+		d.drawn = Zipf(t.Zipf, t.Keys)
+	}
+	addrs := strings.Split(t.Addr, ",")
+	for i := range max(t.Conns, 1) {
+		raw, err := net.DialTimeout("tcp", addrs[i%len(addrs)], timeout)
 		if err != nil {
 			d.Close()
 			return nil, fmt.Errorf("drive: %w", err)
@@ -150,8 +159,22 @@ func (d *Driver) vary(request []byte, at int) {
 		return
 	}
 	key := d.keys.Add(1) - 1
-	if d.target.Keys > 0 {
+	if d.drawn != nil {
+		key = d.drawn[key%Draws]
+	} else if d.target.Keys > 0 {
 		key %= d.target.Keys
 	}
 	hex.Encode(request[at:], binary.BigEndian.AppendUint32(make([]byte, 0, 4), key))
+}
+
+// Draws is the length of an order of keys. Drawing them beforehand keeps that out of the time.
+const Draws = 1 << 20
+
+// Zipf returns an order of keys below n, the same in every run.
+func Zipf(exponent float64, n uint32) []uint32 {
+	zipf, order := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), exponent, 1, uint64(n-1)), make([]uint32, Draws)
+	for i := range order {
+		order[i] = uint32(zipf.Uint64())
+	}
+	return order
 }

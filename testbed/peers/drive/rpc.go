@@ -58,7 +58,7 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 	_ = c.frames.WriteWindowUpdate(0, windowMax-65535)
 	c.request = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(d.target.Request))), d.target.Request...)
 	c.dec = hpack.NewDecoder(4096, c.field)
-	c.first, c.head = headerBlocks(d.target.Addr, d.target.Method)
+	c.first, c.head = headerBlocks(raw.RemoteAddr().String(), d.target.Method)
 	for range max(d.target.Streams, 1) {
 		c.idle = append(c.idle, &call{})
 	}

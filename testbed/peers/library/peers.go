@@ -63,6 +63,11 @@ type limiters struct {
 	all map[string]*rate.Limiter
 }
 
+// MapOfLimiters returns the decision of such a map.
+func MapOfLimiters(perSecond, burst int) (allow func(key string) bool) {
+	return (&limiters{perSecond: perSecond, burst: burst, all: map[string]*rate.Limiter{}}).allow
+}
+
 func (m *limiters) allow(key string) bool {
 	m.mu.RLock()
 	l := m.all[key]

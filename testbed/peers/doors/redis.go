@@ -1,0 +1,181 @@
+package doors
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mediocregopher/radix/v3"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/peers/drive"
+	"github.com/subak-io/subak/testbed/peers/measure"
+	"github.com/subak-io/subak/testbed/peers/store"
+)
+
+const (
+	replicas     = 3
+	zipfKeys     = 1_000_000
+	zipfExponent = 1.1
+)
+
+// besideRedis is three nodes with a key limit, beside three servers that count in one Redis.
+func (b *Bench) besideRedis() measure.Case {
+	const id = "perkey/redis"
+	t := rpcTarget(zipfKeys)
+	t.Conns, t.Zipf = 2*replicas, zipfExponent
+	rivals := []rival{{"three nodes", keyNodes}, ofRedis("three servers and Redis", "redis"), ofRedis("the same, requests batched", "redis-batched")}
+	cpu := func(id, what string, side int) measure.Claim {
+		return measure.Claim{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
+	}
+	batchedTail := noted(atMost(id+"-batched-p99", "the p99 beside that", measure.Tail, 0))
+	batchedTail.Other = 2
+	c := measure.Case{
+		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
+		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
+		Claims: []measure.Claim{
+			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
+			atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 1),
+			noted(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
+		},
+	}
+	r := &stage{bench: b}
+	c.Open = r.opener(t, rivals...)
+	for i, v := range rivals {
+		// Nodes send copies and return tokens after a batch is over. So a batch pays for all the time
+		// since the one before it.
+		var before time.Duration
+		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (_ measure.Reading, err error) {
+			s := r.servers[i]
+			if before == 0 {
+				before, err = s.cpu()
+			}
+			batch, err1 := r.gen.Drive(drive.Order{Index: s.target, Span: b.Scale.Batch * time.Duration(b.Scale.Batches)})
+			after, err2 := s.cpu()
+			batch.CPU, before = after-before, after
+			return batch, cmp.Or(err, err1, err2)
+		}})
+	}
+	return c
+}
+
+// together makes one server of several, with all their addresses and all their CPU time.
+func together(all []server) server {
+	var addrs []string
+	for i := range all {
+		if addrs = append(addrs, all[i].addr); i > 0 {
+			all[i-1].beside = &all[i]
+		}
+	}
+	all[0].addr = strings.Join(addrs[:replicas], ",")
+	return all[0]
+}
+
+// keyNodeText is one of three nodes that have a key limit and nothing else.
+const keyNodeText = `cluster: {name: peers}
+node: {name: %s}
+gossip: {listen: %q, seeds: [%q, %q, %q], keys: [%q], profile: lan, term: 2s}
+admin: {listen: %q}
+log: {level: warn}
+nodes: [{name: n0}, {name: n1}, {name: n2}]
+key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/min}]
+envoy: [{name: envoys, listen: %q}]
+`
+
+func keyNodeFile(name string, i int, key string, gossip, admin, door []string) string {
+	return fmt.Sprintf(keyNodeText, name, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, door[i])
+}
+
+func keyNodes(ctx context.Context, r *stage) (server, error) {
+	ports, err := rig.FreePorts(host, 3*replicas)
+	if err != nil {
+		return server{}, err
+	}
+	gossip, admin, door, key := ports, ports[replicas:], ports[2*replicas:], rig.NewKey()
+	var all []server
+	for i := range replicas {
+		n, err := r.rig.Node(fmt.Sprint("n", i), admin[i], timeout)
+		if err == nil {
+			err = n.Configure(keyNodeFile(n.Name, i, key, gossip, admin, door))
+		}
+		if err == nil {
+			err = n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap"))
+		}
+		if err != nil {
+			return server{}, err
+		}
+		all = append(all, server{process: n.Process(), addr: door[i], node: n})
+	}
+	for _, s := range all {
+		if err := s.process.Await(ctx, "readiness", s.node.Ready); err != nil {
+			return server{}, err
+		}
+	}
+	return together(all), nil
+}
+
+// ofRedis is three servers of a kind, and their Redis. They collect garbage as rarely as a busy node.
+func ofRedis(name, kind string) rival {
+	return rival{name, func(ctx context.Context, r *stage) (_ server, err error) {
+		all := make([]server, replicas+1)
+		all[replicas], err = r.redis(ctx)
+		for i := 0; i < replicas && err == nil; i++ {
+			all[i], err = r.floor(ctx, kind, "--gogc=800", all[replicas].addr)
+		}
+		return together(all), err
+	}}
+}
+
+// redis starts one that has no replica and writes nothing to disk.
+func (r *stage) redis(ctx context.Context) (s server, err error) {
+	ports, err := rig.FreePorts(host, 1)
+	if err != nil {
+		return s, err
+	}
+	s.addr = ports[0]
+	s.process, err = r.rig.Start(r.bench.launch("Redis", r.bench.Place.Server, "redis-server",
+		"--bind", host, "--port", strings.TrimPrefix(s.addr, host+":"), "--save", "", "--appendonly", "no"))
+	if err != nil {
+		return s, err
+	}
+	return s, s.process.Await(ctx, "an answer", func() bool { return askRedis(s.addr, radix.Cmd(nil, "PING")) == nil })
+}
+
+func askRedis(addr string, a radix.Action) error {
+	c, err := radix.Dial("tcp", addr, radix.DialReadTimeout(time.Minute))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.Do(a)
+}
+
+// fillScript counts ARGV[2] keys once. ARGV[1] is the format of their names.
+const fillScript = `for i = 1, tonumber(ARGV[2]) do
+	local key = string.format(ARGV[1], i)
+	redis.call("INCRBY", key, 1)
+	redis.call("EXPIRE", key, 3600)
+end`
+
+// redisMemory is what a key takes in Redis, to be read beside perkey/memory.
+func (b *Bench) redisMemory() measure.Case {
+	const id = "perkey/memory-redis"
+	return measure.Experiment(id, fmt.Sprintf("%d keys in one Redis without a replica", b.Scale.Keys), func(ctx context.Context) (_ []float64, err error) {
+		r, none := &stage{bench: b}, []float64{0}
+		if r.rig, err = rig.New("bench-peers-"); err != nil {
+			return none, err
+		}
+		defer r.rig.Close(0)
+		s, err := r.redis(ctx)
+		if err != nil {
+			return none, err
+		}
+		before, err1 := s.process.Usage()
+		err2 := askRedis(s.addr, radix.Cmd(nil, "EVAL", fillScript, "0", store.Key("edge", "%08x", time.Now()), strconv.FormatInt(b.Scale.Keys, 10)))
+		after, err3 := s.process.Usage()
+		return []float64{float64(after.RSS-before.RSS) / float64(b.Scale.Keys)}, cmp.Or(err1, err2, err3)
+	}, []string{"resident bytes for a key"}, measure.Claim{ID: id, What: "resident memory for a key in Redis", Sense: measure.NoBound, Unit: "bytes"})
+}

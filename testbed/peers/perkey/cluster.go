@@ -1,0 +1,126 @@
+package perkey
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+const (
+	// lan is the time of a packet's way in a data centre.
+	lan = 250 * time.Microsecond
+	// readingTakes is how far each reading moves the clock, so that no two decisions have one time.
+	readingTakes = 20
+	// perHour is a limit that no loop reaches.
+	perHour = 1_000_000_000
+)
+
+// cluster is three real counters on one goroutine. Its time passes when it is told to.
+type cluster struct {
+	now    int64
+	delay  time.Duration
+	nodes  []*keys.Limits
+	homes  [table.Slots]uint8 // the node of each slot
+	flight []packet           // in the order of arrival
+	claims []keys.Claim
+	// hurried makes a request that would wait be decided at once, as by a deadline.
+	hurried context.Context
+}
+
+type packet struct {
+	due      int64
+	from, to int
+	bytes    []byte
+}
+
+// newCluster returns nodes that serve, whose tables take that many lots.
+func newCluster(lots int, delay time.Duration) *cluster {
+	c, names := &cluster{now: 1, delay: delay}, []string{"a", "b", "c"}
+	var cancel func()
+	c.hurried, cancel = context.WithCancel(context.Background())
+	cancel()
+	system := clock.NewBoot()
+	now := func() int64 {
+		system.Relaxed() // a node pays for this
+		c.now += readingTakes
+		return c.now
+	}
+	limit := policy.Limit{Name: "api", Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}
+	for i, name := range names {
+		counter := keys.NewCounter(keys.Config{
+			Name: name, Members: names, Now: now, Tuning: homes.Tuning{Lots: lots, Wait: 10 * time.Millisecond},
+			Send: func(peer string, bytes []byte) {
+				c.flight = append(c.flight, packet{c.now + int64(c.delay), i, slices.Index(names, peer), slices.Clone(bytes)})
+			},
+		})
+		c.nodes = append(c.nodes, keys.NewLimits([]policy.Limit{limit}, keys.Setting{Counter: counter, Wall: time.Now}))
+	}
+	c.pass(5 * time.Second)
+	c.nodes[0].With(func(core *homes.Core, _ int64) {
+		for slot := range c.homes {
+			c.homes[slot] = uint8(slices.Index(names, core.HomeOf(table.First(slot))))
+		}
+	})
+	return c
+}
+
+// pass lets time pass, in which the nodes work and packets arrive.
+func (c *cluster) pass(d time.Duration) {
+	for end := c.now + int64(d); c.now < end; {
+		for len(c.flight) > 0 && c.flight[0].due <= c.now {
+			p := c.flight[0]
+			c.flight[0], c.flight = packet{}, c.flight[1:]
+			c.nodes[p.to].Receive(string(rune('a'+p.from)), p.bytes)
+		}
+		due := end
+		for _, n := range c.nodes {
+			_, next := n.Turn()
+			due = min(due, next)
+		}
+		if len(c.flight) > 0 {
+			due = min(due, c.flight[0].due)
+		}
+		c.now = max(c.now, due)
+	}
+}
+
+// decide takes a key's text to a verdict, as a door does.
+func (c *cluster) decide(at *keys.Limits, text []byte) bool {
+	e := at.Entries[0]
+	c.claims, _ = e.Claims(c.claims[:0], e.Hash(text), "", 1)
+	return at.Decide(c.hurried, c.claims)
+}
+
+// decideAtHome is decide for the key of that number, at the node that counts it.
+func (c *cluster) decideAtHome(number uint32) bool {
+	e, text := c.nodes[0].Entries[0], textOf(number)
+	key := e.Hash(text[:])
+	c.claims, _ = e.Claims(c.claims[:0], key, "", 1)
+	return c.nodes[c.homes[table.SlotOf(key)]].Decide(c.hurried, c.claims)
+}
+
+func textOf(number uint32) (text [8]byte) {
+	var raw [4]byte
+	binary.BigEndian.PutUint32(raw[:], number)
+	hex.Encode(text[:], raw[:])
+	return text
+}
+
+// sum adds up a figure over the nodes.
+func (c *cluster) sum(of func(homes.Stats) int64) (n int64) {
+	for _, node := range c.nodes {
+		node.With(func(core *homes.Core, _ int64) { n += of(core.Stats()) })
+	}
+	return n
+}
+
+func waited(s homes.Stats) int64 { return s.Waited }
+func lots(s homes.Stats) int64   { return int64(s.Lots) }

@@ -1,0 +1,146 @@
+// Package perkey measures key limits inside one process: the time of a decision, and memory.
+//
+// It runs three real counters in virtual time, with packets handed over in memory. A decision
+// goes from a key's text to its verdict, and reads the system's clock as a node does. What it leaves
+// for later, such as copies, is not in its time; perkey/redis in package doors pays for everything.
+package perkey
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/testbed/peers/drive"
+	"github.com/subak-io/subak/testbed/peers/library"
+	"github.com/subak-io/subak/testbed/peers/measure"
+)
+
+// Scale is how much is measured.
+type Scale struct {
+	Decisions, Batches int // in a batch; of a side in a round
+	Few, Many          int // keys in a small table and in a large one
+	Flood              int // invented keys
+	// Smoke leaves out the bounds on memory, which do not hold for a few keys.
+	Smoke bool
+}
+
+// Cases returns all cases.
+func (s Scale) Cases() []measure.Case {
+	return []measure.Case{s.decision(), s.flood(), s.size()}
+}
+
+// timed runs a batch of decisions, which must all admit.
+func (s Scale) timed(decide func(i int) bool) (measure.Reading, error) {
+	start := time.Now()
+	for i := range s.Decisions {
+		if !decide(i) {
+			return measure.Reading{}, fmt.Errorf("decision %d refused", i)
+		}
+	}
+	return measure.Reading{Ops: int64(s.Decisions), Elapsed: time.Since(start)}, nil
+}
+
+func uniform(n int) []uint32 {
+	rng, order := rand.New(rand.NewPCG(1, 2)), make([]uint32, drive.Draws)
+	for i := range order {
+		order[i] = rng.Uint32N(uint32(n))
+	}
+	return order
+}
+
+// decision is one node's decision for one of as many keys as library/tenants has. The node is the
+// home of a third of them, and holds tokens of the others.
+func (s Scale) decision() measure.Case {
+	const id, keyBytes = "perkey/decision", len("customer-00000")
+	var (
+		c     *cluster
+		texts [][]byte
+		// The keys of all requests, one after the other. Like a door, no side has to look for them.
+		stream []byte
+		names  string
+		allow  func(string) bool
+	)
+	ours := func(i int) bool { return c.decide(c.nodes[0], stream[i%drive.Draws*keyBytes:][:keyBytes]) }
+	withTokens := func(batch func() (measure.Reading, error)) func(context.Context) (measure.Reading, error) {
+		return func(context.Context) (measure.Reading, error) {
+			c.borrow(texts)
+			before := c.sum(waited)
+			r, err := batch()
+			if n := c.sum(waited) - before; n > 0 {
+				return r, fmt.Errorf("%d decisions had no tokens at hand", n)
+			}
+			return r, err
+		}
+	}
+	return measure.Case{
+		ID: id, What: "one decision for one of 10,000 keys, uniform, with tokens at hand", Batches: s.Batches, Show: []measure.Metric{measure.Nanos},
+		Open: func(context.Context) (func(), error) {
+			c, allow = newCluster(1<<22, lan), library.MapOfLimiters(1e6, 1e7)
+			for i := range min(10_000, s.Few) {
+				texts = append(texts, fmt.Appendf(nil, "customer-%05d", i))
+				allow(string(texts[i]))
+			}
+			for _, i := range uniform(len(texts)) {
+				stream = append(stream, texts[i]...)
+			}
+			names = string(stream)
+			return func() { c, texts, stream, names = nil, nil, nil, "" }, nil
+		},
+		Sides: []measure.Side{
+			{Name: "Hash, Claims and Decide", Batch: withTokens(func() (measure.Reading, error) { return s.timed(ours) })},
+			{Name: "RWMutex map of x/time/rate", Batch: func(context.Context) (measure.Reading, error) {
+				return s.timed(func(i int) bool { return allow(names[i%drive.Draws*keyBytes:][:keyBytes]) })
+			}},
+			{Name: "allocations of ours", Batch: withTokens(func() (measure.Reading, error) {
+				i := 0
+				return measure.Reading{Value: testing.AllocsPerRun(s.Decisions/10, func() { ours(i); i++ })}, nil
+			})},
+		},
+		Claims: []measure.Claim{
+			{ID: id, What: "a key's decision, beside an RWMutex map of x/time/rate", Metric: measure.Nanos, Other: 1, Bound: 0.6},
+			{ID: id + "-allocs", What: "its allocations", Metric: measure.Value, Relation: measure.Alone, Side: 2, Unit: "allocs"},
+		},
+	}
+}
+
+// borrow makes keys so busy at the first node that their homes grant it tokens for a batch.
+func (c *cluster) borrow(texts [][]byte) {
+	const requests, cost = 6, 100
+	c.pass(2 * time.Second) // earlier tokens go back
+	at := c.nodes[0]
+	for range requests {
+		for i, text := range texts {
+			c.claims, _ = at.Entries[0].Claims(c.claims[:0], at.Entries[0].Hash(text), "", cost)
+			at.With(func(core *homes.Core, now int64) {
+				if _, decided := core.Take(now, &c.claims[0].Request); !decided {
+					core.Wait(now, &c.claims[0].Request, &homes.Waiter{Done: func(homes.Verdict) {}})
+				}
+			})
+			if i%1000 == 0 {
+				c.pass(4 * lan)
+			}
+		}
+		c.pass(4 * lan)
+	}
+}
+
+// liveHeap returns the bytes that are in use, and those that the heap keeps of the system's memory.
+func liveHeap() (live, kept float64) {
+	debug.FreeOSMemory()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc), float64(m.Sys - m.HeapReleased)
+}
+
+func (s Scale) memory(id, what string, bound float64, unit string) measure.Claim {
+	c := measure.Claim{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Bound: bound, Unit: unit}
+	if s.Smoke || bound == 0 {
+		c.Sense = measure.NoBound
+	}
+	return c
+}

@@ -1,0 +1,114 @@
+package perkey
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/subak-io/subak/testbed/peers/drive"
+	"github.com/subak-io/subak/testbed/peers/measure"
+)
+
+// filled returns a cluster in which n keys were counted once, and copied.
+func filled(n int) (*cluster, error) {
+	c := newCluster(n, lan)
+	for i := range n {
+		if c.decideAtHome(uint32(i)); i%1000 == 0 {
+			c.pass(10 * time.Millisecond)
+		}
+	}
+	if c.pass(time.Second); c.sum(lots) != 2*int64(n) {
+		return nil, fmt.Errorf("%d keys have %d counts, want two each", n, c.sum(lots))
+	}
+	return c, nil
+}
+
+// flatWithin is what noise and the caches may add to a time that is called flat.
+const flatWithin = 1.25
+
+// size is the memory of many keys, and the time of a decision among many and among few.
+func (s Scale) size() measure.Case {
+	const id = "perkey/size"
+	var few, many *cluster
+	var live, kept float64
+	side := func(name string, c **cluster, draw func() []uint32) measure.Side {
+		var order []uint32
+		at := 0
+		return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) {
+			if order == nil {
+				order = draw()
+			}
+			(*c).pass(200 * time.Millisecond)
+			next := func(int) bool { at++; return (*c).decideAtHome(order[at%drive.Draws]) }
+			if r, err := s.timed(next); err != nil { // the other sides have had the caches
+				return r, err
+			}
+			return s.timed(next)
+		}}
+	}
+	value := func(name string, v *float64) measure.Side {
+		return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) { return measure.Reading{Value: *v}, nil }}
+	}
+	claims := []measure.Claim{
+		s.memory(id+"-memory", "live heap for a key over three nodes, its copy included", 64, "bytes"),
+		s.memory(id+"-kept", "all that Go keeps of the system's memory for it, after a collection", 0, "bytes"),
+		{ID: id + "-flat", What: "a decision among many keys beside one among few, by Zipf's law", Metric: measure.Nanos, Side: 0, Other: 1, Bound: flatWithin},
+		{ID: id + "-uniform", What: "the same if all keys are as frequent, so that no cache helps", Metric: measure.Nanos, Side: 2, Other: 3, Sense: measure.NoBound},
+	}
+	claims[0].Side, claims[1].Side = 4, 5
+	return measure.Case{
+		ID: id, What: fmt.Sprintf("one decision at its home, among %d keys and among %d", s.Many, s.Few),
+		Batches: (s.Batches + 1) / 2, Show: []measure.Metric{measure.Nanos}, Claims: claims,
+		Open: func(context.Context) (_ func(), err error) {
+			if few, err = filled(s.Few); err != nil {
+				return nil, err
+			}
+			liveBefore, keptBefore := liveHeap()
+			many, err = filled(s.Many)
+			live, kept = liveHeap()
+			live, kept = (live-liveBefore)/float64(s.Many), (kept-keptBefore)/float64(s.Many)
+			return func() { few, many = nil, nil }, err
+		},
+		Sides: []measure.Side{
+			side("many, Zipf", &many, func() []uint32 { return drive.Zipf(1.1, uint32(s.Many)) }),
+			side("few, Zipf", &few, func() []uint32 { return drive.Zipf(1.1, uint32(s.Few)) }),
+			side("many, uniform", &many, func() []uint32 { return uniform(s.Many) }),
+			side("few, uniform", &few, func() []uint32 { return uniform(s.Few) }),
+			value("live bytes", &live), value("kept bytes", &kept),
+		},
+	}
+}
+
+// floodMost is the live heap of three flooded nodes, in MB. Their tables take 9 of it, and a node's
+// holders at most 36.
+const floodMost = 64
+
+// flood sends invented keys to one node, much faster than its links can carry asks for them. No
+// request waits for an answer, so nothing slows the flood down.
+func (s Scale) flood() measure.Case {
+	const id, perMillisecond, looks = "perkey/flood", 100, 10
+	peak := func(delay time.Duration) (most float64) {
+		before, _ := liveHeap()
+		c := newCluster(s.Few, delay)
+		for i := 1; i <= s.Flood; i++ {
+			text := textOf(uint32(i))
+			if c.decide(c.nodes[0], text[:]); i%perMillisecond == 0 {
+				c.pass(time.Millisecond)
+			}
+			if i%(s.Flood/looks) == 0 {
+				live, _ := liveHeap()
+				most = max(most, live-before)
+			}
+		}
+		runtime.KeepAlive(c)
+		return most / 1e6
+	}
+	return measure.Experiment(id, fmt.Sprintf("%d invented keys at 100,000/s, with tables for %d", s.Flood, s.Few),
+		func(context.Context) ([]float64, error) {
+			return []float64{peak(lan), peak(100 * time.Millisecond)}, nil
+		},
+		[]string{"in a data centre", "200 ms from the homes"},
+		s.memory(id+"-near", "the most live heap of three nodes in a flood of invented keys", floodMost, "MB"),
+		s.memory(id+"-far", "the same with homes that are far away", floodMost, "MB"))
+}
