@@ -3,6 +3,8 @@ package config
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/goccy/go-yaml"
@@ -20,6 +22,7 @@ func (c *Config) YAML() ([]byte, error) {
 	shown := *c
 	shown.Gossip.Keys = slices.Repeat([]string{redacted}, len(c.Gossip.Keys))
 	shown.KeyLimits = c.keyLimitsToPrint()
+	shown.Listeners = withoutCredentials(c.Listeners)
 	out, err := marshal(&shown)
 	if err == nil && (c.references != nil || bytes.Contains(out, []byte("${"))) {
 		var tree yaml.MapSlice
@@ -31,6 +34,28 @@ func (c *Config) YAML() ([]byte, error) {
 		return nil, fmt.Errorf("print configuration: %w", err)
 	}
 	return out, nil
+}
+
+// credential matches the names of headers that usually hold a secret.
+var credential = regexp.MustCompile(`(?i)auth|key|token|secret|cookie|passw`)
+
+// withoutCredentials redacts what probes send to be let in.
+func withoutCredentials(listeners []Listener) []Listener {
+	listeners = slices.Clone(listeners)
+	for i, l := range listeners {
+		if l.Probe == nil {
+			continue
+		}
+		probe := *l.Probe
+		probe.Headers = maps.Clone(probe.Headers)
+		for name := range probe.Headers {
+			if credential.MatchString(name) {
+				probe.Headers[name] = redacted
+			}
+		}
+		listeners[i].Probe = &probe
+	}
+	return listeners
 }
 
 func marshal(v any) ([]byte, error) {

@@ -162,7 +162,7 @@ func TestAListenerWithoutSteeringProbesItsBackendsAndRaisesAnAlarm(t *testing.T)
 	}))
 	defer backend.Close()
 	ds, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low},
-  backends: [{url: %q}], probe: {path: /, host: www.example.com, headers: {X-Key: k}, interval: 100ms}}]`, backend.URL)))
+  backends: [{url: %q}], probe: {path: "/?token=sesame", host: www.example.com, headers: {X-Key: k}, interval: 100ms}}]`, backend.URL)))
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	done := make(chan error)
 	go func() { done <- ds.steering.run(ctx) }()
@@ -170,7 +170,7 @@ func TestAListenerWithoutSteeringProbesItsBackendsAndRaisesAnAlarm(t *testing.T)
 	for len(ds.Alarms()) == 0 && ctx.Err() == nil {
 		time.Sleep(10 * time.Millisecond)
 	}
-	if got := fmt.Sprint(ds.Alarms()); !strings.Contains(got, "it answers 418 to GET /") {
+	if got := fmt.Sprint(ds.Alarms()); !strings.Contains(got, "it answers 418 to GET /") || strings.Contains(got, "sesame") {
 		t.Errorf("alarms: %s", got)
 	}
 }

@@ -214,7 +214,8 @@ func (p *prober) roundTrip(ctx context.Context) (latency time.Duration, connecte
 	latency = time.Since(*began.Load())
 	_, _ = io.CopyN(io.Discard, res.Body, bufferBytes) // so that the connection can be reused
 	if res.StatusCode >= http.StatusBadRequest {
-		return 0, true, badStatus(fmt.Sprintf("it answers %d to GET %s", res.StatusCode, p.Path))
+		// The status shows this to every reader, and a query may hold a token.
+		return 0, true, badStatus(fmt.Sprintf("it answers %d to GET %s", res.StatusCode, req.URL.EscapedPath()))
 	}
 	if routes := p.pool.routes; routes != nil {
 		routes.Reported(b.index, p.Metric.Take(res.Header))
