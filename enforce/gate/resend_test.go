@@ -91,6 +91,9 @@ func TestEveryPostReachesARealNginxOnceThoughItEndsConnections(t *testing.T) {
 		if strings.HasSuffix(path, "/7") {
 			return strings.Repeat(path, 3<<20/len(path)) // more than is kept
 		}
+		if strings.HasSuffix(path, "1") || strings.HasSuffix(path, "4") {
+			return ""
+		}
 		return strings.Repeat(path, 500)
 	}
 	var seen sync.Map
@@ -134,20 +137,75 @@ func TestEveryPostReachesARealNginxOnceThoughItEndsConnections(t *testing.T) {
 	}
 }
 
-// framed is an HTTP/2 backend. For the nth stream, counted from 1, it calls begun at its first
-// piece of body. Unless that reports to have ended it, the stream gets 200 after its body.
-func framed(t *testing.T, begun func(f *http2.Framer, stream uint32, n int64) (ended bool)) (u *url.URL, streams *atomic.Int64, bodies chan string) {
+// bodiless is an HTTP/2 backend for requests without a body. It calls end for the nth stream,
+// counted from 1. Unless that reports to have ended it, the stream gets 200.
+func bodiless(t *testing.T, end func(f *http2.Framer, stream uint32, n int64) (ended bool)) (u *url.URL, streams *atomic.Int64) {
+	streams = new(atomic.Int64)
+	return serveFrames(t, func(f *http2.Framer) {
+		for frame, err := f.ReadFrame(); err == nil; frame, err = f.ReadFrame() {
+			if head, ok := frame.(*http2.HeadersFrame); ok && !end(f, head.StreamID, streams.Add(1)) {
+				answer200(f, head.StreamID)
+			}
+		}
+	}), streams
+}
+
+func TestARequestWithoutABodyIsSentAgainSoonAndNotForEver(t *testing.T) {
+	for name, tc := range map[string]struct {
+		code           http2.ErrCode
+		times, streams int64
+		status         int
+	}{
+		"refused":                 {http2.ErrCodeRefusedStream, 6, 7, 200}, // net/http alone would pause for 31 s
+		"always a protocol error": {http2.ErrCodeProtocol, 999, 64, 502},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			backend, streams := bodiless(t, func(f *http2.Framer, id uint32, n int64) bool {
+				return n <= tc.times && f.WriteRSTStream(id, tc.code) == nil
+			})
+			client := plainClient(t, 1)
+			client.Timeout = 20 * time.Second
+			status := post(client, serve(t, newWorld(t, 10, 10).gate(gate.Config{Backends: to(backend)})).String(), nil)
+			if status != tc.status || streams.Load() != tc.streams {
+				t.Errorf("status %d after %d streams, want %d after %d", status, streams.Load(), tc.status, tc.streams)
+			}
+		})
+	}
+}
+
+// serveFrames serves each connection of HTTP/2 without TLS, after its preface.
+func serveFrames(t *testing.T, handle func(*http2.Framer)) *url.URL {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
+	go func() {
+		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
+			go func() {
+				defer c.Close()
+				io.CopyN(io.Discard, c, int64(len(http2.ClientPreface)))
+				f := http2.NewFramer(c, c)
+				f.WriteSettings()
+				handle(f)
+			}()
+		}
+	}()
+	return &url.URL{Scheme: "h2c", Host: ln.Addr().String()}
+}
+
+func answer200(f *http2.Framer, stream uint32) {
+	const status200 = 0x88 // RFC 7541, appendix A
+	f.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: []byte{status200}, EndHeaders: true, EndStream: true})
+}
+
+// framed is an HTTP/2 backend. For the nth stream, counted from 1, it calls begun at its first
+// piece of body. Unless that reports to have ended it, the stream gets 200 after its body.
+func framed(t *testing.T, begun func(f *http2.Framer, stream uint32, n int64) (ended bool)) (u *url.URL, streams *atomic.Int64, bodies chan string) {
 	streams, bodies = new(atomic.Int64), make(chan string, 1)
-	handle := func(c net.Conn) {
-		defer c.Close()
-		io.CopyN(io.Discard, c, int64(len(http2.ClientPreface)))
-		f, open := http2.NewFramer(c, c), map[uint32]*bytes.Buffer{}
-		f.WriteSettings()
+	return serveFrames(t, func(f *http2.Framer) {
+		open := map[uint32]*bytes.Buffer{}
 		for frame, err := f.ReadFrame(); err == nil; frame, err = f.ReadFrame() {
 			data, ok := frame.(*http2.DataFrame)
 			if !ok {
@@ -162,18 +220,11 @@ func framed(t *testing.T, begun func(f *http2.Framer, stream uint32, n int64) (e
 			if body := open[id]; body != nil {
 				if body.Write(data.Data()); data.StreamEnded() {
 					bodies <- body.String()
-					const status200 = 0x88 // RFC 7541, appendix A
-					f.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: []byte{status200}, EndHeaders: true, EndStream: true})
+					answer200(f, id)
 				}
 			}
 		}
-	}
-	go func() {
-		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
-			go handle(c)
-		}
-	}()
-	return &url.URL{Scheme: "h2c", Host: ln.Addr().String()}, streams, bodies
+	}), streams, bodies
 }
 
 func TestOnlyWhatABackendDeclaresUnprocessedIsSentAgain(t *testing.T) {

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"math"
 	"net"
@@ -45,6 +46,9 @@ type Exchange struct {
 	res      *http.Response
 	back     io.Writer // to the backend, if it has switched protocols
 
+	cancel      context.CancelCauseFunc // of the last attempt, if that may be over HTTP/2
+	connections int                     // that the transport has taken for it
+
 	mu    sync.Mutex // guards w against an informational answer that comes late
 	final bool       // the attempt is over, guarded by mu
 }
@@ -83,6 +87,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 
 // End releases the client's body and the timers.
 func (x *Exchange) End() {
+	x.endAttempt()
 	x.kept.end()
 	x.body.end()
 	x.idle.stop()

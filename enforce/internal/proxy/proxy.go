@@ -3,7 +3,7 @@
 // [Problem].
 //
 // A request counts as in flight from [Proxy.Arrive], takes a [Seat] if seats are limited
-// (crowd.go), and then becomes an [Exchange] (forward.go, send.go, relay.go).
+// (crowd.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go).
 //
 // # Backends
 //

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -75,6 +76,9 @@ func (x *Exchange) insist() (*http.Response, error) {
 	for spent := 0; ; {
 		res, err := x.attempt()
 		cost := unprocessed(err)
+		if errors.Is(err, errTurnedBack) {
+			cost = 1
+		}
 		if cost == 0 || spent+cost >= resendsMax || !x.rewind() {
 			return res, err
 		}
@@ -91,18 +95,24 @@ func (x *Exchange) insist() (*http.Response, error) {
 }
 
 // attempt passes on informational answers while it waits.
-func (x *Exchange) attempt() (*http.Response, error) {
+func (x *Exchange) attempt() (res *http.Response, err error) {
 	b := x.backend
+	x.endAttempt()
 	x.target(b)
 	x.setFinal(false)
 	wire := b.link.to(b.site, x.endpoint.address)
-	transport := wire.transport
-	if len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out) {
-		transport = wire.brief
-	} else if b.link.scheme != "http" { // only HTTP/2 can declare a request unprocessed
+	switch {
+	case len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out):
+		res, err = wire.brief.RoundTrip(x.out)
+	case b.link.scheme == "http": // only HTTP/2 can declare a request unprocessed
+		res, err = wire.transport.RoundTrip(x.out)
+	case b.link.deps.Transport != nil: // it may have its own reasons to take several connections
 		x.keepBody()
+		res, err = wire.transport.RoundTrip(x.out)
+	default:
+		x.keepBody()
+		res, err = x.sendOnce(wire.transport)
 	}
-	res, err := transport.RoundTrip(x.out)
 	x.setFinal(true)
 	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.BodyBytes() >= x.in.ContentLength
 	return res, err

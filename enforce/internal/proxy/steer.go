@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"net/http"
-	"net/http/httptrace"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -39,7 +38,7 @@ func (x *Exchange) steer(cfg *Steering, f *match.Request) {
 	s, now := &steered{Steering: cfg, key: cfg.Sticky.key(x.in, f)}, x.proxy.pool.Now
 	s.connected.Store(now())
 	s.Metric.Request(x.out.Header)
-	x.steered, x.trace.GotConn = s, func(httptrace.GotConnInfo) { s.connected.Store(now()) }
+	x.steered, x.trace.GotConn = s, x.gotConn
 }
 
 func (s Sticky) key(r *http.Request, f *match.Request) string {
