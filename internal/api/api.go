@@ -126,6 +126,8 @@ type Budget struct {
 	Shadow       bool    `json:"shadow"`
 	// Title is BUDGET/NAME for the limit of a tenant, if this node has usage.names. Name has the tenant's id.
 	Title string `json:"title,omitempty"`
+	// Blocked says that this is the limit of a tenant that is blocked. Limit then means nothing.
+	Blocked bool `json:"blocked,omitempty"`
 	// PeriodSeconds is the time that the limit was written for, such as 60, or 0 for a second.
 	// It is for display: all rates here are per second.
 	PeriodSeconds int64 `json:"period_s,omitempty"`

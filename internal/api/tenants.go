@@ -43,6 +43,8 @@ type Tenant struct {
 	Name   string  `json:"name,omitempty"` // percent-encoded where it is not plain text
 	Weight float64 `json:"weight"`
 	Limit  float64 `json:"limit,omitempty"` // over all nodes
+	// Blocked says that all requests of the tenant are refused.
+	Blocked bool `json:"blocked,omitempty"`
 	// LimitPeriodSeconds is the time that Limit was written for, or 0 for a second.
 	LimitPeriodSeconds int64 `json:"limit_period_s,omitempty"`
 	// Rate and RefusedRate are recent, and sums over the nodes that report the tenant.

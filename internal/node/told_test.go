@@ -154,6 +154,11 @@ func TestABlockedTenantIsRefusedForGoodAtEveryDoor(t *testing.T) {
 	if details := status.Convert(grpclimit.Refusal(class, class.Decide(limit.Call{Tenant: "a"}))).Details(); len(details) != 1 {
 		t.Errorf("gRPC: %v, want a QuotaFailure and no RetryInfo", details)
 	}
+	for _, b := range s.status().Budgets {
+		if b.Blocked != (b.Name != "api") {
+			t.Errorf("the status of %s says blocked: %v", b.Name, b.Blocked)
+		}
+	}
 	mustSay(t, s.reload(s.text(idle+"tenants: {named: [{name: a, limit: 100/s}]}")), "limit blocked -> 100/s")
 	eventually(t, "both are let in again", func() bool {
 		return s.ask("proxy", "a", "/").status == http.StatusOK && s.ask("proxy", "b", "/").status == http.StatusOK

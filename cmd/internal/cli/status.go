@@ -307,6 +307,10 @@ func frozenWords(s *api.Status) string {
 
 // budgetPart writes one budget as this node sees it.
 func budgetPart(p *page, b *api.Budget) {
+	if b.Blocked {
+		p.line("BUDGET %s: blocked; subak top counts this tenant's refusals", b.ShownName())
+		return
+	}
 	unit, notes, refused := b.ShownUnit(), cmp.Or(b.Mode, "unknown mode"), "refused"
 	if b.Shadow {
 		notes += ", SHADOW: refuses nothing"

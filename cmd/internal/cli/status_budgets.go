@@ -52,7 +52,9 @@ func keptWords(s *api.Status) []string {
 	sum := summaryOf(s)
 	figures := func(names ...string) (words []string) {
 		for _, name := range names {
-			if b := s.Budget(name); b != nil {
+			if b := s.Budget(name); b != nil && b.Blocked {
+				name += " blocked"
+			} else if b != nil {
 				name += fmt.Sprintf(" %s of %s", rate(b.SumShare, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
 			}
 			words = append(words, name)
@@ -101,6 +103,10 @@ func budgetsPart(p *page, s *api.Status) {
 	var rows [][]string
 	for i := range s.Budgets {
 		b := &s.Budgets[i]
+		if b.Blocked {
+			rows = append(rows, []string{b.ShownName(), "blocked", "-", "-", "-", "-"})
+			continue
+		}
 		unit := b.ShownUnit()
 		rows = append(rows, []string{b.ShownName(), rate(b.Limit, unit), rate(b.SumAdmitted, unit), rate(b.SumRefused, unit), rate(b.SumShare, unit), rate(b.Share, unit)})
 	}

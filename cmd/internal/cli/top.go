@@ -174,7 +174,9 @@ func (p *page) tenantTable(c *api.TenantClass) {
 	var rows [][]string
 	for _, t := range c.Tenants {
 		limit, c := "-", c.Of(&t)
-		if t.Limit > 0 {
+		if t.Blocked {
+			limit = "blocked"
+		} else if t.Limit > 0 {
 			limit = c.RateWords(t.Limit)
 		}
 		rows = append(rows, []string{

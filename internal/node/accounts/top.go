@@ -107,7 +107,7 @@ func (a *Accounts) tenantClass(c *tenants.Class, accounts usage.Accounts, q api.
 	}
 	out.Known = len(c.Tenants)
 	for id, y := range c.Tenants {
-		t := api.Tenant{ID: id.String(), Name: cmp.Or(y.Name, accounts[id].Name), Weight: y.Weight, Limit: y.Limit, Nodes: len(y.Places), Total: addTotals(api.Totals{}, accounts[id])}
+		t := api.Tenant{ID: id.String(), Name: cmp.Or(y.Name, accounts[id].Name), Weight: y.Weight, Limit: y.Limit, Blocked: y.Blocked, Nodes: len(y.Places), Total: addTotals(api.Totals{}, accounts[id])}
 		for _, p := range y.Places {
 			t.Rate, t.RefusedRate = t.Rate+p.Used, t.RefusedRate+p.Refused
 		}

@@ -51,6 +51,6 @@ export function show({ budgets, summary }, chosen, choose) {
       attr(button, 'aria-pressed', String(b.name === chosen));
       text(button.querySelector('.budget-name'), name(b.title ?? b.name) + (b.shadow ? ' (shadow)' : ''));
       button.querySelector('.fill').style.width = `${100 * at(b.sum_demand)}%`;
-      text(button.querySelector('.budget-figures'), `${shortRate(b.sum_admitted, b.unit)} admitted of ${shortRate(b.limit, b.unit)}, ${shortRate(b.sum_refused, b.unit)} ${b.shadow ? 'over' : 'refused'}`);
+      text(button.querySelector('.budget-figures'), b.blocked ? 'blocked' : `${shortRate(b.sum_admitted, b.unit)} admitted of ${shortRate(b.limit, b.unit)}, ${shortRate(b.sum_refused, b.unit)} ${b.shadow ? 'over' : 'refused'}`);
     });
 }
