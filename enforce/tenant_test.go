@@ -350,13 +350,19 @@ func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 }
 
 func TestACrowdOfTenantsKeepsEachToItsBound(t *testing.T) {
-	const limit, goroutines, each, tenants = 100_000, 8, 10_000, 5
+	const goroutines, largest = 8, 3
+	t.Run("the class is full", func(t *testing.T) { crowdOfTenants(t, sec, goroutines, largest, 0) })
+	// A request that the class refuses has its tenant's tokens until it gives them back. If it is
+	// paused in between, they come on top of a bucket that has filled up meanwhile.
+	t.Run("the class refuses at first", func(t *testing.T) { crowdOfTenants(t, 0, goroutines, largest, (goroutines-1)*largest) })
+}
+
+func crowdOfTenants(t *testing.T, start int64, goroutines int, largest, returned int64) {
+	const limit, each, tenants = 100_000, 10_000, 5
 	cfg := enforce.LimiterConfig{Classes: 2, Burst: 50 * time.Millisecond, Revocable: true, Tenants: tenths(2)}
 	l := limiter(cfg, perSecond(limit, limit))
 	var clock atomic.Int64
-	// The class is full and never refuses. If it did, tokens would go back to a tenant's bucket that
-	// may have overflowed meanwhile, and the tenant would be one request ahead.
-	clock.Store(sec)
+	clock.Store(start)
 	var mu sync.Mutex
 	admitted := make([][]bound.Admission, tenants)
 	var wg sync.WaitGroup
@@ -366,7 +372,7 @@ func TestACrowdOfTenantsKeepsEachToItsBound(t *testing.T) {
 			mine := make([][]bound.Admission, tenants)
 			for range each {
 				now := clock.Add(7 * int64(time.Microsecond))
-				r := enforce.Request{Tenant: 2 + rng.Uint64N(tenants), Cost: 1 + rng.Int64N(3)}
+				r := enforce.Request{Tenant: 2 + rng.Uint64N(tenants), Cost: 1 + rng.Int64N(largest)}
 				if l.DecideRequest(now, r).OK {
 					mine[r.Tenant-2] = append(mine[r.Tenant-2], bound.Admission{At: now, Cost: r.Cost})
 				}
@@ -381,13 +387,13 @@ func TestACrowdOfTenantsKeepsEachToItsBound(t *testing.T) {
 	wg.Wait()
 	for i, all := range admitted {
 		r, err := bound.Check(bound.Config{
-			Limit: limit / 10 * allocator.Unit, Burst: 50 * time.Millisecond,
+			Limit: limit / 10 * allocator.Unit, Burst: 50*time.Millisecond + time.Duration(returned*sec/(limit/10)),
 			Windows: []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Second},
 		}, all)
 		if err != nil || !r.OK() {
 			t.Errorf("tenant %d: %v\n%v", i, err, r)
 		}
-		if want := (clock.Load() - sec) * limit / 10 / sec * 9 / 10; r.Total < want {
+		if want := (clock.Load() - start) * limit / 10 / sec * 9 / 10; r.Total < want {
 			t.Errorf("tenant %d: %d admitted, want at least %d", i, r.Total, want)
 		}
 	}

@@ -108,6 +108,23 @@ func TestACrowdOfKeysInOneSetLeavesNoKeyTwiceAndSpendsNoCreditOfTheFuture(t *tes
 	}
 }
 
+func TestReturnedTokensAreAllThatABucketGivesBeyondItsCap(t *testing.T) {
+	table, c := New(1), Terms{Credit: 100, Cap: 50, Need: 3, Start: 50}
+	table.Take(2, c)
+	c.Credit, c.Need = c.Credit+10, 1
+	spend := func() (units int) {
+		for _, out := table.Take(2, c); out == Taken; _, out = table.Take(2, c) {
+			units++
+		}
+		return units
+	}
+	full := spend()
+	table.Return(2, 3)
+	if returned := spend(); full != 50 || returned != 3 {
+		t.Errorf("it gave %d and then %d, want 50 and 3", full, returned)
+	}
+}
+
 func TestANewKeyHasItsStartUpToTheCap(t *testing.T) {
 	for start, want := range map[uint64]int{0: 1, 2: 1, 15: 5, 1000: 16} {
 		table, c, passed := New(1), Terms{Credit: 7, Cap: 50, Need: 3, Start: start}, 0

@@ -23,7 +23,8 @@
 // # Invariants
 //
 //   - From one instant to another a bucket that is not forgotten in between gives at most
-//     the credit granted plus its cap.
+//     the credit granted plus its cap, plus what was taken before and is returned in between.
+//     While those tokens are out, the bucket has room for as many new ones.
 //   - A caller never charges a bucket that has passed to another key: its compare-and-swap
 //     succeeds only on the word that it read under its own key.
 //   - A Place is a hint. Its bucket is charged only if both table and key match.

@@ -321,6 +321,10 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 	for _, changes := range []bool{false, true} {
 		g := newGroup(Config{Classes: 2, Cores: 4, Largest: 5}, 0)
 		g.set(0, sharesOf(300, 100)) // 400,000 units
+		// Leases lower the cap of their class, which would cut a full bucket when its first one begins.
+		for i := range 10_000 {
+			g.judgeOn(g.StripeOf(0, i%2), sec, i%2, 1)
+		}
 		g.leaseNow(sec, 0)
 		s := g.seg.Load()
 		before := g.tokens(s, 0, sec) / Unit
