@@ -88,7 +88,7 @@ linters:
         - {pattern: '^(print|println|panic\(err\))$'}
   exclusions:
     rules:
-      - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage|keys/(count|homes|link|table|wire)))/'
+      - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage|keys/(count|homes|link|overrides|refused|table|wire)))/'
         linters: [forbidigo]
       # The doors are shells: they read clocks and wait.
       - path: 'enforce/(answer|envoy|gate|internal/(billing|httpserver|proxy)|limit|seats|tlsfiles)/'

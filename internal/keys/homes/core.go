@@ -183,6 +183,12 @@ func (c *Core) HomeOf(id uint64) string {
 	return ""
 }
 
+// SeesAllOf reports whether this node is a key's home, and no other node can be counting the key.
+func (c *Core) SeesAllOf(id uint64) bool {
+	to, substitute := c.cluster.route(id)
+	return to == c.cluster.self && !substitute && c.cluster.calm()
+}
+
 // Leave begins a planned stop. The node decides requests as before.
 func (c *Core) Leave() { c.leaving = true }
 
