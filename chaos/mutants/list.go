@@ -164,5 +164,7 @@ func Mutants() []Mutant {
 		{"number-once/sum", "a round ignores the key's other lots", keys},
 		{"whole-vote", "a node without memory has a full vote", keys},
 		{"whole-vote/roster", "a new roster counts without the old one", keys},
+		{"later-wins", "the override that arrives last wins", Adversary{Tests: "internal/keys/overrides"}},
+		{"reset-ends-empty", "a reset ends after a fixed time", Adversary{Tests: "internal/node/keystaff"}},
 	}
 }

@@ -21,6 +21,7 @@
 //	./joining        finding, founding and leaving a lineage
 //	./changes        the operator's changes, and trials
 //	./reload         the configuration file
+//	./keystaff       overrides of single keys, and the most refused ones
 //	./accounts       tenants' totals and allowances' counts
 //	./keylimits      the counter of key limits
 //
@@ -116,6 +117,7 @@ type Node struct {
 	file     *reload.File
 	accounts *accounts.Accounts
 	keys     *keylimits.Keys
+	staff    staff
 	mishaps  *status.Mishaps
 	drops    status.Drops
 	watchdog watchdog

@@ -93,7 +93,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return remedy.Listen("admin.listen", err)
@@ -133,6 +133,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 	}
 	n.outbox.gossip = n.gossip
 	n.keys.Connect(n.gossip)
+	n.staff.gossip.Store(n.gossip)
 	n.joining.Connect(n.gossip)
 	return nil
 }

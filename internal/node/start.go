@@ -28,6 +28,7 @@ func (n *Node) openCore() error {
 	if err != nil {
 		return err
 	}
+	n.openStaff()
 	n.accounts, err = accounts.Open(accounts.Deps{
 		Config: n.cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Mishaps: n.mishaps, Drops: &n.drops,
 		File:  func() *config.Config { return n.costs },

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/api"
 )
 
-// applyPath is the only route that reads a large body.
+// applyPath reads the largest body.
 const applyPath = "/v1/apply"
 
 // serveChange takes few files at once, because parsing one takes many times its size.

@@ -72,6 +72,7 @@ func TestDashboard(t *testing.T) {
 		test  func(*testing.T, context.Context)
 	}{
 		{"the dashboard shows the cluster", testTheDashboardShowsTheCluster},
+		{"refused keys are listed", testRefusedKeysAreListed},
 		{"a cell explains itself", testACellExplainsItself},
 		{"steering shows backends and flows", testSteeringShowsBackendsAndFlows},
 		{"figures show under the pointer and the cursor", testFiguresShowUnderThePointerAndTheCursor},

@@ -44,6 +44,8 @@ func descriptions() map[string]Operation {
 		{Name: "match", About: "The page lists only budgets whose name contains this."},
 		{Name: "budget", About: "The only budget with cells and loans, in a page or a stream."},
 	}
+	key, changed := reflect.TypeFor[api.KeyRequest](), reflect.TypeFor[api.KeyChange]()
+	oneLimit := Parameter{Name: "name", About: "Only this key limit."}
 	return map[string]Operation{
 		"/healthz": {ID: "getLiveness", Summary: "200 while the decision loop runs, otherwise 503, with the reason", Text: plain},
 		"/readyz":  {ID: "getReadiness", Summary: "200 if the node should get requests, otherwise 503, with the reason", Text: plain},
@@ -66,6 +68,18 @@ func descriptions() map[string]Operation {
 			{Name: "id", About: "Only this tenant: the first 16 hexadecimal digits of the SHA-256 of its name."},
 			{Name: "by", About: "The order. Default use.", Choices: api.TenantOrders()},
 			{Name: "top", About: fmt.Sprintf("How many tenants of each class, 1 to %d. Default %d.", api.TenantsMax, api.TenantsDefault), Number: true},
+		}},
+
+		api.KeyShow.Path():  {ID: "showKey", Summary: "A key's limits and what is left of them; it spends nothing", Body: key, Answer: reflect.TypeFor[api.Key]()},
+		api.KeySet.Path():   {ID: "setKey", Summary: "Give a key limits of its own", Body: key, Answer: changed},
+		api.KeyBlock.Path(): {ID: "blockKey", Summary: "Refuse all requests of a key", Body: key, Answer: changed},
+		api.KeyUnset.Path(): {ID: "unsetKey", Summary: "Remove a key's own limits or its block", Body: key, Answer: changed},
+		api.KeyReset.Path(): {ID: "resetKey", Summary: "Forget what a key has used", Body: key, Answer: changed},
+		api.OverridesPath: {ID: "getOverrides", Summary: fmt.Sprintf("The overrides of keys, %d at a time", api.OverridesPage), Answer: reflect.TypeFor[api.Overrides](), Query: []Parameter{
+			oneLimit, {Name: "after", About: "The field next of the page before."},
+		}},
+		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Answer: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
+			oneLimit, {Name: "top", About: fmt.Sprintf("How many keys of each limit, 1 to %d. Default %d.", api.RefusedKeysMax, api.RefusedKeysDefault), Number: true},
 		}},
 
 		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Answer: change, Query: []Parameter{

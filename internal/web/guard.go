@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/samesite"
 )
 
@@ -20,9 +21,10 @@ const (
 )
 
 // needs returns the scope of a route. No route can forget to keep readers out: all but a GET is
-// privileged. So are profiles, which slow the node and show its command line.
+// privileged, except the POST that shows a key. So are profiles, which slow the node and show its
+// command line.
 func (rt *route) needs() scope {
-	if rt.scope == private && (rt.method != http.MethodGet || strings.HasPrefix(rt.path, "/debug/")) {
+	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/")) {
 		return privileged
 	}
 	return rt.scope

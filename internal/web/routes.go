@@ -50,6 +50,7 @@ func (s *Server) routes() []route {
 		{"/debug/pprof/trace", http.MethodGet, private, profile(pprof.Trace)},
 		{"/", http.MethodGet, public, serveNothing},
 	}
+	list = append(list, s.keyRoutes()...)
 	if s.cfg.Gatherer != nil {
 		// Compression is half the cost of a scrape and gains nothing on loopback.
 		opts := promhttp.HandlerOpts{MaxRequestsInFlight: 4, DisableCompression: !s.address.exposed()}
@@ -88,6 +89,8 @@ func (s *Server) guarded(rt route) http.Handler {
 		most := int64(bodyBytesMax)
 		if rt.path == applyPath {
 			most = changeBytesMax
+		} else if strings.HasPrefix(rt.path, api.KeysPath) {
+			most = keyBytesMax
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, most)
 		if rt.scope == private {

@@ -118,6 +118,8 @@ type Config struct {
 	// Brief is Backend.Status with the cells and loans of one budget at least, or of none for "".
 	// It spares a large node the rest. nil means Backend.Status.
 	Brief func(budget string) api.Status
+	// Keys serves the routes of key limits; nil means that there are none.
+	Keys KeyDesk
 	// Gatherer is what /metrics shows; nil means no /metrics.
 	Gatherer prometheus.Gatherer
 	// Registerer takes the server's own metrics; nil means they are not shown.

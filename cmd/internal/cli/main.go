@@ -46,6 +46,7 @@ const exitCodes = `Exit codes:
 type program struct {
 	env      []string  // NAME=VALUE
 	in       io.Reader // nil unless a person answers there
+	piped    io.Reader // standard input, whatever it is
 	out, err io.Writer
 	json     bool     // --json, of whichever command runs
 	configs  []string // --config, likewise
@@ -56,7 +57,7 @@ type program struct {
 // linker set, if any.
 func Main(linked string) {
 	buildinfo.Linked = linked
-	p := &program{env: os.Environ(), out: os.Stdout, err: os.Stderr}
+	p := &program{env: os.Environ(), piped: os.Stdin, out: os.Stdout, err: os.Stderr}
 	if isTerminal(os.Stdin) && isTerminal(os.Stderr) {
 		p.in = os.Stdin
 	}
@@ -180,7 +181,7 @@ location; together they never admit more than the budget.
 	root.SetErr(p.err)
 	addGroup(root, "Start", p.initCommand(), p.runCommand(), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
 	addGroup(root, "Watch", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), p.explainCommand())
-	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.correctCommand(), p.freezeCommand(), p.unfreezeCommand())
+	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), p.freezeCommand(), p.unfreezeCommand())
 	addGroup(root, "Ask what if", p.simCommand(), p.auditCommand(), p.traceCommand())
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	shortenHelp(root)

@@ -21,8 +21,8 @@ func (p *program) topCommand() *cobra.Command {
 	var q api.TenantQuery
 	orders := strings.Join(api.TenantOrders(), ", ")
 	cmd := &cobra.Command{
-		Use:   "top [BUDGET [CLASS]]",
-		Short: "List the heaviest tenants, and the allowances",
+		Use:   "top [BUDGET [CLASS] | KEY-LIMIT]",
+		Short: "List the heaviest tenants, the allowances and the most refused keys",
 		Long: `List the heaviest tenants of each fair class, and how much of each allowance is used.
 Of a class with only tenants.each, list the tenants that this node refuses most.
 
@@ -31,7 +31,10 @@ Of a class with only tenants.each, list the tenants that this node refuses most.
   REQUESTS, COST, REFUSALS  marked HERE: this month's totals at the node that you query
 
 Tenants are shown by id unless the node has usage.names set, because a name may be
-an API key.`,
+an API key.
+
+Of each key limit, list up to 30 keys that all nodes have refused most in the last five
+minutes. A key that is no address is shown by a fingerprint, which subak key accepts.`,
 		Example: `  subak top
   subak top api --by refusals -n 5
   watch subak top`,
@@ -46,15 +49,15 @@ an API key.`,
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return a.showTenants(cmd.Context(), q, args, topPage) },
+		RunE: func(cmd *cobra.Command, args []string) error { return a.showTop(cmd.Context(), q, args) },
 	}
 	cmd.Flags().StringVar(&q.By, "by", "use", "the order: "+orders)
-	cmd.Flags().IntVarP(&q.Top, "number", "n", api.TenantsDefault, "how many tenants to list in each class")
+	cmd.Flags().IntVarP(&q.Top, "number", "n", api.TenantsDefault, "how many tenants to list in each class, and keys in each key limit")
 	return a.withFlags(cmd)
 }
 
 // showTenants tries otherIDs in turn if the node does not know q.ID.
-func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []string, pageOf func(*api.Tenants) *page, otherIDs ...string) error {
+func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []string, otherIDs ...string) error {
 	args = append(args, "", "")
 	q.Budget, q.Class = args[0], args[1]
 	return a.ask(ctx, func(ctx context.Context, c *api.Client) error {
@@ -68,10 +71,10 @@ func (a *asker) showTenants(ctx context.Context, q api.TenantQuery, args []strin
 		switch {
 		case err != nil:
 			return err
-		case q.ID != "" && len(t.Classes) == 0:
+		case len(t.Classes) == 0:
 			return &failure{exitRefused, fmt.Errorf("%s knows no tenant with the id %s", t.Node, q.ID), "see subak top and give an id with --tenant-id, or ask a node that gets the tenant's requests"}
 		}
-		return a.show(t, pageOf(&t))
+		return a.show(t, tenantPage(&t))
 	})
 }
 
@@ -99,7 +102,7 @@ func explainTenants(cmd *cobra.Command, a *asker) {
 		if *id == "" {
 			return cellRun(cmd, args)
 		}
-		return a.showTenants(cmd.Context(), api.TenantQuery{ID: *id, Top: 1}, args, tenantPage, idsShownAs(*name)...)
+		return a.showTenants(cmd.Context(), api.TenantQuery{ID: *id, Top: 1}, args, idsShownAs(*name)...)
 	}
 }
 

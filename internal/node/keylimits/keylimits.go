@@ -63,6 +63,7 @@ const MaxPacket = 1100
 // Staff keeps what support staff have set for single keys.
 type Staff interface {
 	keys.Overrides
+	keys.Refusals
 	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
 	Receive(from string, packet []byte)
 	// Run is called whenever the counter starts, and ctx ends when that stops.
@@ -161,7 +162,7 @@ func (k *Keys) publishLocked() {
 		s.Counter = r.counter
 	}
 	if k.staff != nil {
-		s.Overrides = k.staff
+		s.Overrides, s.Refusals = k.staff, k.staff
 	}
 	k.service.Set(keys.NewLimits(k.setting.Limits, s))
 }

@@ -9,6 +9,7 @@ import * as flow from './flow.js';
 import * as members from './members.js';
 import * as node from './node.js';
 import * as tenants from './tenants.js';
+import * as keys from './keys.js';
 import * as notices from './notices.js';
 import * as steering from './steering.js';
 import { Plot } from './plot.js';
@@ -125,6 +126,7 @@ function render() {
   showFrozen(s);
   budgets.show(s, state.budget, choose);
   tenants.show(s, state.budget);
+  keys.show(s);
   members.show(s.members ?? [], s.term_ms || 3000);
   const b = current();
   notices.show(s, b);

@@ -1,0 +1,257 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+// keyBytesMost is above the longest key that a door accepts.
+const keyBytesMost = 80 << 10
+
+const keyArguments = `NAME is that of an entry of key_limits. KEY is one of:
+
+  the key       as requests send it; several parts are joined by commas
+  -             read the key from standard input, to keep it out of the shell's history
+  fp:...        a fingerprint, as subak top and subak key print it`
+
+func (p *program) keyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "key", Short: "Show, change, block or reset one key of a key limit",
+		Long: "Ask any node. A change is in force at all nodes within a second, and is saved.\n\n" + keyArguments,
+		Example: `  subak key show per-key -
+  subak key set per-key - 5000/hour --note "ticket 4711"
+  subak key block login 192.0.2.1 --for 24h
+  subak key list`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 { // not repeated, since it may be a key
+				return errors.New("expected one of show, set, block, unset, reset and list")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(
+		p.keyAction(api.KeyShow, "Show a key's limits and what is left, without spending anything", "subak key show plans acme --plan pro"),
+		p.keyAction(api.KeySet, "Give a key limits of its own, or make it unlimited", "subak key set per-key - 10/s 5000/hour\n  subak key set per-key - unlimited --for 2h"),
+		p.keyAction(api.KeyBlock, "Refuse all requests of a key that the limit applies to", "subak key block login 192.0.2.1 --for 24h"),
+		p.keyAction(api.KeyUnset, "Undo set or block", "subak key unset login 192.0.2.1"),
+		p.keyAction(api.KeyReset, "Forget what a key has used", "subak key reset login 192.0.2.1"),
+		p.keyListCommand(),
+	)
+	return cmd
+}
+
+func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.Command {
+	a, use := &asker{program: p}, "NAME KEY"
+	if action == api.KeySet {
+		use += " AMOUNT..."
+	}
+	var r api.KeyRequest
+	var lasts time.Duration
+	cmd := &cobra.Command{
+		Use: string(action) + " " + use, Short: short, Long: short + ".\n\n" + keyArguments, Example: "  " + example,
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) < 2 || len(args) > 2 != (action == api.KeySet):
+				return errors.New("expected the arguments " + use)
+			case cmd.Flags().Changed("for") && lasts < time.Second:
+				return errors.New("--for must be at least 1s")
+			}
+			return nil
+		},
+		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+			r.Name, r.Limit, r.Seconds = args[0], args[2:], int64(lasts/time.Second)
+			if err := p.readKey(&r, args[1]); err != nil {
+				return err
+			}
+			if action == api.KeyShow {
+				k, err := c.ShowKey(ctx, r)
+				if err != nil {
+					return keyFailure(err, action)
+				}
+				return p.show(k, new(page).key(&k, r.Plan))
+			}
+			done, err := c.ChangeKey(ctx, action, r)
+			if err != nil {
+				return keyFailure(err, action)
+			}
+			return p.show(done, keyChangePage(&done, action, r.Plan))
+		}),
+	}
+	cmd.Flags().StringVar(&r.Plan, "plan", "", "show the key as if its requests named this `PLAN`")
+	if action == api.KeySet || action == api.KeyBlock {
+		cmd.Flags().DurationVar(&lasts, "for", 0, "end it after this time, such as 30m or 24h (default: when it is unset)")
+	}
+	if action != api.KeyShow && action != api.KeyUnset {
+		cmd.Flags().StringVar(&r.Note, "note", "", "a `TEXT` for subak key list, such as a ticket; no secret")
+	}
+	return a.withFlags(cmd)
+}
+
+// readKey sets the request's key from an argument. What comes from standard input is always a key.
+func (p *program) readKey(r *api.KeyRequest, argument string) error {
+	switch {
+	case strings.HasPrefix(argument, api.FingerprintPrefix):
+		r.Fingerprint = argument
+		return nil
+	case argument != "-":
+		r.Key = argument
+	case p.in != nil:
+		fmt.Fprint(p.err, "key: ")
+		r.Key, _ = bufio.NewReader(p.in).ReadString('\n') // an error leaves it empty
+	case p.piped != nil:
+		text, err := io.ReadAll(io.LimitReader(p.piped, keyBytesMost+1))
+		if err != nil {
+			return fmt.Errorf("read the key: %w", err)
+		}
+		r.Key = strings.TrimPrefix(string(text), "\ufeff")
+	}
+	if len(r.Key) > keyBytesMost {
+		return &failure{exitUsage, errors.New("the key is longer than any that a request can have"), "give one key"}
+	}
+	switch r.Key = strings.TrimSpace(r.Key); {
+	case r.Key == "":
+		return &failure{exitUsage, errors.New("the key is empty"), "give one; subak top shows the fingerprint of requests without a key"}
+	case strings.ContainsAny(r.Key, "\r\n"):
+		return &failure{exitUsage, errors.New("the key has several lines"), "run the command once for each key"}
+	case strings.ToValidUTF8(r.Key, "") != r.Key: // JSON would change it into another key
+		return &failure{exitUsage, errors.New("the key is not UTF-8"), "save it as UTF-8, or give its fingerprint from subak top"}
+	}
+	return nil
+}
+
+// keyFailure replaces the advice that is meant for budgets.
+func keyFailure(err error, action api.KeyAction) error {
+	if no, ok := errors.AsType[*api.Refused](err); ok && no.Status == http.StatusNotFound {
+		return &failure{exitRefused, err, ""}
+	}
+	if silent, ok := errors.AsType[*api.Unreachable](err); ok && silent.Unsure {
+		silent.Unsure = action != api.KeyShow
+		return &failure{exitUnreachable, err, "look at subak key show; a busy node needs a longer --timeout"}
+	}
+	return err
+}
+
+func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page {
+	if !done.Changed {
+		return lineOf("nothing changed: the key has no override").key(&done.Key, plan)
+	}
+	p := lineOf("%s: in force at %s", map[api.KeyAction]string{api.KeySet: "set", api.KeyBlock: "blocked", api.KeyUnset: "unset", api.KeyReset: "reset"}[action], count(done.Nodes, "node", "nodes"))
+	if len(done.Missing) > 0 {
+		p.line("not yet confirmed by %s; each gets it when it can be reached", list(done.Missing))
+	}
+	if !done.Saved {
+		p.line("not on this node's disk: it is lost if all nodes stop and none has saved it")
+	}
+	return p.key(&done.Key, plan)
+}
+
+func (p *page) key(k *api.Key, plan string) *page {
+	p.fact("key", strings.TrimSpace(k.Address+" "+k.Fingerprint)+" of "+k.Name)
+	if k.Source == "" { // the limit is gone
+		return p
+	}
+	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "plan": "by the plan " + plan, "default": "the default"}[k.Source]
+	p.fact("limit", k.Limit+", "+from)
+	if len(k.Plans) > 0 && plan != "" {
+		p.fact("", fmt.Sprintf("%s is no plan; there are %s", plan, list(k.Plans)))
+	} else if len(k.Plans) > 0 {
+		p.fact("", fmt.Sprintf("if its requests name a plan, add --plan: %s", list(k.Plans)))
+	}
+	if k.Shadow {
+		p.fact("", "in shadow mode: nothing is refused")
+	}
+	var left []string
+	for _, a := range k.Amounts {
+		left = append(left, leftWords(&a))
+	}
+	if len(left) > 0 && k.Unreached > 0 {
+		left = append(left, "this node does not reach "+count(k.Unreached, "member", "members")+", so less may be left")
+	}
+	p.fact("left", left...)
+	for _, o := range k.Overrides {
+		label, words := "override", "since "+moment(o.Since)
+		if o.Limit == "reset" {
+			label, words = "reset", moment(o.Since)
+		}
+		if !o.Until.IsZero() {
+			words += ", until " + moment(o.Until)
+		}
+		p.fact(label, words, o.Note)
+	}
+	return p
+}
+
+func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }
+
+func leftWords(a *api.KeyAmount) string {
+	if a.Left < 0 {
+		return "unknown of " + a.Amount + ": the node that counts this key did not answer"
+	}
+	words := fmt.Sprintf("%d of %s", a.Left, a.Amount)
+	if a.Most != a.Units {
+		words = fmt.Sprintf("%d of %d at once, at %s", a.Left, a.Most, a.Amount)
+	}
+	switch {
+	case a.Left >= a.Most:
+		return words
+	case a.Kind == "window":
+		words += ", renews in " + span(a.RenewsSeconds)
+	default:
+		words += ", all is back in " + span(a.RenewsSeconds)
+	}
+	if a.Left == 0 && span(a.RetrySeconds) != span(a.RenewsSeconds) {
+		words += "; the next request passes in " + span(a.RetrySeconds)
+	}
+	return words
+}
+
+func (p *program) keyListCommand() *cobra.Command {
+	a := &asker{program: p}
+	return a.withFlags(&cobra.Command{
+		Use: "list [NAME]", Short: "List the keys that were set, blocked or reset",
+		Long:    "List the overrides of one key limit, or of all. A key that may be a secret is shown by its fingerprint.",
+		Example: "  subak key list\n  subak key list login --json",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+			all, err := c.Overrides(ctx, append(args, "")[0])
+			if err != nil {
+				return keyFailure(err, api.KeyShow)
+			}
+			return p.show(all, overridesPage(&all))
+		}),
+	})
+}
+
+func overridesPage(all *api.Overrides) *page {
+	p := &page{}
+	slices.SortStableFunc(all.Overrides, func(a, b api.Override) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.Since.Compare(b.Since)) })
+	var rows [][]string
+	for _, o := range all.Overrides {
+		until, note := "-", o.Note
+		if !o.Until.IsZero() {
+			until = moment(o.Until)
+		}
+		if o.Void != "" {
+			note = "NO EFFECT: " + o.Void + ". " + note
+		}
+		rows = append(rows, []string{o.Name, o.Fingerprint, cmp.Or(o.Address, "-"), o.Limit, moment(o.Since), until, note})
+	}
+	if len(rows) > 0 {
+		p.table("", []string{"NAME", "FINGERPRINT", "ADDRESS", "OVERRIDE", "SINCE", "UNTIL", "NOTE"}, rows)
+	}
+	p.line("%s in all key limits; there may be %d", count(all.InForce, "override", "overrides"), all.Most)
+	return p
+}

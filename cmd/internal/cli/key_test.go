@@ -1,0 +1,111 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+const staffedNode = `cluster: {name: staffed, data_dir: %q}
+gossip: {listen: %q, seeds: ["%s"]}
+nodes: [{name: n0}, {name: n1}, {name: n2}]
+key_limits:
+  - {name: per-key, per: {header: X-Key}, limit: 3/hour}
+  - {name: by-address, per: {client: true}, limit: 2/hour, shadow: true}
+listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
+`
+
+// pipe is ask with a standard input.
+func (p *process) pipe(input string, args ...string) string {
+	var out bytes.Buffer
+	code := (&program{piped: strings.NewReader(input), out: &out, err: &out}).main(p.t.Context(), append(args, "--admin", p.admin, "--timeout", "20s"))
+	return fmt.Sprintf("exit %d\n%s", code, &out)
+}
+
+func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
+	t.Parallel()
+	const key = "sk-secret"
+	ports, err := rig.FreePorts("127.0.0.1", 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, nodes, seen := t.TempDir(), make([]*process, 3), ""
+	start := func(flags string, which ...int) {
+		var all sync.WaitGroup
+		for _, i := range which {
+			text := fmt.Sprintf(staffedNode, fmt.Sprint(dir, "/", i), ports[i], strings.Join(ports, `","`))
+			all.Go(func() { nodes[i] = launch(t, text, append(strings.Fields(flags), "--node", fmt.Sprint("n", i))...) })
+		}
+		if all.Wait(); t.Failed() {
+			t.FailNow()
+		}
+	}
+	kill := func(which ...int) {
+		for _, i := range which {
+			seen += nodes[i].log()
+			nodes[i].must(nodes[i].cmd.Process.Kill())
+			_ = nodes[i].cmd.Wait()
+		}
+	}
+	// staff repeats a command until it prints the pattern.
+	staff := func(i int, command, pattern string) []string {
+		t.Helper()
+		found := nodes[i].await(func() string { return nodes[i].pipe("\ufeff"+key+"\r\n", strings.Fields(command)...) }, "^(?:"+pattern+").*")
+		t.Logf("%s: %s", command, found[0])
+		seen += found[0]
+		return found
+	}
+	admitted := func(want int) {
+		t.Helper()
+		got := 0
+		for i := range 6 {
+			if nodes[i%3].call(key) {
+				got++
+			}
+		}
+		if got != want {
+			t.Fatalf("%d of 6 were admitted, want %d", got, want)
+		}
+	}
+	start("--bootstrap", 0, 1, 2)
+	staff(0, "key show per-key -", `exit 0.*3/hour, the default\nleft +3 of 3/hour\n$`)
+	admitted(3)
+	staff(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
+	fingerprint := staff(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +- +(fp:\w{16})\n.*at 3 nodes`)[1]
+	staff(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\nkey +`+fingerprint+`.*by an override`)
+	admitted(2)
+	staff(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
+	staff(2, "key block per-key - --for 24h", `exit 0\nblocked: in force at 3 nodes\n.*until`)
+	admitted(0)
+
+	kill(0, 1, 2)
+	nodes[0].must(os.RemoveAll(dir + "/1"))
+	start("", 0, 1, 2)
+	staff(1, "key list", `exit 0.*`+fingerprint+` +- +reset.*`+fingerprint+` +- +blocked.*2 overrides`)
+	admitted(0)
+	staff(1, "key unset per-key -", `exit 0.*the default`)
+	staff(0, "key show per-key "+fingerprint, `exit 0.*3 of 3/hour`)
+	staff(0, "top per-key --json", `exit 0.*"limits": \[\s*{\s*"name": "per-key"`)
+	for command, want := range map[string]string{
+		"key show nope -": "exit 5.*by-address, per-key", "key list nope": "exit 5", "top nope": "exit 5", "key set per-key - 5": "exit 5.*fix", "key set per-key -": "exit 2",
+		"key " + key: "exit 2", "key block per-key - 5/min": "exit 2", "key block per-key - --for 0s": "exit 2", "key block by-address " + fingerprint: "exit 5.*another key limit",
+	} {
+		staff(0, command, want)
+	}
+	for _, input := range []string{"", " \n", "a\nb\n", "\xff\xfea\x00", strings.Repeat("k", keyBytesMost+1)} {
+		nodes[0].await(func() string { return nodes[0].pipe(input, "key", "block", "per-key", "-") }, "^exit 2")
+	}
+	nodes[0].await(func() string { return nodes[0].pipe(strings.Repeat("<", 60_000), "key", "block", "per-key", "-") }, "^exit 0")
+
+	kill(0, 1, 2)
+	saved, _ := os.ReadFile(filepath.Join(dir, "1", "overrides.log"))
+	if seen += string(saved); strings.Contains(seen, key) || !strings.Contains(seen, "action=block") || len(saved) == 0 {
+		t.Errorf("the key is shown, or a change is not logged or saved:\n%s", seen)
+	}
+}

@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+// top is what subak top shows. Without key limits its JSON is that of the tenants.
+type top struct {
+	*api.Tenants
+	Keys *api.RefusedKeys `json:"keys,omitempty"`
+}
+
+func notFound(err error) bool {
+	no, ok := errors.AsType[*api.Refused](err)
+	return ok && no.Status == http.StatusNotFound
+}
+
+// showTop shows the tenants and the keys. One name may be that of a budget, a key limit, or both.
+func (a *asker) showTop(ctx context.Context, q api.TenantQuery, args []string) error {
+	args = append(args, "", "")
+	q.Budget, q.Class = args[0], args[1]
+	return a.ask(ctx, func(ctx context.Context, c *api.Client) error {
+		var all top
+		if q.Class == "" {
+			// A released node does not know the route.
+			if keys, err := c.RefusedKeys(ctx, q.Budget, min(q.Top, api.RefusedKeysMax)); err == nil && len(keys.Limits) > 0 {
+				all.Keys = &keys
+			} else if err != nil && !notFound(err) {
+				return err
+			}
+		}
+		tenants, err := c.Tenants(ctx, q)
+		if err == nil {
+			all.Tenants = &tenants
+		} else if all.Keys == nil || !notFound(err) {
+			return err
+		}
+		p := &page{}
+		if all.Keys == nil || len(tenants.Classes)+len(tenants.Allowances) > 0 {
+			if p = topPage(&tenants); all.Keys != nil {
+				p.line("")
+			}
+		}
+		if all.Keys != nil {
+			p.refusedKeys(all.Keys)
+		}
+		return a.show(all, p)
+	})
+}
+
+func (p *page) refusedKeys(all *api.RefusedKeys) {
+	for _, l := range all.Limits {
+		verb := "refused"
+		if l.Shadow {
+			verb = "in shadow mode, would have refused"
+		}
+		p.line("key limit %s, %s per %s: %s %s", l.Name, l.Limit, l.Per, verb, count(int(l.Refusals), "request", "requests"))
+		var rows [][]string
+		for _, k := range l.Keys {
+			shown := cmp.Or(k.Address, k.Fingerprint)
+			if k.Empty {
+				shown += " (requests without a key)"
+			}
+			rows = append(rows, []string{number(float64(k.Refusals)), number(float64(k.Nodes)), cmp.Or(k.Limit, "-"), shown})
+		}
+		if len(rows) > 0 {
+			p.table("  ", []string{">REFUSALS", ">NODES", "OWN LIMIT", "KEY"}, rows)
+		}
+		p.line("")
+	}
+	p.line("Refusals are those of the last %d minutes at %s. For more on a key: subak key show NAME KEY", all.Minutes, count(all.Nodes, "node", "nodes"))
+	if len(all.Missing) > 0 {
+		p.line("No answer from %s.", list(all.Missing))
+	}
+}

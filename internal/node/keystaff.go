@@ -1,0 +1,38 @@
+package node
+
+import (
+	"sync/atomic"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/node/keylimits"
+	"github.com/subak-io/subak/internal/node/keystaff"
+)
+
+// staff is the overrides of keys. They begin to run with the first epoch, before gossip is open.
+type staff struct {
+	*keystaff.Desk
+	gossip atomic.Pointer[gossip.Gossip]
+}
+
+// openStaff reads the overrides. The data directory must be locked.
+func (n *Node) openStaff() {
+	k := n.keys
+	n.staff.Desk = keystaff.Open(keystaff.Deps{
+		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Loss: n.mishaps.Loss,
+		Limits: k.Service().Limits, Members: k.Members, Peers: n.staff.peers,
+		Settled: func() bool { _, settled := k.Secret(); return settled },
+		Send:    func(peer string, packet []byte) { k.Send(peer, keylimits.Overrides, packet) },
+	})
+	k.Attach(n.staff.Desk)
+}
+
+func (s *staff) peers() (names []string) {
+	if g := s.gossip.Load(); g != nil {
+		for _, m := range g.Members() {
+			if (m.State == gossip.Alive || m.State == gossip.Suspect) && m.Refused == "" && !m.Provisional {
+				names = append(names, m.Name)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,302 @@
+package keystaff
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/overrides"
+	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/web"
+)
+
+const (
+	// confirmTime is how long a change waits for the other nodes and for the disk.
+	confirmTime = time.Second
+	secondsMost = 10 * 366 * 24 * 3600
+
+	voidGone   = "there is no such key limit now"
+	voidSecret = "it was made before this cluster merged with an older one, which hashes keys otherwise"
+)
+
+// refusal is an error in our own words, which one of web's errors gives its status.
+type refusal struct {
+	status error
+	words  string
+}
+
+func (r *refusal) Error() string { return r.words }
+func (r *refusal) Unwrap() error { return r.status }
+
+func refuse(status error, format string, args ...any) error {
+	return &refusal{status, fmt.Sprintf(format, args...)}
+}
+
+var errStarting = errors.New("this node is still fetching the overrides of keys; ask again in a few seconds, or ask another node")
+
+func entryOf(limits *keys.Limits, name string) *keys.Entry {
+	if limits != nil {
+		if i := slices.IndexFunc(limits.Entries, func(e *keys.Entry) bool { return e.Name == name }); i >= 0 {
+			return limits.Entries[i]
+		}
+	}
+	return nil
+}
+
+// noSuchLimit does not repeat the name, which may be a key in the wrong place.
+func noSuchLimit(limits *keys.Limits) error {
+	if limits == nil {
+		return refuse(web.ErrNotFound, "there are no key_limits")
+	}
+	var names []string
+	for _, e := range limits.Entries {
+		names = append(names, e.Name)
+	}
+	return refuse(web.ErrNotFound, "no key limit has that name; there are: %s", strings.Join(names, ", "))
+}
+
+// subject is one key of one limit.
+type subject struct {
+	limits        *keys.Limits
+	entry         *keys.Entry // nil if the limit is gone
+	name, address string
+	hash          uint64
+}
+
+// subjectOf finds the key that a request names. An override outlives its limit, so its
+// fingerprint may be used then.
+func (d *Desk) subjectOf(r *api.KeyRequest) (s subject, err error) {
+	settled := d.deps.Settled()
+	s = subject{limits: d.deps.Limits(), name: r.Name}
+	s.entry = entryOf(s.limits, r.Name)
+	hash, isFingerprint := api.ParseFingerprint(r.Name, r.Fingerprint)
+	switch {
+	case s.limits == nil || s.entry == nil && !isFingerprint:
+		return s, noSuchLimit(s.limits)
+	case !settled || !d.Ready():
+		return s, errStarting
+	case (strings.TrimSpace(r.Key) == "") == (r.Fingerprint == ""):
+		return s, refuse(web.ErrInvalid, "give either a key, which is not empty, or a fingerprint")
+	case isFingerprint:
+		s.hash, s.address = hash, d.addressOf(r.Name, hash)
+		return s, nil
+	case r.Fingerprint != "":
+		return s, refuse(web.ErrInvalid, "that is no fingerprint of %s: it is mistyped, or belongs to another key limit", r.Name)
+	}
+	text, err := s.entry.Spell(r.Key)
+	if err != nil {
+		return s, refuse(web.ErrInvalid, "%v", err)
+	}
+	if s.hash = s.entry.Hash([]byte(text)); refused.Public(&s.entry.Limit) {
+		s.address = text
+	}
+	return s, nil
+}
+
+// addressOf returns the address behind a hash, if an override has it.
+func (d *Desk) addressOf(name string, hash uint64) string {
+	for _, r := range d.recordsOf(hash) {
+		if r.Limit == name && r.Address != "" {
+			return r.Address
+		}
+	}
+	return ""
+}
+
+func (d *Desk) recordsOf(hash uint64) []*overrides.Record {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	both := []*overrides.Record{d.set.Get(hash, overrides.Limits), d.set.Get(hash, overrides.Reset)}
+	return slices.DeleteFunc(both, func(r *overrides.Record) bool { return r == nil })
+}
+
+// Show implements web.KeyDesk.
+func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
+	s, err := d.subjectOf(&r)
+	if err == nil {
+		err = unused(api.KeyShow, &r)
+	}
+	if err == nil && s.entry == nil {
+		err = noSuchLimit(s.limits)
+	}
+	if err != nil {
+		return api.Key{}, err
+	}
+	return d.standing(ctx, &s, r.Plan), nil
+}
+
+func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
+	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.hash), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
+	if e == nil {
+		return k
+	}
+	allowed, _ := e.AllowedFor(s.hash, plan)
+	source := e.Source(s.hash, plan)
+	if k.Limit, k.Source, k.Shadow = allowed.In(e.Unit), string(source), e.Shadow; source == keys.FromDefault {
+		k.Plans = slices.Sorted(maps.Keys(e.Plans))
+	}
+	for _, r := range d.recordsOf(s.hash) {
+		k.Overrides = append(k.Overrides, shown(s.limits, r))
+	}
+	claims, _ := e.Claims(nil, s.hash, plan, 0)
+	s.limits.Look(ctx, claims)
+	s.limits.With(func(core *homes.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
+	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
+	for _, c := range claims {
+		a := api.KeyAmount{Amount: c.Amount.In(e.Unit), Units: c.Amount.Units, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
+		if a.Left >= 0 && a.Left < a.Most {
+			a.RenewsSeconds, a.RetrySeconds = c.Reset.Seconds(), c.Retry.Seconds()
+		}
+		k.Amounts = append(k.Amounts, a)
+	}
+	return k
+}
+
+func shown(limits *keys.Limits, r *overrides.Record) api.Override {
+	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.String(), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
+	switch e := entryOf(limits, r.Limit); {
+	case e == nil:
+		o.Void = voidGone
+	case e.Scope() != r.Scope:
+		o.Void = voidSecret
+	default:
+		o.Limit = r.Allowed.In(e.Unit)
+	}
+	if r.Kind == overrides.Reset {
+		o.Limit = "reset"
+	}
+	if r.Ends != 0 {
+		o.Until = time.UnixMilli(r.Ends).UTC()
+	}
+	return o
+}
+
+// unused refuses a field that the action would ignore.
+func unused(action api.KeyAction, r *api.KeyRequest) error {
+	switch lasts := action == api.KeySet || action == api.KeyBlock; {
+	case len(r.Limit) > 0 && action != api.KeySet:
+		return refuse(web.ErrInvalid, "%s takes no limit", action)
+	case r.Seconds != 0 && !lasts:
+		return refuse(web.ErrInvalid, "%s takes no seconds", action)
+	case r.Note != "" && !lasts && action != api.KeyReset:
+		return refuse(web.ErrInvalid, "%s takes no note", action)
+	}
+	return nil
+}
+
+func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec overrides.Record, err error) {
+	rec = overrides.Record{Key: s.hash, Removed: action == api.KeyUnset}
+	switch err = unused(action, r); {
+	case err != nil || rec.Removed:
+		return rec, err
+	case s.entry == nil:
+		return rec, noSuchLimit(s.limits)
+	case r.Seconds < 0 || r.Seconds > secondsMost:
+		return rec, refuse(web.ErrInvalid, "an override holds for a second to ten years, or until it is unset")
+	case len(r.Note) > overrides.NoteMost || strings.ContainsFunc(r.Note, unicode.IsControl):
+		return rec, refuse(web.ErrInvalid, "a note is one line of at most %d bytes", overrides.NoteMost)
+	}
+	rec.Limit, rec.Scope, rec.Address, rec.Note = s.name, s.entry.Scope(), s.address, r.Note
+	if r.Seconds > 0 {
+		rec.Ends = time.Now().UnixMilli() + 1000*r.Seconds
+	}
+	switch action {
+	case api.KeyReset:
+		rec.Kind = overrides.Reset
+	case api.KeyBlock:
+		rec.Allowed.Blocked = true
+	default:
+		if rec.Allowed, err = config.ParseKeyAllowed(s.entry.Unit, r.Limit...); err != nil {
+			return rec, refuse(web.ErrInvalid, "%v", err)
+		}
+	}
+	return rec, nil
+}
+
+// Change implements web.KeyDesk.
+func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
+	s, err := d.subjectOf(&r)
+	if err != nil {
+		return done, err
+	}
+	rec, err := recordOf(action, &r, &s)
+	if err != nil {
+		return done, err
+	}
+	if done, err = d.write(ctx, rec); err == nil {
+		done.Key = d.standing(ctx, &s, r.Plan)
+	}
+	return done, err
+}
+
+// write puts a record in force, and waits for the other nodes and the disk.
+func (d *Desk) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
+	var push *overrides.Push
+	var change int64
+	var peers []string
+	d.with(func() {
+		switch {
+		case d.node == nil:
+			err = errStarting
+		case !rec.Removed || d.set.Get(rec.Key, rec.Kind) != nil:
+			if push, err = d.node.Write(d.now(), rec); err == nil {
+				change, peers = d.changes, slices.Clone(push.Missing)
+			}
+		}
+	})
+	switch {
+	case errors.Is(err, overrides.ErrFull):
+		return done, refuse(web.ErrConflict, "%d overrides are in force, which is the most; unset some, or give many keys one plan", overrides.Most)
+	case errors.Is(err, overrides.ErrCrowded):
+		return done, refuse(web.ErrConflict, "%d keys have an override or had one in the last %d days, which is the most; only those can be changed now",
+			overrides.RememberedMost, overrides.Remembered/(24*time.Hour))
+	case push == nil:
+		return done, err
+	}
+	d.await(ctx, confirmTime, func() bool { return len(push.Missing) == 0 && d.tried >= change })
+	d.mu.Lock()
+	peers = slices.DeleteFunc(peers, func(p string) bool { return slices.Contains(push.Missing, p) })
+	saved := d.saved >= change
+	d.mu.Unlock()
+	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missing(peers), Saved: saved}, nil
+}
+
+// List implements web.KeyDesk.
+func (d *Desk) List(name, after string) (api.Overrides, error) {
+	var from uint64
+	if after != "" {
+		last, err := strconv.ParseUint(after, 16, 64)
+		if from = last + 1; err != nil || last == math.MaxUint64 {
+			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
+		}
+	}
+	limits, page := d.deps.Limits(), api.Overrides{Overrides: []api.Override{}, Most: overrides.Most}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var last uint64
+	for r := range d.set.From(from) {
+		if len(page.Overrides) >= api.OverridesPage && r.Key != last {
+			page.Next = strconv.FormatUint(last, 16)
+			break
+		}
+		if (name == "" || r.Limit == name) && d.set.Get(r.Key, r.Kind) != nil {
+			page.Overrides, last = append(page.Overrides, shown(limits, r)), r.Key
+		}
+	}
+	if page.InForce = d.set.Len(); len(page.Overrides) == 0 && after == "" && (limits == nil || name != "" && entryOf(limits, name) == nil) {
+		return page, noSuchLimit(limits)
+	}
+	return page, nil
+}

@@ -1,0 +1,203 @@
+// Package keystaff is the part of a node that support staff talk to about single keys: it runs
+// the overrides (desk.go), saves them (file.go), ends resets (resets.go), answers the admin
+// interface (answers.go) and gathers the most refused keys (top.go).
+//
+// A key's text is hashed at once. Only a client's address is ever kept, sent or shown.
+//
+// Everything is safe for concurrent use.
+package keystaff
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/overrides"
+	"github.com/subak-io/subak/internal/keys/refused"
+)
+
+const (
+	// inboxMost is how many packets may wait. It holds what a pull asks for at once, notes included.
+	inboxMost = 1024
+	// peersEvery is the time between two looks at the live nodes. One that joins asks by itself.
+	peersEvery = 250 * time.Millisecond
+)
+
+// Deps is what the desk needs of its node.
+type Deps struct {
+	Cluster, Name string
+	DataDir       string // "" without a disk
+	Log           *slog.Logger
+	Loss          func(words string) // raises an alarm
+
+	Limits  func() *keys.Limits
+	Settled func() bool     // whether the secret of the hash is the cluster's
+	Members func() []string // the roster
+	Peers   func() []string // the other nodes that are live, in the roster or not
+	// Send sends a datagram, which may be lost.
+	Send func(peer string, packet []byte)
+}
+
+// Desk has the overrides and the refusals of one node.
+type Desk struct {
+	refused.Tracker
+	deps   Deps
+	began  time.Time
+	inbox  chan inbound
+	dirty  chan struct{} // capacity 1
+	file   file          // Open's, and then the saver's
+	census census
+	// running keeps a new Run waiting until the one before has ended.
+	running sync.Mutex
+
+	mu       sync.Mutex // guards the rest, but for set.Find
+	set      overrides.Set
+	node     *overrides.Node // nil unless Run runs
+	unsaved  []*overrides.Record
+	changes  int64         // of the set, so far
+	tried    int64         // the changes that a save has tried to write
+	saved    int64         // and those that are on the disk
+	progress chan struct{} // closed and replaced when a waiter should look again
+}
+
+type inbound struct {
+	from   string
+	packet []byte
+}
+
+// Open reads the saved overrides. A file that cannot be read raises an alarm, and the peers stand in.
+func Open(deps Deps) *Desk {
+	d := &Desk{deps: deps, began: time.Now(), inbox: make(chan inbound, inboxMost), dirty: make(chan struct{}, 1), progress: make(chan struct{})}
+	d.file = newFile(deps.DataDir, deps.Cluster)
+	now := d.now().Wall
+	if err := d.file.load(func(r *overrides.Record) { d.set.Merge(now, r) }); err != nil {
+		d.alarm(err.Error())
+	}
+	return d
+}
+
+func (d *Desk) alarm(words string) {
+	d.deps.Log.Error(words)
+	d.deps.Loss(words)
+}
+
+func (d *Desk) now() overrides.Time {
+	return overrides.Time{Wall: time.Now().UnixMilli(), Steady: time.Since(d.began).Milliseconds()}
+}
+
+// Find implements keys.Overrides.
+func (d *Desk) Find(key uint64) (keys.Override, bool) { return d.set.Find(key) }
+
+// Receive takes a packet, and does not keep it.
+func (d *Desk) Receive(from string, packet []byte) {
+	select {
+	case d.inbox <- inbound{from, slices.Clone(packet)}:
+	default: // as if the network had lost it
+	}
+}
+
+// Ready reports whether the node has the overrides of its peers, or has waited long enough.
+func (d *Desk) Ready() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.node != nil && d.node.Whole()
+}
+
+// Run exchanges and saves overrides until ctx ends. It may be called again then.
+func (d *Desk) Run(ctx context.Context) {
+	d.running.Lock()
+	defer d.running.Unlock()
+	d.mu.Lock()
+	d.node = overrides.NewNode(overrides.Config{Send: d.deps.Send, Changed: d.changedLocked, First: rand.Uint64() >> 1}, &d.set, d.now())
+	d.mu.Unlock()
+	var helpers sync.WaitGroup
+	helpers.Go(func() { d.keepSaving(ctx) })
+	helpers.Go(func() { d.keepEndingResets(ctx) })
+	d.exchange(ctx)
+	helpers.Wait()
+	d.mu.Lock()
+	d.node = nil
+	d.mu.Unlock()
+	_ = d.save() // the saver has reported a disk that fails
+}
+
+func (d *Desk) exchange(ctx context.Context) {
+	tick, minute := time.NewTicker(overrides.Tick*time.Millisecond), time.NewTicker(time.Minute)
+	defer tick.Stop()
+	defer minute.Stop()
+	var peers []string
+	var peersAt time.Time
+	turn := func() {
+		if time.Since(peersAt) >= peersEvery || !d.Ready() {
+			peers, peersAt = d.deps.Peers(), time.Now()
+		}
+		alone := slices.Equal(d.deps.Members(), []string{d.deps.Name}) && len(peers) == 0
+		d.with(func() { d.node.Turn(d.now(), peers, alone) })
+	}
+	for turn(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			turn()
+		case <-minute.C:
+			d.NextMinute()
+		case in := <-d.inbox:
+			if len(in.packet) > 0 && in.packet[0] >= overrides.Kinds {
+				d.receiveTop(in.from, in.packet)
+			} else {
+				d.with(func() { d.node.Receive(d.now(), in.from, in.packet) })
+			}
+		}
+	}
+}
+
+// with calls f under the lock, and lets those who wait look again.
+func (d *Desk) with(f func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f()
+	close(d.progress)
+	d.progress = make(chan struct{})
+}
+
+// await waits for a condition, which is called under the lock, and reports whether it holds.
+func (d *Desk) await(ctx context.Context, most time.Duration, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, most)
+	defer cancel()
+	for {
+		d.mu.Lock()
+		ok, progress := holds(), d.progress
+		d.mu.Unlock()
+		if ok || ctx.Err() != nil {
+			return ok
+		}
+		select {
+		case <-progress:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (d *Desk) changedLocked(r *overrides.Record) {
+	if d.changes++; !d.file.kept() {
+		d.tried = d.changes
+		return
+	}
+	d.unsaved = append(d.unsaved, r)
+	select {
+	case d.dirty <- struct{}{}:
+	default:
+	}
+}
+
+// missing returns the members and live nodes that are not among those who have answered.
+func (d *Desk) missing(answered []string) []string {
+	all := slices.Concat(d.deps.Members(), d.deps.Peers())
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return name == d.deps.Name || slices.Contains(answered, name) })
+}

@@ -1,0 +1,90 @@
+package keystaff
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/overrides"
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+// A reset moves a key to new counts, and its end moves the key back. So it may end only while
+// both are empty: else the end would free what the key has used since, or revive what it had used
+// before. A key that never rests keeps its reset.
+
+const (
+	// Each second, so many records are looked at. All take at most five minutes.
+	walkStep = 1000
+	// resetLeast is the shortest life of a reset, whatever the key's windows. It is far above the
+	// time in which all nodes learn of it.
+	resetLeast = time.Minute
+)
+
+func (d *Desk) keepEndingResets(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for from := uint64(0); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		limits := d.deps.Limits()
+		if limits == nil || !d.deps.Settled() {
+			continue
+		}
+		var step []*overrides.Record
+		step, from = d.walk(from)
+		for _, r := range step {
+			e := entryOf(limits, r.Limit)
+			if e != nil && e.Scope() != r.Scope && r.Kind == overrides.Limits {
+				d.deps.Loss(fmt.Sprintf("some overrides of the key limit %s have no effect: %s; fix: see subak key list, set them again by their keys, and unset the old ones", r.Limit, voidSecret))
+			}
+			if r.Kind == overrides.Reset && ctx.Err() == nil && spent(ctx, limits, e, r) {
+				d.with(func() { d.node.Retire(d.now(), r) })
+			}
+		}
+	}
+}
+
+// walk returns the records in force among the next few, and where to go on.
+func (d *Desk) walk(from uint64) (step []*overrides.Record, next uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	seen := 0
+	for r := range d.set.From(from) {
+		if seen++; seen > walkStep {
+			return step, r.Key
+		}
+		if d.set.Get(r.Key, r.Kind) != nil {
+			step = append(step, r)
+		}
+	}
+	return step, 0
+}
+
+// spent reports whether this node should end a reset now. e is nil if its limit is gone.
+func spent(ctx context.Context, limits *keys.Limits, e *keys.Entry, r *overrides.Record) bool {
+	age := time.Since(time.UnixMilli(r.Stamp))
+	var mayJudge bool
+	limits.With(func(core *homes.Core, _ int64) {
+		mayJudge = age >= resetLeast && core.SeesAllOf(table.First(table.SlotOf(r.Key)))
+	})
+	if !mayJudge {
+		return false
+	}
+	if e == nil || e.Scope() != r.Scope {
+		return age >= overrides.Remembered // the limit may come back
+	}
+	claims := append(e.PossibleClaims(r.Key, 0), e.PossibleClaims(r.Key, r.Number())...)
+	// Until the longest window is over, a disk may still bring back an old count.
+	if slices.ContainsFunc(claims, func(c keys.Claim) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
+		return false
+	}
+	//mutant:reset-ends-empty set true
+	return limits.Look(ctx, claims) && !slices.ContainsFunc(claims, func(c keys.Claim) bool { return c.Remaining < c.Rule.Most() })
+}

@@ -1,0 +1,208 @@
+package keystaff
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keys/refused"
+)
+
+// Nodes tell each other their most refused keys only while somebody looks.
+
+// The first bytes of the packets, above those of package overrides. msgpack follows.
+const (
+	kindAskTop = 64 // a number
+	kindTop    = 65 // a part, and then its keys
+)
+
+const (
+	// keysInPart fit a packet, with the longest addresses.
+	keysInPart = 15
+	partsMost  = policy.MaxLimits * (api.RefusedKeysMax/keysInPart + 1)
+	// A silent peer is asked censusTries times, censusPatience apart. That is above most round trips.
+	censusTries    = 2
+	censusPatience = 400 * time.Millisecond
+	// censusLife is how long the answers are used again, however many people look.
+	censusLife = time.Second
+)
+
+// part is one packet of a node's answer.
+type part struct {
+	_msgpack     struct{} `msgpack:",as_array"` //nolint:unused // msgpack reads the tag
+	Number       uint64
+	Index, Parts uint16
+	Scope        uint32 // of the limit
+	Refusals     int64  // of all its keys; in its first part only
+	keys         []refused.Key
+}
+
+// census gathers the answers of the peers.
+type census struct {
+	asking sync.Mutex // held by the caller who asks; guards the two below
+	at     time.Time
+	whole  map[string][]part // by node
+
+	// Guarded by Desk.mu.
+	answers map[answer]map[uint16]part
+}
+
+type answer struct {
+	peer   string
+	number uint64
+}
+
+// parts returns this node's answer. It has a part even if nothing was refused.
+func (d *Desk) parts(limits *keys.Limits) (parts []part) {
+	if limits != nil {
+		for _, e := range limits.Entries {
+			all, top := d.Top(e.Name, api.RefusedKeysMax)
+			for some := range slices.Chunk(top, keysInPart) {
+				parts, all = append(parts, part{Scope: e.Scope(), Refusals: all, keys: some}), 0
+			}
+		}
+	}
+	if parts == nil {
+		return []part{{}}
+	}
+	return parts
+}
+
+func (d *Desk) receiveTop(from string, packet []byte) {
+	in := bytes.NewReader(packet[1:])
+	dec := msgpack.NewDecoder(in)
+	switch packet[0] {
+	case kindAskTop:
+		if number, err := dec.DecodeUint64(); err == nil {
+			d.tellTop(from, number)
+		}
+	case kindTop:
+		var p part
+		err := dec.Decode(&p)
+		for err == nil && in.Len() > 0 && len(p.keys) < keysInPart {
+			var k refused.Key
+			err = dec.DecodeMulti(&k.Hash, &k.Refusals, &k.Address)
+			p.keys = append(p.keys, k)
+		}
+		if err == nil && p.Index < p.Parts && p.Parts <= partsMost {
+			d.with(func() { d.census.takeLocked(from, p) })
+		}
+	}
+}
+
+func (d *Desk) tellTop(to string, number uint64) {
+	parts := d.parts(d.deps.Limits())
+	for i, p := range parts {
+		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
+		out := bytes.NewBuffer([]byte{kindTop})
+		enc := msgpack.NewEncoder(out)
+		_ = enc.Encode(&p) // a bytes.Buffer takes everything
+		for _, k := range p.keys {
+			_ = enc.EncodeMulti(k.Hash, k.Refusals, k.Address)
+		}
+		d.deps.Send(to, out.Bytes())
+	}
+}
+
+func (c *census) takeLocked(from string, p part) {
+	if parts, asked := c.answers[answer{from, p.Number}]; asked {
+		parts[p.Index] = p
+	}
+}
+
+// wholeLocked returns the answers of which no part is missing. Those to two tries do not mix,
+// since a key may have moved from one part to another.
+func (c *census) wholeLocked() map[string][]part {
+	whole := map[string][]part{}
+	for a, parts := range c.answers {
+		if first, ok := parts[0]; ok && len(parts) == int(first.Parts) {
+			whole[a.peer] = slices.Collect(maps.Values(parts))
+		}
+	}
+	return whole
+}
+
+// askPeers returns the answers of the live nodes.
+func (d *Desk) askPeers(ctx context.Context) map[string][]part {
+	c := &d.census
+	c.asking.Lock()
+	defer c.asking.Unlock()
+	if time.Since(c.at) < censusLife {
+		return c.whole
+	}
+	peers := d.deps.Peers()
+	c.whole = nil
+	d.with(func() { c.answers = map[answer]map[uint16]part{} })
+	for try := 0; try < censusTries && len(c.whole) < len(peers); try++ {
+		number := rand.Uint64()
+		ask, _ := msgpack.Marshal(number) // a number always fits
+		for _, peer := range peers {
+			if c.whole[peer] == nil {
+				d.with(func() { c.answers[answer{peer, number}] = map[uint16]part{} })
+				d.deps.Send(peer, append([]byte{kindAskTop}, ask...))
+			}
+		}
+		// Others will use the result, so it must not end with this caller.
+		d.await(context.WithoutCancel(ctx), censusPatience, func() bool {
+			c.whole = c.wholeLocked()
+			return len(c.whole) == len(peers)
+		})
+	}
+	d.with(func() { c.answers = nil })
+	c.at = time.Now()
+	return c.whole
+}
+
+// MostRefused implements web.KeyDesk.
+func (d *Desk) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
+	limits, out := d.deps.Limits(), api.RefusedKeys{Minutes: refused.Minutes, Nodes: 1, Limits: []api.LimitRefused{}}
+	if name != "" && entryOf(limits, name) == nil {
+		return out, noSuchLimit(limits)
+	}
+	if limits == nil {
+		return out, nil
+	}
+	answers := d.askPeers(ctx)
+	out.Nodes, out.Missing = len(answers)+1, d.missing(slices.Collect(maps.Keys(answers)))
+	all := slices.Concat(append(slices.Collect(maps.Values(answers)), d.parts(limits))...)
+	for _, e := range limits.Entries {
+		if name == "" || name == e.Name {
+			out.Limits = append(out.Limits, sumUp(e, all, top))
+		}
+	}
+	return out, nil
+}
+
+// sumUp adds the parts of all nodes that are about one limit.
+func sumUp(e *keys.Entry, parts []part, top int) api.LimitRefused {
+	l := api.LimitRefused{Name: e.Name, Per: e.KeyWords(), Limit: e.Default.In(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
+	sums, nodes, scope := map[uint64]refused.Key{}, map[uint64]int{}, e.Scope()
+	for _, p := range parts {
+		if p.Scope != scope {
+			continue
+		}
+		l.Refusals += p.Refusals
+		for _, k := range p.keys {
+			k.Refusals += sums[k.Hash].Refusals
+			sums[k.Hash] = k
+			nodes[k.Hash]++
+		}
+	}
+	for _, k := range refused.Most(slices.Collect(maps.Values(sums)), top) {
+		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: k.Address, Empty: k.Hash == e.Hash(nil), Refusals: k.Refusals, Nodes: nodes[k.Hash]}
+		if allowed, _ := e.AllowedFor(k.Hash, ""); allowed != &e.Default {
+			row.Limit = allowed.In(e.Unit)
+		}
+		l.Keys = append(l.Keys, row)
+	}
+	return l
+}
