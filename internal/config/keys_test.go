@@ -231,7 +231,7 @@ func TestAChangeKeepsWhatAPartLeavesOutAndRemovesWhatAWholeFileDoes(t *testing.T
 		limit("5/s, strict: true"):          "[key limit l: strict no -> yes key limit l: what is now counted in another way begins again at 0]",
 		limit("5/s, keys: {acme: blocked}"): "[key limit l: key a…e: none -> blocked]",
 		limit("6 tokens/s"):                 "[key limit l: limit 5/s -> 6 tokens/s key limit l: unit requests -> tokens key limit l: cost_of llm]",
-		limit("6 cents/s"):                  "needs cost_of",
+		limit("6 cents/s"):                  "name it in cost_of",
 		"key_limits: []":                    "[key limit l: removed (was 5/s per header K)]",
 		keyedHead + budgets:                 "[key limit l: removed (was 5/s per header K)]",
 		keyedHead + limit("5/s"):            "[budget llm: removed (was 900 tokens/s)]",

@@ -199,7 +199,7 @@ func drop[T any](list []T, i int) []T {
 func (d *Document) Validate() error {
 	errs := []error{d.Auto.validate(), d.validateSizes(), validateCalendar(d.Calendar), d.validateKeyLimits()}
 	if len(d.Nodes) == 0 || len(d.Budgets)+len(d.KeyLimits) == 0 {
-		errs = append(errs, errors.New("epoch: a document needs nodes and budgets, or nodes and key limits"))
+		errs = append(errs, errors.New("epoch: a document needs nodes and budgets, or nodes and key limits; fix: keep a node, and a budget or a key limit"))
 	}
 	if !utf8.ValidString(d.Cluster) {
 		errs = append(errs, errors.New("epoch: the name of the cluster is not UTF-8"))

@@ -26,7 +26,7 @@ func (d *Document) validateKeyLimits() error {
 	for _, l := range d.KeyLimits {
 		measures := func(b Budget) bool { return b.Name == l.CostOf && b.Noun() == l.Unit }
 		if l.CostOf+l.Unit != "" && !slices.ContainsFunc(d.Budgets, measures) {
-			return fmt.Errorf("epoch: key limit %q takes its costs from a budget in %s, and needs cost_of to name one that exists", l.Name, cmp.Or(l.Unit, "requests"))
+			return fmt.Errorf("epoch: key limit %q takes its costs from a budget in %s, and finds none; fix: keep or add that budget, and name it in cost_of", l.Name, cmp.Or(l.Unit, "requests"))
 		}
 	}
 	return nil

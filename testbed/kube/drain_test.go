@@ -40,3 +40,11 @@ func TestAChangeOfTheAccessLogRestartsNoPod(t *testing.T) {
 		t.Errorf("the pods were:\n%s\nand are:\n%s", before, after)
 	}
 }
+
+func TestKeyLimitsNeedNoBudgetAndRestartNoPod(t *testing.T) {
+	t.Parallel()
+	const limits = `--set-json=config.key_limits=[{"name":"l","per":{"client":true},"limit":"5/s"}]`
+	if before, after := workload(t, "gateway"), workload(t, "gateway", limits, "--set-json=config.budgets=[]"); before != after {
+		t.Errorf("the pods were:\n%s\nand are:\n%s", before, after)
+	}
+}
