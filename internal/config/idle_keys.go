@@ -84,9 +84,11 @@ func (d *idler) keyDoors() {
 	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.LastingPeriod }) {
 		d.say("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
 	}
-	for i := range d.c.KeyLimits {
-		path, p := fmt.Sprintf("key_limits[%d]", i), d.c.KeyLimits[i].policy()
-		forEnvoy := reads(&p, policy.Descriptor) || len(p.Match.Descriptor) > 0
+	ways, limits := d.c.ways(), d.c.KeyPolicy()
+	for i, written := range d.c.KeyLimits {
+		path := fmt.Sprintf("key_limits[%d]", i)
+		p := limits[slices.IndexFunc(limits, func(l policy.Limit) bool { return l.Name == written.Name })]
+		forEnvoy := p.OnlyEnvoy()
 		switch {
 		case len(d.c.Envoy) > 0 || !d.c.standalone:
 		case forEnvoy:
@@ -99,8 +101,11 @@ func (d *idler) keyDoors() {
 				d.keyListener(path, &p, &d.c.Listeners[j])
 			}
 		}
-		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(d.c.ways(), func(w way) bool { return w.source != "" }) {
+		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(ways, func(w way) bool { return w.source != "" }) {
 			d.say(path+".per", "no door of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
+		}
+		if p.CostOf != "" && d.c.standalone && !slices.ContainsFunc(ways, func(w way) bool { return w.Budget == p.CostOf && !w.egress }) {
+			d.say(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; add it to a listener's charges", p.CostOf)
 		}
 	}
 }

@@ -19,6 +19,7 @@ type way struct {
 	source string
 	// fairOnly are the paths of the fields of that source that only a fair class reads.
 	fairOnly []string
+	egress   bool // it paces answers, and so is no part of a request's cost
 }
 
 // naming says which names the tenants of a way can have.
@@ -42,7 +43,7 @@ func (c *Config) ways() (all []way) {
 				all = append(all, w)
 			}
 			if egress != nil {
-				all = append(all, way{Target: *egress})
+				all = append(all, way{Target: *egress, egress: true})
 			}
 		}
 		if l.OnUnknown == ToDefault {

@@ -144,6 +144,7 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 	const (
 		open  = "listeners: [{name: web, listen: '0.0.0.0:80', backends: [{url: 'http://b'}]%s}]\n"
 		check = "listeners: [{name: web, listen: '127.0.0.1:80'%s}]\n"
+		bytes = "budgets: [{name: b, limit: 1GB/s}]\n"
 		plans = perHeader + "limit: 5/s, plans: {header: P, limits: {pro: 9/s}}"
 	)
 	for _, c := range []struct{ fields, more, want string }{
@@ -162,6 +163,8 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{"per: {tenant: true}, limit: 5/s", fmt.Sprintf(check, ", tenant: {header: T}"), ""},
 		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ""), "set trusted_hops"},
 		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ", trusted_hops: 1"), ""},
+		{perHeader + "limit: 1GB/hour", bytes + fmt.Sprintf(open, ", on_unknown: allow, egress: {budget: b}"), "egress is no charge"},
+		{perHeader + "limit: 1GB/hour", bytes + fmt.Sprintf(open, ", budget: b, charges: [{budget: b, measure: bytes, cost: 9, max: 99}]"), ""},
 		{plans, fmt.Sprintf(open, ""), "can choose its plan"},
 		{plans, fmt.Sprintf(open, ", trusted_peers: [10.0.0.0/8]"), ""},
 		{perHeader + "limit: 5/s, match: {header: {A: b}}", fmt.Sprintf(open, ""), "leaving the header out"},

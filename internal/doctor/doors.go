@@ -60,11 +60,27 @@ func (x *examination) checkTraffic(s *api.Status) {
 		x.ok("traffic", "requests arrive: %d units admitted and %d refused in %v", admitted, refused, up)
 		return
 	}
+	if n := decidedByKeyLimits(s); n > 0 {
+		x.ok("traffic", "requests arrive: key limits made %d decisions in %v", n, up)
+		return
+	}
 	advice := "send a request the way clients do and run this again; if nothing changes, it bypasses this node or matches no rule"
 	if slices.ContainsFunc(x.cfg.Listeners, func(l config.Listener) bool { return l.Check.Enabled }) {
 		advice += ". With nginx on Debian or Ubuntu, remove /etc/nginx/sites-enabled/default: that site answers instead of yours"
 	}
-	x.warn("traffic", advice, "no request has been charged to a budget since the node started %v ago, so nothing is being limited here", up)
+	x.warn("traffic", advice, "no request has been charged to a budget or a key limit since the node started %v ago, so nothing is being limited here", up)
+}
+
+func decidedByKeyLimits(s *api.Status) (n int64) {
+	if s.Keys == nil {
+		return 0
+	}
+	for _, l := range s.Keys.Limits {
+		for _, requests := range l.Requests {
+			n += requests
+		}
+	}
+	return n
 }
 
 // checkDoors checks that the addresses of a stopped node are free.
