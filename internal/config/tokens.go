@@ -31,24 +31,46 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 		what, fix := unreadable(err, "write a token to it, for example with subak keygen, readable by this user")
 		return nil, nil, Faults{at.Fault(field, what, fix)}
 	}
-	for i, line := range strings.Split(string(data), "\n") {
+	lines := strings.Split(string(data), "\n")
+	for i, line := range lines {
 		line = strings.TrimSpace(line)
-		what, fix := tokenProblem(line)
-		switch {
-		case what == "" && (line[0] != '#' || tokens == nil): // a first token could always begin with #
-			tokens = append(tokens, line)
+		switch what, fix := tokenProblem(line); {
 		case line == "" || line[0] == '#':
-		case tokens == nil:
+		case what == "":
+			tokens = append(tokens, line)
+		case tokens == nil && formerToken(lines) == "":
 			return nil, nil, Faults{at.Fault(field, "the first line "+what, fix)}
 		default:
 			warnings = append(warnings, fmt.Sprintf("%s:%d: %s: this line is ignored, because it %s", file, i+1, field, what))
 		}
+	}
+	switch former := formerToken(lines); {
+	case former == "":
+	case tokens == nil:
+		tokens = []string{former}
+		warnings = append(warnings, fmt.Sprintf("%s: %s: the first line begins with #, and is the token only because the file has no other", file, field))
+	default:
+		warnings = append(warnings, fmt.Sprintf("%s: %s: the first line is a comment, though earlier releases took it for the token; remove it, or put a space after the #", file, field))
 	}
 	if tokens == nil {
 		what, fix := tokenProblem("")
 		faults = Faults{at.Fault(field, "the first line "+what, fix)}
 	}
 	return tokens, warnings, faults
+}
+
+// formerToken returns the first line that is not empty, if it begins with # and earlier releases,
+// which knew no comments, took it for the token.
+func formerToken(lines []string) string {
+	for _, line := range lines {
+		if line = strings.TrimSpace(line); line != "" {
+			if what, _ := tokenProblem(line); what == "" && line[0] == '#' {
+				return line
+			}
+			break
+		}
+	}
+	return ""
 }
 
 func tokenProblem(line string) (what, fix string) {

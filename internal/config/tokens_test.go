@@ -25,3 +25,18 @@ func TestEveryLineOfATokenFileCountsOrIsNamed(t *testing.T) {
 		t.Errorf("read tokens alone: got %v", err)
 	}
 }
+
+func TestACommentOpensNothing(t *testing.T) {
+	const token = "0123456789abcdef"
+	for _, tc := range []struct{ text, want string }{
+		{"#retired-" + token + "\n" + token, token},
+		{strings.Repeat("#", 40) + "\n" + token, token},
+		{"#" + token + "\n#another-comment-without-spaces", "#" + token}, // as earlier releases read it
+	} {
+		c := Default()
+		c.Admin.TokenFile = write(t, tc.text)
+		if s, err := c.Secrets(); err != nil || !slices.Equal(s.Tokens, []string{tc.want}) || len(s.Warnings) != 1 {
+			t.Errorf("%q: got %v, %v, want only %s and a warning", tc.text, s, err, tc.want)
+		}
+	}
+}
