@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ func (p *program) chartHookCommand() *cobra.Command {
 			if err != nil {
 				return &failure{exitBroken, err, "correct config in the chart's values"}
 			}
+			// The pods get this field from their environment. The rest of the Job's is not a node's.
+			cfg.Admin.ReadTokenFile = cmp.Or(p.getenv(config.EnvPrefix+"ADMIN_READ_TOKEN_FILE"), cfg.Admin.ReadTokenFile)
 			if _, err := cfg.Secrets(); err != nil {
 				return &failure{exitBroken, err, "create or correct the release's Secret: its entries gossip-keys, admin-token and, with a ServiceMonitor, read-token each need a line from subak keygen"}
 			}
