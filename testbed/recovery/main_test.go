@@ -9,3 +9,15 @@ import (
 )
 
 func TestMain(m *testing.M) { fleet.Main(m) }
+
+// beginNow runs a long story that mostly waits. A parallel test could get its turn last, and its
+// whole length would be added to that of the others.
+func beginNow(t *testing.T, story func(*testing.T)) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		t.Run("story", story)
+	}()
+	t.Parallel()
+	<-done
+}

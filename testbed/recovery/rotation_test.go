@@ -4,6 +4,7 @@ package recovery
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -20,12 +21,12 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// longAnswer is in lines, one a second.
-const longAnswer = 60
+// The default is longer than the default drain, so a node that ignored node.drain would cut answers off.
+var longAnswer = flag.Int("answer", 20, "seconds that an answer takes in the rolling restart; the full size is 60")
 
 // slowBackend answers /long line by line, and all else at once.
 func slowBackend(w http.ResponseWriter, r *http.Request) {
-	for i := 0; r.URL.Path == "/long" && i < longAnswer && rig.Sleep(r.Context(), time.Second) == nil; i++ {
+	for i := 0; r.URL.Path == "/long" && i < *longAnswer && rig.Sleep(r.Context(), time.Second) == nil; i++ {
 		fmt.Fprintln(w, i)
 		_ = http.NewResponseController(w).Flush() // the client notices what is missing
 	}
@@ -91,8 +92,9 @@ func outcome(r *http.Request) string {
 	return fmt.Sprint(answer.StatusCode)
 }
 
-func TestARollingRestartWithNewKeysAndTokensFailsNoClient(t *testing.T) {
-	t.Parallel()
+func TestARollingRestartWithNewKeysAndTokensFailsNoClient(t *testing.T) { beginNow(t, rollingRestart) }
+
+func rollingRestart(t *testing.T) {
 	backend := httptest.NewServer(http.HandlerFunc(slowBackend))
 	t.Cleanup(backend.Close)
 	f := fleet.New(t, fmt.Sprintf(`

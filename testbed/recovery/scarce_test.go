@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-func TestOneAMinutePassesOneAtOnceAndOneEachMinute(t *testing.T) {
-	t.Parallel()
+func TestOneAMinutePassesOneAtOnceAndOneEachMinute(t *testing.T) { beginNow(t, oneAMinute) }
+
+func oneAMinute(t *testing.T) {
 	const budget = "\nbudgets: [{name: origin, limit: 1/min}]" + fleet.Door
 	const listed = "nodes: [{name: a}, {name: b}, {name: c}]"
 	// The clusters run side by side, because they only wait.
