@@ -21,8 +21,8 @@ import (
 // ErrEncryption says that a running node cannot begin or cease to encrypt.
 var ErrEncryption = errors.New("gossip: encryption is turned on or off only at the start")
 
-// idBytes is the length of a key's ID and of a stamp: enough to tell a few apart, and too
-// little to confirm a guess.
+// idBytes is the length of a key's ID and of a stamp: enough to tell a few apart, and no
+// help in finding a random secret.
 const idBytes = 3
 
 type keyID [idBytes]byte

@@ -115,3 +115,20 @@ func TestAnnouncedSecretsSurviveAnyLengthOfMetadata(t *testing.T) {
 		}
 	}
 }
+
+func TestAPartitionHealsWhileOnlyOneSideHasTheNewKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := keyedCluster(t)
+		defer c.stop()
+		c.start(3, withKeys("o"))
+		c.within(time.Minute, "all meet", c.see(3))
+		c.nodes[0].setKeys(t, "no")
+		c.nodes[1].setKeys(t, "no")
+		side := map[string]bool{addrOf(0): true, addrOf(1): true}
+		c.net.setRule(func(from, to string) link { return link{delay: time.Millisecond, cut: side[from] != side[to]} })
+		c.within(3*time.Minute, "each side sees only itself", c.see(1))
+		time.Sleep(2 * time.Minute)
+		c.net.setRule(func(string, string) link { return link{delay: time.Millisecond} })
+		c.within(time.Minute, "one cluster", c.see(3))
+	})
+}

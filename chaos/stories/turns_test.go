@@ -2,6 +2,7 @@ package stories
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -129,5 +130,40 @@ func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) 
 	h := w.hosts[1]
 	if wait := h.Core.Budgets()[0].Limiter.RetryAfter(h.Reading(), 0, 1); wait < time.Minute || wait > 2*time.Minute {
 		t.Errorf("the second in the queue names a wait of %v", wait)
+	}
+}
+
+// Buckets begin empty, so all that ever passes is the first request and what the limit has earned.
+func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(12) {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		w := newScarceWorld(t, 6, time.Minute, []int64{1, 2, 1, 3, 1}[:3+seed%3]...)
+		w.jitter = 300 * time.Millisecond
+		for range 25 {
+			switch h := w.hosts[rng.IntN(len(w.hosts))]; rng.IntN(5) {
+			case 0:
+				h.cut = !h.cut
+			case 1:
+				h.Kill()
+				h.Start(false)
+			case 2:
+				w.loss = rng.Float64() / 2
+			default:
+				h.cut = false
+			}
+			w.knock(rng.Float64(), 100*time.Millisecond, rng.Perm(len(w.hosts))[:1+rng.IntN(3)]...)
+			if most := 1 + int(w.Now/int64(w.each)); len(w.passed) > most {
+				t.Fatalf("seed %d: requests passed at %v, want at most %d", seed, w.passed, most)
+			}
+		}
+		for _, h := range w.hosts {
+			h.cut, w.loss = false, 0
+		}
+		w.knock(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited earns one to keep
+		w.passed = nil
+		if w.knock(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
+			t.Errorf("seed %d: after the faults, requests passed at %v, want one each %v", seed, w.passed, w.each)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package snippet
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -46,6 +47,17 @@ func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
 	}
 	if loads, limited := strings.Count(got, "lua-load"), strings.Count(got, "lua.subak_wait"); loads != 1 || limited != 2 {
 		t.Errorf("%d loads of the module and %d limited frontends, want 1 and 2", loads, limited)
+	}
+}
+
+// The tests of the doors run no HAProxy that needs this setting, and older ones refuse it.
+func TestHAProxyFrom32OnNeverPausesAmongTheRules(t *testing.T) {
+	guarded := regexp.MustCompile(`\nglobal\n(    .*\n)*\.if version_atleast\(3\.2\)\n(    #.*\n)*    tune\.max-rules-at-once \d{6,}\n\.endif\n`)
+	for _, o := range []Options{{}, into("frontend f\n# subak\n")} {
+		s, err := write("haproxy", "listeners: [{name: x, listen: '127.0.0.1:1', budget: b, quota: {enabled: true}}]", o)
+		if err != nil || !guarded.MatchString(s.Text) {
+			t.Errorf("want tune.max-rules-at-once raised, for 3.2 and later only; got %v and\n%s", err, s.Text)
+		}
 	}
 }
 
