@@ -54,8 +54,8 @@ type admission struct {
 	cost      int64
 }
 
-// Run plays one seed. No strict limit may be exceeded, and when the faults are over, a new key of
-// every kind gets its limit.
+// Run plays one seed. No strict limit may be exceeded, every request gets one answer, and when the
+// faults are over, a new key of every kind gets its limit.
 func Run(seed uint64) Outcome {
 	r := &run{World: NewWorld(seed, 2+int(seed%5)), oneWay: map[[2]int]bool{}}
 	r.side, r.amnesic = make([]int, len(r.Nodes)), make([]bool, len(r.Nodes))
@@ -113,8 +113,14 @@ func (r *run) load() {
 	for range 1 + r.Rand.IntN(3) {
 		n, req, asked := r.Nodes[r.Rand.IntN(len(r.Nodes))], k.Request, r.Now
 		req.Cost = 1 + r.Rand.Int64N(8)/7
+		life, answers := n.Core, 0
+		r.After(2*healFor, func() {
+			if answers > 1 || answers == 0 && life != nil && n.Core == life {
+				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d answers", asked, n.Name, answers))
+			}
+		})
 		n.Request(req, func(v homes.Verdict, _ bool) {
-			switch {
+			switch answers++; {
 			case !v.OK:
 			case r.Rand.IntN(8) == 0: // another limit has refused it
 				req.Cost = -req.Cost
@@ -126,11 +132,11 @@ func (r *run) load() {
 	}
 }
 
-// judge checks an admission. A fixed window counts until the reset that its requests were told,
-// less the time that the telling may have taken.
+// judge checks an admission. A fixed window that can end in a run counts until the reset that its
+// requests were told, less the time that the telling may have taken.
 func (r *run) judge(k *key, asked time.Duration, cost int64, v homes.Verdict) {
 	until := r.Now + k.Rule.Period
-	if k.Rule.Kind == count.Window {
+	if k.Rule.Kind == count.Window && k.Rule.Period < faultsFor {
 		until = asked + v.Reset - k.Rule.Period/4
 	}
 	k.admitted = append(slices.DeleteFunc(k.admitted, func(a admission) bool { return a.until <= r.Now }), admission{r.Now, until, cost})

@@ -96,7 +96,7 @@ func TestARestartOfAllNodesLosesNoCountOfAnHour(t *testing.T) {
 	useUp(t, w, keys)
 }
 
-func TestRuleOwnLot_TheSidesOfAPartitionAddUpAndFoldAgain(t *testing.T) {
+func TestRuleOwnLot_TheSidesOfAPartitionAddUp(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	keys, locked := w.clients(50, perHour(90)), w.client(strictly(perHour(90)))
@@ -124,11 +124,4 @@ func TestRuleOwnLot_TheSidesOfAPartitionAddUpAndFoldAgain(t *testing.T) {
 	w.Delay = near
 	w.Run(2 * time.Minute)
 	useUp(t, w, keys)
-	lots := 0
-	for _, n := range w.Nodes {
-		lots += n.Core.Stats().Lots
-	}
-	if most := 4 * (len(keys) + 1); lots > most {
-		t.Errorf("%d lots, want %d: for each key what it used and gave back, and a copy of both", lots, most)
-	}
 }

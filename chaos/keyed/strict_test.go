@@ -2,6 +2,9 @@ package keyed
 
 import (
 	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys/count"
 )
 
 func atMost(t *testing.T, keys []*client, limit int) {
@@ -87,4 +90,32 @@ func TestTwoOfThreeServeStrictKeysSoonAfterAFirstStart(t *testing.T) {
 	keys := w.clients(5, strictly(perHour(5)))
 	rush(w, keys, 0, 1)
 	atMost(t, keys, 5)
+}
+
+func TestOnePauseDoesNotSlowASlidingWindowForGood(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	c := w.client(count.Rule{Kind: count.Sliding, Strict: true, Limit: 20, Period: second})
+	_, other := c.places()
+	for i := range 450 { // 15 a second
+		w.After(time.Duration(i)*second/15, func() { c.call(other) })
+	}
+	w.Run(second)
+	other.Pause(800 * time.Millisecond) // with an ask on the way
+	w.Run(6 * second)
+	c.refused = 0
+	if w.Run(24 * second); c.refused > 0 {
+		t.Errorf("%d were refused below the limit", c.refused)
+	}
+}
+
+func TestAStrictKeyWithAShortPeriodIsServedAtOnce(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	c := w.client(strictly(count.Rule{Kind: count.Bucket, Limit: 10_000, Burst: 180, Period: second}).Counted())
+	c.spread(2000, second/2)
+	w.Run(5 * second)
+	if c.want(t, 2000, 0); c.slowest > 5*time.Millisecond {
+		t.Errorf("a request waited for %v", c.slowest)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/internal/keys/count"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/policy"
 )
@@ -170,8 +171,11 @@ func (c *Counter) refundLocked(claims []Claim) {
 // Correct sets the true cost of a claim that was paid. A higher one becomes a debt if need be.
 func (c *Counter) Correct(cl *Claim, cost int64) {
 	if cl.paid {
+		if cl.Amount.Calendar != "" { // the request may have taken long
+			cl.Entry.byCalendar(&cl.Rule, cl.Amount.Calendar)
+		}
 		c.mu.Lock()
-		c.correctLocked(cl, cost)
+		c.correctLocked(cl, min(max(cost, 0), count.MaxLimit))
 		c.unlock()
 	}
 }

@@ -140,9 +140,8 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	r.Strict, r.Limit, r.Period = e.Strict, a.Units, a.Period
 	switch kind = uint64(a.Period); {
 	case a.Calendar != "":
-		now := e.setting.Wall()
-		w := e.window(a.Calendar, now)
-		r.Period, r.Left, kind = w.next, w.end.Sub(now), uint64(len(a.Calendar))
+		e.byCalendar(r, a.Calendar)
+		kind = uint64(len(a.Calendar))
 	case e.Burst > 0 && *a == shortest(allowed):
 		r.Kind, r.Burst = count.Bucket, e.burstOf(*a)
 	case e.Sliding:
@@ -152,6 +151,13 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 		*r, kind = r.Counted(), kind+4
 	}
 	return kind
+}
+
+// byCalendar sets a rule's times to those of the present day or month.
+func (e *Entry) byCalendar(r *count.Rule, p calendar.Period) {
+	now := e.setting.Wall()
+	w := e.window(p, now)
+	r.Period, r.Left = w.next, w.end.Sub(now)
 }
 
 func shortest(allowed *policy.Allowed) (least policy.Amount) {

@@ -17,6 +17,12 @@ const backBit = 1
 // IsBack reports whether a lot holds what was given back. To miss one frees nothing.
 func IsBack(l *table.Lot) bool { return l.Tag&backBit != 0 }
 
+// GivenBack reports whether all of a lot has been given back. lots are those of its key.
+func GivenBack(lots []table.Lot, l *table.Lot) bool {
+	back := withTag(lots, l.Tag|backBit)
+	return back != nil && back.Used() >= l.Used()
+}
+
 // Copy is a lot on its way to another node or to disk.
 type Copy struct {
 	ID      uint64

@@ -25,12 +25,14 @@ type Taken struct {
 
 const (
 	// A sliding window has about this many lots, and renews late by that part of its period. Up to
-	// this limit, each request has a lot of its own.
+	// this limit, each request has a lot of its own, unless refunds have left as many lots behind.
 	slidingLots = 24
 	// The units of a sliding window stay usable for at least this part of its period.
 	slidingStay = 128
 	// A debt is carried into at most this many windows.
 	debtWindows = 24
+	// A window's lots are folded beyond this many.
+	unfolded = 4
 )
 
 // Take counts n units, also if they exceed Rest. It fails only if the table is full.
@@ -75,8 +77,8 @@ func (k *Key) takeSliding(n int64, t Terms) (Taken, bool) {
 		if t.Stay > 0 {
 			end = max(end, k.now+period+period/slidingStay)
 		}
-		if k.rule.Limit > slidingLots {
-			end += period / slidingLots
+		if k.rule.Limit > slidingLots || len(k.lots) > slidingLots {
+			end += (least - k.now) / slidingLots
 		}
 		if l = k.open(k.counts.newTag(), end); l == nil {
 			return Taken{}, false
@@ -88,7 +90,7 @@ func (k *Key) takeSliding(n int64, t Terms) (Taken, bool) {
 // takeWindow counts what fits in the present window, and the rest in the following ones.
 func (k *Key) takeWindow(n int64, t Terms) (Taken, bool) {
 	end := k.windowEnd()
-	if t.Sole && len(k.lots) > 1 && !k.rule.Strict && k.rule.Period >= LastingPeriod {
+	if t.Sole && len(k.lots) > unfolded && !k.rule.Strict && k.rule.Period >= LastingPeriod {
 		k.fold(end)
 	}
 	fits := min(n, max(0, k.Rest))
@@ -144,18 +146,25 @@ func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 	return nil
 }
 
-// fold joins the lots of one window, or a month's key would gain a lot with every deploy.
+// fold joins lots of one window, or a month's key would gain a lot with every deploy. An outdated
+// disk can bring a folded lot back, which then counts twice. So few are folded, and the smallest.
+// This node's own stay, since their tokens may still be given back.
 func (k *Key) fold(end int64) {
 	inWindow := func(e int64) bool { return k.near(e, end) }
 	for {
 		into := k.writable(Terms{Sole: true}, inWindow)
 		var from *table.Lot
+		lots := 0
 		for i := range k.lots {
-			if l := &k.lots[i]; l != into && !IsBack(l) && l.End() > k.now && inWindow(l.End()) {
+			l := &k.lots[i]
+			if IsBack(l) || l.End() <= k.now || !inWindow(l.End()) {
+				continue
+			}
+			if lots++; l != into && !l.Is(table.Mine) && (from == nil || l.Used() < from.Used()) {
 				from = l
 			}
 		}
-		if from == nil {
+		if from == nil || lots <= unfolded {
 			return
 		}
 		k.raise(into, k.net(from), 0)
@@ -184,9 +193,17 @@ func (k *Key) raise(l *table.Lot, n, until int64) Taken {
 	return Taken{Tag: l.Tag, From: from, Used: l.Used(), Net: k.net(l), Until: until}
 }
 
+// AnyLot is the tag of units that were spent before they were counted, so that their lot is not known.
+// They may be given back to a later window than their own, so a strict limit keeps them.
+const AnyLot = bucketTag
+
 // Return gives back n units that were counted in a lot and not used. After that lot's end there
 // is nothing to give back.
 func (k *Key) Return(tag uint32, n int64) {
+	if tag == AnyLot && k.rule.Kind != Bucket && !k.rule.Strict {
+		k.returnLatest(n)
+		return
+	}
 	l := withTag(k.lots, tag)
 	switch {
 	case l == nil || l.End() <= k.now || tag&backBit != 0:
@@ -204,6 +221,24 @@ func (k *Key) Return(tag uint32, n int64) {
 		}
 	}
 	k.add()
+}
+
+// returnLatest gives back to the lots that end last, so a debt goes first.
+func (k *Key) returnLatest(n int64) {
+	for range len(k.lots) {
+		var last *table.Lot
+		for i := range k.lots {
+			if l := &k.lots[i]; l.Tag != AnyLot && !IsBack(l) && l.End() > k.now && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
+				last = l
+			}
+		}
+		if last == nil || n == 0 {
+			return
+		}
+		part := min(n, k.net(last))
+		k.Return(last.Tag, part)
+		n -= part
+	}
 }
 
 // Copy returns the copy of one of the key's lots, and whether it still counts.

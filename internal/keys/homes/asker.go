@@ -60,7 +60,7 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 	case far && len(h.waiters) == 0 && a.guess(h).advance(r.Cost, max(1, a.serving)):
 		a.stats.Advanced++
 		a.ask(h)
-		return h.admit(now), true
+		return h.admitOwed(now), true
 	}
 	return v, false
 }
@@ -168,6 +168,10 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 		if h != nil && in.Tokens > 0 { // the ask was given up
 			a.back(from, &wire.Back{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
 		}
+		if h != nil && h.resentNumber == in.Number && h.resentOwed > 0 {
+			a.back(from, &wire.Back{ID: h.id, Tokens: h.resentOwed, Rule: h.rule, Tag: count.AnyLot, Forwarded: true})
+			h.resentOwed = 0
+		}
 		return
 	}
 	short, usable := in.Tokens < h.ask.need, h.ask.sent+int64(in.Hold)
@@ -184,6 +188,9 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 		h.ask.stay, h.final = min(2*time.Duration(now-h.ask.sent), time.Duration(askLife)), false
 		a.giveBack(h)
 	} else {
+		if in.Tokens > 0 { // one late answer must not lengthen every later period
+			h.ask.stay = min(h.ask.stay, 2*time.Duration(now-h.ask.sent))
+		}
 		a.serve(h, in.Cause)
 	}
 	if short || now >= h.until {
@@ -221,6 +228,16 @@ func (a *asker) recalled(from *peer, id uint64) {
 	}
 }
 
+// newView gives back the tokens of former homes, since a new home would not know whom to recall.
+func (a *asker) newView() {
+	for _, h := range a.kept.items[a.kept.head:] {
+		if home, _ := a.route(h.id); h.tokens > 0 && home != nil && home != h.source {
+			h.source = home
+			a.giveBack(h)
+		}
+	}
+}
+
 func (a *asker) hurry(id uint64, w *Waiter) {
 	h := a.holders[id]
 	if h == nil {
@@ -240,7 +257,7 @@ func (a *asker) decideAlone(h *holder, w *Waiter) {
 	case h.rule.Strict:
 		w.Done(h.refuse(a.now, wire.Unreachable))
 	case a.guess(h).advance(w.cost, 1):
-		w.Done(h.admit(a.now))
+		w.Done(h.admitOwed(a.now))
 	default:
 		w.Done(h.refuse(a.now, wire.Spent))
 	}
@@ -306,7 +323,7 @@ func (a *asker) forget(h *holder) {
 func (a *asker) worthKeeping(h *holder) bool {
 	home, _ := a.route(h.id)
 	far := a.far(home)
-	return a.now-h.usedAt < keepOf(&h.rule, far) ||
+	return a.now-h.usedAt < keepOf(&h.rule, far) || h.resentOwed > 0 && a.now-h.ask.sent < askLife ||
 		far && a.now < max(h.resetAt, h.retryAt) && h.rest < h.rule.Most()/2 && a.kept.len() < holdersMost/2
 }
 
@@ -320,7 +337,9 @@ func (a *asker) watch(h *holder) {
 		if ask.session == ask.to.session && a.now-ask.sent < askLife && (!ask.to.silent || to == ask.to) {
 			return
 		}
-		h.owed += ask.owed
+		if h.owed += ask.owed; !h.rule.Strict {
+			h.resentNumber, h.resentOwed = ask.number, ask.owed
+		}
 		ask.to, ask.owed = nil, 0
 	}
 	if h.busy() {

@@ -169,6 +169,7 @@ func (c *council) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
 	for i := range lots {
 		switch {
 		case lots[i].End() <= c.now || count.IsBack(&lots[i]):
+		case lots[i].Tag != p.Lot.Tag && count.GivenBack(lots, &lots[i]): // refunds leave any number of these
 		case v.Len == wire.MaxVoteLots:
 			v.Weight = wire.NoWeight
 		default:

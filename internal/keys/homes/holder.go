@@ -51,6 +51,9 @@ type holder struct {
 
 	waiters []*Waiter
 	ask     openAsk
+	// An ask that was given up may still arrive. What it owed has then been counted twice.
+	resentNumber uint64
+	resentOwed   int64
 }
 
 // openAsk is the one ask that a holder has on its way.
@@ -96,6 +99,13 @@ func (h *holder) left(now int64) int64 {
 
 func (h *holder) admit(now int64) Verdict {
 	return Verdict{OK: true, Tag: h.tag, Remaining: h.left(now), Reset: time.Duration(max(0, h.resetAt-now))}
+}
+
+// admitOwed admits a request that advance has paid.
+func (h *holder) admitOwed(now int64) Verdict {
+	v := h.admit(now)
+	v.Tag = count.AnyLot
+	return v
 }
 
 func (h *holder) refuse(now int64, cause wire.Cause) Verdict {

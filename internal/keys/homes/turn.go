@@ -159,6 +159,7 @@ func (c *Core) settle() {
 		if cl.stale {
 			cl.rank()
 			c.copier.newView()
+			c.asker.newView()
 		}
 		state := c.nextState()
 		if state == cl.state() {

@@ -1,0 +1,51 @@
+package keys_test
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// daily returns a node that allows 100 a day, at midnight.
+func daily(t *testing.T) *keystest.Node {
+	l := keystest.Limit(1)
+	l.Default.Amounts = []policy.Amount{{Units: 100, Calendar: calendar.Day}}
+	return keystest.New(t, true, l)
+}
+
+func decide(t *testing.T, n *keystest.Node, cost int64) *keys.Claim {
+	claims, _ := n.Limits().Entries[0].Claims(nil, 1, "", cost)
+	n.Limits().Decide(t.Context(), claims)
+	return &claims[0]
+}
+
+func TestTheCostOfALongRequestCountsUntilMidnight(t *testing.T) {
+	for _, began := range []time.Duration{time.Hour, 24*time.Hour - time.Minute} {
+		n := daily(t)
+		n.Pass(began)
+		long := decide(t, n, 0)
+		n.Pass(10 * time.Minute)
+		n.Limits().Correct(long, 60)
+		n.Pass(24*time.Hour - (began+10*time.Minute)%(24*time.Hour) - time.Second)
+		before := decide(t, n, 0).Remaining
+		n.Pass(2 * time.Second)
+		if after := decide(t, n, 0).Remaining; before != 40 || after != 100 {
+			t.Errorf("begun at %v: %d are left before midnight and %d after it, want 40 and 100", began, before, after)
+		}
+	}
+}
+
+func TestAnAbsurdCostFreesNoKey(t *testing.T) {
+	n := daily(t)
+	first, second := decide(t, n, 0), decide(t, n, 0)
+	n.Limits().Correct(first, 150)
+	n.Limits().Correct(second, math.MaxInt64)
+	if n.Pass(25 * time.Hour); decide(t, n, 1).OK {
+		t.Error("the debt is gone")
+	}
+}
