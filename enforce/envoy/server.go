@@ -55,6 +55,9 @@ const (
 	pingTimeout  = 10 * time.Second
 	pingMin      = 5 * time.Second // between a client's pings
 	headBytes    = 16 << 10
+	// workers keep their stacks from call to call. Growing a new one takes an eighth of a call's CPU
+	// time. A call that finds no idle worker gets a goroutine of its own.
+	workers = 32
 )
 
 // Server is a gRPC server with health and reflection. Health agrees with Ready,
@@ -82,6 +85,7 @@ func (c ServerConfig) options() []grpc.ServerOption {
 		grpc.ForceServerCodecV2(newCodec()),
 		grpc.MaxRecvMsgSize(cmp.Or(max(c.MessageBytes, 0), 1<<20)),
 		grpc.MaxConcurrentStreams(uint32(cmp.Or(max(c.Streams, 0), 1024))),
+		grpc.NumStreamWorkers(workers),
 		grpc.MaxHeaderListSize(headBytes),
 		grpc.ConnectionTimeout(handshakeMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
