@@ -49,3 +49,23 @@ func TestAFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
 		}
 	}
 }
+
+func TestTheOnlyBorrowerOfABusyKeySeldomWaitsForAFarHome(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 22)
+	w.Slots = 64
+	w.Delay = func(_, _ *Node) time.Duration { return 100 * time.Millisecond }
+	w.startAll()
+	c, at := w.client(perMinute(100)), w.Nodes[0]
+	if at.Core.HomeOf(c.req.ID) == at.Name {
+		at = w.Nodes[1]
+	}
+	for range 90 {
+		c.call(at)
+		w.Run(second / 20)
+	}
+	w.Run(second)
+	if c.want(t, 90, 0); c.waited > 9 {
+		t.Errorf("%d requests waited, want a tenth at most", c.waited)
+	}
+}

@@ -8,6 +8,7 @@ package keys
 import (
 	"context"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"time"
 
@@ -78,6 +79,7 @@ func (c *Counter) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-c.wake:
+			runtime.Gosched() // requests that are about to ask then share the packet
 		case <-timer.C:
 			due = 0
 		}

@@ -71,11 +71,15 @@ func (c *Counter) unlock() {
 	}
 }
 
+// sleepMost is above the longest wait that the core allows.
+const sleepMost = 5 * time.Second
+
 // wait is the claims of one request that wait together. It is guarded by the counter's lock.
 type wait struct {
 	slots []*waitSlot
 	open  int
 	done  chan struct{}
+	timer *time.Timer // belongs to the request
 }
 
 type waitSlot struct {
@@ -83,7 +87,7 @@ type waitSlot struct {
 	verdict homes.Verdict
 }
 
-func newWait() any { return &wait{done: make(chan struct{}, 1)} }
+func newWait() any { return &wait{done: make(chan struct{}, 1), timer: time.NewTimer(sleepMost)} }
 
 func (w *wait) slot(i int) *waitSlot {
 	for len(w.slots) <= i {
@@ -132,17 +136,17 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (o
 // sleep reports whether all answers came in time. The core ends every wait while Run runs; the
 // timer is for a caller's deadline, and for a node that stops.
 func (w *wait) sleep(ctx context.Context) bool {
-	most := 5 * time.Second
+	most := sleepMost
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		most = min(most, left-left/answerTime)
 	}
-	timer := time.NewTimer(most)
-	defer timer.Stop()
+	w.timer.Reset(most)
+	defer w.timer.Stop()
 	select {
 	case <-w.done:
 		return true
-	case <-timer.C:
+	case <-w.timer.C:
 	case <-ctx.Done():
 	}
 	return false

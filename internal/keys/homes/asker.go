@@ -17,6 +17,8 @@ const (
 	sweepHolders = int64(500 * time.Millisecond)
 	// holdersMost is how many keys are remembered. Beyond it, a key is forgotten when its ask is over.
 	holdersMost = 1 << 16
+	// The only node that borrows a key may advance this part of its rest: half of what it is granted.
+	soleParts = 4
 	// stayLeast is added to the round trips for which tokens must stay usable.
 	stayLeast = 20 * time.Millisecond
 )
@@ -57,12 +59,21 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 		}
 		a.stats.FromRefusal++
 		return h.refuse(now, wire.Spent), true
-	case far && len(h.waiters) == 0 && a.guess(h).advance(r.Cost, max(1, a.serving)):
+	case far && len(h.waiters) == 0 && a.guess(h).advance(r.Cost, a.partsFor(h)):
 		a.stats.Advanced++
 		a.ask(h)
 		return h.admitOwed(now), true
 	}
 	return v, false
+}
+
+// partsFor returns into how many parts a key's rest is divided for an advance. The node that has
+// most of a busy key would otherwise wait for every grant.
+func (a *asker) partsFor(h *holder) int {
+	if a.now < h.soleUntil {
+		return min(max(1, a.serving), soleParts)
+	}
+	return max(1, a.serving)
 }
 
 // holderOf returns h, or a new holder if that is nil, under the request's rule.
@@ -134,7 +145,7 @@ func (a *asker) ask(h *holder) {
 	case a.far(to):
 		ask.Want = lately * 7 / 10
 	case lately >= hotRequests*cost:
-		ask.Want = lately
+		ask.Want = 2 * lately // the sum fades, and an ask costs more than tokens that go back
 	}
 	ask.Stay = max(h.ask.stay, stayLeast+2*time.Duration(to.link.RTT()))
 	if to != h.source && h.used > 0 && h.rule.Kind == count.Window && a.now < h.resetAt {
@@ -175,6 +186,9 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 		return
 	}
 	short, usable := in.Tokens < h.ask.need, h.ask.sent+int64(in.Hold)
+	if h.soleUntil = 0; !in.Lent && in.Tokens-h.ask.need > in.Rest/int64(max(1, a.serving)) {
+		h.soleUntil = min(usable, now+keepOf(&h.rule, true))
+	}
 	h.ask.to, h.ask.owed = nil, 0
 	h.rest, h.advanced, h.final = in.Rest, h.owed, in.Cause == wire.Spent && (short || !in.Lent)
 	h.answeredAt, h.resetAt, h.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)

@@ -43,6 +43,7 @@ type holder struct {
 	passing        bool // forgotten when it stops asking
 	rule           count.Rule
 
+	soleUntil  int64 // it got more than one node's part, so it is the only borrower till then
 	owed       int64 // spent without tokens, and not yet in an ask
 	answeredAt int64
 	retryAt    int64
