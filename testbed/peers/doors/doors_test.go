@@ -15,6 +15,7 @@ import (
 	ratelimit "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 func TestNodesOfAllDoorsHaveAValidConfiguration(t *testing.T) {
@@ -27,6 +28,13 @@ func TestNodesOfAllDoorsHaveAValidConfiguration(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+	}
+}
+
+func TestNodesWithAKeyLimitHaveAValidConfiguration(t *testing.T) {
+	at := []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"}
+	if _, err := config.Parse("n0", []byte(keyNodeFile("n0", 0, rig.NewKey(), at, at[1:], at[2:]))); err != nil {
+		t.Error(err)
 	}
 }
 

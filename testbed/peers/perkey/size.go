@@ -55,8 +55,9 @@ func (s Scale) size() measure.Case {
 		s.memory(id+"-kept", "all that Go keeps of the system's memory for it, after a collection", 0, "bytes"),
 		{ID: id + "-flat", What: "a decision among many keys beside one among few, by Zipf's law", Metric: measure.Nanos, Side: 0, Other: 1, Bound: flatWithin},
 		{ID: id + "-uniform", What: "the same if all keys are as frequent, so that no cache helps", Metric: measure.Nanos, Side: 2, Other: 3, Sense: measure.NoBound},
+		{ID: id + "-idle", What: "the same if only the few keys are in use, by Zipf's law", Metric: measure.Nanos, Side: 4, Other: 1, Sense: measure.NoBound},
 	}
-	claims[0].Side, claims[1].Side = 4, 5
+	claims[0].Side, claims[1].Side = 5, 6
 	return measure.Case{
 		ID: id, What: fmt.Sprintf("one decision at its home, among %d keys and among %d", s.Many, s.Few),
 		Batches: (s.Batches + 1) / 2, Show: []measure.Metric{measure.Nanos}, Claims: claims,
@@ -75,6 +76,7 @@ func (s Scale) size() measure.Case {
 			side("few, Zipf", &few, func() []uint32 { return drive.Zipf(1.1, uint32(s.Few)) }),
 			side("many, uniform", &many, func() []uint32 { return uniform(s.Many) }),
 			side("few, uniform", &few, func() []uint32 { return uniform(s.Few) }),
+			side("many, few in use", &many, func() []uint32 { return drive.Zipf(1.1, uint32(s.Few)) }),
 			value("live bytes", &live), value("kept bytes", &kept),
 		},
 	}
