@@ -10,8 +10,8 @@
 // each descriptor's limit, remaining tokens and reset time, and the same headers that
 // package gate sends.
 //
-// A call passes through door.go, wire.go (decode), call.go (decide) and respond.go
-// (encode).
+// A call passes through door.go, wire.go (decode), call.go (decide; keys.go for key limits)
+// and respond.go (encode).
 //
 // # Decisions on the protocol
 //
@@ -46,7 +46,8 @@
 // # Concurrency
 //
 // A Service is immutable but for its counters, and is replaced as a whole (Renew,
-// Door.Swap). A call takes no lock of ours and allocates its answer's bytes only. Server
+// Door.Swap). A call allocates its answer's bytes only. Without key limits it takes no lock of
+// ours; with them it may wait for another node, within its deadline. Server
 // starts what grpc-go starts, and nothing before Serve.
 //
 // docs/guides/envoy.md has the configuration for Envoy.

@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/keystest"
@@ -22,6 +26,7 @@ type keyed struct {
 	*world
 	*keystest.Node
 	*gate.Gate
+	log *accesslog.Log // off until a test prepares it
 }
 
 func newKeyed(t *testing.T, cfg gate.Config, limits ...policy.Limit) *keyed {
@@ -29,8 +34,10 @@ func newKeyed(t *testing.T, cfg gate.Config, limits ...policy.Limit) *keyed {
 }
 
 func newKeyedAt(t *testing.T, n *keystest.Node, cfg gate.Config) *keyed {
-	k := &keyed{world: newWorld(t, 2, 100_000), Node: n}
+	k := &keyed{world: newWorld(t, 2, 100_000), Node: n, log: accesslog.New(accesslog.Config{})}
+	t.Cleanup(k.log.Close)
 	deps := k.deps()
+	deps.Access = k.log
 	deps.Keys, cfg.Name, cfg.Default = &n.Service, "edge", gate.Target{Budget: "origin", Class: "low"}
 	cfg.Check = gate.Check{Enabled: true, AdmittedFields: true}
 	cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Header().Set("X-Cost", r.Header.Get("X-Cost")) })))
@@ -288,5 +295,60 @@ func TestAFixedCostAboveAKeysWholeLimitIsRefusedForGood(t *testing.T) {
 	k := newKeyed(t, gate.Config{Rules: []gate.Rule{{Target: gate.Target{Budget: "origin", Class: "low", Cost: 101}}}}, l)
 	if a := k.do("/"); a.StatusCode != 429 || a.Header.Get("Retry-After") != "" || !strings.Contains(a.body, "too-large-for-key") {
 		t.Errorf("%d %v %s", a.StatusCode, a.Header, a.body)
+	}
+}
+
+func TestTheAccessLogNamesTheKeyLimitAndNotTheKey(t *testing.T) {
+	watched := keystest.Limit(1)
+	watched.Name, watched.Shadow = "watched", true
+	k, path := newKeyed(t, gate.Config{}, keystest.Limit(2), watched), filepath.Join(t.TempDir(), "access.log")
+	commit, _, err := k.log.Prepare(accesslog.All, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	commit()
+	for range 3 {
+		k.do("/", "X-Api-Key: secret")
+	}
+	k.do("/", "X-Api-Key: secret", "X-Api-Key: other")
+	k.log.Close()
+	text, _ := os.ReadFile(path)
+	want := regexp.MustCompile(`^.*"admitted",.*"key_limit":"per-key","key_id":"[0-9a-f]{16}","key_remaining":1,.*
+.*"shadow","cause":"key-limit",.*"key_limit":"watched",.*
+.*"refused","cause":"key-limit",.*"key_limit":"per-key",.*"key_remaining":0.*
+.*"status":400,"decision":"refused","cause":"bad-key","detail":"the header X-Api-Key is given twice.*
+$`)
+	if !want.Match(text) || strings.Contains(string(text), "secret") || strings.Contains(string(text), `"key_id":"0000000000000000"`) {
+		t.Errorf("the log is:\n%s", text)
+	}
+}
+
+func TestAProxyMayKeepOnlyAKeysRefusalAndOnlyBriefly(t *testing.T) {
+	k := newKeyed(t, gate.Config{}, keystest.Limit(1))
+	const request = "192.0.2.1\nGET\n/\nexample.com\nconnection: x-api-key\nx-api-key: a\ncontent-type: application/grpc"
+	for _, c := range []struct {
+		after      time.Duration
+		kind, body string
+		current    bool
+		status     int
+		keep       string
+	}{
+		{0, "text/plain", request, true, 415, ""},
+		{0, "application/octet-stream", request, true, 200, "0"},
+		{0, "application/octet-stream", request, true, 429, "1.000"},
+		{0, "application/octet-stream", request, false, 429, "0.000"},
+		{59750 * time.Millisecond, "application/octet-stream", request, true, 429, "0.250"},
+		{0, "application/octet-stream", "192.0.2.1\nGET", true, 400, "0"},
+		{0, "application/octet-stream", request + strings.Repeat("a", 1<<20), true, 400, "0"},
+	} {
+		k.Pass(c.after)
+		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/quota/ask", strings.NewReader(c.body))
+		r.Header.Set("Content-Type", c.kind)
+		if k.ServeAsk(w, r, c.current); w.Code != c.status || w.Header().Get("X-Subak-Keep") != c.keep {
+			t.Errorf("%.20q: %d %v, want %d and to keep it for %q", c.body, w.Code, w.Header(), c.status, c.keep)
+		}
+	}
+	if k.LastRefused() != "a" {
+		t.Errorf("the key was %q", k.LastRefused())
 	}
 }

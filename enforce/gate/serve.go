@@ -11,12 +11,13 @@ import (
 )
 
 // ServeHTTP judges and then forwards or refuses one request.
-func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var c call
+func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.handle(w, r, &call{}) }
+
+func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	if g.deps.Access.On() {
-		g.serveLogged(w, r, &c)
+		g.serveLogged(w, r, c)
 	} else {
-		g.serve(w, r, &c)
+		g.serve(w, r, c)
 	}
 	c.tab.Close()
 }
@@ -27,6 +28,8 @@ func (g *Gate) isCheck(r *http.Request) bool {
 
 func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 	switch {
+	case c.asked:
+		g.serveAsked(w, r, c)
 	case g.isCheck(r):
 		g.unread(w, r)
 		g.serveCheck(w, r, c)
@@ -83,6 +86,8 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 
 // call is one request on its way through the gate. It stays on the stack.
 type call struct {
+	asked, mayKeep bool // see ServeAsk
+
 	request match.Request
 	bill    billing.Bill
 	// unmatched says that some reading of the path matches no rule, and ruled that some

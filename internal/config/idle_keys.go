@@ -84,6 +84,11 @@ func (d *idler) keyDoors() {
 	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.LastingPeriod }) {
 		d.say("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
 	}
+	for i := range d.c.Envoy {
+		if d.c.Envoy[i].Quota.Enabled {
+			d.say(fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; give those Envoy's rate limit filter too")
+		}
+	}
 	ways, limits := d.c.ways(), d.c.KeyPolicy()
 	for i, written := range d.c.KeyLimits {
 		path := fmt.Sprintf("key_limits[%d]", i)

@@ -159,6 +159,7 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{"per: {header: x-forwarded-for}, limit: 5/s", keyedDoor, "a new key for each request"},
 		{"per: {descriptor: user}, limit: 5/s", keyedDoor, "no door for Envoy"},
 		{"per: {descriptor: user}, limit: 5/s", "envoy: [{name: e, listen: '127.0.0.1:81'}]\n", ""},
+		{perHeader + "limit: 5/s", "envoy: [{name: e, listen: '127.0.0.1:81', quota: {enabled: true}}]\n", "Envoys that take quotas"},
 		{"per: {tenant: true}, limit: 5/s", keyedDoor, "all requests are one key"},
 		{"per: {tenant: true}, limit: 5/s", fmt.Sprintf(check, ", tenant: {header: T}"), ""},
 		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ""), "set trusted_hops"},

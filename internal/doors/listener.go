@@ -22,11 +22,13 @@ type listener struct {
 	cfg   config.Listener
 	gate  atomic.Pointer[gate.Gate] // nil until the door is open
 	quota atomic.Pointer[quotaDoor] // nil unless it assigns quotas
+
+	snippets snippetWatch
 }
 
 func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if q := d.quota.Load(); q != nil && r.URL.Path == quota.Path {
-		q.ServeHTTP(w, r)
+	if q := d.quota.Load(); q != nil && (r.URL.Path == quota.Path || r.URL.Path == askPath) {
+		d.serveProxies(w, r, q)
 		return
 	}
 	d.gate.Load().ServeHTTP(w, r)

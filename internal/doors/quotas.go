@@ -134,13 +134,14 @@ type quotaDoor struct {
 	site    *samesite.Guard
 }
 
-func (d *quotaDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// admits answers a request that does not come from a trusted proxy.
+func (d *quotaDoor) admits(w http.ResponseWriter, r *http.Request) bool {
 	from, _ := netip.ParseAddrPort(r.RemoteAddr) // no network contains an invalid address
 	peer := from.Addr().Unmap().WithZone("")
 	if len(d.peers) > 0 && !slices.ContainsFunc(d.peers, func(p netip.Prefix) bool { return p.Contains(peer) }) {
 		w.Header().Set("Connection", "close")
 		http.Error(w, peer.String()+" is not in the listener's trusted_peers", http.StatusForbidden)
-		return
+		return false
 	}
 	switch { // a browser may run on a trusted peer
 	case !d.site.Knows(r.Host):
@@ -148,8 +149,9 @@ func (d *quotaDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case d.site.Foreign(r):
 		http.Error(w, "requests made by another web site are refused", http.StatusForbidden)
 	default:
-		d.service.ServeHTTP(w, r)
+		return true
 	}
+	return false
 }
 
 // renewQuotaDoors points the listeners to the planner and limiters in force. ds.mu is held.

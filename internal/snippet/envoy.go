@@ -62,6 +62,9 @@ func (w *writer) envoy() (*envoyPlan, error) {
 		p.Actions = w.envoyActions(e, d)
 		return p, nil
 	}
+	if len(w.cfg.KeyLimits) > 0 {
+		w.ignored("key_limits")
+	}
 	w.warn("Envoy calls its quota filter unfinished; without quota.enabled on the door, this prints the rate limit filter")
 	p.Rest = envoyBucket{ID: bucketID(map[string]string{"subak": "rest"}), Pass: p.Pass}
 	for _, r := range d.Rules {
@@ -99,7 +102,7 @@ func (w *writer) headerOf(key string) string {
 // envoyActions builds one descriptor with all keys that the door reads. The path is always
 // there, because a request without a descriptor would pass unlimited.
 func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []string) {
-	keys := []string{"path", e.ClientKey}
+	keys := append(keyEntries(w.cfg.KeyPolicy()), "path", e.ClientKey)
 	for _, r := range d.Rules {
 		keys = append(slices.AppendSeq(keys, maps.Keys(r.Match)), r.Tenant)
 	}

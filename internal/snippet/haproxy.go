@@ -77,7 +77,8 @@ func words[T any](prefix string, list []T) (quoted []string) {
 func (p *plan) HAProxyFrontend() ([]string, error) {
 	f := &frontend{plan: p}
 	f.classify()
-	f.comment("The module fills the lists that are read from /dev/null here. Lua runs in a request only during a start or reload.")
+	f.ask()
+	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload.")
 	f.do("lua.subak_wait", " { stopping } || !{ int(9999999999) -m int -f "+tickets+" }")
 	f.tenants()
 	f.comment("The request draws a ticket, and passes if the list has its number.")
@@ -132,6 +133,8 @@ func (f *frontend) classify() {
 			id, what = r.bucket.id(), r.bucket.name()
 		} else if r.deny {
 			id, what = -1, "denied"
+		} else if r.exempt && f.Asks() {
+			id = exemptID
 		}
 		f.do(fmt.Sprintf("set-var(txn.subak) int(%d)", id), condition)
 		f.lines[len(f.lines)-1] += " # " + what

@@ -14,6 +14,8 @@ func (p *plan) NginxRules() (lines []string) {
 		switch {
 		case r.deny:
 			line = `return "deny"`
+		case r.exempt && p.Asks():
+			line = `return "pass", "exempt"`
 		case r.bucket == nil:
 		case r.tenant == "":
 			line = fmt.Sprintf("return %d", r.bucket.Number)

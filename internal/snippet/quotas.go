@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keys/asks"
 )
 
 // plan is a listener as nginx and HAProxy enforce it.
@@ -19,6 +20,8 @@ type plan struct {
 	Buckets []*bucket
 	node    netip.AddrPort
 	routes  []route // the first that matches decides; the last matches everything
+	asks    asks.Plan
+	digest  string // of asks
 
 	counters counters // of HAProxy
 	into     string   // the path of HAProxy's file, if it is known
@@ -38,7 +41,7 @@ type route struct {
 	match  config.Match
 	bucket *bucket // nil: the request passes uncharged, or is denied
 	deny   bool
-	exempt bool   // by a rule that says allow
+	exempt bool   // by a rule that says allow, or as a free preflight
 	tenant string // a header in lower case, byClient, or "" for none
 }
 
@@ -67,8 +70,9 @@ func (w *writer) quotas() (*plan, error) {
 		return nil, err
 	}
 	p := &plan{Listener: l, Module: w.Module, node: at, counters: counters{tenant: 1, bucket: 2}, into: w.Into.Path}
+	p.asks, p.digest = w.asksOf()
 	if l.FreePreflights {
-		p.routes = append(p.routes, route{match: config.Match{
+		p.routes = append(p.routes, route{exempt: true, match: config.Match{
 			Method: []string{"OPTIONS"}, Header: map[string]string{"Origin": "*", "Access-Control-Request-Method": "*"},
 		}})
 	}

@@ -42,11 +42,12 @@ type Snippet struct {
 // Module returns the Lua module of a proxy, or "" if it needs none.
 func Module(proxy string) string {
 	common, err1 := files.ReadFile("lua/common.lua")
-	own, err2 := files.ReadFile("lua/" + proxy + ".lua")
-	if err1 != nil || err2 != nil {
+	keys, err2 := files.ReadFile("lua/keys.lua")
+	own, err3 := files.ReadFile("lua/" + proxy + ".lua")
+	if err1 != nil || err2 != nil || err3 != nil {
 		return ""
 	}
-	return string(common) + "\n" + string(own)
+	return string(common) + "\n" + string(keys) + "\n" + string(own)
 }
 
 // writer makes one snippet.

@@ -2,6 +2,7 @@ package doors
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,6 +15,7 @@ type doorCase struct {
 	tenants string   // of the class
 	budget  string   // further fields
 	rules   []string // of the listener, instead. They may use the budget "empty", which has no tokens.
+	keys    string   // the fields of a key limit of its name, which matches the paths /NAME* unless they say otherwise
 	needs   ability
 	steps   []step
 }
@@ -63,7 +65,7 @@ func (s step) but(want, warning string, kinds ...string) step {
 	return s
 }
 
-func doorCases() []doorCase { return append(tenantCases(), ruleCases()...) }
+func doorCases() []doorCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
 
 func tenantCases() []doorCase {
 	token := "Bearer " + strings.Repeat("eyJhbGciOiJSUzI1NiJ9", 30) // tokens differ only at their ends

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -125,12 +126,12 @@ func (c doorCase) awaitTokens(t *testing.T, ask asker) {
 		}
 	}
 	paths := c.paths()
-	if c.tenants == "" {
+	if c.tenants == "" && (c.keys == "" || c.rules != nil) {
 		paths = []string{"/"}
 	}
 	for _, path := range paths {
 		await(func() string {
-			return fmt.Sprintf("GET %s|X-Tenant: new-%d|From: 127.1.%d.%d", path, round, round/200, 1+round%200)
+			return fmt.Sprintf("GET %s|X-Tenant: new-%d|X-Key: new-%[2]d|From: 127.1.%d.%d", path, round, round/200, 1+round%200)
 		})
 	}
 }
@@ -186,7 +187,7 @@ func verdict(a answer) string {
 		return "pass"
 	case a.StatusCode != http.StatusTooManyRequests:
 		return strconv.Itoa(a.StatusCode)
-	case len(wait) == 0 && strings.Contains(a.Header.Get("RateLimit-Policy"), `/tenant";q=0`):
+	case len(wait) == 0 && strings.Contains(a.Header.Get("RateLimit-Policy"), `";q=0`):
 		return "blocked"
 	case len(wait) == 1 && rest == ";r=0;t="+wait[0]:
 		return policy
@@ -208,7 +209,11 @@ budgets:
 // tableFile returns a node's file without doors, and the rules of the cases.
 func (r *stage) tableFile(cases []doorCase) (text string, rules []string) {
 	text = fmt.Sprintf(tableNode, freePorts(r.t, 1)[0], r.dir)
+	var keyLimits []string
 	for _, c := range cases {
+		if c.keys != "" {
+			keyLimits = append(keyLimits, c.keyLimit())
+		}
 		class := "name: c, reserve: 100%"
 		if c.tenants != "" {
 			class += ", tenants: " + c.tenants
@@ -222,7 +227,7 @@ func (r *stage) tableFile(cases []doorCase) (text string, rules []string) {
 			rules = append(rules, fmt.Sprintf("{match: {path: %s}, budget: %s, cost: %s}", path, c.name, cost))
 		}
 	}
-	return text, rules
+	return text + "key_limits:\n" + strings.Join(keyLimits, ""), rules
 }
 
 // startListener starts a node with one listener for the cases.
@@ -265,7 +270,7 @@ func openLibrary(r *stage, cases []doorCase) asker {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { _ = node.Close(context.Background()) })
-	wrap, err := httplimit.New(httplimit.Config{Classify: func(req *http.Request) (*limit.Class, limit.Call) {
+	wrap, err := httplimit.New(httplimit.Config{Keys: node.Keys(), Classify: func(req *http.Request) (*limit.Class, limit.Call) {
 		budget, cost, _ := strings.Cut(req.URL.Path[1:], "/")
 		class, _ := node.Class(budget, "c") // without one, the answer is 403
 		units, _ := strconv.ParseInt(cost, 10, 64)
@@ -289,17 +294,25 @@ func openRLS(r *stage, cases []doorCase) asker {
 	}
 	r.write("subak.yaml", text+fmt.Sprintf("envoy:\n  - {name: table, listen: %q, default: {budget: rest}, domains: [{name: d, budget: rest, rules: [%s]}]}\n", r.site, strings.Join(rules, ", ")))
 	r.launchReady()
-	r.snippet("envoy")
+	snippet, _ := r.snippet("envoy")
+	actions := regexp.MustCompile(`header_name: "(.*)", descriptor_key: "(.*)"`).FindAllStringSubmatch(snippet, -1)
 	conn, err := grpc.NewClient(r.site, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() { _ = conn.Close() })
 	return func(request string) (answer, error) {
-		_, target, header := parseRequest(request)
-		entries := []*commonv3.RateLimitDescriptor_Entry{{Key: "path", Value: target}}
-		if name := header.Get("X-Tenant"); name != "" {
-			entries = append(entries, &commonv3.RateLimitDescriptor_Entry{Key: "x-tenant", Value: name})
+		method, target, header := parseRequest(request)
+		header.Set(":method", method)
+		header.Set(":path", target)
+		entries := []*commonv3.RateLimitDescriptor_Entry{}
+		if strings.Contains(snippet, "remote_address: {}") {
+			entries = append(entries, &commonv3.RateLimitDescriptor_Entry{Key: "remote_address", Value: cmp.Or(header.Get("From"), "127.0.0.1")})
+		}
+		for _, action := range actions {
+			if value := header.Get(action[1]); value != "" {
+				entries = append(entries, &commonv3.RateLimitDescriptor_Entry{Key: action[2], Value: value})
+			}
 		}
 		res, err := rlsv3.NewRateLimitServiceClient(conn).ShouldRateLimit(r.t.Context(),
 			&rlsv3.RateLimitRequest{Domain: "d", Descriptors: []*commonv3.RateLimitDescriptor{{Entries: entries}}})

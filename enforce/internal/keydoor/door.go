@@ -67,6 +67,7 @@ type limit struct {
 	rule      match.Rule // with the headers
 	bare      match.Rule // without: a descriptor has them among its entries
 	entries   []entryGlob
+	readsRule bool // its cost or its key depends on the request's rule
 	onlyEnvoy bool // it reads a descriptor
 	readsPath bool // or the host, so that these must be well formed
 }
@@ -92,9 +93,9 @@ func compile(limits *keys.Limits, style answer.Style) *compiled {
 			l.per = append(l.per, sourceOf(s))
 		}
 		l.compileMatch(&e.Match)
+		l.readsRule = e.CostOf != "" || slices.Contains(e.Per, policy.Source{From: policy.Tenant})
 		l.onlyEnvoy = e.OnlyEnvoy()
-		l.readsPath = e.Match.Path != "" || e.Match.Host != "" ||
-			slices.ContainsFunc(e.Per, func(s policy.Source) bool { return s.From == policy.Path })
+		l.readsPath = e.Match.Path != "" || e.Match.Host != "" || slices.Contains(e.Per, policy.Source{From: policy.Path})
 		c.limits = append(c.limits, l)
 	}
 	return c

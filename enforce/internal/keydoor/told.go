@@ -40,7 +40,7 @@ func (t *Tab) told(counts func(*item) bool) (told keyface.Told) {
 }
 
 func (it *item) tell(l binding.Limit, cost int64) keyface.Told {
-	return keyface.Told{Answers: it.answers, Limit: l, Cost: cost, Name: it.Name, Key: it.key, Problem: it.problem, Lasts: it.CostOf == ""}
+	return keyface.Told{Answers: it.answers, Limit: l, Cost: cost, Name: it.Name, Key: it.key, Problem: it.problem, Lasts: !it.readsRule}
 }
 
 func (l *limit) unit() string { return cmp.Or(l.Unit, "requests") }
@@ -56,6 +56,8 @@ func (l *limit) describe(c *keys.Claim) binding.Limit {
 		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
+	default: // the ends of counts are rounded up, which would make a new minute 61 s
+		b.Reset = min(b.Reset, b.Window)
 	}
 	return b
 }
@@ -68,7 +70,9 @@ func (t *Tab) Log(e *accesslog.Entry) (refuses bool) {
 	}
 	told := t.Told()
 	if !told.Refuses() && e.Cause == "" {
-		told.Or(t.told(func(it *item) bool { return it.Shadow }))
+		if shadow := t.told(func(it *item) bool { return it.Shadow }); shadow.Refuses() || told.Name == "" {
+			told = shadow
+		}
 	}
 	if told.Name != "" {
 		e.KeyLimit, e.KeyID, e.KeyRemaining = told.Name, told.Key, told.Limit.Remaining

@@ -45,7 +45,7 @@ type Told struct {
 	Name    string
 	Key     uint64
 	Problem string // with cause.BadKey
-	// Lasts says that a refusal holds for every request of the key, whatever it costs in a budget.
+	// Lasts says that a refusal holds whichever rule a request of the same keys meets.
 	Lasts bool
 }
 

@@ -114,21 +114,31 @@ local function must(result, why)
 	return result or error(why or "the connection was closed", 0)
 end
 
--- exchange asks one question on a connected socket. It raises an error if that fails.
-local function exchange(socket, question)
-	local body = ('{"holder":"%s","got":%.0f,"last":%s,"buckets":[%s]}'):format(
-		question.holder, question.got, tostring(question.last or false), table.concat(question.buckets, ","))
-	must(socket:send("POST /v1/quota HTTP/1.1\r\nHost: subak\r\nContent-Type: application/json\r\nContent-Length: "
-		.. #body .. "\r\n\r\n" .. body))
-	local status, length = must(socket:receive "*l"):match "^HTTP/1%.%d (%d+)", nil
+-- post sends one request on a connected socket. It raises an error if that fails. The digest of
+-- keys lets the node notice a snippet that is out of date.
+local function post(socket, path, kind, keys, body)
+	must(socket:send(("POST %s HTTP/1.1\r\nHost: subak\r\nContent-Type: %s\r\nX-Subak-Keys: %s\r\nContent-Length: %d\r\n\r\n"):format(
+		path, kind, keys and keys.digest or "", #body) .. body))
+	local status, headers, length = must(socket:receive "*l"):match "^HTTP/1%.%d (%d+)", {}, nil
 	repeat
 		local line = must(socket:receive "*l")
+		local name, value = line:match "^([^:]+): *(.*)"
+		if name then headers[name] = value end
 		length = length or tonumber(line:lower():match "^content%-length: *(%d+)" or "")
 	until line == ""
-	body = length and length > 0 and must(socket:receive(min(length, 1048576))) or ""
-	if status == "404" then body = "set quota: {enabled: true} on the node's listener" end
-	if status ~= "200" then error(("status %s: %s"):format(tostring(status), body:sub(1, 200):match "[^%c]*"), 0) end
-	return decode(body, question.sent)
+	return tonumber(status or ""), headers, length and length > 0 and must(socket:receive(min(length, 1048576))) or ""
+end
+
+local function unexpected(status, body)
+	if status == 404 then body = "set quota: {enabled: true} on the node's listener" end
+	error(("status %s: %s"):format(tostring(status), body:sub(1, 200):match "[^%c]*"), 0)
+end
+
+-- exchange asks for quotas.
+local function exchange(socket, question, keys)
+	local status, _, body = post(socket, "/v1/quota", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,"buckets":[%s]}'):format(
+		question.holder, question.got, tostring(question.last or false), table.concat(question.buckets, ",")))
+	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end
 
 -- reporter returns a function that logs the outcome of a question when it changes.

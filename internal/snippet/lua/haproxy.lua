@@ -3,6 +3,7 @@
 -- list as tokens are earned. If the task stalls, the tickets run out.
 
 local settings = assert(load("return " .. assert(os.getenv "SUBAK_QUOTAS", "SUBAK_QUOTAS is not set; see subak snippet haproxy")))()
+local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 
 -- HAProxy names a list by the file that it was read from, and these two begin empty.
 local TICKETS, REFUSALS = "/dev/./null", "/dev/././null"
@@ -151,7 +152,7 @@ local function ask(last)
 		socket:settimeout(TIMEOUT)
 		must(socket:connect(settings.host .. ":" .. settings.port))
 	end
-	local answer = exchange(socket, question)
+	local answer = exchange(socket, question, keys)
 	enforce(function(bucket)
 		local quota = answer.quotas[key_of(bucket)]
 		if quota then -- allow for the coarse clock
@@ -232,6 +233,52 @@ core.register_action("subak_wait", { "http-req" }, function(txn)
 	if txn.sf:stopping() == "1" then sleep(3 * TICK) end
 	while bucket.unclaimed < 1 and clock() < deadline do sleep(TICK) end
 	bucket.unclaimed, waiting = bucket.unclaimed - 1, waiting - 1
+end)
+
+local idle = {} -- sockets by thread, because only the thread that opened one may use it
+local IDLE_MAX = 64
+
+-- with_socket takes an idle socket if there is one. That may have been closed meanwhile, which
+-- shows at once.
+local function with_socket(thread, use)
+	idle[thread] = idle[thread] or {}
+	local list, began = idle[thread], clock()
+	while true do
+		local reused = table.remove(list)
+		local link = reused or core.tcp()
+		local ok, result = pcall(function()
+			if not reused then
+				link:settimeout(TIMEOUT)
+				must(link:connect(settings.host .. ":" .. settings.port))
+			end
+			return use(link)
+		end)
+		if ok and #list < IDLE_MAX then list[#list + 1] = link else pcall(link.close, link) end
+		if ok then return result end
+		if not reused or clock() > began + TIMEOUT / 2 then error(result, 0) end
+	end
+end
+
+core.register_action("subak_ask", { "http-req" }, function(txn)
+	local request = { client = txn.sf:src(), method = txn.sf:method(), target = txn.sf:pathq(), headers = {} }
+	for name, values in pairs(txn.http:req_get_headers()) do
+		request.headers[name] = table.move(values, 0, #values, 1, {})
+	end
+	request.host = (request.headers.host or {})[1] or ""
+	local thread = txn.sf:thread()
+	local own = { clock = clock, log = core.Warning, with_socket = function(use) return with_socket(thread, use) end }
+	local decision = decision_for(request, txn:get_var "txn.subak_ask" == "strict", keys, own)
+	if not decision then return end
+	if decision.status ~= 200 then
+		local reply = txn:reply { status = decision.status, body = decision.body }
+		for name, value in pairs(decision.headers) do reply:add_header(name, value) end
+		return txn:done(reply)
+	end
+	txn:set_var("txn.subak", 0)
+	txn:unset_var "txn.subak_tenant"
+	for name, value in pairs(decision.headers) do
+		txn:set_var("txn.subak_" .. name:lower():gsub("%-", "_"), value, true)
+	end
 end)
 
 core.register_task(keep_refilling)

@@ -142,9 +142,54 @@ end
 
 local M = {}
 
+local own = { clock = clock, log = function(text) ngx.log(ngx.ERR, text) end }
+
+function own.with_socket(use)
+	local socket = ngx.socket.tcp()
+	socket:settimeout(TIMEOUT * 1000)
+	must(socket:connect(settings.host, settings.port))
+	local result = use(socket)
+	socket:setkeepalive()
+	return result
+end
+
+-- ask belongs in server_rewrite_by_lua_block, which runs before decide and may wait.
+function M.ask()
+	if not settings.keys or is_internal() then return end
+	local asks, strict = settings.asks(var, M)
+	if not asks then return end
+	ngx.ctx.subak_asked = false
+	if select(2, classify(var, M)) == "exempt" then return end
+	local request = { client = var.remote_addr, method = var.request_method, target = var.request_uri, host = var.host, headers = {} }
+	for name, values in pairs(ngx.req.get_headers(0)) do
+		request.headers[name] = type(values) == "table" and values or { values }
+	end
+	local decision = decision_for(request, strict, settings.keys, own)
+	if not decision then return end
+	ngx.ctx.subak_asked = true
+	for name, value in pairs(decision.headers) do ngx.header[name] = value end
+	if decision.status == 200 then return end
+	ngx.req.discard_body()
+	ngx.status, ngx.header.content_length = decision.status, #decision.body
+	ngx.print(decision.body)
+	return ngx.exit(ngx.HTTP_OK) -- which only ends the request
+end
+
+-- decided reports whether the node has decided the request, and says so if it could not be asked.
+local function decided()
+	if not settings.keys or not settings.asks(var, M) then return false end
+	local asked = ngx.ctx.subak_asked
+	if asked == nil and clock() >= (own.quiet_till or 0) then
+		own.quiet_till = clock() + 60
+		own.log "subak: key limits do not apply in this server; add the line server_rewrite_by_lua_block of the snippet"
+	end
+	return asked
+end
+
 -- check is decide for servers that have no line for 400, as earlier releases wrote them.
 function M.check()
 	if is_internal() then return end -- a redirect or subrequest of a request that was decided
+	if decided() then return end
 	local number, source = classify(var, M)
 	local bucket = settings.buckets[number]
 	if not bucket then return number ~= "pass" and "403" or nil end
@@ -220,7 +265,7 @@ local function ask(socket)
 	end
 	socket:settimeout(TIMEOUT * 1000)
 	must(socket:connect(settings.host, settings.port))
-	local answer = exchange(socket, question)
+	local answer = exchange(socket, question, settings.keys)
 	socket:setkeepalive()
 	for _, bucket in ipairs(settings.buckets) do
 		local quota = answer.quotas[bucket.left]
@@ -278,7 +323,7 @@ function M.start(given)
 	assert(ngx.timer.every(AGAIN, flush))
 	if ngx.worker.id() ~= 0 then return end
 	-- A repeating timer, because a chain of single ones would end if nginx dropped one.
-	local report, due = reporter(settings, function(text) ngx.log(ngx.ERR, text) end), 0
+	local report, due = reporter(settings, own.log), 0
 	local function tick(exiting)
 		if exiting or clock() < due then return end
 		due = clock() + LOCK_TTL

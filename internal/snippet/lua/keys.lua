@@ -1,0 +1,61 @@
+-- Key limits. A proxy cannot count millions of keys, so its node decides the requests that such a
+-- limit may match, budgets included. A request here has client, method, target, host and headers,
+-- each header a list of values.
+
+local KEPT_BYTES_MAX = 4194304 -- of the refusals that a process keeps
+local NOT_FOR_CLIENTS = { ["x-subak-keep"] = true, date = true, ["content-length"] = true, connection = true }
+local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Control"] = "no-store" }, body = "" }
+
+local kept, kept_bytes, kept_till = {}, 0, 0
+local silent_till, ask_problem = 0, nil
+
+-- identity is the same for requests that have the same keys.
+local function identity(keys, request)
+	local path, query = request.target:match "^([^?]*)(.*)"
+	local parts = { request.method, request.host, keys.path and path or "", keys.query and query or "", keys.client and request.client or "" }
+	for _, name in ipairs(keys.headers) do
+		parts[#parts + 1] = table.concat(request.headers[name] or {}, "\r")
+	end
+	return table.concat(parts, "\n")
+end
+
+-- A node lets refusals be kept for at most a second, so all are simply dropped now and then.
+local function keep(id, decision, now)
+	if now >= kept_till then kept, kept_bytes, kept_till = {}, 0, now + 5 end
+	if decision.keep > 0 and kept_bytes < KEPT_BYTES_MAX then
+		decision.till, kept[id], kept_bytes = now + decision.keep, decision, kept_bytes + #id + #decision.body + 1000
+	end
+end
+
+local function ask_on(socket, keys, request)
+	local lines = { request.client, request.method, request.target, request.host }
+	for name, values in pairs(request.headers) do
+		for _, value in ipairs(values) do lines[#lines + 1] = name .. ": " .. value end
+	end
+	local status, headers, body = post(socket, "/v1/quota/ask", "application/octet-stream", keys, table.concat(lines, "\n"))
+	local decision = { status = status, headers = {}, body = body }
+	for name, value in pairs(headers) do
+		if name:lower() == "x-subak-keep" then decision.keep = min(tonumber(value) or 0, 1) end
+		if not NOT_FOR_CLIENTS[name:lower()] then decision.headers[name] = value end
+	end
+	return decision.keep and decision or unexpected(status, body)
+end
+
+-- decision_for returns the node's decision, or nothing if the proxy must decide alone. own has the
+-- proxy's clock and log, and with_socket, which calls a function with a socket to the node.
+local function decision_for(request, strict, keys, own)
+	local id, now = identity(keys, request), own.clock()
+	if kept[id] and now < kept[id].till then return kept[id] end
+	if now >= silent_till then
+		local ok, decision = pcall(own.with_socket, function(socket) return ask_on(socket, keys, request) end)
+		if ok then
+			if ask_problem then own.log "subak: key limits apply again" end
+			ask_problem = nil
+			keep(id, decision, now)
+			return decision
+		end
+		if not ask_problem then own.log("subak: key limits do not apply, and strict ones refuse: " .. tostring(decision)) end
+		ask_problem, silent_till = decision, own.clock() + AGAIN
+	end
+	return strict and NO_NODE or nil
+end
