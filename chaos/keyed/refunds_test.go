@@ -89,3 +89,16 @@ func TestACostThatReachesAPausedHomeAndItsKeeperCountsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatAHomeGrantsAfterALongPauseComesBack(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	keys := w.clients(30, perMinute(100))
+	for _, c := range keys {
+		c.spread(60, second)
+	}
+	w.Run(900 * time.Millisecond)
+	w.Nodes[1].Pause(2 * second)
+	w.Run(4 * second)
+	useUp(t, w, keys)
+}

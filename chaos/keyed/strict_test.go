@@ -119,3 +119,20 @@ func TestAStrictKeyWithAShortPeriodIsServedAtOnce(t *testing.T) {
 		t.Errorf("a request waited for %v", c.slowest)
 	}
 }
+
+func TestAFullStrictTableGoesOnServingItsKeys(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Tuning.Lots = 50
+	w.startAll()
+	known := w.clients(10, strictly(perHour(20)))
+	for _, c := range known {
+		c.call(w.any())
+	}
+	w.Run(second)
+	for _, c := range w.clients(300, strictly(perHour(20))) {
+		c.spread(1, second/100)
+	}
+	w.Run(4 * second)
+	useUp(t, w, known)
+}

@@ -179,7 +179,7 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 		if h != nil && in.Tokens > 0 { // the ask was given up
 			a.back(from, &wire.Back{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
 		}
-		if h != nil && h.resentNumber == in.Number && h.resentOwed > 0 {
+		if h != nil && h.resentNumber == in.Number && h.resentOwed > 0 && !h.rule.Strict {
 			a.back(from, &wire.Back{ID: h.id, Tokens: h.resentOwed, Rule: h.rule, Tag: count.AnyLot, Forwarded: true})
 			h.resentOwed = 0
 		}
@@ -337,7 +337,7 @@ func (a *asker) forget(h *holder) {
 func (a *asker) worthKeeping(h *holder) bool {
 	home, _ := a.route(h.id)
 	far := a.far(home)
-	return a.now-h.usedAt < keepOf(&h.rule, far) || h.resentOwed > 0 && a.now-h.ask.sent < askLife ||
+	return a.now-h.usedAt < keepOf(&h.rule, far) || h.resentNumber != 0 && a.now-h.ask.sent < askLife ||
 		far && a.now < max(h.resetAt, h.retryAt) && h.rest < h.rule.Most()/2 && a.kept.len() < holdersMost/2
 }
 
@@ -351,9 +351,7 @@ func (a *asker) watch(h *holder) {
 		if ask.session == ask.to.session && a.now-ask.sent < askLife && (!ask.to.silent || to == ask.to) {
 			return
 		}
-		if h.owed += ask.owed; !h.rule.Strict {
-			h.resentNumber, h.resentOwed = ask.number, ask.owed
-		}
+		h.owed, h.resentNumber, h.resentOwed = h.owed+ask.owed, ask.number, ask.owed
 		ask.to, ask.owed = nil, 0
 	}
 	if h.busy() {

@@ -52,8 +52,12 @@ func (c *council) newRoster() {
 	c.current, c.whole, c.since = former{c.roster, c.members}, false, c.now
 }
 
+// missed notes a copy for which there was no room. A whole member answers only for what it has voted
+// on, so a flood that fills its table does not take its vote on other keys.
 func (c *council) missed(left time.Duration) {
-	c.lacking = max(c.lacking, c.now+min(int64(left), blindFor))
+	if !c.whole {
+		c.lacking = max(c.lacking, c.now+min(int64(left), blindFor))
+	}
 }
 
 func (c *council) weight() wire.Weight {

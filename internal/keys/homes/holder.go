@@ -52,7 +52,8 @@ type holder struct {
 
 	waiters []*Waiter
 	ask     openAsk
-	// An ask that was given up may still arrive. What it owed has then been counted twice.
+	// An ask that was given up may still be answered. Its tokens then go back, and what it owed, which
+	// has been counted twice.
 	resentNumber uint64
 	resentOwed   int64
 }
