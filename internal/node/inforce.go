@@ -46,6 +46,7 @@ func (n *Node) installed([]*core.Budget) {
 	if !n.reloading {
 		n.renewDoors()
 	}
+	n.epochs.moved.Store(true)
 	n.changes.NoteEpoch(n.turn())
 }
 

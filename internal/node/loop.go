@@ -61,6 +61,7 @@ func (n *Node) work(at *schedule, news bool) time.Duration {
 	}
 	t := n.turn()
 	n.followKeys(t)
+	n.epochs.note(t.Core)
 	n.changes.NoteEpoch(t)
 	n.changes.WatchTrial(t)
 	if now >= at.state {

@@ -133,6 +133,7 @@ type Node struct {
 	force   atomic.Pointer[inForce]
 	last    atomic.Pointer[api.Status]
 	asked   askedCells
+	epochs  epochWatch
 	wanted  atomic.Bool // somebody asked for a snapshot and got an old one
 	leaving atomic.Bool
 }

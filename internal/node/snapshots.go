@@ -4,9 +4,12 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/status"
 )
@@ -39,7 +42,22 @@ func (a *askedCells) lately() map[string]time.Time {
 	return maps.Clone(a.at)
 }
 
+// epochWatch notices that the snapshot is from before a change, which an operator who has just
+// been told of that change would take for a failure.
+type epochWatch struct {
+	adopted, active ledger.EpochID // loop only
+	moved           atomic.Bool    // since the last snapshot
+}
+
+func (w *epochWatch) note(c *core.Core) {
+	if adopted, active := c.Epoch().ID, c.Active(); adopted != w.adopted || active != w.active {
+		w.adopted, w.active = adopted, active
+		w.moved.Store(true)
+	}
+}
+
 func (n *Node) snapshot(t loop.Turn) {
+	defer n.epochs.moved.Store(false)
 	asked := n.asked.lately()
 	_, all := asked[status.AllBudgets]
 	n.last.Store(n.board.Status(n.facts(t), func(budget string) bool {
@@ -54,6 +72,7 @@ func (n *Node) Status() api.Status { return n.brief(status.AllBudgets) }
 
 // brief is Status with the cells and loans of one budget at least. "" asks for none.
 func (n *Node) brief(budget string) api.Status {
+	moved := n.epochs.moved.Load() // first, so that the snapshot is not older than this
 	last, lacking := n.last.Load(), false
 	if budget == status.AllBudgets {
 		n.asked.note(budget)
@@ -63,7 +82,7 @@ func (n *Node) brief(budget string) api.Status {
 		lacking = b.Cells == nil
 	}
 	switch age := time.Since(last.Time); {
-	case age >= time.Second || lacking:
+	case age >= time.Second || lacking || moved:
 		n.calls.Ask(n.snapshot)
 	case age >= statusEvery/2:
 		n.wanted.Store(true)
