@@ -17,7 +17,7 @@ type Job struct {
 	// machine stays on loopback; a public one takes every address of a machine of its own.
 	port   uint16
 	public bool
-	// purpose says what command does, once the nodes run.
+	// purpose says what the lines of command do, once the nodes run.
 	purpose, command string
 }
 
@@ -29,8 +29,8 @@ func Jobs() []Job {
 		perKey(),
 		proxy("fair", "one limit, shared fairly among tenants that a header names",
 			budget(", tenants: {fair: true}")+listener+"\n    tenant: {header: {{.header}}}", Limit, Header),
-		beside("nginx", "nginx decides, from quotas that the node assigns", quotaDoor, "subak.conf"),
-		beside("haproxy", "HAProxy decides, from quotas that the node assigns", quotaDoor, "subak.cfg"),
+		withQuotas("nginx", "nginx decides, from quotas that the node assigns", "subak.conf"),
+		withQuotas("haproxy", "HAProxy decides, from quotas that the node assigns", "subak.cfg"),
 		beside("caddy", "Caddy asks the node about each request", checkDoor, "subak.caddy"),
 		beside("traefik", "Traefik asks the node about each request", checkDoor, "traefik-subak.yaml"),
 		beside("envoy", "Envoy asks the node about each request", envoyDoor, "envoy-subak.yaml"),
@@ -75,6 +75,16 @@ func beside(name, about, door, output string) Job {
 		purpose: "Write the proxy's side. Its first lines say how to include it",
 		command: "subak snippet " + name + " -c " + SharedFile + " > " + output,
 	}
+}
+
+// withQuotas is a job for a proxy that loads a Lua module. Without a package, none is installed.
+func withQuotas(name, about, output string) Job {
+	job, module := beside(name, about, quotaDoor, output), "subak-"+name+".lua"
+	job.purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +
+		"The first lines of " + output + " say how to include it"
+	job.command = "subak snippet " + name + " --lua > " + module + "\n" +
+		"subak snippet " + name + " -c " + SharedFile + " --module " + module + " > " + output
+	return job
 }
 
 func findJob(name string) (Job, error) {

@@ -209,7 +209,7 @@ func (p *plan) steps() []Step {
 	}
 	return append(p.startSteps(),
 		Step{"Wait until it is ready", []string{"subak health --wait" + find}},
-		Step{p.job.purpose, []string{p.fill(p.job.command, "")}},
+		Step{p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
 		Step{"See what the cluster does", []string{"subak status" + find}})
 }
 

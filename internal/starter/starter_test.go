@@ -140,3 +140,20 @@ func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 		}
 	}
 }
+
+func TestTheStepsWriteTheLuaModuleThatTheSnippetLoads(t *testing.T) {
+	for _, proxy := range snippet.Proxies() {
+		start, err := New(Options{Answers: Answers{JobName: proxy}, Free: allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var all string
+		for _, step := range start.Steps {
+			all += strings.Join(step.Commands, "\n") + "\n"
+		}
+		module := "subak-" + proxy + ".lua"
+		if has := strings.Contains(all, "--lua > "+module) && strings.Contains(all, "--module "+module); has != (snippet.Module(proxy) != "") {
+			t.Errorf("%s: the steps are\n%s", proxy, all)
+		}
+	}
+}
