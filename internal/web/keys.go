@@ -75,7 +75,7 @@ func (s *Server) serveOverrides(w http.ResponseWriter, r *http.Request) {
 	var limit, after string
 	if name(w, r, "name", &limit) && name(w, r, "after", &after) {
 		page, err := s.cfg.Keys.List(limit, after)
-		answer(w, page, err, http.StatusInternalServerError)
+		answer(w, page, err, http.StatusServiceUnavailable)
 	}
 }
 

@@ -53,7 +53,7 @@ func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
 }
 
 func testRefusedKeysAreListed(t *testing.T, chromium context.Context) {
-	b, _ := stage(t, chromium, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
+	b, backend := stage(t, chromium, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
 	b.open()
 	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd"} {
 		b.reads("#keys-panel", want)
@@ -62,5 +62,12 @@ func testRefusedKeysAreListed(t *testing.T, chromium context.Context) {
 	b.size(360, 740, true)
 	b.fits()
 	b.shoot("keys-phone")
+	backend.set(func(s *scripted) {
+		s.edit = func(s *api.Status) {
+			s.Budgets, s.Keys = nil, &api.KeyCounter{Limits: []api.KeyLimitCount{{Name: "per-key"}}}
+		}
+	})
+	b.reads(".verdict", "One key limit")
+	b.wait(`document.querySelector('.plot-panel').hidden && !document.querySelector('#keys-panel').hidden`)
 	b.quiet()
 }

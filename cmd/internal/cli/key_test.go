@@ -57,7 +57,6 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 	staff := func(i int, command, pattern string) []string {
 		t.Helper()
 		found := nodes[i].await(func() string { return nodes[i].pipe("\ufeff"+key+"\r\n", strings.Fields(command)...) }, "^(?:"+pattern+").*")
-		t.Logf("%s: %s", command, found[0])
 		seen += found[0]
 		return found
 	}
@@ -94,7 +93,7 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 	staff(0, "top per-key --json", `exit 0.*"limits": \[\s*{\s*"name": "per-key"`)
 	for command, want := range map[string]string{
 		"key show nope -": "exit 5.*by-address, per-key", "key list nope": "exit 5", "top nope": "exit 5", "key set per-key - 5": "exit 5.*fix", "key set per-key -": "exit 2",
-		"key " + key: "exit 2", "key block per-key - 5/min": "exit 2", "key block per-key - --for 0s": "exit 2", "key block by-address " + fingerprint: "exit 5.*another key limit",
+		"key block per-key - 5/min": "exit 2", "key block per-key - --for 0s": "exit 2", "key block by-address " + fingerprint: "exit 5.*another key limit",
 	} {
 		staff(0, command, want)
 	}

@@ -59,7 +59,7 @@ type Node struct {
 	asked  int // summaries so far
 	askAt  int64
 
-	whole            bool
+	whole, heard     bool            // the latter: of any peer's summary
 	agree            map[string]bool // peers that had the same set, until this node is whole
 	began, learnedAt int64
 }
@@ -144,7 +144,7 @@ func (n *Node) Turn(now Time, peers []string, alone bool) {
 			n.pull = pull{}
 		}
 	}
-	if n.pull.peer == "" && len(peers) > 0 && (now.Steady >= n.askAt || !n.whole) {
+	if n.pull.peer == "" && len(peers) > 0 && (now.Steady >= n.askAt || !n.whole || !n.heard) {
 		n.asked, n.askAt = n.asked+1, now.Steady+askEvery
 		n.send(peers[(n.cfg.First+uint64(n.asked))%uint64(len(peers))], &packet{kind: kindAsk})
 	}
@@ -190,6 +190,9 @@ func (n *Node) merge(records []Record) {
 // compare asks for the next groups that differ, and then for another summary. That comes after
 // their records, and so paces the pull.
 func (n *Node) compare(from string, theirs *packet) {
+	if !n.heard { // a node that gave up before it met its peers has not seen what it lacks
+		n.heard, n.whole, n.began, n.learnedAt = true, false, n.now.Steady, n.now.Steady
+	}
 	ours := n.set.groupSums()
 	if ours == theirs.sums && !n.whole {
 		n.agree[from] = true

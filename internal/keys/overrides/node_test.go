@@ -311,6 +311,13 @@ func TestANodeWaitsOnlyBrieflyForPeersThatAreSilentOrStartingToo(t *testing.T) {
 	if took := w.until(quietMost+2*Tick, "it goes on alone", m.Whole); took < quietMost {
 		t.Errorf("it waited only %d ms", took)
 	}
+	w.write(w.nodes[1], block(7))
+	w.run(pushFor + Tick)
+	m.side, w.delay = 0, 100
+	w.until(1000, "it sees that it lacks something", func() bool { return !m.Whole() })
+	if w.until(1000, "it is whole again", m.Whole); !m.blocks(7) {
+		t.Error("it is whole without the block")
+	}
 }
 
 func FuzzAnyPacketLeavesOnlyValidRecords(f *testing.F) {

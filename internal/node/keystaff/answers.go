@@ -283,6 +283,9 @@ func (d *Desk) List(name, after string) (api.Overrides, error) {
 		}
 	}
 	limits, page := d.deps.Limits(), api.Overrides{Overrides: []api.Override{}, Most: overrides.Most}
+	if limits != nil && !d.Ready() { // a part would pass for the whole list
+		return page, errStarting
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var last uint64

@@ -129,6 +129,7 @@ function render() {
   keys.show(s);
   members.show(s.members ?? [], s.term_ms || 3000);
   const b = current();
+  for (const panel of document.querySelectorAll('.plot-panel, .flow-panel, .heat-panel')) panel.hidden = !s.summary.budgets;
   notices.show(s, b);
   node.show(s, b);
   steering.show(s);

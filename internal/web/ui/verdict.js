@@ -8,7 +8,11 @@ import { grouped, name, names, perPeriod, rate } from './format.js';
 const some = ({ count, names: first }, most) => names(first.slice(0, most)) + (count > most ? ` and ${count - most} more` : '');
 
 // The node's sum does not depend on the ages of its data, so one excess is enough.
-function judgeBudgets({ budgets, summary, epoch }) {
+function judgeBudgets({ budgets, summary, epoch, keys }) {
+  const limits = (keys?.limits ?? []).map((l) => l.name);
+  if (!summary.budgets && limits.length) {
+    return { key: 'budget', level: 'ok', title: limits.length === 1 ? 'One key limit' : `${limits.length} key limits`, detail: names(limits) };
+  }
   if (!summary.budgets) return { key: 'budget', level: 'idle', title: 'No budget', detail: 'nothing is configured' };
   if (summary.over.count) {
     const first = budgets.find((b) => (b.title ?? b.name) === summary.over.names[0]);
