@@ -165,8 +165,8 @@ func (d *Desk) with(f func()) {
 	d.progress = make(chan struct{})
 }
 
-// await waits for a condition, which is called under the lock, and reports whether it holds.
-func (d *Desk) await(ctx context.Context, most time.Duration, holds func() bool) bool {
+// await waits for a condition, which is called under the lock.
+func (d *Desk) await(ctx context.Context, most time.Duration, holds func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	for {
@@ -174,7 +174,7 @@ func (d *Desk) await(ctx context.Context, most time.Duration, holds func() bool)
 		ok, progress := holds(), d.progress
 		d.mu.Unlock()
 		if ok || ctx.Err() != nil {
-			return ok
+			return
 		}
 		select {
 		case <-progress:
