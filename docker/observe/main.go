@@ -134,7 +134,9 @@ func (p prometheus) check(panels, alerts []query, noticed, silent []string) (pro
 		ask(q.where, q.expr, func(int) bool { return true }, "")
 	}
 	for _, name := range metrics(slices.Concat(panels, alerts)) {
-		ask("metric "+name, "last_over_time("+name+"[10m])", some, "no node exports it")
+		if !strings.HasPrefix(name, "budget_key_") { // this cluster has no key limits; testbed/recovery checks these
+			ask("metric "+name, "last_over_time("+name+"[10m])", some, "no node exports it")
+		}
 	}
 	for _, name := range noticed {
 		ask("alert "+name, fmt.Sprintf(`last_over_time(ALERTS{alertname=%q}[1h])`, name), some, "never became pending, though it had cause to")

@@ -39,6 +39,8 @@ type Fleet struct {
 	// Config is the file of the nodes that start from now on. It overrides a file with the
 	// cluster's name, a gossip key and the profile lan.
 	Config string
+	// Key is the gossip key of that file.
+	Key string
 	// Patience bounds each wait.
 	Patience time.Duration
 
@@ -63,8 +65,8 @@ func Rig(t testing.TB) *rig.Rig {
 
 // New returns a fleet without nodes. If the test fails, the end of each node's log is shown.
 func New(t testing.TB, config string) *Fleet {
-	f := &Fleet{Config: config, Patience: time.Minute, t: t, rig: Rig(t)}
-	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", rig.NewKey()))
+	f := &Fleet{Config: config, Key: rig.NewKey(), Patience: time.Minute, t: t, rig: Rig(t)}
+	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", f.Key))
 	f.nowhere = f.FreeAddress()
 	t.Cleanup(func() {
 		for _, n := range f.all() {

@@ -3,7 +3,7 @@
 package upgrade
 
 import (
-	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -14,41 +14,58 @@ import (
 func TestUpgradeThenKeyLimitsAndBack(t *testing.T) { since(t, v020, addsKeyLimits) }
 
 func addsKeyLimits(t *testing.T, old release) {
-	const limits = "[{name: per-key, per: {header: X-Api-Key}, limit: 100/min}]"
-	f := newFleet(t, listed)
-	start := func(binary string, names ...string) []*fleet.Node {
-		return f.Start(fleet.Options{Disk: true, Binary: binary}, names...)
+	const limits = "key_limits: [{name: api, per: {header: X-Key}, limit: 10/hour}]"
+	f := fleet.New(t, listed+"gossip: {tick: 100ms, term: 1s}\nbudgets: [{name: origin, limit: 3000/s}]"+fleet.Door)
+	change := func(file string) error {
+		_, err := f.Node("ams").Admin.Change(t.Context(), api.ChangeRequest{File: file, Revert: true})
+		return err
 	}
-	change := func(list string) (api.Change, error) {
-		return f.Running()[0].Admin.Change(t.Context(), api.ChangeRequest{File: "key_limits: " + list, Revert: true})
+	replace := func(binary string, nodes ...*fleet.Node) {
+		for _, n := range nodes {
+			n.Stop(patience)
+			n.Start(fleet.Options{Disk: true, Binary: binary})
+			f.AwaitShared(f.Running()...)
+		}
 	}
-	apply := func(list string) {
-		var c api.Change
-		f.Await("the change is taken", func() (ok bool) {
-			var err error
-			c, err = change(list)
-			return err == nil
-		})
+	expect := func(when string, want int) {
+		admitted := 0
+		for i := range 30 {
+			if f.Running()[i%nodes].Check(http.Header{"X-Key": {"k"}})/100 == 2 {
+				admitted++
+			}
+		}
+		if admitted != want {
+			t.Errorf("%s, a key gets %d of 30, want %d", when, admitted, want)
+		}
+	}
+	awaitLimits := func(want bool) {
 		for _, n := range f.Running() {
-			f.Await("it is in force at "+n.Name, func() bool {
-				p, err := n.Admin.Progress(t.Context(), c.Epoch)
-				return err == nil && p.State == api.ChangeInForce
+			f.Await(n.Name+" has the change", func() bool {
+				s := n.Status()
+				return s.Epoch.Active && want == (s.Keys != nil && len(s.Keys.Limits) > 0)
 			})
 		}
 	}
 
-	nodes := f.Start(fleet.Options{Disk: true, Binary: present, Flags: first}, "ams", "fra")
-	released := f.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first}, "sin")
-	f.AwaitShared(f.Running()...)
-	if _, err := change(limits); !strings.Contains(fmt.Sprint(err), "key_limits are unknown to the version that runs on sin") {
+	all := f.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first}, "ams", "fra", "sin")
+	f.AwaitShared(all...)
+	replace(present, all[:2]...)
+	if err := change(limits); err == nil || !strings.Contains(err.Error(), "key_limits are unknown to the version that runs on sin") {
 		t.Fatalf("beside a released node: %v", err)
 	}
+	replace(present, all[2])
+	f.Await("the change is taken", func() bool { return change(limits) == nil })
+	awaitLimits(true)
+	expect("with the limit", 10)
 
-	f.Stop(patience, released...)
-	nodes = append(nodes, start(present, "sin")...)
-	f.AwaitShared(nodes...)
-	apply(limits)
-	apply("[]")
-	f.Stop(patience, nodes...)
-	f.AwaitShared(start(old.binary, "ams", "fra", "sin")...)
+	// The counters outlast the limits, so the first released node meets some that still run.
+	f.Await("the change back is taken", func() bool { return change("key_limits: []") == nil })
+	awaitLimits(false)
+	replace(old.binary, all...)
+	expect("after the rollback", 30)
+	for _, n := range all {
+		if log := n.Log(); strings.Contains(log, "another cluster") || strings.Contains(log, "dropped an incoming packet") {
+			t.Errorf("%s got packets that it cannot read:\n%s", n.Name, log)
+		}
+	}
 }

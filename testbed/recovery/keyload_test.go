@@ -1,0 +1,192 @@
+//go:build recovery
+
+package recovery
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+var fullSize = flag.Bool("full", false, "try 100,000 keys, and ten nodes in every test of key limits that has three")
+
+const hourly = 20
+
+// keyLimits has a limit for each path.
+const keyLimits = `
+key_limits:
+  - {name: api, match: {path: /api}, per: {header: X-Key}, limit: 100/min}
+  - {name: login, match: {path: /login}, per: {header: X-Key}, limit: 5/min}
+  - {name: strict-login, match: {path: /strict-login}, per: {header: X-Key}, limit: 5/min, strict: true}
+  - {name: hour, match: {path: /hour}, per: {header: X-Key}, limit: 20/hour}
+  - {name: strict-hour, match: {path: /strict-hour}, per: {header: X-Key}, limit: 20/hour, strict: true}
+`
+
+// keyShape is a kind of cluster.
+type keyShape struct {
+	nodes       int
+	auto, disks bool
+}
+
+func (s keyShape) String() string {
+	return fmt.Sprintf("%d %s nodes %s disks", s.nodes, map[bool]string{true: "auto", false: "listed"}[s.auto], map[bool]string{true: "with", false: "without"}[s.disks])
+}
+
+// eachShape runs a test on these clusters in parallel. At the full size they also run with ten nodes.
+func eachShape(t *testing.T, test func(*testing.T, *keyFleet), shapes ...keyShape) {
+	t.Parallel()
+	seen := map[keyShape]bool{}
+	for _, s := range shapes {
+		if seen[s] = true; *fullSize {
+			seen[keyShape{10, s.auto, s.disks}] = true
+		}
+	}
+	for s := range seen {
+		t.Run(s.String(), func(t *testing.T) {
+			t.Parallel()
+			test(t, newKeyFleet(t, s, keyLimits))
+		})
+	}
+}
+
+// keyFleet is a cluster behind nginx, which sends to its nodes in turn and knows nothing of readiness.
+type keyFleet struct {
+	*fleet.Fleet
+	keyShape
+	t       *testing.T
+	members []*fleet.Node
+	spares  []*fleet.Node // replace the members of an automatic roster
+	frame   string        // the file without its limits
+	nginx   string
+	client  *http.Client
+}
+
+func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(backend.Close)
+	f := &keyFleet{Fleet: fleet.New(t, ""), keyShape: s, t: t, client: &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+	t.Cleanup(f.client.CloseIdleConnections)
+	var listed []string
+	for i := range s.nodes {
+		f.members, listed = append(f.members, f.Node(fmt.Sprint("n", i))), append(listed, fmt.Sprintf("{name: n%d}", i))
+	}
+	roster := "nodes: [" + strings.Join(listed, ", ") + "]"
+	if s.auto {
+		roster = "nodes: auto"
+		for i := range s.nodes {
+			f.spares = append(f.spares, f.Node(fmt.Sprint("s", i)))
+		}
+	}
+	f.frame = fmt.Sprintf("%s\nlisteners: [{name: door, listen: \"$DOOR\", backends: [{url: %q}]}]\n", roster, backend.URL)
+	f.Config, f.Patience = f.frame+limits, 2*time.Minute
+	for _, n := range f.members {
+		first := []string{"--bootstrap"}
+		if s.auto {
+			first = append(first, "--founder", "n0")
+		}
+		n.Start(fleet.Options{Disk: s.disks, Flags: first})
+	}
+	f.awaitCounting(f.members...)
+	f.nginx = nginxBefore(t, f.Fleet, append(f.spares, f.members...))
+	return f
+}
+
+// awaitCounting waits until the nodes are ready, and are all the members.
+func (f *keyFleet) awaitCounting(nodes ...*fleet.Node) {
+	f.t.Helper()
+	for _, n := range nodes {
+		f.Await(n.Name+" counts with all the others", func() bool {
+			s, err := n.Admin.Status(f.t.Context())
+			k := s.Keys
+			return err == nil && s.Ready && k != nil && k.State == "serving" && k.Live == len(nodes) && k.Members == len(nodes) && k.StrictServes
+		})
+	}
+}
+
+func (f *keyFleet) ask(url, key string) int {
+	return fleet.Ask(f.client, url, http.Header{"X-Key": {key}})
+}
+
+// codes counts answers by their status.
+type codes map[int]int
+
+// burst sends requests from several clients at once. key names that of each request.
+func (f *keyFleet) burst(url string, requests, clients int, key func(i int) string) codes {
+	var next atomic.Int64
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	seen := codes{}
+	for range clients {
+		running.Go(func() {
+			for i := int(next.Add(1)) - 1; i < requests; i = int(next.Add(1)) - 1 {
+				code := f.ask(url, key(i))
+				mu.Lock()
+				seen[code]++
+				mu.Unlock()
+			}
+		})
+	}
+	running.Wait()
+	return seen
+}
+
+func only(key string) func(int) string { return func(int) string { return key } }
+
+// inTurn goes round so many keys.
+func inTurn(prefix string, keys int) func(int) string {
+	return func(i int) string { return fmt.Sprint(prefix, i%keys) }
+}
+
+// expect checks that from least to most requests were admitted, and that the others got 429.
+func (f *keyFleet) expect(what string, seen codes, least, most int) {
+	f.t.Helper()
+	f.t.Logf("%s: %v", what, seen)
+	for code := range seen {
+		if code != http.StatusOK && code != http.StatusTooManyRequests {
+			f.t.Errorf("%s: %d answers of %d", what, seen[code], code)
+		}
+	}
+	if n := seen[http.StatusOK]; n < least || n > most {
+		f.t.Errorf("%s: %d were admitted, want %d to %d", what, n, least, most)
+	}
+}
+
+// trickle sends a request at every gap, up to most, until the function that it returns is called.
+func (f *keyFleet) trickle(path string, gap time.Duration, most int, key func(int) string) (end func() codes) {
+	ctx, stop := context.WithCancel(f.t.Context())
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	seen := codes{}
+	running.Go(func() {
+		for i := 0; i < most && rig.Sleep(ctx, gap) == nil; i++ {
+			running.Go(func() {
+				code := f.ask(f.nginx+path, key(i))
+				mu.Lock()
+				defer mu.Unlock()
+				if seen[code]++; code != http.StatusOK && code != http.StatusTooManyRequests && seen[code] < 4 {
+					f.t.Logf("%s: %s answers %d", time.Now().Format("15:04:05.000"), path, code)
+				}
+			})
+		}
+	})
+	end = func() codes { stop(); running.Wait(); return seen }
+	f.t.Cleanup(func() { end() })
+	return end
+}
+
+func (c codes) total() (n int) {
+	for _, count := range c {
+		n += count
+	}
+	return n
+}

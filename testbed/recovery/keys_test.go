@@ -1,0 +1,198 @@
+//go:build recovery
+
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+func TestKeyLimitsHoldOverAllNodes(t *testing.T) {
+	eachShape(t, func(_ *testing.T, f *keyFleet) {
+		f.expect("a greedy key at all nodes", f.burst(f.nginx+"/api", 400, 16, only("all")), 98, 100)
+		for i, n := range f.members[:3] { // whether or not it is the key's home
+			f.expect("a greedy key at one node", f.burst("http://"+n.Door+"/api", 200, 16, only(fmt.Sprint("one", i))), 98, 100)
+		}
+		f.expect("60 parallel logins", f.burst(f.nginx+"/login", 60, 60, only("guesser")), 5, 5)
+		f.expect("60 parallel strict logins", f.burst(f.nginx+"/strict-login", 60, 60, only("guesser")), 5, 5)
+		f.expect("a new key", f.burst(f.nginx+"/api", 20, 20, only("new")), 20, 20)
+		f.expect("100 users with 5 logins each", f.burst(f.nginx+"/login", 500, 16, inTurn("user", 100)), 500, 500)
+		keys := 1000
+		if *fullSize && !f.auto {
+			keys = 100_000
+		}
+		f.expect("many keys below their limit", f.burst(f.nginx+"/api", 2*keys, 32, inTurn("k", keys)), 2*keys, 2*keys)
+	}, keyShape{3, false, true}, keyShape{10, false, false}, keyShape{3, true, false})
+}
+
+func TestKeyLimitsOutlastACrash(t *testing.T) {
+	const keys = 30
+	eachShape(t, func(_ *testing.T, f *keyFleet) {
+		ends := map[string]func() codes{}
+		for _, path := range []string{"/hour", "/strict-hour"} {
+			f.expect("spending "+path, f.burst(f.nginx+path, keys*(hourly+1), 8, inTurn("spent", keys)), keys*hourly, keys*hourly)
+			ends[path] = f.trickle(path, 20*time.Millisecond, 1<<20, inTurn("spent", keys))
+		}
+		modest := f.trickle("/api", 10*time.Millisecond, 200*50, inTurn("modest", 200))
+		_ = rig.Sleep(f.t.Context(), 2*time.Second)
+		victim := f.members[1]
+		victim.Kill()
+		_ = rig.Sleep(f.t.Context(), 5*time.Second) // its keys move after 1.2 s
+		seen := modest()
+		f.expect("keys below their limit", seen, seen.total(), seen.total())
+		for path, end := range ends {
+			f.expect("spent keys of "+path, end(), 0, 0)
+		}
+
+		victim.Start(fleet.Options{Disk: f.disks})
+		f.awaitCounting(f.members...)
+		for path := range ends {
+			f.expect("spent keys of "+path+" once it is back", f.burst(f.nginx+path, 3*keys, 8, inTurn("spent", keys)), 0, 0)
+		}
+	}, keyShape{3, false, true}, keyShape{3, true, false})
+}
+
+// deploy restarts each member, or starts its successor and then stops it.
+func (f *keyFleet) deploy() {
+	for i, old := range slices.Clone(f.members) {
+		if f.auto {
+			f.members[i] = f.spares[i].Start(fleet.Options{Disk: f.disks})
+			f.AwaitReady(f.members[i])
+		}
+		if code := old.Stop(time.Minute); code != 0 {
+			f.t.Errorf("%s exits with %d", old.Name, code)
+		}
+		if !f.auto {
+			f.AwaitReady(old.Start(fleet.Options{Disk: f.disks}))
+		}
+	}
+	f.awaitCounting(f.members...)
+}
+
+// reload gives the members a new file.
+func (f *keyFleet) reload(config string) {
+	f.Config = config
+	for _, n := range f.members {
+		before := n.Status().Reload.Succeeded
+		n.Configure(config)
+		if err := n.Process().Signal(syscall.SIGHUP); err != nil {
+			f.t.Fatal(err)
+		}
+		f.Await(n.Name+" has reloaded", func() bool { return n.Status().Reload.Succeeded > before })
+	}
+}
+
+// rotate replaces the gossip key, so that new nodes would derive another secret.
+func (f *keyFleet) rotate() {
+	key, config := rig.NewKey(), f.Config
+	f.reload(config + fmt.Sprintf("gossip: {keys: [%q, %q]}\n", key, f.Key))
+	for _, n := range f.members {
+		f.Await(n.Name+" sees the new key at all nodes", func() bool { return strings.Contains(n.MustRun("members"), ": the same at all nodes") })
+	}
+	f.reload(config + fmt.Sprintf("gossip: {keys: [%q]}\n", key))
+}
+
+func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
+	const keys, before = 40, 5
+	eachShape(t, func(t *testing.T, f *keyFleet) {
+		paths, ends, used := []string{"/hour", "/strict-hour"}, map[string]func() codes{}, map[string]int{}
+		for _, path := range paths {
+			f.expect("before the deploy, "+path, f.burst(f.nginx+path, keys*before, 8, inTurn("k", keys)), keys*before, keys*before)
+			ends[path] = f.trickle(path, time.Duration(f.nodes)*20*time.Millisecond, keys*(hourly-2*before), inTurn("k", keys))
+		}
+		f.rotate()
+		f.deploy()
+		for _, path := range paths {
+			seen := ends[path]()
+			f.expect("during the deploy, "+path, seen, seen.total(), seen.total())
+			used[path] = keys*before + seen[http.StatusOK]
+		}
+		if f.disks {
+			f.Stop(time.Minute, f.members...)
+			for _, n := range f.members {
+				n.Launch(fleet.Options{Disk: true})
+			}
+			f.awaitCounting(f.members...)
+		}
+		for _, path := range paths {
+			rest := keys*hourly - used[path]
+			f.expect("the rest of "+path, f.burst(f.nginx+path, keys*hourly, 8, inTurn("k", keys)), rest, rest)
+		}
+		for _, n := range f.Running() {
+			if log := n.Log(); strings.Contains(log, "kind=key") || strings.Contains(log, "not confirmed all counts") {
+				t.Errorf("%s has complained:\n%s", n.Name, log)
+			}
+		}
+	}, keyShape{3, false, true}, keyShape{3, false, false}, keyShape{3, true, false})
+}
+
+func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
+	t.Parallel()
+	const budget = "budgets: [{name: origin, limit: 1000/s}]\n"
+	f := &keyFleet{Fleet: fleet.New(t, ""), t: t, client: &http.Client{Timeout: 20 * time.Second}}
+	f.frame = "nodes: [{name: a}, {name: b}, {name: c}]\n" + budget + fleet.Door
+	f.Config = f.frame
+	f.members = f.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "a", "b", "c")
+	f.AwaitShared(f.members...)
+	a, canary := f.members[0], f.members[1]
+	idle := func() bool {
+		return !slices.ContainsFunc(f.members, func(n *fleet.Node) bool {
+			_, series := n.Metric("budget_key_packets_total")
+			_, stacks := n.Get("/debug/pprof/goroutine?debug=1")
+			return series || n.Status().Keys != nil || strings.Contains(stacks, "keylimits")
+		})
+	}
+	if !idle() {
+		t.Fatal("something runs for key limits before there are any")
+	}
+	limits := func(n int) string {
+		return fmt.Sprintf("key_limits: [{name: hour, per: {header: X-Key}, limit: %d/hour, strict: true}]\n", n)
+	}
+	check := func(n *fleet.Node) codes { return f.burst("http://"+n.Door+"/check", 30, 4, only("k")) }
+
+	a.MustRun("apply", "-f", f.File(limits(10)), "--canary", canary.Name, "--trial", "2m")
+	f.Await("the canary has the limit", func() bool { k := canary.Status().Keys; return k != nil && len(k.Limits) > 0 })
+	f.expect("at the canary", check(canary), 10, 10)
+	f.expect("beside the canary", check(a), 30, 30)
+	a.MustRun("change", "promote")
+	for _, n := range f.members {
+		f.Await(n.Name+" has the limit", func() bool { k := n.Status().Keys; return k != nil && len(k.Limits) > 0 })
+		f.expect("after the trial, at "+n.Name, check(n), 0, 0)
+	}
+
+	f.reload(f.frame + limits(25) + "node: {key_table: 50000}\n")
+	for _, n := range f.members {
+		f.Await(n.Name+" has the new limit and table", func() bool {
+			k := n.Status().Keys
+			return k.Limits[0].Default == "25/hour" && k.Most == 50000
+		})
+	}
+	f.expect("with a higher limit", check(a), 15, 15)
+	if status := a.MustRun("status"); !regexp.MustCompile(`(?s)serving, 3 of 3 nodes.* of 50000 counts.*hour +25/hour, strict +15 +45`).MatchString(status) {
+		t.Errorf("the status is:\n%s", status)
+	}
+	alerts, err := os.ReadFile("../../docker/prometheus/alerts.yml")
+	for _, name := range regexp.MustCompile(`budget_key_\w+`).FindAllString(string(alerts), -1) {
+		if _, found := a.Metric(name); !found {
+			err = errors.Join(err, fmt.Errorf("an alert uses %s, which no node exports", name))
+		}
+	}
+	if err != nil {
+		t.Error(err)
+	}
+
+	f.reload(f.frame)
+	f.Await("nothing runs for key limits", idle)
+	f.expect("without limits", check(a), 30, 30)
+}
