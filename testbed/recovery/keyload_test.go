@@ -114,7 +114,11 @@ func (f *keyFleet) awaitCounting(nodes ...*fleet.Node) {
 }
 
 func (f *keyFleet) ask(url, key string) int {
-	return fleet.Ask(f.client, url, http.Header{"X-Key": {key}})
+	code := fleet.Ask(f.client, url, http.Header{"X-Key": {key}})
+	if code == http.StatusForbidden && strings.HasSuffix(url, "/check") { // a refusal, as forward-auth says it
+		return http.StatusTooManyRequests
+	}
+	return code
 }
 
 // codes counts answers by their status.
