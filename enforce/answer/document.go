@@ -100,7 +100,7 @@ func keySentence(b *enforce.Binding) string {
 	case cause.TooLargeForKey:
 		return "this request costs more than this client may use at once of its %l in key limit %k"
 	case cause.NoMajority:
-		return "key limit %k is strict, and this node got no answer from a majority of the nodes"
+		return "key limit %k cannot be counted now: this node is starting, or got no answer from a majority of the nodes"
 	case cause.TableFull:
 		return "key limit %k is strict, and has no room for a new key"
 	case cause.BadKey:

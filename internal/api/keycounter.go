@@ -40,3 +40,11 @@ type KeyLimitCount struct {
 	// Requests are by result: admitted, refused, blocked, no-majority, table-full or shadowed.
 	Requests map[string]int64 `json:"requests"`
 }
+
+// NotAdmitted returns the requests that the limit refused, or would have but for shadow mode.
+func (c *KeyLimitCount) NotAdmitted() (n int64) {
+	for _, requests := range c.Requests {
+		n += requests
+	}
+	return n - c.Requests["admitted"]
+}

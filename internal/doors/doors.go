@@ -46,8 +46,8 @@ type Deps struct {
 	Limit   func(budget string) allocator.Rate
 	// Keys has the key limits in force. It may be nil.
 	Keys *keys.Service
-	// HasEpoch reports whether the node knows its cluster. It may be nil.
-	HasEpoch func() bool
+	// CountsKeys reports whether the node knows its key limits, and can count them. It may be nil.
+	CountsKeys func() bool
 	// Ready answers the health checks of Envoys.
 	Ready func() (ok bool, reason string)
 	// OnCut is told of a usage report that was not believed.

@@ -17,7 +17,7 @@ const (
 	warmPoll = 10 * time.Millisecond
 )
 
-// warmed returns run, delayed until the node has a share or warmMax is over.
+// warmed returns run, delayed until the node has a share and counts its keys, or warmMax is over.
 func (ds *Doors) warmed(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var waited time.Duration
@@ -33,12 +33,9 @@ func (ds *Doors) warmed(run func(context.Context) error) func(context.Context) e
 	}
 }
 
-// isWarm asks only for the epoch if the node has key limits alone.
 func (ds *Doors) isWarm() bool {
-	if budgets := ds.deps.Budgets(); len(budgets) > 0 || ds.deps.HasEpoch == nil {
-		return hasShare(ds.deps.Now(), budgets)
-	}
-	return ds.deps.HasEpoch()
+	budgets := ds.deps.Budgets()
+	return (len(budgets) == 0 || hasShare(ds.deps.Now(), budgets)) && (ds.deps.CountsKeys == nil || ds.deps.CountsKeys())
 }
 
 func hasShare(now int64, budgets gate.Budgets) bool {

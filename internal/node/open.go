@@ -53,7 +53,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.keys = n.newKeys(secrets)
 	n.doors = doors.New(cfg, doors.Deps{
-		Keys: n.keys.Service(), HasEpoch: func() bool { return n.keys.Members() != nil },
+		Keys: n.keys.Service(), CountsKeys: n.keys.Counts,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.force.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },

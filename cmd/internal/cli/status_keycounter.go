@@ -19,13 +19,7 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 	p.line("  table: %d of %d counts%s, in %.1f MB", c.Counts, c.Most, strict, float64(c.Bytes)/1e6)
 	var rows [][]string
 	for _, l := range c.Limits {
-		var refused int64
-		for result, n := range l.Requests {
-			if result != "admitted" {
-				refused += n
-			}
-		}
-		each, refusals := l.Default, fmt.Sprint(refused)
+		each, refusals := l.Default, fmt.Sprint(l.NotAdmitted())
 		if l.Strict {
 			each += ", strict"
 		}

@@ -148,6 +148,19 @@ func (k *Keys) Follow(s Setting) {
 	}
 }
 
+// Counts reports whether the node knows its cluster, and can count for the limits that it has.
+func (k *Keys) Counts() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.countsLocked()
+}
+
+// countsLocked trusts a proposal only at a node that has served without limits. The cluster then
+// has no counts yet. At one that starts, a spent key would pass as a new one.
+func (k *Keys) countsLocked() bool {
+	return k.setting.Members != nil && (len(k.setting.Limits) == 0 || k.secret.settled() || k.served)
+}
+
 // publishLocked gives the doors the limits.
 func (k *Keys) publishLocked() {
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
@@ -156,7 +169,7 @@ func (k *Keys) publishLocked() {
 	case len(k.setting.Limits) == 0:
 		k.service.Set(nil)
 		return
-	case r == nil || k.setting.Members == nil: // a counter without members refuses
+	case r == nil || !k.countsLocked(): // a counter without members refuses
 		s.Counter = keys.NewCounter(keys.Config{Name: k.deps.Name, Now: k.deps.Now})
 	default:
 		s.Counter = r.counter

@@ -186,3 +186,17 @@ func TestPacketsThatMakeNoSenseChangeNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeThatStartsCountsNothingUnderItsOwnProposal(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, _, c := w.startAll()
+		a.ask("k", perHour)
+		c.stop()
+		c = w.start(Deps{Name: "c"})
+		if c.ask("k", 1) > 0 || c.Counts() {
+			t.Error("a spent key passes at a node that has not heard the secret")
+		}
+		w.awaitReady(c)
+		c.expect("once it has", "other", perHour)
+	})
+}

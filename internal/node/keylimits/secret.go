@@ -127,11 +127,11 @@ func (k *Keys) settleLocked(r *run) {
 
 func (k *Keys) adoptLocked(r *run, s secret) {
 	before := k.secret
-	if k.secret, r.noteAt = s, 0; s.Value != before.Value {
+	if k.secret, r.noteAt = s, 0; s.Value != before.Value || !before.settled() {
 		k.publishLocked()
-		if before.settled() {
-			k.deps.Log.Warn("key limits: this node has met nodes that began earlier, and goes on with their counts; what it counted without them is forgotten")
-		}
+	}
+	if s.Value != before.Value && before.settled() {
+		k.deps.Log.Warn("key limits: this node has met nodes that began earlier, and goes on with their counts; what it counted without them is forgotten")
 	}
 	select {
 	case r.newSecret <- struct{}{}:
