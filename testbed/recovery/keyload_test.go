@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -96,6 +97,13 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 		}
 		n.Start(fleet.Options{Disk: s.disks, Flags: first})
 	}
+	t.Cleanup(func() {
+		for _, n := range f.Running() {
+			if t.Failed() {
+				t.Logf("%s: %s", n.Name, regexp.MustCompile(`(?m)^budget_(key|node_loop_stalls).* [1-9].*`).FindAllString(string(n.Metrics()), -1))
+			}
+		}
+	})
 	f.awaitCounting(f.members...)
 	f.nginx = nginxBefore(t, f.Fleet, append(f.spares, f.members...))
 	return f
