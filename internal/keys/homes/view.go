@@ -124,4 +124,4 @@ func (c *cluster) calm() bool { return c.now-c.changedAt > calmAfter && c.presen
 func (c *cluster) minority() bool { return 2*c.counted < c.expected }
 
 // far reports whether a request should not wait for a peer.
-func (c *cluster) far(p *peer) bool { return p != nil && p.link.Distance() > int64(c.Wait) }
+func (c *cluster) far(p *peer) bool { return p != nil && p.link.Farther(int64(c.Wait)) }

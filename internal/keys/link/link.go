@@ -36,6 +36,9 @@ const (
 	fresh = int64(3 * time.Second)
 	// The shortest round trip is remembered for one or two of these spans.
 	rttSpan = int64(10 * time.Second)
+	// A link is measured for this long before its peer can be far. A node that starts is busy, and
+	// its first round trips are slow.
+	farAfter = int64(3 * time.Second)
 )
 
 // Link is the exchange with one peer.
@@ -56,6 +59,7 @@ type Link struct {
 	rtt            int64 // smoothed
 	least          [2]int64
 	leastSince     int64
+	measured       bool // for farAfter
 }
 
 type packet struct {
@@ -211,6 +215,7 @@ func (l *Link) measure(now, rtt int64) {
 	if l.rtt == 0 {
 		l.rtt, l.least, l.leastSince = rtt, [2]int64{rtt, rtt}, now
 	}
+	l.measured = l.measured || now-l.leastSince > farAfter
 	if now-l.leastSince > rttSpan {
 		l.least, l.leastSince = [2]int64{rtt, l.least[0]}, now
 	}
@@ -223,6 +228,9 @@ func (l *Link) RTT() int64 { return l.rtt }
 
 // Distance returns the shortest round trip lately. A busy machine does not change it.
 func (l *Link) Distance() int64 { return min(l.least[0], l.least[1]) }
+
+// Farther reports whether the distance is known to be above a bound.
+func (l *Link) Farther(than int64) bool { return l.measured && l.Distance() > than }
 
 // Live reports whether packets have passed in both directions, if they are sent well within every
 // span of silence.
