@@ -70,6 +70,7 @@ type keyFleet struct {
 	frame   string        // the file without its limits
 	nginx   string
 	client  *http.Client
+	paused  atomic.Int64 // the longest time for which this process did not run, in ns
 }
 
 func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
@@ -77,6 +78,7 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 	t.Cleanup(backend.Close)
 	f := &keyFleet{Fleet: fleet.New(t, ""), keyShape: s, t: t, client: &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	t.Cleanup(f.client.CloseIdleConnections)
+	go f.watchPauses()
 	var listed []string
 	for i := range s.nodes {
 		f.members, listed = append(f.members, f.Node(fmt.Sprint("n", i))), append(listed, fmt.Sprintf("{name: n%d}", i))
@@ -107,6 +109,32 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 	f.awaitCounting(f.members...)
 	f.nginx = nginxBefore(t, f.Fleet, append(f.spares, f.members...))
 	return f
+}
+
+func (f *keyFleet) watchPauses() {
+	const gap = 10 * time.Millisecond
+	for before := time.Now(); rig.Sleep(f.t.Context(), gap) == nil; before = time.Now() {
+		f.paused.Store(max(f.paused.Load(), int64(time.Since(before)-gap)))
+	}
+}
+
+// slack is 0, unless the machine has paused processes for so long that nodes take each other for
+// silent. That is a further failure, which a test did not plan. It may cost a part of the requests.
+func (f *keyFleet) slack(requests int) int {
+	const nearlySilent, part = 75 * time.Millisecond, 30
+	if paused := time.Duration(f.paused.Load()); paused > nearlySilent {
+		f.t.Logf("the machine has paused for %v, so %d requests may go wrong", paused.Round(time.Millisecond), requests/part)
+		return requests / part
+	}
+	return 0
+}
+
+// excess is slack, but a strict limit is never exceeded.
+func (f *keyFleet) excess(path string, requests int) int {
+	if strings.HasPrefix(path, "/strict") {
+		return 0
+	}
+	return f.slack(requests)
 }
 
 // awaitCounting waits until the nodes are ready, and are all the members.

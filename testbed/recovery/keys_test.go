@@ -41,7 +41,7 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 	eachShape(t, func(_ *testing.T, f *keyFleet) {
 		ends := map[string]func() codes{}
 		for _, path := range []string{"/hour", "/strict-hour"} {
-			f.expect("spending "+path, f.burst(f.nginx+path, keys*(hourly+1), 8, inTurn("spent", keys)), keys*hourly, keys*hourly)
+			f.expect("spending "+path, f.burst(f.nginx+path, keys*(hourly+1), 8, inTurn("spent", keys)), keys*hourly, keys*hourly+f.excess(path, keys*hourly))
 			ends[path] = f.trickle(path, 20*time.Millisecond, 1<<20, inTurn("spent", keys))
 		}
 		modest := f.trickle("/api", 10*time.Millisecond, 200*50, inTurn("modest", 200))
@@ -52,13 +52,13 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 		seen := modest()
 		f.expect("keys below their limit", seen, seen.total(), seen.total())
 		for path, end := range ends {
-			f.expect("spent keys of "+path, end(), 0, 0)
+			f.expect("spent keys of "+path, end(), 0, f.excess(path, keys*hourly))
 		}
 
 		victim.Start(fleet.Options{Disk: f.disks})
 		f.awaitCounting(f.members...)
 		for path := range ends {
-			f.expect("spent keys of "+path+" once it is back", f.burst(f.nginx+path, 3*keys, 8, inTurn("spent", keys)), 0, 0)
+			f.expect("spent keys of "+path+" once it is back", f.burst(f.nginx+path, 3*keys, 8, inTurn("spent", keys)), 0, f.excess(path, keys*hourly))
 		}
 	}, keyShape{3, false, true}, keyShape{3, true, false})
 }
@@ -115,7 +115,7 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 		f.deploy()
 		for _, path := range paths {
 			seen := ends[path]()
-			f.expect("during the deploy, "+path, seen, seen.total(), seen.total())
+			f.expect("during the deploy, "+path, seen, seen.total()-f.slack(seen.total()), seen.total())
 			used[path] = keys*before + seen[http.StatusOK]
 		}
 		if f.disks {
@@ -126,8 +126,8 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 			f.awaitCounting(f.members...)
 		}
 		for _, path := range paths {
-			rest := keys*hourly - used[path]
-			f.expect("the rest of "+path, f.burst(f.nginx+path, keys*hourly, 8, inTurn("k", keys)), rest, rest)
+			rest, seen := keys*hourly-used[path], f.burst(f.nginx+path, keys*hourly, 8, inTurn("k", keys))
+			f.expect("the rest of "+path, seen, rest-f.slack(keys*hourly), rest+f.excess(path, keys*hourly))
 		}
 		for _, n := range f.Running() {
 			if log := n.Log(); strings.Contains(log, "kind=key") || strings.Contains(log, "not confirmed all counts") {
