@@ -149,7 +149,7 @@ func askRedis(addr string, a radix.Action) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	return c.Do(a)
 }
 

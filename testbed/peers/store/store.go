@@ -36,7 +36,7 @@ func Serve(l net.Listener, addr string, batched bool) error {
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
+	defer func() { _ = pool.Close() }()
 	return envoy.NewServer(envoy.ServerConfig{}, &service{pool: pool, batched: batched}).Serve(l)
 }
 
