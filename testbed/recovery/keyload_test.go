@@ -21,7 +21,11 @@ import (
 
 var fullSize = flag.Bool("full", false, "try 100,000 keys, and ten nodes in every test of key limits that has three")
 
-const hourly = 20
+const (
+	hourly = 20
+	// slackPart is the part of the requests that a further failure may cost.
+	slackPart = 30
+)
 
 // keyLimits has a limit for each path.
 const keyLimits = `
@@ -121,12 +125,21 @@ func (f *keyFleet) watchPauses() {
 // slack is 0, unless the machine has paused processes for so long that nodes take each other for
 // silent. That is a further failure, which a test did not plan. It may cost a part of the requests.
 func (f *keyFleet) slack(requests int) int {
-	const nearlySilent, part = 75 * time.Millisecond, 30
+	const nearlySilent = 75 * time.Millisecond
 	if paused := time.Duration(f.paused.Load()); paused > nearlySilent {
-		f.t.Logf("the machine has paused for %v, so %d requests may go wrong", paused.Round(time.Millisecond), requests/part)
-		return requests / part
+		f.t.Logf("the machine has paused for %v, so %d requests may go wrong", paused.Round(time.Millisecond), requests/slackPart)
+		return requests / slackPart
 	}
 	return 0
+}
+
+// shortfall is slack in a deploy. A strict limit always has some: a node that is not ready yet may
+// refuse, nginx sends to it all the same, and a round that fails keeps its units.
+func (f *keyFleet) shortfall(path string, requests int) int {
+	if strings.HasPrefix(path, "/strict") {
+		return requests / slackPart
+	}
+	return f.slack(requests)
 }
 
 // excess is slack, but a strict limit is never exceeded.

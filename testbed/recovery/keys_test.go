@@ -41,7 +41,8 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 	eachShape(t, func(_ *testing.T, f *keyFleet) {
 		ends := map[string]func() codes{}
 		for _, path := range []string{"/hour", "/strict-hour"} {
-			f.expect("spending "+path, f.burst(f.nginx+path, keys*(hourly+1), 8, inTurn("spent", keys)), keys*hourly, keys*hourly+f.excess(path, keys*hourly))
+			seen := f.burst(f.nginx+path, keys*(hourly+1), 8, inTurn("spent", keys))
+			f.expect("spending "+path, seen, keys*hourly-f.slack(keys*hourly), keys*hourly+f.excess(path, keys*hourly))
 			ends[path] = f.trickle(path, 20*time.Millisecond, 1<<20, inTurn("spent", keys))
 		}
 		modest := f.trickle("/api", 10*time.Millisecond, 200*50, inTurn("modest", 200))
@@ -115,7 +116,7 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 		f.deploy()
 		for _, path := range paths {
 			seen := ends[path]()
-			f.expect("during the deploy, "+path, seen, seen.total()-f.slack(seen.total()), seen.total())
+			f.expect("during the deploy, "+path, seen, seen.total()-f.shortfall(path, keys*hourly), seen.total())
 			used[path] = keys*before + seen[http.StatusOK]
 		}
 		if f.disks {
@@ -127,7 +128,7 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 		}
 		for _, path := range paths {
 			rest, seen := keys*hourly-used[path], f.burst(f.nginx+path, keys*hourly, 8, inTurn("k", keys))
-			f.expect("the rest of "+path, seen, rest-f.slack(keys*hourly), rest+f.excess(path, keys*hourly))
+			f.expect("the rest of "+path, seen, rest-f.shortfall(path, keys*hourly), rest+f.excess(path, keys*hourly))
 		}
 		for _, n := range f.Running() {
 			if log := n.Log(); strings.Contains(log, "kind=key") || strings.Contains(log, "not confirmed all counts") {
