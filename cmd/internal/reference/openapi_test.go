@@ -26,6 +26,7 @@ budgets:
     limit: %d/s
     allowances: [1M/month]
     tenants: {named: [{name: acme, limit: 50/s, allowances: [1000/day]}]}
+key_limits: [{name: each, per: {header: X-Tenant}, limit: 1M/s}]
 `
 
 // startNodes runs two real nodes with tenants, allowances and steering, and sends one a request.
@@ -96,6 +97,10 @@ func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
 	call("GET", "/v1/status?limit=1&order=urgent", "", 200)
 	call("GET", "/v1/tenants?by=use&top=3", "", 200)
 	call("POST", "/v1/correct", `{"tenant": "acme", "used": 5}`, 200)
+	for _, route := range []string{"block", "reset", "show", "unset"} {
+		call("POST", "/v1/keys/"+route, `{"name": "each", "key": "other"}`, 200)
+	}
+	call("POST", "/v1/keys/set", `{"name": "each", "key": "other", "limit": ["5/min"]}`, 200)
 	call("POST", "/v1/apply", change(90, `, "dry_run": true`), 200)
 	call("POST", "/v1/apply", `{"file": "budgets: 1"}`, 400)
 	call("POST", "/v1/promote", "", 409)

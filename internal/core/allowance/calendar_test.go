@@ -39,7 +39,7 @@ func TestAChangeOfCalendarKeepsTheCountExactly(t *testing.T) {
 	}
 }
 
-func TestNoChangeOfCalendarGivesAnAllowanceTwice(t *testing.T) {
+func TestRuleCountFollowsCalendar_NoChangeGivesAnAllowanceTwice(t *testing.T) {
 	var used int64
 	const seeds = 60
 	for seed := range uint64(seeds) {
@@ -67,7 +67,7 @@ func TestNoChangeOfCalendarGivesAnAllowanceTwice(t *testing.T) {
 				spendable += m.open[0].purse.Left()
 			}
 			if spendable > l.amount {
-				t.Fatalf("seed %d: %d are spent or in purses", seed, spendable)
+				t.Fatalf(`checker "allowance" objects at a peak of %d ppm: seed %d: %d are spent or in purses`, spendable*1e6/l.amount, seed, spendable)
 			}
 		}
 		used += l.spent
@@ -77,7 +77,7 @@ func TestNoChangeOfCalendarGivesAnAllowanceTwice(t *testing.T) {
 	}
 }
 
-func TestACalendarWaitsUntilItsEpochIsInForce(t *testing.T) {
+func TestRuleCalendarChangesLast_ItWaitsUntilItsEpochIsInForce(t *testing.T) {
 	l := newLab(1, 3, 5000)
 	l.rounds(10, l.nodes, 1)
 	m := l.nodes[0]
@@ -86,7 +86,7 @@ func TestACalendarWaitsUntilItsEpochIsInForce(t *testing.T) {
 	m.Close()
 	l.start(m)
 	if l.rounds(200, l.nodes, 1); l.spent != l.amount {
-		t.Errorf("spent %d of %d", l.spent, l.amount)
+		t.Errorf(`checker "allowance" objects at a peak of %d ppm: spent %d of %d`, l.spent*1e6/l.amount, l.spent, l.amount)
 	}
 }
 
