@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -63,20 +64,24 @@ const (
 // Server is a gRPC server with health and reflection. Health agrees with Ready,
 // for the whole ("") and for every part by name.
 type Server struct {
+	build  func() // sets the next two, once; a grpc.Server starts its workers when it is made
 	grpc   *grpc.Server
 	health *health
 	conns  int
 }
 
-// NewServer returns a server that offers parts; it listens to nothing yet.
+// NewServer returns a server that offers parts; it starts nothing yet.
 func NewServer(cfg ServerConfig, parts ...Part) *Server {
-	s := &Server{grpc: grpc.NewServer(cfg.options()...), conns: cmp.Or(max(cfg.Connections, 0), 4096)}
-	for _, p := range parts {
-		p.Register(s.grpc)
-	}
-	s.health = newHealth(cfg.Ready, s.grpc.GetServiceInfo())
-	grpc_health_v1.RegisterHealthServer(s.grpc, s.health)
-	reflection.Register(s.grpc)
+	s := &Server{conns: cmp.Or(max(cfg.Connections, 0), 4096)}
+	s.build = sync.OnceFunc(func() {
+		s.grpc = grpc.NewServer(cfg.options()...)
+		for _, p := range parts {
+			p.Register(s.grpc)
+		}
+		s.health = newHealth(cfg.Ready, s.grpc.GetServiceInfo())
+		grpc_health_v1.RegisterHealthServer(s.grpc, s.health)
+		reflection.Register(s.grpc)
+	})
 	return s
 }
 
@@ -128,6 +133,7 @@ func Listen(ctx context.Context, address string) (net.Listener, error) {
 
 // Serve accepts connections until Shutdown or Close, and returns nil then.
 func (s *Server) Serve(l net.Listener) error {
+	s.build()
 	err := s.grpc.Serve(netutil.LimitListener(l, s.conns))
 	if errors.Is(err, grpc.ErrServerStopped) {
 		return nil
@@ -139,6 +145,7 @@ func (s *Server) Serve(l net.Listener) error {
 // those under way until ctx ends; what is left then is cut off, and it returns
 // ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.build()
 	s.health.close()
 	done := make(chan struct{})
 	go func() {
@@ -156,6 +163,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 // Close cuts everything off.
 func (s *Server) Close() {
+	s.build()
 	s.health.close()
 	s.grpc.Stop()
 }
