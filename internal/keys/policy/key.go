@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"net/url"
+	"path"
 	"slices"
 	"strings"
 )
@@ -25,8 +27,10 @@ func (l *Limit) Spell(key string) (string, error) {
 	if len(parts) < len(l.Per) {
 		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(l.Per), Separator, l.KeyWords())
 	}
+	var text []byte
 	for i, s := range l.Per {
-		part := strings.TrimSpace(parts[i])
+		last := i == len(l.Per)-1
+		part := s.decode(strings.TrimSpace(parts[i]), last)
 		switch {
 		case s.From == Client:
 			a, err := netip.ParseAddr(part)
@@ -40,9 +44,39 @@ func (l *Limit) Spell(key string) (string, error) {
 		case s.From == Path && !strings.HasPrefix(part, "/"):
 			return "", errors.New("a path begins with /")
 		}
-		parts[i] = s.Normal(part)
+		if part = s.Normal(part); last {
+			text = append(text, part...)
+		} else {
+			text = AppendPart(text, part)
+		}
 	}
-	return strings.Join(parts, Separator), nil
+	return string(text), nil
+}
+
+// decode reads a written part as a door reads it in a request, from where people copy it.
+func (s Source) decode(part string, last bool) string {
+	switch {
+	case s.From == Cookie && len(part) >= 2 && part[0] == '"' && part[len(part)-1] == '"':
+		return unescape(part[1 : len(part)-1])
+	case s.From == Cookie, s.From == Query:
+		return unescape(part)
+	case s.From == Path:
+		return path.Clean(unescape(part))
+	case s.From == Header && strings.EqualFold(s.Name, "Host") && strings.Count(part, ":") <= 1:
+		name, _, _ := strings.Cut(part, ":")
+		return strings.ToLower(name)
+	case !last: // the escapes of AppendPart
+		return strings.NewReplacer("%2C", Separator, "%2c", Separator, "%25", "%").Replace(part)
+	}
+	return part
+}
+
+// unescape takes a text with a broken escape for one that is decoded already.
+func unescape(text string) string {
+	if decoded, err := url.PathUnescape(text); err == nil {
+		return decoded
+	}
+	return text
 }
 
 // Secret reports whether a key may be a credential. Only addresses and paths are known not to be.
