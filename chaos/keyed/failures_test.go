@@ -125,3 +125,20 @@ func TestRuleOwnLot_TheSidesOfAPartitionAddUp(t *testing.T) {
 	w.Run(2 * time.Minute)
 	useUp(t, w, keys)
 }
+
+func TestABusyKeyOfASmallLimitLosesNothingWithANodeThatCrashes(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	keys := w.clients(100, perMinute(100))
+	for _, c := range keys {
+		c.spread(100, time.Duration(1+w.Rand.IntN(5))*second)
+	}
+	w.Run(700 * time.Millisecond)
+	w.Nodes[1].Kill()
+	w.Run(6 * second)
+	for _, c := range keys {
+		if c.refused > 0 {
+			t.Fatalf("%d were refused after %d of 100", c.refused, c.passed)
+		}
+	}
+}

@@ -36,12 +36,12 @@ func TestAGreedyKeyGetsExactlyItsLimit(t *testing.T) {
 func TestRuleRecallFirst_TokensAtAnotherNodeNeverCostAKeyItsLimit(t *testing.T) {
 	t.Parallel()
 	w := running(3)
-	for _, c := range w.clients(30, perMinute(100)) {
-		for i := range 100 {
-			w.After(time.Duration(i)*time.Millisecond, func() { c.call(w.Nodes[i/34]) })
+	for _, c := range w.clients(30, perMinute(1000)) {
+		for i := range 1000 {
+			w.After(time.Duration(i)*100*time.Microsecond, func() { c.call(w.Nodes[i/334]) })
 		}
 		w.Run(second)
-		c.want(t, 100, 0)
+		c.want(t, 1000, 0)
 	}
 }
 

@@ -19,6 +19,9 @@ const (
 	holdersMost = 1 << 16
 	// The only node that borrows a key may advance this part of its rest: half of what it is granted.
 	soleParts = 4
+	// A near home is asked for every request of a limit up to this size, for a minute or longer. The
+	// limit itself bounds those asks. The key's figures are then exact, and no crash takes tokens along.
+	smallLimit = 500
 	// stayLeast is added to the round trips for which tokens must stay usable.
 	stayLeast = 20 * time.Millisecond
 )
@@ -144,6 +147,7 @@ func (a *asker) ask(h *holder) {
 	case h.rule.Strict || a.leaving || h.passing || h.refuses(a.now, 1):
 	case a.far(to):
 		ask.Want = lately * 7 / 10
+	case h.rule.Most() <= smallLimit && h.rule.Period >= time.Minute:
 	case lately >= hotRequests*cost:
 		ask.Want = 2 * lately // the sum fades, and an ask costs more than tokens that go back
 	}
