@@ -94,6 +94,8 @@ type KeyChange struct {
 	Key Key `json:"key"`
 	// Changed is false if unset found no override.
 	Changed bool `json:"changed"`
+	// Replaced is the limit of an earlier override that set or block has ended. It does not come back.
+	Replaced string `json:"replaced,omitempty"`
 	// Nodes is how many nodes have it in force. Missing are the others; they get it when they can be reached.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -92,12 +93,28 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 	}
 	cmd.Flags().StringVar(&r.Plan, "plan", "", "show the key as if its requests named this `PLAN`")
 	if action == api.KeySet || action == api.KeyBlock {
-		cmd.Flags().DurationVar(&lasts, "for", 0, "end it after this time, such as 30m or 24h (default: when it is unset)")
+		cmd.Flags().Var((*withDays)(&lasts), "for", "end it after this time, such as 30m, 24h or 7d (default: when it is unset)")
 	}
 	if action != api.KeyShow && action != api.KeyUnset {
 		cmd.Flags().StringVar(&r.Note, "note", "", "a `TEXT` for subak key list, such as a ticket; no secret")
 	}
 	return a.withFlags(cmd)
+}
+
+// withDays is a flag for a duration that may also be whole days.
+type withDays time.Duration
+
+func (d *withDays) Type() string   { return "duration" }
+func (d *withDays) String() string { return strings.TrimPrefix(time.Duration(*d).String(), "0s") }
+
+func (d *withDays) Set(text string) error {
+	number, inDays := strings.CutSuffix(text, "d")
+	if days, err := strconv.ParseUint(number, 10, 16); inDays && err == nil {
+		text = fmt.Sprint(24*days, "h")
+	}
+	span, err := time.ParseDuration(text)
+	*d = withDays(span)
+	return err
 }
 
 // readKey sets the request's key from an argument. What comes from standard input is always a key.
@@ -149,6 +166,9 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 		return lineOf("nothing changed: the key has no override").key(&done.Key, plan)
 	}
 	p := lineOf("%s: in force at %s", map[api.KeyAction]string{api.KeySet: "set", api.KeyBlock: "blocked", api.KeyUnset: "unset", api.KeyReset: "reset"}[action], count(done.Nodes, "node", "nodes"))
+	if done.Replaced != "" {
+		p.line("this ends its earlier override (%s), which will not come back by itself", done.Replaced)
+	}
 	if len(done.Missing) > 0 {
 		p.line("not yet confirmed by %s; each gets it when it can be reached", list(done.Missing))
 	}

@@ -80,7 +80,7 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 	staff(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\nkey +`+fingerprint+`.*by an override`)
 	admitted(2)
 	staff(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
-	staff(2, "key block per-key - --for 24h", `exit 0\nblocked: in force at 3 nodes\n.*until`)
+	staff(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at 3 nodes\nthis ends its earlier override \(5/hour\).*until`)
 	admitted(0)
 
 	kill(0, 1, 2)

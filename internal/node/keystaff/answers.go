@@ -235,8 +235,14 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 	if err != nil {
 		return done, err
 	}
+	var replaced string
+	for _, old := range d.recordsOf(s.hash) {
+		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
+			replaced = shown(s.limits, old).Limit
+		}
+	}
 	if done, err = d.write(ctx, rec); err == nil {
-		done.Key = d.standing(ctx, &s, r.Plan)
+		done.Key, done.Replaced = d.standing(ctx, &s, r.Plan), replaced
 	}
 	return done, err
 }
