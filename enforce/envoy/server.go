@@ -64,25 +64,34 @@ const (
 // Server is a gRPC server with health and reflection. Health agrees with Ready,
 // for the whole ("") and for every part by name.
 type Server struct {
-	build  func() // sets the next two, once; a grpc.Server starts its workers when it is made
+	plan   *serverPlan
+	once   sync.Once // of build
 	grpc   *grpc.Server
 	health *health
 	conns  int
 }
 
+type serverPlan struct {
+	ServerConfig
+	parts []Part
+}
+
 // NewServer returns a server that offers parts; it starts nothing yet.
 func NewServer(cfg ServerConfig, parts ...Part) *Server {
-	s := &Server{conns: cmp.Or(max(cfg.Connections, 0), 4096)}
-	s.build = sync.OnceFunc(func() {
-		s.grpc = grpc.NewServer(cfg.options()...)
-		for _, p := range parts {
+	return &Server{plan: &serverPlan{cfg, parts}, conns: cmp.Or(max(cfg.Connections, 0), 4096)}
+}
+
+// build waits for the first use, because a grpc.Server starts its workers when it is made.
+func (s *Server) build() {
+	s.once.Do(func() {
+		s.grpc = grpc.NewServer(s.plan.options()...)
+		for _, p := range s.plan.parts {
 			p.Register(s.grpc)
 		}
-		s.health = newHealth(cfg.Ready, s.grpc.GetServiceInfo())
+		s.health = newHealth(s.plan.Ready, s.grpc.GetServiceInfo())
 		grpc_health_v1.RegisterHealthServer(s.grpc, s.health)
 		reflection.Register(s.grpc)
 	})
-	return s
 }
 
 func (c ServerConfig) options() []grpc.ServerOption {
