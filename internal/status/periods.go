@@ -28,8 +28,12 @@ func (p *Periods) Seconds(file *config.Config, b *core.Budget) int64 {
 func (p *Periods) of(file *config.Config) map[string]time.Duration {
 	if p.file != file {
 		p.file, p.written = file, map[string]time.Duration{}
+		sizes := file.Sizes()
 		for i := range file.Budgets {
-			p.written[file.Budgets[i].Name] = file.Budgets[i].Limit.Period
+			// A period that the epoch would have may since have been changed by subak apply.
+			if b := &file.Budgets[i]; sizes[b.Name].Period == 0 {
+				p.written[b.Name] = b.Limit.Period
+			}
 		}
 	}
 	return p.written
