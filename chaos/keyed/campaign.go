@@ -114,7 +114,7 @@ func (r *run) load() {
 		n, req, asked := r.Nodes[r.Rand.IntN(len(r.Nodes))], k.Request, r.Now
 		req.Cost = 1 + r.Rand.Int64N(8)/7
 		life, answers := n.Core, 0
-		r.After(2*healFor, func() {
+		r.After(4*healFor, func() { // pauses that overlap can last for most of the faults
 			if answers > 1 || answers == 0 && life != nil && n.Core == life {
 				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d answers", asked, n.Name, answers))
 			}

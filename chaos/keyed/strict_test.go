@@ -136,3 +136,31 @@ func TestAFullStrictTableGoesOnServingItsKeys(t *testing.T) {
 	w.Run(4 * second)
 	useUp(t, w, known)
 }
+
+func TestRuleWholeVote_ARestartedNodeVouchesForNoFormerRoster(t *testing.T) {
+	t.Parallel()
+	w, keys := spentWithout(t)
+	w.Nodes[0].Kill()
+	w.isolate(1)
+	w.SetMembers([]*Node{w.Nodes[0], w.Nodes[2]})
+	w.Nodes[0].Start()
+	w.Run(3 * second)
+	rush(w, keys, 0, 2)
+	atMost(t, keys, 5)
+}
+
+func TestRuleWholeVote_ANodeThatWasNoMemberCatchesUpFirst(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	w.SetMembers(w.Nodes[1:])
+	w.Run(second)
+	keys := w.clients(30, strictly(perHour(5)))
+	rush(w, keys, 1, 2)
+	w.Nodes[1].Kill()
+	w.SetMembers(w.Nodes[:2])
+	w.Run(2 * second)
+	w.Nodes[1].Start()
+	w.Run(second)
+	rush(w, keys, 0, 1)
+	atMost(t, keys, 5)
+}

@@ -167,3 +167,16 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 		}
 	}
 }
+
+func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int64{12, 30} { // the shortest turns, and too short ones
+		w := newScarceWorld(t, limit, time.Minute, 1, 1, 1, 1, 1)
+		w.jitter = 150 * time.Millisecond
+		w.knock(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // until the buckets hold what they always do
+		w.passed = nil
+		if w.knock(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
+			t.Errorf("%d/min: %d passed, want 95 %% of 60", limit, len(w.passed))
+		}
+	}
+}

@@ -180,9 +180,8 @@ func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
 		})
 	}
 	f.expect("with a higher limit", check(a), 15, 15)
-	if status := a.MustRun("status"); !regexp.MustCompile(`(?s)serving, 3 of 3 nodes.* of 50000 counts.*hour +25/hour, strict +15 +45`).MatchString(status) {
-		t.Errorf("the status is:\n%s", status)
-	}
+	counted := regexp.MustCompile(`(?s)serving, 3 of 3 nodes.* of 50000 counts.*hour +25/hour, strict +15 +45`)
+	f.Await("the status has those requests", func() bool { return counted.MatchString(a.MustRun("status")) })
 	alerts, err := os.ReadFile("../../docker/prometheus/alerts.yml")
 	for _, name := range regexp.MustCompile(`budget_key_\w+`).FindAllString(string(alerts), -1) {
 		if _, found := a.Metric(name); !found {

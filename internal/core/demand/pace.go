@@ -45,6 +45,16 @@ const (
 	turnMin    = 2 * time.Second
 )
 
+// turnTicks is the fewest ticks in a turn.
+const turnTicks = 25
+
+// Ticking returns the pace of a node with that tick. Handing a turn on takes about a tick, in
+// which the rate is lost.
+func (p Pace) Ticking(tick time.Duration) Pace {
+	p.Pooled = p.Pooled && p.Turn >= turnTicks*tick
+	return p
+}
+
 func (p Pace) slow() bool { return p.interval > 0 }
 
 // PaceOf returns the pace of a budget, given its period and the largest cost of a request.

@@ -69,14 +69,14 @@ func (s *Set) Retire(now int64) {
 // node's file has changed.
 func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
-		cost, pace := sized(b.Doc, s.node.File.SizeOf(present, b.Doc))
+		cost, pace := s.sized(b.Doc, s.node.File.SizeOf(present, b.Doc))
 		return cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
 	})
 }
 
-func sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace demand.Pace) {
+func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace demand.Pace) {
 	largestCost = max(size.Largest, size.Typical, 1)
-	pace = demand.PaceOf(doc, size.Period, largestCost)
+	pace = demand.PaceOf(doc, size.Period, largestCost).Ticking(s.node.Tick)
 	if size.Typical > 0 {
 		pace = pace.Refilling()
 	}
@@ -99,7 +99,7 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 	for i, class := range doc.Spec.Classes {
 		lends[i], borrows[i] = class.Lend != 0, class.Borrow != 0
 	}
-	cost, pace := sized(doc, file.SizeOf(all, doc))
+	cost, pace := s.sized(doc, file.SizeOf(all, doc))
 	b.shape = enforce.LimiterConfig{
 		Classes: k, Burst: pace.Burst, LargestCost: cost, Revocable: doc.Revocable,
 		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.coarse, Tenants: tenants(file, all, doc, alloc, pos),

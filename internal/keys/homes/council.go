@@ -46,6 +46,9 @@ type telling struct {
 }
 
 func (c *council) newRoster() {
+	if !slices.Contains(c.current.names, c.Name) {
+		c.formers = nil // it had no part in that roster, whose members answer for the earlier ones
+	}
 	if len(c.current.names) > 0 {
 		c.formers = append(c.formers, c.current)
 	}
@@ -69,7 +72,7 @@ func (c *council) weight() wire.Weight {
 	}
 	for _, f := range c.formers {
 		//mutant:whole-vote/roster set false
-		if c.among(f.names, func(p *peer) bool { return p.member && (p != c.self || c.remembers()) }) < blocking(len(f.names)) {
+		if c.among(f.names, func(p *peer) bool { return p.member && (p.hello.Remembers || p == c.self && c.remembers()) }) < blocking(len(f.names)) {
 			return wire.NoWeight // even all members together may lack a count
 		}
 	}
@@ -90,10 +93,11 @@ func (c *council) among(names []string, is func(*peer) bool) (n int) {
 
 func (c *council) hasTold(p *peer) bool { return p.hello.Told && p.hello.Roster == c.roster }
 
-// update makes this node whole once it has been told enough.
+// update makes a member whole once it has been told enough. Other nodes get no proposals, so they
+// would not stay whole.
 func (c *council) update() {
 	//mutant:whole-vote set true at 3
-	if !c.whole && len(c.members) > 0 && (c.succeeds() || c.recovers() || c.heardAll() || c.waitedOut()) {
+	if !c.whole && c.self.member && (c.succeeds() || c.recovers() || c.heardAll() || c.waitedOut()) {
 		c.whole, c.wholeIn, c.formers = true, c.current, nil
 	}
 }
@@ -134,7 +138,7 @@ func (c *council) waitedOut() bool {
 // wants reports whether this node waits to be told. A round in which its last life voted must end
 // first, or the others might tell before they have that count. Among three, the proposer tells too.
 func (c *council) wants() bool {
-	return !c.whole && (len(c.members) <= 3 || c.now-c.began > roundLife)
+	return !c.whole && c.self.member && (len(c.members) <= 3 || c.now-c.began > roundLife)
 }
 
 // tell sends the strict counts to the peers that want them.
@@ -160,7 +164,7 @@ func (c *council) tell() {
 }
 
 func (c *council) describe(to *peer, h *wire.Hello) {
-	h.Roster, h.Weight, h.Wants = c.roster, c.weight(), c.wants()
+	h.Roster, h.Weight, h.Remembers, h.Wants = c.roster, c.weight(), c.remembers(), c.wants()
 	if t := &to.told; t.roster == c.roster && t.cursor.slot == len(c.slots) && to.link.Delivered(t.mark) {
 		h.Told, h.ToldWeight, h.ToldRoster = true, t.weight, t.wholeIn
 	}

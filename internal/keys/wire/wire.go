@@ -84,11 +84,12 @@ const (
 
 // Hello is what a node says of itself to one peer, several times a second.
 type Hello struct {
-	State  State
-	Given  bool   // the peer has been sent all counts that it is to hold
-	Roster uint64 // a hash of the members' names
-	Weight Weight
-	Wants  bool // it waits for the peer's strict counts
+	State     State
+	Given     bool   // the peer has been sent all counts that it is to hold
+	Roster    uint64 // a hash of the members' names
+	Weight    Weight
+	Remembers bool // it has been whole since its start
+	Wants     bool // it waits for the peer's strict counts
 	// Told says that the peer has been sent those under Roster. The sender then had ToldWeight, and
 	// had last been whole under ToldRoster.
 	Told       bool
@@ -102,6 +103,7 @@ func (h *Hello) Code(c *Coder) {
 	c.flag(&h.Given)
 	c.word(&h.Roster)
 	choice(c, &h.Weight, weights)
+	c.flag(&h.Remembers)
 	c.flag(&h.Wants)
 	c.flag(&h.Told)
 	choice(c, &h.ToldWeight, weights)
