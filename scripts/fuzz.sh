@@ -2,10 +2,11 @@
 # fuzz.sh TIME: run every fuzz target of the module for TIME (5s or 20000x) each.
 set -euo pipefail
 time=${1:-20000x}
+# Shrinking an input that is only interesting can take a minute, so that is bounded too.
 n=0
 while IFS=: read -r file name; do
     echo "fuzz $(dirname "$file") $name"
-    go test "./$(dirname "$file")" -run '^$' -fuzz "^$name\$" -fuzztime "$time" >/tmp/fuzz.$$ 2>&1 || {
+    go test "./$(dirname "$file")" -run '^$' -fuzz "^$name\$" -fuzztime "$time" -fuzzminimizetime 500x >/tmp/fuzz.$$ 2>&1 || {
         cat /tmp/fuzz.$$
         rm -f /tmp/fuzz.$$
         echo "fuzz-smoke: FAILED at $name in $file"
