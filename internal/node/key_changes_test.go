@@ -57,6 +57,7 @@ func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	a.ends(change.Epoch, api.ChangeInForce) // before that, b may not know the epoch
 	b.ends(change.Epoch, api.ChangeInForce)
 	awaitKeyLimit(t, "7/min", nodes...)
 
