@@ -35,6 +35,7 @@ type run struct {
 	Outcome
 	roster, former []*Node
 	rosterAt       time.Duration
+	forgotAt       time.Duration
 	side           []int
 	oneWay         map[[2]int]bool
 	loss           float64
@@ -135,6 +136,9 @@ func (r *run) load() {
 // judge checks an admission. A fixed window that can end in a run counts until the reset that its
 // requests were told, less the time that the telling may have taken.
 func (r *run) judge(k *key, asked time.Duration, cost int64, v homes.Verdict) {
+	if r.Forgot && asked <= r.forgotAt { // its tokens may be among the counts that were lost
+		return
+	}
 	until := r.Now + k.Rule.Period
 	if k.Rule.Kind == count.Window && k.Rule.Period < faultsFor {
 		until = asked + v.Reset - k.Rule.Period/4
@@ -165,7 +169,7 @@ func (r *run) watchMemory() {
 			}
 		}
 		if lost > len(roster)/2 {
-			r.Forgot = true
+			r.Forgot, r.forgotAt = true, r.Now
 			r.forget()
 			r.After(forgetFor, r.forget)
 		}
