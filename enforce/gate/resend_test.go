@@ -55,7 +55,7 @@ func post(client *http.Client, to string, body io.Reader) (status int) {
 func nginxBefore(t *testing.T, origin *url.URL) *url.URL {
 	program, err := exec.LookPath("nginx")
 	if err != nil {
-		t.Skip("needs nginx")
+		t.Fatal("needs nginx; make setup installs it")
 	}
 	dir := t.TempDir()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
