@@ -97,8 +97,8 @@ const searchMost = 200
 func (p *ports) next(from netip.AddrPort) netip.AddrPort {
 	var unused []netip.AddrPort
 	for port := int(from.Port()); port <= math.MaxUint16 && len(unused) < searchMost; port++ {
-		if !slices.Contains(p.taken, uint16(port)) { //nolint:gosec // the loop bounds it
-			unused = append(unused, netip.AddrPortFrom(from.Addr(), uint16(port))) //nolint:gosec // likewise
+		if !slices.Contains(p.taken, uint16(port)) {
+			unused = append(unused, netip.AddrPortFrom(from.Addr(), uint16(port)))
 		}
 	}
 	if len(unused) > 0 {
