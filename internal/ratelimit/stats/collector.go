@@ -1,0 +1,93 @@
+package stats
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+const help = "As in envoyproxy/ratelimit."
+
+// Collector returns the counters for Prometheus. A nil mapper means the default one.
+func (s *Stats) Collector(m *Mapper) prometheus.Collector {
+	if m == nil {
+		m = defaultMapper(false)
+	}
+	return &collector{stats: s, mapper: m, places: map[*atomic.Uint64]place{}, series: map[string]*prometheus.Desc{}}
+}
+
+type collector struct {
+	stats  *Stats
+	mapper *Mapper
+
+	mu     sync.Mutex
+	places map[*atomic.Uint64]place    // each name is mapped once; guarded by mu
+	series map[string]*prometheus.Desc // by name and labels; guarded by mu
+}
+
+// place is the series that a counter adds to, or nil if it is dropped.
+type place struct {
+	series *prometheus.Desc
+	scale  float64
+}
+
+// Describe sends nothing, because the names are known only once they are used.
+func (*collector) Describe(chan<- *prometheus.Desc) {}
+
+func (c *collector) Collect(out chan<- prometheus.Metric) {
+	timer, timed := c.mapper.find(timerName, "observer", "timer")
+	for series, sum := range c.sums(timer.name) {
+		out <- prometheus.MustNewConstMetric(series, prometheus.CounterValue, sum)
+	}
+	if timed && c.stats.calls.Load() > 0 {
+		out <- c.histogram(timer)
+	}
+}
+
+// sums leaves out counters that are mapped to the name `taken`, which would fail the scrape.
+func (c *collector) sums(taken string) map[*prometheus.Desc]float64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sums := make(map[*prometheus.Desc]float64, len(c.series))
+	c.stats.each(func(n counter) {
+		p, known := c.places[n.value]
+		if !known {
+			if t, kept := c.mapper.find(n.name(), "counter"); kept && t.name != taken {
+				desc := prometheus.NewDesc(t.name, help, nil, t.labels)
+				id := desc.String()
+				if c.series[id] == nil {
+					c.series[id] = desc
+				}
+				p = place{c.series[id], t.scale}
+			}
+			c.places[n.value] = p
+		}
+		if p.series != nil {
+			sums[p.series] += float64(n.value.Load()) * p.scale
+		}
+	})
+	return sums
+}
+
+func (c *collector) histogram(t target) prometheus.Metric {
+	var count uint64
+	var sum float64
+	buckets := make(map[float64]uint64, len(t.buckets))
+	for _, bound := range t.buckets {
+		buckets[bound] = 0
+	}
+	for millis := range c.stats.took {
+		n, value := c.stats.took[millis].Load(), float64(millis)*t.scale
+		if n == 0 {
+			continue
+		}
+		count, sum = count+n, sum+float64(n)*value
+		for bound := range buckets {
+			if value <= bound {
+				buckets[bound] += n
+			}
+		}
+	}
+	return prometheus.MustNewConstHistogram(prometheus.NewDesc(t.name, help, nil, t.labels), count, sum, buckets)
+}
