@@ -37,13 +37,13 @@ func (k *checker) change(roster []Node) {
 			}
 		}
 	}
-	k.c.droppedCosts = k.c.doorCosts()
+	k.c.droppedCosts, k.c.droppedRateLimit = k.c.doorCosts(), k.c.HasRateLimit()
 	k.c.Listeners, k.c.Envoy = nil, nil // each node's own
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
 	}
 	k.calendar()
-	limits := k.Given("budgets") || k.Given("key_limits")
+	limits := k.Given("budgets") || k.Given("key_limits") || k.c.droppedRateLimit
 	if whole := k.Given("cluster") && k.Given("nodes") && limits; !whole {
 		k.c.keepsBudgets, k.c.keepsKeyLimits = !k.Given("budgets"), !k.Given("key_limits")
 		k.c.keepsZone, k.c.keepsFirstDay = !k.Given("cluster.time_zone"), !k.Given("cluster.first_day")

@@ -321,5 +321,8 @@ func (k *checker) ports() {
 	}
 	for i := range k.c.Envoy {
 		claim(fmt.Sprintf("envoy[%d].listen", i), k.c.Envoy[i].Listen.Address)
+		if r := k.c.Envoy[i].RateLimit; r != nil && r.HTTP != nil {
+			claim(fmt.Sprintf("envoy[%d].ratelimit.http", i), r.HTTP.Address)
+		}
 	}
 }

@@ -36,6 +36,9 @@ func (k doorChecker) envoy(path string, e *Envoy) {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 127.0.0.1:8081, or unix:/run/subak/envoy.sock")
 	}
 	k.tls(path+".tls", &e.TLS)
+	if e.RateLimit != nil {
+		k.rateLimit(path, e)
+	}
 	k.onUnknown(path, &e.OnUnknown, &e.Default)
 	if !e.RLS && !e.Quota.Enabled {
 		k.Fault(path, "serves nothing: rls is false and quota is not enabled", "enable one of them, or remove the door")

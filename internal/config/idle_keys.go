@@ -78,7 +78,9 @@ func (c *Config) anyKeyAmount(is func(policy.Amount) bool) bool {
 // keyDoors compares what the key limits read with what this node's doors can know of a request.
 func (d *idler) keyDoors() {
 	if len(d.c.KeyLimits) == 0 {
-		d.unused("node", d.c.Node, "without key_limits", "key_table", "key_wait")
+		if !d.c.HasRateLimit() {
+			d.unused("node", d.c.Node, "without key_limits", "key_table", "key_wait")
+		}
 		return
 	}
 	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.LastingPeriod }) {

@@ -163,6 +163,12 @@ func (e *Envoy) summary() ListenerSummary {
 	if e.RLS {
 		serves = append(serves, "Envoy's rate limit service")
 	}
+	if e.RateLimit != nil {
+		serves = append(serves, "by "+e.RateLimit.source())
+		if e.OnUnknown == Allow {
+			s.Unknown = "no budget is charged"
+		}
+	}
 	if e.Quota.Enabled {
 		serves = append(serves, "its quota service")
 	}

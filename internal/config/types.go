@@ -42,8 +42,8 @@ type Config struct {
 	Nodes NodeList `yaml:"nodes"`
 	// Membership says how nodes come and go, and what they do without a majority.
 	Membership Membership `yaml:"membership"`
-	// Budgets are the capacities to share. Required unless there are key_limits. Each adds bytes
-	// to every row; about forty budgets of two classes fit one packet.
+	// Budgets are the capacities to share. Required unless there are key_limits or a door
+	// has ratelimit. Each adds bytes to every row; about forty budgets of two classes fit one packet.
 	Budgets []Budget `yaml:"budgets"`
 	// KeyLimits give every API key, address or other key a limit of its own, over all nodes. All
 	// that match a request apply, at every door. At most 100. Default none.
@@ -58,6 +58,8 @@ type Config struct {
 	droppedCosts epoch.Sizes        // those of the doors that ParseChange has dropped
 	references   *strict.References // of the files that Load has read; nil for none
 	standalone   bool               // it was loaded with flags, so no Go program embeds the node
+	// droppedRateLimit says that a door which ParseChange has dropped had ratelimit.
+	droppedRateLimit bool
 	// What a file from ParseChange says nothing about.
 	keepsNodes, keepsBudgets, keepsKeyLimits, keepsZone, keepsFirstDay bool
 }

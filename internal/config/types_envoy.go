@@ -16,7 +16,7 @@ type Envoy struct {
 	Shadow bool `yaml:"shadow" default:"false"`
 	// OnUnknown is what happens to descriptors of a domain that is not listed
 	// or that no rule matches: default (the class below), deny, or allow under
-	// the key limits alone. Default default; allow without budgets.
+	// the key limits alone. Default default; allow without budgets, or with ratelimit.
 	OnUnknown OnUnknown `yaml:"on_unknown" default:"default"`
 	// Default is where such descriptors go. Required unless on_unknown is deny
 	// or allow.
@@ -39,6 +39,9 @@ type Envoy struct {
 	// Metadata adds budget, class and reason of each decision as dynamic metadata
 	// for access logs; clients do not see it. Default false.
 	Metadata bool `yaml:"metadata" default:"false"`
+	// RateLimit answers by the configuration of envoyproxy/ratelimit. Calls that it admits
+	// are also charged to the domains below and to key_limits. Default none.
+	RateLimit *RateLimit `yaml:"ratelimit,omitempty"`
 	// Domains are the rate limit domains of the Envoys' configurations. Default
 	// none: everything is unknown.
 	Domains []Domain `yaml:"domains"`

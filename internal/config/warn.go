@@ -77,7 +77,7 @@ func (k *checker) warn() {
 }
 
 func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
-	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 {
+	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 && e.RateLimit == nil {
 		say("envoy door %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
 	if e.Shadow {
@@ -85,6 +85,9 @@ func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
 	}
 	if !e.Listen.Loopback() && e.TLS.ClientCAFile == "" {
 		say("envoy door %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
+	}
+	if r := e.RateLimit; r != nil && r.HTTP != nil && !r.HTTP.Loopback() && e.TLS.ClientCAFile != "" {
+		say("envoy door %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)
 	}
 }
 

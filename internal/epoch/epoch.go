@@ -198,8 +198,8 @@ func drop[T any](list []T, i int) []T {
 // local check.
 func (d *Document) Validate() error {
 	errs := []error{d.Auto.validate(), d.validateSizes(), validateCalendar(d.Calendar), d.validateKeyLimits()}
-	if len(d.Nodes) == 0 || len(d.Budgets)+len(d.KeyLimits) == 0 {
-		errs = append(errs, errors.New("epoch: a document needs nodes and budgets, or nodes and key limits; fix: keep a node, and a budget or a key limit"))
+	if len(d.Nodes) == 0 { // it may have no limits, since a door can bring its own
+		errs = append(errs, errors.New("epoch: a document needs nodes; fix: keep a node"))
 	}
 	if !utf8.ValidString(d.Cluster) {
 		errs = append(errs, errors.New("epoch: the name of the cluster is not UTF-8"))

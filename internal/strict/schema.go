@@ -40,6 +40,9 @@ func IsLeaf(t reflect.Type) bool {
 // is not part of it.
 func FieldName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("yaml"), ",")
+	if name == "-" {
+		return ""
+	}
 	return name
 }
 
