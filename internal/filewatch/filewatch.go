@@ -20,23 +20,29 @@ const bytesMax = 16 << 20
 
 // Set is a list of files and a digest of their content.
 type Set struct {
-	names []string
+	list  func() ([]string, error)
 	known string // digest of the content that the caller has
 	last  string // digest at the last look
 }
 
 // New returns a set whose present content counts as known.
 func New(names ...string) *Set {
-	s := &Set{names: names}
+	return Listed(func() ([]string, error) { return names, nil })
+}
+
+// Listed is [New] for names that come and go. Each look calls list.
+func Listed(list func() ([]string, error)) *Set {
+	s := &Set{list: list}
 	s.Mark()
 	return s
 }
 
 // Mark makes the present content the known one. Call it before reading the files
-// for another reason than Changed.
-func (s *Set) Mark() {
+// for another reason than Changed. It reports whether another content was known.
+func (s *Set) Mark() (changed bool) {
 	s.last = s.digest()
-	s.known = s.last
+	changed, s.known = s.last != s.known, s.last
+	return changed
 }
 
 // Changed looks at the files. It reports true once for each new content, at the
@@ -54,8 +60,13 @@ func (s *Set) Changed() bool {
 
 // digest stands for the content of all files, and for why any cannot be read.
 func (s *Set) digest() string {
+	names, err := s.list()
+	if descriptors.IsShortage(err) {
+		return s.known
+	}
 	h := sha256.New()
-	for _, name := range s.names {
+	fmt.Fprintln(h, names, err)
+	for _, name := range names {
 		size, err := copyFile(h, name)
 		if descriptors.IsShortage(err) { // that says nothing about the file
 			return s.known

@@ -1,0 +1,190 @@
+// Package dir reads a directory of envoyproxy/ratelimit's files, and follows its changes.
+//
+// As in that service, every file counts, whatever its name ends in, and so do the files
+// in directories below. A link to a file is followed; a link to a directory is followed
+// only if it is the path itself.
+package dir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/enforce/descriptors"
+	"github.com/subak-io/subak/internal/filewatch"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+	"github.com/subak-io/subak/internal/textfile"
+)
+
+// Config says what to read.
+type Config struct {
+	Path           string // a directory, or one file
+	Merge          bool   // several files may have the same domain
+	IgnoreDotFiles bool   // skip files and directories whose names begin with a dot
+}
+
+const (
+	// Bounds on a directory, which is read at every look. They also end the search soon if
+	// the path is a wrong one, such as /.
+	entriesMax = 10_000
+	bytesMax   = 32 << 20
+
+	// lookEvery is the time between two looks. A change is taken at the second look that finds it.
+	lookEvery = 500 * time.Millisecond
+	// readsMax is how often Load reads a directory that changes under it.
+	readsMax = 5
+)
+
+var errUnsteady = errors.New("the files keep changing while they are read")
+
+// Load reads the files as they are at one moment. A directory without files gives a tree
+// without domains. The error has one line for each fault.
+func Load(c Config) (*tree.Tree, error) {
+	t, _, err := load(c)
+	return t, err
+}
+
+// Follow calls update with the result of [Load], at once and after each change, until ctx
+// ends. After an error the caller should keep the tree that it has.
+func Follow(ctx context.Context, c Config, update func(*tree.Tree, error)) {
+	t, files, err := load(c)
+	update(t, err)
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		// Some errors pass without a change of the files.
+		if files.Changed() || errors.Is(err, errUnsteady) || descriptors.IsShortage(err) {
+			t, files, err = load(c)
+			update(t, err)
+		}
+	}
+}
+
+// load also returns a set that knows the content which it read. A swap in the middle of
+// reading would mix two versions or lose a file, so it reads again after one.
+func load(c Config) (*tree.Tree, *filewatch.Set, error) {
+	files := filewatch.Listed(c.list)
+	for range readsMax {
+		sources, err := c.read()
+		if files.Mark() {
+			continue
+		}
+		if err != nil {
+			return nil, files, err
+		}
+		t, err := build(sources, c.Merge)
+		return t, files, err
+	}
+	return nil, files, fmt.Errorf("%s: %w", c.Path, errUnsteady)
+}
+
+func (c Config) read() ([]tree.Source, error) {
+	names, err := c.list()
+	if err != nil {
+		return nil, err
+	}
+	sources := make([]tree.Source, len(names))
+	for i, name := range names {
+		text, err := textfile.ReadFile(name, tree.MaxBytes)
+		if err != nil {
+			return nil, err
+		}
+		sources[i] = tree.Source{Name: name, Text: text}
+	}
+	return sources, nil
+}
+
+// badFilesMax ends the report about a directory that holds something else.
+const badFilesMax = 10
+
+func build(sources []tree.Source, merge bool) (*tree.Tree, error) {
+	var files []tree.File
+	var errs []error
+	for _, src := range sources {
+		if f, err := tree.Parse(src); err == nil {
+			files = append(files, f)
+		} else if errs = append(errs, err); len(errs) == badFilesMax {
+			break
+		}
+	}
+	t, err := tree.New(files, merge)
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// list returns the names of the files, sorted within each directory.
+func (c Config) list() ([]string, error) {
+	info, err := os.Stat(c.Path)
+	if err != nil {
+		return nil, err
+	}
+	if info.Mode().IsRegular() {
+		return []string{c.Path}, nil
+	}
+	if !info.IsDir() {
+		return nil, fmt.Errorf("%s is neither a directory nor a plain file", c.Path)
+	}
+	l := lister{Config: c}
+	err = l.add(c.Path)
+	return l.names, err
+}
+
+type lister struct {
+	Config
+	names   []string
+	entries int
+	bytes   int64
+}
+
+func (l *lister) add(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	// Kubernetes keeps a volume's files in a directory named ..DATE, links ..data to it, and
+	// links each name at the top through ..data. Those names alone are the volume.
+	isVolume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" })
+	for _, e := range entries {
+		if l.entries++; l.entries > entriesMax || l.bytes > bytesMax {
+			break
+		}
+		if strings.HasPrefix(e.Name(), "..") || l.IgnoreDotFiles && strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
+		if err := l.addEntry(filepath.Join(dir, e.Name()), e, isVolume); err != nil {
+			return err
+		}
+	}
+	if l.entries > entriesMax || l.bytes > bytesMax {
+		return fmt.Errorf("%s has more than %d files or %d MiB; fix: check that it is the right directory", l.Path, entriesMax, bytesMax>>20)
+	}
+	return nil
+}
+
+func (l *lister) addEntry(name string, e fs.DirEntry, inVolume bool) error {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // just removed, or a link to a key that a ConfigMap has lost
+		return nil
+	case err != nil:
+		return err
+	case info.Mode().IsRegular():
+		l.names, l.bytes = append(l.names, name), l.bytes+info.Size()
+	case e.IsDir() || info.IsDir() && inVolume:
+		return l.add(name)
+	}
+	return nil
+}

@@ -1,0 +1,168 @@
+package tree
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strings"
+)
+
+// Entry is one key and value of a request's descriptor.
+type Entry struct{ Key, Value string }
+
+// Match is the result for one descriptor. It refers to the entries that it was made from.
+type Match struct {
+	Limit *Limit // nil if none applies
+
+	domain  string
+	entries []Entry
+	leaf    *node // nil for an override
+	// Bit i says how entry i matched. With neither, it was by its exact value.
+	byWildcard, byKey uint32
+}
+
+// Match finds the limit for a descriptor. Each entry takes the descriptor with its exact
+// value, else the first wildcard that fits, else the one with only its key, and never
+// goes back. Only a limit at the last entry applies.
+//
+// It allocates nothing, unless an entry has over 512 bytes.
+func (t *Tree) Match(domain string, entries []Entry) Match {
+	m := Match{domain: domain, entries: entries}
+	if t == nil {
+		return m
+	}
+	var room [512 + len("_")]byte
+	n := t.domains[domain]
+	for i, e := range entries {
+		if n == nil {
+			break
+		}
+		id := append(append(append(room[:0], e.Key...), '_'), e.Value...)
+		if exact := n.byID[string(id)]; exact != nil {
+			n = exact
+		} else if wild := firstFit(n.wildcards, id); wild != nil {
+			n, m.byWildcard = wild, m.byWildcard|1<<i
+		} else {
+			n, m.byKey = n.byID[e.Key], m.byKey|1<<i
+		}
+	}
+	if n != nil && n.limit != nil {
+		m.Limit, m.leaf = n.limit, n
+	}
+	return m
+}
+
+// Override is the match of a descriptor that brings its own limit.
+func Override(domain string, entries []Entry, limit *Limit) Match {
+	return Match{Limit: limit, domain: domain, entries: entries}
+}
+
+// AppendCounter appends the name of the counter: the domain and the entries, with the
+// pattern in place of a value that shares its threshold. Each text follows its length,
+// so different descriptors never have the same name. The unit is not part of it.
+func (m Match) AppendCounter(to []byte) []byte {
+	to = appendSized(to, m.domain)
+	for i, e := range m.entries {
+		if pattern := m.shared(i); pattern != "" {
+			e.Value = pattern
+		}
+		to = appendSized(appendSized(to, e.Key), e.Value)
+	}
+	return to
+}
+
+func appendSized(to []byte, s string) []byte {
+	return append(binary.AppendUvarint(to, uint64(len(s))), s...)
+}
+
+// AppendMetric appends the name under which envoyproxy/ratelimit keeps the statistics of
+// this match, before it replaces the characters that statsd cannot carry.
+func (m Match) AppendMetric(to []byte) []byte {
+	// A detailed name keeps the _ before an empty value, unless any threshold is shared.
+	alwaysJoin := m.leaf != nil && m.leaf.detailedMetric
+	for i := 0; alwaysJoin && i < len(m.entries); i++ {
+		alwaysJoin = m.shared(i) == ""
+	}
+	to = append(to, m.domain...)
+	for i, e := range m.entries {
+		to = append(append(to, '.'), e.Key...)
+		if value := m.metricValue(i); value != "" || alwaysJoin {
+			to = append(append(to, '_'), value...)
+		}
+	}
+	return to
+}
+
+func (m Match) metricValue(i int) string {
+	if pattern := m.shared(i); pattern != "" {
+		return pattern
+	}
+	switch e := m.entries[i]; {
+	case m.leaf == nil || m.leaf.detailedMetric || m.node(i).valueToMetric:
+		return e.Value
+	case m.byWildcard&(1<<i) != 0:
+		return m.pattern(i)
+	case m.byKey&(1<<i) != 0:
+		return ""
+	default:
+		return e.Value
+	}
+}
+
+// shared returns the pattern by which entry i is counted, or "" if it is by its value.
+func (m Match) shared(i int) string {
+	if m.leaf == nil || m.byWildcard&(1<<i) == 0 || !m.node(i).shareThreshold {
+		return ""
+	}
+	return m.pattern(i)
+}
+
+// pattern is the wildcard that entry i matched, without the entry's key.
+func (m Match) pattern(i int) string {
+	id := m.node(i).id
+	if rest, ok := strings.CutPrefix(id, m.entries[i].Key); ok && strings.HasPrefix(rest, "_") {
+		return rest[1:]
+	}
+	return id
+}
+
+// node returns the descriptor that entry i matched.
+func (m Match) node(i int) *node {
+	n := m.leaf
+	for range len(m.entries) - 1 - i {
+		n = n.parent
+	}
+	return n
+}
+
+// wildcard is a descriptor's id, cut at each *.
+type wildcard struct {
+	first, last []byte
+	middle      [][]byte
+	node        *node
+}
+
+func newWildcard(n *node) wildcard {
+	parts := bytes.Split([]byte(n.id), []byte("*"))
+	end := len(parts) - 1
+	return wildcard{first: parts[0], middle: parts[1:end], last: parts[end], node: n}
+}
+
+func firstFit(wildcards []wildcard, id []byte) *node {
+	for i := range wildcards {
+		if wildcards[i].fits(id) {
+			return wildcards[i].node
+		}
+	}
+	return nil
+}
+
+func (w *wildcard) fits(id []byte) bool {
+	id, ok := bytes.CutPrefix(id, w.first)
+	if ok {
+		id, ok = bytes.CutSuffix(id, w.last)
+	}
+	for i := 0; ok && i < len(w.middle); i++ {
+		_, id, ok = bytes.Cut(id, w.middle[i])
+	}
+	return ok
+}
