@@ -16,7 +16,10 @@ import (
 
 // Service is what a door needs for key limits. It lives as long as the node, and its zero value
 // has no limits.
-type Service struct{ limits atomic.Pointer[Limits] }
+type Service struct {
+	limits atomic.Pointer[Limits]
+	sums   atomic.Pointer[Sums]
+}
 
 // Limits returns the limits in force, or nil if there are none. A request keeps to one result.
 func (s *Service) Limits() *Limits {

@@ -78,5 +78,6 @@ func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) e
 		return err
 	}
 	n.costs = cfg
+	n.followKeys(t) // a new door may need the counter
 	return t.Core.SetFile(t.Now, epoch.FileOf(cfg.Document()))
 }

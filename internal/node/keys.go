@@ -15,6 +15,7 @@ type keysSource struct {
 	doc             *epoch.Document
 	adopted, active ledger.EpochID
 	provisional     bool
+	sums            bool
 	tuning          homes.Tuning
 }
 
@@ -33,12 +34,12 @@ func (n *Node) Keys() *keys.Service { return n.keys.Service() }
 // which a canary does alone. A new roster applies only once it is in force: until then it may
 // be abandoned. Loop only, or before it runs.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait}}
+	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait}}
 	if from == n.keysFrom {
 		return
 	}
 	n.keysFrom = from
-	s := keylimits.Setting{Limits: from.doc.KeyLimits, Calendar: from.doc.Calendar, Members: n.keys.Members(), Tuning: from.tuning}
+	s := keylimits.Setting{Limits: from.doc.KeyLimits, Calendar: from.doc.Calendar, Sums: from.sums, Members: n.keys.Members(), Tuning: from.tuning}
 	if from.provisional || from.active == from.adopted {
 		s.Members = nil
 	}

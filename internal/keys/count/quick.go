@@ -15,7 +15,7 @@ func (c *Counts) Quick(now int64, id uint64, r *Rule, n int64) *table.Lot {
 	}
 	l := &lots[0]
 	used, end := l.Used()+n, l.End()
-	if !l.Is(table.Mine) || IsBack(l) || end <= now || used > r.Limit || r.Left > 0 && !r.near(end, now+int64(r.Left)) {
+	if !l.Is(table.Mine) || IsBack(l) || end <= now || used > r.Most() || r.Left > 0 && !r.near(end, now+int64(r.Left)) {
 		return nil
 	}
 	l.SetUsed(used)

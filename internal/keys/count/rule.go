@@ -32,6 +32,7 @@ const (
 type Rule struct {
 	Kind   Kind
 	Strict bool          // never exceed the limit, even if that refuses keys below it
+	Sum    bool          // a Window that counts on beyond its limit, up to MaxLimit
 	Limit  int64         // units in a period, 1 to MaxLimit
 	Burst  int64         // of a Bucket, 1 to MaxLimit
 	Period time.Duration // up to MaxPeriod; under a calendar, the length of the next window
@@ -54,7 +55,7 @@ const (
 func (r *Rule) Valid() bool {
 	return r.Kind < Kinds && r.Limit >= 1 && r.Limit <= MaxLimit && r.Period > 0 && r.Period <= MaxPeriod &&
 		r.Left >= 0 && r.Left <= MaxPeriod && r.Burst >= 0 && r.Burst <= MaxLimit &&
-		(r.Kind != Bucket || r.Burst >= 1 && !r.Strict)
+		(r.Kind != Bucket || r.Burst >= 1 && !r.Strict) && (!r.Sum || r.Kind == Window && !r.Strict)
 }
 
 // Counted returns the rule by which r is counted. A strict bucket becomes a sliding window of its
@@ -71,8 +72,22 @@ func (r *Rule) Most() int64 {
 	if r.Kind == Bucket {
 		return r.Burst
 	}
+	if r.Sum {
+		return MaxLimit
+	}
 	return r.Limit
 }
+
+// Below returns how far a key with that rest is below its limit. A Sum may be above it.
+func (r *Rule) Below(rest int64) int64 {
+	if r.Sum {
+		return rest - (MaxLimit - r.Limit)
+	}
+	return rest
+}
+
+// HalfSpent reports whether a key with that rest has used more than half of its limit.
+func (r *Rule) HalfSpent(rest int64) bool { return r.Below(rest) < r.Below(r.Most())/2 }
 
 // Part returns the rule with a fraction of its amounts, and at least one unit.
 func (r Rule) Part(some, all int) Rule {

@@ -47,8 +47,8 @@ func (k *Key) Take(n int64, t Terms) (got Taken, ok bool) {
 	}
 	k.add()
 	level := int64(table.MaxLevel)
-	if most := k.rule.Most(); k.Rest > 0 {
-		level = (most - k.Rest) * (table.MaxLevel + 1) / most
+	if most, rest := k.rule.Below(k.rule.Most()), k.rule.Below(k.Rest); rest > 0 {
+		level = (most - rest) * (table.MaxLevel + 1) / most
 	}
 	for i := range k.lots {
 		k.lots[i].SetLevel(level)

@@ -62,6 +62,10 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 		}
 		a.stats.FromRefusal++
 		return h.refuse(now, wire.Spent), true
+	case h.floods(now) && h.advance(r.Cost, 1):
+		a.stats.FromRefusal++
+		a.list(h)
+		return h.admitOwed(now), true
 	case far && len(h.waiters) == 0 && a.guess(h).advance(r.Cost, a.partsFor(h)):
 		a.stats.Advanced++
 		a.ask(h)
@@ -144,7 +148,7 @@ func (a *asker) ask(h *holder) {
 		}
 	}
 	switch lately := h.lately / latelyUnit; {
-	case h.rule.Strict || a.leaving || h.passing || h.refuses(a.now, 1):
+	case h.rule.Strict || h.rule.Sum || a.leaving || h.passing || h.refuses(a.now, 1):
 	case a.far(to):
 		ask.Want = lately * 7 / 10
 	case h.rule.Most() <= smallLimit && h.rule.Period >= time.Minute:
@@ -214,7 +218,7 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 	if short || now >= h.until {
 		a.giveBack(h)
 	}
-	if len(h.waiters) > 0 || h.owed > 0 {
+	if len(h.waiters) > 0 || h.owed > 0 && !h.floods(now) {
 		a.ask(h)
 	}
 }
@@ -342,7 +346,7 @@ func (a *asker) worthKeeping(h *holder) bool {
 	home, _ := a.route(h.id)
 	far := a.far(home)
 	return a.now-h.usedAt < keepOf(&h.rule, far) || h.resentNumber != 0 && a.now-h.ask.sent < askLife ||
-		far && a.now < max(h.resetAt, h.retryAt) && h.rest < h.rule.Most()/2 && a.kept.len() < holdersMost/2
+		far && a.now < max(h.resetAt, h.retryAt) && h.rule.HalfSpent(h.rest) && a.kept.len() < holdersMost/2
 }
 
 // watch sends an ask anew if its answer will not come, and ends the waits that are too long.

@@ -57,7 +57,7 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 // of its key would be advanced anew.
 func (a *asker) pass(h *holder) {
 	a.giveBack(h)
-	if h.rest < h.rule.Most()/2 && a.kept.len() < holdersSpent {
+	if h.rule.HalfSpent(h.rest) && a.kept.len() < holdersSpent {
 		h.passing = false
 		a.kept.push(h)
 	} else {

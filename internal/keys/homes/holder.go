@@ -132,6 +132,13 @@ func (h *holder) refuses(now, cost int64) bool {
 	return h.final && now < h.retryAt && max(cost, 1) > h.tokens+h.rest
 }
 
+// floods reports whether a sum is above its limit, and its requests overlap. They then wait for no
+// answer, and are reported once a tick. Requests that come one at a time still ask, so they see
+// what another node has taken off the sum.
+func (h *holder) floods(now int64) bool {
+	return h.rule.Sum && h.busy() && now < h.resetAt && h.rule.Below(h.rest-h.advanced) < 0
+}
+
 // advance spends without tokens, up to a part of what the key had left, and at least one request.
 func (h *holder) advance(cost int64, parts int) bool {
 	if max(cost, 1) > h.rest-h.advanced || h.advanced > 0 && h.advanced+cost > h.rest/int64(parts) {

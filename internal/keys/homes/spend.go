@@ -53,7 +53,7 @@ func (c *Core) spendAtHome(now int64, r *Request, v *Verdict) bool {
 		return false
 	}
 	c.cluster.stats.AtHome++
-	v.admit(l.Tag, r.Rule.Limit-l.Used(), l.End()-now)
+	v.admit(l.Tag, r.Rule.Most()-l.Used(), l.End()-now)
 	return true
 }
 

@@ -127,6 +127,7 @@ func (c *Coder) flag(v *bool) {
 func (c *Coder) rule(r *count.Rule) {
 	choice(c, &r.Kind, count.Kinds)
 	c.flag(&r.Strict)
+	c.flag(&r.Sum)
 	c.amount(&r.Limit)
 	c.amount(&r.Burst)
 	c.span(&r.Period)

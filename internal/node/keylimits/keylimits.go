@@ -41,11 +41,15 @@ type Network interface {
 type Setting struct {
 	Limits   []policy.Limit
 	Calendar calendar.Spec
+	// Sums says that a door of this node brings its own limits.
+	Sums bool
 	// Members is nil while the node does not know its cluster. Whatever a limit applies to is then
 	// refused.
 	Members []string
 	homes.Tuning
 }
+
+func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
 
 // Channel is the first byte of a packet, and says which part it is for.
 type Channel byte
@@ -131,19 +135,20 @@ func (k *Keys) Follow(s Setting) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.setting
-	if k.setting = s; len(before.Limits) > 0 {
+	if k.setting = s; before.needsCounter() {
 		k.wantedAt = k.deps.Now()
 	}
 	// Limits that come to a running cluster must not make all its nodes unready at once.
-	k.served = k.served || len(s.Limits) == 0 && slices.Contains(s.Members, k.deps.Name)
+	k.served = k.served || !s.needsCounter() && slices.Contains(s.Members, k.deps.Name)
 	switch r := k.running.Load(); {
 	case s.Members == nil:
 	case r != nil:
 		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); core.SetMembers(now, s.Members) })
-	case len(s.Limits) > 0:
+	case s.needsCounter():
 		k.startLocked()
 	}
-	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar {
+	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
+		s.Sums != before.Sums || s.Sums && s.Wait != before.Wait {
 		k.publishLocked()
 	}
 }
@@ -158,11 +163,16 @@ func (k *Keys) Counts() bool {
 // countsLocked trusts a proposal only at a node that has served without limits. The cluster then
 // has no counts yet. At one that starts, a spent key would pass as a new one.
 func (k *Keys) countsLocked() bool {
-	return k.setting.Members != nil && (len(k.setting.Limits) == 0 || k.secret.settled() || k.served)
+	return k.setting.Members != nil && (!k.setting.needsCounter() || k.secret.settled() || k.served)
 }
 
 // publishLocked gives the doors the limits.
 func (k *Keys) publishLocked() {
+	var sums *keys.Sums
+	if r := k.running.Load(); r != nil && k.setting.Sums && k.countsLocked() {
+		sums = keys.NewSums(r.counter, k.secret.Value, k.setting.Wait)
+	}
+	k.service.SetSums(sums)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
 	s := keys.Setting{Secret: k.secret.Value, Calendar: days, Wall: time.Now, Tally: &k.tally}
 	switch r := k.running.Load(); {

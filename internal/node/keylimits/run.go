@@ -95,7 +95,7 @@ func (k *Keys) unwanted() bool {
 }
 
 func (k *Keys) unwantedLocked() bool {
-	return len(k.setting.Limits) == 0 && k.setting.Members != nil && k.deps.Now()-k.wantedAt > lingerFor
+	return !k.setting.needsCounter() && k.setting.Members != nil && k.deps.Now()-k.wantedAt > lingerFor
 }
 
 func (k *Keys) endIfUnwanted(r *run) {

@@ -79,7 +79,7 @@ func (n note) secret() secret {
 
 func (k *Keys) noteLocked() []byte {
 	v := k.secret.Value[:]
-	b, _ := msgpack.Marshal(note{binary.LittleEndian.Uint64(v), binary.LittleEndian.Uint64(v[8:]), k.secret.Born, len(k.setting.Limits) > 0}) // numbers always fit
+	b, _ := msgpack.Marshal(note{binary.LittleEndian.Uint64(v), binary.LittleEndian.Uint64(v[8:]), k.secret.Born, k.setting.needsCounter()}) // numbers always fit
 	return b
 }
 

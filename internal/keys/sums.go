@@ -1,0 +1,88 @@
+package keys
+
+import (
+	"context"
+	"encoding/binary"
+	"time"
+
+	"github.com/dchest/siphash"
+
+	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+// Sums is the counter for a door that brings its own limits and judges them itself. A sum takes
+// whatever is added, and tells its total. The total is exact while additions come one at a time
+// and the sum's home answers within Wait.
+type Sums struct {
+	// Wait is a little above the longest round trip to a near home.
+	Wait time.Duration
+
+	counter *Counter
+	k0, k1  uint64
+	entry   Entry // in shadow mode, so that no claim turns the others away
+}
+
+// AddMost is the most that one claim adds. It is far above every limit.
+const AddMost = count.MaxLimit >> 6
+
+// NewSums returns the sums of a counter with that Tuning.Wait.
+func NewSums(c *Counter, s Secret, wait time.Duration) *Sums {
+	sums := &Sums{Wait: wait + wait/5, counter: c, entry: Entry{Limit: policy.Limit{Shadow: true}}}
+	// No key limit has the empty name.
+	sums.k0, sums.k1 = siphash.Hash128(binary.LittleEndian.Uint64(s[:]), binary.LittleEndian.Uint64(s[8:]), nil)
+	return sums
+}
+
+// Sums returns nil unless a door needs them and the node can count. A request keeps to one result.
+func (s *Service) Sums() *Sums {
+	if s == nil {
+		return nil
+	}
+	return s.sums.Load()
+}
+
+// SetSums puts sums in force; nil is none.
+func (s *Service) SetSums(sums *Sums) { s.sums.Store(sums) }
+
+// Claim returns a claim of cost 0 on the sum of a name, which is kept for the time left. The name
+// must always come with the same period. The limit only says when the sum is worth keeping in a full
+// table, and when a flood need not wait for its total.
+func (s *Sums) Claim(name []byte, limit int64, period, left time.Duration) (cl Claim) {
+	cl.ID, cl.Entry = siphash.Hash(s.k0, s.k1, name)|1, &s.entry
+	// Lots are joined if their ends differ by a small part of the period, and clocks differ by more
+	// than that part of a second.
+	cl.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), Left: left}
+	return cl
+}
+
+// Add adds each claim's cost. Their sums must differ. A total that has not come by the time `by`
+// is estimated, and the cost is counted all the same.
+func (s *Sums) Add(ctx context.Context, by time.Time, claims []Claim) {
+	left := max(0, time.Until(by))
+	by = by.Add(left / (answerTime - 1)) // the part that Decide leaves for the way back
+	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {
+		ctx = due{ctx, by}
+	}
+	s.counter.Decide(ctx, claims)
+}
+
+// due tells a deadline, without the timer that context.WithDeadline would start for every call.
+type due struct {
+	context.Context
+	at time.Time
+}
+
+func (d due) Deadline() (time.Time, bool) { return d.at, true }
+
+// Subtract takes units from a claim's sum, down to 0. A later Add at this node sees that.
+func (s *Sums) Subtract(cl *Claim, units int64) {
+	by, c := cl.Request, s.counter
+	by.Cost = -units
+	c.mu.Lock()
+	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
+	c.unlock()
+}
+
+// Total returns the sum after an Add.
+func (c *Claim) Total() int64 { return c.Rule.Most() - c.Remaining }
