@@ -243,6 +243,10 @@ func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
 	}
 }
 
+// Debt returns the units that a class owes at this node. It is 0 until a door has booked a cost
+// that was reported afterwards.
+func (l *Limiter) Debt(now int64, class int) int64 { return l.way.Debt(now, class) }
+
 // NoToken is the result of RetryAfter when the share is 0 or the cost exceeds the bucket.
 // It is finite because shares follow demand within about a second.
 const NoToken = bucket.NoToken

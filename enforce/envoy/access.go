@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"time"
@@ -55,7 +56,7 @@ func (c *call) explain(e *accesslog.Entry) {
 	}
 	if j.ticket >= 0 {
 		r := &c.tickets[j.ticket].Request
-		e.Budget, e.Class, e.Tenant, e.Cost = j.class.budget, j.class.name, r.Name, r.Cost
+		e.Budget, e.Class, e.Tenant, e.Cost = j.class.budget, j.class.name, r.Name, cmp.Or(j.done, r.Cost)
 	}
 }
 

@@ -2,7 +2,6 @@ package envoy
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 
 	"github.com/subak-io/subak/enforce"
@@ -19,7 +18,8 @@ type call struct {
 	home    *Door    // whose pool it comes from
 	judged  []judged // by descriptor
 	tickets []admit.Ticket
-	decided bool // the tickets have outcomes, and not those of their last use
+	booked  []admit.Ticket // the costs that it reports
+	decided bool           // the tickets have outcomes, and not those of their last use
 	now     int64
 	out     out
 
@@ -37,6 +37,9 @@ type judged struct {
 	exempt bool   // by a rule that allows
 	tenant string // the entry that names it
 	reason enforce.Reason
+	// afterwards says that its costs are booked. done is the one that it reports, in units of its class.
+	afterwards bool
+	done       int64
 	// For the answer: the limit that binds it, of its class or of a key. answers is nil if none does.
 	answers *answer.Class
 	label   string
@@ -67,11 +70,11 @@ func (s *Service) answer(ctx context.Context, c *call) {
 		s.tally.bare.Add(1)
 		c.descriptors = append(c.descriptors, descriptor{})
 	}
-	allowed := true
+	allowed, afterwards := true, false
 	for i := range c.descriptors {
 		j := s.classify(c, &c.descriptors[i])
 		allowed, j.denied = allowed && j.ok, !j.ok
-		c.judged = append(c.judged, j)
+		c.judged, afterwards = append(c.judged, j), afterwards || j.afterwards
 	}
 	// A call that OnUnknown or a key denies is not demand: no share could admit it.
 	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
@@ -80,6 +83,10 @@ func (s *Service) answer(ctx context.Context, c *call) {
 	if c.decided {
 		c.tab.Finish(ok)
 	}
+	if afterwards && (allowed || s.cfg.Shadow) {
+		s.book(c)
+	}
+	s.watch(c, ok)
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
 }
@@ -99,7 +106,7 @@ func (s *Service) count(ok bool) {
 // ok is false where nothing can be charged and OnUnknown does not let it pass.
 func (s *Service) classify(c *call, d *descriptor) judged {
 	pairs := c.pairs[d.from:d.to]
-	to, known := s.matcher.Find(c.domain, pairs)
+	to, known, afterwards := s.matcher.find(c.domain, pairs)
 	if to != nil && to.Allow {
 		return judged{ticket: -1, ok: true, exempt: true}
 	}
@@ -107,7 +114,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	if to != nil {
 		p = s.places[to.at]
 	}
-	if known && p.class == nil { // its budget is gone
+	if known && to != nil && p.class == nil { // its budget is gone
 		known = false
 		if f := s.matcher.fallback; f != nil {
 			p = s.places[f.at]
@@ -119,7 +126,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	if d.limit {
 		s.tally.limits.Add(1) // a data plane cannot override the cluster's budget
 	}
-	j := judged{class: p.class, ticket: -1, ok: true}
+	j := judged{class: p.class, ticket: -1, ok: true, afterwards: afterwards}
 	if p.class != nil {
 		j.answers, j.label, j.tenant = p.class.answers, p.class.label, p.tenant.name
 	}
@@ -132,17 +139,16 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	default:
 		j.ticket = len(c.tickets)
 		c.tickets = slices.Grow(c.tickets, 1)[:j.ticket+1] // a used ticket need not be cleared
-		s.fill(&c.tickets[j.ticket], c, d, p)
+		asked, done := c.split(d, afterwards)
+		j.done = min(int64(done)*p.cost, enforce.MaxCost)
+		s.fill(&c.tickets[j.ticket], c, d, p, asked)
 	}
 	return j
 }
 
-func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p place) {
+func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p place, asked uint64) {
 	pairs := c.pairs[d.from:d.to]
-	hits, peek := max(c.hits, 1), false
-	if d.set {
-		hits, peek = max(d.hits, 1), d.hits == 0
-	}
+	hits, peek := max(asked, 1), asked == 0
 	cost := int64(enforce.MaxCost + 1) // refused by every bucket
 	if hits <= enforce.MaxCost/uint64(p.cost) {
 		cost = int64(hits) * p.cost
@@ -165,9 +171,10 @@ func (s *Service) decide(c *call) bool {
 		}
 		t := &c.tickets[j.ticket]
 		j.reason, j.ok = enforce.Reason(t.Cause().Reason()), t.OK() || t.Cause() == cause.Sibling
-		if t.Peek {
+		if t.Peek && j.done == 0 {
 			s.tally.peeks.Add(1)
-		} else {
+		}
+		if !t.Peek || j.afterwards && j.done == 0 { // such a check is its request's one decision
 			j.class.counts[t.Cause()].Add(1)
 		}
 	}
@@ -177,22 +184,8 @@ func (s *Service) decide(c *call) bool {
 // client returns the hash that identifies repeats, or 0 if the descriptor lacks the client
 // key.
 func (s *Service) client(domain string, pairs []Pair) uint64 {
-	if s.cfg.Client == "" {
+	if _, ok := firstValue(pairs, s.cfg.Client); !ok {
 		return 0
 	}
-	var h maphash.Hash
-	h.SetSeed(s.seed)
-	h.WriteString(domain)
-	hasClient := false
-	for i := range pairs {
-		hasClient = hasClient || pairs[i].Key == s.cfg.Client
-		h.WriteByte(0)
-		h.WriteString(pairs[i].Key)
-		h.WriteByte(0)
-		h.WriteString(pairs[i].Value)
-	}
-	if !hasClient {
-		return 0
-	}
-	return max(h.Sum64(), 1)
+	return s.hash(domain, pairs)
 }

@@ -56,6 +56,8 @@ type Domain struct {
 	// Rules are tried in order for each descriptor; the first that matches
 	// decides.
 	Rules []Rule
+	// CostsAfterwards is that of a Rule, for all descriptors of the domain.
+	CostsAfterwards bool
 }
 
 // Rule sends the descriptors that Match describes to a target.
@@ -73,6 +75,9 @@ type Rule struct {
 	TenantKey, TenantPriority string
 	// Allow lets the descriptors pass uncharged. Only Match counts besides.
 	Allow bool
+	// CostsAfterwards takes more than one hit for the cost of work that is done. It is booked
+	// whatever the answer, as a debt if need be.
+	CostsAfterwards bool
 }
 
 // Target is what descriptors are charged to.
@@ -102,7 +107,7 @@ type Deps struct {
 	Hash func(string) uint64
 	// Rand returns random bits for jitter; nil means none. Called concurrently.
 	Rand func() uint64
-	// Log gets panics, with their stack; nil discards.
+	// Log gets panics, with their stack, and warnings; nil discards.
 	Log *slog.Logger
 	// Access is the access log of a node, or nil.
 	Access *accesslog.Log

@@ -24,8 +24,11 @@
 //     cluster's budget.
 //   - current_limit is the class's bucket at this node as the RateLimit fields put it: q
 //     units, earned in w seconds (unit_multiplier where w is above 1).
-//   - A cost that is only known afterwards (apply_on_stream_done) is charged if it fits
-//     then, and is demand if not: the protocol does not say that the work is done already.
+//   - The protocol does not say that a cost is for work that is done (apply_on_stream_done),
+//     so CostsAfterwards must. Then 0 or 1 hits are a check, which passes unless a key, the
+//     tenant, the class or the budget is spent or in debt. More hits are answered like a check
+//     of 0, and booked in any case. A refused check is demand of the usual cost. Without the
+//     setting a cost is charged only if it fits, and the service warns (afterwards.go).
 //   - A key that a descriptor has twice matches only if all its values do.
 //   - An unlisted domain, a descriptor that no rule matches and a call without descriptors
 //     follow OnUnknown and are counted. None of them is an error, nor is a value that is

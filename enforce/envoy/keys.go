@@ -24,15 +24,12 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 		if j.exempt || d.negative {
 			continue
 		}
-		hits := max(c.hits, 1)
-		if d.set {
-			hits = d.hits
-		}
+		hits, done := c.split(d, j.afterwards)
 		c.keyed = append(c.keyed, keydoor.Descriptor{
-			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Tenant: j.tenant,
+			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Done: int64(done), Tenant: j.tenant,
 		})
 		if j.ticket >= 0 {
-			c.tab.Charged(keydoor.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1))})
+			c.tab.Charged(keydoor.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
 		}
 	}
 	c.tab.AddDescriptors(c.keyed)

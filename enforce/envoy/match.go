@@ -24,13 +24,15 @@ type Matcher struct {
 }
 
 type domain struct {
-	rules []rule
-	class *Target // nil: OnUnknown applies if no rule matches
+	rules      []rule
+	class      *Target // nil: OnUnknown applies if no rule matches
+	afterwards bool
 }
 
 type rule struct {
-	match []keyGlob // by key
-	to    *Target
+	match      []keyGlob // by key
+	to         *Target
+	afterwards bool
 }
 
 type keyGlob struct {
@@ -66,7 +68,7 @@ func NewMatcher(cfg Config) (*Matcher, error) {
 
 func (m *Matcher) compile(d Domain) (*domain, error) {
 	var errs []error
-	c := &domain{}
+	c := &domain{afterwards: d.CostsAfterwards}
 	if d.Class != "" {
 		t, err := m.target(Target{Budget: d.Budget, Class: d.Class})
 		errs = append(errs, err)
@@ -79,7 +81,7 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 			continue
 		}
-		n := rule{to: t}
+		n := rule{to: t, afterwards: d.CostsAfterwards || r.CostsAfterwards}
 		for _, key := range slices.Sorted(maps.Keys(r.Match)) {
 			n.match = append(n.match, keyGlob{key, glob.New(r.Match[key])})
 		}
@@ -122,19 +124,26 @@ func (m *Matcher) Targets() []*Target { return m.targets }
 // matched, or if the domain has a class and no rules. Callers count the other cases, so
 // that a configuration mistake is visible.
 func (m *Matcher) Find(domain string, pairs []Pair) (t *Target, known bool) {
+	t, known, _ = m.find(domain, pairs)
+	return t, known
+}
+
+// find is Find, and also says whether the descriptor's costs come afterwards.
+func (m *Matcher) find(domain string, pairs []Pair) (t *Target, known, afterwards bool) {
 	d := m.domains[domain]
 	if d == nil {
-		return m.fallback, false
+		return m.fallback, false, false
 	}
 	for i := range d.rules {
 		if d.rules[i].matches(pairs) {
-			return d.rules[i].to, true
+			return d.rules[i].to, true, d.rules[i].afterwards
 		}
 	}
 	if d.class != nil {
-		return d.class, len(d.rules) == 0
+		return d.class, len(d.rules) == 0, d.afterwards
 	}
-	return m.fallback, false
+	// A domain may be listed only so that key limits book its costs.
+	return m.fallback, d.afterwards && len(d.rules) == 0, d.afterwards
 }
 
 func (r *rule) matches(pairs []Pair) bool {

@@ -28,6 +28,9 @@ type Service struct {
 	classes []*class
 	tally   *tally
 	keys    *keydoor.Door
+
+	suspect  atomic.Uint64 // the hash of the descriptor whose cost was refused last; see watch
+	unbooked atomic.Pointer[string]
 }
 
 // place is a target as this service charges it; class is nil where the limiters
@@ -55,6 +58,7 @@ type tally struct {
 	limits, negative                       atomic.Int64 // ignored
 	peeks                                  atomic.Int64
 	malformed, oversized, panics           atomic.Int64
+	warned                                 atomic.Bool // of costs afterwards
 	// decisions is keyed by budget and class. Only New and Renew use the map.
 	decisions map[[2]string]*cause.Counts
 }

@@ -30,7 +30,7 @@ func TestRemoteAddressIsTheAddressInAFairClass(t *testing.T) {
 		var c call
 		var ticket admit.Ticket
 		c.pairs = []Pair{{"key", "secret"}, {"remote_address", address}}
-		s.fill(&ticket, &c, &descriptor{to: 2}, to)
+		s.fill(&ticket, &c, &descriptor{to: 2}, to, 1)
 		return enforce.Flow(ticket.Request.Flow)
 	}
 	a, b, none := flow("192.0.2.1"), flow("192.0.2.2"), flow("no address")

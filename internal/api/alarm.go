@@ -21,6 +21,8 @@ const (
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 
+	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs afterwards, and costs_afterwards is not set
+
 	AlarmSplit     AlarmKind = "split"     // a second cluster has this name and key
 	AlarmRegrouped AlarmKind = "regrouped" // nodes without a majority went on, and may not be the only ones
 	AlarmWitness   AlarmKind = "witness"   // requests to the witness fail

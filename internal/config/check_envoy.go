@@ -97,7 +97,7 @@ func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 		}
 	}
 	if r.Allow {
-		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "tenant_key", "tenant_priority")
+		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "tenant_key", "tenant_priority", "costs_afterwards")
 		return
 	}
 	r.Class = k.c.classOrOnly(r.Budget, r.Class)
@@ -106,6 +106,9 @@ func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 	unknown := r.Budget == "" && d.Budget != "" && k.c.budget(d.Budget) == nil
 	if !asDomain && !unknown { // the domain's check reports those
 		k.target(path, budget, class)
+	}
+	if at := path + ".costs_afterwards"; d.CostsAfterwards && !r.CostsAfterwards && k.Given(at) {
+		k.Fault(at, "cannot undo the domain's costs_afterwards", "remove it from the domain, and write it in the rules that need it")
 	}
 	between(k.Report, path+".cost", r.Cost, 1, maxCost, "write a whole number from 1")
 	k.descriptorKey(path+".tenant_key", r.TenantKey, "api_key")

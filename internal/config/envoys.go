@@ -14,11 +14,11 @@ func (e *Envoy) Service() envoy.Config {
 		Default: envoy.Target{Budget: e.Default.Budget, Class: e.Default.Class},
 	}
 	for _, d := range e.Domains {
-		domain := envoy.Domain{Name: d.Name, Budget: d.Budget, Class: d.Class}
+		domain := envoy.Domain{Name: d.Name, Budget: d.Budget, Class: d.Class, CostsAfterwards: d.CostsAfterwards}
 		for _, r := range d.Rules {
 			domain.Rules = append(domain.Rules, envoy.Rule{
 				Match: r.Match, Allow: r.Allow, Budget: r.Budget, Class: r.Class, Cost: r.Cost,
-				Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority,
+				Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority, CostsAfterwards: r.CostsAfterwards,
 			})
 		}
 		c.Domains = append(c.Domains, domain)

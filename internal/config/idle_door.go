@@ -124,6 +124,9 @@ func (d *idler) envoys() {
 			d.unused(path, e, "with rls: false, because Envoy then decides and answers by itself", "client_key", "headers", "retry_jitter", "metadata")
 		}
 		for j, domain := range e.Domains {
+			if !e.RLS && (domain.CostsAfterwards || slices.ContainsFunc(domain.Rules, func(r DescriptorRule) bool { return r.CostsAfterwards })) {
+				d.say(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; remove costs_afterwards")
+			}
 			for k, r := range domain.Rules {
 				if first := slices.IndexFunc(domain.Rules[:min(k, comparedMost)], func(o DescriptorRule) bool { return allWider(o.Match, r.Match) }); first >= 0 {
 					d.say(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; put the narrower rule first", first)

@@ -69,6 +69,10 @@ type Domain struct {
 	// Class is for descriptors that match no rule of the domain. Default
 	// the budget's only class; if it has several, they go where on_unknown says.
 	Class string `yaml:"class,omitempty"`
+	// CostsAfterwards is for a gateway that checks with 0 or 1 hits, and reports the true cost when
+	// the answer is done. Budgets, tenants and key limits then book each such cost, as a debt if need
+	// be. A domain needs no budget for it. Default false: a cost counts only if it fits.
+	CostsAfterwards bool `yaml:"costs_afterwards,omitempty" default:"false"`
 	// Rules are tried in order for each descriptor; the first match decides.
 	// Default none.
 	Rules []DescriptorRule `yaml:"rules"`
@@ -90,6 +94,8 @@ type DescriptorRule struct {
 	// Cost is what one hit takes from the budget, in whole units. From 1 to
 	// 1,000,000,000. Default 1.
 	Cost int64 `yaml:"cost" default:"1"`
+	// CostsAfterwards is the domain's setting, for this rule alone. Default false: as in the domain.
+	CostsAfterwards bool `yaml:"costs_afterwards,omitempty" default:"false"`
 	// Tenant is the descriptor key whose value names the tenant, such as
 	// remote_address. Default none.
 	Tenant string `yaml:"tenant,omitempty"`

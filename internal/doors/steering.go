@@ -161,11 +161,12 @@ func (ds *Doors) Steered() []steering.Listener {
 	return ds.steering.listeners
 }
 
-// Alarms names the backends that fail, and the proxies that do not get their weights.
+// Alarms names the backends that fail, the proxies that do not get their weights, and the
+// gateways whose costs are not booked.
 func (ds *Doors) Alarms() []api.Alarm {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	var backends, problems []string
+	var backends, problems, unbooked []string
 	for _, d := range ds.listeners {
 		for _, fault := range d.kind.gate.Load().BackendFaults() {
 			backends = append(backends, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, fault))
@@ -176,5 +177,11 @@ func (ds *Doors) Alarms() []api.Alarm {
 			problems = append(problems, fmt.Sprintf("a proxy keeps its old weights: %v", err))
 		}
 	}
-	return append(api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems)...)
+	for _, d := range ds.envoys {
+		if s := d.kind.service(); s != nil && s.Unbooked() != "" {
+			unbooked = append(unbooked, fmt.Sprintf("at envoy door %s, domain %q checks with 0 and reports costs afterwards, so it is not limited; "+
+				"fix: set costs_afterwards: true for that domain or rule", d.kind.cfg.Name, s.Unbooked()))
+		}
+	}
+	return slices.Concat(api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked))
 }

@@ -184,6 +184,16 @@ func (c *Counter) Correct(cl *Claim, cost int64) {
 	}
 }
 
+// Book counts units of work that is done, whatever its claim's verdict was. What the key lacks
+// becomes a debt.
+func (c *Counter) Book(cl *Claim, units int64) {
+	by := cl.Request
+	by.Cost = min(units, count.MaxLimit)
+	c.mu.Lock()
+	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
+	c.unlock()
+}
+
 func (c *Counter) correctLocked(cl *Claim, cost int64) {
 	if by := cl.Request; cost != cl.Cost {
 		by.Cost, cl.Cost = cost-cl.Cost, cost

@@ -20,6 +20,7 @@
 //  5. after.go: what the door does with the ticket on the way back.
 //  6. binding.go: which limit the client is told of.
 //
+// book.go charges costs that come without a ticket.
 // all.go takes the same steps for several tickets. quick.go is for speed only: it decides the
 // usual cases without a ticket, and as a ticket would.
 //

@@ -20,6 +20,8 @@ type Limiter struct {
 	rests     []rest         // by class
 	lately    []lately       // by class
 	waited    []atomic.Int64 // by class: units admitted by Again
+	booked    []atomic.Int64 // by class: the usual cost that BookAll gets, or 0
+	books     atomic.Bool    // some class has one
 	successor atomic.Pointer[Limiter]
 }
 
@@ -29,6 +31,7 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
 		rests: make([]rest, len(tenants)), lately: make([]lately, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
+		booked: make([]atomic.Int64, len(tenants)),
 	}
 	for k, table := range tenants {
 		if table.Fair() != nil {
@@ -45,12 +48,14 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 	for k, old := range from {
 		if same = same && k == old; old >= 0 {
 			l.waited[k].Store(before.waited[old].Load())
+			l.booked[k].Store(before.booked[old].Load())
 			l.tenants[k].Inherit(before.tenants[old])
 		}
 	}
 	if same && l.repeats != nil && before.repeats != nil && l.repeats.Size() == before.repeats.Size() {
 		l.repeats = before.repeats // its keys depend on the class indexes
 	}
+	l.books.Store(before.books.Load())
 	before.successor.Store(l)
 }
 

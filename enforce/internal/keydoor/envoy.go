@@ -15,6 +15,7 @@ type Descriptor struct {
 	Number  int // its place in the call
 	Entries []Entry
 	Hits    int64  // 0 only asks
+	Done    int64  // hits of work that has happened already
 	Tenant  string // the entry that names its tenant
 
 	request match.Request
@@ -52,6 +53,9 @@ func (t *Tab) AddDescriptors(all []Descriptor) {
 
 func (t *Tab) addDescriptor(l *limit, d *Descriptor) {
 	it, from := t.itemOf(l, d.Hits), len(t.text)
+	if l.CostOf == "" {
+		it.cost.Done = d.Done
+	}
 	if it.descriptor = d.Number; l.readsPath {
 		it.problem = d.request.Problem
 	}

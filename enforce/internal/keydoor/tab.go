@@ -29,6 +29,8 @@ type Cost struct {
 	Units  int64
 	// Varies says that Units are only the typical cost.
 	Varies bool
+	// Done is the cost of work that has happened already, for [Tab.Book].
+	Done int64
 }
 
 // item is one key of one limit.
@@ -77,6 +79,7 @@ func (t *Tab) add(it item, from int) {
 	for i := len(t.items) - 1; i >= 0 && t.items[i].limit == it.limit; i-- {
 		if have := &t.items[i]; have.key == it.key && have.plan == it.plan && have.why == it.why {
 			have.cost.Units, t.text = max(have.cost.Units, it.cost.Units), t.text[:from]
+			have.cost.Done = max(have.cost.Done, it.cost.Done)
 			return
 		}
 	}
@@ -91,7 +94,7 @@ func (t *Tab) itemOf(l *limit, hits int64) item {
 	it := item{limit: l, free: true}
 	for _, c := range t.costs {
 		if c.Budget == l.CostOf {
-			it.cost, it.free = Cost{c.Budget, it.cost.Units + c.Units, it.cost.Varies || c.Varies}, false
+			it.cost, it.free = Cost{c.Budget, it.cost.Units + c.Units, it.cost.Varies || c.Varies, it.cost.Done + c.Done}, false
 		}
 	}
 	return it
@@ -195,6 +198,22 @@ func causeOf(c *keys.Claim) cause.Cause {
 		return cause.TableFull
 	}
 	return cause.KeyLimit
+}
+
+// Book follows Pay, and counts the work that is done. In shadow mode a key in debt takes no more,
+// or nothing would bound its debt.
+func (t *Tab) Book() {
+	for i := 0; t != nil && i < len(t.items); i++ {
+		it := &t.items[i]
+		if why, _ := t.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || t.Shadow) {
+			continue
+		}
+		for k := it.own.from; k < it.own.to; k++ {
+			c := &t.claims[k]
+			t.Counter.Book(c, it.cost.Done)
+			c.Remaining -= min(max(c.Remaining, 0), it.cost.Done)
+		}
+	}
 }
 
 // Estimate raises what an admitted request pays in a budget's unit, but not beyond what the key has

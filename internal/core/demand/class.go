@@ -13,7 +13,8 @@ type class struct {
 	again     *gauge // of repeats; nil while there are none
 	freshRate allocator.Rate
 	againRate allocator.Rate
-	repeats   int64 // the limiter's count at the last reading
+	debtRate  allocator.Rate // that would pay its booked debt in a second
+	repeats   int64          // the limiter's count at the last reading
 	readAt    int64
 	claiming  bool // the class claims the base after a refusal
 	refills   bool // its demand follows its bucket; see refill.go
@@ -34,6 +35,7 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		c.fresh.setPace(m.cfg.Pace)
 	}
 	c.freshRate, jumped = c.fresh.update(now, is.Offered-was.Offered)
+	c.debtRate = allocator.Rate(min(l.Debt(now, k), int64(m.cfg.Limit/allocator.Unit)+1)) * allocator.Unit
 	if is.Offered > was.Offered {
 		c.offeredAt = now
 	}

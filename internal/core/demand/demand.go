@@ -108,7 +108,7 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
 		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillMemory*m.cfg.Pace.interval)
 		jumped = m.readBucket(now, l, k) || jumped || jump || c.claiming && !claimed && lending
-		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.again != nil
+		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.again != nil
 	}
 	return jumped, busy
 }
@@ -121,6 +121,7 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 	if !leaving {
 		m.split(alloc, pos)
 		m.refill(alloc, pos)
+		m.repay(alloc, pos)
 		p = m.pressureAt(now)
 	}
 	m.restIfSettled(now)

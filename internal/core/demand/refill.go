@@ -68,3 +68,13 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 		}
 	}
 }
+
+// repay makes a debt demand. It came as a spike, which no estimate publishes, and a node that
+// lent its share meanwhile would refuse its next call however late that came.
+func (m *Meter) repay(alloc *allocator.Allocator, pos int) {
+	for k, c := range m.classes {
+		if c.debtRate > 0 && pos >= 0 {
+			m.first[k] = max(m.first[k], c.debtRate, alloc.BaseInForce(k, pos))
+		}
+	}
+}

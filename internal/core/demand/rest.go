@@ -18,7 +18,7 @@ func (m *Meter) Resting() bool { return m.rest != rest{} }
 // restIfSettled begins a rest if time alone will change no figure. In a slow budget it can.
 func (m *Meter) restIfSettled(now int64) {
 	unsettled := func(c *class) bool {
-		return c.freshRate != 0 || c.again != nil || within(now, max(c.offeredAt, c.refusedAt, c.tenantAt), tenantMemory)
+		return c.freshRate != 0 || c.debtRate != 0 || c.again != nil || within(now, max(c.offeredAt, c.refusedAt, c.tenantAt), tenantMemory)
 	}
 	if !m.cfg.Pace.slow() && !slices.ContainsFunc(m.classes, unsettled) {
 		m.rest = rest{from: now, to: now}
