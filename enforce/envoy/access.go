@@ -38,6 +38,10 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 // explain fills in the descriptor that the answer speaks of, unless another was treated worse.
 // That happens in shadow mode.
 func (c *call) explain(e *accesslog.Entry) {
+	if c.tree.speaks {
+		c.tree.explain(e)
+		return
+	}
 	if len(c.judged) == 0 {
 		e.Decision, e.Cause, e.Detail = accesslog.Refused, accesslog.BadRequest, "too many descriptors"
 		return

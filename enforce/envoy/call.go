@@ -26,6 +26,8 @@ type call struct {
 	tab     *keydoor.Tab // nil without key limits
 	entries []keydoor.Entry
 	keyed   []keydoor.Descriptor
+
+	tree treeCall
 }
 
 // judged is the result for one descriptor.
@@ -56,15 +58,16 @@ func (s *Service) serve(ctx context.Context, c *call) {
 	c.tab.Close()
 }
 
-// answer judges a decoded call and writes the response to c.out.
-func (s *Service) answer(ctx context.Context, c *call) {
+// answer judges a decoded call and writes the response to c.out. It reports whether the call passes
+// without shadow mode.
+func (s *Service) answer(ctx context.Context, c *call) bool {
 	c.out = c.out[:0]
 	c.judged, c.tickets = c.judged[:0], c.tickets[:0]
-	if c.count > maxDescriptors {
+	if c.count > len(c.descriptors) {
 		s.tally.oversized.Add(1)
 		s.count(false)
 		s.writeUnread(c)
-		return
+		return false
 	}
 	if c.count == 0 { // the protocol wants one; it is judged like an unknown one
 		s.tally.bare.Add(1)
@@ -89,6 +92,7 @@ func (s *Service) answer(ctx context.Context, c *call) {
 	s.watch(c, ok)
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
+	return ok
 }
 
 func (s *Service) count(ok bool) {
@@ -123,7 +127,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.tab == nil) {
 		s.unknown(c.domain)
 	}
-	if d.limit {
+	if d.limit && s.deps.RateLimit == nil {
 		s.tally.limits.Add(1) // a data plane cannot override the cluster's budget
 	}
 	j := judged{class: p.class, ticket: -1, ok: true, afterwards: afterwards}

@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/ratelimit"
 )
 
 // Config describes one rate limit service. Name is required, and so is Default under
@@ -113,6 +114,8 @@ type Deps struct {
 	Access *accesslog.Log
 	// Keys has the key limits of a node, or is nil.
 	Keys *keys.Service
+	// RateLimit has a node's configuration of envoyproxy/ratelimit, or is nil.
+	RateLimit *ratelimit.Service
 }
 
 // Validate returns every error in the configuration that does not depend on the

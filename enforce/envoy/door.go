@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
@@ -60,6 +61,9 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 	}
 	c.home = d
 	s := d.service.Load()
+	if c.most = s.descriptorsMost(); s.deps.RateLimit != nil {
+		defer func(began time.Time) { s.deps.RateLimit.Stats().Called(time.Since(began)) }(time.Now())
+	}
 	if err := receive(c); err != nil {
 		s.tally.malformed.Add(1)
 		return nil, err
@@ -70,7 +74,9 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 			res, err = nil, recovered(s.deps.Log, p)
 		}
 	}()
-	s.serve(ctx, c)
+	if err := s.serveAny(ctx, c); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 

@@ -89,6 +89,11 @@ func (s *Server) build() {
 			p.Register(s.grpc)
 		}
 		s.health = newHealth(s.plan.Ready, s.grpc.GetServiceInfo())
+		for _, p := range s.plan.parts {
+			if d, ok := p.(*Door); ok && d.Service().deps.RateLimit != nil {
+				s.health.names[treeHealthName] = true
+			}
+		}
 		grpc_health_v1.RegisterHealthServer(s.grpc, s.health)
 		reflection.Register(s.grpc)
 	})

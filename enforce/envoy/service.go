@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keydoor"
@@ -128,10 +129,10 @@ func (s *Service) class(to *Target) (*class, error) {
 	return c, nil
 }
 
-// ShouldRateLimit judges one call, all of its descriptors or none. It never fails: an Envoy
-// that fails open would let the request pass.
+// ShouldRateLimit judges one call, all of its descriptors or none. Without Deps.RateLimit it never
+// fails: an Envoy that fails open would let the request pass.
 func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
-	var c call
+	c := call{request: request{most: s.descriptorsMost()}}
 	var err error
 	if c.raw, err = (proto.MarshalOptions{AllowPartial: true}).Marshal(r); err != nil {
 		return nil, err
@@ -139,13 +140,18 @@ func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitR
 	if err := c.decode(); err != nil {
 		return nil, err
 	}
-	s.serve(ctx, &c)
+	if err := s.serveAny(ctx, &c); err != nil {
+		return nil, err
+	}
 	res := &ratelimitv3.RateLimitResponse{}
 	return res, proto.Unmarshal(c.out, res)
 }
 
 // unknown counts a descriptor that the configuration does not name.
 func (s *Service) unknown(domain string) {
+	if s.deps.RateLimit != nil && s.cfg.OnUnknown == gate.UnknownAllow {
+		return // it is the tree's
+	}
 	if s.matcher.domains[domain] == nil {
 		s.tally.unknownDomain.Add(1)
 	} else {

@@ -19,6 +19,8 @@ const (
 
 	entryKey, entryValue = 1, 2
 
+	overrideRequests, overrideUnit = 1, 2
+
 	wrapperValue = 1
 
 	responseCode, responseStatuses, responseHeaders, responseBody, responseMetadata = 1, 2, 3, 5, 6
@@ -44,7 +46,9 @@ type descriptor struct {
 	hits     uint64 // its own, where set
 	set      bool
 	negative bool // hits would be given back
-	limit    bool // it brings a limit of its own
+	limit    bool // it brings a limit of its own: requests in a unit
+	unit     uint8
+	requests uint32
 }
 
 // request is a decoded RateLimitRequest. Its strings live in raw.
@@ -52,7 +56,8 @@ type request struct {
 	raw         []byte
 	domain      string
 	hits        uint64
-	count       int // descriptors in the message; those past maxDescriptors are not read
+	most        int // descriptors that are read; 0 means maxDescriptors
+	count       int // descriptors in the message
 	descriptors []descriptor
 	pairs       []Pair
 }
@@ -72,7 +77,7 @@ func (q *request) decode() error {
 			q.hits = uint64(uint32(f.varint))
 		case f.num == requestDescriptors && f.typ == protowire.BytesType:
 			q.count++
-			if q.count <= maxDescriptors {
+			if q.count <= max(q.most, maxDescriptors) {
 				return q.decodeDescriptor(f.bytes) == nil
 			}
 		}
@@ -91,7 +96,7 @@ func (q *request) decodeDescriptor(b []byte) error {
 			q.pairs = append(q.pairs, Pair{})
 			return q.pairs[len(q.pairs)-1].decode(f.bytes) == nil
 		case f.num == descriptorLimit:
-			d.limit = true
+			return d.decodeLimit(f.bytes) == nil
 		case f.num == descriptorHits:
 			d.set = true
 			return fields(f.bytes, func(f field) bool {
@@ -106,6 +111,20 @@ func (q *request) decodeDescriptor(b []byte) error {
 	d.to = len(q.pairs)
 	q.descriptors = append(q.descriptors, d)
 	return err
+}
+
+func (d *descriptor) decodeLimit(b []byte) error {
+	d.limit = true
+	return fields(b, func(f field) bool {
+		switch {
+		case f.typ != protowire.VarintType:
+		case f.num == overrideRequests:
+			d.requests = uint32(f.varint)
+		case f.num == overrideUnit:
+			d.unit = uint8(min(f.varint, math.MaxUint8))
+		}
+		return true
+	})
 }
 
 func (p *Pair) decode(b []byte) error {

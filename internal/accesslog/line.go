@@ -25,6 +25,7 @@ const (
 	NoRule     = "no-rule"
 	Busy       = "busy"
 	BadRequest = "bad-request"
+	RateLimit  = "ratelimit"
 )
 
 // Entry is one request. Fields with their zero value are left out of the line.

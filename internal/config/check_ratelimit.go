@@ -1,6 +1,10 @@
 package config
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/ratelimit"
+)
 
 // HasRateLimit reports whether a door counts by the configuration of envoyproxy/ratelimit.
 func (c *Config) HasRateLimit() bool {
@@ -12,6 +16,10 @@ func (k doorChecker) rateLimit(door string, e *Envoy) {
 	if e.OnUnknown == ToDefault && e.Default == (Target{}) && !k.Given(door+".default") {
 		e.OnUnknown = Allow // the files limit what no budget does
 	}
+	if prefix, ok := map[Headers]string{"draft03": "RateLimit-", "x": "X-RateLimit-"}[e.Headers]; ok {
+		r.Settings.Headers = ratelimit.Headers{Limit: prefix + "Limit", Remaining: prefix + "Remaining", Reset: prefix + "Reset"}
+	}
+	r.Settings.Metadata = e.Metadata
 	if !e.RLS {
 		k.Fault(path, "needs the rate limit service, but rls is false", "remove rls: false")
 	}

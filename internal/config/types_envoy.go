@@ -40,7 +40,8 @@ type Envoy struct {
 	// for access logs; clients do not see it. Default false.
 	Metadata bool `yaml:"metadata" default:"false"`
 	// RateLimit answers by the configuration of envoyproxy/ratelimit. Calls that it admits
-	// are also charged to the domains below and to key_limits. Default none.
+	// are also charged to the domains below and to key_limits. Its own answers have headers
+	// only with headers: draft03 or x. Default none.
 	RateLimit *RateLimit `yaml:"ratelimit,omitempty"`
 	// Domains are the rate limit domains of the Envoys' configurations. Default
 	// none: everything is unknown.

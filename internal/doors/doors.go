@@ -68,6 +68,7 @@ type Doors struct {
 	cfg       *config.Config // in force
 	listeners []*door[*listener]
 	envoys    []*door[*envoyDoor]
+	jsons     []*door[*jsonDoor]
 	start     starter // nil until Serve
 	closed    bool    // the node leaves
 
@@ -118,13 +119,17 @@ func (ds *Doors) apply(cfg *config.Config) error {
 		envoys, err = plan(e, ds.envoys, cfg.Envoy, func() *envoyDoor { return &envoyDoor{deps: ds.deps, planners: ds.planners} },
 			func(c *config.Envoy) (string, string) { return c.Name, c.Listen.String() })
 	}
+	var jsons []*door[*jsonDoor]
+	if err == nil {
+		jsons, err = ds.planJSON(e, cfg, envoys)
+	}
 	if err == nil {
 		err = e.planAccessLog(cfg.AccessLog)
 	}
 	if err != nil {
 		return errors.Join(err, e.undo())
 	}
-	ds.cfg, ds.listeners, ds.envoys = cfg, listeners, envoys
+	ds.cfg, ds.listeners, ds.envoys, ds.jsons = cfg, listeners, envoys, jsons
 	for _, gone := range e.do(ds.start) {
 		ds.retire(gone)
 	}
@@ -150,11 +155,14 @@ func (ds *Doors) Serve(start func(func(context.Context) error)) {
 	for _, d := range ds.envoys {
 		start(d.socket.tenure.run)
 	}
+	for _, d := range ds.jsons {
+		start(d.socket.tenure.run)
+	}
 	begin(start, ds.allPlanners())
 	start(ds.steering.run)
 }
 
-// sockets lists the listeners, then the doors for Envoys. ds.mu is held.
+// sockets lists the listeners, then the doors for Envoys, then theirs for HTTP. ds.mu is held.
 func (ds *Doors) sockets() (all []*socket) {
 	for _, d := range ds.listeners {
 		all = append(all, d.socket)
@@ -162,10 +170,13 @@ func (ds *Doors) sockets() (all []*socket) {
 	for _, d := range ds.envoys {
 		all = append(all, d.socket)
 	}
+	for _, d := range ds.jsons {
+		all = append(all, d.socket)
+	}
 	return all
 }
 
-// Addrs returns where the listeners accept, then where the doors for Envoys do.
+// Addrs returns where the listeners accept, then the doors for Envoys, then theirs for HTTP.
 func (ds *Doors) Addrs() (addrs []net.Addr) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -227,6 +238,9 @@ func (ds *Doors) end() (all []leaver) {
 	for _, d := range ds.envoys {
 		all = append(all, d.leave())
 	}
+	for _, d := range ds.jsons {
+		all = append(all, d.leave())
+	}
 	if p := ds.planners.proxies; p != nil {
 		all = append(all, leaver{name: "quotas", drain: p.drain, close: nothingToClose})
 	}
@@ -271,6 +285,7 @@ func (ds *Doors) Collectors() []prometheus.Collector {
 		gate.NewLimitCollector(ds.deps.Budgets),
 		envoy.NewCollector(each(ds, &ds.envoys, func(d *door[*envoyDoor]) *envoy.Service { return d.kind.service() })),
 		quota.NewCollector(ds.quotaServices),
+		rateLimitMetrics{ds},
 	)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/ratelimit"
 	"github.com/subak-io/subak/internal/remedy"
 )
 
@@ -24,6 +25,7 @@ type envoyDoor struct {
 	cfg      config.Envoy
 	rates    *envoy.Door // nil without the rate limit service
 	quota    *planner    // nil without the quota service
+	limits   *rateLimit  // nil without ratelimit
 }
 
 func (*envoyDoor) listen(address string, at int, name string) (net.Listener, error) {
@@ -39,8 +41,9 @@ func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
 	var service *envoy.Service
 	var quotas *planner
 	var qc quota.Config
-	if c.RLS {
-		service, err = d.nextService(c.Name, ec)
+	limits, err := d.nextRateLimit(c)
+	if c.RLS && err == nil {
+		service, err = d.nextService(c.Name, ec, limits)
 	}
 	if c.Quota.Enabled && err == nil {
 		qc = quota.Config{Name: c.Name, OnUnknown: ec.OnUnknown, Shadow: c.Shadow, TTL: c.Quota.TTL}
@@ -55,7 +58,7 @@ func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
 		return r, remedy.Field(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
 	}
 	rates := d.rates
-	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas { // always so for a new door
+	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always so for a new door
 		if rates = nil; service != nil {
 			rates = envoy.NewDoor(service)
 		}
@@ -63,6 +66,12 @@ func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
 		r.server, err = d.newServer(c, at, rates, quotas)
 	}
 	r.commit = func() {
+		if limits == nil {
+			d.limits.close()
+		} else {
+			limits.follow(c.RateLimit)
+		}
+		d.limits = limits
 		if d.cfg, d.rates, d.quota = *c, rates, quotas; rates != nil {
 			rates.Swap(service)
 		}
@@ -85,13 +94,17 @@ func (d *envoyDoor) service() *envoy.Service {
 }
 
 // nextService makes a rate limit service that continues the counters of the present one.
-func (d *envoyDoor) nextService(name string, ec envoy.Config) (*envoy.Service, error) {
-	if s := d.service(); s != nil {
+func (d *envoyDoor) nextService(name string, ec envoy.Config, limits *rateLimit) (*envoy.Service, error) {
+	if s := d.service(); s != nil && limits == d.limits {
 		return s.Renew(ec, d.deps.Budgets())
+	}
+	var tree *ratelimit.Service
+	if limits != nil {
+		tree = limits.Service
 	}
 	return envoy.New(ec, envoy.Deps{
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Rand: rand.Uint64, Hash: d.deps.Tenant, Log: d.deps.Log, Access: d.deps.access,
-		Keys: d.deps.Keys,
+		Keys: d.deps.Keys, RateLimit: tree,
 		Missing: func(t envoy.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its descriptors are handled by on_unknown", "listener", name, "budget", t.Budget, "class", t.Class)
 		},
@@ -100,7 +113,7 @@ func (d *envoyDoor) nextService(name string, ec envoy.Config) (*envoy.Service, e
 
 func (d *envoyDoor) planner() *planner { return d.quota }
 
-func (*envoyDoor) close() {}
+func (d *envoyDoor) close() { d.limits.close() }
 
 // newServer reads the TLS files. Of rates and quotas one may be nil.
 func (d *envoyDoor) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {

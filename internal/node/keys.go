@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/node/keylimits"
 	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/ratelimit"
 )
 
 // keysSource is all that the setting of key limits follows from.
@@ -29,6 +30,9 @@ func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 
 // Keys returns the key limits, for a program that embeds the node.
 func (n *Node) Keys() *keys.Service { return n.keys.Service() }
+
+// RateLimits returns the services of the doors that have ratelimit, in the order of the file.
+func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
 
 // followKeys passes a new epoch or tuning on. Limits apply as soon as this node has adopted them,
 // which a canary does alone. A new roster applies only once it is in force: until then it may

@@ -1,0 +1,186 @@
+package envoy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+)
+
+// With Deps.RateLimit, a call first meets the tree of envoyproxy/ratelimit's configuration. What
+// that admits goes on to the budgets and the key limits. The answer is the tree's, unless they refuse.
+
+// treeDescriptors is maxDescriptors with a tree. Envoy Gateway sends one for each rule of a policy.
+const treeDescriptors = 4096
+
+// treeHealthName is the service that probes made for envoyproxy/ratelimit ask about.
+const treeHealthName = "ratelimit"
+
+// treeCall is the part of a call that only a tree needs.
+type treeCall struct {
+	ratelimit.Call
+	entries []tree.Entry
+	speaks  bool // the access log tells of the tree's answer
+}
+
+// descriptorsMost returns how many descriptors of a call are read.
+func (s *Service) descriptorsMost() int {
+	if s.deps.RateLimit != nil {
+		return treeDescriptors
+	}
+	return maxDescriptors
+}
+
+// serveAny is serve for a service that may have a tree.
+func (s *Service) serveAny(ctx context.Context, c *call) error {
+	if c.tree.speaks = false; s.deps.RateLimit == nil || c.count > len(c.descriptors) {
+		s.serve(ctx, c)
+		return nil
+	}
+	switch err := s.deps.RateLimit.Judge(ctx, c.forTree()); {
+	case errors.Is(err, ratelimit.ErrNoTree), errors.Is(err, ratelimit.ErrNoCounter):
+		return status.Error(codes.Unavailable, err.Error())
+	case err != nil:
+		s.tally.malformed.Add(1)
+		return status.Error(codes.Unknown, err.Error()) // the code of envoyproxy/ratelimit
+	}
+	c.tab = s.keys.Open()
+	defer c.tab.Close()
+	charges := c.tab != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
+	ok := !c.tree.Over
+	if charges && !ok {
+		s.bookOnly(ctx, c)
+	}
+	if charges = charges && ok; charges {
+		ok = s.answer(ctx, c)
+	} else {
+		s.count(ok)
+	}
+	c.tree.speaks = !charges || ok && c.tree.Shadowed
+	s.logAccess(ctx, c)
+	if charges && !ok && !s.cfg.Shadow {
+		return nil
+	}
+	err := s.writeTree(c)
+	if charges && s.cfg.Metadata {
+		s.writeMetadata(&c.out, c.decisive()) // protobuf joins the two
+	}
+	return err
+}
+
+// bookOnly books the costs afterwards of a call that the tree refuses. The work has been done.
+func (s *Service) bookOnly(ctx context.Context, c *call) {
+	reports := func(d descriptor) bool {
+		_, _, afterwards := s.matcher.find(c.domain, c.pairs[d.from:d.to])
+		_, done := c.split(&d, afterwards)
+		return done > 0
+	}
+	if !slices.ContainsFunc(c.descriptors, reports) {
+		return
+	}
+	c.judged, c.tickets, c.decided = c.judged[:0], c.tickets[:0], false
+	for i := range c.descriptors {
+		c.judged = append(c.judged, s.classify(c, &c.descriptors[i]))
+	}
+	if s.payKeys(ctx, c) {
+		c.tab.Finish(false)
+	}
+	c.now = s.deps.Now()
+	s.book(c)
+}
+
+func (c *call) forTree() *ratelimit.Call {
+	t := &c.tree
+	t.Domain, t.Hits, t.Descriptors, t.entries = c.domain, c.hits, t.Descriptors[:0], t.entries[:0]
+	for _, p := range c.pairs {
+		t.entries = append(t.entries, tree.Entry(p))
+	}
+	for i := range c.descriptors {
+		d := &c.descriptors[i]
+		t.Descriptors = append(t.Descriptors, ratelimit.Descriptor{
+			Entries: t.entries[d.from:d.to], Hits: d.hits, HasHits: d.set, Refund: d.negative,
+			Limit: tree.Limit{Requests: d.requests, Unit: tree.Unit(d.unit)}, HasLimit: d.limit,
+		})
+	}
+	return &t.Call
+}
+
+// writeTree writes the tree's answer over any other.
+func (s *Service) writeTree(c *call) error {
+	c.out = c.out[:0]
+	o, t := &c.out, &c.tree
+	o.varint(responseCode, code(!t.Over || s.cfg.Shadow))
+	for i := range t.Statuses {
+		st := &t.Statuses[i]
+		at := o.begin(responseStatuses)
+		o.varint(statusCode, code(!st.Over || s.cfg.Shadow))
+		o.treeLimit(st)
+		o.end(at)
+	}
+	if names := t.Settings.Headers; names != (ratelimit.Headers{}) {
+		if st := t.Closest(); st != nil {
+			var b [20]byte
+			o.header(names.Limit, strconv.AppendUint(b[:0], uint64(st.Limit.Requests), 10))
+			o.header(names.Remaining, strconv.AppendUint(b[:0], uint64(st.Remaining), 10))
+			o.header(names.Reset, strconv.AppendInt(b[:0], st.Reset, 10))
+		}
+	}
+	if !t.Settings.Metadata {
+		return nil
+	}
+	metadata, err := t.Metadata()
+	if err != nil {
+		return status.Error(codes.Internal, err.Error())
+	}
+	at := o.begin(responseMetadata)
+	*o, err = proto.MarshalOptions{}.MarshalAppend(*o, metadata)
+	o.end(at)
+	return err
+}
+
+func (o *out) treeLimit(st *ratelimit.Status) {
+	if st.Remaining > 0 {
+		o.varint(statusRemaining, uint64(st.Remaining))
+	}
+	if st.Limit == nil {
+		return
+	}
+	at := o.begin(statusLimit)
+	o.varint(limitRequests, uint64(st.Limit.Requests))
+	o.varint(limitUnit, uint64(st.Limit.Unit))
+	if st.Limit.Name != "" {
+		o.string(limitName, st.Limit.Name)
+	}
+	o.end(at)
+	at = o.begin(statusReset)
+	o.varint(durationSeconds, uint64(st.Reset))
+	o.end(at)
+}
+
+// explain names the limit that was exceeded, but none of the call's values.
+func (t *treeCall) explain(e *accesslog.Entry) {
+	if !t.Over && !t.Shadowed {
+		return
+	}
+	if e.Decision, e.Cause = accesslog.Shadowed, accesslog.RateLimit; t.Over {
+		e.Decision = accesslog.Refused
+	}
+	for i := range t.Statuses {
+		if st := &t.Statuses[i]; st.Over || st.Exceeded && !t.Over {
+			unit := strings.ToLower(st.Limit.Unit.String())
+			e.Detail = strings.TrimSpace(fmt.Sprintf("descriptor %d: %d/%s %s", i, st.Limit.Requests, unit, st.Limit.Name))
+			return
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package ratelimit
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/ratelimit/stats"
+)
+
+// linger is how long a count outlasts its window, for the nodes whose clocks are behind.
+const linger = 2 * time.Second
+
+// count adds the hits of a matched call, and gives each descriptor its status.
+func (s *Service) count(ctx context.Context, c *Call) error {
+	sums := s.deps.Keys.Sums()
+	if sums == nil {
+		return ErrNoCounter
+	}
+	if c.claim(sums, s.deps.Wall()); len(c.claims) == 0 {
+		return nil
+	}
+	by := time.Now().Add(sums.Wait)
+	for i := range c.Statuses {
+		if st := &c.Statuses[i]; st.Limit != nil && st.refund {
+			sums.Subtract(&c.claims[st.claim], st.hits)
+		}
+	}
+	if c.Settings.StopIncrement {
+		sums.Add(ctx, by, c.claims) // they cost nothing yet
+		c.spare()
+	}
+	for i := range c.Statuses {
+		if st := &c.Statuses[i]; st.Limit != nil {
+			cl := &c.claims[st.claim]
+			st.ahead, cl.Cost = cl.Cost, min(cl.Cost+st.adds, keys.AddMost)
+		}
+	}
+	sums.Add(ctx, by, c.claims)
+	for i := range c.Statuses {
+		if st := &c.Statuses[i]; st.Limit != nil {
+			cl := &c.claims[st.claim]
+			s.settle(c, st, max(0, cl.Total()-cl.Cost)+st.ahead+st.adds)
+		}
+	}
+	return nil
+}
+
+// claim gives every descriptor with a limit its count. Equal descriptors share one.
+func (c *Call) claim(sums *keys.Sums, now time.Time) {
+	if c.claimOf == nil {
+		c.claimOf = map[uint64]int{}
+	}
+	clear(c.claimOf)
+	c.claims = c.claims[:0]
+	for i := range c.Statuses {
+		st := &c.Statuses[i]
+		if st.Limit == nil {
+			continue
+		}
+		if !st.refund {
+			st.adds = st.hits
+		}
+		length := st.Limit.Unit.Seconds()
+		st.Reset = length - now.Unix()%length
+		// The window's number is in the name, so nodes need not agree on when a window ends.
+		c.name = binary.AppendVarint(append(c.name[:0], byte(st.Limit.Unit)), now.Unix()/length)
+		c.name = append(binary.AppendUvarint(c.name, uint64(len(c.Settings.Prefix))), c.Settings.Prefix...)
+		c.name = st.match.AppendCounter(c.name)
+		left := time.Duration(st.Reset)*time.Second - time.Duration(now.Nanosecond())
+		cl := sums.Claim(c.name, int64(st.Limit.Requests), time.Duration(length)*time.Second, left+linger)
+		var shared bool
+		if st.claim, shared = c.claimOf[cl.ID]; !shared {
+			st.claim, c.claimOf[cl.ID] = len(c.claims), len(c.claims)
+			c.claims = append(c.claims, cl)
+		}
+	}
+}
+
+// spare takes the hits off the descriptors that fit, if any other does not.
+func (c *Call) spare() {
+	exceeds := func(st *Status) bool {
+		return st.Limit != nil && !st.refund && c.claims[st.claim].Total()+st.hits > int64(st.Limit.Requests)
+	}
+	var some bool
+	for i := range c.Statuses {
+		some = some || exceeds(&c.Statuses[i])
+	}
+	for i := 0; some && i < len(c.Statuses); i++ {
+		if st := &c.Statuses[i]; !exceeds(st) {
+			st.adds = 0
+		}
+	}
+}
+
+// settle judges a descriptor by its count, with its own hits in it. A refund is always OK.
+func (s *Service) settle(c *Call, st *Status, count int64) {
+	limit := int64(st.Limit.Requests)
+	if st.Remaining = uint32(max(0, limit-count)); st.refund {
+		return
+	}
+	st.Exceeded = count > limit
+	st.Over = st.Exceeded && !st.Limit.Shadow
+
+	// Each hit has a place in the count, and is near the limit or over it by that place.
+	near := int64(float32(limit) * cmp.Or(c.Settings.NearLimit, 0.8))
+	over := min(st.hits, max(0, count-limit))
+	rule := s.ruleOf(c, st)
+	rule.TotalHits.Add(uint64(st.hits))
+	rule.NearLimit.Add(uint64(max(0, min(count, limit)-max(near, count-st.hits))))
+	if !st.Exceeded {
+		rule.WithinLimit.Add(uint64(st.hits))
+	} else if rule.OverLimit.Add(uint64(over)); st.Limit.Shadow {
+		rule.ShadowMode.Add(uint64(over))
+	}
+}
+
+func (s *Service) ruleOf(c *Call, st *Status) *stats.Rule {
+	if c.name = st.match.AppendMetric(c.name[:0]); st.match.Detailed() {
+		return s.stats.Detailed(c.name)
+	}
+	return s.stats.Rule(c.name)
+}

@@ -1,0 +1,60 @@
+package ratelimit
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+)
+
+// Ask is the call of the rate limit service.
+type Ask func(context.Context, *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error)
+
+// bodyMost is the largest body of /json, in bytes. It is that of a gRPC message.
+const bodyMost = 1 << 20
+
+// Handler serves /json, which is ask in protobuf's JSON, and /healthcheck.
+func Handler(ask Ask, ready func() (ok bool, reason string)) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/json", ask)
+	mux.HandleFunc("/healthcheck", func(w http.ResponseWriter, _ *http.Request) {
+		if ok, reason := ready(); !ok {
+			http.Error(w, reason, http.StatusInternalServerError)
+			return
+		}
+		_, _ = io.WriteString(w, "OK") // the client has gone
+	})
+	return mux
+}
+
+func (ask Ask) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMost))
+	var request ratelimitv3.RateLimitRequest
+	if err == nil {
+		err = protojson.Unmarshal(body, &request)
+	}
+	var response *ratelimitv3.RateLimitResponse
+	if err == nil {
+		response, err = ask(r.Context(), &request)
+	}
+	if err == nil {
+		body, err = protojson.Marshal(response)
+	}
+	switch {
+	case status.Code(err) == codes.Unavailable:
+		http.Error(w, status.Convert(err).Message(), http.StatusServiceUnavailable)
+		return
+	case err != nil:
+		http.Error(w, status.Convert(err).Message(), http.StatusBadRequest)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if response.GetOverallCode() == ratelimitv3.RateLimitResponse_OVER_LIMIT {
+		w.WriteHeader(http.StatusTooManyRequests)
+	}
+	_, _ = w.Write(body) // the client has gone
+}

@@ -1,0 +1,64 @@
+package ratelimit
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/structpb"
+)
+
+// Metadata returns the dynamic metadata of a judged call: the request, and under "metadata" what
+// the limits that it has passed carry.
+func (c *Call) Metadata() (*structpb.Struct, error) {
+	descriptors := make([]any, len(c.Descriptors))
+	var passed map[string]any
+	for i := range c.Descriptors {
+		descriptors[i] = c.Descriptors[i].describe()
+		if st := &c.Statuses[i]; st.Limit != nil && !st.Over {
+			passed = merged(passed, st.Limit.Metadata)
+		}
+	}
+	all := map[string]any{"domain": valid(c.Domain), "descriptors": descriptors}
+	if c.Hits != 0 {
+		all["hitsAddend"] = c.Hits
+	}
+	if len(passed) > 0 {
+		all["metadata"] = passed
+	}
+	return structpb.NewStruct(all)
+}
+
+func (d *Descriptor) describe() map[string]any {
+	entries := make([]any, len(d.Entries))
+	for i, e := range d.Entries {
+		entries[i] = valid(e.Key + "=" + e.Value)
+	}
+	all := map[string]any{"entries": entries}
+	if d.HasLimit {
+		all["limit"] = fmt.Sprintf("requests_per_unit:%d unit:%v", d.Limit.Requests, d.Limit.Unit)
+	}
+	if d.HasHits {
+		all["hitsAddend"] = d.Hits
+	}
+	return all
+}
+
+// valid makes a caller's bytes fit for a protobuf string.
+func valid(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
+
+// merged joins two maps at every depth, and first wins. It changes neither: they belong to the tree.
+func merged(first, second map[string]any) map[string]any {
+	if len(second) == 0 {
+		return first
+	}
+	all := maps.Clone(second)
+	for key, value := range first {
+		if inner, ok := value.(map[string]any); ok {
+			other, _ := second[key].(map[string]any)
+			value = merged(inner, other)
+		}
+		all[key] = value
+	}
+	return all
+}

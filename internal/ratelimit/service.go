@@ -1,0 +1,95 @@
+package ratelimit
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/ratelimit/stats"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+)
+
+// Deps is what a service needs of its node.
+type Deps struct {
+	Keys *keys.Service
+	Wall func() time.Time // chooses the windows
+	Log  *slog.Logger
+}
+
+// Service judges the calls of one door. It outlives its trees and its settings.
+type Service struct {
+	deps     Deps
+	stats    *stats.Stats
+	settings atomic.Pointer[Settings]
+	tree     atomic.Pointer[tree.Tree] // nil until the first good one
+	fault    atomic.Pointer[string]    // of the last load, or nil
+}
+
+// New returns a service that fails every call until Load gives it a tree.
+func New(deps Deps) *Service {
+	s := &Service{deps: deps, stats: stats.New()}
+	s.Set(Settings{})
+	return s
+}
+
+// Set puts settings in force.
+func (s *Service) Set(settings Settings) { s.settings.Store(&settings) }
+
+// Stats returns the metrics.
+func (s *Service) Stats() *stats.Stats { return s.stats }
+
+// Tree returns the limits in force, or nil.
+func (s *Service) Tree() *tree.Tree { return s.tree.Load() }
+
+// Load takes what a source of configuration has found. After an error the previous tree stays.
+func (s *Service) Load(t *tree.Tree, err error) {
+	if err != nil {
+		fault := err.Error()
+		s.fault.Store(&fault)
+		s.stats.ConfigLoadError.Add(1)
+		s.deps.Log.Error(s.refusal(), "err", err)
+		return
+	}
+	s.tree.Store(t)
+	s.fault.Store(nil)
+	s.stats.ConfigLoadSuccess.Add(1)
+	s.deps.Log.Info("rate limit configuration loaded", "domains", len(t.Domains()))
+}
+
+func (s *Service) refusal() string {
+	if s.Tree() == nil {
+		return "the rate limit configuration is refused, and calls fail until there is a good one"
+	}
+	return "the new rate limit configuration is refused, and the last good one stays in force"
+}
+
+// Problem says why the last configuration was refused, or is empty.
+func (s *Service) Problem() string {
+	fault := s.fault.Load()
+	if fault == nil {
+		return ""
+	}
+	first, rest, _ := strings.Cut(*fault, "\n")
+	if rest != "" {
+		first += fmt.Sprintf(" (and %d more in the log)", strings.Count(rest, "\n")+1)
+	}
+	return s.refusal() + ": " + first
+}
+
+// Unready says what the service waits for, or is empty.
+func (s *Service) Unready() string {
+	switch t, settings := s.Tree(), s.settings.Load(); {
+	case t == nil && s.fault.Load() != nil && !settings.StartsBare:
+		return s.Problem()
+	case t == nil && (!settings.StartsBare || settings.NeedsDomain):
+		return "waiting for its first rate limit configuration"
+	case settings.NeedsDomain && len(t.Domains()) == 0:
+		return "its rate limit configuration has no domain"
+	case s.deps.Keys.Sums() == nil:
+		return "it cannot count before it has met its cluster"
+	}
+	return ""
+}
