@@ -21,6 +21,7 @@ const (
 	tagBase
 	tagStep
 	tagLimit // a checksum of the limit; with another, the tenant is new
+	tagClock // when the base last moved, in milliseconds
 	tags
 )
 
@@ -29,6 +30,8 @@ const (
 	ticksMax = 1 << 27
 	// wrapped is how many full buckets a time can be ahead before it is taken for one in the past.
 	wrapped = 8
+	// lagMax is how many milliseconds the clock of one thread may be behind that of another.
+	lagMax = 10_000
 	// listedTenantsMax bounds a table that the Lua task reads whole, once a second.
 	listedTenantsMax = 10_000
 	// expireMin and expireMax are milliseconds. HAProxy's timers end at 24 days.
@@ -167,7 +170,11 @@ func (f *frontend) limit(b *bucket, here string) (limited string) {
 	t, limited := f.choose(b, here)
 	value := func(n int) string { return fmt.Sprintf("int(%d)", n) }
 	tag := func(of *bucket, n int) string { return fmt.Sprintf("%s,table_gpt(%d,%s)", tenantName, n, of.Table()) }
-	f.set("now", "date(0,us),div("+t["tick"]+")", limited)
+	// A thread reads the clock once for many requests. If time stepped back, a burst would lose its last request.
+	f.set("clock", "date(0,ms)", limited)
+	f.set("lag", tag(b, tagClock)+",sub(txn.subak_clock),and(4294967295)", limited)
+	f.set("clock", "var(txn.subak_clock),add(txn.subak_lag)", limited+fmt.Sprintf(" { var(txn.subak_lag) -m int 1:%d } { %s gt 0 }", lagMax, tag(b, tagClock)))
+	f.set("now", "var(txn.subak_clock),mul(1000),div("+t["tick"]+")", limited)
 	f.set("ahead", value(unknown), limited)
 	for _, of := range append(f.otherCosts(b), b) { // its own table is last, and leaves "count" and "time"
 		f.set("count", tenantName+",table_gpc0("+of.Table()+")", limited)
@@ -184,6 +191,7 @@ func (f *frontend) limit(b *bucket, here string) (limited string) {
 		f.do(fmt.Sprintf("sc-set-gpt(%d,%d) %s", n, f.counters.tenant, expression), behind)
 	}
 	store(tagBase, "var(txn.subak_count),mul("+t["step"]+"),and(4294967295),neg,add(txn.subak_now),add(txn.subak_ahead),add(4294967296),sub"+offset+",and(4294967295)")
+	store(tagClock, "var(txn.subak_clock),and(4294967295)")
 	store(tagStep, "int(0),add("+t["step"]+")")
 	store(tagLimit, "int(0),add("+t["checksum"]+")")
 	f.set("wait", "var(txn.subak_ahead),sub"+offset+",sub("+t["room"]+"),mul("+t["tick"]+"),add(999999),div(1000000)", limited)
