@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/ratelimit/dir"
 )
 
 func (p *program) configCommand() *cobra.Command {
@@ -28,40 +29,63 @@ type checked struct {
 	Faults   config.Faults   `json:"faults"`
 	Warnings []string        `json:"warnings"`
 	Summary  *config.Summary `json:"summary,omitempty"`
+	// Domains are those of envoyproxy/ratelimit's files.
+	Domains []checkedDomain `json:"ratelimit_domains,omitempty"`
 }
 
 func (p *program) configCheckCommand() *cobra.Command {
+	var theirs dir.Config
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Report every error in a configuration",
 		Long: `Report every error in a configuration, with its line, its field and a fix.
 Environment variables and flags apply as in "subak run". With several files, a
-later one overrides an earlier one.`,
+later one overrides an earlier one.
+
+A directory or files of envoyproxy/ratelimit are checked as that service reads
+them. So is the ratelimit.dir of a door, if it exists on this machine.`,
 		Args: p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files := p.files(args)
-			cfg, err := config.LoadShared(files, p.env, cmd.Flags())
-			faults, _ := errors.AsType[config.Faults](err)
-			if err != nil && faults == nil {
+			result := checked{Faults: config.Faults{}, Warnings: []string{}}
+			if isRateLimit(files[0]) {
+				result.addRateLimit(theirs, files)
+			} else if err := result.addConfig(config.LoadShared(files, p.env, cmd.Flags())); err != nil {
 				return err
 			}
-			result := checked{OK: err == nil, Faults: faults, Warnings: []string{}}
-			if faults == nil {
-				result.Faults = config.Faults{}
-				result.Warnings = append(result.Warnings, cfg.Warnings()...)
-				result.Summary = cfg.Summary()
-			}
+			result.OK = len(result.Faults) == 0
 			return judged(p.show(result, result.page(strings.Join(files, " "))), result.OK)
 		},
 	}
 	p.withFields(cmd, "node")
+	cmd.Flags().BoolVar(&theirs.Merge, "merge-domains", false, "for envoyproxy/ratelimit's files: several may have one domain, as with MERGE_DOMAIN_CONFIG")
+	cmd.Flags().BoolVar(&theirs.IgnoreDotFiles, "ignore-dot-files", false, "for envoyproxy/ratelimit's files: skip names that begin with a dot, as with RUNTIME_IGNOREDOTFILES")
 	return p.withJSON(cmd)
+}
+
+// addConfig takes the result of loading a configuration. It returns an error that is no fault of it.
+func (c *checked) addConfig(cfg *config.Config, err error) error {
+	if faults, ok := errors.AsType[config.Faults](err); ok {
+		c.Faults = faults
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	c.Warnings, c.Summary = append(c.Warnings, cfg.Warnings()...), cfg.Summary()
+	c.addDoors(cfg.Envoy)
+	return nil
 }
 
 func (c *checked) page(files string) *page {
 	if c.OK {
 		p := lineOf("%s: OK", files)
-		summaryPart(p, c.Summary)
+		if c.Summary != nil {
+			summaryPart(p, c.Summary)
+		} else {
+			p.line("")
+		}
+		domainsPart(p, c.Domains)
 		return p.each("warning: ", c.Warnings)
 	}
 	return lineOf("%v\n%s: %s", c.Faults, files, count(len(c.Faults), "error", "errors"))

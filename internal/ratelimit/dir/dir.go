@@ -50,6 +50,19 @@ func Load(c Config) (*tree.Tree, error) {
 	return t, err
 }
 
+// LoadAll is [Load] for several paths, which take the place of c.Path and make one tree.
+func LoadAll(c Config, paths []string) (*tree.Tree, error) {
+	var all []tree.Source
+	for _, c.Path = range paths {
+		sources, _, err := c.readSteady()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, sources...)
+	}
+	return build(all, c.Merge)
+}
+
 // Follow calls update with the result of [Load], at once and after each change, until ctx
 // ends. After an error the caller should keep the tree that it has.
 func Follow(ctx context.Context, c Config, update func(*tree.Tree, error)) {
@@ -71,20 +84,23 @@ func Follow(ctx context.Context, c Config, update func(*tree.Tree, error)) {
 	}
 }
 
-// load also returns a set that knows the content which it read. A swap in the middle of
-// reading would mix two versions or lose a file, so it reads again after one.
 func load(c Config) (*tree.Tree, *filewatch.Set, error) {
+	sources, files, err := c.readSteady()
+	if err != nil {
+		return nil, files, err
+	}
+	t, err := build(sources, c.Merge)
+	return t, files, err
+}
+
+// readSteady also returns a set that knows the content which it read. A swap in the middle
+// of reading would mix two versions or lose a file, so it reads again after one.
+func (c Config) readSteady() ([]tree.Source, *filewatch.Set, error) {
 	files := filewatch.Listed(c.list)
 	for range readsMax {
-		sources, err := c.read()
-		if files.Mark() {
-			continue
+		if sources, err := c.read(); !files.Mark() {
+			return sources, files, err
 		}
-		if err != nil {
-			return nil, files, err
-		}
-		t, err := build(sources, c.Merge)
-		return t, files, err
 	}
 	return nil, files, fmt.Errorf("%s: %w", c.Path, errUnsteady)
 }

@@ -11,6 +11,7 @@ package tree
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Bounds on a configuration.
@@ -31,7 +32,7 @@ type File struct {
 	Name, Domain string
 	Line         int
 	Descriptors  []Descriptor
-	Warnings     []string // about text that has no effect, and so is not in this data
+	Warnings     []Fault // about text that has no effect, and so is not in this data
 }
 
 // Descriptor matches one entry of a request's descriptor. An empty Value matches
@@ -57,42 +58,47 @@ type RateLimit struct {
 	Replaces  []string
 }
 
-// notesMax bounds the errors or warnings of one kind of work: a program that writes
-// one mistake writes it everywhere.
-const notesMax = 20
-
-// notes collects messages that begin with a file and a line.
-type notes struct {
-	texts []string
-	more  int
+// Fault is one mistake, or one likely mistake.
+type Fault struct {
+	File string
+	Line int
+	Text string // what is wrong, then "; fix: " and what to do
 }
 
-func (n *notes) add(file string, line int, format string, args ...any) {
-	if len(n.texts) == notesMax {
-		n.more++
-		return
-	}
-	n.texts = append(n.texts, place(file, line)+": "+fmt.Sprintf(format, args...))
-}
-
-func (n *notes) list() []string {
-	if n.more > 0 {
-		return append(n.texts, fmt.Sprintf("and %d more", n.more))
-	}
-	return n.texts
-}
-
-func (n *notes) err() error {
-	var errs []error
-	for _, text := range n.list() {
-		errs = append(errs, errors.New(text))
-	}
-	return errors.Join(errs...)
-}
+func (f Fault) Error() string { return place(f.File, f.Line) + ": " + f.Text }
 
 func place(file string, line int) string {
 	if line == 0 {
 		return file
 	}
 	return fmt.Sprintf("%s:%d", file, line)
+}
+
+// notesMax bounds a list of faults: a program that writes one mistake writes it everywhere.
+const notesMax = 20
+
+// notes keeps the first faults, and one more that stands for all others.
+type notes struct{ faults []Fault }
+
+func (n *notes) add(file string, line int, format string, args ...any) {
+	if len(n.faults) > notesMax {
+		return
+	}
+	// An alias repeats the faults of its anchor.
+	f := Fault{file, line, fmt.Sprintf(format, args...)}
+	if slices.Contains(n.faults, f) {
+		return
+	}
+	if len(n.faults) == notesMax {
+		f.Text = "there is more from here on; fix: see to the above, and check again"
+	}
+	n.faults = append(n.faults, f)
+}
+
+func (n *notes) err() error {
+	var errs []error
+	for _, f := range n.faults {
+		errs = append(errs, f)
+	}
+	return errors.Join(errs...)
 }

@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"bytes"
 	"math"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ func Parse(src Source) (File, error) {
 	if root != nil {
 		r.checkFields(root, "the file")
 	}
-	if root != nil && r.faults.texts == nil {
+	if root != nil && r.faults.faults == nil {
 		r.values = 0
 		r.fields(root, "the file", func(key, value *yaml.Node) {
 			switch key.Value {
@@ -25,6 +26,7 @@ func Parse(src Source) (File, error) {
 				f.Domain, f.Line = r.text(key, value), key.Line
 			case "descriptors":
 				f.Descriptors = r.descriptorList(value)
+			case "name": // Envoy Gateway writes the name of its xDS resource
 			default:
 				r.misplaced(key)
 			}
@@ -33,8 +35,19 @@ func Parse(src Source) (File, error) {
 	if err := r.faults.err(); err != nil {
 		return File{}, err
 	}
-	f.Warnings = r.warnings.list()
+	f.Warnings = r.warnings.faults
 	return f, nil
+}
+
+// Recognize reports whether text is meant as a file of this format, with or without mistakes.
+func Recognize(text []byte) bool {
+	for line := range bytes.Lines(text) {
+		if bytes.HasPrefix(line, []byte("domain:")) || bytes.HasPrefix(line, []byte("descriptors:")) {
+			return true
+		}
+	}
+	f, _ := Parse(Source{Text: text}) // it may be JSON, or indented
+	return f.Domain != ""
 }
 
 // homes has every field of the format, and where it belongs.
@@ -57,7 +70,7 @@ func (r *reader) checkFields(n *yaml.Node, what string) {
 		case key.Value == "apiVersion":
 			r.stop(key, "this is a Kubernetes manifest; fix: use the text under its data, as a file of its own")
 		case homes[key.Value] == "":
-			r.fault(key, "unknown field %.80q%s", key.Value, suggestion(key.Value))
+			r.fault(key, "unknown field %.80q; fix: %s", key.Value, suggestion(key.Value))
 		case i < 0:
 			kept = append(kept, field{key, value})
 		default:
@@ -83,7 +96,7 @@ func (r *reader) checkValue(field string, n *yaml.Node) {
 	case yaml.SequenceNode:
 		r.items(n, field, func(item *yaml.Node) {
 			if item.Kind != yaml.MappingNode {
-				r.fault(item, "each item of %s must have fields, as in name: value", field)
+				r.fault(item, "each item of %s must have fields; fix: write them as NAME: VALUE", field)
 				return
 			}
 			r.checkFields(item, field)
@@ -223,8 +236,8 @@ func suggestion(name string) string {
 	plain := strings.NewReplacer("_", "", "-", "", "s", "").Replace
 	for field := range homes {
 		if plain(field) == plain(strings.ToLower(name)) {
-			return "; fix: write " + field
+			return "write " + field
 		}
 	}
-	return ""
+	return "correct its spelling, or remove it"
 }

@@ -12,7 +12,7 @@ import (
 // Tree is a checked configuration. The nil Tree has no domains.
 type Tree struct {
 	domains  map[string]*node
-	warnings []string // of the files
+	warnings notes // of the files
 }
 
 // Limit is what applies to a descriptor. It is shared: do not change it.
@@ -36,6 +36,7 @@ type node struct {
 	file   string
 	line   int
 	limit  *Limit
+	idle   string // a field that would need a limit
 
 	parent    *node
 	children  []*node // in the order of the files
@@ -52,11 +53,13 @@ func New(files []File, merge bool) (*Tree, error) {
 	var b builder
 	for _, f := range files {
 		b.file = f.Name
-		t.warnings = append(t.warnings, f.Warnings...)
+		for _, w := range f.Warnings {
+			t.warnings.add(w.File, w.Line, "%s", w.Text)
+		}
 		root, known := t.domains[f.Domain]
 		switch {
 		case f.Domain == "":
-			b.fault(f.Line, "there is no domain; fix: begin with domain: NAME, as the gateway sends it")
+			b.fault(f.Line, "there is no domain; fix: write domain: NAME, as the gateway sends it, or move this file out of the directory")
 			continue
 		case known && !merge:
 			b.fault(f.Line, "domain %.80q is also in %s; fix: join the two, or turn on the merging of domains", f.Domain, root.place())
@@ -93,7 +96,7 @@ func (b *builder) addAll(parent *node, list []Descriptor, depth int) {
 			return
 		}
 		if depth > MaxDepth {
-			b.fault(d.Line, "descriptors are nested more than %d deep", MaxDepth)
+			b.fault(d.Line, "descriptors are nested more than %d deep; fix: nest them less", MaxDepth)
 			return
 		}
 		b.addAll(b.add(parent, d), d.Descriptors, depth+1)
@@ -104,7 +107,7 @@ const tooMany = "there are more than %d descriptors; fix: leave out value, so th
 
 func (b *builder) add(parent *node, d *Descriptor) *node {
 	n := &node{
-		id: d.Key, keyLen: len(d.Key), file: b.file, line: d.Line, parent: parent, limit: b.limit(d),
+		id: d.Key, keyLen: len(d.Key), file: b.file, line: d.Line, parent: parent, limit: b.limit(d), idle: limitField(d),
 		detailedMetric: d.DetailedMetric, valueToMetric: d.ValueToMetric, shareThreshold: d.ShareThreshold,
 	}
 	if d.Value != "" {
@@ -113,11 +116,11 @@ func (b *builder) add(parent *node, d *Descriptor) *node {
 	isWildcard := strings.Contains(n.id, "*")
 	switch twin := parent.byID[n.id]; {
 	case d.Key == "":
-		b.fault(d.Line, "a descriptor has no key")
+		b.fault(d.Line, "a descriptor has no key; fix: write key: NAME, as the gateway sends it")
 	case twin != nil:
 		b.fault(d.Line, "descriptor %.200q is also in %s; fix: join the two", n.path(), twin.place())
 	case d.ShareThreshold && !isWildcard:
-		b.fault(d.Line, "descriptor %.200q has share_threshold, which needs a * in the value", n.path())
+		b.fault(d.Line, "descriptor %.200q has share_threshold, which needs a * in the value; fix: add one, or remove share_threshold", n.path())
 	}
 	if parent.byID == nil {
 		parent.byID = map[string]*node{}
@@ -146,9 +149,9 @@ func (b *builder) limit(d *Descriptor) *Limit {
 		b.fault(line, "%.80q is not a unit; "+fix, r.Unit)
 	}
 	if slices.Contains(r.Replaces, "") {
-		b.fault(line, "an entry of replaces has no name")
+		b.fault(line, "an entry of replaces has no name; fix: write - name: NAME")
 	} else if slices.Contains(r.Replaces, r.Name) {
-		b.fault(line, "limit %.80q replaces itself", r.Name)
+		b.fault(line, "limit %.80q replaces itself; fix: name another limit under replaces", r.Name)
 	}
 	return &Limit{
 		Requests: r.Requests, Unit: unit, Unlimited: r.Unlimited, Shadow: d.Shadow, Quota: d.Quota,

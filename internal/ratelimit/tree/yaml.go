@@ -25,7 +25,7 @@ const (
 	// it starts. A descriptor with a limit has about six marks.
 	marksMax = 2_000_000
 	// Aliases can multiply values without end, or contain themselves.
-	valuesMax  = 8_000_000
+	valuesMax  = 2 * marksMax
 	nestingMax = 4 * MaxDepth
 )
 
@@ -64,6 +64,11 @@ func (r *reader) document(raw []byte) *yaml.Node {
 		r.faults.add(r.file, 1, "the file has more than %d fields and list items; fix: split it", marksMax)
 		return nil
 	}
+	defer func() { // a file that makes the library panic must not stop a running node
+		if p := recover(); p != nil {
+			r.faults.add(r.file, 1, "the YAML parser failed: %v; fix: simplify the file", p)
+		}
+	}()
 	var first, next yaml.Node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&first); errors.Is(err, io.EOF) {
@@ -92,13 +97,14 @@ func marks(text []byte) (n int) {
 // explain finds the line and the cause of the library's error, which does not always name a line.
 func explain(err error, text []byte) (line int, what string) {
 	what = strings.TrimPrefix(err.Error(), "yaml: ")
+	const fix = "; fix: check indentation, brackets and quotes from this line on, and quote a value that begins with *"
 	lineAt := func(i int) int { return 1 + bytes.Count(text[:max(i, 0)], []byte("\n")) }
 	if _, err := fmt.Sscanf(what, "line %d:", &line); err == nil {
 		_, what, _ = strings.Cut(what, ": ")
-		if bytes.Contains(text, []byte("\n\t")) {
-			return line, what + "; fix: indent with spaces, not tabs"
+		if i := bytes.Index(text, []byte("\n\t")); i >= 0 && lineAt(i+1)-line <= 1 && lineAt(i+1) >= line {
+			return lineAt(i + 1), what + "; fix: indent with spaces, not tabs"
 		}
-		return line, what + "; fix: check indentation, brackets and quotes from this line on, and quote a value that begins with *"
+		return line, what + fix
 	}
 	if name, ok := strings.CutPrefix(what, "unknown anchor '"); ok {
 		name, _, _ = strings.Cut(name, "'")
@@ -109,13 +115,13 @@ func explain(err error, text []byte) (line int, what string) {
 	}); i >= 0 {
 		return lineAt(i), what + "; fix: remove the odd character, or save the file as UTF-8"
 	}
-	return 1, what
+	return 1, what + fix
 }
 
 // follow returns the node that n stands for, and counts it.
 func (r *reader) follow(n *yaml.Node) *yaml.Node {
 	if r.values++; r.values > valuesMax {
-		r.stop(n, "with its aliases written out, the file has too many values")
+		r.stop(n, "with its aliases written out, the file has too many values; fix: use fewer aliases inside anchors")
 	}
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -126,7 +132,7 @@ func (r *reader) follow(n *yaml.Node) *yaml.Node {
 // enter must be followed by leave.
 func (r *reader) enter(n *yaml.Node) {
 	if r.nesting++; r.nesting > nestingMax {
-		r.stop(n, "this is nested too deeply, or is an anchor that contains itself")
+		r.stop(n, "this is nested too deeply, or is an anchor that contains itself; fix: write it flatter")
 	}
 }
 
@@ -152,7 +158,7 @@ func (r *reader) items(n *yaml.Node, what string, visit func(*yaml.Node)) {
 func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.Node)) {
 	if n.Kind != yaml.MappingNode {
 		if !isNull(n) {
-			r.fault(n, "%s must have fields, as in name: value", what)
+			r.fault(n, "%s must have fields; fix: write them as NAME: VALUE", what)
 		}
 		return
 	}
@@ -166,7 +172,7 @@ func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.N
 		case key.Tag != "!!merge":
 			visit(key, value)
 		case n.Content[i+1].Kind == yaml.SequenceNode:
-			for j := len(value.Content) - 1; j >= 0; j-- {
+			for j := len(value.Content) - 1; j >= 0 && !r.stopped; j-- {
 				r.merge(r.follow(value.Content[j]), visit)
 			}
 		default:
@@ -177,7 +183,7 @@ func (r *reader) fields(n *yaml.Node, what string, visit func(key, value *yaml.N
 
 func (r *reader) merge(n *yaml.Node, visit func(key, value *yaml.Node)) {
 	if isNull(n) {
-		r.fault(n, "<< has no value")
+		r.fault(n, "<< has no value; fix: write <<: *ANCHOR")
 	}
 	r.fields(n, "the value of <<", visit)
 }
@@ -215,7 +221,7 @@ func (r *reader) scalar(n *yaml.Node) any {
 	default:
 		return n.Value
 	}
-	r.fault(n, "%.80q is not a valid %s", n.Value, n.Tag)
+	r.fault(n, "%.80q is not a valid %s; fix: remove the tag", n.Value, n.Tag)
 	return nil
 }
 
@@ -237,7 +243,7 @@ func (r *reader) text(key, n *yaml.Node) string {
 func (r *reader) flag(key, n *yaml.Node) bool {
 	on, ok := r.scalar(n).(bool)
 	if !ok && !isNull(n) {
-		r.fault(n, "%s must be true or false, without quotes", key.Value)
+		r.fault(n, "%s is neither true nor false; fix: write one of the two, without quotes", key.Value)
 	}
 	return on
 }

@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/ratelimit/dir"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/textfile"
+)
+
+// checkedDomain is what config check says of a domain in envoyproxy/ratelimit's files.
+type checkedDomain struct {
+	Name   string         `json:"name"`
+	Limits []checkedLimit `json:"limits"`
+}
+
+type checkedLimit struct {
+	Descriptor string `json:"descriptor"`
+	Limit      string `json:"limit"`
+}
+
+// isRateLimit reports whether path is to be read as envoyproxy/ratelimit reads it.
+func isRateLimit(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return err == nil && info.IsDir()
+	}
+	text, err := textfile.ReadFile(path, tree.MaxBytes)
+	return err == nil && tree.Recognize(text)
+}
+
+// addDoors checks the directories that doors name. A file is often checked far from
+// where it will run, so a missing directory is no fault.
+func (c *checked) addDoors(doors []config.Envoy) {
+	for _, e := range doors {
+		r := e.RateLimit
+		if r == nil || r.Dir == "" {
+			continue
+		}
+		if _, err := os.Stat(r.Dir); errors.Is(err, fs.ErrNotExist) {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("envoy %s: %s does not exist on this machine, so its files were not checked", e.Name, r.Dir))
+			continue
+		}
+		c.addRateLimit(dir.Config{Merge: r.MergeDomains, IgnoreDotFiles: r.IgnoreDotFiles}, []string{r.Dir})
+	}
+}
+
+func (c *checked) addRateLimit(how dir.Config, paths []string) {
+	t, err := dir.LoadAll(how, paths)
+	if err != nil {
+		c.addFaults(err, paths[0])
+		return
+	}
+	if len(t.Domains()) == 0 {
+		c.Warnings = append(c.Warnings, paths[0]+" has no files, so it limits nothing")
+	}
+	c.Warnings = append(c.Warnings, t.Warnings()...)
+	for _, name := range t.Domains() {
+		d := checkedDomain{Name: name, Limits: []checkedLimit{}}
+		for path, l := range t.Limits(name) {
+			d.Limits = append(d.Limits, checkedLimit{strings.TrimPrefix(path, name+"."), limitWords(l)})
+		}
+		c.Domains = append(c.Domains, d)
+	}
+}
+
+// addFaults takes an error apart. One that names no line is put down to path.
+func (c *checked) addFaults(err error, path string) {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) {
+		for _, err := range joined.Unwrap() {
+			c.addFaults(err, path)
+		}
+		return
+	}
+	f, ok := errors.AsType[tree.Fault](err)
+	if !ok {
+		f = tree.Fault{File: path, Text: strings.TrimPrefix(err.Error(), path+": ")}
+	}
+	what, fix, _ := strings.Cut(f.Text, "; fix: ")
+	c.Faults = append(c.Faults, strict.Origin{File: f.File, Line: f.Line}.Fault("", what, cmp.Or(fix, "check the path and its permissions")))
+}
+
+func limitWords(l *tree.Limit) string {
+	words := fmt.Sprintf("%d/%s", l.Requests, strings.ToLower(l.Unit.String()))
+	if l.Unlimited {
+		words = "unlimited"
+	}
+	if l.Shadow {
+		words += ", shadow"
+	}
+	if l.Quota {
+		words += ", quota"
+	}
+	if len(l.Replaces) > 0 {
+		words += ", replaces " + list(l.Replaces)
+	}
+	return words
+}
+
+// limitsShown is how many limits of a domain are printed for people.
+const limitsShown = 12
+
+func domainsPart(p *page, domains []checkedDomain) {
+	for _, d := range domains {
+		p.line("rate limit domain %s: %s", d.Name, count(len(d.Limits), "limit", "limits"))
+		var rows [][]string
+		for _, l := range d.Limits[:min(len(d.Limits), limitsShown)] {
+			rows = append(rows, []string{l.Descriptor, l.Limit})
+		}
+		if rows != nil {
+			p.table("  ", []string{"DESCRIPTOR", "LIMIT"}, rows)
+		}
+		if more := len(d.Limits) - limitsShown; more > 0 {
+			p.line("  and %d more; --json lists all", more)
+		}
+		p.line("")
+	}
+}

@@ -1,0 +1,112 @@
+package tree
+
+import (
+	"slices"
+	"strings"
+)
+
+// Warnings names what is allowed but likely a mistake, each as FILE:LINE: text.
+func (t *Tree) Warnings() []string {
+	if t == nil {
+		return nil
+	}
+	found := notes{slices.Clone(t.warnings.faults)}
+	for _, domain := range t.Domains() {
+		d := doubter{found: &found, names: map[string]bool{}}
+		root := t.domains[domain]
+		root.walk(func(n *node) bool {
+			if n.limit != nil {
+				d.names[n.limit.Name] = true
+			}
+			return true
+		})
+		if len(d.names) == 0 {
+			d.warn(root, "domain %.80q has no rate_limit, so it limits nothing", domain)
+		}
+		root.walk(func(n *node) bool {
+			if n != root {
+				d.reach(n)
+				d.value(n)
+				d.limit(n)
+			}
+			return true
+		})
+	}
+	var texts []string
+	for _, f := range found.faults {
+		texts = append(texts, f.Error())
+	}
+	return texts
+}
+
+// doubter looks at the descriptors of one domain.
+type doubter struct {
+	found *notes
+	names map[string]bool // of its limits, "" included
+}
+
+func (d doubter) warn(n *node, format string, args ...any) {
+	d.found.add(n.file, n.line, format, args...)
+}
+
+// rivalsMax is how many wildcards each descriptor is compared with. All would take quadratic time.
+const rivalsMax = 200
+
+// reach warns if one wildcard takes every value from n. A pattern that fits the text of
+// another, stars included, fits all that the other does.
+func (d doubter) reach(n *node) {
+	const what = "no request reaches %.200q, because %.200q in %s takes them all; fix: %s"
+	rivals := n.parent.wildcards[:min(rivalsMax, len(n.parent.wildcards))]
+	switch {
+	case strings.Contains(n.id, "*"):
+		if w := firstFit(rivals, []byte(n.id)); w != nil && w != n {
+			d.warn(n, what, n.path(), w.id, w.place(), "put the narrower wildcard first")
+		}
+	case n.keyLen == len(n.id):
+		if w := firstFit(rivals, []byte(n.id+"_*")); w != nil {
+			d.warn(n, what, n.path(), w.id, w.place(), "keep one of the two")
+		}
+	}
+}
+
+func (d doubter) value(n *node) {
+	key, value := n.id[:n.keyLen], n.id[min(n.keyLen+1, len(n.id)):]
+	switch {
+	case strings.HasPrefix(value, "^") || strings.HasPrefix(value, ".*") || strings.Contains(value, "/.*"):
+		d.warn(n, "%.80q is not read as a regular expression; fix: write * for any text", value)
+	case key == "remote_address" && strings.Contains(value, "/"):
+		d.warn(n, "%.80q is compared as text, so no address matches it; fix: have the gateway send masked_remote_address", value)
+	}
+}
+
+func (d doubter) limit(n *node) {
+	if n.limit == nil {
+		if n.idle != "" {
+			d.warn(n, "%s has no effect, because descriptors below do not inherit it; fix: put it beside a rate_limit", n.idle)
+		}
+		return
+	}
+	if n.limit.Unlimited && n.limit.Requests > 0 {
+		d.warn(n, "requests_per_unit has no effect on a limit that is unlimited")
+	}
+	for _, name := range n.limit.Replaces {
+		if !d.names[name] {
+			d.warn(n, "the limit replaces %.80q, but no limit of this domain has that name", name)
+		}
+	}
+}
+
+// limitField names a field of d that works only beside a limit, if it has one.
+func limitField(d *Descriptor) string {
+	switch {
+	case d.Shadow:
+		return "shadow_mode"
+	case d.Quota:
+		return "quota_mode"
+	case d.DetailedMetric:
+		return "detailed_metric"
+	case len(d.Metadata) > 0:
+		return "metadata"
+	}
+	return ""
+}
