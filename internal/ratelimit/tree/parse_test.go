@@ -150,6 +150,7 @@ func TestLikelyMistakesAreAcceptedWithOneWarning(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"name: from xDS\n" + file("key: k, value: a*, "+daily, "key: k, value: '*b', "+daily, "key: k, "+daily) + "---\n", ""},
 		{file("<<: {key: l}, key: k, rate_limit: {unit: day, requests_per_unit: 0}"), ""},
+		{file("key: k, shadow_mode: true, descriptors: [{key: l, shadow_mode: true, " + daily + "}]"), ""},
 		{"domain: shop\n", `1: domain "shop" has no rate_limit`},
 		{file("key: k, "+daily) + "---\ndomain: other\n", "4: only the first YAML document"},
 		{file("key: k, rate_limit: {unit: day, requests_per_unit: 1, shadow_mode: true}"), "3: shadow_mode has no effect here; fix: put it beside key"},

@@ -36,7 +36,6 @@ type node struct {
 	file   string
 	line   int
 	limit  *Limit
-	idle   string // a field that would need a limit
 
 	parent    *node
 	children  []*node // in the order of the files
@@ -44,6 +43,8 @@ type node struct {
 	wildcards []wildcard
 
 	detailedMetric, valueToMetric, shareThreshold bool
+
+	ownFields []string // for warnings
 }
 
 // New checks files and joins them. With merge, several files may have the same domain;
@@ -107,7 +108,7 @@ const tooMany = "there are more than %d descriptors; fix: leave out value, so th
 
 func (b *builder) add(parent *node, d *Descriptor) *node {
 	n := &node{
-		id: d.Key, keyLen: len(d.Key), file: b.file, line: d.Line, parent: parent, limit: b.limit(d), idle: limitField(d),
+		id: d.Key, keyLen: len(d.Key), file: b.file, line: d.Line, parent: parent, limit: b.limit(d), ownFields: ownFields(d),
 		detailedMetric: d.DetailedMetric, valueToMetric: d.ValueToMetric, shareThreshold: d.ShareThreshold,
 	}
 	if d.Value != "" {

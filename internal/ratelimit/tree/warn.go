@@ -81,9 +81,7 @@ func (d doubter) value(n *node) {
 
 func (d doubter) limit(n *node) {
 	if n.limit == nil {
-		if n.idle != "" {
-			d.warn(n, "%s has no effect, because descriptors below do not inherit it; fix: put it beside a rate_limit", n.idle)
-		}
+		d.inheritance(n)
 		return
 	}
 	if n.limit.Unlimited && n.limit.Requests > 0 {
@@ -96,17 +94,29 @@ func (d doubter) limit(n *node) {
 	}
 }
 
-// limitField names a field of d that works only beside a limit, if it has one.
-func limitField(d *Descriptor) string {
-	switch {
-	case d.Shadow:
-		return "shadow_mode"
-	case d.Quota:
-		return "quota_mode"
-	case d.DetailedMetric:
-		return "detailed_metric"
-	case len(d.Metadata) > 0:
-		return "metadata"
+// inheritance warns of a field that n seems to pass on to a limit below. Envoy Gateway
+// repeats such fields at every level, which does no harm.
+func (d doubter) inheritance(n *node) {
+	for _, field := range n.ownFields {
+		if !n.walk(func(below *node) bool { return below.limit == nil || slices.Contains(below.ownFields, field) }) {
+			d.warn(n, "%s has no effect, because descriptors below do not inherit it; fix: put it beside their rate_limit", field)
+		}
 	}
-	return ""
+}
+
+// ownFields names the fields of d that apply only to its own limit.
+func ownFields(d *Descriptor) (names []string) {
+	if d.Shadow {
+		names = append(names, "shadow_mode")
+	}
+	if d.Quota {
+		names = append(names, "quota_mode")
+	}
+	if d.DetailedMetric {
+		names = append(names, "detailed_metric")
+	}
+	if len(d.Metadata) > 0 {
+		names = append(names, "metadata")
+	}
+	return names
 }
