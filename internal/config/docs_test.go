@@ -55,7 +55,12 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	for _, path := range r.Written() {
 		shown[regexp.MustCompile(`\[\d+\]`).ReplaceAllString(path, "[]")] = true
 	}
-	eachField(reflect.TypeFor[Config](), "", func(path string, _ reflect.Type, _ reflect.StructField) {
+	// So is ratelimit, which would need files or a server.
+	_, rateLimit, _ := strings.Cut(Example(), "    # ratelimit:")
+	eachField(reflect.TypeFor[Config](), "", func(path string, _ reflect.Type, field reflect.StructField) {
+		if strings.HasPrefix(path, "envoy[].ratelimit") {
+			shown[path] = strings.Contains(" ratelimit:"+rateLimit, strict.FieldName(field)+":")
+		}
 		// A budget's tenants have the same fields as those of a class.
 		if !shown[strings.Replace(path, "budgets[].tenants", "budgets[].classes[].tenants", 1)] {
 			t.Errorf("the example does not show %s", path)

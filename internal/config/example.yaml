@@ -490,6 +490,14 @@ envoy:
     retry_jitter: 0s
     # true sends budget, class and reason for Envoy's access log. Default false.
     metadata: false
+    # Answers as envoyproxy/ratelimit does, by its own configuration. What that admits
+    # goes on to the domains below. Default none.
+    # ratelimit:
+    #   dir: /etc/ratelimit/config  # its files; or, in place of dir:
+    #   xds: {address: "envoy-gateway:18001", node: default, tls: false,
+    #         ca_file: "", cert_file: "", key_file: "", server_name: ""}
+    #   merge_domains: false        # true lets several files add to one domain
+    #   http: 127.0.0.1:8082        # /json and /healthcheck; default none
     # The domains of the Envoys' rate limit configuration. Default none.
     domains:
       - name: edge

@@ -156,7 +156,6 @@ func decodeAny(plain []byte) (*Record, error) {
 func TestDocumentsThatCannotBeAreRefused(t *testing.T) {
 	for what, change := range map[string]func(*Document){
 		"no nodes":            func(d *Document) { d.Nodes = nil },
-		"no budgets":          func(d *Document) { d.Budgets = nil },
 		"nameless node":       func(d *Document) { d.Nodes[0].Name = "" },
 		"long node name":      func(d *Document) { d.Nodes[1].Name = strings.Repeat("z", 65) },
 		"weight 0":            func(d *Document) { d.Nodes[0].Weight = 0 },

@@ -27,12 +27,11 @@ func TestKeyLimitsThatCannotBeCountedAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, spoil := range map[string]func(d *Document, l *policy.Limit){
-		"no limit at all": func(d *Document, _ *policy.Limit) { d.KeyLimits = nil },
-		"a name twice":    func(d *Document, l *policy.Limit) { d.KeyLimits = append(d.KeyLimits, *l) },
-		"no source":       func(_ *Document, l *policy.Limit) { l.Per = nil },
-		"a later source":  func(_ *Document, l *policy.Limit) { l.Per[0].From = "claim" },
-		"no units":        func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Units = 0 },
-		"no period":       func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Period = 0 },
+		"a name twice":   func(d *Document, l *policy.Limit) { d.KeyLimits = append(d.KeyLimits, *l) },
+		"no source":      func(_ *Document, l *policy.Limit) { l.Per = nil },
+		"a later source": func(_ *Document, l *policy.Limit) { l.Per[0].From = "claim" },
+		"no units":       func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Units = 0 },
+		"no period":      func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Period = 0 },
 		"a period twice": func(_ *Document, l *policy.Limit) {
 			l.Default.Amounts = append(l.Default.Amounts, l.Default.Amounts[0])
 		},

@@ -75,13 +75,13 @@ type due struct {
 
 func (d due) Deadline() (time.Time, bool) { return d.at, true }
 
-// Subtract takes units from a claim's sum, down to 0. A later Add at this node sees that.
+// Subtract takes units from a claim's sum, down to 0. An Add must follow, and sees that.
 func (s *Sums) Subtract(cl *Claim, units int64) {
 	by, c := cl.Request, s.counter
 	by.Cost = -units
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
-	c.unlock()
+	c.mu.Unlock() // it wakes nobody, so that both travel in one packet
 }
 
 // Total returns the sum after an Add.

@@ -57,6 +57,9 @@ func (s *Service) Load(t *tree.Tree, err error) {
 	s.fault.Store(nil)
 	s.stats.ConfigLoadSuccess.Add(1)
 	s.deps.Log.Info("rate limit configuration loaded", "domains", len(t.Domains()))
+	for _, warning := range t.Warnings() {
+		s.deps.Log.Warn("rate limit configuration: " + warning)
+	}
 }
 
 func (s *Service) refusal() string {

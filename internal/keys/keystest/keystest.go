@@ -1,4 +1,4 @@
-// Package keystest gives the tests of doors a real counter of one member.
+// Package keystest gives the tests of doors real counters: of one member, or of three.
 package keystest
 
 import (

@@ -115,6 +115,9 @@ func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) 
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}
 		ch.Document, warnings = cfg.Over(present), cfg.Warnings()
+		if limitsNothing(ch.Document) && !limitsNothing(present) && !cfg.HasRateLimit() && !d.deps.Config.HasRateLimit() {
+			return api.Change{}, fmt.Errorf("%w: the change leaves no limit at all; fix: keep a budget or a key limit", web.ErrInvalid)
+		}
 	}
 	out, err := loop.Answer(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
 		if t.Core.Document() != present {

@@ -21,6 +21,8 @@ func (d *Desk) checkVersions(doc, present *epoch.Document) error {
 		fields = "key_limits"
 	case doc.Calendar != present.Calendar && doc.Calendar != (calendar.Spec{}):
 		fields = "cluster.time_zone and cluster.first_day"
+	case limitsNothing(doc) && !limitsNothing(present):
+		fields = "files without budgets"
 	default:
 		return nil
 	}
@@ -38,3 +40,6 @@ func (d *Desk) checkVersions(doc, present *epoch.Document) error {
 	}
 	return fmt.Errorf("%s are unknown to the version that runs on %s; fix: upgrade all nodes first", fields, strings.Join(older, ", "))
 }
+
+// limitsNothing is so where the doors bring all limits themselves.
+func limitsNothing(doc *epoch.Document) bool { return len(doc.Budgets)+len(doc.KeyLimits) == 0 }
