@@ -154,10 +154,12 @@ func (k *Keys) Follow(s Setting) {
 }
 
 // Counts reports whether the node knows its cluster, and can count for the limits that it has.
+// One that starts also needs the overrides, or a blocked key would pass.
 func (k *Keys) Counts() bool {
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.countsLocked()
+	counts, starts := k.countsLocked(), !k.served && len(k.setting.Limits) > 0
+	k.mu.Unlock()
+	return counts && (!starts || k.staff == nil || k.staff.Ready())
 }
 
 // countsLocked trusts a proposal only at a node that has served without limits. The cluster then

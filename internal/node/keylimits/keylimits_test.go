@@ -1,11 +1,13 @@
 package keylimits
 
 import (
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -198,5 +200,30 @@ func TestANodeThatStartsCountsNothingUnderItsOwnProposal(t *testing.T) {
 		}
 		w.awaitReady(c)
 		c.expect("once it has", "other", perHour)
+	})
+}
+
+// lateStaff has the overrides when it is told.
+type lateStaff struct {
+	Staff
+	ready atomic.Bool
+}
+
+func (s *lateStaff) Run(context.Context) {}
+func (s *lateStaff) Ready() bool         { return s.ready.Load() }
+
+func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
+	inWorld(t, func(w *world) {
+		_, _, c := w.startAll()
+		c.stop()
+		c, staff := w.add(Deps{Name: "c"}), &lateStaff{}
+		c.Attach(staff)
+		c.Follow(w.setting())
+		if time.Sleep(5 * time.Second); c.Counts() {
+			t.Error("a blocked key would pass")
+		}
+		if staff.ready.Store(true); !c.Counts() {
+			t.Error("it still waits")
+		}
 	})
 }
