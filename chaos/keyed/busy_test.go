@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestANodeThatIsBusyAtItsStartDoesNotTakeItsPeersForFar(t *testing.T) {
+func TestRuleMeasureFirst_ANodeThatIsBusyAtItsStartDoesNotTakeItsPeersForFar(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	keys := w.clients(30, perHour(20))

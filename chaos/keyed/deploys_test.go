@@ -80,3 +80,30 @@ func TestTokensOfAFormerHomeNeverCostAKeyItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatStopsWaitsForTheAnswersThatItPassesOn(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	old, asker, next := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+	keys := make([]*client, 20)
+	for i := range keys {
+		keys[i] = w.clientOf(old, perHour(10))
+	}
+	near := w.Delay
+	w.Delay = func(from, to *Node) time.Duration {
+		if from == asker && to == old {
+			return 60 * time.Millisecond
+		}
+		return near(from, to)
+	}
+	for _, c := range keys {
+		c.call(asker)
+	}
+	old.Stop(false)
+	w.Run(30 * time.Millisecond)
+	next.Pause(second / 2)
+	w.Run(5 * second)
+	useUp(t, w, keys)
+}

@@ -6,7 +6,7 @@ import (
 )
 
 // Nothing slows this flood down, since the node waits for no home. Its link carries a tenth of it.
-func TestAFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
+func TestRuleFloodCountsHere_AFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
 	t.Parallel()
 	const invented, limit = 320_000, 100
 	w := NewWorld(1, 2)
@@ -35,7 +35,7 @@ func TestAFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
 		holders = max(holders, flooded.Core.Stats().Holders)
 	}
 	if holders > 1<<17 || refused > 0 {
-		t.Fatalf("the node held %d keys, and refused %d new ones", holders, refused)
+		object(t, holders, 1<<17, "the node held %d keys, and refused %d new ones", holders, refused)
 	}
 	w.Run(2 * time.Minute)
 	for _, n := range w.Nodes {
@@ -45,7 +45,7 @@ func TestAFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
 	}
 	for _, c := range spent {
 		if c.passed > limit+limit/2 {
-			t.Errorf("a spent key got %d more, want one node's part at most", c.passed-limit)
+			object(t, c.passed, limit, "a spent key got %d more, want one node's part at most", c.passed-limit)
 		}
 	}
 }

@@ -20,7 +20,7 @@ const (
 	// The only node that borrows a key may advance this part of its rest: half of what it is granted.
 	soleParts = 4
 	// A near home is asked for every request of a limit up to this size, for a minute or longer. The
-	// limit itself bounds those asks. The key's figures are then exact, and no crash takes tokens along.
+	// limit itself bounds those asks. The key's figures are then exact.
 	smallLimit = 500
 	// stayLeast is added to the round trips for which tokens must stay usable.
 	stayLeast = 20 * time.Millisecond
@@ -34,6 +34,10 @@ type asker struct {
 	atHand  atHand
 	kept    ring[*holder] // all of them, but those beyond holdersMost
 	asking  []*holder     // with requests that wait or are owed
+
+	borrowing []*holder // with spare tokens
+	reportDue int64
+	returning []returned
 }
 
 func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
@@ -151,33 +155,18 @@ func (a *asker) ask(h *holder) {
 	case h.rule.Strict || h.rule.Sum || a.leaving || h.passing || h.refuses(a.now, 1):
 	case a.far(to):
 		ask.Want = lately * 7 / 10
-	case h.rule.Most() <= smallLimit && h.rule.Period >= time.Minute:
+	case !lendable(&h.rule, false):
 	case lately >= hotRequests*cost:
 		ask.Want = 2 * lately // the sum fades, and an ask costs more than tokens that go back
 	}
 	ask.Stay = max(h.ask.stay, stayLeast+2*time.Duration(to.link.RTT()))
-	if to != h.source && h.used > 0 && h.rule.Kind == count.Window && a.now < h.resetAt {
-		ask.Seen = count.Copy{Tag: h.tag, Used: h.used, Left: time.Duration(h.resetAt - a.now)}
+	//mutant:last-seen set $1.resetAt-$0.now
+	left := h.usedUntil - a.now - to.link.RTT()
+	if to != h.source && h.used > 0 && h.rule.Kind == count.Window && left > 0 {
+		ask.Seen = count.Copy{Tag: h.tag, Used: h.used, Left: time.Duration(left)}
 	}
 	h.ask, h.owed = openAsk{to, to.session, ask.Number, a.now, ask.Need, ask.Owed, h.ask.stay}, 0
 	ask.Code(a.begin(wire.KindAsk))
-	a.to(to)
-}
-
-// giveBack returns a holder's tokens to the node that they came from.
-func (a *asker) giveBack(h *holder) {
-	if h.tokens > 0 {
-		h.rest += h.tokens
-		a.back(h.source, &wire.Back{ID: h.id, Tokens: h.tokens, Rule: h.rule, Tag: h.tag, All: true})
-	}
-	h.tokens, h.until = 0, 0
-}
-
-func (a *asker) back(to *peer, b *wire.Back) {
-	if to == nil || !to.live {
-		to, _ = a.route(b.ID)
-	}
-	b.Code(a.begin(wire.KindBack))
 	a.to(to)
 }
 
@@ -186,6 +175,7 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 	if h == nil || h.ask.to == nil || h.ask.number != in.Number {
 		if h != nil && in.Tokens > 0 { // the ask was given up
 			a.back(from, &wire.Back{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
+			a.tell(from, &wire.Held{Number: in.Number, ID: h.id})
 		}
 		if h != nil && h.resentNumber == in.Number && h.resentOwed > 0 && !h.rule.Strict {
 			a.back(from, &wire.Back{ID: h.id, Tokens: h.resentOwed, Rule: h.rule, Tag: count.AnyLot, Forwarded: true})
@@ -202,6 +192,8 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 	h.answeredAt, h.resetAt, h.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
 	if h.tokens, h.used = in.Tokens, in.Used; in.Tokens > 0 {
 		h.tag, h.source, h.until = in.Tag, from, min(usable, now+keepOf(&h.rule, a.far(from)))
+		h.usedUntil = h.ask.sent + int64(in.Reset)
+		a.borrow(h, in.Number, in.Tokens-h.ask.need)
 	}
 	// Tokens that come late would count in another period than the home thinks. Only a plain window
 	// can bear that.
@@ -240,24 +232,6 @@ func (a *asker) serve(h *holder, cause wire.Cause) {
 	})
 	paid := min(h.owed, h.tokens)
 	h.tokens, h.owed, h.advanced = h.tokens-paid, h.owed-paid, h.advanced-paid
-}
-
-func (a *asker) recalled(from *peer, id uint64) {
-	if h := a.holders[id]; h != nil && h.tokens > 0 && h.source == from {
-		a.giveBack(h)
-	} else {
-		a.back(from, &wire.Back{ID: id, All: true})
-	}
-}
-
-// newView gives back the tokens of former homes, since a new home would not know whom to recall.
-func (a *asker) newView() {
-	for _, h := range a.kept.items[a.kept.head:] {
-		if home, _ := a.route(h.id); h.tokens > 0 && home != nil && home != h.source {
-			h.source = home
-			a.giveBack(h)
-		}
-	}
 }
 
 func (a *asker) hurry(id uint64, w *Waiter) {
@@ -311,6 +285,8 @@ func (a *asker) correct(r *Request, tag uint32) {
 }
 
 func (a *asker) tick(gap int64) {
+	a.watchReturns()
+	a.report()
 	a.asking = slices.DeleteFunc(a.asking, func(h *holder) bool {
 		a.watch(h)
 		if h.listed = h.busy(); !h.listed && h.passing {
@@ -327,7 +303,7 @@ func (a *asker) tick(gap int64) {
 		if a.now >= h.until || a.leaving {
 			a.giveBack(h)
 		}
-		if h.listed || h.tokens > 0 || a.worthKeeping(h) {
+		if h.listed || h.tokens > 0 || h.reporting || a.worthKeeping(h) {
 			a.kept.push(h)
 		} else {
 			a.forget(h)
@@ -345,6 +321,7 @@ func (a *asker) forget(h *holder) {
 func (a *asker) worthKeeping(h *holder) bool {
 	home, _ := a.route(h.id)
 	far := a.far(home)
+	//mutant:advance-part/remember set false at 3
 	return a.now-h.usedAt < keepOf(&h.rule, far) || h.resentNumber != 0 && a.now-h.ask.sent < askLife ||
 		far && a.now < max(h.resetAt, h.retryAt) && h.rule.HalfSpent(h.rest) && a.kept.len() < holdersMost/2
 }

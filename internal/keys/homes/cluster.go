@@ -42,6 +42,7 @@ type peer struct {
 	silent  bool
 	liveAt  int64  // when it was last live or heard, or first named
 	session uint64 // changes whenever items for it may have been lost
+	lives   int    // changes when it has restarted
 
 	said   wire.Hello // the last one sent to it
 	sayDue int64
@@ -174,6 +175,7 @@ func (c *cluster) greeted(p *peer, h wire.Hello) bool {
 
 func (c *cluster) reborn(p *peer) {
 	c.setLive(p, false)
+	p.lives++
 	p.hello, p.greeted, p.sayDue, p.liveAt = wire.Hello{}, false, 0, c.now
 }
 

@@ -109,6 +109,16 @@ func (c *copier) send() (more bool) {
 	return more
 }
 
+// copyNow sends the changes of one key ahead of the others.
+func (c *copier) copyNow(id uint64) {
+	lots := c.counts.Find(id)
+	for i := range lots {
+		if l := &lots[i]; l.Is(table.Dirty) && l.End() > c.now {
+			c.copy(count.CopyOf(c.now, l))
+		}
+	}
+}
+
 func (c *copier) copy(lot count.Copy) {
 	o := c.slots[table.SlotOf(lot.ID)]
 	if i := slices.Index(o[:], c.self); i >= 0 {

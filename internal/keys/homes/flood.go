@@ -33,6 +33,7 @@ func (c *copier) holdsBack() bool {
 
 // flooded reports whether a key is new here, and there is no room to ask its home.
 func (a *asker) flooded(id uint64, home *peer) bool {
+	//mutant:flood-counts-here set false
 	return (len(a.holders) >= holdersFull-holdersMost/4 || home != nil && home.congested()) && a.holders[id] == nil
 }
 

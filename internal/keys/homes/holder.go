@@ -26,6 +26,11 @@ func keepOf(r *count.Rule, far bool) int64 {
 	return min(int64(r.Period)/4, keepNear)
 }
 
+// lendable reports whether a limit has spare tokens for a node at that distance from the home.
+func lendable(r *count.Rule, far bool) bool {
+	return !r.Sum && (far || r.Most() > smallLimit || r.Period < time.Minute)
+}
+
 // holder is what a node knows of a key whose home is elsewhere, or whose limit is strict.
 type holder struct {
 	// What Core.Spend reads comes first, in two lines of the cache.
@@ -47,8 +52,12 @@ type holder struct {
 	owed       int64 // spent without tokens, and not yet in an ask
 	answeredAt int64
 	retryAt    int64
-	source     *peer // of the tokens
-	used       int64 // the amount of their lot
+	source     *peer  // of the tokens
+	used       int64  // the amount of their lot
+	usedUntil  int64  // the lot does not end before this
+	loan       uint64 // the number of the ask that got them
+	reported   int64  // how many the source believes to be here
+	reporting  bool   // among those that are borrowing
 
 	waiters []*Waiter
 	ask     openAsk
@@ -141,6 +150,7 @@ func (h *holder) floods(now int64) bool {
 
 // advance spends without tokens, up to a part of what the key had left, and at least one request.
 func (h *holder) advance(cost int64, parts int) bool {
+	//mutant:advance-part set false at 2
 	if max(cost, 1) > h.rest-h.advanced || h.advanced > 0 && h.advanced+cost > h.rest/int64(parts) {
 		return false
 	}

@@ -1,20 +1,17 @@
 package homes
 
 import (
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keys/count"
 	"github.com/subak-io/subak/internal/keys/wire"
 )
 
-// loansMost bounds the keys of which other nodes hold spare tokens. Further keys get what waits.
-const loansMost = 1 << 17
-
 // home counts keys, and answers asks.
 type home struct {
 	*cluster
 	counts *count.Counts
+	copier *copier
 	rounds *rounds
 
 	loans     map[uint64]*loan
@@ -23,15 +20,6 @@ type home struct {
 
 	relays   [2]map[uint64]relayed // by the number of the forwarded ask: the newer, the older
 	relaysAt int64
-}
-
-// loan says which nodes may hold unused tokens of a key.
-type loan struct {
-	id      uint64
-	holders []*peer
-	until   int64
-	parked  []parked // asks that wait for a recall
-	givenUp int64    // when they stop waiting
 }
 
 // parked is an ask that has no answer yet.
@@ -47,8 +35,8 @@ type relayed struct {
 	session, number uint64
 }
 
-func newHome(c *cluster, counts *count.Counts, r *rounds) *home {
-	return &home{cluster: c, counts: counts, rounds: r, loans: map[uint64]*loan{}}
+func newHome(c *cluster, copier *copier, r *rounds) *home {
+	return &home{cluster: c, counts: copier.counts, copier: copier, rounds: r, loans: map[uint64]*loan{}}
 }
 
 // open finds a key. A side with less than half of the nodes has its fraction of every limit.
@@ -74,7 +62,7 @@ func (h *home) take(r *Request, substitute bool) (v Verdict, decided bool) {
 	var k count.Key
 	h.open(&k, r.ID, &r.Rule)
 	if need := max(r.Cost, 1); need > k.Rest {
-		if r.Cost > 0 && h.lentOut(r.ID) {
+		if r.Cost > 0 && h.lentOut(r.ID, &r.Rule, nil) {
 			return v, false
 		}
 		v.Retry = max(k.Until(need), time.Millisecond)
@@ -95,12 +83,6 @@ func (h *home) correct(r *Request, tag uint32, substitute bool) {
 	}
 }
 
-func (h *home) lentOut(id uint64) bool {
-	l := h.loans[id]
-	//mutant:recall-first set false
-	return l != nil && len(l.holders) > 0 && h.now < l.until
-}
-
 // asked answers an ask, now or later.
 func (h *home) asked(from *peer, a *wire.Ask) {
 	if to, _ := h.route(a.ID); to != nil && to != h.self && !a.Forwarded {
@@ -115,16 +97,16 @@ func (h *home) asked(from *peer, a *wire.Ask) {
 	if a.Seen.Left > 0 {
 		h.counts.Merge(h.now, a.Seen, false)
 	}
+	l := h.loans[a.ID]
+	if l != nil {
+		h.release(l, from) // a node that asks has no tokens
+	}
 	var k count.Key
 	if h.open(&k, a.ID, &a.Rule); a.Owed > 0 {
 		h.book(&k, a.Owed, a.Forwarded, 0)
 	}
-	l := h.loans[a.ID]
-	if l != nil {
-		l.release(from) // a node that asks has no tokens
-	}
-	if l != nil && a.Need > 0 && (len(l.parked) > 0 || k.Rest < a.Need && h.lentOut(a.ID)) {
-		h.recall(l, ask)
+	if a.Need > 0 && (l != nil && len(l.parked) > 0 || k.Rest < a.Need && h.lentOut(a.ID, &a.Rule, nil)) {
+		h.recall(ask)
 		return
 	}
 	h.grant(&k, &ask)
@@ -141,10 +123,12 @@ func (h *home) grant(k *count.Key, a *parked) {
 	if n+spare > 0 {
 		got = h.book(k, n+spare, a.Forwarded, a.Stay)
 	}
-	answer := answerTo(a, k, n+spare, got)
-	if l := h.loans[a.ID]; l != nil && h.now < l.until {
-		answer.Lent = slices.ContainsFunc(l.holders, func(p *peer) bool { return p != a.from })
+	if spare > 0 {
+		h.lend(a, spare, got.Tag)
+		h.copier.copyNow(a.ID) // or the next home could get back what it never counted
 	}
+	answer := answerTo(a, k, n+spare, got)
+	answer.Lent = h.lentOut(a.ID, &a.Rule, a.from)
 	h.answer(a, &answer)
 }
 
@@ -164,63 +148,6 @@ func (c *cluster) answer(to *parked, a *wire.Answer) {
 	}
 }
 
-// spare returns how many tokens an asker gets beyond its need, and notes the loan. They shrink to
-// none as the key nears its limit. A node that alone borrows a key can have more of it.
-func (h *home) spare(a *parked, rest int64) int64 {
-	l, parts := h.loans[a.ID], int64(2)
-	if l != nil && len(l.holders) > 0 || !h.far(a.from) {
-		parts *= int64(max(1, h.serving))
-	}
-	n := min(a.Want, rest/parts)
-	if n == 0 || a.from == h.self || l == nil && len(h.loans) >= loansMost {
-		return 0
-	}
-	if l == nil {
-		l = &loan{id: a.ID}
-		h.loans[a.ID] = l
-		h.lent.push(l)
-	}
-	if !slices.Contains(l.holders, a.from) {
-		l.holders = append(l.holders, a.from)
-	}
-	l.until = h.now + keepOf(&a.Rule, h.far(a.from)) + 2*sweepHolders
-	return n
-}
-
-func (l *loan) release(p *peer) {
-	l.holders = slices.DeleteFunc(l.holders, func(q *peer) bool { return q == p })
-}
-
-// recall parks an ask until the holders have given back what they have not used. Otherwise a key
-// below its limit could be refused.
-func (h *home) recall(l *loan, ask parked) {
-	if l.parked = append(l.parked, ask); len(l.parked) == 1 {
-		l.holders = slices.DeleteFunc(l.holders, func(p *peer) bool { return !p.live || p.silent })
-		l.givenUp = h.now
-		for _, p := range l.holders {
-			l.givenUp = max(l.givenUp, h.now+2*p.link.RTT()+patience)
-		}
-		(&wire.Recall{ID: l.id}).Code(h.begin(wire.KindRecall))
-		h.to(l.holders...)
-		h.recalling = append(h.recalling, l)
-		h.stats.Recalls++
-	}
-	if len(l.holders) == 0 {
-		h.unpark(l)
-	}
-}
-
-func (h *home) unpark(l *loan) {
-	asks := l.parked
-	l.holders, l.parked = l.holders[:0], nil
-	for i := range asks {
-		var k count.Key
-		asks[i].Want = 0
-		h.open(&k, l.id, &asks[i].Rule)
-		h.grant(&k, &asks[i])
-	}
-}
-
 func (h *home) returned(from *peer, b *wire.Back) {
 	switch to, _ := h.route(b.ID); {
 	case b.Tokens == 0:
@@ -232,11 +159,15 @@ func (h *home) returned(from *peer, b *wire.Back) {
 		h.rounds.giveBack(b.ID, &b.Rule, b.Tag, b.Tokens)
 	default:
 		h.correct(&Request{b.ID, b.Rule, -b.Tokens}, b.Tag, false)
+		// The copy and the acknowledgement leave together. After a crash, the next home then has these
+		// tokens either from the copy or from the sender.
+		//mutant:return-again/copy drop
+		h.copier.copyNow(b.ID)
+		from.sayDue = 0
 	}
 	if l := h.loans[b.ID]; l != nil && b.All {
-		if l.release(from); len(l.holders) == 0 {
-			h.unpark(l)
-		}
+		h.release(l, from)
+		h.resume(l)
 	}
 }
 
@@ -264,20 +195,12 @@ func (h *home) relay(a *wire.Answer) bool {
 	return false
 }
 
+// relaying reports whether a forwarded ask lacks its answer. If that were lost, the asker would ask
+// again, and the key would pay twice.
+func (h *home) relaying() bool { return len(h.relays[0])+len(h.relays[1]) > 0 }
+
 func (h *home) tick() {
-	h.recalling = slices.DeleteFunc(h.recalling, func(l *loan) bool {
-		if len(l.parked) > 0 && h.now >= l.givenUp {
-			h.unpark(l)
-		}
-		return len(l.parked) == 0
-	})
-	for range (h.lent.len() + 63) / 64 {
-		if l := h.lent.pop(); h.now < l.until || len(l.parked) > 0 {
-			h.lent.push(l)
-		} else {
-			delete(h.loans, l.id)
-		}
-	}
+	h.watchLoans()
 	if h.now-h.relaysAt > askLife {
 		h.relays, h.relaysAt = [2]map[uint64]relayed{nil, h.relays[0]}, h.now
 	}

@@ -14,6 +14,7 @@ type Stats struct {
 
 	Sent, Received, Dropped int64 // packets; the last were malformed
 	Recalls, Rounds         int64
+	Lapses                  int64 // peers that were taken for silent, and then answered
 	Evicted                 int64 // counts that a full table gave up
 	Uncounted               int64 // new keys that found no room; strict ones were refused
 

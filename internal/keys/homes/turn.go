@@ -41,6 +41,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 		cl.reborn(p)
 	}
 	if p.silent {
+		cl.stats.Lapses++
 		p.silent, cl.changedAt = false, now
 	}
 	if a.New {
@@ -72,6 +73,11 @@ func (c *Core) read(from *peer, newest bool) {
 			var b wire.Back
 			if b.Code(in); in.OK() {
 				c.home.returned(from, &b)
+			}
+		case wire.KindHeld:
+			var h wire.Held
+			if h.Code(in); in.OK() {
+				c.home.held(from, &h)
 			}
 		case wire.KindRecall:
 			var r wire.Recall

@@ -16,7 +16,9 @@ const calmAfter = int64(time.Minute)
 type view struct {
 	slots     []order
 	own       [table.Slots / 64]uint64 // the slots whose home is this node; it stays in the cache
-	stale     bool                     // rank must run
+	gained    [table.Slots / 64]uint64 // of those, the ones that came shortly before rankedAt
+	rankedAt  int64
+	stale     bool // rank must run
 	changedAt int64
 	serving   int // nodes that are homes
 	present   int // members that are live
@@ -67,6 +69,7 @@ func (c *cluster) rank() {
 		c.tally(p)
 	}
 	steady := slices.Equal(now, soon)
+	had := c.own
 	clear(c.own[:])
 	for slot := range c.slots {
 		var o order
@@ -83,7 +86,22 @@ func (c *cluster) rank() {
 			c.own[slot/64] |= 1 << (slot % 64)
 		}
 	}
-	c.serving, c.stale, c.changedAt = len(now), false, c.now
+	if !c.shifting() {
+		clear(c.gained[:])
+	}
+	for i := range c.gained {
+		c.gained[i] |= c.own[i] &^ had[i]
+	}
+	c.serving, c.stale, c.changedAt, c.rankedAt = len(now), false, c.now, c.now
+}
+
+// shifting reports whether other nodes may still have an earlier view.
+func (c *cluster) shifting() bool { return c.now-c.rankedAt < c.beat()*deadBeats }
+
+// inherits reports whether this node answers for a key of which another home may have lent tokens.
+func (c *cluster) inherits(id uint64) bool {
+	slot := table.SlotOf(id)
+	return c.slots[slot][0] != c.self || c.shifting() && c.gained[slot/64]>>(slot%64)&1 != 0
 }
 
 func (c *cluster) tally(p *peer) {
@@ -125,3 +143,5 @@ func (c *cluster) minority() bool { return 2*c.counted < c.expected }
 
 // far reports whether a request should not wait for a peer.
 func (c *cluster) far(p *peer) bool { return p != nil && p.link.Farther(int64(c.Wait)) }
+
+func (c *cluster) orderOf(id uint64) *order { return &c.slots[table.SlotOf(id)] }

@@ -230,7 +230,10 @@ func (l *Link) RTT() int64 { return l.rtt }
 func (l *Link) Distance() int64 { return min(l.least[0], l.least[1]) }
 
 // Farther reports whether the distance is known to be above a bound.
-func (l *Link) Farther(than int64) bool { return l.measured && l.Distance() > than }
+func (l *Link) Farther(than int64) bool {
+	//mutant:measure-first set true at 1
+	return l.measured && l.Distance() > than
+}
 
 // Live reports whether packets have passed in both directions, if they are sent well within every
 // span of silence.

@@ -56,6 +56,7 @@ const (
 	KindStrictCopy
 	KindProposal
 	KindVote
+	KindHeld
 	kinds
 )
 
@@ -200,6 +201,19 @@ func (b *Back) Code(c *Coder) {
 		c.tag(&b.Tag)
 		c.flag(&b.Forwarded)
 	}
+}
+
+// Held tells the lender how many of its tokens are still unspent.
+type Held struct {
+	Number, ID uint64 // of the ask that got them
+	Tokens     int64
+}
+
+// Code reads or writes the item.
+func (h *Held) Code(c *Coder) {
+	c.word(&h.Number)
+	c.id(&h.ID)
+	c.amount(&h.Tokens)
 }
 
 // Recall asks for the unused tokens of a key. A Back answers it.

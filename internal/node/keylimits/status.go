@@ -132,6 +132,7 @@ func (k *Keys) Collector() prometheus.Collector {
 			add(float64(r.stats.Waited), "wait")
 		}, "how"),
 		one("key_unanswered_total", "Waits for a key's home that ended without its answer.", func(r *report) float64 { return float64(r.stats.Hurried) }),
+		one("key_lapses_total", "Times that a peer was taken for silent and then answered again. Two nodes may have counted its keys meanwhile.", func(r *report) float64 { return float64(r.stats.Lapses) }),
 		status.NewFamily("key_packets_total", "Packets of key limits: sent, received or malformed.", func(r *report, add status.Add) {
 			add(float64(r.stats.Sent), "sent")
 			add(float64(r.stats.Received), "received")
