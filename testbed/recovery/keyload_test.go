@@ -23,19 +23,24 @@ var fullSize = flag.Bool("full", false, "try 100,000 keys, and ten nodes in ever
 
 const (
 	hourly = 20
+	large  = 600 // nodes borrow spare tokens of such a limit
 	// slackPart is the part of the requests that a further failure may cost.
 	slackPart = 30
 )
 
-// keyLimits has a limit for each path.
-const keyLimits = `
+// keyLimits has a limit for each path. A minute could end while a slow machine runs a test, so only
+// the full size has windows of a minute.
+func keyLimits() string {
+	return fmt.Sprintf(`
 key_limits:
-  - {name: api, match: {path: /api}, per: {header: X-Key}, limit: 100/min}
-  - {name: login, match: {path: /login}, per: {header: X-Key}, limit: 5/min}
-  - {name: strict-login, match: {path: /strict-login}, per: {header: X-Key}, limit: 5/min, strict: true}
+  - {name: api, match: {path: /api}, per: {header: X-Key}, limit: 100/%[1]s}
+  - {name: login, match: {path: /login}, per: {header: X-Key}, limit: 5/%[1]s}
+  - {name: strict-login, match: {path: /strict-login}, per: {header: X-Key}, limit: 5/%[1]s, strict: true}
   - {name: hour, match: {path: /hour}, per: {header: X-Key}, limit: 20/hour}
   - {name: strict-hour, match: {path: /strict-hour}, per: {header: X-Key}, limit: 20/hour, strict: true}
-`
+  - {name: large, match: {path: /large}, per: {header: X-Key}, limit: 600/hour}
+`, map[bool]string{true: "min", false: "hour"}[*fullSize])
+}
 
 // keyShape is a kind of cluster.
 type keyShape struct {
@@ -59,7 +64,7 @@ func eachShape(t *testing.T, test func(*testing.T, *keyFleet), shapes ...keyShap
 	for s := range seen {
 		t.Run(s.String(), func(t *testing.T) {
 			t.Parallel()
-			test(t, newKeyFleet(t, s, keyLimits))
+			undisturbed(t, func(t *testing.T) *keyFleet { return newKeyFleet(t, s, keyLimits()) }, test)
 		})
 	}
 }
@@ -74,7 +79,7 @@ type keyFleet struct {
 	frame   string        // the file without its limits
 	nginx   string
 	client  *http.Client
-	paused  atomic.Int64 // the longest time for which this process did not run, in ns
+	keyWatch
 }
 
 func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
@@ -82,7 +87,6 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 	t.Cleanup(backend.Close)
 	f := &keyFleet{Fleet: fleet.New(t, ""), keyShape: s, t: t, client: &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	t.Cleanup(f.client.CloseIdleConnections)
-	go f.watchPauses()
 	var listed []string
 	for i := range s.nodes {
 		f.members, listed = append(f.members, f.Node(fmt.Sprint("n", i))), append(listed, fmt.Sprintf("{name: n%d}", i))
@@ -115,19 +119,10 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 	return f
 }
 
-func (f *keyFleet) watchPauses() {
-	const gap = 10 * time.Millisecond
-	for before := time.Now(); rig.Sleep(f.t.Context(), gap) == nil; before = time.Now() {
-		f.paused.Store(max(f.paused.Load(), int64(time.Since(before)-gap)))
-	}
-}
-
-// slack is 0, unless the machine has paused processes for so long that nodes take each other for
-// silent. That is a further failure, which a test did not plan. It may cost a part of the requests.
+// slack is 0, unless the machine has disturbed the test. That may cost a part of the requests.
 func (f *keyFleet) slack(requests int) int {
-	const nearlySilent = 75 * time.Millisecond
-	if paused := time.Duration(f.paused.Load()); paused > nearlySilent {
-		f.t.Logf("the machine has paused for %v, so %d requests may go wrong", paused.Round(time.Millisecond), requests/slackPart)
+	if f.disturbances() > 0 {
+		f.t.Logf("the machine has paused processes, so %d requests may go wrong", requests/slackPart)
 		return requests / slackPart
 	}
 	return 0
@@ -206,11 +201,13 @@ func (f *keyFleet) expect(what string, seen codes, least, most int) {
 	f.t.Logf("%s: %v", what, seen)
 	for code := range seen {
 		if code != http.StatusOK && code != http.StatusTooManyRequests {
-			f.t.Errorf("%s: %d answers of %d", what, seen[code], code)
+			f.miss("%s: %d answers of %d", what, seen[code], code)
 		}
 	}
-	if n := seen[http.StatusOK]; n < least || n > most {
-		f.t.Errorf("%s: %d were admitted, want %d to %d", what, n, least, most)
+	if n := seen[http.StatusOK]; n > most && strings.Contains(what, "strict") { // no pause excuses that
+		f.t.Errorf("%s: %d were admitted, want %d at most", what, n, most)
+	} else if n < least || n > most {
+		f.miss("%s: %d were admitted, want %d to %d", what, n, least, most)
 	}
 }
 

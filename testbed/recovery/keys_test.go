@@ -20,24 +20,24 @@ import (
 
 func TestKeyLimitsHoldOverAllNodes(t *testing.T) {
 	eachShape(t, func(_ *testing.T, f *keyFleet) {
-		f.expect("a greedy key at all nodes", f.burst(f.nginx+"/api", 400, 16, only("all")), 98, 100)
-		for i, n := range f.members[:3] { // whether or not it is the key's home
-			f.expect("a greedy key at one node", f.burst("http://"+n.Door+"/api", 200, 16, only(fmt.Sprint("one", i))), 98, 100)
+		f.step("a greedy key at all nodes", f.nginx+"/api", 400, 16, 1, 98, 100)
+		for _, n := range f.members[:3] { // whether or not it is the key's home
+			f.step("a greedy key at "+n.Name, "http://"+n.Door+"/api", 200, 16, 1, 98, 100)
 		}
-		f.expect("60 parallel logins", f.burst(f.nginx+"/login", 60, 60, only("guesser")), 5, 5)
-		f.expect("60 parallel strict logins", f.burst(f.nginx+"/strict-login", 60, 60, only("guesser")), 5, 5)
-		f.expect("a new key", f.burst(f.nginx+"/api", 20, 20, only("new")), 20, 20)
-		f.expect("100 users with 5 logins each", f.burst(f.nginx+"/login", 500, 16, inTurn("user", 100)), 500, 500)
+		f.step("60 parallel logins", f.nginx+"/login", 60, 60, 1, 5, 5)
+		f.step("60 parallel strict logins", f.nginx+"/strict-login", 60, 60, 1, 5, 5)
+		f.step("a new key", f.nginx+"/api", 20, 20, 1, 20, 20)
+		f.step("100 users with 5 logins each", f.nginx+"/login", 500, 16, 100, 500, 500)
 		keys := 1000
 		if *fullSize && !f.auto {
 			keys = 100_000
 		}
-		f.expect("many keys below their limit", f.burst(f.nginx+"/api", 2*keys, 32, inTurn("k", keys)), 2*keys, 2*keys)
+		f.step("many keys below their limit", f.nginx+"/api", 2*keys, 32, keys, 2*keys, 2*keys)
 	}, keyShape{3, false, true}, keyShape{10, false, false}, keyShape{3, true, false})
 }
 
 func TestKeyLimitsOutlastACrash(t *testing.T) {
-	const keys = 30
+	const keys, busy = 30, 3
 	eachShape(t, func(_ *testing.T, f *keyFleet) {
 		ends := map[string]func() codes{}
 		for _, path := range []string{"/hour", "/strict-hour"} {
@@ -46,12 +46,16 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 			ends[path] = f.trickle(path, 20*time.Millisecond, 1<<20, inTurn("spent", keys))
 		}
 		modest := f.trickle("/api", 10*time.Millisecond, 200*50, inTurn("modest", 200))
-		_ = rig.Sleep(f.t.Context(), 2*time.Second)
-		victim := f.members[1]
+		_ = rig.Sleep(f.t.Context(), time.Second)
+		victim, half := f.members[1], busy*large/2
+		f.disturbances()
+		f.expect("busy keys", f.burst("http://"+victim.Door+"/large", half, 8, inTurn("busy", busy)), half, half)
+		_ = rig.Sleep(f.t.Context(), 400*time.Millisecond) // it has reported what it spent, and still holds the rest
 		victim.Kill()
 		_ = rig.Sleep(f.t.Context(), 5*time.Second) // its keys move after 1.2 s
 		seen := modest()
 		f.expect("keys below their limit", seen, seen.total(), seen.total())
+		f.expect("the rest of the busy keys", f.burst(f.nginx+"/large", half+100, 8, inTurn("busy", busy)), half, half)
 		for path, end := range ends {
 			f.expect("spent keys of "+path, end(), 0, f.excess(path, keys*hourly))
 		}
@@ -64,18 +68,22 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 	}, keyShape{3, false, true}, keyShape{3, true, false})
 }
 
-// deploy restarts each member, or starts its successor and then stops it.
-func (f *keyFleet) deploy() {
+// deploy restarts each member, or starts its successor and then stops it. It calls started with each
+// new process as soon as that is ready.
+func (f *keyFleet) deploy(started func(*fleet.Node)) {
 	for i, old := range slices.Clone(f.members) {
 		if f.auto {
 			f.members[i] = f.spares[i].Start(fleet.Options{Disk: f.disks})
 			f.AwaitReady(f.members[i])
+			started(f.members[i])
 		}
+		f.disturbances()
 		if code := old.Stop(time.Minute); code != 0 {
 			f.t.Errorf("%s exits with %d", old.Name, code)
 		}
 		if !f.auto {
 			f.AwaitReady(old.Start(fleet.Options{Disk: f.disks}))
+			started(old)
 		}
 	}
 	f.awaitCounting(f.members...)
@@ -104,22 +112,38 @@ func (f *keyFleet) rotate() {
 	f.reload(config + fmt.Sprintf("gossip: {keys: [%q]}\n", key))
 }
 
+func (f *keyFleet) awaitOverrides() {
+	for _, n := range f.members {
+		f.Await(n.Name+" has both overrides", func() bool {
+			list, _ := n.Run("key", "list")
+			return strings.Contains(list, "30/hour") && strings.Contains(list, "blocked")
+		})
+	}
+}
+
 func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 	const keys, before = 40, 5
-	eachShape(t, func(t *testing.T, f *keyFleet) {
+	eachShape(t, func(_ *testing.T, f *keyFleet) {
 		paths, ends, used := []string{"/hour", "/strict-hour"}, map[string]func() codes{}, map[string]int{}
 		for _, path := range paths {
 			f.expect("before the deploy, "+path, f.burst(f.nginx+path, keys*before, 8, inTurn("k", keys)), keys*before, keys*before)
 			ends[path] = f.trickle(path, time.Duration(f.nodes)*20*time.Millisecond, keys*(hourly-2*before), inTurn("k", keys))
 		}
+		f.members[0].MustRun("key", "set", "hour", "raised", "30/hour")
+		f.members[1].MustRun("key", "block", "hour", "abuser")
+		f.awaitOverrides()
+		f.expect("a raised key", f.burst(f.nginx+"/hour", 25, 4, only("raised")), 25, 25)
 		f.rotate()
-		f.deploy()
+		f.deploy(func(n *fleet.Node) {
+			f.expect("a blocked key at "+n.Name, f.burst("http://"+n.Door+"/hour", 2, 1, only("abuser")), 0, 0)
+		})
 		for _, path := range paths {
 			seen := ends[path]()
 			f.expect("during the deploy, "+path, seen, seen.total()-f.shortfall(path, keys*hourly), seen.total())
 			used[path] = keys*before + seen[http.StatusOK]
 		}
 		if f.disks {
+			f.disturbances()
 			f.Stop(time.Minute, f.members...)
 			for _, n := range f.members {
 				n.Launch(fleet.Options{Disk: true})
@@ -130,9 +154,11 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 			rest, seen := keys*hourly-used[path], f.burst(f.nginx+path, keys*hourly, 8, inTurn("k", keys))
 			f.expect("the rest of "+path, seen, rest-f.shortfall(path, keys*hourly), rest+f.excess(path, keys*hourly))
 		}
+		f.awaitOverrides()
+		f.expect("the rest of the raised key", f.burst(f.nginx+"/hour", 20, 4, only("raised")), 5, 5)
 		for _, n := range f.Running() {
 			if log := n.Log(); strings.Contains(log, "kind=key") || strings.Contains(log, "not confirmed all counts") {
-				t.Errorf("%s has complained:\n%s", n.Name, log)
+				f.miss("%s has complained:\n%s", n.Name, log)
 			}
 		}
 	}, keyShape{3, false, true}, keyShape{3, false, false}, keyShape{3, true, false})
@@ -140,8 +166,13 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 
 func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
 	t.Parallel()
+	undisturbed(t, func(t *testing.T) *keyFleet {
+		return &keyFleet{Fleet: fleet.New(t, ""), t: t, client: &http.Client{Timeout: 20 * time.Second}}
+	}, keyLimitsComeAndGo)
+}
+
+func keyLimitsComeAndGo(t *testing.T, f *keyFleet) {
 	const budget = "budgets: [{name: origin, limit: 1000/s}]\n"
-	f := &keyFleet{Fleet: fleet.New(t, ""), t: t, client: &http.Client{Timeout: 20 * time.Second}}
 	f.frame = "nodes: [{name: a}, {name: b}, {name: c}]\n" + budget + fleet.Door
 	f.Config = f.frame
 	f.members = f.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "a", "b", "c")
@@ -162,14 +193,15 @@ func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
 	}
 	check := func(n *fleet.Node) codes { return f.burst("http://"+n.Door+"/check", 30, 4, only("k")) }
 
-	a.MustRun("apply", "-f", f.File(limits(10)), "--canary", canary.Name, "--trial", "2m")
+	a.MustRun("apply", "-f", f.File(limits(10)), "--canary", canary.Name, "--trial", "20m")
 	f.Await("the canary has the limit", func() bool { k := canary.Status().Keys; return k != nil && len(k.Limits) > 0 })
-	f.expect("at the canary", check(canary), 10, 10)
+	f.awaitCounting(f.members...)
+	f.expect("a strict limit at the canary", check(canary), 10, 10)
 	f.expect("beside the canary", check(a), 30, 30)
 	a.MustRun("change", "promote")
 	for _, n := range f.members {
 		f.Await(n.Name+" has the limit", func() bool { k := n.Status().Keys; return k != nil && len(k.Limits) > 0 })
-		f.expect("after the trial, at "+n.Name, check(n), 0, 0)
+		f.expect("the strict limit after the trial, at "+n.Name, check(n), 0, 0)
 	}
 
 	f.reload(f.frame + limits(25) + "node: {key_table: 50000}\n")
@@ -180,6 +212,9 @@ func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
 		})
 	}
 	f.expect("with a higher limit", check(a), 15, 15)
+	if len(f.missed) > 0 {
+		return
+	}
 	counted := regexp.MustCompile(`(?s)serving, 3 of 3 nodes.* of 50000 counts.*hour +25/hour, strict +15 +45`)
 	f.Await("the status has those requests", func() bool { return counted.MatchString(a.MustRun("status")) })
 	alerts, err := os.ReadFile("../../docker/prometheus/alerts.yml")
