@@ -11,10 +11,10 @@ import (
 // garbage per request, mostly in net/http. By default Go would collect at 4 MB, fifty
 // times a second under load, using a twelfth of the CPU time; with roomBytes for
 // garbage it uses about a hundredth. An idle node collects only every few seconds, so
-// it gets less room than the default. A large live heap (many tenants) gets the
-// default.
+// it gets less room than the default; at 40 it would save a megabyte, for a third more
+// CPU time. A large live heap (many tenants) gets the default.
 const (
-	calmPercent = 75
+	calmPercent = 60
 	fullPercent = 100 // under load, with a large live heap
 	busyPercent = 800 // the maximum
 	roomBytes   = 32 << 20
