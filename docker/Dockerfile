@@ -1,6 +1,7 @@
 # The image of a Subak node: the static binary, and CA certificates for https backends.
 #
 #   docker build -f docker/Dockerfile -t subak .                  the node
+#   docker build -f docker/Dockerfile --target ratelimit .        the same, starting as /bin/ratelimit
 #   docker build -f docker/Dockerfile --target cluster .          and the traffic of the compose file
 #   docker build -f docker/Dockerfile --target prebuilt .         the same from bin/image/, no base image needed
 #
@@ -32,7 +33,8 @@ RUN go mod download
 COPY . .
 ARG VERSION=docker
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/subak ./cmd/subak \
- && CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /out/traffic ./docker/traffic
+ && CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /out/traffic ./docker/traffic \
+ && mkdir /links && ln -s /usr/bin/subak /links/ratelimit
 
 FROM base AS certified
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
@@ -40,5 +42,13 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 FROM certified AS cluster
 COPY --from=build /out/ /usr/bin/
 
-FROM certified AS node
+FROM certified AS binary
 COPY --from=build /out/subak /usr/bin/subak
+COPY --from=build /links/ /bin/
+
+FROM binary AS ratelimit
+EXPOSE 8081/tcp 6070/tcp
+ENTRYPOINT ["/bin/ratelimit"]
+CMD []
+
+FROM binary AS node

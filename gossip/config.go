@@ -2,8 +2,10 @@ package gossip
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -94,6 +96,8 @@ type Config struct {
 	// Seeds are host:port of nodes to contact; names are resolved at each try.
 	// This node's own address among them is harmless.
 	Seeds []string
+	// Lookup resolves the host names in Seeds. It must be safe for concurrent use. Nil: DNS.
+	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 	// Keys is the AES-256 key ring, 32 bytes each. All decrypt, and the first one that all
 	// live peers have encrypts. Empty means unencrypted. SetKeys replaces them.
 	Keys [][]byte

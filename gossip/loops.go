@@ -122,7 +122,11 @@ func (k *caller) resolveSeed(seed string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ips, err := resolve(k.ctx, k.lookup, host)
+	lookup := k.lookup
+	if k.cfg.Lookup != nil {
+		lookup = k.cfg.Lookup
+	}
+	ips, err := resolve(k.ctx, lookup, host)
 	if err != nil {
 		return nil, err
 	}

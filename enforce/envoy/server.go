@@ -46,6 +46,9 @@ type ServerConfig struct {
 	// IdleTimeout closes a connection without calls; 0 means never: an Envoy
 	// keeps one for its life.
 	IdleTimeout time.Duration
+	// MaxAge asks a client to connect again after about this long, so that it finds new servers.
+	// Its calls are cut after a further MaxAgeGrace. 0 means never.
+	MaxAge, MaxAgeGrace time.Duration
 	// Log gets panics of calls, with their stack; nil discards.
 	Log *slog.Logger
 }
@@ -108,7 +111,9 @@ func (c ServerConfig) options() []grpc.ServerOption {
 		grpc.MaxHeaderListSize(headBytes),
 		grpc.ConnectionTimeout(handshakeMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: c.IdleTimeout, Time: pingAfter, Timeout: pingTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle: c.IdleTimeout, MaxConnectionAge: c.MaxAge, MaxConnectionAgeGrace: c.MaxAgeGrace, Time: pingAfter, Timeout: pingTimeout,
+		}),
 		grpc.UnaryInterceptor(c.rescueUnary),
 		grpc.StreamInterceptor(c.rescueStream),
 	}

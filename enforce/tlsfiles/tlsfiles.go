@@ -43,6 +43,9 @@ type Config struct {
 	// ClientCAFile, if set, requires every client to present a certificate signed by one of
 	// the CAs in it.
 	ClientCAFile string
+	// ClientName, if set, is a name that the certificate of every client must be valid for. It
+	// needs ClientCAFile.
+	ClientName string
 	// MinVersion is the oldest protocol spoken, tls.VersionTLS12 or
 	// tls.VersionTLS13; 0 means 1.2.
 	MinVersion uint16
@@ -56,6 +59,9 @@ func (c Config) Validate() error {
 	}
 	if c.KeyFile == "" {
 		errs = append(errs, errors.New("key_file: missing"))
+	}
+	if c.ClientName != "" && c.ClientCAFile == "" {
+		errs = append(errs, errors.New("client_ca_file: missing, so anybody could make a certificate for the client's name"))
 	}
 	if v := c.MinVersion; v != 0 && v != tls.VersionTLS12 && v != tls.VersionTLS13 {
 		errs = append(errs, fmt.Errorf("min_version: %#x: want TLS 1.2 or 1.3", v))
@@ -185,6 +191,9 @@ func (f *Files) load() (set *tls.Config, sum [sha256.Size]byte, err error) {
 		if !set.ClientCAs.AppendCertsFromPEM(parts[2]) {
 			return nil, sum, fmt.Errorf("client authorities %s: no certificate in it", names[2])
 		}
+	}
+	if name := f.cfg.ClientName; name != "" {
+		set.VerifyConnection = func(c tls.ConnectionState) error { return c.PeerCertificates[0].VerifyHostname(name) }
 	}
 	return set, sum, nil
 }

@@ -195,6 +195,27 @@ func TestClientsNeedACertificateOfTheAuthorityInForce(t *testing.T) {
 	}
 }
 
+func TestAClientNeedsTheNameThatIsAskedFor(t *testing.T) {
+	ca, dir := newAuthority(t, "ca"), t.TempDir()
+	cert, key := ca.issue(t, "both")
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, ok := range map[string]bool{"localhost": true, "envoy.example": false} {
+		f, err := tlsfiles.Open(tlsfiles.Config{
+			CertFile: write(t, filepath.Join(dir, "cert"), cert), KeyFile: write(t, filepath.Join(dir, "key"), key),
+			ClientCAFile: write(t, filepath.Join(dir, "ca"), pemOf("CERTIFICATE", ca.cert.Raw)), ClientName: name,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := served(t, f, &tls.Config{Certificates: []tls.Certificate{pair}}); (err == nil) != ok {
+			t.Errorf("a certificate for localhost, where %s is asked for: %v", name, err)
+		}
+	}
+}
+
 func TestWatchTakesFilesThatChangeAndSaysSoOnce(t *testing.T) {
 	ca := newAuthority(t, "ca")
 	dir := t.TempDir()

@@ -51,7 +51,7 @@ func (t TLS) Files() *tlsfiles.Config {
 	if t.CertFile == "" {
 		return nil
 	}
-	return &tlsfiles.Config{CertFile: t.CertFile, KeyFile: t.KeyFile, ClientCAFile: t.ClientCAFile, MinVersion: t.MinVersion.number()}
+	return &tlsfiles.Config{CertFile: t.CertFile, KeyFile: t.KeyFile, ClientCAFile: t.ClientCAFile, ClientName: t.ClientName, MinVersion: t.MinVersion.number()}
 }
 
 func (v TLSVersion) number() uint16 {

@@ -78,6 +78,20 @@ func checked(r *strict.Report, c *Config, self bool) (*Config, error) {
 	return c, nil
 }
 
+// Complete is [Load] for a configuration that a program has made from [Default]. It changes c. Its
+// warnings are only those about env, since the others tell how to edit a file.
+func Complete(c *Config, env []string) error {
+	r := newReport("environment")
+	for i := range c.Envoy {
+		r.Override(fmt.Sprintf("envoy[%d].listen", i), strict.Origin{File: "environment"})
+	}
+	applyEnv(r, c, env)
+	warnings := c.warnings
+	_, err := checked(r, c, true)
+	c.warnings = warnings
+	return err
+}
+
 // Parse is [LoadShared] for the bytes of one file, called name in messages, without
 // environment and flags.
 func Parse(name string, data []byte) (*Config, error) {

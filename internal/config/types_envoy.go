@@ -46,6 +46,9 @@ type Envoy struct {
 	// Domains are the rate limit domains of the Envoys' configurations. Default
 	// none: everything is unknown.
 	Domains []Domain `yaml:"domains"`
+
+	// These come from the environment of subak ratelimit, and from no file.
+	MaxAge, MaxAgeGrace time.Duration `yaml:"-"`
 }
 
 // Quota is the rate limit quota service of an Envoy door.

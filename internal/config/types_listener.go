@@ -117,6 +117,8 @@ type TLS struct {
 	// ClientCAFile is a PEM file with the authorities whose certificates
 	// clients must show (mTLS). Default empty: clients show none.
 	ClientCAFile string `yaml:"client_ca_file"`
+	// ClientName is a name that the certificates of clients must have. Only subak ratelimit sets it.
+	ClientName string `yaml:"-"`
 	// MinVersion is the oldest version of TLS that is spoken, 1.2 or 1.3. Default
 	// 1.2.
 	MinVersion TLSVersion `yaml:"min_version" default:"1.2"`

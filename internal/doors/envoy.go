@@ -118,7 +118,7 @@ func (d *envoyDoor) close() { d.limits.close() }
 // newServer reads the TLS files. Of rates and quotas one may be nil.
 func (d *envoyDoor) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {
 	s := &grpcServer{log: d.deps.Log}
-	sc := envoy.ServerConfig{Ready: d.deps.Ready, Log: d.deps.Log}
+	sc := envoy.ServerConfig{Ready: d.deps.Ready, Log: d.deps.Log, MaxAge: c.MaxAge, MaxAgeGrace: c.MaxAgeGrace}
 	if tc := c.TLS.Files(); tc != nil {
 		var err error
 		if s.files, err = tlsfiles.Open(*tc, "h2"); err != nil {

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/epoch"
@@ -39,7 +41,8 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
 // be abandoned. Loop only, or before it runs.
 func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait}}
-	if from == n.keysFrom {
+	replicas := n.replicas()
+	if from == n.keysFrom && (replicas == nil || slices.Equal(replicas, n.keys.Members())) {
 		return
 	}
 	n.keysFrom = from
@@ -51,6 +54,9 @@ func (n *Node) followKeys(t loop.Turn) {
 		for _, node := range from.doc.Nodes {
 			s.Members = append(s.Members, node.Name)
 		}
+	}
+	if n.opts.Replica != nil {
+		s.Members = replicas
 	}
 	n.keys.Follow(s)
 }

@@ -55,7 +55,10 @@ func (n *Node) work(at *schedule, news bool) time.Duration {
 		n.log.Error("the decision loop stalled: too little CPU, or the process was paused", "for", stall)
 	}
 	n.doors.FeedQuotas()
-	next := n.joining.Turn(now)
+	next := now + int64(n.cfg.Gossip.Tick)
+	if n.opts.Replica == nil {
+		next = n.joining.Turn(now)
+	}
 	if !n.joining.Provisional() {
 		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), news))
 	}
@@ -67,7 +70,9 @@ func (n *Node) work(at *schedule, news bool) time.Duration {
 	if now >= at.state {
 		at.state = now + stateEvery.Nanoseconds()
 		n.joining.BootstrapIfRequested()
-		n.gossip.SetState(n.core.State())
+		if n.opts.Replica == nil {
+			n.gossip.SetState(n.core.State())
+		}
 		n.board.Watch(n.facts(n.turn()))
 		n.file.FollowUp(n.turn())
 		n.shedNames(n.turn())

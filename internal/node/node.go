@@ -90,6 +90,8 @@ type Options struct {
 	// Baseline makes the node one of those that the product is compared with; see
 	// core.Config. "" is the product.
 	Baseline string
+	// Replica, if set, makes a single node share the counts of keys with its like.
+	Replica *Replica
 	// Started, if set, is called once all listeners accept.
 	Started func(*Node)
 	// Stopping, if set, is told at the beginning of the stop how long that may take.

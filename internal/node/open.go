@@ -124,11 +124,15 @@ func (n *Node) openGossip(keys [][]byte) error {
 	if n.joining.Provisional() {
 		root = 0
 	}
-	n.gossip, err = gossip.New(gossip.Config{
+	gc := gossip.Config{
 		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, Listen: c.Listen.String(), Advertise: c.Advertise,
 		Seeds: c.Seeds, Keys: keys, Profile: profile, Fingerprint: root, Key: rowKey,
-	}, n.log, n.reg)
-	if err != nil {
+	}
+	if r := n.opts.Replica; r != nil {
+		gc.Fingerprint, gc.Lookup = replicaLineage, r.Lookup
+		n.outbox.muted.Store(true)
+	}
+	if n.gossip, err = gossip.New(gc, n.log, n.reg); err != nil {
 		return remedy.Listen("gossip.listen", err)
 	}
 	n.outbox.gossip = n.gossip

@@ -54,6 +54,9 @@ func (n *Node) openCore() error {
 // openState locks the data directory and reads what it remembers. A damaged
 // file means a start without memory.
 func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
+	if n.opts.Replica != nil {
+		return nil, false, nil
+	}
 	if n.cfg.Cluster.DataDir == "" {
 		n.log.Warn("no cluster.data_dir: a restart of this node will not remember its base")
 		return nil, false, nil

@@ -109,6 +109,19 @@ func (v *view) describeMembership(s *api.Status) {
 	}
 }
 
+// describeReplicas makes members of the peers of a replica. One that has gone is not missed.
+func (v *view) describeReplicas(s *api.Status) {
+	if !v.Replica {
+		return
+	}
+	s.Members = slices.DeleteFunc(s.Members, func(x api.Member) bool { return x.Refused == "" && (x.Gossip == "dead" || x.Gossip == "left") })
+	for i := range s.Members {
+		if x := &s.Members[i]; x.Refused == "" {
+			x.Listed, x.Live, x.Agrees, x.Weight = true, true, true, 1
+		}
+	}
+}
+
 // removeAfter is 0 unless the members remove silent nodes.
 func (v *view) removeAfter() time.Duration {
 	if !v.Automatic() {

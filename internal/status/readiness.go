@@ -151,6 +151,10 @@ func (v *view) remedyWords() string {
 // servingWords says how a ready node serves.
 func (v *view) servingWords(join api.JoinState) string {
 	switch tenure := v.Core.Ledger().Tenure(v.Now); {
+	case v.Replica && join == api.Joined:
+		return "sharing its counts with the other replicas"
+	case v.Replica:
+		return "counting alone: it knows no other replica"
 	case tenure.On && !tenure.Held:
 		return noTenureWords(tenure) + "it serves only what takeover leaves to it and to the nodes that it hears"
 	case v.diskWords() != "":

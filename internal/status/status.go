@@ -33,6 +33,7 @@ type Facts struct {
 	Config  *config.Config // as at the start
 	File    *config.Config // as last loaded
 	Gossip  *gossip.Gossip
+	Replica bool // it is a single node that shares the counts of keys with its peers
 	Leaving bool
 	Unready string // what another part of the node still waits for
 	Lineage Lineage
@@ -126,6 +127,7 @@ func (b *Board) Status(f Facts, withCells func(budget string) bool) *api.Status 
 	s.Steering = c.Steering().Status(f.Now, false)
 	v.members(s)
 	v.describeMembership(s)
+	v.describeReplicas(s)
 	v.noteUnheard(s)
 	s.Describe(f.Config.LiveFor())
 	for _, budget := range c.Budgets() {
@@ -147,7 +149,7 @@ func (b *Board) Sums(t loop.Turn) []api.Sum {
 }
 
 func (v *view) join() api.JoinState {
-	if !v.Provisional && len(v.Core.Epoch().Roster) == 1 {
+	if !v.Provisional && len(v.Core.Epoch().Roster) == 1 && !(v.Replica && v.Gossip.Joined().State == gossip.Joined) {
 		return api.Alone
 	}
 	switch v.Gossip.Joined().State {

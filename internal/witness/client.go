@@ -49,6 +49,9 @@ func Open(cluster string) (*Client, error) {
 	return c, nil
 }
 
+// OpenPod returns a client that is only good for [Client.Siblings].
+func OpenPod(getenv func(string) string) (*Client, error) { return open("", accountDir, getenv) }
+
 func open(cluster, dir string, getenv func(string) string) (*Client, error) {
 	host, port := getenv("KUBERNETES_SERVICE_HOST"), getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {

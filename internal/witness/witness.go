@@ -3,7 +3,9 @@
 //
 // The record is in a ConfigMap that the chart creates, beside the label selector of the
 // cluster's pods. The account needs get and patch on that ConfigMap, and list on pods.
-// Every read is consistent: none may be answered from a stale cache.
+// These reads are consistent: none may be answered from a stale cache.
+//
+// [Client.Siblings] serves another user of the same account: a replica that looks for its peers.
 //
 // A [Client] is safe for concurrent use.
 package witness

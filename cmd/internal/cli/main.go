@@ -61,7 +61,7 @@ func Main(linked string) {
 	if isTerminal(os.Stdin) && isTerminal(os.Stderr) {
 		p.in = os.Stdin
 	}
-	os.Exit(p.main(context.Background(), os.Args[1:]))
+	os.Exit(p.main(context.Background(), arguments(p, os.Args)))
 }
 
 // main runs one command line and returns the exit code.
@@ -179,7 +179,7 @@ location; together they never admit more than the budget.
 	}
 	root.SetOut(p.out)
 	root.SetErr(p.err)
-	addGroup(root, "Start", p.initCommand(), p.runCommand(), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
+	addGroup(root, "Start", p.initCommand(), p.runCommand(), rateLimitCommand(p), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
 	addGroup(root, "Watch", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), p.explainCommand())
 	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), p.freezeCommand(), p.unfreezeCommand())
 	addGroup(root, "Ask what if", p.simCommand(), p.auditCommand(), p.traceCommand())

@@ -35,6 +35,9 @@ environment, which overrides the file. "subak config example" explains each fiel
 			names := p.files(args)
 			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }
 			cfg, err := load()
+			if err != nil && p.getenv("RUNTIME_ROOT")+p.getenv("CONFIG_GRPC_XDS_SERVER_URL") != "" { // only the image was changed
+				err = &failure{exitBroken, err, "to run in place of envoyproxy/ratelimit, set the container's command to /bin/ratelimit"}
+			}
 			if err != nil {
 				return p.systemd().ended(err)
 			}

@@ -17,7 +17,7 @@ import (
 
 // startNode runs a node until ctx ends. SIGHUP makes it read its configuration
 // again, by opts.Load.
-func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Options) error {
+func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Options, beside ...companion) error {
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)
@@ -27,6 +27,9 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 		log.Warn("log lines were lost: the reader of the log did not keep up", "lines", lost)
 	})
 	defer lines.Close(time.Second)
+	for _, c := range beside {
+		defer c.Close() // while it can still log
+	}
 	opts.Level = new(slog.LevelVar)
 	opts.Level.Set(cfg.Log.Level.Level())
 	log = newLogger(lines, cfg.Log.Format, opts.Level)
@@ -39,6 +42,9 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	opts.Log, opts.Version, opts.Reload = log, readBuild().Version, hangup
 	opts.Stopping = p.systemd().stopping
 	opts.Started = func(n *node.Node) {
+		for _, c := range beside {
+			c.Start(n, log)
+		}
 		setTimerSlack()
 		go tuneGC(tuning, p.getenv("GOGC"), n.Asked)
 		go dropStartupPages(tuning)

@@ -35,7 +35,7 @@ func (r release) writeImage(out io.Writer, dir string) error {
 			User:         "65532:65532",
 			Entrypoint:   []string{"/usr/bin/subak"},
 			Cmd:          []string{"run"},
-			Env:          []string{"PATH=/usr/bin", "SUBAK_CONFIG=/etc/subak/subak.yaml", "SUBAK_CLUSTER_DATA_DIR=/var/lib/subak"},
+			Env:          []string{"PATH=/usr/bin:/bin", "SUBAK_CONFIG=/etc/subak/subak.yaml", "SUBAK_CLUSTER_DATA_DIR=/var/lib/subak"},
 			Volumes:      map[string]struct{}{"/var/lib/subak": {}},
 			ExposedPorts: map[string]struct{}{"8080/tcp": {}, "7946/tcp": {}, "7946/udp": {}, "7947/tcp": {}},
 			Healthcheck: &v1.HealthConfig{
@@ -81,7 +81,8 @@ func (r release) layer(dir string) (v1.Layer, error) {
 			return nil, err
 		}
 	}
-	if err := w.Close(); err != nil {
+	link := tar.Header{Typeflag: tar.TypeSymlink, Name: "bin/ratelimit", Linkname: "/usr/bin/subak", Mode: 0o777, ModTime: r.date}
+	if err := errors.Join(w.WriteHeader(&link), w.Close()); err != nil {
 		return nil, err
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files.Bytes())), nil }

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/node"
+	"github.com/subak-io/subak/internal/ratelimit/replica"
+)
+
+// arguments returns the command line without the program. Under the name ratelimit, that is the
+// command. It then ignores arguments, as envoyproxy/ratelimit does, because manifests have some.
+func arguments(p *program, args []string) []string {
+	switch {
+	case len(args) == 0:
+		return []string{}
+	case filepath.Base(args[0]) != "ratelimit":
+		return args[1:]
+	case slices.Contains(args, "--help") || slices.Contains(args, "-h"):
+		return []string{"ratelimit", "--help"}
+	case len(args) > 1:
+		fmt.Fprintln(p.err, "subak: the arguments are ignored; ratelimit reads only its environment")
+	}
+	return []string{"ratelimit"}
+}
+
+func rateLimitCommand(p *program) *cobra.Command {
+	return &cobra.Command{
+		Use:   "ratelimit",
+		Short: "Run in place of envoyproxy/ratelimit, without Redis",
+		Long: `Run in place of envoyproxy/ratelimit, with its environment variables, files and
+ports, and without Redis. The program does the same when its name is ratelimit.
+Variables that have no effect here are named in the log.
+
+Replicas share their counts over port 7946, TCP and UDP. These variables are new:
+
+  SUBAK_PEERS        a name that resolves to all replicas, a list of them, or none.
+                     Without it, a pod asks Kubernetes, and needs "list" on pods.
+  SUBAK_GOSSIP_KEYS  their shared key, from "subak keygen". Without it, the key is
+                     derived from GRPC_SERVER_TLS_KEY, or there is none.`,
+		Example: `  RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=ratelimit SUBAK_PEERS=ratelimit-peers subak ratelimit`,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return untilSignal(cmd.Context(), func(ctx context.Context) error {
+				r, err := replica.Open(ctx, p.env, p.getenv)
+				if err != nil {
+					return err
+				}
+				return replica.Explain(startNode(ctx, p, r.Config, r.Options, r))
+			})
+		},
+	}
+}
+
+// companion runs beside a node. It is closed even if the node does not start.
+type companion interface {
+	Start(*node.Node, *slog.Logger)
+	Close()
+}

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+// replicaProcess is the program under the name ratelimit, with nothing but its environment.
+type replicaProcess struct {
+	*process
+	http, debug string
+}
+
+func launchReplicas(t *testing.T, n int) (all []replicaProcess) {
+	root := t.TempDir()
+	files := &process{t: t, dir: root}
+	const limits = "{domain: shop, descriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 1000000}}]}"
+	files.must(os.Mkdir(filepath.Join(root, "config"), 0o700))
+	files.must(os.WriteFile(filepath.Join(root, "config", "shop.yaml"), []byte(limits), 0o600))
+	free, err := rig.FreePorts("127.0.0.1", 3*n)
+	files.must(err)
+	port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
+	for i := range n {
+		r := replicaProcess{&process{t: t, dir: t.TempDir(), cmd: exec.Command(os.Args[0])}, free[n+i], free[2*n+i]}
+		log, err := os.Create(filepath.Join(r.dir, "log"))
+		r.must(err)
+		defer log.Close()
+		r.cmd.Args, r.cmd.Stderr = []string{"/bin/ratelimit", "--unknown=1"}, log
+		r.cmd.Env = []string{
+			envMain + "=1", "RUNTIME_ROOT=" + root, "USE_STATSD=false", "REDIS_AUTH=hush",
+			"HOST=127.0.0.1", "PORT=" + port(r.http), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(r.debug), "GRPC_HOST=127.0.0.1", "GRPC_PORT=0",
+			"SUBAK_PEERS=" + strings.Join(free[:n], ","), "SUBAK_GOSSIP_LISTEN=" + free[i], "SUBAK_ADMIN_LISTEN=127.0.0.1:0",
+		}
+		r.must(r.cmd.Start())
+		t.Cleanup(func() { _ = r.cmd.Process.Kill(); _ = r.cmd.Wait() })
+		all = append(all, r)
+	}
+	return all
+}
+
+// page returns a function that gets a URL, or posts to it if there is a body.
+func (r replicaProcess) page(url, body string) func() string {
+	return func() string {
+		method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[body == ""]
+		request, err := http.NewRequestWithContext(r.t.Context(), method, "http://"+url, strings.NewReader(body))
+		r.must(err)
+		request.Close = true
+		answer, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return err.Error()
+		}
+		defer answer.Body.Close()
+		text, _ := io.ReadAll(answer.Body)
+		return answer.Status + "\n" + string(text)
+	}
+}
+
+func (r replicaProcess) hit(cost string) func() string {
+	return r.page(r.http+"/json", `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "ada"}], "hitsAddend": `+cost+`}]}`)
+}
+
+func TestReplicasStartFromTheEnvironmentAndShareOneCount(t *testing.T) {
+	t.Parallel()
+	all := launchReplicas(t, 3)
+	for _, r := range all {
+		r.await(r.page(r.http+"/healthcheck", ""), `^200`)
+		r.await(r.page(r.debug+"/metrics", ""), `budget_key_live_members 3\n.*budget_replicas_apart 0\n`)
+	}
+	const spent = `"limitRemaining": ?9\d{5}\b`
+	spender := all[0]
+	for _, r := range all[1:] { // they only look, so what they see was counted elsewhere
+		r.await(func() string { spender.hit("1")(); return r.hit("0")() }, spent)
+	}
+	spender.await(spender.page(spender.debug+"/rlconfig", ""), `shop\.user: unit=YEAR`)
+	spender.await(spender.page(spender.debug+"/stats", ""), `shop\.user\.total_hits: [1-9]`)
+	if page := spender.page(spender.debug+"/metrics", "")(); strings.Count(page, "\nratelimit_service_rate_limit_total_hits{") != 1 {
+		t.Errorf("one limit must have one series of hits:\n%s", page)
+	}
+	spender.must(spender.cmd.Process.Signal(syscall.SIGTERM))
+	spender.must(spender.cmd.Wait())
+	for _, r := range all[1:] {
+		r.await(r.hit("0"), spent)
+	}
+	if log := spender.log(); strings.Count(log, "REDIS_AUTH") != 1 || strings.Contains(log, "hush") || !strings.Contains(log, "have no key") {
+		t.Errorf("the log must name REDIS_AUTH once, without its value, and say that there is no key:\n%s", log)
+	}
+}

@@ -1,0 +1,160 @@
+// Package peers tells when the replicas of a rate limit service count apart, which multiplies every
+// limit. It compares the replicas that DNS or Kubernetes knows with those that share the counts.
+//
+// A [Watch] is safe for concurrent use.
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/status"
+)
+
+const (
+	lookEvery = 5 * time.Second
+	// patience is how long a replica may be missing. Starts, stops and crashes take less.
+	patience  = 20 * time.Second
+	sayEvery  = time.Minute
+	namesMost = 5
+)
+
+// Find returns the gossip addresses of all replicas. The caller's own may be among them.
+type Find func(context.Context) ([]netip.AddrPort, error)
+
+// InDNS finds the replicas by a list of HOST:PORT.
+func InDNS(seeds []string) Find {
+	return func(ctx context.Context) (found []netip.AddrPort, failed error) {
+		for _, seed := range seeds {
+			host, port, _ := net.SplitHostPort(seed) // checked with the configuration
+			ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+			if err != nil {
+				failed = fmt.Errorf("%w; fix: set SUBAK_PEERS to a name that resolves to all replicas, such as a headless Service", err)
+			}
+			for _, ip := range ips {
+				if a, err := netip.ParseAddrPort(net.JoinHostPort(ip.Unmap().String(), port)); err == nil {
+					found = append(found, a)
+				}
+			}
+		}
+		return found, failed
+	}
+}
+
+// Sharing is what a replica knows of those that it has met.
+type Sharing struct {
+	Self netip.AddrPort
+	Met  []netip.AddrPort // alive in gossip
+	Live int              // that answer the counter, this one included
+}
+
+// Watch looks for the replicas again and again.
+type Watch struct {
+	find  Find
+	found atomic.Pointer[[]netip.AddrPort]
+	apart atomic.Bool
+}
+
+// New returns a watch that does nothing until Run.
+func New(find Find) *Watch { return &Watch{find: find} }
+
+// Lookup gives gossip the addresses that Run found last, whatever the name.
+func (w *Watch) Lookup(context.Context, string) (ips []netip.Addr, err error) {
+	found := w.found.Load()
+	if found == nil || len(*found) == 0 {
+		return nil, errors.New("no pod is known yet")
+	}
+	for _, a := range *found {
+		ips = append(ips, a.Addr())
+	}
+	return ips, nil
+}
+
+// Look finds the replicas once. After a failure, the former ones stay known.
+func (w *Watch) Look(ctx context.Context) ([]netip.AddrPort, error) {
+	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+	defer cancel()
+	found, err := w.find(ctx)
+	if len(found) > 0 {
+		w.found.Store(&found)
+	}
+	return found, err
+}
+
+// Run logs while the replicas count apart, until ctx ends.
+func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharing) {
+	var since, said time.Time
+	for first := true; ; first = false {
+		found, err := w.Look(ctx)
+		_, lasting := errors.AsType[Lasting](err)
+		switch now, trouble := time.Now(), judge(found, err, sharing()); {
+		case ctx.Err() != nil:
+			return
+		case trouble == nil:
+			if since, said = (time.Time{}), (time.Time{}); w.apart.Swap(false) {
+				log.Warn("the replicas share their counts again")
+			}
+		case since.IsZero() && !(first && lasting):
+			since = now
+		case now.Sub(since) >= patience && now.Sub(said) >= sayEvery:
+			said = now
+			w.apart.Store(true)
+			log.Error("REPLICAS MAY COUNT APART, and then each allows the whole limit", "why", trouble)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(lookEvery):
+		}
+	}
+}
+
+// Lasting is a failure of a [Find] that waiting will not end.
+type Lasting struct{ Err error }
+
+func (l Lasting) Error() string { return l.Err.Error() }
+
+// judge returns why replicas may count apart, or nil.
+func judge(found []netip.AddrPort, err error, s Sharing) error {
+	all, unmet := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
+	for _, a := range found {
+		if a.Addr().Is4() != s.Self.Addr().Is4() || all[a] { // a dual-stack pod has two addresses
+			continue
+		}
+		if all[a] = true; !slices.Contains(s.Met, a) {
+			unmet = append(unmet, a)
+		}
+	}
+	switch {
+	case err != nil && len(s.Met) == 0:
+		return fmt.Errorf("this replica cannot look for others: %w", err)
+	case len(all) > 1+len(s.Met): // numbers, because a load balancer's address is no replica's
+		return fmt.Errorf("%d of %d replicas are met, and not %v; fix: allow TCP and UDP between them on that port, past any sidecar; "+
+			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Met), len(all), unmet[:min(len(unmet), namesMost)])
+	case s.Live < 1+len(s.Met):
+		return fmt.Errorf("only %d of %d replicas answer by UDP; fix: allow UDP between them on port %d", s.Live, 1+len(s.Met), s.Self.Port())
+	}
+	return nil
+}
+
+// Collector exports the verdict.
+func (w *Watch) Collector() prometheus.Collector {
+	return &status.Collector[Watch]{Read: func() *Watch { return w }, Families: []status.Family[Watch]{
+		status.NewFamily("replicas_apart", "1 while this replica cannot look for the others, or does not reach them all. Each may then allow the whole limit.", func(w *Watch, add status.Add) {
+			if w.apart.Load() {
+				add(1)
+			} else {
+				add(0)
+			}
+		}),
+	}}
+}

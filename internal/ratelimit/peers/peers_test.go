@@ -1,0 +1,80 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func at(hosts ...string) (addrs []netip.AddrPort) {
+	for _, host := range hosts {
+		addrs = append(addrs, netip.AddrPortFrom(netip.MustParseAddr(host), 7946))
+	}
+	return addrs
+}
+
+func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
+	const me, b, c = "10.0.0.1", "10.0.0.2", "10.0.0.3"
+	for _, row := range []struct {
+		name       string
+		found, met []netip.AddrPort
+		err        error
+		live       int
+		want       string
+	}{
+		{"the only one", at(me), nil, nil, 1, "<nil>"},
+		{"all met", at(me, b, c, b), at(b, c), nil, 3, "<nil>"},
+		{"two addresses each", at(me, b, "fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
+		{"met through a load balancer", at("10.96.0.9"), at(b), nil, 2, "<nil>"},
+		{"DNS fails after they met", nil, at(b), errors.New("timeout"), 2, "<nil>"},
+		{"DNS fails", nil, nil, errors.New("timeout"), 1, "cannot look for others: timeout"},
+		{"one is cut off", at(b, c), at(b), nil, 2, "2 of 3 replicas are met, and not [10.0.0.3:7946]"},
+		{"only TCP passes", at(me, b), at(b), nil, 1, "only 1 of 2 replicas answer by UDP"},
+	} {
+		if got := fmt.Sprint(judge(row.found, row.err, Sharing{at(me)[0], row.met, row.live})); !strings.Contains(got, row.want) {
+			t.Errorf("%s: got %s, want %s", row.name, got, row.want)
+		}
+	}
+}
+
+type lines struct{ atomic.Int64 }
+
+func (l *lines) Write(line []byte) (int, error) { l.Add(1); return len(line), nil }
+
+func TestTroubleIsToldEveryMinuteOnceItLasts(t *testing.T) {
+	for _, row := range []struct {
+		err    error
+		atOnce int64
+	}{{errors.New("no such host"), 0}, {Lasting{errors.New("no token")}, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			var mended atomic.Bool
+			var log lines
+			w := New(func(context.Context) ([]netip.AddrPort, error) {
+				if mended.Load() {
+					return nil, nil
+				}
+				return nil, row.err
+			})
+			go w.Run(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), func() Sharing { return Sharing{Live: 1} })
+			after := func(d time.Duration, apart bool, lines int64) {
+				t.Helper()
+				time.Sleep(d)
+				if w.apart.Load() != apart || log.Load() != lines {
+					t.Errorf("%v: apart %v after %d lines, want %v after %d", row.err, w.apart.Load(), log.Load(), apart, lines)
+				}
+			}
+			after(11*time.Second, row.atOnce == 1, row.atOnce)
+			after(10*time.Second, true, 1)
+			after(time.Minute, true, 2)
+			mended.Store(true)
+			after(lookEvery, false, 3)
+		})
+	}
+}
