@@ -504,6 +504,9 @@ envoy:
         # The class for descriptors that match no rule. Default none: on_unknown decides.
         budget: origin
         class: uncleared
+        # true books a cost above 1 whatever the answer, as a debt if need be: for
+        # gateways that report costs afterwards. Default false.
+        costs_afterwards: false
         # The first rule that matches decides, for each descriptor. Default none.
         rules:
           # Keys of the descriptor and patterns, where * stands for any text. All
@@ -516,6 +519,8 @@ envoy:
             class: confirmed
             # The cost of one hit. Default 1.
             cost: 1
+            # As for the domain, but only for this rule. Default false.
+            costs_afterwards: false
             # The descriptor key whose value is the tenant. Default none.
             tenant: account
             # The descriptor keys of a key and a priority inside the tenant. Default none.

@@ -1,0 +1,60 @@
+package envoy_test
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+)
+
+// treed returns a service whose tree allows each user so many hits in a day.
+func (w *world) treed(t *testing.T, cfg envoy.Config, n *keystest.Node, daily uint32) *envoy.Service {
+	n.SetSums(keys.NewSums(n.Limits().Counter, keys.Secret{}, time.Second))
+	deps := w.deps()
+	deps.Keys = &n.Service
+	deps.RateLimit = ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: keystest.Start, Log: slog.New(slog.DiscardHandler)})
+	deps.RateLimit.Load(tree.New([]tree.File{{Domain: "edge", Descriptors: []tree.Descriptor{
+		{Key: "user", RateLimit: &tree.RateLimit{Unit: "day", Requests: daily}},
+	}}}, false))
+	s, err := envoy.New(cfg, deps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestACostThatTheTreeRefusesIsBookedAllTheSame(t *testing.T) {
+	w := newWorld(t, 100, 100)
+	s := w.treed(t, afterwards(), keystest.New(t, true, keystest.Limit(1000)), 50)
+	wantCodes(t, ask(t, s, edge(hits(vip(), 300))), "- -")
+	wantCodes(t, ask(t, s, edge(vip())), "- -")
+	if debt := w.lim.Debt(w.now.Load(), 0); debt != 200 {
+		t.Errorf("a debt of %d, want 300 less the 100 that were there", debt)
+	}
+}
+
+func TestBehindATreeTheBudgetIsChargedAllOrNothing(t *testing.T) {
+	s := newWorld(t, 100, 100).treed(t, rules(), keystest.New(t, true, keystest.Limit(1000)), 1000)
+	sixty := edge(slices.Repeat([]*descriptor{vip()}, 60)...)
+	wantCodes(t, ask(t, s, sixty), "+ "+strings.Repeat("+", 60))
+	if got := signs(ask(t, s, sixty)); got[0] != '-' {
+		t.Errorf("120 hits of a budget of 100: %s", got)
+	}
+	res := ask(t, s, edge(hits(vip(), 40)))
+	if wantCodes(t, res, "+ +"); res.Statuses[0].LimitRemaining != 1000-160 {
+		t.Errorf("%v: the tree counts every hit", res)
+	}
+}
+
+func TestBehindATreeAKeyLimitRefusesToo(t *testing.T) {
+	s := newWorld(t, 100, 100).treed(t, rules(), keystest.New(t, true, keystest.Limit(1)), 1000)
+	wantCodes(t, ask(t, s, edge(vip())), "+ +")
+	wantCodes(t, ask(t, s, edge(vip())), "- -")
+}
