@@ -205,7 +205,11 @@ func (p *pod) start(args ...string) *rig.Process {
 	if group := id("fsGroup"); group != 0 {
 		user.Groups = []uint32{group}
 	}
-	return must(processes.Start(rig.Launch{Name: p.name, Path: entrypoint, Args: args, Env: env, Start: func(cmd *exec.Cmd) error {
+	path := entrypoint
+	if command := p.container.list("command"); len(command) == 1 {
+		path = command[0].String()
+	}
+	return must(processes.Start(rig.Launch{Name: p.name, Path: path, Args: args, Env: env, Start: func(cmd *exec.Cmd) error {
 		cmd.Dir, cmd.SysProcAttr.Chroot, cmd.SysProcAttr.Credential = "/", p.root, user
 		cmd.WaitDelay = 0 // on a busy machine it would turn exit status 0 into an error
 		return p.host.Start(cmd)
@@ -223,11 +227,12 @@ func (p *pod) field(from object) string {
 
 // makeRoot lays out the image. It belongs to root, so the container cannot write it.
 func (p *pod) makeRoot() {
-	for _, dir := range []string{"/usr/bin", "/etc", "/proc"} {
+	for _, dir := range []string{"/bin", "/usr/bin", "/etc", "/proc"} {
 		check(os.MkdirAll(p.root+dir, 0o755))
 	}
 	check(os.WriteFile(p.root+entrypoint, nil, 0o755))
 	check(syscall.Mount(must(exec.LookPath("subak")), p.root+entrypoint, "", syscall.MS_BIND, ""))
+	check(os.Symlink(entrypoint, p.root+"/bin/ratelimit"))
 	check(syscall.Mount("/proc", p.root+"/proc", "", syscall.MS_BIND, ""))
 	check(os.WriteFile(p.root+"/etc/resolv.conf",
 		fmt.Appendf(nil, "nameserver %s\nsearch %s.svc.cluster.local\n", p.k.network.services.V4, p.namespace), 0o644))
