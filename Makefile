@@ -71,7 +71,7 @@ test-long: setup ## the random searches, at full length
 
 # A pure package starts no goroutine (make lint holds it to that), so that there is
 # nothing to race; their tests are the longest, ten times so under the detector.
-PURE = allocator|allocator/ledger(/.*)?|allocator/steer|gossip/wire|chaos/(churn|keyed|schedule|stories|timed)|internal/sim/(bound|contest|engine|evaluation/contention)|internal/(core(/.*)?|drift|epoch|keys/(count|homes|link|table|wire))
+PURE = allocator|allocator/ledger(/.*)?|allocator/steer|gossip/wire|chaos/(afterwards|churn|keyed|schedule|stories|timed)|internal/sim/(bound|contest|engine|evaluation/contention)|internal/(core(/.*)?|drift|epoch|keys/(count|homes|link|table|wire))
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(PURE))$$'
 
 race: ## every test under the race detector, but for the pure packages
@@ -208,6 +208,14 @@ scale-test: ## 3 to 30 to 2 real nodes with nodes: auto, under load; needs two f
 .PHONY: recovery-test
 recovery-test: ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
+
+.PHONY: side-by-side costs-afterwards
+BY_HAND = scripts/check.sh $@ $(GO) test -tags sidebyside -count=1 -v ./testbed/sidebyside
+side-by-side: ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/binary FILES=/dir,/dir [CALLS=n KEY_WAIT=1s]; needs redis-server
+	@$(BY_HAND) -run SideBySide -real '$(REAL)' -files '$(FILES)' -calls $(or $(CALLS),100000) -key-wait $(or $(KEY_WAIT),0)
+
+costs-afterwards: ## gateways that report costs afterwards, against one real node and three: over a minute
+	@$(BY_HAND) -run CostsAfterwards
 
 # Without -stay it claims the limit and the rosters but not the use, which needs an idle machine.
 .PHONY: scale-smoke

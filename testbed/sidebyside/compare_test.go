@@ -1,0 +1,190 @@
+//go:build sidebyside
+
+package sidebyside
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+)
+
+// The causes of a difference.
+const (
+	atEdge      = "a call to its counter ran across the edge of a window"
+	sameStart   = "windows of two units began together, and Redis has one counter for both"
+	unexplained = "UNEXPLAINED"
+)
+
+// edgeGuard is how long before a whole second no call begins. Few then run across it.
+const edgeGuard = 5 * time.Millisecond
+
+// window is one counter in one window.
+type window struct {
+	counter string
+	start   int64
+}
+
+// comparison is what the calls so far have shown.
+type comparison struct {
+	t      *testing.T
+	tree   *tree.Tree
+	units  map[window]tree.Unit // of its first call
+	marred map[window]string    // why its counts may differ
+	seen   map[string]int       // what the calls have covered
+	differ map[string]int       // calls, by cause and field
+	calls  map[string]int       // by cause
+}
+
+// compare gives both sides each call, and waits for both before the next.
+func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, theirs, ours *side) {
+	c := &comparison{t, limits, map[window]tree.Unit{}, map[window]string{}, map[string]int{}, map[string]int{}, map[string]int{}}
+	for i, call := range calls {
+		if left := time.Second - time.Duration(time.Now().Nanosecond()); left < edgeGuard {
+			time.Sleep(left)
+		}
+		var want *rls.RateLimitResponse
+		var wantErr error
+		var asking sync.WaitGroup
+		began := time.Now()
+		asking.Go(func() { want, wantErr = theirs.ask(t.Context(), i, call) })
+		got, err := ours.ask(t.Context(), i, call)
+		asking.Wait()
+		causes := c.note(call, began.Unix(), time.Now().Unix())
+		if err != nil || wantErr != nil {
+			if c.seen["calls that are errors"]++; status.Code(err) != status.Code(wantErr) {
+				c.report(i, unexplained, []string{"error"}, call, wantErr, err)
+			}
+			continue
+		}
+		c.cover(call, want)
+		if cause, fields := differences(want, got, causes); len(fields) > 0 {
+			c.report(i, cause, fields, call, want, got)
+		}
+	}
+	same := len(calls)
+	for _, n := range c.calls {
+		same -= n
+	}
+	t.Logf("seed %d: %d of %d calls have the same answer\ncovered:\n%scalls that differ:\n%sby field:\n%s",
+		*seed, same, len(calls), list(c.seen), list(c.calls), list(c.differ))
+	if c.calls[unexplained] > 0 {
+		t.Fail()
+	}
+}
+
+func list(counts map[string]int) (text string) {
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		text += fmt.Sprintf("%8d  %s\n", counts[name], name)
+	}
+	return text
+}
+
+// note follows the counters of a call, and returns for each descriptor why its count may differ.
+func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64) []string {
+	causes := make([]string, len(call.GetDescriptors()))
+	for i, d := range call.GetDescriptors() {
+		var entries []tree.Entry
+		for _, e := range d.GetEntries() {
+			entries = append(entries, tree.Entry{Key: e.GetKey(), Value: e.GetValue()})
+		}
+		m := c.tree.Match(call.GetDomain(), entries)
+		if o := d.GetLimit(); o != nil {
+			m = tree.Override(call.GetDomain(), entries, &tree.Limit{Requests: o.GetRequestsPerUnit(), Unit: tree.Unit(o.GetUnit())})
+		}
+		if m.Limit == nil || m.Limit.Unlimited {
+			continue
+		}
+		c.count("descriptors in shadow mode", m.Limit.Shadow)
+		c.count("descriptors in quota mode", m.Limit.Quota)
+		c.count("descriptors that replace", len(m.Limit.Replaces) > 0)
+		counter, length := string(m.AppendCounter(nil)), m.Limit.Unit.Seconds()
+		first, last := window{counter, began / length * length}, window{counter, ended / length * length}
+		if first != last {
+			c.marred[first], c.marred[last] = atEdge, atEdge
+		}
+		if unit, ok := c.units[last]; !ok {
+			c.units[last] = m.Limit.Unit
+		} else if unit != m.Limit.Unit && c.marred[last] == "" {
+			c.marred[last] = sameStart
+		}
+		causes[i] = c.marred[last]
+	}
+	c.count("calls across a whole second", began != ended)
+	return causes
+}
+
+func (c *comparison) count(what string, holds bool) {
+	if holds {
+		c.seen[what]++
+	}
+}
+
+func (c *comparison) cover(call *rls.RateLimitRequest, res *rls.RateLimitResponse) {
+	c.count("calls over the limit", res.GetOverallCode() == rls.RateLimitResponse_OVER_LIMIT)
+	c.count("calls with several descriptors", len(call.GetDescriptors()) > 1)
+	for i, st := range res.GetStatuses() {
+		d, limited := call.GetDescriptors()[i], st.GetCurrentLimit() != nil
+		c.count("descriptors", true)
+		c.count("descriptors with some of a limit left", limited && st.GetLimitRemaining() > 0)
+		c.count("descriptors over the limit", st.GetCode() == rls.RateLimitResponse_OVER_LIMIT)
+		c.count("descriptors without a limit", !limited && st.GetLimitRemaining() == 0)
+		c.count("descriptors that are unlimited", !limited && st.GetLimitRemaining() > 0)
+		c.count("descriptors with an override", d.GetLimit() != nil)
+		c.count("descriptors with their own hits", d.GetHitsAddend() != nil)
+		c.count("descriptors that refund", d.GetIsNegativeHits())
+	}
+}
+
+// differences returns the fields that differ. A cause must explain all of them, and none explains
+// another limit.
+func differences(want, got *rls.RateLimitResponse, causes []string) (cause string, fields []string) {
+	if len(want.GetStatuses()) != len(got.GetStatuses()) {
+		return unexplained, []string{"statuses"}
+	}
+	add := func(differs bool, field, why string) {
+		if !differs {
+			return
+		}
+		if !slices.Contains(fields, field) {
+			fields = append(fields, field)
+		}
+		if why == "" {
+			cause = unexplained
+		} else if cause == "" {
+			cause = why
+		}
+	}
+	for i, w := range want.GetStatuses() {
+		g := got.GetStatuses()[i]
+		add(w.GetCode() != g.GetCode(), "code", causes[i])
+		add(w.GetLimitRemaining() != g.GetLimitRemaining(), "limit_remaining", causes[i])
+		add(!proto.Equal(w.GetCurrentLimit(), g.GetCurrentLimit()), "current_limit", "")
+	}
+	if overall := want.GetOverallCode() != got.GetOverallCode(); slices.Contains(fields, "code") {
+		add(overall, "overall_code", cause)
+	} else {
+		add(overall, "overall_code", "")
+	}
+	return cause, fields
+}
+
+// examples is how many unexplained differences are shown in full.
+const examples = 8
+
+func (c *comparison) report(i int, cause string, fields []string, call, want, got any) {
+	for _, field := range fields {
+		c.differ[cause+": "+field]++
+	}
+	if c.calls[cause]++; cause == unexplained && c.calls[cause] <= examples {
+		c.t.Logf("call %d at %s differs in %v\n  call: %v\n  theirs: %v\n  ours: %v", i, time.Now().Format("15:04:05.000"), fields, call, want, got)
+	}
+}

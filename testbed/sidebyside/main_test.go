@@ -1,0 +1,158 @@
+//go:build sidebyside
+
+package sidebyside
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+var (
+	realBinary = flag.String("real", "", "the binary of envoyproxy/ratelimit")
+	fileDirs   = flag.String("files", "", "directories with its files, at any depth, separated by commas")
+	callCount  = flag.Int("calls", 100_000, "how many calls are compared")
+	seed       = flag.Uint64("seed", 1, "of the calls")
+	phase      = flag.Duration("phase", 8*time.Second, "the length of each load")
+	keyWait    = flag.Duration("key-wait", 0, "node.key_wait, if not the default. On a busy machine 1s keeps nodes from estimating")
+)
+
+func TestMain(m *testing.M) { fleet.Main(m) }
+
+func TestSideBySide(t *testing.T) {
+	if *realBinary == "" {
+		t.Fatal("name the binary of envoyproxy/ratelimit: make side-by-side REAL=PATH FILES=DIR")
+	}
+	root := t.TempDir()
+	files := gather(t, root+"/config", append(strings.FieldsFunc(*fileDirs, func(r rune) bool { return r == ',' }), "testdata"))
+	theirs := startReal(t, root)
+	config := fmt.Sprintf("envoy: [{name: e, listen: \"$DOOR\", ratelimit: {dir: %q}}]", root+"/config")
+	if *keyWait > 0 {
+		config += fmt.Sprintf("\nnode: {key_wait: %v}", *keyWait)
+	}
+	ours, nodes := startOurs(t, 3, config)
+	calls := files.calls(*seed, *callCount, refunds(t, theirs))
+	t.Run("answers", func(t *testing.T) {
+		compare(t, files.tree, calls, theirs, ours)
+		for _, n := range nodes {
+			t.Log(n.Name, decidedBy(n))
+		}
+	})
+	t.Run("speed", func(t *testing.T) { race(t, calls, theirs, ours) })
+	t.Run("kill", func(t *testing.T) { kill(t, calls, ours) })
+}
+
+// side is one of the two services.
+type side struct {
+	name      string
+	doors     []rls.RateLimitServiceClient
+	processes []*rig.Process
+}
+
+// patience is far above a gateway's timeout, so that a slow call is measured and not cut.
+const patience = 5 * time.Second
+
+// ask makes the i-th call of a round robin.
+func (s *side) ask(ctx context.Context, i int, r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return s.doors[i%len(s.doors)].ShouldRateLimit(ctx, r)
+}
+
+func (s *side) dial(t *testing.T, address string) {
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	check(t, err)
+	t.Cleanup(func() { conn.Close() })
+	s.doors = append(s.doors, rls.NewRateLimitServiceClient(conn))
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startReal starts Redis, and the service on the files in root/config.
+func startReal(t *testing.T, root string) *side {
+	r, s := fleet.Rig(t), &side{name: "ratelimit and Redis"}
+	free, err := rig.FreePorts("127.0.0.1", 4)
+	check(t, err)
+	port := func(i int) string { return strings.TrimPrefix(free[i], "127.0.0.1:") }
+	start := func(l rig.Launch, address string) {
+		p, err := r.Start(l)
+		check(t, err)
+		check(t, p.Await(t.Context(), "its port", func() bool {
+			conn, err := net.Dial("tcp", address)
+			return err == nil && conn.Close() == nil
+		}))
+		s.processes = append(s.processes, p)
+	}
+	redis, err := exec.LookPath("redis-server")
+	check(t, err)
+	start(rig.Launch{Name: "Redis", Path: redis, Args: []string{"--bind", "127.0.0.1", "--port", port(0), "--save", "", "--dir", r.Dir}}, free[0])
+	start(rig.Launch{Name: "ratelimit", Path: *realBinary, Env: []string{
+		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + free[0], "USE_STATSD=false", "DISABLE_STATS=true",
+		"GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(1), "HOST=127.0.0.1", "PORT=" + port(2), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(3),
+		"RUNTIME_ROOT=" + root, "RUNTIME_WATCH_ROOT=false",
+	}}, free[1])
+	s.dial(t, free[1])
+	if _, err := s.ask(t.Context(), 0, single("features", "staff", "x", 1)); err != nil {
+		t.Fatalf("%v\n%s", err, s.processes[1].Last(10))
+	}
+	return s
+}
+
+// startOurs starts nodes that count together.
+func startOurs(t *testing.T, count int, config string) (*side, []*fleet.Node) {
+	names := []string{"a", "b", "c"}[:count]
+	f := fleet.New(t, fmt.Sprintf("cluster: {single: %v}\nnodes: [{name: %s}]\n%s\n", count == 1, strings.Join(names, "}, {name: "), config))
+	s, nodes := &side{name: "Subak"}, f.Start(fleet.Options{Flags: []string{"--bootstrap"}}, names...)
+	for _, n := range nodes {
+		f.Await(n.Name+" counts with the others", func() bool {
+			st, err := n.Admin.Status(t.Context())
+			return err == nil && st.Ready && st.Keys != nil && st.Keys.State == "serving" && st.Keys.Live == count
+		})
+		s.dial(t, n.Door)
+		s.processes = append(s.processes, n.Process())
+	}
+	return s, nodes
+}
+
+// decidedBy tells how a node has decided. What it decided without a key's home may be inexact.
+func decidedBy(n *fleet.Node) (ways []string) {
+	for line := range strings.Lines(string(n.Metrics())) {
+		if strings.HasPrefix(line, "budget_key_decisions_total") || strings.HasPrefix(line, "budget_key_unanswered_total") {
+			ways = append(ways, strings.TrimSpace(strings.TrimPrefix(line, "budget_key_")))
+		}
+	}
+	return ways
+}
+
+// refunds reports whether a service knows is_negative_hits. Older builds count them as hits.
+func refunds(t *testing.T, s *side) bool {
+	r := single("features", "campaign", "probe", 5)
+	_, err := s.ask(t.Context(), 0, r)
+	check(t, err)
+	r.Descriptors[0].IsNegativeHits = true
+	res, err := s.ask(t.Context(), 0, r)
+	check(t, err)
+	st := res.GetStatuses()[0]
+	knows := st.GetLimitRemaining() == st.GetCurrentLimit().GetRequestsPerUnit()
+	if !knows {
+		t.Log("REFUNDS ARE NOT COMPARED: this build of ratelimit counts is_negative_hits as hits")
+	}
+	return knows
+}
