@@ -210,7 +210,7 @@ recovery-test: ## accidents on real processes: nothing is lost, and service retu
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
 
 .PHONY: side-by-side costs-afterwards
-BY_HAND = scripts/check.sh $@ $(GO) test -tags sidebyside -count=1 -v ./testbed/sidebyside
+BY_HAND = scripts/check.sh $@ $(GO) test -tags sidebyside -timeout 30m -count=1 -v ./testbed/sidebyside
 side-by-side: ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/binary FILES=/dir,/dir [CALLS=n KEY_WAIT=1s]; needs redis-server
 	@$(BY_HAND) -run SideBySide -real '$(REAL)' -files '$(FILES)' -calls $(or $(CALLS),100000) -key-wait $(or $(KEY_WAIT),0)
 

@@ -150,7 +150,14 @@ func (c *Charge) words(unit Unit) string {
 
 func (e *Envoy) details() (lines []string) {
 	for _, d := range e.Domains {
+		const booked = "costs come afterwards, and are always booked"
+		if d.CostsAfterwards {
+			lines = append(lines, fmt.Sprintf("domain %q: %s", d.Name, booked))
+		}
 		for i, r := range d.Rules {
+			if r.CostsAfterwards && !d.CostsAfterwards {
+				lines = append(lines, fmt.Sprintf("domain %q, rule %d: %s", d.Name, i, booked))
+			}
 			if r.Tenant != "" {
 				lines = append(lines, fmt.Sprintf("domain %q, rule %d, tenant: the descriptor key %q", d.Name, i, r.Tenant))
 			}

@@ -38,6 +38,7 @@ envoy: [{name: e, listen: "$DOOR", on_unknown: allow, domains: [%s]}]`, strings.
 	for _, count := range []int{1, 3} {
 		t.Run(fmt.Sprint(count, " nodes"), func(t *testing.T) {
 			s, nodes := startOurs(t, count, config)
+			watchPauses(t)
 			var playing sync.WaitGroup
 			for _, cost := range costs {
 				playing.Go(func() { gateway(t, s, fmt.Sprint("b", cost), "team", cost, perSecond) })

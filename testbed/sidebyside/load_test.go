@@ -11,6 +11,8 @@ import (
 	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // timing is one call of a load.
@@ -38,6 +40,23 @@ func load(t *testing.T, s *side, calls []*rls.RateLimitRequest, clients int, pau
 	}
 	running.Wait()
 	return slices.Concat(results...)
+}
+
+// watchPauses tells at the end of a test how long this process did not run. A busy machine pauses
+// the nodes alike.
+func watchPauses(t *testing.T) {
+	const gap = time.Millisecond
+	var longest time.Duration
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for before := time.Now(); rig.Sleep(t.Context(), gap) == nil; before = time.Now() {
+			longest = max(longest, time.Since(before)-gap)
+		}
+	})
+	t.Cleanup(func() {
+		watching.Wait()
+		t.Logf("the longest pause of the test itself: %v", longest.Round(gap))
+	})
 }
 
 // gatewayTimeout is how long Envoy waits by default.
@@ -101,6 +120,7 @@ func race(t *testing.T, calls []*rls.RateLimitRequest, sides ...*side) {
 // kill ends the last node under a load that leaves the machine some room. Calls to that node are
 // not judged: a gateway sends them elsewhere.
 func kill(t *testing.T, calls []*rls.RateLimitRequest, s *side) {
+	watchPauses(t)
 	victim, start, killed := len(s.doors)-1, time.Now(), make(chan time.Duration, 1)
 	time.AfterFunc(*phase, func() {
 		killed <- time.Since(start)
