@@ -211,8 +211,8 @@ recovery-test: ## accidents on real processes: nothing is lost, and service retu
 
 .PHONY: side-by-side costs-afterwards
 BY_HAND = scripts/check.sh $@ $(GO) test -tags sidebyside -timeout 30m -count=1 -v ./testbed/sidebyside
-side-by-side: ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/binary FILES=/dir,/dir [CALLS=n KEY_WAIT=1s]; needs redis-server
-	@$(BY_HAND) -run SideBySide -real '$(REAL)' -files '$(FILES)' -calls $(or $(CALLS),100000) -key-wait $(or $(KEY_WAIT),0)
+side-by-side: ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/binary FILES=/dir,/dir [FLAGS='-calls n']; needs redis-server
+	@$(BY_HAND) -run SideBySide -real '$(REAL)' -files '$(FILES)' $(FLAGS)
 
 costs-afterwards: ## gateways that report costs afterwards, against one real node and three: over a minute
 	@$(BY_HAND) -run CostsAfterwards

@@ -3,6 +3,7 @@
 package sidebyside
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,11 +22,18 @@ import (
 const (
 	atEdge      = "a call to its counter ran across the edge of a window"
 	sameStart   = "windows of two units began together, and Redis has one counter for both"
+	slowCall    = "a call to its counter was so slow that a node may have estimated, or asked twice"
 	unexplained = "UNEXPLAINED"
 )
 
 // edgeGuard is how long before a whole second no call begins. Few then run across it.
 const edgeGuard = 5 * time.Millisecond
+
+// slowAfter returns how long a call must take for a node to stop waiting for a counter's home, or to
+// ask another node as well.
+func slowAfter() time.Duration {
+	return min(cmp.Or(*keyWait, 10*time.Millisecond), 150*time.Millisecond)
+}
 
 // window is one counter in one window.
 type window struct {
@@ -35,8 +43,10 @@ type window struct {
 
 // comparison is what the calls so far have shown.
 type comparison struct {
-	t      *testing.T
-	tree   *tree.Tree
+	t    *testing.T
+	tree *tree.Tree
+
+	mu     sync.Mutex           // guards the rest
 	units  map[window]tree.Unit // of its first call
 	marred map[window]string    // why its counts may differ
 	seen   map[string]int       // what the calls have covered
@@ -44,40 +54,68 @@ type comparison struct {
 	calls  map[string]int       // by cause
 }
 
-// compare gives both sides each call, and waits for both before the next.
+// compare plays the calls in lanes. A domain has one lane, so each counter gets one call at a time.
 func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, theirs, ours *side) {
-	c := &comparison{t, limits, map[window]tree.Unit{}, map[window]string{}, map[string]int{}, map[string]int{}, map[string]int{}}
-	for i, call := range calls {
-		if left := time.Second - time.Duration(time.Now().Nanosecond()); left < edgeGuard {
-			time.Sleep(left)
-		}
-		var want *rls.RateLimitResponse
-		var wantErr error
-		var asking sync.WaitGroup
-		began := time.Now()
-		asking.Go(func() { want, wantErr = theirs.ask(t.Context(), i, call) })
-		got, err := ours.ask(t.Context(), i, call)
-		asking.Wait()
-		causes := c.note(call, began.Unix(), time.Now().Unix())
-		if err != nil || wantErr != nil {
-			if c.seen["calls that are errors"]++; status.Code(err) != status.Code(wantErr) {
-				c.report(i, unexplained, []string{"error"}, call, wantErr, err)
-			}
-			continue
-		}
-		c.cover(call, want)
-		if cause, fields := differences(want, got, causes); len(fields) > 0 {
-			c.report(i, cause, fields, call, want, got)
-		}
+	c := &comparison{
+		t: t, tree: limits, units: map[window]tree.Unit{}, marred: map[window]string{},
+		seen: map[string]int{}, differ: map[string]int{}, calls: map[string]int{},
 	}
-	same := len(calls)
+	inLane, laneOf := make([][]int, *lanes), map[string]int{}
+	for i, call := range calls {
+		if _, ok := laneOf[call.GetDomain()]; !ok {
+			laneOf[call.GetDomain()] = len(laneOf) % *lanes
+		}
+		lane := laneOf[call.GetDomain()]
+		inLane[lane] = append(inLane[lane], i)
+	}
+	var running sync.WaitGroup
+	start := time.Now()
+	for _, lane := range inLane {
+		running.Go(func() {
+			for k := 0; k < len(lane) && time.Since(start) < *within; k++ {
+				c.play(lane[k], calls[lane[k]], theirs, ours)
+			}
+		})
+	}
+	running.Wait()
+	same := c.seen["calls"]
 	for _, n := range c.calls {
 		same -= n
 	}
 	t.Logf("seed %d: %d of %d calls have the same answer\ncovered:\n%scalls that differ:\n%sby field:\n%s",
-		*seed, same, len(calls), list(c.seen), list(c.calls), list(c.differ))
-	if c.calls[unexplained] > 0 {
-		t.Fail()
+		*seed, same, c.seen["calls"], list(c.seen), list(c.calls), list(c.differ))
+	if left := len(calls) - c.seen["calls"]; c.calls[unexplained] > 0 || left > 0 {
+		t.Errorf("%d differences are unexplained, and %d calls were not made within %v", c.calls[unexplained], left, *within)
+	}
+}
+
+// play gives both sides a call, and waits for both.
+func (c *comparison) play(i int, call *rls.RateLimitRequest, theirs, ours *side) {
+	if left := time.Second - time.Duration(time.Now().Nanosecond()); left < edgeGuard {
+		time.Sleep(left)
+	}
+	var want *rls.RateLimitResponse
+	var wantErr error
+	var asking sync.WaitGroup
+	began := time.Now()
+	asking.Go(func() { want, wantErr = theirs.ask(c.t.Context(), i, call) })
+	got, err := ours.ask(c.t.Context(), i, call)
+	slow := time.Since(began) > slowAfter()
+	asking.Wait()
+	ended := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.seen["calls"]++
+	causes := c.note(call, began.Unix(), ended.Unix(), slow)
+	if err != nil || wantErr != nil {
+		if c.seen["calls that are errors"]++; status.Code(err) != status.Code(wantErr) {
+			c.report(i, unexplained, []string{"error"}, call, wantErr, err)
+		}
+		return
+	}
+	c.cover(call, want)
+	if cause, fields := differences(want, got, causes); len(fields) > 0 {
+		c.report(i, cause, fields, call, want, got)
 	}
 }
 
@@ -89,7 +127,7 @@ func list(counts map[string]int) (text string) {
 }
 
 // note follows the counters of a call, and returns for each descriptor why its count may differ.
-func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64) []string {
+func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64, slow bool) []string {
 	causes := make([]string, len(call.GetDescriptors()))
 	for i, d := range call.GetDescriptors() {
 		var entries []tree.Entry
@@ -111,6 +149,9 @@ func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64) []stri
 		if first != last {
 			c.marred[first], c.marred[last] = atEdge, atEdge
 		}
+		if slow && c.marred[last] == "" {
+			c.marred[last] = slowCall
+		}
 		if unit, ok := c.units[last]; !ok {
 			c.units[last] = m.Limit.Unit
 		} else if unit != m.Limit.Unit && c.marred[last] == "" {
@@ -119,6 +160,7 @@ func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64) []stri
 		causes[i] = c.marred[last]
 	}
 	c.count("calls across a whole second", began != ended)
+	c.count(fmt.Sprint("calls that took our nodes over ", slowAfter()), slow)
 	return causes
 }
 

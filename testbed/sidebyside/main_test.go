@@ -24,6 +24,8 @@ var (
 	realBinary = flag.String("real", "", "the binary of envoyproxy/ratelimit")
 	fileDirs   = flag.String("files", "", "directories with its files, at any depth, separated by commas")
 	callCount  = flag.Int("calls", 100_000, "how many calls are compared")
+	lanes      = flag.Int("lanes", 1, "how many domains are called at once; more for a busy machine")
+	within     = flag.Duration("within", 10*time.Minute, "the time for the compared calls")
 	seed       = flag.Uint64("seed", 1, "of the calls")
 	phase      = flag.Duration("phase", 8*time.Second, "the length of each load")
 	keyWait    = flag.Duration("key-wait", 0, "node.key_wait, if not the default. On a busy machine 1s keeps nodes from estimating")
