@@ -162,6 +162,9 @@ func TestThreeNodesAnswerAsOneMapDoes(t *testing.T) {
 						m.tree = load(t, nodes, fmt.Sprintf(modelFile, rng.IntN(100)))
 					}
 					n, r := nodes[i%3], randomCall(rng)
+					if i < 90 { // a hot key, for which a key limit would get spare tokens
+						r = call(descriptor("large", "v0"))
+					}
 					want := m.answer(n.wall().Unix(), r)
 					if got := n.ask(t, r); !proto.Equal(got, want) {
 						t.Fatalf("call %d: %v\ngot  %v\nwant %v", i, r, got, want)
