@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
@@ -143,7 +144,7 @@ func (p *plane) serve(ca *tls.Certificate) {
 			Certificates: []tls.Certificate{*issue("plane", ca)}, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
 		})))
 	}
-	g := grpc.NewServer(options...)
+	g := grpc.NewServer(append(options, grpc.WaitForHandlers(true))...)
 	p.cache = cache.NewSnapshotCache(false, cache.IDHash{}, nil)
 	discovery.RegisterAggregatedDiscoveryServiceServer(g, server.NewServer(p.t.Context(), p.cache, server.CallbackFuncs{
 		StreamOpenFunc: func(ctx context.Context, _ int64, _ string) error {
@@ -151,7 +152,10 @@ func (p *plane) serve(ca *tls.Certificate) {
 			p.headers.add(md)
 			return nil
 		},
-		StreamRequestFunc: func(_ int64, r *discovery.DiscoveryRequest) error { p.requests.add(r); return nil },
+		StreamRequestFunc: func(_ int64, r *discovery.DiscoveryRequest) error {
+			p.requests.add(proto.CloneOf(r))
+			return nil
+		},
 	}))
 	l := must(net.Listen(p.cfg.target()))
 	if l.Addr().Network() == "tcp" {

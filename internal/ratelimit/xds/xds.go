@@ -75,7 +75,7 @@ func (f *follower) stream(ctx context.Context) (answered bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }() // it fails only if it is closed already
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, metadata.New(f.Headers)))
 	defer cancel()
 	s, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method,
