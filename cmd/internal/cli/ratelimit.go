@@ -49,7 +49,7 @@ Replicas share their counts over port 7946, TCP and UDP. These variables are new
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
 				r, err := replica.Open(ctx, p.env, p.getenv)
 				if err != nil {
-					return err
+					return replica.Explain(err)
 				}
 				return replica.Explain(startNode(ctx, p, r.Config, r.Options, r))
 			})

@@ -46,10 +46,10 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 	if err := name(ctx, s.Config); err != nil {
 		return nil, err
 	}
+	r.watch = peers.New(r.finder(getenv))
 	if err := r.followKey(); err != nil {
 		return nil, err
 	}
-	r.watch = peers.New(r.finder(getenv))
 	if s.Peers == env.Kubernetes {
 		r.Options.Replica.Lookup = r.watch.Lookup
 		_, _ = r.watch.Look(ctx) // so that the node's first call finds them; Run reports failures
@@ -101,6 +101,7 @@ func (r *Replica) finder(getenv func(string) string) peers.Find {
 	}
 	api, err := witness.OpenPod(getenv)
 	if err != nil {
+		r.Config.Gossip.Seeds = nil // it stays open to a successor that knows the way
 		return cannot(fmt.Errorf("%w, and let its account list pods; or %s", err, remedy))
 	}
 	return func(ctx context.Context) (found []netip.AddrPort, err error) {
@@ -125,7 +126,7 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 		log.Warn("the file of PROMETHEUS_MAPPER_YAML does not exist, so metrics have their default names")
 	}
 	switch {
-	case len(g.Seeds) == 0:
+	case s.Peers == env.Unknown || s.Peers == env.None:
 	case s.KeyFrom != "":
 		log.Info("the gossip key is derived from GRPC_SERVER_TLS_KEY, so all replicas need the same file, or else SUBAK_GOSSIP_KEYS")
 	case len(g.Keys) == 0 && g.KeyFile == "":
