@@ -3,6 +3,7 @@ package keys
 import (
 	"context"
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 
 	"github.com/dchest/siphash"
@@ -17,6 +18,8 @@ import (
 type Sums struct {
 	// Wait is a little above the longest round trip to a near home.
 	Wait time.Duration
+	// Added counts the calls of Add.
+	Added atomic.Int64
 
 	counter *Counter
 	k0, k1  uint64
@@ -59,6 +62,7 @@ func (s *Sums) Claim(name []byte, limit int64, period, left time.Duration) (cl C
 // Add adds each claim's cost. Their sums must differ. A total that has not come by the time `by`
 // is estimated, and the cost is counted all the same.
 func (s *Sums) Add(ctx context.Context, by time.Time, claims []Claim) {
+	s.Added.Add(1)
 	left := max(0, time.Until(by))
 	by = by.Add(left / (answerTime - 1)) // the part that Decide leaves for the way back
 	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {

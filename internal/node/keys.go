@@ -33,6 +33,9 @@ func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 // Keys returns the key limits, for a program that embeds the node.
 func (n *Node) Keys() *keys.Service { return n.keys.Service() }
 
+// CountsKeys reports whether the node runs a counter of keys.
+func (n *Node) CountsKeys() bool { return n.keys.InUse() }
+
 // RateLimits returns the services of the doors that have ratelimit, in the order of the file.
 func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
 

@@ -216,7 +216,8 @@ func (n *Node) GossipAddr() string { return n.gossip.Addr() }
 // Metrics gathers what /metrics of the admin interface shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 
-// Asked returns the total cost of all requests since the start. Each key limit counts a request as 1.
+// Asked returns the total cost of all requests since the start. Each key limit counts a request as 1,
+// and so do the sums.
 func (n *Node) Asked() (sum int64) {
 	for _, b := range n.force.Load().budgets {
 		counts := make([]enforce.Counts, len(b.Classes))
@@ -224,6 +225,9 @@ func (n *Node) Asked() (sum int64) {
 		for _, c := range counts {
 			sum += c.Admitted + c.Refused
 		}
+	}
+	if sums := n.Keys().Sums(); sums != nil {
+		sum += sums.Added.Load()
 	}
 	if limits := n.Keys().Limits(); limits != nil {
 		for _, e := range limits.Entries {

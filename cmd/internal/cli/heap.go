@@ -11,10 +11,10 @@ import (
 // garbage per request, mostly in net/http. By default Go would collect at 4 MB, fifty
 // times a second under load, using a twelfth of the CPU time; with roomBytes for
 // garbage it uses about a hundredth. An idle node collects only every few seconds, so
-// it gets less room than the default; at 40 it would save a megabyte, for a third more
-// CPU time. A large live heap (many tenants) gets the default.
+// it gets less room than the default. A large live heap (many tenants) gets the
+// default.
 const (
-	calmPercent = 60
+	calmPercent = 75
 	fullPercent = 100 // under load, with a large live heap
 	busyPercent = 800 // the maximum
 	roomBytes   = 32 << 20
@@ -50,6 +50,16 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 	return h.percent
 }
 
+// asHome raises a busy node's percentage, so that it uses all of roomBytes. Requests at other nodes
+// wait for the home of their key, so its collections hold up the whole cluster.
+func asHome(percent int, alive uint64) int {
+	const step = 50
+	if percent == calmPercent {
+		return percent
+	}
+	return max(percent, int(min(busyPercent, roomBytes*100/max(alive, 1)/step*step)))
+}
+
 // besideTables lowers a percentage until live bytes without pointers, such as the counts of
 // millions of keys, get no more room than roomBytes. A collection does not read them, so it costs
 // no more for them, and their size would otherwise double.
@@ -63,8 +73,8 @@ func besideTables(percent int, alive, scanned uint64) int {
 }
 
 // tuneGC adjusts the garbage collector until ctx ends, unless the user has set GOGC.
-// asked returns the units requested since the start.
-func tuneGC(ctx context.Context, goGC string, asked func() int64) {
+// asked returns the units requested since the start, and home whether the node counts keys.
+func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bool) {
 	if goGC != "" {
 		return
 	}
@@ -83,7 +93,11 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64) {
 		}
 		metrics.Read(now)
 		alive := now[1].Value.Uint64()
-		if percent := besideTables(h.next(asked()-before, now[0].Value.Uint64()-last, alive), alive, now[2].Value.Uint64()); percent != set {
+		percent := h.next(asked()-before, now[0].Value.Uint64()-last, alive)
+		if home() {
+			percent = asHome(percent, alive)
+		}
+		if percent = besideTables(percent, alive, now[2].Value.Uint64()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)
 		}

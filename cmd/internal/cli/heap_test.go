@@ -31,6 +31,18 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	}
 }
 
+func TestABusyHomeOfKeysUsesAllItsRoomAndNoMore(t *testing.T) {
+	for alive := uint64(4 << 20); alive <= roomBytes; alive += 1 << 19 {
+		h := heap{percent: calmPercent}
+		if got := asHome(h.next(0, 0, alive), alive); got != calmPercent {
+			t.Errorf("%d alive and no requests: %d percent", alive, got)
+		}
+		if room := alive * uint64(asHome(h.next(busyAsked, busyCycles, alive), alive)) / 100; room > roomBytes || room+alive/2 < roomBytes {
+			t.Errorf("%d alive: room for %d", alive, room)
+		}
+	}
+}
+
 func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
 	const mb = 1 << 20
 	for _, tc := range []struct {
