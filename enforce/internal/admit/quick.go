@@ -41,8 +41,8 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 		from, why = g.TakeShared(c, now, class, cost)
 	}
 	if why != cause.None {
+		l.noteRefusal(now, class, why) // first, since its loads would wait for the atomic add
 		c.CountRefused(cost, false)
-		l.noteRefusal(now, class, why)
 		return Verdict{l.shadow, why, -1}
 	}
 	c.CountAdmitted(cost, false, from != class)
