@@ -50,7 +50,7 @@ linters:
           list-mode: strict
         leaves:
           files: ["**/enforce/glob/*.go", "**/enforce/internal/paged/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/accesslog/*.go", "**/internal/textfile/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/enforce/internal/paged]
+          allow: [$gostd, github.com/subak-io/subak/enforce/internal/paged, github.com/subak-io/subak/internal/prefetch]
           list-mode: strict
         tlsfiles:
           files: ["**/enforce/tlsfiles/*.go", "!$test"]
@@ -63,7 +63,7 @@ linters:
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/keys, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/series, github.com/subak-io/subak/internal/socket, github.com/subak-io/subak/internal/warmup]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/keys, github.com/subak-io/subak/internal/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/socket]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

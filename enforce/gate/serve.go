@@ -145,11 +145,7 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		return status
 	}
 	var admitted bool
-	if proxied != nil && g.deps.Room.IsOpen() {
-		c.measurement, admitted = g.biller.AwaitAndPay(ctx, g.deps.Room, &c.bill, proxied)
-	} else {
-		c.measurement, admitted = g.biller.Pay(&c.bill, proxied)
-	}
+	c.measurement, admitted = g.biller.Pay(&c.bill, proxied)
 	if c.tab.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}

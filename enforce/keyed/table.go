@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/subak-io/subak/enforce/internal/paged"
+	"github.com/subak-io/subak/internal/prefetch"
 )
 
 const (
@@ -118,7 +119,7 @@ func (t *Table) home(key uint64) (*set, int) {
 func (t *Table) Fetch(key uint64) {
 	hi, lo := bits.Mul64(key, t.sets)
 	if page := t.pages.Peek(hi / pageSets); page != nil {
-		prefetch(unsafe.Pointer(&page[hi%pageSets][lo>>(64-3)]))
+		prefetch.Line(unsafe.Pointer(&page[hi%pageSets][lo>>(64-3)]))
 	}
 }
 
@@ -144,7 +145,7 @@ func (t *Table) find(key uint64) *Bucket {
 type Place struct{ bucket atomic.Pointer[Bucket] }
 
 // Fetch prefetches the bucket into the CPU cache without waiting.
-func (p *Place) Fetch() { prefetch(unsafe.Pointer(p.bucket.Load())) }
+func (p *Place) Fetch() { prefetch.Line(unsafe.Pointer(p.bucket.Load())) }
 
 // At returns the bucket at p, or nil if it is not in this table. Bucket.Take checks the
 // key.

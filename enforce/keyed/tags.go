@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/subak-io/subak/enforce/internal/paged"
+	"github.com/subak-io/subak/internal/prefetch"
 )
 
 // Tags is a bounded table of one counter, a tag, for each key. It is set-associative like
@@ -46,7 +47,7 @@ func (t *Tags) home(key uint64) (set, first, fingerprint uint64) {
 func (t *Tags) Fetch(key uint64) {
 	set, first, _ := t.home(key)
 	if page := t.pages.Peek(set / pageTagSets); page != nil {
-		prefetch(unsafe.Pointer(&page[set%pageTagSets][first]))
+		prefetch.Line(unsafe.Pointer(&page[set%pageTagSets][first]))
 	}
 }
 

@@ -3,8 +3,10 @@ package homes
 import (
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/prefetch"
 )
 
 // atHand finds the holders that spent tokens lately, faster than a map. Each ID has one place, and
@@ -21,7 +23,20 @@ func (t atHand) of(id uint64) *atomic.Pointer[holder] {
 
 // Expect starts to fetch from memory what Spend will need. Unlike all other methods, it may be called
 // while another one runs.
-func (c *Core) Expect(id uint64) { c.asker.atHand.of(id).Load() }
+func (c *Core) Expect(id uint64) {
+	// No CPU can guess whether a key is at home, so there is no branch. The other place is that of ID
+	// 0, which stays in the cache.
+	mine := -c.cluster.owned(id)
+	lots, offset := c.counts.Where(id & mine)
+	at := unsafe.Pointer(c.asker.atHand.of(id &^ mine).Load())
+	if mine != 0 {
+		at = lots
+	}
+	prefetch.Span(at, offset, expectBytes)
+}
+
+// expectBytes cover what Spend reads of a holder, or the lots among which it mostly finds a key.
+const expectBytes = 192
 
 // Spend is the short way of Take, for the usual request that passes: at its key's home, or with
 // tokens at hand. If it reports false, nothing has changed. It fills in the verdict, since returning
@@ -31,7 +46,7 @@ func (c *Core) Spend(now int64, r *Request, v *Verdict) bool {
 	if r.Rule.Strict || r.Cost == 0 || len(cl.members) == 0 {
 		return false
 	}
-	if slot := uint(table.SlotOf(r.ID)); cl.own[slot/64]>>(slot%64)&1 != 0 {
+	if cl.owned(r.ID) != 0 {
 		return c.spendAtHome(now, r, v)
 	}
 	h := c.asker.atHand.of(r.ID).Load()

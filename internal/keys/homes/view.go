@@ -2,6 +2,7 @@ package homes
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/keys/table"
@@ -15,8 +16,8 @@ const calmAfter = int64(time.Minute)
 // view is where the slots live, as this node sees it.
 type view struct {
 	slots     []order
-	own       [table.Slots / 64]uint64 // the slots whose home is this node; it stays in the cache
-	gained    [table.Slots / 64]uint64 // of those, the ones that came shortly before rankedAt
+	own       [table.Slots / 64]atomic.Uint64 // the slots whose home is this node; atomic for Expect
+	gained    [table.Slots / 64]uint64        // of those, the ones that came shortly before rankedAt
 	rankedAt  int64
 	stale     bool // rank must run
 	changedAt int64
@@ -32,6 +33,12 @@ type view struct {
 type order [4]*peer
 
 func (o *order) has(p *peer) bool { return slices.Contains(o[:], p) }
+
+// owned returns 1 if this node is the home of an ID, and else 0.
+func (v *view) owned(id uint64) uint64 {
+	slot := uint(table.SlotOf(id))
+	return v.own[slot/64].Load() >> (slot % 64) & 1
+}
 
 // mix is the finalizer of SplitMix64.
 func mix(x uint64) uint64 {
@@ -69,8 +76,7 @@ func (c *cluster) rank() {
 		c.tally(p)
 	}
 	steady := slices.Equal(now, soon)
-	had := c.own
-	clear(c.own[:])
+	var own [len(c.own)]uint64
 	for slot := range c.slots {
 		var o order
 		if o[0], o[1] = topTwo(slot, now); !steady {
@@ -83,14 +89,14 @@ func (c *cluster) rank() {
 			}
 		}
 		if c.slots[slot] = o; o[0] == c.self {
-			c.own[slot/64] |= 1 << (slot % 64)
+			own[slot/64] |= 1 << (slot % 64)
 		}
 	}
 	if !c.shifting() {
 		clear(c.gained[:])
 	}
 	for i := range c.gained {
-		c.gained[i] |= c.own[i] &^ had[i]
+		c.gained[i] |= own[i] &^ c.own[i].Swap(own[i])
 	}
 	c.serving, c.stale, c.changedAt, c.rankedAt = len(now), false, c.now, c.now
 }

@@ -1,4 +1,4 @@
-// Package table stores the counts of millions of keys, in about 28 bytes each.
+// Package table stores the counts of millions of keys, in about 30 bytes each.
 //
 // The top bits of an ID choose one of [Slots] small arrays, so no operation touches more than a
 // sliver of the table. An array is a hash table that is also sorted by ID. The lots of a key are
@@ -10,6 +10,7 @@ package table
 
 import (
 	"math/bits"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -38,22 +39,36 @@ func First(slot int) uint64 { return uint64(slot) << (64 - slotBits) }
 // Table is a bounded set of lots.
 type Table struct {
 	slots   [Slots]array
+	lens    [Slots]int32
 	len     int
 	most    int
 	evicts  bool
 	hand    int // the slot that the last search for a victim ended in
 	evicted int64
+	blocks  blocks
 }
 
+// array is read for every request, so it is small: those of all slots stay in the CPU's cache. The
+// atomics are for Where.
 type array struct {
-	lots      []Lot // ID 0 marks a gap
-	positions int32 // the part of lots that IDs are spread over
-	len       int32
+	first     atomic.Pointer[Lot]
+	positions atomic.Int32 // the part of the lots that IDs are spread over
+	size      int32
+}
+
+// lots returns the array. ID 0 marks a gap.
+func (a *array) lots() []Lot { return unsafe.Slice(a.first.Load(), a.size) }
+
+func (a *array) set(lots []Lot) {
+	a.first.Store(unsafe.SliceData(lots))
+	a.size = int32(len(lots))
 }
 
 // New returns a table for at most that many lots. When it is full and evicts is set, a new lot
 // replaces one that has used little. Otherwise only lots that have ended make room.
-func New(most int, evicts bool) *Table { return &Table{most: most, evicts: evicts} }
+func New(most int, evicts bool) *Table {
+	return &Table{most: most, evicts: evicts, blocks: blocks{size: blockLots, from: blocksFrom}}
+}
 
 // SetMost changes the bound. A table that is above it does not grow.
 func (t *Table) SetMost(most int) { t.most = most }
@@ -62,23 +77,31 @@ func (t *Table) SetMost(most int) { t.most = most }
 func (t *Table) Len() int { return t.len }
 
 // LenOf is Len for one slot.
-func (t *Table) LenOf(slot int) int { return int(t.slots[slot].len) }
+func (t *Table) LenOf(slot int) int { return int(t.lens[slot]) }
 
 // Evicted returns how many lots were given up before their end.
 func (t *Table) Evicted() int64 { return t.evicted }
 
-// Bytes returns the memory of the arrays.
+// Bytes returns the memory of the arrays, and of the holes between them.
 func (t *Table) Bytes() (n int) {
 	for i := range t.slots {
-		n += cap(t.slots[i].lots) * lotBytes
+		n += int(t.slots[i].size)
 	}
-	return n
+	return (n - t.blocks.live + len(t.blocks.all)*t.blocks.size) * lotBytes
+}
+
+// Where returns the memory at which Find will begin, for a prefetch. Unlike all other methods, it may
+// be called while another one runs.
+func (t *Table) Where(id uint64) (base unsafe.Pointer, offset int) {
+	a := &t.slots[SlotOf(id)]
+	return unsafe.Pointer(a.first.Load()), a.position(id) * lotBytes
 }
 
 // Find returns the lots of an ID, which the caller may change, but not their ID.
 func (t *Table) Find(id uint64) []Lot {
 	a := &t.slots[SlotOf(id)]
-	return a.run(a.search(id), id)
+	lots := a.lots()
+	return run(lots, search(lots, a.position(id), id), id)
 }
 
 // Next returns the lots of the lowest ID from `from` on in a slot, or nil.
@@ -87,9 +110,10 @@ func (t *Table) Next(slot int, from uint64) []Lot {
 	if SlotOf(from) != slot {
 		return nil
 	}
-	for i := a.search(from); i < len(a.lots); i++ {
-		if id := a.lots[i].ID; id != 0 {
-			return a.run(i, id)
+	lots := a.lots()
+	for i := search(lots, a.position(from), from); i < len(lots); i++ {
+		if id := lots[i].ID; id != 0 {
+			return run(lots, i, id)
 		}
 	}
 	return nil
@@ -101,32 +125,37 @@ func (t *Table) Insert(now int64, id uint64, tag uint32) []Lot {
 	if t.len >= t.most && !t.makeRoom(now, id) {
 		return nil
 	}
-	a := &t.slots[SlotOf(id)]
-	if (a.len+1)*100 > a.positions*fullLoad {
-		t.rebuild(a, now)
+	slot := SlotOf(id)
+	a := &t.slots[slot]
+	if (t.lens[slot]+1)*100 > a.positions.Load()*fullLoad {
+		t.rebuild(slot, now)
 	}
-	first := a.search(id)
-	at := first + len(a.run(first, id))
+	lots := a.lots()
+	first := search(lots, a.position(id), id)
+	at := first + len(run(lots, first, id))
 	gap := at
-	for gap < len(a.lots) && a.lots[gap].ID != 0 {
+	for gap < len(lots) && lots[gap].ID != 0 {
 		gap++
 	}
-	if gap == len(a.lots) {
-		a.lots = append(make([]Lot, 0, gap+tail), a.lots...)[:gap+tail]
+	if gap == len(lots) {
+		t.move(slot, tail)
+		t.tidy()
+		lots = a.lots()
 	}
-	copy(a.lots[at+1:gap+1], a.lots[at:gap])
-	a.lots[at] = Lot{ID: id, Tag: tag}
-	a.len++
+	copy(lots[at+1:gap+1], lots[at:gap])
+	lots[at] = Lot{ID: id, Tag: tag}
+	t.lens[slot]++
 	t.len++
-	return a.lots[first : at+1]
+	return lots[first : at+1]
 }
 
 // Remove deletes a lot, if it is there.
 func (t *Table) Remove(id uint64, tag uint32) {
 	a := &t.slots[SlotOf(id)]
-	for i := a.search(id); i < len(a.lots) && a.lots[i].ID == id; i++ {
-		if a.lots[i].Tag == tag {
-			t.removeAt(a, i)
+	lots := a.lots()
+	for i := search(lots, a.position(id), id); i < len(lots) && lots[i].ID == id; i++ {
+		if lots[i].Tag == tag {
+			t.removeAt(SlotOf(id), i)
 			return
 		}
 	}
@@ -134,43 +163,51 @@ func (t *Table) Remove(id uint64, tag uint32) {
 
 // Sweep frees the lots of a slot that have ended, if they are worth the work.
 func (t *Table) Sweep(now int64, slot int) {
-	a := &t.slots[slot]
-	if ended := a.len - a.live(now); ended > a.len/16 {
-		t.rebuild(a, now)
+	if t.lens[slot] == 0 {
+		return
+	}
+	if ended := t.lens[slot] - t.slots[slot].live(now); ended > t.lens[slot]/16 {
+		t.rebuild(slot, now)
 	}
 }
 
 // Drop empties a slot.
 func (t *Table) Drop(slot int) {
-	t.len -= int(t.slots[slot].len)
-	t.slots[slot] = array{}
+	a := &t.slots[slot]
+	t.len, t.lens[slot] = t.len-t.LenOf(slot), 0
+	t.release(slot)
+	a.set(nil)
+	a.positions.Store(0)
+	t.tidy()
 }
 
-func (a *array) position(id uint64) int {
-	hi, _ := bits.Mul64(id<<slotBits, uint64(a.positions))
+func (a *array) position(id uint64) int { return position(id, a.positions.Load()) }
+
+func position(id uint64, positions int32) int {
+	hi, _ := bits.Mul64(id<<slotBits, uint64(positions))
 	return int(hi)
 }
 
-// search returns the index at which an ID is, or would be.
-func (a *array) search(id uint64) int {
-	i := a.position(id)
-	for i < len(a.lots) && a.lots[i].ID-1 < id-1 && id != 0 { // a gap wraps around, and ends it
+// search returns the index at which an ID is, or would be. i is its position.
+func search(lots []Lot, i int, id uint64) int {
+	for i < len(lots) && lots[i].ID-1 < id-1 && id != 0 { // a gap wraps around, and ends it
 		i++
 	}
 	return i
 }
 
-func (a *array) run(first int, id uint64) []Lot {
+func run(lots []Lot, first int, id uint64) []Lot {
 	end := first
-	for end < len(a.lots) && a.lots[end].ID == id {
+	for end < len(lots) && lots[end].ID == id {
 		end++
 	}
-	return a.lots[first:end]
+	return lots[first:end]
 }
 
 func (a *array) live(now int64) (n int32) {
-	for i := range a.lots {
-		if a.lots[i].End() > now {
+	lots := a.lots()
+	for i := range lots {
+		if lots[i].End() > now {
 			n++
 		}
 	}
@@ -178,33 +215,37 @@ func (a *array) live(now int64) (n int32) {
 }
 
 // rebuild sizes an array for the lots that still count, and keeps only those.
-func (t *Table) rebuild(a *array, now int64) {
-	old, live := a.lots, a.live(now)
-	t.len -= int(a.len - live)
-	a.len, a.positions = live, (live+1)*100/freshLoad+1
-	// append rounds up to what the allocator hands out anyway, and positions use that too.
-	a.lots = append([]Lot(nil), make([]Lot, a.positions+min(tail, live))...)
-	a.lots = a.lots[:cap(a.lots)]
-	a.positions = int32(len(a.lots)) - min(tail, live)
-	next := 0
+func (t *Table) rebuild(slot int, now int64) {
+	a := &t.slots[slot]
+	old, live := a.lots(), a.live(now)
+	t.len -= int(t.lens[slot] - live)
+	t.lens[slot] = live
+	a.set(t.newLots(slot, int((live+1)*100/freshLoad+1+min(tail, live))))
+	positions := a.size - min(tail, live)
+	a.positions.Store(positions)
+	lots, next := a.lots(), 0
 	for i := range old {
 		if old[i].End() <= now {
 			continue
 		}
-		if next = max(next, a.position(old[i].ID)); next == len(a.lots) {
-			a.lots = append(make([]Lot, 0, next+tail), a.lots...)[:next+tail]
+		if next = max(next, position(old[i].ID, positions)); next == len(lots) {
+			t.move(slot, tail)
+			lots = a.lots()
 		}
-		a.lots[next] = old[i]
+		lots[next] = old[i]
 		next++
 	}
+	t.tidy()
 }
 
-func (t *Table) removeAt(a *array, i int) {
-	for ; i+1 < len(a.lots) && a.lots[i+1].ID != 0 && a.position(a.lots[i+1].ID) <= i; i++ {
-		a.lots[i] = a.lots[i+1]
+func (t *Table) removeAt(slot, i int) {
+	a := &t.slots[slot]
+	lots := a.lots()
+	for ; i+1 < len(lots) && lots[i+1].ID != 0 && a.position(lots[i+1].ID) <= i; i++ {
+		lots[i] = lots[i+1]
 	}
-	a.lots[i] = Lot{}
-	a.len--
+	lots[i] = Lot{}
+	t.lens[slot]--
 	t.len--
 }
 
@@ -215,14 +256,15 @@ func (t *Table) makeRoom(now int64, id uint64) bool {
 	for seen, slots := 0, 0; seen < sampled && slots < Slots; slots++ {
 		t.hand = (t.hand + 1) % Slots
 		a := &t.slots[t.hand]
-		for n, start := 0, a.position(id); n < len(a.lots) && seen < sampled; n++ {
-			i := (start + n) % len(a.lots)
-			l := &a.lots[i]
+		lots := a.lots()
+		for n, start := 0, a.position(id); n < len(lots) && seen < sampled; n++ {
+			i := (start + n) % len(lots)
+			l := &lots[i]
 			if l.ID == 0 || l.ID == id {
 				continue
 			}
 			if l.End() <= now {
-				t.removeAt(a, i)
+				t.removeAt(t.hand, i)
 				return true
 			}
 			if seen++; victim == nil || l.Level() < victim.Level() || l.Level() == victim.Level() && l.Used() < victim.Used() {

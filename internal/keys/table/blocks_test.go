@@ -1,0 +1,68 @@
+package table
+
+import (
+	"math/rand/v2"
+	"testing"
+	"unsafe"
+)
+
+// withSmallBlocks returns a table that becomes a large one at 4,000 lots.
+func withSmallBlocks() *Table {
+	tab := New(1<<30, true)
+	tab.blocks.size, tab.blocks.from = 2000, 4000
+	return tab
+}
+
+func TestBlocksKeepEveryLotAndWasteLittle(t *testing.T) {
+	const slots, life = 1024, 60_000 // one lot a millisecond
+	rng, tab := rand.New(rand.NewPCG(1, 1)), withSmallBlocks()
+	ids := make([]uint64, 2*life)
+	for i := range ids {
+		now := int64(i) * millisecond
+		ids[i] = rng.Uint64()/(Slots/slots) | 1
+		tab.Insert(now, ids[i], uint32(i))[0].SetEnd(now + life*millisecond)
+		if i%50 == 0 {
+			tab.Sweep(now, i/50%slots)
+		}
+		b := &tab.blocks
+		if full := (len(b.all) - 1) * b.size; b.live < full-full/holeParts-b.size {
+			t.Fatalf("after %d lots, %d blocks hold only %d", i, len(b.all), b.live)
+		}
+	}
+	if tab.blocks.live < life {
+		t.Errorf("blocks hold %d of %d lots", tab.blocks.live, tab.Len())
+	}
+	for i := life; i < len(ids); i++ {
+		if lots := tab.Find(ids[i]); len(lots) != 1 || lots[0].Tag != uint32(i) {
+			t.Fatalf("lot %d is %+v", i, lots)
+		}
+	}
+}
+
+func TestATableThatShrinksGivesItsBlocksUp(t *testing.T) {
+	const slots, kept = 512, 16
+	rng, tab := rand.New(rand.NewPCG(1, 1)), withSmallBlocks()
+	for range 20_000 {
+		tab.Insert(1, rng.Uint64()/(Slots/slots)|1, 2)[0].SetEnd(1e9)
+	}
+	before := len(tab.blocks.all)
+	for slot := kept; slot < slots; slot++ {
+		tab.Drop(slot)
+	}
+	if before == 0 || len(tab.blocks.all) > 0 || tab.Bytes() > 40*tab.Len() {
+		t.Errorf("%d of %d blocks are left, and %d lots take %d bytes", len(tab.blocks.all), before, tab.Len(), tab.Bytes())
+	}
+}
+
+func TestWhereIsJustBeforeALot(t *testing.T) {
+	rng, tab := rand.New(rand.NewPCG(1, 1)), New(1<<30, true)
+	for range 1000 {
+		id := rng.Uint64()/Slots | 1
+		lot := &tab.Insert(1, id, 2)[0]
+		lot.SetEnd(1e9)
+		base, offset := tab.Where(id)
+		if behind := uintptr(unsafe.Pointer(lot)) - uintptr(base) - uintptr(offset); behind > uintptr(100*lotBytes) {
+			t.Fatalf("a lot is %d bytes behind its place", int(behind))
+		}
+	}
+}

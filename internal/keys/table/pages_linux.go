@@ -1,0 +1,17 @@
+package table
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+const hugePage = 2 << 20
+
+// preferHugePages asks for huge pages under lots, and up to the next borders of such pages, where
+// other blocks usually lie. It is only a hint.
+func preferHugePages(lots []Lot) {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(lots)))
+	from, to := at&^(hugePage-1), (at+uintptr(len(lots)*lotBytes)+hugePage-1)&^(hugePage-1)
+	_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE)
+}
