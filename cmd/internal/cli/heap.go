@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime/debug"
 	"runtime/metrics"
+	"slices"
 	"time"
 )
 
@@ -11,10 +12,11 @@ import (
 // garbage per request, mostly in net/http. By default Go would collect at 4 MB, fifty
 // times a second under load, using a twelfth of the CPU time; with roomBytes for
 // garbage it uses about a hundredth. An idle node collects only every few seconds, so
-// it gets less room than the default. A large live heap (many tenants) gets the
-// default.
+// it gets less room than the default; still less would cost more CPU time than it
+// is worth. A large live heap (many tenants) gets the default.
 const (
-	calmPercent = 75
+	calmPercent = 60
+	peakPercent = 15  // the minimum while calm
 	fullPercent = 100 // under load, with a large live heap
 	busyPercent = 800 // the maximum
 	roomBytes   = 32 << 20
@@ -22,12 +24,15 @@ const (
 	busyCycles  = 3    // a node is busy from this many collections per second
 	busyAsked   = 1000 // and this many requests, which rules out start-up
 	calmSeconds = 10   // seconds without a collection until it is calm again
+	peakSeconds = 5    // live bytes count as a peak until they have lasted so long
 )
 
 // heap chooses GOGC once a second.
 type heap struct {
 	percent int // by the load
 	quiet   int // seconds in a row without a collection
+
+	lately []uint64 // the live bytes in the last peakSeconds
 }
 
 // next returns GOGC for the next second, given the units requested and the collections
@@ -40,8 +45,9 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 	if h.quiet >= calmSeconds {
 		h.percent = calmPercent
 	}
+	h.lately = append(h.lately[max(len(h.lately)-peakSeconds+1, 0):], alive)
 	if (cycles < busyCycles || asked < busyAsked) && h.percent == calmPercent {
-		return h.percent
+		return belowPeak(alive, slices.Min(h.lately))
 	}
 	h.percent = fullPercent
 	for h.percent < busyPercent && alive*uint64(2*h.percent)/100 <= roomBytes {
@@ -54,10 +60,19 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 // wait for the home of their key, so its collections hold up the whole cluster.
 func asHome(percent int, alive uint64) int {
 	const step = 50
-	if percent == calmPercent {
+	if percent <= calmPercent {
 		return percent
 	}
 	return max(percent, int(min(busyPercent, roomBytes*100/max(alive, 1)/step*step)))
+}
+
+// belowPeak returns the percentage at which the heap grows only as far as its usual live bytes
+// would let it. A collection during a scrape finds the whole scrape alive, and would add room for it.
+func belowPeak(alive, usual uint64) int {
+	if usual == 0 { // before the first collection
+		return calmPercent
+	}
+	return max(int(usual*(100+calmPercent)/alive)-100, peakPercent)
 }
 
 // besideTables lowers a percentage until live bytes without pointers, such as the counts of

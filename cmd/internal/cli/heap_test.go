@@ -43,6 +43,18 @@ func TestABusyHomeOfKeysUsesAllItsRoomAndNoMore(t *testing.T) {
 	}
 }
 
+func TestACalmHeapGetsNoRoomForAPeakUntilItLasts(t *testing.T) {
+	h := heap{percent: calmPercent}
+	for i, second := range []struct {
+		alive uint64
+		want  int
+	}{{400, calmPercent}, {500, 28}, {400, calmPercent}, {800, peakPercent}, {800, peakPercent}, {800, peakPercent}, {800, peakPercent}, {800, calmPercent}} {
+		if got := h.next(0, 1, second.alive); got != second.want {
+			t.Errorf("second %d with %d alive: %d percent, want %d", i, second.alive, got, second.want)
+		}
+	}
+}
+
 func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
 	const mb = 1 << 20
 	for _, tc := range []struct {
