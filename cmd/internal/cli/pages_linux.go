@@ -6,22 +6,24 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// dropStartupPages releases the pages of the executable that start-up touched
-// (commands, protocol descriptors, library tables): once when the listeners are open,
-// and again when the node has met its peers. Pages still in use return from the page
+// dropStartupPages returns the garbage of start-up to the system, and releases the pages of the
+// executable that it touched (commands, protocol descriptors, library tables). It does so at once,
+// and at growing intervals while the node meets its peers. Pages still in use return from the page
 // cache, at the cost of a few hundred page faults.
 func dropStartupPages(ctx context.Context) {
-	for _, wait := range []time.Duration{time.Second, 5 * time.Second} {
+	for _, wait := range []time.Duration{0, time.Second, 2 * time.Second, 4 * time.Second} {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
+			debug.FreeOSMemory()
 			dropPages()
 		}
 	}
