@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/subak-io/subak/enforce/gate"
@@ -128,14 +129,11 @@ func (s *Service) writeTree(c *call) error {
 		o.treeLimit(st)
 		o.end(at)
 	}
-	if names := t.Settings.Headers; names != (ratelimit.Headers{}) {
-		if st := t.Closest(); st != nil {
-			var b [20]byte
-			o.header(names.Limit, strconv.AppendUint(b[:0], uint64(st.Limit.Requests), 10))
-			o.header(names.Remaining, strconv.AppendUint(b[:0], uint64(st.Remaining), 10))
-			o.header(names.Reset, strconv.AppendInt(b[:0], st.Reset, 10))
-		}
+	if t.Settings.UnitHeaders {
+		o.unitHeaders(&t.Call)
 	}
+	o.closestHeaders(responseHeaders, t.Settings.Headers, &t.Call)
+	o.closestHeaders(responseRequestHeaders, t.Settings.RequestHeaders, &t.Call)
 	if !t.Settings.Metadata {
 		return nil
 	}
@@ -147,6 +145,38 @@ func (s *Service) writeTree(c *call) error {
 	*o, err = proto.MarshalOptions{}.MarshalAppend(*o, metadata)
 	o.end(at)
 	return err
+}
+
+func (o *out) closestHeaders(field protowire.Number, names ratelimit.Headers, t *ratelimit.Call) {
+	if names == (ratelimit.Headers{}) {
+		return
+	}
+	if st := t.Closest(); st != nil {
+		o.numberHeader(field, names.Limit, int64(st.Limit.Requests))
+		o.numberHeader(field, names.Remaining, int64(st.Remaining))
+		o.numberHeader(field, names.Reset, st.Reset)
+	}
+}
+
+// unitHeaders writes pairs such as RateLimit-Limit-Hours and RateLimit-Remaining-Hours.
+func (o *out) unitHeaders(t *ratelimit.Call) {
+	for _, st := range t.ClosestByUnit() {
+		if st == nil {
+			continue
+		}
+		unit := st.Limit.Unit.String()
+		unit = unit[:1] + strings.ToLower(unit[1:]) + "s"
+		o.numberHeader(responseHeaders, "RateLimit-Limit-"+unit, int64(st.Limit.Requests))
+		o.numberHeader(responseHeaders, "RateLimit-Remaining-"+unit, int64(st.Remaining))
+	}
+}
+
+func (o *out) numberHeader(field protowire.Number, name string, n int64) {
+	var b [20]byte
+	at := o.begin(field)
+	o.string(headerKey, name)
+	o.bytes(headerValue, strconv.AppendInt(b[:0], n, 10))
+	o.end(at)
 }
 
 func (o *out) treeLimit(st *ratelimit.Status) {

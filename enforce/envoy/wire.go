@@ -23,7 +23,7 @@ const (
 
 	wrapperValue = 1
 
-	responseCode, responseStatuses, responseHeaders, responseBody, responseMetadata = 1, 2, 3, 5, 6
+	responseCode, responseStatuses, responseHeaders, responseRequestHeaders, responseBody, responseMetadata = 1, 2, 3, 4, 5, 6
 
 	statusCode, statusLimit, statusRemaining, statusReset = 1, 2, 3, 4
 

@@ -23,6 +23,7 @@ type Call struct {
 	Settings       *Settings // by which it was judged
 
 	replaced map[string]bool
+	models   map[model]bool // empty between calls, since its strings are the request's
 	claims   []keys.Claim
 	claimOf  map[uint64]int // by ID
 	name     []byte
@@ -54,6 +55,8 @@ type Status struct {
 	claim  int
 	ahead  int64 // what the call's earlier descriptors add to the same count
 	refund bool
+	quota  bool
+	spent  bool // it is a quota, and it or another of its model is over
 }
 
 // The errors of calls that cannot be judged now. All others are the caller's.
@@ -137,28 +140,18 @@ func (c *Call) apply(i int, m tree.Match) {
 	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keys.AddMost)), d.Refund
 }
 
-// conclude finds the overall code: one ordinary descriptor is over, or all that are in quota mode.
+// conclude finds the overall code: one ordinary descriptor is over, or all quotas are spent.
 func (c *Call) conclude() {
 	c.Over, c.Shadowed = false, false
-	quotas, spent := 0, 0
+	c.judgeQuotas()
+	var spent, left bool
 	for i := range c.Statuses {
 		st := &c.Statuses[i]
 		c.Shadowed = c.Shadowed || st.Exceeded && !st.Over
-		switch {
-		case st.Unlimited:
-		case !c.isQuota(st):
-			c.Over = c.Over || st.Over
-		case st.Over:
-			quotas, spent = quotas+1, spent+1
-		default:
-			quotas++
-		}
+		c.Over = c.Over || st.Over && !st.quota
+		spent, left = spent || st.spent, left || st.quota && !st.spent
 	}
-	c.Over = c.Over || quotas > 0 && spent == quotas
-}
-
-func (c *Call) isQuota(st *Status) bool {
-	return c.Settings.Quota || st.Limit != nil && st.Limit.Quota
+	c.Over = c.Over || spent && !left
 }
 
 // Closest returns the status that the response headers tell of, or nil. That is the last ordinary
@@ -166,8 +159,22 @@ func (c *Call) isQuota(st *Status) bool {
 func (c *Call) Closest() (closest *Status) {
 	least := uint32(math.MaxUint32)
 	for i := range c.Statuses {
-		if st := &c.Statuses[i]; st.Limit != nil && (st.Remaining < least || st.Over && !c.isQuota(st)) {
+		if st := &c.Statuses[i]; st.Limit != nil && (st.Remaining < least || st.Over && !st.quota) {
 			closest, least = st, st.Remaining
+		}
+	}
+	return closest
+}
+
+// ClosestByUnit returns the first status with the least remaining for each unit, or nil.
+func (c *Call) ClosestByUnit() (closest [tree.Week + 1]*Status) {
+	for i := range c.Statuses {
+		st := &c.Statuses[i]
+		if st.Limit == nil {
+			continue
+		}
+		if least := &closest[st.Limit.Unit]; *least == nil || st.Remaining < (*least).Remaining {
+			*least = st
 		}
 	}
 	return closest

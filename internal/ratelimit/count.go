@@ -6,8 +6,10 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/ratelimit/stats"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
 // linger is how long a count outlasts its window, for the nodes whose clocks are behind.
@@ -63,10 +65,10 @@ func (c *Call) claim(sums *keys.Sums, now time.Time) {
 		if !st.refund {
 			st.adds = st.hits
 		}
-		length := st.Limit.Unit.Seconds()
-		st.Reset = length - now.Unix()%length
-		// The window's number is in the name, so nodes need not agree on when a window ends.
-		c.name = binary.AppendVarint(append(c.name[:0], byte(st.Limit.Unit)), now.Unix()/length)
+		start, length := c.window(st.Limit.Unit, now)
+		st.Reset = start + length - now.Unix()
+		// The window's start is in the name, so nodes need not agree on when a window ends.
+		c.name = binary.AppendVarint(binary.AppendVarint(c.name[:0], start), length)
 		c.name = append(binary.AppendUvarint(c.name, uint64(len(c.Settings.Prefix))), c.Settings.Prefix...)
 		c.name = st.match.AppendCounter(c.name)
 		left := time.Duration(st.Reset)*time.Second - time.Duration(now.Nanosecond())
@@ -77,6 +79,15 @@ func (c *Call) claim(sums *keys.Sums, now time.Time) {
 			c.claims = append(c.claims, cl)
 		}
 	}
+}
+
+// window returns the present window of a unit, in seconds.
+func (c *Call) window(u tree.Unit, now time.Time) (start, length int64) {
+	if u == tree.Month && c.Settings.CalendarMonth {
+		from, to := calendar.Calendar{}.Window(calendar.Month, now)
+		return from.Unix(), to.Unix() - from.Unix()
+	}
+	return now.Unix() - now.Unix()%u.Seconds(), u.Seconds()
 }
 
 // spare takes the hits off the descriptors that fit, if any other does not.
@@ -99,6 +110,7 @@ func (c *Call) spare() {
 func (s *Service) settle(c *Call, st *Status, count int64) {
 	limit := int64(st.Limit.Requests)
 	if st.Remaining = uint32(max(0, limit-count)); st.refund {
+		s.ruleOf(c, st).NegativeHits.Add(uint64(st.hits))
 		return
 	}
 	st.Exceeded = count > limit

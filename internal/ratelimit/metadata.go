@@ -8,14 +8,14 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 )
 
-// Metadata returns the dynamic metadata of a judged call: the request, and under "metadata" what
-// the limits that it has passed carry.
+// Metadata returns the dynamic metadata of a judged call: the request, what the limits that it has
+// passed carry, and the models that have quota left.
 func (c *Call) Metadata() (*structpb.Struct, error) {
 	descriptors := make([]any, len(c.Descriptors))
 	var passed map[string]any
 	for i := range c.Descriptors {
 		descriptors[i] = c.Descriptors[i].describe()
-		if st := &c.Statuses[i]; st.Limit != nil && !st.Over {
+		if st := &c.Statuses[i]; st.Limit != nil && st.passed() {
 			passed = merged(passed, st.Limit.Metadata)
 		}
 	}
@@ -25,6 +25,9 @@ func (c *Call) Metadata() (*structpb.Struct, error) {
 	}
 	if len(passed) > 0 {
 		all["metadata"] = passed
+	}
+	if open := c.openModels(); len(open) > 0 {
+		all["passedBackends"] = open
 	}
 	return structpb.NewStruct(all)
 }

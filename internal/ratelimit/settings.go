@@ -21,7 +21,13 @@ type Settings struct {
 	NeedsDomain bool
 	// StartsBare lets the node be ready before it has a configuration. Calls fail until then.
 	StartsBare bool
+	// CalendarMonth makes the unit month that of the calendar in UTC, instead of 30 days.
+	CalendarMonth bool
+	// RequestHeaders are like Headers, for the request that Envoy passes on.
+	RequestHeaders Headers
+	// UnitHeaders adds the limit and the remainder of each unit to responses.
+	UnitHeaders bool
 }
 
-// Headers name the response headers for the limit that is closest to being exceeded.
+// Headers name the headers for the limit that is closest to being exceeded.
 type Headers struct{ Limit, Remaining, Reset string }

@@ -114,14 +114,22 @@ func (v *variables) answers() ratelimit.Settings {
 			return max(float32(f), math.SmallestNonzeroFloat32), err == nil && f >= 0 && f <= 1 // 0 would mean the default
 		}),
 	}
-	if v.flag("LIMIT_RESPONSE_HEADERS_ENABLED", false) {
-		s.Headers = ratelimit.Headers{
-			Limit:     cmp.Or(v.values["LIMIT_LIMIT_HEADER"], "RateLimit-Limit"),
-			Remaining: cmp.Or(v.values["LIMIT_REMAINING_HEADER"], "RateLimit-Remaining"),
-			Reset:     cmp.Or(v.values["LIMIT_RESET_HEADER"], "RateLimit-Reset"),
-		}
-	}
+	s.CalendarMonth, s.UnitHeaders = v.flag("USE_CALENDAR_MONTH_RATE_LIMIT", false), v.flag("LIMIT_PER_UNIT_HEADERS_ENABLED", false)
+	s.Headers = v.headers("LIMIT_RESPONSE_HEADERS_ENABLED", "LIMIT_")
+	s.RequestHeaders = v.headers("LIMIT_REQUEST_HEADERS_ENABLED", "LIMIT_REQUEST_")
 	return s
+}
+
+// headers reads the names from the variables that begin with prefix.
+func (v *variables) headers(enabled, prefix string) ratelimit.Headers {
+	if !v.flag(enabled, false) {
+		return ratelimit.Headers{}
+	}
+	return ratelimit.Headers{
+		Limit:     cmp.Or(v.values[prefix+"LIMIT_HEADER"], "RateLimit-Limit"),
+		Remaining: cmp.Or(v.values[prefix+"REMAINING_HEADER"], "RateLimit-Remaining"),
+		Reset:     cmp.Or(v.values[prefix+"RESET_HEADER"], "RateLimit-Reset"),
+	}
 }
 
 func (v *variables) xds() *config.RateLimitXDS {

@@ -38,6 +38,8 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{"SHADOW_MODE=1 LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", answers, "Shadow:true Quota:false"},
 		{"LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", answers, "{Limit:RateLimit-Limit Remaining:RateLimit-Remaining Reset:R}"},
 		{"LIMIT_RESET_HEADER=R NEAR_LIMIT_RATIO=0.5", answers, "Reset:} Metadata:false NearLimit:0.5"},
+		{"USE_CALENDAR_MONTH_RATE_LIMIT=true LIMIT_PER_UNIT_HEADERS_ENABLED=true LIMIT_REQUEST_HEADERS_ENABLED=true LIMIT_REQUEST_LIMIT_HEADER=L", answers,
+			"CalendarMonth:true RequestHeaders:{Limit:L Remaining:RateLimit-Remaining Reset:RateLimit-Reset} UnitHeaders:true"},
 		{withXDS, xds, "{Address:localhost:18000 Node:default TLS:false"},
 		{withXDS + "CONFIG_GRPC_XDS_SERVER_TLS_CACERT=/ca", xds, "TLS:false CAFile: "},
 		{withXDS + "CONFIG_GRPC_XDS_SERVER_USE_TLS=true CONFIG_GRPC_XDS_SERVER_TLS_CACERT=/ca", xds, "TLS:true CAFile:/ca "},

@@ -83,7 +83,7 @@ func defaultMapper(millis bool) *Mapper {
 	timer := rule(`ratelimit_server\.`+part+`\.response_time`, "response_time_seconds", method)
 	timer.Scale = &scale
 	return &Mapper{[]mapping{
-		rule(regexp.QuoteMeta(rulePrefix)+part+`\.`+part+`(?:\.`+part+`(?:\..*)?)?\.(total_hits|(?:over|near|within)_limit|shadow_mode)`,
+		rule(regexp.QuoteMeta(rulePrefix)+part+`\.`+part+`(?:\.`+part+`(?:\..*)?)?\.(total_(?:negative_)?hits|(?:over|near|within)_limit|shadow_mode)`,
 			"rate_limit_${4}", map[string]string{"domain": "${1}", "key1": "${2}", "key2": "${3}"}),
 		rule(regexp.QuoteMeta(service+"call.should_rate_limit.")+part, "should_rate_limit_error", map[string]string{"err_type": "${1}"}),
 		rule(`ratelimit_server\.`+part+`\.total_requests`, "total_requests", method),

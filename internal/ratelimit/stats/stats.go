@@ -43,7 +43,7 @@ const (
 
 // Rule counts the hits of one limit.
 type Rule struct {
-	TotalHits, OverLimit, NearLimit, WithinLimit, ShadowMode atomic.Uint64
+	TotalHits, OverLimit, NearLimit, WithinLimit, ShadowMode, NegativeHits atomic.Uint64
 }
 
 // Stats holds all counters. It outlives configurations.
@@ -104,6 +104,9 @@ func (s *Stats) Called(took time.Duration) {
 	s.took[min(max(took.Milliseconds(), 0), int64(len(s.took)-1))].Add(1)
 }
 
+// Calls returns the number of gRPC calls.
+func (s *Stats) Calls() uint64 { return s.calls.Load() }
+
 // ServeHTTP lists the counters that are not zero, by name.
 func (s *Stats) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	sums := map[string]uint64{}
@@ -133,6 +136,7 @@ func (s *Stats) each(visit func(counter)) {
 		one(rulePrefix, key, ".near_limit", &r.NearLimit)
 		one(rulePrefix, key, ".within_limit", &r.WithinLimit)
 		one(rulePrefix, key, ".shadow_mode", &r.ShadowMode)
+		one(rulePrefix, key, ".total_negative_hits", &r.NegativeHits)
 	}
 	domain := func(key string, n *atomic.Uint64) { one(rulePrefix, key, ".domain_not_found", n) }
 
