@@ -64,6 +64,10 @@ func (x *examination) checkTraffic(s *api.Status) {
 		x.ok("traffic", "requests arrive: key limits made %d decisions in %v", n, up)
 		return
 	}
+	if s.RateLimitCalls > 0 {
+		x.ok("traffic", "requests arrive: doors with ratelimit got %d calls in %v", s.RateLimitCalls, up)
+		return
+	}
 	advice := "send a request the way clients do and run this again; if nothing changes, it bypasses this node or matches no rule"
 	if slices.ContainsFunc(x.cfg.Listeners, func(l config.Listener) bool { return l.Check.Enabled }) {
 		advice += ". With nginx on Debian or Ubuntu, remove /etc/nginx/sites-enabled/default: that site answers instead of yours"

@@ -116,7 +116,7 @@ func (ds *Doors) apply(cfg *config.Config) error {
 		func(l *config.Listener) (string, string) { return l.Name, l.Listen.String() })
 	var envoys []*door[*envoyDoor]
 	if err == nil {
-		envoys, err = plan(e, ds.envoys, cfg.Envoy, func() *envoyDoor { return &envoyDoor{deps: ds.deps, planners: ds.planners} },
+		envoys, err = plan(e, ds.envoys, cfg.Envoy, ds.newEnvoyDoor,
 			func(c *config.Envoy) (string, string) { return c.Name, c.Listen.String() })
 	}
 	var jsons []*door[*jsonDoor]

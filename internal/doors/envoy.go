@@ -26,6 +26,12 @@ type envoyDoor struct {
 	rates    *envoy.Door // nil without the rate limit service
 	quota    *planner    // nil without the quota service
 	limits   *rateLimit  // nil without ratelimit
+
+	nodeServes func() bool
+}
+
+func (ds *Doors) newEnvoyDoor() *envoyDoor {
+	return &envoyDoor{deps: ds.deps, planners: ds.planners, nodeServes: func() bool { return ds.start != nil }}
 }
 
 func (*envoyDoor) listen(address string, at int, name string) (net.Listener, error) {

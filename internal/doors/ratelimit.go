@@ -68,7 +68,16 @@ func (d *envoyDoor) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 	if d.limits != nil {
 		return d.limits, nil
 	}
-	return newRateLimit(c.Name, d.deps), nil
+	r := newRateLimit(c.Name, d.deps)
+	// A door without limits makes its node unready, and a reload may reach all nodes at once.
+	if from := sourceOf(c.RateLimit); from.xds == nil && d.nodeServes() {
+		t, err := dir.Load(from.dir)
+		if err != nil {
+			return nil, fmt.Errorf("ratelimit.dir: %w", err)
+		}
+		r.Load(t, nil)
+	}
+	return r, nil
 }
 
 // follow puts c in force. After a change of the source, the old tree stays until there is a new one.

@@ -60,6 +60,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	})
 	n.changes = changes.New(changes.Deps{
 		Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays, Peers: func() []gossip.Member { return n.gossip.Members() },
+		HasRateLimit: func() bool { return len(n.RateLimits()) > 0 },
 	})
 	n.file = reload.New(reload.Deps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,

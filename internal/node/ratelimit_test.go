@@ -16,6 +16,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/subak-io/subak/internal/api"
 )
 
 // mountConfigMap puts a file into dir as the kubelet does: by swapping the link ..data.
@@ -118,6 +120,7 @@ func TestADoorFollowsAConfigMapOfRateLimits(t *testing.T) {
 	if mustSpend(t, conn, "ann", 1, "OK 6/20"); !a.status().Ready {
 		t.Error("a bad file has made it unready")
 	}
+	eventually(t, "the status counts the calls", func() bool { return a.status().RateLimitCalls > 0 })
 	if hits, _ := metric(t, a, "ratelimit_service_rate_limit_total_hits", "door=e", "key1=user"); hits != 14 {
 		t.Errorf("%v hits in the metric, want 14", hits)
 	}
@@ -135,6 +138,11 @@ envoy: [{name: e, listen: "127.0.0.1:0", on_unknown: allow, domains: [{name: edg
 	}
 	a := beginText(t, setup{name: "a"}, text(""))
 	limits := fmt.Sprintf("ratelimit: {dir: %q}", dir)
+	eventually(t, "it is ready", func() bool { return a.status().Ready })
+	mustSay(t, a.reload(text(fmt.Sprintf("ratelimit: {dir: %q}", dir+"-typo"))), "listeners stay as they are")
+	if !a.status().Ready {
+		t.Error("a reload with a wrong directory has made it unready")
+	}
 	mustSay(t, a.reload(text(limits)), "listeners are as in the file")
 	conn := a.dialTree()
 	eventually(t, "the answer is the files'", func() bool { return spendAs(t, conn, "ann", 0) == "OK 1000000000/1000000000" })
@@ -153,4 +161,18 @@ envoy: [{name: e, listen: "127.0.0.1:0", on_unknown: allow, domains: [{name: edg
 		lines, _ := os.ReadFile(log)
 		return strings.Contains(string(lines), `"refused","cause":"ratelimit"`) && strings.Contains(string(lines), `"shadow","cause":"ratelimit"`)
 	})
+}
+
+func TestAChangeLeavesNoLimitOnlyWhileADoorBringsItsOwn(t *testing.T) {
+	t.Parallel()
+	text := func(more string) string {
+		return aloneLines + keyLimitFile("5/min") + `envoy: [{name: e, listen: "127.0.0.1:0", ` + more + `}]`
+	}
+	limits, none := fmt.Sprintf("ratelimit: {dir: %q}", t.TempDir()), api.ChangeRequest{File: "key_limits: []"}
+	a := beginText(t, setup{name: "a"}, text(limits))
+	awaitKeyLimit(t, "5/min", a)
+	mustSay(t, a.reload(text("")), "listeners are as in the file")
+	a.refused(t, none, http.StatusBadRequest, "leaves no limit at all")
+	mustSay(t, a.reload(text(limits)), "listeners are as in the file")
+	a.ends(a.change(none).Epoch, api.ChangeInForce)
 }

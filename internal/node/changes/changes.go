@@ -33,6 +33,8 @@ type Deps struct {
 	Calls  loop.Calls
 	// Strays warns of this node's rules that a document would leave without a target.
 	Strays func(*epoch.Document) []string
+	// HasRateLimit reports whether one of this node's doors now brings limits of its own.
+	HasRateLimit func() bool
 	// Peers is called on the loop, once the node runs.
 	Peers func() []gossip.Member
 }
@@ -115,7 +117,7 @@ func (d *Desk) change(r *api.ChangeRequest, ch core.Change, span time.Duration) 
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}
 		ch.Document, warnings = cfg.Over(present), cfg.Warnings()
-		if limitsNothing(ch.Document) && !limitsNothing(present) && !cfg.HasRateLimit() && !d.deps.Config.HasRateLimit() {
+		if limitsNothing(ch.Document) && !limitsNothing(present) && !cfg.HasRateLimit() && !d.deps.HasRateLimit() {
 			return api.Change{}, fmt.Errorf("%w: the change leaves no limit at all; fix: keep a budget or a key limit", web.ErrInvalid)
 		}
 	}
