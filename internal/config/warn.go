@@ -80,6 +80,9 @@ func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
 	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 && e.RateLimit == nil {
 		say("envoy door %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
+	if e.RateLimit != nil && e.Quota.Enabled {
+		say("envoy door %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; give those Envoy's rate limit filter as well", e.Name, e.OnUnknown)
+	}
 	if e.Shadow {
 		say("envoy door %s is in shadow mode: nothing is refused there", e.Name)
 	}

@@ -42,6 +42,12 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if e.RateLimit != nil {
+		if len(e.Domains) == 0 && w.Domain == "" {
+			return nil, fmt.Errorf("envoy door %s takes its domains from the rate limit configuration; fix: name one with --domain", e.Name)
+		}
+		w.warn("the snippet knows nothing of the door's ratelimit: a limit there applies only once the rate limit filter has actions that send its keys, in its order")
+	}
 	d := &config.Domain{Name: cmp.Or(w.Domain, e.Name)} // without domains, everything goes to the default
 	if len(e.Domains) > 0 {
 		if d, err = choose(e.Domains, "domain", "--domain", w.Domain, func(d *config.Domain) (string, string) { return d.Name, "" }); err != nil {

@@ -66,6 +66,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		plain = "listeners:\n- name: x\n  listen: 127.0.0.1:1\n  budget: b\n"
 		quota = plain + "  quota: {enabled: true}\n"
 		two   = quota + "- {name: y, listen: '[::1]:2', budget: b, quota: {enabled: true}}\n"
+		files = "envoy: [{name: e, listen: '127.0.0.1:1', ratelimit: {dir: d}}]\n"
 	)
 	open := strings.Replace(quota, "127.0.0.1", "0.0.0.0", 1)
 	for _, tc := range []struct {
@@ -75,6 +76,8 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 	}{
 		{"nginx", "", Options{}, "has no listener"},
 		{"envoy", plain, Options{}, "has no envoy door"},
+		{"envoy", files, Options{}, "name one with --domain"},
+		{"envoy", files, Options{Domain: "shop"}, "actions that send its keys"},
 		{"nginx", plain, Options{}, "listener x needs quota: {enabled: true}"},
 		{"caddy", plain, Options{}, "refusal_status: 429} and trusted_hops: 1"},
 		{"nginx", two, Options{}, "choose with --door x|y"},
