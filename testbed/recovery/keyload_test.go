@@ -28,10 +28,14 @@ const (
 	slackPart = 30
 )
 
-// keyLimits has a limit for each path. A minute could end while a slow machine runs a test, so only
-// the full size has windows of a minute.
+// keyLimits has a limit for each path. On a slow machine a minute could end during a test, and
+// loopback could seem far. So only the full size has windows of a minute, and the default key_wait.
 func keyLimits() string {
-	return fmt.Sprintf(`
+	period, node := "hour", "node: {key_wait: 1s}"
+	if *fullSize {
+		period, node = "min", ""
+	}
+	return node + fmt.Sprintf(`
 key_limits:
   - {name: api, match: {path: /api}, per: {header: X-Key}, limit: 100/%[1]s}
   - {name: login, match: {path: /login}, per: {header: X-Key}, limit: 5/%[1]s}
@@ -39,7 +43,7 @@ key_limits:
   - {name: hour, match: {path: /hour}, per: {header: X-Key}, limit: 20/hour}
   - {name: strict-hour, match: {path: /strict-hour}, per: {header: X-Key}, limit: 20/hour, strict: true}
   - {name: large, match: {path: /large}, per: {header: X-Key}, limit: 600/hour}
-`, map[bool]string{true: "min", false: "hour"}[*fullSize])
+`, period)
 }
 
 // keyShape is a kind of cluster.
