@@ -19,7 +19,11 @@ func (c *Counts) Quick(now int64, id uint64, r *Rule, n int64) *table.Lot {
 		return nil
 	}
 	l.SetUsed(used)
-	l.SetLevel(used * (table.MaxLevel + 1) / r.Limit)
+	var level int64
+	if parts := used * (table.MaxLevel + 1); parts >= r.Limit { // most keys are spared the division
+		level = parts / r.Limit
+	}
+	l.SetLevel(level)
 	c.touch(l)
 	return l
 }

@@ -55,7 +55,7 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 	switch {
 	case now < h.until && h.spend(r.Cost):
 		a.stats.FromTokens++
-		a.atHand.of(h.id).Store(h)
+		a.atHand.put(h)
 		return h.admit(now), true
 	case h.refuses(now, r.Cost):
 		if now-h.answeredAt > recheckAfter {
@@ -313,7 +313,7 @@ func (a *asker) tick(gap int64) {
 
 func (a *asker) forget(h *holder) {
 	delete(a.holders, h.id)
-	a.atHand.of(h.id).CompareAndSwap(h, nil)
+	a.atHand.remove(h)
 }
 
 // worthKeeping reports whether a holder without tokens still knows something. Without it, a node

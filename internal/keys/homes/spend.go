@@ -10,15 +10,38 @@ import (
 )
 
 // atHand finds the holders that spent tokens lately, faster than a map. Each ID has one place, and
-// the last holder to use a place has it.
+// may use the one beside it while that is free. Otherwise the last holder to use a place has it.
 type atHand []atomic.Pointer[holder] // atomic for Expect
 
 const placesOfSlot = 16
 
 func newAtHand(slots int) atHand { return make(atHand, slots*placesOfSlot) }
 
-func (t atHand) of(id uint64) *atomic.Pointer[holder] {
-	return &t[id/(1<<64/(table.Slots*placesOfSlot))]
+// idsOfPlace is how many IDs share a place.
+const idsOfPlace = 1 << 64 / (table.Slots * placesOfSlot)
+
+func (t atHand) of(id uint64) *atomic.Pointer[holder]     { return &t[id/idsOfPlace] }
+func (t atHand) beside(id uint64) *atomic.Pointer[holder] { return &t[id/idsOfPlace^1] }
+
+func (t atHand) find(id uint64) *holder {
+	if h := t.of(id).Load(); h != nil && h.id == id {
+		return h
+	}
+	if h := t.beside(id).Load(); h != nil && h.id == id {
+		return h
+	}
+	return nil
+}
+
+func (t atHand) put(h *holder) {
+	if t.find(h.id) != h && !t.of(h.id).CompareAndSwap(nil, h) && !t.beside(h.id).CompareAndSwap(nil, h) {
+		t.of(h.id).Store(h)
+	}
+}
+
+func (t atHand) remove(h *holder) {
+	t.of(h.id).CompareAndSwap(h, nil)
+	t.beside(h.id).CompareAndSwap(h, nil)
 }
 
 // Expect starts to fetch from memory what Spend will need. Unlike all other methods, it may be called
@@ -49,8 +72,8 @@ func (c *Core) Spend(now int64, r *Request, v *Verdict) bool {
 	if cl.owned(r.ID) != 0 {
 		return c.spendAtHome(now, r, v)
 	}
-	h := c.asker.atHand.of(r.ID).Load()
-	if h == nil || h.id != r.ID || now >= h.until || h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst || !h.spend(r.Cost) {
+	h := c.asker.atHand.find(r.ID)
+	if h == nil || now >= h.until || h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst || !h.spend(r.Cost) {
 		return false
 	}
 	h.note(now, r.Cost)
