@@ -43,8 +43,7 @@ func (s *scratch) selectLargest(rem []uint64, count uint64) (least uint64, cut i
 // are chosen, and whether those are all of them.
 func (s *scratch) wideDigit(rem []uint64, shift uint, count uint64) (digit, chosen uint64, all bool) {
 	s.passes++
-	hist := &s.wide
-	clear(hist[:])
+	var hist [1 << wideBits]uint32 // not in the scratch, of which every budget has one
 	for _, r := range rem {
 		hist[r>>(shift&63)&(1<<wideBits-1)]++
 	}

@@ -41,7 +41,6 @@ func LargestRemainder(total Rate, weights []int64) ([]Rate, error) {
 type scratch struct {
 	rem  []uint64 // remainders of the shares being rounded; longer, see selectFew
 	pick []uint64 // candidates for the next larger remainder
-	wide [1 << wideBits]uint32
 
 	vals []Rate // proportions built by the caller of addShare
 

@@ -218,3 +218,7 @@ func (l *Limiter) TenantCounts(class int) TenantCounts {
 // is Counts.Retries without the work that waited for its turn (Again), and may be
 // too low by such work that is being admitted right now.
 func (l *Limiter) Repeats(class int) (sum int64) { return l.way.Repeats(class) }
+
+// Awaited reports whether requests of a class are waiting at a reverse proxy for the node's first
+// share, or just were. Their clients send no more meanwhile, so the counts understate the demand.
+func (l *Limiter) Awaited(now int64, class int) bool { return l.way.Awaited(now, class) }

@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/warmup"
 )
 
 // Config describes one listener's gate. Name is required; a gate without backends serves
@@ -241,6 +242,8 @@ type Deps struct {
 	Access *accesslog.Log
 	// Keys has the key limits of a node, or is nil.
 	Keys *keys.Service
+	// Room is where proxied requests wait for the first share of a node, or is nil.
+	Room *warmup.Room
 }
 
 // Validate returns every error in the configuration that does not depend on

@@ -23,7 +23,8 @@
 // (internal/proxy/crowd.go), key limits between steps 3 and 5 (gate/keys.go, which leads to
 // internal/keydoor/tab.go), several tickets that pass all or none (internal/admit/all.go),
 // costs that show in the answer (internal/billing/measure.go), and pacing by egress
-// (internal/billing/egress.go).
+// (internal/billing/egress.go). In the first seconds of a node, a request may wait before step 5
+// (internal/billing/await.go).
 //
 // # Adding a header
 //

@@ -1,14 +1,13 @@
 package gate
 
 import (
-	"strings"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/billing"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/series"
 )
 
 // collector collects families of series from the present things of one kind. The first label
@@ -21,9 +20,8 @@ type collector[T any] struct {
 }
 
 type family[T any] struct {
-	desc *prometheus.Desc
-	kind prometheus.ValueType
-	read func(T, put)
+	about *series.Family
+	read  func(T, put)
 }
 
 // put takes one series, with the values of its other labels.
@@ -31,11 +29,7 @@ type put func(value int64, labels ...string)
 
 // add adds a family. It is a counter if its name ends in _total, and else a gauge.
 func (c *collector[T]) add(name, help string, read func(T, put), labels ...string) {
-	kind := prometheus.GaugeValue
-	if strings.HasSuffix(name, "_total") {
-		kind = prometheus.CounterValue
-	}
-	c.families = append(c.families, family[T]{prometheus.NewDesc("budget_"+name, help, append([]string{c.label}, labels...), nil), kind, read})
+	c.families = append(c.families, family[T]{series.NewFamily(name, help, append([]string{c.label}, labels...)...), read})
 }
 
 // one adds a family that has one series for each thing.
@@ -45,15 +39,16 @@ func (c *collector[T]) one(name, help string, read func(T) int64) {
 
 func (c *collector[T]) Describe(ch chan<- *prometheus.Desc) {
 	for _, f := range c.families {
-		ch <- f.desc
+		ch <- f.about.Desc
 	}
 }
 
 func (c *collector[T]) Collect(ch chan<- prometheus.Metric) {
+	scrape := series.To(ch)
 	for _, thing := range c.things() {
 		for _, f := range c.families {
 			f.read(thing, func(value int64, labels ...string) {
-				ch <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(value), append([]string{c.name(thing)}, labels...)...)
+				scrape.Add(f.about, float64(value), append([]string{c.name(thing)}, labels...)...)
 			})
 		}
 	}

@@ -145,7 +145,11 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		return status
 	}
 	var admitted bool
-	c.measurement, admitted = g.biller.Pay(&c.bill, proxied)
+	if proxied != nil && g.deps.Room.IsOpen() {
+		c.measurement, admitted = g.biller.AwaitAndPay(ctx, g.deps.Room, &c.bill, proxied)
+	} else {
+		c.measurement, admitted = g.biller.Pay(&c.bill, proxied)
+	}
 	if c.tab.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}

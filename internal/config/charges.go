@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -20,7 +22,16 @@ const (
 	minShedMemory = 64 << 20
 )
 
-var jsonPath = regexp.MustCompile(`^[\pL_@][\pL\d_@-]{0,63}(\.[\pL_@][\pL\d_@-]{0,63}){0,15}$`)
+// jsonKey is one key of a path. A pattern for the whole path would compile to a megabyte.
+var jsonKey = regexp.MustCompile(`^[\pL_@][\pL\d_@-]*$`)
+
+func isJSONPath(path string) bool {
+	const keysMost, lettersMost = 16, 64
+	keys := strings.SplitN(path, ".", keysMost+1)
+	return len(keys) <= keysMost && !slices.ContainsFunc(keys, func(key string) bool {
+		return utf8.RuneCountInString(key) > lettersMost || !jsonKey.MatchString(key)
+	})
+}
 
 // Rule returns how the charge is estimated and measured.
 func (c *Charge) Rule() cost.Rule {
@@ -129,7 +140,7 @@ func (k doorChecker) chargeMeasure(path string, c *Charge) {
 		switch at := fmt.Sprintf("%s.fields[%d]", path, i); {
 		case r.Measure == cost.Header && !httpguts.ValidHeaderFieldName(field):
 			k.Fault(at, fmt.Sprintf("%q is not a header name", field), "write a name such as X-Cost")
-		case r.Measure == cost.JSON && !jsonPath.MatchString(field):
+		case r.Measure == cost.JSON && !isJSONPath(field):
 			k.Fault(at, fmt.Sprintf("%q is not a path of keys", field), "join the keys with dots, without $ or indexes: usage.total_tokens")
 		}
 	}

@@ -32,6 +32,7 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/warmup"
 )
 
 // Deps is what the doors need of their node. The functions are called from any goroutine.
@@ -55,7 +56,9 @@ type Deps struct {
 	// DrainMax, unless it is 0, takes the place of node.drain.
 	DrainMax time.Duration
 
-	access *accesslog.Log // set by New
+	// Set by New.
+	access *accesslog.Log
+	room   *warmup.Room
 }
 
 // Doors are all listeners of a node.
@@ -81,7 +84,7 @@ type starter = func(func(context.Context) error)
 // New returns a node's doors with none open. cfg is the file at the start, whose data
 // directory and gossip.term hold until the node ends.
 func New(cfg *config.Config, deps Deps) *Doors {
-	deps.access = newAccessLog(cfg, deps.Log)
+	deps.access, deps.room = newAccessLog(cfg, deps.Log), new(warmup.Room)
 	return &Doors{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steered{next: make(chan []worker, 1)}}
 }
 
@@ -145,9 +148,13 @@ func (ds *Doors) Serve(start func(func(context.Context) error)) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	ds.start = start
+	if !ds.isWarm() {
+		ds.deps.room.Open()
+		start(ds.warmUp)
+	}
 	for _, d := range ds.listeners {
 		if run := d.socket.tenure.run; len(d.kind.cfg.Backends) > 0 {
-			start(ds.warmed(run))
+			start(ds.onceKeysCount(run))
 		} else {
 			start(run)
 		}

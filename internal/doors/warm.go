@@ -5,46 +5,60 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/gate"
 )
 
 // A restarted node has no share until its peers have heard of it. A balancer without health
 // checks sends it requests as soon as the port is open, and their clients would get 429 far below
-// the limit. So a reverse proxy leaves its first connections in the kernel's queue for a moment.
+// the limit. So for a moment a reverse proxy lets such requests wait for their tokens. It must
+// accept them first: a node borrows only for demand that it has seen.
 // Other doors answer at once: their callers have short timeouts, and a fallback.
 const (
 	warmMax  = 1500 * time.Millisecond
 	warmPoll = 10 * time.Millisecond
 )
 
-// warmed returns run, delayed until the node has a share and counts its keys, or warmMax is over.
-func (ds *Doors) warmed(run func(context.Context) error) func(context.Context) error {
+// warmUp closes the waiting room if no share has come within warmMax, and otherwise when the
+// share is as old as the wait for it was long.
+func (ds *Doors) warmUp(ctx context.Context) error {
+	defer ds.deps.room.Close()
+	if waited, ok := await(ctx, ds.isWarm); ok {
+		pause(ctx, waited) // buckets begin empty, and must pay for all that has queued up
+	}
+	return nil
+}
+
+// onceKeysCount returns run, delayed until the node knows its rules and counts its keys, or warmMax
+// is over. Until then a request cannot even be charged, so it stays in the kernel's queue.
+func (ds *Doors) onceKeysCount(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		var waited time.Duration
-		for ; !ds.isWarm(); waited += warmPoll {
-			if waited >= warmMax || !pause(ctx, warmPoll) {
-				return run(ctx)
-			}
-		}
-		if len(ds.deps.Budgets()) > 0 {
-			pause(ctx, waited) // buckets begin empty, and must pay for all that has queued up
-		}
+		await(ctx, ds.countsKeys)
 		return run(ctx)
 	}
 }
 
-func (ds *Doors) isWarm() bool {
-	budgets := ds.deps.Budgets()
-	return (len(budgets) == 0 || hasShare(ds.deps.Now(), budgets)) && (ds.deps.CountsKeys == nil || ds.deps.CountsKeys())
-}
+func (ds *Doors) countsKeys() bool { return ds.deps.CountsKeys == nil || ds.deps.CountsKeys() }
 
-func hasShare(now int64, budgets gate.Budgets) bool {
+func (ds *Doors) isWarm() bool {
+	if !ds.countsKeys() {
+		return false
+	}
+	now, budgets := ds.deps.Now(), ds.deps.Budgets()
 	for _, b := range budgets {
 		if b.Limiter.Share(now, make([]allocator.Rate, len(b.Classes))) > 0 {
 			return true
 		}
 	}
-	return false
+	return len(budgets) == 0
+}
+
+// await reports whether something came true within warmMax, and after how long.
+func await(ctx context.Context, isTrue func() bool) (waited time.Duration, ok bool) {
+	for ; !isTrue(); waited += warmPoll {
+		if waited >= warmMax || !pause(ctx, warmPoll) {
+			return waited, false
+		}
+	}
+	return waited, true
 }
 
 // pause reports whether ctx has outlasted d.

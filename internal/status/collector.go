@@ -2,17 +2,17 @@ package status
 
 import (
 	"math"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/series"
 )
 
 // A Family is one metric: its description, and how to read its series from a T. A name that
 // ends in _total is a counter, and any other a gauge.
 type Family[T any] struct {
-	desc *prometheus.Desc
-	kind prometheus.ValueType
-	read func(*T, Add)
+	about *series.Family
+	read  func(*T, Add)
 }
 
 // Add adds one series to a scrape.
@@ -20,11 +20,7 @@ type Add func(value float64, labels ...string)
 
 // NewFamily describes the metric budget_NAME.
 func NewFamily[T any](name, help string, read func(*T, Add), labels ...string) Family[T] {
-	f := Family[T]{prometheus.NewDesc("budget_"+name, help, labels, nil), prometheus.GaugeValue, read}
-	if strings.HasSuffix(name, "_total") {
-		f.kind = prometheus.CounterValue
-	}
-	return f
+	return Family[T]{series.NewFamily(name, help, labels...), read}
 }
 
 // Each returns a maker of families with one series for each X that all finds in a T. A value
@@ -50,7 +46,7 @@ type Collector[T any] struct {
 // Describe implements prometheus.Collector.
 func (c *Collector[T]) Describe(ch chan<- *prometheus.Desc) {
 	for _, f := range c.Families {
-		ch <- f.desc
+		ch <- f.about.Desc
 	}
 }
 
@@ -60,10 +56,9 @@ func (c *Collector[T]) Collect(ch chan<- prometheus.Metric) {
 	if t == nil {
 		return
 	}
+	scrape := series.To(ch)
 	for _, f := range c.Families {
-		f.read(t, func(value float64, labels ...string) {
-			ch <- prometheus.MustNewConstMetric(f.desc, f.kind, value, labels...)
-		})
+		f.read(t, func(value float64, labels ...string) { scrape.Add(f.about, value, labels...) })
 	}
 }
 

@@ -19,10 +19,16 @@ type Limiter struct {
 
 	rests     []rest         // by class
 	lately    []lately       // by class
-	waited    []atomic.Int64 // by class: units admitted by Again
+	waited    []waited       // by class
 	booked    []atomic.Int64 // by class: the usual cost that BookAll gets, or 0
 	books     atomic.Bool    // some class has one
 	successor atomic.Pointer[Limiter]
+}
+
+// waited is what is known of the work of one class that waits.
+type waited struct {
+	units atomic.Int64 // admitted after a wait
+	until atomic.Int64 // see Awaited
 }
 
 // New returns the limiter of some buckets. tenants has an entry for each class, which may be
@@ -30,7 +36,7 @@ type Limiter struct {
 func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
-		rests: make([]rest, len(tenants)), lately: make([]lately, len(tenants)), waited: make([]atomic.Int64, len(tenants)),
+		rests: make([]rest, len(tenants)), lately: make([]lately, len(tenants)), waited: make([]waited, len(tenants)),
 		booked: make([]atomic.Int64, len(tenants)),
 	}
 	for k, table := range tenants {
@@ -47,7 +53,7 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 	same := len(from) == len(before.tenants)
 	for k, old := range from {
 		if same = same && k == old; old >= 0 {
-			l.waited[k].Store(before.waited[old].Load())
+			l.waited[k].units.Store(before.waited[old].units.Load())
 			l.booked[k].Store(before.booked[old].Load())
 			l.tenants[k].Inherit(before.tenants[old])
 		}
@@ -101,7 +107,7 @@ func (l *Limiter) Repeats(class int) int64 {
 	if !l.Has(class) {
 		return 0
 	}
-	return l.buckets.Exact(class).Retries - l.waited[class].Load()
+	return l.buckets.Exact(class).Retries - l.waited[class].units.Load()
 }
 
 func (l *Limiter) markOf(now int64, r *Request) repeat.Mark {

@@ -23,8 +23,9 @@ type Ticket struct {
 	// fails the call.
 	Peek bool
 
-	why  cause.Cause
-	from int8 // the class that paid, or -1
+	why     cause.Cause
+	from    int8 // the class that paid, or -1
+	offered bool // AwaitAll has counted it as demand
 
 	// What resolve has found.
 	core   int32
@@ -174,6 +175,9 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 		l.noteRefusal(now, r.Class, t.why)
 	}
 	switch {
+	case t.offered:
+		t.offered = false
+		t.countAgain(now)
 	case t.why == cause.None:
 		t.tenant.CountAdmitted(int(t.core), dominant, t.mark)
 		t.stripe.CountAdmitted(r.Cost, again, int(t.from) != r.Class)

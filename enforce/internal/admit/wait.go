@@ -1,6 +1,10 @@
 package admit
 
-import "github.com/subak-io/subak/enforce/internal/cause"
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
 
 // Work that waits for tokens counts as demand once, when it arrives. Again charges it later.
 // So peers learn of the demand early, and nothing is counted twice.
@@ -18,15 +22,50 @@ func (t *Ticket) Offer(now int64) (counted bool) {
 // Again decides on a request that was offered or refused before. It counts only an admission,
 // so it can be polled.
 func (t *Ticket) Again(now int64) bool {
-	r := &t.Request
-	r.Client = 0 // work that waits is no repeat
+	t.Request.Client = 0 // work that waits is no repeat
 	if t.resolve(now) {
 		t.take(now)
-		t.tenant.CountAgain(now, int(t.core), t.why)
-	}
-	if t.why == cause.None {
-		t.Limiter.waited[r.Class].Add(r.Cost) // first, so that Repeats never takes it for one
-		t.stripe.CountAdmitted(r.Cost, true, int(t.from) != r.Class)
+		t.countAgain(now)
 	}
 	return t.OK()
+}
+
+func (t *Ticket) countAgain(now int64) {
+	r := &t.Request
+	t.tenant.CountAgain(now, int(t.core), t.why)
+	if t.why == cause.None {
+		t.Limiter.waited[r.Class].units.Add(r.Cost) // first, so that Repeats never takes it for one
+		t.stripe.CountAdmitted(r.Cost, true, int(t.from) != r.Class)
+	}
+}
+
+// awaitedFor outlasts a few polls, and lets the estimate of demand see the clients that come back.
+const awaitedFor = 500 * time.Millisecond
+
+// AwaitAll reports whether a call would be refused now, and might not be later. If so, it counts
+// the call as demand, once however often it is polled, and the decision will not count it again.
+func AwaitAll(now int64, ts []Ticket) (waits bool) {
+	for i := range ts {
+		if ts[i].Check(now, ts[:i]); !ts[i].OK() && ts[i].why.Final() {
+			return false
+		}
+		waits = waits || !ts[i].OK()
+	}
+	for i := 0; waits && i < len(ts); i++ {
+		t := &ts[i]
+		t.Request.Client = 0
+		if t.offered = t.offered || t.Offer(now); t.offered {
+			t.Limiter.waited[t.Request.Class].until.Store(now + int64(awaitedFor))
+		}
+	}
+	return waits
+}
+
+// Awaited reports whether AwaitAll has lately held up a request of a class.
+func (l *Limiter) Awaited(now int64, class int) bool {
+	if !l.Has(class) {
+		return false
+	}
+	until := l.waited[class].until.Load()
+	return until != 0 && now < until
 }

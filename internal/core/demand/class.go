@@ -17,6 +17,7 @@ type class struct {
 	repeats   int64          // the limiter's count at the last reading
 	readAt    int64
 	claiming  bool // the class claims the base after a refusal
+	awaited   bool // its requests wait for the first share, and hide those behind them
 	refills   bool // its demand follows its bucket; see refill.go
 	full      bool // its bucket is
 

@@ -107,6 +107,8 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 		span := m.claimSpan(cluster, claimed)
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
 		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillMemory*m.cfg.Pace.interval)
+		awaited := l.Awaited(now, k)
+		jump, c.awaited = jump || awaited && !c.awaited, awaited
 		jumped = m.readBucket(now, l, k) || jumped || jump || c.claiming && !claimed && lending
 		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.again != nil
 	}
@@ -147,6 +149,9 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 		m.first[k] = max(c.freshRate, min(c.freshRate+c.againRate, base))
 		if c.claiming {
 			m.first[k] = max(m.first[k], base)
+		}
+		if c.awaited && pos >= 0 {
+			m.first[k] = max(m.first[k], alloc.Base(k, pos)) // even if peers have taken it over
 		}
 		unused += base - m.first[k]
 	}
