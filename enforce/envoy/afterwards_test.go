@@ -31,6 +31,15 @@ func TestACostIsBookedInDebtButARefusedCheckIsNot(t *testing.T) {
 	wantCodes(t, ask(t, s, edge(hits(vip(), 0))), "+ +")
 }
 
+func TestAHugeCostDoesNotWrapAroundToNothing(t *testing.T) {
+	w, cfg := newWorld(t, 100, 100), afterwards()
+	cfg.Domains[0].Rules[0].Cost = 1 << 25
+	ask(t, w.service(cfg), edge(hits(pay(), 1<<39)))
+	if debt := w.lim.Debt(w.now.Load(), 0); debt < 1<<25 {
+		t.Errorf("a debt of %d", debt)
+	}
+}
+
 func TestAKeyBooksACostInItsBudgetsUnit(t *testing.T) {
 	l := keystest.Limit(1000)
 	l.CostOf = "origin"

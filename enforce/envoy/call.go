@@ -144,7 +144,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 		j.ticket = len(c.tickets)
 		c.tickets = slices.Grow(c.tickets, 1)[:j.ticket+1] // a used ticket need not be cleared
 		asked, done := c.split(d, afterwards)
-		j.done = min(int64(done)*p.cost, enforce.MaxCost)
+		j.done = min(int64(done), enforce.MaxCost/p.cost) * p.cost
 		s.fill(&c.tickets[j.ticket], c, d, p, asked)
 	}
 	return j

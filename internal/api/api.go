@@ -53,7 +53,7 @@ type Status struct {
 	Steering []SteeredListener `json:"steering,omitempty"`
 	// Keys is nil in a cluster without key limits.
 	Keys *KeyCounter `json:"keys,omitempty"`
-	// RateLimitCalls is how many gRPC calls the doors with ratelimit have had.
+	// RateLimitCalls is how many calls the doors with ratelimit have had.
 	RateLimitCalls uint64 `json:"ratelimit_calls,omitempty"`
 	// Dropped counts refused messages and queue overflows, by reason.
 	Dropped map[string]uint64 `json:"dropped"`

@@ -31,7 +31,7 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	reload.Problems = append(reload.Problems, n.doors.Problems()...)
 	var calls uint64
 	for _, r := range n.RateLimits() {
-		calls += r.Stats().Calls()
+		calls += r.Calls()
 	}
 	return status.Facts{
 		Turn: t, Config: n.cfg, File: n.costs, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.doors.Unready(), n.keys.Unready()), Lineage: n.joining.Words(t.Now), Change: n.changes.Summary(t),

@@ -67,6 +67,7 @@ var (
 
 // Judge counts a call, and fills in its answer. It waits only briefly for other nodes.
 func (s *Service) Judge(ctx context.Context, c *Call) error {
+	s.calls.Add(1)
 	c.Settings = s.settings.Load()
 	if err := s.match(c); err != nil {
 		s.stats.ServiceError.Add(1)

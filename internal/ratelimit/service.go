@@ -26,6 +26,7 @@ type Service struct {
 	settings atomic.Pointer[Settings]
 	tree     atomic.Pointer[tree.Tree] // nil until the first good one
 	fault    atomic.Pointer[string]    // of the last load, or nil
+	calls    atomic.Uint64
 }
 
 // New returns a service that fails every call until Load gives it a tree.
@@ -40,6 +41,9 @@ func (s *Service) Set(settings Settings) { s.settings.Store(&settings) }
 
 // Stats returns the metrics.
 func (s *Service) Stats() *stats.Stats { return s.stats }
+
+// Calls returns how many calls have come, by gRPC or as JSON.
+func (s *Service) Calls() uint64 { return s.calls.Load() }
 
 // Tree returns the limits in force, or nil.
 func (s *Service) Tree() *tree.Tree { return s.tree.Load() }

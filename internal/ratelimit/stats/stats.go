@@ -104,9 +104,6 @@ func (s *Stats) Called(took time.Duration) {
 	s.took[min(max(took.Milliseconds(), 0), int64(len(s.took)-1))].Add(1)
 }
 
-// Calls returns the number of gRPC calls.
-func (s *Stats) Calls() uint64 { return s.calls.Load() }
-
 // ServeHTTP lists the counters that are not zero, by name.
 func (s *Stats) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	sums := map[string]uint64{}
