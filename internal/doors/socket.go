@@ -107,8 +107,16 @@ func (s *socket) succeed(next server, grace time.Duration, start func(func(conte
 	}
 }
 
-// shut refuses new connections from its return on; drain waits for the others.
+// queueLooks bounds the wait for an empty queue, which a flood or a server that does not accept
+// would never bring.
+const queueLooks = 100
+
+// shut refuses new connections from its return on; drain waits for the others. Closing a socket
+// resets the connections in its queue, whose clients may have sent a POST that they cannot repeat.
 func (s *socket) shut() {
+	for i := 0; i < queueLooks && hasQueue(s.listener); i++ {
+		time.Sleep(time.Millisecond)
+	}
 	_ = s.tenure.Close()
 	_ = s.listener.Close() // an error means that it is closed already
 }
