@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -149,6 +150,8 @@ envoy:
 		"proxy /api 200 admitted origin " + id("second") + " " + origin.Listener.Addr().String(),
 		"rls 0 admitted origin " + id("third"),
 	}
+	slices.Sort(got) // a client may have its answer before the line is written
+	slices.Sort(want)
 	if got, want := strings.Join(got, "\n"), strings.Join(want, "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

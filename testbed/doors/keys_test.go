@@ -73,6 +73,7 @@ const onlyKeyLimits = `key_limits:
 func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
 	eachDecider(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[]", onlyKeyLimits)
+		r.waits = true
 		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
 		d := r.decide(name, 2)
 		d.await("/api/x", http.StatusOK, "X-Key: first")

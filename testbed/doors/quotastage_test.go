@@ -70,7 +70,11 @@ func linesToAdd(snippet string) (added string) {
 
 // module saves a proxy's Lua module, and returns its path.
 func (r *stage) module(proxy string) string {
-	return r.write(proxy+".lua", r.subak("snippet", proxy, "--lua"))
+	text := r.subak("snippet", proxy, "--lua")
+	if r.waits { // or a node that stalls for a second would let requests pass their key limits
+		text = once(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
+	}
+	return r.write(proxy+".lua", text)
 }
 
 // decider is a proxy that decides by itself, with a directory and an address of its own.

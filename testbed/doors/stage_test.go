@@ -40,6 +40,7 @@ type stage struct {
 	site   string            // where the proxy listens
 
 	current  bool   // nginx and HAProxy are the current releases, not the machine's
+	waits    bool   // the Lua modules wait as long for the node as the policy patient
 	warnings string // of the latest subak command
 }
 

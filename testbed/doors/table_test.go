@@ -259,6 +259,7 @@ func (p proxy) openForwardAuth(r *stage, cases []doorCase) asker {
 func openQuotas(r *stage, cases []doorCase, name string) asker {
 	r.program(name)
 	r.startListener(cases, r.doors[proxyDoor], "quota: {enabled: true}")
+	r.waits = true
 	return overHTTP(r.decide(name, 2).site)
 }
 

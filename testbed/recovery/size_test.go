@@ -3,6 +3,7 @@
 package recovery
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -57,6 +58,8 @@ func TestStatusAnswersWithinASecondAtTheLargestStatedSizes(t *testing.T) {
 		f := fleet.New(t, sized(nodes, budgets, ""))
 		n := f.Node("n0").Start(fleet.Options{})
 		f.AwaitReady(n)
+		// The other tests may take that long to leave it a core.
+		f.Patience = 5 * time.Minute
 		f.Await("a status with a new snapshot takes less than a second", func() bool { // the machine may be busy
 			asked := time.Now()
 			out, _ := n.Run("status", "--json", "--page", "1")
@@ -84,13 +87,21 @@ func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 
 	// This is what the dashboard asks for.
 	const span = 6 * time.Second
-	resp, err := (&http.Client{Timeout: span}).Get("http://" + n.AdminAddress + "/v1/events?limit=24&budget=origin")
+	resp, err := (&http.Client{Timeout: 2 * time.Minute}).Get("http://" + n.AdminAddress + "/v1/events?limit=24&budget=origin")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	size, _ := io.Copy(io.Discard, resp.Body) // it ends by the timeout
-	rate := size / int64(span/time.Second)
+	events := bufio.NewReader(resp.Body)
+	for field, _ := events.Peek(5); string(field) != "data:"; field, _ = events.Peek(5) { // the span begins with the first event
+		if _, err := events.ReadString('\n'); err != nil {
+			t.Fatal("no event: ", err)
+		}
+	}
+	began := time.Now()
+	time.AfterFunc(span, func() { resp.Body.Close() })
+	size, _ := io.Copy(io.Discard, events)
+	rate := int64(float64(size) / max(span, time.Since(began)).Seconds())
 	if t.Logf("the dashboard takes %d kB/s", rate/1000); rate == 0 || rate > 200_000 {
 		t.Errorf("the dashboard takes %d B/s, want at most 200 kB/s", rate)
 	}
@@ -141,7 +152,6 @@ budgets:
 	nodes := f.Start(fleet.Options{}, "a", "b", "c")
 	f.AwaitShared(nodes...)
 	a, b := nodes[0], nodes[1]
-	f.Patience = 20 * time.Second
 	t.Run("a limit per minute", func(t *testing.T) {
 		for command, want := range map[string]string{"status": "BUDGET minute: 100/min", "top": " 100/min "} {
 			if out, _ := a.Run(command); !strings.Contains(out, want) || strings.Contains(out, "1.7/s") {
@@ -163,7 +173,6 @@ func TestTheLogNamesAKilledPeerAndItsReturn(t *testing.T) {
 	f := fleet.New(t, sized(3, 1, ""))
 	nodes := f.Start(fleet.Options{Disk: true}, "n0", "n1", "n2")
 	f.AwaitShared(nodes...)
-	f.Patience = 20 * time.Second
 	logged := func(message string) func() bool {
 		return func() bool {
 			for line := range strings.Lines(nodes[0].Log()) {
@@ -185,6 +194,7 @@ func TestTopNamesWhomABoundRefuses(t *testing.T) {
 	f := fleet.New(t, sized(1, 1, "tenants: {each: 2/s}")+"usage: {names: true}\n")
 	n := f.Node("n0").Start(fleet.Options{Flags: []string{"--cluster-single"}})
 	f.AwaitReady(n)
+	f.Await("the budget has tokens", func() bool { return n.Check(http.Header{"X-Tenant": {"modest"}}) == http.StatusOK })
 	refused := 0
 	f.Await("30 requests are refused", func() bool {
 		if n.Check(http.Header{"X-Tenant": {"greedy"}}) == http.StatusForbidden {

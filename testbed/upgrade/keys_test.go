@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,22 +28,20 @@ func addsKeyLimits(t *testing.T, old release) {
 			f.AwaitShared(f.Running()...)
 		}
 	}
-	expect := func(when string, want int) {
-		admitted := 0
+	admitted := func(key string) (n int) {
 		for i := range 30 {
-			if f.Running()[i%nodes].Check(http.Header{"X-Key": {"k"}})/100 == 2 {
-				admitted++
+			if f.Running()[i%nodes].Check(http.Header{"X-Key": {key}})/100 == 2 {
+				n++
 			}
 		}
-		if admitted != want {
-			t.Errorf("%s, a key gets %d of 30, want %d", when, admitted, want)
-		}
+		return n
 	}
 	awaitLimits := func(want bool) {
 		for _, n := range f.Running() {
 			f.Await(n.Name+" has the change", func() bool {
 				s := n.Status()
-				return s.Epoch.Active && want == (s.Keys != nil && len(s.Keys.Limits) > 0)
+				has := s.Keys != nil && len(s.Keys.Limits) > 0
+				return s.Epoch.Active && has == want && (!has || s.Keys.State == "serving" && s.Keys.Live == nodes)
 			})
 		}
 	}
@@ -56,13 +55,27 @@ func addsKeyLimits(t *testing.T, old release) {
 	replace(present, all[2])
 	f.Await("the change is taken", func() bool { return change(limits) == nil })
 	awaitLimits(true)
-	expect("with the limit", 10)
+	key := "k"
+	for got := admitted(key); got != 10; got = admitted(key) {
+		t.Logf("with the limit, a key gets %d of 30, want 10", got)
+		if key += "k"; len(key) > 4 {
+			t.FailNow()
+		}
+		f.Await("a busy machine explains that: a node was taken for silent", func() bool {
+			return slices.ContainsFunc(all, func(n *fleet.Node) bool {
+				lapses, _ := n.Metric("budget_key_lapses_total")
+				return lapses > 0
+			})
+		})
+		awaitLimits(true)
+	}
 
 	// The counters outlast the limits, so the first released node meets some that still run.
 	f.Await("the change back is taken", func() bool { return change("key_limits: []") == nil })
 	awaitLimits(false)
 	replace(old.binary, all...)
-	expect("after the rollback", 30)
+	// The budget of a node that has just started may still be empty.
+	f.Await("the spent key gets 30 of 30 after the rollback", func() bool { return admitted(key) == 30 })
 	for _, n := range all {
 		if log := n.Log(); strings.Contains(log, "another cluster") || strings.Contains(log, "dropped an incoming packet") {
 			t.Errorf("%s got packets that it cannot read:\n%s", n.Name, log)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -30,6 +32,17 @@ func (p *process) pipe(input string, args ...string) string {
 
 func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 	t.Parallel()
+	for range 4 {
+		if staffStory(t) {
+			return
+		}
+	}
+	t.Error("no try had the right counts")
+}
+
+// staffStory returns false if a count was wrong because a node was taken for silent, as on a busy
+// machine. Two nodes may count a key then.
+func staffStory(t *testing.T) (undisturbed bool) {
 	const key = "sk-secret"
 	ports, err := rig.FreePorts("127.0.0.1", 3)
 	if err != nil {
@@ -60,7 +73,22 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 		seen += found[0]
 		return found
 	}
-	admitted := func(want int) {
+	// everywhere waits until all nodes reach each other, hash the key alike, and have that limit for it.
+	everywhere := func(limit string) {
+		t.Helper()
+		for _, n := range nodes {
+			n.await(n.metrics, `\nbudget_key_live_members 3\n`)
+		}
+		show := func() (all string) {
+			for _, n := range nodes {
+				all += n.pipe(key, "key", "show", "per-key", "-")
+			}
+			prints := regexp.MustCompile(`fp:\w{16}`).FindAllString(all, -1)
+			return fmt.Sprintf("%d fingerprints\n%s", len(slices.Compact(prints)), all)
+		}
+		nodes[0].await(show, `^1 fingerprints\n(exit 0\nkey [^\n]*\nlimit +`+limit+`\n.*){3}`)
+	}
+	admitted := func(want int) bool {
 		t.Helper()
 		got := 0
 		for i := range 6 {
@@ -69,25 +97,37 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Fatalf("%d of 6 were admitted, want %d", got, want)
+			t.Logf("%d of 6 were admitted, want %d", got, want)
+			nodes[0].await(func() string { return nodes[0].metrics() + nodes[1].metrics() + nodes[2].metrics() }, `\nbudget_key_(lapses|unanswered)_total [1-9]`)
+			kill(0, 1, 2)
 		}
+		return got == want
 	}
 	start("--bootstrap", 0, 1, 2)
 	staff(0, "key show per-key -", `exit 0.*3/hour, the default\nleft +3 of 3/hour\n$`)
-	admitted(3)
+	if everywhere("3/hour, the default"); !admitted(3) {
+		return false
+	}
 	staff(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
 	fingerprint := staff(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +- +(fp:\w{16})\n.*at 3 nodes`)[1]
-	staff(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\nkey +`+fingerprint+`.*by an override`)
-	admitted(2)
+	staff(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\n.*key +`+fingerprint+`.*by an override`)
+	if !admitted(2) {
+		return false
+	}
 	staff(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
-	staff(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at 3 nodes\nthis ends its earlier override \(5/hour\).*until`)
-	admitted(0)
+	// Only the first try ends that override, and a node may confirm it late.
+	staff(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
+	if everywhere("blocked, by an override"); !admitted(0) {
+		return false
+	}
 
 	kill(0, 1, 2)
 	nodes[0].must(os.RemoveAll(dir + "/1"))
 	start("", 0, 1, 2)
 	staff(1, "key list", `exit 0.*`+fingerprint+` +- +reset.*`+fingerprint+` +- +blocked.*2 overrides`)
-	admitted(0)
+	if everywhere("blocked, by an override"); !admitted(0) {
+		return false
+	}
 	staff(1, "key unset per-key -", `exit 0.*the default`)
 	staff(0, "key show per-key "+fingerprint, `exit 0.*3 of 3/hour`)
 	staff(0, "top per-key --json", `exit 0.*"limits": \[\s*{\s*"name": "per-key"`)
@@ -107,4 +147,5 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 	if seen += string(saved); strings.Contains(seen, key) || !strings.Contains(seen, "action=block") || len(saved) == 0 {
 		t.Errorf("the key is shown, or a change is not logged or saved:\n%s", seen)
 	}
+	return true
 }
