@@ -143,6 +143,9 @@ func (k *Keys) Follow(s Setting) {
 	switch r := k.running.Load(); {
 	case s.Members == nil:
 	case r != nil:
+		if !slices.Equal(s.Members, before.Members) {
+			r.noteAt = 0 // counts that are handed to a new member are of no use without the secret
+		}
 		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); core.SetMembers(now, s.Members) })
 	case s.needsCounter():
 		k.startLocked()

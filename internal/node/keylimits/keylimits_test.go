@@ -128,6 +128,26 @@ func TestTheOlderSecretWinsWhenNodesMeet(t *testing.T) {
 	})
 }
 
+func TestANodeThatLeavesJustAfterALateMeetingLeavesItsCountsAndTheirSecret(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.members = []string{"a"}
+		a := w.start(Deps{Name: "a"})
+		time.Sleep(time.Minute)
+		a.ask("ada", 5)
+		w.members = []string{"b"}
+		b := w.start(Deps{Name: "b"})
+		time.Sleep(5*time.Second + 50*time.Millisecond) // both have just sent their notes
+		w.members = []string{"a", "b"}
+		a.Follow(w.setting())
+		b.Follow(w.setting())
+		time.Sleep(300 * time.Millisecond)
+		a.stop()
+		a.cut.Store(true)
+		time.Sleep(time.Minute)
+		b.expect("after the deploy", "ada", perHour-5)
+	})
+}
+
 func TestAProposalYieldsToASecretOfAnyAge(t *testing.T) {
 	proposal, latest := secret{}, secret{Value: [16]byte{0xff}, Born: 1<<64 - 1}
 	if proposal.beats(latest) || !latest.beats(proposal) || latest.beats(latest) {
