@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
 // Replica makes a node one of several that share nothing but the counts of keys. Such counts add
@@ -15,6 +16,16 @@ import (
 type Replica struct {
 	// Lookup resolves the names in gossip.seeds. Nil is DNS.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
+	// Unready is told the number of the counter's members, and says what the health check still
+	// waits for. Calls are answered meanwhile.
+	Unready func(members int) string
+}
+
+func (r *Replica) unready(keys *keylimits.Keys) string {
+	if r == nil {
+		return ""
+	}
+	return r.Unready(len(keys.Members()))
 }
 
 const (

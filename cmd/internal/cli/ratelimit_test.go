@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,7 +21,9 @@ type replicaProcess struct {
 	http, debug string
 }
 
-func launchReplicas(t *testing.T, n int) (all []replicaProcess) {
+// replicaLauncher returns a function that starts the i-th of n replicas. All are told of
+// the first three.
+func replicaLauncher(t *testing.T, n int) func(i int) replicaProcess {
 	root := t.TempDir()
 	files := &process{t: t, dir: root}
 	const limits = "{domain: shop, descriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 1000000}}]}"
@@ -28,7 +32,7 @@ func launchReplicas(t *testing.T, n int) (all []replicaProcess) {
 	free, err := rig.FreePorts("127.0.0.1", 3*n)
 	files.must(err)
 	port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
-	for i := range n {
+	return func(i int) replicaProcess {
 		r := replicaProcess{&process{t: t, dir: t.TempDir(), cmd: exec.Command(os.Args[0])}, free[n+i], free[2*n+i]}
 		log, err := os.Create(filepath.Join(r.dir, "log"))
 		r.must(err)
@@ -37,13 +41,12 @@ func launchReplicas(t *testing.T, n int) (all []replicaProcess) {
 		r.cmd.Env = []string{
 			envMain + "=1", "RUNTIME_ROOT=" + root, "USE_STATSD=false", "REDIS_AUTH=hush",
 			"HOST=127.0.0.1", "PORT=" + port(r.http), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(r.debug), "GRPC_HOST=127.0.0.1", "GRPC_PORT=0",
-			"SUBAK_PEERS=" + strings.Join(free[:n], ","), "SUBAK_GOSSIP_LISTEN=" + free[i], "SUBAK_ADMIN_LISTEN=127.0.0.1:0",
+			"SUBAK_PEERS=" + strings.Join(free[:3], ","), "SUBAK_GOSSIP_LISTEN=" + free[i], "SUBAK_ADMIN_LISTEN=127.0.0.1:0",
 		}
 		r.must(r.cmd.Start())
 		t.Cleanup(func() { _ = r.cmd.Process.Kill(); _ = r.cmd.Wait() })
-		all = append(all, r)
+		return r
 	}
-	return all
 }
 
 // page returns a function that gets a URL, or posts to it if there is a body.
@@ -67,9 +70,10 @@ func (r replicaProcess) hit(cost string) func() string {
 	return r.page(r.http+"/json", `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "ada"}], "hitsAddend": `+cost+`}]}`)
 }
 
-func TestReplicasStartFromTheEnvironmentAndShareOneCount(t *testing.T) {
+func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing.T) {
 	t.Parallel()
-	all := launchReplicas(t, 3)
+	launch := replicaLauncher(t, 6)
+	all := []replicaProcess{launch(0), launch(1), launch(2)}
 	for _, r := range all {
 		r.await(r.page(r.http+"/healthcheck", ""), `^200`)
 		r.await(r.page(r.debug+"/metrics", ""), `budget_key_live_members 3\n.*budget_replicas_apart 0\n`)
@@ -84,9 +88,21 @@ func TestReplicasStartFromTheEnvironmentAndShareOneCount(t *testing.T) {
 	if page := spender.page(spender.debug+"/metrics", "")(); strings.Count(page, "\nratelimit_service_rate_limit_total_hits{") != 1 {
 		t.Errorf("one limit must have one series of hits:\n%s", page)
 	}
-	spender.must(spender.cmd.Process.Signal(syscall.SIGTERM))
-	spender.must(spender.cmd.Wait())
-	for _, r := range all[1:] {
+	// A deploy. Nobody spends any more, so a count that is lost stays lost.
+	next := []replicaProcess{launch(3), launch(4), launch(5)}
+	for _, r := range next {
+		r.await(r.page(r.http+"/healthcheck", ""), `^200`)
+		r.await(r.hit("0"), spent)
+	}
+	for i, old := range all {
+		running := slices.Concat(all[i:], next)
+		for _, r := range running {
+			r.await(r.page(r.debug+"/metrics", ""), fmt.Sprintf(`budget_key_live_members %d\n`, len(running)))
+		}
+		old.must(old.cmd.Process.Signal(syscall.SIGTERM))
+		old.must(old.cmd.Wait())
+	}
+	for _, r := range next {
 		r.await(r.hit("0"), spent)
 	}
 	if log := spender.log(); strings.Count(log, "REDIS_AUTH") != 1 || strings.Contains(log, "hush") || !strings.Contains(log, "have no key") {

@@ -26,6 +26,8 @@ const (
 	patience  = 20 * time.Second
 	sayEvery  = time.Minute
 	namesMost = 5
+	// holdFor covers a second look, and ends before the usual liveness probes give up.
+	holdFor = 10 * time.Second
 )
 
 // Find returns the gossip addresses of all replicas. The caller's own may be among them.
@@ -62,10 +64,25 @@ type Watch struct {
 	find  Find
 	found atomic.Pointer[[]netip.AddrPort]
 	apart atomic.Bool
+	began time.Time
+	free  atomic.Bool // Unready has nothing more to wait for
 }
 
 // New returns a watch that does nothing until Run.
-func New(find Find) *Watch { return &Watch{find: find} }
+func New(find Find) *Watch { return &Watch{find: find, began: time.Now()} }
+
+// Unready says why a replica that starts should not pass its health check yet, or is empty. A deploy
+// would stop the old replicas, and their counts would be lost. A new pod's network policy or sidecar
+// often needs some seconds. members includes this replica.
+func (w *Watch) Unready(members int) string {
+	if members > 1 {
+		w.free.Store(true)
+	}
+	if w.free.Load() || time.Since(w.began) >= holdFor {
+		return ""
+	}
+	return "starting: looking for the other replicas"
+}
 
 // Lookup gives gossip the addresses that Run found last, whatever the name.
 func (w *Watch) Lookup(context.Context, string) (ips []netip.Addr, err error) {
@@ -96,7 +113,11 @@ func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharin
 	for first := true; ; first = false {
 		found, err := w.Look(ctx)
 		_, lasting := errors.AsType[Lasting](err)
-		switch now, trouble := time.Now(), judge(found, err, sharing()); {
+		trouble := judge(found, err, sharing())
+		if trouble == nil || lasting {
+			w.free.Store(true)
+		}
+		switch now := time.Now(); {
 		case ctx.Err() != nil:
 			return
 		case trouble == nil:
@@ -126,8 +147,13 @@ func (l Lasting) Error() string { return l.Err.Error() }
 // judge returns why replicas may count apart, or nil.
 func judge(found []netip.AddrPort, err error, s Sharing) error {
 	all, unmet := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
+	v4 := s.Self.Addr().Is4()
+	if len(found) > 0 && !slices.ContainsFunc(found, func(a netip.AddrPort) bool { return a.Addr().Is4() == v4 }) {
+		v4 = !v4 // this replica is among them under its other address
+		clear(all)
+	}
 	for _, a := range found {
-		if a.Addr().Is4() != s.Self.Addr().Is4() || all[a] { // a dual-stack pod has two addresses
+		if a.Addr().Is4() != v4 || all[a] { // a dual-stack pod has two addresses
 			continue
 		}
 		if all[a] = true; !slices.Contains(s.Met, a) {

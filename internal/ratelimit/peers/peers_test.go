@@ -32,6 +32,8 @@ func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
 		{"the only one", at(me), nil, nil, 1, "<nil>"},
 		{"all met", at(me, b, c, b), at(b, c), nil, 3, "<nil>"},
 		{"two addresses each", at(me, b, "fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
+		{"met, and found by their other addresses", at("fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
+		{"cut off, and found by their other addresses", at("fd00::1", "fd00::2"), nil, nil, 1, "1 of 2 replicas are met"},
 		{"met through a load balancer", at("10.96.0.9"), at(b), nil, 2, "<nil>"},
 		{"DNS fails after they met", nil, at(b), errors.New("timeout"), 2, "<nil>"},
 		{"DNS fails", nil, nil, errors.New("timeout"), 1, "cannot look for others: timeout"},
@@ -41,6 +43,35 @@ func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
 		if got := fmt.Sprint(judge(row.found, row.err, Sharing{at(me)[0], row.met, row.live})); !strings.Contains(got, row.want) {
 			t.Errorf("%s: got %s, want %s", row.name, got, row.want)
 		}
+	}
+}
+
+func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T) {
+	self := at("10.0.0.1")
+	for _, row := range []struct {
+		name    string
+		found   []netip.AddrPort
+		err     error
+		members int
+		waits   bool
+	}{
+		{"the only one", self, nil, 1, false},
+		{"another is not met", at("10.0.0.1", "10.0.0.2"), nil, 1, true},
+		{"another is met after the look", at("10.0.0.1", "10.0.0.2"), nil, 2, false},
+		{"the look fails", nil, errors.New("timeout"), 1, true},
+		{"it has no way to look", nil, Lasting{errors.New("no token")}, 1, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := New(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
+			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing { return Sharing{Self: self[0], Live: 1} })
+			time.Sleep(holdFor - time.Second)
+			if now, alone := w.Unready(row.members), w.Unready(1); (now != "") != row.waits || alone != now {
+				t.Errorf("%s: got %q, and %q once it is alone", row.name, now, alone)
+			}
+			if time.Sleep(time.Second); w.Unready(1) != "" {
+				t.Errorf("%s: it waits for too long", row.name)
+			}
+		})
 	}
 }
 

@@ -47,6 +47,7 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 		return nil, err
 	}
 	r.watch = peers.New(r.finder(getenv))
+	r.Options.Replica.Unready = r.watch.Unready
 	if err := r.followKey(); err != nil {
 		return nil, err
 	}
@@ -106,8 +107,8 @@ func (r *Replica) finder(getenv func(string) string) peers.Find {
 	}
 	return func(ctx context.Context) (found []netip.AddrPort, err error) {
 		ips, err := api.Siblings(ctx)
-		if err != nil {
-			return nil, peers.Lasting{Err: fmt.Errorf("%w; or %s", err, remedy)}
+		if err != nil { // it may pass: a sidecar starts, or the server's cache does not have this pod yet
+			return nil, fmt.Errorf("%w; or %s", err, remedy)
 		}
 		for _, ip := range ips {
 			found = append(found, netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port()))
