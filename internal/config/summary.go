@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
@@ -167,6 +168,9 @@ func (e *Envoy) summary() ListenerSummary {
 		serves = append(serves, "by "+e.RateLimit.source())
 		if e.OnUnknown == Allow {
 			s.Unknown = "no budget is charged"
+			if slices.ContainsFunc(e.Domains, func(d Domain) bool { return d.Class != "" }) {
+				s.Unknown += ", except in these domains"
+			}
 		}
 	}
 	if e.Quota.Enabled {

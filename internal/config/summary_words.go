@@ -151,6 +151,9 @@ func (c *Charge) words(unit Unit) string {
 func (e *Envoy) details() (lines []string) {
 	for _, d := range e.Domains {
 		const booked = "costs come afterwards, and are always booked"
+		if d.Class != "" {
+			lines = append(lines, fmt.Sprintf("domain %q, if no rule matches: class %s of budget %s", d.Name, d.Class, d.Budget))
+		}
 		if d.CostsAfterwards {
 			lines = append(lines, fmt.Sprintf("domain %q: %s", d.Name, booked))
 		}

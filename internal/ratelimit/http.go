@@ -2,6 +2,7 @@ package ratelimit
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -16,6 +17,8 @@ type Ask func(context.Context, *ratelimitv3.RateLimitRequest) (*ratelimitv3.Rate
 
 // bodyMost is the largest body of /json, in bytes. It is that of a gRPC message.
 const bodyMost = 1 << 20
+
+const bodyExample = `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "alice"}]}]}`
 
 // Handler serves /json, which is ask in protobuf's JSON, and /healthcheck.
 func Handler(ask Ask, ready func() (ok bool, reason string)) http.Handler {
@@ -35,7 +38,9 @@ func (ask Ask) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, bodyMost))
 	var request ratelimitv3.RateLimitRequest
 	if err == nil {
-		err = protojson.Unmarshal(body, &request)
+		if err = protojson.Unmarshal(body, &request); err != nil {
+			err = fmt.Errorf("%w; fix: send a body such as %s", err, bodyExample)
+		}
 	}
 	var response *ratelimitv3.RateLimitResponse
 	if err == nil {

@@ -19,6 +19,9 @@ func TestConfigCheckReadsTheFilesOfRatelimit(t *testing.T) {
 		"good.yaml":      door("good"),
 		"twice.yaml":     door("twice"),
 		"far.yaml":       door("elsewhere"),
+		"map.yaml":       "apiVersion: v1\nkind: ConfigMap\ndata:\n  shop.yaml: |\n    domain: shop\n",
+		"stray/README":   "Our limits.\n",
+		"paid.yaml":      strings.Replace(door("good"), "}}]", "}, domains: [{name: shop, budget: api}]}]\nbudgets: [{name: api, limit: 5/s}]", 1),
 	} {
 		if dir, _, ok := strings.Cut(name, "/"); ok {
 			os.Mkdir(dir, 0o700)
@@ -40,6 +43,10 @@ func TestConfigCheckReadsTheFilesOfRatelimit(t *testing.T) {
 		{"good.yaml", exitOK, "rate limit domain shop: 1 limit\n"},
 		{"twice.yaml", exitBroken, "twice/b.yaml:2: "},
 		{"far.yaml", exitOK, "elsewhere does not exist on this machine"},
+		{"twice", exitBroken, "--merge-domains"},
+		{"map.yaml", exitBroken, "map.yaml:1: this is a Kubernetes manifest"},
+		{"stray", exitBroken, "move this file out of the directory"},
+		{"paid.yaml", exitOK, `domain "shop", if no rule matches: class default of budget api`},
 	} {
 		if got := subak(t, nil, strings.Fields("config check "+c.args)...); got.code != c.code || !strings.Contains(got.out, c.want) {
 			t.Errorf("%s: got %+v, want code %d and %q", c.args, got, c.code, c.want)

@@ -19,6 +19,8 @@ func arguments(p *program, args []string) []string {
 	switch {
 	case len(args) == 0:
 		return []string{}
+	case len(args) > 1 && args[1] == "/bin/ratelimit": // Docker puts a command behind the image's entry point
+		return arguments(p, args[1:])
 	case filepath.Base(args[0]) != "ratelimit":
 		return args[1:]
 	case slices.Contains(args, "--help") || slices.Contains(args, "-h"):

@@ -144,6 +144,10 @@ func build(sources []tree.Source, merge bool) (*tree.Tree, error) {
 // list returns the names of the files, sorted within each directory.
 func (c Config) list() ([]string, error) {
 	info, err := os.Stat(c.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w; fix: put the files there, or correct the path, "+
+			"which is RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/config by default, or a door's ratelimit.dir", err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,9 @@ func Parse(src Source) (File, error) {
 	r := reader{file: src.Name}
 	f := File{Name: src.Name, Line: 1}
 	root := r.document(src.Text)
-	if root != nil {
+	if root != nil && root.Kind != yaml.MappingNode && !isNull(root) { // such as a README
+		r.fault(root, "the file must have fields; fix: begin with domain: NAME, or move this file out of the directory")
+	} else if root != nil {
 		r.checkFields(root, "the file")
 	}
 	if root != nil && r.faults.faults == nil {
@@ -40,10 +42,13 @@ func Parse(src Source) (File, error) {
 }
 
 // Recognize reports whether text is meant as a file of this format, with or without mistakes.
+// A Kubernetes manifest counts, since [Parse] says what to do with one.
 func Recognize(text []byte) bool {
 	for line := range bytes.Lines(text) {
-		if bytes.HasPrefix(line, []byte("domain:")) || bytes.HasPrefix(line, []byte("descriptors:")) {
-			return true
+		for _, field := range []string{"domain:", "descriptors:", "apiVersion:"} {
+			if bytes.HasPrefix(line, []byte(field)) {
+				return true
+			}
 		}
 	}
 	f, _ := Parse(Source{Text: text}) // it may be JSON, or indented

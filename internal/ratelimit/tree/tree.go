@@ -63,7 +63,8 @@ func New(files []File, merge bool) (*Tree, error) {
 			b.fault(f.Line, "there is no domain; fix: write domain: NAME, as the gateway sends it, or move this file out of the directory")
 			continue
 		case known && !merge:
-			b.fault(f.Line, "domain %.80q is also in %s; fix: join the two, or turn on the merging of domains", f.Domain, root.place())
+			b.fault(f.Line, "domain %.80q is also in %s; fix: join the two, or merge them: "+
+				"MERGE_DOMAIN_CONFIG=true, merge_domains in a door, or --merge-domains in a check", f.Domain, root.place())
 			continue
 		case !known:
 			root = &node{id: f.Domain, file: f.Name, line: f.Line}
