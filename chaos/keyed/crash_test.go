@@ -127,7 +127,7 @@ func TestRuleWriteOff_ANodeThatWasOnlyPausedGivesNothingBackTwice(t *testing.T) 
 		w.Nodes[1].Pause(pause)
 		finish(w, keys, w.Nodes[0])
 		w.Run(pause + 2*second)
-		if lapses := w.Nodes[0].Core.Stats().Lapses; pause < second && lapses != 1 {
+		if lapses := w.Nodes[0].Core.Stats().Lapses; lapses != 1 {
 			t.Errorf("the home has counted %d lapses, want 1", lapses)
 		}
 		wantLimit(t, w, keys, noGain)

@@ -24,7 +24,11 @@ func addsKeyLimits(t *testing.T, old release) {
 	replace := func(binary string, nodes ...*fleet.Node) {
 		for _, n := range nodes {
 			n.Stop(patience)
-			n.Start(fleet.Options{Disk: true, Binary: binary})
+			o := fleet.Options{Disk: true, Binary: binary}
+			if binary == present { // on a busy machine, loopback may seem far
+				o.Flags = []string{"--node-key-wait", "1s"}
+			}
+			n.Start(o)
 			f.AwaitShared(f.Running()...)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 const staffedNode = `cluster: {name: staffed, data_dir: %q}
 gossip: {listen: %q, seeds: ["%s"]}
+node: {key_wait: 1s} # on a busy machine, loopback may seem far
 nodes: [{name: n0}, {name: n1}, {name: n2}]
 key_limits:
   - {name: per-key, per: {header: X-Key}, limit: 3/hour}

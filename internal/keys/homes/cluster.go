@@ -163,10 +163,13 @@ func (c *cluster) greet(p *peer, h wire.Hello) {
 
 // greeted takes in a hello, and reports whether it is news.
 func (c *cluster) greeted(p *peer, h wire.Hello) bool {
-	news := !p.greeted || h != p.hello
+	news, known := !p.greeted || h != p.hello, p.greeted
 	c.stale = c.stale || h.State != p.hello.State
 	p.hello, p.greeted, p.liveAt = h, true, c.now
 	if !p.live && p.link.Live(c.now, c.beat()*deadBeats) {
+		if known { // it was taken for dead, and has not restarted
+			c.stats.Lapses++
+		}
 		c.setLive(p, true)
 		return true
 	}
