@@ -158,7 +158,7 @@ func (t *Tab) Finish(admitted bool) {
 func (t *Tab) report(admitted bool) {
 	for i := range t.items {
 		it, result := &t.items[i], keys.Refused
-		switch why, _ := t.refusalOf(it); {
+		switch why := t.refusalOf(it); {
 		case why == cause.None && !admitted:
 			continue
 		case why == cause.None:
@@ -176,14 +176,14 @@ func (t *Tab) report(admitted bool) {
 	}
 }
 
-// refusalOf returns why an item refuses or would, and the claim that says so if one does.
-func (t *Tab) refusalOf(it *item) (why cause.Cause, by *keys.Claim) {
+// refusalOf returns why an item refuses or would.
+func (t *Tab) refusalOf(it *item) cause.Cause {
 	for i := it.own.from; i < it.own.to; i++ {
 		if c := &t.claims[i]; !c.OK {
-			return causeOf(c), c
+			return causeOf(c)
 		}
 	}
-	return it.why, nil
+	return it.why
 }
 
 func causeOf(c *keys.Claim) cause.Cause {
@@ -205,7 +205,7 @@ func causeOf(c *keys.Claim) cause.Cause {
 func (t *Tab) Book() {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		it := &t.items[i]
-		if why, _ := t.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || t.Shadow) {
+		if why := t.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || t.Shadow) {
 			continue
 		}
 		for k := it.own.from; k < it.own.to; k++ {
