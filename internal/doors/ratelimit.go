@@ -190,6 +190,8 @@ func (ds *Doors) planJSON(e *edit, cfg *config.Config, envoys []*door[*envoyDoor
 		func(j *jsonEntry) (string, string) { return j.name, j.address })
 }
 
+var _ kind[jsonEntry] = (*jsonDoor)(nil)
+
 func (d *jsonDoor) listen(address string, _ int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
