@@ -44,7 +44,8 @@ const awaitedFor = 500 * time.Millisecond
 
 // AwaitAll reports whether a call would be refused now, and might not be later. If so, it counts
 // the call as demand, once however often it is polled, and the decision will not count it again.
-func AwaitAll(now int64, ts []Ticket) (waits bool) {
+// first is false for all polls but the first.
+func AwaitAll(now int64, ts []Ticket, first bool) (waits bool) {
 	for i := range ts {
 		if ts[i].Check(now, ts[:i]); !ts[i].OK() && ts[i].why.Final() {
 			return false
@@ -54,7 +55,10 @@ func AwaitAll(now int64, ts []Ticket) (waits bool) {
 	for i := 0; waits && i < len(ts); i++ {
 		t := &ts[i]
 		t.Request.Client = 0
-		if t.offered = t.offered || t.Offer(now); t.offered {
+		if !t.offered && (first || !t.why.OfTenant()) { // each offer that a tenant's limit refuses is demand on it
+			t.offered = t.Offer(now)
+		}
+		if t.offered {
 			t.Limiter.waited[t.Request.Class].until.Store(now + int64(awaitedFor))
 		}
 	}
