@@ -84,8 +84,14 @@ func TestANodeShedsAndAvoidsAFailingBackendAcrossAChange(t *testing.T) {
 			defer holding.Wait()
 			defer b.release()
 			holding.Go(func() {
-				for !b.held.Load() {
-					a.get("/hold")
+				client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // only release ends the request
+				for !b.held.Load() && !t.Failed() {
+					resp, err := client.Get(a.url("/hold"))
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					resp.Body.Close()
 				}
 			})
 			eventually(t, "a request is held", b.held.Load)
@@ -117,17 +123,20 @@ func TestANodeShedsAndAvoidsAFailingBackendAcrossAChange(t *testing.T) {
 			b.release()
 			holding.Wait()
 			served := 0
+			var last time.Time // when the last try was sent, so that a stall on its way shortens no gap
 			eventually(t, "it serves again", func() bool {
+				sent := time.Now()
 				if a.get("/high") == http.StatusOK {
 					served++
 				}
+				for _, tried := range b.takeTries() {
+					if gap := tried.Sub(last); gap < 900*time.Millisecond {
+						t.Errorf("the bad backend got a request %v after the last, want one a second at most", gap)
+					}
+					last = sent
+				}
 				return served == 20
 			})
-			for tried := b.takeTries(); len(tried) > 1; tried = tried[1:] {
-				if gap := tried[1].Sub(tried[0]); gap < 900*time.Millisecond {
-					t.Errorf("the bad backend got a request %v after the last, want one a second at most", gap)
-				}
-			}
 			if n := b.opened.Load() - opened; n > 0 {
 				t.Errorf("%d new connections to a backend that had idle ones", n)
 			}

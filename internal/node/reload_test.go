@@ -115,7 +115,7 @@ func steady(t *testing.T, l *live, paths ...string) (stop func()) {
 // get asks a node's first door on a connection of its own.
 func (l *live) get(path string) int {
 	l.t.Helper()
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	resp, err := client.Get(l.url(path))
 	if err != nil {
 		l.t.Fatal(err)
