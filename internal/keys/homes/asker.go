@@ -13,6 +13,8 @@ const (
 	waitMost = int64(2500 * time.Millisecond)
 	// askLife is when an ask is given up for another.
 	askLife = int64(3 * time.Second)
+	// pauseMost is the longest pause of a home after which its late answers are undone.
+	pauseMost = int64(30 * time.Second)
 	// sweepHolders is the time in which every holder is looked at.
 	sweepHolders = int64(500 * time.Millisecond)
 	// holdersMost is how many keys are remembered. Beyond it, a key is forgotten when its ask is over.
@@ -322,8 +324,14 @@ func (a *asker) worthKeeping(h *holder) bool {
 	home, _ := a.route(h.id)
 	far := a.far(home)
 	//mutant:advance-part/remember set false at 3
-	return a.now-h.usedAt < keepOf(&h.rule, far) || h.resentNumber != 0 && a.now-h.ask.sent < askLife ||
+	return a.now-h.usedAt < keepOf(&h.rule, far) || a.expectsLate(h) ||
 		far && a.now < max(h.resetAt, h.retryAt) && h.rule.HalfSpent(h.rest) && a.kept.len() < holdersMost/2
+}
+
+// expectsLate reports whether a paused home may still answer an ask that was given up.
+func (a *asker) expectsLate(h *holder) bool {
+	age := a.now - h.ask.sent
+	return h.resentNumber != 0 && (age < askLife || age < pauseMost && a.kept.len() < holdersMost/2)
 }
 
 // watch sends an ask anew if its answer will not come, and ends the waits that are too long.

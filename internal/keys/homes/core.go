@@ -79,6 +79,7 @@ type Core struct {
 
 	reader   *wire.Coder
 	vote     wire.Vote // too large for the stack of every packet
+	early    []earlyAsk
 	leaving  bool
 	tickedAt int64
 }

@@ -207,9 +207,10 @@ func (h *home) watchLoans() {
 		l := h.lent.pop()
 		over := h.now >= l.until && len(l.parked) == 0
 		if over {
-			h.giveUp(l, true)
+			// A node that still runs may take this one for far, and keep tokens longer. Or its reports were lost.
+			h.giveUp(l, false)
 		}
-		if !over || len(l.absent) > 0 && h.now-l.until < min(int64(l.rule.Period), forgetAfter) {
+		if !over || len(l.holders)+len(l.absent) > 0 && h.now-l.until < min(int64(l.rule.Period), forgetAfter) {
 			h.lent.push(l)
 		} else {
 			delete(h.loans, l.id)

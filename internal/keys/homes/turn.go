@@ -61,7 +61,7 @@ func (c *Core) read(from *peer, newest bool) {
 			}
 		case wire.KindAsk:
 			var a wire.Ask
-			if a.Code(in); in.OK() {
+			if a.Code(in); in.OK() && !c.putOff(from, &a) {
 				c.home.asked(from, &a)
 			}
 		case wire.KindAnswer:
@@ -146,6 +146,7 @@ func (c *Core) Pending() bool { return c.cluster.pending }
 func (c *Core) tick(gap int64) {
 	c.cluster.watch()
 	c.settle()
+	c.takeEarly()
 	c.asker.tick(gap)
 	c.home.tick()
 	c.rounds.tick()
