@@ -25,6 +25,10 @@ import (
 // treeDescriptors is maxDescriptors with a tree. Envoy Gateway sends one for each rule of a policy.
 const treeDescriptors = 4096
 
+// chargedDescriptors is the bound if budgets or key limits may judge the call too. They compare
+// each descriptor with those before it, so their time grows with the square.
+const chargedDescriptors = 256
+
 // treeHealthName is the service that probes made for envoyproxy/ratelimit ask about.
 const treeHealthName = "ratelimit"
 
@@ -43,8 +47,16 @@ func (s *Service) descriptorsMost() int {
 	return maxDescriptors
 }
 
+// mayCharge reports whether a budget or a key limit may apply to a call of this domain.
+func (s *Service) mayCharge(domain string) bool {
+	return s.matcher.domains[domain] != nil || s.matcher.fallback != nil || s.deps.Keys.Limits() != nil
+}
+
 // serveAny is serve for a service that may have a tree.
 func (s *Service) serveAny(ctx context.Context, c *call) error {
+	if c.count > chargedDescriptors && s.mayCharge(c.domain) {
+		c.descriptors = c.descriptors[:0] // it is refused as if unread, and nothing counts it
+	}
 	if c.tree.speaks = false; s.deps.RateLimit == nil || c.count > len(c.descriptors) {
 		s.serve(ctx, c)
 		return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/keystest"
 	"github.com/subak-io/subak/internal/ratelimit"
@@ -57,4 +58,31 @@ func TestBehindATreeAKeyLimitRefusesToo(t *testing.T) {
 	s := newWorld(t, 100, 100).treed(t, rules(), keystest.New(t, true, keystest.Limit(1)), 1000)
 	wantCodes(t, ask(t, s, edge(vip())), "+ +")
 	wantCodes(t, ask(t, s, edge(vip())), "- -")
+}
+
+func TestBehindATreeOnlyACallThatMayBeChargedHasTheLowerBound(t *testing.T) {
+	elsewhere := envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow, Domains: []envoy.Domain{{Name: "other", Budget: "origin", Class: "low"}}}
+	for _, row := range []struct {
+		name string
+		cfg  envoy.Config
+		keys bool
+		most int
+	}{
+		{"a budget", rules(), false, 256},
+		{"a key limit", elsewhere, true, 256},
+		{"neither", elsewhere, false, 4096},
+	} {
+		n := keystest.New(t, true, keystest.Limit(1000))
+		s := newWorld(t, 10_000, 10_000).treed(t, row.cfg, n, uint32(row.most))
+		if !row.keys {
+			n.Set(nil)
+		}
+		all := slices.Repeat([]*descriptor{vip()}, row.most+1)
+		if got := signs(ask(t, s, edge(all...))); got != "- "+strings.Repeat("-", len(all)) || metric(t, s, "failures_total", "kind=oversized") != 1 {
+			t.Errorf("%s: %d descriptors are not refused for their number: %.20s", row.name, len(all), got)
+		}
+		if got := signs(ask(t, s, edge(all[1:]...))); got[0] != '+' { // so the refused call has not counted
+			t.Errorf("%s: %d descriptors are refused", row.name, row.most)
+		}
+	}
 }
