@@ -90,12 +90,21 @@ func decidedByKeyLimits(s *api.Status) (n int64) {
 // checkDoors checks that the addresses of a stopped node are free.
 func (x *examination) checkDoors(ctx context.Context) {
 	for _, e := range doors(x.cfg) {
-		l, err := envoy.Listen(ctx, e.listen)
-		if err != nil {
-			x.fail("door", remedy.ListenFix(err), "%s.listen: %v", e.field, err)
-			continue
-		}
-		_ = l.Close()
-		x.ok("door", "%s.listen: %s is free", e.field, e.listen)
+		x.checkFree(ctx, e.field+".listen", e.listen)
 	}
+	for i := range x.cfg.Envoy {
+		if r := x.cfg.Envoy[i].RateLimit; r != nil && r.HTTP != nil {
+			x.checkFree(ctx, fmt.Sprintf("envoy[%d].ratelimit.http", i), r.HTTP.String())
+		}
+	}
+}
+
+func (x *examination) checkFree(ctx context.Context, field, address string) {
+	l, err := envoy.Listen(ctx, address)
+	if err != nil {
+		x.fail("door", remedy.ListenFix(err), "%s: %v", field, err)
+		return
+	}
+	_ = l.Close()
+	x.ok("door", "%s: %s is free", field, address)
 }

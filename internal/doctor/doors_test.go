@@ -30,12 +30,14 @@ func TestDoorsThatCannotOpenAreFound(t *testing.T) {
 		}
 		cfg.Envoy = append(cfg.Envoy, e)
 	}
+	cfg.Envoy[2].RateLimit = &config.RateLimit{Dir: t.TempDir(), HTTP: &cfg.Envoy[0].Listen}
 	cfg.Listeners[0].TLS.CertFile, cfg.Listeners[0].TLS.KeyFile = garbage, garbage
 	checks := Examine(t.Context(), cfg, Options{})
 	says(t, checks, "door", "listeners[0].listen", "is free")
 	says(t, checks, "door", "envoy[0].listen", "address already in use", "another port")
 	says(t, checks, "door", "envoy[1].listen", "no such file", "make the directory")
 	says(t, checks, "door", "envoy[2].listen", "envoy.sock is free")
+	says(t, checks, "door", "envoy[2].ratelimit.http", "address already in use", "another port")
 	says(t, checks, "tls", "listeners[0].tls", garbage, "chain")
 	if _, err := os.Stat(filepath.Join(dir, "envoy.sock")); err == nil {
 		t.Error("the socket that was tried was left behind")
