@@ -47,7 +47,7 @@ func TestOnlyTheFounderStartsACluster(t *testing.T) {
 	a := beginAuto(t, setup{name: "a", seed: noPeer(t)})
 	awaitCeiling(t, 3000, a)
 	eventually(t, "c refuses its file", func() bool { return strings.Contains(c.logged.String(), "the name of one node") })
-	if s := b.status(); !s.Provisional || !c.status().Provisional || !strings.Contains(s.Reason, "--founder NAME") {
+	if s := b.status(); !s.Provisional || !c.status().Provisional || !strings.Contains(s.Reason, "waiting for a to found the cluster") {
 		t.Errorf("the group without the founder: %+v", s)
 	}
 }

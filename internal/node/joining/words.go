@@ -101,6 +101,9 @@ func (l *Shell) stoppedWords(now int64) string {
 	case l.founder:
 		return "no epoch yet: looking for a running cluster for a few seconds, before founding a new one"
 	}
+	if c := l.deps.Config; c.Cluster.State == config.New && !l.hadMemory && c.Membership.Founder != c.Node.Name {
+		return fmt.Sprintf("no epoch yet: waiting for %s to found the cluster; if this lasts, check gossip.seeds, and that %[1]s runs with --bootstrap --founder %[1]s", c.Membership.Founder)
+	}
 	const none = "no epoch yet: no running cluster was found; check gossip.seeds. If the cluster is new, or all its nodes are gone, "
 	if j.bootstrapFile != "" {
 		return none + "write one node's name to its " + j.bootstrapFile + " (in Kubernetes: kubectl annotate pod NAME subak.io/bootstrap=NAME)"
