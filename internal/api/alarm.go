@@ -22,6 +22,7 @@ const (
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs afterwards, and costs_afterwards is not set
+	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit may each allow the whole limit
 
 	AlarmSplit     AlarmKind = "split"     // a second cluster has this name and key
 	AlarmRegrouped AlarmKind = "regrouped" // nodes without a majority went on, and may not be the only ones

@@ -117,6 +117,9 @@ func TestADoorFollowsAConfigMapOfRateLimits(t *testing.T) {
 		good, _ := metric(t, a, "budget_config_last_reload_successful")
 		return refused() && good == 0 && strings.Contains(a.logged.String(), "the last good one stays in force")
 	})
+	if refusals, _ := metric(t, a, "ratelimit_service_config_load_error", "door=e"); refusals < 2 {
+		t.Errorf("%v refusals are counted, want both bad files", refusals)
+	}
 	if mustSpend(t, conn, "ann", 1, "OK 6/20"); !a.status().Ready {
 		t.Error("a bad file has made it unready")
 	}

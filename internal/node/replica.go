@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
@@ -19,6 +20,18 @@ type Replica struct {
 	// Unready is told the number of the counter's members, and says what the health check still
 	// waits for. Calls are answered meanwhile.
 	Unready func(members int) string
+	// Apart says why the replicas may count apart, or is empty.
+	Apart func() string
+}
+
+func (r *Replica) alarms() []api.Alarm {
+	if r == nil || r.Apart == nil {
+		return nil
+	}
+	if words := r.Apart(); words != "" {
+		return []api.Alarm{{Kind: api.AlarmApart, Words: words}}
+	}
+	return nil
 }
 
 func (r *Replica) unready(keys *keylimits.Keys) string {

@@ -25,6 +25,7 @@ type Service struct {
 	stats    *stats.Stats
 	settings atomic.Pointer[Settings]
 	tree     atomic.Pointer[tree.Tree] // nil until the first good one
+	domains  atomic.Pointer[[]string]  // of the tree, sorted once
 	fault    atomic.Pointer[string]    // of the last load, or nil
 	calls    atomic.Uint64
 }
@@ -48,6 +49,14 @@ func (s *Service) Calls() uint64 { return s.calls.Load() }
 // Tree returns the limits in force, or nil.
 func (s *Service) Tree() *tree.Tree { return s.tree.Load() }
 
+// Domains returns the sorted names of the domains in force. The caller must not change them.
+func (s *Service) Domains() []string {
+	if names := s.domains.Load(); names != nil {
+		return *names
+	}
+	return nil
+}
+
 // Load takes what a source of configuration has found. After an error the previous tree stays.
 func (s *Service) Load(t *tree.Tree, err error) {
 	if err != nil {
@@ -57,10 +66,11 @@ func (s *Service) Load(t *tree.Tree, err error) {
 		s.deps.Log.Error(s.refusal(), "err", err)
 		return
 	}
+	s.domains.Store(new(t.Domains()))
 	s.tree.Store(t)
 	s.fault.Store(nil)
 	s.stats.ConfigLoadSuccess.Add(1)
-	s.deps.Log.Info("rate limit configuration loaded", "domains", len(t.Domains()))
+	s.deps.Log.Info("rate limit configuration loaded", "domains", len(s.Domains()))
 	for _, warning := range t.Warnings() {
 		s.deps.Log.Warn("rate limit configuration: " + warning)
 	}

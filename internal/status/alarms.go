@@ -117,8 +117,8 @@ func (v *view) diskWords() string { return DiskWords(v.Core, v.Config) }
 func (b *Board) logAlarms(v *view) {
 	stands := map[alarmKey]int64{} // when it was logged last
 	for _, a := range v.alarms() {
-		if a.Kind == api.AlarmDisk {
-			continue // the outbox does, with the system's error
+		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
+			continue // the outbox does, with the system's error; and so does the watch of the replicas
 		}
 		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmTwin && v.Core.Twin().Yielded}
 		at, known := b.alarmed[key]

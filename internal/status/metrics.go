@@ -55,11 +55,11 @@ func nodeFamilies() []Family[Scrape] {
 			}
 		}, "reason"),
 		NewFamily("node_alarm", "1 while an alarm of this kind is active. subak status shows the details.", readAlarms, "kind"),
-		NewFamily("config_reloads_total", "Times the configuration was read again, by result: success or failure.", func(s *Scrape, add Add) {
+		NewFamily("config_reloads_total", "Times the node's own file was read again, by result: success or failure. The limits of a door with ratelimit have a source of their own, and count in ratelimit_service_config_load_success and _error.", func(s *Scrape, add Add) {
 			add(float64(s.Reload.Succeeded), "success")
 			add(float64(s.Reload.Failed), "failure")
 		}, "result"),
-		one("config_last_reload_successful", "0 while the file, or a part of it, is refused and the last good one stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
+		one("config_last_reload_successful", "0 while the file, a part of it, or the limits of a door with ratelimit are refused, and the last good one stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
 		one("config_restart_needed", "1 if a reload found changed settings that need a restart.", func(s *Scrape) float64 { return bit(len(s.Reload.NeedRestart) > 0) }),
 		one("config_file_differs", "1 if the nodes and budgets of this node's file are not those in force.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
 	}
@@ -75,7 +75,7 @@ func readAlarms(s *Scrape, add Add) {
 		kinds = append(kinds, api.AlarmCapacity, api.AlarmWeights)
 	}
 	if s.Keys != nil {
-		kinds = append(kinds, api.AlarmKeyTable, api.AlarmKeyMinority, api.AlarmKeyStrict, api.AlarmKeyDisk)
+		kinds = append(kinds, api.AlarmKeyTable, api.AlarmKeyMinority, api.AlarmKeyStrict, api.AlarmKeyDisk, api.AlarmApart)
 	}
 	for _, k := range kinds {
 		add(bit(slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == k })), string(k))

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -22,8 +23,8 @@ type replicaProcess struct {
 }
 
 // replicaLauncher returns a function that starts the i-th of n replicas. All are told of
-// the first three.
-func replicaLauncher(t *testing.T, n int) func(i int) replicaProcess {
+// the first three. Variables in more replace the usual ones.
+func replicaLauncher(t *testing.T, n int, more ...string) func(i int) replicaProcess {
 	root := t.TempDir()
 	files := &process{t: t, dir: root}
 	const limits = "{domain: shop, descriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 1000000}}]}"
@@ -43,6 +44,7 @@ func replicaLauncher(t *testing.T, n int) func(i int) replicaProcess {
 			"HOST=127.0.0.1", "PORT=" + port(r.http), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(r.debug), "GRPC_HOST=127.0.0.1", "GRPC_PORT=0",
 			"SUBAK_PEERS=" + strings.Join(free[:3], ","), "SUBAK_GOSSIP_LISTEN=" + free[i], "SUBAK_ADMIN_LISTEN=127.0.0.1:0",
 		}
+		r.cmd.Env = append(r.cmd.Env, more...)
 		r.must(r.cmd.Start())
 		t.Cleanup(func() { _ = r.cmd.Process.Kill(); _ = r.cmd.Wait() })
 		return r
@@ -107,5 +109,27 @@ func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing
 	}
 	if log := spender.log(); strings.Count(log, "REDIS_AUTH") != 1 || strings.Contains(log, "hush") || !strings.Contains(log, "have no key") {
 		t.Errorf("the log must name REDIS_AUTH once, without its value, and say that there is no key:\n%s", log)
+	}
+}
+
+func TestTheStatusOfAReplicaWithoutPeersHasAnAlarmAndItsDomain(t *testing.T) {
+	t.Parallel()
+	r := replicaLauncher(t, 1, "SUBAK_PEERS=", "LOG_LEVEL=info")(0)
+	r.admin = r.await(r.log, `admin=(\S+) `)[1]
+	r.await(r.status, `ALARM +the replicas may count apart.*SUBAK_PEERS.*\ndomains +1 loaded: shop\n`)
+	r.await(r.metrics, `budget_node_alarm{kind="apart"} 1`)
+}
+
+func TestTheStatusNamesAFewDomainsAndCountsAll(t *testing.T) {
+	var d *api.Domains
+	for _, door := range []struct{ names, want string }{
+		{"", "none is loaded for ratelimit"},
+		{"a b c", "3 loaded: a, b, c"},
+		{"d e f g", "7 loaded: a, b, c, d, e and 2 more"},
+		{"h", "8 loaded: a, b, c, d, e and 3 more"},
+	} {
+		if d = d.With(strings.Fields(door.names)); domainWords(d) != door.want {
+			t.Errorf("got %q, want %q", domainWords(d), door.want)
+		}
 	}
 }

@@ -139,6 +139,7 @@ func statusPage(s *api.Status) *page {
 		p.fact("roster", once(s.Membership.Words)...)
 	}
 	p.fact("config", configWords(s)...)
+	p.fact("domains", domainWords(s.RateLimitDomains))
 	p.fact("change", s.Change)
 	p.fact("frozen", frozenWords(s))
 	p.fact("gossip", s.DroppedWords...)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/subak-io/subak/internal/api"
 )
@@ -31,4 +32,16 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 	if rows != nil {
 		p.table("  ", []string{"limit", "each key", ">admitted here", ">refused here"}, rows)
 	}
+}
+
+func domainWords(d *api.Domains) string {
+	switch {
+	case d == nil:
+		return ""
+	case d.Count == 0:
+		return "none is loaded for ratelimit"
+	case d.Count > len(d.First):
+		return fmt.Sprintf("%d loaded: %s and %d more", d.Count, strings.Join(d.First, ", "), d.Count-len(d.First))
+	}
+	return fmt.Sprintf("%d loaded: %s", d.Count, strings.Join(d.First, ", "))
 }

@@ -63,7 +63,7 @@ type Sharing struct {
 type Watch struct {
 	find  Find
 	found atomic.Pointer[[]netip.AddrPort]
-	apart atomic.Bool
+	apart atomic.Pointer[string] // why, or nil
 	began time.Time
 	free  atomic.Bool // Unready has nothing more to wait for
 }
@@ -82,6 +82,14 @@ func (w *Watch) Unready(members int) string {
 		return ""
 	}
 	return "starting: looking for the other replicas"
+}
+
+// Apart says why the replicas may count apart, with the fix, or is empty.
+func (w *Watch) Apart() string {
+	if why := w.apart.Load(); why != nil {
+		return "the replicas may count apart, and then each allows the whole limit: " + *why
+	}
+	return ""
 }
 
 // Lookup gives gossip the addresses that Run found last, whatever the name.
@@ -121,14 +129,14 @@ func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharin
 		case ctx.Err() != nil:
 			return
 		case trouble == nil:
-			if since, said = (time.Time{}), (time.Time{}); w.apart.Swap(false) {
+			if since, said = (time.Time{}), (time.Time{}); w.apart.Swap(nil) != nil {
 				log.Warn("the replicas share their counts again")
 			}
 		case since.IsZero() && !(first && lasting):
 			since = now
 		case now.Sub(since) >= patience && now.Sub(said) >= sayEvery:
 			said = now
-			w.apart.Store(true)
+			w.apart.Store(new(trouble.Error()))
 			log.Error("REPLICAS MAY COUNT APART, and then each allows the whole limit", "why", trouble)
 		}
 		select {
@@ -176,7 +184,7 @@ func judge(found []netip.AddrPort, err error, s Sharing) error {
 func (w *Watch) Collector() prometheus.Collector {
 	return &status.Collector[Watch]{Read: func() *Watch { return w }, Families: []status.Family[Watch]{
 		status.NewFamily("replicas_apart", "1 while this replica cannot look for the others, or does not reach them all. Each may then allow the whole limit.", func(w *Watch, add status.Add) {
-			if w.apart.Load() {
+			if w.Apart() != "" {
 				add(1)
 			} else {
 				add(0)

@@ -97,8 +97,8 @@ func TestTroubleIsToldEveryMinuteOnceItLasts(t *testing.T) {
 			after := func(d time.Duration, apart bool, lines int64) {
 				t.Helper()
 				time.Sleep(d)
-				if w.apart.Load() != apart || log.Load() != lines {
-					t.Errorf("%v: apart %v after %d lines, want %v after %d", row.err, w.apart.Load(), log.Load(), apart, lines)
+				if strings.HasSuffix(w.Apart(), row.err.Error()) != apart || log.Load() != lines {
+					t.Errorf("%v: apart %q after %d lines, want %v after %d", row.err, w.Apart(), log.Load(), apart, lines)
 				}
 			}
 			after(11*time.Second, row.atOnce == 1, row.atOnce)

@@ -47,7 +47,7 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 		return nil, err
 	}
 	r.watch = peers.New(r.finder(getenv))
-	r.Options.Replica.Unready = r.watch.Unready
+	r.Options.Replica.Unready, r.Options.Replica.Apart = r.watch.Unready, r.watch.Apart
 	if err := r.followKey(); err != nil {
 		return nil, err
 	}
