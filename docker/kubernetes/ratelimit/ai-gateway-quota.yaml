@@ -46,6 +46,7 @@ spec:
             - {name: grpc, containerPort: 8081}
             - {name: metrics, containerPort: 9090}
           readinessProbe: {httpGet: {path: /healthcheck, port: http}, periodSeconds: 2}
+          lifecycle: {preStop: {sleep: {seconds: 5}}} # until gateways stop calling this pod; needs Kubernetes 1.30
           resources: {requests: {cpu: 100m, memory: 128Mi}}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: keys, mountPath: /keys}]
