@@ -55,7 +55,7 @@ type Status struct {
 	Keys *KeyCounter `json:"keys,omitempty"`
 	// RateLimitCalls is how many calls the doors with ratelimit have had.
 	RateLimitCalls uint64 `json:"ratelimit_calls,omitempty"`
-	// RateLimitDomains is nil without such a door.
+	// RateLimitDomains is absent without a door with ratelimit.
 	RateLimitDomains *Domains `json:"ratelimit_domains,omitempty"`
 	// Dropped counts refused messages and queue overflows, by reason.
 	Dropped map[string]uint64 `json:"dropped"`
