@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak"
+	"github.com/subak-io/subak/internal/ratelimit/peers"
 )
 
 const aboutMetrics = `The admin listener serves these at ` + "`/metrics`" + `, beside the usual ones of Go and the process.
@@ -69,6 +70,7 @@ func descriptors() (all []string, err error) {
 	found := make(chan *prometheus.Desc)
 	go func() {
 		registry.Describe(found)
+		new(peers.Watch).Collector().Describe(found) // only subak ratelimit has one
 		close(found)
 	}()
 	for d := range found {

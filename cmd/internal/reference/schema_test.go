@@ -44,7 +44,9 @@ func TestTheSchemaAcceptsTheFilesOfTheManualTheExamplesAndInit(t *testing.T) {
 	pages, _ := filepath.Glob(root + "/docs/*/*.md")
 	for _, page := range append(pages, root+"/README.md") {
 		for _, m := range regexp.MustCompile("(?ms)^```yaml\n(# [\\w-]+\\.yaml)\n(.*?)^```$").FindAllStringSubmatch(read(t, page), -1) {
-			files[filepath.Base(page)+m[1]] = m[2]
+			if !strings.HasPrefix(m[2], "domain:") { // that is a file of envoyproxy/ratelimit
+				files[filepath.Base(page)+m[1]] = m[2]
+			}
 		}
 	}
 	if len(files) < 15 {
