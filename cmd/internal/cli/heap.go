@@ -15,7 +15,7 @@ import (
 // it gets less room than the default; still less would cost more CPU time than it
 // is worth. A large live heap (many tenants) gets the default.
 const (
-	calmPercent = 60
+	calmPercent = 85
 	peakPercent = 15  // the minimum while calm
 	fullPercent = 100 // under load, with a large live heap
 	busyPercent = 800 // the maximum

@@ -48,7 +48,7 @@ func TestACalmHeapGetsNoRoomForAPeakUntilItLasts(t *testing.T) {
 	for i, second := range []struct {
 		alive uint64
 		want  int
-	}{{400, calmPercent}, {500, 28}, {400, calmPercent}, {800, peakPercent}, {800, peakPercent}, {800, peakPercent}, {800, peakPercent}, {800, calmPercent}} {
+	}{{400, calmPercent}, {500, 48}, {400, calmPercent}, {800, peakPercent}, {800, peakPercent}, {800, peakPercent}, {800, peakPercent}, {800, calmPercent}} {
 		if got := h.next(0, 1, second.alive); got != second.want {
 			t.Errorf("second %d with %d alive: %d percent, want %d", i, second.alive, got, second.want)
 		}
