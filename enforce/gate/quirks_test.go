@@ -9,6 +9,8 @@ import (
 	"net/textproto"
 	"net/url"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -91,6 +93,53 @@ func TestAPostDoesNotMeetABackendThatIsClosingAnIdleConnection(t *testing.T) {
 	<-time.After(keepAlive) // the transport's clock is the real one
 	if second := post(client, u.String(), bytes.NewReader([]byte("b"))); first != http.StatusOK || second != http.StatusOK {
 		t.Errorf("got %d and %d", first, second)
+	}
+}
+
+func TestAGetIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) {
+	t.Parallel()
+	const idle = 20
+	var filling, clients sync.WaitGroup
+	var arrivals atomic.Int64
+	filling.Add(idle)
+	u := beforeSocket(t, func(c net.Conn, r *bufio.Reader) {
+		for used := false; ; used = true {
+			req, err := http.ReadRequest(r)
+			if err != nil {
+				return
+			}
+			switch arrivals.Add(1); req.URL.Path {
+			case "/fill":
+				filling.Done()
+				filling.Wait()
+			case "/crash":
+				return
+			case "/stale": // as after a firewall has forgotten the idle connections
+				if used {
+					return
+				}
+			}
+			io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+		}
+	})
+	client := plainClient(t, 1)
+	get := func(path string) int {
+		res, err := client.Get(u.String() + path)
+		if err != nil {
+			return 0
+		}
+		res.Body.Close()
+		return res.StatusCode
+	}
+	for range idle {
+		clients.Go(func() { get("/fill") })
+	}
+	clients.Wait()
+	for path, want := range map[string]int{"/crash": http.StatusBadGateway, "/stale": http.StatusOK} {
+		arrivals.Store(0)
+		if got := get(path); got != want || arrivals.Load() != 2 {
+			t.Errorf("%s: status %d after %d arrivals, want %d after 2", path, got, arrivals.Load(), want)
+		}
 	}
 }
 

@@ -56,6 +56,7 @@ type Exchange struct {
 
 	cancel      context.CancelCauseFunc // of the last attempt, if that may be over HTTP/2
 	connections int                     // that the transport has taken for it
+	overHTTP1   bool                    // the last of them
 
 	mu    sync.Mutex // guards w against an informational answer that comes late
 	final bool       // the attempt is over, guarded by mu
@@ -73,8 +74,8 @@ type Call struct {
 // Prepare makes the outgoing request, all but the backend's address. Call End in any case.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := &Exchange{proxy: p, w: w, in: r, path: f.Path, seat: c.Seat, client: f.Client, team: f.Team}
-	x.trace.Got1xxResponse = x.informational
-	ctx := r.Context()
+	x.trace.Got1xxResponse, x.trace.GotConn = x.informational, x.gotConn
+	ctx := context.WithValue(r.Context(), exchangeKey{}, x)
 	if p.cfg.StreamIdle > 0 || c.Cuttable {
 		x.idle, ctx = newIdleTimer(ctx, cmp.Or(p.cfg.StreamIdle, math.MaxInt64), &x.body)
 	}

@@ -45,6 +45,7 @@ type wire struct {
 	// brief speaks only HTTP/1.1, and closes idle connections before the backend does. It takes
 	// upgrades, which HTTP/2 lacks, and requests that would be lost if they crossed that close.
 	brief     http.RoundTripper
+	fresh     http.RoundTripper // like brief, with a new connection for each request; see errStale
 	closeIdle func()
 }
 
@@ -86,7 +87,10 @@ func (l *link) newWire(address netip.Addr) *wire {
 	up.Protocols = new(http.Protocols)
 	up.Protocols.SetHTTP1(true)
 	up.IdleConnTimeout = briefIdle
-	return &wire{transport: t, brief: up, closeIdle: func() {
+	fresh := newTransport(dial, l.timeout, false)
+	fresh.Protocols, fresh.DisableKeepAlives = up.Protocols, true
+	t.Proxy, up.Proxy = stopRepeat, stopRepeat
+	return &wire{transport: t, brief: up, fresh: fresh, closeIdle: func() {
 		t.CloseIdleConnections()
 		up.CloseIdleConnections()
 	}}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 )
 
 // Over HTTP/2, net/http sends a request again by itself if that has no body, or if its connection
@@ -18,10 +19,29 @@ import (
 // the request does not count as unprocessed, and goes to no other backend.
 var errTurnedBack = errors.New("the HTTP/2 stream ended without an answer")
 
+// Over HTTP/1, net/http repeats a GET whose idle connection was closed, on one idle connection after
+// another. A request that crashes its handler would reach the backend a thousand times for one charge,
+// and a dead backend would be noticed that late. So the repeat is made here, once, on a new connection.
+
+// errStale ends an attempt that the transport was about to repeat over HTTP/1.
+var errStale = errors.New("the idle connection was closed")
+
+// exchangeKey finds the exchange in the context of its outgoing request.
+type exchangeKey struct{}
+
+// stopRepeat is a transport's Proxy. That is the only hook that can end a request before it takes a
+// connection. It runs on the handler's goroutine.
+func stopRepeat(r *http.Request) (proxy *url.URL, err error) {
+	if x, ok := r.Context().Value(exchangeKey{}).(*Exchange); ok && x.overHTTP1 && repeatable(r) {
+		err = errStale
+	}
+	return nil, err
+}
+
 // sendOnce is a round trip with at most one HTTP/2 stream.
 func (x *Exchange) sendOnce(transport http.RoundTripper) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(x.out.Context())
-	x.cancel, x.connections, x.trace.GotConn = cancel, 0, x.gotConn
+	x.cancel = cancel
 	res, err := transport.RoundTrip(x.out.WithContext(ctx))
 	if err != nil && errors.Is(context.Cause(ctx), errTurnedBack) {
 		err = errTurnedBack
@@ -30,6 +50,7 @@ func (x *Exchange) sendOnce(transport http.RoundTripper) (*http.Response, error)
 }
 
 func (x *Exchange) endAttempt() {
+	x.connections, x.overHTTP1 = 0, false
 	if x.cancel != nil {
 		x.cancel(nil)
 		x.cancel = nil
@@ -41,11 +62,10 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 	if x.steered != nil {
 		x.steered.connected.Store(x.proxy.pool.Now())
 	}
-	if x.connections++; x.connections == 1 || x.cancel == nil {
-		return
-	}
+	c, secure := info.Conn.(*tls.Conn)
+	x.overHTTP1 = x.cancel == nil || x.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
 	// Over HTTP/1, a cancelled request may still be written.
-	if c, secure := info.Conn.(*tls.Conn); x.backend.link.scheme == "h2c" || secure && c.ConnectionState().NegotiatedProtocol == "h2" {
+	if x.connections++; x.connections > 1 && !x.overHTTP1 {
 		x.cancel(errTurnedBack)
 	}
 }

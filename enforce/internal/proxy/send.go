@@ -120,6 +120,9 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 		x.keepBody()
 		res, err = x.sendOnce(wire.transport)
 	}
+	if errors.Is(err, errStale) {
+		res, err = wire.fresh.RoundTrip(x.out)
+	}
 	x.setFinal(true)
 	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.delivered()
 	x.watchAnswer(res, err)
@@ -153,8 +156,7 @@ func (x *Exchange) answered(res *http.Response) (*http.Response, *Problem) {
 }
 
 // failed records a failed attempt and reports whether the request may be sent elsewhere. That
-// requires that the backend has processed nothing, and that the whole body can still be had. (The
-// transport itself resends an idempotent request without a body if an idle connection was closed.)
+// requires that the backend has processed nothing, and that the whole body can still be had.
 func (x *Exchange) failed(err error) (again bool) {
 	gone := x.in.Context().Err() != nil
 	if gone {

@@ -39,7 +39,7 @@ func (x *Exchange) steer(cfg *Steering, f *match.Request) {
 	s, now := &steered{Steering: cfg, key: cfg.Sticky.key(x.in, f)}, x.proxy.pool.Now
 	s.connected.Store(now())
 	s.Metric.Request(x.out.Header)
-	x.steered, x.trace.GotConn = s, x.gotConn
+	x.steered = s
 }
 
 func (s Sticky) key(r *http.Request, f *match.Request) string {
