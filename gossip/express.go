@@ -2,18 +2,14 @@ package gossip
 
 import (
 	"bytes"
-	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hkdf"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // An express packet shares the gossip port, but passes neither memberlist nor the inbox:
@@ -39,9 +35,7 @@ type salt [saltBytes]byte
 // express sends and receives such packets, without allocating.
 type express struct {
 	*station
-	sockets atomic.Pointer[sockets] // nil with a custom transport
 	handler atomic.Pointer[func(from string, packet []byte)]
-	bytes   prometheus.Counter
 
 	sendMu sync.Mutex // guards the next four
 	sealer lock
@@ -70,11 +64,8 @@ func newLock(key []byte, s salt, cluster string) lock {
 	if key == nil {
 		return lock{}
 	}
-	// These fail only for lengths that are wrong.
-	derived, _ := hkdf.Key(sha256.New, key, s[:], "subak express "+cluster, keyBytes)
-	block, _ := aes.NewCipher(derived)
-	aead, _ := cipher.NewGCM(block)
-	return lock{from: key, aead: aead}
+	derived, _ := hkdf.Key(sha256.New, key, s[:], "subak express "+cluster, keyBytes) // it fails only for a wrong length
+	return *newCipher(derived, key)
 }
 
 // OnExpress sets the receiver of what peers give to [Gossip.SendExpress]. It is called on the
@@ -94,15 +85,12 @@ func (g *Gossip) SendExpress(name string, packet []byte) bool {
 	if !ok || s == nil || !metaHas(t.node.Meta, flagExpress) || !g.fits(packet, MaxPacket) {
 		return false
 	}
-	addr, _ := netip.AddrFromSlice(t.node.Addr)
 	e.sendMu.Lock()
 	defer e.sendMu.Unlock()
-	n, err := s.udp.WriteToUDPAddrPort(e.sealLocked(packet), netip.AddrPortFrom(addr.Unmap(), t.node.Port))
-	if err != nil {
+	if err := s.send(e.sealLocked(packet), t.node); err != nil {
 		g.count(t, viaUnicastOut, nil, err)
 		return false
 	}
-	e.bytes.Add(float64(n))
 	return true
 }
 

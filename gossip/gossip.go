@@ -69,9 +69,10 @@ type Message struct {
 // call Run; or Close it.
 type Gossip struct {
 	*station
-	caller  *caller
-	reach   *reach
-	express *express
+	caller   *caller
+	reach    *reach
+	express  *express
+	shortcut *shortcut
 
 	seen      *seenTable
 	relay     *relayQueue
@@ -107,6 +108,7 @@ type station struct {
 	rng   *rand.Rand
 
 	ml      atomic.Pointer[memberlist.Memberlist] // replaced when the node moves
+	sockets atomic.Pointer[sockets]               // likewise; nil with a custom transport
 	self    atomic.Pointer[string]                // the advertised address
 	leaving atomic.Bool
 
@@ -153,7 +155,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
 		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
 	}
-	g.express = &express{station: s, bytes: s.metrics.wireBytes.WithLabelValues("out", "udp")}
+	g.express, g.shortcut = &express{station: s}, newShortcut(s)
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
 		cancel()
@@ -202,8 +204,9 @@ func (g *Gossip) start() error {
 			return err
 		}
 		mc.BindPort = int(bound.Port())
-		nt.express.Store(new(g.receiveExpress))
-		g.express.sockets.Store(nt)
+		nt.sent = g.metrics.wireBytes.WithLabelValues("out", "udp")
+		nt.first.Store(new(g.takeDatagram))
+		g.sockets.Store(nt)
 	}
 	d := delegate{g}
 	mc.Logger = logger

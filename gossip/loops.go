@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/clock"
 )
 
 const (
@@ -272,7 +274,7 @@ func (g *Gossip) resendLoop() {
 func (g *Gossip) watchLoop() {
 	was := NeverJoined
 	var logged time.Time
-	for g.pause(watchEvery) {
+	for g.pause(clock.UntilBeat(watchEvery)) {
 		now := time.Now()
 		for _, name := range g.peers.expire(now) {
 			g.coords.ForgetNode(name)

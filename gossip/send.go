@@ -96,7 +96,7 @@ func (g *Gossip) Lossy() bool {
 }
 
 // sendRow sends a frame with each peer's own row counter, so that a row that skipped a
-// peer does not look lost. memberlist copies the frame.
+// peer does not look lost. The frame is not kept.
 func (g *Gossip) sendRow(b []byte, to []target) {
 	for i, t := range to {
 		setCounter(b, uint16(t.rows.Add(1)))
@@ -130,9 +130,8 @@ func (g *Gossip) queue(r resend) {
 }
 
 func (g *Gossip) sendAll(frame []byte, to []target, via string) {
-	ml := g.ml.Load()
 	for _, t := range to {
-		g.count(t, via, frame, ml.SendBestEffort(t.node, frame))
+		g.count(t, via, frame, g.shortcut.send(t.node, frame))
 	}
 }
 
@@ -149,7 +148,7 @@ func (g *Gossip) SendTo(name string, packet []byte) error {
 		return fmt.Errorf("send to %q: %w", name, ErrUnknownPeer)
 	}
 	f := g.unicast(packet)
-	err := g.ml.Load().SendBestEffort(t.node, f)
+	err := g.shortcut.send(t.node, f)
 	if g.count(t, viaUnicastOut, f, err); err != nil {
 		return fmt.Errorf("send to %q: %w", name, err)
 	}

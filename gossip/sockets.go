@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/udp"
 )
 
 const (
@@ -28,11 +30,13 @@ const (
 type sockets struct {
 	tcp    *net.TCPListener
 	udp    *net.UDPConn
+	direct udp.Conn // of udp
 	logger *log.Logger
 	// received counts the bytes of datagrams, from when it is set.
 	received atomic.Pointer[prometheus.Counter]
-	// express gets the express packets, from when it is set.
-	express atomic.Pointer[func([]byte)]
+	sent     prometheus.Counter // by send; set before that is called
+	// first sees each datagram before memberlist, from when it is set, and reports whether it took it.
+	first   atomic.Pointer[func([]byte) bool]
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	down    chan struct{}
@@ -49,15 +53,15 @@ func openSockets(bind netip.AddrPort, logger *log.Logger) (*sockets, error) {
 		return nil, err
 	}
 	port := tcp.Addr().(*net.TCPAddr).AddrPort().Port()
-	udp, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(bind.Addr(), port)))
+	datagrams, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(bind.Addr(), port)))
 	if err != nil {
 		_ = tcp.Close()
 		return nil, err
 	}
-	for size := recvBuffer; size > 0 && udp.SetReadBuffer(size) != nil; size /= 2 {
+	for size := recvBuffer; size > 0 && datagrams.SetReadBuffer(size) != nil; size /= 2 {
 	}
 	s := &sockets{
-		tcp: tcp, udp: udp, logger: logger,
+		tcp: tcp, udp: datagrams, direct: udp.Direct(datagrams), logger: logger,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), down: make(chan struct{}),
 	}
 	s.wg.Go(s.accept)
@@ -71,7 +75,7 @@ func (s *sockets) port() uint16 { return s.tcp.Addr().(*net.TCPAddr).AddrPort().
 func (s *sockets) receive() {
 	buffer := make([]byte, datagramMax)
 	for {
-		n, from, err := s.udp.ReadFromUDPAddrPort(buffer)
+		n, from, err := s.direct.ReadFromUDPAddrPort(buffer)
 		at := time.Now() // read at once, because it ends a round-trip measurement
 		if err != nil {
 			if s.ended(err) {
@@ -86,10 +90,7 @@ func (s *sockets) receive() {
 		if c := s.received.Load(); c != nil {
 			(*c).Add(float64(n))
 		}
-		if buffer[0] == expressMark {
-			if take := s.express.Load(); take != nil {
-				(*take)(buffer[:n])
-			}
+		if take := s.first.Load(); take != nil && (*take)(buffer[:n]) || buffer[0] == expressMark {
 			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buffer[:n]...), From: net.UDPAddrFromAddrPort(from), Timestamp: at}
@@ -155,8 +156,16 @@ func (s *sockets) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("gossip send: %w", err)
 	}
-	_, err = s.udp.WriteToUDPAddrPort(b, netip.AddrPortFrom(to.Addr().Unmap(), to.Port()))
+	_, err = s.direct.WriteToUDPAddrPort(b, netip.AddrPortFrom(to.Addr().Unmap(), to.Port()))
 	return time.Now(), err
+}
+
+// send sends a datagram to a member, and counts its bytes.
+func (s *sockets) send(b []byte, to *memberlist.Node) error {
+	addr, _ := netip.AddrFromSlice(to.Addr)
+	n, err := s.direct.WriteToUDPAddrPort(b, netip.AddrPortFrom(addr.Unmap(), to.Port))
+	s.sent.Add(float64(n))
+	return err
 }
 
 // DialTimeout opens a stream.

@@ -1,10 +1,15 @@
 package clock
 
-import "golang.org/x/sys/unix"
+import (
+	"unsafe"
 
+	"golang.org/x/sys/unix"
+)
+
+// readBoot makes a raw call: it never blocks, and an ordinary one would wake the runtime's monitor thread.
 func readBoot() (int64, bool) {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if _, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {
 		return 0, false
 	}
 	return ts.Nano(), true

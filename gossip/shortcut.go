@@ -1,0 +1,119 @@
+package gossip
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// Most datagrams hold one frame under the key in use. For each, memberlist would set up a cipher,
+// make several copies and pass through two goroutines. The shortcut writes and reads the same bytes
+// without that, and leaves all other datagrams to memberlist:
+//
+//	244 label length(1) label 1 nonce(12) sealed( 12 checksum(4) 8 frame ) tag(16)
+const (
+	labelMark, sealVersion = 244, 1
+	checksumMark, userMark = 12, 8
+	nonceBytes             = 12
+	checkedAt              = 1 + crc32.Size
+)
+
+type shortcut struct {
+	*station
+	head   []byte // all before the nonce
+	label  []byte
+	cipher atomic.Pointer[lock]
+
+	mu  sync.Mutex // guards out
+	out []byte
+	in  []byte // belongs to the goroutine that reads the socket
+}
+
+func newShortcut(s *station) *shortcut {
+	label := []byte(s.cfg.Cluster)
+	return &shortcut{station: s, label: label, head: slices.Concat([]byte{labelMark, byte(len(label))}, label, []byte{sealVersion})}
+}
+
+// aead returns the cipher of the key in use, or nil without encryption.
+func (s *shortcut) aead() cipher.AEAD {
+	keys := s.keys.inUse()
+	if len(keys) == 0 {
+		return nil
+	}
+	l := s.cipher.Load()
+	if l == nil || !bytes.Equal(l.from, keys[0]) {
+		l = newCipher(keys[0], keys[0])
+		s.cipher.Store(l)
+	}
+	return l.aead
+}
+
+// newCipher returns the lock of a key that comes from a gossip key. Both have a valid length.
+func newCipher(key, from []byte) *lock {
+	block, _ := aes.NewCipher(key)
+	aead, _ := cipher.NewGCM(block)
+	return &lock{from: from, aead: aead}
+}
+
+// send is memberlist's SendBestEffort.
+func (s *shortcut) send(to *memberlist.Node, frame []byte) error {
+	socket, aead := s.sockets.Load(), s.aead()
+	if socket == nil || aead == nil {
+		return s.ml.Load().SendBestEffort(to, frame)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.out = s.seal(s.out[:0], aead, frame)
+	return socket.send(s.out, to)
+}
+
+func (s *shortcut) seal(b []byte, aead cipher.AEAD, frame []byte) []byte {
+	b = append(append(b, s.head...), make([]byte, nonceBytes)...)
+	sealedAt := len(b)
+	b = slices.Grow(append(append(b, checksumMark, 0, 0, 0, 0, userMark), frame...), aead.Overhead())
+	nonce, plain := b[len(s.head):sealedAt], b[sealedAt:]
+	_, _ = rand.Read(nonce) // it never fails
+	binary.BigEndian.PutUint32(plain[1:], crc32.ChecksumIEEE(plain[checkedAt:]))
+	return aead.Seal(b[:sealedAt], nonce, plain, s.label)
+}
+
+// open returns the frame in an untrusted datagram, until the next call, or nil.
+func (s *shortcut) open(b []byte) (frame []byte) {
+	b, ours := bytes.CutPrefix(b, s.head)
+	aead := s.aead()
+	if !ours || aead == nil || len(b) < nonceBytes {
+		return nil
+	}
+	plain, err := aead.Open(s.in[:0], b[:nonceBytes], b[nonceBytes:], s.label)
+	if err != nil {
+		return nil
+	}
+	// The tag has proved more than the checksum could.
+	if s.in = plain; len(plain) <= checkedAt || plain[0] != checksumMark || plain[checkedAt] != userMark {
+		return nil
+	}
+	return plain[checkedAt+1:]
+}
+
+// takeDatagram reports whether an untrusted datagram has been dealt with, without memberlist.
+func (g *Gossip) takeDatagram(b []byte) bool {
+	if b[0] == expressMark {
+		g.receiveExpress(b)
+		return true
+	}
+	// A test of reach waits for Close, which may be waiting for this goroutine.
+	frame := g.shortcut.open(b)
+	if len(frame) < frameFixed || kindOf(frame) == kindReach {
+		return false
+	}
+	delegate{g}.NotifyMsg(frame)
+	return true
+}

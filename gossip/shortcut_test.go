@@ -1,0 +1,84 @@
+package gossip
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// The shortcut must stay true to memberlist's format, which released nodes speak.
+func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
+	a, b := expressPair(t)
+	to, _ := a.peers.nodeOf("b")
+	frame := a.unicast([]byte("hello"))
+
+	opened := make(chan []byte, 1)
+	b.sockets.Load().first.Store(new(func(datagram []byte) bool {
+		if got := b.shortcut.open(datagram); got != nil {
+			opened <- slices.Clone(got)
+		}
+		return false // so memberlist reads it too
+	}))
+	for name, send := range map[string]func(*memberlist.Node, []byte) error{"memberlist": a.ml.Load().SendBestEffort, "the shortcut": a.shortcut.send} {
+		if err := send(to, frame); err != nil {
+			t.Fatal(err)
+		}
+		if got := within(t, opened, "the shortcut to read what "+name+" wrote"); !bytes.Equal(got, frame) {
+			t.Errorf("%s wrote %q, and the shortcut read %q", name, frame, got)
+		}
+		if m := within(t, b.Inbox(), "memberlist to read what "+name+" wrote"); string(m.Packet) != "hello" {
+			t.Errorf("%s wrote hello, and memberlist read %q", name, m.Packet)
+		}
+	}
+}
+
+func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
+	a, b := expressNode(t, "a", "o", 1), expressNode(t, "b", "o", 1)
+	seal := func(frame []byte) []byte { return a.shortcut.seal(nil, a.shortcut.aead(), frame) }
+	frame := a.unicast([]byte("hello"))
+	old := seal(frame)
+	if !b.takeDatagram(old) || len(b.Inbox()) != 1 || bytes.Contains(old, []byte("hello")) || bytes.Equal(old, seal(frame)) {
+		t.Fatal("a frame must arrive, unreadable on its way and sealed differently each time")
+	}
+	for i := range old {
+		changed := slices.Clone(old)
+		if changed[i] ^= 1; b.shortcut.open(changed) != nil || b.shortcut.open(old[:i]) != nil {
+			t.Errorf("it opens when changed or cut at byte %d", i)
+		}
+	}
+	if b.takeDatagram(seal(a.reach.reachFrame(reachNote{op: reachAsk}))) {
+		t.Error("a test of reach must be left to memberlist")
+	}
+	for _, g := range []*Gossip{a, b} {
+		if err := g.SetKeys(keysOf("n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if b.takeDatagram(old) || !b.takeDatagram(seal(frame)) {
+		t.Error("only the new key may open datagrams")
+	}
+}
+
+func FuzzShortcut(f *testing.F) {
+	g := expressNode(f, "a", "k", 1)
+	f.Add([]byte{checksumMark, 0, 0, 0, 0, userMark, 1})
+	f.Fuzz(func(t *testing.T, plain []byte) {
+		s, nonce := g.shortcut, make([]byte, nonceBytes)
+		if frame := s.open(s.aead().Seal(slices.Concat(s.head, nonce), nonce, plain, s.label)); !bytes.HasSuffix(plain, frame) || s.open(plain) != nil {
+			t.Errorf("read %q in %q", frame, plain)
+		}
+	})
+}
+
+func within[T any](t *testing.T, c <-chan T, what string) (v T) {
+	t.Helper()
+	select {
+	case v = <-c:
+	case <-time.After(30 * time.Second):
+		t.Fatal("waited in vain for " + what)
+	}
+	return v
+}

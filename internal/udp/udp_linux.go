@@ -1,0 +1,121 @@
+//go:build amd64 || arm64
+
+package udp
+
+import (
+	"encoding/binary"
+	"net"
+	"net/netip"
+	"os"
+	"strconv"
+	"sync"
+	"syscall"
+	"unsafe"
+)
+
+// Direct returns the cheaper way to use a socket that is not connected.
+func Direct(socket *net.UDPConn) Conn {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return socket
+	}
+	c := &conn{socket: socket, raw: raw}
+	if raw.Control(func(fd uintptr) {
+		c.family, err = syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_DOMAIN)
+	}) != nil || err != nil {
+		return socket
+	}
+	c.in.try, c.out.try = c.in.receive, c.out.send
+	return c
+}
+
+type conn struct {
+	socket *net.UDPConn
+	raw    syscall.RawConn
+	family int
+	in     call
+
+	mu  sync.Mutex // guards out
+	out call
+}
+
+// call is the arguments and results of a system call. It is reused, so that nothing is allocated.
+type call struct {
+	try     func(fd uintptr) (done bool)
+	bytes   []byte
+	address address
+	size    uint32 // of the address
+	n       uintptr
+	errno   syscall.Errno
+}
+
+func (c *call) receive(fd uintptr) bool {
+	c.size = uint32(len(c.address))
+	c.n, _, c.errno = syscall.RawSyscall6(syscall.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.bytes))), uintptr(len(c.bytes)), 0,
+		uintptr(unsafe.Pointer(&c.address)), uintptr(unsafe.Pointer(&c.size)))
+	return c.errno != syscall.EAGAIN
+}
+
+func (c *call) send(fd uintptr) bool {
+	c.n, _, c.errno = syscall.RawSyscall6(syscall.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.bytes))), uintptr(len(c.bytes)), 0,
+		uintptr(unsafe.Pointer(&c.address)), uintptr(c.size))
+	return c.errno != syscall.EAGAIN
+}
+
+func (c *conn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
+	c.in.bytes = b
+	if err := c.raw.Read(c.in.try); err != nil {
+		return 0, netip.AddrPort{}, err
+	}
+	if c.in.errno != 0 {
+		return 0, netip.AddrPort{}, os.NewSyscallError("recvfrom", c.in.errno)
+	}
+	return int(c.in.n), c.in.address.get(c.family), nil
+}
+
+func (c *conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
+	ip := to.Addr()
+	if !ip.IsValid() || ip.Zone() != "" || c.family == syscall.AF_INET && !ip.Is4() { // package net knows the zones, and words the errors
+		return c.socket.WriteToUDPAddrPort(b, to)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out.bytes, c.out.size = b, c.out.address.set(c.family, to)
+	if err := c.raw.Write(c.out.try); err != nil {
+		return 0, err
+	}
+	if c.out.errno != 0 {
+		return 0, &net.OpError{Op: "write", Net: "udp", Source: c.socket.LocalAddr(), Addr: net.UDPAddrFromAddrPort(to), Err: os.NewSyscallError("sendto", c.out.errno)}
+	}
+	return int(c.out.n), nil
+}
+
+// address is a sockaddr_in or a sockaddr_in6.
+type address [syscall.SizeofSockaddrInet6]byte
+
+// Where its fields begin, after the family.
+const portAt, ip4At, ip6At, zoneAt = 2, 4, 8, 24
+
+func (a *address) set(family int, to netip.AddrPort) (size uint32) {
+	binary.NativeEndian.PutUint16(a[:], uint16(family))
+	binary.BigEndian.PutUint16(a[portAt:], to.Port())
+	if family == syscall.AF_INET {
+		*(*[4]byte)(a[ip4At:]) = to.Addr().As4()
+		return syscall.SizeofSockaddrInet4
+	}
+	*(*[16]byte)(a[ip6At:]) = to.Addr().As16()
+	return syscall.SizeofSockaddrInet6
+}
+
+// get gives a zone by its number, which package net accepts as well as a name.
+func (a *address) get(family int) netip.AddrPort {
+	port := binary.BigEndian.Uint16(a[portAt:])
+	if family == syscall.AF_INET {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(a[ip4At:])), port)
+	}
+	ip := netip.AddrFrom16([16]byte(a[ip6At:]))
+	if zone := binary.NativeEndian.Uint32(a[zoneAt:]); zone != 0 {
+		ip = ip.WithZone(strconv.FormatUint(uint64(zone), 10))
+	}
+	return netip.AddrPortFrom(ip, port)
+}
