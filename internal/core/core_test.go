@@ -41,6 +41,26 @@ func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testin
 	}
 }
 
+func TestAQuietNodeLooksAgainOnlyAtBudgetsInWhichALoanIsWanted(t *testing.T) {
+	t.Parallel()
+	p, b := threeNodes(t)
+	p.ticks(10)
+	b.full = true // so it lends nothing, and stays quiet
+	looksAgain := func() bool {
+		p.ticks(30)
+		view := &b.core.Budgets()[1].View
+		view.Weights[0] = -1
+		p.ticks(int(2 * time.Second / testTick))
+		return view.Weights[0] != -1
+	}
+	if looksAgain() {
+		t.Error("it settles a budget that nobody asks for")
+	}
+	if p.demand(1, 1, 2000); !looksAgain() || !b.core.Ledger().Quiet() {
+		t.Error("it has forgotten a peer that wants a loan")
+	}
+}
+
 func TestPoisonedPacketsChangeNothing(t *testing.T) {
 	t.Parallel()
 	p := newPost(t, many(5, 1))

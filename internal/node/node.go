@@ -242,15 +242,15 @@ func (n *Node) Asked() (sum int64) {
 	return sum
 }
 
+const watchEvery = 500 * time.Millisecond
+
 // watch looks after the loop and the file descriptors.
 func (n *Node) watch(ctx context.Context) error {
-	t := time.NewTicker(250 * time.Millisecond)
-	defer t.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.C:
+		case <-time.After(min(clock.UntilBeat(watchEvery), n.watchdog.rest(n.clock.Now()))):
 			if descriptors.Exhausted() {
 				n.mishaps.Shortage()
 			}

@@ -36,6 +36,12 @@ func (w *watchdog) beat(now int64) (stall time.Duration) {
 // silent returns for how long the loop has stood still.
 func (w *watchdog) silent(now int64) time.Duration { return time.Duration(now - w.last.Load()) }
 
+// rest returns the time until check may find a stall, or should act on one again.
+func (w *watchdog) rest(now int64) time.Duration {
+	const again = 250 * time.Millisecond
+	return max(w.stallMax-w.silent(now), again)
+}
+
 // check looks once and acts on the planes in force if the loop stalls. It
 // returns true when it found a new stall.
 func (w *watchdog) check(now int64, planes []*share.Plane) (stall bool) {

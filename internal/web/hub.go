@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/clock"
 )
 
 // hub samples the node at every interval, records the history and sends a snapshot to
@@ -54,7 +55,7 @@ func newHub(b source, every time.Duration, m *metrics) *hub {
 
 // run samples until ctx ends. The streams end by the same context.
 func (h *hub) run(ctx context.Context) {
-	tick := time.NewTicker(h.every)
+	tick := time.NewTimer(clock.UntilBeat(h.every))
 	defer tick.Stop()
 	for wait := 0; ; {
 		if wait--; wait < 0 || h.watched() {
@@ -65,6 +66,7 @@ func (h *hub) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			tick.Reset(clock.UntilBeat(h.every))
 		case <-h.nudges:
 			wait = 0
 		}

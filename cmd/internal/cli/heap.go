@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"slices"
 	"time"
+
+	"github.com/subak-io/subak/internal/clock"
 )
 
 // GOGC values. A node has about a megabyte of live heap and makes a few kilobytes of
@@ -94,8 +96,6 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bo
 		return
 	}
 	debug.SetGCPercent(calmPercent)
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	h := heap{percent: calmPercent}
 	now := samples()
 	metrics.Read(now)
@@ -104,7 +104,7 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bo
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(clock.UntilBeat(time.Second)):
 		}
 		metrics.Read(now)
 		alive := now[1].Value.Uint64()

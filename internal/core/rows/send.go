@@ -115,8 +115,8 @@ func (x *Exchange) Wake(now int64) { x.moved = now }
 // MaySkip reports whether a tick needs no row: the node is idle and no peer is due one.
 func (x *Exchange) MaySkip(now int64) bool {
 	each, ok := x.out.(EachNetwork)
-	if !ok || x.node.Urgent || len(x.node.Epoch.Roster) >= copiesFrom || !x.sparing() || !x.idle(now) || !x.node.Ledger.Quiet() ||
-		each.Lossy() || x.ticksSince(now, x.toAll) >= quietEvery || x.changing(now) {
+	if !ok || x.node.Urgent || len(x.node.Epoch.Roster) >= copiesFrom || !x.sparing() || !x.idle(now) ||
+		each.Lossy() || x.ticksSince(now, x.toAll) >= quietEvery || x.changing(now) || !x.node.Ledger.Quiet() {
 		return false
 	}
 	return !slices.ContainsFunc(x.node.Epoch.Roster, func(m ledger.Member) bool {

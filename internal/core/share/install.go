@@ -12,11 +12,11 @@ import (
 // Install gives the limiters of the stale budgets their schedules, and clears the marks.
 func (s *Set) Install(now int64) {
 	for i, b := range s.budgets {
-		if s.isStale(i) {
+		if s.aged || s.isStale(i) {
 			s.installOne(now, b)
 		}
 	}
-	s.allStale = false
+	s.allStale, s.aged = false, false
 	clear(s.stale)
 }
 

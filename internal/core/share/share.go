@@ -29,7 +29,8 @@ type Set struct {
 
 	allStale    bool
 	stale       []bool // by budget
-	settledAll  int64  // when a tick last marked all budgets
+	aged        bool   // all schedules are due, though nothing is known to have changed
+	agedAt      int64  // when a tick last found them so
 	wasQuiet    bool   // at the last tick
 	viewChanges uint64
 	second      []allocator.Rate // scratch of secondDemand
@@ -51,17 +52,18 @@ type Budget struct {
 
 	Divisions []*Division // by class, nil unless that is fair; empty if none is
 
-	Alloc  *allocator.Allocator
-	View   ledger.View      // as of the last Settle or Explain
-	Target []allocator.Rate // class-major, by roster position
-	Total  []allocator.Rate // node totals of Target
-	former ledger.View      // the view before
-	due    bool             // View has changed since Target was computed
-	reach  []allocator.Rate // for Leeway; replaced, never modified
-	shed   shed
-	turn   turn
-	joint  jointState
-	heard  queue // scratch of takeTurns
+	Alloc   *allocator.Allocator
+	View    ledger.View      // as of the last Settle or Explain
+	Target  []allocator.Rate // class-major, by roster position
+	Total   []allocator.Rate // node totals of Target
+	former  ledger.View      // the view before
+	due     bool             // View has changed since Target was computed
+	content bool             // no target is above its ceiling
+	reach   []allocator.Rate // for Leeway; replaced, never modified
+	shed    shed
+	turn    turn
+	joint   jointState
+	heard   queue // scratch of takeTurns
 
 	Credits []allocator.Rate // by class, as given to Alloc
 

@@ -13,7 +13,7 @@ import (
 func (s *Set) Settle(now int64) {
 	for i, b := range s.budgets {
 		// The first budget is always settled: its view shows whether the live nodes changed.
-		if s.node.Ledger.News(i) || i == 0 {
+		if s.node.Ledger.News(i) || i == 0 || s.aged && !s.atRest(now, b) {
 			s.Mark(i)
 		}
 		if s.isStale(i) {
@@ -78,11 +78,13 @@ func (s *Set) allocate(b *Budget) bool {
 	b.poolForTurn()
 	b.shedTurn()
 	n := len(b.Total)
+	b.content = true
 	for i := range b.Total {
 		b.Total[i] = 0
 		for k := range b.Classes() {
 			b.Total[i] += b.Target[k*n+i]
 		}
+		b.content = b.content && b.Total[i] <= b.View.Ceilings[i]
 	}
 	b.due = false
 	return true

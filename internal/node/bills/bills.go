@@ -19,6 +19,7 @@ import (
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/money/spending"
@@ -138,7 +139,7 @@ func (b *Bills) spread(ctx context.Context) {
 	var last time.Time
 	var changes uint64
 	var known []string
-	for ok := true; ok; ok = pause(ctx, lookEvery) {
+	for ok := true; ok; ok = pause(ctx, clock.UntilBeat(lookEvery)) {
 		peers := b.peers()
 		next := b.neighbours(peers)
 		next = next[:min(len(next), copies)]

@@ -39,10 +39,12 @@ func (l *Shell) OpenAgent() (err error) {
 
 // runAgent runs the agent if that is due, and returns when it is due next.
 func (l *Shell) runAgent(now int64) (next int64) {
+	interval := int64(l.agent.Interval())
+	slack := interval / 4 // the loop mostly turns within it anyway, and need not wake for the agent
 	if now < l.due {
-		return l.due
+		return l.due + slack
 	}
-	l.due = now + int64(l.agent.Interval())
+	l.due = max(l.due+interval, now+interval-slack)
 	g := l.gossip
 	news := lineage.News{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, Overheard: g.Overheard(), Leaving: l.deps.Leaving()}
 	for _, m := range g.Members() {
@@ -57,7 +59,7 @@ func (l *Shell) runAgent(now int64) (next int64) {
 	}
 	l.agent.Turn(now, news)
 	l.logEvents(now)
-	return l.due
+	return l.due + slack
 }
 
 // process is the shell as a [lineage.Process].

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/change"
@@ -101,16 +102,14 @@ func (r *File) Run(ctx context.Context) error {
 		}
 	}
 	follow(r.deps.Config)
-	var looks <-chan time.Time
-	if r.watching() {
-		ticker := time.NewTicker(lookEvery)
-		defer ticker.Stop()
-		looks = ticker.C
-		if r.changedSinceStart() {
-			follow(r.reloadOnce(ctx))
-		}
+	if r.watching() && r.changedSinceStart() {
+		follow(r.reloadOnce(ctx))
 	}
 	for {
+		var looks <-chan time.Time
+		if r.watching() {
+			looks = time.After(clock.UntilBeat(lookEvery))
+		}
 		select {
 		case <-ctx.Done():
 			return nil
