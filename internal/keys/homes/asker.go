@@ -57,7 +57,7 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 	switch {
 	case now < h.until && h.spend(r.Cost):
 		a.stats.FromTokens++
-		a.atHand.put(h)
+		a.atHand.put(h.purse)
 		return h.admit(now), true
 	case h.refuses(now, r.Cost):
 		if now-h.answeredAt > recheckAfter {
@@ -92,7 +92,7 @@ func (a *asker) partsFor(h *holder) int {
 // holderOf returns h, or a new holder if that is nil, under the request's rule.
 func (a *asker) holderOf(h *holder, r *Request) *holder {
 	if h == nil {
-		h = &holder{id: r.ID, rule: r.Rule, usedAt: a.now}
+		h = &holder{purse: &purse{id: r.ID, usedAt: a.now}, rule: r.Rule}
 		if a.holders[r.ID] = h; a.kept.len() < holdersMost {
 			a.kept.push(h)
 		} else {
@@ -104,7 +104,7 @@ func (a *asker) holderOf(h *holder, r *Request) *holder {
 		a.giveBack(h)
 		h.final, h.resetAt, h.retryAt = false, 0, 0
 	}
-	h.rule = r.Rule
+	h.rule, h.limit, h.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
 	return h
 }
 
@@ -315,7 +315,7 @@ func (a *asker) tick(gap int64) {
 
 func (a *asker) forget(h *holder) {
 	delete(a.holders, h.id)
-	a.atHand.remove(h)
+	a.atHand.remove(h.purse)
 }
 
 // worthKeeping reports whether a holder without tokens still knows something. Without it, a node

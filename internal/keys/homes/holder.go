@@ -31,9 +31,8 @@ func lendable(r *count.Rule, far bool) bool {
 	return !r.Sum && (far || r.Most() > smallLimit || r.Period < time.Minute)
 }
 
-// holder is what a node knows of a key whose home is elsewhere, or whose limit is strict.
-type holder struct {
-	// What Core.Spend reads comes first, in two lines of the cache.
+// purse is the part of a holder that Core.Spend needs. Kept apart, those of many keys fit the CPU's caches.
+type purse struct {
 	id             uint64
 	tokens         int64
 	until          int64 // they may be spent before this
@@ -42,11 +41,17 @@ type holder struct {
 	resetAt        int64
 	lately, usedAt int64 // a fading sum of costs, and its time
 	keep           int64 // the time in which it fades
+	limit, burst   int64 // of the holder's rule
 	tag            uint32
-	final          bool // rest is all there is
-	listed         bool // among those that are asking
-	passing        bool // forgotten when it stops asking
-	rule           count.Rule
+}
+
+// holder is what a node knows of a key whose home is elsewhere, or whose limit is strict.
+type holder struct {
+	*purse
+	final   bool // rest is all there is
+	listed  bool // among those that are asking
+	passing bool // forgotten when it stops asking
+	rule    count.Rule
 
 	soleUntil  int64 // it got more than one node's part, so it is the only borrower till then
 	owed       int64 // spent without tokens, and not yet in an ask
@@ -77,20 +82,20 @@ type openAsk struct {
 }
 
 // note adds a request to what the key used lately.
-func (h *holder) note(now, cost int64) {
-	if now-h.usedAt >= h.keep/fadeSteps {
-		h.fade(now)
+func (p *purse) note(now, cost int64) {
+	if now-p.usedAt >= p.keep/fadeSteps {
+		p.fade(now)
 	}
-	h.lately = min(h.lately+cost*latelyUnit, count.MaxLimit*latelyUnit)
+	p.lately = min(p.lately+cost*latelyUnit, count.MaxLimit*latelyUnit)
 }
 
-func (h *holder) fade(now int64) {
-	if age := now - h.usedAt; age >= h.keep {
-		h.lately = 0
+func (p *purse) fade(now int64) {
+	if age := now - p.usedAt; age >= p.keep {
+		p.lately = 0
 	} else {
-		h.lately = wide.MulDiv(h.lately, h.keep-age, h.keep, h.lately)
+		p.lately = wide.MulDiv(p.lately, p.keep-age, p.keep, p.lately)
 	}
-	h.usedAt = now
+	p.usedAt = now
 }
 
 const (
@@ -101,11 +106,11 @@ const (
 )
 
 // left returns what the key has left, as far as this node knows.
-func (h *holder) left(now int64) int64 {
-	if now >= h.until {
-		return max(0, h.rest-h.advanced)
+func (p *purse) left(now int64) int64 {
+	if now >= p.until {
+		return max(0, p.rest-p.advanced)
 	}
-	return max(0, h.rest-h.advanced) + h.tokens
+	return max(0, p.rest-p.advanced) + p.tokens
 }
 
 func (h *holder) admit(now int64) Verdict {
@@ -128,11 +133,11 @@ func (h *holder) refuse(now int64, cause wire.Cause) Verdict {
 }
 
 // spend pays a request from tokens, if there are enough.
-func (h *holder) spend(cost int64) bool {
-	if h.tokens < max(cost, 1) {
+func (p *purse) spend(cost int64) bool {
+	if p.tokens < max(cost, 1) {
 		return false
 	}
-	h.tokens -= cost
+	p.tokens -= cost
 	return true
 }
 

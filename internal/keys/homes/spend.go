@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/prefetch"
 )
 
-// atHand finds the holders that spent tokens lately, faster than a map. Each ID has one place, and
-// may use the one beside it while that is free. Otherwise the last holder to use a place has it.
-type atHand []atomic.Pointer[holder] // atomic for Expect
+// atHand finds the purses that spent tokens lately, faster than a map. Each ID has one place, and
+// may use the one beside it while that is free. Otherwise the last purse to use a place has it.
+type atHand []atomic.Pointer[purse] // atomic for Expect
 
 const placesOfSlot = 16
 
@@ -20,28 +20,28 @@ func newAtHand(slots int) atHand { return make(atHand, slots*placesOfSlot) }
 // idsOfPlace is how many IDs share a place.
 const idsOfPlace = 1 << 64 / (table.Slots * placesOfSlot)
 
-func (t atHand) of(id uint64) *atomic.Pointer[holder]     { return &t[id/idsOfPlace] }
-func (t atHand) beside(id uint64) *atomic.Pointer[holder] { return &t[id/idsOfPlace^1] }
+func (t atHand) of(id uint64) *atomic.Pointer[purse]     { return &t[id/idsOfPlace] }
+func (t atHand) beside(id uint64) *atomic.Pointer[purse] { return &t[id/idsOfPlace^1] }
 
-func (t atHand) find(id uint64) *holder {
-	if h := t.of(id).Load(); h != nil && h.id == id {
-		return h
+func (t atHand) find(id uint64) *purse {
+	if p := t.of(id).Load(); p != nil && p.id == id {
+		return p
 	}
-	if h := t.beside(id).Load(); h != nil && h.id == id {
-		return h
+	if p := t.beside(id).Load(); p != nil && p.id == id {
+		return p
 	}
 	return nil
 }
 
-func (t atHand) put(h *holder) {
-	if t.find(h.id) != h && !t.of(h.id).CompareAndSwap(nil, h) && !t.beside(h.id).CompareAndSwap(nil, h) {
-		t.of(h.id).Store(h)
+func (t atHand) put(p *purse) {
+	if t.find(p.id) != p && !t.of(p.id).CompareAndSwap(nil, p) && !t.beside(p.id).CompareAndSwap(nil, p) {
+		t.of(p.id).Store(p)
 	}
 }
 
-func (t atHand) remove(h *holder) {
-	t.of(h.id).CompareAndSwap(h, nil)
-	t.beside(h.id).CompareAndSwap(h, nil)
+func (t atHand) remove(p *purse) {
+	t.of(p.id).CompareAndSwap(p, nil)
+	t.beside(p.id).CompareAndSwap(p, nil)
 }
 
 // ExpectSlot starts to fetch what Expect will read for the IDs of a key, while they are worked out.
@@ -61,16 +61,16 @@ func (c *Core) Expect(id uint64) {
 	// 0, which stays in the cache.
 	mine := -c.cluster.owned(id)
 	lots, offset := c.counts.Where(id & mine)
-	at, size := unsafe.Pointer(c.asker.atHand.of(id&^mine).Load()), holderBytes
+	at, size := unsafe.Pointer(c.asker.atHand.of(id&^mine).Load()), purseBytes
 	if mine != 0 {
 		at, size = lots, lotsBytes
 	}
 	prefetch.Span(at, offset, size)
 }
 
-// These cover what Spend reads of a holder, and the lots among which it mostly finds a key. A line
+// These cover a purse, and the lots among which it mostly finds a key. A line
 // more would push one out of the cache that the next decision needs.
-const holderBytes, lotsBytes = 128, 192
+const purseBytes, lotsBytes = 128, 192
 
 // Spend is the short way of Take, for the usual request that passes: at its key's home, or with
 // tokens at hand. If it reports false, nothing has changed. It fills in the verdict, since returning
@@ -83,13 +83,13 @@ func (c *Core) Spend(now int64, r *Request, v *Verdict) bool {
 	if cl.owned(r.ID) != 0 {
 		return c.spendAtHome(now, r, v)
 	}
-	h := c.asker.atHand.find(r.ID)
-	if h == nil || now >= h.until || h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst || !h.spend(r.Cost) {
+	p := c.asker.atHand.find(r.ID)
+	if p == nil || now >= p.until || p.limit != r.Rule.Limit || p.burst != r.Rule.Burst || !p.spend(r.Cost) {
 		return false
 	}
-	h.note(now, r.Cost)
+	p.note(now, r.Cost)
 	cl.stats.FromTokens++
-	v.admit(h.tag, h.left(now), max(0, h.resetAt-now))
+	v.admit(p.tag, p.left(now), max(0, p.resetAt-now))
 	return true
 }
 

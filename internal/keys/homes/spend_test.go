@@ -4,8 +4,8 @@ import "testing"
 
 func TestTwoHoldersOfOnePlaceAreAtHandUntilRemoved(t *testing.T) {
 	at := newAtHand(1)
-	a, b, c := &holder{id: 1}, &holder{id: 3}, &holder{id: 5}
-	for _, h := range []*holder{a, a, b, b} {
+	a, b, c := &purse{id: 1}, &purse{id: 3}, &purse{id: 5}
+	for _, h := range []*purse{a, a, b, b} {
 		at.put(h)
 	}
 	if at.find(a.id) != a || at.find(b.id) != b || at.find(c.id) != nil {
