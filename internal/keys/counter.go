@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/keys/homes"
 )
 
@@ -85,7 +86,7 @@ func (c *Counter) Run(ctx context.Context) {
 		}
 		if now, next := c.Turn(); due == 0 || next < due {
 			due = next
-			timer.Reset(time.Duration(next - now))
+			timer.Reset(min(time.Duration(next-now), clock.UntilBeat(homes.IdleTick)))
 		}
 	}
 }

@@ -25,14 +25,14 @@ const (
 
 	busyCycles  = 3    // a node is busy from this many collections per second
 	busyAsked   = 1000 // and this many requests, which rules out start-up
-	calmSeconds = 10   // seconds without a collection until it is calm again
+	calmSeconds = 10   // seconds with neither until it is calm again
 	peakSeconds = 5    // live bytes count as a peak until they have lasted so long
 )
 
 // heap chooses GOGC once a second.
 type heap struct {
 	percent int // by the load
-	quiet   int // seconds in a row without a collection
+	quiet   int // seconds in a row without a collection or many requests
 
 	lately []uint64 // the live bytes in the last peakSeconds
 }
@@ -41,7 +41,7 @@ type heap struct {
 // in the last one, and the live bytes. Under load it is fullPercent times a power of
 // two, so that it does not change with every collection.
 func (h *heap) next(asked int64, cycles, alive uint64) int {
-	if h.quiet++; cycles > 0 {
+	if h.quiet++; cycles > 0 || asked >= busyAsked { // memory that is given back between bursts is slow to get again
 		h.quiet = 0
 	}
 	if h.quiet >= calmSeconds {

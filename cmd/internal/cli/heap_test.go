@@ -8,10 +8,11 @@ import (
 func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	h := heap{percent: calmPercent}
 	const little = 1 << 20
+	asked := int64(busyAsked)
 	seconds := func(n int, cycles, alive uint64, want int) {
 		t.Helper()
 		for i := range n {
-			if got := h.next(busyAsked, cycles, alive); got != want {
+			if got := h.next(asked, cycles, alive); got != want {
 				t.Fatalf("second %d with %d collections and %d alive: %d percent, want %d", i, cycles, alive, got, want)
 			}
 		}
@@ -24,6 +25,8 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 	seconds(1, 1, 10<<20, 200)
 	seconds(1, 1, 100<<20, fullPercent) // as much again is room enough
 	seconds(1, busyCycles, little, busyPercent)
+	seconds(100, 0, little, busyPercent)
+	asked = busyAsked - 1
 	seconds(calmSeconds-1, 0, little, busyPercent)
 	seconds(1, 0, little, calmPercent)
 	if got := h.next(busyAsked-1, 100, little); got != calmPercent {

@@ -7,10 +7,13 @@ import (
 	"github.com/subak-io/subak/internal/keys/wire"
 )
 
+// IdleTick is the longest time between two calls of Turn.
+const IdleTick = 50 * time.Millisecond
+
 const (
 	// Timers are looked at this often while something is on its way, and otherwise.
 	busyTick = int64(10 * time.Millisecond)
-	idleTick = int64(50 * time.Millisecond)
+	idleTick = int64(IdleTick)
 	// stall is the gap between two ticks from which this node takes the blame for its peers' silence.
 	stall = 3 * idleTick
 	// joinMost is the longest time that a node collects counts before it serves with what it has.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/unpack"
 )
@@ -86,8 +87,6 @@ func (k *Keys) noteLocked() []byte {
 
 // tell sends notes to the members.
 func (k *Keys) tell(ctx context.Context, r *run) {
-	tick := time.NewTicker(tickEvery)
-	defer tick.Stop()
 	for {
 		members, packet := k.notesDue(r)
 		for _, name := range members {
@@ -98,7 +97,7 @@ func (k *Keys) tell(ctx context.Context, r *run) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(clock.UntilBeat(tickEvery)):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/overrides"
 	"github.com/subak-io/subak/internal/keys/refused"
@@ -126,7 +127,8 @@ func (d *Desk) Run(ctx context.Context) {
 }
 
 func (d *Desk) exchange(ctx context.Context) {
-	tick, minute := time.NewTicker(overrides.Tick*time.Millisecond), time.NewTicker(time.Minute)
+	const every = overrides.Tick * time.Millisecond
+	tick, minute := time.NewTimer(clock.UntilBeat(every)), time.NewTicker(time.Minute)
 	defer tick.Stop()
 	defer minute.Stop()
 	var peers []string
@@ -143,6 +145,7 @@ func (d *Desk) exchange(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			tick.Reset(clock.UntilBeat(every))
 			turn()
 		case <-minute.C:
 			d.NextMinute()
