@@ -27,7 +27,8 @@ func (b *Bench) besideRedis() measure.Case {
 	const id = "perkey/redis"
 	t := rpcTarget(zipfKeys)
 	t.Conns, t.Zipf = 2*replicas, zipfExponent
-	rivals := []rival{{"three nodes", keyNodes}, ofRedis("three servers and Redis", "redis"), ofRedis("the same, requests batched", "redis-batched")}
+	nodes := func(ctx context.Context, r *stage) (server, error) { return keyNodes(ctx, r, "min", 4*zipfKeys) }
+	rivals := []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis"), ofRedis("the same, requests batched", "redis-batched")}
 	cpu := func(id, what string, side int) measure.Claim {
 		return measure.Claim{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
 	}
@@ -76,20 +77,20 @@ func together(all []server) server {
 
 // keyNodeText is one of three nodes that have a key limit and nothing else.
 const keyNodeText = `cluster: {name: peers}
-node: {name: %s}
+node: {name: %s, key_table: %d}
 gossip: {listen: %q, seeds: [%q, %q, %q], keys: [%q], profile: lan, term: 2s}
 admin: {listen: %q}
 log: {level: warn}
 nodes: [{name: n0}, {name: n1}, {name: n2}]
-key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/min}]
+key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/%s}]
 envoy: [{name: envoys, listen: %q}]
 `
 
-func keyNodeFile(name string, i int, key string, gossip, admin, door []string) string {
-	return fmt.Sprintf(keyNodeText, name, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, door[i])
+func keyNodeFile(name string, i int, key, period string, table int, gossip, admin, door []string) string {
+	return fmt.Sprintf(keyNodeText, name, table, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, period, door[i])
 }
 
-func keyNodes(ctx context.Context, r *stage) (server, error) {
+func keyNodes(ctx context.Context, r *stage, period string, table int) (server, error) {
 	ports, err := rig.FreePorts(host, 3*replicas)
 	if err != nil {
 		return server{}, err
@@ -97,9 +98,9 @@ func keyNodes(ctx context.Context, r *stage) (server, error) {
 	gossip, admin, door, key := ports, ports[replicas:], ports[2*replicas:], rig.NewKey()
 	var all []server
 	for i := range replicas {
-		n, err := r.rig.Node(fmt.Sprint("n", i), admin[i], timeout)
+		n, err := r.rig.Node(fmt.Sprintf("n%d-%d", len(r.servers), i), admin[i], timeout)
 		if err == nil {
-			err = n.Configure(keyNodeFile(n.Name, i, key, gossip, admin, door))
+			err = n.Configure(keyNodeFile(fmt.Sprint("n", i), i, key, period, table, gossip, admin, door))
 		}
 		if err == nil {
 			err = n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap"))

@@ -1,6 +1,7 @@
 package doors
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -33,6 +34,7 @@ type server struct {
 	addr    string
 	target  int       // its index in the generator
 	node    *rig.Node // nil for other servers
+	keys    uint32    // if set, it is asked for so many keys in turn
 	beside  *server   // the node of a proxy; its CPU time counts too
 }
 
@@ -66,7 +68,7 @@ func (r *stage) meet(ctx context.Context, t drive.Target, v rival) error {
 	if err != nil {
 		return err
 	}
-	t.Addr = s.addr
+	t.Addr, t.Keys = s.addr, cmp.Or(s.keys, t.Keys)
 	if s.target, err = r.gen.Dial(t); err != nil {
 		return err
 	}

@@ -62,6 +62,8 @@ type Target struct {
 	// requests take Keys keys in turn. Keys 0 means that no key comes twice.
 	Vary int
 	Keys uint32
+	// VaryToo are further such places in a message of gRPC, each for the next key.
+	VaryToo []int
 	// Zipf, if over 1, draws the keys by Zipf's law with this exponent instead.
 	Zipf float64
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.

@@ -110,6 +110,9 @@ func (c *rpcConn) send() {
 		head, c.first = c.first, nil
 	}
 	c.d.vary(c.request, prefixLen+c.d.target.Vary)
+	for _, at := range c.d.target.VaryToo {
+		c.d.vary(c.request, prefixLen+at)
+	}
 	_ = c.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: c.next, BlockFragment: head, EndHeaders: true})
 	_ = c.frames.WriteData(c.next, true, c.request)
 	c.window -= int64(len(c.request))
