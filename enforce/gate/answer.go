@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keyface"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -40,6 +41,16 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
 	}
 	return told.Answers, r
+}
+
+// told returns the limit that binds a decided request, among those of its keys and its budgets.
+// Bill.Told asks the Binding of each ticket.
+func (c *call) told(now int64) keyface.Told {
+	told := c.tab.Told()
+	if !c.keyRefused && !c.bill.Free() {
+		told.Or(c.bill.Told(now))
+	}
+	return told
 }
 
 func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }

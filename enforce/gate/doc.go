@@ -7,28 +7,29 @@
 // its name.
 //
 //  1. internal/httpserver/server.go accepts the connection, and net/http calls the handler.
-//  2. gate/serve.go is that handler. With admit.go, it names every step that follows.
+//  2. gate/serve.go is that handler. It matches, admits, and then passes or refuses.
 //  3. internal/match/match.go reads client, host and path, and finds the rules.
-//  4. internal/billing/bill.go writes a ticket for each of their charges, and hands them in.
-//  5. internal/admit/ticket.go takes each ticket through Decide: resolve, take and count.
-//  6. internal/tenant/tenant.go finds the tenant, and charges its own bound and limit.
-//  7. internal/tenant/reserve.go says what a tenant of a fair class must leave for the others.
+//  4. gate/way.go has writeBill and pay, which lead to step 5, and send, which leads to step 10.
+//  5. internal/billing/bill.go writes a ticket for each charge of the rules, and hands them in.
+//  6. internal/admit/ticket.go takes each ticket through Decide: resolve, take and count.
+//  7. internal/tenant/tenant.go finds the tenant, if there is one, and charges its own bound and limit.
 //  8. internal/bucket/take.go takes the tokens of class and budget.
-//  9. gate/answer.go writes the refusal, or passes the request on and adds the quota fields.
-//  10. internal/admit/binding.go finds the limit that binds it, and Retry-After, from the ticket.
-//  11. internal/proxy/send.go sends an admitted request to a backend.
+//  9. gate/answer.go refuses with what step 11 finds, or passes the request on.
+//  10. internal/proxy/send.go sends it to a backend.
+//  11. internal/admit/binding.go finds the limit that binds it, for the quota fields.
 //  12. internal/proxy/relay.go brings the answer back.
 //
-// Other steps exist only where they are configured:
+// Other steps do something only where they are configured:
 //
-//   - Before step 3, the team's key (gate/auth.go).
+//   - Before step 3, the team's key (gate/auth.go), and bounds on requests in flight
+//     (internal/proxy/crowd.go).
 //   - Before step 4, the body and its model (gate/body.go, which leads to internal/proxy/body.go).
-//   - Before step 5, seats and shedding (internal/proxy/crowd.go), and key limits (gate/keys.go,
-//     which leads to internal/keydoor/tab.go). A refused request may wait and repeat these and
-//     steps 5 to 8 (gate/wait.go).
-//   - In step 5, several tickets that pass all or none (internal/admit/all.go), and the choice of
-//     a backend whose budgets have room (gate/way.go).
-//   - In step 11, another backend after a failure (internal/proxy/failover.go).
+//   - Before pay, a seat (internal/proxy/crowd.go), and key limits (gate/keys.go, which leads to
+//     internal/keydoor/tab.go). A refused request may wait and repeat these and steps 6 to 8
+//     (gate/wait.go).
+//   - In step 6, several tickets that pass all or none (internal/admit/all.go).
+//   - After step 7, what a tenant of a fair class must leave for the others (internal/tenant/reserve.go).
+//   - In step 10, another backend after a failure (internal/proxy/failover.go).
 //   - In step 12, costs that show in the answer (internal/billing/measure.go), and pacing by egress
 //     (internal/billing/egress.go).
 //

@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keyface"
 )
 
 // payKeys makes the request's keys pay, and returns the status that stands for the result.
@@ -32,13 +31,4 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 		return http.StatusBadRequest
 	}
 	return http.StatusTooManyRequests
-}
-
-// told returns the limit that binds a decided request, among those of its keys and its budgets.
-func (c *call) told(now int64) keyface.Told {
-	told := c.tab.Told()
-	if !c.keyRefused && !c.bill.Free() {
-		told.Or(c.bill.Told(now))
-	}
-	return told
 }
