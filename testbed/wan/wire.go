@@ -5,6 +5,7 @@ package wan
 import (
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,10 +27,12 @@ type wire struct {
 func run(c *core, tuns []int) error {
 	w := &wire{core: c, tuns: tuns, start: time.Now(), buffer: make([]byte, 1<<16)}
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
-	fds := make([]unix.PollFd, len(tuns))
-	for i, tun := range tuns {
-		fds[i] = unix.PollFd{Fd: int32(tun), Events: unix.POLLIN}
+	// ppoll alone would look at every device for each packet, and epoll alone waits whole milliseconds.
+	devices, err := watch(tuns)
+	if err != nil {
+		return err
 	}
+	fds, events := []unix.PollFd{{Fd: int32(devices), Events: unix.POLLIN}}, make([]unix.EpollEvent, len(tuns))
 	for {
 		var timeout *unix.Timespec
 		if wait := w.deliver(); wait >= 0 {
@@ -37,18 +40,28 @@ func run(c *core, tuns []int) error {
 			timeout = &t
 		}
 		ready, err := unix.Ppoll(fds, timeout, nil)
-		if err != nil && !errors.Is(err, unix.EINTR) {
-			return fmt.Errorf("ppoll: %w", err)
+		if ready > 0 {
+			ready, err = unix.EpollWait(devices, events, 0)
 		}
-		for i := range fds {
-			if ready > 0 && fds[i].Revents != 0 {
-				if err := w.take(i); err != nil {
-					return err
-				}
-				w.deliver()
+		if err != nil && !errors.Is(err, unix.EINTR) {
+			return fmt.Errorf("wait for packets: %w", err)
+		}
+		for _, e := range events[:max(ready, 0)] {
+			if err := w.take(int(e.Fd)); err != nil {
+				return err
 			}
+			w.deliver()
 		}
 	}
+}
+
+// watch returns an epoll whose events carry the number of a host that has sent something.
+func watch(tuns []int) (epoll int, err error) {
+	epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	for host := 0; host < len(tuns) && err == nil; host++ {
+		err = unix.EpollCtl(epoll, unix.EPOLL_CTL_ADD, tuns[host], &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(host)})
+	}
+	return epoll, os.NewSyscallError("epoll", err)
 }
 
 // now is the clock of the core, in ns.
