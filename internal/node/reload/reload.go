@@ -313,6 +313,6 @@ func (r *File) WarnIfDiffers(t loop.Turn) {
 	if len(words) == 0 {
 		return
 	}
-	r.deps.Log.Warn("the file differs from the epoch in force and is not applied; `subak apply -f FILE` or SIGHUP puts the file in force",
+	r.deps.Log.Warn("the file differs from the epoch in force and is not applied; update the file and reload, or apply it: `subak apply -f FILE` (an older one needs --revert)",
 		"epoch", t.Core.Epoch().ID.String(), "differs", strings.Join(words, "; "))
 }
