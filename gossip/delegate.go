@@ -21,7 +21,8 @@ func (d delegate) NodeMeta(limit int) []byte {
 	return m[:min(limit, len(m))]
 }
 
-// NotifyMsg takes one frame, from a datagram or a stream. buf belongs to memberlist.
+// NotifyMsg takes one frame, from a datagram or a stream, and does not keep buf. The shortcut calls it on
+// the goroutine that reads the socket, so it must not block.
 func (d delegate) NotifyMsg(buf []byte) {
 	g := d.g
 	defer g.recoverPanic()

@@ -52,9 +52,6 @@ func (f *frame) encode() []byte {
 	return f.append(make([]byte, 0, frameFixed+len(f.from)+len(f.packet)))
 }
 
-// kindOf returns the kind of an encoded frame.
-func kindOf(b []byte) kind { return kind(b[1] & frameKind) }
-
 // setCounter replaces the counter of an encoded frame.
 func setCounter(b []byte, counter uint16) { binary.BigEndian.PutUint16(b[10:], counter) }
 
@@ -83,7 +80,7 @@ func parseFrame(b []byte) (frame, error) {
 		return frame{}, errFrameVersion
 	}
 	f := frame{
-		kind:        kindOf(b),
+		kind:        kind(b[1] & frameKind),
 		copied:      b[1]&frameCopy != 0,
 		only:        b[1]&frameOnly != 0,
 		fingerprint: binary.BigEndian.Uint64(b[2:]),

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/subak-io/subak/internal/clock"
 )
 
 const (
@@ -274,7 +272,7 @@ func (g *Gossip) resendLoop() {
 func (g *Gossip) watchLoop() {
 	was := NeverJoined
 	var logged time.Time
-	for g.pause(clock.UntilBeat(watchEvery)) {
+	for g.pause(watchEvery) {
 		now := time.Now()
 		for _, name := range g.peers.expire(now) {
 			g.coords.ForgetNode(name)

@@ -109,11 +109,9 @@ func (g *Gossip) takeDatagram(b []byte) bool {
 		g.receiveExpress(b)
 		return true
 	}
-	// A test of reach waits for Close, which may be waiting for this goroutine.
 	frame := g.shortcut.open(b)
-	if len(frame) < frameFixed || kindOf(frame) == kindReach {
-		return false
+	if frame != nil {
+		delegate{g}.NotifyMsg(frame)
 	}
-	delegate{g}.NotifyMsg(frame)
-	return true
+	return frame != nil
 }

@@ -49,9 +49,6 @@ func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
 			t.Errorf("it opens when changed or cut at byte %d", i)
 		}
 	}
-	if b.takeDatagram(seal(a.reach.reachFrame(reachNote{op: reachAsk}))) {
-		t.Error("a test of reach must be left to memberlist")
-	}
 	for _, g := range []*Gossip{a, b} {
 		if err := g.SetKeys(keysOf("n")); err != nil {
 			t.Fatal(err)

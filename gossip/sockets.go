@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/subak-io/subak/internal/udp"
+	"github.com/subak-io/subak/gossip/internal/udp"
 )
 
 const (

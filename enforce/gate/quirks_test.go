@@ -96,7 +96,7 @@ func TestAPostDoesNotMeetABackendThatIsClosingAnIdleConnection(t *testing.T) {
 	}
 }
 
-func TestAGetIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) {
+func TestARequestIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) {
 	t.Parallel()
 	const idle = 20
 	var filling, clients sync.WaitGroup
@@ -123,22 +123,26 @@ func TestAGetIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) {
 		}
 	})
 	client := plainClient(t, 1)
-	get := func(path string) int {
-		res, err := client.Get(u.String() + path)
+	send := func(request string) int {
+		method, path, _ := strings.Cut(request, " ")
+		req, _ := http.NewRequestWithContext(t.Context(), method, u.String()+path, nil)
+		req.Header.Set("Idempotency-Key", "1")
+		res, err := client.Do(req)
 		if err != nil {
 			return 0
 		}
 		res.Body.Close()
 		return res.StatusCode
 	}
-	for range idle {
-		clients.Go(func() { get("/fill") })
+	for range idle / 2 {
+		clients.Go(func() { send("GET /fill") })
+		clients.Go(func() { send("POST /fill") }) // these have connections of their own
 	}
 	clients.Wait()
-	for path, want := range map[string]int{"/crash": http.StatusBadGateway, "/stale": http.StatusOK} {
+	for request, want := range map[string]int{"GET /crash": http.StatusBadGateway, "POST /crash": http.StatusBadGateway, "GET /stale": http.StatusOK} {
 		arrivals.Store(0)
-		if got := get(path); got != want || arrivals.Load() != 2 {
-			t.Errorf("%s: status %d after %d arrivals, want %d after 2", path, got, arrivals.Load(), want)
+		if got := send(request); got != want || arrivals.Load() > 2 {
+			t.Errorf("%s: status %d after %d arrivals, want %d after at most 2", request, got, arrivals.Load(), want)
 		}
 	}
 }

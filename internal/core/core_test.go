@@ -61,6 +61,20 @@ func TestAQuietNodeLooksAgainOnlyAtBudgetsInWhichALoanIsWanted(t *testing.T) {
 	}
 }
 
+func TestAStatusRequestHidesNoDeathFromABudgetAtRest(t *testing.T) {
+	t.Parallel()
+	p, b := threeNodes(t)
+	p.ticks(30)
+	for range 30 { // the peers are silent
+		p.now += int64(testTick)
+		_, _ = b.core.Explain(p.now, b.core.Budgets()[0], 0, 0)
+		b.core.pass(p.now, uint64(p.now/1e6), true)
+	}
+	if live := b.core.Budgets()[1].View.Live; live[1] || live[2] {
+		t.Errorf("live: %v", live)
+	}
+}
+
 func TestPoisonedPacketsChangeNothing(t *testing.T) {
 	t.Parallel()
 	p := newPost(t, many(5, 1))

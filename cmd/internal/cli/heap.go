@@ -24,15 +24,15 @@ const (
 	roomBytes   = 32 << 20
 
 	busyCycles  = 3    // a node is busy from this many collections per second
-	busyAsked   = 1000 // and this many requests, which rules out start-up
-	calmSeconds = 10   // seconds with neither until it is calm again
+	busyAsked   = 1000 // and this many units requested, which rules out start-up
+	calmSeconds = 10   // quiet seconds until it is calm again
 	peakSeconds = 5    // live bytes count as a peak until they have lasted so long
 )
 
 // heap chooses GOGC once a second.
 type heap struct {
 	percent int // by the load
-	quiet   int // seconds in a row without a collection or many requests
+	quiet   int // seconds in a row with no collection and fewer than busyAsked units
 
 	lately []uint64 // the live bytes in the last peakSeconds
 }

@@ -56,7 +56,7 @@ type Exchange struct {
 
 	cancel      context.CancelCauseFunc // of the last attempt, if that may be over HTTP/2
 	connections int                     // that the transport has taken for it
-	overHTTP1   bool                    // the last of them
+	overHTTP1   bool                    // our own transport has taken one for HTTP/1
 
 	mu    sync.Mutex // guards w against an informational answer that comes late
 	final bool       // the attempt is over, guarded by mu
@@ -74,7 +74,10 @@ type Call struct {
 // Prepare makes the outgoing request, all but the backend's address. Call End in any case.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := &Exchange{proxy: p, w: w, in: r, path: f.Path, seat: c.Seat, client: f.Client, team: f.Team}
-	x.trace.Got1xxResponse, x.trace.GotConn = x.informational, x.gotConn
+	x.trace.Got1xxResponse = x.informational
+	if p.pool.Transport == nil || p.cfg.Steering != nil { // a caller's transport may take several connections at once
+		x.trace.GotConn = x.gotConn
+	}
 	ctx := context.WithValue(r.Context(), exchangeKey{}, x)
 	if p.cfg.StreamIdle > 0 || c.Cuttable {
 		x.idle, ctx = newIdleTimer(ctx, cmp.Or(p.cfg.StreamIdle, math.MaxInt64), &x.body)

@@ -19,9 +19,10 @@ import (
 // the request does not count as unprocessed, and goes to no other backend.
 var errTurnedBack = errors.New("the HTTP/2 stream ended without an answer")
 
-// Over HTTP/1, net/http repeats a GET whose idle connection was closed, on one idle connection after
-// another. A request that crashes its handler would reach the backend a thousand times for one charge,
-// and a dead backend would be noticed that late. So the repeat is made here, once, on a new connection.
+// Over HTTP/1, net/http repeats a request without a body if its idle connection was closed and its method
+// or an Idempotency-Key allows that. It tries one idle connection after another. A request that crashes
+// its handler would reach the backend a thousand times for one charge, and a dead backend would be noticed
+// that late. So the repeat is made here, once, on a new connection.
 
 // errStale ends an attempt that the transport was about to repeat over HTTP/1.
 var errStale = errors.New("the idle connection was closed")
@@ -32,7 +33,7 @@ type exchangeKey struct{}
 // stopRepeat is a transport's Proxy. That is the only hook that can end a request before it takes a
 // connection. It runs on the handler's goroutine.
 func stopRepeat(r *http.Request) (proxy *url.URL, err error) {
-	if x, ok := r.Context().Value(exchangeKey{}).(*Exchange); ok && x.overHTTP1 && repeatable(r) {
+	if x, ok := r.Context().Value(exchangeKey{}).(*Exchange); ok && x.overHTTP1 && r.Body == nil {
 		err = errStale
 	}
 	return nil, err

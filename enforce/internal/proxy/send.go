@@ -129,7 +129,7 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 	return res, err
 }
 
-// repeatable reports whether net/http sends a request again if its idle connection was closed.
+// repeatable reports whether its method lets a request be sent again if its idle connection was closed.
 func repeatable(r *http.Request) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:

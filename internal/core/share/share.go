@@ -32,6 +32,7 @@ type Set struct {
 	aged        bool   // all schedules are due, though nothing is known to have changed
 	agedAt      int64  // when a tick last found them so
 	wasQuiet    bool   // at the last tick
+	live        []bool // by roster position, as of the last Settle; Explain renews views too
 	viewChanges uint64
 	second      []allocator.Rate // scratch of secondDemand
 	before      []allocator.Rate // scratch of shareSpare

@@ -14,7 +14,7 @@ import (
 // quietSettle is how often a node without loans renews all schedules.
 const quietSettle = int64(time.Second)
 
-// Tick marks all budgets, because loans expire by time alone.
+// Tick marks all budgets while there are loans, because those expire by time alone.
 func (s *Set) Tick(now int64) {
 	quiet := s.node.Ledger.Quiet()
 	if !quiet || !s.wasQuiet {

@@ -19,7 +19,8 @@ func (s *Set) Settle(now int64) {
 		if s.isStale(i) {
 			s.settleOne(now, b)
 		}
-		if i == 0 && !slices.Equal(b.former.Live, b.View.Live) {
+		if i == 0 && !slices.Equal(s.live, b.View.Live) {
+			s.live = append(s.live[:0], b.View.Live...)
 			s.MarkAll()
 		}
 	}

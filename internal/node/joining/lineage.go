@@ -37,7 +37,7 @@ func (l *Shell) OpenAgent() (err error) {
 	return nil
 }
 
-// runAgent runs the agent if that is due, and returns when it is due next.
+// runAgent runs the agent if that is due, and returns the latest time for the next call.
 func (l *Shell) runAgent(now int64) (next int64) {
 	interval := int64(l.agent.Interval())
 	slack := interval / 4 // the loop mostly turns within it anyway, and need not wake for the agent

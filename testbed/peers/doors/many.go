@@ -20,6 +20,8 @@ const (
 
 // amongMany is a whole call to three real nodes that count many keys, beside three that count few.
 // Unlike perkey/size, it pays for all that a large table brings: sweeps, copies and collections.
+// No key comes often enough for spare tokens, so each decision reads the table. Only CPU time is
+// compared, because both clusters share the cores.
 func (b *Bench) amongMany() measure.Case {
 	const id = "perkey/nodes"
 	few, many := uint32(b.Scale.Keys/10), uint32(b.Scale.Keys*10)
@@ -28,10 +30,11 @@ func (b *Bench) amongMany() measure.Case {
 	}
 	t := rpcTarget(0)
 	t.Conns = 2 * replicas
-	return b.door(id, fmt.Sprintf("RLS: one call at three nodes, for one of %d keys in turn and for one of %d", many, few), t, []measure.Claim{
-		atMost(id+"-flat", "CPU of all nodes for a decision among many keys, beside one among few", measure.CPU, flatWithin),
-		noted(atMost(id+"-p99", "the same for its p99", measure.Tail, 0)),
-	}, ofFilled("many keys", many), ofFilled("few keys", few))
+	return b.withAftermath(measure.Case{
+		ID: id, Batches: min(4, b.Scale.Batches), Show: []measure.Metric{measure.CPU},
+		What:   fmt.Sprintf("RLS: one call at three nodes, for one of %d keys in turn and for one of %d", many, few),
+		Claims: []measure.Claim{atMost(id+"-flat", "CPU of all nodes for a decision among many keys, beside one among few", measure.CPU, flatWithin)},
+	}, t, ofFilled("many keys", many), ofFilled("few keys", few))
 }
 
 // ofFilled is three nodes that have counted so many keys once, and are then asked for those.

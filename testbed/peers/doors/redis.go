@@ -43,11 +43,15 @@ func (b *Bench) besideRedis() measure.Case {
 			noted(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
 		},
 	}
+	return b.withAftermath(c, t, rivals...)
+}
+
+// withAftermath gives a case its sides. Nodes send copies, return tokens and sweep after a batch is
+// over. So a batch pays for all the time since the one before it.
+func (b *Bench) withAftermath(c measure.Case, t drive.Target, rivals ...rival) measure.Case {
 	r := &stage{bench: b}
 	c.Open = r.opener(t, rivals...)
 	for i, v := range rivals {
-		// Nodes send copies and return tokens after a batch is over. So a batch pays for all the time
-		// since the one before it.
 		var before time.Duration
 		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (_ measure.Reading, err error) {
 			s := r.servers[i]

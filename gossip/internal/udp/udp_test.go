@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/udp"
+	"github.com/subak-io/subak/gossip/internal/udp"
 )
 
 func listen(t *testing.T, ip string) *net.UDPConn {
