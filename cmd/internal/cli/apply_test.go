@@ -135,7 +135,11 @@ func TestAChangeThatDoesNotComeIntoForceFailsWithTheReason(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			address, _ := changing(t, tc.status, tc.made, tc.then)
-			got := subak(t, nil, "apply", "-f", file(t, "budgets: []\n"), "--wait", "--wait-max", "1ms", "--admin", address)
+			args := []string{"apply", "-f", file(t, "budgets: []\n"), "--wait", "--admin", address}
+			if !tc.then.State.Done() { // a change that ends must not race the limit
+				args = append(args, "--wait-max", "1ms")
+			}
+			got := subak(t, nil, args...)
 			if got.code != tc.code {
 				t.Errorf("exit code %d, want %d\n%s%s", got.code, tc.code, got.out, got.err)
 			}
