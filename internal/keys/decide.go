@@ -30,7 +30,6 @@ const answerTime = 3
 // Decide pays all claims or none, and reports which. It may wait for other nodes, but not beyond
 // ctx. After a refusal, claims that were not looked at are OK, with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
-	ok, waits := true, false
 	for i := range claims {
 		c.core.Expect(claims[i].ID)
 	}
@@ -40,12 +39,24 @@ func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
 	c.last = now
 	for i := range claims {
 		cl := &claims[i]
+		if !c.core.Spend(now, &cl.Request, &cl.Verdict) {
+			ok := c.takeLocked(ctx, now, claims, i)
+			c.unlock()
+			return ok
+		}
+		cl.paid, cl.pending = true, false
+	}
+	c.mu.Unlock() // spending leaves nothing to send at once
+	return true
+}
+
+// takeLocked is the long way of Decide. The claims before from are paid.
+func (c *Counter) takeLocked(ctx context.Context, now int64, claims []Claim, from int) bool {
+	ok, waits := true, false
+	for i := from; i < len(claims); i++ {
+		cl := &claims[i]
 		if !ok {
 			cl.Verdict = homes.Verdict{OK: true, Remaining: -1}
-			continue
-		}
-		if c.core.Spend(now, &cl.Request, &cl.Verdict) {
-			cl.paid, cl.pending = true, false
 			continue
 		}
 		var decided bool
@@ -59,7 +70,6 @@ func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
 	if !ok {
 		c.refundLocked(claims)
 	}
-	c.unlock()
 	return ok
 }
 

@@ -2,6 +2,7 @@ package keys_test
 
 import (
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -70,4 +71,35 @@ func TestACountDoesNotPassToAnotherUnit(t *testing.T) {
 	if e := n.Limits().Entries[0]; e.PossibleClaims(1, 0)[0].ID != decide(t, n, 0).ID {
 		t.Error("a reset would look at another count")
 	}
+}
+
+func TestAPreparedClaimIsTheOneThatIsWorkedOut(t *testing.T) {
+	amounts := [][]policy.Amount{
+		{{Units: 5, Period: time.Minute}},
+		{{Units: 5, Calendar: calendar.Day}},
+		{{Units: 5, Period: time.Second}, {Units: 50, Period: time.Hour}},
+	}
+	for _, l := range []policy.Limit{{}, {Burst: 3}, {Sliding: true}, {Strict: true}, {Unit: "tokens"}} {
+		for _, l.Default.Amounts = range amounts {
+			l.Plans = map[string]policy.Allowed{"gold": {Amounts: []policy.Amount{{Units: 9, Period: time.Minute}}}}
+			now, resets := time.Unix(1e9, 0), resetOf(2)
+			e := keys.NewLimits([]policy.Limit{l}, keys.Setting{Overrides: resets, Wall: func() time.Time { return now }}).Entries[0]
+			now = now.Add(time.Hour)
+			for _, plan := range []string{"", "gold"} {
+				for _, key := range []uint64{1, uint64(resets), math.MaxUint64} {
+					want, _ := e.Claims(nil, key, plan, 7) // without room, nothing prepared is used
+					if got, _ := e.Claims(make([]keys.Claim, 1, 4), key, plan, 7); !slices.Equal(got[1:], want) {
+						t.Errorf("%+v, plan %q, key %d:\ngot  %+v\nwant %+v", l, plan, key, got[1:], want)
+					}
+				}
+			}
+		}
+	}
+}
+
+// resetOf is overrides in which the count of one key was reset.
+type resetOf uint64
+
+func (r resetOf) Find(key uint64) (keys.Override, bool) {
+	return keys.Override{Reset: 1}, key == uint64(r)
 }

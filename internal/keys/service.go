@@ -80,6 +80,7 @@ type Entry struct {
 	setting    Setting
 	k0, k1     uint64
 	unit       uint64 // keeps the counts of different units apart
+	usual      *Claim // prepared, if the default is one amount of a fixed period
 	keys       map[uint64]*policy.Allowed
 	plans      map[string]*policy.Allowed
 	day, month atomic.Pointer[window]
@@ -106,6 +107,10 @@ func NewLimits(limits []policy.Limit, s Setting) *Limits {
 		}
 		for name, allowed := range limit.Plans {
 			e.plans[name] = &allowed
+		}
+		if amounts := e.Default.Amounts; len(amounts) == 1 && amounts[0].Calendar == "" {
+			e.usual = &Claim{}
+			e.prepare(e.usual, &e.Default, &amounts[0], 0)
 		}
 		l.Entries = append(l.Entries, e)
 	}
@@ -139,19 +144,31 @@ func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, re
 
 // Claims appends a request's claims on this limit, unless the key is blocked.
 func (e *Entry) Claims(to []Claim, key uint64, plan string, cost int64) (claims []Claim, blocked bool) {
-	if c := e.setting.Counter; c != nil {
-		c.core.ExpectSlot(key)
-	}
 	allowed, reset := e.AllowedFor(key, plan)
+	if n := len(to); allowed == &e.Default && reset == 0 && e.usual != nil && n < cap(to) {
+		to = to[:n+1] // append would copy twice
+		cl := &to[n]
+		*cl = *e.usual
+		cl.fillIn(key, cost)
+		return to, allowed.Blocked
+	}
 	for i := range allowed.Amounts {
 		to = append(to, Claim{})
-		cl, amount := &to[len(to)-1], &allowed.Amounts[i] // filled in place, which is much faster
-		kind := e.rule(&cl.Rule, allowed, amount)
-		// The key alone chooses the slot, so that all its amounts have one home.
-		cl.ID = table.First(table.SlotOf(key)) | scramble(key+scramble(kind+reset+e.unit))/table.Slots | 1
-		cl.Cost, cl.Entry, cl.Amount, cl.Key = min(cost, count.MaxLimit+1), e, *amount, key
+		e.prepare(&to[len(to)-1], allowed, &allowed.Amounts[i], reset)
+		to[len(to)-1].fillIn(key, cost)
 	}
 	return to, allowed.Blocked
+}
+
+// prepare sets the part of an empty claim that is the same for all keys.
+func (e *Entry) prepare(cl *Claim, allowed *policy.Allowed, a *policy.Amount, reset uint64) {
+	cl.ID, cl.Entry, cl.Amount = scramble(e.rule(&cl.Rule, allowed, a)+reset+e.unit), e, *a
+}
+
+// fillIn completes a prepared claim. The key alone chooses the slot, so that all its amounts have one home.
+func (c *Claim) fillIn(key uint64, cost int64) {
+	c.ID = table.First(table.SlotOf(key)) | scramble(key+c.ID)/table.Slots | 1
+	c.Cost, c.Key = min(cost, count.MaxLimit+1), key
 }
 
 // rule sets an empty r to how an amount is counted. It returns a number that differs where counts must not mix.

@@ -44,28 +44,15 @@ func (t atHand) remove(p *purse) {
 	t.beside(p.id).CompareAndSwap(p, nil)
 }
 
-// ExpectSlot starts to fetch what Expect will read for the IDs of a key, while they are worked out.
-// Like Expect, it may be called while another method runs.
-func (c *Core) ExpectSlot(key uint64) {
-	at, array := unsafe.Pointer(c.asker.atHand.of(table.First(table.SlotOf(key)))), c.counts.WhereSlot(key)
-	if c.cluster.owned(key) != 0 {
-		at = array
-	}
-	prefetch.Span(at, 0, placesOfSlot*int(unsafe.Sizeof(at)))
-}
-
 // Expect starts to fetch from memory what Spend will need. Unlike the other methods, it may be called
 // while another one runs.
 func (c *Core) Expect(id uint64) {
-	// No CPU can guess whether a key is at home, so there is no branch. The other place is that of ID
-	// 0, which stays in the cache.
-	mine := -c.cluster.owned(id)
-	lots, offset := c.counts.Where(id & mine)
-	at, size := unsafe.Pointer(c.asker.atHand.of(id&^mine).Load()), purseBytes
-	if mine != 0 {
-		at, size = lots, lotsBytes
+	if c.cluster.owned(id) != 0 {
+		lots, offset := c.counts.Where(id)
+		prefetch.Span(lots, offset, lotsBytes)
+	} else {
+		prefetch.Span(unsafe.Pointer(c.asker.atHand.of(id).Load()), 0, purseBytes)
 	}
-	prefetch.Span(at, offset, size)
 }
 
 // These cover a purse, and the lots among which it mostly finds a key. A line

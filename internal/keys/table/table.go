@@ -97,9 +97,6 @@ func (t *Table) Where(id uint64) (base unsafe.Pointer, offset int) {
 	return unsafe.Pointer(a.first.Load()), a.position(id) * lotBytes
 }
 
-// WhereSlot returns the memory that Where reads. It may be called at any time.
-func (t *Table) WhereSlot(id uint64) unsafe.Pointer { return unsafe.Pointer(&t.slots[SlotOf(id)]) }
-
 // Find returns the lots of an ID, which the caller may change, but not their ID.
 func (t *Table) Find(id uint64) []Lot {
 	a := &t.slots[SlotOf(id)]
