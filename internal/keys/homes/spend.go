@@ -74,9 +74,9 @@ func (c *Core) Spend(now int64, r *Request, v *Verdict) bool {
 	if p == nil || now >= p.until || p.limit != r.Rule.Limit || p.burst != r.Rule.Burst || !p.spend(r.Cost) {
 		return false
 	}
-	p.note(now, r.Cost)
 	cl.stats.FromTokens++
 	v.admit(p.tag, p.left(now), max(0, p.resetAt-now))
+	p.note(now, r.Cost) // last, so that nothing must be saved around the call
 	return true
 }
 
