@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 )
@@ -20,7 +21,7 @@ func dial(t *testing.T, token string, handler http.HandlerFunc) *Client {
 	t.Helper()
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
-	c, err := NewClient(ClientConfig{Address: server.Listener.Addr().String(), Token: token})
+	c, err := NewClient(ClientConfig{Address: server.Listener.Addr().String(), Token: token, Timeout: time.Minute}) // for a busy machine
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -180,11 +180,11 @@ func keepsMetrics(t *testing.T, oldNode, newNode string) {
 	}
 	// Many counters appear only with their first event, which one node may have had and the
 	// other not. For those it is enough that the binary contains the name.
-	old, binary := list(oldNode), read(t, present)
-	var now []string
+	binary := read(t, present)
+	var old, now []string
 	missing := func(name string) bool { return !slices.Contains(now, name) }
 	eventually(func() bool {
-		now = list(newNode)
+		old, now = list(oldNode), list(newNode) // both anew: some gauges show only while nodes start
 		old = slices.DeleteFunc(old, func(name string) bool {
 			family, _, _ := strings.Cut(name, "{")
 			return missing(family) && strings.HasSuffix(family, "_total") && strings.Contains(binary, strings.SplitN(family, "_", 3)[2])
