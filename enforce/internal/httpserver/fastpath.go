@@ -126,7 +126,7 @@ func (c *fastConn) plain(head []byte) *http.Request {
 	}
 	r, err := http.ReadRequest(c.in)
 	if err != nil || r.ProtoMajor != 1 || r.ProtoMinor != 1 || r.Method == http.MethodHead ||
-		r.RequestURI[0] != '/' || r.Host == "" || !httpguts.ValidHostHeader(r.Host) || len(r.Header["Expect"]) > 0 {
+		!strings.HasPrefix(r.RequestURI, "/") || r.Host == "" || !httpguts.ValidHostHeader(r.Host) || len(r.Header["Expect"]) > 0 {
 		return nil
 	}
 	if keep := r.Header["Connection"]; len(keep) > 1 || len(keep) == 1 && !strings.EqualFold(keep[0], "keep-alive") {

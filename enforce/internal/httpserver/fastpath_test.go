@@ -202,6 +202,7 @@ var heads = []string{
 	"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n",
 	"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n",
 	"CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n",
+	"CONNECT  HTTP/1.1\r\nHost: a:80\r\n\r\n",
 	"GET http://b/ HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nConnection: x\r\nConnection: close\r\n\r\n",
