@@ -102,7 +102,7 @@ BENCHED = $$(git grep -l '^func Benchmark' -- '*_test.go' ':!testbed/peers' | xa
 bench: ## benchmarks: ns/op, allocs, ns/cell, bytes per row (figures, no verdict on time)
 	@scripts/check.sh bench $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(BENCHED)
 
-bench-peers: ## ours beside other limiters and bare servers, as ratios: six minutes, a report
+bench-peers: ## ours beside other limiters and bare servers, as ratios: a quarter of an hour, a report
 	@scripts/bench-peers.sh
 
 recorded: ## check the meter against the VCR cassettes in DIR; see docs/reference/costs.md
