@@ -202,3 +202,37 @@ func TestAnEndlessRequestEndsWithItsContextOrItsServer(t *testing.T) {
 		t.Error("any URL will do")
 	}
 }
+
+// A node that stops waits a while for idle connections, and a load balancer would have closed them.
+func TestIdleConnectionsAreClosedWhenTheTargetGoesAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var open atomic.Int64
+		b := newBubble()
+		srv := &http.Server{Handler: http.NotFoundHandler(), ConnState: func(_ net.Conn, s http.ConnState) {
+			open.Add(map[http.ConnState]int64{http.StateNew: 1, http.StateClosed: -1}[s])
+		}}
+		go func() { _ = srv.Serve(b) }()
+		g, err := New(Config{
+			Phases:  []Phase{{"p", 2 * time.Second}},
+			Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{10}, Arrivals: Uniform, Conns: 3, Dial: b.dial}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			<-g.Started()
+			time.Sleep(time.Second)
+			before := open.Load()
+			g.Away(0, true)
+			synctest.Wait()
+			if before == 0 || open.Load() != 0 {
+				t.Errorf("%d of %d connections are still open", open.Load(), before)
+			}
+		}()
+		if err := g.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_ = srv.Close()
+		synctest.Wait()
+	})
+}

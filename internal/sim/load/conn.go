@@ -49,7 +49,7 @@ type Dialer func(ctx context.Context, network, address string) (net.Conn, error)
 // needed and again after a failure. It writes requests from a template and
 // reads each response whole before the next. Unlike http.Transport it never
 // repeats a request, so one arrival is one request on the wire, and it needs no
-// goroutine of its own. Its worker alone uses it.
+// goroutine of its own. Its worker alone uses it, but for retire.
 type conn struct {
 	dial    Dialer
 	addr    string
@@ -58,6 +58,7 @@ type conn struct {
 	timeout time.Duration
 	buf     []byte
 	reader  *bufio.Reader
+	retired chan struct{}
 	nc      net.Conn    // nil until it is dialled
 	unwatch func() bool // keeps the end of the context from closing nc
 }
@@ -74,8 +75,32 @@ func newConn(s Stream, timeout time.Duration) (*conn, error) {
 	head := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host)
 	return &conn{
 		dial: s.Dial, addr: addr, head: head, clients: s.Clients > 0, timeout: timeout,
-		reader: bufio.NewReaderSize(nil, 4<<10),
+		reader: bufio.NewReaderSize(nil, 4<<10), retired: make(chan struct{}, 1),
 	}, nil
+}
+
+// retire has the worker close the connection as soon as that is idle.
+func (c *conn) retire() {
+	select {
+	case c.retired <- struct{}{}:
+	default:
+	}
+}
+
+// await returns the next arrival, if there is one. It will not be sent on a retired connection.
+func (c *conn) await(queue <-chan arrival) (a arrival, ok bool) {
+	for {
+		select {
+		case <-c.retired:
+			c.drop()
+		case a, ok = <-queue:
+			if len(c.retired) > 0 {
+				<-c.retired
+				c.drop()
+			}
+			return a, ok
+		}
+	}
 }
 
 // do sends one request and returns the status of its response.

@@ -105,7 +105,6 @@ type stream struct {
 	queue chan arrival
 	start time.Time // set before the workers start
 	away  atomic.Bool
-	lives atomic.Int64 // how often the target went away: older connections are dead
 
 	sum      *tally
 	answered func(client uint32, status int) // may be nil
@@ -173,12 +172,14 @@ func (g *Generator) Started() <-chan struct{} { return g.started }
 func (g *Generator) Start() time.Time { return g.start }
 
 // Away marks a stream's target as down or up. While it is down, arrivals are not sent, and
-// failed requests count as away instead of as errors. Set it before killing the target,
-// and clear it once the target listens again.
+// failed requests count as away instead of as errors. Connections are closed as they fall idle,
+// as by a load balancer. Set it before killing the target, and clear it once the target listens again.
 func (g *Generator) Away(stream int, away bool) {
 	s := g.streams[stream]
 	if s.away.Swap(away) != away && away {
-		s.lives.Add(1)
+		for _, c := range s.conns {
+			c.retire()
+		}
 	}
 }
 
@@ -221,12 +222,7 @@ func (s *stream) dispatch(ctx context.Context) {
 // work sends arrivals over one connection until there are no more.
 func (s *stream) work(ctx context.Context, c *conn) {
 	defer c.drop()
-	life := int64(0)
-	for a := range s.queue {
-		if now := s.lives.Load(); now != life {
-			c.drop()
-			life = now
-		}
+	for a, ok := c.await(s.queue); ok; a, ok = c.await(s.queue) {
 		if s.away.Load() {
 			s.sum.notSent(a)
 			continue
