@@ -34,6 +34,9 @@ func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool
 	if t.Busy > 0 {
 		line += fmt.Sprintf("; the machine was too busy in %d of them", t.Busy)
 	}
+	if t.Again > 0 {
+		line += fmt.Sprintf("; %d played again", t.Again)
+	}
 	return line, kept
 }
 

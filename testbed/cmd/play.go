@@ -150,13 +150,17 @@ func (o *options) playAll(ctx context.Context, out io.Writer, picked []scenario.
 					return all, err
 				}
 			}
-			outcome := o.playOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
-			s.End()
+			outcome := untilTelling(s.say, func() evidence.Outcome {
+				outcome := o.playOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
+				if s.End(); ctx.Err() == nil {
+					s.conclude(&outcome)
+				}
+				return outcome
+			})
 			earlier[v] = outcome.Run.MeanLatencies()
 			if ctx.Err() != nil {
 				return all, errors.New("broken off")
 			}
-			s.conclude(&outcome)
 			if err := errors.Join(o.simulate(&picked[i], &outcome), store(o.out, &outcome)); err != nil {
 				return all, err
 			}

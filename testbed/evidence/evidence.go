@@ -84,6 +84,8 @@ type Run struct {
 	Machine Machine `json:"machine,omitzero"`
 	// Busy lists any signs that the machine was too slow for reliable measurements.
 	Busy []string `json:"busy,omitempty"`
+	// Discarded lists the claims that broke in earlier tries, for which the machine was too busy.
+	Discarded []string `json:"discarded,omitempty"`
 	// Logs is the directory with the log of every node; empty when removed.
 	Logs string `json:"logs,omitempty"`
 }

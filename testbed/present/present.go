@@ -122,7 +122,7 @@ func preface(outcomes []evidence.Outcome, about About) string {
 	if len(outcomes) == 0 {
 		return ""
 	}
-	var broken, reduced, busy []string
+	var broken, reduced, busy, again []string
 	for _, g := range groups(outcomes) {
 		r, t := &g[0].Run, Count(g)
 		if t.Kept < t.Claims {
@@ -134,17 +134,21 @@ func preface(outcomes []evidence.Outcome, about About) string {
 		if t.Busy > 0 {
 			busy = append(busy, r.Scenario)
 		}
+		if t.Again > 0 {
+			again = append(again, r.Scenario)
+		}
 	}
 	first := &outcomes[0].Run
 	return note(
 		fmt.Sprintf("Real processes of version %s, on %s, with %s. Written by %s; not edited by hand.",
 			first.Version, first.Started.UTC().Format("2 January 2006, 15:04 MST"), about.Machine, about.Command),
 		sentence("Broken in", broken), sentence("Played at a reduced size:", reduced),
-		sentence("The machine was too slow for what was measured in", busy))
+		sentence("The machine was too slow for what was measured in", busy),
+		sentence("Played again, since a claim broke while the machine was too slow:", again))
 }
 
-// Tally counts claims, and the runs that were reduced or had too busy a machine.
-type Tally struct{ Claims, Kept, Reduced, Busy int }
+// Tally counts claims, and the runs that were reduced, had too busy a machine, or were played again.
+type Tally struct{ Claims, Kept, Reduced, Busy, Again int }
 
 // Count returns the tally of some runs.
 func Count(outcomes []evidence.Outcome) (t Tally) {
@@ -159,6 +163,7 @@ func Count(outcomes []evidence.Outcome) (t Tally) {
 			t.Reduced++
 		}
 		t.Busy += min(1, len(o.Run.Busy))
+		t.Again += min(1, len(o.Run.Discarded))
 	}
 	return t
 }

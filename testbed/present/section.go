@@ -29,7 +29,8 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 			v.Claim = variant + v.Claim
 			head.Claims = append(head.Claims, v)
 		}
-		story = append(story, sentence(variant+"the machine was too slow for what was measured:", g[i].Run.Busy))
+		story = append(story, sentence(variant+"the machine was too slow for what was measured:", g[i].Run.Busy),
+			sentence(variant+"broken in an earlier try, on a machine that was too slow:", g[i].Run.Discarded))
 		for k, s := range runSections(&g[i].Run) {
 			s.Title, s.Minor, s.PageOnly, s.Folded = variant+s.Title, true, true, i+k > 0
 			details = append(details, s)

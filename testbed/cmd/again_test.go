@@ -1,0 +1,45 @@
+//go:build linux
+
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/testbed/evidence"
+)
+
+func TestOnlyWhatABusyMachineExplainsIsPlayedAgain(t *testing.T) {
+	try := func(kept, busy, withinBound bool) evidence.Outcome {
+		o := outcome("a", true, kept)
+		if o.Run.Origin.Bound.LevelOK = withinBound; busy {
+			o.Run.Busy = []string{"late"}
+		}
+		return o
+	}
+	good, late, failed := try(true, false, true), try(false, true, true), try(false, true, true)
+	failed.Verdicts[1].Claim = wentThrough
+	for name, c := range map[string]struct {
+		tries []evidence.Outcome
+		kept  bool
+	}{
+		"kept on a busy machine":    {[]evidence.Outcome{try(true, true, true)}, true},
+		"broken on a quiet machine": {[]evidence.Outcome{try(false, false, true)}, false},
+		"above the bound":           {[]evidence.Outcome{try(false, true, false)}, false},
+		"did not go through":        {[]evidence.Outcome{failed}, false},
+		"late once":                 {[]evidence.Outcome{late, good}, true},
+		"always late":               {[]evidence.Outcome{late, late, late}, false},
+	} {
+		played := 0
+		o := untilTelling(t.Logf, func() evidence.Outcome {
+			if played++; played > len(c.tries) {
+				return good
+			}
+			return c.tries[played-1]
+		})
+		line, kept := verdict([]evidence.Outcome{o}, 0)
+		if played != len(c.tries) || kept != c.kept || len(o.Run.Discarded) != played-1 || strings.Contains(line, "1 played again") != (played > 1) {
+			t.Errorf("%s: played %d times, discarded %q: %s", name, played, o.Run.Discarded, line)
+		}
+	}
+}
