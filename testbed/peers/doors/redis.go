@@ -27,8 +27,7 @@ func (b *Bench) besideRedis() measure.Case {
 	const id = "perkey/redis"
 	t := rpcTarget(zipfKeys)
 	t.Conns, t.Zipf = 2*replicas, zipfExponent
-	nodes := func(ctx context.Context, r *stage) (server, error) { return keyNodes(ctx, r, "min", 4*zipfKeys) }
-	rivals := []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis"), ofRedis("the same, requests batched", "redis-batched")}
+	rivals := append(nodesAndRedis(), ofRedis("the same, requests batched", "redis-batched"))
 	cpu := func(id, what string, side int) measure.Claim {
 		return measure.Claim{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
 	}
@@ -44,6 +43,41 @@ func (b *Bench) besideRedis() measure.Case {
 		},
 	}
 	return b.withAftermath(c, t, rivals...)
+}
+
+func nodesAndRedis() []rival {
+	nodes := func(ctx context.Context, r *stage) (server, error) { return keyNodes(ctx, r, "min", 4*zipfKeys) }
+	return []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
+}
+
+// atOneRate gives both sides of besideRedis the same traffic: half of what the side of Redis can serve.
+func (b *Bench) atOneRate() measure.Case {
+	const id = "perkey/same-rate"
+	t, r, rivals := rpcTarget(zipfKeys), &stage{bench: b}, nodesAndRedis()
+	t.Conns, t.Streams, t.Zipf = 2*replicas*t.Streams, 1, zipfExponent
+	span := b.Scale.Batch * time.Duration(b.Scale.Batches)
+	c := measure.Case{
+		ID: id, Batches: 2, Open: r.opener(t, rivals...), Show: []measure.Metric{measure.Rate, measure.Mid, measure.Tail},
+		What: "RLS: the calls of perkey/redis, at half of the rate that the side of Redis can serve",
+		Claims: []measure.Claim{
+			atMost(id+"-p99", "key limits: the p99 at the same rate, beside counting in Redis", measure.Tail, 1),
+			noted(atMost(id+"-p50", "the median beside that", measure.Mid, 0)),
+		},
+	}
+	var rate int64
+	for i, v := range rivals {
+		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (measure.Reading, error) {
+			if rate == 0 {
+				most, err := r.gen.Drive(drive.Order{Index: r.servers[1].target, Span: span})
+				if err != nil {
+					return most, err
+				}
+				rate = max(most.Ops, 2) * int64(time.Second) / int64(span) / 2
+			}
+			return r.gen.Drive(drive.Order{Index: r.servers[i].target, Span: span, Rate: rate})
+		}})
+	}
+	return c
 }
 
 // withAftermath gives a case its sides. Nodes send copies, return tokens and sweep after a batch is

@@ -8,7 +8,7 @@
 // Go server, and the server limits the rate when each has one core.
 //
 // A closed loop at the limit measures throughput, CPU per request and the
-// latency at saturation. It says nothing about latency at a fixed arrival rate.
+// latency at saturation. [Driver.At] measures the latency at a fixed rate instead.
 //
 // # Units
 //
@@ -128,6 +128,21 @@ func (d *Driver) For(span time.Duration) (measure.Reading, error) {
 	timer := time.AfterFunc(span, func() { over.Store(true) })
 	defer timer.Stop()
 	return d.run(func() bool { return !over.Load() })
+}
+
+// At sends perSecond requests a second for a time, evenly, each on a connection that is free. Each
+// connection must have one request in flight at most: it reads no answer while it waits for its turn.
+func (d *Driver) At(perSecond int64, span time.Duration) (measure.Reading, error) {
+	var sent atomic.Int64
+	start := time.Now()
+	return d.run(func() bool {
+		due := time.Duration(sent.Add(1)) * time.Second / time.Duration(perSecond)
+		if due > span {
+			return false
+		}
+		time.Sleep(due - time.Since(start))
+		return true
+	})
 }
 
 // Count sends a number of requests.

@@ -206,6 +206,15 @@ func TestABatchEndsAfterItsTime(t *testing.T) {
 	}
 }
 
+func TestABatchAtARateSendsNoMoreAndNoSooner(t *testing.T) {
+	const span = 100 * time.Millisecond
+	target := rpcTarget(t, &service{answer: ratelimit.RateLimitResponse_OK})
+	target.Streams = 1
+	if b, err := dial(t, target).At(200, span); err != nil || b.Ops != 20 || b.Elapsed < span*9/10 {
+		t.Errorf("%+v, %v; want 20 answers over %v", b, err, span)
+	}
+}
+
 func TestAGeneratorObeysOrdersThroughPipes(t *testing.T) {
 	orders, out := io.Pipe()
 	in, replies := io.Pipe()

@@ -14,6 +14,7 @@ type Order struct {
 	Index int // of the target, in the order of dialling
 	Span  time.Duration
 	Count int64
+	Rate  int64 // requests a second during Span; 0 is as many as are answered
 }
 
 // pipes is a connection between a parent and its child.
@@ -41,6 +42,8 @@ func (g *generator) Drive(o Order, b *measure.Reading) (err error) {
 		err = fmt.Errorf("no target %d", o.Index)
 	case o.Count > 0:
 		*b, err = g.drivers[o.Index].Count(o.Count)
+	case o.Rate > 0:
+		*b, err = g.drivers[o.Index].At(o.Rate, o.Span)
 	default:
 		*b, err = g.drivers[o.Index].For(o.Span)
 	}
