@@ -25,6 +25,7 @@ const (
 
 	busyCycles  = 3    // a node is busy from this many collections per second
 	busyAsked   = 1000 // and this many units requested, which rules out start-up
+	homeAsked   = 100  // the same for a home of keys, for which one collection is enough
 	calmSeconds = 10   // quiet seconds until it is calm again
 	peakSeconds = 5    // live bytes count as a peak until they have lasted so long
 )
@@ -32,40 +33,41 @@ const (
 // heap chooses GOGC once a second.
 type heap struct {
 	percent int // by the load
-	quiet   int // seconds in a row with no collection and fewer than busyAsked units
+	quiet   int // seconds in a row with no collection and few units requested
+	// Requests at other nodes wait for the home of their key, so its collections hold up the whole
+	// cluster. It is busy sooner, and then uses all of roomBytes.
+	home bool
 
 	lately []uint64 // the live bytes in the last peakSeconds
 }
 
 // next returns GOGC for the next second, given the units requested and the collections
-// in the last one, and the live bytes. Under load it is fullPercent times a power of
-// two, so that it does not change with every collection.
+// in the last one, and the live bytes. Under load it has few values, so that it does not
+// change with every collection.
 func (h *heap) next(asked int64, cycles, alive uint64) int {
-	if h.quiet++; cycles > 0 || asked >= busyAsked { // memory that is given back between bursts is slow to get again
+	loaded, often := asked >= busyAsked, cycles >= busyCycles
+	if h.home {
+		loaded, often = asked >= homeAsked, cycles > 0
+	}
+	if h.quiet++; cycles > 0 || loaded { // memory that is given back between bursts is slow to get again
 		h.quiet = 0
 	}
 	if h.quiet >= calmSeconds {
 		h.percent = calmPercent
 	}
 	h.lately = append(h.lately[max(len(h.lately)-peakSeconds+1, 0):], alive)
-	if (cycles < busyCycles || asked < busyAsked) && h.percent == calmPercent {
+	if (!often || !loaded) && h.percent == calmPercent {
 		return belowPeak(alive, slices.Min(h.lately))
 	}
 	h.percent = fullPercent
 	for h.percent < busyPercent && alive*uint64(2*h.percent)/100 <= roomBytes {
 		h.percent *= 2
 	}
-	return h.percent
-}
-
-// asHome raises a busy node's percentage, so that it uses all of roomBytes. Requests at other nodes
-// wait for the home of their key, so its collections hold up the whole cluster.
-func asHome(percent int, alive uint64) int {
-	const step = 50
-	if percent <= calmPercent {
-		return percent
+	if h.home {
+		const step = 50
+		h.percent = max(h.percent, int(min(busyPercent, roomBytes*100/max(alive, 1)/step*step)))
 	}
-	return max(percent, int(min(busyPercent, roomBytes*100/max(alive, 1)/step*step)))
+	return h.percent
 }
 
 // belowPeak returns the percentage at which the heap grows only as far as its usual live bytes
@@ -108,10 +110,8 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bo
 		}
 		metrics.Read(now)
 		alive := now[1].Value.Uint64()
+		h.home = home()
 		percent := h.next(asked()-before, now[0].Value.Uint64()-last, alive)
-		if home() {
-			percent = asHome(percent, alive)
-		}
 		if percent = besideTables(percent, alive, now[2].Value.Uint64()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)

@@ -36,11 +36,11 @@ func TestTheHeapMayGrowWhileThereAreManyCollections(t *testing.T) {
 
 func TestABusyHomeOfKeysUsesAllItsRoomAndNoMore(t *testing.T) {
 	for alive := uint64(4 << 20); alive <= roomBytes; alive += 1 << 19 {
-		h := heap{percent: calmPercent}
-		if got := asHome(h.next(0, 0, alive), alive); got != calmPercent {
-			t.Errorf("%d alive and no requests: %d percent", alive, got)
+		h := heap{percent: calmPercent, home: true}
+		if got := h.next(homeAsked-1, 1, alive); got != calmPercent {
+			t.Errorf("%d alive and few requests: %d percent", alive, got)
 		}
-		if room := alive * uint64(asHome(h.next(busyAsked, busyCycles, alive), alive)) / 100; room > roomBytes || room+alive/2 < roomBytes {
+		if room := alive * uint64(h.next(homeAsked, 1, alive)) / 100; room > roomBytes || room+alive/2 < roomBytes {
 			t.Errorf("%d alive: room for %d", alive, room)
 		}
 	}
