@@ -297,7 +297,7 @@ fmt: ## format the tree
 
 # What runs beside only computes, and gets the CPU that the others leave. The fuzzer takes a long wait
 # for a hang, so it starts when the others mostly wait for real processes.
-CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-takeover-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke \
+CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
     test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test demo-short demo-changes testbed-ci docker
 
 ci: ## what CI runs, with the time of each step
