@@ -119,6 +119,6 @@ func TestAFencedNodeSaysWhyItForgetsNobody(t *testing.T) {
 		l.node.outbox.muted.Store(true)
 		defer l.node.outbox.muted.Store(false) // or each would wait in vain to be removed
 	}
-	eventually(t, "a is fenced", func() bool { return a.status().Membership.Fenced })
+	eventually(t, "a is fenced, and hears nobody", func() bool { return a.status().Membership.Fenced && a.liveMembers() <= 1 })
 	a.refused(t, api.ChangeRequest{Forget: []string{"b"}}, 409, "most members do not hear this node", "subak status says what to do")
 }

@@ -280,12 +280,12 @@ func TestTheOnlyBusyNodeGetsTheWholeBudgetOverRealGossip(t *testing.T) {
 	load.Go(func() { // straight at the limiter: the doors have tests of their own
 		pace := time.NewTicker(time.Millisecond)
 		defer pace.Stop()
-		for {
+		for start, sent := time.Now(), int64(0); ; {
 			select {
 			case <-stop:
 				return
 			case <-pace.C:
-				for range 10 {
+				for ; sent < 10*time.Since(start).Milliseconds(); sent++ { // a busy machine drops ticks
 					nodes[1].node.core.Budgets()[0].Limiter.Decide(nodes[1].node.clock.Now(), 1, 1)
 				}
 			}

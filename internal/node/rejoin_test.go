@@ -98,7 +98,9 @@ func TestANodeOutsideTheRosterWaitsUntilAnEpochTakesItIn(t *testing.T) {
 		t.Error("a cell that does not exist was explained")
 	}
 	for _, l := range nodes {
-		if n := l.liveMembers(); n != 3 {
+		var n int // on a busy machine, a member may be unheard for a moment
+		eventually(t, l.name+" hears the members", func() bool { n = l.liveMembers(); return n >= 3 })
+		if n != 3 {
 			t.Errorf("%s counts %d live members with an observer about, want 3", l.name, n)
 		}
 	}
