@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -119,6 +120,15 @@ func TestAFencedNodeSaysWhyItForgetsNobody(t *testing.T) {
 		l.node.outbox.muted.Store(true)
 		defer l.node.outbox.muted.Store(false) // or each would wait in vain to be removed
 	}
-	eventually(t, "a is fenced, and hears nobody", func() bool { return a.status().Membership.Fenced && a.liveMembers() <= 1 })
-	a.refused(t, api.ChangeRequest{Forget: []string{"b"}}, 409, "most members do not hear this node", "subak status says what to do")
+	eventually(t, "a is fenced", func() bool { return a.status().Membership.Fenced })
+	var err error
+	before := a.status().Epoch.Version
+	eventually(t, "a has not heard b lately", func() bool { // a muted node is still heard now and then
+		_, err = a.client().Change(t.Context(), api.ChangeRequest{Forget: []string{"b"}})
+		return err == nil || !strings.Contains(err.Error(), "b was heard")
+	})
+	mustSay(t, fmt.Sprint(err), "(409)", "most members do not hear this node", "; fix: ", "subak status says what to do")
+	if after := a.status().Epoch.Version; after != before {
+		t.Errorf("epoch %d, was %d", after, before)
+	}
 }
