@@ -69,10 +69,8 @@ func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	c = begin(t, setup{name: "c", seed: setups[2].seed, existing: true})
 	awaitKeyLimit(t, "8/min", c)
 	for _, l := range []*live{a, b} {
-		for line := range strings.Lines(l.logged.String()) {
-			if strings.Contains(line, "level=ERROR") && !strings.Contains(line, "stalled") { // a busy machine causes that
-				t.Errorf("%s logged %s", l.name, line)
-			}
+		if log := l.logged.String(); strings.Contains(log, "level=ERROR") {
+			t.Errorf("%s logged an error", l.name)
 		}
 	}
 }
