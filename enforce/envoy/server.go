@@ -59,6 +59,8 @@ const (
 	pingTimeout  = 10 * time.Second
 	pingMin      = 5 * time.Second // between a client's pings
 	headBytes    = 16 << 10
+	// The windows of flow control are fixed. To size them, gRPC would send a ping after nearly every call.
+	streamWindow, connWindow = 256 << 10, 4 << 20
 	// workers keep their stacks from call to call. Growing a new one takes an eighth of a call's CPU
 	// time. A call that finds no idle worker gets a goroutine of its own.
 	workers = 32
@@ -108,6 +110,8 @@ func (c ServerConfig) options() []grpc.ServerOption {
 		grpc.MaxRecvMsgSize(cmp.Or(max(c.MessageBytes, 0), 1<<20)),
 		grpc.MaxConcurrentStreams(uint32(cmp.Or(max(c.Streams, 0), 1024))),
 		grpc.NumStreamWorkers(workers),
+		grpc.StaticStreamWindowSize(streamWindow),
+		grpc.StaticConnWindowSize(connWindow),
 		grpc.MaxHeaderListSize(headBytes),
 		grpc.ConnectionTimeout(handshakeMax),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: pingMin, PermitWithoutStream: true}),
@@ -153,7 +157,7 @@ func Listen(ctx context.Context, address string) (net.Listener, error) {
 // Serve accepts connections until Shutdown or Close, and returns nil then.
 func (s *Server) Serve(l net.Listener) error {
 	s.build()
-	err := s.grpc.Serve(netutil.LimitListener(l, s.conns))
+	err := s.grpc.Serve(netutil.LimitListener(socket.Direct(l), s.conns))
 	if errors.Is(err, grpc.ErrServerStopped) {
 		return nil
 	}

@@ -1,4 +1,5 @@
-// Package socket listens on unix sockets, for the admin interface and for Envoy.
+// Package socket listens on unix sockets, for the admin interface and for Envoy, and makes the
+// system calls of connections cheaper.
 package socket
 
 import (

@@ -20,12 +20,13 @@ const (
 	calmPercent = 85
 	peakPercent = 15  // the minimum while calm
 	fullPercent = 100 // under load, with a large live heap
-	busyPercent = 800 // the maximum
+	busyPercent = 800 // the maximum, but for a home in a rush
 	roomBytes   = 32 << 20
 
 	busyCycles  = 3    // a node is busy from this many collections per second
 	busyAsked   = 1000 // and this many units requested, which rules out start-up
 	homeAsked   = 100  // the same for a home of keys, for which one collection is enough
+	rushAsked   = 2000 // from here on a home has twice the room
 	calmSeconds = 10   // quiet seconds until it is calm again
 	peakSeconds = 5    // live bytes count as a peak until they have lasted so long
 )
@@ -35,8 +36,9 @@ type heap struct {
 	percent int // by the load
 	quiet   int // seconds in a row with no collection and few units requested
 	// Requests at other nodes wait for the home of their key, so its collections hold up the whole
-	// cluster. It is busy sooner, and then uses all of roomBytes.
+	// cluster. It is busy sooner, and then uses all of its room.
 	home bool
+	rush bool // a home has had rushAsked, and has not been calm since
 
 	lately []uint64 // the live bytes in the last peakSeconds
 }
@@ -53,8 +55,9 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 		h.quiet = 0
 	}
 	if h.quiet >= calmSeconds {
-		h.percent = calmPercent
+		h.percent, h.rush = calmPercent, false
 	}
+	h.rush = h.home && (h.rush || asked >= rushAsked)
 	h.lately = append(h.lately[max(len(h.lately)-peakSeconds+1, 0):], alive)
 	if (!often || !loaded) && h.percent == calmPercent {
 		return belowPeak(alive, slices.Min(h.lately))
@@ -65,9 +68,19 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 	}
 	if h.home {
 		const step = 50
-		h.percent = max(h.percent, int(min(busyPercent, roomBytes*100/max(alive, 1)/step*step)))
+		// Go lets any heap grow to 4 MB times the percentage, so a smaller one counts as that.
+		h.percent = max(h.percent, int(h.room()*100/max(alive, 4<<20)/step*step))
 	}
 	return h.percent
+}
+
+// room returns the most bytes for garbage. In a rush, a home would otherwise collect so often that
+// one request in a hundred waits for it.
+func (h *heap) room() uint64 {
+	if h.rush {
+		return 2 * roomBytes
+	}
+	return roomBytes
 }
 
 // belowPeak returns the percentage at which the heap grows only as far as its usual live bytes
@@ -80,11 +93,11 @@ func belowPeak(alive, usual uint64) int {
 }
 
 // besideTables lowers a percentage until live bytes without pointers, such as the counts of
-// millions of keys, get no more room than roomBytes. A collection does not read them, so it costs
+// millions of keys, get no more than room. A collection does not read them, so it costs
 // no more for them, and their size would otherwise double.
-func besideTables(percent int, alive, scanned uint64) int {
+func besideTables(percent int, alive, scanned, room uint64) int {
 	const least = 5
-	room := max(roomBytes, scanned*uint64(percent)/100)
+	room = max(room, scanned*uint64(percent)/100)
 	for percent > least && alive*uint64(percent)/100 > room+roomBytes/2 {
 		percent = percent * 2 / 3
 	}
@@ -112,7 +125,7 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bo
 		alive := now[1].Value.Uint64()
 		h.home = home()
 		percent := h.next(asked()-before, now[0].Value.Uint64()-last, alive)
-		if percent = besideTables(percent, alive, now[2].Value.Uint64()); percent != set {
+		if percent = besideTables(percent, alive, now[2].Value.Uint64(), h.room()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)
 		}

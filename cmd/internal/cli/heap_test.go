@@ -46,6 +46,26 @@ func TestABusyHomeOfKeysUsesAllItsRoomAndNoMore(t *testing.T) {
 	}
 }
 
+func TestAHomeInARushHasTwiceTheRoomUntilItIsCalm(t *testing.T) {
+	const alive = 4 << 20
+	h := heap{percent: calmPercent, home: true}
+	second := func(asked int64, cycles, want uint64) {
+		t.Helper()
+		if room := alive * uint64(besideTables(h.next(asked, cycles, alive), alive, alive/2, h.room())) / 100; room != want {
+			t.Fatalf("%d asked: room for %d, want %d", asked, room, want)
+		}
+	}
+	second(rushAsked-1, 1, roomBytes)
+	second(rushAsked, 1, 2*roomBytes)
+	for range calmSeconds - 1 {
+		second(0, 0, 2*roomBytes)
+	}
+	second(0, 0, alive*calmPercent/100)
+	second(homeAsked, 1, roomBytes)
+	h.home = false
+	second(rushAsked, 1, roomBytes)
+}
+
 func TestACalmHeapGetsNoRoomForAPeakUntilItLasts(t *testing.T) {
 	h := heap{percent: calmPercent}
 	for i, second := range []struct {
@@ -65,7 +85,7 @@ func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
 		alive, scanned uint64
 		want           int
 	}{{busyPercent, 4 * mb, mb, busyPercent}, {fullPercent, 200 * mb, 200 * mb, fullPercent}, {fullPercent, 200 * mb, 10 * mb, 19}} {
-		if got := besideTables(tc.percent, tc.alive, tc.scanned); got != tc.want {
+		if got := besideTables(tc.percent, tc.alive, tc.scanned, roomBytes); got != tc.want {
 			t.Errorf("%+v: %d percent", tc, got)
 		}
 	}

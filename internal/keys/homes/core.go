@@ -77,8 +77,12 @@ type Core struct {
 	home    *home
 	asker   *asker
 
+	// The item that is being read. As a variable it would be allocated, or too large for the stack.
+	ask  wire.Ask
+	back wire.Back
+	vote wire.Vote
+
 	reader   *wire.Coder
-	vote     wire.Vote // too large for the stack of every packet
 	early    []earlyAsk
 	leaving  bool
 	tickedAt int64

@@ -63,9 +63,9 @@ func (c *Core) read(from *peer, newest bool) {
 				c.settle()
 			}
 		case wire.KindAsk:
-			var a wire.Ask
-			if a.Code(in); in.OK() && !c.putOff(from, &a) {
-				c.home.asked(from, &a)
+			c.ask = wire.Ask{}
+			if c.ask.Code(in); in.OK() && !c.putOff(from, &c.ask) {
+				c.home.asked(from, &c.ask)
 			}
 		case wire.KindAnswer:
 			var a wire.Answer
@@ -73,9 +73,9 @@ func (c *Core) read(from *peer, newest bool) {
 				c.asker.answered(from, &a)
 			}
 		case wire.KindBack:
-			var b wire.Back
-			if b.Code(in); in.OK() {
-				c.home.returned(from, &b)
+			c.back = wire.Back{}
+			if c.back.Code(in); in.OK() {
+				c.home.returned(from, &c.back)
 			}
 		case wire.KindHeld:
 			var h wire.Held

@@ -156,13 +156,13 @@ func keyNodes(ctx context.Context, r *stage, period string, table int) (server, 
 	return together(all), nil
 }
 
-// ofRedis is three servers of a kind, and their Redis. They collect garbage as rarely as a busy node.
+// ofRedis is three servers of a kind, and their Redis. They collect garbage as rarely as a busy home of keys.
 func ofRedis(name, kind string) rival {
 	return rival{name, func(ctx context.Context, r *stage) (_ server, err error) {
 		all := make([]server, replicas+1)
 		all[replicas], err = r.redis(ctx)
 		for i := 0; i < replicas && err == nil; i++ {
-			all[i], err = r.floor(ctx, kind, "--gogc=800", all[replicas].addr)
+			all[i], err = r.floor(ctx, kind, "--gogc=1600", all[replicas].addr)
 		}
 		return together(all), err
 	}}

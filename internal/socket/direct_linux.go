@@ -1,0 +1,100 @@
+//go:build !race
+
+package socket
+
+import (
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Direct returns a listener whose connections do not tell the Go runtime of their system calls, which
+// never block. Telling it wakes its monitor thread, which then polls for a while and may hand the
+// caller's processor to another thread. Deadlines and Close work as before.
+func Direct(l net.Listener) net.Listener { return directListener{l} }
+
+type directListener struct{ net.Listener }
+
+func (l directListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	switch c.(type) {
+	case *net.TCPConn, *net.UnixConn: // a wrapper may have its own Read and Write
+		if raw, err := c.(syscall.Conn).SyscallConn(); err == nil {
+			d := &directConn{Conn: c, raw: raw}
+			d.in.try, d.out.try = d.in.receive, d.out.send
+			return d, nil
+		}
+	}
+	return c, err
+}
+
+type directConn struct {
+	net.Conn
+	raw     syscall.RawConn
+	in, out call
+}
+
+// call is the arguments and results of a read or write. It is reused, so that nothing is allocated.
+type call struct {
+	sync.Mutex
+	try   func(fd uintptr) (done bool)
+	bytes []byte
+	n     int
+	errno syscall.Errno
+}
+
+func (c *directConn) Read(b []byte) (int, error) {
+	n, err := c.run("read", &c.in, c.raw.Read, b)
+	if n == 0 && err == nil && len(b) > 0 {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func (c *directConn) Write(b []byte) (int, error) { return c.run("write", &c.out, c.raw.Write, b) }
+
+// run repeats a call whenever the socket is ready, until it is done.
+func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) bool) error, b []byte) (int, error) {
+	if len(b) == 0 {
+		return 0, nil
+	}
+	call.Lock()
+	defer call.Unlock()
+	call.bytes, call.n, call.errno = b, 0, 0
+	err := whenReady(call.try)
+	call.bytes = nil
+	if err == nil && call.errno != 0 {
+		err = &net.OpError{Op: op, Net: c.LocalAddr().Network(), Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, call.errno)}
+	}
+	return call.n, err
+}
+
+func (c *call) receive(fd uintptr) bool {
+	c.once(unix.SYS_RECVFROM, fd, 0)
+	return c.errno != syscall.EAGAIN
+}
+
+func (c *call) send(fd uintptr) bool {
+	for c.once(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL) && c.n < len(c.bytes) {
+	}
+	return c.errno != syscall.EAGAIN
+}
+
+// once makes a system call for the bytes that are left, and reports whether it succeeded.
+func (c *call) once(number, fd, flags uintptr) bool {
+	for {
+		left := c.bytes[c.n:]
+		n, _, errno := syscall.RawSyscall6(number, fd, uintptr(unsafe.Pointer(unsafe.SliceData(left))), uintptr(len(left)), flags, 0, 0)
+		if c.errno = errno; errno == 0 {
+			c.n += int(n)
+		}
+		if errno != syscall.EINTR {
+			return errno == 0
+		}
+	}
+}
