@@ -88,6 +88,8 @@ func serveCommand(out io.Writer) *cobra.Command {
 				return floor.AlwaysOK(l)
 			case "redis", "redis-batched":
 				return store.Serve(l, backend, args[0] == "redis-batched")
+			case "uncounted":
+				return store.ServeUncounted(l)
 			case "backend":
 				return floor.Backend(l)
 			case "proxy", "proxy-tuned":

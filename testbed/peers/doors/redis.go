@@ -22,11 +22,16 @@ const (
 	zipfExponent = 1.1
 )
 
+func zipfTarget() drive.Target {
+	t := rpcTarget(zipfKeys)
+	t.Conns, t.Zipf = 2*replicas, zipfExponent
+	return t
+}
+
 // besideRedis is three nodes with a key limit, beside three servers that count in one Redis.
 func (b *Bench) besideRedis() measure.Case {
 	const id = "perkey/redis"
-	t := rpcTarget(zipfKeys)
-	t.Conns, t.Zipf = 2*replicas, zipfExponent
+	t := zipfTarget()
 	rivals := append(nodesAndRedis(), ofRedis("the same, requests batched", "redis-batched"))
 	cpu := func(id, what string, side int) measure.Claim {
 		return measure.Claim{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
@@ -50,11 +55,24 @@ func nodesAndRedis() []rival {
 	return []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
 }
 
+// timeSlices is besideRedis for servers that count nothing. Their p99 is the wait for the kernel's time
+// slices, which three busy processes on one core have whatever they do.
+func (b *Bench) timeSlices() measure.Case {
+	const id = "perkey/floor"
+	t := zipfTarget()
+	c := measure.Case{
+		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Mid, measure.Tail},
+		What:   "RLS: the calls of perkey/redis, at servers that count nothing",
+		Claims: []measure.Claim{noted(atMost(id+"-p99", "the p99 of servers that count nothing, beside counting in Redis", measure.Tail, 0))},
+	}
+	return b.withAftermath(c, t, rival{"three servers alone", uncounted}, nodesAndRedis()[1])
+}
+
 // atOneRate gives both sides of besideRedis the same traffic: half of what the side of Redis can serve.
 func (b *Bench) atOneRate() measure.Case {
 	const id = "perkey/same-rate"
-	t, r, rivals := rpcTarget(zipfKeys), &stage{bench: b}, nodesAndRedis()
-	t.Conns, t.Streams, t.Zipf = 2*replicas*t.Streams, 1, zipfExponent
+	t, r, rivals := zipfTarget(), &stage{bench: b}, nodesAndRedis()
+	t.Conns, t.Streams = t.Conns*t.Streams, 1
 	span := b.Scale.Batch * time.Duration(b.Scale.Batches)
 	c := measure.Case{
 		ID: id, Batches: 2, Open: r.opener(t, rivals...), Show: []measure.Metric{measure.Rate, measure.Mid, measure.Tail},
@@ -156,13 +174,25 @@ func keyNodes(ctx context.Context, r *stage, period string, table int) (server, 
 	return together(all), nil
 }
 
-// ofRedis is three servers of a kind, and their Redis. They collect garbage as rarely as a busy home of keys.
+// likeAHome makes a server collect garbage as rarely as a busy home of keys.
+const likeAHome = "--gogc=1600"
+
+// uncounted is the three servers of ofRedis without their Redis.
+func uncounted(ctx context.Context, r *stage) (_ server, err error) {
+	all := make([]server, replicas)
+	for i := 0; i < replicas && err == nil; i++ {
+		all[i], err = r.floor(ctx, "uncounted", likeAHome)
+	}
+	return together(all), err
+}
+
+// ofRedis is three servers of a kind, and their Redis.
 func ofRedis(name, kind string) rival {
 	return rival{name, func(ctx context.Context, r *stage) (_ server, err error) {
 		all := make([]server, replicas+1)
 		all[replicas], err = r.redis(ctx)
 		for i := 0; i < replicas && err == nil; i++ {
-			all[i], err = r.floor(ctx, kind, "--gogc=1600", all[replicas].addr)
+			all[i], err = r.floor(ctx, kind, likeAHome, all[replicas].addr)
 		}
 		return together(all), err
 	}}

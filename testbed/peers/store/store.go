@@ -40,6 +40,11 @@ func Serve(l net.Listener, addr string, batched bool) error {
 	return envoy.NewServer(envoy.ServerConfig{}, &service{pool: pool, batched: batched}).Serve(l)
 }
 
+// ServeUncounted is Serve without Redis: every key has used nothing.
+func ServeUncounted(l net.Listener) error {
+	return envoy.NewServer(envoy.ServerConfig{}, &service{}).Serve(l)
+}
+
 type service struct {
 	ratelimit.UnimplementedRateLimitServiceServer
 	pool    *radix.Pool
@@ -60,7 +65,7 @@ func (s *service) ShouldRateLimit(_ context.Context, r *ratelimit.RateLimitReque
 	for _, d := range r.GetDescriptors() {
 		var used uint32
 		for _, e := range d.GetEntries() {
-			if e.GetKey() != "api_key" {
+			if e.GetKey() != "api_key" || s.pool == nil {
 				continue
 			}
 			if err := s.count(Key(r.GetDomain(), e.GetValue(), now), &used); err != nil {
