@@ -60,7 +60,8 @@ const (
 	pingMin      = 5 * time.Second // between a client's pings
 	headBytes    = 16 << 10
 	// The windows of flow control are fixed. To size them, gRPC would send a ping after nearly every call.
-	streamWindow, connWindow = 256 << 10, 4 << 20
+	// A larger message still gets the window that it needs.
+	streamWindow, connWindow = 64 << 10, 4 << 20
 	// workers keep their stacks from call to call. Growing a new one takes an eighth of a call's CPU
 	// time. A call that finds no idle worker gets a goroutine of its own.
 	workers = 32

@@ -11,27 +11,28 @@
 //  3. internal/match/match.go reads client, host and path, and finds the rules.
 //  4. gate/way.go has writeBill and pay, which lead to step 5, and send, which leads to step 10.
 //  5. internal/billing/bill.go writes a ticket for each charge of the rules, and hands them in.
-//  6. internal/admit/ticket.go takes each ticket through Decide: resolve, take and count.
+//  6. internal/admit/ticket.go takes a ticket through Decide: resolve, take and count.
 //  7. internal/tenant/tenant.go finds the tenant, if there is one, and charges its own bound and limit.
 //  8. internal/bucket/take.go takes the tokens of class and budget.
-//  9. gate/answer.go refuses with what step 11 finds, or passes the request on.
-//  10. internal/proxy/send.go sends it to a backend.
+//  9. gate/answer.go refuses with what step 11 finds, or prepares the request and passes it on.
+//  10. internal/proxy/send.go sends it to a backend, and to another after a failure.
 //  11. internal/admit/binding.go finds the limit that binds it, for the quota fields.
 //  12. internal/proxy/relay.go brings the answer back.
 //
 // Other steps do something only where they are configured:
 //
 //   - Before step 3, the team's key (gate/auth.go), and bounds on requests in flight
-//     (internal/proxy/crowd.go).
+//     (internal/proxy/crowd.go, which also refuses CONNECT and loops).
 //   - Before step 4, the body and its model (gate/body.go, which leads to internal/proxy/body.go).
 //   - Before pay, a seat (internal/proxy/crowd.go), and key limits (gate/keys.go, which leads to
 //     internal/keydoor/tab.go). A refused request may wait and repeat these and steps 6 to 8
 //     (gate/wait.go).
+//   - From step 5 to step 12, costs that show in the answer (internal/billing/measure.go).
 //   - In step 6, several tickets that pass all or none (internal/admit/all.go).
 //   - After step 7, what a tenant of a fair class must leave for the others (internal/tenant/reserve.go).
-//   - In step 10, another backend after a failure (internal/proxy/failover.go).
-//   - In step 12, costs that show in the answer (internal/billing/measure.go), and pacing by egress
-//     (internal/billing/egress.go).
+//   - In step 8, a bucket that all nodes share (internal/admit/joint.go).
+//   - In step 10, failover for calls to a model and for backends with budgets (internal/proxy/failover.go).
+//   - In step 12, pacing by egress (internal/billing/egress.go).
 //
 // # Adding a header
 //

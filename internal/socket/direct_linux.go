@@ -1,4 +1,4 @@
-//go:build !race
+//go:build (amd64 || arm64) && !race
 
 package socket
 
@@ -49,8 +49,11 @@ type call struct {
 }
 
 func (c *directConn) Read(b []byte) (int, error) {
+	if len(b) == 0 { // it would look like the end
+		return c.Conn.Read(b)
+	}
 	n, err := c.run("read", &c.in, c.raw.Read, b)
-	if n == 0 && err == nil && len(b) > 0 {
+	if n == 0 && err == nil {
 		return 0, io.EOF
 	}
 	return n, err
@@ -60,9 +63,6 @@ func (c *directConn) Write(b []byte) (int, error) { return c.run("write", &c.out
 
 // run repeats a call whenever the socket is ready, until it is done.
 func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) bool) error, b []byte) (int, error) {
-	if len(b) == 0 {
-		return 0, nil
-	}
 	call.Lock()
 	defer call.Unlock()
 	call.bytes, call.n, call.errno = b, 0, 0

@@ -8,7 +8,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -44,7 +43,8 @@ func TestADirectConnectionKeepsTheRulesOfPackageNet(t *testing.T) {
 }
 
 func TestAWriteLargerThanTheSocketsBufferArrivesWhole(t *testing.T) {
-	direct, plain := connect(t, "unix", filepath.Join(t.TempDir(), "s"))
+	t.Chdir(t.TempDir()) // a socket's path must be short
+	direct, plain := connect(t, "unix", "s")
 	sent := make([]byte, 4<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 	go func() {

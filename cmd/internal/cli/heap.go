@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/config"
 )
 
 // GOGC values. A node has about a megabyte of live heap and makes a few kilobytes of
@@ -38,7 +39,9 @@ type heap struct {
 	// Requests at other nodes wait for the home of their key, so its collections hold up the whole
 	// cluster. It is busy sooner, and then uses all of its room.
 	home bool
-	rush bool // a home has had rushAsked, and has not been calm since
+	rush int // seconds for which a home keeps the room of its last rush
+	// tight means that a listener sheds by memory. Garbage counts for that, so no rush gets more room.
+	tight bool
 
 	lately []uint64 // the live bytes in the last peakSeconds
 }
@@ -55,9 +58,11 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 		h.quiet = 0
 	}
 	if h.quiet >= calmSeconds {
-		h.percent, h.rush = calmPercent, false
+		h.percent = calmPercent
 	}
-	h.rush = h.home && (h.rush || asked >= rushAsked)
+	if h.rush = max(h.rush-1, 0); h.home && !h.tight && asked >= rushAsked {
+		h.rush = calmSeconds
+	}
 	h.lately = append(h.lately[max(len(h.lately)-peakSeconds+1, 0):], alive)
 	if (!often || !loaded) && h.percent == calmPercent {
 		return belowPeak(alive, slices.Min(h.lately))
@@ -77,7 +82,7 @@ func (h *heap) next(asked int64, cycles, alive uint64) int {
 // room returns the most bytes for garbage. In a rush, a home would otherwise collect so often that
 // one request in a hundred waits for it.
 func (h *heap) room() uint64 {
-	if h.rush {
+	if h.rush > 0 {
 		return 2 * roomBytes
 	}
 	return roomBytes
@@ -106,12 +111,12 @@ func besideTables(percent int, alive, scanned, room uint64) int {
 
 // tuneGC adjusts the garbage collector until ctx ends, unless the user has set GOGC.
 // asked returns the units requested since the start, and home whether the node counts keys.
-func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bool) {
+func tuneGC(ctx context.Context, goGC string, listeners []config.Listener, asked func() int64, home func() bool) {
 	if goGC != "" {
 		return
 	}
 	debug.SetGCPercent(calmPercent)
-	h := heap{percent: calmPercent}
+	h := heap{percent: calmPercent, tight: slices.ContainsFunc(listeners, shedsByMemory)}
 	now := samples()
 	metrics.Read(now)
 	for set := calmPercent; ; {
@@ -131,6 +136,8 @@ func tuneGC(ctx context.Context, goGC string, asked func() int64, home func() bo
 		}
 	}
 }
+
+func shedsByMemory(l config.Listener) bool { return l.Shed != nil && l.Shed.Memory > 0 }
 
 func samples() []metrics.Sample {
 	return []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}

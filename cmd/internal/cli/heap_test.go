@@ -46,7 +46,7 @@ func TestABusyHomeOfKeysUsesAllItsRoomAndNoMore(t *testing.T) {
 	}
 }
 
-func TestAHomeInARushHasTwiceTheRoomUntilItIsCalm(t *testing.T) {
+func TestAHomeInARushHasTwiceTheRoomForAWhile(t *testing.T) {
 	const alive = 4 << 20
 	h := heap{percent: calmPercent, home: true}
 	second := func(asked int64, cycles, want uint64) {
@@ -58,11 +58,12 @@ func TestAHomeInARushHasTwiceTheRoomUntilItIsCalm(t *testing.T) {
 	second(rushAsked-1, 1, roomBytes)
 	second(rushAsked, 1, 2*roomBytes)
 	for range calmSeconds - 1 {
-		second(0, 0, 2*roomBytes)
+		second(homeAsked, 0, 2*roomBytes)
 	}
-	second(0, 0, alive*calmPercent/100)
 	second(homeAsked, 1, roomBytes)
-	h.home = false
+	h.tight = true
+	second(rushAsked, 1, roomBytes)
+	h.home, h.tight = false, false
 	second(rushAsked, 1, roomBytes)
 }
 

@@ -55,9 +55,9 @@ func nodesAndRedis() []rival {
 	return []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
 }
 
-// timeSlices is besideRedis for servers that count nothing. Their p99 is the wait for the kernel's time
-// slices, which three busy processes on one core have whatever they do.
-func (b *Bench) timeSlices() measure.Case {
+// withoutCounting is besideRedis for servers that count nothing. It shows the p99 that three busy
+// processes on one core have without any limiter.
+func (b *Bench) withoutCounting() measure.Case {
 	const id = "perkey/floor"
 	t := zipfTarget()
 	c := measure.Case{
