@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/config"
@@ -63,8 +65,12 @@ func (n *Node) setDoors(cfg *config.Config) error {
 		return err
 	}
 	n.core.Steering().Configure(n.clock.Now(), n.doors.Steered())
+	n.tight.Store(slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Shed != nil && l.Shed.Memory > 0 }))
 	return nil
 }
+
+// ShedsByMemory reports whether a listener in force has shed.memory.
+func (n *Node) ShedsByMemory() bool { return n.tight.Load() }
 
 // swapFile is [reload.Deps].Swap. The doors are renewed only at its end, so that the old
 // rules never meet the new budgets.

@@ -140,6 +140,7 @@ type Node struct {
 	epochs  epochWatch
 	wanted  atomic.Bool // somebody asked for a snapshot and got an old one
 	leaving atomic.Bool
+	tight   atomic.Bool // see ShedsByMemory
 }
 
 // Run runs one node until ctx ends and everything has stopped. It returns an

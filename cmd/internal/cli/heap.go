@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/clock"
-	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/node"
 )
 
 // GOGC values. A node has about a megabyte of live heap and makes a few kilobytes of
@@ -110,17 +110,16 @@ func besideTables(percent int, alive, scanned, room uint64) int {
 }
 
 // tuneGC adjusts the garbage collector until ctx ends, unless the user has set GOGC.
-// asked returns the units requested since the start, and home whether the node counts keys.
-func tuneGC(ctx context.Context, goGC string, listeners []config.Listener, asked func() int64, home func() bool) {
+func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 	if goGC != "" {
 		return
 	}
 	debug.SetGCPercent(calmPercent)
-	h := heap{percent: calmPercent, tight: slices.ContainsFunc(listeners, shedsByMemory)}
+	h := heap{percent: calmPercent}
 	now := samples()
 	metrics.Read(now)
 	for set := calmPercent; ; {
-		last, before := now[0].Value.Uint64(), asked()
+		last, before := now[0].Value.Uint64(), n.Asked()
 		select {
 		case <-ctx.Done():
 			return
@@ -128,16 +127,14 @@ func tuneGC(ctx context.Context, goGC string, listeners []config.Listener, asked
 		}
 		metrics.Read(now)
 		alive := now[1].Value.Uint64()
-		h.home = home()
-		percent := h.next(asked()-before, now[0].Value.Uint64()-last, alive)
+		h.home, h.tight = n.CountsKeys(), n.ShedsByMemory()
+		percent := h.next(n.Asked()-before, now[0].Value.Uint64()-last, alive)
 		if percent = besideTables(percent, alive, now[2].Value.Uint64(), h.room()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)
 		}
 	}
 }
-
-func shedsByMemory(l config.Listener) bool { return l.Shed != nil && l.Shed.Memory > 0 }
 
 func samples() []metrics.Sample {
 	return []metrics.Sample{{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}

@@ -46,7 +46,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 			c.Start(n, log)
 		}
 		setTimerSlack()
-		go tuneGC(tuning, p.getenv("GOGC"), cfg.Listeners, n.Asked, n.CountsKeys)
+		go tuneGC(tuning, p.getenv("GOGC"), n)
 		go dropStartupPages(tuning)
 		go p.systemd().started(tuning, n.Ready, cfg.Gossip.Term)
 	}
