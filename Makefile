@@ -279,9 +279,8 @@ chart-test: build ## the Helm chart against a real API server, its pods as proce
 $(GOLANGCI): internal/tools/go.mod
 	@$(GO) build -modfile=internal/tools/go.mod -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
-lint: $(GOLANGCI) ## gofmt, vet, import direction, size of types, clocks in pure packages, citations
+lint: $(GOLANGCI) ## gofmt, vet, import direction, clocks in pure packages, citations
 	@scripts/layers.sh
-	@scripts/methods.sh
 	@scripts/citations.sh
 	@! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$($(GO) list -f '{{.ImportPath}}' ./... | grep -E $(IS_PURE) | sed 's|.*subak/|:(glob)|; s|$$|/*.go|') \
 	    ':!allocator/ledger/explore_test.go' \

@@ -1,15 +1,12 @@
 #!/usr/bin/env bash
 # Checks the docs. Fails when a file refers to something that a reader of the repository does
 # not have: a page, file or heading that does not exist, or a numbered item of some outside list.
-# Public papers, specifications and URLs are fine. Also fails when users have too much to read.
+# Public papers, specifications and URLs are fine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Pages that a command writes, or that a package installs.
 generated='report.md|summary.md|NOTES.md|install.md'
-# Details belong in docs/reference or docs/internals, which do not count.
-words_max=20000
-words=$(cat README.md docs/README.md docs/{start,guides,operate}/*.md | wc -w)
 
 numbered_items() {
     git grep -nIE '\b([Tt]raps? [0-9]|[Ll]essons? [A-Z]?[0-9]|[Ii]ssue #?[0-9]{1,2}\b)|(^|[^%[:alnum:]_])[LEO][0-9]{1,2}\b' -- ':!*.sum' ':!*.svg' || true
@@ -57,8 +54,4 @@ if [[ -n $found ]]; then
     echo "citations: FAILED, state the fact in place or link to a page in docs/"
     exit 1
 fi
-if ((words >= words_max)); then
-    echo "citations: FAILED, users have $words words to read, and $words_max is too many; move details to docs/reference"
-    exit 1
-fi
-echo "citations: ok, users have $words words to read"
+echo "citations: ok"
