@@ -24,7 +24,7 @@ const (
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs afterwards, and costs_afterwards is not set
 	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit may each allow the whole limit
 
-	AlarmTeamKeys AlarmKind = "team-keys" // a listener's key file cannot be used, so its last good keys stay
+	AlarmTeamKeys AlarmKind = "team-keys" // a listener's key file cannot be read, or has ignored lines or weak keys
 
 	AlarmSplit     AlarmKind = "split"     // a second cluster has this name and key
 	AlarmRegrouped AlarmKind = "regrouped" // nodes without a majority went on, and may not be the only ones

@@ -20,7 +20,8 @@ import (
 // modelTimeout is how long the SDKs of OpenAI and Anthropic wait for an answer.
 const modelTimeout = 10 * time.Minute
 
-// Read reads the key file. The error is a [Faults].
+// Read reads the key file. The error is a [Faults]. If the file can be read but has only wrong
+// lines, the error comes with an empty list: a node does not start with it, but one that runs obeys it.
 func (a Auth) Read() (*teams.List, error) {
 	wrong := func(line int, what, fix string) (*teams.List, error) {
 		return nil, Faults{strict.Origin{File: a.KeyFile, Line: line}.Fault("auth.key_file", what, fix)}
@@ -35,7 +36,7 @@ func (a Auth) Read() (*teams.List, error) {
 	}
 	list, err := teams.Parse(string(text))
 	if m, ok := errors.AsType[*teams.Mistake](err); ok {
-		return wrong(m.Line, "the line "+m.What, m.Fix)
+		_, err = wrong(m.Line, "the line "+m.What, m.Fix)
 	}
 	return list, err
 }
@@ -188,14 +189,19 @@ func (c *Config) warnGateway(l *Listener, say func(string, ...any)) {
 		return
 	}
 	list, err := l.Auth.Read()
-	if err != nil {
+	switch {
+	case list == nil:
 		say("%v; a node does not start with this file, and one that runs keeps its last good keys", err)
 		return
+	case err != nil:
+		say("%s has no keys and has malformed lines: a node does not start with it, and one that runs answers every request with 401", l.Auth.KeyFile)
+	default:
+		if _, keys := list.Count(); keys == 0 {
+			say("%s has no keys, so every request to listener %s gets 401", l.Auth.KeyFile, l.Name)
+		}
 	}
-	if _, keys := list.Count(); keys == 0 {
-		say("%s has no keys, so every request to listener %s gets 401", l.Auth.KeyFile, l.Name)
-	} else if len(list.Weak) > 0 {
-		say("%s:%d: a key of fewer than %d characters can be guessed; subak keygen makes a good one", l.Auth.KeyFile, list.Weak[0], teams.WeakBelow)
+	for _, problem := range list.Problems(l.Auth.KeyFile) {
+		say("%s", problem)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/teams"
 	"github.com/subak-io/subak/internal/textfile"
 )
 
@@ -35,7 +36,9 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	for i, line := range lines {
 		line = strings.TrimSpace(line)
 		switch what, fix := tokenProblem(line); {
-		case line == "" || line[0] == '#':
+		case line == "" || line[0] == '#' || teams.IsCommentedOut(strings.Fields(line)[0]):
+		case what == "" && placeholderToken(line) != "":
+			warnings = append(warnings, fmt.Sprintf("%s:%d: %s: this line is ignored, because it has %s in place of a token", file, i+1, field, placeholderToken(line)))
 		case what == "":
 			tokens = append(tokens, line)
 		case tokens == nil && formerToken(lines) == "":
@@ -45,7 +48,7 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 		}
 	}
 	switch former := formerToken(lines); {
-	case former == "":
+	case former == "", tokens == nil && placeholderToken(former[1:]) != "":
 	case tokens == nil:
 		tokens = []string{former}
 		warnings = append(warnings, fmt.Sprintf("%s: %s: the first line begins with #, and is the token only because the file has no other", file, field))
@@ -54,7 +57,10 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	}
 	if tokens == nil {
 		what, fix := tokenProblem("")
-		faults = Faults{at.Fault(field, "the first line "+what, fix)}
+		if what = "the first line " + what; len(warnings) > 0 {
+			what = "has no token: " + warnings[0]
+		}
+		faults = Faults{at.Fault(field, what, fix)}
 	}
 	return tokens, warnings, faults
 }
@@ -82,3 +88,6 @@ func tokenProblem(line string) (what, fix string) {
 	}
 	return "", ""
 }
+
+// placeholderToken says what a line is if it cannot have been meant as a token, or returns "".
+func placeholderToken(line string) string { return teams.Placeholder(strings.Trim(line, `"'`), "") }

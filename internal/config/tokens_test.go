@@ -26,6 +26,24 @@ func TestEveryLineOfATokenFileCountsOrIsNamed(t *testing.T) {
 	}
 }
 
+func TestAPlaceholderIsNoAdminToken(t *testing.T) {
+	const token = "0123456789abcdef"
+	for _, line := range []string{
+		"REPLACE_WITH_YOUR_TOKEN", "${SUBAK_ADMIN_TOKEN}", "<paste-the-token-here>", "changemechangeme", "ann.lee@example.com", "2026-01-05T10:00:00Z",
+		strings.Repeat("-", 40), strings.Repeat("=", 40), strings.Repeat("x", 32), "//fedcba9876543210", ";fedcba9876543210",
+	} {
+		c := Default()
+		c.Admin.TokenFile = write(t, token+"\n"+line)
+		if s, err := c.Secrets(); err != nil || !slices.Equal(s.Tokens, []string{token}) {
+			t.Errorf("%q after a token: got %v, %v", line, s.Tokens, err)
+		}
+		c.Admin.TokenFile = write(t, line)
+		if s, err := c.Secrets(); err == nil {
+			t.Errorf("%q alone: got %v", line, s.Tokens)
+		}
+	}
+}
+
 func TestACommentOpensNothing(t *testing.T) {
 	const token = "0123456789abcdef"
 	for _, tc := range []struct{ text, want string }{

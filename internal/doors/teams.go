@@ -25,7 +25,7 @@ type keyFile struct {
 	log     *slog.Logger
 	keys    teams.Keys
 	watch   *filewatch.Set         // belongs to Run
-	problem atomic.Pointer[string] // why the file is not in force
+	problem atomic.Pointer[string] // what is wrong with the file, or nil
 }
 
 // keyFileOf returns the door's key file if the listener still names it, and nil if it names none.
@@ -40,19 +40,30 @@ func (d *listener) keyFileOf(l *config.Listener) (*keyFile, error) {
 	return f, f.read()
 }
 
+// read puts the usable keys of the file in force. Only a file that cannot be read leaves the
+// previous keys.
 func (f *keyFile) read() error {
 	list, err := f.auth.Read()
-	if err != nil {
+	if list == nil {
+		f.problem.Store(new("keeps its last good keys, so nothing is added or revoked: " + strings.ReplaceAll(err.Error(), "\n", "; ")))
 		return err
 	}
 	f.keys.Set(list)
-	f.problem.Store(nil)
 	if names, keys := list.Count(); keys == 0 {
 		f.log.Warn("the key file has no keys, so every request gets 401", "file", f.auth.KeyFile)
 	} else {
 		f.log.Info("the teams' keys are as in the file", "file", f.auth.KeyFile, "teams", names, "keys", keys)
 	}
-	return nil
+	problems := list.Problems(f.auth.KeyFile)
+	for _, problem := range problems {
+		f.log.Warn("a line of the key file needs attention", "problem", problem)
+	}
+	if len(problems) == 0 {
+		f.problem.Store(nil)
+	} else {
+		f.problem.Store(new("has a key file that needs attention: " + strings.Join(problems, ". ")))
+	}
+	return err
 }
 
 // Run follows the file until ctx ends.
@@ -74,18 +85,17 @@ func (f *keyFile) look() {
 		return
 	}
 	if err := f.read(); err != nil {
-		f.problem.Store(new(strings.ReplaceAll(err.Error(), "\n", "; ")))
-		f.log.Error("the teams' keys stay as they are, so nothing is added or revoked", "err", err)
+		f.log.Error("the key file cannot be used", "problem", *f.problem.Load())
 	}
 }
 
-// keyAlarms names the key files that are not in force. ds.mu is held.
+// keyAlarms names the key files that cannot be read, and their ignored lines and weak keys. ds.mu is held.
 func (ds *Doors) keyAlarms() []api.Alarm {
 	var problems []string
 	for _, d := range ds.listeners {
 		if f := d.kind.keys; f != nil {
 			if p := f.problem.Load(); p != nil {
-				problems = append(problems, fmt.Sprintf("listener %s keeps its last good keys, so nothing is added or revoked: %s", d.kind.cfg.Name, *p))
+				problems = append(problems, fmt.Sprintf("listener %s %s", d.kind.cfg.Name, *p))
 			}
 		}
 	}

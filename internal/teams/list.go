@@ -8,23 +8,17 @@ package teams
 import (
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 )
 
 const (
 	// FileBytesMax is enough for 40,000 digests.
 	FileBytesMax = 4 << 20
-	nameBytesMax = 64 // as for any tenant
-	keyBytesMax  = 1024
 	// WeakBelow is the length under which a key can be guessed.
 	WeakBelow = 16
-
-	digestPrefix = "sha256:"
-	lineFix      = "write the team, a space and its key, such as: search KEY"
 )
 
 // Member is the owner of a key.
@@ -43,98 +37,124 @@ type List struct {
 	keysOf  map[string]int    // by team
 	// Weak are the numbers of the lines whose keys are shorter than WeakBelow.
 	Weak []int
+	// Ignored are the lines that give no key, in their order.
+	Ignored []Mistake
 }
 
 // Mistake is a line that cannot be used.
 type Mistake struct {
 	Line      int
 	What, Fix string
+	malformed bool // it is not a name and one more word
 }
 
 func (m *Mistake) Error() string { return fmt.Sprintf("line %d %s; fix: %s", m.Line, m.What, m.Fix) }
 
-// Parse reads lines of "team key" or "team sha256:HEX". A word that begins with # begins a
-// comment. The error is a [*Mistake].
+// entry is a line with a key.
+type entry struct {
+	line int
+	team string
+	slot digest
+	weak bool
+}
+
+// Parse reads lines of "team key" or "team sha256:HEX". A word that begins with #, //, -- or ;
+// begins a comment. A line that cannot be used is left out and noted in Ignored, so that it
+// never delays the revocation of another key.
+//
+// The list is never nil. The error, a [*Mistake], says that this is probably no key file: it has
+// a malformed line and no key at all.
 func Parse(text string) (*List, error) {
 	l := &List{members: map[digest]Member{}, keysOf: map[string]int{}}
 	_, _ = rand.Read(l.salt[:]) // it never fails
-	number, lineOf := 0, map[digest]int{}
+	var reader lineReader
+	var entries []entry
+	number := 0
 	for line := range strings.Lines(text) {
 		number++
 		words := wordsOf(line)
 		if len(words) == 0 {
 			continue
 		}
-		key, m := keyOf(words)
-		if m != nil {
+		if key, m := reader.keyOf(words); m != nil {
 			m.Line = number
-			return nil, m
+			l.Ignored = append(l.Ignored, *m)
+		} else {
+			entries = append(entries, entry{number, words[0], l.slot(key), len(words[1]) < WeakBelow})
 		}
-		team, slot := words[0], l.slot(key)
-		if other, again := l.members[slot]; again && other.Team != team {
-			return nil, &Mistake{number, fmt.Sprintf("has the key of line %d, for another team", lineOf[slot]), "give each team its own key; subak keygen makes one"}
-		} else if again {
-			continue
-		}
-		if len(words[1]) < WeakBelow {
-			l.Weak = append(l.Weak, number)
-		}
-		l.keysOf[team]++
-		team = strings.Clone(team) // or the whole text stays in memory, with its keys
-		l.members[slot], lineOf[slot] = Member{team, team + "#" + strconv.Itoa(l.keysOf[team])}, number
+	}
+	l.add(entries)
+	slices.SortFunc(l.Ignored, func(a, b Mistake) int { return a.Line - b.Line })
+	if i := slices.IndexFunc(l.Ignored, func(m Mistake) bool { return m.malformed }); i >= 0 && len(l.members) == 0 {
+		return l, &l.Ignored[i]
 	}
 	return l, nil
 }
 
-func wordsOf(line string) []string {
-	words := strings.Fields(line)
-	for i, word := range words {
-		if word[0] == '#' {
-			return words[:i]
+// add leaves out a key that two teams have, because either could spend the other's money with it.
+func (l *List) add(entries []entry) {
+	first, rival := map[digest]entry{}, map[digest]entry{}
+	for _, e := range entries {
+		if f, seen := first[e.slot]; !seen {
+			first[e.slot] = e
+		} else if f.team != e.team {
+			rival[e.slot] = e
 		}
 	}
-	return words
-}
-
-// keyOf checks the words of a line, and returns the digest of its key.
-func keyOf(words []string) (key digest, _ *Mistake) {
-	wrong := func(what, fix string) (digest, *Mistake) { return key, &Mistake{What: what, Fix: fix} }
-	if len(words) == 1 {
-		return wrong("has only one word", lineFix+"; a comma, colon or = does not separate them")
+	for _, e := range entries {
+		if other, shared := rival[e.slot]; shared {
+			if e.team != first[e.slot].team {
+				other = first[e.slot]
+			}
+			l.Ignored = append(l.Ignored, Mistake{
+				Line: e.line, What: fmt.Sprintf("has the key of line %d, for another team", other.line),
+				Fix: "give each team its own key; subak keygen makes one", malformed: true,
+			})
+		} else if first[e.slot].line == e.line {
+			if e.weak {
+				l.Weak = append(l.Weak, e.line)
+			}
+			team := strings.Clone(e.team) // or the whole text stays in memory, with its keys
+			l.keysOf[team]++
+			l.members[e.slot] = Member{team, team + "#" + strconv.Itoa(l.keysOf[team])}
+		}
 	}
-	team, text := words[0], words[1]
-	switch {
-	case len(words) > 2:
-		return wrong("has more than two words", lineFix+"; a name has no spaces, and a comment begins with #")
-	case looksLikeKey(team) && !looksLikeKey(text):
-		return wrong("seems to have the key first", lineFix)
-	case len(team) > nameBytesMax || strings.ContainsFunc(team, notInName):
-		return wrong(fmt.Sprintf("has a name that is not up to %d bytes of letters, digits and . _ - @ /", nameBytesMax), lineFix+", without a colon, comma or quotes, and save it as UTF-8")
-	case strings.ContainsAny(text[:1], `"'`) || strings.HasPrefix(text, "${"):
-		return wrong("has quotes or a reference, which are not read here", "write the key itself, or sha256: and its digest")
-	case len(text) > keyBytesMax || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }):
-		return wrong(fmt.Sprintf("has a key that is not up to %d characters of ASCII", keyBytesMax), "copy it again without invisible characters, or make one with subak keygen")
-	case !isDigest(text):
-		return sha256.Sum256([]byte(text)), nil
+}
+
+// Problems describes the ignored lines and the weak keys, with one sentence for all lines that
+// have the same problem. file is the name to show.
+func (l *List) Problems(file string) (problems []string) {
+	const sentencesMax = 20
+	var kinds []Mistake
+	lines := map[string][]int{}
+	for _, m := range l.Ignored {
+		if lines[m.What] = append(lines[m.What], m.Line); len(lines[m.What]) == 1 {
+			kinds = append(kinds, m)
+		}
 	}
-	raw, err := hex.DecodeString(text[len(digestPrefix):])
-	if err != nil || len(raw) != len(key) {
-		return wrong("has a digest that is not 64 hexadecimal digits", "write the first word that printf %s KEY | sha256sum prints")
+	for _, m := range kinds[:min(len(kinds), sentencesMax)] {
+		problems = append(problems, describe(file, lines[m.What], "the line is ignored, because it "+m.What, m.Fix))
 	}
-	return digest(raw), nil
+	if len(l.Weak) > 0 {
+		what := fmt.Sprintf("the key works, but a key of fewer than %d characters can be guessed", WeakBelow)
+		problems = append(problems, describe(file, l.Weak, what, "replace it with one from subak keygen"))
+	}
+	return problems
 }
 
-func isDigest(word string) bool {
-	return len(word) >= len(digestPrefix) && strings.EqualFold(word[:len(digestPrefix)], digestPrefix)
-}
-
-// looksLikeKey keeps a key in the wrong column from becoming a name, which logs and bills show.
-func looksLikeKey(word string) bool {
-	return isDigest(word) || strings.HasPrefix(word, "sk-") || len(word) >= 2*WeakBelow || len(word) >= WeakBelow && strings.ContainsAny(word, "0123456789") && word != strings.ToLower(word)
-}
-
-func notInName(r rune) bool {
-	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !unicode.IsMark(r) && !strings.ContainsRune("._-@/", r)
+func describe(file string, lines []int, what, fix string) string {
+	const namedMax = 100
+	var others []string
+	for _, line := range lines[1:min(len(lines), namedMax)] {
+		others = append(others, "line "+strconv.Itoa(line))
+	}
+	if len(lines) > namedMax {
+		others = append(others, fmt.Sprintf("and %d more", len(lines)-namedMax))
+	}
+	if len(others) > 0 {
+		what += " (also " + strings.Join(others, ", ") + ")"
+	}
+	return fmt.Sprintf("%s:%d: %s; fix: %s", file, lines[0], what, fix)
 }
 
 // slot hashes a key's digest with a secret salt. So the time that the map takes to compare slots

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -12,11 +13,11 @@ import (
 const secret = "Zq7-planted-key-0123456789"
 
 func TestKeysAreReadAsPeopleWriteThem(t *testing.T) {
-	l, err := Parse(fmt.Sprintf("# teams\n\n  search\t%s  # Ann's\nsearch short\nsearch short\nbüro\u00a0SHA256:%X", secret, sha256.Sum256([]byte("a+b/c="))))
+	l, err := Parse(fmt.Sprintf("# teams\n\n  search\t%s  # Ann's\nsearch sh0rt\nsearch sh0rt\nbüro\u00a0SHA256:%X", secret, sha256.Sum256([]byte("a+b/c="))))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for key, want := range map[string]Member{secret: {"search", "search#1"}, "short": {"search", "search#2"}, "a+b/c=": {"büro", "büro#1"}, "": {}, secret[1:]: {}, "SHORT": {}} {
+	for key, want := range map[string]Member{secret: {"search", "search#1"}, "sh0rt": {"search", "search#2"}, "a+b/c=": {"büro", "büro#1"}, "": {}, secret[1:]: {}, "SH0RT": {}} {
 		if got, _ := l.Find(key); got != want {
 			t.Errorf("%q: got %v, want %v", key, got, want)
 		}
@@ -29,19 +30,31 @@ func TestKeysAreReadAsPeopleWriteThem(t *testing.T) {
 func TestAMistakeNamesItsLineAndRepeatsNothing(t *testing.T) {
 	for line, want := range map[string]string{
 		secret:                        "only one word",
-		"search," + secret:            "only one word",
+		"search=" + secret:            "only one word",
 		"search: " + secret:           "has a name that",
 		"my team " + secret:           "more than two words",
 		secret + " search":            "key first",
 		`search "` + secret + `"`:     "quotes",
 		"search " + secret + "\u200b": "ASCII",
 		"search sha256:" + secret:     "64 hexadecimal",
-		"search taken":                "key of line 1",
+		"search t4ken":                "key of line 1",
+		"search API_KEY=" + secret:    "NAME=",
+		"search " + secret + "#Ann":   "a note",
+		"search TBD":                  "placeholder",
 		"b\xfcro " + secret:           "UTF-8",
 	} {
-		_, err := Parse("first taken\n" + line)
-		if m, ok := errors.AsType[*Mistake](err); !ok || m.Line != 2 || !strings.Contains(m.Error(), want) || strings.Contains(m.Error(), secret) {
-			t.Errorf("%q: got %v, want %q", line, err, want)
+		l, _ := Parse("first t4ken\n" + line)
+		all := strings.Join(l.Problems("teams.txt"), "\n")
+		if !regexp.MustCompile(`teams.txt:2: .*`+want).MatchString(all) || strings.Contains(all, secret) {
+			t.Errorf("%q: got %v, want %q", line, all, want)
+		}
+	}
+}
+
+func TestOnlyAMalformedFileWithoutAnyKeyIsAnError(t *testing.T) {
+	for text, want := range map[string]bool{secret: true, "ads TBD": false, "": false, "oops\nsearch " + secret: false} {
+		if l, err := Parse(text); l == nil || (err != nil) != want {
+			t.Errorf("%q: got %v", text, err)
 		}
 	}
 }
@@ -81,9 +94,11 @@ func TestAKeyIsTakenFromWhereverAnSDKPutsIt(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add("search key # comment\nb sha256:00\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		l, err := Parse(text)
-		if err != nil {
-			return
+		l, _ := Parse(text)
+		for _, m := range l.Ignored {
+			lines := strings.SplitAfter(text, "\n")
+			lines[m.Line-1] = "\n"
+			text = strings.Join(lines, "")
 		}
 		for line := range strings.Lines(text) {
 			if words := wordsOf(line); len(words) > 0 && !isDigest(words[1]) {

@@ -118,9 +118,9 @@ func TestARevokedKeyStopsWorkingAtEveryNodeWithoutARestart(t *testing.T) {
 			t.Errorf("with a revoked key, %v", got)
 		}
 
-		g.edit(starter.TeamFile, func(string) string { return good + "search, " + g.keys["search"] + "\r\n" })
-		g.await("the alarm about a broken file", alarm)
-		everywhere("the last good keys", "support", http.StatusOK)
+		g.edit(starter.TeamFile, func(string) string { return good + "search: " + g.keys["search"] + "\r\n" })
+		g.await("the alarm about a wrong line", alarm)
+		everywhere("the keys of the other lines", "support", http.StatusOK)
 
 		g.edit(starter.TeamFile, func(string) string { return "" })
 		everywhere("an empty file to revoke all", "support", http.StatusUnauthorized)

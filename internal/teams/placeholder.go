@@ -1,0 +1,182 @@
+package teams
+
+import (
+	"crypto/sha256"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// This file tells a key from other text that people leave in its place. The rule is that a key is
+// not language: it has a part that reads as neither a word nor a number. Text without such a part
+// is judged by its shape, in any language. The two vocabularies only decide what the shape leaves
+// open, such as whether several words are a passphrase or an instruction.
+
+var (
+	dateShape = regexp.MustCompile(`^(\d{4}[-/.]\d\d?([-/.]\d\d?)?(T[\d:.+-]+Z?)?|\d\d?[-/.](\d\d?|[A-Za-z]{3,9})[-/.]\d{2,4}|(\d\d?|[A-Za-z]{3}|[QH]\d)[/.]\d{4}` +
+		`|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|q\d)-\d{2,4}|\d\d?:\d\d(:\d\d)?|20\d\d(0\d|1[0-2])[0-3]\d|20\d\d)$`)
+	amountShape  = regexp.MustCompile(`^(\$[\d.,]+[kKM]?(/\w+)?|[\d.,]+[kKM]?/[a-z]+|[\d.,]+[%$])$`)
+	addressShape = regexp.MustCompile(`^((mailto:)?[\w.+-]+@[\w-]+(\.[\w-]+)*\.[A-Za-z]{2,}|@[A-Za-z.-]+|[a-z]+://.*|(env|file|vault|arn|os\.environ)[:/].+` +
+		`|(~|\.\.?)?(/[a-z_.-]{2,}){2,}|[\w./-]+\.(key|txt|env|pem))$`)
+	templateShape = regexp.MustCompile("^(\\$[{(].*|\\{\\{.*|\\$([A-Z][A-Z\\d_]*|[a-z_]+)|%\\w+%|__[A-Z_]+__|[<\\[({`]+[\\w./+=:-]*[>\\])}`]+|[A-Z]+(_[A-Z]+)*_(KEY|TOKEN|SECRET))$")
+	maskShape     = regexp.MustCompile(`\.\.\.|\*\*\*|^[^A-Za-z1-9]*$|^.$`)
+)
+
+const (
+	// keyWords name a key. With genericWords they make up the titles of columns.
+	keyWords     = "sk key keys token tokens secret pass password passwd credential schluessel schlussel cle clef clave chave chiave sleutel klucz nyckel jeton"
+	genericWords = "api access auth bearer gateway team teams admin name value id the of de del di for real actual goes with me a"
+	// absenceWords say that a key is missing or withdrawn, or ask for one.
+	absenceWords = "tbd tba tbc todo fixme none null nil empty blank missing unset unknown undefined pending later soon determined assigned " +
+		"revoked disabled removed deleted expired blocked suspended inactive retired leaked redacted hidden placeholder " +
+		"change replace insert paste enter put fill your here not yet ask see column spalte kein nicht gesperrt hier aqui ici votre"
+)
+
+// Placeholder says what a text is if it cannot have been meant as a secret, such as "a date". It
+// returns "" for what may be one, however weak. owner is the name of the secret's owner, or "".
+func Placeholder(text, owner string) string {
+	text = strings.TrimRight(text, ",;")
+	switch {
+	case maskShape.MatchString(text):
+		return "a filler or a masked key"
+	case dateShape.MatchString(text), amountShape.MatchString(text):
+		return "a date or an amount"
+	case addressShape.MatchString(text):
+		return "an address or a path"
+	case templateShape.MatchString(text):
+		return "a variable or text in brackets"
+	}
+	if words, numbered, ok := readAsLanguage(text); ok && len(words) > 0 && !isChosenPhrase(text, words, numbered, owner) {
+		return "ordinary words (a header or a placeholder)"
+	}
+	return ""
+}
+
+// isChosenPhrase reports whether somebody may have made up these words as a key, as with
+// hunter2, key-of-search or a passphrase.
+func isChosenPhrase(text string, words []string, numbered bool, owner string) bool {
+	switch {
+	case slices.ContainsFunc(words, meansAbsence):
+		return false
+	case numbered:
+		return true
+	case len(text) >= WeakBelow && len(words) == 1: // generators of passwords do not write a capital first and nowhere else
+		return text == strings.ToLower(text) || text == strings.ToUpper(text)
+	}
+	own := slices.ContainsFunc(words, func(w string) bool { return w == "a" || !listed(keyWords, w) && !listed(genericWords, w) })
+	if len(text) >= WeakBelow {
+		return own
+	}
+	named := slices.ContainsFunc(words, func(w string) bool { return listed(keyWords, w) || len(w) > 1 && strings.EqualFold(w, owner) })
+	return own && named && len(words) > 1 && words[0] != "no"
+}
+
+func meansAbsence(word string) bool {
+	return listed(absenceWords, word) || len(word) >= 3 && strings.Trim(word, "x") == ""
+}
+
+func listed(vocabulary, word string) bool { return strings.Contains(" "+vocabulary+" ", " "+word+" ") }
+
+func isKnown(word string) bool {
+	return listed(keyWords, word) || listed(genericWords, word) || meansAbsence(word)
+}
+
+// readAsLanguage returns the words of a text in lower case, and whether it has a number. ok is
+// false if some part is neither a word, a number, nor a word with a number after it.
+func readAsLanguage(text string) (words []string, numbered, ok bool) {
+	const digitsMax = 8 // a date without separators
+	for part := range strings.FieldsFuncSeq(strings.TrimRight(text, "!?"), func(r rune) bool { return strings.ContainsRune("-_./:+'", r) }) {
+		letters := strings.TrimRight(part, "0123456789")
+		if len(part)-len(letters) > digitsMax || strings.ContainsFunc(letters, func(r rune) bool { return !unicode.IsLetter(r) }) {
+			return nil, false, false
+		}
+		numbered = numbered || letters != part
+		humps := splitCamelCase(letters)
+		for _, hump := range humps {
+			if known := splitKnown(hump); known != nil {
+				words = append(words, known...)
+			} else if isPronounceable(hump) && (len(humps) == 1 || len(hump) > 2) {
+				words = append(words, hump)
+			} else {
+				return nil, false, false
+			}
+		}
+	}
+	return words, numbered, true
+}
+
+// splitCamelCase returns the parts of ApiKey or APIKey in lower case.
+func splitCamelCase(letters string) (humps []string) {
+	if lower := strings.ToLower(letters); isKnown(lower) {
+		return []string{lower}
+	}
+	upper := func(i int) bool { return 'A' <= letters[i] && letters[i] <= 'Z' }
+	start := 0
+	for i := 1; i <= len(letters); i++ {
+		if i == len(letters) || upper(i) && (!upper(i-1) || i+1 < len(letters) && !upper(i+1)) {
+			humps, start = append(humps, strings.ToLower(letters[start:i])), i
+		}
+	}
+	return humps
+}
+
+// splitKnown splits known words that are run together, as in changeme. It returns nil for other text.
+func splitKnown(text string) []string {
+	const longest = 48
+	if isKnown(text) {
+		return []string{text}
+	}
+	for i := len(text) - 2; i >= 2 && len(text) <= longest; i-- {
+		if head := text[:i]; head[0] != 'x' && isKnown(head) {
+			if rest := splitKnown(text[i:]); rest != nil {
+				return append([]string{head}, rest...)
+			}
+		}
+	}
+	return nil
+}
+
+// isPronounceable tells a word or an abbreviation from most random letters.
+func isPronounceable(word string) bool {
+	const abbreviationMax, consonantsMax = 4, 4
+	if len(word) <= abbreviationMax {
+		return true
+	}
+	for _, oneSound := range []string{"sch", "ch", "sh", "th", "ck", "ng", "sz", "cz", "rz", "qu"} {
+		word = strings.ReplaceAll(word, oneSound, "c")
+	}
+	runs := strings.FieldsFunc(word, func(r rune) bool { return strings.ContainsRune("aeiouy", r) })
+	vowels := len(word) - len(strings.Join(runs, ""))
+	return 6*vowels >= len(word) && !strings.Contains(word, "q") && !slices.ContainsFunc(runs, func(run string) bool { return len(run) > consonantsMax })
+}
+
+// placeholderDigests returns the digests that a script makes of an empty cell, a header or a common
+// placeholder. A digest hides the shape of its text, so only these can be recognized.
+func placeholderDigests() map[digest]bool {
+	all := map[digest]bool{sha256.Sum256(nil): true, sha256.Sum256([]byte("\n")): true}
+	for word := range strings.FieldsSeq(keyWords + " " + absenceWords + " changeme n/a xxx - api_key apikey") {
+		for _, spelling := range []string{word, strings.ToUpper(word), strings.ToUpper(word[:1]) + word[1:]} {
+			all[sha256.Sum256([]byte(spelling))] = true
+		}
+	}
+	return all
+}
+
+// IsCommentedOut reports whether a word that stands for a secret begins with the comment mark of
+// another language. Base64 can begin with // or -- too, so a word of its usual lengths is no comment.
+func IsCommentedOut(word string) bool {
+	const unpadded = 43 // 32 bytes
+	return hasCommentMark(word) && (len(word) < WeakBelow || len(word)%4 != 0 && len(word) != unpadded || !isPlain(word) && isPlain(word[1:]))
+}
+
+func hasCommentMark(word string) bool {
+	return slices.ContainsFunc([]string{"//", "--", ";", "/*", "<!--"}, func(mark string) bool { return strings.HasPrefix(word, mark) })
+}
+
+// isPlain reports whether a text has only the characters of base64, hexadecimal and the like.
+func isPlain(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.+/=:", r)
+	})
+}
