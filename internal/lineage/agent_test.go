@@ -1,6 +1,7 @@
 package lineage
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -66,6 +67,21 @@ func TestARecordOfALaterFormatIsNeverReplaced(t *testing.T) {
 	a.witness.withPods = true
 	if a.Looked(0, Sight{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil); a.witness.sight != nil || a.Status(0).WitnessErr == nil {
 		t.Error("the look counts")
+	}
+}
+
+// The witness outlives upgrades, so these bytes must not change with the code.
+func TestTheWitnessRecordOfAReleaseOpens(t *testing.T) {
+	const format1 = "\x01\x86" +
+		"\xa7lineage\xcf\x00\x00\x00\x00\x00\x00\x00\x03" + "\xa7version\xcf\x00\x00\x00\x00\x00\x00\x00\x04" +
+		"\xa4hash\xcf\x00\x00\x00\x00\x00\x00\x00\x05" + "\xa5epoch\xc4\x01e" + "\xa6counts\xc4\x01c" +
+		"\xa6served\xcf\x00\x00\x00\x00\x00\x00\x00\x06"
+	want := snapshot{Lineage: 3, Version: 4, Hash: 5, Body: []byte("e"), Counts: []byte("c"), Served: 6}
+	if got, err := decodeSnapshot([]byte(format1)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
+	}
+	if got := want.encode(); string(got) != format1 {
+		t.Errorf("this tree writes %q, which a release may not read after a rollback", got)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-func TestUpgradeThenAnotherCalendarAndBack(t *testing.T) { since(t, v020, changesCalendar) }
+func TestUpgradeThenAnotherCalendarAndBack(t *testing.T) { between(t, v020, v020, changesCalendar) }
 
 func changesCalendar(t *testing.T, old release) {
 	f, admitted := newFleet(t, listed), tally{}

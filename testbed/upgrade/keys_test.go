@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-func TestUpgradeThenKeyLimitsAndBack(t *testing.T) { since(t, v020, addsKeyLimits) }
+func TestUpgradeThenKeyLimitsAndBack(t *testing.T) { between(t, v020, v020, addsKeyLimits) }
 
 func addsKeyLimits(t *testing.T, old release) {
 	const limits = "key_limits: [{name: api, per: {header: X-Key}, limit: 10/hour}]"

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { since(t, v010, passesSizesOn) }
+func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { between(t, v010, v020, passesSizesOn) }
 
 // No node's file has the period or the cost, so only the epoch can tell them.
 func passesSizesOn(t *testing.T, old release) {
@@ -117,7 +117,7 @@ func agreesOnSizes(t *testing.T, old release) {
 	perSecond := f.File("budgets: [{name: origin, limit: 60/s}]")
 	says(fra.MustRun("apply", "--wait", "-f", perSecond), "period 1m0s -> 1s", "default burst 3s -> 1s")
 	agree(0, 2)
-	says(ams.MustRun("status"), "file differs", "period 1s -> 1m0s")
+	says(ams.MustRun("status"), "file differs", "period 1s in the cluster, 1m0s in the file")
 	says(ams.MustRun("apply", "-f", perSecond), "nothing to change")
 
 	says(fra.MustRun("apply", "--wait", "-f", f.File(strings.NewReplacer("$DOOR", fra.Door, "cost: 5", "cost: 9").Replace(slowWithCosts))), "largest cost 2 -> 9")

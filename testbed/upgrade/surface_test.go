@@ -5,7 +5,6 @@
 package upgrade
 
 import (
-	"encoding/json"
 	"net/http"
 	"os"
 	"os/exec"
@@ -25,6 +24,7 @@ const present = "../../bin/subak"
 const (
 	v010 = iota
 	v020
+	v030
 )
 
 // release is a released commit, unpacked and built.
@@ -32,8 +32,13 @@ type release struct{ source, binary string }
 
 // since runs a subtest for the given release and for each later one, all in parallel.
 func since(t *testing.T, first int, test func(*testing.T, release)) {
+	between(t, first, len(releases(t))-1, test)
+}
+
+// between is like since, for what only the releases up to last lack.
+func between(t *testing.T, first, last int, test func(*testing.T, release)) {
 	t.Parallel()
-	for _, dir := range releases(t)[first:] {
+	for _, dir := range releases(t)[first : last+1] {
 		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
 			t.Parallel()
 			test(t, release{filepath.Join(dir, "src"), filepath.Join(dir, "subak")})
@@ -108,52 +113,6 @@ func keepsCommandsAndFlags(t *testing.T, old release) {
 		return names
 	}
 	kept(t, "flags of commands", list(old.binary), list(present))
-}
-
-// leaves lists the scalars of a JSON text as path=value.
-func leaves(t *testing.T, text string) (all []string) {
-	var walk func(path string, v any)
-	walk = func(path string, v any) {
-		switch v := v.(type) {
-		case map[string]any:
-			for key, inner := range v {
-				walk(path+"."+key, inner)
-			}
-		case []any:
-			for _, inner := range v {
-				walk(path+"[]", inner)
-			}
-		default:
-			value, _ := json.Marshal(v)
-			all = append(all, path+"="+string(value))
-		}
-	}
-	var v any
-	must(t, json.Unmarshal([]byte(text), &v))
-	walk("", v)
-	return all
-}
-
-func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) { since(t, v010, keepsConfiguration) }
-
-// The example sets every field, and the short file leaves them at their defaults.
-func keepsConfiguration(t *testing.T, old release) {
-	for _, text := range []string{run(t, old.binary, "config", "example"), `
-cluster: {name: edge, single: true}
-nodes: [{name: ams}]
-budgets: [{name: origin, limit: 1.500/s, classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]}]
-listeners: [{name: edge, listen: "127.0.0.1:8080", check: {enabled: true}, default: {budget: origin, class: low}}]
-`} {
-		keepsMeaning(t, old, text)
-	}
-}
-
-func keepsMeaning(t *testing.T, old release, config string) {
-	file := filepath.Join(t.TempDir(), "subak.yaml")
-	must(t, os.WriteFile(file, []byte(config), 0o600))
-	run(t, present, "config", "check", file)
-	args := []string{"config", "print", "--json", file}
-	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
 }
 
 func TestAPIKeepsMetricsAndRoutes(t *testing.T) {

@@ -1,0 +1,158 @@
+//go:build release
+
+package upgrade
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+// leaves lists the scalars of a JSON text as path=value.
+func leaves(t *testing.T, text string) (all []string) {
+	var walk func(path string, v any)
+	walk = func(path string, v any) {
+		switch v := v.(type) {
+		case map[string]any:
+			for key, inner := range v {
+				walk(path+"."+key, inner)
+			}
+		case []any:
+			for _, inner := range v {
+				walk(path+"[]", inner)
+			}
+		default:
+			value, _ := json.Marshal(v)
+			all = append(all, path+"="+string(value))
+		}
+	}
+	var v any
+	must(t, json.Unmarshal([]byte(text), &v))
+	walk("", v)
+	return all
+}
+
+func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) { since(t, v010, keepsConfiguration) }
+
+// The example sets every field, and the short file leaves them at their defaults.
+func keepsConfiguration(t *testing.T, old release) {
+	for _, text := range []string{run(t, old.binary, "config", "example"), `
+cluster: {name: edge, single: true}
+nodes: [{name: ams}]
+budgets: [{name: origin, limit: 1.500/s, classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]}]
+listeners: [{name: edge, listen: "127.0.0.1:8080", check: {enabled: true}, default: {budget: origin, class: low}}]
+`} {
+		keepsMeaning(t, old, text)
+	}
+}
+
+func keepsMeaning(t *testing.T, old release, config string) {
+	file := filepath.Join(t.TempDir(), "subak.yaml")
+	must(t, os.WriteFile(file, []byte(config), 0o600))
+	run(t, present, "config", "check", file)
+	args := []string{"config", "print", "--json", file}
+	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
+}
+
+// A user's files mostly began as those that a release's manual shows or its subak init writes.
+func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
+	since(t, v010, func(t *testing.T, old release) {
+		compared := 0
+		for _, dir := range slices.Concat(filesOfTheManual(t, old), filesOfInit(t, old)) {
+			values := func(binary string) (string, error) {
+				cmd := exec.Command(binary, "config", "print", "--json", filepath.Join(dir, "subak.yaml"))
+				cmd.Dir, cmd.Env = dir, append(rig.CleanEnv(), "OPENAI_API_KEY=sk-"+rig.NewKey())
+				out, err := cmd.Output()
+				return string(out), err
+			}
+			before, err := values(old.binary)
+			if err != nil { // a part of a file, or one that needs a second file
+				continue
+			}
+			binary, err := filepath.Abs(present)
+			must(t, err)
+			after, err := values(binary)
+			if err != nil {
+				t.Fatalf("this tree refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))
+			}
+			kept(t, "values of "+filepath.Base(dir), leaves(t, before), leaves(t, after))
+			compared++
+		}
+		if t.Logf("compared %d files", compared); compared < 2 {
+			t.Error("the release has more valid files than that")
+		}
+	})
+}
+
+// filesOfTheManual saves the release's sample files and each YAML block of its manual, each as
+// subak.yaml in a directory of its own. A block that names no cluster gets one.
+func filesOfTheManual(t *testing.T, old release) (dirs []string) {
+	save := func(source, text string) {
+		dir := filepath.Join(t.TempDir(), filepath.Base(source))
+		must(t, os.Mkdir(dir, 0o700))
+		must(t, os.WriteFile(filepath.Join(dir, "subak.yaml"), []byte(text), 0o600))
+		dirs = append(dirs, dir)
+	}
+	find := func(patterns ...string) (files []string) {
+		for _, pattern := range patterns {
+			found, _ := filepath.Glob(filepath.Join(old.source, pattern))
+			files = append(files, found...)
+		}
+		return files
+	}
+	for _, file := range find("docker/subak.yaml", "internal/config/*.yaml", "scripts/packaging/subak.yaml") {
+		save(file, read(t, file))
+	}
+	block := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$")
+	for _, page := range find("README.md", "docs/*.md", "docs/*/*.md") {
+		for _, m := range block.FindAllStringSubmatch(read(t, page), -1) {
+			if !strings.Contains(m[1], "cluster:") {
+				m[1] += "cluster: {name: edge, single: true}\nnodes: [{name: ams}]\n"
+			}
+			save(page, m[1])
+		}
+	}
+	return dirs
+}
+
+// filesOfInit runs each job of the release's subak init, if it has that command.
+func filesOfInit(t *testing.T, old release) (dirs []string) {
+	if _, err := os.Stat(old.source + "/internal/starter"); err != nil {
+		return nil
+	}
+	for _, job := range []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway"} {
+		dir := filepath.Join(t.TempDir(), job)
+		must(t, os.Mkdir(dir, 0o700))
+		cmd := exec.Command(old.binary, "init", "--yes", "--job", job)
+		cmd.Dir, cmd.Env = dir, rig.CleanEnv()
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("init --job %s: %v\n%s", job, err, out)
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+// The schemas name every field and route, also those that no test cluster uses.
+func TestAPIKeepsWhatTheSchemasDescribe(t *testing.T) {
+	since(t, v030, func(t *testing.T, old release) {
+		for what, args := range map[string][]string{"parts of the configuration's schema": {"config", "schema"}, "parts of the OpenAPI description": {"openapi"}} {
+			list := func(binary string) []string {
+				var v any
+				must(t, json.Unmarshal([]byte(run(t, binary, args...)), &v))
+				return slices.DeleteFunc(jsonKeys("", v), func(path string) bool { return !namesAPart.MatchString(path) || strings.Contains(path, ".examples.") })
+			}
+			kept(t, what, list(old.binary), list(present))
+		}
+	})
+}
+
+// namesAPart matches the path of a field, or of a route's method.
+var namesAPart = regexp.MustCompile(`\.properties\.[^.]+$|^\.paths\.[^.]+\.[a-z]+$`)

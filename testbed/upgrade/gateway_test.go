@@ -1,0 +1,249 @@
+//go:build release
+
+package upgrade
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+// These tests use what v0.3.0 added: key counts, the hash secret, overrides, the bill and saved tokens.
+
+// Each call uses 1,000 tokens of output, for $1. The generous waits keep a busy machine from
+// looking like a silent peer, for which a key limit that is not strict gives up exactness.
+const gatewayFile = `
+node: {key_wait: 1s}
+gossip: {tick: 100ms, term: 1s}
+budgets: [{name: origin, limit: 3000/s}, {name: tokens, limit: 100M tokens/min}]
+prices: {models: {m: {input: 0, output: 1000}}}
+key_limits:
+  - {name: plain, per: {tenant: true}, limit: 100/month}
+  - {name: strict, per: {tenant: true}, limit: 100/month, strict: true}
+  - {name: spend, per: {tenant: true}, limit: $100/month}
+listeners:
+  - {name: gateway, listen: "$DOOR", auth: {key_file: %q}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}
+`
+
+var keyLimits = []string{"plain", "strict", "spend"}
+
+// gateway is a cluster in front of a provider, with the teams search, raised and blocked.
+type gateway struct {
+	*fleet.Fleet
+	t      *testing.T
+	served int64 // calls of the team search
+}
+
+func teamKey(team string) string { return "sk-team-" + team + "-7Kq2mZ9xW4vB8nR3tY6pL1cD5" }
+
+// newProvider answers every call with this many tokens of output.
+func newProvider(t *testing.T, tokens int) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"choices":[],"usage":{"prompt_tokens":0,"completion_tokens":%d,"total_tokens":%[1]d}}`, tokens)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func newGateway(t *testing.T, roster string) *gateway {
+	g := &gateway{Fleet: newFleet(t, roster), t: t}
+	teams := ""
+	for _, team := range []string{"search", "raised", "blocked"} {
+		teams += team + " " + teamKey(team) + "\n"
+	}
+	g.Config = roster + fmt.Sprintf(gatewayFile, g.File(teams), newProvider(t, 1000))
+	return g
+}
+
+// call returns the status code of one call to a model.
+func call(t *testing.T, n *fleet.Node, key string, maxTokens int) int {
+	body := fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[]}`, maxTokens)
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.Door+"/v1/chat/completions", strings.NewReader(body))
+	must(t, err)
+	req.Header = http.Header{"Authorization": {"Bearer " + key}, "Content-Type": {"application/json"}}
+	resp, err := (&http.Client{Timeout: patience}).Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	_, _ = io.Copy(io.Discard, resp.Body)
+	return resp.StatusCode
+}
+
+// awaitServing waits until the running nodes count keys together.
+func (g *gateway) awaitServing() {
+	g.t.Helper()
+	running := g.Running()
+	g.AwaitShared(running...)
+	for _, n := range running {
+		g.Await(n.Name+" counts with all others", func() bool {
+			k := n.Status().Keys
+			return k != nil && k.State == "serving" && k.Live == len(running) && k.StrictServes
+		})
+	}
+}
+
+// spend has one call of the team search served at each node.
+func (g *gateway) spend() {
+	g.t.Helper()
+	for _, n := range g.Running() {
+		g.Await(n.Name+" serves a call", func() bool { return call(g.t, n, teamKey("search"), 1000) == http.StatusOK })
+		g.served++
+	}
+}
+
+func (g *gateway) setOverrides() {
+	n := g.Running()[0]
+	n.MustRun("key", "block", "plain", "blocked", "--note", "ticket 7")
+	n.MustRun("key", "set", "spend", "raised", "$250/month")
+}
+
+// checkState fails unless every node has the overrides, and the counts and the bill of all served calls.
+func (g *gateway) checkState() {
+	t := g.t
+	t.Helper()
+	want := []string{"plain: blocked, ticket 7", "spend: $250/month, ", "raised has $250/month"}
+	for _, limit := range keyLimits {
+		want = append(want, fmt.Sprintf("%s: %d %% used", limit, g.served))
+	}
+	want = append(want, fmt.Sprintf("bill: $%d.00, complete: true", g.served), fmt.Sprintf("search: %d calls", g.served))
+	for _, n := range g.Running() {
+		var got []string
+		eventually(func() bool { got = g.stateAt(n); return slices.Equal(got, want) })
+		if !slices.Equal(got, want) {
+			t.Fatalf("%s, version %s, has\n%q, want\n%q", n.Name, n.Status().Version, got, want)
+		}
+		if code := call(t, n, teamKey("blocked"), 1000); code == http.StatusOK {
+			t.Fatalf("%s serves the blocked team", n.Name)
+		}
+	}
+}
+
+func (g *gateway) stateAt(n *fleet.Node) (lines []string) {
+	t := g.t
+	overrides, err := n.Admin.Overrides(t.Context(), "")
+	must(t, err)
+	for _, o := range overrides.Overrides {
+		lines = append(lines, fmt.Sprintf("%s: %s, %s%s", o.Name, o.Limit, o.Note, o.Void))
+	}
+	slices.Sort(lines)
+	raised, err := n.Admin.ShowKey(t.Context(), api.KeyRequest{Name: "spend", Key: "raised"})
+	must(t, err)
+	lines = append(lines, "raised has "+raised.Limit)
+	for _, limit := range keyLimits {
+		key, err := n.Admin.ShowKey(t.Context(), api.KeyRequest{Name: limit, Key: "search"})
+		must(t, err)
+		for _, a := range key.Amounts {
+			lines = append(lines, fmt.Sprintf("%s: %g %% used", limit, float64(100*(a.Most-a.Left))/float64(a.Most)))
+		}
+	}
+	bill, err := n.Admin.Usage(t.Context(), "")
+	must(t, err)
+	lines = append(lines, fmt.Sprintf("bill: $%s, complete: %v%s", bill.USD, bill.Complete, strings.Join(bill.Gaps, "; ")))
+	for _, l := range bill.Lines {
+		lines = append(lines, fmt.Sprintf("%s: %d calls", l.Team, l.Calls))
+	}
+	return lines
+}
+
+// All nodes are down at each change of version, so only their files have the state. The gossip key
+// changes too, so the hash secret cannot be derived from it again.
+func TestUpgradeKeepsKeyCountsOverridesAndBillsOnDisk(t *testing.T) {
+	since(t, v030, func(t *testing.T, old release) {
+		g := newGateway(t, listed)
+		file := g.Config
+		for i, binary := range []string{old.binary, present, old.binary} {
+			g.Config = strings.Replace(file, "gossip: {", fmt.Sprintf("gossip: {keys: [%q], ", rig.NewKey()), 1)
+			o := fleet.Options{Disk: true, Binary: binary}
+			if i == 0 {
+				o.Flags = first
+			}
+			nodes := g.Start(o, "ams", "fra", "sin")
+			if g.awaitServing(); i == 0 {
+				g.setOverrides()
+			} else {
+				g.checkState()
+			}
+			g.spend()
+			g.checkState()
+			if codes := g.Stop(patience, nodes...); slices.Max(codes) != 0 || slices.Min(codes) != 0 {
+				t.Errorf("%s: the nodes exit with %v", binary, codes)
+			}
+			readsItsFiles(t, nodes)
+		}
+	})
+}
+
+// Without disks, the state can only pass from one version to the other over the network.
+func TestUpgradeKeepsKeyCountsOverridesAndBillsWithoutDisks(t *testing.T) {
+	since(t, v030, func(t *testing.T, old release) {
+		g := newGateway(t, auto)
+		nodes := g.Start(fleet.Options{Binary: old.binary, Flags: founderIsA}, "a", "b", "c")
+		g.awaitServing()
+		g.setOverrides()
+		for round, binary := range []string{present, old.binary} {
+			for i, n := range nodes {
+				g.spend()
+				nodes[i] = g.Node(fmt.Sprintf("pod-%d-%d", round, i)).Start(fleet.Options{Binary: binary, Seeds: g.Running()})
+				g.awaitServing()
+				if code := n.Stop(patience); code != 0 {
+					t.Fatalf("%s exits with %d", n.Name, code)
+				}
+				g.awaitServing()
+			}
+			g.checkState()
+		}
+	})
+}
+
+// A block is the first thing that staff need during an upgrade, at whichever version they reach.
+func TestUpgradePassesOverridesBetweenVersions(t *testing.T) {
+	since(t, v030, func(t *testing.T, old release) {
+		g := newGateway(t, listed)
+		released := g.Node("ams").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first})
+		upgraded := g.Start(fleet.Options{Disk: true, Binary: present, Flags: first}, "fra", "sin")[0]
+		g.awaitServing()
+		released.MustRun("key", "block", "plain", "blocked", "--note", "ticket 7")
+		upgraded.MustRun("key", "set", "spend", "raised", "$250/month")
+		g.spend()
+		g.checkState()
+		for _, n := range g.Running() {
+			if alarms := n.Status().Alarms; len(alarms) > 0 {
+				t.Errorf("%s has alarms: %v", n.Name, alarms)
+			}
+		}
+		keepsMetrics(t, released.AdminAddress, upgraded.AdminAddress)
+		keepsRoutes(t, old, released.AdminAddress, upgraded.AdminAddress)
+	})
+}
+
+// The bucket has room for three calls and earns another in 20 minutes. So a later call passes only
+// on the tokens that the version before has saved.
+func TestUpgradeKeepsSavedTokens(t *testing.T) {
+	since(t, v030, func(t *testing.T, old release) {
+		const tokens = 60_000
+		f := fleet.New(t, fmt.Sprintf(`
+cluster: {single: true}
+nodes: [{name: a}]
+budgets: [{name: origin, limit: 1000/s}, {name: tokens, limit: 210k tokens/h}]
+listeners: [{name: gateway, listen: "$DOOR", backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
+`, newProvider(t, tokens)))
+		for i, binary := range []string{old.binary, present, old.binary} {
+			n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})
+			f.AwaitReady(n)
+			f.Await(fmt.Sprint("call ", i+1, " passes"), func() bool { return call(t, n, "", tokens) == http.StatusOK })
+			if i == 2 && call(t, n, "", tokens) == http.StatusOK {
+				t.Error("a change of version has filled the bucket")
+			}
+			n.Stop(patience)
+		}
+	})
+}
