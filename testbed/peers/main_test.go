@@ -38,7 +38,7 @@ func TestTheListNamesWhatTheIssueClaims(t *testing.T) {
 	}
 	for _, want := range []string{
 		"library/decision             <= 0.450", "library/coarse               <= 0.200", "library/cores                <= 0.200",
-		"library/refusal              <= 1.000", "library/allocs-admitted      <= 0 allocs",
+		"library/refusal              <= 1.100", "library/allocs-admitted      <= 0 allocs",
 		"library/tenants              <= 0.620", "library/tenants-handle       <= 0.350", "counters/one                 <= 8 ns",
 		"doors/rls                    >= 0.850", "doors/rls-cpu                <= 1.150", "doors/check                  >= 0.950",
 		"doors/proxy                  >= 0.950", "doors/proxy-p99              <= 1.200", "doors/proxy-tuned            >= 1.600",

@@ -14,7 +14,7 @@ import (
 const (
 	// fillKeys is the most descriptors that a call may have.
 	fillKeys = 32
-	// flatWithin is the bound of perkey/size-flat.
+	// flatWithin is what noise and the caches may add to a time that is called flat.
 	flatWithin = 1.25
 )
 

@@ -43,7 +43,8 @@ func (b *Bench) besideRedis() measure.Case {
 		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
 		Claims: []measure.Claim{
 			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
-			atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 1),
+			// At saturation the p99 is the wait for the shared core. perkey/same-rate has the bound.
+			noted(atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 0)),
 			noted(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
 		},
 	}

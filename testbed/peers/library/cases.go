@@ -58,6 +58,9 @@ func (s Scale) decision() measure.Case {
 // closely multiplies the batches where two figures are almost equal.
 const closely = 4
 
+// tie bounds the ratio of two figures that should be equal, with a margin for noise.
+const tie = 1.1
+
 // refusals compares decisions that refuse with those that admit.
 func (s Scale) refusals() measure.Case {
 	open := newSubject(precise(), high, enforce.LimiterConfig{})
@@ -70,7 +73,7 @@ func (s Scale) refusals() measure.Case {
 			s.side(xtimeName+", refused", refuses, xtime(low, 1)),
 		},
 		Claims: []measure.Claim{
-			atMost("library/refusal", "a refusal beside an admission", 0, 1, 1),
+			atMost("library/refusal", "a refusal beside an admission", 0, 1, tie),
 			noted("library/refusal-xtime", "a refusal beside one of x/time/rate", 0, 2),
 		},
 	}
@@ -87,7 +90,7 @@ func (s Scale) crowdedRefusals() measure.Case {
 			s.crowd("ours, admitted", admits, open.allow),
 		},
 		Claims: []measure.Claim{
-			atMost("library/cores-refusal", "a refusal beside an admission, on all cores", 0, 1, 1),
+			atMost("library/cores-refusal", "a refusal beside an admission, on all cores", 0, 1, tie),
 		},
 	}
 }

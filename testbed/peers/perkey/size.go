@@ -24,10 +24,8 @@ func filled(n int) (*cluster, error) {
 	return c, nil
 }
 
-// flatWithin is what noise and the caches may add to a time that is called flat.
-const flatWithin = 1.25
-
-// size is the memory of many keys, and the time of a decision among many and among few.
+// size is the memory of many keys, and the time of a decision among many and among few. The times
+// have no bound, because they differ by cache misses alone. perkey/nodes bounds the CPU of a whole call.
 func (s Scale) size() measure.Case {
 	const id = "perkey/size"
 	var few, many *cluster
@@ -53,7 +51,7 @@ func (s Scale) size() measure.Case {
 	claims := []measure.Claim{
 		s.memory(id+"-memory", "live heap for a key over three nodes, its copy included", 64, "bytes"),
 		s.memory(id+"-kept", "all that Go keeps of the system's memory for it, after a collection", 0, "bytes"),
-		{ID: id + "-flat", What: "a decision among many keys beside one among few, by Zipf's law", Metric: measure.Nanos, Side: 0, Other: 1, Bound: flatWithin},
+		{ID: id + "-flat", What: "a decision among many keys beside one among few, by Zipf's law", Metric: measure.Nanos, Side: 0, Other: 1, Sense: measure.NoBound},
 		{ID: id + "-uniform", What: "the same if all keys are as frequent, so that no cache helps", Metric: measure.Nanos, Side: 2, Other: 3, Sense: measure.NoBound},
 		{ID: id + "-idle", What: "the same if only the few keys are in use, by Zipf's law", Metric: measure.Nanos, Side: 4, Other: 1, Sense: measure.NoBound},
 	}
