@@ -235,3 +235,39 @@ tests:
             exp_annotations:
               summary: "sin was cut off for longer than membership.remove_after"
               description: "It admits nothing until most members hear it again. Check its network and its CPU."
+  - name: without a label pop, nodes are named and told apart by their addresses
+    interval: 2s
+    input_series:
+      - {series: 'up{job="subak", instance="n1:7947"}', values: "0x40"}
+      - {series: 'budget_node_live_members{job="subak", instance="n2:7947"}', values: "1x40"}
+      - {series: 'budget_node_join_state{job="subak", state="alone", instance="n2:7947"}', values: "0x40"}
+      - {series: 'budget_node_live_members{job="subak", instance="solo:7947"}', values: "1x40"}
+      - {series: 'budget_node_join_state{job="subak", state="alone", instance="solo:7947"}', values: "1x40"}
+    alert_rule_test:
+      - eval_time: 60s
+        alertname: SubakNodeDown
+        exp_alerts:
+          - exp_labels: {severity: page, job: subak, instance: "n1:7947"}
+            exp_annotations:
+              summary: "n1:7947 does not answer"
+              description: "Unless it is taken over, its base is idle until it is back. If it will not return: subak forget NAME."
+      - eval_time: 60s
+        alertname: SubakIsolated
+        exp_alerts:
+          - exp_labels: {severity: page, job: subak, instance: "n2:7947"}
+            exp_annotations:
+              summary: "n2:7947 hears none of its peers"
+              description: "It serves at most its own base, and cannot lend or borrow. Check the path to gossip port 7946, UDP and TCP."
+  - name: a job with another name is reported, because it silences other alerts
+    interval: 1m
+    input_series:
+      - {series: 'budget_node_info{job="subak", instance="n1:7947"}', values: "1x10"}
+      - {series: 'budget_node_info{job="limiter", instance="n2:7947"}', values: "1x10"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: SubakOtherJobName
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: limiter}
+            exp_annotations:
+              summary: "Nodes are scraped under the job limiter, so no alert fires when one of them is down"
+              description: "Name the job subak, or change that name in the rules SubakNodeDown, SubakFewerMembers and SubakOtherJobName."

@@ -1,4 +1,5 @@
 # Alerts that page, and alerts that can wait.
+# They name a node by its label pop, or else by the address at which it is scraped.
 # Times suit a gossip.term of 3 s.
 groups:
   - name: subak-page
@@ -18,36 +19,36 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} does not answer"
-          description: "Unless it is taken over, its base is idle until it is back. If it will not return: subak forget {{ $labels.pop }}."
+          summary: "{{ or $labels.pop $labels.instance }} does not answer"
+          description: "Unless it is taken over, its base is idle until it is back. If it will not return: subak forget {{ or $labels.pop `NAME` }}."
       - alert: SubakNotReady
         expr: budget_node_ready == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} is not ready"
+          summary: "{{ or $labels.pop $labels.instance }} is not ready"
           description: "A start normally takes a few seconds. Run subak status on it to see what it waits for."
       # This uses the rows that arrive, since membership takes longer to call a peer dead.
       - alert: SubakIsolated
-        expr: budget_node_live_members == 1 unless on (pop) budget_node_join_state{state="alone"} == 1
+        expr: budget_node_live_members == 1 unless on (pop, instance) budget_node_join_state{state="alone"} == 1
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} hears none of its peers"
+          summary: "{{ or $labels.pop $labels.instance }} hears none of its peers"
           description: "It serves at most its own base, and cannot lend or borrow. Check the path to gossip port 7946, UDP and TCP."
       - alert: SubakNoMajority
         expr: budget_given_up_rate > 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} has given up {{ $value | humanize }} units/s of budget {{ $labels.budget }}"
+          summary: "{{ or $labels.pop $labels.instance }} has given up {{ $value | humanize }} units/s of budget {{ $labels.budget }}"
           description: "No majority hears it, so the others may be using that part. Check its network; subak members on it shows whom it hears."
       - alert: SubakRosterStuck
         expr: budget_node_roster_stuck == 1
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} reports that no node can join or leave"
+          summary: "{{ or $labels.pop $labels.instance }} reports that no node can join or leave"
           description: "If no other node reports this, it is cut off: check its network. Otherwise subak status says what to do."
       # subak status on that node explains the alarm and its fix.
       - alert: SubakAlarm
@@ -55,14 +56,14 @@ groups:
         for: 10s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }}: alarm {{ $labels.kind }} needs an operator"
+          summary: "{{ or $labels.pop $labels.instance }}: alarm {{ $labels.kind }} needs an operator"
           description: "subak status on it says what it is and what to do."
       - alert: SubakStandingStill
         expr: budget_node_loop_silent_seconds > 2
         for: 10s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.pop }} has decided nothing for {{ $value | humanizeDuration }}"
+          summary: "{{ or $labels.pop $labels.instance }} has decided nothing for {{ $value | humanizeDuration }}"
           description: "It is starved of CPU, or broken: after ten seconds /healthz fails, and a restart helps."
 
   - name: subak-ticket
@@ -91,76 +92,83 @@ groups:
         expr: increase(budget_node_fenced_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }} was cut off for longer than membership.remove_after"
+          summary: "{{ or $labels.pop $labels.instance }} was cut off for longer than membership.remove_after"
           description: "It admits nothing until most members hear it again. Check its network and its CPU."
       - alert: SubakReloadFailed
         expr: budget_config_last_reload_successful == 0
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: the configuration file is not in force"
+          summary: "{{ or $labels.pop $labels.instance }}: the configuration file is not in force"
           description: "The last good one stays, but a restart may fail. subak status on it says why."
       - alert: SubakRestartNeeded
         expr: budget_config_restart_needed == 1
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: changed settings wait for a restart"
+          summary: "{{ or $labels.pop $labels.instance }}: changed settings wait for a restart"
           description: "subak status on it names them."
       - alert: SubakFileDiffers
         expr: budget_config_file_differs == 1
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: the file's nodes and budgets are not those in force"
+          summary: "{{ or $labels.pop $labels.instance }}: the file's nodes and budgets are not those in force"
           description: "The next edit of them would undo what was applied since. subak status on it shows the difference."
       - alert: SubakPeerSilent
         expr: budget_node_peer_age_seconds > 6
         for: 30s
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }} has not heard from {{ $labels.peer }} for {{ $value | humanizeDuration }}"
+          summary: "{{ or $labels.pop $labels.instance }} has not heard from {{ $labels.peer }} for {{ $value | humanizeDuration }}"
           description: "Nothing can be borrowed between them. If both are up, it is the network between them, perhaps one way only."
+      - alert: SubakOtherJobName
+        expr: count by (job) (budget_node_info{job!="subak"})
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Nodes are scraped under the job {{ $labels.job }}, so no alert fires when one of them is down"
+          description: "Name the job subak, or change that name in the rules SubakNodeDown, SubakFewerMembers and SubakOtherJobName."
       - alert: SubakFewerMembers
         expr: budget_node_live_members < on () group_left () count(up{job="subak"})
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }} sees only {{ $value }} live nodes"
+          summary: "{{ or $labels.pop $labels.instance }} sees only {{ $value }} live nodes"
           description: "It cannot borrow from the missing nodes. subak members lists them."
       - alert: SubakViewsDiffer
         expr: budget_node_view_digests > 1
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }} sees {{ $value }} different views among its live peers"
+          summary: "{{ or $labels.pop $labels.instance }} sees {{ $value }} different views among its live peers"
           description: "The nodes work from different demand, so capacity is not where it should be. It is safe. Look for loss between them."
       - alert: SubakPeerClock
         expr: budget_clock_beyond_eps == 1
         for: 10s
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: the clock of {{ $labels.peer }} runs at another rate than protocol.eps allows"
-          description: "The two do not lend to each other. If all peers look alike, the clock of {{ $labels.pop }} is the wrong one."
+          summary: "{{ or $labels.pop $labels.instance }}: the clock of {{ $labels.peer }} runs at another rate than protocol.eps allows"
+          description: "The two do not lend to each other. If all peers look alike, the clock of {{ or $labels.pop $labels.instance }} is the wrong one."
       - alert: SubakNameUsedTwice
         expr: increase(budget_node_own_name_seen_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Another process uses the name {{ $labels.pop }}"
+          summary: "Another process uses the name {{ or $labels.pop $labels.instance }}"
           description: "One of the two stops admitting requests. Stop the one that should not run."
       - alert: SubakEpochPending
         expr: budget_node_epoch_active == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: a change of budgets or nodes is not in force after five minutes"
+          summary: "{{ or $labels.pop $labels.instance }}: a change of budgets or nodes is not in force after five minutes"
           description: "subak change shows which node it waits for. If that node is dead: subak forget it."
       - alert: SubakOriginFails
         expr: rate(budget_gate_backend_failures_total[1m]) > 1
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: {{ $labels.backend }} fails {{ $value | humanize }} admitted requests/s"
+          summary: "{{ or $labels.pop $labels.instance }}: {{ $labels.backend }} fails {{ $value | humanize }} admitted requests/s"
           description: "Check the backend and the network path to it."
       - alert: SubakLimitLowered
         expr: min by (budget) (budget_adapt_factor_ratio) < 0.9
@@ -176,26 +184,26 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: the origin throttles admitted requests"
+          summary: "{{ or $labels.pop $labels.instance }}: the origin throttles admitted requests"
           description: "It takes less than the limit. subak status names the budget: set adapt: true on it, or lower its limit."
       - alert: SubakKeyTableFilling
         expr: budget_key_table_counts / ignoring (table) group_left () budget_key_table_max_counts > 0.8
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }}: the {{ $labels.table }} table of keys is over 80 % full"
+          summary: "{{ or $labels.pop $labels.instance }}: the {{ $labels.table }} table of keys is over 80 % full"
           description: "When it is full, keys that have used little are forgotten, and a strict limit refuses new keys. Raise node.key_table and reload."
       - alert: SubakKeyHomesSilent
         expr: rate(budget_key_unanswered_total[5m]) > 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }} decides {{ $value | humanize }} requests/s without the answer of their key's home"
+          summary: "{{ or $labels.pop $labels.instance }} decides {{ $value | humanize }} requests/s without the answer of their key's home"
           description: "Such keys can exceed their limit, or are refused if it is strict. Look for lost UDP packets, a node that lacks CPU, or callers with very short timeouts."
       - alert: SubakFrozen
         expr: budget_node_frozen == 1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.pop }} has been frozen for ten minutes"
+          summary: "{{ or $labels.pop $labels.instance }} has been frozen for ten minutes"
           description: "It neither lends nor borrows. subak unfreeze ends that."
