@@ -73,7 +73,7 @@ func printStatus(ctx context.Context, s *scene) error {
 	replies := ask(ctx, s.names())
 	var t report.Table
 	whole := func(v float64) string { return fmt.Sprintf("%.0f", v) }
-	sum := 0.0
+	var total api.ShareTotal
 	for _, name := range s.names() {
 		r := replies[name]
 		if r.err != nil {
@@ -85,7 +85,7 @@ func printStatus(ctx context.Context, s *scene) error {
 		for _, c := range b.Classes {
 			demand += c.Demand
 		}
-		sum += b.Share
+		total.Add(b)
 		why := r.status.Reason
 		for _, a := range r.status.Alarms {
 			why += fmt.Sprintf("; alarm %s", a.Kind)
@@ -94,7 +94,7 @@ func printStatus(ctx context.Context, s *scene) error {
 			whole(demand), whole(b.Share), whole(b.Lent), whole(b.Borrow), why)
 	}
 	fmt.Print(t.Headed("", "NODE", "READY", "SEES", "VIEWS", "DEMAND", "SHARE", "LENT", "BORROWED", "WHY"))
-	fmt.Printf("shares add up to %.0f of %d/s\n", sum, s.limit)
+	fmt.Printf("shares add up to %.0f of %d/s\n", total.Sum(), s.limit)
 	return nil
 }
 

@@ -24,3 +24,16 @@ type Share struct {
 func (c *Client) Shares(ctx context.Context) (Shares, error) {
 	return get[Shares](ctx, c, "/v1/shares", nil)
 }
+
+// ShareTotal adds up the shares of one budget from the statuses of several nodes. Those are taken
+// at different moments, so a loan that has just moved can show both in its lender's share and in
+// its borrower's. A loan therefore counts at a borrower only as far as lenders show it too.
+type ShareTotal struct{ shares, lent, borrowed float64 }
+
+// Add counts one node.
+func (t *ShareTotal) Add(b Budget) {
+	t.shares, t.lent, t.borrowed = t.shares+b.Share, t.lent+b.Lent, t.borrowed+b.Borrow
+}
+
+// Sum returns the total in units per second.
+func (t *ShareTotal) Sum() float64 { return t.shares - max(0, t.borrowed-t.lent) }

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/api"
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
-	"github.com/subak-io/subak/internal/sim/rig"
-
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // play runs the script against the cluster and collects the evidence.
@@ -138,6 +138,7 @@ func (w *watcher) scene(phase int, end time.Duration) scene {
 		limit: float64(w.plan.limit), title: w.plan.phases[phase].title, phase: phase + 1,
 		phases: len(w.plan.phases), left: end - now, total: w.plan.length() - now,
 	}
+	var total api.ShareTotal
 	for i, n := range w.nodes {
 		b := nodes.Budget(&n.status)
 		ns := nodeScene{name: w.plan.nodes[i].name, share: b.Share, admitted: n.rate()}
@@ -155,11 +156,11 @@ func (w *watcher) scene(phase int, end time.Duration) scene {
 			ns.state = "not ready: " + n.status.Reason
 		}
 		if n.up {
-			s.shares += b.Share
+			total.Add(b)
 		}
 		s.nodes = append(s.nodes, ns)
 	}
-	s.origin = halfSeconds(w.arrivals)
+	s.shares, s.origin = total.Sum(), halfSeconds(w.arrivals)
 	return s
 }
 

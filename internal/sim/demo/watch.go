@@ -104,6 +104,7 @@ func (w *watcher) take(begin, end time.Duration, answers []*api.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := poll{begin: begin, end: end, phase: w.phase, complete: true}
+	var total api.ShareTotal
 	for i, s := range answers {
 		n := &w.nodes[i]
 		if n.down && !n.starting {
@@ -114,12 +115,13 @@ func (w *watcher) take(begin, end time.Duration, answers []*api.Status) {
 			taken := w.taken(s, begin, end)
 			w.answeredLocked(n, s, taken, end)
 			p.begin = min(p.begin, taken)
-			p.shares += nodes.Budget(s).Share
+			total.Add(nodes.Budget(s))
 		} else if !n.down {
 			p.complete = false
 		}
 		p.admitted += n.earlier + n.admitted
 	}
+	p.shares = total.Sum()
 	if len(w.polls) < pollsMax {
 		w.polls = append(w.polls, p)
 	}
@@ -188,7 +190,7 @@ func (n *nodeWatch) rate() float64 {
 }
 
 // steadyPolls is how many polls in a row must reach a sum of shares. Snapshots are up to 250
-// ms apart, so one poll may count moving capacity twice or not at all.
+// ms apart, so one poll may miscount capacity that moves.
 const steadyPolls = 3
 
 // summary evaluates the polls, by phase.

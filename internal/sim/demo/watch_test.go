@@ -42,6 +42,21 @@ func TestSumsAreTakenOverCompletePollsOnly(t *testing.T) {
 	}
 }
 
+func TestALoanThatMovesBetweenTwoSnapshotsCountsOnce(t *testing.T) {
+	for name, c := range map[string]struct{ lenderShare, lent, want float64 }{
+		"the lender's snapshot is from before the loan": {100, 0, 200},
+		"both snapshots show the loan":                  {70, 30, 200},
+		"the lender enforces more than it has kept":     {100, 30, 230},
+	} {
+		w, lender, borrower := testWatcher(2), answer(1, c.lenderShare, 0), answer(1, 130, 0)
+		lender.Budgets[1].Lent, borrower.Budgets[1].Borrow = c.lent, 30
+		w.take(0, 1, []*api.Status{lender, borrower})
+		if phases, _, _ := w.summary(); phases[0].SharesPeak != c.want || w.scene(0, 0).shares != c.want {
+			t.Errorf("%s: the report has %v and the view %v, want %v", name, phases[0].SharesPeak, w.scene(0, 0).shares, c.want)
+		}
+	}
+}
+
 func TestCountersGoOnOverARestart(t *testing.T) {
 	w := testWatcher(1)
 	w.take(0, 1, []*api.Status{answer(10, 0, 500)})
