@@ -36,6 +36,24 @@ func (d Difference) String() string {
 	return d.Subject + ": " + d.What + " " + d.Before + " -> " + d.After
 }
 
+// BesideFile words a difference from the epoch in force to a file that is not applied. Nothing has
+// been added or removed then, so it says where each thing is.
+func (d Difference) BesideFile() string {
+	whole := d.Subject + ": " + d.What
+	// What is a verb, or a part of the subject and a verb, as in "class low removed".
+	removed, wasRemoved := strings.CutSuffix(whole, " removed")
+	added, _, wasAdded := strings.Cut(whole, " added")
+	switch {
+	case wasRemoved && d.After == "":
+		return fmt.Sprintf("%s (%s) is in the cluster but not in the file", strings.TrimSuffix(removed, ":"), d.Before)
+	case wasAdded && d.Before == "":
+		return fmt.Sprintf("%s (%s) is in the file but not in the cluster", strings.TrimSuffix(added, ":"), d.After)
+	case d.Before == "" && d.After == "":
+		return d.String()
+	}
+	return fmt.Sprintf("%s %s in the cluster, %s in the file", whole, cmp.Or(d.Before, "not set"), cmp.Or(d.After, "not set"))
+}
+
 // BaseChange is one node's base of one budget before and after; 0 for none.
 type BaseChange struct {
 	Budget        string

@@ -344,6 +344,17 @@ func TestDifferencesAreToldInWords(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+	for i, want := range map[int]string{
+		0:  "node ams (weight 1) is in the cluster but not in the file",
+		1:  "node fra: weight 2 in the cluster, 9 in the file",
+		10: "budget origin: class batch (35/s) is in the file but not in the cluster",
+		11: "budget origin: class low (40.000002/s) is in the cluster but not in the file",
+		13: "budget zulu (70/s) is in the file but not in the cluster",
+	} {
+		if got := Diff(old, fresh)[i].BesideFile(); got != want {
+			t.Errorf("beside a file: got %q, want %q", got, want)
+		}
+	}
 	if d := Diff(old, old.Clone()); len(d) != 0 {
 		t.Errorf("differences to itself: %v", d)
 	}

@@ -69,7 +69,7 @@ func TestAStoredEpochWinsOverAnEditedFileWhichIsWarnedOfOnce(t *testing.T) {
 	}
 	underTheCluster(t, c, nodes[0], 1000)
 	differs := strings.Join(c.status().FileDiffers, "; ")
-	for _, want := range []string{"node a: removed", "node d: added", "9999"} {
+	for _, want := range []string{"node a (weight 1) is in the cluster but not in the file", "node d (weight 1) is in the file but not in the cluster", "9999/s in the file"} {
 		if !strings.Contains(differs, want) {
 			t.Errorf("status says that the file differs in %q, want %q in it", differs, want)
 		}

@@ -126,7 +126,7 @@ func joining() api.Status {
 // strayed is a node whose file is not what is in force.
 func strayed() api.Status {
 	s := healthy()
-	s.FileDiffers = []string{"node ams: weight 55 -> 60", "node fra: removed (was weight 80)", "3", "4", "5", "6", "7"}
+	s.FileDiffers = []string{"node ams: weight 55 in the cluster, 60 in the file", "node fra (weight 80) is in the cluster but not in the file", "3", "4", "5", "6", "7"}
 	s.Members = append(s.Members, api.Member{Name: "lhr", Address: "10.0.0.4:7946", Gossip: "alive", AgeMillis: -1, RTTMillis: 12, Provisional: true})
 	return s
 }

@@ -265,7 +265,7 @@ func configWords(s *api.Status) []string {
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
-	words = append(words, "this node's file differs from the cluster's configuration (cluster -> file): "+strings.Join(api.Few(s.FileDiffers, 5), "; "))
+	words = append(words, "this node's file differs from the cluster's configuration: "+strings.Join(api.Few(s.FileDiffers, 5), "; "))
 	if len(s.Reload.Problems) == 0 { // the problems include their own fix
 		words = append(words, "update the file and reload, or apply it: subak apply -f FILE (an older one needs --revert)")
 	}

@@ -286,7 +286,7 @@ func (r *File) sharedProblem() string {
 	return fmt.Sprintf("%v. Update the file, or put it in force at a node that is ready: %s", err, command)
 }
 
-// Differs says in words what the file would change in the epoch that this
+// Differs says in words how the file differs from the epoch that this
 // node works under. Lower costs are no change: other nodes may have more expensive rules.
 func (r *File) Differs(t loop.Turn) []string {
 	if t.Provisional {
@@ -295,7 +295,7 @@ func (r *File) Differs(t loop.Turn) []string {
 	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
 		r.compared = compared{inForce: d, file: r.doc}
 		for _, x := range epoch.Diff(d, r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
-			r.compared.words = append(r.compared.words, x.String())
+			r.compared.words = append(r.compared.words, x.BesideFile())
 		}
 	}
 	return r.compared.words
