@@ -2,6 +2,7 @@ package keys
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keys/count"
@@ -28,7 +29,8 @@ func (c *Claim) Refuses() bool { return !c.OK && !c.Entry.Shadow }
 const answerTime = 3
 
 // Decide pays all claims or none, and reports which. It may wait for other nodes, but not beyond
-// ctx. After a refusal, claims that were not looked at are OK, with a Remaining of -1.
+// ctx. After a refusal the other claims are probed, so that each one that would refuse says so. Those
+// of which nothing is known are OK, with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
 	for i := range claims {
 		c.core.Expect(claims[i].ID)
@@ -56,7 +58,7 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, claims []Claim, fro
 	for i := from; i < len(claims); i++ {
 		cl := &claims[i]
 		if !ok {
-			cl.Verdict = homes.Verdict{OK: true, Remaining: -1}
+			cl.Verdict = homes.Unknown()
 			continue
 		}
 		var decided bool
@@ -65,12 +67,43 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, claims []Claim, fro
 		ok, waits = ok && (!decided || !cl.Refuses()), waits || !decided
 	}
 	if waits && ok {
-		ok = c.awaitLocked(ctx, now, claims)
+		ok = c.awaitLocked(ctx, now, claims, false)
 	}
 	if !ok {
 		c.refundLocked(claims)
+		c.probeLocked(ctx, c.last, claims)
 	}
 	return ok
+}
+
+// probeWait bounds how long a refusal is held back to learn of a longer wait. It covers the failover
+// from a silent owner.
+const probeWait = 300 * time.Millisecond
+
+// Probe is Decide without taking anything. The claims must not be paid.
+func (c *Counter) Probe(ctx context.Context, claims []Claim) bool {
+	for i := range claims {
+		claims[i].Verdict = homes.Unknown()
+	}
+	c.mu.Lock()
+	c.probeLocked(ctx, c.nowLocked(), claims)
+	c.unlock()
+	return !slices.ContainsFunc(claims, func(cl Claim) bool { return cl.Refuses() })
+}
+
+// probeLocked probes the claims of which nothing is known.
+func (c *Counter) probeLocked(ctx context.Context, now int64, claims []Claim) {
+	waits := false
+	for i := range claims {
+		if cl := &claims[i]; cl.Remaining < 0 && !cl.Entry.Shadow {
+			var decided bool
+			cl.Verdict, decided = c.core.Probe(now, &cl.Request)
+			cl.pending, waits = !decided, waits || !decided
+		}
+	}
+	if waits {
+		c.awaitLocked(ctx, now, claims, true)
+	}
 }
 
 func (c *Counter) unlock() {
@@ -113,18 +146,26 @@ func (w *wait) slot(i int) *waitSlot {
 	return w.slots[i]
 }
 
-// awaitLocked asks for the pending claims, and gives up the lock while it waits.
-func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (ok bool) {
+// awaitLocked asks for the pending claims, or only probes them, and gives up the lock while it waits.
+func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim, probe bool) (ok bool) {
 	w := c.waits.Get().(*wait)
 	defer c.waits.Put(w)
 	for i := range claims {
 		if claims[i].pending {
 			w.open++
-			c.core.Wait(now, &claims[i].Request, &w.slot(i).Waiter)
+			if probe {
+				c.core.WaitProbe(now, &claims[i].Request, &w.slot(i).Waiter)
+			} else {
+				c.core.Wait(now, &claims[i].Request, &w.slot(i).Waiter)
+			}
 		}
 	}
+	most := sleepMost
+	if probe {
+		most = probeWait
+	}
 	c.unlock()
-	answered := w.sleep(ctx)
+	answered := w.sleep(ctx, most)
 	c.mu.Lock()
 	ok = true
 	for i := range claims {
@@ -133,7 +174,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (o
 			if !answered {
 				c.core.Hurry(c.nowLocked(), cl.ID, &w.slots[i].Waiter)
 			}
-			cl.Verdict, cl.paid, cl.pending = w.slots[i].verdict, w.slots[i].verdict.OK, false
+			cl.Verdict, cl.paid, cl.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
 		}
 		ok = ok && !cl.Refuses()
 	}
@@ -145,8 +186,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, claims []Claim) (o
 
 // sleep reports whether all answers came in time. The core ends every wait while Run runs; the
 // timer is for a caller's deadline, and for a node that stops.
-func (w *wait) sleep(ctx context.Context) bool {
-	most := sleepMost
+func (w *wait) sleep(ctx context.Context, most time.Duration) bool {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		most = min(most, left-left/answerTime)
@@ -173,7 +213,7 @@ func (c *Counter) refundLocked(claims []Claim) {
 	for i := range claims {
 		switch cl := &claims[i]; {
 		case cl.pending:
-			cl.Verdict, cl.pending = homes.Verdict{OK: true, Remaining: -1}, false
+			cl.Verdict, cl.pending = homes.Unknown(), false
 		case cl.paid:
 			cl.Remaining = min(cl.Remaining+cl.Cost, cl.Rule.Most())
 			c.correctLocked(cl, 0)

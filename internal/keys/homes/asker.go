@@ -127,6 +127,9 @@ func (a *asker) wait(r *Request, w *Waiter) {
 	if h = a.holderOf(h, r); isNew {
 		h.note(a.now, r.Cost)
 	}
+	if slices.ContainsFunc(h.waiters, func(other *Waiter) bool { return !other.probe }) {
+		h.overlapUntil = a.now + overlapFor
+	}
 	h.waiters = append(h.waiters, w)
 	a.stats.Waited++
 	a.ask(h)
@@ -147,18 +150,13 @@ func (a *asker) ask(h *holder) {
 	}
 	a.giveBack(h)
 	ask := wire.Ask{Number: a.number(), ID: h.id, Rule: h.rule, Owed: h.owed, Forwarded: substitute}
-	cost := int64(1)
-	for _, w := range h.waiters {
-		if ask.Need, cost = min(ask.Need+w.cost, count.MaxLimit), max(cost, w.cost); w.cost > 0 && (ask.Least == 0 || w.cost < ask.Least) {
-			ask.Least = w.cost
-		}
-	}
+	cost := h.addNeeds(&ask)
 	switch lately := h.lately / latelyUnit; {
 	case h.rule.Strict || h.rule.Sum || a.leaving || h.passing || h.refuses(a.now, 1):
 	case a.far(to):
 		ask.Want = lately * 7 / 10
 	case !lendable(&h.rule, false):
-	case lately >= hotRequests*cost:
+	case lately >= hotRequests*cost && h.worthBorrowing(a.now, cost):
 		ask.Want = 2 * lately // the sum fades, and an ask costs more than tokens that go back
 	}
 	ask.Stay = max(h.ask.stay, stayLeast+2*time.Duration(to.link.RTT()))
@@ -170,6 +168,22 @@ func (a *asker) ask(h *holder) {
 	h.ask, h.owed = openAsk{to, to.session, ask.Number, a.now, ask.Need, ask.Owed, h.ask.stay}, 0
 	ask.Code(a.begin(wire.KindAsk))
 	a.to(to)
+}
+
+// addNeeds writes what the waiting requests need into an ask, and returns the highest of their costs.
+func (h *holder) addNeeds(ask *wire.Ask) (highest int64) {
+	var probed int64
+	for _, w := range h.waiters {
+		if w.probe {
+			probed = w.cost
+		} else if ask.Need, highest = min(ask.Need+w.cost, count.MaxLimit), max(highest, w.cost); w.cost > 0 && (ask.Least == 0 || w.cost < ask.Least) {
+			ask.Least = w.cost
+		}
+	}
+	if ask.Need == 0 {
+		ask.Least = probed // the answer says when that much fits
+	}
+	return max(highest, 1)
 }
 
 func (a *asker) answered(from *peer, in *wire.Answer) {
@@ -209,6 +223,7 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 		}
 		a.serve(h, in.Cause)
 	}
+	h.final, h.refunded = h.final && !h.refunded, false // such a refusal is not remembered
 	if short || now >= h.until {
 		a.giveBack(h)
 	}
@@ -221,6 +236,8 @@ func (a *asker) answered(from *peer, in *wire.Answer) {
 func (a *asker) serve(h *holder, cause wire.Cause) {
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *Waiter) bool {
 		switch {
+		case w.probe:
+			w.Done(h.standing(a.now, w.cost))
 		case cause != wire.Spent:
 			w.Done(h.refuse(a.now, cause))
 		case h.spend(w.cost) || w.cost == 0 && h.rest > 0:
@@ -250,6 +267,10 @@ func (a *asker) hurry(id uint64, w *Waiter) {
 // decideAlone decides without the home. Refusing a key within its limit is the worse error, unless
 // the limit is strict.
 func (a *asker) decideAlone(h *holder, w *Waiter) {
+	if w.probe {
+		w.Done(h.standing(a.now, w.cost))
+		return
+	}
 	a.stats.Hurried++
 	switch {
 	case h.rule.Strict:
@@ -281,7 +302,7 @@ func (a *asker) correct(r *Request, tag uint32) {
 	case h.tokens > 0 && tag == h.tag && a.now < h.until: // the home knows of this loan
 		h.tokens += n
 	default:
-		h.rest += n
+		h.rest, h.refunded = h.rest+n, h.ask.to != nil
 		a.back(nil, &wire.Back{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
 	}
 }

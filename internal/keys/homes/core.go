@@ -65,6 +65,7 @@ type Waiter struct {
 	Done  func(Verdict)
 	cost  int64
 	since int64
+	probe bool // it takes nothing; see probe.go
 }
 
 // Core is one node.
@@ -147,7 +148,7 @@ func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 // Wait asks the home for a request that Take did not decide. Some later call tells the waiter.
 func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
-	w.cost, w.since = r.Cost, now
+	w.cost, w.since, w.probe = r.Cost, now, false
 	c.asker.wait(r, w)
 }
 

@@ -15,6 +15,11 @@ const (
 	keepNear = int64(time.Second)
 	// A near home is asked for spare tokens from this many recent requests on.
 	hotRequests = 4
+	// Spare tokens make the remainder inexact, so it is asked for them only where they save much: for
+	// overlapFor after two requests have waited together, and for a limit of vastRate requests a second
+	// or more. A client that sends one request at a time otherwise gets the owner's own figures.
+	overlapFor = int64(2 * time.Second)
+	vastRate   = 2000
 	// A refusal is checked with the home after this long, since tokens may have come back.
 	recheckAfter = int64(time.Second)
 )
@@ -29,6 +34,11 @@ func keepOf(r *count.Rule, far bool) int64 {
 // lendable reports whether a limit has spare tokens for a node at that distance from the home.
 func lendable(r *count.Rule, far bool) bool {
 	return !r.Sum && (far || r.Most() > smallLimit || r.Period < time.Minute)
+}
+
+// worthBorrowing reports whether a busy key whose requests have that cost should get spare tokens from a near owner.
+func (h *holder) worthBorrowing(now, cost int64) bool {
+	return now < h.overlapUntil || wide.MulDiv(h.rule.Limit/cost, int64(time.Second), int64(h.rule.Period), vastRate) >= vastRate
 }
 
 // purse is the part of a holder that Core.Spend needs. Kept apart, those of many keys fit the CPU's caches.
@@ -48,10 +58,11 @@ type purse struct {
 // holder is what a node knows of a key whose home is elsewhere, or whose limit is strict.
 type holder struct {
 	*purse
-	final   bool // rest is all there is
-	listed  bool // among those that are asking
-	passing bool // forgotten when it stops asking
-	rule    count.Rule
+	final    bool // rest is all there is
+	refunded bool // since the open ask was sent, so its answer will show too little
+	listed   bool // among those that are asking
+	passing  bool // forgotten when it stops asking
+	rule     count.Rule
 
 	soleUntil  int64 // it got more than one node's part, so it is the only borrower till then
 	owed       int64 // spent without tokens, and not yet in an ask
@@ -63,6 +74,10 @@ type holder struct {
 	loan       uint64 // the number of the ask that got them
 	reported   int64  // how many the source believes to be here
 	reporting  bool   // among those that are borrowing
+
+	overlapUntil int64 // requests have lately waited for the owner at the same time
+	probes       int   // since probesSince
+	probesSince  int64
 
 	waiters []*Waiter
 	ask     openAsk
