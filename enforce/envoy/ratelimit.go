@@ -20,7 +20,8 @@ import (
 )
 
 // With Deps.RateLimit, a call first meets the tree of envoyproxy/ratelimit's configuration. What
-// that admits goes on to the budgets and the key limits. The answer is the tree's, unless they refuse.
+// that admits goes on to the budgets and the key limits. The answer is the tree's, unless they refuse
+// or have less left (closest.go).
 
 // treeDescriptors is maxDescriptors with a tree. Envoy Gateway sends one for each rule of a policy.
 const treeDescriptors = 4096
@@ -85,7 +86,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	if charges && !ok && !s.cfg.Shadow {
 		return nil
 	}
-	err := s.writeTree(c)
+	err := s.writeTree(c, charges && ok)
 	if charges && s.cfg.Metadata {
 		s.writeMetadata(&c.out, c.decisive()) // protobuf joins the two
 	}
@@ -129,22 +130,27 @@ func (c *call) forTree() *ratelimit.Call {
 	return &t.Call
 }
 
-// writeTree writes the tree's answer over any other.
-func (s *Service) writeTree(c *call) error {
+// writeTree writes the tree's answer over any other. judged says that budgets and key limits have
+// admitted the call, and have figures for it.
+func (s *Service) writeTree(c *call, judged bool) error {
 	c.out = c.out[:0]
 	o, t := &c.out, &c.tree
 	o.varint(responseCode, code(!t.Over || s.cfg.Shadow))
 	for i := range t.Statuses {
 		st := &t.Statuses[i]
 		at := o.begin(responseStatuses)
-		o.varint(statusCode, code(!st.Over || s.cfg.Shadow))
-		o.treeLimit(st)
+		if judged && !s.cfg.QuietStatus && c.judged[i].replaces(st) {
+			s.writeStatus(o, &c.judged[i])
+		} else {
+			o.varint(statusCode, code(!st.Over || s.cfg.Shadow))
+			o.treeLimit(st)
+		}
 		o.end(at)
 	}
 	if t.Settings.UnitHeaders {
 		o.unitHeaders(&t.Call)
 	}
-	o.closestHeaders(responseHeaders, t.Settings.Headers, &t.Call)
+	s.writeTreeHeaders(c, judged)
 	o.closestHeaders(responseRequestHeaders, t.Settings.RequestHeaders, &t.Call)
 	if !t.Settings.Metadata {
 		return nil
