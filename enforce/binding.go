@@ -1,6 +1,7 @@
 package enforce
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -42,7 +43,7 @@ func (l *Limiter) SetWritten(w Written) {
 		}
 		classes[k].Unit = w.Unit
 	}
-	l.buckets.SetWritten(&bucket.Written{Classes: classes, Own: w.ForTenant, Blocked: w.ForTenant && w.Limit == 0})
+	l.buckets.SetWritten(&bucket.Written{Classes: classes, Limit: w.Limit, Most: slices.Clone(w.Most), Own: w.ForTenant, Blocked: w.ForTenant && w.Limit == 0})
 }
 
 // RefusedSince returns the causes for which a class has refused requests since an instant, or

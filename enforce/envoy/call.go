@@ -85,6 +85,8 @@ func (s *Service) answer(ctx context.Context, c *call) bool {
 	ok := c.decided && s.decide(c) && allowed
 	if c.decided {
 		c.tab.Finish(ok)
+	} else if allowed && !s.cfg.Shadow {
+		c.probeClasses()
 	}
 	if afterwards && (allowed || s.cfg.Shadow) {
 		s.book(c)

@@ -36,6 +36,24 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	return c.tab.Pay(ctx)
 }
 
+// probeClasses follows a key's refusal. It marks the descriptors whose classes would refuse the call for longer.
+func (c *call) probeClasses() {
+	key := c.tab.Told()
+	for i := range c.judged {
+		j := &c.judged[i]
+		if j.ticket < 0 {
+			continue
+		}
+		t := &c.tickets[j.ticket]
+		if t.Probe(c.now, c.tickets[:j.ticket]); t.OK() {
+			continue
+		}
+		if limit := t.Binding(c.now); key.OutlastedBy(&limit) {
+			j.ok, j.reason = false, enforce.Reason(t.Cause().Reason())
+		}
+	}
+}
+
 // hearKeys lets a descriptor speak of one of its keys, where that binds it rather than its class.
 func (c *call) hearKeys(ok bool) {
 	for i := 0; !c.tab.Empty() && i < len(c.judged); i++ {

@@ -47,7 +47,7 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 // Bill.Told asks the Binding of each ticket.
 func (c *call) told(now int64) keyface.Told {
 	told := c.tab.Told()
-	if !c.keyRefused && !c.bill.Free() {
+	if c.billSpeaks() {
 		told.Or(c.bill.Told(now))
 	}
 	return told
@@ -71,7 +71,7 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 		c.measurement.Answered(res)
 		h := x.Head()
 		if g.hideAccount(h); !g.cfg.QuietAdmitted {
-			g.addQuota(h, c, g.deps.Now())
+			g.addQuota(h, res, c, g.deps.Now())
 			g.tellTeam(h, r, c)
 		}
 		g.explain(h, c)
@@ -82,22 +82,19 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// addQuota writes the quota fields of a request that was admitted. RateLimit is a list, so a
-// backend's entries stay. now must be recent: as of an earlier time, a bucket seems short of
+// addQuota writes the quota fields of a request that was admitted. res is the backend's answer, whose
+// fields are in h, or nil. now must be recent: as of an earlier time, a bucket seems short of
 // tokens that it has.
-func (g *Gate) addQuota(h http.Header, c *call, now int64) {
+func (g *Gate) addQuota(h http.Header, res *http.Response, c *call, now int64) {
 	if g.cfg.Headers == HeadersOff {
 		return
 	}
-	told := c.told(now)
-	if told.Answers == nil {
-		return
-	}
-	policy, limit := h["Ratelimit-Policy"], h["Ratelimit"]
-	told.Answers.Tell(h, g.cfg.Headers, told.Limit)
-	if g.cfg.Headers == HeadersIETF && len(policy)+len(limit) > 0 {
-		h["Ratelimit-Policy"] = append(h["Ratelimit-Policy"], policy...)
-		h["Ratelimit"] = append(h["Ratelimit"], limit...)
+	switch told := c.told(now); {
+	case told.Answers == nil:
+	case res == nil || g.oneAccount: // a team is told its own limits, whatever the provider says of the account
+		told.Answers.Tell(h, g.cfg.Headers, told.Limit)
+	default:
+		addQuotaBeside(h, res.StatusCode, g.cfg.Headers, &told)
 	}
 }
 
@@ -139,7 +136,7 @@ func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	if g.cfg.Check.AdmittedFields {
-		g.addQuota(w.Header(), c, c.bill.Decided)
+		g.addQuota(w.Header(), nil, c, c.bill.Decided)
 	}
 	w.WriteHeader(http.StatusOK) // as cheap as 204, and every proxy accepts it
 }

@@ -72,7 +72,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	switch c.verdict {
 	case http.StatusOK:
 		if !g.cfg.QuietAdmitted {
-			g.addQuota(w.Header(), c, c.bill.Decided)
+			g.addQuota(w.Header(), nil, c, c.bill.Decided)
 		}
 		w.WriteHeader(http.StatusOK)
 	case http.StatusTooManyRequests:
@@ -88,7 +88,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 // keep returns for how long a refusal holds for the same keys.
 func (c *call) keep() time.Duration {
 	switch told := c.tab.Told(); {
-	case !c.mayKeep || !told.Lasts:
+	case !c.mayKeep || !told.Lasts || c.outlasted:
 	case told.Limit.Cause == cause.Blocked:
 		return keepMost
 	case told.Limit.Cause == cause.KeyLimit:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/subak-io/subak/enforce/internal/billing"
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
@@ -21,14 +22,19 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	if !c.priced(c.till.Lacks(c.tab)) {
 		return http.StatusForbidden
 	}
-	if c.tab.Pay(ctx) {
+	if c.tab.Yields = g.yields(c); c.tab.Pay(ctx) {
 		return http.StatusOK
 	}
 	c.keyRefused = true
-	if told := c.tab.Told(); told.Limit.Cause == cause.BadKey {
+	told := c.tab.Told()
+	if told.Limit.Cause == cause.BadKey {
 		g.tally.malformed.Add(1)
 		c.request.Problem = told.Problem
 		return http.StatusBadRequest
 	}
+	c.outlasted = g.biller.Outlasts(&c.bill, &c.request, billing.Choice{Own: c.among.Own, Order: c.way.open}, &told)
 	return http.StatusTooManyRequests
 }
+
+// billSpeaks reports whether the bill has an outcome that the client may be told.
+func (c *call) billSpeaks() bool { return (!c.keyRefused || c.outlasted) && !c.bill.Free() }

@@ -43,7 +43,7 @@ func (g *Gate) tellTeam(h http.Header, r *http.Request, c *call) {
 			tokens.Or(t)
 		}
 	}
-	if c.tab.Each(tighten); !c.keyRefused {
+	if c.tab.Each(tighten); c.billSpeaks() {
 		c.bill.Each(g.deps.Now(), tighten)
 	}
 	_, anthropic := r.Header["Anthropic-Version"]

@@ -97,6 +97,7 @@ type call struct {
 	exempt           bool                 // only rules that allow match
 	tab              *keydoor.Tab         // nil without key limits
 	keyRefused       bool                 // so the bill was not decided
+	outlasted        bool                 // but a budget would refuse for longer than the key
 	body             *proxy.Body          // nil unless it is kept
 	bodyRead         bool                 // as far as it will be
 	problem          *proxy.Problem       // why a proxied request was not decided
@@ -179,7 +180,7 @@ func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 // seat has paid nothing. After a refusal the request holds no seat, and may try again.
 func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.tab.Close()
-	c.tab, c.keyRefused, c.verdict = nil, false, 0
+	c.tab, c.keyRefused, c.outlasted, c.verdict = nil, false, false, 0
 	if g.proxy.HasSeats() && c.request.Problem == "" {
 		tenant, class, classes := c.bill.Rank()
 		if c.seat, c.problem = g.proxy.TakeSeat(r.Context(), tenant, class, classes); c.problem != nil {
@@ -228,7 +229,11 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if status != http.StatusOK {
 		return status
 	}
-	admitted := !g.yields(c) && c.pay(g.biller, proxied)
+	if c.tab != nil && c.tab.Yields || c.tab == nil && g.yields(c) { // with keys, that was settled before they paid
+		g.biller.Check(&c.bill)
+		return http.StatusTooManyRequests
+	}
+	admitted := c.pay(g.biller, proxied)
 	if c.tab.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}

@@ -15,7 +15,8 @@ import (
 
 // A proxied request waits for three reasons: its listener or rule has Wait, the node has no share
 // yet, or tokens are on their way from a peer. In each case it repeats admitOnce when the queue
-// says so. Those tries count only if they succeed. A wait in vain ends with one that counts.
+// says so. Those tries count only if they succeed. A wait in vain ends with one that counts,
+// unless the queue has found that the request cannot make it (hopeless.go).
 
 const (
 	// coldMost outlasts the time for which a node calls itself cold.
@@ -48,12 +49,12 @@ type waits struct {
 	ended [len(waitEndings)]atomic.Int64
 }
 
-// waitEndings names a queue.Ending, and last an admission.
+// waitEndings names a queue.Ending, and last an admission. queue.Hopeless counts as queue.Done.
 var waitEndings = [...]string{ //nolint:gochecknoglobals // never changes
 	queue.Done: "refused", queue.Late: "late", queue.Full: "full", queue.Gone: "gone", queue.Stopped: "stopped", waitAdmitted: "admitted",
 }
 
-const waitAdmitted = queue.Stopped + 1
+const waitAdmitted = queue.Hopeless + 1
 
 // waitOf returns how long a request may wait: the least that its rules allow.
 func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
@@ -84,21 +85,17 @@ func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	c.wait.again = true
-	if most := c.patience(g.deps.Room, c.outlook(), 0); most > 0 && !c.queue(g, w, r, most) {
+	if most := c.patience(g.deps.Room, c.outlook(0), 0); most > 0 && !c.queue(g, w, r, most) {
 		return
 	}
 	c.setHopeful(false)
 	g.admitOnce(r, c)
 }
 
-// yields reports whether a new request, whose keys have paid, must let those who wait go first.
+// yields reports whether a new request, whose keys are known, must let those who wait go first.
 // One without Wait never does: it would be refused for them.
 func (g *Gate) yields(c *call) bool {
-	if c.wait.most == 0 || !c.wait.hopeful || c.wait.again || g.deps.Room.Empty() || !g.deps.Room.Ahead(c.inQueue().Line) {
-		return false
-	}
-	g.biller.Check(&c.bill)
-	return true
+	return c.wait.most > 0 && c.wait.hopeful && !c.wait.again && !g.deps.Room.Empty() && g.deps.Room.Ahead(c.inQueue().Line)
 }
 
 func (c *call) inQueue() queue.Call {
@@ -111,7 +108,7 @@ func (c *call) inQueue() queue.Call {
 	return in
 }
 
-// queue lets a refused request wait, and reports whether it is still to be refused.
+// queue lets a refused request wait, and reports whether it is still to have its last try.
 func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, most time.Duration) (inVain bool) {
 	began := time.Now()
 	// Only then does a client's leaving show. A body of unknown size may be a conversation.
@@ -121,11 +118,11 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, most time.
 	}
 	c.bill.NoRepeat()
 	in := c.inQueue()
-	in.Most, in.Stop = most-time.Since(began), httpserver.Leaving(r.Context())
+	in.Most, in.Stop, in.Needs = most-time.Since(began), httpserver.Leaving(r.Context()), c.needs()
 
 	g.proxy.Depart() // it is no load on the backends
 	g.tally.waits.now.Add(1)
-	ending := g.deps.Room.Wait(r.Context(), in, func(crowd queue.Crowd) queue.Look { return c.look(g, r, crowd, began) })
+	ending, short := g.deps.Room.Wait(r.Context(), in, func(crowd queue.Crowd) queue.Look { return c.look(g, r, crowd, began) })
 	g.tally.waits.now.Add(-1)
 	c.wait.took = time.Since(began)
 	if !c.wait.back {
@@ -134,6 +131,9 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, most time.
 	switch {
 	case c.verdict == http.StatusOK:
 		ending = waitAdmitted
+	case ending == queue.Hopeless:
+		g.tally.waits.ended[queue.Done].Add(1)
+		return !c.refuseFor(g, short)
 	case ending == queue.Gone:
 		c.verdict, c.problem = 0, errLeftQueue
 	case ending == queue.Stopped:
@@ -153,23 +153,26 @@ func (c *call) look(g *Gate, r *http.Request, crowd queue.Crowd, began time.Time
 		return queue.Look{Done: true}
 	}
 	g.proxy.Depart()
-	o, waited := c.outlook(), time.Since(began)
+	waited := time.Since(began)
+	o := c.outlook(waited)
 	if c.patience(g.deps.Room, o, waited) <= 0 {
 		return queue.Look{Done: true}
 	}
-	if c.keyRefused {
-		return queue.Look{Rest: min(o.Due, keyRestMost)}
+	found := queue.Look{Rest: min(o.Due, keyRestMost)}
+	if !c.keyRefused {
+		found = queue.Look{Shared: !o.Own, Fair: o.Fair, Rest: min(o.Due, max(waited/4, restFirst), restMost)}
+		if o.Coming > waited {
+			found.Rest = min(found.Rest, restFirst)
+		}
 	}
-	rest := min(o.Due, max(waited/4, restFirst), restMost)
-	if o.Coming > waited {
-		rest = min(rest, restFirst)
+	if c.addSupplies(r.Context(), g, &found, waited); !c.keyRefused {
+		c.bill.Press(o, found.Rest, crowd, g.deps.Room.Cold())
 	}
-	c.bill.Press(o, rest, crowd, g.deps.Room.Cold())
-	return queue.Look{Shared: !o.Own, Fair: o.Fair, Rest: rest}
+	return found
 }
 
 // outlook says what waiting can do for a call that was refused.
-func (c *call) outlook() billing.Outlook {
+func (c *call) outlook(waited time.Duration) billing.Outlook {
 	if !c.keyRefused {
 		return c.bill.Outlook()
 	}
@@ -177,6 +180,13 @@ func (c *call) outlook() billing.Outlook {
 	o := billing.Outlook{Never: limit.Cause.Final(), Own: true, Due: keyRestMost}
 	if limit.Cause == cause.KeyLimit {
 		o.Sure, o.Due = limit.Reset, limit.Reset
+		if waited < settleTime { // the other amounts may only seem spent
+			o.Sure = min(o.Sure, c.tab.ShortestWait())
+		}
+	}
+	if c.outlasted {
+		budgets := c.bill.Outlook()
+		o.Never, o.Sure = budgets.Never, max(o.Sure, budgets.Sure)
 	}
 	return o
 }

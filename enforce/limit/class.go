@@ -144,6 +144,19 @@ func (c *Class) Decide(call Call) (d Decision) {
 	}
 }
 
+// Probe tells whether a call would be refused, for a caller that refuses it anyway and wants to name the
+// longest wait. It charges nothing and is no demand. The node's share follows demand, so a share that is
+// 0 or too small for the cost does not count as a refusal.
+func (c *Class) Probe(call Call) (d Decision) {
+	b := c.bound.Load()
+	c.fill(&d.request, &call)
+	d.request.Class, d.way, d.now = b.class, b.way, c.now()
+	t := admit.Ticket{Limiter: d.way, Request: d.request}
+	t.Probe(d.now, nil)
+	d.Verdict, d.why = enforce.Verdict{OK: t.OK(), Reason: enforce.Reason(t.Cause().Reason()), From: -1}, t.Cause()
+	return d
+}
+
 // RetryAfter returns how long after the decision the call could pass if nobody else took
 // the tokens; enforce.NoToken if the current share never allows it. In a fair class, the
 // refused calls of a tenant get successive times.

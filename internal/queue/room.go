@@ -9,6 +9,8 @@
 // one whose turn it is keeps it until it is served. So small calls cannot starve a large one.
 // A head that lacks only limits which are fair by themselves keeps no other tenant from looking.
 //
+// A call that cannot be admitted before its deadline, given the calls ahead of it, leaves at once (forecast.go).
+//
 // The room has a fixed number of places, and no tenant can keep another out (space.go). The bodies
 // of its calls are under the proxy's bound on all that it keeps.
 //
@@ -64,6 +66,8 @@ type Call struct {
 	// Most is how long it may wait. The wait also ends when Stop is closed.
 	Most time.Duration
 	Stop <-chan struct{}
+	// Needs is what it is certain to pay.
+	Needs []Need
 }
 
 // Look is what a call has found.
@@ -76,6 +80,8 @@ type Look struct {
 	Fair bool
 	// Rest is the time until the next look.
 	Rest time.Duration
+	// Supplies bounds what its limits can admit. The room keeps the slice.
+	Supplies []Supply
 }
 
 // Crowd is who waits when a call looks, itself included.
@@ -89,19 +95,22 @@ type Ending uint8
 
 // The endings.
 const (
-	Done    Ending = iota // a look has said so
-	Late                  // Call.Most has passed
-	Full                  // there was no place, or another call had a better right to it
-	Gone                  // the context has ended
-	Stopped               // Call.Stop was closed
+	Done     Ending = iota // a look has said so
+	Late                   // Call.Most has passed
+	Full                   // there was no place, or another call had a better right to it
+	Gone                   // the context has ended
+	Stopped                // Call.Stop was closed
+	Hopeless               // it could not have been admitted in time
 )
 
-// waiter is a call in the room. Room.mu guards all but Call and wake.
+// waiter is a call in the room. Room.mu guards all but Call, wake and deadline.
 type waiter struct {
 	Call
 	wake         chan struct{}
 	line         *line // nil once it has left
 	inLine, held *list.Element
+	deadline     time.Time
+	shortfall    Shortfall // why it had to leave, if it is hopeless
 }
 
 // line is the calls of one Line.
@@ -111,6 +120,8 @@ type line struct {
 	short    bool  // it counts in Room.short
 	contends bool  // it waits for its turn, or has it
 	tag      int64 // see turn
+	forecast forecast
+	sweepDue time.Time // the earliest time at which all its calls are checked again
 }
 
 func (l *line) head() *waiter { return l.calls.Front().Value.(*waiter) }
@@ -140,13 +151,23 @@ func (r *Room) Ahead(of Line) bool {
 }
 
 // Wait calls look, in the caller's goroutine, whenever it is the call's turn.
-func (r *Room) Wait(ctx context.Context, c Call, look func(Crowd) Look) Ending {
-	w := &waiter{Call: c, wake: make(chan struct{}, 1)}
-	if !r.enter(w) {
-		return Full
+// The shortfall goes with Hopeless.
+func (r *Room) Wait(ctx context.Context, c Call, look func(Crowd) Look) (Ending, Shortfall) {
+	w := &waiter{Call: c, wake: make(chan struct{}, 1), deadline: time.Now().Add(c.Most)}
+	ending := Full
+	if r.enter(w) {
+		ending = r.stay(ctx, w, look)
 	}
+	if ending == Full && w.shortfall.Wait > 0 { // it has left the room, so no lock is needed
+		return Hopeless, w.shortfall
+	}
+	return ending, Shortfall{}
+}
+
+// stay is the wait of a call that has entered. It returns Full if the room has removed the call.
+func (r *Room) stay(ctx context.Context, w *waiter, look func(Crowd) Look) Ending {
 	defer r.leave(w)
-	late, rest := time.NewTimer(c.Most), time.NewTimer(c.Most)
+	late, rest := time.NewTimer(w.Most), time.NewTimer(w.Most)
 	defer late.Stop()
 	defer rest.Stop()
 	for {
@@ -157,7 +178,7 @@ func (r *Room) Wait(ctx context.Context, c Call, look func(Crowd) Look) Ending {
 			return Late
 		case <-ctx.Done():
 			return Gone
-		case <-c.Stop:
+		case <-w.Stop:
 			return Stopped
 		}
 		crowd, inside, may := r.mayLook(w)
@@ -183,6 +204,9 @@ func (r *Room) enter(w *waiter) bool {
 	if r.lines == nil {
 		r.lines, r.turns, r.short, r.space = map[Line]*line{}, map[Line]*turn{}, map[uint64]int{}, space{}
 	}
+	if l := r.lines[w.Line]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
+		return false
+	}
 	if r.waiting.Load() >= Places {
 		other := r.space.yielder(w)
 		if other == nil {
@@ -193,11 +217,12 @@ func (r *Room) enter(w *waiter) bool {
 	}
 	l := r.lines[w.Line]
 	if l == nil {
-		l = &line{turn: r.joinTurnLocked(w.Line)}
+		l = &line{turn: r.joinTurnLocked(w.Line), forecast: forecast{needed: needs{}}}
 		r.lines[w.Line] = l
 		w.rouse()
 	}
 	w.line, w.inLine = l, l.calls.PushBack(w)
+	l.forecast.needed.add(w, 1)
 	if l.short {
 		r.short[w.Pool]++
 	}
@@ -228,8 +253,13 @@ func (r *Room) mayLook(w *waiter) (c Crowd, inside, may bool) {
 func (r *Room) refused(w *waiter, found Look) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if w.line != nil {
+		if again := r.forecastLocked(w.line, found.Supplies); again > 0 {
+			found.Rest = min(found.Rest, again)
+		}
+	}
 	switch l := w.line; {
-	case l == nil: // it lost its place during the look, and has been roused
+	case l == nil: // it has lost its place, and has been roused
 	case found.Shared && found.Fair && !w.Apart: // with the turn, it would hold up those whom the tokens are kept for
 		r.withdrawLocked(l)
 		r.setShortLocked(l, true)
@@ -260,6 +290,7 @@ func (r *Room) removeLocked(w *waiter) {
 		r.short[w.Pool]--
 	}
 	l.calls.Remove(w.inLine)
+	l.forecast.needed.add(w, -1)
 	w.line = nil
 	r.space.remove(w)
 	r.waiting.Add(-1)

@@ -39,7 +39,7 @@ func (s *shop) take(name string, cost int64) Look {
 
 func (s *shop) start(ctx context.Context, c Call, look func(Crowd) Look) {
 	s.calls.Go(func() {
-		ending := s.Wait(ctx, c, look)
+		ending, _ := s.Wait(ctx, c, look)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.endings[ending]++
@@ -164,7 +164,8 @@ func TestAFullRoomMakesWayForASmallTenantAndAHigherClass(t *testing.T) {
 		s, stop := newShop(), make(chan struct{})
 		send := func(tenant uint64, class int) Ending {
 			c := Call{Line: Line{Tenant: tenant}, Class: class, Most: time.Second}
-			return s.Wait(t.Context(), c, func(Crowd) Look { return Look{Done: true} })
+			ending, _ := s.Wait(t.Context(), c, func(Crowd) Look { return Look{Done: true} })
+			return ending
 		}
 		fill := func(n int) {
 			for range n {

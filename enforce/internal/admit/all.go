@@ -48,6 +48,18 @@ func (t *Ticket) Check(now int64, earlier []Ticket) {
 	}
 }
 
+// Probe is Check for a request that a key limit has refused, and which is therefore no demand. The
+// node's share follows demand, so a refusal for the size of that share is left out.
+func (t *Ticket) Probe(now int64, earlier []Ticket) {
+	t.probing = true
+	t.Check(now, earlier)
+	t.probing = false
+	byShare := t.why == cause.NoShare || t.why == cause.TooLarge
+	if t.why = t.Limiter.blame(now, t.why); byShare && t.why != cause.Paused {
+		t.why = cause.None
+	}
+}
+
 // pays reports whether the ticket takes tokens, or has taken them.
 func (t *Ticket) pays() bool { return !t.Peek && t.why == cause.None }
 

@@ -52,11 +52,6 @@ func (t *Ticket) tightest(v bucket.View) binding.Limit {
 func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
 	wait := t.StaggeredRetryAfter(v.Now()) // which also brings the tenant up to date
 	why := t.why
-	if why != cause.Allowance && !why.OfTenant() && !why.Final() {
-		if spent := v.Allowance(t.Request.Cost); spent.Renews && spent.Remaining < t.Request.Cost {
-			why = cause.Allowance // it outlasts whatever refused first
-		}
-	}
 	switch {
 	case why == cause.Allowance:
 		l = v.Allowance(t.Request.Cost)
@@ -70,8 +65,20 @@ func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
 	if l.Renews && l.Remaining >= t.Request.Cost { // the advance has arrived since the refusal
 		l.Reset, l.Renews = 0, false
 	}
-	l.Remaining, l.Reset, l.Cause = 0, max(l.Reset, wait), why
+	if l.Cause = why; !why.Final() {
+		t.preferSpent(&l, v.Allowance(t.Request.Cost), cause.Allowance)
+		t.preferSpent(&l, t.tenant.Refusing(v, cause.TenantAllowance), cause.TenantAllowance)
+	}
+	l.Remaining, l.Reset = 0, max(l.Reset, wait)
 	return l
+}
+
+// preferSpent replaces the limit that refused first by an allowance that is spent for longer.
+func (t *Ticket) preferSpent(l *binding.Limit, allowance binding.Limit, why cause.Cause) {
+	if allowance.Renews && allowance.Remaining < t.Request.Cost && allowance.Reset > l.Reset {
+		*l = allowance
+		l.Cause = why
+	}
 }
 
 // Binds reports whether a client should hear of limit a rather than b, which belong to charges

@@ -187,7 +187,9 @@ func (t *Ticket) jointPayer(v bucket.View, n *need, spent func(k int) int64) (fr
 	default:
 		why = cause.Class
 	}
-	t.noteWant(v, n)
+	if !t.probing {
+		t.noteWant(v, n)
+	}
 	return -1, 0, why
 }
 

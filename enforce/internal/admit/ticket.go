@@ -32,6 +32,7 @@ type Ticket struct {
 	counted int64 // see Admitted
 	why     cause.Cause
 	from    int8 // the class that paid, or -1
+	probing bool // see Probe
 
 	// What resolve has found.
 	core   int32

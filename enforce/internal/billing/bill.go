@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
@@ -74,6 +75,7 @@ type Bill struct {
 	shown    int            // the first charge, or the one that refused
 	waits    bool           // see SetWaits
 	noRepeat bool           // see NoRepeat
+	behind   time.Duration  // after RefuseFor: until the requests that wait ahead of it are served
 }
 
 func (bill *Bill) tickets() []admit.Ticket {
@@ -217,12 +219,20 @@ func (bill *Bill) Told(now int64) keyface.Told {
 func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		follow(&tickets[i])
-		if l := tickets[i].Binding(now); i == 0 || admit.Binds(&l, bill.charges[i].Cost, &limit, bill.charges[at].Cost) {
+		if l := bill.bindingOf(&tickets[i], now); i == 0 || admit.Binds(&l, bill.charges[i].Cost, &limit, bill.charges[at].Cost) {
 			at, limit = i, l
 		}
 	}
 	return at, limit
+}
+
+func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
+	follow(t)
+	l := t.Binding(now)
+	if bill.behind > 0 && refuses(t) {
+		l.Reset = max(l.Reset, bill.behind)
+	}
+	return l
 }
 
 // Free reports whether the bill has no charge.

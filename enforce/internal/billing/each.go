@@ -6,8 +6,7 @@ import "github.com/subak-io/subak/enforce/internal/keyface"
 func (bill *Bill) Each(now int64, visit func(keyface.Told)) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		follow(&tickets[i])
-		visit(keyface.Told{Answers: bill.charges[i].To.Answers, Limit: tickets[i].Binding(now), Cost: bill.charges[i].Cost})
+		visit(keyface.Told{Answers: bill.charges[i].To.Answers, Limit: bill.bindingOf(&tickets[i], now), Cost: bill.charges[i].Cost})
 	}
 }
 

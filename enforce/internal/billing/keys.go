@@ -2,6 +2,7 @@ package billing
 
 import (
 	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/keyface"
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
@@ -21,6 +22,39 @@ func (bill *Bill) ShowTo(tab *keydoor.Tab, f *match.Request, listeners TenantSou
 		return keydoor.Tenant{Name: f.ClientName()}
 	}
 	return keydoor.Tenant{Header: listeners.Header}
+}
+
+// Outlasts reports whether a bill would be refused for longer than a key limit has refused its request.
+// The bill then has that outcome, but nothing is taken or counted. among.Order are the backends that
+// the request may go to, if those have budgets: all of them must refuse, and the soonest is kept.
+func (b *Biller) Outlasts(bill *Bill, f *match.Request, among Choice, key *keyface.Told) bool {
+	if among.Own == nil {
+		return b.outlasts(bill, key)
+	}
+	var refused []Bill
+	for _, backend := range among.Order {
+		if b.Aim(bill, f, among.Own[backend]); !b.outlasts(bill, key) {
+			return false
+		}
+		refused = append(refused, *bill)
+	}
+	*bill = refused[soonest(refused)]
+	return true
+}
+
+func (b *Biller) outlasts(bill *Bill, key *keyface.Told) (longer bool) {
+	tickets := bill.tickets()
+	for i := range tickets {
+		t := &tickets[i]
+		if follow(t); i == 0 {
+			bill.Decided = b.now()
+		}
+		if t.Probe(bill.Decided, tickets[:i]); !t.OK() {
+			limit := t.Binding(bill.Decided)
+			longer = longer || key.OutlastedBy(&limit)
+		}
+	}
+	return longer
 }
 
 // Share makes the keys of a tab pay what the measurement's charges do: the estimates now, and the

@@ -3,12 +3,16 @@ package bucket
 import (
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/binding"
 )
 
 // Written is how the limit of a group was written. The buckets know only this node's share of it.
 type Written struct {
 	Classes []binding.Limit // the most that each class can get at all nodes together
+	// Limit and Most are enforce.Written's: the same as rates, which are not rounded.
+	Limit allocator.Rate
+	Most  []allocator.Rate
 	// Own marks the limit that was written for a tenant, and Blocked one that admits nothing.
 	Own, Blocked bool
 }

@@ -18,6 +18,9 @@ type Tab struct {
 	Shadow bool
 	// Waits says that the request will try again, so that a refusal does not count.
 	Waits bool
+	// Yields says that the request will not pass now in any case, so that Pay only finds out whether a
+	// key refuses it. What it took for a moment would be missed by the requests ahead of it.
+	Yields bool
 
 	costs  []Cost
 	items  []item
@@ -137,6 +140,8 @@ func (t *Tab) Pay(ctx context.Context) bool {
 		for i := range t.claims {
 			t.claims[i].OK, t.claims[i].Remaining = true, -1 // as those that Decide has not looked at
 		}
+	} else if t.Yields {
+		t.ok = t.Probe(ctx, t.claims)
 	} else if len(t.claims) > 0 {
 		t.ok = t.Decide(ctx, t.claims)
 	}

@@ -52,6 +52,13 @@ type Told struct {
 // Refuses reports whether the limit has turned the request away.
 func (t *Told) Refuses() bool { return t.Limit.Cause != cause.None }
 
+// OutlastedBy reports whether a budget's limit would refuse a request for longer than the key limit t
+// does. It compares whole seconds, as the client sees them, so that a tie names the key.
+func (t *Told) OutlastedBy(budget *binding.Limit) bool {
+	return budget.Cause != cause.None && !t.Limit.Cause.Final() &&
+		(budget.Cause.Final() || answer.Seconds(budget.Reset) > answer.Seconds(t.Limit.Reset))
+}
+
 // Or replaces t by another limit of the same request, if the client should rather hear of that.
 func (t *Told) Or(other Told) {
 	if other.Answers != nil && (t.Answers == nil || admit.Binds(&other.Limit, other.Cost, &t.Limit, t.Cost)) {

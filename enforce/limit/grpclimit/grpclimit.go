@@ -194,6 +194,11 @@ func (c *Config) pay(ctx context.Context, method string, class *limit.Class, cal
 	if d.OK {
 		return nil
 	}
+	return refuse(ctx, class, d)
+}
+
+// refuse returns the error of a server's RPC that a class refuses, and sets the pushback trailer.
+func refuse(ctx context.Context, class *limit.Class, d limit.Decision) error {
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(never(class, d), d.Binding().Reset))) // fails where there is no server's stream
 	return Refusal(class, d)
 }

@@ -23,15 +23,20 @@ func (c *Config) payKeys(ctx context.Context, tab keyface.Tab, method string, cl
 		r.Budget = class.Budget()
 	}
 	told, ok := tab.PayFor(ctx, r)
-	switch b := told.Limit; {
+	switch {
 	case ok:
 		return nil
 	case told.Problem != "":
 		return status.Error(codes.InvalidArgument, "subak: "+told.Problem)
-	default:
-		_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails where there is no server's stream
-		return exhausted(string(answer.AppendName(nil, told.Name, &b)), told.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
+	case class != nil:
+		d := class.Probe(*call)
+		if b := d.Binding(); told.OutlastedBy(&b) {
+			return refuse(ctx, class, d)
+		}
 	}
+	b := told.Limit
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails where there is no server's stream
+	return exhausted(string(answer.AppendName(nil, told.Name, &b)), told.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
 }
 
 // asRequest returns an RPC as a listener would see it.

@@ -129,6 +129,7 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.T
 			request.Budget = class.Budget()
 		}
 		if told, ok = tab.PayFor(r.Context(), request); !ok {
+			m.preferLonger(&told, class, call)
 			m.refuse(w, r, &told, false)
 			return false
 		}
@@ -154,6 +155,18 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.T
 		told.Answers.Tell(w.Header(), m.cfg.Fields, told.Limit)
 	}
 	return ok
+}
+
+// preferLonger replaces a key's refusal by that of the class, if that would last longer. class may be nil.
+func (m *middleware) preferLonger(key *keyface.Told, class *limit.Class, call *limit.Call) {
+	if class == nil {
+		return
+	}
+	if d := class.Probe(*call); !d.OK {
+		if b := d.Binding(); key.OutlastedBy(&b) {
+			*key = keyface.Told{Answers: m.answersFor(class), Limit: b}
+		}
+	}
 }
 
 func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decision {

@@ -1,0 +1,55 @@
+package envoy_test
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/keys/keystest"
+)
+
+func TestBehindATreeAnAdmittedCallHasTheRemainderOfItsClosestLimit(t *testing.T) {
+	open := envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}
+	both := describe(entry("user", "vip"))
+	for _, row := range []struct {
+		name        string
+		cfg         envoy.Config
+		d           *descriptor
+		key         int64
+		want, field string
+	}{
+		{"a key alone", open, key("a"), 5, "4 of 5 per-key", `"per-key";r=4;t=60`},
+		{"a key with less left than the tree", open, both, 5, "4 of 5 per-key", `"per-key";r=4;t=60`},
+		{"a key with more", open, both, 1000, "49 of 50 ", ""},
+		{"a class alone", rules(), web(), 1000, "99 of 100 origin/low", `"origin/low";r=99;t=1`},
+	} {
+		res := ask(t, newWorld(t, 100, 100).treed(t, row.cfg, keystest.New(t, true, keystest.Limit(row.key)), 50), edge(row.d))
+		wantCodes(t, res, "+ +")
+		st := res.GetStatuses()[0]
+		got := fmt.Sprintf("%d of %d %s", st.GetLimitRemaining(), st.GetCurrentLimit().GetRequestsPerUnit(), st.GetCurrentLimit().GetName())
+		if got != row.want || header(res, "ratelimit") != row.field {
+			t.Errorf("%s: %q and the field %q, want %q and %q", row.name, got, header(res, "ratelimit"), row.want, row.field)
+		}
+	}
+}
+
+func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
+	w := newWorld(t, 100, 100)
+	s := w.keyed(rules(), keystest.New(t, true, keystest.Limit(1)))
+	const rate = allocator.Unit / 200
+	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
+	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+	var byClass *response
+	for i := range 6 {
+		byClass = ask(t, s, edge(key(fmt.Sprint(i))))
+	}
+	res := ask(t, s, edge(key("a")))
+	wantCodes(t, res, "- -")
+	if wait := header(res, "retry-after"); len(wait) != 3 || wait != header(byClass, "retry-after") || header(res, "ratelimit") != header(byClass, "ratelimit") {
+		t.Errorf("got %v\nwant %v", res, byClass)
+	}
+}

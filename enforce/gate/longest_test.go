@@ -1,0 +1,80 @@
+package gate_test
+
+import (
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keys/policy"
+)
+
+func TestOfTwoSpentKeyLimitsTheClientIsToldTheLongerWait(t *testing.T) {
+	long := keystest.Limit(1, policy.Source{From: policy.Client})
+	long.Name, long.Default.Amounts[0].Period = "per-client", 12*time.Hour
+	for _, path := range []string{"/", "/v1/check"} {
+		k := newKeyed(t, gate.Config{}, keystest.Limit(1), long)
+		k.do(path)
+		a := k.do(path)
+		wantHeader(t, a, "Retry-After", "43200")
+		wantHeader(t, a, "RateLimit", `"per-client";r=0;t=43200`)
+		wantHeader(t, a, "RateLimit-Policy", `"per-client";q=1;w=43200`)
+	}
+}
+
+func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
+	for _, path := range []string{"/", "/v1/check"} {
+		k := newKeyed(t, gate.Config{}, keystest.Limit(1))
+		wantStatus(t, k.do(path), 200)
+		const rate = allocator.Unit / 200
+		k.lim.SetSchedule(k.world.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+		wantHeader(t, k.do(path), "Retry-After", "60") // the budget still has a token
+		var byBudget answer
+		for _, key := range strings.Fields("a b c d e f") {
+			byBudget = k.do(path, "X-Api-Key: "+key)
+		}
+		before, a := k.counts(1), k.do(path)
+		for _, name := range []string{"Retry-After", "RateLimit", "RateLimit-Policy"} {
+			wantHeader(t, a, name, byBudget.Header.Get(name))
+		}
+		if wait := a.Header.Get("Retry-After"); len(wait) != 3 || k.counts(1) != before {
+			t.Errorf("Retry-After is %s, and the budget's counts went from %+v to %+v", wait, before, k.counts(1))
+		}
+
+		k.lim.SetSchedule(k.world.now.Load(), []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
+		k.Pass(58 * time.Second)
+		wantHeader(t, k.do(path), "Retry-After", "2") // a share comes back with the demand
+	}
+}
+
+func TestATenantOverItsBoundIsToldOfASpentAllowance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		allowance, purse := &enforce.Allowance{}, &enforce.Purse{}
+		purse.SetWhole(enforce.Whole{Per: "day", Amount: 1, Length: 24 * time.Hour, Sure: true})
+		purse.Add(1)
+		allowance.Set([]enforce.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
+		each := []enforce.TenantConfig{{Rate: allocator.Unit / 50, Keys: 64}}
+		p := newPatient(t, enforce.LimiterConfig{Allowance: allowance, Tenants: each}, gate.Config{})
+		time.Sleep(time.Minute)
+		var w *httptest.ResponseRecorder
+		for range 5 {
+			r := httptest.NewRequest(http.MethodGet, "/", nil)
+			r.Header.Set("X-Team", "a")
+			w = httptest.NewRecorder()
+			p.ServeHTTP(w, r)
+			if got := w.Header().Get("RateLimit"); w.Code != 200 && (got != `"origin/all/day";r=0;t=17940` || w.Header().Get("Retry-After") != "17940") {
+				t.Fatalf("%d %v", w.Code, w.Header())
+			}
+		}
+		if w.Code != 429 {
+			t.Errorf("status %d", w.Code)
+		}
+	})
+}

@@ -1,0 +1,161 @@
+package gate
+
+import (
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/keyface"
+)
+
+// A backend may have limits of its own, and state them in its answer. The client must not be told that
+// it has more left than it has, nor get the fields of two limits as if they were of one.
+
+// The fields that belong together. Each family is replaced as a whole.
+//
+//nolint:gochecknoglobals // never change
+var (
+	draftFamily = []string{"Ratelimit", "Ratelimit-Policy", "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset"}
+	xFamily     = []string{
+		"X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset", "X-Ratelimit-Reset-After", "X-Ratelimit-Retry-After",
+		"X-Ratelimit-Used", "X-Ratelimit-Policy", "X-Ratelimit-Window", "X-Ratelimit-Resource", "X-Ratelimit-Bucket", "X-Ratelimit-Scope",
+	}
+)
+
+// addQuotaBeside writes the quota fields of an admitted request into a backend's answer, unless the
+// backend has refused the request or states a tighter limit.
+func addQuotaBeside(h http.Header, status int, fields HeaderMode, told *keyface.Told) {
+	theirs := readRemainder(h)
+	yields := refusedByLimit(h, status) || theirs.tighterThan(told)
+	policy, list := h["Ratelimit-Policy"], h["Ratelimit"]
+	switch {
+	case fields == HeadersIETF && theirs.named: // a list names each of its limits, so both fit; the tighter is first
+		told.Answers.Tell(h, fields, told.Limit)
+		h["Ratelimit-Policy"], h["Ratelimit"] = inOrder(h["Ratelimit-Policy"], policy, yields), inOrder(h["Ratelimit"], list, yields)
+	case !yields:
+		if theirs.stated {
+			removeFamily(h, fields)
+		}
+		told.Answers.Tell(h, fields, told.Limit)
+	}
+}
+
+func refusedByLimit(h http.Header, status int) bool {
+	const resourceExhausted = "8"
+	return status == http.StatusTooManyRequests ||
+		h["Retry-After"] != nil && (status == http.StatusForbidden || status == http.StatusServiceUnavailable) ||
+		len(h["Grpc-Status"]) > 0 && h["Grpc-Status"][0] == resourceExhausted
+}
+
+func inOrder(ours, theirs []string, theirsFirst bool) []string {
+	if theirsFirst {
+		ours, theirs = theirs, ours
+	}
+	return append(ours[:len(ours):len(ours)], theirs...)
+}
+
+func removeFamily(h http.Header, fields HeaderMode) {
+	family := draftFamily
+	if fields == HeadersX {
+		family = xFamily
+	}
+	for _, name := range family {
+		delete(h, name)
+	}
+}
+
+// remainder is the least that a backend says a client has left.
+type remainder struct {
+	stated   bool    // the answer has some quota field
+	named    bool    // RateLimit is a list of named limits
+	requests float64 // infinite if no field says
+	reset    float64 // seconds, or 0 if that limit does not say
+}
+
+// tighterThan prefers, of two limits with the same remainder, the one that renews later.
+func (r *remainder) tighterThan(told *keyface.Told) bool {
+	ours := float64(told.Limit.Remaining / max(told.Cost, 1))
+	return r.requests < ours || r.requests == ours && r.reset > told.Limit.Reset.Seconds()
+}
+
+// readRemainder reads RateLimit in all its drafts, and every field whose name has RateLimit or
+// Rate-Limit and Remaining in it.
+func readRemainder(h http.Header) remainder {
+	r := remainder{requests: math.Inf(1)}
+	for name, lines := range h {
+		if !strings.Contains(name, "Ratelimit") && !strings.Contains(name, "Rate-Limit") {
+			continue
+		}
+		r.stated = true
+		if name != "Ratelimit" && !strings.Contains(name, "Remaining") {
+			continue
+		}
+		for _, line := range lines {
+			if name == "Ratelimit" {
+				r.readList(line)
+				continue
+			}
+			// Tokens cannot be compared with requests, unless none are left.
+			if left, ok := leadingNumber(line); ok && (left == 0 || !strings.Contains(name, "Tokens")) {
+				reset, _ := leadingNumber(h.Get(strings.Replace(name, "Remaining", "Reset", 1)))
+				r.note(left, reset)
+			}
+		}
+	}
+	return r
+}
+
+// readList reads `"name";r=5;t=30, ...`, or the older `limit=10, remaining=5, reset=30`.
+func (r *remainder) readList(line string) {
+	if strings.Contains(line, "remaining=") {
+		r.readItem(line, ",")
+		return
+	}
+	for item := range strings.SplitSeq(line, ",") {
+		r.named = r.readItem(item, ";") || r.named
+	}
+}
+
+func (r *remainder) readItem(item, separator string) (found bool) {
+	var left, reset float64
+	for parameter := range strings.SplitSeq(item, separator) {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(parameter), "="); key {
+		case "r", "a", "remaining":
+			left, found = leadingNumber(value)
+		case "t", "w", "reset":
+			reset, _ = leadingNumber(value)
+		}
+	}
+	if found {
+		r.note(left, reset)
+	}
+	return found
+}
+
+// note takes in one limit. Its reset may be a Unix time, in seconds or in milliseconds.
+func (r *remainder) note(left, reset float64) {
+	const unixSeconds, unixMilliseconds = 1e9, 1e12
+	if reset >= unixMilliseconds {
+		reset /= 1000
+	}
+	if reset >= unixSeconds {
+		reset -= float64(time.Now().Unix())
+	}
+	if left = math.Floor(left); left < r.requests || left == r.requests && reset > r.reset {
+		r.requests, r.reset = left, reset
+	}
+}
+
+// leadingNumber reads a number that parameters or further values may follow. A negative one stands for no limit.
+func leadingNumber(text string) (n float64, ok bool) {
+	if end := strings.IndexAny(text, ";,"); end >= 0 {
+		text = text[:end]
+	}
+	n, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+	if err != nil || !(n >= 0) {
+		return 0, false
+	}
+	return n, true
+}

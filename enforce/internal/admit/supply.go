@@ -1,0 +1,40 @@
+package admit
+
+import (
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/internal/queue"
+)
+
+// AppendSupplies appends upper bounds on what the ticket's limits admit from now on.
+func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
+	l, class := t.Limiter, t.Request.Class
+	if !t.valid() || l.shadow {
+		return to
+	}
+	v := l.buckets.At(now)
+	switch advice := l.wants[class].advice.Load(); {
+	case !l.Fetches():
+		to = v.AppendRateSupply(to, class, 0, cause.Class)
+	case advice == nil:
+	case advice.Dry: // the peers had nothing a second ago
+		to = v.AppendRateSupply(to, class, advice.All, cause.Class)
+	default:
+		to = v.AppendRateSupply(to, class, advice.Whole, cause.Class)
+	}
+	t.follow(false)
+	return t.tenant.AppendSupplies(v.AppendAllowanceSupplies(to, cause.Allowance), v)
+}
+
+// RefuseAll counts a call as refused by one of its tickets, whatever the buckets hold. Their tokens are
+// due to the requests that wait ahead of it.
+func RefuseAll(now int64, ts []Ticket, by int, why cause.Cause) {
+	for i := range ts {
+		t := &ts[i]
+		t.resolve(now)
+		if t.why = cause.Sibling; i == by {
+			t.why = why
+		}
+		t.count(now, t.Request.Cost*bucket.Unit, ownWait)
+	}
+}

@@ -1,0 +1,58 @@
+package bucket
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/queue"
+)
+
+// Upper bounds on what the buckets admit from now on, for the requests that wait.
+
+// AppendRateSupply appends the bound of a class, if its limit is known. The node's share may rise at any
+// time, so the rate is that of all nodes together. elsewhere is the micro-units that peers could send.
+func (v View) AppendRateSupply(to []queue.Supply, class int, elsewhere int64, why cause.Cause) []queue.Supply {
+	w := v.g.written.Load()
+	if w == nil {
+		return to
+	}
+	rate, tokens := w.Limit, v.Tokens(Budget)
+	if v.g.borrows == nil || !v.g.borrows[class] {
+		tokens = min(tokens, v.Tokens(class))
+		if class < len(w.Most) {
+			rate = min(rate, w.Most[class])
+		}
+	}
+	return appendEvenSupply(to, satAdd(max(tokens, 0), elsewhere), rate, why)
+}
+
+// AppendSupply appends the bound of a tenant whose bucket holds some micro-units. A percentage has none,
+// because its rate may rise at any time.
+func (p *Part) AppendSupply(to []queue.Supply, level int64) []queue.Supply {
+	return appendEvenSupply(to, max(level, 0), p.cfg.Rate, cause.Each)
+}
+
+func appendEvenSupply(to []queue.Supply, micro int64, rate allocator.Rate, why cause.Cause) []queue.Supply {
+	if rate <= 0 {
+		return to
+	}
+	const every = time.Duration(allocator.Unit) * time.Second // in which a rate earns its number in whole units
+	first := wide.MulDiv(Unit-micro%Unit, int64(every)/Unit, int64(rate), int64(every))
+	return append(to, queue.Supply{Units: micro / Unit, First: time.Duration(first), Step: int64(rate), Every: every, Even: true, Cause: uint8(why)})
+}
+
+// AppendAllowanceSupplies appends the bound of each window of the allowance whose remainder is certain.
+func (v View) AppendAllowanceSupplies(to []queue.Supply, why cause.Cause) []queue.Supply {
+	if v.g.allowance == nil {
+		return to
+	}
+	for _, w := range v.g.allowance.load() {
+		p, until := w.purse(v.now)
+		if l := p.limit(time.Duration(until - v.now)); l.Exists() && l.Quota > 0 && (p.final.Load() || p.whole.Load().Sure) {
+			to = append(to, queue.Supply{Units: l.Remaining, First: l.Reset, Step: l.Quota, Every: l.Window, Cause: uint8(why)})
+		}
+	}
+	return to
+}

@@ -1,0 +1,22 @@
+package tenant
+
+import (
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/internal/queue"
+)
+
+// AppendSupplies appends upper bounds on what the tenant's own limits admit from now on.
+func (t *Tenant) AppendSupplies(to []queue.Supply, v bucket.View) []queue.Supply {
+	if t.bounded {
+		to = t.table.part.AppendSupply(to, t.table.bounds.Level(t.key, t.table.part.Terms(v, t.cost)))
+	}
+	if t.limit == nil {
+		return to
+	}
+	own := t.limit.At(v.Now())
+	if t.limit.Own() && !t.limit.Joint() {
+		to = own.AppendRateSupply(to, 0, 0, cause.TenantLimit)
+	}
+	return own.AppendAllowanceSupplies(to, cause.TenantAllowance)
+}
