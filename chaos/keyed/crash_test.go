@@ -18,15 +18,21 @@ func busyKeys(rule count.Rule, crash time.Duration) (*World, []*client) {
 	keys := w.clients(40, rule)
 	for i, c := range keys {
 		over := crash + time.Duration(i)*75*time.Millisecond
-		for j := range rule.Limit {
+		for j := int64(0); j < rule.Limit; j += 2 {
 			at := over * time.Duration(j) / time.Duration(rule.Limit)
 			if at <= crash && at > crash-2*time.Millisecond {
 				at = crash + 1
 			}
-			w.After(at, func() { c.call(w.any()) })
+			w.After(at, func() { c.callTwice(w.any()) })
 		}
 	}
 	return w, keys
+}
+
+// callTwice sends two requests at once, which makes a node near the key's owner take spare tokens.
+func (c *client) callTwice(n *Node) {
+	c.call(n)
+	c.call(n)
 }
 
 // within counts a key's admissions in a span of time.
@@ -84,12 +90,16 @@ func borrowers() (*World, []*client) {
 	for i := range keys {
 		keys[i] = w.clientOf(w.Nodes[0], perMinute(lent))
 	}
-	for range 100 {
+	for _, c := range keys {
+		c.callTwice(w.Nodes[1])
+	}
+	for range 98 {
+		w.Run(time.Millisecond)
 		for _, c := range keys {
 			c.call(w.Nodes[1])
 		}
-		w.Run(time.Millisecond)
 	}
+	w.Run(time.Millisecond)
 	return w, keys
 }
 

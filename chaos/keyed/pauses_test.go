@@ -40,7 +40,10 @@ func TestALongPauseCountsNoRequestTwice(t *testing.T) {
 			w.startAll()
 			keys := w.clients(15, perHour(limit))
 			for _, c := range keys {
-				c.spread(int(limit/2), 2*second)
+				for _, n := range w.Nodes {
+					c.callTwice(n)
+				}
+				c.spread(int(limit/2)-2*len(w.Nodes), 2*second)
 			}
 			w.Run(second / 2)
 			w.Nodes[0].Pause(pause)
