@@ -78,6 +78,9 @@ func (f *frontend) ask() {
 		f.set("ask", map[bool]string{false: "str(lenient)", true: "str(strict)"}[when.Strict], condition)
 	}
 	f.do("lua.subak_ask", " { var(txn.subak_ask) -m found }")
+	if len(f.quotaFields()) > 0 {
+		f.lines = append(f.lines, "http-response lua.subak_tell if { var(txn.subak_ask) -m found }")
+	}
 	for _, name := range f.quotaFields() {
 		variable := "var(txn.subak_" + strings.ReplaceAll(strings.ToLower(name), "-", "_") + ")"
 		f.lines = append(f.lines, fmt.Sprintf("http-after-response add-header %s %%[%s] if { %[2]s -m found }", name, variable))

@@ -259,6 +259,8 @@ local function with_socket(thread, use)
 	end
 end
 
+local function variable_of(header) return "txn.subak_" .. header:lower():gsub("%-", "_") end
+
 core.register_action("subak_ask", { "http-req" }, function(txn)
 	local request = { client = txn.sf:src(), method = txn.sf:method(), target = txn.sf:pathq(), headers = {} }
 	for name, values in pairs(txn.http:req_get_headers()) do
@@ -277,8 +279,27 @@ core.register_action("subak_ask", { "http-req" }, function(txn)
 	txn:set_var("txn.subak", 0)
 	txn:unset_var "txn.subak_tenant"
 	for name, value in pairs(decision.headers) do
-		txn:set_var("txn.subak_" .. name:lower():gsub("%-", "_"), value, true)
+		txn:set_var(variable_of(name), value, true)
 	end
+end)
+
+-- subak_tell keeps the tighter of the node's quota fields and the backend's. The snippet then adds those
+-- whose variables are still set.
+core.register_action("subak_tell", { "http-res" }, function(txn)
+	local ours, theirs = {}, {}
+	for _, family in ipairs { DRAFT_FIELDS, X_FIELDS } do
+		for _, name in ipairs(family) do
+			local value = txn:get_var(variable_of(name))
+			ours[name] = value and { value }
+		end
+	end
+	if not next(ours) then return end
+	for name, values in pairs(txn.http:res_get_headers()) do theirs[name] = table.move(values, 0, #values, 1, {}) end
+	local replaced = choose_fields(ours, txn.sf:status() + 0, theirs)
+	for _, name in ipairs(replaced or {}) do
+		if theirs[name] then txn.http:res_del_header(name) end
+	end
+	for name in pairs(replaced and {} or ours) do txn:unset_var(variable_of(name)) end
 end)
 
 core.register_task(keep_refilling)

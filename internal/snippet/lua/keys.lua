@@ -59,3 +59,37 @@ local function decision_for(request, strict, keys, own)
 	end
 	return strict and NO_NODE or nil
 end
+
+-- least_left returns the least remainder that some headers state, each a list of values under a name in
+-- lower case, and whether RateLimit is a list of named limits. Tokens count only if none are left.
+local function least_left(headers)
+	local least, named = math.huge, false
+	for name, values in pairs(headers) do
+		for _, value in ipairs(name:find "rate%-?limit" and values or {}) do
+			if name == "ratelimit" then
+				for left in value:gmatch ";%s*[ra]=(%d+)" do least, named = min(least, tonumber(left)), true end
+				value = value:match "remaining=(%d+)" or ""
+			elseif not name:find "remaining" then
+				break
+			end
+			local left = tonumber(value:match "^%s*(%d+)" or "")
+			if left and (left == 0 or not name:find "tokens") then least = min(least, left) end
+		end
+	end
+	return least, named
+end
+
+local DRAFT_FIELDS = { "ratelimit", "ratelimit-policy", "ratelimit-limit", "ratelimit-remaining", "ratelimit-reset" }
+local X_FIELDS = {}
+for name in ("limit remaining reset reset-after retry-after used policy window resource bucket scope"):gmatch "%S+" do
+	X_FIELDS[#X_FIELDS + 1] = "x-ratelimit-" .. name
+end
+
+-- choose_fields compares the node's quota fields with a backend's answer, as the node's own reverse proxy
+-- does. If the client should get the node's, it returns the names of the backend's that they replace.
+local function choose_fields(ours, status, theirs)
+	local their_left, named = least_left(theirs)
+	if ours.ratelimit and named then return {} end -- both fit in one list
+	if status == 429 or theirs["retry-after"] and (status == 403 or status == 503) or their_left < least_left(ours) then return nil end
+	return ours["x-ratelimit-limit"] and X_FIELDS or DRAFT_FIELDS
+end

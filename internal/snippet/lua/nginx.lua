@@ -168,11 +168,33 @@ function M.ask()
 	if not decision then return end
 	ngx.ctx.subak_asked = true
 	for name, value in pairs(decision.headers) do ngx.header[name] = value end
-	if decision.status == 200 then return end
+	if decision.status == 200 then
+		ngx.ctx.subak_headers = decision.headers
+		return
+	end
 	ngx.req.discard_body()
 	ngx.status, ngx.header.content_length = decision.status, #decision.body
 	ngx.print(decision.body)
 	return ngx.exit(ngx.HTTP_OK) -- which only ends the request
+end
+
+-- tell may be called in header_filter_by_lua_block. nginx has then added the backend's quota fields to
+-- those that ask has set, and it keeps the tighter ones.
+function M.tell()
+	local ours, theirs = {}, {}
+	for name, value in pairs(ngx.ctx.subak_headers or {}) do
+		if name:lower():find "ratelimit" then ours[name:lower()] = { value } end
+	end
+	if not next(ours) then return end
+	for name, values in pairs(ngx.resp.get_headers(0)) do
+		values = type(values) == "table" and values or { values }
+		if ours[name] and ours[name][1] == values[1] then table.remove(values, 1) end
+		theirs[name] = values[1] and values
+	end
+	local replaced = choose_fields(ours, ngx.status, theirs)
+	if replaced and #replaced == 0 then return end
+	for _, name in ipairs(replaced or {}) do ngx.header[name] = nil end
+	for name, value in pairs(ours) do ngx.header[name] = replaced and value or theirs[name] end
 end
 
 -- decided reports whether the node has decided the request, and says so if it could not be asked.
