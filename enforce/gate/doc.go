@@ -26,7 +26,7 @@
 //   - Before step 4, the body and its model (gate/body.go, which leads to internal/proxy/body.go).
 //   - Before pay, a seat (internal/proxy/crowd.go), and key limits (gate/keys.go, which leads to
 //     internal/keydoor/tab.go). A refused request may wait and repeat these and steps 6 to 8
-//     (gate/wait.go).
+//     (gate/wait.go), unless it cannot make it in time (gate/hopeless.go).
 //   - From step 5 to step 12, costs that show in the answer (internal/billing/measure.go).
 //   - In step 6, several tickets that pass all or none (internal/admit/all.go).
 //   - After step 7, what a tenant of a fair class must leave for the others (internal/tenant/reserve.go).
@@ -41,7 +41,7 @@
 //   - On refusals, or for quotas: package [answer], called from answer.go. Envoy's are in
 //     enforce/envoy/respond.go, and the proxies' files in docs/guides copy them by name.
 //   - On requests to backends: Exchange.header in internal/proxy/forward.go.
-//   - On relayed responses: Gate.pass in answer.go.
+//   - On relayed responses: Gate.pass in answer.go, and quotafields.go for a backend's own quota fields.
 //   - To classify by a header, set [Match].Headers or [TenantSource].Header. The forwarding
 //     headers are read in internal/match/match.go.
 //

@@ -62,7 +62,9 @@ type holder struct {
 	refunded bool // since the open ask was sent, so its answer will show too little
 	listed   bool // among those that are asking
 	passing  bool // forgotten when it stops asking
-	rule     count.Rule
+	// The probes in one second of the clock. These fields fit into the padding, so a holder is no larger for them.
+	probes, probeSecond uint16
+	rule                count.Rule
 
 	soleUntil  int64 // it got more than one node's part, so it is the only borrower till then
 	owed       int64 // spent without tokens, and not yet in an ask
@@ -76,8 +78,6 @@ type holder struct {
 	reporting  bool   // among those that are borrowing
 
 	overlapUntil int64 // requests have lately waited for the owner at the same time
-	probes       int   // since probesSince
-	probesSince  int64
 
 	waiters []*Waiter
 	ask     openAsk

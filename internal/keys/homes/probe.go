@@ -67,7 +67,7 @@ func (a *asker) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	h.note(now, 0) // so that the holder is kept while probes come
 	switch age := now - h.answeredAt; {
 	case now < h.until && h.tokens >= max(r.Cost, 1), h.refuses(now, r.Cost) && age <= recheckAfter:
-	case !far && h.countProbe(now) <= probesAsked:
+	case !far && h.countProbe(now):
 		return v, false
 	case age > recheckAfter, !far && age > probeRefresh:
 		a.ask(h)
@@ -75,13 +75,13 @@ func (a *asker) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	return h.standing(now, r.Cost), true
 }
 
-// countProbe notes a probe, and returns how many there were in the present second.
-func (h *holder) countProbe(now int64) int {
-	if now-h.probesSince >= int64(time.Second) {
-		h.probes, h.probesSince = 0, now
+// countProbe notes a probe, and reports whether it is among the first probesAsked of the present second.
+func (h *holder) countProbe(now int64) (early bool) {
+	if second := uint16(now / int64(time.Second)); second != h.probeSecond {
+		h.probes, h.probeSecond = 0, second
 	}
-	h.probes++
-	return h.probes
+	h.probes = min(h.probes+1, probesAsked+1)
+	return h.probes <= probesAsked
 }
 
 // standing returns the verdict of a probe by the owner's last answer.
