@@ -21,7 +21,25 @@ func expressNode(t testing.TB, name, keys string, fingerprint uint64, seeds ...s
 	return g
 }
 
-func sealedBy(g *Gossip, text string) []byte { return slices.Clone(g.express.sealLocked([]byte(text))) }
+func sealedBy(g *Gossip, text string) []byte {
+	return slices.Clone(g.express.sealLocked(expressData, []byte(text)))
+}
+
+// openedBy decrypts a datagram, without asking whether it is fresh.
+func openedBy(g *Gossip, b []byte) (from string, packet []byte, reason string) {
+	e := g.express
+	if len(b) < expressHeader {
+		return "", nil, reasonMalformed
+	}
+	if e.openers[salt(b[1:])] == nil && !e.derive(b) {
+		return "", nil, reasonKey
+	}
+	s, packet, reason := e.openLocked(b)
+	if reason != "" {
+		return "", nil, reason
+	}
+	return s.name, packet, ""
+}
 
 func TestAnExpressPacketOpensOnlyWithAKeyInForceAndInItsLineage(t *testing.T) {
 	for _, c := range []struct {
@@ -38,7 +56,7 @@ func TestAnExpressPacketOpensOnlyWithAKeyInForceAndInItsLineage(t *testing.T) {
 		{"a receiver without a lineage", "k", "k", 1, 0, reasonProvisional},
 	} {
 		sealed := sealedBy(expressNode(t, "sender", c.sender, c.from), "hello")
-		from, packet, reason := expressNode(t, "b", c.receiver, c.to).express.open(sealed)
+		from, packet, reason := openedBy(expressNode(t, "b", c.receiver, c.to), sealed)
 		if reason != c.want || reason == "" && (from != "sender" || string(packet) != "hello") {
 			t.Errorf("%s: got %q from %q, dropped for %q, want %q", c.name, packet, from, reason, c.want)
 		}
@@ -50,7 +68,7 @@ func TestAnExpressPacketOpensOnlyWithAKeyInForceAndInItsLineage(t *testing.T) {
 
 func TestExpressPacketsFollowARotationAndRefuseEveryChangedByte(t *testing.T) {
 	a, b := expressNode(t, "a", "o", 1), expressNode(t, "b", "no", 1)
-	opens := func(sealed []byte) bool { _, _, reason := b.express.open(sealed); return reason == "" }
+	opens := func(sealed []byte) bool { _, _, reason := openedBy(b, sealed); return reason == "" }
 	old := sealedBy(a, "hello")
 	if !opens(old) || bytes.Equal(old[expressHeader:], sealedBy(a, "hello")[expressHeader:]) {
 		t.Fatal("a packet must open, and the next must be sealed differently")
@@ -77,10 +95,10 @@ func TestExpressPacketsFollowARotationAndRefuseEveryChangedByte(t *testing.T) {
 
 func TestAnExpressPacketAllocatesNothingAndFitsTheSmallestMTU(t *testing.T) {
 	a, b, packet := expressNode(t, strings.Repeat("a", MaxName), "k", 1), expressNode(t, "b", "nk", 1), make([]byte, 1101)
-	if n := testing.AllocsPerRun(100, func() { b.express.open(a.express.sealLocked(packet)) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { openedBy(b, a.express.sealLocked(expressData, packet)) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
-	if n := len(a.express.sealLocked(packet)); n > 1280-48 {
+	if n := len(a.express.sealLocked(expressData, packet)); n > 1280-48 {
 		t.Errorf("%d bytes", n)
 	}
 }
@@ -124,7 +142,7 @@ func FuzzExpress(f *testing.F) {
 	g := expressNode(f, "a", "", 1)
 	f.Add(sealedBy(g, "hello"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if from, _, reason := g.express.open(b); reason == "" && !validName(from) {
+		if from, _, reason := openedBy(g, b); reason == "" && !validName(from) {
 			t.Errorf("a packet from %q", from)
 		}
 	})
@@ -146,7 +164,7 @@ func BenchmarkExpress(bench *testing.B) {
 	c, d := expressNode(bench, "c", "k", 1), expressNode(bench, "d", "k", 1)
 	bench.Run("seal and open", func(bench *testing.B) {
 		for bench.Loop() {
-			d.express.open(c.express.sealLocked(packet))
+			openedBy(d, c.express.sealLocked(expressData, packet))
 		}
 	})
 }

@@ -109,10 +109,11 @@ const (
 	flagGreets  = 1
 	flagHeld    = 2 // the IDs of its secrets follow, see keys.go
 	flagExpress = 4 // it reads express packets; an older release would report them as another cluster's
+	flagProves  = 8 // it answers challenges, see express_session.go
 )
 
 func encodeMeta(fingerprint uint64) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves)
 }
 
 func metaGreets(b []byte) bool { return metaHas(b, flagGreets) }

@@ -155,7 +155,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
 		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
 	}
-	g.express, g.shortcut = &express{station: s}, newShortcut(s)
+	g.express, g.shortcut = newExpress(s), newShortcut(s)
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
 		cancel()
@@ -236,7 +236,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		g.life.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop} {
+	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop, g.deriveLoop} {
 		g.wg.Go(loop)
 	}
 	g.pingWG.Go(g.pingLoop)

@@ -28,6 +28,8 @@ const (
 	reasonTable       = "table_full"  // peer table at its bound
 	reasonLabel       = "label"       // of another cluster
 	reasonKey         = "key"         // cannot be decrypted
+	reasonReplay      = "replay"      // an express packet that was seen before, or is too old to tell
+	reasonUnproven    = "unproven"    // an express packet of a process that has not shown that it still runs
 	reasonError       = "error"       // a network error
 	reasonUnknownPeer = "unknown_peer"
 	reasonClosed      = "closed"

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"hash/crc32"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -104,9 +105,9 @@ func (s *shortcut) open(b []byte) (frame []byte) {
 }
 
 // takeDatagram reports whether an untrusted datagram has been dealt with, without memberlist.
-func (g *Gossip) takeDatagram(b []byte) bool {
+func (g *Gossip) takeDatagram(b []byte, from netip.AddrPort) bool {
 	if b[0] == expressMark {
-		g.receiveExpress(b)
+		g.receiveExpress(b, from)
 		return true
 	}
 	frame := g.shortcut.open(b)

@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -16,7 +17,7 @@ func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	frame := a.unicast([]byte("hello"))
 
 	opened := make(chan []byte, 1)
-	b.sockets.Load().first.Store(new(func(datagram []byte) bool {
+	b.sockets.Load().first.Store(new(func(datagram []byte, _ netip.AddrPort) bool {
 		if got := b.shortcut.open(datagram); got != nil {
 			opened <- slices.Clone(got)
 		}
@@ -40,7 +41,7 @@ func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
 	seal := func(frame []byte) []byte { return a.shortcut.seal(nil, a.shortcut.aead(), frame) }
 	frame := a.unicast([]byte("hello"))
 	old := seal(frame)
-	if !b.takeDatagram(old) || len(b.Inbox()) != 1 || bytes.Contains(old, []byte("hello")) || bytes.Equal(old, seal(frame)) {
+	if !b.takeDatagram(old, netip.AddrPort{}) || len(b.Inbox()) != 1 || bytes.Contains(old, []byte("hello")) || bytes.Equal(old, seal(frame)) {
 		t.Fatal("a frame must arrive, unreadable on its way and sealed differently each time")
 	}
 	for i := range old {
@@ -54,7 +55,7 @@ func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if b.takeDatagram(old) || !b.takeDatagram(seal(frame)) {
+	if b.takeDatagram(old, netip.AddrPort{}) || !b.takeDatagram(seal(frame), netip.AddrPort{}) {
 		t.Error("only the new key may open datagrams")
 	}
 }

@@ -36,7 +36,7 @@ type sockets struct {
 	received atomic.Pointer[prometheus.Counter]
 	sent     prometheus.Counter // by send; set before that is called
 	// first sees each datagram before memberlist, from when it is set, and reports whether it took it.
-	first   atomic.Pointer[func([]byte) bool]
+	first   atomic.Pointer[func([]byte, netip.AddrPort) bool]
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	down    chan struct{}
@@ -90,7 +90,7 @@ func (s *sockets) receive() {
 		if c := s.received.Load(); c != nil {
 			(*c).Add(float64(n))
 		}
-		if take := s.first.Load(); take != nil && (*take)(buffer[:n]) || buffer[0] == expressMark {
+		if take := s.first.Load(); take != nil && (*take)(buffer[:n], from) || buffer[0] == expressMark {
 			continue
 		}
 		p := &memberlist.Packet{Buf: append([]byte(nil), buffer[:n]...), From: net.UDPAddrFromAddrPort(from), Timestamp: at}

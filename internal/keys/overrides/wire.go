@@ -25,6 +25,10 @@ const (
 	Kinds
 )
 
+// Informs reports whether a packet brings records or leads to a request for some. The other packets
+// only ask or confirm, so they may be taken from a node whose records are not to be believed.
+func Informs(b []byte) bool { return len(b) > 0 && (b[0] == kindRecords || b[0] == kindSummary) }
+
 // packet has the fields of all kinds.
 type packet struct {
 	kind    kind

@@ -247,3 +247,21 @@ func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeOutsideTheRosterLearnsTheSecretAndCannotReplaceIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.members = []string{"outsider"}
+		outsider := w.start(Deps{Name: "outsider"})
+		time.Sleep(time.Minute) // its secret is the oldest
+		w.members = []string{"a", "b", "c"}
+		a, _, _ := w.startAll()
+		a.ask("ada", 5)
+		outsider.Follow(w.setting())
+		joiner := w.start(Deps{Name: "joiner"})
+		time.Sleep(5 * time.Second)
+		a.expect("after notes from outside", "ada", perHour-5)
+		if joiner.currentSecret() != a.currentSecret() {
+			t.Error("a node that is about to join has not learned the secret")
+		}
+	})
+}

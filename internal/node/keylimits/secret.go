@@ -149,7 +149,9 @@ func (k *Keys) receiveNote(from string, packet []byte) {
 	}
 }
 
-// takeNote returns a reply if the sender's secret is the worse one.
+// takeNote returns a reply if the sender's secret is the worse one. A node outside the roster gets
+// that reply too, since it needs the secret in order to join. But its own secret is not adopted:
+// that would make the cluster forget all counts and overrides.
 func (k *Keys) takeNote(from string, n note) (reply []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -164,7 +166,7 @@ func (k *Keys) takeNote(from string, n note) (reply []byte) {
 		return nil
 	}
 	theirs := n.secret()
-	if theirs.beats(k.secret) {
+	if member && theirs.beats(k.secret) {
 		k.adoptLocked(r, theirs)
 	}
 	if member && !k.secret.settled() {

@@ -150,14 +150,18 @@ func (d *Desk) exchange(ctx context.Context) {
 		case <-minute.C:
 			d.NextMinute()
 		case in := <-d.inbox:
-			if len(in.packet) > 0 && in.packet[0] >= overrides.Kinds {
+			switch {
+			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:
 				d.receiveTop(in.from, in.packet)
-			} else {
+			case overrides.Informs(in.packet) && !d.inRoster(in.from): // a node that is joining may only fetch
+			default:
 				d.with(func() { d.node.Receive(d.now(), in.from, in.packet) })
 			}
 		}
 	}
 }
+
+func (d *Desk) inRoster(name string) bool { return slices.Contains(d.deps.Members(), name) }
 
 // with calls f under the lock, and lets those who wait look again.
 func (d *Desk) with(f func()) {

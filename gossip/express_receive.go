@@ -1,0 +1,159 @@
+package gossip
+
+import (
+	"bytes"
+	"encoding/binary"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// maxOpeners bounds the senders' keys that are remembered. Those in use are soon derived again.
+	maxOpeners = 2 * maxPeers
+	// maxUnopened is the length of each queue of datagrams with an unknown salt.
+	maxUnopened = 256
+	// expressMax is the size of the largest express datagram.
+	expressMax = expressHeader + expressFixed + MaxName + MaxPacket + 16
+	// derivePause follows a datagram that no key opens. Anybody can send those, and with the pause
+	// they cost at most a thousand attempts a second.
+	derivePause = time.Millisecond
+)
+
+// receiveExpress takes untrusted bytes that begin with the mark. It runs on the goroutine that reads
+// the socket, so it leaves the derivation of keys to deriveLoop.
+func (g *Gossip) receiveExpress(b []byte, from netip.AddrPort) {
+	e := g.express
+	switch {
+	case len(b) < expressHeader || len(b) > expressMax:
+		g.dropExpress(reasonMalformed)
+	case !g.receiveKnownSalt(b):
+		queue := e.fromOthers
+		if g.isPeerAddress(from) {
+			queue = e.fromPeers
+		}
+		if len(queue) == cap(queue) {
+			g.dropExpress(reasonBusy)
+			return
+		}
+		select {
+		case queue <- slices.Clone(b):
+		default:
+		}
+	}
+}
+
+func (g *Gossip) dropExpress(reason string) { g.metrics.dropped.WithLabelValues(reason).Inc() }
+
+func (g *Gossip) isPeerAddress(at netip.AddrPort) bool {
+	return slices.ContainsFunc(*g.peers.targets.Load(), func(t target) bool {
+		if t.node.Port != at.Port() {
+			return false
+		}
+		addr, _ := netip.AddrFromSlice(t.node.Addr)
+		return addr.Unmap() == at.Addr().Unmap()
+	})
+}
+
+// receiveKnownSalt reports false, and does nothing, if the datagram's key has not been derived yet.
+func (g *Gossip) receiveKnownSalt(b []byte) (known bool) {
+	defer g.recoverPanic()
+	e := g.express
+	e.receiveMu.Lock()
+	defer e.receiveMu.Unlock()
+	if known = e.openers[salt(b[1:])] != nil; !known {
+		return false
+	}
+	s, packet, reason := e.openLocked(b)
+	if reason == "" {
+		number := binary.BigEndian.Uint32(b[1+saltBytes:])
+		sequence := uint64(binary.BigEndian.Uint32(b[1+sessionBytes:]))<<32 | uint64(number%(1<<kindShift))
+		reason = g.admitLocked(s, expressKind(number>>kindShift), sequence, packet)
+	}
+	if reason != "" {
+		g.dropExpress(reason)
+	}
+	return true
+}
+
+// deriveLoop opens the datagrams that had an unknown salt when they arrived.
+func (g *Gossip) deriveLoop() {
+	e := g.express
+	for {
+		var b []byte
+		select {
+		case <-g.ctx.Done():
+			return
+		case b = <-e.fromPeers:
+		case b = <-e.fromOthers:
+		}
+		switch {
+		case g.receiveKnownSalt(b):
+		case e.derive(b):
+			g.receiveKnownSalt(b)
+		default:
+			g.dropExpress(reasonKey)
+			g.pause(derivePause)
+		}
+	}
+}
+
+// derive remembers the key of a datagram's salt, if a gossip key in force gives one that opens it.
+func (e *express) derive(b []byte) bool {
+	s, keys := salt(b[1:]), e.keys.inUse()
+	if len(keys) == 0 {
+		keys = [][]byte{nil}
+	}
+	for _, key := range keys {
+		l := newLock(key, s, e.cfg.Cluster)
+		if _, ok := l.unseal(nil, b); !ok {
+			continue
+		}
+		e.receiveMu.Lock()
+		if len(e.openers) >= maxOpeners {
+			clear(e.openers)
+		}
+		e.openers[s] = &l
+		e.receiveMu.Unlock()
+		return true
+	}
+	return false
+}
+
+// unseal appends the content of a datagram to a buffer. It does not work in place, because a failure
+// wipes the output.
+func (l *lock) unseal(to, b []byte) (plain []byte, ok bool) {
+	if l.aead == nil {
+		return append(to, b[expressHeader:]...), true
+	}
+	copy(l.nonce[:], b[1+saltBytes:expressHeader])
+	plain, err := l.aead.Open(to, l.nonce[:], b[expressHeader:], nil)
+	return plain, err == nil
+}
+
+// openLocked returns the sender and the content of a datagram with a known salt, or why it is dropped.
+func (e *express) openLocked(b []byte) (s *session, packet []byte, reason string) {
+	l := e.openers[salt(b[1:])]
+	if l.aead != nil && !slices.ContainsFunc(e.keys.inUse(), func(key []byte) bool { return bytes.Equal(key, l.from) }) {
+		return nil, nil, reasonKey
+	}
+	plain, ok := l.unseal(e.in[:0], b)
+	if !ok {
+		return nil, nil, reasonKey
+	}
+	if e.in = plain; len(plain) < expressFixed || len(plain) < expressFixed+int(plain[8]) {
+		return nil, nil, reasonMalformed
+	}
+	switch relate(e.peers.own.Load(), binary.BigEndian.Uint64(plain)) {
+	case foreign:
+		return nil, nil, reasonFingerprint
+	case provisional:
+		return nil, nil, reasonProvisional
+	case sameLineage:
+	}
+	name, packet := plain[expressFixed:][:plain[8]], plain[expressFixed+int(plain[8]):]
+	if s = e.sessionLocked(sessionID(b[1:]), name); s == nil {
+		return nil, nil, reasonMalformed
+	}
+	return s, packet, ""
+}

@@ -1,0 +1,158 @@
+package gossip
+
+import (
+	"bytes"
+	"crypto/rand"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Encryption shows who has made a packet, but not when. A recorded packet could bring back the hash
+// secret of an earlier cluster, or an override that has ended. So a packet is delivered only if
+//
+//   - its sender is a live peer,
+//   - its session has repeated a random challenge, which only a running process can do, and
+//   - its sequence number is recent, and has not been seen (the window of RFC 4303, section 3.4.3).
+//
+// No clocks are compared. A peer without flagProves cannot answer a challenge, so its packets get only
+// the other two checks.
+const (
+	// windowSize is how far a packet may be overtaken. A sender numbers the packets to all peers together.
+	windowSize = 4096
+	// maxHeld is how many packets of a session wait for its proof, which takes one round trip.
+	maxHeld = 32
+	// A challenge is repeated when a packet arrives challengeEvery later, and is void after challengeFor.
+	challengeEvery = 50 * time.Millisecond
+	challengeFor   = 5 * time.Second
+	// maxSessions bounds the memory for the senders' processes, those that have ended included.
+	maxSessions = 2 * maxPeers
+)
+
+type sessionID [sessionBytes]byte
+
+// session is what a receiver knows of one process of a peer.
+type session struct {
+	name    string
+	seen    window
+	proven  bool
+	pending *challenge // nil unless one is unanswered
+}
+
+type challenge struct {
+	nonce      [16]byte
+	made, sent time.Time
+	held       []heldPacket
+}
+
+type heldPacket struct {
+	sequence uint64
+	packet   []byte
+}
+
+// sessionLocked returns nil if the name is not valid, or is not that of the session's earlier packets.
+func (e *express) sessionLocked(id sessionID, name []byte) *session {
+	s := e.sessions[id]
+	if s == nil && validName(string(name)) {
+		if len(e.sessions) >= maxSessions {
+			clear(e.sessions) // those that still run prove it again
+		}
+		s = &session{name: string(name)}
+		e.sessions[id] = s
+	}
+	if s == nil || s.name != string(name) {
+		return nil
+	}
+	return s
+}
+
+// admitLocked handles an authentic packet. It returns why that is dropped, or "".
+func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, packet []byte) (reason string) {
+	peer, live := findTarget(*g.peers.targets.Load(), s.name)
+	switch {
+	case !live:
+		return reasonUnknownPeer
+	case !s.seen.add(sequence):
+		return reasonReplay
+	case kind == expressChallenge: // even of an unproven session, or two new peers would wait for each other
+		g.sendExpress(peer, expressProof, packet)
+	case kind == expressProof:
+		g.takeProofLocked(s, packet)
+	case kind != expressData:
+		return reasonMalformed
+	case s.proven || !metaHas(peer.node.Meta, flagProves):
+		g.express.deliver(s.name, packet)
+	default:
+		g.holdLocked(s, peer, heldPacket{sequence, slices.Clone(packet)})
+	}
+	return ""
+}
+
+func (e *express) deliver(from string, packet []byte) {
+	if handler := e.handler.Load(); handler != nil {
+		(*handler)(from, packet)
+	}
+}
+
+// holdLocked keeps the newest packets of an unproven session, and asks the peer for a proof.
+func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
+	now := time.Now()
+	if s.pending == nil || now.Sub(s.pending.made) > challengeFor {
+		s.pending = &challenge{made: now}
+		_, _ = rand.Read(s.pending.nonce[:]) // it never fails
+	}
+	c := s.pending
+	if c.held = append(c.held, p); len(c.held) > maxHeld {
+		c.held = slices.Delete(c.held, 0, 1)
+		g.dropExpress(reasonUnproven)
+	}
+	if now.Sub(c.sent) >= challengeEvery {
+		c.sent = now
+		g.sendExpress(peer, expressChallenge, c.nonce[:])
+	}
+}
+
+// takeProofLocked delivers the held packets that were sent shortly before the proof. A peer has one
+// process at a time, so its other sessions must prove themselves again.
+func (g *Gossip) takeProofLocked(s *session, nonce []byte) {
+	c := s.pending
+	if c == nil || !bytes.Equal(nonce, c.nonce[:]) || time.Since(c.made) > challengeFor {
+		return
+	}
+	maps.DeleteFunc(g.express.sessions, func(_ sessionID, other *session) bool { return other != s && other.name == s.name })
+	s.proven, s.pending = true, nil
+	for _, p := range c.held {
+		if s.seen.covers(p.sequence) {
+			g.express.deliver(s.name, p.packet)
+		} else {
+			g.dropExpress(reasonReplay)
+		}
+	}
+}
+
+// window remembers which of the last windowSize sequence numbers have been seen.
+type window struct {
+	newest uint64
+	bits   [windowSize / 64]uint64 // by sequence number modulo windowSize
+}
+
+// covers reports whether a number is recent enough to tell if it has been seen.
+func (w *window) covers(n uint64) bool { return n > w.newest || w.newest-n < windowSize }
+
+// add reports false for a number that has been seen or is too old.
+func (w *window) add(n uint64) bool {
+	if !w.covers(n) {
+		return false
+	}
+	if n > w.newest && n-w.newest >= windowSize {
+		w.newest, w.bits = n, [len(w.bits)]uint64{}
+	}
+	for w.newest < n {
+		w.newest++
+		w.bits[w.newest%windowSize/64] &^= 1 << (w.newest % 64)
+	}
+	word, bit := &w.bits[n%windowSize/64], uint64(1)<<(n%64)
+	unseen := *word&bit == 0
+	*word |= bit
+	return unseen
+}
