@@ -13,7 +13,7 @@ import (
 )
 
 // logAccess writes the line of a call that was answered. Any value of a descriptor may be a
-// secret, so it has only the client's address and the tenant.
+// secret, so it has only the client's address, the tenant, and a key that is known to be none.
 func (s *Service) logAccess(ctx context.Context, c *call) {
 	if !s.deps.Access.On() {
 		return
@@ -24,6 +24,10 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	}
 	if !s.deps.Access.Wants(e.Decision) {
 		return
+	}
+	if c.tree.speaks {
+		_, exceeded := c.tree.exceeded()
+		s.deps.RateLimit.Log(&c.tree.Call, cmp.Or(exceeded, c.tree.Closest()), &e)
 	}
 	if address, ok := firstValue(c.pairs, "remote_address"); ok {
 		e.Client, _ = netip.ParseAddr(address) // anything else counts as no address

@@ -216,7 +216,7 @@ func (o *out) treeLimit(st *ratelimit.Status) {
 	o.end(at)
 }
 
-// explain names the limit that was exceeded, but none of the call's values.
+// explain names the limit that was exceeded.
 func (t *treeCall) explain(e *accesslog.Entry) {
 	if !t.Over && !t.Shadowed {
 		return
@@ -224,11 +224,18 @@ func (t *treeCall) explain(e *accesslog.Entry) {
 	if e.Decision, e.Cause = accesslog.Shadowed, accesslog.RateLimit; t.Over {
 		e.Decision = accesslog.Refused
 	}
-	for i := range t.Statuses {
+	if i, st := t.exceeded(); st != nil {
+		unit := strings.ToLower(st.Limit.Unit.String())
+		e.Detail = strings.TrimSpace(fmt.Sprintf("descriptor %d: %d/%s %s", i, st.Limit.Requests, unit, st.Limit.Name))
+	}
+}
+
+// exceeded returns the first descriptor for which the call is refused or would be, or nil.
+func (t *treeCall) exceeded() (int, *ratelimit.Status) {
+	for i := 0; i < len(t.Statuses) && (t.Over || t.Shadowed); i++ {
 		if st := &t.Statuses[i]; st.Over || st.Exceeded && !t.Over {
-			unit := strings.ToLower(st.Limit.Unit.String())
-			e.Detail = strings.TrimSpace(fmt.Sprintf("descriptor %d: %d/%s %s", i, st.Limit.Requests, unit, st.Limit.Name))
-			return
+			return i, st
 		}
 	}
+	return 0, nil
 }

@@ -22,14 +22,16 @@ type record struct {
 	cost, bytes  int64
 	keyID        uint64
 	keyRemaining int64
+	keyUnits     int64
+	keyPeriod    time.Duration
 	status       int
-	cut          bool
+	cut, blocked bool
 	lengths      [textFields]int32
 }
 
 const (
-	textFields  = 16
-	recordBytes = 176
+	textFields  = 21
+	recordBytes = 208
 	// keptMax is enough of a text to write it, and to see that it goes on.
 	keptMax = pathMax + utf8.UTFMax
 )
@@ -39,6 +41,7 @@ func (e *Entry) texts() [textFields]*string {
 	return [...]*string{
 		&e.Tenant, &e.Listener, &e.Door, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
 		(*string)(&e.Decision), &e.Cause, &e.Detail, &e.Budget, &e.Class, &e.Backend, &e.KeyLimit,
+		&e.Key, &e.KeyUnit, &e.KeySource, &e.KeyPlan, (*string)(&e.KeyAmount.Calendar),
 	}
 }
 
@@ -47,6 +50,7 @@ func (b *batch) size() int { return len(b.records)*recordBytes + len(b.text) }
 func (b *batch) add(e *Entry) {
 	r := record{time: e.Time, took: e.Took, client: e.Client, cost: e.Cost, bytes: e.Bytes, status: e.Status, cut: e.Cut}
 	r.keyID, r.keyRemaining, r.waited = e.KeyID, e.KeyRemaining, e.Waited
+	r.keyUnits, r.keyPeriod, r.blocked = e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked
 	for i, field := range e.texts() {
 		s := *field
 		if i > 0 && len(s) > keptMax {
@@ -66,6 +70,7 @@ func (b *batch) entries() iter.Seq[*Entry] {
 			r := &b.records[i]
 			e.Time, e.Took, e.Client, e.Cost, e.Bytes, e.Status, e.Cut = r.time, r.took, r.client, r.cost, r.bytes, r.status, r.cut
 			e.KeyID, e.KeyRemaining, e.Waited = r.keyID, r.keyRemaining, r.waited
+			e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked = r.keyUnits, r.keyPeriod, r.blocked
 			for k, n := range r.lengths {
 				*fields[k], text = text[:n], text[n:]
 			}

@@ -8,6 +8,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/subak-io/subak/internal/keys/policy"
 )
 
 // Decision is what became of a request at the door.
@@ -46,9 +48,14 @@ type Entry struct {
 	Tenant        string // its name
 	Cost          int64
 
-	KeyLimit     string // the one that binds the request; the next two count only with it
-	KeyID        uint64 // the hash of the key
-	KeyRemaining int64
+	KeyLimit           string // the one that binds the request; the other fields of a key count only with it
+	KeyID              uint64 // the hash of the key
+	KeyRemaining       int64
+	Key                string        // its text, if that is no secret and no other field has it
+	KeyAmount          policy.Amount // to which KeyRemaining belongs
+	KeyUnit            string
+	KeyBlocked         bool
+	KeySource, KeyPlan string // where the amount comes from
 
 	Backend string
 	Status  int
@@ -88,8 +95,7 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	}
 	b = number(b, `,"cost":`, e.Cost)
 	if e.KeyLimit != "" {
-		b = appendHex(append(text(b, `,"key_limit":"`, e.KeyLimit), `,"key_id":"`...), e.KeyID, 16)
-		b = strconv.AppendInt(append(b, `","key_remaining":`...), e.KeyRemaining, 10)
+		b = e.appendKey(b)
 	}
 	b = text(b, `,"backend":"`, e.Backend)
 	b = number(b, `,"bytes":`, e.Bytes)
@@ -106,6 +112,20 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	}
 	b = text(b, `,"user_agent":"`, e.UserAgent)
 	return append(b, "}\n"...)
+}
+
+func (e *Entry) appendKey(b []byte) []byte {
+	b = appendHex(append(text(b, `,"key_limit":"`, e.KeyLimit), `,"key_id":"`...), e.KeyID, 16)
+	b = strconv.AppendInt(append(b, `","key_remaining":`...), e.KeyRemaining, 10)
+	b = text(b, `,"key_fingerprint":"`, policy.Fingerprint(e.KeyLimit, e.KeyID))
+	b = text(b, `,"key":"`, e.Key)
+	if e.KeyBlocked {
+		b = text(b, `,"key_amount":"`, "blocked")
+	} else if e.KeyAmount.Units > 0 {
+		b = text(b, `,"key_amount":"`, e.KeyAmount.In(e.KeyUnit))
+	}
+	b = text(b, `,"key_source":"`, e.KeySource)
+	return text(b, `,"key_plan":"`, e.KeyPlan)
 }
 
 // appendTime writes RFC 3339 with milliseconds, and the closing quote. Only the layout without

@@ -5,6 +5,7 @@ const (
 	AlarmKeyTable    AlarmKind = "key-table"    // the table of counts is full
 	AlarmKeyMinority AlarmKind = "key-minority" // this node hears less than half of the members, and cuts the limits
 	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
+	AlarmKeyEntry    AlarmKind = "key-entry"    // an entry in keys names a team that does not exist
 	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts cannot be saved
 )
 

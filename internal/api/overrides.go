@@ -2,13 +2,11 @@ package api
 
 import (
 	"context"
-	"encoding/base32"
-	"encoding/binary"
-	"hash/crc32"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/keys/policy"
 )
 
 // The routes of key limits. All begin with KeysPath.
@@ -42,15 +40,18 @@ func (a KeyAction) Path() string { return KeysPath + string(a) }
 
 // KeyRequest names one key of one limit, by Key or by Fingerprint.
 type KeyRequest struct {
-	// Name is that of an entry of key_limits.
+	// Name is that of an entry of key_limits, or of a limit or a domain of ratelimit.
 	Name string `json:"name"`
 	// Key is the key's text. Several parts are joined by commas.
-	Key         string `json:"key,omitempty"`
+	Key string `json:"key,omitempty"`
+	// Fingerprint is a fingerprint, or the key_id of the access log.
 	Fingerprint string `json:"fingerprint,omitempty"`
-	// Plan is the plan that the key's requests name. It only chooses what the answer shows.
+	// Plan is the plan that the key's requests name. It chooses what the answer shows, and what Keep keeps.
 	Plan string `json:"plan,omitempty"`
 	// Limit is for set: amounts such as 5000/hour, or unlimited, or blocked.
 	Limit []string `json:"limit,omitempty"`
+	// Keep is for set: the key keeps its amounts for the periods that Limit does not name.
+	Keep bool `json:"keep,omitempty"`
 	// Seconds is for set and block: how long that holds. 0 means until unset.
 	Seconds int64 `json:"seconds,omitempty"`
 	// Note is for set, block and reset. Whoever may read sees it.
@@ -61,7 +62,8 @@ type KeyRequest struct {
 type Key struct {
 	Name        string `json:"name"` // of the limit
 	Fingerprint string `json:"fingerprint"`
-	Address     string `json:"address,omitempty"` // the key, if it is a client's address
+	ID          string `json:"key_id"`            // the same hash, as the access log writes it
+	Address     string `json:"address,omitempty"` // the key, if it is known to be no secret
 	Limit       string `json:"limit"`             // the amounts, or unlimited, or blocked
 	Source      string `json:"source"`            // of the limit: override, keys, plan or default
 	// Plans lists the plans that would change the limit, if no known one was named.
@@ -69,6 +71,8 @@ type Key struct {
 	Shadow    bool        `json:"shadow,omitempty"`
 	Amounts   []KeyAmount `json:"amounts"`
 	Overrides []Override  `json:"overrides,omitempty"`
+	// Unused says that the key has no count, and that this node has not refused it lately.
+	Unused bool `json:"unused,omitempty"`
 	// Unreached is how many members this node does not reach. What they count may be missing.
 	Unreached int `json:"unreached,omitempty"`
 }
@@ -84,6 +88,8 @@ type KeyAmount struct {
 	// Left is -1 if the node that counts the key did not answer. It lacks what other nodes hold of
 	// a busy key.
 	Left int64 `json:"left"`
+	// Unknown says why Left is -1, if that has another cause.
+	Unknown string `json:"unknown,omitempty"`
 	// RenewsSeconds is the time until the window ends, or else until all is left again. It is 0 if
 	// nothing is used.
 	RenewsSeconds float64 `json:"renews_seconds"`
@@ -98,6 +104,8 @@ type KeyChange struct {
 	Changed bool `json:"changed"`
 	// Replaced is the limit of an earlier override that set or block has ended. It does not come back.
 	Replaced string `json:"replaced,omitempty"`
+	// Dropped are the amounts that set has ended, because it named no amount for their periods.
+	Dropped []string `json:"dropped,omitempty"`
 	// Nodes is how many nodes have it in force. Missing are the others; they get it when they can be reached.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`
@@ -141,6 +149,8 @@ type LimitRefused struct {
 	Name  string `json:"name"`
 	Per   string `json:"per"`   // what its keys are
 	Limit string `json:"limit"` // the default
+	// Hidden says that the keys of this limit of ratelimit would be shown with usage.names.
+	Hidden bool `json:"hidden,omitempty"`
 	// Shadow says that the requests were admitted, and would have been refused.
 	Shadow   bool         `json:"shadow,omitempty"`
 	Refusals int64        `json:"refusals"` // of all keys
@@ -159,31 +169,8 @@ type RefusedKey struct {
 	Limit string `json:"limit,omitempty"`
 }
 
-// FingerprintPrefix begins every fingerprint.
-const FingerprintPrefix = "fp:"
-
-func fingerprintDigits() *base32.Encoding {
-	return base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz") // without letters that look like others
-}
-
-// Fingerprint writes the hash of a key for people. Its last digits are a check, so that a mistyped
-// one, or one of another limit, is refused and does not name some other key.
-func Fingerprint(limit string, hash uint64) string {
-	b := binary.BigEndian.AppendUint64(nil, hash)
-	b = binary.BigEndian.AppendUint16(b, uint16(crc32.ChecksumIEEE(append([]byte(limit), b...))))
-	return FingerprintPrefix + fingerprintDigits().EncodeToString(b)
-}
-
-// ParseFingerprint is the inverse of Fingerprint.
-func ParseFingerprint(limit, text string) (hash uint64, ok bool) {
-	text = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(text)), FingerprintPrefix)
-	b, err := fingerprintDigits().DecodeString(text)
-	if err != nil || len(b) < 8 {
-		return 0, false
-	}
-	hash = binary.BigEndian.Uint64(b)
-	return hash, Fingerprint(limit, hash) == FingerprintPrefix+text
-}
+// Fingerprint writes the hash of a key for people.
+func Fingerprint(limit string, hash uint64) string { return policy.Fingerprint(limit, hash) }
 
 // ShowKey asks for the standing of a key.
 func (c *Client) ShowKey(ctx context.Context, r KeyRequest) (Key, error) {

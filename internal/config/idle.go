@@ -81,7 +81,7 @@ func (d *idler) node() {
 		d.unused("admin", c.Admin, "with cluster.single: there are no peers to lose", "ready_when_isolated")
 	}
 	bills := slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.measuresTokens() })
-	if !bills && !c.anyClass(func(*Tenants) bool { return true }) && c.AccessLog.Requests == "none" {
+	if !bills && !c.anyClass(func(*Tenants) bool { return true }) && c.AccessLog.Requests == "none" && !c.HasRateLimit() {
 		d.unused("usage", c.Usage, "while no budget has tenants", "names")
 	}
 	if !bills && !c.anyClass(func(t *Tenants) bool { return t.Fair }) {

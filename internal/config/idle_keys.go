@@ -15,15 +15,18 @@ import (
 
 // keyLimits is about the limits themselves, so it applies to a change too.
 func (d *idler) keyLimits() {
+	d.keyEntries()
 	for i := range d.c.KeyLimits {
 		path, l := fmt.Sprintf("key_limits[%d]", i), &d.c.KeyLimits[i]
 		p := l.policy()
 		d.keyAmounts(path+".limit", p.Default, &p)
 		for _, name := range slices.Sorted(maps.Keys(p.Plans)) {
 			d.keyAmounts(strict.Join(path+".plans.limits", name), p.Plans[name], &p)
+			d.droppedAmounts(strict.Join(path+".plans.limits", name), p.Plans[name], &p)
 		}
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 			d.keyAmounts(strict.Join(path+".keys", key), l.Keys[key].allowed(), &p)
+			d.droppedAmounts(strict.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 		}
 		if strings.Contains(p.Match.Path, "?") {
 			d.say(path+".match.path", "has a ?, but the query is no part of the path")

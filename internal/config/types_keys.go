@@ -16,9 +16,9 @@ type KeyLimit struct {
 	// unlimited or blocked. A window opens with the key's first request, but day and month follow
 	// the cluster's calendar. Required.
 	Limit KeyAmounts `yaml:"limit"`
-	// Plans replace the limit for requests that name one. Default none.
+	// Plans replace all amounts of the limit for requests that name one. Default none.
 	Plans *KeyPlans `yaml:"plans,omitempty"`
-	// Keys replace the limit and the plan for single keys, at most 1000 in all limits together.
+	// Keys replace all amounts of the limit and the plan for single keys, at most 1000 in all limits together.
 	// Every node stores them as they are written; subak key set stores only a hash. Default none.
 	Keys map[string]KeyAmounts `yaml:"keys,omitempty"`
 	// Burst makes the amount with the shortest period a token bucket of this size, which starts

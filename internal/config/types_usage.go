@@ -15,7 +15,8 @@ import (
 // Usage says what a node records and shows about the tenants of fair classes.
 type Usage struct {
 	// Names shows the names of tenants in the admin interface, the metrics and the usage
-	// files. Default false: only ids are shown, because a name may be an API key. True if all
+	// files, and the values of ratelimit's descriptors in subak top and the access log.
+	// Default false: only ids are shown, because a name may be an API key. True if all
 	// doors have auth, whose teams are no secret.
 	Names bool `yaml:"names" default:"false"`
 	// Tenants is how many tenants of a class have their own totals in a month; the lightest

@@ -61,6 +61,7 @@ type Deps struct {
 
 	// Set by New.
 	access *accesslog.Log
+	names  bool // usage.names
 	prices *prices
 	room   *queue.Room
 }
@@ -89,6 +90,7 @@ type starter = func(func(context.Context) error)
 // directory and gossip.term hold until the node ends.
 func New(cfg *config.Config, deps Deps) *Doors {
 	deps.access, deps.room = newAccessLog(cfg, deps.Log), new(queue.Room)
+	deps.names = cfg.Usage.Names
 	deps.prices = &prices{log: deps.Log, named: make(chan struct{}, 1)}
 	return &Doors{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steered{next: make(chan []worker, 1)}}
 }

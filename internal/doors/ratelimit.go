@@ -39,7 +39,7 @@ type source struct {
 
 func newRateLimit(name string, deps Deps) *rateLimit {
 	log := deps.Log.With("listener", name)
-	s := ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: time.Now, Log: log})
+	s := ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: time.Now, Log: log, Names: deps.names})
 	return &rateLimit{Service: s, log: log, collector: s.Stats().Collector(nil)}
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/epoch"
 )
 
-// Strays warns of this node's rules whose budget or class is missing from doc.
+// Strays warns of this node's rules whose budget or class is missing from doc, and of the
+// entries in its key limits that name no team of this node.
 func (ds *Doors) Strays(doc *epoch.Document) (warnings []string) {
 	if doc == nil {
 		return nil
@@ -23,6 +24,7 @@ func (ds *Doors) Strays(doc *epoch.Document) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("%s of this node: %s %s/%s, which is not in the file: %s", door, what, budget, class, then))
 		}
 	}
+	warnings = ds.KnownTenants().UnusedEntries(doc.KeyLimits...)
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	for _, l := range ds.cfg.Listeners {

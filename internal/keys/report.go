@@ -43,15 +43,15 @@ func (t *Tally) Of(limit string) *Counts {
 // Refusals hears of the keys that were refused, also in shadow mode.
 type Refusals interface {
 	// Refused is called on the path of requests, so it must be fast. text is the key as a person
-	// writes it. It may be of any length, and must not be kept. It may be a secret, unless it is
-	// the name of a team.
-	Refused(e *Entry, key uint64, text []byte, team bool)
+	// writes it. It may be of any length, and must not be kept. It may be a secret, unless
+	// public is set, as for the name of a team.
+	Refused(e *Entry, key uint64, text []byte, public bool)
 }
 
 // Report counts a decided request. text is read only if the request was not admitted.
-func (e *Entry) Report(r Result, key uint64, text []byte, team bool) {
+func (e *Entry) Report(r Result, key uint64, text []byte, public bool) {
 	e.Counts[r].Add(1)
 	if r != Admitted && e.setting.Refusals != nil {
-		e.setting.Refusals.Refused(e, key, text, team)
+		e.setting.Refusals.Refused(e, key, text, public)
 	}
 }

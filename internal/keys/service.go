@@ -35,6 +35,11 @@ func (s *Service) Set(l *Limits) { s.limits.Store(l) }
 // Secret keys the hash, so that neither a packet nor a disk shows a key. All nodes need the same.
 type Secret [16]byte
 
+// hashKeys returns the keys of SipHash for the limit with a name.
+func (s Secret) hashKeys(name string) (k0, k1 uint64) {
+	return siphash.Hash128(binary.LittleEndian.Uint64(s[:]), binary.LittleEndian.Uint64(s[8:]), []byte(name))
+}
+
 // Overrides are what support staff have set for single keys.
 type Overrides interface {
 	// Find returns the override of a key's hash, if it has one. Its Allowed is nil if only the count
@@ -98,7 +103,7 @@ func NewLimits(limits []policy.Limit, s Setting) *Limits {
 	l := &Limits{Counter: s.Counter}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Tally.Of(limit.Name), setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
-		e.k0, e.k1 = siphash.Hash128(binary.LittleEndian.Uint64(s.Secret[:]), binary.LittleEndian.Uint64(s.Secret[8:]), []byte(limit.Name))
+		e.k0, e.k1 = s.Secret.hashKeys(limit.Name)
 		if limit.Unit != "" {
 			e.unit = e.Hash([]byte(limit.Unit))
 		}
@@ -130,7 +135,15 @@ func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, re
 			}
 		}
 	}
-	if allowed == nil && len(e.keys) > 0 {
+	if allowed == nil {
+		allowed = e.Configured(key, plan)
+	}
+	return allowed, reset
+}
+
+// Configured is AllowedFor without the override.
+func (e *Entry) Configured(key uint64, plan string) (allowed *policy.Allowed) {
+	if len(e.keys) > 0 {
 		allowed = e.keys[key]
 	}
 	if allowed == nil && plan != "" {
@@ -139,7 +152,7 @@ func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, re
 	if allowed == nil {
 		allowed = &e.Default
 	}
-	return allowed, reset
+	return allowed
 }
 
 // Claims appends a request's claims on this limit, unless the key is blocked.

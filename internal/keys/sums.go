@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"encoding/binary"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +21,8 @@ type Sums struct {
 	Added atomic.Int64
 
 	counter *Counter
+	secret  Secret
+	admin   SumsAdmin // may be nil
 	k0, k1  uint64
 	entry   Entry // in shadow mode, so that no claim turns the others away
 }
@@ -31,11 +32,45 @@ const AddMost = count.MaxLimit >> 6
 
 // NewSums returns the sums of a counter with that Tuning.Wait.
 func NewSums(c *Counter, s Secret, wait time.Duration) *Sums {
-	sums := &Sums{Wait: wait + wait/5, counter: c, entry: Entry{Limit: policy.Limit{Shadow: true}}}
+	sums := &Sums{Wait: wait + wait/5, counter: c, secret: s, entry: Entry{Limit: policy.Limit{Shadow: true}}}
 	// No key limit has the empty name.
-	sums.k0, sums.k1 = siphash.Hash128(binary.LittleEndian.Uint64(s[:]), binary.LittleEndian.Uint64(s[8:]), nil)
+	sums.k0, sums.k1 = s.hashKeys("")
 	return sums
 }
+
+// SumsAdmin has the overrides and the refusals of the callers that sums count.
+type SumsAdmin interface {
+	Overrides
+	Refusals
+	// HasOverrides must be much cheaper than hashing a key.
+	HasOverrides() bool
+}
+
+// Attach adds the overrides and refusals. Call it before the sums are put in force.
+func (s *Sums) Attach(admin SumsAdmin) { s.admin = admin }
+
+// HasOverrides reports whether any key has an override. s may be nil.
+func (s *Sums) HasOverrides() bool { return s != nil && s.admin != nil && s.admin.HasOverrides() }
+
+// Describe returns an entry for a limit that its listener judges itself. The entry hashes keys, finds
+// their overrides and reports their refusals. It is not for claims.
+func (s *Sums) Describe(l policy.Limit) *Entry {
+	setting := Setting{Secret: s.secret}
+	if s.admin != nil {
+		setting.Overrides, setting.Refusals = s.admin, s.admin
+	}
+	return NewLimits([]policy.Limit{l}, setting).Entries[0]
+}
+
+// Scope returns the scope that Describe gives to a limit with this name.
+func (s *Sums) Scope(name string) uint32 {
+	var e Entry
+	e.k0, e.k1 = s.secret.hashKeys(name)
+	return e.Scope()
+}
+
+// Look gives each claim its total, and adds nothing. It reports whether all totals have come.
+func (s *Sums) Look(ctx context.Context, claims []Claim) bool { return s.counter.Look(ctx, claims) }
 
 // Sums returns nil unless a door needs them and the node can count. A request keeps to one result.
 func (s *Service) Sums() *Sums {

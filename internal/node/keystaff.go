@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node/keylimits"
 	"github.com/subak-io/subak/internal/node/keystaff"
 )
@@ -20,6 +21,7 @@ func (n *Node) openStaff() {
 	n.staff.Desk = keystaff.Open(keystaff.Deps{
 		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Loss: n.mishaps.Loss,
 		Limits: k.Service().Limits, Members: k.Members, Peers: n.staff.peers,
+		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.doors.KnownTenants() },
 		Settled: func() bool { _, settled := k.Secret(); return settled },
 		Send:    func(peer string, packet []byte) { k.Send(peer, keylimits.Overrides, packet) },
 	})

@@ -49,14 +49,18 @@ type Status struct {
 	Remaining uint32
 	Reset     int64 // seconds until the window ends
 
-	match  tree.Match
-	hits   int64 // asked for
-	adds   int64 // of those, the ones that are counted
-	claim  int
-	ahead  int64 // what the call's earlier descriptors add to the same count
-	refund bool
-	quota  bool
-	spent  bool // it is a quota, and it or another of its model is over
+	match   tree.Match
+	hits    int64 // asked for
+	adds    int64 // of those, the ones that are counted
+	rule    *Rule // with key, set by identify
+	key     uint64
+	own     tree.Limit // what Limit points to under an override
+	blocked bool       // by an override; its hits are not counted
+	claim   int
+	ahead   int64 // what the call's earlier descriptors add to the same count
+	refund  bool
+	quota   bool
+	spent   bool // it is a quota, and it or another of its model is over
 }
 
 // The errors of calls that cannot be judged now. All others are the caller's.
@@ -81,6 +85,7 @@ func (s *Service) Judge(ctx context.Context, c *Call) error {
 		c.Over, c.Shadowed = false, true
 		s.stats.GlobalShadowMode.Add(1)
 	}
+	s.reportRefusals(c)
 	return nil
 }
 
@@ -104,11 +109,11 @@ func (s *Service) match(c *Call) error {
 		case !known:
 			s.stats.DomainNotFound(c.Domain)
 		case !d.HasLimit:
-			c.apply(i, t.Match(c.Domain, d.Entries))
+			c.apply(i, s.withOverride(c, i, t.Match(c.Domain, d.Entries)))
 		case d.Limit.Unit.Seconds() == 0:
 			return errors.New("the limit of a descriptor has no known unit")
 		default:
-			c.apply(i, tree.Override(c.Domain, d.Entries, &d.Limit))
+			c.apply(i, s.withOverride(c, i, tree.Override(c.Domain, d.Entries, &d.Limit)))
 		}
 	}
 	for i := 0; i < len(c.Statuses) && len(c.replaced) > 0; i++ {

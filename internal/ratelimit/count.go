@@ -62,23 +62,28 @@ func (c *Call) claim(sums *keys.Sums, now time.Time) {
 		if st.Limit == nil {
 			continue
 		}
-		if !st.refund {
+		if !st.refund && !st.blocked {
 			st.adds = st.hits
 		}
-		start, length := c.window(st.Limit.Unit, now)
-		st.Reset = start + length - now.Unix()
-		// The window's start is in the name, so nodes need not agree on when a window ends.
-		c.name = binary.AppendVarint(binary.AppendVarint(c.name[:0], start), length)
-		c.name = append(binary.AppendUvarint(c.name, uint64(len(c.Settings.Prefix))), c.Settings.Prefix...)
+		length, left := c.beginName(st.Limit.Unit, now)
+		st.Reset = int64((left + time.Duration(now.Nanosecond())) / time.Second)
 		c.name = st.match.AppendCounter(c.name)
-		left := time.Duration(st.Reset)*time.Second - time.Duration(now.Nanosecond())
-		cl := sums.Claim(c.name, int64(st.Limit.Requests), time.Duration(length)*time.Second, left+linger)
+		cl := sums.Claim(c.name, int64(st.Limit.Requests), length, left+linger)
 		var shared bool
 		if st.claim, shared = c.claimOf[cl.ID]; !shared {
 			st.claim, c.claimOf[cl.ID] = len(c.claims), len(c.claims)
 			c.claims = append(c.claims, cl)
 		}
 	}
+}
+
+// beginName sets c.name to what stands before a counter's name in the present window of a unit.
+// The window's start is in it, so nodes need not agree on when a window ends.
+func (c *Call) beginName(u tree.Unit, now time.Time) (length, left time.Duration) {
+	start, seconds := c.window(u, now)
+	c.name = binary.AppendVarint(binary.AppendVarint(c.name[:0], start), seconds)
+	c.name = append(binary.AppendUvarint(c.name, uint64(len(c.Settings.Prefix))), c.Settings.Prefix...)
+	return time.Duration(seconds) * time.Second, time.Duration(start+seconds-now.Unix())*time.Second - time.Duration(now.Nanosecond())
 }
 
 // window returns the present window of a unit, in seconds.
@@ -112,6 +117,9 @@ func (s *Service) settle(c *Call, st *Status, count int64) {
 	if st.Remaining = uint32(max(0, limit-count)); st.refund {
 		s.ruleOf(c, st).NegativeHits.Add(uint64(st.hits))
 		return
+	}
+	if st.blocked {
+		count += max(1, st.hits)
 	}
 	st.Exceeded = count > limit
 	st.Over = st.Exceeded && !st.Limit.Shadow

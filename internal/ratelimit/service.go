@@ -17,6 +17,8 @@ type Deps struct {
 	Keys *keys.Service
 	Wall func() time.Time // chooses the windows
 	Log  *slog.Logger
+	// Names lets the values of all descriptors be shown, although they may be secrets.
+	Names bool
 }
 
 // Service judges the calls of one door. It outlives its trees and its settings.
@@ -28,6 +30,8 @@ type Service struct {
 	domains  atomic.Pointer[[]string]  // of the tree, sorted once
 	fault    atomic.Pointer[string]    // of the last load, or nil
 	calls    atomic.Uint64
+	ruleSet  atomic.Pointer[ruleSet]
+	recent   recentCallers
 }
 
 // New returns a service that fails every call until Load gives it a tree.

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/money"
 )
 
@@ -24,16 +25,25 @@ const keyBytesMost = 80 << 10
 
 const keyArguments = `NAME is that of an entry of key_limits. KEY is one of:
 
-  the key       as requests send it; several parts are joined by commas
+  the key       as requests send it; several parts are joined by commas; a team's name
   -             read the key from standard input, to keep it out of the shell's history
-  fp:...        a fingerprint, as subak top and subak key print it`
+  fp:...        a fingerprint, as subak top and subak key print it
+  a key_id      as the access log has it
+
+For ratelimit, NAME is a limit as subak top lists it, such as shop.user, and the key is
+the caller's value. Or give the domain and a whole descriptor: shop user=ada,path=/cart.`
+
+const keySetHelp = `
+
+The amounts replace all that the key had, and the command lists those that it drops.
+To change one period and keep the others, add --keep.`
 
 func (p *program) keyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "key", Short: "Show, change, block or reset one key of a key limit",
 		Long: "Ask any node. A change is in force at all nodes within a second, and is saved.\n\n" + keyArguments,
 		Example: `  subak key show per-key -
-  subak key set per-key - 5000/hour --note "ticket 4711"
+  subak key set per-key - 5000/hour --keep --note "ticket 4711"
   subak key block login 192.0.2.1 --for 24h
   subak key list`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -46,7 +56,7 @@ func (p *program) keyCommand() *cobra.Command {
 	}
 	cmd.AddCommand(
 		p.keyAction(api.KeyShow, "Show a key's limits and what is left, without spending anything", "subak key show plans acme --plan pro"),
-		p.keyAction(api.KeySet, "Give a key limits of its own, or make it unlimited", "subak key set per-key - 10/s 5000/hour\n  subak key set per-key - unlimited --for 2h\n  subak key set spend search 2000USD/month"),
+		p.keyAction(api.KeySet, "Give a key limits of its own, or make it unlimited", "subak key set per-key - 500/s --keep\n  subak key set per-key - 10/s 5000/hour\n  subak key set per-key - unlimited --for 2h\n  subak key set spend search 2000USD/month"),
 		p.keyAction(api.KeyBlock, "Refuse all requests of a key that the limit applies to", "subak key block login 192.0.2.1 --for 24h"),
 		p.keyAction(api.KeyUnset, "Undo set or block", "subak key unset login 192.0.2.1"),
 		p.keyAction(api.KeyReset, "Forget what a key has used", "subak key reset login 192.0.2.1"),
@@ -56,14 +66,14 @@ func (p *program) keyCommand() *cobra.Command {
 }
 
 func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.Command {
-	a, use := &asker{program: p}, "NAME KEY"
+	a, use, long := &asker{program: p}, "NAME KEY", short+"."
 	if action == api.KeySet {
-		use += " AMOUNT..."
+		use, long = use+" AMOUNT...", long+keySetHelp
 	}
 	var r api.KeyRequest
 	var lasts time.Duration
 	cmd := &cobra.Command{
-		Use: string(action) + " " + use, Short: short, Long: short + ".\n\n" + keyArguments, Example: "  " + example,
+		Use: string(action) + " " + use, Short: short, Long: long + "\n\n" + keyArguments, Example: "  " + example,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) < 2 || len(args) > 2 != (action == api.KeySet):
@@ -76,6 +86,9 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
 			r.Name, r.Limit, r.Seconds = args[0], args[2:], int64(lasts/time.Second)
 			if err := p.readKey(&r, args[1]); err != nil {
+				return err
+			}
+			if err := resolveKeyID(ctx, c, action, &r, args[1]); err != nil {
 				return err
 			}
 			if action == api.KeyShow {
@@ -92,7 +105,10 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 			return p.show(done, keyChangePage(&done, action, r.Plan))
 		}),
 	}
-	cmd.Flags().StringVar(&r.Plan, "plan", "", "show the key as if its requests named this `PLAN`")
+	cmd.Flags().StringVar(&r.Plan, "plan", "", "treat the key as if its requests named this `PLAN`")
+	if action == api.KeySet {
+		cmd.Flags().BoolVar(&r.Keep, "keep", false, "keep the key's amounts for the periods that are not named")
+	}
 	if action == api.KeySet || action == api.KeyBlock {
 		cmd.Flags().Var((*withDays)(&lasts), "for", "end it after this time, such as 30m, 24h or 7d (default: when it is unset)")
 	}
@@ -118,10 +134,10 @@ func (d *withDays) Set(text string) error {
 	return err
 }
 
-// readKey sets the request's key from an argument. What comes from standard input is always a key.
+// readKey sets the request's key from an argument. The node tells what standard input has.
 func (p *program) readKey(r *api.KeyRequest, argument string) error {
 	switch {
-	case strings.HasPrefix(argument, api.FingerprintPrefix):
+	case policy.HasFingerprintPrefix(argument):
 		r.Fingerprint = argument
 		return nil
 	case argument != "-":
@@ -150,6 +166,32 @@ func (p *program) readKey(r *api.KeyRequest, argument string) error {
 	return nil
 }
 
+// resolveKeyID handles an argument of 16 hexadecimal digits for which the node knows neither a key nor
+// a key_id. Showing the key_id is harmless. A change could miss, and would store a secret as if it were a hash.
+func resolveKeyID(ctx context.Context, c *api.Client, action api.KeyAction, r *api.KeyRequest, argument string) error {
+	id, isID := policy.ParseKeyID(argument)
+	if _, isFingerprint := policy.ParseFingerprint(r.Name, argument); !isID || isFingerprint || r.Key == "" {
+		return nil
+	}
+	k, err := c.ShowKey(ctx, api.KeyRequest{Name: r.Name, Key: r.Key})
+	if k.ID == "" { // an older node knows neither key_id nor Unused
+		k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most })
+	}
+	switch {
+	case err != nil:
+		return keyFailure(err, api.KeyShow)
+	case !k.Unused || k.Source != "default" || len(k.Overrides) > 0 || k.ID == policy.KeyID(id):
+	case action == api.KeyShow || action == api.KeyUnset:
+		r.Key, r.Fingerprint = "", policy.Fingerprint(r.Name, id)
+	default:
+		return &failure{
+			exitRefused, errors.New("16 hexadecimal digits may be a key or a key_id, and neither has a count now"),
+			"for a key_id, give the fingerprint that subak key show prints for it; for the key itself, write - and give it on standard input",
+		}
+	}
+	return nil
+}
+
 // keyFailure replaces the advice that is meant for budgets.
 func keyFailure(err error, action api.KeyAction) error {
 	if no, ok := errors.AsType[*api.Refused](err); ok && no.Status == http.StatusNotFound {
@@ -170,25 +212,37 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 	if done.Replaced != "" {
 		p.line("this ends its earlier override (%s), which will not come back by itself", done.Replaced)
 	}
+	if len(done.Dropped) > 0 && len(done.Key.Amounts) > 0 {
+		p.line("this drops %s: no longer enforced or counted for this key; to keep other periods, unset the key and set it with --keep", list(done.Dropped))
+	} else if len(done.Dropped) > 0 {
+		p.line("this drops %s: no longer enforced or counted for this key", list(done.Dropped))
+	}
 	if len(done.Missing) > 0 {
 		p.line("not yet confirmed by %s; each gets it when it can be reached", list(done.Missing))
 	}
 	if !done.Saved {
 		p.line("not on this node's disk: it is lost if all nodes stop and none has saved it")
 	}
-	return p.key(&done.Key, plan)
+	if p.key(&done.Key, plan); done.Key.Unused {
+		p.fact("note", "this key had no count; if it should be in use, compare its spelling or its fingerprint with subak top")
+	}
+	return p
 }
 
 func (p *page) key(k *api.Key, plan string) *page {
-	p.fact("key", strings.TrimSpace(k.Address+" "+k.Fingerprint)+" of "+k.Name)
+	name := strings.TrimSpace(k.Address+" "+k.Fingerprint) + " of " + k.Name
+	if k.ID != "" { // an older node does not send it
+		name += ", key_id " + k.ID
+	}
+	p.fact("key", name)
 	if k.Source == "" { // the limit is gone
 		return p
 	}
 	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "plan": "by the plan " + plan, "default": "the default"}[k.Source]
 	p.fact("limit", k.Limit+", "+from)
-	if len(k.Plans) > 0 && plan != "" {
+	if len(k.Plans) > 0 && plan != "" && plan != "default" {
 		p.fact("", fmt.Sprintf("%s is no plan; there are %s", plan, list(k.Plans)))
-	} else if len(k.Plans) > 0 {
+	} else if len(k.Plans) > 0 && plan == "" {
 		p.fact("", fmt.Sprintf("if its requests name a plan, add --plan: %s", list(k.Plans)))
 	}
 	if k.Shadow {
@@ -219,7 +273,7 @@ func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST
 
 func leftWords(a *api.KeyAmount) string {
 	if a.Left < 0 {
-		return "unknown of " + a.Amount + ": the node that counts this key did not answer"
+		return "unknown of " + a.Amount + ": " + cmp.Or(a.Unknown, "the node that counts this key did not answer")
 	}
 	amount := func(n int64) string { return strconv.FormatInt(n, 10) }
 	if a.Unit == money.Unit {

@@ -34,7 +34,8 @@ Tenants are shown by id unless the node has usage.names set, because a name may 
 an API key.
 
 Of each key limit, list up to 30 keys that all nodes have refused most in the last five
-minutes. A key that is no address or team is shown by a fingerprint, which subak key accepts.`,
+minutes. A key that is no address or team is shown by a fingerprint, which subak key accepts.
+The limits of ratelimit are listed in the same way, under names such as shop.user.`,
 		Example: `  subak top
   subak top api --by refusals -n 5
   watch subak top`,

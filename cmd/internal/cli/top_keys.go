@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/subak-io/subak/internal/api"
 )
@@ -74,6 +75,9 @@ func (p *page) refusedKeys(all *api.RefusedKeys) {
 		p.line("")
 	}
 	p.line("Refusals are those of the last %d minutes at %s. For more on a key: subak key show NAME KEY", all.Minutes, count(all.Nodes, "node", "nodes"))
+	if slices.ContainsFunc(all.Limits, func(l api.LimitRefused) bool { return l.Hidden && len(l.Keys) > 0 }) {
+		p.line("The values of descriptors are hidden because they may be secrets; set usage.names or SUBAK_USAGE_NAMES=true to show them.")
+	}
 	if len(all.Missing) > 0 {
 		p.line("No answer from %s.", list(all.Missing))
 	}

@@ -79,6 +79,7 @@ func (t *Tab) Log(e *accesslog.Entry) (refuses bool) {
 	}
 	if told.Name != "" {
 		e.KeyLimit, e.KeyID, e.KeyRemaining = told.Name, told.Key, told.Limit.Remaining
+		t.logAmount(e, &told)
 	}
 	if told.Refuses() {
 		e.Cause, e.Detail = told.Limit.Cause.String(), told.Problem

@@ -4,8 +4,8 @@
 // in any order and any number of times. A removal is a record too, and is remembered for a while.
 // A [Node] brings its set and those of its peers together over a network that loses packets.
 //
-// The package is pure: it is told the wall time, in ms since 1970. Only Set.Find is safe for
-// concurrent use.
+// The package is pure: it is told the wall time, in ms since 1970. Only Set.Find and Set.HasAny
+// are safe for concurrent use.
 package overrides
 
 import (
@@ -49,6 +49,9 @@ type Set struct {
 	// inForce is what requests read. A bucket is sorted, and is replaced as a whole.
 	inForce [buckets]atomic.Pointer[[]found]
 
+	// hasAny says that inForce may have a record.
+	hasAny atomic.Bool
+
 	records [buckets][]*held // sorted by key and kind
 	sums    [buckets]uint64
 	known   int
@@ -72,6 +75,9 @@ func (s *Set) Find(key uint64) (keys.Override, bool) {
 	}
 	return keys.Override{}, false
 }
+
+// HasAny reports whether any record is in force.
+func (s *Set) HasAny() bool { return s.hasAny.Load() }
 
 // Len returns how many records are in force.
 func (s *Set) Len() int { return s.applied }
@@ -198,7 +204,7 @@ func (s *Set) settle(now int64, b int) {
 		}
 		return false
 	})
-	if list == nil {
+	if s.hasAny.Store(s.applied > 0); list == nil {
 		s.inForce[b].Store(nil)
 	} else {
 		s.inForce[b].Store(&list)

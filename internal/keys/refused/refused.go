@@ -27,6 +27,8 @@ const (
 	rows, places = 64, 8
 	// AddressMost is the length of the longest address, with its prefix length.
 	AddressMost = 43
+	// tablesMax bounds the memory, since ratelimit may have any number of limits.
+	tablesMax = 3 * policy.MaxLimits
 )
 
 // Tracker counts refusals. The zero value is ready.
@@ -70,9 +72,11 @@ type Key struct {
 func Public(l *policy.Limit) bool { return len(l.Per) == 1 && l.Per[0].From == policy.Client }
 
 // Refused implements keys.Refusals.
-func (t *Tracker) Refused(e *keys.Entry, key uint64, text []byte, team bool) {
+func (t *Tracker) Refused(e *keys.Entry, key uint64, text []byte, public bool) {
 	tb := t.find(e.Name)
-	if tb == nil {
+	if all := t.tables.Load(); tb == nil && all != nil && len(*all) >= tablesMax {
+		return
+	} else if tb == nil {
 		tb = t.add(e)
 	}
 	tb.mu.Lock()
@@ -93,7 +97,7 @@ func (t *Tracker) Refused(e *keys.Entry, key uint64, text []byte, team bool) {
 			p.strength--
 			return
 		}
-		if *p = (place{key: key}); (team || Public(&e.Limit)) && len(text) <= AddressMost {
+		if *p = (place{key: key}); (public || Public(&e.Limit)) && len(text) <= AddressMost {
 			p.length = uint8(copy(p.address[:], text))
 		}
 	}
@@ -150,6 +154,30 @@ func (tb *table) nextMinute() (inUse bool) {
 		}
 	}
 	return tb.all.sum() > 0
+}
+
+// Limits returns the names of the limits that have refusals, sorted.
+func (t *Tracker) Limits() []string {
+	if all := t.tables.Load(); all != nil {
+		return slices.Sorted(maps.Keys(*all))
+	}
+	return nil
+}
+
+// LimitOf returns the limit that has refused a key lately, or "". A key's hash depends on its limit.
+func (t *Tracker) LimitOf(key uint64) string {
+	for _, name := range t.Limits() {
+		if tb := t.find(name); tb != nil && tb.has(key) {
+			return name
+		}
+	}
+	return ""
+}
+
+func (tb *table) has(key uint64) bool {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	return slices.ContainsFunc(tb.rows[key%rows][:], func(p place) bool { return p.key == key && p.counts.sum() > 0 })
 }
 
 // Top returns all refusals of a limit, and up to n of the keys with the most.

@@ -66,8 +66,7 @@ const MaxPacket = 1100
 
 // Staff keeps what support staff have set for single keys.
 type Staff interface {
-	keys.Overrides
-	keys.Refusals
+	keys.SumsAdmin
 	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
 	Receive(from string, packet []byte)
 	// Run is called whenever the counter starts, and ctx ends when that stops.
@@ -176,6 +175,7 @@ func (k *Keys) publishLocked() {
 	var sums *keys.Sums
 	if r := k.running.Load(); r != nil && k.setting.Sums && k.countsLocked() {
 		sums = keys.NewSums(r.counter, k.secret.Value, k.setting.Wait)
+		sums.Attach(k.staff)
 	}
 	k.service.SetSums(sums)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated

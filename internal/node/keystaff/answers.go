@@ -18,7 +18,8 @@ import (
 	"github.com/subak-io/subak/internal/keys/count"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/overrides"
-	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/ratelimit"
 	"github.com/subak-io/subak/internal/web"
 )
 
@@ -45,66 +46,10 @@ func refuse(status error, format string, args ...any) error {
 	return &refusal{status, fmt.Sprintf(format, args...)}
 }
 
-var errStarting = errors.New("this node is still fetching the overrides of keys; ask again in a few seconds, or ask another node")
-
-func entryOf(limits *keys.Limits, name string) *keys.Entry {
-	if limits != nil {
-		if i := slices.IndexFunc(limits.Entries, func(e *keys.Entry) bool { return e.Name == name }); i >= 0 {
-			return limits.Entries[i]
-		}
-	}
-	return nil
-}
-
-// noSuchLimit does not repeat the name, which may be a key in the wrong place.
-func noSuchLimit(limits *keys.Limits) error {
-	if limits == nil {
-		return refuse(web.ErrNotFound, "there are no key_limits")
-	}
-	var names []string
-	for _, e := range limits.Entries {
-		names = append(names, e.Name)
-	}
-	return refuse(web.ErrNotFound, "no key limit has that name; there are: %s", strings.Join(names, ", "))
-}
-
-// subject is one key of one limit.
-type subject struct {
-	limits        *keys.Limits
-	entry         *keys.Entry // nil if the limit is gone
-	name, address string
-	hash          uint64
-}
-
-// subjectOf finds the key that a request names. An override outlives its limit, so its
-// fingerprint may be used then.
-func (d *Desk) subjectOf(r *api.KeyRequest) (s subject, err error) {
-	settled := d.deps.Settled()
-	s = subject{limits: d.deps.Limits(), name: r.Name}
-	s.entry = entryOf(s.limits, r.Name)
-	hash, isFingerprint := api.ParseFingerprint(r.Name, r.Fingerprint)
-	switch {
-	case s.limits == nil || s.entry == nil && !isFingerprint:
-		return s, noSuchLimit(s.limits)
-	case !settled || !d.Ready():
-		return s, errStarting
-	case (strings.TrimSpace(r.Key) == "") == (r.Fingerprint == ""):
-		return s, refuse(web.ErrInvalid, "give either a key, which is not empty, or a fingerprint")
-	case isFingerprint:
-		s.hash, s.address = hash, d.addressOf(r.Name, hash)
-		return s, nil
-	case r.Fingerprint != "":
-		return s, refuse(web.ErrInvalid, "that is no fingerprint of %s: it is mistyped, or belongs to another key limit", r.Name)
-	}
-	text, err := s.entry.Spell(r.Key)
-	if err != nil {
-		return s, refuse(web.ErrInvalid, "%v", err)
-	}
-	if s.hash = s.entry.Hash([]byte(text)); refused.Public(&s.entry.Limit) {
-		s.address = text
-	}
-	return s, nil
-}
+var (
+	errStarting = errors.New("this node is still fetching the overrides of keys; ask again in a few seconds, or ask another node")
+	errOutside  = errors.New("this node is not in the roster, so the others would not take a change from it; ask a node that subak members lists")
+)
 
 // addressOf returns the address behind a hash, if an override has it.
 func (d *Desk) addressOf(name string, hash uint64) string {
@@ -125,21 +70,23 @@ func (d *Desk) recordsOf(hash uint64) []*overrides.Record {
 
 // Show implements web.KeyDesk.
 func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
-	s, err := d.subjectOf(&r)
+	s, err := d.subjectOf(ctx, api.KeyShow, &r)
 	if err == nil {
 		err = unused(api.KeyShow, &r)
 	}
 	if err == nil && s.entry == nil {
-		err = noSuchLimit(s.limits)
+		err = s.limits.noSuchLimit()
 	}
 	if err != nil {
 		return api.Key{}, err
 	}
-	return d.standing(ctx, &s, r.Plan), nil
+	k := d.standing(ctx, &s, r.Plan)
+	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !d.inUse(ctx, &s)
+	return k, nil
 }
 
 func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
-	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.hash), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
+	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.hash), ID: policy.KeyID(s.hash), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
 	if e == nil {
 		return k
 	}
@@ -149,11 +96,17 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 		k.Plans = slices.Sorted(maps.Keys(e.Plans))
 	}
 	for _, r := range d.recordsOf(s.hash) {
-		k.Overrides = append(k.Overrides, shown(s.limits, r))
+		k.Overrides = append(k.Overrides, shown(e, r))
+	}
+	if rule := s.caller.Rule; rule != nil {
+		if k.Amounts = callerAmounts(ctx, s, allowed); rule.IsDomain() && source == keys.FromDefault {
+			k.Limit = ownLimit
+		}
+		return k
 	}
 	claims, _ := e.Claims(nil, s.hash, plan, 0)
-	s.limits.Look(ctx, claims)
-	s.limits.With(func(core *homes.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
+	s.limits.keyLimits.Look(ctx, claims)
+	s.limits.keyLimits.With(func(core *homes.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
 	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
 	for _, c := range claims {
 		a := api.KeyAmount{Amount: c.Amount.In(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
@@ -165,9 +118,10 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 	return k
 }
 
-func shown(limits *keys.Limits, r *overrides.Record) api.Override {
+// shown describes a record. e is its limit, or nil if that is gone.
+func shown(e *keys.Entry, r *overrides.Record) api.Override {
 	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.In(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
-	if o.Void = whyVoid(entryOf(limits, r.Limit), r); r.Kind == overrides.Reset {
+	if o.Void = whyVoid(e, r); r.Kind == overrides.Reset {
 		o.Limit = "reset"
 	}
 	if r.Ends != 0 {
@@ -194,6 +148,8 @@ func unused(action api.KeyAction, r *api.KeyRequest) error {
 	switch lasts := action == api.KeySet || action == api.KeyBlock; {
 	case len(r.Limit) > 0 && action != api.KeySet:
 		return refuse(web.ErrInvalid, "%s takes no limit", action)
+	case r.Keep && action != api.KeySet:
+		return refuse(web.ErrInvalid, "%s takes no keep", action)
 	case r.Seconds != 0 && !lasts:
 		return refuse(web.ErrInvalid, "%s takes no seconds", action)
 	case r.Note != "" && !lasts && action != api.KeyReset:
@@ -208,7 +164,7 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 	case err != nil || rec.Removed:
 		return rec, err
 	case s.entry == nil:
-		return rec, noSuchLimit(s.limits)
+		return rec, s.limits.noSuchLimit()
 	case r.Seconds < 0 || r.Seconds > secondsMost:
 		return rec, refuse(web.ErrInvalid, "an override holds for a second to ten years, or until it is unset")
 	case len(r.Note) > overrides.NoteMost || strings.ContainsFunc(r.Note, unicode.IsControl):
@@ -227,13 +183,19 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 		if rec.Allowed, err = config.ParseKeyAllowed(s.entry.Unit, r.Limit...); err != nil {
 			return rec, refuse(web.ErrInvalid, "%v", err)
 		}
+		if r.Keep {
+			rec.Allowed, err = s.keeping(rec.Allowed, r.Plan)
+		}
+		if wrong := ratelimit.CheckOverride(rec.Allowed); wrong != nil && s.caller.Rule != nil {
+			return rec, refuse(web.ErrInvalid, "%v", wrong)
+		}
 	}
-	return rec, nil
+	return rec, err
 }
 
 // Change implements web.KeyDesk.
 func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
-	s, err := d.subjectOf(&r)
+	s, err := d.subjectOf(ctx, action, &r)
 	if err != nil {
 		return done, err
 	}
@@ -241,14 +203,28 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 	if err != nil {
 		return done, err
 	}
+	if !d.inRoster(d.deps.Name) {
+		return done, errOutside
+	}
 	var replaced string
 	for _, old := range d.recordsOf(s.hash) {
 		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
-			replaced = shown(s.limits, old).Limit
+			replaced = shown(s.entry, old).Limit
 		}
 	}
-	if done, err = d.write(ctx, rec); err == nil {
-		done.Key, done.Replaced = d.standing(ctx, &s, r.Plan), replaced
+	var dropped []string
+	if action == api.KeySet {
+		dropped = s.dropped(rec.Allowed, r.Plan)
+	}
+	unused := !rec.Removed && !d.inUse(ctx, &s) // before the change hides the key's counts
+	if action == api.KeyReset && s.caller.Rule != nil {
+		done, err = d.resetCaller(ctx, &s)
+	} else {
+		done, err = d.write(ctx, rec)
+	}
+	if err == nil {
+		done.Key, done.Replaced, done.Dropped = d.standing(ctx, &s, r.Plan), replaced, dropped
+		done.Key.Unused = unused
 	}
 	return done, err
 }
@@ -294,8 +270,8 @@ func (d *Desk) List(name, after string) (api.Overrides, error) {
 			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
 		}
 	}
-	limits, page := d.deps.Limits(), api.Overrides{Overrides: []api.Override{}, Most: overrides.Most}
-	if limits != nil && !d.Ready() { // a part would pass for the whole list
+	limits, page := d.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.Most}
+	if !limits.empty() && !d.Ready() { // a part would pass for the whole list
 		return page, errStarting
 	}
 	d.mu.Lock()
@@ -307,11 +283,11 @@ func (d *Desk) List(name, after string) (api.Overrides, error) {
 			break
 		}
 		if (name == "" || r.Limit == name) && d.set.Get(r.Key, r.Kind) != nil {
-			page.Overrides, last = append(page.Overrides, shown(limits, r)), r.Key
+			page.Overrides, last = append(page.Overrides, shown(limits.entry(r.Limit), r)), r.Key
 		}
 	}
-	if page.InForce = d.set.Len(); len(page.Overrides) == 0 && after == "" && (limits == nil || name != "" && entryOf(limits, name) == nil) {
-		return page, noSuchLimit(limits)
+	if page.InForce = d.set.Len(); len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
+		return page, limits.noSuchLimit()
 	}
 	return page, nil
 }

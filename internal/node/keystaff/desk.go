@@ -1,8 +1,9 @@
 // Package keystaff is the part of a node that support staff talk to about single keys: it runs
 // the overrides (desk.go), saves them (file.go), ends resets (resets.go), answers the admin
-// interface (answers.go) and gathers the most refused keys (top.go).
+// interface (answers.go, with subject.go for the key that a request means) and gathers the most
+// refused keys (top.go). The limits of ratelimit are among its limits (catalog.go).
 //
-// A key's text is hashed at once. Only a client's address is ever kept, sent or shown.
+// A key's text is hashed at once. It is kept, sent or shown only if it is known to be no secret.
 //
 // Everything is safe for concurrent use.
 package keystaff
@@ -16,9 +17,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/overrides"
 	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/ratelimit"
 )
 
 const (
@@ -35,10 +38,13 @@ type Deps struct {
 	Log           *slog.Logger
 	Loss          func(words string) // raises an alarm
 
-	Limits  func() *keys.Limits
-	Settled func() bool     // whether the secret of the hash is the cluster's
-	Members func() []string // the roster
-	Peers   func() []string // the other nodes that are live, in the roster or not
+	Limits     func() *keys.Limits
+	Sums       func() *keys.Sums
+	RateLimits func() []*ratelimit.Service
+	Tenants    func() config.KnownTenants
+	Settled    func() bool     // whether the secret of the hash is the cluster's
+	Members    func() []string // the roster
+	Peers      func() []string // the other nodes that are live, in the roster or not
 	// Send sends a datagram, which may be lost.
 	Send func(peer string, packet []byte)
 }
@@ -55,7 +61,7 @@ type Desk struct {
 	// running keeps a new Run waiting until the one before has ended.
 	running sync.Mutex
 
-	mu       sync.Mutex // guards the rest, but for set.Find
+	mu       sync.Mutex // guards the rest, but for set.Find and set.HasAny
 	set      overrides.Set
 	node     *overrides.Node // nil unless Run runs
 	unsaved  []*overrides.Record
@@ -92,6 +98,9 @@ func (d *Desk) now() overrides.Time {
 
 // Find implements keys.Overrides.
 func (d *Desk) Find(key uint64) (keys.Override, bool) { return d.set.Find(key) }
+
+// HasOverrides implements keys.SumsAdmin.
+func (d *Desk) HasOverrides() bool { return d.set.HasAny() }
 
 // Receive takes a packet, and does not keep it.
 func (d *Desk) Receive(from string, packet []byte) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/overrides"
@@ -100,6 +101,7 @@ func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 	n.Desk = Open(Deps{
 		Cluster: "test", Name: name, DataDir: dir, Log: slog.New(slog.DiscardHandler), Loss: func(words string) { c.locked(func() { c.alarms = append(c.alarms, words) }) },
 		Limits: func() *keys.Limits { return n.limits }, Settled: func() bool { return true }, Members: func() []string { return c.names },
+		Sums: func() *keys.Sums { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
 		Peers: func() []string {
 			return slices.DeleteFunc(slices.Clone(c.names), func(s string) bool { return s == name })
 		},
@@ -351,7 +353,7 @@ func TestBadRequestsChangeNothingAndDoNotRepeatTheKey(t *testing.T) {
 			{api.KeyBlock, api.KeyRequest{Name: key, Key: "api"}, web.ErrNotFound, "api, login, trial"},
 			{api.KeyBlock, api.KeyRequest{Name: "api", Key: " "}, web.ErrInvalid, "not empty"},
 			{api.KeyBlock, api.KeyRequest{Name: "api", Fingerprint: other}, web.ErrInvalid, "another key limit"},
-			{api.KeyBlock, api.KeyRequest{Name: "login", Fingerprint: strings.Replace(other, "0", "1", 1)}, web.ErrInvalid, "mistyped"},
+			{api.KeyBlock, api.KeyRequest{Name: "login", Fingerprint: strings.Replace(other, "0", "z", 1)}, web.ErrInvalid, "mistyped"},
 			{api.KeyBlock, api.KeyRequest{Name: "login", Key: key, Fingerprint: other}, web.ErrInvalid, "either"},
 			{api.KeyBlock, api.KeyRequest{Name: "login", Key: key}, web.ErrInvalid, "one address"},
 			{api.KeyBlock, api.KeyRequest{Name: "login", Key: "192.0.2.0/24"}, web.ErrInvalid, "one address"},
@@ -414,8 +416,23 @@ func TestAnOverrideKeepsItsUnitAndABlockHasNone(t *testing.T) {
 		k, _ := e.AllowedFor(e.Hash([]byte("k")), "")
 		thief, _ := e.AllowedFor(e.Hash([]byte("thief")), "")
 		c.want(k.In(e.Unit)+" "+thief.In(e.Unit), "$0.000005/min blocked")
-		o := shown(dollars, b.recordsOf(e.Hash([]byte("k")))[0])
+		o := shown(e, b.recordsOf(e.Hash([]byte("k")))[0])
 		c.want(o.Limit+": "+o.Void, "2000000/min: it is in another unit than its key limit now")
-		c.want(shown(dollars, b.recordsOf(e.Hash([]byte("thief")))[0]).Void, "")
+		c.want(shown(e, b.recordsOf(e.Hash([]byte("thief")))[0]).Void, "")
+	})
+}
+
+func TestANodeOutsideTheRosterFetchesOverridesAndChangesNone(t *testing.T) {
+	inCluster(t, nil, func(c *cluster, a, b *node) {
+		c.change(a, api.KeyBlock, api.KeyRequest{Name: "login", Key: "192.0.2.1"})
+		outsider := c.start("outsider", "", keys.Secret{})
+		defer outsider.stop()
+		time.Sleep(3 * time.Second)
+		c.want(c.listed(outsider), []string{"blocked 192.0.2.1"})
+		outsider.with(func() { _, _ = outsider.node.Write(outsider.now(), overrides.Record{Key: 1, Limit: "api"}) })
+		time.Sleep(3 * time.Second)
+		c.want(c.listed(b), []string{"blocked 192.0.2.1"})
+		_, err := outsider.Change(context.Background(), api.KeyBlock, api.KeyRequest{Name: "api", Key: "k"})
+		c.want(strings.Contains(fmt.Sprint(err), "not in the roster"), true)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/ratelimit"
 )
 
 // Nodes tell each other their most refused keys only while somebody looks.
@@ -62,19 +64,21 @@ type answer struct {
 }
 
 // parts returns this node's answer. It has a part even if nothing was refused.
-func (d *Desk) parts(limits *keys.Limits) (parts []part) {
-	if limits != nil {
-		for _, e := range limits.Entries {
-			all, top := d.Top(e.Name, api.RefusedKeysMax)
-			for some := range slices.Chunk(top, keysInPart) {
-				parts, all = append(parts, part{Scope: e.Scope(), Refusals: all, keys: some}), 0
-			}
+func (d *Desk) parts(limits *catalog) (parts []part) {
+	for _, name := range d.Limits() {
+		e := limits.entry(name)
+		if e == nil {
+			continue
+		}
+		all, top := d.Top(name, api.RefusedKeysMax)
+		for some := range slices.Chunk(top, keysInPart) {
+			parts, all = append(parts, part{Scope: e.Scope(), Refusals: all, keys: some}), 0
 		}
 	}
 	if parts == nil {
 		return []part{{}}
 	}
-	return parts
+	return parts[:min(len(parts), partsMost)]
 }
 
 func (d *Desk) receiveTop(from string, packet []byte) {
@@ -100,7 +104,7 @@ func (d *Desk) receiveTop(from string, packet []byte) {
 }
 
 func (d *Desk) tellTop(to string, number uint64) {
-	parts := d.parts(d.deps.Limits())
+	parts := d.parts(d.catalog())
 	for i, p := range parts {
 		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
 		out := bytes.NewBuffer([]byte{kindTop})
@@ -164,22 +168,53 @@ func (d *Desk) askPeers(ctx context.Context) map[string][]part {
 
 // MostRefused implements web.KeyDesk.
 func (d *Desk) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
-	limits, out := d.deps.Limits(), api.RefusedKeys{Minutes: refused.Minutes, Nodes: 1, Limits: []api.LimitRefused{}}
-	if name != "" && entryOf(limits, name) == nil {
-		return out, noSuchLimit(limits)
+	limits, out := d.catalog(), api.RefusedKeys{Minutes: refused.Minutes, Nodes: 1, Limits: []api.LimitRefused{}}
+	if name != "" && limits.entry(name) == nil {
+		return out, limits.noSuchLimit()
 	}
-	if limits == nil {
+	if limits.empty() {
 		return out, nil
 	}
 	answers := d.askPeers(ctx)
 	out.Nodes, out.Missing = len(answers)+1, d.missing(slices.Collect(maps.Keys(answers)))
 	all := slices.Concat(append(slices.Collect(maps.Values(answers)), d.parts(limits))...)
-	for _, e := range limits.Entries {
+	for _, e := range limits.entries() {
 		if name == "" || name == e.Name {
 			out.Limits = append(out.Limits, sumUp(e, all, top))
 		}
 	}
+	for _, rule := range rulesToList(limits, name, all) {
+		l := sumUp(rule.Entry, all, top)
+		if l.Hidden = !rule.Public(); rule.IsDomain() {
+			l.Limit = ownLimit
+		}
+		out.Limits = append(out.Limits, l)
+	}
 	return out, nil
+}
+
+// rulesToList returns the limits of ratelimit that have refusals, or the first few if none has. A name
+// selects one limit, or those of a domain.
+func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit.Rule) {
+	refusing := map[uint32]bool{}
+	for _, p := range parts {
+		refusing[p.Scope] = true
+	}
+	var quiet []*ratelimit.Rule
+	for path, rule := range limits.rules() {
+		if name != "" && path != name && !strings.HasPrefix(path, name+".") {
+			continue
+		}
+		if scope := limits.sums.Scope(path); refusing[scope] {
+			rules, refusing[scope] = append(rules, rule()), false // two listeners may have the same files
+		} else if len(quiet) < listedMax && !rule().IsDomain() {
+			quiet = append(quiet, rule())
+		}
+	}
+	if rules == nil {
+		return quiet
+	}
+	return rules
 }
 
 // sumUp adds the parts of all nodes that are about one limit.

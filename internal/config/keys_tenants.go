@@ -1,0 +1,171 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/teams"
+)
+
+// KnownTenants says which tenants the requests at one node can have, so that a written key which
+// names none of them can be reported. The zero value knows nothing. No message repeats a key.
+type KnownTenants struct {
+	teams     map[string]*teams.List // by key file
+	addresses bool                   // some tenants are clients' addresses
+	anyName   bool                   // some tenants are named by the request or by a program
+}
+
+// KnownTenants takes the lists that were read from the listeners' key files, by file.
+func (c *Config) KnownTenants(lists map[string]*teams.List) KnownTenants {
+	t := KnownTenants{teams: lists, anyName: !c.standalone}
+	for _, w := range c.ways() {
+		t.addresses = t.addresses || w.naming == address
+		t.anyName = t.anyName || w.naming == anyName && !strings.HasSuffix(w.source, ".auth")
+	}
+	for _, l := range c.Listeners {
+		t.anyName = t.anyName || l.Auth != nil && lists[l.Auth.KeyFile] == nil
+	}
+	return t
+}
+
+// TeamKey says how to revoke a written key if that is, or contains, the secret key of a team.
+// Otherwise it is empty.
+func (t KnownTenants) TeamKey(key string) string {
+	if t.isTeam(key) {
+		return ""
+	}
+	const wordsMax = 16
+	words := strings.FieldsFunc(key, func(r rune) bool { return strings.ContainsRune(" \t,\"':=", r) })
+	words = slices.Concat(words[:min(len(words), wordsMax)], []string{key, key[strings.LastIndexByte(key, ' ')+1:]})
+	for _, file := range slices.Sorted(maps.Keys(t.teams)) {
+		for _, word := range words {
+			if m, ok := t.teams[file].Find(word); ok && !t.isTeam(word) {
+				return fmt.Sprintf("it is a secret key of the team %s, and limits count a team by its name; "+
+					"fix: to revoke this key, delete its line from %s at every node; to limit or block the whole team, write %[1]s", m.Team, file)
+			}
+		}
+	}
+	return ""
+}
+
+// Mistake says why no request at this node has the tenant in a written key, with the fix, or is empty.
+func (t KnownTenants) Mistake(l *policy.Limit, key string) string {
+	parts, i := l.Parts(key), slices.Index(l.Per, policy.Source{From: policy.Tenant})
+	if parts == nil || i < 0 || t.isTeam(parts[i]) {
+		return ""
+	}
+	spelt, isAddress := tenantOfAddress(parts[i])
+	switch {
+	case t.addresses && isAddress && spelt == parts[i]:
+		return ""
+	case t.addresses && isAddress:
+		return "a client's address is spelt otherwise as a tenant; fix: write " + spelt
+	case len(t.teams) == 0 && t.addresses && !t.anyName:
+		return "the tenants here are clients' addresses; fix: write one, such as 192.0.2.1"
+	case len(t.teams) == 0:
+		return ""
+	}
+	var names []string
+	for _, list := range t.teams {
+		names = append(names, list.Names()...)
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	fix := "add the team there first"
+	if nearest := strict.Nearest(parts[i], names); nearest != "" {
+		fix = "did you mean " + nearest + "?"
+	} else if t.anyName {
+		return ""
+	} else if len(names) > 0 {
+		fix = "write " + strict.OneOf(names) + ", or " + fix
+	}
+	return fmt.Sprintf("no team in %s has that name; fix: %s", strings.Join(slices.Sorted(maps.Keys(t.teams)), " or "), fix)
+}
+
+func (t KnownTenants) isTeam(name string) bool {
+	for _, list := range t.teams {
+		if list.Has(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// tenantOfAddress returns the name that tenant: {client: true} gives to a written address.
+func tenantOfAddress(text string) (name string, ok bool) {
+	text, _, _ = strings.Cut(text, "/")
+	a, err := netip.ParseAddr(text)
+	if a = a.Unmap(); a.Is6() {
+		a = netip.PrefixFrom(a, 64).Masked().Addr()
+	}
+	return a.String(), err == nil
+}
+
+// UnusedEntries has a line for each of the limits with entries in keys that name no tenant of this node.
+func (t KnownTenants) UnusedEntries(limits ...policy.Limit) (lines []string) {
+	for i := 0; i < len(limits) && (len(t.teams) > 0 || t.addresses); i++ {
+		l := &limits[i]
+		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
+			if why := t.entryMistake(l, key); why != "" {
+				lines = append(lines, fmt.Sprintf("an entry in the keys of the key limit %s has no effect: %s", l.Name, why))
+				break
+			}
+		}
+	}
+	return lines
+}
+
+func (t KnownTenants) entryMistake(l *policy.Limit, key string) string {
+	if why := t.TeamKey(key); why != "" && (reads(l, policy.Tenant) || !t.anyName) {
+		return why
+	}
+	return t.Mistake(l, key)
+}
+
+// keyEntries warns of the entries in keys that no request will have.
+func (d *idler) keyEntries() {
+	lists := map[string]*teams.List{}
+	for _, l := range d.c.Listeners {
+		if l.Auth != nil && slices.ContainsFunc(d.c.KeyLimits, func(l KeyLimit) bool { return len(l.Keys) > 0 }) {
+			if list, err := l.Auth.Read(); err == nil { // warnGateway reports the others
+				lists[l.Auth.KeyFile] = list
+			}
+		}
+	}
+	tenants := d.c.KnownTenants(lists)
+	for i := range d.c.KeyLimits {
+		l := &d.c.KeyLimits[i]
+		p := l.policy()
+		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
+			why := tenants.entryMistake(&p, key)
+			if why == "" && !strings.Contains(key, "*") { // the check of labels warns of that
+				why = p.Mistake(key)
+			}
+			if why != "" {
+				d.say(strict.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
+			}
+		}
+	}
+}
+
+// droppedAmounts warns of a plan or a key that replaces the whole limit, where its writer may have
+// meant to change one period. Other periods in the same number are a limit of another shape, unless
+// they end the quota of a day or month.
+func (d *idler) droppedAmounts(path string, own policy.Allowed, p *policy.Limit) {
+	dropped := own.Dropped(p.Default)
+	endsQuota := slices.ContainsFunc(dropped, func(a policy.Amount) bool {
+		return a.Calendar != "" && !slices.ContainsFunc(own.Amounts, func(o policy.Amount) bool { return lengthOf(o) >= day })
+	})
+	if len(own.Amounts) > 0 && (endsQuota || len(own.Amounts) < len(p.Default.Amounts)) {
+		var kept []string
+		for _, a := range own.Keeping(p.Default).Amounts {
+			kept = append(kept, a.In(p.Unit))
+		}
+		d.say(path, "%s replaces the whole limit, so %s does not apply there; to keep that, write [%s], and to lift it, write a high amount for its period",
+			own.In(p.Unit), policy.Allowed{Amounts: dropped}.In(p.Unit), strings.Join(kept, ", "))
+	}
+}

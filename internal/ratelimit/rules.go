@@ -1,0 +1,241 @@
+package ratelimit
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+)
+
+// Rule presents a limit of the tree as a key limit, so that subak top, subak key and the access log
+// can name its callers. Its name is its path, such as shop.user, and a caller's key is the values
+// of its open entries.
+//
+// Descriptors that bring their own limit and match none of the tree have one rule for each domain.
+// That has the domain's name, and its keys are whole descriptors, such as user=ada,path=/cart.
+type Rule struct {
+	*keys.Entry
+	set    *ruleSet
+	origin tree.Rule // zero for the rule of a domain
+	domain string
+	steps  []tree.Step
+	public bool // its keys may be shown
+}
+
+// ruleSet is the rules of one tree under one secret. A tree may be huge, so they are made when needed.
+type ruleSet struct {
+	service *Service
+	tree    *tree.Tree
+	sums    *keys.Sums
+	rules   sync.Map // *Rule by tree.Rule
+	domains sync.Map // *Rule by name
+}
+
+// rules returns nil while the service cannot judge calls.
+func (s *Service) rules() *ruleSet {
+	t, sums := s.Tree(), s.deps.Keys.Sums()
+	if t == nil || sums == nil {
+		return nil
+	}
+	set := s.ruleSet.Load()
+	if set == nil || set.tree != t || set.sums != sums {
+		set = &ruleSet{service: s, tree: t, sums: sums}
+		s.ruleSet.Store(set)
+	}
+	return set
+}
+
+// Rules yields the name of every rule, those of domains last, and a function that returns the rule.
+func (s *Service) Rules() iter.Seq2[string, func() *Rule] {
+	return func(yield func(string, func() *Rule) bool) {
+		set := s.rules()
+		if set == nil {
+			return
+		}
+		for r := range set.tree.Rules() {
+			if !yield(r.Path(), func() *Rule { return set.ofTree(r) }) {
+				return
+			}
+		}
+		for _, domain := range set.tree.Domains() {
+			if !yield(domain, func() *Rule { return set.ofDomain(domain) }) {
+				return
+			}
+		}
+	}
+}
+
+func (set *ruleSet) ofTree(origin tree.Rule) *Rule {
+	if r, ok := set.rules.Load(origin); ok {
+		return r.(*Rule)
+	}
+	r := &Rule{set: set, origin: origin, public: true}
+	r.domain, r.steps = origin.Steps()
+	l := policy.Limit{Name: origin.Path(), Default: allowedBy(origin.Limit()), Shadow: origin.Limit().Shadow}
+	for _, step := range r.steps {
+		if step.Open {
+			l.Per = append(l.Per, policy.Source{From: policy.Descriptor, Name: step.Key})
+			isAddress := step.Key == "remote_address" || step.Key == "masked_remote_address"
+			r.public = r.public && (set.service.deps.Names || step.Fixed || step.InMetrics || isAddress)
+		}
+	}
+	r.Entry = set.sums.Describe(l)
+	set.rules.Store(origin, r)
+	return r
+}
+
+func (set *ruleSet) ofDomain(domain string) *Rule {
+	if r, ok := set.domains.Load(domain); ok {
+		return r.(*Rule)
+	}
+	domain = strings.Clone(domain) // it may be a part of a request
+	l := policy.Limit{Name: domain, Per: []policy.Source{{From: policy.Descriptor}}}
+	r := &Rule{Entry: set.sums.Describe(l), set: set, domain: domain, public: set.service.deps.Names}
+	set.domains.Store(domain, r)
+	return r
+}
+
+// of returns the rule of a descriptor in a known domain.
+func (set *ruleSet) of(domain string, entries []tree.Entry) (*Rule, tree.Match) {
+	m := set.tree.Match(domain, entries)
+	if m.Limit == nil {
+		return set.ofDomain(domain), m
+	}
+	return set.ofTree(m.Rule()), m
+}
+
+// IsDomain reports whether this is the rule of a domain, whose callers bring their own limits.
+func (r *Rule) IsDomain() bool { return r.steps == nil }
+
+// Public reports whether the rule's keys may be shown. Otherwise they may be secrets.
+func (r *Rule) Public() bool { return r.public }
+
+// appendKey appends the key of a descriptor that has this rule.
+func (r *Rule) appendKey(to []byte, entries []tree.Entry) []byte {
+	from := len(to)
+	for i, e := range entries {
+		switch {
+		case r.IsDomain():
+			to = policy.AppendPart(append(append(to, e.Key...), '='), e.Value)
+		case r.steps[i].Open && r.steps[i].Fixed:
+			to = policy.AppendPart(to, r.steps[i].Value)
+		case r.steps[i].Open:
+			to = policy.AppendPart(to, e.Value)
+		}
+	}
+	return to[:max(from, len(to)-len(policy.Separator))]
+}
+
+// Find returns the caller that a person has written: as the rule's key, or as a whole descriptor.
+// Under the name of a domain, a whole descriptor leads to the rule that it matches. The error does
+// not repeat the key.
+func (r *Rule) Find(key string) (Caller, error) {
+	entries := r.entriesOf(key)
+	if entries == nil && r.IsDomain() {
+		return Caller{}, fmt.Errorf("%s is a domain, so the key is a whole descriptor; fix: write it as KEY=VALUE, with commas between its entries", r.Name)
+	} else if entries == nil {
+		return Caller{}, fmt.Errorf("a key of %s has one value for each of: %s; fix: write those with commas between them, and %%2C for a comma in a value", r.Name, r.KeyWords())
+	}
+	found, m := r.set.of(r.domain, entries)
+	switch {
+	case r.IsDomain() || found.origin == r.origin:
+	case found.IsDomain():
+		return Caller{}, fmt.Errorf("that key does not match %s; fix: see subak top for the limits that refuse callers", r.Name)
+	default:
+		return Caller{}, fmt.Errorf("another limit comes before %s for that key; fix: give the domain, %s, and the whole descriptor as KEY=VALUE", r.Name, r.domain)
+	}
+	text := found.appendKey(nil, entries)
+	c := Caller{Rule: found, Key: found.Hash(text), counter: m.AppendCounter(nil)}
+	if found.public {
+		c.Text = string(text)
+	}
+	return c, nil
+}
+
+// entriesOf returns nil if a written key has neither form.
+func (r *Rule) entriesOf(key string) (entries []tree.Entry) {
+	unescape := strings.NewReplacer("%2C", policy.Separator, "%2c", policy.Separator, "%25", "%").Replace
+	parts := strings.Split(key, policy.Separator)
+	for i, part := range parts {
+		parts[i] = strings.TrimSpace(part)
+		if name, value, ok := strings.Cut(parts[i], "="); ok && (r.IsDomain() || i < len(r.steps) && name == r.steps[i].Key) {
+			entries = append(entries, tree.Entry{Key: name, Value: unescape(value)})
+		}
+	}
+	if len(entries) == len(parts) && (r.IsDomain() || len(entries) == len(r.steps)) {
+		return entries
+	}
+	if entries = nil; r.IsDomain() || len(parts) != len(r.Per) {
+		return nil
+	}
+	for _, step := range r.steps {
+		if step.Open {
+			step.Value, parts = unescape(strings.TrimPrefix(parts[0], step.Key+"=")), parts[1:]
+		}
+		entries = append(entries, step.Entry)
+	}
+	return entries
+}
+
+func amountOf(l *tree.Limit) policy.Amount {
+	a := policy.Amount{Units: int64(l.Requests)}
+	switch l.Unit {
+	case tree.Day:
+		a.Calendar = calendar.Day
+	case tree.Month:
+		a.Calendar = calendar.Month
+	default:
+		a.Period = time.Duration(l.Unit.Seconds()) * time.Second
+	}
+	return a
+}
+
+func allowedBy(l *tree.Limit) policy.Allowed {
+	if l.Unlimited || l.Requests == 0 {
+		return policy.Allowed{Blocked: !l.Unlimited}
+	}
+	return policy.Allowed{Amounts: []policy.Amount{amountOf(l)}}
+}
+
+// unitOf returns 0 if the protocol has no unit for the amount's period.
+func unitOf(a policy.Amount) tree.Unit {
+	for u := tree.Second; u <= tree.Week; u++ {
+		if amountOf(&tree.Limit{Unit: u}).Compare(a) == 0 || a.Period == time.Duration(u.Seconds())*time.Second {
+			return u
+		}
+	}
+	return 0
+}
+
+// CheckOverride reports whether an answer of the rate limit protocol can state a caller's own limit.
+func CheckOverride(a policy.Allowed) error {
+	if len(a.Amounts) > 1 || slices.ContainsFunc(a.Amounts, func(a policy.Amount) bool { return unitOf(a) == 0 || a.Units > math.MaxUint32 }) {
+		return errors.New("a limit of ratelimit is one amount below 2^32 for a unit of its protocol; fix: write one amount per s, min, hour, day, week, month or 365d")
+	}
+	return nil
+}
+
+// replaced returns a limit with the amount of an override. It keeps its name, metadata and modes.
+func replaced(l tree.Limit, a *policy.Allowed) tree.Limit {
+	switch l.Unlimited = false; {
+	case a.Blocked:
+		l.Requests, l.Unit = 0, cmp.Or(l.Unit, tree.Second)
+	case len(a.Amounts) == 0:
+		l.Unlimited, l.Unit = true, 0
+	case CheckOverride(*a) == nil:
+		l.Requests, l.Unit = uint32(a.Amounts[0].Units), unitOf(a.Amounts[0])
+	default: // it was made for a key limit of the same name
+		l.Unlimited = l.Unit == 0
+	}
+	return l
+}

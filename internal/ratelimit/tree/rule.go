@@ -1,0 +1,62 @@
+package tree
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// Rule is a descriptor of the files that has a limit. Its callers are told apart by the values of
+// their open entries: those for which the files name no value, or a wildcard that is not shared.
+// If there is no such entry, the last one counts as open, so that the rule's one caller has a name.
+//
+// Rules are comparable. The zero value is no rule.
+type Rule struct{ leaf *node }
+
+// Rule returns the rule that has matched, or the zero value.
+func (m Match) Rule() Rule { return Rule{m.leaf} }
+
+// Entries returns the entries that the match was made from.
+func (m Match) Entries() []Entry { return m.entries }
+
+// Rules yields the rules of all domains.
+func (t *Tree) Rules() iter.Seq[Rule] {
+	return func(yield func(Rule) bool) {
+		for _, domain := range t.Domains() {
+			if !t.domains[domain].walk(func(n *node) bool { return n.limit == nil || yield(Rule{n}) }) {
+				return
+			}
+		}
+	}
+}
+
+// Path is the rule's name, as in domain.key_value.key.
+func (r Rule) Path() string { return r.leaf.path() }
+
+// Limit returns the rule's limit.
+func (r Rule) Limit() *Limit { return r.leaf.limit }
+
+// Step is one entry that a rule asks for.
+type Step struct {
+	Entry // as the files have it
+	Open  bool
+	// Fixed says that all of the rule's callers are counted under the value in the files.
+	Fixed bool
+	// InMetrics says that the files ask for the entry's values in the names of metrics.
+	InMetrics bool
+}
+
+// Steps returns the rule's domain, and its entries from the first to the last.
+func (r Rule) Steps() (domain string, steps []Step) {
+	n := r.leaf
+	for ; n.parent != nil; n = n.parent {
+		e := Entry{n.id[:n.keyLen], strings.TrimPrefix(n.id[n.keyLen:], "_")}
+		open := e.Value == "" || strings.Contains(n.id, "*") && !n.shareThreshold
+		steps = append(steps, Step{e, open, !open, n.valueToMetric || r.leaf.detailedMetric})
+	}
+	if !slices.ContainsFunc(steps, func(s Step) bool { return s.Open }) {
+		steps[0].Open = true
+	}
+	slices.Reverse(steps)
+	return n.id, steps
+}
