@@ -2,6 +2,7 @@ package starter
 
 import (
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -134,10 +135,15 @@ func (p *plan) withAnyKey(file string) string {
 	return strings.ReplaceAll(file, p.answers.provider().reference(), "key")
 }
 
+var twoBudgets = regexp.MustCompile(`budgets:\n  - (.*)\n  - (.*)\n`)
+
 // withSchema adds the comment for editors, unless that would make a gateway too long.
 func (p *plan) withSchema(file string) string {
-	if p.job.gateway && strings.Count(file, "\n") >= gatewayLines {
-		return file
+	switch lines := strings.Count(file, "\n"); {
+	case !p.job.gateway || lines < gatewayLines:
+		return schemaComment + file
+	case lines > gatewayLines: // with a line for admin
+		return twoBudgets.ReplaceAllString(file, "budgets: [$1,\n          $2]\n")
 	}
-	return schemaComment + file
+	return file
 }

@@ -148,7 +148,7 @@ func (p *plan) files() []File {
 	}
 	files := []File{{SharedFile, p.withSchema(p.shared(quote("${env:" + listenVariable + ":-" + door + "}")))}}
 	for _, n := range p.nodes {
-		files = append(files, File{n.name + ".yaml", fmt.Sprintf("node: {name: %s}\ncluster: {data_dir: %s/%[1]s}\ngossip: {listen: %[3]q}\n%s",
+		files = append(files, File{n.name + ".yaml", fmt.Sprintf("node: {name: %s}\ncluster: {data_dir: %s/%[1]s}\ngossip: {listen: %[3]q}\naccess_log: {file: %[1]s-refused.log}\n%[4]s",
 			n.name, DataDir, n.gossip, p.adminSection(n))})
 	}
 	return files
@@ -194,6 +194,7 @@ func (p *plan) shared(door string) string {
 	} else {
 		fmt.Fprintf(&b, "nodes: [%s]\n", strings.Join(roster, ", "))
 	}
+	b.WriteString("access_log: {requests: refused}\n")
 	return b.String() + p.fill(p.job.file, door) + "\n"
 }
 
@@ -242,7 +243,7 @@ func (p *plan) startSteps() []Step {
 	}
 	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into a directory on"
 	if first := p.nodes[0]; len(p.nodes) == 1 {
-		start := Step{"Start the node", []string{run + " 2>subak.log &"}}
+		start := Step{"Start the node", []string{run + " >refused.log 2>subak.log &"}}
 		if !p.local() {
 			start.Purpose = copyFiles + " " + first.host + ", and start the node there"
 		}
@@ -262,7 +263,7 @@ func (p *plan) startSteps() []Step {
 	start := Step{Purpose: fmt.Sprintf("%s each machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
 	for _, n := range p.nodes {
 		// Without advertise, a machine with several addresses may tell its peers the wrong one.
-		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s 2>subak.log &", run, n.name, word(n.seed()), firstStart))
+		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, word(n.seed()), firstStart))
 	}
 	return []Step{start}
 }

@@ -183,3 +183,11 @@ func TestAGatewayHasAtMostFifteenLinesAndTheDefaultsOfAProvider(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryJobLogsItsRefusals(t *testing.T) {
+	for _, job := range Jobs() {
+		if cfg := loadAll(t, Options{Answers{JobName: job.Name}, false, allFree})[0]; cfg.AccessLog.Requests != "refused" {
+			t.Errorf("%s: access_log.requests is %s", job.Name, cfg.AccessLog.Requests)
+		}
+	}
+}
