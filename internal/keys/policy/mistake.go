@@ -36,7 +36,7 @@ func (l *Limit) Mistake(key string) string {
 		if what := s.mistake(part); what != "" {
 			return what
 		}
-		if what := l.Match.excludes(s, part); what != "" {
+		if what := l.excludes(s, part); what != "" {
 			return fmt.Sprintf("%s applies only to %s; fix: name a key that it applies to, or another key limit", l.Name, what)
 		}
 	}
@@ -79,14 +79,15 @@ func hasPrefixFold(text, prefix string) bool {
 }
 
 // excludes returns the condition that no request with this part of a key can meet, or "".
-func (m *Match) excludes(s Source, part string) string {
-	switch {
+func (l *Limit) excludes(s Source, part string) string {
+	one := *l
+	one.Per = []Source{s}
+	part, _ = one.Spell(part) // the caller has spelt the whole key
+	switch m := &l.Match; {
 	case s.From == Client && len(m.Networks) > 0:
 		client, err := netip.ParsePrefix(part)
-		if a, bad := netip.ParseAddr(part); bad == nil && a.Unmap().Is4() {
-			client, err = netip.PrefixFrom(a.Unmap(), 32), nil
-		} else if bad == nil {
-			client, err = netip.PrefixFrom(a, clientBits), nil
+		if a, bad := netip.ParseAddr(part); bad == nil {
+			client, err = netip.PrefixFrom(a, a.BitLen()), nil
 		}
 		if err == nil && !slices.ContainsFunc(m.Networks, func(text string) bool {
 			network, _ := netip.ParsePrefix(text) // the limit was checked
@@ -95,8 +96,7 @@ func (m *Match) excludes(s Source, part string) string {
 			return "the network " + strings.Join(m.Networks, " or ")
 		}
 	case s.From == Path && m.Path != "":
-		pattern, path := glob.New(strings.ToLower(m.Path)), s.Normal(s.decode(part, true))
-		if !pattern.Matches(path) && !pattern.Matches(path+"/") {
+		if pattern := glob.New(strings.ToLower(m.Path)); !pattern.Matches(part) && !pattern.Matches(part+"/") {
 			return "the path " + m.Path
 		}
 	}

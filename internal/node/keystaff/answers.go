@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/overrides"
 	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keys/refused"
 	"github.com/subak-io/subak/internal/ratelimit"
 	"github.com/subak-io/subak/internal/web"
 )
@@ -28,9 +29,10 @@ const (
 	confirmTime = time.Second
 	secondsMost = 10 * 366 * 24 * 3600
 
-	voidGone   = "there is no such key limit now"
-	voidUnit   = "it is in another unit than its key limit now"
-	voidSecret = "it was made before this cluster merged with an older one, which hashes keys otherwise"
+	voidGone    = "there is no such key limit now"
+	voidUnit    = "it is in another unit than its key limit now"
+	voidAddress = "its key limit groups addresses in another way now"
+	voidSecret  = "it was made before this cluster merged with an older one, which hashes keys otherwise"
 )
 
 // refusal is an error in our own words, which one of web's errors gives its status.
@@ -139,6 +141,11 @@ func whyVoid(e *keys.Entry, r *overrides.Record) string {
 		return voidSecret
 	case !keys.Override{Allowed: &r.Allowed, Unit: r.Unit}.Fits(e.Unit):
 		return voidUnit
+	}
+	if r.Address != "" && refused.Public(&e.Limit) {
+		if spelt, _ := e.Spell(r.Address); spelt != r.Address {
+			return voidAddress
+		}
 	}
 	return ""
 }

@@ -419,6 +419,8 @@ func TestAnOverrideKeepsItsUnitAndABlockHasNone(t *testing.T) {
 		o := shown(e, b.recordsOf(e.Hash([]byte("k")))[0])
 		c.want(o.Limit+": "+o.Void, "2000000/min: it is in another unit than its key limit now")
 		c.want(shown(e, b.recordsOf(e.Hash([]byte("thief")))[0]).Void, "")
+		login := dollars.Entries[1]
+		c.want(shown(login, &overrides.Record{Scope: login.Scope(), Address: "2001:db8::/48"}).Void, voidAddress)
 	})
 }
 
