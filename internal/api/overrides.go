@@ -109,6 +109,8 @@ type KeyChange struct {
 	// Nodes is how many nodes have it in force. Missing are the others; they get it when they can be reached.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`
+	// Ignoring are the nodes of an older release, which do not apply an override to a limit of ratelimit.
+	Ignoring []string `json:"ignoring,omitempty"`
 	// Saved says that it is on the disk of the node that answers.
 	Saved bool `json:"saved"`
 }

@@ -13,13 +13,17 @@ import (
 
 // identify gives a status its rule and key, and leaves the key's text in c.name. Only calls that
 // are refused or logged need that, unless some key has an override.
-func (s *Service) identify(c *Call, st *Status, entries []tree.Entry) bool {
+func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	set := s.rules()
 	if set == nil {
 		return false
 	}
-	st.rule, _ = set.of(c.Domain, entries)
-	c.name = st.rule.appendKey(c.name[:0], entries)
+	if origin := m.Rule(); origin != (tree.Rule{}) {
+		st.rule = set.ofTree(origin)
+	} else { // the descriptor brought its own limit
+		st.rule, _ = set.of(c.Domain, m.Entries())
+	}
+	c.name = st.rule.appendKey(c.name[:0], m.Entries())
 	st.key = st.rule.Hash(c.name)
 	return true
 }
@@ -27,7 +31,7 @@ func (s *Service) identify(c *Call, st *Status, entries []tree.Entry) bool {
 // withOverride gives the match of the i-th descriptor the limit that subak key has set for its caller.
 func (s *Service) withOverride(c *Call, i int, m tree.Match) tree.Match {
 	st := &c.Statuses[i]
-	if m.Limit == nil || !s.deps.Keys.Sums().HasOverrides() || !s.identify(c, st, m.Entries()) {
+	if m.Limit == nil || !s.deps.Keys.Sums().HasOverrides() || !s.identify(c, st, m) {
 		return m
 	}
 	if allowed, _ := st.rule.AllowedFor(st.key, ""); allowed != &st.rule.Default {
@@ -42,7 +46,7 @@ func (s *Service) reportRefusals(c *Call) {
 	for i := 0; i < len(c.Statuses) && (c.Over || c.Shadowed); i++ {
 		st := &c.Statuses[i]
 		refuses := st.Exceeded && (!st.Over || !st.quota || c.Over || c.Settings.Shadow)
-		if refuses && s.identify(c, st, st.match.Entries()) {
+		if refuses && s.identify(c, st, st.match) {
 			st.rule.Report(keys.Refused, st.key, c.name, st.rule.public)
 			s.recent.put(st)
 		}
@@ -51,7 +55,7 @@ func (s *Service) reportRefusals(c *Call) {
 
 // Log adds the caller of one of a judged call's statuses to the call's line of the access log.
 func (s *Service) Log(c *Call, st *Status, e *accesslog.Entry) {
-	if st == nil || !s.identify(c, st, st.match.Entries()) {
+	if st == nil || !s.identify(c, st, st.match) {
 		return
 	}
 	e.KeyLimit, e.KeyID, e.KeyRemaining = st.rule.Name, st.key, int64(st.Remaining)

@@ -8,7 +8,9 @@ import (
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 
+	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
 const manyShapes = `domain: d
@@ -52,6 +54,20 @@ func TestAWrittenCallerLeadsToTheCountOfItsCalls(t *testing.T) {
 		ada, _ := rules["d.user"].Find("ada")
 		if !ada.Reset(t.Context()) || nodes[2].ask(t, call(descriptor("user", "ada"))).GetStatuses()[0].GetLimitRemaining() != 8 {
 			t.Error("a reset at one node must give the caller its whole limit at another")
+		}
+	})
+}
+
+func TestNamingARefusedCallerAllocatesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := three(t, near, ratelimit.Settings{}, manyShapes)[0]
+		c := &ratelimit.Call{Domain: "d", Hits: 10, Descriptors: []ratelimit.Descriptor{{Entries: []tree.Entry{{Key: "user", Value: "ada"}}}}}
+		if err := n.Judge(t.Context(), c); err != nil || !c.Over {
+			t.Fatalf("over: %t, %v", c.Over, err)
+		}
+		var line accesslog.Entry
+		if allocs := testing.AllocsPerRun(100, func() { n.Log(c, &c.Statuses[0], &line) }); allocs > 0 || line.KeyLimit != "d.user" {
+			t.Errorf("%v allocations for %+v", allocs, line)
 		}
 	})
 }

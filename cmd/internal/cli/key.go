@@ -220,6 +220,9 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 	if len(done.Missing) > 0 {
 		p.line("not yet confirmed by %s; each gets it when it can be reached", list(done.Missing))
 	}
+	if len(done.Ignoring) > 0 {
+		p.line("NO EFFECT at %s: an older release has no overrides for ratelimit; it applies there after the upgrade", list(done.Ignoring))
+	}
 	if !done.Saved {
 		p.line("not on this node's disk: it is lost if all nodes stop and none has saved it")
 	}

@@ -75,7 +75,9 @@ func (p *page) refusedKeys(all *api.RefusedKeys) {
 		p.line("")
 	}
 	p.line("Refusals are those of the last %d minutes at %s. For more on a key: subak key show NAME KEY", all.Minutes, count(all.Nodes, "node", "nodes"))
-	if slices.ContainsFunc(all.Limits, func(l api.LimitRefused) bool { return l.Hidden && len(l.Keys) > 0 }) {
+	if slices.ContainsFunc(all.Limits, func(l api.LimitRefused) bool {
+		return l.Hidden && slices.ContainsFunc(l.Keys, func(k api.RefusedKey) bool { return k.Address == "" })
+	}) {
 		p.line("The values of descriptors are hidden because they may be secrets; set usage.names or SUBAK_USAGE_NAMES=true to show them.")
 	}
 	if len(all.Missing) > 0 {

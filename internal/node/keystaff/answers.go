@@ -229,6 +229,10 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 	} else {
 		done, err = d.write(ctx, rec)
 	}
+	if done.Changed && s.caller.Rule != nil && action != api.KeyReset {
+		done.Ignoring = slices.DeleteFunc(withoutRateLimit(d.askPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
+		done.Nodes -= len(done.Ignoring)
+	}
 	if err == nil {
 		done.Key, done.Replaced, done.Dropped = d.standing(ctx, &s, r.Plan), replaced, dropped
 		done.Key.Unused = unused

@@ -405,6 +405,14 @@ func TestTheMostRefusedKeysAreSummedOverAllNodes(t *testing.T) {
 	})
 }
 
+func TestAReleaseThatIgnoresOverridesOfRateLimitIsToldByItsAnswer(t *testing.T) {
+	inCluster(t, nil, func(c *cluster, a, _ *node) {
+		answers := a.askPeers(context.Background())
+		answers["released"] = []part{{Parts: 1}}
+		c.want(fmt.Sprint(len(answers), withoutRateLimit(answers)), "3 [released]")
+	})
+}
+
 func TestAnOverrideKeepsItsUnitAndABlockHasNone(t *testing.T) {
 	inCluster(t, nil, func(c *cluster, a, b *node) {
 		c.change(a, api.KeySet, api.KeyRequest{Name: "api", Key: "k", Limit: []string{"2M/min"}})

@@ -2,6 +2,7 @@ package keystaff
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -48,6 +49,21 @@ type part struct {
 	keys         []refused.Key
 }
 
+// coversRateLimit is a part that says that its sender applies overrides to the limits of ratelimit.
+// Version 0.3.0 confirms such an override and ignores it. It also ignores this part, whose scope no limit has.
+func coversRateLimit() part { return part{Refusals: 1} }
+
+// withoutRateLimit returns the nodes whose answers lack that part, sorted.
+func withoutRateLimit(answers map[string][]part) (nodes []string) {
+	for node, parts := range answers {
+		if !slices.ContainsFunc(parts, func(p part) bool { return p.Scope == 0 && p.Refusals == coversRateLimit().Refusals }) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
 // census gathers the answers of the peers.
 type census struct {
 	asking sync.Mutex // held by the caller who asks; guards the two below
@@ -65,6 +81,7 @@ type answer struct {
 
 // parts returns this node's answer. It has a part even if nothing was refused.
 func (d *Desk) parts(limits *catalog) (parts []part) {
+	parts = append(parts, coversRateLimit())
 	for _, name := range d.Limits() {
 		e := limits.entry(name)
 		if e == nil {
@@ -74,9 +91,6 @@ func (d *Desk) parts(limits *catalog) (parts []part) {
 		for some := range slices.Chunk(top, keysInPart) {
 			parts, all = append(parts, part{Scope: e.Scope(), Refusals: all, keys: some}), 0
 		}
-	}
-	if parts == nil {
-		return []part{{}}
 	}
 	return parts[:min(len(parts), partsMost)]
 }
@@ -227,7 +241,7 @@ func sumUp(e *keys.Entry, parts []part, top int) api.LimitRefused {
 		}
 		l.Refusals += p.Refusals
 		for _, k := range p.keys {
-			k.Refusals += sums[k.Hash].Refusals
+			k.Refusals, k.Address = k.Refusals+sums[k.Hash].Refusals, cmp.Or(k.Address, sums[k.Hash].Address)
 			sums[k.Hash] = k
 			nodes[k.Hash]++
 		}
