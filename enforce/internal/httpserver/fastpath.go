@@ -50,6 +50,10 @@ const (
 // fastHeadMax is the largest head of a plain request. It equals net/http's two buffers.
 const fastHeadMax = 8 << 10
 
+// fastPiecesMax bounds how often an unfinished head is parsed again. It exceeds the number of
+// Ethernet frames that the largest head needs.
+const fastPiecesMax = 8
+
 var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fastHeadMax) }}
 
 // serveFast answers plain requests. It returns the connection for net/http at the first
@@ -96,9 +100,9 @@ func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *gua
 func (c *fastConn) readWithin(d time.Duration) { _ = c.SetReadDeadline(time.Now().Add(d)) }
 
 // head waits for a request head. It returns the buffered bytes and the head's length, which
-// is 0 if the head is too large, truncated or follows a stray line end.
+// is 0 if the head is too large, truncated, malformed so far or follows a stray line end.
 func (c *fastConn) head() (buffered []byte, whole int, err error) {
-	for begun := false; ; _, err = c.in.Peek(len(buffered) + 1) {
+	for pieces := 0; ; _, err = c.in.Peek(len(buffered) + 1) {
 		buffered, _ = c.in.Peek(c.in.Buffered()) // reading may have moved the buffer's contents
 		end := bytes.Index(buffered, []byte("\r\n\r\n"))
 		switch {
@@ -111,11 +115,36 @@ func (c *fastConn) head() (buffered []byte, whole int, err error) {
 		case err != nil:
 			return nil, 0, err
 		}
-		if len(buffered) > 0 && !begun {
-			begun = true
+		if len(buffered) == 0 {
+			continue
+		}
+		if pieces++; pieces > fastPiecesMax || !c.needsMore(buffered) {
+			return buffered, 0, nil
+		}
+		if pieces == 1 {
 			c.readWithin(c.cfg.HeaderTimeout)
 		}
 	}
+}
+
+// needsMore reports whether net/http would wait for the rest of an unfinished head. If it would
+// answer at once, so must the fast path: a head with bare LF line ends never gets its CRLF CRLF.
+func (c *fastConn) needsMore(unfinished []byte) bool {
+	trial := framing{second: c.framing.second}
+	if len(unfinished) > c.cfg.HeaderBytes || trial.check(unfinished) < len(unfinished) {
+		return false
+	}
+	var rest missingRest
+	_, _ = http.ReadRequest(bufio.NewReader(io.MultiReader(bytes.NewReader(unfinished), &rest))) // always fails
+	return rest.wanted
+}
+
+// missingRest stands for the bytes that a client has not sent yet.
+type missingRest struct{ wanted bool }
+
+func (m *missingRest) Read([]byte) (int, error) {
+	m.wanted = true
+	return 0, io.EOF
 }
 
 // plain parses a keep-alive HTTP/1.1 request with one valid Host, a path, no body and no
