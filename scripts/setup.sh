@@ -4,6 +4,7 @@
 #   As root on Debian (or a derivative): installs what is missing through apt.
 #   With micromamba on the PATH: what Debian does not have comes from conda-forge, into
 #   bin/tools, where the tests look and which `make clean` removes.
+#   Second releases of Caddy and Traefik go to bin/current-caddy and bin/old-traefik.
 #   With apt: the current releases of nginx and HAProxy are unpacked into bin/current.
 #   Anywhere else: prints what is missing and how a test behaves without it.
 #
@@ -26,6 +27,8 @@ needs() {
 		current-proxies|bin/current/bin/haproxy|a newer Debian|haproxy nginx|the doors test|
 		curl|curl|Debian|curl|the doors test|
 		traefik|traefik|conda-forge|traefik=3.7.1|the doors test|
+		current-caddy|bin/current-caddy/bin/caddy|conda-forge, apart|caddy=2.11.2|the doors test|
+		old-traefik|bin/old-traefik/bin/traefik|conda-forge, apart|traefik=2.11.2|the doors test|
 		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the doors test|
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
 		redis|redis-server|Debian|redis-server|make bench-peers|
@@ -124,6 +127,20 @@ from_forge() {
 	quietly micromamba create -y -p "$tools" --override-channels -c conda-forge $packages || tell "$1"
 }
 
+# from_forge_apart LINES: each goes to bin/NAME, where it hides no other release of its program.
+from_forge_apart() {
+	if ! command -v micromamba >/dev/null 2>&1; then
+		tell "$1"
+		return 0
+	fi
+	echo "$1" | while IFS='|' read -r name source package reason; do
+		echo "setup: installing $package into bin/$name" >&2
+		rm -rf "bin/${name:?}"
+		quietly micromamba create -y -p "$PWD/bin/$name" --override-channels -c conda-forge "$package" ||
+			tell "$name|$source|$package|$reason"
+	done
+}
+
 # from_debian LINES: exits when apt fails.
 from_debian() {
 	if ! can_install; then
@@ -169,6 +186,10 @@ from_newer_debian() {
 lacking=$(missing conda-forge)
 if [ -n "$lacking" ]; then
 	from_forge "$lacking"
+fi
+lacking=$(missing "conda-forge, apart")
+if [ -n "$lacking" ]; then
+	from_forge_apart "$lacking"
 fi
 lacking=$(missing Debian)
 if [ -n "$lacking" ]; then

@@ -76,6 +76,7 @@ func words[T any](prefix string, list []T) (quoted []string) {
 // HAProxyFrontend returns the lines of a frontend that is limited.
 func (p *plan) HAProxyFrontend() ([]string, error) {
 	f := &frontend{plan: p}
+	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " in this frontend and its backends. Use another counter there.")
 	f.classify()
 	f.ask()
 	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload.")
@@ -101,6 +102,15 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 		}
 	}
 	return f.lines, nil
+}
+
+// trackActions names the actions that the user's rules must not have. Only the first rule that
+// tracks a counter has an effect, so a limit of the user's own on that counter would be lost.
+func (p *plan) trackActions() string {
+	if p.HasTenants() {
+		return fmt.Sprintf("track-sc%d or track-sc%d", p.counters.tenant, p.counters.bucket)
+	}
+	return fmt.Sprintf("track-sc%d", p.counters.bucket)
 }
 
 func countWords(line string) (n int) {

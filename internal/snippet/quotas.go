@@ -90,6 +90,9 @@ func (w *writer) quotas() (*plan, error) {
 		}
 	}
 	w.warnOfDifferences(p)
+	if w.proxy == "haproxy" && p.into == "" {
+		w.warn("if you copy these rules by hand, HAProxy ignores your own rules with %s; use --into, which chooses free counters", p.trackActions())
+	}
 	return p, w.setFallbacks(p.Buckets)
 }
 

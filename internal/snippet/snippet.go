@@ -166,6 +166,11 @@ func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener
 	return l, at, err
 }
 
+// caddyFallbackPort is where Caddy answers its own checks when the node does not. A failed check must
+// end in a response and not in an error: handle_errors cannot tell that error from the site's own
+// refusals, and runs without the directives that would have followed the check.
+const caddyFallbackPort = 7950
+
 // forwardAuth returns the data of the templates for Caddy and Traefik.
 func (w *writer) forwardAuth() (any, error) {
 	l, at, err := w.listener(func(l *config.Listener) string {
@@ -180,6 +185,10 @@ func (w *writer) forwardAuth() (any, error) {
 	if strings.Trim(strings.ToLower(l.Check.Path), plainLetters+"/._~") != "" {
 		return nil, fmt.Errorf("check.path %q would change the meaning of %s's file; use letters, digits, slashes and dashes", l.Check.Path, w.proxy)
 	}
+	caddyPort := uint16(caddyFallbackPort)
+	if at.Port() == caddyPort {
+		caddyPort++
+	}
 	pass, err := w.passOrRefuse(true)
-	return map[string]any{"Name": l.Name, "Address": at, "Path": l.Check.Path, "Pass": pass}, err
+	return map[string]any{"Name": l.Name, "Address": at, "Path": l.Check.Path, "Pass": pass, "CaddyPort": caddyPort}, err
 }

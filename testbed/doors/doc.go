@@ -9,6 +9,9 @@
 // the node's proxy, Envoy's service, the library, forward-auth, and quotas. nginx and HAProxy run
 // in the machine's release and in a current one. A claim about all doors belongs in that table.
 //
+// guarded_test.go runs every guide and snippet inside sites that have access rules of their own,
+// with two releases of each proxy. Whatever such a site refuses must stay refused.
+//
 // The test of a proxy that is not installed is skipped, or fails in CI; scripts/setup.sh
 // installs them.
 package doors

@@ -31,7 +31,7 @@ type proxy struct {
 func proxies() []proxy {
 	return []proxy{
 		{"nginx", nginxDoor, startNginx, true, 503, 503},
-		{"caddy", proxyDoor, startCaddy, false, 504, 502},
+		{"caddy", proxyDoor, startCaddy, false, 502, 502},
 		{"haproxy", proxyDoor, startHAProxy, true, 503, 503},
 		{"traefik", proxyDoor, startTraefik, true, 504, 502},
 	}

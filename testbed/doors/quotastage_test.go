@@ -155,12 +155,18 @@ func (r *stage) decider(name string) *decider {
 }
 
 func (d *decider) startNginx(workers int, snippet string) {
+	modules, text := d.withNginxLua(snippet + fmt.Sprintf(nginxSite, d.site, linesToAdd(snippet), d.origin.addr))
+	d.process = runNginx(d.stage, modules, workers, text)
+}
+
+// withNginxLua returns the lines that load the Lua module of the stage's release, and an http block that can use it.
+func (r *stage) withNginxLua(http string) (modules, text string) {
 	root := ""
-	if d.current {
-		root = absolute(d.t, currentRoot)
-		snippet = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + snippet
+	if r.current {
+		root = absolute(r.t, currentRoot)
+		http = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + http
 	}
-	d.process = runNginx(d.stage, fmt.Sprintf(luaModules, root), workers, snippet+fmt.Sprintf(nginxSite, d.site, linesToAdd(snippet), d.origin.addr))
+	return fmt.Sprintf(luaModules, root), http
 }
 
 // checkWith ends the test with a look at what the stage's node thinks of the proxy.

@@ -10,10 +10,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-func caddyOnSnippet(t *testing.T, r *stage, text, added string) *rig.Process {
+func caddyOnSnippet(_ *testing.T, r *stage, text, added string) *rig.Process {
 	conf := fmt.Sprintf("{\n\tadmin off\n\tauto_https off\n}\nimport %s\nhttp://%s {\n%s}\n",
-		r.write("subak.caddy", text), r.site, strings.Replace(added, "ORIGIN", r.origin.addr, 1))
-	return r.startProxy(program(t, "caddy"), "run", "--adapter", "caddyfile", "--config", r.write("Caddyfile", conf))
+		r.writeCaddySnippet(text), r.site, added+"reverse_proxy "+r.origin.addr+"\n")
+	return r.runCaddy("caddy", conf)
 }
 
 func traefikOnSnippet(t *testing.T, r *stage, text, added string) *rig.Process {
@@ -24,7 +24,7 @@ func traefikOnSnippet(t *testing.T, r *stage, text, added string) *rig.Process {
 	r.write("dynamic/subak.yaml", free.Replace(text))
 	r.write("dynamic/site.yaml", "http:\n  routers: {site: {rule: PathPrefix(`/`), middlewares: [subak@file], service: site}}\n"+
 		"  services: {site: {loadBalancer: {servers: [{url: 'http://"+r.origin.addr+"'}]}}}\n")
-	return runTraefik(t, r, free.Replace(added)+fmt.Sprintf("  web: {address: %q, asDefault: true}\nproviders:\n  file: {directory: %s/dynamic}\n", r.site, r.dir))
+	return runTraefik(t, r, free.Replace(added)+fmt.Sprintf("  web: {address: %q}\nproviders:\n  file: {directory: %s/dynamic}\n", r.site, r.dir))
 }
 
 func TestCaddyAndTraefikRunTheirSnippets(t *testing.T) {

@@ -226,10 +226,16 @@ func (r *stage) until(p *rig.Process, what string, holds func() bool) {
 // tools is where scripts/setup.sh puts what Debian does not have.
 const tools = "../../bin/tools/bin"
 
+// Second releases of two proxies, which scripts/setup.sh installs. They are names for program.
+const (
+	currentCaddy = "current-caddy/bin/caddy"
+	oldTraefik   = "old-traefik/bin/traefik"
+)
+
 // program finds a proxy or a client, or skips; where CI=true a skip is a failure.
 func program(t *testing.T, name string) string {
 	t.Helper()
-	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/local/sbin", tools) {
+	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/local/sbin", tools, "../../bin") {
 		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
 			return path
 		}

@@ -21,9 +21,23 @@ http:
       service: site
     subak:
       rule: Path(`/v1/check`)
+      priority: 2000000001
       entryPoints: [subak]
       tls: {}
       service: subak-or-pass # write subak to fail closed, with a 502 or 504
+    # Traefik also attaches your routers that name no entry points to this one, without
+    # the middlewares and TLS options of your own entry points. These two hide them.
+    subak-only:
+      rule: PathPrefix(`/`)
+      priority: 2000000000
+      entryPoints: [subak]
+      service: noop@internal
+    subak-only-tls:
+      rule: PathPrefix(`/`)
+      priority: 2000000000
+      entryPoints: [subak]
+      tls: {}
+      service: noop@internal
   services:
     site:
       loadBalancer:

@@ -1,8 +1,7 @@
 # Static configuration: add this to yours.
 entryPoints:
-  web:
+  web: # stands for your own entry points, which stay as they are
     address: :80
-    asDefault: true # keeps other routers off the entry point below
   subak: # receives Traefik's own checks and forwards them to Subak
     address: 127.0.0.1:8084
     forwardedHeaders:

@@ -233,10 +233,12 @@ local function malformed(target)
 	return odd and settings.malformed and find(target, settings.malformed, "jo")
 end
 
--- decide returns the status of a refusal, or nothing.
-function M.decide()
-	if malformed(var.request_uri or "") and not is_internal() then return "400" end
-	return M.check()
+-- decide returns the status of a refusal, or nothing. content_type is that of the text with which
+-- the server refuses. Without it, nginx would choose a type by the extension of the request's path.
+function M.decide(content_type)
+	local status = malformed(var.request_uri or "") and not is_internal() and "400" or M.check()
+	if status and content_type then ngx.header.content_type = content_type end
+	return status
 end
 
 -- matches, header_matches and client_between are for the rules.
