@@ -73,6 +73,9 @@ func (s *Service) answer(ctx context.Context, c *call) bool {
 		s.tally.bare.Add(1)
 		c.descriptors = append(c.descriptors, descriptor{})
 	}
+	for i := 0; s.matcher.readsMethods && i < c.count; i++ {
+		s.addOverridden(c, c.descriptors[i])
+	}
 	allowed, afterwards := true, false
 	for i := range c.descriptors {
 		j := s.classify(c, &c.descriptors[i])
@@ -94,6 +97,7 @@ func (s *Service) answer(ctx context.Context, c *call) bool {
 	s.watch(c, ok)
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
+	c.descriptors = c.descriptors[:max(c.count, 1)] // without the copies for method overrides
 	return ok
 }
 

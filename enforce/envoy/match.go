@@ -21,6 +21,8 @@ type Matcher struct {
 	domains  map[string]*domain
 	fallback *Target // nil: OnUnknown charges nothing
 	targets  []*Target
+
+	readsMethods bool // some rule matches by method
 }
 
 type domain struct {
@@ -84,6 +86,7 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 		n := rule{to: t, afterwards: d.CostsAfterwards || r.CostsAfterwards}
 		for _, key := range slices.Sorted(maps.Keys(r.Match)) {
 			n.match = append(n.match, keyGlob{key, glob.New(r.Match[key])})
+			m.readsMethods = m.readsMethods || isMethod(key)
 		}
 		c.rules = append(c.rules, n)
 	}

@@ -3,9 +3,9 @@ package gate
 import (
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/llm"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // authenticate takes the key out of a request, before anything can forward or log it, and notes
@@ -16,7 +16,7 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 	if err == nil {
 		return true
 	}
-	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && llm.OtherMethods(r.Header) == nil
+	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
 	if bare && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
 		return true // a browser sends no key with it, and it gets none of a backend
 	}

@@ -41,6 +41,9 @@ type Config struct {
 	// The client is that many entries from the right; entries further left may be forged. 0
 	// reads no forwarding header at all.
 	TrustedHops int
+	// AutoHops, in place of TrustedHops, skips entries from the right while they are in
+	// TrustedPeers. The first other entry is the client.
+	AutoHops bool
 	// TrustedPeers, if not empty, are the only addresses whose headers are trusted. From
 	// others, forwarding headers are ignored and rules on headers do not match.
 	TrustedPeers []netip.Prefix
@@ -172,7 +175,7 @@ type Rule struct {
 // Match is a conjunction; an empty field matches everything. In patterns, *
 // stands for any run of characters, slashes included.
 type Match struct {
-	Methods []string          // any of them
+	Methods []string          // any of them; a request with a method override also pays as that method
 	Path    string            // pattern; compared with all that an origin may take the decoded path for
 	Host    string            // pattern; without port, case ignored
 	Headers map[string]string // name to pattern; every value sent must match
@@ -277,6 +280,9 @@ func (c Config) Validate() error {
 	}
 	if c.TrustedHops < 0 {
 		bad("trusted_hops", "%d is negative", c.TrustedHops)
+	}
+	if c.AutoHops && (c.TrustedHops != 0 || len(c.TrustedPeers) == 0) {
+		bad("trusted_hops", "auto needs trusted_peers, and no number beside it")
 	}
 	if c.Headers > HeadersOff || c.OnUnknown > UnknownAllow || c.RetryBy > RetryOff {
 		bad("headers, on_unknown or retry_by", "no such choice")

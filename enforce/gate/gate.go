@@ -37,6 +37,10 @@ type Gate struct {
 	keys        *keydoor.Door
 	tenant      billing.TenantSource // of the listener
 
+	readsMethods   bool // some rule matches by method
+	tenantByClient bool // some tenant is a client's address
+	proxies        proxyWatch
+
 	// Renew derives these from those of the gate before.
 	biller *billing.Biller
 	proxy  *proxy.Proxy
@@ -77,10 +81,12 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
 	next := &Gate{
 		cfg: cfg, deps: g.deps, bodyStall: cfg.Limits.filled().BodyStall, added: http.Header{}, style: cfg.style(),
-		trust: match.Trust{Hops: cfg.TrustedHops, Peers: cfg.TrustedPeers}, tally: g.tally,
+		trust: match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers}, tally: g.tally,
 	}
 	next.deps.Limits = limits
 	next.keys, next.tenant = keydoor.New(g.deps.Keys, next.style), cfg.Tenant.canonical()
+	next.readsMethods = slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return len(r.Match.Methods) > 0 })
+	next.tenantByClient = cfg.Tenant.Client || slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return r.Tenant.Client })
 	for name, value := range cfg.AddHeaders {
 		next.added.Set(name, value)
 	}

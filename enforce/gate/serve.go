@@ -158,6 +158,24 @@ func (g *Gate) chargesFor(c *call) (charges []billing.Charge) {
 	if c.unmatched, c.ruled = unmatched, len(rules) > 0; unmatched {
 		charges = billing.Merge(charges, g.fallback)
 	}
+	if g.readsMethods {
+		charges = g.addOverrides(c, charges)
+	}
+	return charges
+}
+
+// addOverrides adds what a request would pay under each method that it asks the backend to use. These
+// charges come last, so the request's own method decides its rank, its tenant and its backends.
+func (g *Gate) addOverrides(c *call, charges []billing.Charge) []billing.Charge {
+	for _, method := range g.rules.OtherMethods(&c.request) {
+		rules, unmatched := g.rules.MatchAs(&c.request, method, nil)
+		for _, i := range rules {
+			charges, c.exempt = billing.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
+		}
+		if unmatched {
+			charges, c.exempt, c.unmatched = billing.Merge(charges, g.fallback), false, true
+		}
+	}
 	return charges
 }
 
@@ -183,6 +201,9 @@ func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.tab, c.keyRefused, c.outlasted, c.verdict = nil, false, false, 0
 	if g.proxy.HasSeats() && c.request.Problem == "" {
 		tenant, class, classes := c.bill.Rank()
+		if c.bill.Free() && !c.exempt { // it pays no budget, but concurrency.per_tenant still applies
+			tenant = g.biller.TenantOf(&c.request, &g.tenant)
+		}
 		if c.seat, c.problem = g.proxy.TakeSeat(r.Context(), tenant, class, classes); c.problem != nil {
 			return
 		}
@@ -223,6 +244,7 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		return http.StatusForbidden
 	}
 	status = g.payKeys(ctx, c) // first, so that what a key refuses is no demand on a budget
+	g.watchForwarding(c)
 	if !c.ruled && !c.wait.again && (len(g.rules) > 0 || c.tab == nil) {
 		g.tally.unknown.Add(1)
 	}

@@ -5,6 +5,8 @@ import (
 	"hash/maphash"
 	"math/bits"
 	"net/netip"
+
+	"github.com/subak-io/subak/internal/clientaddr"
 )
 
 // Hash returns a name's key. It is at least 2, because 0 and 1 are reserved. All users of a
@@ -15,14 +17,16 @@ func Hash(seed maphash.Seed, name string) uint64 { return max(maphash.String(see
 func HashBytes(seed maphash.Seed, name []byte) uint64 { return max(maphash.Bytes(seed, name), 2) }
 
 // HashAddress returns the key of a client's address, or 0 if that is invalid. Of IPv6 only the
-// first 64 bits count, which is the least that a site gets. secret is the Hash of "".
+// first 64 bits count, which is the least that a site gets. An address of NAT64, 6to4 or Teredo
+// counts as the IPv4 address in it. secret is the Hash of "".
 func HashAddress(secret uint64, a netip.Addr) uint64 {
 	if !a.IsValid() {
 		return 0
 	}
+	a = clientaddr.Unwrap(a)
 	bytes := a.As16()
 	site := bytes[:8]
-	if a.Unmap().Is4() {
+	if a.Is4() {
 		site = bytes[8:]
 	}
 	hi, lo := bits.Mul64(binary.BigEndian.Uint64(site)^secret, bits.ReverseBytes64(secret)^0x9e3779b97f4a7c15)

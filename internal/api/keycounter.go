@@ -9,6 +9,9 @@ const (
 	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts cannot be saved
 )
 
+// AlarmUntrustedProxy says that all clients of a proxy count as one, because its X-Forwarded-For is ignored.
+const AlarmUntrustedProxy AlarmKind = "untrusted-proxy"
+
 // KeyCounter is how this node counts key limits.
 type KeyCounter struct {
 	// State is joining while the node collects its counts, serving, leaving while it hands them over,
@@ -40,6 +43,10 @@ type KeyLimitCount struct {
 	Shadow  bool   `json:"shadow,omitempty"`
 	// Requests are by result: admitted, refused, blocked, no-majority, table-full or shadowed.
 	Requests map[string]int64 `json:"requests"`
+	// UnknownPlans is how many of them named a plan that the limit does not have, and so got the
+	// default. UnknownPlanNames has the latest five names, cut to 32 bytes.
+	UnknownPlans     int64    `json:"unknown_plans,omitempty"`
+	UnknownPlanNames []string `json:"unknown_plan_names,omitempty"`
 }
 
 // NotAdmitted returns the requests that the limit refused, or would have but for shadow mode.

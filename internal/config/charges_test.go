@@ -20,7 +20,7 @@ func TestUnitsMayBeAnyPlural(t *testing.T) {
 			t.Errorf("%s: %v, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"5 megabytes/s", "5 kbits/s", "5 mtokens/s", "5 million tokens/s", "5 averylongnameofunits/s"} {
+	for _, text := range []string{"5 megabytes/s", "5 kilobits/s", "5 mtokens/s", "5 million tokens/s", "5 averylongnameofunits/s"} {
 		if got, err := ParseAmount(text); err == nil {
 			t.Errorf("%s was read as %v", text, got)
 		}

@@ -195,7 +195,10 @@ func (k *checker) known(path, what, name string, names []string) bool {
 	if name != "" && slices.Contains(names, name) {
 		return true
 	}
-	if name == "" {
+	if what == "budget" && len(k.c.Budgets) == 0 && k.Given("key_limits") {
+		k.Fault(path, "must name a budget, but this file has no budgets",
+			"add one under budgets, or remove what needs it; key limits have their own match, and a rule without a budget can only have allow: true")
+	} else if name == "" {
 		k.Fault(path, "is missing", strict.Suggestion("", names))
 	} else {
 		k.Fault(path, fmt.Sprintf("there is no %s %q", what, name), strict.Suggestion(name, names))

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/subak-io/subak/internal/clientaddr"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/money"
 	"github.com/subak-io/subak/internal/strict"
@@ -32,7 +33,9 @@ type keyChecker struct{ *checker }
 func (k keyChecker) limits() {
 	limits, keys := k.c.KeyLimits, 0
 	for i := range limits {
-		keys += len(limits[i].Keys)
+		if keys += len(limits[i].Keys); limits[i].policy().IPv6Prefix != 0 {
+			keys++ // an epoch stores the prefix as a key
+		}
 	}
 	switch {
 	case len(limits) > policy.MaxLimits:
@@ -49,6 +52,9 @@ func (k keyChecker) limits() {
 }
 
 func (k keyChecker) limit(path string, l *KeyLimit) {
+	if !k.c.keepsBudgets {
+		l.readRequestWords(k.c.budgetUnits())
+	}
 	before := len(k.Faults())
 	k.per(path+".per", l.Per)
 	p := l.policy()
@@ -75,6 +81,11 @@ func (k keyChecker) per(path string, sources KeySources) {
 			at = path
 		}
 		k.source(at, s, perFix)
+		if at += ".ipv6_prefix"; k.Given(at) && !s.Client && s.IPv6Prefix != clientaddr.DefaultBits {
+			k.Fault(at, "applies only to the client's address", "add client: true beside it, or remove it")
+		} else if k.Given(at) {
+			between(k.Report, at, s.IPv6Prefix, policy.MinIPv6Prefix, policy.MaxIPv6Prefix, "write the size of the network that one client has, such as 56 or 48")
+		}
 	}
 	for i, part := range parts {
 		if slices.Contains(parts[:i], part) {
@@ -180,7 +191,7 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		if err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "write it so, in quotes; for a network, write a limit with match: {network: [...]}")
 		} else if other, again := first[spelt]; again {
-			k.Fault(at, fmt.Sprintf("has the same key on line %d", k.Place(other).Line), "keep one of the two; all IPv6 addresses of a /64 are one client")
+			k.Fault(at, fmt.Sprintf("has the same key on line %d", k.Place(other).Line), fmt.Sprintf("keep one of the two; all IPv6 addresses of a /%d are one client", p.ClientBits()))
 		}
 		first[spelt] = at
 	}
@@ -222,7 +233,7 @@ func (k keyChecker) cost(path string, p *policy.Limit) {
 		k.Fault(path+".limit", "is in dollars, but no budget is", "for the prices of models, write it as $500/month")
 	case len(names) == 0:
 		k.Fault(path+".limit", fmt.Sprintf("is in %s, but no budget is, so nothing says what a request costs", unit),
-			fmt.Sprintf("add a budget in %s, which may be as high as you like, and charge it in the listener's charges", unit))
+			fmt.Sprintf("add a budget in %s, which may be as high as you like, and charge it in the listener's charges; or, to count requests, write %v", unit, p.Default))
 	case len(names) > 1:
 		k.Fault(at, fmt.Sprintf("is missing, and several budgets are in %s", unit), "write "+strict.OneOf(names))
 	}

@@ -38,7 +38,7 @@ func (k doorChecker) listener(path string, l *Listener) {
 	if !k.Given(path + ".listen") {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 0.0.0.0:8080")
 	}
-	between(k.Report, path+".trusted_hops", l.TrustedHops, 0, maxHops, "write how many of your own proxies are in front")
+	k.hops(path, l)
 	for i := range l.Backends {
 		k.backend(fmt.Sprintf("%s.backends[%d]", path, i), &l.Backends[i])
 	}

@@ -46,6 +46,8 @@ func (k doorChecker) steering() {
 		}
 		if on, ok := strict.ParseBool(l.LoadMetric); ok && !on {
 			l.LoadMetric = "off"
+		} else if !strings.Contains(l.LoadMetric, ".") { // the name after a dot is the backend's own
+			l.LoadMetric = strings.ToLower(l.LoadMetric)
 		}
 		if !l.Metric().Valid() {
 			k.Fault(path+".load_metric", fmt.Sprintf("%q is not a utilization in a load report", l.LoadMetric),

@@ -282,7 +282,7 @@ budgets:
 key_limits:
   - name: accounts
     # What a key is. With several sources, each combination is a key. Required.
-    per: [{header: X-Account, client: false, query: "", cookie: "", path: false, tenant: false, descriptor: ""}]
+    per: [{header: X-Account, client: false, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: ""}]
     # Which requests, as in a listener's rule; descriptor is for Envoy. Default all.
     match: {method: [], path: /api/*, host: "", header: {}, network: [], descriptor: {}}
     # One amount, several that all apply, unlimited or blocked. Required.

@@ -14,7 +14,7 @@ import (
 // Gate returns what the gate of a listener needs.
 func (l *Listener) Gate() (gate.Config, error) {
 	g := gate.Config{
-		Name: l.Name, TrustedHops: l.TrustedHops, Headers: numbered[gate.HeaderMode](l.Headers), OnUnknown: numbered[gate.Unknown](l.OnUnknown),
+		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: numbered[gate.HeaderMode](l.Headers), OnUnknown: numbered[gate.Unknown](l.OnUnknown),
 		TrustedPeers: l.TrustedPeers, RetryBy: numbered[gate.RetryBy](l.RetryBy), RetryJitter: l.RetryJitter,
 		ResponseTimeout: l.ResponseTimeout, Debug: l.Debug, AddHeaders: l.AddHeaders, FreePreflights: l.FreePreflights,
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
@@ -24,6 +24,9 @@ func (l *Listener) Gate() (gate.Config, error) {
 		Check: gate.Check{
 			Enabled: l.Check.Enabled, Path: l.Check.Path, RefusalStatus: l.Check.RefusalStatus,
 		},
+	}
+	if l.TrustedHops == AutoHops {
+		g.TrustedHops, g.AutoHops = 0, true
 	}
 	var err error
 	if g.Backends, err = gateBackends(l.Backends); err != nil {

@@ -25,6 +25,7 @@ func (d *idler) listeners() {
 			d.unused(path+".check", l.Check, "until check.enabled is true", "path", "refusal_status")
 		}
 		d.door(path, l.TLS, l.OnUnknown)
+		d.withoutBudgets(path, l)
 		if c := l.Concurrency; c != nil && c.Queue == 0 {
 			d.unused(path+".concurrency", c, "without a queue", "queue_timeout")
 		}
@@ -36,6 +37,17 @@ func (d *idler) listeners() {
 			d.unused(path, l, "while every rule has its own, and nothing goes to a default", "charges")
 		}
 		d.rules(path, l)
+	}
+}
+
+// withoutBudgets is about a listener in a file that has only key limits.
+func (d *idler) withoutBudgets(path string, l *Listener) {
+	if len(d.c.Budgets) > 0 {
+		return
+	}
+	d.unused(path, l, "without budgets: key limits treat a repeat like any other request", "retry_by")
+	if l.OnUnknown == Deny {
+		d.say(path+".on_unknown", "is deny, and without budgets rules can only exempt, so no key limit ever applies: all other requests get 403; write allow")
 	}
 }
 

@@ -125,7 +125,7 @@ func reads(p *policy.Limit, from policy.From) bool {
 }
 
 func (d *idler) keyListener(path string, p *policy.Limit, l *Listener) {
-	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().Unmap().IsLoopback()
+	open := l.trustsAnyPeer()
 	if open && p.PlanBy.From == policy.Header {
 		d.say(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
 	}

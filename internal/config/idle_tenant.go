@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/clientaddr"
 	"github.com/subak-io/subak/internal/keys/policy"
 )
 
@@ -162,20 +163,12 @@ func (d *idler) names(s tenantSection, best naming) {
 			d.say(at, "%q is one name, not a pattern or a network; list each tenant, or send such requests to a class of their own by a rule", n.Name)
 		case best != anyName && notIP != nil:
 			d.say(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; add tenant: {header: X-Tenant} to the listener", n.Name)
-		case best != anyName && clientName(ip) != n.Name:
-			d.say(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientName(ip))
+		case best != anyName && clientaddr.TenantName(ip) != n.Name:
+			d.say(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientaddr.TenantName(ip))
 		case strings.TrimSpace(n.Name) != n.Name:
 			d.say(at, "no request can be tenant %q: a header has no space at either end", n.Name)
 		}
 	}
-}
-
-// clientName is the tenant of an address at a listener.
-func clientName(ip netip.Addr) string {
-	if ip = ip.Unmap().WithZone(""); ip.Is6() {
-		ip = netip.PrefixFrom(ip, 64).Masked().Addr()
-	}
-	return ip.String()
 }
 
 // sources finds the fields that identify tenants for classes that do not ask.

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/subak-io/subak/internal/clientaddr"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/money"
@@ -28,6 +29,9 @@ func (c *Config) budgetUnits() (budgets []epoch.Budget) {
 func (c *Config) keyPolicyBeside(budgets []epoch.Budget) (limits []policy.Limit) {
 	for i := range c.KeyLimits {
 		l := c.KeyLimits[i].policy()
+		if meansRequests(l.Unit, budgets) { // the check of a change without budgets could not know
+			l.Unit = ""
+		}
 		if names := budgetsIn(l.Unit, budgets); l.Unit != "" && l.CostOf == "" && len(names) == 1 {
 			l.CostOf = names[0]
 		}
@@ -50,6 +54,11 @@ func (l *KeyLimit) policy() policy.Limit {
 	p := policy.Limit{
 		Name: l.Name, Match: l.Match.policy(), Per: l.Per.parts(), Default: l.Limit.allowed(), Unit: l.unit(),
 		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
+	}
+	for _, s := range l.Per {
+		if s.Client && s.IPv6Prefix != clientaddr.DefaultBits { // the default has one spelling in an epoch
+			p.IPv6Prefix = s.IPv6Prefix
+		}
 	}
 	if p.Unit == money.Unit {
 		p.CostOf, p.Burst = policy.Priced, min(l.Burst, policy.MaxUnits/money.Dollar+1)*money.Dollar

@@ -57,7 +57,7 @@ func (a *KeyAmount) UnmarshalText(text []byte) error {
 	}
 	unit, scale, divisor, err := unitOf(word, s)
 	if err != nil {
-		return bad(fmt.Sprintf("has an unknown unit %q", word))
+		return err
 	}
 	n, rest := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(scale)), new(big.Int).Mul(pow10(decimals), big.NewInt(divisor)), new(big.Int))
 	switch {
@@ -81,7 +81,7 @@ func keyPeriod(words string) (policy.Amount, bool) {
 	if p := calendarPeriod(words); p != "" {
 		return policy.Amount{Calendar: p}, true
 	}
-	if strings.EqualFold(words, "week") {
+	if strings.EqualFold(words, "week") || strings.EqualFold(words, "weeks") {
 		words = "7d"
 	}
 	seconds, ok := periodSeconds(words)
@@ -133,6 +133,9 @@ func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
 		}
 		if err != nil {
 			return policy.Allowed{}, err
+		}
+		if unit == "" && meansRequests(amounts[i].Unit, nil) {
+			amounts[i].Unit = ""
 		}
 		amounts[i].Unit = cmp.Or(amounts[i].Unit, unit)
 	}

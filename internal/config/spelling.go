@@ -12,7 +12,7 @@ import (
 
 // The ways in which people and other rate limiters spell a rate.
 var (
-	perWord     = regexp.MustCompile(`(?i)/|\sper\s`)
+	perWord     = regexp.MustCompile(`(?i)/|\s(?:per|an?|each|every)\s`)
 	shortRate   = regexp.MustCompile(`(?i)^(.*)([rqbt])p([smhd])$`) // rps, qpm, Mbps, TPM
 	requestWord = regexp.MustCompile(`(?i)(r|reqs?|requests?)$`)
 	periodWords = regexp.MustCompile(`^([1-9]\d{0,4})?\s*(\pL+)$`)
@@ -57,7 +57,7 @@ func periodSeconds(words string) (seconds int64, ok bool) {
 		return n, true
 	case "m", "min", "mins", "minute", "minutes":
 		return n * 60, true
-	case "h", "hr", "hour", "hours":
+	case "h", "hr", "hrs", "hour", "hours":
 		return n * 3600, true
 	case "d", "day", "days":
 		return n * 86400, true

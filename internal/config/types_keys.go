@@ -52,6 +52,9 @@ type KeySource struct {
 	Header string `yaml:"header,omitempty"`
 	// Client is the client's address, an IPv6 one by its first 64 bits. Default false.
 	Client bool `yaml:"client,omitempty" default:"false"`
+	// IPv6Prefix is how many bits of an IPv6 client count instead, 16 to 128. With 56, a home
+	// network is one client. Default none: 64.
+	IPv6Prefix int `yaml:"ipv6_prefix,omitempty"`
 	// Query is the name of a parameter of the URL. Default none.
 	Query string `yaml:"query,omitempty"`
 	// Cookie is the name of a cookie. Default none.
@@ -66,7 +69,7 @@ type KeySource struct {
 
 // KeyMatch is the condition of a key limit.
 type KeyMatch struct {
-	// Method is a list of HTTP methods. Default any.
+	// Method is a list of HTTP methods. A method override matches too. Default any.
 	Method []string `yaml:"method,omitempty"`
 	// Path is a pattern for the URL's path, where * stands for any text. Default any.
 	Path string `yaml:"path,omitempty"`
@@ -81,7 +84,8 @@ type KeyMatch struct {
 	Descriptor map[string]string `yaml:"descriptor,omitempty"`
 }
 
-// KeyPlans are limits that a request chooses by name. A missing or unknown name has the limit itself.
+// KeyPlans are limits that a request chooses by name, in any letter case. A missing or
+// unknown name has the limit itself.
 type KeyPlans struct {
 	// Header is the name of the header that has the plan. Your own proxy must set it, or clients
 	// choose their plan. Required unless there is a descriptor.

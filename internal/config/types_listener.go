@@ -35,8 +35,9 @@ type Listener struct {
 	Quota ListenerQuota `yaml:"quota,omitempty"`
 	// TrustedHops is how many proxies in front are trusted for the client's address and,
 	// in a check, for the original request. Default 0: forwarding headers are ignored. One
-	// too many lets clients forge their address.
-	TrustedHops int `yaml:"trusted_hops" default:"0"`
+	// too many lets clients forge their address. auto skips the addresses in X-Forwarded-For
+	// from the right while they are in trusted_peers.
+	TrustedHops Hops `yaml:"trusted_hops" default:"0"`
 	// TrustedPeers are the networks of those proxies; from other peers no
 	// forwarding header is read at all, and no rule on a header matches. Default
 	// none: any peer.
@@ -308,7 +309,7 @@ type ClassRule struct {
 
 // Match is the condition of a rule. At least one part is required.
 type Match struct {
-	// Method is a list of HTTP methods. Default any.
+	// Method is a list of HTTP methods. A request with a method override pays for both. Default any.
 	Method []string `yaml:"method,omitempty"`
 	// Path is a pattern for the URL's path, where * stands for any text.
 	// Default any.

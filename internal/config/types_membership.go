@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/strict"
@@ -17,10 +18,11 @@ func (l NodeList) Auto() bool { return len(l) == 1 && l[0].Name == anyNode }
 
 // SetWord implements [strict.WordOrList].
 func (l *NodeList) SetWord(word string) bool {
-	if word == "auto" {
+	auto := strings.EqualFold(word, "auto")
+	if auto {
 		*l = NodeList{{Name: anyNode, Weight: 1}}
 	}
-	return word == "auto"
+	return auto
 }
 
 var _ strict.WordOrList = (*NodeList)(nil)

@@ -66,7 +66,7 @@ func (a *Allowance) UnmarshalText(text []byte) error {
 	}
 	unit, scale, divisor, err := unitOf(word, s)
 	if err != nil {
-		return bad(fmt.Sprintf("has an unknown unit %q", word))
+		return err
 	}
 	n, rest := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(scale)), new(big.Int).Mul(pow10(decimals), big.NewInt(divisor)), new(big.Int))
 	if rest.Sign() != 0 || n.Sign() == 0 || n.Cmp(big.NewInt(epoch.MaxAllowance)) > 0 {
@@ -80,7 +80,7 @@ func calendarPeriod(word string) calendar.Period {
 	switch strings.ToLower(strings.TrimSpace(word)) {
 	case "d", "day":
 		return calendar.Day
-	case "mo", "month":
+	case "mo", "month", "months":
 		return calendar.Month
 	}
 	return ""

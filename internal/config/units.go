@@ -103,7 +103,8 @@ func ParseAmount(s string) (Amount, error) {
 // unitOf reads the prefix and unit between number and slash. The rate is the
 // number times scale over divisor.
 func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
-	unit, divisor = Requests, 1
+	written := word
+	unit, divisor, word = Requests, 1, plainUnit(word)
 	switch named := namedUnit.FindStringSubmatch(word); {
 	case strings.HasSuffix(word, "bit"):
 		unit, divisor, word = Bytes, 8, strings.TrimSuffix(word, "bit")
@@ -121,7 +122,7 @@ func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 	}
 	scale, ok := prefix(strings.TrimSpace(word))
 	if !ok {
-		return "", 0, 0, strict.Wrong(fmt.Sprintf("%q has an unknown unit %q", whole, word), rateFix+", or a plural as in 200k tokens/min")
+		return "", 0, 0, errUnit(written, whole)
 	}
 	return unit, scale, divisor, nil
 }
@@ -192,7 +193,7 @@ const Unlimited Percent = -1
 
 // ParsePercent reads a percentage exactly, to 0.0001%, up to 100000%.
 func ParsePercent(s string) (Percent, error) {
-	if s == "unlimited" {
+	if strings.EqualFold(strings.TrimSpace(s), "unlimited") {
 		return Unlimited, nil
 	}
 	mantissa, decimals, rest, ok := cutNumber(strings.TrimSpace(s))
@@ -272,10 +273,16 @@ type Size int64
 
 const maxSize = 1 << 50
 
+// sizeUnit matches a unit in any case. Unlike a rate, a size is never in bits.
+var sizeUnit = regexp.MustCompile(`(?i)^(?:([kmgt])(i?)(?:b|bytes?)|bytes?)$`)
+
 // ParseSize reads a whole count of bytes: 0B, 64KB, 10MiB.
 func ParseSize(s string) (Size, error) {
 	fix := "write a number and a unit, such as 64KB, 10MB, 1MiB or 0B"
 	mantissa, decimals, word, ok := cutNumber(strings.TrimSpace(s))
+	if m := sizeUnit.FindStringSubmatch(word); m != nil {
+		word = strings.ToUpper(m[1]) + strings.ToLower(m[2]) + "B"
+	}
 	word, isBytes := strings.CutSuffix(word, "B")
 	switch {
 	case !ok:

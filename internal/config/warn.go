@@ -100,7 +100,10 @@ func (c *Config) warnListener(l *Listener, say func(string, ...any)) {
 	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 {
 		say("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
-	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().Unmap().IsLoopback()
+	// A loopback address does not help: a proxy on this machine passes on the headers of its clients.
+	open := l.trustsAnyPeer()
+	// But tenants and forwarding headers are what such a proxy usually sets.
+	exposed := open && !l.Listen.Addr().Unmap().IsLoopback()
 	for i, r := range l.Rules {
 		if _, host := r.Match.Header["Host"]; open && len(r.Match.Header) > 0 && !(host && len(r.Match.Header) == 1) {
 			choice := "choose class " + r.Class
@@ -116,15 +119,21 @@ func (c *Config) warnListener(l *Listener, say func(string, ...any)) {
 		}
 	}
 	for _, t := range l.tenantSources() {
-		if t.Header != "" && open {
+		if t.Header != "" && exposed {
 			say("listener %s lets any client choose its tenant with the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Header)
+			break
+		}
+	}
+	for _, t := range l.tenantSources() {
+		if t.Key != "" && t.Header == "" && exposed {
+			say("listener %s lets any client take more of its tenant's part by inventing values of the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Key)
 			break
 		}
 	}
 	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return describes(r.Match) }) {
 		say("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops", l.Name)
 	}
-	if l.TrustedHops > 0 && open {
+	if l.TrustedHops > 0 && exposed {
 		say("listener %s trusts forwarding headers from any peer: anyone who reaches %v directly can forge its address; add trusted_peers", l.Name, l.Listen)
 	}
 }

@@ -170,7 +170,11 @@ func (ds *Doors) Alarms() []api.Alarm {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	var backends, problems, unbooked []string
+	var proxies []string
 	for _, d := range ds.listeners {
+		if words := d.kind.gate.Load().UntrustedProxy(); words != "" {
+			proxies = append(proxies, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, words))
+		}
 		for _, fault := range d.kind.gate.Load().BackendFaults() {
 			backends = append(backends, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, fault))
 		}
@@ -186,5 +190,6 @@ func (ds *Doors) Alarms() []api.Alarm {
 				"fix: set costs_afterwards: true for that domain or rule", d.kind.cfg.Name, s.Unbooked()))
 		}
 	}
-	return slices.Concat(ds.keyAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked))
+	return slices.Concat(ds.keyAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
+		api.AlarmOf(api.AlarmUntrustedProxy, proxies))
 }

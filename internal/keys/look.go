@@ -72,7 +72,7 @@ func (e *Entry) Source(key uint64, plan string) Source {
 		return FromDefault
 	case e.keys[key]:
 		return FromKeys
-	case e.plans[plan]:
+	case e.plans[e.PlanNamed(plan)]:
 		return FromPlan
 	}
 	return FromOverride

@@ -29,7 +29,7 @@ func (r Result) String() string {
 type Counts [Results]atomic.Int64
 
 // Tally keeps the counts of limits through changes of the configuration. The zero value is ready.
-type Tally struct{ byName sync.Map }
+type Tally struct{ byName, unknownPlans sync.Map }
 
 // Of returns the counts of a limit. A nil Tally returns new ones.
 func (t *Tally) Of(limit string) *Counts {

@@ -89,6 +89,8 @@ type Entry struct {
 	keys       map[uint64]*policy.Allowed
 	plans      map[string]*policy.Allowed
 	day, month atomic.Pointer[window]
+
+	unknownPlans *UnknownPlans
 }
 
 // window is the present day or month, and the length of the next.
@@ -103,6 +105,7 @@ func NewLimits(limits []policy.Limit, s Setting) *Limits {
 	l := &Limits{Counter: s.Counter}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Tally.Of(limit.Name), setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
+		e.unknownPlans = s.Tally.UnknownPlans(limit.Name)
 		e.k0, e.k1 = s.Secret.hashKeys(limit.Name)
 		if limit.Unit != "" {
 			e.unit = e.Hash([]byte(limit.Unit))
@@ -147,7 +150,7 @@ func (e *Entry) Configured(key uint64, plan string) (allowed *policy.Allowed) {
 		allowed = e.keys[key]
 	}
 	if allowed == nil && plan != "" {
-		allowed = e.plans[plan]
+		allowed = e.plans[e.PlanNamed(plan)]
 	}
 	if allowed == nil {
 		allowed = &e.Default

@@ -155,8 +155,8 @@ func setChoice(v reflect.Value, text string, choices []string) error {
 	default:
 		text = "off"
 	}
-	if slices.Contains(choices, text) {
-		v.SetString(text)
+	if i := slices.IndexFunc(choices, func(choice string) bool { return strings.EqualFold(choice, text) }); i >= 0 {
+		v.SetString(choices[i])
 		return nil
 	}
 	return &ValueError{fmt.Sprintf("unknown value %q", text), Suggestion(text, choices)}

@@ -21,9 +21,38 @@ func Wrong(what, fix string) error { return &ValueError{What: what, Fix: fix} }
 // Error gives the cause and the fix.
 func (e *ValueError) Error() string { return e.What + "; fix: " + e.Fix }
 
-// ParseDuration is time.ParseDuration with our words for the mistakes.
+// durationPart matches a number and the word after it.
+var durationPart = regexp.MustCompile(`([\d.]+)\s*(\pL+)\s*`)
+
+// goUnits rewrites the parts of a duration, such as "2 Hours", in the units of time.ParseDuration.
+func goUnits(s string) string {
+	return durationPart.ReplaceAllStringFunc(s, func(part string) string {
+		m := durationPart.FindStringSubmatch(part)
+		if m[2] == "M" { // a minute or a month
+			return part
+		}
+		unit := strings.ToLower(m[2])
+		switch strings.TrimSuffix(unit, "s") {
+		case "msec", "millisecond":
+			unit = "ms"
+		case "sec", "second":
+			unit = "s"
+		case "min", "minute":
+			unit = "m"
+		case "hr", "hour":
+			unit = "h"
+		case "d", "day":
+			if days, err := strconv.ParseUint(m[1], 10, 16); err == nil && unit != "ds" {
+				return fmt.Sprintf("%dh", 24*days)
+			}
+		}
+		return m[1] + unit
+	})
+}
+
+// ParseDuration is time.ParseDuration with units in any case or in words, and with our words for the mistakes.
 func ParseDuration(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(strings.TrimSpace(s))
+	d, err := time.ParseDuration(goUnits(strings.TrimSpace(s)))
 	if err == nil {
 		return d, nil
 	}

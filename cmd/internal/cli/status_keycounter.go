@@ -32,6 +32,11 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 	if rows != nil {
 		p.table("  ", []string{"limit", "each key", ">admitted here", ">refused here"}, rows)
 	}
+	for _, l := range c.Limits {
+		if l.UnknownPlans > 0 {
+			p.line("  %s: %d of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, l.UnknownPlans, l.UnknownPlanNames)
+		}
+	}
 }
 
 func domainWords(d *api.Domains) string {

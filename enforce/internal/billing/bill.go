@@ -131,15 +131,12 @@ func (b *Biller) repeatKey(f *match.Request) uint64 {
 // identifyTenant fills in a request's tenant, and in a fair class its key, address and priority.
 func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) {
 	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index)
-	switch {
-	case f.Team != "":
-		to.Name = f.Team
-	case t.Header != "":
-		to.Name = f.TrustedValue(t.Header)
-	case t.Client || fair:
+	var named bool
+	if to.Name, named = t.nameIn(f); !named {
+		if !fair {
+			return
+		}
 		to.Name = f.ClientName()
-	default:
-		return
 	}
 	to.Tenant = b.hash(to.Name)
 	if !fair {
@@ -155,8 +152,28 @@ func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) 
 	to.Flow = uint64(enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client)))
 }
 
+// TenantOf returns the hash of a request's tenant by a source alone, or 0 if that names none.
+func (b *Biller) TenantOf(f *match.Request, t *TenantSource) uint64 {
+	if name, named := t.nameIn(f); named {
+		return b.hash(name)
+	}
+	return 0
+}
+
+func (t *TenantSource) nameIn(f *match.Request) (name string, named bool) {
+	switch {
+	case f.Team != "":
+		return f.Team, true
+	case t.Header != "":
+		return f.TrustedValue(t.Header), true
+	case t.Client:
+		return f.ClientName(), true
+	}
+	return "", false
+}
+
 // Rank returns the tenant and the class of the first charge, and how many classes its budget
-// has. A free request has no tenant, and a class to itself.
+// has. A free bill has no tenant, and a class to itself.
 func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 	if bill.Free() {
 		return 0, 0, 1

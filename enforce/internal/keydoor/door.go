@@ -70,6 +70,8 @@ type limit struct {
 	readsRule bool // its cost or its key depends on the request's rule
 	onlyEnvoy bool // it reads a descriptor
 	readsPath bool // or the host, so that these must be well formed
+
+	readsClient bool // for its key
 }
 
 // source is a policy.Source with a header's name in canonical form.
@@ -94,6 +96,7 @@ func compile(limits *keys.Limits, style answer.Style) *compiled {
 		}
 		l.compileMatch(&e.Match)
 		l.readsRule = e.CostOf != "" || slices.Contains(e.Per, policy.Source{From: policy.Tenant})
+		l.readsClient = slices.Contains(e.Per, policy.Source{From: policy.Client})
 		l.onlyEnvoy = e.OnlyEnvoy()
 		l.readsPath = e.Match.Path != "" || e.Match.Host != "" || slices.Contains(e.Per, policy.Source{From: policy.Path})
 		c.limits = append(c.limits, l)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // Entry is one entry of a descriptor.
@@ -27,6 +28,11 @@ func (t *Tab) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
 		d.request.Describe(d.first("method"), d.first("path"), d.first("host", "authority"), d.first("remote_address"))
+		for _, e := range d.Entries {
+			if methodoverride.IsHeader(e.Key) {
+				d.request.AddOverride(e.Value)
+			}
+		}
 	}
 	for i := range t.limits {
 		l := &t.limits[i]

@@ -36,12 +36,22 @@ func (t *Tab) AddRequest(f *match.Request, tenant Tenant) {
 	}
 }
 
+// ReadsClient reports whether a key of the tab has the client's address in it.
+func (t *Tab) ReadsClient() bool {
+	for i := 0; t != nil && i < len(t.items); i++ {
+		if t.items[i].readsClient {
+			return true
+		}
+	}
+	return false
+}
+
 // appendPart appends the part of a key that its k-th source has read.
 func (t *Tab) appendPart(it *item, k int, f *match.Request, part string, flaw flaw) {
 	s := &it.per[k]
 	it.note(s, flaw)
 	if s.From == policy.Client {
-		t.text = policy.AppendClient(t.text, f.Client)
+		t.text = it.AppendClient(t.text, f.Client)
 	}
 	if part = s.Normal(part); k < len(it.per)-1 {
 		t.text = policy.AppendPart(t.text, part)

@@ -17,7 +17,7 @@ func (t *Tab) logAmount(e *accesslog.Entry, told *keyface.Told) {
 		}
 		source := it.Source(it.key, it.plan)
 		if e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.why == cause.Blocked; source == keys.FromPlan {
-			e.KeyPlan = it.plan
+			e.KeyPlan = it.PlanNamed(it.plan)
 		}
 		for k := it.own.from; k < it.own.to; k++ {
 			if a := t.claims[k].Amount; a.Units == told.Limit.Quota && it.Length(a) == told.Limit.Window {

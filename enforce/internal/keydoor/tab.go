@@ -221,6 +221,7 @@ func (t *Tab) report(admitted bool) {
 		case why == cause.TableFull:
 			result = keys.TableFull
 		}
+		it.NotePlan(it.plan)
 		it.Report(result, it.key, t.text[it.text.from:it.text.to], it.team)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // route is what a path says about a request.
@@ -95,7 +97,7 @@ func free(r *http.Request) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodDelete:
 		// Some servers do not look at the method, and others take it from a header.
-		return !opensSession(r) && (r.ContentLength == 0 || apiOf(last) == Other) && OtherMethods(r.Header) == nil
+		return !opensSession(r) && (r.ContentLength == 0 || apiOf(last) == Other) && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
 	}
 	switch last {
 	case "count_tokens", "count-tokens", "input_tokens", "countTokens", "computeTokens", "tokenize", "detokenize",
@@ -105,14 +107,6 @@ func free(r *http.Request) bool {
 		return parent == "api" && plainPath(r.URL.Path)
 	}
 	return false
-}
-
-// OtherMethods returns the methods that a request asks a server to take in place of its own.
-func OtherMethods(h http.Header) (methods []string) {
-	for _, name := range [...]string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"} {
-		methods = append(methods, h[name]...)
-	}
-	return methods
 }
 
 // opensSession is false for the offers of h2c that some clients make with every request.

@@ -3,13 +3,15 @@ package llm
 import (
 	"net/http"
 	"strings"
+
+	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // Repeatable reports whether a request may be sent again although a server may have processed it.
 // That holds if it only fetches, or only asks a model for an answer. A batch, a fine-tuning job or a
 // call that goes on in the background would exist twice. ask is nil if body has not been read.
 func Repeatable(r *http.Request, ask *Ask, body []byte) bool {
-	if OtherMethods(r.Header) != nil {
+	if methodoverride.Of(r.Header, r.URL.RawQuery) != nil {
 		return false
 	}
 	if r.Method != http.MethodPost {

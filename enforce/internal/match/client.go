@@ -7,15 +7,18 @@ import (
 	"net/textproto"
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/internal/clientaddr"
 )
 
 func within(nets []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(nets, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
-// fromRight returns the entry that is hops from the right of a forwarding list. It stops
+// fromRight returns the entry of a forwarding list that the last trusted proxy has added. It stops
 // early at a missing or invalid entry, because nothing beyond it can be trusted.
-func fromRight(lines []string, hops int, peer netip.Addr) netip.Addr {
+func (t *Trust) fromRight(lines []string, peer netip.Addr) netip.Addr {
+	hops := t.Hops
 	for i := len(lines) - 1; i >= 0; i-- {
 		line := lines[i]
 		for more := true; more; {
@@ -26,7 +29,7 @@ func fromRight(lines []string, hops int, peer netip.Addr) netip.Addr {
 				entry, more = line, false
 			}
 			a, ok := parseHop(strings.TrimSpace(entry))
-			if !ok || hops == 0 {
+			if !ok || !t.Auto && hops == 0 || t.Auto && !within(t.Peers, peer) {
 				return peer
 			}
 			peer = a
@@ -34,6 +37,11 @@ func fromRight(lines []string, hops int, peer netip.Addr) netip.Addr {
 		}
 	}
 	return peer
+}
+
+// LastForwarded returns the client that a request's peer claims to forward for, or an invalid address.
+func LastForwarded(h http.Header) netip.Addr {
+	return (&Trust{Hops: 1}).fromRight(h["X-Forwarded-For"], netip.Addr{})
 }
 
 // parseHop reads an address with or without brackets and port.
@@ -55,17 +63,8 @@ func parseHop(s string) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// ClientName names the client as a tenant: by its address, of IPv6 by the first 64 bits,
-// which is the least that a site gets.
-func (f *Request) ClientName() string {
-	if !f.Client.IsValid() {
-		return ""
-	}
-	if p, err := f.Client.Prefix(64); f.Client.Is6() && err == nil {
-		return p.Addr().String()
-	}
-	return f.Client.String()
-}
+// ClientName names the client as a tenant.
+func (f *Request) ClientName() string { return clientaddr.TenantName(f.Client) }
 
 // HopByHop reports whether a field is between two hops, whatever Connection says
 // (RFC 9110, 7.6.1).

@@ -1,16 +1,12 @@
 package match
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // Covers reports whether any origin may take a request for one that the rule describes. A key
 // limit applies to all of those. Unlike a rule of a class it only ever restricts, so one value of
 // a header is enough, whoever has sent it.
 func (r *Rule) Covers(f *Request) bool {
-	if len(r.methods) > 0 && !slices.ContainsFunc(r.methods, func(m string) bool { return strings.EqualFold(m, f.Method) }) ||
-		!r.host.Matches(f.Hostname) || len(r.network) > 0 && !within(r.network, f.Client) {
+	if !r.coversMethod(f) || !r.host.Matches(f.Hostname) || len(r.network) > 0 && !within(r.network, f.Client) {
 		return false
 	}
 	for i := range r.headers {

@@ -2,8 +2,8 @@
 // describe it. It knows nothing of budgets.
 //
 // A request is read as every origin may read it, so that no spelling escapes a rule
-// (address.go, path.go, alias.go). Only trusted peers are believed about clients and header
-// values (client.go). A usual request is read and matched without an allocation.
+// (address.go, path.go, alias.go, method.go). Only trusted peers are believed about clients and
+// header values (client.go). A usual request is read and matched without an allocation.
 //
 // Everything here is a pure function. Rules are immutable, and safe for concurrent use.
 package match
@@ -34,11 +34,15 @@ type Request struct {
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // Header comes from a peer that may set it
+
+	otherMethods  []string // see overrides
+	overridesRead bool
 }
 
 // Trust says whose headers are believed; see TrustedHops and TrustedPeers in gate.Config.
 type Trust struct {
 	Hops  int
+	Auto  bool // in place of Hops: as many as are in Peers
 	Peers []netip.Prefix
 }
 
@@ -55,8 +59,8 @@ func (f *Request) identify(r *http.Request, t *Trust) {
 		f.Client = ap.Addr().Unmap().WithZone("")
 	}
 	f.vouched = len(t.Peers) == 0 || within(t.Peers, f.Client)
-	if f.Trusted = f.vouched && t.Hops > 0; f.Trusted {
-		f.Client = fromRight(r.Header["X-Forwarded-For"], t.Hops, f.Client)
+	if f.Trusted = f.vouched && (t.Hops > 0 || t.Auto); f.Trusted {
+		f.Client = t.fromRight(r.Header["X-Forwarded-For"], f.Client)
 	}
 }
 
@@ -255,7 +259,9 @@ func (f *Request) TrustedValue(name string) string {
 	return ""
 }
 
-// Preflight reports whether a request is a CORS preflight.
+// Preflight reports whether a request is a CORS preflight. With an override, a backend may take
+// it for anything else.
 func (f *Request) Preflight() bool {
-	return f.Method == http.MethodOptions && len(f.Header["Origin"]) > 0 && len(f.Header["Access-Control-Request-Method"]) > 0
+	return f.Method == http.MethodOptions && len(f.Header["Origin"]) > 0 && len(f.Header["Access-Control-Request-Method"]) > 0 &&
+		len(f.overrides()) == 0
 }

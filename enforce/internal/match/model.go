@@ -12,6 +12,11 @@ func (r *Rule) matchesModel(f *Request) bool {
 func (rs Rules) TurnsOnModel(f *Request) (turns bool) {
 	f.anyModel = true
 	found, unmatched := rs.Match(f, make([]int, 0, 4))
+	for _, method := range rs.OtherMethods(f) {
+		var missed bool
+		found, missed = rs.MatchAs(f, method, found)
+		unmatched = unmatched || missed
+	}
 	for _, i := range found {
 		turns = turns || rs[i].model != nil
 	}

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/internal/methodoverride"
 	"github.com/subak-io/subak/internal/teams"
 )
 
@@ -108,7 +108,7 @@ func echoes(r *http.Request) bool {
 	is := func(method string) bool {
 		return strings.EqualFold(method, http.MethodTrace) || strings.EqualFold(method, "TRACK")
 	}
-	return is(r.Method) || slices.ContainsFunc(llm.OtherMethods(r.Header), is)
+	return is(r.Method) || slices.ContainsFunc(methodoverride.Of(r.Header, r.URL.RawQuery), is)
 }
 
 // dress gives the outgoing request the headers of one backend, and of no other.

@@ -8,7 +8,7 @@ budgets:
     burst: 1ms             # FAULT budgets[0].burst: not between; 1s
     takeover: 101%         # FAULT budgets[0].takeover: not between; 50%
     insurance: 101%        # FAULT budgets[0].insurance: not between; 0%
-    mode: Paper            # FAULT budgets[0].mode: unknown value; did you mean paper?
+    mode: papers           # FAULT budgets[0].mode: unknown value; did you mean paper?
     headroom: none         # FAULT budgets[0].headroom: unknown value; one of by-base, owner-keeps, by-demand
     classes:
       - {name: a, reserve: 100%}

@@ -13,7 +13,7 @@ protocol:
   eps: 1%                          # FAULT protocol.eps: too small for clocks that drift by 2%; at least 4.0817%
   guard: 5ms                       # FAULT protocol.guard: does not cover; at least 20ms
 admin: {listen: "unix:subak.sock"} # FAULT admin.listen: not an absolute path; unix:/run/subak.sock
-log: {level: INFO}                 # FAULT log.level: unknown value "INFO"; did you mean info?
+log: {level: infos}                # FAULT log.level: unknown value "infos"; did you mean info?
 nodes:
   - {name: ams}
   - {name: ams}                    # FAULT nodes[1].name: is the name of nodes[0] too (line 18); own name

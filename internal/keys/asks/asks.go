@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // DigestField is the header in which a proxy sends the digest of its plan.
@@ -26,8 +27,8 @@ type Plan struct {
 
 // When describes at least the requests that a limit matches. The node knows which it really does.
 type When struct {
-	Methods []string
-	Word    string // every spelling of the path without escapes has it, in some case
+	Methods []string // or any request with a method override
+	Word    string   // every spelling of the path without escapes has it, in some case
 	Strict  bool
 }
 
@@ -45,6 +46,10 @@ func For(limits []policy.Limit) (p Plan) {
 			p.When = append(p.When, w)
 		}
 		p.Path, p.Client = p.Path || l.Match.Path != "", p.Client || len(l.Match.Networks) > 0
+		if len(l.Match.Methods) > 0 {
+			overrides := methodoverride.Headers()
+			p.Headers, p.Query = append(p.Headers, overrides[:]...), true
+		}
 		for name := range l.Match.Headers {
 			p.reads(policy.Source{From: policy.Header, Name: name})
 		}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -8,17 +9,19 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/internal/clientaddr"
 )
 
-// clientBits is the part of an IPv6 address that a client cannot choose.
-const clientBits = 64
+// ClientBits returns how many bits of a client's IPv6 address are its key.
+func (l *Limit) ClientBits() int { return cmp.Or(l.IPv6Prefix, clientaddr.DefaultBits) }
 
 // AppendClient appends a client's address as a part of a key: 192.0.2.1, or 2001:db8::/64.
-func AppendClient(to []byte, a netip.Addr) []byte {
-	if a = a.Unmap(); !a.Is6() {
+func (l *Limit) AppendClient(to []byte, a netip.Addr) []byte {
+	if a = clientaddr.Unwrap(a); !a.Is6() {
 		return a.AppendTo(to)
 	}
-	return netip.PrefixFrom(a, clientBits).Masked().AppendTo(to)
+	return netip.PrefixFrom(a, l.ClientBits()).Masked().AppendTo(to)
 }
 
 // Spell returns a key that a person wrote as the doors spell it. The error does not repeat the key.
@@ -34,13 +37,13 @@ func (l *Limit) Spell(key string) (string, error) {
 		switch {
 		case s.From == Client:
 			a, err := netip.ParseAddr(part)
-			if p, bad := netip.ParsePrefix(part); bad == nil && (p.Bits() == clientBits || p.IsSingleIP()) {
+			if p, bad := netip.ParsePrefix(part); bad == nil && (p.Bits() == l.ClientBits() && p.Addr().Is6() || p.IsSingleIP()) {
 				a, err = p.Addr(), nil
 			}
 			if err != nil {
-				return "", errors.New("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/64")
+				return "", fmt.Errorf("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/%d", l.ClientBits())
 			}
-			part = string(AppendClient(nil, a))
+			part = string(l.AppendClient(nil, a))
 		case s.From == Path && !strings.HasPrefix(part, "/"):
 			return "", errors.New("a path begins with /")
 		}

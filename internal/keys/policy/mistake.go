@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/subak-io/subak/enforce/glob"
+	"github.com/subak-io/subak/internal/clientaddr"
 )
 
 // Parts returns the parts of a key as they were written, or nil if some are missing.
@@ -91,7 +92,9 @@ func (l *Limit) excludes(s Source, part string) string {
 		}
 		if err == nil && !slices.ContainsFunc(m.Networks, func(text string) bool {
 			network, _ := netip.ParsePrefix(text) // the limit was checked
-			return network.Overlaps(client)
+			// A network of NAT64, for example, has IPv4 clients.
+			translated := network.Addr().Is6() && clientaddr.Unwrap(network.Addr()).Is4()
+			return network.Overlaps(client) || translated && client.Addr().Is4()
 		}) {
 			return "the network " + strings.Join(m.Networks, " or ")
 		}

@@ -14,6 +14,8 @@ type Limit struct {
 	Name  string   `json:"name"`
 	Match Match    `json:"match,omitzero"`
 	Per   []Source `json:"per"` // together they are the key
+	// IPv6Prefix is how many bits of a client's IPv6 address count; 0 means 64. See json.go.
+	IPv6Prefix int `json:"-"`
 
 	Default Allowed            `json:"default"`
 	PlanBy  Source             `json:"plan_by,omitzero"`
@@ -63,7 +65,7 @@ type From string
 // The kinds of sources.
 const (
 	Header     From = "header"
-	Client     From = "client" // its address; IPv6 by /64
+	Client     From = "client" // its address; see Limit.AppendClient
 	Query      From = "query"
 	Cookie     From = "cookie"
 	Path       From = "path"

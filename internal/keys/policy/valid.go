@@ -22,6 +22,8 @@ const (
 	MaxKeys     = 1000 // written in all limits together
 	MaxKeyBytes = 200  // of a written key or a plan's name
 
+	MinIPv6Prefix, MaxIPv6Prefix = 16, 128
+
 	MaxUnits  = count.MaxLimit
 	MaxPeriod = count.MaxPeriod
 )
@@ -42,7 +44,7 @@ func Validate(limits []Limit) error {
 		if err := l.validate(); err != nil {
 			return fmt.Errorf("key limit %q: %w", l.Name, err)
 		}
-		keys += len(l.Keys)
+		keys += l.StoredKeys()
 	}
 	if len(limits) > MaxLimits || keys > MaxKeys {
 		return fmt.Errorf("%d key limits with %d keys; at most %d and %d are allowed", len(limits), keys, MaxLimits, MaxKeys)
@@ -56,6 +58,8 @@ func (l *Limit) validate() error {
 		return errors.New("the source of its keys is missing or unknown")
 	case len(l.Plans) > MaxPlans || len(l.Plans) > 0 && !l.PlanBy.valid():
 		return errors.New("its plans are too many, or their source is unknown")
+	case l.IPv6Prefix != 0 && (l.IPv6Prefix < MinIPv6Prefix || l.IPv6Prefix > MaxIPv6Prefix):
+		return fmt.Errorf("an IPv6 prefix of %d bits is out of range", l.IPv6Prefix)
 	case l.Burst < 0 || l.Burst > MaxUnits:
 		return fmt.Errorf("a burst of %d is out of range", l.Burst)
 	}

@@ -74,7 +74,9 @@ func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " 
 func (l *Limit) KeyWords() string {
 	words := make([]string, len(l.Per))
 	for i, s := range l.Per {
-		words[i] = s.String()
+		if words[i] = s.String(); s.From == Client && l.IPv6Prefix != 0 {
+			words[i] += fmt.Sprintf(" (IPv6 by /%d)", l.IPv6Prefix)
+		}
 	}
 	return strings.Join(words, " and ")
 }

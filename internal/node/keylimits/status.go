@@ -65,6 +65,7 @@ func (k *Keys) report() *report {
 		for result := range keys.Results {
 			c.Requests[result.String()] = k.tally.Of(l.Name)[result].Load()
 		}
+		c.UnknownPlans, c.UnknownPlanNames = k.tally.UnknownPlans(l.Name).Read()
 		r.Limits = append(r.Limits, c)
 	}
 	return r
@@ -124,6 +125,11 @@ func (k *Keys) Collector() prometheus.Collector {
 				}
 			}
 		}, "limit", "result"),
+		status.NewFamily("key_unknown_plans_total", "Requests that named a plan which the key limit does not have, and so got its default. subak status shows the latest names.", func(r *report, add status.Add) {
+			for _, l := range r.Limits {
+				add(float64(l.UnknownPlans), l.Name)
+			}
+		}, "limit"),
 		status.NewFamily("key_decisions_total", "Decisions on one amount of one key: at its home, from tokens at hand, from a refusal that is remembered, in advance of a far home, or after a wait.", func(r *report, add status.Add) {
 			add(float64(r.stats.AtHome), "home")
 			add(float64(r.stats.FromTokens), "tokens")

@@ -1,0 +1,80 @@
+package gate
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/match"
+)
+
+const (
+	// A peer counts as a proxy once it has forwarded for this many clients.
+	proxyClients = 3
+	// watchedPeers bounds the memory. A listener has only a few proxies in front of it.
+	watchedPeers = 32
+	// proxyRemembered is how long a proxy is reported after its last request.
+	proxyRemembered = 10 * time.Minute
+)
+
+// proxyWatch notices a proxy whose X-Forwarded-For is ignored although a limit counts by client address.
+// All clients of that proxy then share one limit.
+type proxyWatch struct {
+	mu      sync.Mutex // guards all fields
+	clients map[netip.Addr][]netip.Addr
+	proxy   netip.Addr
+	seen    int64 // when proxy last forwarded, on the lease clock
+}
+
+// watchForwarding looks at a request whose keys are known. Only peers with private addresses count,
+// so that a client on the internet cannot cause a report by sending the header.
+func (g *Gate) watchForwarding(c *call) {
+	if f := &c.request; !f.Trusted && !c.asked && (g.tenantByClient || c.tab.ReadsClient()) && isInternal(f.Client) {
+		if client := match.LastForwarded(f.Header); client.IsValid() {
+			g.proxies.note(f.Client, client, g.deps.Now())
+		}
+	}
+}
+
+// isInternal includes 100.64.0.0/10 (RFC 6598), from which some clouds take the addresses of pods.
+func isInternal(a netip.Addr) bool {
+	shared := netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64}), 10)
+	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || shared.Contains(a)
+}
+
+func (w *proxyWatch) note(peer, client netip.Addr, now int64) {
+	if !w.mu.TryLock() { // a sample is enough, and no request should wait for it
+		return
+	}
+	defer w.mu.Unlock()
+	clients, known := w.clients[peer]
+	if w.clients == nil || !known && len(w.clients) == watchedPeers {
+		w.clients = map[netip.Addr][]netip.Addr{}
+	}
+	if len(clients) < proxyClients && !slices.Contains(clients, client) {
+		clients = append(clients, client)
+		w.clients[peer] = clients
+	}
+	if len(clients) == proxyClients {
+		w.proxy, w.seen = peer, now
+	}
+}
+
+// UntrustedProxy describes a proxy whose clients all count as one, with the fix. It is empty if none
+// was seen lately.
+func (g *Gate) UntrustedProxy() string {
+	g.proxies.mu.Lock()
+	proxy, seen := g.proxies.proxy, g.proxies.seen
+	g.proxies.mu.Unlock()
+	if !proxy.IsValid() || g.deps.Now()-seen > int64(proxyRemembered) {
+		return ""
+	}
+	fix := "set trusted_hops: auto, and list its network in trusted_peers"
+	if g.cfg.TrustedHops > 0 || g.cfg.AutoHops {
+		fix = "add its network to trusted_peers"
+	}
+	return fmt.Sprintf("%v sends X-Forwarded-For for several clients, but is not trusted, so they all share the limit of one client address; "+
+		"fix: if it is your HTTP proxy, %s; a TCP load balancer needs proxy_protocol_from", proxy, fix)
+}

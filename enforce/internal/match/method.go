@@ -1,0 +1,57 @@
+package match
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/methodoverride"
+)
+
+// overrides returns the methods that a backend may use in place of the request's own. They are read
+// on first use, so only rules with methods pay for it.
+func (f *Request) overrides() []string {
+	if !f.overridesRead {
+		_, query, _ := strings.Cut(f.URI, "?")
+		f.otherMethods, f.overridesRead = append(f.otherMethods, methodoverride.Of(f.Header, query)...), true
+	}
+	return f.otherMethods
+}
+
+// AddOverride adds the value of an override header to a request that has no Header.
+func (f *Request) AddOverride(value string) {
+	f.otherMethods = methodoverride.Append(f.otherMethods, value)
+}
+
+// coversMethod reports whether the request's method, or one of its overrides, is one of the rule's.
+func (r *Rule) coversMethod(f *Request) bool {
+	named := func(method string) bool {
+		return slices.ContainsFunc(r.methods, func(m string) bool { return strings.EqualFold(m, method) })
+	}
+	return len(r.methods) == 0 || named(f.Method) || slices.ContainsFunc(f.overrides(), named)
+}
+
+// OtherMethods returns the overrides under which a request may match other rules than under its own
+// method. Methods that no rule names all match alike, so they appear once, as "".
+func (rs Rules) OtherMethods(f *Request) (methods []string) {
+	for _, method := range f.overrides() {
+		if method == f.Method {
+			continue
+		}
+		if !slices.ContainsFunc(rs, func(r Rule) bool { return slices.Contains(r.methods, method) }) {
+			method = ""
+		}
+		if !slices.Contains(methods, method) {
+			methods = append(methods, method)
+		}
+	}
+	return methods
+}
+
+// MatchAs is Match for the request with another method.
+func (rs Rules) MatchAs(f *Request, method string, found []int) (_ []int, unmatched bool) {
+	own := f.Method
+	f.Method = method
+	found, unmatched = rs.Match(f, found)
+	f.Method = own
+	return found, unmatched
+}

@@ -1,0 +1,71 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/strict"
+)
+
+// knownNoun matches the units that are read in any case, in the singular, and joined to their prefix.
+// For other words that would be a guess: Mcoins may be a million coins, and Messages is not.
+var knownNoun = regexp.MustCompile(`^([kKMGT]i?|)\s*(?i:(token|call|hit|quer(?:y|ie)|attempt|message|credit|point|unit|cent|dollar|byte|bit)s?)$`)
+
+// plainUnit returns the prefix and unit of an amount in the spelling that unitOf reads.
+func plainUnit(word string) string {
+	m := knownNoun.FindStringSubmatch(word)
+	if m == nil {
+		return word
+	}
+	switch noun := strings.ToLower(m[2]); {
+	case noun == "byte":
+		return m[1] + "B"
+	case noun == "bit":
+		return m[1] + "bit"
+	case namedUnit.MatchString(word): // a unit as it stands, even kcalls
+		return word
+	default:
+		return strings.TrimSpace(m[1] + " " + strings.Replace(noun, "query", "querie", 1) + "s")
+	}
+}
+
+// errUnit says why a word is no unit.
+func errUnit(word, whole string) error {
+	fix := rateFix + ", or a plural as in 200k tokens/min"
+	switch prefix, _, _ := strings.Cut(word, " "); {
+	case prefix == "m" || prefix == "g" || prefix == "t":
+		fix = "write k for a thousand, M for a million, G for a billion or T for a trillion"
+	case namedUnit.MatchString(strings.ToLower(word)):
+		fix = "write the unit in lower case, with a space after a prefix, as in 200k tokens/min"
+	}
+	return strict.Wrong(fmt.Sprintf("%q has an unknown unit %q", whole, word), fix)
+}
+
+// meansRequests reports whether a key limit's unit is only another word for requests. It is a unit of
+// its own where a budget has it, because that budget says what a request costs.
+func meansRequests(unit string, budgets []epoch.Budget) bool {
+	return slices.Contains([]string{"calls", "hits", "queries", "attempts"}, unit) && len(budgetsIn(unit, budgets)) == 0
+}
+
+// readRequestWords drops the units that mean requests from the amounts of a limit.
+func (l *KeyLimit) readRequestWords(budgets []epoch.Budget) {
+	read := func(amounts KeyAmounts) {
+		for i := range amounts {
+			if meansRequests(amounts[i].Unit, budgets) {
+				amounts[i].Unit = ""
+			}
+		}
+	}
+	read(l.Limit)
+	for _, amounts := range l.Keys {
+		read(amounts)
+	}
+	if l.Plans != nil {
+		for _, amounts := range l.Plans.Limits {
+			read(amounts)
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package policy
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"testing"
+)
+
+func TestAnIPv6PrefixSurvivesAVersionThatDoesNotKnowIt(t *testing.T) {
+	for _, keys := range []map[string]Allowed{nil, {"2001:db8::/56": {}}} {
+		want := Limit{Name: "l", Per: []Source{{From: Client}}, IPv6Prefix: 56, Keys: keys}
+		text, err := json.Marshal(want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Version 0.3.0 refuses unknown fields, validates, and requires the same bytes again.
+		var released storedLimit
+		dec := json.NewDecoder(bytes.NewReader(text))
+		dec.DisallowUnknownFields()
+		if err := dec.Decode(&released); err != nil || Validate([]Limit{Limit(released)}) != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		again, _ := json.Marshal(released)
+		var got Limit
+		if err := json.Unmarshal(again, &got); err != nil || !bytes.Equal(again, text) || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s came back as %s: %+v, %v", text, again, got, err)
+		}
+	}
+}
