@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // clientKey is the descriptor key under which Envoy sends a client's address.
@@ -75,6 +76,9 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	p.Rest = envoyBucket{ID: bucketID(map[string]string{"subak": "rest"}), Pass: p.Pass}
 	for _, r := range d.Rules {
 		p.Buckets = append(p.Buckets, envoyBucket{w.predicate(r.Match), bucketID(r.Match), p.Pass})
+		if r.Match["method"]+r.Match[":method"] != "" {
+			w.warn("Envoy's quota filter matches only a request's own method; remove X-HTTP-Method-Override, X-HTTP-Method, X-Method-Override and _method if your backend obeys them")
+		}
 		if r.Tenant != "" {
 			w.ignored("tenant")
 		}
@@ -100,7 +104,9 @@ func (w *writer) headerOf(key string) string {
 		return ":authority"
 	default:
 		name = strings.ReplaceAll(name, "_", "-")
-		w.warn("descriptor key %s is read from the header %s, which clients can set; edit the snippet if it has another source", key, name)
+		if !methodoverride.IsHeader(name) { // an override only ever adds a charge
+			w.warn("descriptor key %s is read from the header %s, which clients can set; edit the snippet if it has another source", key, name)
+		}
 		return name
 	}
 }
@@ -111,6 +117,10 @@ func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []stri
 	keys := append(keyEntries(w.cfg.KeyPolicy()), "path", e.ClientKey)
 	for _, r := range d.Rules {
 		keys = append(slices.AppendSeq(keys, maps.Keys(r.Match)), r.Tenant)
+	}
+	if slices.Contains(keys, "method") || slices.Contains(keys, ":method") {
+		overrides := methodoverride.Headers()
+		keys = append(keys, overrides[:]...)
 	}
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {

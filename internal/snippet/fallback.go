@@ -25,6 +25,7 @@ func (w *writer) parseFallback() error {
 			class, choice = "", text
 		}
 		amount, err := config.ParseAmount(choice)
+		choice = strings.ToLower(choice)
 		if err != nil && choice != "pass" && choice != "refuse" {
 			return fmt.Errorf("--fallback %q: write refuse, pass or a rate such as 50/s, with BUDGET/CLASS= before it for one class", text)
 		}

@@ -77,6 +77,7 @@ func words[T any](prefix string, list []T) (quoted []string) {
 func (p *plan) HAProxyFrontend() ([]string, error) {
 	f := &frontend{plan: p}
 	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " in this frontend and its backends. Use another counter there.")
+	f.declareOverridden()
 	f.classify()
 	f.ask()
 	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload.")
@@ -164,6 +165,9 @@ func (f *frontend) condition(r route) (text string) {
 	m := r.match
 	if len(m.Method) > 0 {
 		text += f.anyOf("method --", words("", m.Method))
+		if r.exempt {
+			text += " !" + overriddenACL
+		}
 	}
 	if m.Path != "" {
 		text += " { path,url_dec -m reg " + word(r.pathPattern()) + " }"

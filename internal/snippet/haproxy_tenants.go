@@ -96,6 +96,15 @@ func (f *frontend) nameTenant(source, condition string) {
 		sample = "req.fhdr(host),field(1,:),rtrim(.),lower"
 	}
 	f.do("set-var-fmt(txn.subak_tenant) "+word("=%["+sample+"]"), condition)
+	if source == byClient { // the rules of clientaddr.Unwrap
+		for _, embedded := range [][2]string{
+			{"bytes(12,4),be2dec(.,1)", " { src 64:ff9b::/96 64:ff9b:1::/48 } { src,bytes(8,4),hex -m str 00000000 }"},
+			{"bytes(2,4),be2dec(.,1)", " { src 2002::/16 }"},
+			{"bytes(12,4),hex,hex2i,xor(4294967295),ipmask(32)", " { src 2001::/32 }"},
+		} {
+			f.do("set-var-fmt(txn.subak_tenant) "+word("=%[src,"+embedded[0]+"]"), condition+embedded[1])
+		}
+	}
 	if source != byClient && source != "host" { // a repeated header names nobody
 		f.set("tenant", "str(=)", condition+" { "+word("req.fhdr_cnt("+headerArgument(source)+")")+" gt 1 }")
 	}

@@ -27,7 +27,7 @@ func (w *writer) asksOf() (p asks.Plan, digest string) {
 }
 
 // Asks reports whether the proxy asks about any request.
-func (p *plan) Asks() bool { return len(p.asks.When) > 0 }
+func (p *plan) Asks() bool { return len(p.asks.When) > 0 || p.chargesByMethod() }
 
 // LuaKeys returns the settings of a module for key limits.
 func (p *plan) LuaKeys() string {
@@ -44,19 +44,30 @@ func wordPattern(word string) string { return word + `|%(?!20)|[^\x00-\x7f]` }
 
 // NginxAsks returns the body of the Lua function that says whether to ask about a request.
 func (p *plan) NginxAsks() (lines []string) {
+	despiteExemption := ""
+	if p.chargesByMethod() || slices.ContainsFunc(p.asks.When, func(w asks.When) bool { return len(w.Methods) > 0 }) {
+		lines = append(lines, "local overridden = "+luaOverridden())
+	}
+	if p.chargesByMethod() {
+		despiteExemption = ", overridden"
+	}
 	for _, when := range slices.Backward(p.asks.When) {
 		var all []string
 		if len(when.Methods) > 0 {
-			all = append(all, luaAny(when.Methods, func(m string) string { return fmt.Sprintf("var.request_method == %q", strings.ToUpper(m)) }))
+			own := luaAny(when.Methods, func(m string) string { return fmt.Sprintf("var.request_method == %q", strings.ToUpper(m)) })
+			all = append(all, "("+own+" or overridden)")
 		}
 		if when.Word != "" {
 			all = append(all, "subak.matches(var.request_uri, "+beforeQuery(wordPattern(when.Word))+")")
 		}
-		line := fmt.Sprintf("return true, %t", when.Strict)
+		line := fmt.Sprintf("return true, %t%s", when.Strict, despiteExemption)
 		if len(all) == 0 {
 			return append(lines, line)
 		}
 		lines = append(lines, "if "+strings.Join(all, " and ")+" then "+line+" end")
+	}
+	if p.chargesByMethod() {
+		lines = append(lines, "return overridden, false, true")
 	}
 	return lines
 }
@@ -67,13 +78,16 @@ func (f *frontend) ask() {
 		return
 	}
 	f.comment("The node decides the requests that a key limit may match. Without it, the strict ones are refused.")
+	if f.chargesByMethod() {
+		f.set("ask", "str(lenient)", " "+overriddenACL)
+	}
 	for _, when := range f.asks.When {
 		condition := fmt.Sprintf(" !{ var(txn.subak) -m int eq %d }", exemptID)
-		if len(when.Methods) > 0 {
-			condition += f.anyOf("method -i --", words("", when.Methods))
-		}
 		if when.Word != "" {
 			condition += " { path -m reg -i " + word(wordPattern(when.Word)) + " }"
+		}
+		if len(when.Methods) > 0 {
+			condition += f.anyOf("method -i --", words("", when.Methods)) + " ||" + condition + " " + overriddenACL
 		}
 		f.set("ask", map[bool]string{false: "str(lenient)", true: "str(strict)"}[when.Strict], condition)
 	}

@@ -37,6 +37,9 @@ func luaCondition(r route) string {
 	var all []string
 	if len(m.Method) > 0 {
 		all = append(all, luaAny(m.Method, func(method string) string { return fmt.Sprintf("var.request_method == %q", method) }))
+		if r.exempt {
+			all = append(all, "not "+luaOverridden())
+		}
 	}
 	if m.Path != "" {
 		all = append(all, luaPath(r))

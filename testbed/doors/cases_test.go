@@ -160,6 +160,8 @@ func ruleCases() []doorCase {
 			},
 			steps: []step{
 				gets("PURGE /fields", empty), passes(1, "GET /fields"),
+				gets("GET /fields|X-HTTP-Method-Override: delete", empty), gets("GET /fields?a=1&%5Fmethod=PUT", empty), gets("POST /fields|X-HTTP-Method: GET", empty),
+				passes(1, "GET /fields?payment_method=PUT|X-Method-Override: HEAD"), gets("OPTIONS /fields?_method=PUT|Origin: o|Access-Control-Request-Method: GET", empty),
 				gets("GET /fields|Host: WWW.example.com.:80", empty), passes(1, "GET /fields|Host: www.example.com.org"),
 				passes(1, "GET /fields/plan|X-Plan: gold, yearly"), gets("GET /fields/plan|X-Plan: Gold, yearly", empty), gets("GET /fields/plan", empty),
 				gets("GET /fields/plan|X-Plan: gold, yearly|X-Plan: free", empty), gets("GET /fields/plan|X-Plan: free|X-Plan: gold, yearly", empty),

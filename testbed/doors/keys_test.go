@@ -42,6 +42,7 @@ func keyCases() []doorCase {
 			steps: []step{
 				passes(2, "POST /signin|From: 127.0.0.2"), waits("POST /signin?x|From: 127.0.0.2|X-Forwarded-For: 203.0.113.9", "signin", 3600),
 				gets("POST //%53IGNIN/|From: 127.0.0.2", "signin"), gets("POST /signin.json|From: 127.0.0.2", "signin"), gets("POST /signin;x|From: 127.0.0.2", "signin"),
+				gets("GET /signin?_method=POST|From: 127.0.0.2", "signin"), gets("PUT /signin|From: 127.0.0.2|X-HTTP-Method-Override: POST", "signin"),
 				passes(1, "GET /signin|From: 127.0.0.2"), passes(1, "POST /signing|From: 127.0.0.2"), passes(2, "POST /signin|From: 127.0.0.3"),
 			},
 		},

@@ -76,6 +76,14 @@ end
 
 local function hex(byte) return ("%02X"):format(byte:byte()) end
 
+-- embedded returns the IPv4 address in an address of NAT64, 6to4 or Teredo, as the node does.
+local function embedded(bytes)
+	if #bytes ~= 16 then return nil end
+	local teredo = bytes:match "^ \1%z%z........(....)"
+	if teredo then return (teredo:gsub(".", function(byte) return string.char(255 - byte:byte()) end)) end
+	return bytes:match "^%z\100\255\155%z%z%z%z%z%z%z%z(....)" or bytes:match "^%z\100\255\155%z\1..%z%z%z%z(....)" or bytes:match "^ \2(....)"
+end
+
 -- tenant_name names an IPv6 client by its first 64 bits, spelled as the node does.
 local function tenant_name(source)
 	if source ~= "client" then
@@ -84,6 +92,7 @@ local function tenant_name(source)
 		return #name <= NAME_MAX and name or name:sub(1, NAME_KEPT) .. "~" .. ngx.sha1_bin(name):gsub(".", hex)
 	end
 	local bytes = client_address()
+	bytes = embedded(bytes) or bytes
 	if #bytes == 4 then return ("%d.%d.%d.%d"):format(bytes:byte(1, 4)) end
 	if #bytes ~= 16 then return "" end
 	local groups = {}
@@ -156,10 +165,10 @@ end
 -- ask belongs in server_rewrite_by_lua_block, which runs before decide and may wait.
 function M.ask()
 	if not settings.keys or is_internal() then return end
-	local asks, strict = settings.asks(var, M)
+	local asks, strict, despite_exemption = settings.asks(var, M)
 	if not asks then return end
 	ngx.ctx.subak_asked = false
-	if select(2, classify(var, M)) == "exempt" then return end
+	if not despite_exemption and select(2, classify(var, M)) == "exempt" then return end
 	local request = { client = var.remote_addr, method = var.request_method, target = var.request_uri, host = var.host, headers = {} }
 	for name, values in pairs(ngx.req.get_headers(0)) do
 		request.headers[name] = type(values) == "table" and values or { values }
