@@ -54,7 +54,7 @@ func readNodes(text string) (nodes []node, err error) {
 		}
 		return nodes, nil
 	}
-	if text == "auto" {
+	if strings.EqualFold(text, "auto") {
 		return nil, &Mistake{Nodes, "auto says nothing about the first nodes", "give their number or their machines, and add --auto"}
 	}
 	for i, entry := range strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text)) {

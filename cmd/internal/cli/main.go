@@ -185,5 +185,6 @@ location; together they never admit more than the budget.
 	addGroup(root, "Ask what if", p.simCommand(), p.auditCommand(), p.traceCommand())
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	shortenHelp(root)
+	acceptFileSpellings(root)
 	return root
 }

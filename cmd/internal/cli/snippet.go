@@ -38,6 +38,9 @@ Caddy and Traefik ask about each request. Envoy does either, as its door says.`,
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				args[0] = strings.ToLower(args[0]) // HAProxy, as its makers spell it
+			}
 			if len(args) == 0 || !slices.Contains(proxies, args[0]) {
 				return fmt.Errorf("name a proxy first: %s", strings.Join(proxies, ", "))
 			}
