@@ -1,6 +1,7 @@
 package adapt
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -107,8 +108,9 @@ func (r headers) window() Quota {
 	return q
 }
 
-// structured reads `RateLimit: "name";r=5;t=30` with `RateLimit-Policy: "name";q=100;w=60`, and
-// the earlier `RateLimit: limit=100, remaining=5, reset=30`. Of several, the slowest counts.
+// structured reads `RateLimit: "name";r=5;t=30` or the later `RateLimit: "name";a=5;w=30`, with
+// `RateLimit-Policy: "name";q=100;w=60`, and the earlier `RateLimit: limit=100, remaining=5, reset=30`.
+// Of several, the slowest counts.
 func (r headers) structured() (q Quota) {
 	field := r.list("Ratelimit")
 	if field == "" {
@@ -120,9 +122,9 @@ func (r headers) structured() (q Quota) {
 		return q
 	}
 	for item := range strings.SplitSeq(field, ",") {
-		next, policy := Quota{Reset: r.reset(parameter(item, ";", "t"))}, r.policy(item)
-		next.Remaining, next.Known = count(parameter(item, ";", "r"))
-		if unit := parameter(policy, ";", "qu"); !next.Known || unit != "" && unit != `"requests"` {
+		next, policy := Quota{Reset: r.reset(cmp.Or(parameter(item, ";", "t"), parameter(item, ";", "w")))}, r.policy(item)
+		next.Remaining, next.Known = count(cmp.Or(parameter(item, ";", "r"), parameter(item, ";", "a")))
+		if unit := parameter(policy, ";", "qu"); !next.Known || unit != "" && !sameName(unit, "requests") {
 			continue
 		}
 		next.Limit, _ = count(parameter(policy, ";", "q"))
@@ -138,11 +140,16 @@ func (r headers) structured() (q Quota) {
 func (r headers) policy(item string) string {
 	name, _, _ := strings.Cut(item, ";")
 	for policy := range strings.SplitSeq(r.list("Ratelimit-Policy"), ",") {
-		if other, _, _ := strings.Cut(policy, ";"); strings.TrimSpace(other) == strings.TrimSpace(name) {
+		if other, _, _ := strings.Cut(policy, ";"); sameName(other, name) {
 			return policy
 		}
 	}
 	return ""
+}
+
+// sameName compares two names, each of which may be a string or a token.
+func sameName(a, b string) bool {
+	return strings.EqualFold(strings.Trim(a, "\" \t"), strings.Trim(b, "\" \t"))
 }
 
 func parameter(list, separator, name string) string {

@@ -51,6 +51,9 @@ var statements = []struct {
 	{"IETF, of which the slowest counts", `RateLimit: "burst";r=50;t=1
 		RateLimit: "day";r=600;t=3600, "size";r=0;t=9
 		RateLimit-Policy: "burst";q=100;w=1, "day";q=1000;w=86400, "size";q=9;qu="content-bytes"`, window(1000, 600, time.Hour, 24*time.Hour)},
+	{"IETF with a and w", `RateLimit: "burst";a=50;w=1, day;a=600;w=3600;pk=:cHsdsRa894==:;c=1
+		RateLimit-Policy: "burst";q=100;w=1, "Day";q=1000;w=86400`, window(1000, 600, time.Hour, 24*time.Hour)},
+	{"IETF with a alone", `RateLimit: "default";a=7`, Said{Requests: bucket(0, 7, 0)}},
 	{"IETF as a dictionary", "RateLimit: limit=100, remaining=5, reset=30", window(100, 5, 30*time.Second, 0)},
 	{"IETF in three fields", "RateLimit-Limit: 10, 10;w=1\nRateLimit-Remaining: 2\nRateLimit-Reset: 1", window(10, 2, time.Second, 0)},
 	{"Retry-After as a date", "Retry-After: Sun, 01 Mar 2026 12:00:07 GMT", Said{RetryAfter: 7 * time.Second}},
