@@ -105,7 +105,7 @@ func (c *call) pay(biller *billing.Biller, proxied *http.Request) (admitted bool
 	}
 	among := c.among
 	if among.Order == nil {
-		if among.Order = c.way.opened(c.way.proxy.Order()); len(among.Order) == 0 {
+		if among.Order = c.way.opened(c.way.proxy.Order(proxied, &c.request)); len(among.Order) == 0 {
 			among.Order = c.way.open
 		}
 	}

@@ -13,12 +13,15 @@ import (
 // Attempt is an admitted call on its way to the origin. A budget with adapt finds its rate from
 // how attempts end.
 type Attempt struct {
+	withScope
 	call  feedback.Call
 	class *Class // nil unless the budget adapts
 	began int64
 	cost  int64
 	who   uint64
 }
+
+type withScope = feedback.Scoped
 
 // Answer is how an [Attempt] ended. The zero value says nothing about the origin.
 type Answer struct {
@@ -40,13 +43,15 @@ func (c *Class) Adapts() bool { return c.bound.Load().way.Origin().Adapts() }
 
 // Begin notes that an admitted call goes to the origin now. It charges nothing. Call
 // [Attempt.End] exactly once afterwards. Of call, only Cost, Tenant and Key count: the limit is
-// not lowered while the origin throttles some of them only.
+// not lowered while the origin throttles some of them only. If the origin has a quota for each
+// model or route, name that in Key.
 func (c *Class) Begin(call Call) Attempt {
 	origin := c.bound.Load().way.Origin()
 	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)
 		a.class, a.began, a.who = c, c.now(), adapt.Who(call.Tenant, call.Key)
+		*feedback.ScopeOf(&a) = (&adapt.Request{Tenant: call.Tenant, Key: call.Key}).Scope()
 	}
 	return a
 }
@@ -61,6 +66,8 @@ func (a Attempt) End(answer Answer) {
 		out.Verdict = adapt.VerdictOf(answer.Status)
 	}
 	if a.class != nil {
+		const tooManyRequests = 429
+		out.Scope, out.OverQuota = *feedback.ScopeOf(&a), answer.Status == tooManyRequests
 		out.Said = adapt.ReadHeaders(answer.Header, time.Now())
 		out.Latency = cmp.Or(out.Latency, time.Duration(a.class.now()-a.began))
 	}

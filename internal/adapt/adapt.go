@@ -4,6 +4,7 @@
 //
 // An [Estimator] judges the [Sums] of one step and names a rate. Its whole memory travels in each
 // [Report], so any node can take the next step, and all adopt the newest: fifty nodes act as one.
+// An [Observer] leaves out what is about one caller, model or route: see [Refusals] and coverage.go.
 // The result only ever lowers a limit, so no bound depends on this package.
 //
 // Rates are millionths of a unit per second, fractions are millionths, and instants are

@@ -42,13 +42,15 @@ func (c *callers) fade() {
 	}
 }
 
-// someSpared reports whether the origin serves some callers while it throttles others.
-func (c *callers) someSpared() bool {
+// someSpared reports whether the origin serves some callers while it throttles others. With
+// unproven it is enough that a side has had no throttle although one was due. That is for steps
+// which would take the traffic away that could prove it.
+func (c *callers) someSpared(unproven bool) bool {
 	all := c[0]
 	spared := func(served, throttled int64) bool {
 		rest := all.served - served + all.throttled - throttled
 		due := Scale(served+throttled, ratio(all.throttled-throttled, rest))
-		return due >= sparedThrottles*callerUnit && 10*throttled < due
+		return due >= sparedThrottles*callerUnit && 10*throttled < due || unproven && throttled == 0 && due >= callerUnit
 	}
 	for _, side := range c[1:] {
 		if spared(side.served, side.throttled) || spared(all.served-side.served, all.throttled-side.throttled) {

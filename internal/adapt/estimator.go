@@ -35,6 +35,7 @@ type Estimator struct {
 	statedMemory
 }
 
+// fields cannot grow, because [Report.fields] has numbers after them.
 func (e *Estimator) fields(dst []*int64) []*int64 {
 	return append(dst, &e.cut, &e.written, &e.why, &e.held, &e.growth, &e.length, &e.cost,
 		&e.throttled, &e.doubted, &e.accepted, &e.background, &e.runAccepted, &e.runFalls, &e.runThrottled, &e.pause, &e.resume, &e.unpaused,

@@ -49,7 +49,7 @@ type source struct {
 func NewFollower(now int64, life uint64, o *Observer) *Follower {
 	f := &Follower{observer: o, started: now, decided: now, opened: now, turned: now, peers: map[uint64]*source{}}
 	f.self.to.life = int64(life%math.MaxInt32) + 1
-	o.read(&f.self.to)
+	o.read(now, &f.self.to)
 	f.self.from, f.self.before = f.self.to, f.self.to
 	return f
 }
@@ -142,7 +142,7 @@ func (f *Follower) observe(now int64, set Settings) {
 	if set.hurry || time.Duration(now-f.turned) >= max(leastLasts, time.Duration(now-f.opened)/2, f.decision.estimator.lastLength()/3) {
 		f.leasts, f.turned = [2]time.Duration{0, f.leasts[0]}, now
 	}
-	if least := f.observer.read(r); least > 0 && (f.leasts[0] == 0 || least < f.leasts[0]) {
+	if least := f.observer.read(now, r); least > 0 && (f.leasts[0] == 0 || least < f.leasts[0]) {
 		f.leasts[0] = least
 	}
 	r.least = 0

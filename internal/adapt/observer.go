@@ -47,17 +47,24 @@ type Observer struct {
 	// fullest and longest stand in for a limit and a window that the origin does not state.
 	fullest int64
 	longest time.Duration
+
+	now      int64 // of the last tick
+	answers  Mark
+	coverage coverage
+	refusals Refusals
 }
 
 // NewObserver returns an observer for a budget in requests, or in a model's tokens.
 func NewObserver(tokens bool) *Observer { return &Observer{tokens: tokens} }
 
-// Begin counts a request that goes to the origin. One call of End must follow.
-func (o *Observer) Begin() {
+// Begin counts a request that goes to the origin. One call of End must follow, with the result
+// as [Outcome.Began].
+func (o *Observer) Begin() Mark {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.counts[begun]++
 	o.inFlight++
+	return o.answers
 }
 
 // Admitted counts requests that the budget admitted, at any door. It is needed only where some
@@ -80,14 +87,15 @@ func (o *Observer) End(out Outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.inFlight = max(0, o.inFlight-1)
+	o.answers.ended++
 	switch out.Verdict {
 	case Served:
-		o.serve(out, cost)
+		o.serve(&out, cost)
 	case Throttled:
-		o.throttle(out, cost)
+		o.throttle(&out, cost)
 	case Nothing:
 	}
-	if ours.Known {
+	if ours.Known && o.covers(ours, &out) {
 		if o.tokens {
 			cost = 1
 		}
@@ -102,7 +110,18 @@ func (o *Observer) End(out Outcome) {
 func (q Quota) ample() bool { return q.Known && q.Limit > 0 && q.Remaining > q.Limit/4 }
 func (q Quota) spent() bool { return q.Known && q.Remaining <= q.Limit/10 }
 
-func (o *Observer) serve(out Outcome, cost int64) {
+// covers reports whether a stated quota is one for all of the budget's traffic.
+func (o *Observer) covers(q Quota, out *Outcome) bool {
+	q.Limit, q.Remaining, q.Reset = clamp(q.Limit, 0, mostStated), clamp(q.Remaining, 0, mostStated), clamp(q.Reset, 0, mostReset)
+	after := Mark{o.answers.ended, o.answers.served + o.inFlight}
+	return o.coverage.covers(&statement{
+		reference: reference{Quota: q, sent: o.now - int64(clamp(out.Latency, 0, longest)), answered: o.now, after: after},
+		began:     out.Began, served: out.Verdict == Served, tokens: o.tokens, alike: o.refusals.alike(),
+	})
+}
+
+func (o *Observer) serve(out *Outcome, cost int64) {
+	o.answers.served++
 	l := uint64(level(out.Latency))
 	o.counts[served]++
 	o.counts[servedCost] += uint64(cost)
@@ -114,16 +133,21 @@ func (o *Observer) serve(out Outcome, cost int64) {
 	// Small requests slip through a limit on tokens that stops large ones, whoever sends them.
 	if 2*cost >= o.refusedCost {
 		o.callers.add(out.Who, served)
+		o.refusals.Served(o.now, &out.Scope)
 	}
 }
 
-func (o *Observer) throttle(out Outcome, cost int64) {
-	o.counts[throttled]++
+func (o *Observer) throttle(out *Outcome, cost int64) {
 	o.callers.add(out.Who, throttled)
 	if o.refusedCost == 0 {
 		o.refusedCost = cost
 	}
 	o.refusedCost += (cost - o.refusedCost) / 4
+	if out.OverQuota && (o.refusals.Refused(o.now, &out.Scope) || o.refusals.undecided(o.now)) {
+		o.coverage.refusedSome(o.now)
+		return
+	}
+	o.counts[throttled]++
 	if d := out.Said.RetryAfter; d > 0 {
 		o.counts[pauses]++
 		o.counts[pauseMillis] += uint64(min(d, MaxPause).Milliseconds())
@@ -167,13 +191,17 @@ func paceOf(limit, remaining int64, reset, window time.Duration) int64 {
 }
 
 // read copies the figures into a report, and returns the least latency since the last read.
-func (o *Observer) read(r *Report) (least time.Duration) {
+func (o *Observer) read(now int64, r *Report) (least time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.now = now
 	for i, n := range o.counts {
 		r.counts[i] = n & countMask
 	}
 	r.inFlight, r.callers = o.inFlight, o.callers
+	if r.partial = 0; o.coverage.contradicted(now) {
+		r.partial = 1
+	}
 	least, o.least = o.least, 0
 	return least
 }

@@ -49,8 +49,13 @@ type Outcome struct {
 	// what it was charged at first. 0 counts as 1.
 	Cost int64
 	// Who is the result of [Who], or 0 if requests cannot be told apart.
-	Who  uint64
-	Said Said
+	Who   uint64
+	Scope Scope
+	// OverQuota says that a throttled request got a 429 or RESOURCE_EXHAUSTED. Other refusals and
+	// time-outs are signs of overload, even if only one route has them.
+	OverQuota bool
+	Began     Mark
+	Said      Said
 }
 
 // Who identifies a tenant and a model, either of which may be empty, alike on all nodes.

@@ -17,6 +17,9 @@ type Report struct {
 	inFlight int64
 	least    int64 // the level of the least recent latency, or 0
 	callers  callers
+	// partial is 1 while the node knows that the stated quotas are not for all traffic. A node with
+	// few requests would take long to find that out by itself.
+	partial int64
 
 	decision decision
 	age      int64 // of the decision, in milliseconds
@@ -43,7 +46,7 @@ func (r *Report) fields(counts *[counters]int64, dst []*int64) []*int64 {
 	for i := range r.callers {
 		dst = append(dst, &r.callers[i].served, &r.callers[i].throttled)
 	}
-	return d.estimator.fields(dst)
+	return append(d.estimator.fields(dst), &r.partial)
 }
 
 // Append encodes the report: the count of its numbers, and then for each seven of them a byte

@@ -25,7 +25,7 @@ func (e *Estimator) judgeStated(s *step) proposal {
 	if 2*s.counts[paced] > s.answers() && s.counts[paced] > 0 {
 		rate, ok = Scale(mulDiv(s.mean(pace, paced), max(e.cost, One), 1000), One-paceMargin), true
 	}
-	if !ok || e.cut == 0 && rate >= s.sent {
+	if !ok || s.partial || e.cut == 0 && rate >= s.sent {
 		return proposal{}
 	}
 	return proposal{rate, Stated}

@@ -12,6 +12,7 @@ type Sums struct {
 	inFlight                          int64
 	least                             int64 // a level, or 0
 	callers                           callers
+	partial                           bool // of any node
 }
 
 // add counts what a node saw between two of its reports.
@@ -35,6 +36,7 @@ func (s *Sums) add(from, to *Report) {
 		s.least = to.least
 	}
 	s.callers.merge(&to.callers)
+	s.partial = s.partial || to.partial > 0
 }
 
 func (s *Sums) answers() int64 { return s.counts[served] + s.counts[throttled] }

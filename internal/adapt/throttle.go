@@ -36,7 +36,7 @@ func (e *Estimator) judgeThrottling(s *step) proposal {
 		return p
 	}
 	n := e.beyondBackground(s.counts[throttled], all)
-	if n <= 0 || s.callers.someSpared() {
+	if n <= 0 || s.callers.someSpared(e.cut == 0) {
 		if e.doubted = 0; e.growth >= 4*percent || e.cut == 0 {
 			e.runAccepted = 0
 		}
@@ -132,7 +132,7 @@ func (e *Estimator) judgePause(s *step) (proposal, bool) {
 	}
 	wait := min(millis(s.mean(pauseMillis, pauses)), MaxPause) - s.length/2
 	if e.throttled < pauseAbove || s.counts[throttled] < leastThrottles || 2*s.counts[pauses] < s.counts[throttled] ||
-		wait < time.Second || s.callers.someSpared() {
+		wait < time.Second || s.callers.someSpared(true) {
 		return proposal{}, false
 	}
 	e.pause, e.unpaused, e.resume = wait.Microseconds(), wait.Microseconds(), e.factor(s.Settings)/2

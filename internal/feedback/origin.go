@@ -59,13 +59,14 @@ func (o *Origin) Follow(paid int64) {
 type Call struct {
 	origin   *Origin
 	observer *adapt.Observer
+	began    adapt.Mark
 }
 
 // Begin counts an attempt, which must be ended once.
 func (o *Origin) Begin() Call {
-	c := Call{o, o.observer.Load()}
+	c := Call{origin: o, observer: o.observer.Load()}
 	if c.observer != nil {
-		c.observer.Begin()
+		c.began = c.observer.Begin()
 	}
 	return c
 }
@@ -74,6 +75,7 @@ func (o *Origin) Begin() Call {
 func (c Call) End(out adapt.Outcome) {
 	switch {
 	case c.observer != nil:
+		out.Began = c.began
 		if c.observer.End(out); out.Verdict == adapt.Served {
 			c.origin.NoteCost(out.Cost)
 		}
@@ -81,6 +83,15 @@ func (c Call) End(out adapt.Outcome) {
 		c.origin.Throttled(out.Cost)
 	}
 }
+
+// Scoped is embedded in limit.Attempt under an unexported name. It lets middleware describe the
+// whole request, and adds nothing to the public API.
+type Scoped struct{ scope adapt.Scope }
+
+func (s *Scoped) scoped() *Scoped { return s }
+
+// ScopeOf returns the place of a *limit.Attempt's scope.
+func ScopeOf(attempt interface{ scoped() *Scoped }) *adapt.Scope { return &attempt.scoped().scope }
 
 // Throttled counts a throttled request of a budget without adapt, by what it had paid.
 func (o *Origin) Throttled(paid int64) { o.alarm.Throttled(max(paid, 1)) }

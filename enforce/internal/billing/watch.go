@@ -20,6 +20,7 @@ import (
 type Watch struct {
 	x       *proxy.Exchange
 	who     uint64
+	scope   adapt.Scope
 	charges []watched
 	// The last answer, for the charges that wait for its end.
 	out adapt.Outcome
@@ -46,7 +47,10 @@ func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved boo
 			continue
 		}
 		if w == nil {
-			w = &Watch{x: x, who: who(t.Request.Name, f)}
+			w = &Watch{x: x, scope: x.Scope(t.Request.Name)}
+			if w.who = who(t.Request.Name, f); t.Request.Name == "" {
+				w.who = adapt.WithCredentials(w.who, &w.scope)
+			}
 			x.Watch()
 		}
 		origin.Follow(t.Admitted())
@@ -103,7 +107,7 @@ func (w *Watch) answered(res *http.Response, own bool) {
 		return
 	}
 	w.out, w.res = w.x.Outcome(), res
-	if w.out.Who = w.who; res == nil && w.out.Verdict == adapt.Served { // the proxy has rejected the answer
+	if w.out.Who, w.out.Scope = w.who, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy has rejected the answer
 		w.out.Verdict = adapt.Nothing
 	}
 	out, served := w.out, w.out.Verdict == adapt.Served
@@ -135,7 +139,7 @@ func (w *Watch) End(m *Measurement) {
 	}
 	out := w.out
 	if out.Verdict == adapt.Served {
-		out.Verdict = proxy.VerdictOf(w.res) // now with its trailers
+		out.Verdict, out.OverQuota = proxy.VerdictOf(w.res), proxy.OverQuota(w.res) // now with its trailers
 	}
 	for _, c := range w.charges {
 		if out.Cost = c.paid; c.tariff != nil && out.Verdict == adapt.Served {

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/subak-io/subak/enforce/internal/match"
 )
 
 // A plain request goes to a second backend only if the first cannot have processed it. One with
@@ -38,9 +40,12 @@ type failover struct {
 
 // Order returns the backends that a request may go to now, as indexes of Config.Backends. The one
 // whose turn it is comes first. It is for a caller that chooses by itself; see [Exchange.Aim].
-func (p *Proxy) Order() []int { return p.pool.order(nil) }
+func (p *Proxy) Order(r *http.Request, f *match.Request) []int {
+	req := requestOf(r, f)
+	return p.pool.order(&req, nil)
+}
 
-func (p *pool) order(tried []*backend) (order []int) {
+func (p *pool) order(r *request, tried []*backend) (order []int) {
 	best := unreachable
 	for _, b := range p.backends {
 		if !slices.Contains(tried, b) {
@@ -56,7 +61,7 @@ func (p *pool) order(tried []*backend) (order []int) {
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
 		if first = b.index; fits(b) {
 			break
-		} else if p.trialDue(b) {
+		} else if p.trialDue(b, r) {
 			order = append(order, b.index)
 			break
 		}
@@ -73,9 +78,9 @@ func (p *pool) order(tried []*backend) (order []int) {
 }
 
 // trialDue reports whether a request could claim a trial of a backend that is out.
-func (p *pool) trialDue(b *backend) bool {
+func (p *pool) trialDue(b *backend, r *request) bool {
 	return slices.ContainsFunc(b.site.list(), func(e *endpoint) bool {
-		return (e.standing() != unreachable || b.site.watchers.Load() == 0) && e.trialDue(p.Now())
+		return (e.standing() != unreachable || b.site.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))
 	})
 }
 
@@ -95,7 +100,7 @@ func (x *Exchange) Others() []int {
 	if f == nil || !f.failed || !f.refused && !f.repeatable || len(f.tried) > x.proxy.cfg.Retries || x.in.Context().Err() != nil || x.idle.expired() {
 		return nil
 	}
-	others := x.proxy.pool.order(f.tried)
+	others := x.proxy.pool.order(&x.request, f.tried)
 	if len(others) == 0 || !x.holdBody() {
 		return nil
 	}

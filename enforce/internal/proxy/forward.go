@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"net/netip"
 	"net/textproto"
 	"net/url"
 	"strings"
@@ -21,13 +20,10 @@ import (
 // Exchange is one admitted request on its way to a backend and back. It is one allocation,
 // and is not reused: the transport may still use parts of it after the response.
 type Exchange struct {
-	proxy  *Proxy
-	w      http.ResponseWriter
-	in     *http.Request
-	path   string // as the client sent it
-	seat   *Seat  // nil unless the proxy has seats
-	client netip.Addr
-	team   string
+	proxy *Proxy
+	w     http.ResponseWriter
+	seat  *Seat // nil unless the proxy has seats
+	request
 
 	out      *http.Request
 	bare     http.Header // of out, without those of any backend; see dress
@@ -73,7 +69,7 @@ type Call struct {
 
 // Prepare makes the outgoing request, all but the backend's address. Call End in any case.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
-	x := &Exchange{proxy: p, w: w, in: r, path: f.Path, seat: c.Seat, client: f.Client, team: f.Team}
+	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f)}
 	x.trace.Got1xxResponse = x.informational
 	if p.pool.Transport == nil || p.cfg.Steering != nil { // a caller's transport may take several connections at once
 		x.trace.GotConn = x.gotConn

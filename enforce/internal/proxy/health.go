@@ -44,6 +44,8 @@ type health struct {
 	rank     atomic.Int32 // a standing
 	troubled atomic.Bool  // a good answer would change something
 
+	quotas quotas
+
 	mu sync.Mutex // guards what follows
 	// Why it is unreachable, fails its probes or is avoided; empty if it is not.
 	dialFault, probeFault, answerFault string

@@ -62,7 +62,8 @@ func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
 	if e.standing() == unreachable && b.site.watchers.Load() > 0 {
 		return false
 	}
-	return e.claimTrial(x.proxy.pool.Now()-overdue, x.caller())
+	now := x.proxy.pool.Now() - overdue
+	return e.claimTrial(now, x.caller()) || e.untried(now, &x.request, true)
 }
 
 // address returns the address of b for an attempt. It returns nil if there is only failed.

@@ -88,12 +88,17 @@ func (x *Exchange) caller() uint64 {
 	return x.who
 }
 
+func keepsAnswering(status int) string { return "it keeps answering " + strconv.Itoa(status) }
+
 // judge notes the head of an answer, and returns the status that steering should count.
 func (x *Exchange) judge(res *http.Response) (status int) {
 	p, e := x.proxy.pool, x.endpoint
 	e.connected()
 	if status = x.failover.noteAnswer(x, res); failing(status) {
-		why := "it keeps answering " + strconv.Itoa(status)
+		if status == http.StatusTooManyRequests && x.overOwnQuota(e) {
+			return http.StatusBadRequest // for steering too, it is the caller's own error
+		}
+		why := keepsAnswering(status)
 		if status == http.StatusLoopDetected {
 			why = "it leads back to this listener"
 		}
@@ -102,7 +107,7 @@ func (x *Exchange) judge(res *http.Response) (status int) {
 		}
 		return status
 	}
-	if !e.troubled.Load() {
+	if x.noteServed(e); !e.troubled.Load() {
 		return status
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided

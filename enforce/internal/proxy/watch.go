@@ -39,7 +39,7 @@ func (x *Exchange) hearWrites() {
 	}
 }
 
-// Outcome returns what the last attempt says about the capacity of its backend, but for Cost and Who.
+// Outcome returns what the last attempt says about the capacity of its backend, but for Cost, Who and Scope.
 func (x *Exchange) Outcome() adapt.Outcome {
 	out := x.watched.Load().outcome
 	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served { // a stream began with an error
@@ -68,6 +68,7 @@ func (x *Exchange) watchAnswer(res *http.Response, err error) {
 			metric = x.steered.Metric
 		}
 		w.outcome.Verdict, w.outcome.Said = VerdictOf(res), said(res.Header, metric)
+		w.outcome.OverQuota = OverQuota(res)
 	case x.sent && timedOut(err) && x.in.Context().Err() == nil && !x.idle.expired() && x.body.failure() == nil:
 		w.outcome.Verdict = adapt.Throttled
 	}
@@ -97,6 +98,11 @@ func VerdictOf(res *http.Response) adapt.Verdict {
 		}
 	}
 	return adapt.Served
+}
+
+// OverQuota reports whether an answer is a 429, or has gRPC's status for that so far.
+func OverQuota(res *http.Response) bool {
+	return effectiveStatus(res) == http.StatusTooManyRequests || res.Trailer.Get("Grpc-Status") == "8"
 }
 
 func said(h http.Header, metric orca.Metric) adapt.Said {

@@ -70,7 +70,8 @@ func (c Config) UnaryServer() grpc.UnaryServerInterceptor {
 			return next(ctx, req)
 		}
 		var reply any
-		err = paid.report(ctx, func() (err error) {
+		fields, _ := metadata.FromIncomingContext(ctx)
+		err = paid.report(ctx, info.FullMethod, fields, func() (err error) {
 			reply, err = next(ctx, req)
 			return err
 		})
@@ -123,7 +124,8 @@ func (c Config) UnaryClient() grpc.UnaryClientInterceptor {
 		if !paid.adapts() {
 			return next(ctx, method, req, reply, cc, opts...)
 		}
-		return paid.report(ctx, func() error { return next(ctx, method, req, reply, cc, opts...) })
+		fields, _ := metadata.FromOutgoingContext(ctx)
+		return paid.report(ctx, method, fields, func() error { return next(ctx, method, req, reply, cc, opts...) })
 	}
 }
 

@@ -19,3 +19,15 @@ func Adapt(o *feedback.Origin) (judge func() adapt.State) {
 
 // Near reports whether a latency of a state is d, but for its rounding.
 func Near(got, d time.Duration) bool { return (got - d).Abs() <= d/10 }
+
+// Follow gives an origin adapt, under a limit of so many requests a second. Each call of second
+// lets a second pass, and returns the state then.
+func Follow(o *feedback.Origin, limit int64) (second func() adapt.State) {
+	observer := adapt.NewObserver(false)
+	o.Observe(observer)
+	f, now := adapt.NewFollower(0, 1, observer), time.Duration(0)
+	return func() adapt.State {
+		now += time.Second
+		return f.Tick(int64(now), adapt.Settings{Limit: limit * adapt.One})
+	}
+}

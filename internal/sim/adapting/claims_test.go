@@ -22,6 +22,7 @@ var quick = []string{
 	"overloaded for ten minutes", "twelve workers, slower", "from 50 ms to 60 s", "from 50 ms to 60 s, at 60 calls a minute",
 	"a heavy tail", "under a millisecond, the machine stalls", "a third of the requests become slow by nature",
 	"one tenant of five is refused", "throttles at 8/s, after a quiet time",
+	"states one window to ten tenants", "throttles a heavy tenant and a light one alike",
 }
 
 // claim bounds a result. A bound of 0 is not checked.
@@ -114,6 +115,13 @@ func TestAHealthyOriginLosesUnderOnePercent(t *testing.T) {
 		"one tenant of five is refused":            {lowered: 0.001},
 		"one request in 20 is refused at any rate": {lowered: 0.03}, // until that is found out
 	})
+}
+
+func TestAQuotaForEachCallerLowersNothing(t *testing.T) {
+	t.Parallel()
+	for _, s := range PerCaller() {
+		claim{lowered: 0.01}.check(t, s)
+	}
 }
 
 func TestFiftyNodesDoAsOneAndBetterThanIndependentRules(t *testing.T) {

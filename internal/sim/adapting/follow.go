@@ -16,6 +16,7 @@ type follower struct {
 	state    adapt.State
 	inbox    []row
 	encoded  []byte
+	began    adapt.Mark // of the request that was admitted last
 }
 
 type row struct {
@@ -82,7 +83,7 @@ func (f *follower) blind() bool { return f.id >= len(f.w.nodes)-f.w.Blind }
 
 func (f *follower) admit(float64) bool {
 	if f.observer.Admitted(1); !f.blind() {
-		f.observer.Begin()
+		f.began = f.observer.Begin()
 	}
 	return true
 }
@@ -91,12 +92,13 @@ func (f *follower) answer(now float64, r *request) {
 	if f.blind() {
 		return
 	}
-	out := adapt.Outcome{Verdict: adapt.Served, Latency: seconds(now - r.sent), Cost: int64(r.cost), Said: r.said}
+	out := adapt.Outcome{Verdict: adapt.Served, Latency: seconds(now - r.sent), Cost: int64(r.cost), Said: r.said, Began: r.began}
 	if r.refused {
-		out.Verdict = adapt.Throttled
+		out.Verdict, out.OverQuota = adapt.Throttled, true
 	}
 	if f.w.Tenants > 0 {
-		out.Who = adapt.Who("team-"+strconv.Itoa(r.tenant), "")
+		tenant := "team-" + strconv.Itoa(r.tenant)
+		out.Who, out.Scope = adapt.Who(tenant, ""), (&adapt.Request{Tenant: tenant}).Scope()
 	}
 	f.observer.End(out)
 }

@@ -22,6 +22,8 @@ type Origin struct {
 	// Depth seconds' worth, or with Fixed a window of that length.
 	Accepts, Depth float64
 	Fixed          bool
+	// PerTenant gives each tenant a limiter of its own.
+	PerTenant bool
 	// Others is the part of Accepts that somebody else uses.
 	Others float64
 	// Headers says that answers state what is left, and RetryAfter that refusals state a time.
@@ -40,7 +42,7 @@ func (o *Origin) capacity(cost float64) float64 {
 	if o.Workers > 0 {
 		c = cost * float64(o.Workers) / o.Service
 	}
-	if o.Accepts > 0 {
+	if o.Accepts > 0 && !o.PerTenant {
 		c = min(c, o.Accepts*(1-o.Others))
 	}
 	return c

@@ -50,6 +50,8 @@ func Throttling() []Scenario {
 		usual("a window of a second", func(_ *Scenario, o *Origin) { throttle(o); o.Fixed = true }),
 		usual("a short queue, then 503", func(_ *Scenario, o *Origin) { o.Workers, o.Backlog = 40, 10 }),
 		usual("throttles ten tenants alike", func(s *Scenario, o *Origin) { throttle(o); s.Tenants = 10 }),
+		usual("throttles a heavy tenant and a light one alike", func(s *Scenario, o *Origin) { throttle(o); s.Tenants, s.Heavy = 2, 0.9 }),
+		usual("a window of a second for 100 tenants together", func(s *Scenario, o *Origin) { throttle(o); o.Fixed, s.Tenants = true, 100 }),
 		usual("throttles, rows mostly lost", func(s *Scenario, o *Origin) { throttle(o); s.RowLoss = 0.6 }),
 		usual("throttles, nodes restart", func(s *Scenario, o *Origin) { throttle(o); s.RestartEvery = 7 }),
 		usual("throttles, in a partition", func(s *Scenario, o *Origin) { throttle(o); s.Split = true }),
@@ -75,6 +77,8 @@ func Stating() []Scenario {
 		stating("states a window of ten seconds", func(_ *Scenario, o *Origin) { o.Fixed, o.Depth = true, 10 }),
 		stating("states a bucket that others use too", func(_ *Scenario, o *Origin) { o.Accepts, o.Others = 800, 0.5 }),
 		stating("states a bucket, the machine stalls", func(s *Scenario, _ *Origin) { s.StallEvery, s.Stall = 11, 0.4 }),
+		stating("states one bucket to ten tenants", func(s *Scenario, o *Origin) { o.Depth, s.Tenants = 10, 10 }),
+		stating("states one window to ten tenants", func(s *Scenario, o *Origin) { o.Fixed, o.Depth, s.Tenants = true, 10, 10 }),
 		model("a model with headers at 600 calls a minute", 10, true),
 		model("a model with headers at 60 calls a minute", 1, true),
 	}
@@ -142,7 +146,27 @@ func Healthy() []Scenario {
 	}
 }
 
+// PerCaller returns healthy origins that have a quota for each tenant.
+func PerCaller() []Scenario {
+	each := func(name string, tenants int, heavy float64, o Origin) Scenario {
+		o.Service, o.Network, o.PerTenant, o.RetryAfter = 0.05, 0.01, true, true
+		s := steady(name, 100, 90, o)
+		s.Tenants, s.Heavy = tenants, heavy
+		return s
+	}
+	tokens := each("a bucket of tokens for each of three models", 3, 0.7, Origin{Service: 2, Accepts: 40_000, Depth: 60, Headers: true})
+	tokens.Cost, tokens.Limit, tokens.Recovery, tokens.End = 1000, 100_000, 150, 150
+	return []Scenario{
+		each("a window for each of 200 users", 200, 0, Origin{Accepts: 1, Depth: 60, Fixed: true, Headers: true}),
+		each("a window of a second for each of 20 users", 20, 0, Origin{Accepts: 10, Depth: 1, Fixed: true, Headers: true}),
+		each("a window for each user, and one is heavy", 20, 0.9, Origin{Accepts: 2, Depth: 60, Fixed: true, Headers: true}),
+		each("a bucket for each user, and one is heavy", 20, 0.8, Origin{Accepts: 5, Depth: 10, Headers: true}),
+		each("a heavy user is told to retry much later", 2, 0.9, Origin{Accepts: 8, Depth: 30, Fixed: true}),
+		tokens,
+	}
+}
+
 // All returns every scenario.
 func All() []Scenario {
-	return slices.Concat(Compared(), Throttling(), Stating(), Queueing(), Healthy())
+	return slices.Concat(Compared(), Throttling(), Stating(), Queueing(), Healthy(), PerCaller())
 }

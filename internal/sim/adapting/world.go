@@ -29,6 +29,8 @@ type Scenario struct {
 	// Cost is the mean of the requests' tokens. With 0, each costs 1.
 	Cost    float64
 	Tenants int
+	// Heavy is the part of all requests that the first tenant sends beyond its even part.
+	Heavy   float64
 	Min     int64
 	Latency time.Duration
 
@@ -83,6 +85,7 @@ type request struct {
 	tenant     int
 	refused    bool
 	said       adapt.Said
+	began      adapt.Mark
 }
 
 type node struct {
@@ -98,10 +101,11 @@ type world struct {
 	events                   events
 	nodes                    []*node
 
-	limiter limiter
-	waiting []*request
-	working int
-	busy    float64 // the workers' utilization, averaged over about a second
+	limiter  limiter
+	ofTenant map[int]*limiter
+	waiting  []*request
+	working  int
+	busy     float64 // the workers' utilization, averaged over about a second
 
 	result                   Result
 	sent, refused, judgments float64
@@ -112,6 +116,7 @@ type world struct {
 func Run(s Scenario, kind Rule, nodes int, seed uint64) Result {
 	source := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
 	w := &world{Scenario: s, kind: kind, arrivals: source(1), origin: source(2), gossip: source(3), limiter: limiter{left: math.Inf(1)}}
+	w.ofTenant = map[int]*limiter{}
 	w.result.Seconds = make([]Second, int(s.End))
 	for i := range nodes {
 		w.nodes = append(w.nodes, &node{rule: w.newRule(i), factor: 1})
@@ -208,6 +213,9 @@ func (w *world) arrive(t float64) {
 	next := t + w.arrivals.ExpFloat64()*w.meanCost()/(w.Demand*w.Limit)
 	w.at(next, func() { w.arrive(next) })
 	n, cost, tenant := w.nodes[w.arrivals.IntN(len(w.nodes))], 1.0, w.arrivals.IntN(max(w.Tenants, 1))
+	if w.Heavy > 0 && w.arrivals.Float64() < w.Heavy {
+		tenant = 0
+	}
 	if w.Cost > 0 {
 		cost = math.Ceil(w.Cost * logNormal(1)(w.arrivals))
 	}
@@ -216,7 +224,11 @@ func (w *world) arrive(t float64) {
 		return
 	}
 	n.tokens -= cost
-	w.receive(&request{rule: n.rule, sent: w.now, cost: cost, tenant: tenant})
+	r := &request{rule: n.rule, sent: w.now, cost: cost, tenant: tenant}
+	if f, ok := n.rule.(*follower); ok {
+		r.began = f.began
+	}
+	w.receive(r)
 }
 
 // receive is the origin's front door.
@@ -224,7 +236,7 @@ func (w *world) receive(r *request) {
 	o := w.originAt(w.now)
 	ok, quota, retry := false, adapt.Quota{}, time.Duration(0)
 	if (o.Refuses == nil || !o.Refuses(r.tenant, w.origin)) && (o.Backlog == 0 || len(w.waiting) < o.Backlog) {
-		ok, quota, retry = w.limiter.take(o, w.now, r.cost)
+		ok, quota, retry = w.limiterOf(o, r.tenant).take(o, w.now, r.cost)
 	}
 	if r.refused, r.said.RetryAfter = !ok, retry; w.Cost > 0 {
 		r.said.Tokens = quota
@@ -244,6 +256,16 @@ func (w *world) receive(r *request) {
 	}
 	w.waiting = append(w.waiting, r)
 	w.work()
+}
+
+func (w *world) limiterOf(o *Origin, tenant int) *limiter {
+	if !o.PerTenant {
+		return &w.limiter
+	}
+	if w.ofTenant[tenant] == nil {
+		w.ofTenant[tenant] = &limiter{left: math.Inf(1)}
+	}
+	return w.ofTenant[tenant]
 }
 
 func (w *world) work() {

@@ -1,0 +1,194 @@
+package adapt
+
+import "time"
+
+const (
+	// After each refusal, the next sampled served requests are looked at. So a request counts as
+	// spared only if it was served while others were refused, and not after a window's reset.
+	sampled = 4
+	// A value that was refused is remembered for refusedLasts, and at most valuesMost of them.
+	refusedLasts, valuesMost = 5 * time.Minute, 256
+	// fewValues refused values may be all that are refused. More need statistical evidence.
+	fewValues = 4
+	// Other values matter if the attribute changes in one of minorityOf requests.
+	minorityOf = 100
+	// whole is one request in the counts that fade.
+	whole = 256
+)
+
+// Refusals tells whether an origin's 429s come from the quotas of some callers, models or routes
+// only. It looks at each attribute of a [Scope] by itself, and asks whether requests with values
+// that were never refused go on being served. Under a quota for everybody they are refused as
+// often as the others.
+//
+// The zero value is ready. It is not safe for concurrent use.
+type Refusals struct {
+	// requests counts all that were noted, and changes those that differed from the one before.
+	previous Scope
+	requests int64
+	changes  [attributes]int64
+	faded    int64
+
+	episode *episode // nil unless a request was refused within refusedLasts
+}
+
+// episode is what has happened since refusals began.
+type episode struct {
+	began, last, faded int64
+	toSample           int
+	attributes         [attributes]attribute
+}
+
+// attribute divides the values of one attribute into the refused and the spared ones.
+type attribute struct {
+	refusedAt map[uint32]int64
+	servedOf  map[uint32]int64 // each spared value's part of spared.served
+	// Each request counts by what was known of its value before its answer.
+	refused, spared struct{ served, throttled int64 }
+}
+
+// Served notes a request that was served.
+func (r *Refusals) Served(now int64, s *Scope) {
+	if r.note(now, s); !r.Sampling() {
+		return
+	}
+	r.episode.toSample--
+	for i, value := range s {
+		r.episode.attributes[i].serve(value)
+	}
+}
+
+// Sampling reports whether the next served request is evidence. A caller that has to compute a
+// scope only for [Refusals.Served] may leave out the other requests.
+func (r *Refusals) Sampling() bool { return r.episode != nil && r.episode.toSample > 0 }
+
+// Refused notes a 429, and reports whether it is about some requests only.
+func (r *Refusals) Refused(now int64, s *Scope) (partial bool) {
+	if r.note(now, s); r.episode == nil {
+		r.episode = &episode{began: now, faded: now}
+	}
+	e := r.episode
+	e.last, e.toSample = now, sampled
+	// Evidence fades only while there are refusals, so it still stands when the next window is spent.
+	due := time.Duration(now-e.faded) >= time.Second
+	if due {
+		e.faded = now
+	}
+	for i, value := range s {
+		a := &e.attributes[i]
+		if due {
+			a.fade(now)
+		}
+		a.refuse(now, value)
+		partial = partial || len(a.refusedAt) == 1 && r.varies(i) || a.sparesOthers()
+	}
+	return partial
+}
+
+// Untried reports whether a request differs from all that were refused, in an attribute of which
+// few values were.
+func (r *Refusals) Untried(s *Scope) bool {
+	for i := 0; r.episode != nil && i < attributes; i++ {
+		refused := r.episode.attributes[i].refusedAt
+		if _, tried := refused[s[i]]; !tried && len(refused) <= fewValues {
+			return true
+		}
+	}
+	return false
+}
+
+// undecided reports whether the refusals began too recently to show if other requests are spared.
+func (r *Refusals) undecided(now int64) bool {
+	const evidenceTakes = 3 * time.Second
+	if r.episode == nil || time.Duration(now-r.episode.began) >= evidenceTakes {
+		return false
+	}
+	for i := range attributes {
+		if r.varies(i) && len(r.episode.attributes[i].refusedAt) <= 2*fewValues {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *Refusals) note(now int64, s *Scope) {
+	if r.episode != nil && time.Duration(now-r.episode.last) > refusedLasts {
+		r.episode = nil
+	}
+	if time.Duration(now-r.faded) >= time.Second {
+		r.faded, r.requests = now, fade(r.requests)
+		for i, n := range r.changes {
+			r.changes[i] = fade(n)
+		}
+	}
+	for i, value := range s {
+		if r.requests > 0 && value != r.previous[i] {
+			r.changes[i] += whole
+		}
+	}
+	r.previous, r.requests = *s, r.requests+whole
+}
+
+func (r *Refusals) varies(attribute int) bool {
+	return r.changes[attribute] > 0 && minorityOf*r.changes[attribute] >= r.requests
+}
+
+// alike reports whether the recent requests cannot be told apart.
+func (r *Refusals) alike() bool {
+	for i := range attributes {
+		if r.varies(i) {
+			return false
+		}
+	}
+	return true
+}
+
+func fade(n int64) int64 { return n * 15 / 16 }
+
+func (a *attribute) serve(value uint32) {
+	if _, refused := a.refusedAt[value]; refused {
+		a.refused.served += whole
+		return
+	}
+	if a.spared.served += whole; len(a.servedOf) < valuesMost {
+		a.servedOf[value] += whole
+	}
+}
+
+func (a *attribute) refuse(now int64, value uint32) {
+	if a.refusedAt == nil {
+		a.refusedAt, a.servedOf = map[uint32]int64{value: now}, map[uint32]int64{}
+	}
+	if _, refused := a.refusedAt[value]; refused {
+		a.refusedAt[value] = now
+		a.refused.throttled += whole
+		return
+	}
+	// That this value was served before no longer shows that anybody is spared.
+	a.spared.served, a.spared.throttled = max(0, a.spared.served-a.servedOf[value]), a.spared.throttled+whole
+	if delete(a.servedOf, value); len(a.refusedAt) < valuesMost {
+		a.refusedAt[value] = now
+	}
+}
+
+// sparesOthers reports whether the spared values have had far fewer refusals than would be their part.
+func (a *attribute) sparesOthers() bool {
+	due := Scale(a.spared.served+a.spared.throttled, ratio(a.refused.throttled, a.refused.served+a.refused.throttled))
+	return due >= 5*whole+3*a.spared.throttled
+}
+
+func (a *attribute) fade(now int64) {
+	for _, n := range [...]*int64{&a.refused.served, &a.refused.throttled, &a.spared.served, &a.spared.throttled} {
+		*n = fade(*n)
+	}
+	for value, n := range a.servedOf {
+		if a.servedOf[value] = fade(n); n < whole/4 {
+			delete(a.servedOf, value)
+		}
+	}
+	for value, at := range a.refusedAt {
+		if time.Duration(now-at) > refusedLasts {
+			delete(a.refusedAt, value)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package adapt
+
+import (
+	"net/netip"
+	"strings"
+)
+
+// The attributes of a [Scope]. Headers and query parameters are spread over the places from
+// firstField on by their names, so that one which differs in every request hides few others.
+const (
+	byTenant = iota
+	byKey
+	byClient
+	byModel
+	byRoute
+	byPath
+	byCredential
+	byCookie
+	firstField
+	attributes = firstField + 12
+)
+
+// Scope has a hash of each attribute of a request by which an origin may keep separate quotas.
+// The zero value is that of a request about which nothing is known.
+type Scope [attributes]uint32
+
+// Request is what is known of a request. Any field may be empty.
+type Request struct {
+	Tenant, Key, Model string
+	Client             netip.Addr
+	Method, Host       string
+	Path, Query        string
+	Header             map[string][]string // in the spelling of an http.Header
+}
+
+// Scope hashes the request's attributes, alike on all nodes.
+func (r *Request) Scope() (s Scope) {
+	address := r.Client.As16()
+	if r.Client.Is6() {
+		clear(address[8:]) // a site has all of these
+	}
+	s[byTenant], s[byKey], s[byModel] = hash(0, r.Tenant), hash(0, r.Key), hash(0, r.Model)
+	s[byClient], s[byPath] = hash(0, string(address[:])), hash(0, r.Path)
+	s[byRoute] = hash(hash(0, r.Method), r.Host)
+	for segment := range strings.SplitSeq(r.Path, "/") {
+		if !strings.ContainsAny(segment, "0123456789") { // or it probably names an object
+			s[byRoute] = hash(s[byRoute], segment)
+		}
+	}
+	for name, values := range r.Header {
+		if len(values) > 0 {
+			s.addField(name, values[0])
+		}
+	}
+	for parameter := range strings.SplitSeq(r.Query, "&") {
+		if name, value, ok := strings.Cut(parameter, "="); ok {
+			s.addField(name, value)
+		}
+	}
+	return s
+}
+
+// addField gives the same result in any order of the fields.
+func (s *Scope) addField(name, value string) {
+	h := hash(0, name)
+	place := firstField + h%(attributes-firstField)
+	switch name {
+	case "Authorization", "X-Api-Key", "Api-Key", "X-Goog-Api-Key":
+		place = byCredential
+	case "Cookie":
+		place = byCookie
+	default:
+		if namesNoCaller(name) {
+			return
+		}
+	}
+	s[place] += hash(h, value)
+}
+
+// namesNoCaller reports whether a header describes the message, the moment or the attempt.
+func namesNoCaller(name string) bool {
+	for word := range strings.SplitSeq(name, "-") {
+		switch word {
+		case "Accept", "Content", "If", "Sec", "Range", "Referer", "Connection", "Cache",
+			"Date", "Time", "Timestamp", "Timeout", "Retry", "Attempt", "Idempotency", "Nonce", "Signature",
+			"Request", "Correlation", "Trace", "Traceparent", "Tracestate", "Baggage", "B3", "Datadog":
+			return true
+		}
+	}
+	return false
+}
+
+// hash continues a hash with a string, by FNV-1a.
+func hash(h uint32, s string) uint32 {
+	const offset, prime = 2166136261, 16777619
+	h ^= offset
+	for i := range len(s) {
+		h = (h ^ uint32(s[i])) * prime
+	}
+	return h ^ h>>16
+}
+
+// WithCredentials refines a result of [Who] by the credentials of a request, for callers that have
+// no tenant and may share an address.
+func WithCredentials(who uint64, s *Scope) uint64 { return who ^ uint64(s[byCredential]) }
