@@ -49,7 +49,7 @@ func Open(cluster string) (*Client, error) {
 	return c, nil
 }
 
-// OpenPod returns a client that is only good for [Client.Siblings].
+// OpenPod returns a client that is only good for [Client.Siblings] and [Client.OutOfService].
 func OpenPod(getenv func(string) string) (*Client, error) { return open("", accountDir, getenv) }
 
 func open(cluster, dir string, getenv func(string) string) (*Client, error) {

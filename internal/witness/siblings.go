@@ -6,55 +6,178 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 )
 
 type pod struct {
 	Metadata struct {
-		Labels map[string]string `json:"labels"`
-		Owners []metadata        `json:"ownerReferences"`
+		Labels  map[string]string `json:"labels"`
+		Owners  []metadata        `json:"ownerReferences"`
+		Deleted string            `json:"deletionTimestamp"`
 	} `json:"metadata"`
+	Spec struct {
+		Containers []struct {
+			Image string `json:"image"`
+			Env   []struct {
+				Name  string `json:"name"`
+				Value string `json:"value"`
+			} `json:"env"`
+		} `json:"containers"`
+	} `json:"spec"`
 	Status struct {
-		IP netip.Addr `json:"podIP"`
+		Phase string     `json:"phase"`
+		IP    netip.Addr `json:"podIP"`
+		IPs   []struct {
+			IP netip.Addr `json:"ip"`
+		} `json:"podIPs"`
+		Conditions []condition `json:"conditions"`
 	} `json:"status"`
 }
 
-// workload names what made the pod. It is the same for all revisions of a Deployment.
+type condition struct {
+	Type   string `json:"type"`
+	Status string `json:"status"`
+}
+
+const (
+	// Flagger copies a Deployment, and appends this to the copy's name and to its label.
+	primary = "-primary"
+	// The revisions of a Knative service have Deployments of their own, and differ in the label app.
+	knativeLabel   = "serving.knative.dev/configuration"
+	openShiftLabel = "deploymentconfig"
+)
+
+// workload names what made the pod. It is the same for all revisions of one service.
 func (p *pod) workload() string {
+	labels := p.Metadata.Labels
+	for _, label := range []string{knativeLabel, openShiftLabel} {
+		if name, ok := labels[label]; ok {
+			return name
+		}
+	}
 	if len(p.Metadata.Owners) == 0 {
 		return ""
 	}
-	return strings.TrimSuffix(p.Metadata.Owners[0].Name, "-"+p.Metadata.Labels["pod-template-hash"])
+	name := p.Metadata.Owners[0].Name
+	for label, hash := range labels { // pod-template-hash, and what other controllers call it
+		if shorter, ok := strings.CutSuffix(name, "-"+hash); ok && strings.HasSuffix(label, "-hash") {
+			name = shorter
+			break
+		}
+	}
+	return strings.TrimSuffix(name, primary)
 }
 
-// selector spares the server most of a namespace. Other labels may change with every deploy.
-func (p *pod) selector() string {
+// selectors spare the server most of a namespace. Other labels may change with every deploy.
+func (p *pod) selectors() []string {
+	labels := p.Metadata.Labels
+	if value, ok := labels[knativeLabel]; ok {
+		return []string{knativeLabel + "=" + value}
+	}
 	for _, label := range []string{"app.kubernetes.io/name", "app"} {
-		if value, ok := p.Metadata.Labels[label]; ok {
-			return label + "=" + value
+		const valueMax = 63 // the server refuses a selector with a longer one
+		value, ok := labels[label]
+		switch base := strings.TrimSuffix(value, primary); {
+		case base != "" && len(base+primary) <= valueMax:
+			return []string{label + "=" + base, label + "=" + base + primary}
+		case ok:
+			return []string{label + "=" + value}
 		}
 	}
-	return ""
+	return []string{""}
 }
 
-// Siblings returns the addresses of the running pods of this pod's workload. The account needs only
-// list on pods. The answer may come from the server's cache.
-func (c *Client) Siblings(ctx context.Context) ([]netip.Addr, error) {
-	own, err := c.pods(ctx, "metadata.name="+c.pod, "")
-	if err != nil {
-		return nil, err
-	}
-	if len(own) != 1 {
-		return nil, fmt.Errorf("the Kubernetes API does not list this pod, %s", c.pod)
-	}
-	all, err := c.pods(ctx, "status.phase=Running", own[0].selector())
-	var addrs []netip.Addr
-	for _, p := range all {
-		if p.Status.IP.IsValid() && p.workload() == own[0].workload() {
-			addrs = append(addrs, p.Status.IP)
+// serves reports whether the pod may get calls. Kubernetes marks the pods of a lost machine as not
+// ready, and later as deleted, but their phase stays Running.
+func (p *pod) serves() bool {
+	return p.Metadata.Deleted == "" && !slices.Contains([]string{"Pending", "Succeeded", "Failed", "Unknown"}, p.Status.Phase) &&
+		!slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Type == "Ready" && c.Status != "True" })
+}
+
+func (p *pod) hasAddress(a netip.Addr) bool {
+	for _, other := range p.Status.IPs {
+		if other.IP == a {
+			return true
 		}
 	}
-	return addrs, err
+	return p.Status.IP == a
+}
+
+// service returns what two workloads have in common if they are versions of one service: their
+// images without the versions, and all that would mark them as separate.
+func (p *pod) service() (marks []string) {
+	for _, c := range p.Spec.Containers {
+		image, _, _ := strings.Cut(c.Image, "@")
+		if colon := strings.LastIndex(image, ":"); colon > strings.LastIndex(image, "/") {
+			image = image[:colon]
+		}
+		marks = append(marks, image)
+		for _, v := range c.Env {
+			if v.Value != "" && (v.Name == "CACHE_KEY_PREFIX" || v.Name == "SUBAK_CLUSTER_NAME" || v.Name == "SUBAK_PEERS") {
+				marks = append(marks, v.Name+"="+v.Value)
+			}
+		}
+	}
+	if len(marks) == 0 {
+		return nil
+	}
+	slices.Sort(marks)
+	return append(marks, p.Metadata.Labels["app.kubernetes.io/instance"], p.Metadata.Labels["app.kubernetes.io/component"])
+}
+
+// Siblings returns the addresses of the running pods of this pod's workload. lookalikes has those
+// of other workloads that seem to be the same service, such as the other half of a blue-green pair,
+// with the name of each one's workload.
+//
+// The account needs only list on pods. The answer may come from the server's cache.
+func (c *Client) Siblings(ctx context.Context) (addrs []netip.Addr, lookalikes map[netip.Addr]string, err error) {
+	own, all, err := c.neighbours(ctx, "status.phase=Running")
+	if err != nil {
+		return nil, nil, err
+	}
+	workload, service := own.workload(), own.service()
+	lookalikes = map[netip.Addr]string{}
+	for _, p := range all {
+		switch {
+		case !p.Status.IP.IsValid():
+		case p.workload() == workload:
+			addrs = append(addrs, p.Status.IP)
+		case p.serves() && service != nil && slices.Equal(p.service(), service):
+			lookalikes[p.Status.IP] = p.workload()
+		}
+	}
+	return addrs, lookalikes, nil
+}
+
+// OutOfService returns those of some addresses whose pods are known to get no calls: they are
+// terminating, finished, pending or not ready.
+func (c *Client) OutOfService(ctx context.Context, addrs []netip.Addr) ([]netip.Addr, error) {
+	_, all, err := c.neighbours(ctx, "")
+	return slices.DeleteFunc(slices.Clone(addrs), func(a netip.Addr) bool {
+		// A finished pod still shows an address that another may have by now.
+		return !slices.ContainsFunc(all, func(p pod) bool { return p.hasAddress(a) }) ||
+			slices.ContainsFunc(all, func(p pod) bool { return p.hasAddress(a) && p.serves() })
+	}), err
+}
+
+// neighbours returns this pod, and those with its name label that have some fields.
+func (c *Client) neighbours(ctx context.Context, fields string) (own *pod, all []pod, err error) {
+	found, err := c.pods(ctx, "metadata.name="+c.pod, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(found) != 1 {
+		return nil, nil, fmt.Errorf("the Kubernetes API does not list this pod, %s", c.pod)
+	}
+	for _, selector := range found[0].selectors() {
+		some, err := c.pods(ctx, fields, selector)
+		if err != nil {
+			return nil, nil, err
+		}
+		all = append(all, some...)
+	}
+	return &found[0], all, nil
 }
 
 func (c *Client) pods(ctx context.Context, fields, labels string) ([]pod, error) {

@@ -23,9 +23,11 @@ import (
 const (
 	lookEvery = 5 * time.Second
 	// patience is how long a replica may be missing. Starts, stops and crashes take less.
-	patience  = 20 * time.Second
-	sayEvery  = time.Minute
-	namesMost = 5
+	patience = 20 * time.Second
+	// lostPatience is for replicas that were met before. Kubernetes takes 50 s to notice a lost machine.
+	lostPatience = 90 * time.Second
+	sayEvery     = time.Minute
+	namesMost    = 5
 	// holdFor covers a second look, and ends before the usual liveness probes give up.
 	holdFor = 10 * time.Second
 )
@@ -61,6 +63,10 @@ type Sharing struct {
 
 // Watch looks for the replicas again and again.
 type Watch struct {
+	// OutOfService, if set before Run, returns those of some addresses that are known to get no
+	// calls. They allow nothing, so they need not be met.
+	OutOfService func(context.Context, []netip.Addr) []netip.Addr
+
 	find  Find
 	found atomic.Pointer[[]netip.AddrPort]
 	apart atomic.Pointer[string] // why, or nil
@@ -118,12 +124,22 @@ func (w *Watch) Look(ctx context.Context) ([]netip.AddrPort, error) {
 // Run logs while the replicas count apart, until ctx ends.
 func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharing) {
 	var since, said time.Time
+	var met []netip.AddrPort // at some time, and still found
 	for first := true; ; first = false {
 		found, err := w.Look(ctx)
 		_, lasting := errors.AsType[Lasting](err)
-		trouble := judge(found, err, sharing())
-		if trouble == nil || lasting {
+		s := sharing()
+		// A replica that is not ready or terminates may still have counts to hand over.
+		if judge(found, err, s) == nil || lasting {
 			w.free.Store(true)
+		}
+		met = slices.DeleteFunc(slices.Clone(found), func(a netip.AddrPort) bool {
+			return !slices.Contains(s.Met, a) && !slices.Contains(met, a)
+		})
+		found, wait := w.inService(ctx, found, s), patience
+		trouble := judge(found, err, s)
+		if lost := unmet(found, s); w.OutOfService != nil && len(lost) > 0 && len(without(lost, met)) == 0 {
+			wait = lostPatience
 		}
 		switch now := time.Now(); {
 		case ctx.Err() != nil:
@@ -134,7 +150,7 @@ func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharin
 			}
 		case since.IsZero() && !(first && lasting):
 			since = now
-		case now.Sub(since) >= patience && now.Sub(said) >= sayEvery:
+		case now.Sub(since) >= wait && now.Sub(said) >= sayEvery:
 			said = now
 			w.apart.Store(new(trouble.Error()))
 			log.Error("REPLICAS MAY COUNT APART, and then each allows the whole limit", "why", trouble)
@@ -147,6 +163,44 @@ func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharin
 	}
 }
 
+// inService leaves out the replicas that are not met for a known reason.
+func (w *Watch) inService(ctx context.Context, found []netip.AddrPort, s Sharing) []netip.AddrPort {
+	var missing []netip.Addr
+	for _, a := range unmet(found, s) {
+		missing = append(missing, a.Addr())
+	}
+	if w.OutOfService == nil || len(missing) == 0 {
+		return found
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookEvery)
+	defer cancel()
+	out := w.OutOfService(ctx, missing)
+	return slices.DeleteFunc(slices.Clone(found), func(a netip.AddrPort) bool { return slices.Contains(out, a.Addr()) })
+}
+
+// unmet returns the other replicas that are not met at an address of this one's IP version.
+func unmet(found []netip.AddrPort, s Sharing) []netip.AddrPort {
+	return slices.DeleteFunc(without(found, s.Met), func(a netip.AddrPort) bool {
+		return a == s.Self || a.Addr().Is4() != s.Self.Addr().Is4()
+	})
+}
+
+func without(all, some []netip.AddrPort) []netip.AddrPort {
+	return slices.DeleteFunc(slices.Clone(all), func(a netip.AddrPort) bool { return slices.Contains(some, a) })
+}
+
+// Lookalike is the error of a [Find] that has also seen a pod which seems to be a replica, but belongs
+// to another workload. Only the operator knows whether the two should have one count.
+type Lookalike struct {
+	Workload string
+	At       netip.AddrPort
+}
+
+func (l Lookalike) Error() string {
+	return fmt.Sprintf("the pod at %v belongs to %q, which has the same name label and images as this replica's workload, and is not joined; "+
+		"fix: for one count, set SUBAK_PEERS in both to a headless Service that selects both; for two services, give each its own SUBAK_CLUSTER_NAME", l.At.Addr(), l.Workload)
+}
+
 // Lasting is a failure of a [Find] that waiting will not end.
 type Lasting struct{ Err error }
 
@@ -154,7 +208,7 @@ func (l Lasting) Error() string { return l.Err.Error() }
 
 // judge returns why replicas may count apart, or nil.
 func judge(found []netip.AddrPort, err error, s Sharing) error {
-	all, unmet := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
+	all, missing := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
 	v4 := s.Self.Addr().Is4()
 	if len(found) > 0 && !slices.ContainsFunc(found, func(a netip.AddrPort) bool { return a.Addr().Is4() == v4 }) {
 		v4 = !v4 // this replica is among them under its other address
@@ -165,15 +219,19 @@ func judge(found []netip.AddrPort, err error, s Sharing) error {
 			continue
 		}
 		if all[a] = true; !slices.Contains(s.Met, a) {
-			unmet = append(unmet, a)
+			missing = append(missing, a)
 		}
 	}
+	other, alike := errors.AsType[Lookalike](err)
 	switch {
+	case alike && !slices.Contains(s.Met, other.At):
+		return other
 	case err != nil && len(s.Met) == 0:
 		return fmt.Errorf("this replica cannot look for others: %w", err)
 	case len(all) > 1+len(s.Met): // numbers, because a load balancer's address is no replica's
-		return fmt.Errorf("%d of %d replicas are met, and not %v; fix: allow TCP and UDP between them on that port, past any sidecar; "+
-			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Met), len(all), unmet[:min(len(unmet), namesMost)])
+		return fmt.Errorf("%d of %d replicas are met, and not %v; fix: if those have stopped or their machine is lost, remove them; "+
+			"otherwise allow TCP and UDP between them on that port, past any sidecar; "+
+			"give all the same SUBAK_GOSSIP_KEYS; if that is the address of a Service, use a headless one", 1+len(s.Met), len(all), missing[:min(len(missing), namesMost)])
 	case s.Live < 1+len(s.Met):
 		return fmt.Errorf("only %d of %d replicas answer by UDP; fix: allow UDP between them on port %d", s.Live, 1+len(s.Met), s.Self.Port())
 	}

@@ -38,6 +38,8 @@ func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
 		{"DNS fails after they met", nil, at(b), errors.New("timeout"), 2, "<nil>"},
 		{"DNS fails", nil, nil, errors.New("timeout"), 1, "cannot look for others: timeout"},
 		{"one is cut off", at(b, c), at(b), nil, 2, "2 of 3 replicas are met, and not [10.0.0.3:7946]"},
+		{"another workload looks alike", at(me, b), at(b), Lookalike{"green", at(c)[0]}, 2, `10.0.0.3 belongs to "green"`},
+		{"and has joined", at(me), at(c), Lookalike{"green", at(c)[0]}, 2, "<nil>"},
 		{"only TCP passes", at(me, b), at(b), nil, 1, "only 1 of 2 replicas answer by UDP"},
 	} {
 		if got := fmt.Sprint(judge(row.found, row.err, Sharing{at(me)[0], row.met, row.live})); !strings.Contains(got, row.want) {
@@ -106,6 +108,42 @@ func TestTroubleIsToldEveryMinuteOnceItLasts(t *testing.T) {
 			after(time.Minute, true, 2)
 			mended.Store(true)
 			after(lookEvery, false, 3)
+		})
+	}
+}
+
+func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
+	const never = time.Hour
+	for _, row := range []struct {
+		name            string
+		lost, out, want time.Duration // when it stops answering, when Kubernetes knows why, and the alarm
+	}{
+		{"it was terminating before this one started", 0, 0, never},
+		{"its machine is lost", time.Minute, time.Minute + 55*time.Second, never},
+		{"it is ready, and was never met", 0, never, patience},
+		{"it is ready, and cut off", time.Minute, never, time.Minute + lostPatience},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			both, began := at("10.0.0.1", "10.0.0.2"), time.Now()
+			w := New(func(context.Context) ([]netip.AddrPort, error) { return both, nil })
+			w.OutOfService = func(_ context.Context, addrs []netip.Addr) []netip.Addr {
+				if time.Since(began) < row.out {
+					return nil
+				}
+				return addrs
+			}
+			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing {
+				if time.Since(began) < row.lost {
+					return Sharing{both[0], both[1:], 2}
+				}
+				return Sharing{Self: both[0], Live: 1}
+			})
+			for synctest.Wait(); w.Apart() == "" && time.Since(began) < never; synctest.Wait() {
+				time.Sleep(lookEvery)
+			}
+			if got := time.Since(began); got != row.want {
+				t.Errorf("%s: after %v the alarm is %q, want it after %v", row.name, got, w.Apart(), row.want)
+			}
 		})
 	}
 }

@@ -10,9 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -47,6 +49,7 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 		return nil, err
 	}
 	r.watch = peers.New(r.finder(getenv))
+	r.watch.OutOfService = outOfService(getenv)
 	r.Options.Replica.Unready, r.Options.Replica.Apart = r.watch.Unready, r.watch.Apart
 	if err := r.followKey(); err != nil {
 		return nil, err
@@ -106,14 +109,31 @@ func (r *Replica) finder(getenv func(string) string) peers.Find {
 		return cannot(fmt.Errorf("%w, and let its account list pods; or %s", err, remedy))
 	}
 	return func(ctx context.Context) (found []netip.AddrPort, err error) {
-		ips, err := api.Siblings(ctx)
+		ips, lookalikes, err := api.Siblings(ctx)
 		if err != nil { // it may pass: a sidecar starts, or the server's cache does not have this pod yet
 			return nil, fmt.Errorf("%w; or %s", err, remedy)
 		}
 		for _, ip := range ips {
 			found = append(found, netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port()))
 		}
+		if len(lookalikes) > 0 {
+			ip := slices.MinFunc(slices.Collect(maps.Keys(lookalikes)), netip.Addr.Compare)
+			return found, peers.Lookalike{Workload: lookalikes[ip], At: netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port())}
+		}
 		return found, nil
+	}
+}
+
+// outOfService asks Kubernetes about replicas that do not answer, also if DNS has named them. It
+// returns nil outside of a pod. If the account may not list pods, no reason is known.
+func outOfService(getenv func(string) string) func(context.Context, []netip.Addr) []netip.Addr {
+	api, err := witness.OpenPod(getenv)
+	if err != nil {
+		return nil
+	}
+	return func(ctx context.Context, addrs []netip.Addr) []netip.Addr {
+		out, _ := api.OutOfService(ctx, addrs) // empty after an error
+		return out
 	}
 }
 
