@@ -19,7 +19,7 @@ func (k doorChecker) rateLimit(door string, e *Envoy) {
 	if prefix, ok := map[Headers]string{"draft03": "RateLimit-", "x": "X-RateLimit-"}[e.Headers]; ok {
 		r.Settings.Headers = ratelimit.Headers{Limit: prefix + "Limit", Remaining: prefix + "Remaining", Reset: prefix + "Reset"}
 	}
-	r.Settings.Metadata = e.Metadata
+	r.Settings.Metadata = r.Settings.Metadata || e.Metadata // the environment of subak ratelimit may have set it
 	if !e.RLS {
 		k.Fault(path, "needs the rate limit service, but rls is false", "remove rls: false")
 	}

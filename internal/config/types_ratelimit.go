@@ -22,6 +22,7 @@ type RateLimit struct {
 
 	// The rest comes from the environment of subak ratelimit, and from no file.
 	IgnoreDotFiles bool               `yaml:"-"`
+	WatchRoot      bool               `yaml:"-"`
 	Settings       ratelimit.Settings `yaml:"-"`
 }
 

@@ -46,7 +46,7 @@ func newRateLimit(name string, deps Deps) *rateLimit {
 func sourceOf(c *config.RateLimit) source {
 	x := c.XDS
 	if x == nil {
-		return source{dir: dir.Config{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles}}
+		return source{dir: dir.Config{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
 	}
 	return source{xds: &xds.Config{
 		Address: x.Address, Node: x.Node, Metadata: x.Metadata, Headers: x.Headers, Merge: c.MergeDomains,

@@ -112,6 +112,18 @@ func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing
 	}
 }
 
+func TestAReplicaReadsConfigYAMLAndAnswersWithTheMetadataOfItsQuotas(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	const limits = "{domain: shop, descriptors: [{key: user, quota_mode: true, metadata: {pool: gold}, rate_limit: {unit: year, requests_per_unit: 1000000}}]}"
+	if err := os.WriteFile(filepath.Join(root, "config.yaml"), []byte(limits), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := replicaLauncher(t, 1, "SUBAK_PEERS=none", "RUNTIME_ROOT="+root, "RESPONSE_DYNAMIC_METADATA=true")(0)
+	r.await(r.page(r.http+"/healthcheck", ""), `^200`)
+	r.await(r.hit("1"), `"dynamicMetadata":.*"metadata": ?\{"pool": ?"gold"`)
+}
+
 func TestTheStatusOfAReplicaWithoutPeersHasAnAlarmAndItsDomain(t *testing.T) {
 	t.Parallel()
 	r := replicaLauncher(t, 1, "SUBAK_PEERS=", "LOG_LEVEL=info")(0)

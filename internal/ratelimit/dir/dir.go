@@ -27,6 +27,9 @@ type Config struct {
 	Path           string // a directory, or one file
 	Merge          bool   // several files may have the same domain
 	IgnoreDotFiles bool   // skip files and directories whose names begin with a dot
+	// Beside also reads what lies beside Path under its name and a dot, such as config.yaml or
+	// config.d beside config. Path itself may then be missing.
+	Beside bool
 }
 
 const (
@@ -143,23 +146,39 @@ func build(sources []tree.Source, merge bool) (*tree.Tree, error) {
 
 // list returns the names of the files, sorted within each directory.
 func (c Config) list() ([]string, error) {
-	info, err := os.Stat(c.Path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w; fix: put the files there, or correct the path, "+
-			"which is RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/config by default, or a door's ratelimit.dir", err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if info.Mode().IsRegular() {
-		return []string{c.Path}, nil
-	}
-	if !info.IsDir() {
-		return nil, fmt.Errorf("%s is neither a directory nor a plain file", c.Path)
-	}
 	l := lister{Config: c}
-	err = l.add(c.Path)
-	return l.names, err
+	info, err := os.Stat(c.Path)
+	switch {
+	case err != nil:
+	case info.Mode().IsRegular():
+		l.names = []string{c.Path}
+	case info.IsDir():
+		err = l.add(c.Path, "")
+	default:
+		err = fmt.Errorf("%s is neither a directory nor a plain file", c.Path)
+	}
+	missing := info == nil && errors.Is(err, fs.ErrNotExist)
+	if c.Beside && (err == nil || missing) {
+		// A parent that may not be listed has never kept the directory itself from being read.
+		parent := filepath.Dir(c.Path)
+		if failed := l.add(parent, filepath.Base(c.Path)+"."); failed != nil && !unlisted(failed, parent) {
+			return nil, failed
+		}
+	}
+	switch {
+	case !missing:
+		return l.names, err
+	case len(l.names) > 0:
+		return l.names, nil
+	}
+	return nil, fmt.Errorf("%w; fix: put the files there, or correct the path, which is RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/config "+
+		"by default, or a door's ratelimit.dir; a config.yaml in its place counts only with RUNTIME_WATCH_ROOT=true", err)
+}
+
+// unlisted reports whether err says that dir itself is missing or closed to us.
+func unlisted(err error, dir string) bool {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	return ok && failed.Path == dir && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission))
 }
 
 type lister struct {
@@ -169,7 +188,8 @@ type lister struct {
 	bytes   int64
 }
 
-func (l *lister) add(dir string) error {
+// add takes the entries of dir whose names have a prefix.
+func (l *lister) add(dir, prefix string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -178,6 +198,9 @@ func (l *lister) add(dir string) error {
 	// links each name at the top through ..data. Those names alone are the volume.
 	isVolume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" })
 	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), prefix) {
+			continue
+		}
 		if l.entries++; l.entries > entriesMax || l.bytes > bytesMax {
 			break
 		}
@@ -204,7 +227,7 @@ func (l *lister) addEntry(name string, e fs.DirEntry, inVolume bool) error {
 	case info.Mode().IsRegular():
 		l.names, l.bytes = append(l.names, name), l.bytes+info.Size()
 	case e.IsDir() || info.IsDir() && inVolume:
-		return l.add(name)
+		return l.add(name, "")
 	}
 	return nil
 }

@@ -83,6 +83,27 @@ func TestEveryFileBelowTheDirectoryCounts(t *testing.T) {
 	}
 }
 
+func TestFilesBesideTheDirectoryCountIfTheyHaveItsNameAndADot(t *testing.T) {
+	both, volume, neither := t.TempDir(), t.TempDir(), t.TempDir()
+	for name, domain := range map[string]string{"config/a": "a", "config.yaml": "b", "config.d/c": "c", "configs.yaml": "d", "other/e": "e"} {
+		write(t, filepath.Join(both, name), domain)
+	}
+	project(t, volume, 1, "config.yaml=a", "config.d/b=b", "other.yaml=c")
+	write(t, neither+"/limits.yaml", "a")
+	for c, want := range map[Config]string{
+		{Path: both + "/config", Beside: true}:         "[a b c]",
+		{Path: both + "/config"}:                       "[a]",
+		{Path: volume + "/config", Beside: true}:       "[a b]",
+		{Path: volume + "/config"}:                     "error",
+		{Path: neither + "/config", Beside: true}:      "error",
+		{Path: neither + "/gone/config", Beside: true}: "error",
+	} {
+		if got := outcome(Load(c)); got != want {
+			t.Errorf("%+v: got %s, want %s", c, got, want)
+		}
+	}
+}
+
 func TestTheFaultsOfAllFilesAreReported(t *testing.T) {
 	dir := t.TempDir()
 	for name, domain := range map[string]string{"a": "same", "b": "x\nlimit: 1", "c": "same"} {

@@ -93,9 +93,10 @@ func (v *variables) door() (e config.Envoy) {
 		e.RateLimit.XDS = v.xds()
 		return e
 	}
-	// Both values of RUNTIME_WATCH_ROOT name this directory, and both kinds of change are followed.
-	v.flag("RUNTIME_WATCH_ROOT", true)
-	e.RateLimit.Dir = filepath.Join(cmp.Or(v.values["RUNTIME_ROOT"], "/srv/runtime_data/current"), v.values["RUNTIME_SUBDIRECTORY"], v.text("RUNTIME_APPDIRECTORY", "config"))
+	// Changes are followed with either value. It only decides whether config.yaml counts beside config.
+	app := v.text("RUNTIME_APPDIRECTORY", "config")
+	e.RateLimit.WatchRoot = v.flag("RUNTIME_WATCH_ROOT", true) && filepath.Base(app) == app && app != "."
+	e.RateLimit.Dir = filepath.Join(cmp.Or(v.values["RUNTIME_ROOT"], "/srv/runtime_data/current"), v.values["RUNTIME_SUBDIRECTORY"], app)
 	e.RateLimit.IgnoreDotFiles = v.flag("RUNTIME_IGNOREDOTFILES", false)
 	return e
 }

@@ -17,6 +17,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		return []any{s.Config.Envoy[0].Listen, s.Config.Envoy[0].RateLimit.HTTP, s.Debug}
 	}
 	dir := func(s *Settings) any { return s.Config.Envoy[0].RateLimit.Dir }
+	beside := func(s *Settings) any { return s.Config.Envoy[0].RateLimit.WatchRoot }
 	answers := func(s *Settings) any { return s.Config.Envoy[0].RateLimit.Settings }
 	xds := func(s *Settings) any { return *s.Config.Envoy[0].RateLimit.XDS }
 	tls := func(s *Settings) any { return []any{s.Config.Envoy[0].TLS, s.KeyFrom} }
@@ -35,6 +36,12 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{"GRPC_PORT=tcp://10.0.0.1:9 DEBUG_PORT=tcp://10.0.0.2:9", ports, "[0.0.0.0:8081 0.0.0.0:8080 0.0.0.0:6070]"},
 		{"", dir, "/srv/runtime_data/current/config"},
 		{"RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=rl RUNTIME_WATCH_ROOT=False", dir, "/data/rl/config"},
+		{"", beside, "true"},
+		{"RUNTIME_WATCH_ROOT=false", beside, "false"},
+		{"RUNTIME_APPDIRECTORY=", beside, "false"},
+		{"RESPONSE_DYNAMIC_METADATA=true", answers, "Metadata:true"},
+		{"QUOTA_MODE=true STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT=true", answers, "Quota:true StopIncrement:true"},
+		{"CACHE_KEY_PREFIX=p HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED=true FORCE_START_WITHOUT_INITIAL_CONFIG=true", answers, "Prefix:p NeedsDomain:true StartsBare:true"},
 		{"SHADOW_MODE=1 LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", answers, "Shadow:true Quota:false"},
 		{"LIMIT_RESPONSE_HEADERS_ENABLED=TRUE LIMIT_RESET_HEADER=R", answers, "{Limit:RateLimit-Limit Remaining:RateLimit-Remaining Reset:R}"},
 		{"LIMIT_RESET_HEADER=R NEAR_LIMIT_RATIO=0.5", answers, "Reset:} Metadata:false NearLimit:0.5"},

@@ -133,7 +133,7 @@ func (v *variables) endpoint(host, port string, unset int) config.Endpoint {
 // unused are variables of envoyproxy/ratelimit that mean nothing here. A name that ends in an
 // underscore stands for all that begin so. That service does not read GRPC_SERVER_TLS_CA_CERT either,
 // but Envoy Gateway sets it, and it looks as if clients were checked.
-const unused = `REDIS_ MEMCACHE_ TRACING_ OTEL_EXPORTER_ BACKEND_TYPE LOCAL_CACHE_SIZE_IN_BYTES EXPIRATION_JITTER_MAX_SECONDS
+const unused = `REDIS_ MEMCACHE_ TRACING_ GOSTATS_ OTEL_EXPORTER_ BACKEND_TYPE LOCAL_CACHE_SIZE_IN_BYTES EXPIRATION_JITTER_MAX_SECONDS
 	CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL XDS_CLIENT_BACKOFF_RANDOM_FACTOR XDS_CLIENT_BACKOFF_JITTER
 	GRPC_SERVER_TLS_CA_CERT SANITIZE_DESCRIPTOR_METRIC_DOTS SUBAK_NODE`
 
