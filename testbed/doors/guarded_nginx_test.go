@@ -71,7 +71,7 @@ func nginxSites() []guardedSite {
 func nginxIntegrations() (all []integration) {
 	for _, current := range []bool{false, true} {
 		// Each form returns what stands in the http block, and a server with the placeholders OUTER and INNER.
-		add := func(name string, in integration, form func(g *guardedStage) (http, server string)) {
+		add := func(name string, in integration, form func(g *guardedStage) (shared, server string)) {
 			in.name = withRelease("nginx", current) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
 				g.current = current
@@ -83,10 +83,10 @@ func nginxIntegrations() (all []integration) {
 		add("without Subak", integration{only: open}, func(*guardedStage) (string, string) { return "", plain })
 		add("guide", integration{node: newStage}, func(g *guardedStage) (string, string) {
 			text := nginxFile(g.t, g.stage, g.policy)
-			http, _, _ := strings.Cut(text, "\nserver {")
+			shared, _, _ := strings.Cut(text, "\nserver {")
 			server := between(g.t, text, "listen "+g.site+";", "\n}\n")
 			forward := "proxy_pass       http://" + g.origin.addr
-			return http, "OUTER" + once(g.t, server, forward+between(g.t, server, forward, "}"), "INNER")
+			return shared, "OUTER" + once(g.t, server, forward+between(g.t, server, forward, "}"), "INNER")
 		})
 		quotas := func(g *guardedStage) (string, string) {
 			text, added := g.snippet("nginx", g.fallbackFlag(), "--module", g.module("nginx"))
@@ -98,18 +98,20 @@ func nginxIntegrations() (all []integration) {
 	return all
 }
 
-func (g *guardedStage) startNginxSites(http, server string) *rig.Process {
+func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
 	g.write("passwords", passwordSHA+"\n")
-	text := g.names.Replace(nginxShared) + http
+	text := g.names.Replace(nginxShared) + shared
 	for _, s := range nginxSites() {
 		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", g.names.Replace(s.inner)).Replace(server)
 		text += fmt.Sprintf("\nserver {\nlisten %s;\nserver_name %s;\n%s\n}\n", g.site, s.host, body)
 	}
-	// This server spends the one request that the zone narrow admits.
-	text += g.names.Replace("server { listen SITE; server_name spend; location / { limit_req zone=narrow; proxy_pass http://ORIGIN; } }")
+	// This server spends what the zone narrow admits in the next ten minutes.
+	text += g.names.Replace("server { listen SITE; server_name spend; location / { limit_req zone=narrow burst=10 nodelay; proxy_pass http://ORIGIN; } }")
 	modules, text := g.withNginxLua(text)
 	proxy := runNginx(g.stage, modules, 1, text)
-	send(g.t, "GET", g.url("/"), "", "Host: spend", "X-Flood: 1")
+	for range 10 {
+		send(g.t, "GET", g.url("/"), "", "Host: spend", "X-Flood: 1")
+	}
 	return proxy
 }
 

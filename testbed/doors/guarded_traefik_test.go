@@ -108,7 +108,7 @@ func (g *guardedStage) startTraefikSites(release, static, dynamic, middlewares s
 
 // wantNoSiteAt checks Subak's entry point, which lacks the middlewares and TLS options of the site's own.
 func (g *guardedStage) wantNoSiteAt(proxy *rig.Process, address string) {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} //nolint:gosec // Traefik's own certificate
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // Traefik's own certificate
 	for _, scheme := range []string{"http://", "https://"} {
 		g.until(proxy, "the routes of Subak's entry point", func() bool {
 			a, err := request(client, "GET", scheme+address+"/", "", "Host: anywhere", "X-Must-Be-Refused: "+scheme+address)

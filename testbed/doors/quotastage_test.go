@@ -160,13 +160,13 @@ func (d *decider) startNginx(workers int, snippet string) {
 }
 
 // withNginxLua returns the lines that load the Lua module of the stage's release, and an http block that can use it.
-func (r *stage) withNginxLua(http string) (modules, text string) {
+func (r *stage) withNginxLua(block string) (modules, text string) {
 	root := ""
 	if r.current {
 		root = absolute(r.t, currentRoot)
-		http = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + http
+		block = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + block
 	}
-	return fmt.Sprintf(luaModules, root), http
+	return fmt.Sprintf(luaModules, root), block
 }
 
 // checkWith ends the test with a look at what the stage's node thinks of the proxy.
