@@ -1,11 +1,13 @@
 package gate
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/methodoverride"
+	"github.com/subak-io/subak/internal/teams"
 )
 
 // authenticate takes the key out of a request, before anything can forward or log it, and notes
@@ -17,7 +19,7 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 		return true
 	}
 	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
-	if bare && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
+	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
 		return true // a browser sends no key with it, and it gets none of a backend
 	}
 	g.tally.strangers.Add(1)

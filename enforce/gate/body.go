@@ -70,8 +70,10 @@ func (c *call) readAsk(p *proxy.Proxy, w http.ResponseWriter, r *http.Request, h
 		return true
 	}
 	if mayBeEndless(r) {
-		if ask, _ := llm.Read(r, nil); ask.Free { // a file for the provider to store
-			c.request.Ask = new(ask)
+		if llm.UsesNoTokens(r) { // a file for the provider to store
+			if ask, _ := llm.Read(r, nil); ask.Free {
+				c.request.Ask = new(ask)
+			}
 		}
 		if c.request.Ask != nil || how != strict {
 			return true

@@ -8,6 +8,7 @@ package teams
 import (
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strconv"
@@ -35,6 +36,12 @@ type List struct {
 	salt    digest
 	members map[digest]Member // by slot
 	keysOf  map[string]int    // by team
+	// strongLengths are the lengths, from WeakBelow, that some key may have, and shortestStrong is
+	// the least. They spare a request from hashing most of its words.
+	strongLengths  [keyBytesMax + 1]bool
+	shortestStrong int
+	plain          bool   // some line has more than a digest
+	sum            digest // see Digest
 	// Weak are the numbers of the lines whose keys are shorter than WeakBelow.
 	Weak []int
 	// Ignored are the lines that give no key, in their order.
@@ -54,6 +61,7 @@ func (m *Mistake) Error() string { return fmt.Sprintf("line %d %s; fix: %s", m.L
 type entry struct {
 	line int
 	team string
+	key  digest
 	slot digest
 	weak bool
 }
@@ -65,7 +73,7 @@ type entry struct {
 // The list is never nil. The error, a [*Mistake], says that this is probably no key file: it has
 // a malformed line and no key at all.
 func Parse(text string) (*List, error) {
-	l := &List{members: map[digest]Member{}, keysOf: map[string]int{}}
+	l := &List{members: map[digest]Member{}, keysOf: map[string]int{}, shortestStrong: keyBytesMax}
 	_, _ = rand.Read(l.salt[:]) // it never fails
 	var reader lineReader
 	var entries []entry
@@ -76,11 +84,13 @@ func Parse(text string) (*List, error) {
 		if len(words) == 0 {
 			continue
 		}
+		l.plain = l.plain || len(words) != 2 || !isDigest(words[1])
 		if key, m := reader.keyOf(words); m != nil {
 			m.Line = number
 			l.Ignored = append(l.Ignored, *m)
 		} else {
-			entries = append(entries, entry{number, words[0], l.slot(key), len(words[1]) < WeakBelow})
+			entries = append(entries, entry{number, words[0], key, l.slot(key), len(words[1]) < WeakBelow})
+			l.noteLength(words[1])
 		}
 	}
 	l.add(entries)
@@ -91,8 +101,19 @@ func Parse(text string) (*List, error) {
 	return l, nil
 }
 
+func (l *List) noteLength(key string) {
+	from, to := max(len(key), WeakBelow), len(key)
+	if isDigest(key) { // its key may have any length
+		from, to = WeakBelow, keyBytesMax
+	}
+	for n := from; n <= to; n++ {
+		l.strongLengths[n], l.shortestStrong = true, min(l.shortestStrong, n)
+	}
+}
+
 // add leaves out a key that two teams have, because either could spend the other's money with it.
 func (l *List) add(entries []entry) {
+	var inForce []string
 	first, rival := map[digest]entry{}, map[digest]entry{}
 	for _, e := range entries {
 		if f, seen := first[e.slot]; !seen {
@@ -117,8 +138,11 @@ func (l *List) add(entries []entry) {
 			team := strings.Clone(e.team) // or the whole text stays in memory, with its keys
 			l.keysOf[team]++
 			l.members[e.slot] = Member{team, team + "#" + strconv.Itoa(l.keysOf[team])}
+			inForce = append(inForce, team+" "+string(e.key[:]))
 		}
 	}
+	slices.Sort(inForce)
+	l.sum = sha256.Sum256([]byte("subak teams\n" + strings.Join(inForce, "\n")))
 }
 
 // Problems describes the ignored lines and the weak keys, with one sentence for all lines that
@@ -180,3 +204,11 @@ func (l *List) Count() (teams, keys int) { return len(l.keysOf), len(l.members) 
 
 // Has reports whether a team has a key.
 func (l *List) Has(team string) bool { return l.keysOf[team] > 0 }
+
+// OnlyDigests reports whether no line of the file has a key in plain text.
+func (l *List) OnlyDigests() bool { return !l.plain }
+
+// Digest is equal for files that give the same keys to the same teams, whatever their order,
+// comments and spelling. It is one short hash of all keys together, so a guess can be tested
+// against it only by guessing every key of the file at once.
+func (l *List) Digest() uint64 { return binary.BigEndian.Uint64(l.sum[:]) }

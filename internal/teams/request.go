@@ -14,6 +14,7 @@ var (
 	ErrNoKey      = errors.New("this gateway needs your team's key, as Authorization: Bearer KEY or as x-api-key: KEY")
 	ErrUnknownKey = errors.New("this gateway does not know the key, or it was revoked; send your team's key, not the provider's")
 	ErrTwoTeams   = errors.New("the request has the keys of two teams; send one")
+	ErrKeyInPath  = errors.New("the request has a team's key in its path or host; send the key only as Authorization: Bearer KEY or as x-api-key: KEY")
 )
 
 // Parameter is where Gemini's clients may put their key in a URL.
@@ -39,8 +40,17 @@ type Keys struct{ list atomic.Pointer[List] }
 // Set puts a list in force.
 func (k *Keys) Set(l *List) { k.list.Store(l) }
 
+// Digest is the [List.Digest] of the list in force, or 0.
+func (k *Keys) Digest() uint64 {
+	if l := k.list.Load(); l != nil {
+		return l.Digest()
+	}
+	return 0
+}
+
 // Take removes the keys from a request, known or not, and returns their owner. One known key is
-// enough: some SDKs add a second header from their environment.
+// enough: some SDKs add a second header from their environment. It also removes the copies of
+// known keys from all other headers and parameters.
 func (k *Keys) Take(r *http.Request) (Member, error) {
 	s := search{list: k.list.Load()}
 	for i, name := range headers() {
@@ -56,6 +66,8 @@ func (k *Keys) Take(r *http.Request) (Member, error) {
 		s.takeFromQuery(r)
 	}
 	switch {
+	case s.removeCopies(r):
+		return Member{}, ErrKeyInPath
 	case s.twoTeams:
 		return Member{}, ErrTwoTeams
 	case s.tries == 0:
@@ -71,6 +83,7 @@ type search struct {
 	list     *List
 	tries    int
 	found    Member
+	key      string // of found
 	twoTeams bool
 }
 
@@ -84,6 +97,7 @@ func (s *search) try(key string) (known bool) {
 	m, known := s.list.Find(key)
 	if known {
 		s.twoTeams, s.found = s.twoTeams || s.found.Team != "" && s.found.Team != m.Team, m
+		s.key = key
 	}
 	return known
 }
@@ -95,10 +109,7 @@ func (s *search) takeFromQuery(r *http.Request) {
 		key, err := url.PathUnescape(text) // a + stays: no key has a space, and people paste keys as they are
 		return is && err == nil && s.try(key)
 	})
-	r.URL.RawQuery = strings.Join(pairs, "&")
-	if r.RequestURI, _, _ = strings.Cut(r.RequestURI, "?"); r.RequestURI != "" && len(pairs) > 0 {
-		r.RequestURI += "?" + r.URL.RawQuery
-	}
+	setQuery(r, strings.Join(pairs, "&"))
 }
 
 // IsCredential reports whether a header of this name usually holds a secret.

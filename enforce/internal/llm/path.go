@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/subak-io/subak/internal/methodoverride"
 )
 
 // route is what a path says about a request.
@@ -85,28 +83,6 @@ func apiOf(word string) API {
 func plainPath(path string) bool {
 	return !strings.Contains(path, "/.") && !strings.Contains(path, "//") &&
 		!strings.ContainsFunc(path, func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`%;?#\`, c) })
-}
-
-// free reports whether a request makes no model work. It may fetch again what is paid for.
-func free(r *http.Request) bool {
-	dir, last := cutLast(strings.TrimSuffix(r.URL.Path, "/"))
-	_, parent := cutLast(dir)
-	if _, method, ok := strings.Cut(last, ":"); ok {
-		last = method
-	}
-	switch r.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodDelete:
-		// Some servers do not look at the method, and others take it from a header.
-		return !opensSession(r) && (r.ContentLength == 0 || apiOf(last) == Other) && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
-	}
-	switch last {
-	case "count_tokens", "count-tokens", "input_tokens", "countTokens", "computeTokens", "tokenize", "detokenize",
-		"moderations", "files", "cancel":
-		return plainPath(r.URL.Path)
-	case "show":
-		return parent == "api" && plainPath(r.URL.Path)
-	}
-	return false
 }
 
 // opensSession is false for the offers of h2c that some clients make with every request.

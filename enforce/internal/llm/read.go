@@ -19,7 +19,7 @@ const modelMax = 512
 // Limits and prices follow the model, so Read must find the one that the provider will. It returns
 // an error, which is for the client, wherever two parsers could disagree.
 func Read(r *http.Request, body []byte) (Ask, error) {
-	if free(r) {
+	if free(r, body) {
 		return Ask{Free: true, Model: modelOfFree(r, body)}, nil
 	}
 	to, err := routeOf(r.URL.Path)

@@ -230,7 +230,7 @@ func (x *Exchange) sendWhole(b *Body) {
 	}
 	x.body.read.Store(int64(len(b.data)))
 	delete(x.out.Header, "Expect") // the client has been told to go on
-	if len(x.in.Trailer) > 0 {
+	if x.passesTrailers() {
 		x.out.Trailer = x.body.trailers(&x.proxy.cfg, x.in.Trailer)
 		x.body.finish()
 	}

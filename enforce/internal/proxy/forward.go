@@ -90,7 +90,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	} else if r.ContentLength != 0 && r.Body != nil && r.Body != http.NoBody {
 		x.body.init(w, r, &p.cfg, x.idle)
 		out.Body = &x.body
-		if len(r.Trailer) > 0 {
+		if x.passesTrailers() {
 			out.Trailer = x.body.trailers(&p.cfg, r.Trailer)
 		}
 	}

@@ -111,6 +111,10 @@ func echoes(r *http.Request) bool {
 	return is(r.Method) || slices.ContainsFunc(methodoverride.Of(r.Header, r.URL.RawQuery), is)
 }
 
+// passesTrailers is false for a team's request. Its trailers arrive after the gate has removed the
+// copies of its key, and no provider reads any.
+func (x *Exchange) passesTrailers() bool { return len(x.in.Trailer) > 0 && x.team == "" }
+
 // dress gives the outgoing request the headers of one backend, and of no other.
 func (x *Exchange) dress(b *backend) {
 	if x.bare == nil {
