@@ -24,7 +24,8 @@ const (
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs afterwards, and costs_afterwards is not set
 	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit may each allow the whole limit
 
-	AlarmTeamKeys AlarmKind = "team-keys" // a listener's key file cannot be read, or has ignored lines or weak keys
+	AlarmTeamKeys    AlarmKind = "team-keys"    // a listener's key file cannot be read, or has ignored lines or weak keys
+	AlarmFilesDiffer AlarmKind = "files-differ" // the nodes' team files or prices keep differing
 
 	AlarmSplit     AlarmKind = "split"     // a second cluster has this name and key
 	AlarmRegrouped AlarmKind = "regrouped" // nodes without a majority went on, and may not be the only ones

@@ -24,6 +24,7 @@ type prices struct {
 	mu      sync.Mutex // guards the rest
 	cfg     *config.Config
 	watch   *filewatch.Set // nil without a table
+	digest  uint64         // of the prices in force
 	problem string         // why the table in force is not the file's
 }
 
@@ -51,11 +52,23 @@ func (e *edit) planPrices(cfg *config.Config) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.cfg, p.watch, p.problem = cfg, watch, problem
-		if p.Store(cfg.PriceList(table)); watch != nil && len(p.named) == 0 {
+		if p.setLocked(table); watch != nil && len(p.named) == 0 {
 			p.named <- struct{}{}
 		}
 	})
 	return nil
+}
+
+// setLocked puts the prices of p.cfg in force, with a table that may be nil.
+func (p *prices) setLocked(table *money.Table) {
+	list := p.cfg.PriceList(table)
+	p.Store(list)
+	if list != nil && len(p.cfg.Prices.Providers) == 0 {
+		// Providers that follow from a node's own backends may differ on purpose.
+		written := *list
+		written.Providers, list = nil, &written
+	}
+	p.digest = list.Digest()
 }
 
 func (p *prices) run(ctx context.Context) error {
@@ -90,8 +103,11 @@ func (p *prices) look() {
 		p.log.Error("prices.file is not usable; the previous prices stay in force", "err", err)
 	default:
 		p.problem = ""
-		p.Store(cfg.PriceList(table))
+		p.setLocked(table)
 		p.log.Info("prices.file has changed, and is in force", "file", cfg.Prices.File, "models", table.Len())
+		if doubt := p.Load().TableDoubt(); doubt != "" {
+			p.log.Warn("prices.file has an implausible price, which is in force", "problem", doubt)
+		}
 	}
 }
 

@@ -39,6 +39,7 @@ func (n *Node) putInForce() {
 	n.force.Store(f)
 	n.accounts.Follow(t)
 	n.bills.Follow(t)
+	n.followFileDigests(t)
 	n.followKeys(t)
 }
 

@@ -119,6 +119,7 @@ type Node struct {
 	changes  *changes.Desk
 	file     *reload.File
 	bills    *bills.Bills
+	digests  fileDigests
 	accounts *accounts.Accounts
 	keys     *keylimits.Keys
 	staff    staff
@@ -186,6 +187,7 @@ func (n *Node) run(ctx context.Context) error {
 	part(n.watch)
 	part(n.accounts.Run)
 	part(n.bills.Run)
+	part(n.compareFiles)
 	part(n.gossip.Run)
 	if n.web != nil {
 		part(n.web.Run)

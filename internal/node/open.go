@@ -53,6 +53,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.mishaps = status.NewMishaps(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.keys = n.newKeys(secrets)
+	n.digests.comparison.grace = fileGrace
 	n.bills = bills.New(bills.Deps{
 		Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load,
 	})

@@ -28,6 +28,7 @@ const (
 	BillQuestions
 	BillAnswers
 	Savings
+	FileDigests
 )
 
 const (

@@ -1,0 +1,115 @@
+package node
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/doors"
+)
+
+const (
+	// fileGrace is how long files may differ without any progress. Kubernetes needs up to about that
+	// long to bring a changed Secret to all pods.
+	fileGrace = 90 * time.Second
+	// fileGraceMax is how long they may differ while a roll-out goes on from node to node.
+	fileGraceMax = 10 * time.Minute
+	// digestsValidFor is how long a peer's digests count. A peer that falls silent has stopped, has
+	// been rolled back to a release that sends none, or no longer has such files.
+	digestsValidFor = 35 * time.Second
+
+	// A message is a list of entries, each the hash of a listener's name and a digest, as two big-endian
+	// integers. The empty name stands for the prices. A receiver skips names that it does not have.
+	digestEntryBytes = 16
+	digestEntriesMax = wire.PartSize / digestEntryBytes
+)
+
+// fileComparison finds the peers whose team files or prices keep differing from this node's. It is
+// told the time, and is not safe for concurrent use.
+type fileComparison struct {
+	grace       time.Duration
+	heard       map[string]peerDigests    // by peer
+	differences map[string]fileDifference // by listener, and "" for the prices
+}
+
+type peerDigests struct {
+	at      time.Time
+	digests map[uint64]uint64
+}
+
+type fileDifference struct {
+	peers          []string // sorted
+	began, changed time.Time
+	lasting        bool
+}
+
+func encodeDigests(own []doors.FileDigest) (message []byte) {
+	for _, f := range own[:min(len(own), digestEntriesMax)] {
+		message = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(message, xxhash.Sum64String(f.Listener)), f.Digest)
+	}
+	return message
+}
+
+// hear takes a peer's message, and reports whether it was well-formed.
+func (c *fileComparison) hear(now time.Time, peer string, message []byte) bool {
+	if len(message)%digestEntryBytes != 0 || len(message) > wire.PartSize {
+		return false
+	}
+	if _, known := c.heard[peer]; !known && len(c.heard) >= wire.MaxNodes {
+		return true
+	}
+	digests := map[uint64]uint64{}
+	for entry := range slices.Chunk(message, digestEntryBytes) {
+		digests[binary.BigEndian.Uint64(entry)] = binary.BigEndian.Uint64(entry[8:])
+	}
+	if c.heard == nil {
+		c.heard = map[string]peerDigests{}
+	}
+	c.heard[peer] = peerDigests{now, digests}
+	return true
+}
+
+// compare returns a sentence for each file that has differed for too long. running are the sorted
+// names of the peers that run.
+func (c *fileComparison) compare(now time.Time, own []doors.FileDigest, running []string) (problems []string) {
+	maps.DeleteFunc(c.heard, func(_ string, p peerDigests) bool { return now.Sub(p.at) > digestsValidFor })
+	before := c.differences
+	c.differences = map[string]fileDifference{}
+	for _, f := range own {
+		peers := slices.DeleteFunc(slices.Clone(running), func(peer string) bool {
+			digest, has := c.heard[peer].digests[xxhash.Sum64String(f.Listener)]
+			return !has || digest == f.Digest
+		})
+		if len(peers) == 0 {
+			continue
+		}
+		d, known := before[f.Listener]
+		if !known {
+			d.began = now
+		}
+		if !slices.Equal(d.peers, peers) {
+			d.peers, d.changed = peers, now
+		}
+		d.lasting = d.lasting || now.Sub(d.changed) >= c.grace || now.Sub(d.began) >= fileGraceMax
+		if c.differences[f.Listener] = d; d.lasting {
+			problems = append(problems, differenceWords(f.Listener, peers))
+		}
+	}
+	return problems
+}
+
+func differenceWords(listener string, peers []string) string {
+	names := strings.Join(api.Few(peers, 5), ", ")
+	if listener == "" {
+		return fmt.Sprintf("the prices differ from those at %s, so a call's cost depends on its node; fix: give all nodes the same prices and the same prices.file", names)
+	}
+	return fmt.Sprintf("the teams' keys of listener %s differ from those at %s, so a key that is revoked at one node still works at another; "+
+		"fix: copy the right auth.key_file to all nodes", listener, names)
+}

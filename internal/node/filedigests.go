@@ -1,0 +1,97 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/node/loop"
+)
+
+const (
+	compareFilesEvery = time.Second
+	// repeatDigestsEvery is the time between two messages without news. Several fit into
+	// digestsValidFor, so that a lost one does not matter.
+	repeatDigestsEvery = 10 * time.Second
+)
+
+// fileDigests is the state of the exchange by which nodes compare their team files and prices.
+// The digests travel as parcels, which releases that do not know their tag drop without a trace.
+type fileDigests struct {
+	mu         sync.Mutex // guards the rest
+	comparison fileComparison
+	problems   []string
+}
+
+// followFileDigests connects a core. The handler runs on the loop.
+func (n *Node) followFileDigests(t loop.Turn) {
+	t.Core.Parcels().Handle(parcel.FileDigests, func(_ int64, from string, message []byte) {
+		n.digests.mu.Lock()
+		defer n.digests.mu.Unlock()
+		if !n.digests.comparison.hear(time.Now(), from, message) {
+			n.drops.Count("digests-malformed")
+		}
+	})
+}
+
+// compareFiles sends this node's digests to its peers and compares theirs, until ctx ends. A node
+// without teams and prices sends nothing.
+func (n *Node) compareFiles(ctx context.Context) error {
+	var sent []byte
+	var sentTo []string
+	var sentAt time.Time
+	for period := compareFilesEvery; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(clock.UntilBeat(period)):
+		}
+		own := n.doors.FileDigests()
+		var peers []string
+		if period = repeatDigestsEvery; len(own) > 0 {
+			period, peers = compareFilesEvery, n.runningPeers()
+		}
+		message, now := encodeDigests(own), time.Now()
+		if len(peers) > 0 && (!bytes.Equal(message, sent) || !slices.Equal(peers, sentTo) || now.Sub(sentAt) >= repeatDigestsEvery) {
+			sent, sentTo, sentAt = message, peers, now
+			n.calls.Send(ctx, func(t loop.Turn) {
+				for _, peer := range peers {
+					t.Core.Parcels().SendNow(peer, parcel.FileDigests, message)
+				}
+			})
+		}
+		n.digests.mu.Lock()
+		before, problems := n.digests.problems, n.digests.comparison.compare(now, own, peers)
+		n.digests.problems = problems
+		n.digests.mu.Unlock()
+		if len(problems) > len(before) {
+			n.log.Warn("the nodes' files differ", "problem", strings.Join(problems, ". Also, "))
+		} else if len(problems) == 0 && len(before) > 0 {
+			n.log.Info("the nodes' team files and prices no longer differ")
+		}
+	}
+}
+
+// runningPeers returns the sorted names of the other members that run.
+func (n *Node) runningPeers() (names []string) {
+	for _, m := range n.gossip.Members() {
+		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) && m.Name != n.cfg.Node.Name {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (d *fileDigests) alarms() []api.Alarm {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return api.AlarmOf(api.AlarmFilesDiffer, slices.Clone(d.problems))
+}
