@@ -137,6 +137,10 @@ func (k doorChecker) tenantOfTeam(path string, t *TenantSource) {
 // setHeaders checks the headers of a backend, and reports whether one is a provider's key. No
 // message repeats a value.
 func (k doorChecker) setHeaders(path string, b *Backend) (hasKey bool) {
+	for _, name := range slices.Sorted(maps.Keys(b.SetHeaders)) {
+		b.SetHeaders[name] = k.providerKey(strict.Join(path+".set_headers", name), b, name, b.SetHeaders[name])
+	}
+	k.noteCredentials(path+".set_headers", b.SetHeaders)
 	k.headers(path+".set_headers", b.SetHeaders)
 	for name, value := range b.SetHeaders {
 		at := strict.Join(path+".set_headers", name)
@@ -146,7 +150,7 @@ func (k doorChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 		case "Connection", "Content-Length", "Content-Encoding", "Accept-Encoding", "Expect", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Via":
 			k.Fault(at, "is set by the node itself", "remove it")
 		case "Authorization":
-			if strings.HasPrefix(value, "sk-") {
+			if !strings.Contains(value, "Bearer ") && strings.HasPrefix(bareKey(value), "sk-") {
 				k.Fault(at, "has a key without the word Bearer, which the provider would refuse", `write "Bearer ${env:NAME}"`)
 			}
 		}

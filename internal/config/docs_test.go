@@ -99,7 +99,7 @@ func TestTheExampleSetsDefaults(t *testing.T) {
 	d.Cluster.Name, d.Cluster.DataDir, d.Node.Name = c.Cluster.Name, c.Cluster.DataDir, c.Node.Name
 	d.Gossip.Seeds, d.Gossip.Keys = c.Gossip.Seeds, c.Gossip.Keys
 	d.Admin.Hosts = []string{} // none, written as []
-	d.KeyLimits = c.KeyLimits
+	d.KeyLimits, d.secretSources = c.KeyLimits, c.secretSources
 	d.Nodes, d.Budgets, d.Listeners, d.Envoy, d.warnings = c.Nodes, c.Budgets, c.Listeners, c.Envoy, c.warnings
 	if diff := cmp.Diff(d, c, compareAddresses(), cmp.AllowUnexported(Config{})); diff != "" {
 		t.Error(diff)

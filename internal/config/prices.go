@@ -124,6 +124,9 @@ func (k *checker) prices() {
 			k.Fault(fmt.Sprintf("prices.providers[%d]", i), fmt.Sprintf("no model in prices.file begins with %s/", provider), "write a prefix of the table, such as azure, gemini or groq")
 		}
 	}
+	if doubt := list.TableDoubt(); doubt != "" {
+		k.Warn("prices.file", doubt)
+	}
 	if err != nil {
 		list = nil
 	}
@@ -138,6 +141,7 @@ func (k *checker) prices() {
 		}
 		seen[strings.ToLower(name)] = true
 		k.price(at, &price, list)
+		k.comparePrice(at, name, &price, list)
 	}
 	if p.Default != nil {
 		k.price("prices.default", p.Default, list)
@@ -161,6 +165,38 @@ func (k *checker) price(path string, p *Price, list *money.List) {
 		k.Fault(path+".input", "is missing", "write the dollars for a million tokens, such as 2.50")
 	case p.Output == nil:
 		k.Fault(path+".output", "is missing", "write the dollars for a million tokens, such as 10, or 0 for embeddings")
+	default:
+		if doubt := p.doubt(); doubt != "" {
+			k.Warn(path, doubt)
+		}
+	}
+}
+
+// doubt returns a warning about prices that do not fit each other, or "". Input and Output are set.
+func (p *Price) doubt() string {
+	switch in, out := p.Input.Rate, p.Output.Rate; {
+	case in >= money.LeastUsualRate && in < money.Cent && out > 0: // only embeddings are that cheap
+		return "looks like the prices of a thousand tokens, but is read as those of a million"
+	case out > 0 && in > 2*out:
+		return "has a far higher price for input than for output; check that the two are not swapped"
+	case p.CachedInput != nil && p.CachedInput.Rate > in:
+		return "has cached_input that costs more than input; all prices are dollars for a million tokens"
+	}
+	return ""
+}
+
+// comparePrice warns of a price that is too far from the table's to be a discount. list may be nil.
+func (k *checker) comparePrice(path, model string, p *Price, list *money.List) {
+	const factor = 100
+	if list == nil || p.Input == nil || p.Input.Rate == 0 {
+		return
+	}
+	listed := (&money.List{Table: list.Table, Providers: list.Providers}).Listed(model)
+	if listed == nil {
+		return
+	}
+	if own, other := p.Input.Rate, listed.Standard(money.Input); other > 0 && (own >= factor*other || other >= factor*own) {
+		k.Warn(path+".input", fmt.Sprintf("differs %d times or more from the %s in prices.file; write the dollars for a million tokens", factor, decimal(int64(other), 6)))
 	}
 }
 

@@ -57,10 +57,11 @@ type Config struct {
 	// Envoy are the doors for Envoy proxies, over gRPC. Default none.
 	Envoy []Envoy `yaml:"envoy"`
 
-	warnings     []string
-	droppedCosts epoch.Sizes        // those of the doors that ParseChange has dropped
-	references   *strict.References // of the files that Load has read; nil for none
-	standalone   bool               // it was loaded with flags, so no Go program embeds the node
+	warnings      []string
+	droppedCosts  epoch.Sizes        // those of the doors that ParseChange has dropped
+	references    *strict.References // of the files that Load has read; nil for none
+	standalone    bool               // it was loaded with flags, so no Go program embeds the node
+	secretSources []GuardedFile      // the files that the keys among the fields come from
 	// droppedRateLimit says that a door which ParseChange has dropped had ratelimit.
 	droppedRateLimit bool
 	// What a file from ParseChange says nothing about.

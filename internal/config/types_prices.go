@@ -71,8 +71,13 @@ func (d *Dollars) UnmarshalText(text []byte) error {
 
 // Doubt implements [strict.Doubter]. The cheapest models cost about a cent.
 func (d Dollars) Doubt(text string) string {
-	if d.Rate > 0 && d.Rate < money.Cent/10 {
+	switch {
+	case d.Rate > 0 && d.Rate < money.LeastUsualRate:
 		return fmt.Sprintf("%s looks like the price of one token, but is read as that of a million", text)
+	case d.Rate > money.MostUsualRate:
+		return fmt.Sprintf("%s is far more than any model costs; write the dollars for a million tokens, such as 2.50", text)
+	case strings.HasPrefix(text, "$"): // the decoder sees only a number that comes first
+		return strict.NumberWarning(text[1:])
 	}
 	return ""
 }

@@ -30,6 +30,9 @@ func (k *checker) warn() {
 	} else if keyless && !c.Gossip.Listen.Addr().Unmap().IsLoopback() {
 		say("gossip on %v is not encrypted: anyone who reaches the port can read and forge it; add gossip.keys (subak keygen)", c.Gossip.Listen)
 	}
+	for i := range c.Gossip.Keys {
+		k.noteSecret(fmt.Sprintf("gossip.keys[%d]", i), "a gossip key")
+	}
 	if slices.ContainsFunc(c.Gossip.Keys, func(key string) bool { return strings.Contains(example, key) }) {
 		say("gossip.keys has the key of the example, which everybody knows: make one with subak keygen")
 	}

@@ -119,6 +119,7 @@ func Faults(err error) []Check {
 // checkSecrets reads the keys and the token, and reports whether the network can
 // be tried.
 func (x *examination) checkSecrets() bool {
+	x.checkPermissions()
 	secrets, err := x.cfg.Secrets()
 	if err == nil {
 		err = x.cfg.CheckKeyFiles()
@@ -131,6 +132,9 @@ func (x *examination) checkSecrets() bool {
 		return false
 	}
 	x.secrets = secrets
+	for _, w := range secrets.Warnings {
+		x.warn("secrets", "", "%s", w)
+	}
 	if len(secrets.Tokens) > 0 {
 		x.opts.Token = cmp.Or(x.opts.Token, secrets.Tokens[0])
 	}

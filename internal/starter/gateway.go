@@ -77,7 +77,18 @@ func (p *plan) planGateway() error {
 		return &Mistake{Backend, "is missing", "write the provider's URL, such as https://NAME.openai.azure.com"}
 	}
 	const fix = "write names of letters, digits and dashes, such as search,support"
-	for name := range strings.FieldsSeq(strings.ReplaceAll(p.answers.get(Teams), ",", " ")) {
+	names := p.answers.get(Teams)
+	if !strings.Contains(names, ",") { // without any comma, spaces separate the names
+		names = strings.Join(strings.Fields(names), ",")
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		words := strings.Fields(name)
+		if len(words) == 0 {
+			continue
+		}
+		if name = strings.Join(words, " "); len(words) > 1 {
+			return &Mistake{Teams, quote(name) + " has a space, which a team's name cannot have", "write " + strings.Join(words, "-") + ", or a comma between two teams"}
+		}
 		if list, err := teams.Parse(name + " sk-any"); err != nil || !list.Has(name) {
 			return &Mistake{Teams, quote(name) + " cannot be a team's name", fix}
 		}
@@ -115,7 +126,7 @@ func providerURL(text string) string {
 
 // inTokens gives 200k/min its unit.
 func inTokens(rate string) string {
-	if amount, period, ok := strings.Cut(strings.Replace(rate, " per ", "/", 1), "/"); ok && !strings.Contains(amount, "token") {
+	if amount, period, ok := strings.Cut(strings.Replace(rate, " per ", "/", 1), "/"); ok && !strings.Contains(amount, "token") && !strings.Contains(amount, "$") && !strings.Contains(strings.ToUpper(amount), "USD") {
 		return strings.TrimSpace(amount) + " tokens/" + period
 	}
 	return rate

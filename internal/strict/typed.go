@@ -73,7 +73,7 @@ func (r *Report) doubtValue(path, text string, v reflect.Value) {
 // and returns all of that.
 func cutAtComma(list *ast.SequenceNode, i int, entry reflect.Type) (whole string, ok bool) {
 	whole, quoted, _ := scalar(list.Values[i])
-	if !list.IsFlowStyle || quoted || !isNumber(whole) || !IsLeaf(entry) || SetText(reflect.New(entry).Elem(), whole) == nil {
+	if !list.IsFlowStyle || quoted || !isNumber(strings.TrimPrefix(whole, "$")) || !IsLeaf(entry) || SetText(reflect.New(entry).Elem(), whole) == nil {
 		return "", false
 	}
 	for _, n := range list.Values[i+1:] {

@@ -234,7 +234,7 @@ func (n *initer) warnings(start *starter.Start) []string {
 	}
 	env := []string{config.EnvPrefix + "NODE=" + start.First}
 	for _, name := range start.Variables {
-		env = append(env, name+"=not-set-yet")
+		env = append(env, name+"=sk-0a1b2c3d4e5f6a7b") // the user sets the real one later
 	}
 	cfg, err := config.Load(names, env, nil)
 	if err == nil {
@@ -244,6 +244,9 @@ func (n *initer) warnings(start *starter.Start) []string {
 		return []string{err.Error()}
 	}
 	warnings := cfg.Warnings()
+	if given := n.Answers[starter.Teams]; len(start.Teams) > 1 && !strings.Contains(given, ",") && strings.Contains(given, " ") {
+		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in %s", len(start.Teams), strings.Join(start.Teams, "-"), starter.TeamFile))
+	}
 	if cfg.Cluster.DataDir != "" && exists(cfg.Cluster.DataDir) {
 		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", starter.DataDir, starter.SharedFile))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/money"
 )
@@ -85,6 +86,7 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 		},
 		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
 			r.Name, r.Limit, r.Seconds = args[0], args[2:], int64(lasts/time.Second)
+			p.warn(config.DoubtKeyAmounts(r.Limit)...)
 			if err := p.readKey(&r, args[1]); err != nil {
 				return err
 			}

@@ -1,0 +1,63 @@
+package config
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/teams"
+)
+
+// GuardedFile is a file that decides who has access.
+type GuardedFile struct {
+	Path string
+	// Holds says what the file has, such as "the teams' keys".
+	Holds string
+	// Public is set if reading the file gives nothing away, so that only changing it is a risk.
+	Public bool
+}
+
+var fileReference = regexp.MustCompile(`\$\{file:([^}]*?)(:-[^}]*)?\}`)
+
+// GuardedFiles lists the files with keys and tokens, each once. A configuration file is among them
+// if a key is written in it.
+func (c *Config) GuardedFiles() []GuardedFile {
+	files := append(slices.Clone(c.secretSources),
+		GuardedFile{Path: c.Gossip.KeyFile, Holds: "the gossip keys"},
+		GuardedFile{Path: c.Admin.TokenFile, Holds: "the admin tokens"},
+		GuardedFile{Path: c.Admin.ReadTokenFile, Holds: "the admin tokens for reading"})
+	for _, l := range c.Listeners {
+		if files = append(files, GuardedFile{Path: l.TLS.KeyFile, Holds: "a private key for TLS"}); l.Auth != nil {
+			list, _ := l.Auth.Read() // CheckKeyFiles reports an error
+			files = append(files, GuardedFile{Path: l.Auth.KeyFile, Holds: "the teams' keys", Public: list != nil && list.OnlyDigests()})
+		}
+	}
+	for _, e := range c.Envoy {
+		files = append(files, GuardedFile{Path: e.TLS.KeyFile, Holds: "a private key for TLS"})
+	}
+	files = slices.DeleteFunc(files, func(f GuardedFile) bool { return f.Path == "" })
+	slices.SortStableFunc(files, func(a, b GuardedFile) int { return strings.Compare(a.Path, b.Path) })
+	return slices.CompactFunc(files, func(a, b GuardedFile) bool { return a.Path == b.Path })
+}
+
+// noteSecret records which file holds the value of a field: the ones that it refers to, or else
+// the configuration file that has the field.
+func (k *checker) noteSecret(path, holds string) {
+	written, refers := k.References().Written(path)
+	if !refers {
+		k.c.secretSources = append(k.c.secretSources, GuardedFile{Path: k.Place(path).File, Holds: holds})
+	}
+	for _, m := range fileReference.FindAllStringSubmatch(written, -1) {
+		k.c.secretSources = append(k.c.secretSources, GuardedFile{Path: m[1], Holds: holds})
+	}
+}
+
+// noteCredentials records where the credentials among a backend's headers come from.
+func (k *checker) noteCredentials(path string, headers map[string]string) {
+	for name, value := range headers {
+		if value != "" && teams.IsCredential(name) {
+			k.noteSecret(strict.Join(path, name), "a backend's key")
+		}
+	}
+}
