@@ -31,7 +31,7 @@ func TestImplausibleMoneyIsFlaggedWhereverItIsWritten(t *testing.T) {
 		{"limit: $5/day", table("m", "2.5e-12", ""), "for one token"},
 		{"limit: $5/day", table("m", "2.5e-6", ", models: {m: {input: 250, output: 1000}}"), "100 times"},
 
-		{"limit: [$5/min, $500/month], keys: {a: $0.50/day}", price("input: 0.05, cached_input: 0.005, output: 0.40"), ""},
+		{"limit: [$5/min, $500/month], keys: {a: [$0.50/min, $50/month]}", price("input: 0.05, cached_input: 0.005, output: 0.40"), ""},
 		{"limit: $20k/month", price("input: 150, output: 600"), ""},
 		{"limit: $5/day", price("input: 0.02, output: 0"), ""},
 		{"limit: $5/day", table("unused/m", "0.15", ""), ""},
