@@ -82,7 +82,7 @@ test-long: setup ## the random searches, at full length
 PURE  = allocator allocator/ledger(/.*)? allocator/steer gossip/wire enforce/(drf|glob|wide)
 PURE += chaos chaos/(churn|figures|keyed|mixed|schedule|stories|timed) testbed/(judge|present|scenario)
 PURE += internal/sim/(adapting|bound|contest|engine|evaluation/(contention|outcome)|routing/(findings|network)|topology)
-PURE += internal/(calendar|config|drift|epoch|keys/(count|homes|link|table|wire)|lineage|ratelimit/tree|series|snippet|starter|strict|table|textfile)
+PURE += internal/(calendar|drift|epoch|keys/(count|homes|link|table|wire)|lineage|ratelimit/tree|series|snippet|starter|strict|table|textfile)
 PURE += internal/core internal/core/(adapting|agree|allowance|change|credits|life|local|member|parcel|quota|rows|share|steering|tenants)
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(subst $() ,|,$(PURE)))$$'
 
