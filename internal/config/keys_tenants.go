@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/clientaddr"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/strict"
 	"github.com/subak-io/subak/internal/teams"
@@ -99,10 +100,7 @@ func (t KnownTenants) isTeam(name string) bool {
 func tenantOfAddress(text string) (name string, ok bool) {
 	text, _, _ = strings.Cut(text, "/")
 	a, err := netip.ParseAddr(text)
-	if a = a.Unmap(); a.Is6() {
-		a = netip.PrefixFrom(a, 64).Masked().Addr()
-	}
-	return a.String(), err == nil
+	return clientaddr.TenantName(a), err == nil
 }
 
 // UnusedEntries has a line for each of the limits with entries in keys that name no tenant of this node.
