@@ -46,11 +46,15 @@ linters:
           list-mode: strict
         enforce:
           files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,carve,cause,meter,repeat,tenant}/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/savings]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/savings]
           list-mode: strict
         leaves:
-          files: ["**/enforce/glob/*.go", "**/enforce/internal/paged/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/accesslog/*.go", "**/internal/textfile/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/enforce/internal/paged, github.com/subak-io/subak/internal/prefetch]
+          files: ["**/enforce/glob/*.go", "**/enforce/internal/paged/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/textfile/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/enforce/internal/paged, github.com/subak-io/subak/internal/clientaddr, github.com/subak-io/subak/internal/prefetch]
+          list-mode: strict
+        accesslog:
+          files: ["**/internal/accesslog/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/internal/keys/policy]
           list-mode: strict
         tlsfiles:
           files: ["**/enforce/tlsfiles/*.go", "!$test"]
@@ -63,7 +67,7 @@ linters:
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/keys, github.com/subak-io/subak/internal/money, github.com/subak-io/subak/internal/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/savings, github.com/subak-io/subak/internal/series, github.com/subak-io/subak/internal/socket, github.com/subak-io/subak/internal/teams, github.com/subak-io/subak/internal/queue]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/clientaddr, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/keys, github.com/subak-io/subak/internal/methodoverride, github.com/subak-io/subak/internal/money, github.com/subak-io/subak/internal/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/savings, github.com/subak-io/subak/internal/series, github.com/subak-io/subak/internal/socket, github.com/subak-io/subak/internal/teams, github.com/subak-io/subak/internal/queue]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

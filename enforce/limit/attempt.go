@@ -13,7 +13,8 @@ import (
 // Attempt is an admitted call on its way to the origin. A budget with adapt finds its rate from
 // how attempts end.
 type Attempt struct {
-	withScope
+	withScope //nolint:unused // feedback.ScopeOf reaches it through a promoted method
+
 	call  feedback.Call
 	class *Class // nil unless the budget adapts
 	began int64
@@ -21,7 +22,7 @@ type Attempt struct {
 	who   uint64
 }
 
-type withScope = feedback.Scoped
+type withScope = feedback.Scoped //nolint:unused // see Attempt
 
 // Answer is how an [Attempt] ended. The zero value says nothing about the origin.
 type Answer struct {

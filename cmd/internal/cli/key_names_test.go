@@ -78,7 +78,7 @@ func TestAKeyThatNamesNoTeamIsRefusedWithTheNearestOne(t *testing.T) {
 	p := launch(t, fmt.Sprintf(teamsNode, file, origin.URL))
 	for _, command := range [][]string{{"block"}, {"reset"}, {"show"}, {"unset"}, {"set", "5/month"}} {
 		for key, want := range map[string]string{
-			"Support": "did you mean support", "suport": "did you mean support", "marketing": "one of search, support",
+			"Support": "did you mean support", "suppart": "did you mean support", "marketing": "one of search, support",
 			supportKey: "secret key of the team support.*delete its line from .*teams.txt", "Bearer " + supportKey: "to revoke",
 		} {
 			got := p.prints("^exit 5.*"+want+".*", append([]string{"key", command[0], "spend", key}, command[1:]...)...)[0]
