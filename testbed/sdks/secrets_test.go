@@ -64,9 +64,10 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	g := newGateway(t, "openai", first+"/base", roomy)
 	g.rig.Write("second.key", fromFile+"\n")
 	g.edit(starter.SharedFile, func(file string) string {
+		file = strings.Replace(file, "{requests: refused}", "{requests: all}", 1)
 		return strings.Replace(file, `}}]`, fmt.Sprintf(`}}, {url: %q, set_headers: {api-key: "${file:second.key}", X-Token: %s}}]`, second, literal), 1)
 	})
-	g.add("    debug: true\n    probe: {path: /health, interval: 1s}\nlog: {level: debug}\naccess_log: {requests: all}\nusage: {names: true}\nnode: {watch: true}\n")
+	g.add("    debug: true\n    probe: {path: /health, interval: 1s}\nlog: {level: debug}\nusage: {names: true}\nnode: {watch: true}\n")
 	g.start()
 
 	key := g.keys["search"]
@@ -101,7 +102,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	}
 	// The search means nothing unless these have happened.
 	for from, text := range map[string]string{
-		"answers": "(redacted)", "first backend": "POST /base/v1/500", "n1.log": "malformed HTTP", "subak config print": "${file:second.key}", "subak status": "key first",
+		"answers": "(redacted)", "first backend": "POST /base/v1/500", "n1.log": "malformed HTTP", "n1-refused.log": `"status":307`, "subak config print": "${file:second.key}", "subak status": "key first",
 	} {
 		if !o.has(from, text) {
 			t.Errorf("%s lacks %q", from, text)
