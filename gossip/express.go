@@ -83,10 +83,14 @@ type lock struct {
 }
 
 func newLock(key []byte, s salt, cluster string) lock {
+	return deriveLock(key, s[:], "subak express "+cluster)
+}
+
+func deriveLock(key, salt []byte, purpose string) lock {
 	if key == nil {
 		return lock{}
 	}
-	derived, _ := hkdf.Key(sha256.New, key, s[:], "subak express "+cluster, keyBytes) // it fails only for a wrong length
+	derived, _ := hkdf.Key(sha256.New, key, salt, purpose, keyBytes) // it fails only for a wrong length
 	return *newCipher(derived, key)
 }
 

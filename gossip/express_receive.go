@@ -1,7 +1,6 @@
 package gossip
 
 import (
-	"bytes"
 	"encoding/binary"
 	"net/netip"
 	"slices"
@@ -100,11 +99,8 @@ func (g *Gossip) deriveLoop() {
 
 // derive remembers the key of a datagram's salt, if a gossip key in force gives one that opens it.
 func (e *express) derive(b []byte) bool {
-	s, keys := salt(b[1:]), e.keys.inUse()
-	if len(keys) == 0 {
-		keys = [][]byte{nil}
-	}
-	for _, key := range keys {
+	s := salt(b[1:])
+	for _, key := range e.keys.orPlaintext() {
 		l := newLock(key, s, e.cfg.Cluster)
 		if _, ok := l.unseal(nil, b); !ok {
 			continue
@@ -134,7 +130,7 @@ func (l *lock) unseal(to, b []byte) (plain []byte, ok bool) {
 // openLocked returns the sender and the content of a datagram with a known salt, or why it is dropped.
 func (e *express) openLocked(b []byte) (s *session, packet []byte, reason string) {
 	l := e.openers[salt(b[1:])]
-	if l.aead != nil && !slices.ContainsFunc(e.keys.inUse(), func(key []byte) bool { return bytes.Equal(key, l.from) }) {
+	if l.aead != nil && !e.keys.has(l.from) {
 		return nil, nil, reasonKey
 	}
 	plain, ok := l.unseal(e.in[:0], b)

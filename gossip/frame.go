@@ -107,13 +107,14 @@ const (
 	metaVersion = 1
 	metaBytes   = 1 + 8
 	flagGreets  = 1
-	flagHeld    = 2 // the IDs of its secrets follow, see keys.go
-	flagExpress = 4 // it reads express packets; an older release would report them as another cluster's
-	flagProves  = 8 // it answers challenges, see express_session.go
+	flagHeld    = 2  // the IDs of its secrets follow, see keys.go
+	flagExpress = 4  // it reads express packets; an older release would report them as another cluster's
+	flagProves  = 8  // it answers challenges, see express_session.go
+	flagStreams = 16 // it accepts streams, see stream.go
 )
 
 func encodeMeta(fingerprint uint64) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves|flagStreams)
 }
 
 func metaGreets(b []byte) bool { return metaHas(b, flagGreets) }

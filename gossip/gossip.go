@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"log/slog"
 	"math/rand/v2"
@@ -73,6 +74,9 @@ type Gossip struct {
 	reach    *reach
 	express  *express
 	shortcut *shortcut
+
+	transport     atomic.Pointer[transport] // replaced when the node moves
+	streamHandler atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
 
 	seen      *seenTable
 	relay     *relayQueue
@@ -212,6 +216,8 @@ func (g *Gossip) start() error {
 	mc.Logger = logger
 	mc.Delegate, mc.Events, mc.Alive, mc.Ping, mc.Conflict, mc.Merge = d, d, d, d, d, d
 	tr := newTransport(inner, g.adv, g.metrics)
+	tr.serveStream.Store(new(g.serveStream))
+	g.transport.Store(tr)
 	mc.Transport = tr
 	ml, err := memberlist.Create(mc)
 	if err != nil {

@@ -112,6 +112,18 @@ func (k *keyring) inUse() [][]byte {
 	return k.ring.GetKeys()
 }
 
+// orPlaintext is inUse, or one nil key if gossip is not encrypted.
+func (k *keyring) orPlaintext() [][]byte {
+	if k.ring == nil {
+		return [][]byte{nil}
+	}
+	return k.ring.GetKeys()
+}
+
+func (k *keyring) has(key []byte) bool {
+	return slices.ContainsFunc(k.inUse(), func(other []byte) bool { return bytes.Equal(other, key) })
+}
+
 func (k *keyring) heldLocked() *held {
 	h := &held{stamp: k.stamp}
 	for _, key := range k.inUse() {

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -36,6 +39,8 @@ type transport struct {
 	cancel  context.CancelFunc
 	streams chan net.Conn
 	wg      sync.WaitGroup
+	// serveStream takes the connections that begin with streamMark, from when it is set.
+	serveStream atomic.Pointer[func(*trackedConn)]
 
 	mu    sync.Mutex
 	conns map[*trackedConn]struct{} // guarded by mu; nil once closed
@@ -85,15 +90,28 @@ func (t *transport) forward() {
 			if err != nil {
 				continue // closed by track
 			}
-			select {
-			case t.streams <- tracked:
-			case <-t.ctx.Done():
-				_ = tracked.Close()
-				return
-			}
+			t.wg.Go(func() { t.dispatch(tracked) })
 		case <-t.ctx.Done():
 			return
 		}
+	}
+}
+
+// dispatch gives a connection to serveStream or to memberlist, depending on its first byte.
+func (t *transport) dispatch(c *trackedConn) {
+	timeout := time.AfterFunc(handshakeTimeout, func() { _ = c.Close() })
+	first := make([]byte, 1)
+	n, _ := io.ReadFull(c, first) // memberlist meets the same error, and reports it
+	timeout.Stop()
+	if serve := t.serveStream.Load(); serve != nil && first[0] == streamMark {
+		(*serve)(c)
+		return
+	}
+	c.unread = first[:n]
+	select {
+	case t.streams <- c:
+	case <-t.ctx.Done():
+		_ = c.Close()
 	}
 }
 
@@ -129,6 +147,34 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 		return nil, err
 	}
 	return t.track(c, false)
+}
+
+// dialStream connects for OpenStream. A custom transport cannot cancel a dial, so it runs in the background.
+func (t *transport) dialStream(ctx context.Context, addr string) (*trackedConn, error) {
+	var conn *trackedConn
+	dialed := make(chan error)
+	go func() {
+		c, err := t.dial(addr, handshakeTimeout)
+		if err == nil {
+			conn, err = t.track(c, false)
+		}
+		select {
+		case dialed <- err:
+		case <-ctx.Done():
+			if err == nil {
+				_ = conn.Close()
+			}
+		}
+	}()
+	select {
+	case err := <-dialed:
+		if err == nil {
+			conn.trust()
+		}
+		return conn, err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("connect to %s: %w", addr, ctx.Err())
+	}
 }
 
 // dial ends when the transport closes, unless the network is a custom one.
@@ -196,16 +242,34 @@ func (t *transport) track(c net.Conn, accepted bool) (*trackedConn, error) {
 type trackedConn struct {
 	net.Conn
 	t        *transport
-	accepted bool
-	left     int // bytes that may still be read; one reader at a time
+	accepted bool   // it counts towards maxInbound; guarded by t.mu
+	left     int64  // bytes that may still be read; one reader at a time
+	unread   []byte // what dispatch has read ahead
+}
+
+// trust lifts the bounds that protect memberlist. The users of streams have their own, and must not
+// use up the connections that a push/pull needs.
+func (c *trackedConn) trust() {
+	c.left = math.MaxInt64
+	c.t.mu.Lock()
+	defer c.t.mu.Unlock()
+	if _, open := c.t.conns[c]; open && c.accepted {
+		c.t.in--
+	}
+	c.accepted = false
 }
 
 func (c *trackedConn) Read(b []byte) (int, error) {
+	if len(c.unread) > 0 {
+		n := copy(b, c.unread)
+		c.unread = c.unread[n:]
+		return n, nil
+	}
 	if c.left <= 0 {
 		return 0, errStreamTooLong
 	}
-	n, err := c.Conn.Read(b[:min(len(b), c.left)])
-	c.left -= n
+	n, err := c.Conn.Read(b[:min(int64(len(b)), c.left)])
+	c.left -= int64(n)
 	c.t.metrics.wireBytes.WithLabelValues("in", "tcp").Add(float64(n))
 	return n, err
 }

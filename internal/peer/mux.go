@@ -1,7 +1,8 @@
 // Package peer is how the parts of a node talk to the same parts of other nodes, beside the rows
 // of the budget protocol.
 //
-// A [Mux] shares gossip's datagrams among several channels.
+// A [Mux] shares gossip's datagrams among several channels. An [RPC] makes request/response calls
+// over gossip's streams.
 package peer
 
 import (

@@ -1,0 +1,250 @@
+package gossip
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"time"
+)
+
+// A stream is a TCP connection to the gossip port that bypasses memberlist:
+//
+//	caller: mark(1) salt(16)
+//	callee: salt(16)
+//	both:   records, each length(4) sealed( bytes ) tag(16)
+//
+// Each direction has its own key, derived from a gossip key and both salts, and numbers its records.
+// Since both sides contribute a random salt, a recorded stream cannot be replayed to either. The
+// caller's first record is its introduction, which the callee tries to open with each of its keys:
+//
+//	fingerprint(8) cluster " " callee " " caller
+//
+// Without gossip keys nothing is sealed, and there is no tag.
+const (
+	streamMark = 246 // memberlist's streams begin with 244, for their label
+	// maxRecord bounds the content of a record, and so the two buffers of a stream.
+	maxRecord       = 64 << 10
+	maxIntroduction = 8 + 3*MaxName + 2
+	recordHeader    = 4
+	tagBytes        = 16
+	// handshakeTimeout bounds the connection attempt, and then the handshake. It allows for two lost SYNs.
+	handshakeTimeout = 5 * time.Second
+)
+
+var (
+	errBadRecord = errors.New("gossip stream: a record is too long or cannot be decrypted")
+	errRevoked   = errors.New("gossip stream: its key was removed, or this node has changed its lineage")
+)
+
+// OnStream sets the function that serves the streams that peers open with [Gossip.OpenStream]. Each
+// call has its own goroutine, and the stream is closed when it returns. It must return once the stream
+// fails, because Close waits for it.
+func (g *Gossip) OnStream(serve func(from string, stream io.ReadWriteCloser)) {
+	g.streamHandler.Store(&serve)
+}
+
+// OpenStream opens an encrypted, reliable byte stream to a live peer of this lineage. ctx bounds only
+// the opening. The error wraps [ErrUnknownPeer] if there is no such peer, and [errors.ErrUnsupported] if
+// the peer runs an older release. A peer that refuses the stream closes it.
+//
+// One goroutine may read while another writes, and any may close the stream.
+func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteCloser, error) {
+	t, live := findTarget(*g.peers.targets.Load(), name)
+	switch {
+	case !live:
+		return nil, ErrUnknownPeer
+	case !metaHas(t.node.Meta, flagStreams):
+		return nil, errors.ErrUnsupported
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn, err := g.transport.Load().dialStream(ctx, t.node.Address())
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	s, err := g.introduce(conn, name)
+	if !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("gossip stream to %s: %w", t.node.Address(), err)
+	}
+	return s, nil
+}
+
+// introduce is the caller's half of the handshake.
+func (g *Gossip) introduce(conn net.Conn, callee string) (*secureStream, error) {
+	var ours, theirs salt
+	_, _ = rand.Read(ours[:]) // it never fails
+	if _, err := conn.Write(append([]byte{streamMark}, ours[:]...)); err != nil {
+		return nil, err
+	}
+	if _, err := io.ReadFull(conn, theirs[:]); err != nil {
+		return nil, err
+	}
+	s := g.newStream(conn, g.keys.orPlaintext()[0], ours, theirs)
+	_, err := s.Write(append(g.introductionTo(callee, s.fingerprint), g.cfg.Name...))
+	return s, err
+}
+
+// introductionTo returns an introduction without the caller's name. Names contain no spaces.
+func (s *station) introductionTo(callee string, fingerprint uint64) []byte {
+	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, fingerprint), "%s %s ", s.cfg.Cluster, callee)
+}
+
+// serveStream takes an untrusted connection whose mark has been read.
+func (g *Gossip) serveStream(conn *trackedConn) {
+	defer conn.Close()
+	serve := g.streamHandler.Load()
+	if serve == nil {
+		return
+	}
+	timeout := time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() })
+	s, from, reason := g.authenticate(conn)
+	if timeout.Stop(); reason != "" {
+		g.metrics.dropped.WithLabelValues(reason).Inc()
+		return
+	}
+	conn.trust()
+	(*serve)(from, s)
+}
+
+// authenticate is the callee's half of the handshake. The caller need not be a live peer here: the
+// handshake proves that it runs, and a node that has announced its leave may still hand over state.
+func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, from, reason string) {
+	var ours, theirs salt
+	_, _ = rand.Read(ours[:]) // it never fails
+	if _, err := io.ReadFull(conn, theirs[:]); err != nil {
+		return nil, "", reasonMalformed
+	}
+	if _, err := conn.Write(ours[:]); err != nil {
+		return nil, "", reasonError
+	}
+	record, err := readRecord(conn, nil, maxIntroduction)
+	if err != nil {
+		return nil, "", reasonMalformed
+	}
+	for _, key := range g.keys.orPlaintext() {
+		s = g.newStream(conn, key, ours, theirs)
+		introduction, err := s.in.open(slices.Clone(record))
+		if err != nil {
+			continue
+		}
+		caller, forUs := bytes.CutPrefix(introduction, g.introductionTo(g.cfg.Name, s.fingerprint))
+		if !forUs || s.fingerprint == 0 || !validName(string(caller)) {
+			return nil, "", reasonFingerprint
+		}
+		return s, string(caller), ""
+	}
+	return nil, "", reasonKey
+}
+
+// secureStream is a connection after the exchange of salts.
+type secureStream struct {
+	conn        net.Conn
+	station     *station
+	fingerprint uint64 // this node's, at the handshake
+	in, out     direction
+	unread      []byte // the rest of the last record
+}
+
+// direction is the cipher state of one half of a stream.
+type direction struct {
+	lock
+	records uint64
+	buffer  []byte
+}
+
+func (s *station) newStream(conn net.Conn, key []byte, ours, theirs salt) *secureStream {
+	keyOf := func(sender, receiver salt) direction {
+		return direction{lock: deriveLock(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
+	}
+	return &secureStream{conn: conn, station: s, fingerprint: s.peers.own.Load(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
+}
+
+// revoked reports whether the handshake would no longer succeed.
+func (s *secureStream) revoked() bool {
+	return s.station.peers.own.Load() != s.fingerprint || s.in.aead != nil && !s.station.keys.has(s.in.from)
+}
+
+func (s *secureStream) Read(b []byte) (n int, err error) {
+	for len(s.unread) == 0 {
+		if s.in.buffer, err = readRecord(s.conn, s.in.buffer, maxRecord); err != nil {
+			return 0, err
+		}
+		if s.revoked() {
+			return 0, errRevoked
+		}
+		if s.unread, err = s.in.open(s.in.buffer); err != nil {
+			return 0, errBadRecord
+		}
+	}
+	n = copy(b, s.unread)
+	s.unread = s.unread[n:]
+	return n, nil
+}
+
+func (s *secureStream) Write(b []byte) (n int, err error) {
+	for content := range slices.Chunk(b, maxRecord) {
+		if s.revoked() {
+			return n, errRevoked
+		}
+		if _, err := s.conn.Write(s.out.seal(content)); err != nil {
+			return n, err
+		}
+		n += len(content)
+	}
+	return n, nil
+}
+
+func (s *secureStream) Close() error { return s.conn.Close() }
+
+// readRecord reads a record with at most limit bytes of content, and reuses the buffer.
+func readRecord(r io.Reader, buffer []byte, limit uint32) ([]byte, error) {
+	buffer = slices.Grow(buffer[:0], recordHeader)[:recordHeader]
+	if _, err := io.ReadFull(r, buffer); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(buffer)
+	if size > limit+tagBytes {
+		return nil, errBadRecord
+	}
+	buffer = slices.Grow(buffer[:0], int(size))[:size]
+	_, err := io.ReadFull(r, buffer)
+	return buffer, err
+}
+
+func (d *direction) nextNonce() []byte {
+	d.records++
+	binary.BigEndian.PutUint64(d.nonce[:], d.records)
+	return d.nonce[:]
+}
+
+// seal returns the next record with its header. It is valid until the next call.
+func (d *direction) seal(content []byte) []byte {
+	b := slices.Grow(d.buffer[:0], recordHeader+len(content)+tagBytes)[:recordHeader]
+	if d.aead == nil {
+		b = append(b, content...)
+	} else {
+		b = d.aead.Seal(b, d.nextNonce(), content, nil)
+	}
+	binary.BigEndian.PutUint32(b, uint32(len(b)-recordHeader))
+	d.buffer = b
+	return b
+}
+
+// open decrypts the next record in place.
+func (d *direction) open(record []byte) ([]byte, error) {
+	if d.aead == nil {
+		return record, nil
+	}
+	return d.aead.Open(record[:0], d.nextNonce(), record, nil)
+}
