@@ -25,8 +25,12 @@ const (
 	idleTimeout    = 5 * time.Second
 )
 
-// ErrUnsupported says that the peer runs an older release, or has no handler for the method.
-var ErrUnsupported = errors.New("the peer does not support this call; upgrade it")
+var (
+	// ErrUnsupported says that the peer runs an older release, or has no handler for the method.
+	ErrUnsupported = errors.New("the peer does not support this call; upgrade it")
+	// ErrTooLarge says that the request or the response is over MaxMessage.
+	ErrTooLarge = errors.New("the message is over the limit of 8 MiB")
+)
 
 // RemoteError is the text of the error that the peer's handler returned.
 type RemoteError string
@@ -66,8 +70,8 @@ func (r *RPC) Connect(s Streams) {
 // Call runs a method at a peer and returns its response. It does not keep the request.
 //
 // If the stream fails, Call tries again a few times within 350 ms, so the handler may run more than once.
-// It gives up when ctx ends, or after a minute if ctx has no deadline. The error wraps [ErrUnsupported]
-// or a [RemoteError] if the peer has given that answer. After any other error, the handler may or may
+// It gives up when ctx ends, or after a minute if ctx has no deadline. The error wraps [ErrUnsupported],
+// [ErrTooLarge] or a [RemoteError] if that is the answer. After any other error, the handler may or may
 // not have run. A node cannot call itself.
 func (r *RPC) Call(ctx context.Context, peer, method string, request []byte) (response []byte, err error) {
 	if _, bounded := ctx.Deadline(); !bounded {
@@ -113,6 +117,9 @@ func (r *RPC) call(ctx context.Context, peer string, request message) ([]byte, e
 
 // attempt sends a request on a new stream.
 func (r *RPC) attempt(ctx context.Context, peer string, request message) (message, error) {
+	if err := ctx.Err(); err != nil {
+		return message{}, err
+	}
 	streams := r.streams.Load()
 	if streams == nil {
 		return message{}, errors.New("gossip has not started yet")

@@ -22,6 +22,7 @@ const (
 	statusOK          = iota
 	statusFailed      // the body is the text of the handler's error
 	statusUnsupported // there is no such method
+	statusTooLarge    // the response is over MaxMessage
 )
 
 const (
@@ -31,12 +32,12 @@ const (
 )
 
 func responseOf(body []byte, err error) message {
-	if err == nil {
-		err = message{body: body}.validate()
-	}
-	if err != nil {
+	switch {
+	case err != nil:
 		text := err.Error()
 		return message{status: statusFailed, body: []byte(text[:min(len(text), inlineBody)])}
+	case len(body) > MaxMessage:
+		return message{status: statusTooLarge}
 	}
 	return message{body: body}
 }
@@ -48,6 +49,8 @@ func (m message) result() ([]byte, error) {
 		return m.body, nil
 	case statusUnsupported:
 		return nil, ErrUnsupported
+	case statusTooLarge:
+		return nil, ErrTooLarge
 	default:
 		return nil, RemoteError(m.body)
 	}
@@ -56,7 +59,7 @@ func (m message) result() ([]byte, error) {
 func (m message) validate() error {
 	switch {
 	case len(m.body) > MaxMessage:
-		return fmt.Errorf("a message of %d bytes is over the limit of %d", len(m.body), MaxMessage)
+		return ErrTooLarge
 	case len(m.method) > math.MaxUint8:
 		return fmt.Errorf("a method name of %d bytes is over the limit of %d", len(m.method), math.MaxUint8)
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -89,10 +88,10 @@ func TestAnAnswerThatIsAnErrorComesAtOnce(t *testing.T) {
 		if _, err := caller.Call(t.Context(), "b", "fail", nil); !errors.Is(err, RemoteError("no room for a")) {
 			t.Errorf("a failing handler: %v", err)
 		}
-		if _, err := caller.Call(t.Context(), "b", "large", nil); err == nil || !strings.Contains(err.Error(), "over the limit") {
+		if _, err := caller.Call(t.Context(), "b", "large", nil); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("a response over the limit: %v", err)
 		}
-		if _, err := caller.Call(t.Context(), "b", "echo", make([]byte, MaxMessage+1)); err == nil || !strings.Contains(err.Error(), "over the limit") {
+		if _, err := caller.Call(t.Context(), "b", "echo", make([]byte, MaxMessage+1)); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("a request over the limit: %v", err)
 		}
 		if _, err := caller.Call(t.Context(), "b", "unknown", make([]byte, 1<<20)); !errors.Is(err, ErrUnsupported) {
