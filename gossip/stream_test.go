@@ -56,13 +56,13 @@ func TestAStreamCarriesMoreThanAPushPullMay(t *testing.T) {
 	}
 }
 
-// recorder keeps what is written to a connection.
-type recorder struct {
+// recordingConn keeps what is written to a connection.
+type recordingConn struct {
 	net.Conn
 	written []byte
 }
 
-func (r *recorder) Write(b []byte) (int, error) {
+func (r *recordingConn) Write(b []byte) (int, error) {
 	r.written = append(r.written, b...)
 	return r.Conn.Write(b)
 }
@@ -74,12 +74,12 @@ func TestAStreamIsConfinedToItsKeyLineageAndPeer(t *testing.T) {
 		defer c.stop()
 		request := []byte("a secret")
 		answerWithName(b.Gossip, len(request))
-		dial := func() *recorder {
+		dial := func() *recordingConn {
 			conn, err := c.net.host(addrOf(0)).DialTimeout(addrOf(1), time.Second)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return &recorder{Conn: conn}
+			return &recordingConn{Conn: conn}
 		}
 		answered := func(from *node, conn net.Conn, callee string) bool {
 			s, err := from.introduce(conn, callee)

@@ -65,6 +65,7 @@ import (
 	"github.com/subak-io/subak/internal/node/keylimits"
 	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/node/reload"
+	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/state"
 	"github.com/subak-io/subak/internal/status"
 	"github.com/subak-io/subak/internal/web"
@@ -111,6 +112,7 @@ type Node struct {
 
 	state    *state.Dir // nil without a data directory
 	gossip   *gossip.Gossip
+	rpc      peer.RPC // set its handlers while the node opens
 	outbox   *outbox
 	doors    *doors.Doors
 	handles  *limit.Set // for a program that embeds the node

@@ -115,6 +115,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 			return err
 		}
 	}
+	n.rpc.Connect(n.gossip) // last, because a method without a handler is answered as unsupported
 	return nil
 }
 
