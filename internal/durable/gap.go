@@ -18,6 +18,10 @@ type Gap struct {
 	// Accepted is when an operator accepted the loss, and Recovered when the facts came back.
 	Accepted  time.Time `json:"accepted,omitzero"`
 	Recovered time.Time `json:"recovered,omitzero"`
+	// Missing are the copies whose absence is the cause, if any. The gap is recovered once fewer than
+	// Fatal of them are absent.
+	Missing []Copy `json:"missing,omitempty"`
+	Fatal   int    `json:"fatal,omitempty"`
 }
 
 // Open reports whether the gap still needs an operator.

@@ -21,6 +21,8 @@
 // as incomplete, until the facts no longer matter, the missing copy returns, or an operator
 // accepts the loss.
 //
+// How the driver notices that too many copies are gone is explained in holders.go.
+//
 // # Adding a kind
 //
 // Implement [Kind], add it to the list in package node, and add it to the suite of merge laws
@@ -41,6 +43,7 @@ const (
 	Allowances = "allowances"
 	Usage      = "usage"
 	Bill       = "bill"
+	GapLog     = "gaps" // the driver's own facts
 )
 
 // Kind is one sort of durable state. All methods are safe for concurrent use, and none is called
@@ -112,6 +115,8 @@ type Progress struct {
 	// Waiting says what the node still has to fetch, in words for the readiness check. It is empty
 	// once the kind has caught up, and while it is not in use.
 	Waiting string
+	// Background says that the node is ready meanwhile, as when it gets its first key limits.
+	Background bool
 	// Until is when the last of the node's facts stops mattering, such as the end of the longest
 	// window. It is zero if there are none, and Forever for facts without an end.
 	Until time.Time

@@ -23,7 +23,7 @@ type keysSource struct {
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
-	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Relaxed}
+	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
 	if len(secrets.Keys) > 0 {
 		deps.GossipKey = secrets.Keys[0]
 	}

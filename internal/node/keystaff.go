@@ -5,8 +5,8 @@ import (
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/node/keylimits"
 	"github.com/subak-io/subak/internal/node/keystaff"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 // staff is the overrides of keys. They begin to run with the first epoch, before gossip is open.
@@ -15,15 +15,14 @@ type staff struct {
 	gossip atomic.Pointer[gossip.Gossip]
 }
 
-// openStaff reads the overrides. The data directory must be locked.
-func (n *Node) openStaff() {
+func (n *Node) wireStaff() {
 	k := n.keys
-	n.staff.Desk = keystaff.Open(keystaff.Deps{
+	n.staff.Desk = keystaff.New(keystaff.Deps{
 		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Loss: n.mishaps.Loss,
-		Limits: k.Service().Limits, Members: k.Members, Peers: n.staff.peers,
+		Limits: k.Service().Limits, Members: k.Members, InUse: k.InUse, Served: k.Served, Peers: n.staff.peers,
 		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.doors.KnownTenants() },
 		Settled: func() bool { _, settled := k.Secret(); return settled },
-		Send:    func(peer string, packet []byte) { k.Send(peer, keylimits.Overrides, packet) },
+		Send:    func(to string, packet []byte) { n.mux.Send(to, peer.Overrides, packet) },
 	})
 	k.Attach(n.staff.Desk)
 }

@@ -43,6 +43,7 @@ func (n *Node) leave() {
 	if n.opts.Stopping != nil {
 		n.opts.Stopping(drain + n.removalMax() + savingMax)
 	}
+	n.durable.Leave()
 	n.keys.Leave()
 	n.doors.SuspendQuotas()
 	drained := make(chan struct{})
@@ -59,7 +60,7 @@ func (n *Node) leave() {
 	n.stow()
 	n.returnCapacity()
 	last := n.withdraw(drained)
-	if !n.accounts.InUse() && !n.keys.InUse() && !n.bills.InUse() { // nothing more to tell the peers
+	if !n.accounts.InUse() && !n.keys.InUse() && !n.bills.InUse() && !n.durable.InUse() { // nothing more to tell the peers
 		n.accounts.Finish()
 		n.announceLeave()
 		<-drained
@@ -73,7 +74,7 @@ func (n *Node) leave() {
 		<-drained
 	}
 	n.accounts.HandOverCounts()
-	n.keys.HandOver()
+	n.durable.HandOver()
 	n.bills.HandOver()
 	if last {
 		n.awaitLeavers(deadline)

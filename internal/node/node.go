@@ -16,6 +16,7 @@
 // job is a package that owns its state, and is given only what it needs (open.go):
 //
 //	internal/doors   listeners for HTTP, Envoys and quotas
+//	internal/durable the life cycle of counts, overrides and bills (durable.go lists them)
 //	internal/status  status, readiness, alarms and metrics
 //	./loop           the way to the loop's goroutine
 //	./joining        finding, founding and leaving a lineage
@@ -58,6 +59,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
@@ -124,6 +126,8 @@ type Node struct {
 	digests  fileDigests
 	accounts *accounts.Accounts
 	keys     *keylimits.Keys
+	durable  *durable.Driver
+	mux      peer.Mux
 	staff    staff
 	mishaps  *status.Mishaps
 	drops    status.Drops
@@ -187,6 +191,7 @@ func (n *Node) run(ctx context.Context) error {
 	}
 	part(n.runLoop)
 	part(n.watch)
+	part(n.durable.Run)
 	part(n.accounts.Run)
 	part(n.bills.Run)
 	part(n.compareFiles)

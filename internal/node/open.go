@@ -52,7 +52,9 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
 	n.mishaps = status.NewMishaps(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
+	n.durable = n.newDriver()
 	n.keys = n.newKeys(secrets)
+	n.wireStaff()
 	n.digests.comparison.grace = fileGrace
 	n.bills = bills.New(bills.Deps{
 		Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load,
@@ -95,11 +97,12 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.setDoors(n.cfg); err != nil {
 		return err
 	}
+	n.durable.Start()
 	n.snapshot(n.turn()) // until the loop runs, it is what status says
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.bills.Usage,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.bills.Usage, Losses: losses{n},
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return remedy.Listen("admin.listen", err)
@@ -143,7 +146,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 		return remedy.Listen("gossip.listen", err)
 	}
 	n.outbox.gossip = n.gossip
-	n.keys.Connect(n.gossip)
+	n.mux.Connect(n.gossip)
 	n.staff.gossip.Store(n.gossip)
 	n.joining.Connect(n.gossip)
 	return nil
@@ -175,6 +178,8 @@ func (n *Node) close() error {
 		errs = append(errs, n.gossip.Close())
 	}
 	n.joining.Close()
+	n.keys.Stop()
+	errs = append(errs, n.durable.Close())
 	n.keys.Close()
 	if n.accounts != nil {
 		errs = append(errs, n.accounts.Close(n.core), n.bills.Close())

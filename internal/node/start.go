@@ -28,13 +28,15 @@ func (n *Node) openCore() error {
 	if err != nil {
 		return err
 	}
-	n.openStaff()
 	n.accounts, err = accounts.Open(accounts.Deps{
 		Config: n.cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Mishaps: n.mishaps, Drops: &n.drops,
 		File:  func() *config.Config { return n.costs },
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load, Calendar: n.bills.Book.SetCalendar,
 	})
 	if err := errors.Join(err, n.bills.Open()); err != nil {
+		return err
+	}
+	if err := n.durable.Load(n.kinds()...); err != nil {
 		return err
 	}
 	n.watchdog.beat(n.clock.Now())

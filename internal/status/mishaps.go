@@ -50,12 +50,15 @@ func (m *Mishaps) note(kind api.AlarmKind, about, words string, lasts time.Durat
 	m.list = append(m.list[max(0, len(m.list)-mishapsMax):], x)
 }
 
-// Alarms lists those that still stand.
-func (m *Mishaps) Alarms(now int64) (list []api.Alarm) {
+// Alarms lists those that still stand. The open gaps in durable state join the alarm for losses.
+func (m *Mishaps) Alarms(now int64, gaps ...string) (list []api.Alarm) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, kind := range []api.AlarmKind{api.AlarmLoss, api.AlarmReport, api.AlarmDescriptors} {
 		var words []string
+		if kind == api.AlarmLoss {
+			words = slices.Clone(gaps)
+		}
 		for _, x := range m.list {
 			if x.kind == kind && now < x.until {
 				words = append(words, x.words)

@@ -88,13 +88,15 @@ func descriptions() map[string]Operation {
 		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Answer: change, Query: []Parameter{
 			{Name: "epoch", About: "Its epoch, as VERSION-HASH. Default the latest."},
 		}},
-		applyPath:       {ID: "apply", Summary: "Start or plan a change of nodes and budgets", Body: reflect.TypeFor[api.ChangeRequest](), Answer: change},
-		"/v1/promote":   {ID: "promote", Summary: "End a canary's trial, and give the change to all nodes", Answer: change},
-		"/v1/abandon":   {ID: "abandon", Summary: "End a canary's trial, and roll the change back", Answer: change},
-		api.CorrectPath: {ID: "correct", Summary: "Set the count of an allowance", Body: reflect.TypeFor[api.Correction](), Answer: reflect.TypeFor[api.Corrected]()},
-		"/v1/freeze":    {ID: "freeze", Summary: "Turn the kill switch on", Answer: frozen},
-		"/v1/unfreeze":  {ID: "unfreeze", Summary: "Turn the kill switch off", Answer: frozen},
-		"/v1/reach":     {ID: "reach", Summary: "Test whether peers can reach this node", Answer: reflect.TypeFor[api.Reach]()},
+		applyPath:            {ID: "apply", Summary: "Start or plan a change of nodes and budgets", Body: reflect.TypeFor[api.ChangeRequest](), Answer: change},
+		"/v1/promote":        {ID: "promote", Summary: "End a canary's trial, and give the change to all nodes", Answer: change},
+		"/v1/abandon":        {ID: "abandon", Summary: "End a canary's trial, and roll the change back", Answer: change},
+		api.CorrectPath:      {ID: "correct", Summary: "Set the count of an allowance", Body: reflect.TypeFor[api.Correction](), Answer: reflect.TypeFor[api.Corrected]()},
+		api.LossesPath:       {ID: "getLosses", Summary: "The counts, overrides and bills that may have been lost", Answer: reflect.TypeFor[api.Losses]()},
+		api.AcceptLossesPath: {ID: "acceptLosses", Summary: "Accept losses, and end their alarm", Body: reflect.TypeFor[api.AcceptLosses](), Answer: reflect.TypeFor[api.Losses]()},
+		"/v1/freeze":         {ID: "freeze", Summary: "Turn the kill switch on", Answer: frozen},
+		"/v1/unfreeze":       {ID: "unfreeze", Summary: "Turn the kill switch off", Answer: frozen},
+		"/v1/reach":          {ID: "reach", Summary: "Test whether peers can reach this node", Answer: reflect.TypeFor[api.Reach]()},
 	}
 }
 

@@ -34,6 +34,8 @@ func (s *Server) routes() []route {
 		{"/v1/explain", http.MethodGet, private, s.serveExplain},
 		{"/v1/tenants", http.MethodGet, private, s.serveTenants},
 		{api.UsagePath, http.MethodGet, private, s.serveUsage},
+		{api.LossesPath, http.MethodGet, private, s.serveLosses},
+		{api.AcceptLossesPath, http.MethodPost, private, s.serveAcceptLosses},
 		{"/v1/freeze", http.MethodPost, private, s.serveFreeze(true)},
 		{"/v1/unfreeze", http.MethodPost, private, s.serveFreeze(false)},
 		{api.CorrectPath, http.MethodPost, private, s.serveCorrect},

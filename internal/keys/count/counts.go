@@ -48,6 +48,8 @@ type Counts struct {
 	random func() uint64
 	dirty  []uint64 // IDs with a dirty lot
 	folded []Copy
+	// horizon is the latest end of a lasting shard that the table has had.
+	horizon int64
 }
 
 // New returns empty counts; see [table.New].
@@ -81,6 +83,7 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	}
 	if from.Lasting {
 		l.Set(table.Lasting)
+		c.horizon = max(c.horizon, l.End())
 	}
 	for i := range lots {
 		lots[i].SetLevel(max(lots[i].Level(), from.Level))
@@ -111,6 +114,9 @@ func (c *Counts) Changes(now int64, keys int, visit func(Copy)) (more bool) {
 	return false
 }
 
+// Horizon returns until when the counts that are worth saving matter, or 0 if there were none.
+func (c *Counts) Horizon() int64 { return c.horizon }
+
 // Changed reports whether Changes has something to visit.
 func (c *Counts) Changed() bool { return len(c.dirty) > 0 }
 
@@ -137,6 +143,9 @@ func (c *Counts) newTag() uint32 { return max(2, uint32(c.random())&^backBit) }
 func (c *Counts) touch(l *table.Lot) {
 	if !l.Is(table.Dirty) {
 		c.dirty = append(c.dirty, l.ID)
+		if l.Is(table.Lasting) {
+			c.horizon = max(c.horizon, l.End())
+		}
 	}
 	l.Set(table.Dirty | table.Mine)
 }

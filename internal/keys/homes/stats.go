@@ -1,10 +1,6 @@
 package homes
 
-import (
-	"github.com/subak-io/subak/internal/keys/count"
-	"github.com/subak-io/subak/internal/keys/table"
-	"github.com/subak-io/subak/internal/keys/wire"
-)
+import "github.com/subak-io/subak/internal/keys/wire"
 
 // Stats are a node's counters, and its present figures.
 type Stats struct {
@@ -35,44 +31,6 @@ func (c *Core) Stats() Stats {
 	s.Bytes, s.State, s.Members, s.Live = c.counts.Bytes()+strict.Bytes(), cl.state(), len(cl.members), cl.present
 	s.Minority, s.StrictServes, s.Whole = cl.minority(), c.rounds.possible(), c.council.whole
 	return s
-}
-
-// Saved is a count on disk.
-type Saved struct {
-	count.Copy
-	Strict bool
-}
-
-// Export appends the counts of one slot that are worth saving.
-func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
-	for _, counts := range []*count.Counts{c.counts, c.rounds.counts} {
-		for lots := counts.Next(slot, table.First(slot)); lots != nil; {
-			for i := range lots {
-				if l := &lots[i]; l.Is(table.Lasting) && l.End() > now {
-					to = append(to, Saved{count.CopyOf(now, l), counts != c.counts})
-				}
-			}
-			if next := lots[0].ID + 1; next != 0 {
-				lots = counts.Next(slot, next)
-			} else {
-				break
-			}
-		}
-	}
-	return to
-}
-
-// Import takes in a saved count. Call it before the first Turn or Receive, so that it is handed on.
-func (c *Core) Import(now int64, s Saved) {
-	if s.ID == 0 || s.Left <= 0 {
-		return
-	}
-	c.cluster.began = now // the time to meet the others begins when the disk has been read
-	if s.Lasting = true; s.Strict {
-		c.rounds.counts.Merge(now, s.Copy, false)
-	} else {
-		c.counts.Merge(now, s.Copy, false)
-	}
 }
 
 // Whole is Stats().Whole, at no cost.

@@ -16,8 +16,6 @@ const (
 	idleTick = int64(IdleTick)
 	// stall is the gap between two ticks from which this node takes the blame for its peers' silence.
 	stall = 3 * idleTick
-	// joinMost is the longest time that a node collects counts before it serves with what it has.
-	joinMost = int64(time.Minute)
 )
 
 // Receive takes in a packet from the node of that name. Call Turn after one or several.
@@ -180,6 +178,15 @@ func (c *Core) settle() {
 	cl.leaving = c.leaving
 }
 
+// StopWaiting makes a node that is still collecting its counts serve with those that it has.
+func (c *Core) StopWaiting(now int64) {
+	if cl := c.cluster; cl.state() == wire.Joining {
+		cl.now = now
+		cl.setState(wire.Serving)
+		c.settle()
+	}
+}
+
 func (c *Core) nextState() wire.State {
 	cl := c.cluster
 	wanted := cl.self.member && !c.leaving
@@ -188,7 +195,7 @@ func (c *Core) nextState() wire.State {
 		return wire.Joining
 	case state == wire.Joining && !wanted:
 		return wire.Guest
-	case state == wire.Joining && (cl.metAll() && cl.givenAll() || cl.now-cl.stateAt > joinMost):
+	case state == wire.Joining && cl.metAll() && cl.givenAll():
 		return wire.Serving
 	case state == wire.Serving && !wanted:
 		return wire.Leaving

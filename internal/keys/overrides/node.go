@@ -16,10 +16,8 @@ const (
 	// pullPatience is above the longest round trip. A pull is given up after pullTries of them.
 	pullPatience = 400
 	pullTries    = 3
-	// A node that has not caught up goes on without, once nothing has come for quietMost, and at
-	// the latest after catchUpMost.
-	quietMost   = 2000
-	catchUpMost = 30_000
+	// A node has fetched all that it can once nothing new has come for this long.
+	quietMost = 2000
 )
 
 const (
@@ -59,9 +57,11 @@ type Node struct {
 	asked  int // summaries so far
 	askAt  int64
 
-	whole, heard     bool            // the latter: of any peer's summary
-	agree            map[string]bool // peers that had the same set, until this node is whole
-	began, learnedAt int64
+	whole, heard bool            // the latter: of any peer's summary
+	agree        map[string]bool // peers that had the same set, until this node is whole
+	learnedAt    int64
+	// shared is the last summary in which a peer had the same set as this node.
+	shared [fan]uint64
 }
 
 // Push is a record on its way to the peers.
@@ -83,11 +83,17 @@ type pull struct {
 
 // NewNode returns a node that has not caught up.
 func NewNode(cfg Config, set *Set, now Time) *Node {
-	return &Node{cfg: cfg, set: set, now: now, number: cfg.First, agree: map[string]bool{}, began: now.Steady, learnedAt: now.Steady}
+	return &Node{cfg: cfg, set: set, now: now, number: cfg.First, agree: map[string]bool{}, learnedAt: now.Steady}
 }
 
 // Whole reports whether the node has caught up with its peers since its start, or has given up.
 func (n *Node) Whole() bool { return n.whole }
+
+// StopWaiting makes the node go on without the records that it has not fetched yet.
+func (n *Node) StopWaiting() { n.whole = true }
+
+// Shared reports whether some peer is known to have had exactly this node's present records.
+func (n *Node) Shared() bool { return n.shared == n.set.groupSums() }
 
 // Write puts a record in force, here and at the peers.
 func (n *Node) Write(now Time, r Record) (*Push, error) {
@@ -134,7 +140,7 @@ func (n *Node) Turn(now Time, peers []string, alone bool) {
 	for _, p := range n.pushes {
 		n.resend(p)
 	}
-	if alone || now.Steady-n.learnedAt >= quietMost || now.Steady-n.began >= catchUpMost {
+	if alone || now.Steady-n.learnedAt >= quietMost {
 		n.whole = true
 	}
 	if p := &n.pull; p.peer != "" && now.Steady-p.at >= pullPatience {
@@ -191,9 +197,12 @@ func (n *Node) merge(records []Record) {
 // their records, and so paces the pull.
 func (n *Node) compare(from string, theirs *packet) {
 	if !n.heard { // a node that gave up before it met its peers has not seen what it lacks
-		n.heard, n.whole, n.began, n.learnedAt = true, false, n.now.Steady, n.now.Steady
+		n.heard, n.whole, n.learnedAt = true, false, n.now.Steady
 	}
 	ours := n.set.groupSums()
+	if ours == theirs.sums {
+		n.shared = ours
+	}
 	if ours == theirs.sums && !n.whole {
 		n.agree[from] = true
 		n.whole = theirs.whole || len(n.peers) > 0 && !slices.ContainsFunc(n.peers, func(p string) bool { return !n.agree[p] })

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/subak-io/subak/internal/atomicfile"
@@ -21,11 +23,8 @@ import (
 )
 
 const (
-	// saveEvery is what a crash of all nodes at once loses. A large table is saved less often: the
-	// rest after a save is restFactor times as long as the save, up to saveEveryMost.
-	saveEvery     = 10 * time.Second
-	restFactor    = 100
-	saveEveryMost = 5 * time.Minute
+	// saveEvery is what a crash of all nodes at once loses.
+	saveEvery = 10 * time.Second
 
 	countsFile = "counts"
 )
@@ -35,6 +34,7 @@ const (
 type disk struct {
 	deps    Deps
 	failure atomic.Pointer[error] // of the last saves
+	stored  atomic.Bool           // the file of counts exists
 
 	mu                   sync.Mutex // guards the rest
 	dir                  *state.Dir // has the secret
@@ -88,6 +88,25 @@ func (d *disk) saveSecret(s secret) {
 	d.noteLocked()
 }
 
+// checkCounts reads the file of counts without keeping them. The counter loads them when it starts,
+// which may be much later.
+func (d *disk) checkCounts() (found bool, damage error) {
+	if d.deps.DataDir == "" {
+		return false, nil
+	}
+	file, err := os.Open(d.path(countsFile))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return false, nil
+	}
+	if d.stored.Store(true); err == nil {
+		err = errors.Join(readCounts(file, time.Now, func([]homes.Saved) {}), file.Close())
+	}
+	if err != nil {
+		return true, fmt.Errorf("%s cannot be read whole (%w)", d.path(countsFile), err)
+	}
+	return true, nil
+}
+
 func (d *disk) loadCounts(counter *keys.Counter) {
 	if d.deps.DataDir == "" {
 		return
@@ -101,25 +120,17 @@ func (d *disk) loadCounts(counter *keys.Counter) {
 		}
 	}
 	file, err := os.Open(d.path(countsFile))
-	if errors.Is(err, fs.ErrNotExist) {
+	if d.hasCounts = !errors.Is(err, fs.ErrNotExist); err != nil {
 		return
 	}
-	read := 0
-	if d.hasCounts = true; err == nil {
-		err = readCounts(file, time.Now, func(saved []homes.Saved) {
-			read += len(saved)
-			counter.With(func(core *homes.Core, now int64) {
-				for _, s := range saved {
-					core.Import(now, s)
-				}
-			})
+	defer file.Close()
+	_ = readCounts(file, time.Now, func(saved []homes.Saved) { // checkCounts has reported any damage
+		counter.With(func(core *homes.Core, now int64) {
+			for _, s := range saved {
+				core.Import(now, s)
+			}
 		})
-		_ = file.Close()
-	}
-	if err != nil {
-		d.deps.Log.Warn("cluster.data_dir: cannot read all saved counts of keys; the rest comes from the other nodes, or begins anew",
-			"file", d.path(countsFile), "read", read, "err", err)
-	}
+	})
 }
 
 // saveCounts holds the counter's lock for one slot at a time. Short windows alone cost no write.
@@ -151,6 +162,9 @@ func (d *disk) saveCounts(counter *keys.Counter) {
 			_, _ = out.Write(appendBlock(nil, time.Now(), nil)) // Flush returns the first error
 			return out.Flush()
 		})
+	}
+	if d.countsErr == nil {
+		d.stored.Store(true)
 	}
 	d.hasCounts = some || d.countsErr != nil
 	d.noteLocked()

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 // world is nodes in virtual time, on a network that takes a millisecond.
@@ -36,6 +38,8 @@ type node struct {
 	w       *world
 	cut     atomic.Bool
 	receive func(string, []byte)
+	driver  *durable.Driver
+	end     func()
 }
 
 type lockedBuffer struct {
@@ -81,8 +85,27 @@ func (w *world) setting() Setting {
 // add makes a node that follows nothing yet.
 func (w *world) add(deps Deps) *node {
 	deps.Cluster, deps.Log, deps.Now = "c", slog.New(slog.NewTextHandler(&w.log, nil)), func() int64 { return int64(time.Since(w.began)) }
-	n := &node{Keys: New(deps), w: w}
-	n.Connect(n)
+	deps.Mux = &peer.Mux{}
+	driver := durable.New(durable.Config{
+		Cluster: deps.Cluster, Node: deps.Name, Dir: deps.DataDir, Log: deps.Log, Send: func(string, []byte) {},
+		View: func() durable.View { return durable.View{Alone: true} },
+	})
+	deps.Gaps = driver
+	n := &node{Keys: New(deps), w: w, driver: driver}
+	if err := driver.Load(n.CountsKind()); err != nil {
+		w.t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { driver.Run(ctx) })
+	n.end = sync.OnceFunc(func() {
+		cancel()
+		running.Wait()
+		n.Stop()
+		driver.Close()
+		n.Keys.Close()
+	})
+	deps.Mux.Connect(n)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[deps.Name] = n
@@ -125,9 +148,14 @@ func (n *node) SendExpress(peer string, packet []byte) bool {
 
 func (n *node) stop() {
 	n.Leave()
-	n.HandOver()
+	ctx, cancel := context.WithTimeout(context.Background(), durable.HandOverMax)
+	defer cancel()
+	n.CountsKind().HandOver(ctx)
 	n.Close()
 }
+
+func (n *node) Close()          { n.end() }
+func (n *node) Unready() string { return n.driver.Unready() }
 
 // ask returns how many of a key's requests are admitted.
 func (n *node) ask(key string, requests int) (admitted int) {

@@ -1,5 +1,5 @@
 // Package keylimits runs the counter of key limits inside a node: its packets, the secret of its
-// hash (secret.go), its files (disk.go) and its status (status.go).
+// hash (secret.go), its counts as durable state (counts.go, disk.go) and its status (status.go).
 //
 // It starts nothing until the node has key limits, or a member has them. So a canary that tries the
 // first ones finds homes for its keys, and one that tries to do without them remains a home.
@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 // Deps is what key limits need of their node.
@@ -29,12 +31,8 @@ type Deps struct {
 	GossipKey     []byte // the first one at the start, or nil
 	Log           *slog.Logger
 	Now           func() int64 // lease clock
-}
-
-// Network carries datagrams within the node's lineage, as [gossip.Gossip] does.
-type Network interface {
-	SendExpress(peer string, packet []byte) bool
-	OnExpress(func(from string, packet []byte))
+	Mux           *peer.Mux
+	Gaps          durable.Gaps
 }
 
 // Setting is what the node has in force.
@@ -50,19 +48,6 @@ type Setting struct {
 }
 
 func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
-
-// Channel is the first byte of a packet, and says which part it is for.
-type Channel byte
-
-// The channels. A packet of an unknown one is ignored.
-const (
-	counts Channel = iota
-	secrets
-	Overrides
-)
-
-// MaxPacket is the most bytes for Send. With all headers they fit an MTU of 1280.
-const MaxPacket = 1100
 
 // Staff keeps what support staff have set for single keys.
 type Staff interface {
@@ -80,8 +65,7 @@ type Keys struct {
 	deps    Deps
 	service keys.Service
 	tally   keys.Tally
-	staff   Staff // may be nil
-	network atomic.Pointer[Network]
+	staff   Staff               // may be nil
 	running atomic.Pointer[run] // nil while nothing runs; written under mu
 	wg      sync.WaitGroup
 	disk    disk
@@ -97,16 +81,16 @@ type Keys struct {
 }
 
 // New returns key limits that do nothing until Follow.
-func New(deps Deps) *Keys { return &Keys{deps: deps, disk: disk{deps: deps}} }
-
-// Attach adds the overrides. Call it before Follow and Connect.
-func (k *Keys) Attach(s Staff) { k.staff = s }
-
-// Connect gives the way to the other nodes.
-func (k *Keys) Connect(n Network) {
-	k.network.Store(&n)
-	n.OnExpress(k.receive)
+func New(deps Deps) *Keys {
+	k := &Keys{deps: deps, disk: disk{deps: deps}}
+	deps.Mux.Handle(peer.Counts, k.receiveCounts)
+	deps.Mux.Handle(peer.Secrets, k.receiveNote)
+	deps.Mux.Handle(peer.Overrides, k.receiveOverrides)
+	return k
 }
+
+// Attach adds the overrides. Call it before Follow, and before packets arrive.
+func (k *Keys) Attach(s Staff) { k.staff = s }
 
 // Service returns what the doors ask.
 func (k *Keys) Service() *keys.Service { return &k.service }
@@ -195,51 +179,22 @@ func (k *Keys) publishLocked() {
 	k.service.Set(keys.NewLimits(k.setting.Limits, s))
 }
 
-var buffers = sync.Pool{New: func() any { return new([1 + MaxPacket]byte) }}
-
-// Send sends a datagram of at most MaxPacket bytes, which may be lost or repeated. It does not keep
-// the bytes.
-func (k *Keys) Send(peer string, channel Channel, packet []byte) {
-	if n := k.network.Load(); n != nil {
-		b := buffers.Get().(*[1 + MaxPacket]byte)
-		(*n).SendExpress(peer, append(append(b[:0], byte(channel)), packet...))
-		buffers.Put(b)
+func (k *Keys) receiveCounts(from string, packet []byte) {
+	if r := k.running.Load(); r != nil {
+		r.counter.Receive(from, packet)
 	}
 }
 
-func (k *Keys) receive(from string, packet []byte) {
-	if len(packet) == 0 {
-		return
-	}
-	switch channel, r := Channel(packet[0]), k.running.Load(); {
-	case channel == secrets:
-		k.receiveNote(from, packet[1:])
-	case r == nil:
-	case channel == counts:
-		r.counter.Receive(from, packet[1:])
-	case channel == Overrides && k.staff != nil:
-		k.staff.Receive(from, packet[1:])
+func (k *Keys) receiveOverrides(from string, packet []byte) {
+	if k.InUse() && k.staff != nil {
+		k.staff.Receive(from, packet)
 	}
 }
 
-// Unready says what a node that starts still waits for, or is empty.
-func (k *Keys) Unready() string {
-	k.mu.Lock()
-	r, served, settled := k.running.Load(), k.served, k.secret.settled()
-	k.mu.Unlock()
-	if r == nil || served {
-		return ""
-	}
-	var counted bool
-	r.counter.With(func(core *homes.Core, _ int64) { counted = core.Ready() })
-	switch {
-	case !settled || !counted:
-		return "starting: taking over its part of the keys' counts from the other nodes"
-	case k.staff != nil && !k.staff.Ready():
-		return "starting: fetching the overrides of keys from the other nodes"
-	}
+// Served reports whether the node has been ready. From then on it catches up in the background, or
+// limits that come to a running cluster would make all its nodes unready at once.
+func (k *Keys) Served() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.served = slices.Contains(k.setting.Members, k.deps.Name)
-	return ""
+	return k.served
 }

@@ -199,7 +199,7 @@ func TestPacketsThatMakeNoSenseChangeNothing(t *testing.T) {
 		a, _, _ := w.startAll()
 		before := a.currentSecret()
 		for _, packet := range []string{"", "\x00", "\x00\xc1", "\x01", "\x01\xc0", "\x01\xdf\xff\xff\xff\xff", "\x02x", "\x7fx"} {
-			a.Keys.receive("b", []byte(packet))
+			a.receive("b", []byte(packet))
 		}
 		var stats homes.Stats
 		a.running.Load().counter.With(func(core *homes.Core, _ int64) { stats = core.Stats() })

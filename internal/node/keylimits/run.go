@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 const (
@@ -14,8 +15,6 @@ const (
 	// lingerFor is how long the counter outlasts the limits. It covers lost notes, and requests that
 	// still wait for an answer.
 	lingerFor = int64(10 * time.Second)
-	// HandOverMax bounds the wait for other nodes to have the counts.
-	HandOverMax = 5 * time.Second
 )
 
 // run is one life of the counter.
@@ -39,7 +38,7 @@ func (k *Keys) startLocked() {
 	}
 	counter := keys.NewCounter(keys.Config{
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
-		Send: func(peer string, packet []byte) { k.Send(peer, counts, packet) },
+		Send: func(to string, packet []byte) { k.deps.Mux.Send(to, peer.Counts, packet) },
 	})
 	k.disk.loadCounts(counter)
 	if k.leaving {
@@ -58,19 +57,16 @@ func (k *Keys) startLocked() {
 	}
 }
 
-// keep saves the secret and the counts, and ends the run once no node has limits.
+// keep saves a new secret at once, and ends the run once no node has limits.
 func (k *Keys) keep(ctx context.Context, r *run) {
-	look, save := time.NewTicker(time.Second), time.NewTimer(saveEvery)
+	look := time.NewTicker(time.Second)
 	defer look.Stop()
-	defer save.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.newSecret:
 			k.disk.saveSecret(k.currentSecret())
-		case <-save.C:
-			save.Reset(k.save(r))
 		case <-look.C:
 			if k.unwanted() {
 				k.save(r) // the limits may come back
@@ -80,12 +76,9 @@ func (k *Keys) keep(ctx context.Context, r *run) {
 	}
 }
 
-// save returns the time until the next save.
-func (k *Keys) save(r *run) time.Duration {
-	start := time.Now()
+func (k *Keys) save(r *run) {
 	k.disk.saveSecret(k.currentSecret())
 	k.disk.saveCounts(r.counter)
-	return min(max(saveEvery, restFactor*time.Since(start)), saveEveryMost)
 }
 
 func (k *Keys) unwanted() bool {
@@ -120,34 +113,21 @@ func (k *Keys) Leave() {
 	}
 }
 
-// HandOver waits until the other nodes have all that this one knows, for at most HandOverMax. The
-// doors must have drained, and gossip must not have left.
-func (k *Keys) HandOver() {
-	r := k.running.Load()
-	if r == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), HandOverMax)
-	defer cancel()
-	if r.counter.Leave(ctx) != nil {
-		k.deps.Log.Warn("leaving: the other nodes have not confirmed all counts of keys; they go on from their copies")
-	}
-}
-
-// Close stops the counter, and saves it. A failure is only logged, since the peers have the counts.
-func (k *Keys) Close() {
+// Stop ends the counter and the exchange of overrides. The counts remain for their last save.
+func (k *Keys) Stop() {
 	k.mu.Lock()
 	k.closed = true
-	r := k.running.Swap(nil)
+	r := k.running.Load()
 	k.mu.Unlock()
 	if r != nil {
 		r.stop()
 	}
-	if k.wg.Wait(); r != nil {
-		k.save(r)
-	}
-	if err := k.disk.failed(); err != nil {
-		k.deps.Log.Error("cannot save the counts of keys; they last only if another node has them", "err", err)
-	}
+	k.wg.Wait()
+}
+
+// Close releases the directory. Call it after the last save.
+func (k *Keys) Close() {
+	k.Stop()
+	k.running.Store(nil)
 	k.disk.close()
 }

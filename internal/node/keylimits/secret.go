@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/unpack"
 )
 
@@ -91,7 +92,7 @@ func (k *Keys) tell(ctx context.Context, r *run) {
 		members, packet := k.notesDue(r)
 		for _, name := range members {
 			if name != k.deps.Name {
-				k.Send(name, secrets, packet)
+				k.deps.Mux.Send(name, peer.Secrets, packet)
 			}
 		}
 		select {
@@ -145,7 +146,7 @@ func (k *Keys) receiveNote(from string, packet []byte) {
 		return
 	}
 	if reply := k.takeNote(from, n); reply != nil {
-		k.Send(from, secrets, reply)
+		k.deps.Mux.Send(from, peer.Secrets, reply)
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package keystaff is the part of a node that support staff talk to about single keys: it runs
-// the overrides (desk.go), saves them (file.go), ends resets (resets.go), answers the admin
+// the overrides (desk.go), makes them durable (kind.go, file.go), ends resets (resets.go), answers the admin
 // interface (answers.go, with subject.go for the key that a request means) and gathers the most
 // refused keys (top.go). The limits of ratelimit are among its limits (catalog.go).
 //
@@ -14,6 +14,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/clock"
@@ -43,6 +44,8 @@ type Deps struct {
 	RateLimits func() []*ratelimit.Service
 	Tenants    func() config.KnownTenants
 	Settled    func() bool     // whether the secret of the hash is the cluster's
+	InUse      func() bool     // whether the counter runs
+	Served     func() bool     // whether the node has been ready
 	Members    func() []string // the roster
 	Peers      func() []string // the other nodes that are live, in the roster or not
 	// Send sends a datagram, which may be lost.
@@ -52,12 +55,15 @@ type Deps struct {
 // Desk has the overrides and the refusals of one node.
 type Desk struct {
 	refused.Tracker
-	deps   Deps
-	began  time.Time
-	inbox  chan inbound
-	dirty  chan struct{} // capacity 1
-	file   file          // Open's, and then the saver's
-	census census
+	deps    Deps
+	began   time.Time
+	inbox   chan inbound
+	dirty   chan struct{} // capacity 1
+	census  census
+	stored  atomic.Bool // the file exists
+	saving  sync.Mutex  // guards the next two
+	file    file
+	failing bool // the last save has failed
 	// running keeps a new Run waiting until the one before has ended.
 	running sync.Mutex
 
@@ -76,20 +82,12 @@ type inbound struct {
 	packet []byte
 }
 
-// Open reads the saved overrides. A file that cannot be read raises an alarm, and the peers stand in.
-func Open(deps Deps) *Desk {
-	d := &Desk{deps: deps, began: time.Now(), inbox: make(chan inbound, inboxMost), dirty: make(chan struct{}, 1), progress: make(chan struct{})}
-	d.file = newFile(deps.DataDir, deps.Cluster)
-	now := d.now().Wall
-	if err := d.file.load(func(r *overrides.Record) { d.set.Merge(now, r) }); err != nil {
-		d.alarm(err.Error())
+// New returns a desk without overrides. Its [Desk.Kind] loads them.
+func New(deps Deps) *Desk {
+	return &Desk{
+		deps: deps, began: time.Now(), inbox: make(chan inbound, inboxMost), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
+		file: newFile(deps.DataDir, deps.Cluster),
 	}
-	return d
-}
-
-func (d *Desk) alarm(words string) {
-	d.deps.Log.Error(words)
-	d.deps.Loss(words)
 }
 
 func (d *Desk) now() overrides.Time {
@@ -132,7 +130,7 @@ func (d *Desk) Run(ctx context.Context) {
 	d.mu.Lock()
 	d.node = nil
 	d.mu.Unlock()
-	_ = d.save() // the saver has reported a disk that fails
+	d.save()
 }
 
 func (d *Desk) exchange(ctx context.Context) {

@@ -98,7 +98,7 @@ func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 			}
 		},
 	})
-	n.Desk = Open(Deps{
+	n.Desk = New(Deps{
 		Cluster: "test", Name: name, DataDir: dir, Log: slog.New(slog.DiscardHandler), Loss: func(words string) { c.locked(func() { c.alarms = append(c.alarms, words) }) },
 		Limits: func() *keys.Limits { return n.limits }, Settled: func() bool { return true }, Members: func() []string { return c.names },
 		Sums: func() *keys.Sums { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
@@ -115,6 +115,9 @@ func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 			}
 		},
 	})
+	if found, _ := n.Kind().Load(); found.Damage != nil {
+		n.deps.Loss(found.Damage.Error())
+	}
 	n.limits = keys.NewLimits(testLimits(), keys.Setting{Counter: counter, Secret: secret, Overrides: n.Desk, Refusals: n.Desk, Wall: time.Now})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -315,7 +318,9 @@ func TestTheFileStaysSmallAndOutlivesADiskThatFailedForAWhile(t *testing.T) {
 		c.want(c.change(a, api.KeyBlock, api.KeyRequest{Name: "login", Key: "192.0.2.1"}).Saved, false)
 		c.want(c.alarmed("cannot be saved"), true)
 		c.want(os.Mkdir(dir, 0o700), nil)
-		time.Sleep(2 * saveAgainAfter)
+		c.want(a.Kind().Save(false), nil)
+		_, err := os.Stat(filepath.Join(dir, fileName))
+		c.want(err, nil)
 		c.want(c.listed(c.restartAll(dir, keys.Secret{})), []string{"blocked 192.0.2.1"})
 
 		a = c.nodes["a"]

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/internal/atomicfile"
 	"github.com/subak-io/subak/internal/keys/overrides"
@@ -24,8 +23,6 @@ const (
 	format   = 1
 	// The file is written anew when it has this many lines more than twice the records.
 	spareLines = 1000
-	// saveAgainAfter is the pause after a failure.
-	saveAgainAfter = 5 * time.Second
 )
 
 type header struct {
@@ -61,11 +58,11 @@ func parseLine(line []byte, v any) bool {
 
 // load hands over the records that are whole. A file that it cannot judge is left as it is, and
 // nothing is saved in this life.
-func (f *file) load(take func(*overrides.Record)) error {
+func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	path := f.path
 	data, err := os.ReadFile(path)
 	if !f.kept() || errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return false, nil
 	}
 	first, rest, _ := bytes.Cut(data, []byte("\n"))
 	var h header
@@ -75,7 +72,7 @@ func (f *file) load(take func(*overrides.Record)) error {
 	}
 	if err != nil {
 		f.path = ""
-		return fmt.Errorf("the overrides of keys in %s are not read, and none are saved: %w; fix: move the file away, and restart", path, err)
+		return true, fmt.Errorf("the overrides of keys in %s are not read, and none are saved: %w; fix: move the file away, and restart", path, err)
 	}
 	left, _ := filepath.Glob(path + ".[0-9]*") // of saves that a crash interrupted
 	for _, name := range left {
@@ -91,11 +88,11 @@ func (f *file) load(take func(*overrides.Record)) error {
 		}
 	}
 	if f.sound = headed && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
-		return nil
+		return true, nil
 	}
 	f.lines++ // so that even an empty file is replaced
-	return errors.Join(fmt.Errorf("%s is damaged, and is kept as %s.damaged; the other nodes give back the overrides of keys that are missing; "+
-		"fix: check them with subak key list", path, fileName), atomicfile.Replace(atomicfile.File{Path: path + ".damaged", Data: data}))
+	return true, errors.Join(fmt.Errorf("%s is damaged, and is kept as %s.damaged", path, fileName),
+		atomicfile.Replace(atomicfile.File{Path: path + ".damaged", Data: data}))
 }
 
 func (f *file) add(records []*overrides.Record) error {
@@ -121,29 +118,33 @@ func appendLines(to []byte, records []*overrides.Record) []byte {
 	return to
 }
 
+// keepSaving writes each change at once, because its command waits for that.
 func (d *Desk) keepSaving(ctx context.Context) {
-	var again <-chan time.Time
-	for failed := false; ; {
-		err := d.save()
-		if again = nil; err != nil {
-			words := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or mend the disk", d.deps.DataDir)
-			if d.deps.Loss(words); !failed {
-				d.deps.Log.Error(words, "err", err)
-			}
-			again = time.After(saveAgainAfter)
-		}
-		failed = err != nil
+	for {
+		d.save()
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.dirty:
-		case <-again:
 		}
 	}
 }
 
-// save makes all changes so far durable.
-func (d *Desk) save() (err error) {
+// save makes all changes so far durable, or raises an alarm.
+func (d *Desk) save() {
+	d.saving.Lock()
+	defer d.saving.Unlock()
+	err := d.saveLocked()
+	if err != nil {
+		words := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", d.deps.DataDir)
+		if d.deps.Loss(words); !d.failing {
+			d.deps.Log.Error(words, "err", err)
+		}
+	}
+	d.failing = err != nil
+}
+
+func (d *Desk) saveLocked() (err error) {
 	d.mu.Lock()
 	batch, changes, known, behind := d.unsaved, d.changes, d.set.Known(), d.saved < d.changes
 	d.unsaved = nil
@@ -161,6 +162,7 @@ func (d *Desk) save() (err error) {
 	d.with(func() {
 		if d.tried = changes; err == nil {
 			d.saved = changes
+			d.stored.Store(true)
 		}
 	})
 	return err

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+func (p *program) lossCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "loss", Short: "List or accept losses of counts, overrides and bills",
+		Long: `A node reports a loss when counts, overrides or parts of a bill may have no copy
+left. The alarm "loss" lasts until the missing nodes return with their data, the
+counts would have ended anyway, or you accept the loss. Ask any node.`,
+		Example: "  subak loss list\n  subak loss accept key-counts-5f3a91c2",
+		Args:    cobra.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(p.lossListCommand(), p.lossAcceptCommand())
+	return cmd
+}
+
+func (p *program) lossListCommand() *cobra.Command {
+	a := &asker{program: p}
+	return a.withFlags(&cobra.Command{
+		Use: "list", Short: "Show what may have been lost, and why", Example: "  subak loss list", Args: cobra.NoArgs,
+		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+			found, err := c.Losses(ctx)
+			if err != nil {
+				return err
+			}
+			return p.show(found, lossPage(found, "no loss is known"))
+		}),
+	})
+}
+
+func (p *program) lossAcceptCommand() *cobra.Command {
+	a := &asker{program: p}
+	var request api.AcceptLosses
+	cmd := &cobra.Command{
+		Use: "accept [ID...]", Short: "Accept that the missing data will not come back",
+		Long: `Ends the alarm at all nodes. Strict key limits that were waiting for the missing
+counts go on without them, so their keys may exceed their limits once. A bill
+that lacks calls stays marked as incomplete.`,
+		Example: "  subak loss accept key-counts-5f3a91c2\n  subak loss accept --all",
+		Args: func(_ *cobra.Command, ids []string) error {
+			if request.IDs = ids; request.All == (len(ids) > 0) {
+				return errors.New("give either the IDs that subak loss list shows, or --all")
+			}
+			return nil
+		},
+		RunE: a.asking(func(ctx context.Context, c *api.Client, _ []string) error {
+			accepted, err := c.AcceptLosses(ctx, request)
+			if err != nil {
+				return err
+			}
+			return p.show(accepted, lossPage(accepted, "nothing was accepted: no such loss is open"))
+		}),
+	}
+	cmd.Flags().BoolVar(&request.All, "all", false, "accept every open loss")
+	return a.withFlags(cmd)
+}
+
+func lossPage(found api.Losses, none string) *page {
+	if len(found.Losses) == 0 {
+		return lineOf("%s", none)
+	}
+	const moment = time.DateTime + " MST"
+	text := &page{}
+	for _, l := range found.Losses {
+		when := "records before " + l.To.Format(moment)
+		if !l.From.IsZero() {
+			when = "records from " + l.From.Format(moment) + " to " + l.To.Format(moment)
+		}
+		if l.State == api.LossOpen && !l.Expires.IsZero() {
+			when += "; matters until " + l.Expires.Format(moment)
+		}
+		text.line("%s  %s  (%s)\n  %s", l.ID, l.State, when, l.Cause)
+	}
+	return text
+}

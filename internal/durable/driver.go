@@ -1,0 +1,310 @@
+package durable
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/clock"
+)
+
+// The deadlines of the life cycle.
+const (
+	// CatchUpMax is how long a kind may fetch from its peers before it serves with what it has.
+	CatchUpMax = time.Minute
+	// HandOverMax bounds how long a node that stops waits for its peers to have everything.
+	HandOverMax = 5 * time.Second
+	// meetTime is how long a node that starts allows for finding its peers.
+	meetTime = 3 * time.Second
+
+	// A large state is saved less often: the pause after a save is restFactor times as long as the
+	// save took, up to SaveEveryMax.
+	restFactor   = 100
+	SaveEveryMax = 5 * time.Minute
+
+	stepEvery = 500 * time.Millisecond
+)
+
+// ErrNobodyStays is the result of a handover when all other nodes are down, or are leaving too.
+var ErrNobodyStays = errors.New("no other node stays")
+
+// View is the node's present knowledge of its peers.
+type View struct {
+	// Live are the other nodes of this lineage that gossip takes for alive.
+	Live []string
+	// Alone says that the cluster has no other member at all.
+	Alone bool
+}
+
+// Config is what the driver needs of its node.
+type Config struct {
+	Cluster, Node string
+	Dir           string // the data directory, or "" without one
+	Log           *slog.Logger
+	View          func() View
+	// Send sends a datagram to the [Driver.Receive] of a peer. It may be lost.
+	Send func(peer string, packet []byte)
+}
+
+// Driver takes the kinds through their life cycle. Call Load, Start, Run, Leave, HandOver and Close,
+// in that order. The other methods are safe for concurrent use at any time.
+type Driver struct {
+	cfg   Config
+	kinds []Kind // fixed after Load
+	inbox chan inbound
+	wake  chan struct{} // capacity 1
+
+	mu       sync.Mutex // guards the next three
+	tracker  *tracker
+	logged   map[string]bool // for each gap, whether the log last called it open
+	reportAt time.Time
+
+	saving sync.Mutex // held while the manifest is written, and guards the rest
+	saved  savedManifest
+}
+
+// New returns a driver without kinds, which can already take reports of gaps.
+func New(cfg Config) *Driver {
+	return &Driver{
+		cfg: cfg, inbox: make(chan inbound, inboxSize), wake: make(chan struct{}, 1),
+		tracker: newTracker(time.Now(), cfg.Node, &manifest{}), logged: map[string]bool{},
+	}
+}
+
+// Load has the kinds read the disk, in the order given, and checks what they find against the
+// manifest. The data directory must be locked.
+func (d *Driver) Load(kinds ...Kind) error {
+	m, damaged := readManifest(d.cfg.Dir, d.cfg.Cluster)
+	found := make([]Loaded, len(kinds))
+	for i, k := range kinds {
+		var err error
+		if found[i], err = k.Load(); err != nil {
+			return err
+		}
+	}
+	now := time.Now()
+	t := newTracker(now, d.cfg.Node, &m)
+	for i, kind := range kinds {
+		about := kind.Describe()
+		if k := t.addKind(about, m.Kinds[about.Name], found[i], rand.Uint64()|2); k.damage != nil {
+			d.cfg.Log.Warn("cluster.data_dir: cannot read all of "+about.Noun+"; the rest comes from the other nodes, if they have it", "err", k.damage)
+		}
+	}
+	d.update(func(before *tracker) {
+		for _, g := range before.gaps {
+			t.gaps.add(g)
+		}
+		d.tracker, d.kinds = t, kinds
+	})
+	if damaged != nil {
+		d.Report(Gap{
+			ID: fmt.Sprintf("%s-%08x", GapLog, rand.Uint32()), Kind: GapLog, Expires: now.Add(time.Hour),
+			Cause: fmt.Sprintf("at %s, %v: the node cannot tell whether other files have vanished, and has forgotten earlier losses", d.cfg.Node, damaged),
+		})
+	}
+	return nil
+}
+
+// Start takes the first look at the kinds, so that the node's first status shows what it has lost.
+func (d *Driver) Start() { d.step() }
+
+// Kinds returns the kinds in the order of Load, which is also that of a restore.
+func (d *Driver) Kinds() []Kind { return d.kinds }
+
+// Unready says what a node that starts still has to fetch, or is empty.
+func (d *Driver) Unready() string {
+	for _, k := range d.kinds {
+		if p := k.Progress(); p.Waiting != "" && !p.Background {
+			return p.Waiting
+		}
+	}
+	return ""
+}
+
+// Run saves the kinds regularly and exchanges reports with the peers, until ctx ends.
+func (d *Driver) Run(ctx context.Context) error {
+	var savers sync.WaitGroup
+	defer savers.Wait()
+	dirty := make(chan struct{}, 1)
+	if d.cfg.Dir != "" {
+		savers.Go(func() { d.keepManifest(ctx, dirty) })
+	}
+	for _, k := range d.kinds {
+		savers.Go(func() { keepSaving(ctx, k) })
+	}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case in := <-d.inbox:
+			d.receive(in)
+			continue
+		case <-d.wake:
+		case <-timer.C:
+			timer.Reset(clock.UntilBeat(stepEvery))
+		}
+		if d.step() {
+			signal(dirty)
+		}
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// keepSaving leaves errors to the kind, which raises its own alarm for a failing disk.
+func keepSaving(ctx context.Context, k Kind) {
+	every := k.Describe().SaveEvery
+	for rest := every; every > 0; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(rest):
+		}
+		start := time.Now()
+		_ = k.Save(false)
+		rest = min(max(every, restFactor*time.Since(start)), SaveEveryMax)
+	}
+}
+
+// step gives the tracker the kinds' progress, and does what it decides. It reports whether there is
+// anything to keep track of.
+func (d *Driver) step() (active bool) {
+	progress, view := d.progress(), d.cfg.View()
+	var overdue []int
+	var packet []byte
+	d.update(func(t *tracker) {
+		now := time.Now()
+		for i, k := range t.kinds {
+			if p := progress[i]; p.Until.IsZero() != k.progress.Until.IsZero() || p.Waiting != k.progress.Waiting {
+				d.reportAt = now
+			}
+			k.progress = progress[i]
+		}
+		overdue, active = t.step(now, view), t.active(now)
+		// Half a step early, since timers are not exact.
+		if t.wanted(now) && d.reportAt.Sub(now) < stepEvery/2 {
+			d.reportAt, packet = now.Add(reportEvery(len(view.Live))), encode(reportMessage, t.report(now))
+		}
+	})
+	for _, i := range overdue {
+		d.kinds[i].StopWaiting()
+	}
+	if packet != nil {
+		for _, name := range view.Live {
+			d.cfg.Send(name, packet)
+		}
+	}
+	return active
+}
+
+func (d *Driver) progress() []Progress {
+	all := make([]Progress, len(d.kinds))
+	for i, k := range d.kinds {
+		all[i] = k.Progress()
+	}
+	return all
+}
+
+// update calls f under the lock, and logs the gaps that it has opened or closed.
+func (d *Driver) update(f func(*tracker)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f(d.tracker)
+	now, logged := time.Now(), d.logged
+	d.logged = make(map[string]bool, len(logged))
+	for _, g := range d.tracker.gaps {
+		open := g.Open(now)
+		switch d.logged[g.ID] = open; {
+		case open && !logged[g.ID]:
+			d.cfg.Log.Error("loss: "+g.Cause, "gap", g.ID)
+		case !open && logged[g.ID]:
+			d.cfg.Log.Info("a loss has ended", "gap", g.ID, "recovered", g.Closed(), "accepted", !g.Accepted.Before(g.To))
+		}
+	}
+}
+
+// Leave tells the peers that this node will stop, so that they do not count on it for their own handover.
+func (d *Driver) Leave() {
+	d.update(func(t *tracker) { t.leaving, d.reportAt = true, time.Time{} })
+	d.step()
+}
+
+// InUse reports whether any node has facts that still matter.
+func (d *Driver) InUse() (active bool) {
+	d.step()
+	d.update(func(t *tracker) { active = t.active(time.Now()) })
+	return active
+}
+
+// HandOver waits until the peers have all that this node knows, for at most HandOverMax. The last
+// request must have ended, and gossip must not have left.
+func (d *Driver) HandOver() {
+	ctx, cancel := context.WithTimeout(context.Background(), HandOverMax)
+	defer cancel()
+	errs := make([]error, len(d.kinds))
+	var all sync.WaitGroup
+	for i, k := range d.kinds {
+		all.Go(func() { errs[i] = k.HandOver(ctx) })
+	}
+	all.Wait()
+	d.step()
+	live := d.cfg.View().Live
+	var gaps gapLog
+	d.update(func(t *tracker) {
+		for i, k := range t.kinds {
+			if errs[i] == nil && !t.somebodyStays(live) {
+				errs[i] = ErrNobodyStays
+			}
+			d.handedOver(t, k, errs[i])
+		}
+		d.reportAt, gaps = time.Time{}, slices.Clone(t.gaps)
+	})
+	d.step()
+	for _, name := range live {
+		d.sendGaps(name, gaps)
+	}
+}
+
+// handedOver records the result of a handover. A node with a disk loses nothing by a failure. It
+// stays on its peers' lists of holders, so they report a gap if it is missed.
+func (d *Driver) handedOver(t *tracker, k *trackedKind, err error) {
+	now := time.Now()
+	switch k.handedOver = err == nil; {
+	case err == nil || !now.Before(k.progress.Until):
+	case d.cfg.Dir == "":
+		t.timedOut(now, k, fmt.Sprintf("%s had no data directory, and stopped before another node had them all (%v)", t.self, err))
+	case !errors.Is(err, ErrNobodyStays):
+		d.cfg.Log.Warn("leaving: the other nodes have not confirmed all of "+k.Noun+"; they go on from their copies", "err", err)
+	}
+}
+
+// Close saves everything for the last time. Run must have returned.
+func (d *Driver) Close() error {
+	var errs []error
+	for _, k := range d.kinds {
+		errs = append(errs, k.Save(true))
+	}
+	progress := d.progress()
+	d.update(func(t *tracker) {
+		for i, k := range t.kinds {
+			k.progress, k.until = progress[i], later(k.until, progress[i].Until)
+		}
+		t.holdAtEnd(time.Now())
+	})
+	if len(d.kinds) > 0 {
+		d.saveManifest(true)
+	}
+	return errors.Join(errs...)
+}

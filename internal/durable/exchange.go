@@ -1,0 +1,71 @@
+package durable
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/subak-io/subak/internal/unpack"
+)
+
+// A datagram is one of these bytes, and then msgpack. Others are ignored.
+const (
+	reportMessage byte = iota
+	gapMessage
+)
+
+// inboxSize holds a peer's whole log of gaps, and the reports that arrive meanwhile.
+const inboxSize = 4 * maxGaps
+
+// reportEvery is the time between two reports. It grows with the cluster, so that a node sends at
+// most 50 datagrams a second.
+func reportEvery(peers int) time.Duration {
+	return max(time.Second, time.Duration(peers)*20*time.Millisecond)
+}
+
+type inbound struct {
+	from   string
+	packet []byte
+}
+
+func encode(kind byte, message any) []byte {
+	b, _ := msgpack.Marshal(message) // strings, numbers and times
+	return append([]byte{kind}, b...)
+}
+
+// Receive takes a peer's datagram, and does not keep the bytes.
+func (d *Driver) Receive(from string, packet []byte) {
+	select {
+	case d.inbox <- inbound{from, slices.Clone(packet)}:
+	default: // as if the network had lost it
+	}
+}
+
+// receive answers a report whose digest differs with the whole log. The peer does the same, so one
+// round of reports makes the logs equal.
+func (d *Driver) receive(in inbound) {
+	if len(in.packet) == 0 || in.from == d.cfg.Node {
+		return
+	}
+	var r report
+	var g Gap
+	var lacking gapLog
+	switch kind, body := in.packet[0], in.packet[1:]; {
+	case kind == reportMessage && unpack.Into(body, &r) == nil:
+		d.update(func(t *tracker) {
+			if t.hear(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
+				lacking = slices.Clone(t.gaps)
+			}
+		})
+	case kind == gapMessage && unpack.Into(body, &g) == nil:
+		d.update(func(t *tracker) { t.gaps.add(g) })
+	}
+	d.sendGaps(in.from, lacking)
+}
+
+func (d *Driver) sendGaps(peer string, gaps gapLog) {
+	for _, g := range gaps {
+		d.cfg.Send(peer, encode(gapMessage, g))
+	}
+}

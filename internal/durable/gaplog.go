@@ -1,0 +1,111 @@
+package durable
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/vmihailenco/msgpack/v5"
+)
+
+// The bounds of the log, and of a gap. With them a gap fits one datagram.
+const (
+	maxGaps    = 64
+	maxName    = 64
+	maxCause   = 600
+	maxMissing = 8
+)
+
+// gapLog is the gaps that a node knows, oldest first. Logs merge like any other facts, so all nodes
+// end with the same one.
+type gapLog []Gap
+
+// normalized returns the gap within its bounds, in the one form that survives the file and the wire.
+func normalized(g Gap) Gap {
+	cut := func(s string, most int) string { return strings.ToValidUTF8(s[:min(len(s), most)], "") }
+	g.ID, g.Kind, g.Cause = cut(g.ID, maxName), cut(g.Kind, maxName), cut(g.Cause, maxCause)
+	for _, t := range []*time.Time{&g.From, &g.To, &g.Expires, &g.Accepted, &g.Recovered} {
+		switch {
+		case t.Year() < 1970:
+			*t = time.Time{}
+		case t.After(Forever):
+			*t = Forever
+		default:
+			*t = t.UTC().Truncate(time.Millisecond)
+		}
+	}
+	g.Missing = append([]Copy(nil), g.Missing[:min(len(g.Missing), maxMissing)]...)
+	g.Fatal = max(0, min(g.Fatal, len(g.Missing)))
+	return g
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// mergeGaps combines two reports of one event. The description is that of the later report.
+func mergeGaps(a, b Gap) Gap {
+	description := func(g Gap) []byte {
+		text, _ := json.Marshal([]any{g.Kind, g.Cause, g.Missing, g.Fatal}) // strings and numbers
+		return text
+	}
+	if cmp.Or(a.To.Compare(b.To), bytes.Compare(description(a), description(b))) < 0 {
+		a, b = b, a
+	}
+	if b.From.Before(a.From) {
+		a.From = b.From
+	}
+	a.Expires, a.Accepted, a.Recovered = later(a.Expires, b.Expires), later(a.Accepted, b.Accepted), later(a.Recovered, b.Recovered)
+	return a
+}
+
+func (l gapLog) find(id string) *Gap {
+	if i := slices.IndexFunc(l, func(g Gap) bool { return g.ID == id }); i >= 0 {
+		return &l[i]
+	}
+	return nil
+}
+
+// add merges a gap into the log, and reports whether that changed it.
+func (l *gapLog) add(g Gap) (changed bool) {
+	if g = normalized(g); g.ID == "" || g.To.IsZero() {
+		return false
+	}
+	before := l.digest()
+	if known := l.find(g.ID); known != nil {
+		*known = mergeGaps(*known, g)
+	} else {
+		*l = append(*l, g)
+	}
+	slices.SortFunc(*l, func(a, b Gap) int { return cmp.Or(a.To.Compare(b.To), cmp.Compare(a.ID, b.ID)) })
+	if len(*l) > maxGaps {
+		i := l.leastImportant()
+		*l = slices.Delete(*l, i, i+1)
+	}
+	return l.digest() != before
+}
+
+// leastImportant returns the oldest recovered gap, or else the oldest accepted one, or else the
+// oldest. It does not look at the time, so that all nodes drop the same.
+func (l gapLog) leastImportant() int {
+	if i := slices.IndexFunc(l, func(g Gap) bool { return g.Closed() }); i >= 0 {
+		return i
+	}
+	return max(0, slices.IndexFunc(l, func(g Gap) bool { return !g.Accepted.Before(g.To) }))
+}
+
+// digest is equal for equal logs, and 0 for an empty one.
+func (l gapLog) digest() uint64 {
+	if len(l) == 0 {
+		return 0
+	}
+	b, _ := msgpack.Marshal(l) // strings, numbers and times
+	return xxhash.Sum64(b)
+}

@@ -1,0 +1,182 @@
+package durable
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// A node cannot tell from its own state that something is missing: an empty table looks like a
+// quiet month. So every node keeps, for each kind, a list of the nodes that hold its facts, and
+// saves that list in its manifest.
+//
+// Each node's state of a kind has a random generation. It stays the same across restarts while
+// the files are whole, and is drawn again when they are missing or damaged. Nodes report their
+// generations to each other. A holder is absent if it has been silent for a while, if it reports
+// another generation, or if it has started from a disk that is older than its last report.
+//
+// A few absent holders cost nothing, because the others have their facts and copy them again.
+// The holder is then taken off the list. But if as many are absent at once as there are copies
+// of a fact, some facts may have no copy left, and the node reports a gap. It is recovered if
+// enough of those holders return with their state.
+//
+// For example, key counts have two copies, and a, b and c hold them.
+//
+//   - b loses its disk, and restarts with a new generation. Once it has caught up, and both a and c
+//     have been heard since, the new b replaces the old one in the list. Nothing is reported.
+//   - b and c lose their disks together. Two holders are absent, so a reports a gap.
+//   - a is the only node, and its file is deleted. The manifest lists one holder, the old a, which
+//     is absent. So a reports a gap.
+
+const (
+	// A holder that has been silent for this many reports is absent.
+	silentReports = 10
+	// recopyTime is how long the others get to copy the facts of a holder that was not replaced.
+	recopyTime = 5 * time.Second
+)
+
+// Copy identifies the state of one kind at one node.
+type Copy struct {
+	Generation uint64 `json:"generation,string" msgpack:"g"`
+	// Version is that of the node's manifest when the copy was last heard of.
+	Version int64 `json:"version" msgpack:"v"`
+}
+
+// sighting is what one report says about one kind.
+type sighting struct {
+	node string
+	Copy
+	// loaded is the version of the manifest that the process started from, and started its own first one.
+	loaded, started int64
+	holds           bool // it has facts, and has caught up
+	handedOver      bool
+}
+
+// continues reports whether the node still has everything that an earlier copy had.
+func (s *sighting) continues(c Copy) bool {
+	return s.Generation == c.Generation && (s.started <= c.Version || s.loaded >= c.Version)
+}
+
+// holder is a node that has facts of a kind.
+type holder struct {
+	Node string `json:"node"`
+	Copy
+	heard    time.Time
+	replaced bool // the node runs, without this copy
+}
+
+// holders is the list for one kind. It is pure: it is told the time, which never steps back.
+type holders struct {
+	copies int // see Description.Copies
+	list   []holder
+	// candidates are caught up, but it is not known yet that they had anybody to catch up from.
+	candidates []holder
+	// unlisted is the number of live nodes that send no reports. They run an older release, and are
+	// assumed to hold their facts.
+	unlisted int
+}
+
+// observe takes in a report, which may be this node's own.
+func (h *holders) observe(now time.Time, s *sighting) {
+	listed := false
+	for i := range h.list {
+		switch x := &h.list[i]; {
+		case s.continues(x.Copy):
+			x.Node, x.Version, x.heard, x.replaced, listed = s.node, max(x.Version, s.Version), now, false, true
+		case x.Node == s.node:
+			x.replaced = true
+		}
+	}
+	if s.handedOver {
+		h.list = slices.DeleteFunc(h.list, func(x holder) bool { return s.continues(x.Copy) })
+	}
+	i := slices.IndexFunc(h.candidates, func(x holder) bool { return x.Node == s.node })
+	wanted := !listed && s.holds && !s.handedOver
+	if i >= 0 && (!wanted || !s.continues(h.candidates[i].Copy)) {
+		h.candidates, i = slices.Delete(h.candidates, i, i+1), -1
+	}
+	if wanted && i < 0 {
+		h.candidates = append(h.candidates, holder{Node: s.node, Copy: s.Copy, heard: now})
+	}
+}
+
+// fatal is the number of holders whose absence may lose facts.
+func (h *holders) fatal() int {
+	all := len(h.list) + h.unlisted
+	if h.copies == 0 {
+		return all
+	}
+	return min(h.copies, all)
+}
+
+// safeAt reports whether every fact is known to have had a copy at t.
+func (h *holders) safeAt(t time.Time) bool {
+	unheard := 0
+	for _, x := range h.list {
+		if x.heard.Before(t) {
+			unheard++
+		}
+	}
+	return len(h.list) == 0 || unheard < h.fatal()
+}
+
+// step brings the list up to date. If too many holders are absent, it takes them off the list and
+// returns them, with the number that is fatal.
+func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fatal int) {
+	silentBefore := now.Add(-silence)
+	absent := func(x holder) bool { return x.replaced || x.heard.Before(silentBefore) }
+	for _, x := range slices.Clone(h.list) {
+		switch {
+		case !absent(x):
+		case h.safeAt(x.heard.Add(recopyTime)):
+			h.list = slices.DeleteFunc(h.list, func(y holder) bool { return y == x })
+		default:
+			lost = append(lost, x)
+		}
+	}
+	if fatal = h.fatal(); len(lost) < fatal {
+		lost = nil
+	} else {
+		h.list = slices.DeleteFunc(h.list, absent)
+	}
+	h.candidates = slices.DeleteFunc(h.candidates, func(c holder) bool {
+		if !h.safeAt(c.heard) {
+			return c.heard.Before(silentBefore) // its next report makes it a candidate again
+		}
+		h.list = append(slices.DeleteFunc(h.list, func(x holder) bool { return x.Node == c.Node }), c)
+		return true
+	})
+	return lost, fatal
+}
+
+// gapOf describes the loss of some holders. damage is what this node found wrong with its own files.
+func gapOf(d Description, lost []holder, fatal int, self string, damage error) Gap {
+	slices.SortFunc(lost, func(a, b holder) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Generation, b.Generation))
+	})
+	g, id := Gap{Kind: d.Name, Fatal: fatal}, xxhash.New()
+	var causes, silent []string
+	for _, x := range lost {
+		g.Missing = append(g.Missing, x.Copy)
+		fmt.Fprintln(id, x.Generation)
+		switch {
+		case !x.replaced:
+			silent = append(silent, x.Node)
+		case x.Node == self && damage != nil:
+			causes = append(causes, fmt.Sprintf("at %s, %v", self, damage))
+		default:
+			causes = append(causes, x.Node+" has restarted without its data, or with an old disk")
+		}
+	}
+	causes = causes[:min(len(causes), 3)]
+	if len(silent) > 0 {
+		causes = append(causes, "there is no answer from "+strings.Join(silent[:min(len(silent), 5)], ", "))
+	}
+	g.ID = fmt.Sprintf("%s-%08x", d.Name, uint32(id.Sum64()))
+	g.Cause = fmt.Sprintf("%s may be incomplete, because no copy of some is left here: %s", d.Noun, strings.Join(causes, "; "))
+	return g
+}

@@ -1,0 +1,105 @@
+package durable
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+)
+
+// change edits the log, and has the change sent and saved soon.
+func (d *Driver) change(f func(now time.Time, log *gapLog) bool) {
+	d.update(func(t *tracker) {
+		if f(time.Now(), &t.gaps) {
+			d.reportAt = time.Time{}
+			signal(d.wake)
+		}
+	})
+}
+
+// Report implements [Gaps].
+func (d *Driver) Report(g Gap) {
+	d.change(func(now time.Time, log *gapLog) bool {
+		if g.To.IsZero() {
+			g.To = now
+		}
+		return log.add(g)
+	})
+}
+
+// Recover implements [Gaps].
+func (d *Driver) Recover(id string) {
+	d.change(func(now time.Time, log *gapLog) bool {
+		known := log.find(id)
+		if known == nil || known.Closed() {
+			return false
+		}
+		g := *known
+		g.Recovered = later(now, g.To)
+		return log.add(g)
+	})
+}
+
+// Accepted implements [Gaps].
+func (d *Driver) Accepted(id string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	g := d.tracker.gaps.find(id)
+	return g != nil && !g.Accepted.Before(g.To)
+}
+
+// List implements [Gaps].
+func (d *Driver) List(kind string) []Gap {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(d.tracker.gaps), func(g Gap) bool { return g.Closed() || kind != "" && g.Kind != kind })
+}
+
+// Accept records an operator's consent to the open gaps with these IDs, or to all open ones if
+// there are no IDs. It returns them once that is saved here and sent to the peers.
+func (d *Driver) Accept(ids []string) (accepted []Gap) {
+	d.change(func(now time.Time, log *gapLog) bool {
+		for _, g := range slices.Clone(*log) {
+			if g.Open(now) && (len(ids) == 0 || slices.Contains(ids, g.ID)) {
+				g.Accepted = later(now, g.To)
+				log.add(g)
+				accepted = append(accepted, *log.find(g.ID))
+			}
+		}
+		return len(accepted) > 0
+	})
+	for _, name := range d.cfg.View().Live {
+		d.sendGaps(name, accepted)
+	}
+	d.saveManifest(false)
+	return accepted
+}
+
+// Export implements [Facts] for the log of gaps, whose name in a snapshot is GapLog. A chunk is a JSON list.
+func (d *Driver) Export(context.Context, Scope) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		d.mu.Lock()
+		gaps := slices.Clone(d.tracker.gaps)
+		d.mu.Unlock()
+		if len(gaps) > 0 {
+			yield(json.Marshal(gaps))
+		}
+	}
+}
+
+// Merge implements [Facts].
+func (d *Driver) Merge(_ context.Context, chunk []byte) error {
+	var gaps []Gap
+	if err := json.Unmarshal(chunk, &gaps); err != nil {
+		return fmt.Errorf("read the list of gaps: %w", err)
+	}
+	d.change(func(_ time.Time, log *gapLog) (changed bool) {
+		for _, g := range gaps {
+			changed = log.add(g) || changed
+		}
+		return changed
+	})
+	return nil
+}

@@ -1,0 +1,143 @@
+package durable
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/atomicfile"
+)
+
+const (
+	manifestFile   = "manifest.json"
+	manifestFormat = 1
+)
+
+// manifest is the node's record of what durable state exists, here and at its peers.
+type manifest struct {
+	Format  int    `json:"format"`
+	Cluster string `json:"cluster"`
+	// Version rises with each save. It is the wall clock in ms, unless that has stepped back.
+	Version int64                   `json:"version"`
+	Kinds   map[string]manifestKind `json:"kinds"`
+	Gaps    gapLog                  `json:"gaps,omitempty"`
+}
+
+type manifestKind struct {
+	Generation uint64    `json:"generation,string"`
+	Stored     bool      `json:"stored,omitempty"` // see Progress
+	Until      time.Time `json:"until,omitzero"`   // the latest of any node
+	Holders    []holder  `json:"holders,omitempty"`
+}
+
+// readManifest returns an empty manifest if there is none, as on the disk of an older release, or
+// if it is of another cluster.
+func readManifest(dir, cluster string) (manifest, error) {
+	if dir == "" {
+		return manifest{}, nil
+	}
+	path := filepath.Join(dir, manifestFile)
+	interrupted, _ := filepath.Glob(path + ".[0-9]*")
+	for _, name := range interrupted {
+		_ = os.Remove(name)
+	}
+	text, err := os.ReadFile(path)
+	var m manifest
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return m, nil
+	case err != nil:
+		return m, err
+	case json.Unmarshal(text, &m) != nil || m.Format != manifestFormat:
+		return manifest{}, fmt.Errorf("%s is damaged, or of a later version", path)
+	case m.Cluster != cluster:
+		return manifest{}, nil
+	}
+	return m, nil
+}
+
+func writeManifest(dir string, m *manifest) error {
+	text, err := json.Marshal(m)
+	if err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	return atomicfile.Replace(atomicfile.File{Path: filepath.Join(dir, manifestFile), Data: append(text, '\n')})
+}
+
+// manifestEvery is the time between two saves of a manifest that has not changed, while a kind
+// with few copies has files. The rising version lets the peers notice an old disk.
+const manifestEvery = 10 * time.Second
+
+// savedManifest is what the driver remembers of its last save.
+type savedManifest struct {
+	outline string
+	at      time.Time
+	failed  bool
+}
+
+// outline is the part of a manifest whose change must be saved at once.
+func (m *manifest) outline() string {
+	text := fmt.Appendln(nil, m.Gaps.digest())
+	for _, name := range slices.Sorted(maps.Keys(m.Kinds)) {
+		k := m.Kinds[name]
+		text = fmt.Appendln(text, name, k.Generation, k.Stored, k.Until.Truncate(time.Hour).Unix())
+		for _, x := range k.Holders {
+			text = fmt.Appendln(text, x.Generation)
+		}
+	}
+	return string(text)
+}
+
+func (d *Driver) keepManifest(ctx context.Context, dirty <-chan struct{}) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-dirty:
+			d.saveManifest(false)
+		}
+	}
+}
+
+// saveManifest only logs a failure: the kinds share the disk, and raise their alarms.
+func (d *Driver) saveManifest(force bool) {
+	d.saving.Lock()
+	defer d.saving.Unlock()
+	now := time.Now()
+	var m *manifest
+	var refresh bool
+	d.update(func(t *tracker) {
+		if d.cfg.Dir == "" || !t.active(now) && t.version == 0 {
+			return
+		}
+		m = t.manifest(d.cfg.Cluster)
+		m.Version = max(now.UnixMilli(), t.started, t.version+1)
+		refresh = d.saved.failed || slices.ContainsFunc(t.kinds, func(k *trackedKind) bool {
+			return k.Copies > 0 && k.progress.Stored && now.Before(k.progress.Until)
+		})
+	})
+	if m == nil {
+		return
+	}
+	outline := m.outline()
+	if !force && outline == d.saved.outline && (!refresh || now.Sub(d.saved.at) < manifestEvery) {
+		return
+	}
+	err := writeManifest(d.cfg.Dir, m)
+	if err == nil {
+		d.update(func(t *tracker) { t.version = m.Version })
+	} else if !d.saved.failed {
+		d.cfg.Log.Error("cannot save the manifest; after a restart, this node may not notice a loss; fix: free or replace the disk of cluster.data_dir", "err", err)
+	}
+	d.saved = savedManifest{outline, now, err != nil}
+}

@@ -1,0 +1,265 @@
+package durable
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// unknownFor is how long a loss matters if nothing says when its facts end: the longest month.
+const unknownFor = 31 * 24 * time.Hour
+
+// report is what nodes tell each other about their durable state. Unknown fields are ignored.
+type report struct {
+	Version int64                 `msgpack:"v"` // of the manifest on the disk
+	Loaded  int64                 `msgpack:"l"` // see sighting
+	Started int64                 `msgpack:"s"`
+	Kinds   map[string]kindReport `msgpack:"k"`
+	Gaps    uint64                `msgpack:"g"` // the digest of the log
+	// Active says that the sender has something to keep track of, and so wants reports.
+	Active  bool `msgpack:"a"`
+	Leaving bool `msgpack:"x"`
+}
+
+type kindReport struct {
+	Generation uint64 `msgpack:"g"`
+	Until      int64  `msgpack:"u"` // ms of the wall clock, or 0
+	CaughtUp   bool   `msgpack:"c"`
+	HandedOver bool   `msgpack:"h"`
+}
+
+func (r *report) sighting(node, kind string) *sighting {
+	k, ok := r.Kinds[kind]
+	if !ok {
+		return nil
+	}
+	return &sighting{
+		node: node, Copy: Copy{k.Generation, r.Version}, loaded: r.Loaded, started: r.Started,
+		holds: k.CaughtUp && k.Until != 0, handedOver: k.HandedOver,
+	}
+}
+
+// tracker makes the driver's decisions: when a catch-up has taken too long, and what is a gap. It is
+// pure. The times that it is given have both a wall and a monotonic reading.
+type tracker struct {
+	self                     string
+	began                    time.Time
+	version, loaded, started int64
+	kinds                    []*trackedKind
+	gaps                     gapLog
+	peers                    map[string]heardReport
+	leaving                  bool
+}
+
+type heardReport struct {
+	*report
+	at time.Time
+}
+
+type trackedKind struct {
+	Description
+	holders
+	generation   uint64
+	damage       error // of the files that this process found
+	progress     Progress
+	until        time.Time // the latest of any node
+	waitingSince time.Time // zero unless it is catching up
+	handedOver   bool
+}
+
+func newTracker(now time.Time, self string, m *manifest) *tracker {
+	t := &tracker{self: self, began: now, loaded: m.Version, started: max(now.UnixMilli(), m.Version+1), peers: map[string]heardReport{}}
+	t.version = t.loaded
+	for _, g := range m.Gaps {
+		t.gaps.add(g)
+	}
+	return t
+}
+
+// addKind compares what a kind has loaded with what the manifest expects. fresh is a random number.
+func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh uint64) *trackedKind {
+	k := &trackedKind{Description: d, generation: saved.Generation, damage: found.Damage, until: saved.Until}
+	k.holders = holders{copies: d.Copies, list: saved.Holders}
+	beforeStart := t.began.Add(-time.Nanosecond) // the holders have not been heard in this process, but their silence begins now
+	for i := range k.list {
+		k.list[i].heard = beforeStart
+	}
+	if k.damage == nil && saved.Stored && !found.Found {
+		k.damage = errors.New("their files have vanished from cluster.data_dir")
+	}
+	if k.damage != nil {
+		own := func(x holder) bool { return x.Generation == saved.Generation }
+		if i := slices.IndexFunc(k.list, own); i >= 0 {
+			k.list[i].Node = t.self
+		} else {
+			k.list = append(k.list, holder{Node: t.self, Copy: Copy{Generation: fresh - 1}, heard: beforeStart})
+		}
+		if k.until.IsZero() {
+			k.until = t.began.Add(unknownFor)
+		}
+	}
+	if k.damage != nil || k.generation == 0 {
+		k.generation = fresh
+	}
+	t.kinds = append(t.kinds, k)
+	return k
+}
+
+// active reports whether there is anything to keep track of. Otherwise the node sends and saves nothing.
+func (t *tracker) active(now time.Time) bool {
+	return slices.ContainsFunc(t.kinds, func(k *trackedKind) bool { return now.Before(k.until) }) ||
+		slices.ContainsFunc(t.gaps, func(g Gap) bool { return now.Before(g.Expires) })
+}
+
+func (t *tracker) report(now time.Time) *report {
+	r := &report{
+		Version: max(t.version, t.started), Loaded: t.loaded, Started: t.started, Kinds: map[string]kindReport{},
+		Gaps: t.gaps.digest(), Active: t.active(now), Leaving: t.leaving,
+	}
+	for _, k := range t.kinds {
+		x := kindReport{Generation: k.generation, CaughtUp: k.progress.Waiting == "", HandedOver: k.handedOver}
+		if now.Before(k.progress.Until) {
+			x.Until = k.progress.Until.UnixMilli()
+		}
+		r.Kinds[k.Name] = x
+	}
+	return r
+}
+
+// hear takes in a report. A node that is leaving keeps its list as it is: peers that stop at the same
+// time may have handed their facts to nobody.
+func (t *tracker) hear(now time.Time, from string, r *report) {
+	t.peers[from] = heardReport{r, now}
+	for _, k := range t.kinds {
+		s := r.sighting(from, k.Name)
+		if s == nil {
+			continue
+		}
+		if ms := r.Kinds[k.Name].Until; ms > 0 {
+			k.until = later(k.until, time.UnixMilli(min(ms, Forever.UnixMilli())).UTC())
+		}
+		if !t.leaving {
+			k.observe(now, s)
+		}
+	}
+}
+
+// step looks at the kinds' progress, which the caller has set. It returns the kinds that must stop waiting.
+func (t *tracker) step(now time.Time, view View) (overdue []int) {
+	silence := silentReports * reportEvery(len(view.Live))
+	maps.DeleteFunc(t.peers, func(_ string, p heardReport) bool { return now.Sub(p.at) > silence })
+	t.hear(now, t.self, t.report(now))
+	if t.leaving {
+		return nil
+	}
+	for i, k := range t.kinds {
+		if t.overdue(now, k) {
+			overdue = append(overdue, i)
+		}
+		if !view.Alone && k.damage != nil && now.Sub(t.began) < meetTime {
+			continue // the peers may have what this node has lost
+		}
+		k.unlisted = t.unlisted(now, k, view.Live)
+		if lost, fatal := k.holders.step(now, silence); len(lost) > 0 && now.Before(k.until) {
+			g := gapOf(k.Description, lost, fatal, t.self, k.damage)
+			g.To, g.Expires = now, k.until
+			t.gaps.add(g)
+		}
+	}
+	t.recoverGaps(now)
+	return overdue
+}
+
+func (t *tracker) overdue(now time.Time, k *trackedKind) bool {
+	switch {
+	case k.progress.Waiting == "":
+		k.waitingSince = time.Time{}
+	case k.waitingSince.IsZero():
+		k.waitingSince = now
+	case now.Sub(k.waitingSince) > CatchUpMax:
+		k.waitingSince = now
+		t.timedOut(now, k, fmt.Sprintf("%s could not fetch them all from its peers within %v, and serves without", t.self, CatchUpMax))
+		return true
+	}
+	return false
+}
+
+// timedOut records that a stage has ended without its result.
+func (t *tracker) timedOut(now time.Time, k *trackedKind, why string) {
+	if now.Before(k.until) {
+		id := fmt.Sprintf("%s-%08x", k.Name, uint32(k.generation)^uint32(t.started))
+		t.gaps.add(Gap{ID: id, Kind: k.Name, To: now, Expires: k.until, Cause: k.Noun + " may be incomplete: " + why})
+	}
+}
+
+// unlisted counts the live peers that have never reported.
+func (t *tracker) unlisted(now time.Time, k *trackedKind, live []string) (n int) {
+	if now.Sub(t.began) < meetTime {
+		return 0
+	}
+	for _, name := range live {
+		if _, heard := t.peers[name]; !heard && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == name }) {
+			n++
+		}
+	}
+	return n
+}
+
+// recoverGaps closes the gaps whose missing copies have been heard of again.
+func (t *tracker) recoverGaps(now time.Time) {
+	for _, g := range slices.Clone(t.gaps) {
+		if g.Fatal == 0 || g.Closed() {
+			continue
+		}
+		absent := len(g.Missing)
+		for name, p := range t.peers {
+			if s := p.sighting(name, g.Kind); s != nil && name != t.self && p.at.After(g.To) && slices.ContainsFunc(g.Missing, s.continues) {
+				absent--
+			}
+		}
+		if absent < g.Fatal {
+			g.Recovered = later(now, g.To)
+			t.gaps.add(g)
+		}
+	}
+}
+
+// wanted reports whether the node should send reports.
+func (t *tracker) wanted(now time.Time) bool {
+	for _, p := range t.peers {
+		if p.Active {
+			return true
+		}
+	}
+	return t.active(now)
+}
+
+// somebodyStays reports whether a live peer is not known to be leaving.
+func (t *tracker) somebodyStays(live []string) bool {
+	return slices.ContainsFunc(live, func(name string) bool {
+		p, heard := t.peers[name]
+		return !heard || !p.Leaving
+	})
+}
+
+// manifest returns what is to be saved, without a version.
+func (t *tracker) manifest(cluster string) *manifest {
+	m := &manifest{Format: manifestFormat, Cluster: cluster, Kinds: map[string]manifestKind{}, Gaps: slices.Clone(t.gaps)}
+	for _, k := range t.kinds {
+		list := slices.SortedFunc(slices.Values(k.list), func(a, b holder) int { return cmp.Compare(a.Generation, b.Generation) })
+		m.Kinds[k.Name] = manifestKind{Generation: k.generation, Stored: k.progress.Stored, Until: k.until, Holders: list}
+	}
+	return m
+}
+
+// holdAtEnd lists this node for the facts that it got so shortly before its stop that no step has seen them.
+func (t *tracker) holdAtEnd(now time.Time) {
+	for _, k := range t.kinds {
+		if len(k.list) == 0 && now.Before(k.progress.Until) {
+			k.list = []holder{{Node: t.self, Copy: Copy{k.generation, t.started}}}
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/web"
+)
+
+// kinds lists all durable state, in the order in which it is loaded and restored.
+func (n *Node) kinds() []durable.Kind {
+	return []durable.Kind{
+		n.staff.Kind(),
+		n.keys.CountsKind(),
+	}
+}
+
+func (n *Node) newDriver() *durable.Driver {
+	d := durable.New(durable.Config{
+		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.cfg.Cluster.DataDir, Log: n.log,
+		Send: func(to string, packet []byte) { n.mux.Send(to, peer.Durable, packet) },
+		View: func() durable.View {
+			live := n.staff.peers()
+			return durable.View{Live: live, Alone: len(live) == 0 && len(n.keys.Members()) == 1 && len(n.cfg.Gossip.Seeds) == 0}
+		},
+	})
+	n.mux.Handle(peer.Durable, d.Receive)
+	return d
+}
+
+// openLosses returns the words of the alarm for each open gap, newest first.
+func (n *Node) openLosses() (words []string) {
+	now := time.Now()
+	for _, g := range slices.Backward(n.durable.List("")) {
+		if !g.Open(now) {
+			continue
+		}
+		fix := "restore a snapshot if you have one, and then run subak loss accept " + g.ID
+		if g.Fatal > 0 {
+			fix = "start the nodes with their data directories; if those are gone, " + fix
+		}
+		words = append(words, g.Cause+"; fix: "+fix)
+	}
+	return words
+}
+
+// losses is the gaps as the admin interface sees them.
+type losses struct{ node *Node }
+
+// List implements web.Losses.
+func (l losses) List() api.Losses { return lossesOf(l.node.durable.List("")) }
+
+// Accept implements web.Losses.
+func (l losses) Accept(r api.AcceptLosses) (api.Losses, error) {
+	known := l.node.durable.List("")
+	for _, id := range r.IDs {
+		if !slices.ContainsFunc(known, func(g durable.Gap) bool { return g.ID == id }) {
+			return api.Losses{}, fmt.Errorf("%w: this node knows no loss %q; subak loss list shows them", web.ErrInvalid, id)
+		}
+	}
+	accepted := l.node.durable.Accept(r.IDs)
+	l.node.calls.Ask(l.node.snapshot) // the next status must not show the alarm any more
+	return lossesOf(accepted), nil
+}
+
+func lossesOf(gaps []durable.Gap) api.Losses {
+	list, now := api.Losses{Losses: []api.Loss{}}, time.Now()
+	for _, g := range gaps {
+		x := api.Loss{ID: g.ID, Kind: g.Kind, State: api.LossOpen, Cause: g.Cause, From: g.From, To: g.To}
+		if g.Expires.Before(durable.Forever) {
+			x.Expires = g.Expires
+		}
+		if !g.Accepted.Before(g.To) {
+			x.State = api.LossAccepted
+		} else if !g.Open(now) {
+			x.State = api.LossExpired
+		}
+		list.Losses = append(list.Losses, x)
+	}
+	return list
+}

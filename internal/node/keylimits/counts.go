@@ -1,0 +1,141 @@
+package keylimits
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+var errNoCounter = errors.New("this node has no key limits, so it cannot take counts of keys; fix: apply the configuration with the key limits first")
+
+// countsKind is the counts of keys as durable state. A chunk has the format of their file.
+type countsKind struct{ keys *Keys }
+
+// CountsKind returns the counts for the driver.
+func (k *Keys) CountsKind() durable.Kind { return countsKind{k} }
+
+func (countsKind) Describe() durable.Description {
+	return durable.Description{Name: durable.KeyCounts, Noun: "the counts of keys", Copies: 2, SaveEvery: saveEvery}
+}
+
+func (c countsKind) Load() (durable.Loaded, error) {
+	found, damage := c.keys.disk.checkCounts()
+	return durable.Loaded{Found: found, Damage: damage}, nil
+}
+
+// Save only logs a failure of the last save, since the peers have the counts.
+func (c countsKind) Save(final bool) error {
+	k := c.keys
+	if r := k.running.Load(); r != nil {
+		k.save(r)
+	}
+	if err := k.disk.failed(); err != nil && final {
+		k.deps.Log.Error("cannot save the counts of keys; they last only if another node has them", "err", err)
+	}
+	return nil
+}
+
+func (c countsKind) Progress() durable.Progress {
+	k := c.keys
+	p, r := durable.Progress{Stored: k.disk.stored.Load()}, k.running.Load()
+	if r == nil {
+		return p
+	}
+	var caughtUp bool
+	r.counter.With(func(core *homes.Core, now int64) {
+		if caughtUp = core.Ready(); core.Horizon() > now {
+			p.Until = time.Now().Add(time.Duration(core.Horizon() - now))
+		}
+	})
+	hasOverrides := k.staff == nil || k.staff.Ready()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !caughtUp || !k.secret.settled() {
+		p.Waiting = "starting: taking over its part of the keys' counts from the other nodes"
+	} else if hasOverrides && slices.Contains(k.setting.Members, k.deps.Name) {
+		k.served = true
+	}
+	p.Background = k.served
+	return p
+}
+
+func (c countsKind) StopWaiting() {
+	if r := c.keys.running.Load(); r != nil {
+		r.counter.With((*homes.Core).StopWaiting)
+	}
+}
+
+func (c countsKind) HandOver(ctx context.Context) error {
+	r := c.keys.running.Load()
+	if r == nil {
+		return nil
+	}
+	err := r.counter.Leave(ctx)
+	r.counter.With(func(core *homes.Core, _ int64) {
+		if err == nil && !core.HasSuccessor() {
+			err = durable.ErrNobodyStays
+		}
+	})
+	return err
+}
+
+// Export holds the counter's lock for one slot at a time.
+func (c countsKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[]byte, error] {
+	export := (*homes.Core).Export
+	if scope.Owned {
+		export = (*homes.Core).ExportOwned
+	}
+	return func(yield func([]byte, error) bool) {
+		r := c.keys.running.Load()
+		chunk := []byte(firstLine)
+		var saved []homes.Saved
+		for slot := 0; r != nil && slot < table.Slots; slot++ {
+			if err := ctx.Err(); err != nil {
+				yield(nil, err)
+				return
+			}
+			if r.counter.With(func(core *homes.Core, now int64) { saved = export(core, now, slot, saved[:0]) }); len(saved) > 0 {
+				chunk = appendBlock(chunk, time.Now(), saved)
+			}
+			if len(chunk) >= durable.ChunkSize || slot == table.Slots-1 && len(chunk) > len(firstLine) {
+				if !yield(appendBlock(chunk, time.Now(), nil), nil) {
+					return
+				}
+				chunk = []byte(firstLine)
+			}
+		}
+	}
+}
+
+func (c countsKind) Merge(_ context.Context, chunk []byte) error {
+	if err := readCounts(bytes.NewReader(chunk), time.Now, func([]homes.Saved) {}); err != nil {
+		return fmt.Errorf("cannot read counts of keys: %w", err)
+	}
+	r, noRoom := c.keys.running.Load(), 0
+	if r == nil {
+		return errNoCounter
+	}
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []homes.Saved) { // it was read above
+		r.counter.With(func(core *homes.Core, now int64) {
+			evicted := core.Stats().Evicted
+			for _, s := range saved {
+				if !core.Restore(now, s) {
+					noRoom++
+				}
+			}
+			noRoom += int(core.Stats().Evicted - evicted)
+		})
+	})
+	if noRoom > 0 {
+		return fmt.Errorf("the table of keys is full, and at least %d counts found no room; fix: raise node.key_table, reload, and restore again", noRoom)
+	}
+	return nil
+}
