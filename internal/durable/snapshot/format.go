@@ -1,0 +1,133 @@
+// Package snapshot backs up the durable state of a whole cluster into one file, and restores it.
+//
+// A snapshot holds facts only, as the chunks that each [durable.Facts] exports. This package does
+// not interpret them. [Writer] and [Reader] implement the file format, and need no cluster.
+//
+// # File format, version 1
+//
+// A file is the line "subak snapshot 1\n", followed by records. Numbers are little-endian.
+//
+//	record:  type(1) length(4) CRC-32(4) payload(length) SHA-256(32)
+//
+// The CRC-32 (IEEE) covers the type and the length, so that a damaged length is not mistaken for a
+// truncated file. The SHA-256 covers the SHA-256 of the previous record, or the first line if there
+// is none, and then all other bytes of this record. So each checksum vouches for the whole file up
+// to that point, and records cannot be dropped, reordered or taken from another file unnoticed.
+// The checksums detect accidents. They are not a signature, and nothing is encrypted.
+//
+// There is one header, any number of chunks, and one trailer, after which the file must end:
+//
+//	'H'  a [Header] as JSON
+//	'C'  length of the kind's name(1) name items(4) data
+//	'T'  a [Trailer] as JSON
+//
+// Chunks are in the order in which they must be restored. A later release may add JSON fields and
+// kinds without changing the version.
+package snapshot
+
+import (
+	"crypto/sha256"
+	"errors"
+	"time"
+)
+
+const (
+	// Version is the version of the format that this release writes, and the latest that it reads.
+	Version = 1
+	// MaxChunk bounds the data of a chunk, and so the memory that reading a file takes.
+	MaxChunk = 4 << 20
+
+	magic = "subak snapshot "
+
+	headerRecord, chunkRecord, trailerRecord = 'H', 'C', 'T'
+
+	recordHeadBytes = 1 + 4 + 4
+	maxKindName     = 255
+	maxPayload      = 1 + maxKindName + 4 + MaxChunk
+	maxKinds        = 256
+)
+
+// The reasons why a [Reader] refuses a file. Its errors wrap one of these, unless the underlying
+// reader failed.
+var (
+	ErrEmpty        = errors.New("the file is empty")
+	ErrNotSnapshot  = errors.New("the file is not a snapshot")
+	ErrLaterVersion = errors.New("the snapshot has a later format")
+	ErrTruncated    = errors.New("the snapshot is truncated")
+	ErrDamaged      = errors.New("the snapshot is damaged")
+)
+
+// Header is what is known when a save begins.
+type Header struct {
+	Cluster string `json:"cluster"`
+	// Taken is when the save began. Facts that were recorded later may or may not be included.
+	Taken time.Time `json:"taken"`
+	// Node wrote the file, and Release is its version.
+	Node    string `json:"node"`
+	Release string `json:"release"`
+	// Since is when the cluster's state began. A cluster that has lost all its state has a later
+	// one, which is how a restore recognizes that loss.
+	Since time.Time `json:"since,omitzero"`
+}
+
+// Chunk is one export of a kind.
+type Chunk struct {
+	Kind string
+	// Items is how many facts Data holds. It is only shown to people.
+	Items int
+	Data  []byte
+}
+
+// Trailer is what is known when a save ends.
+type Trailer struct {
+	// Nodes contributed their facts. Absent ones did not, which matters only if Lacks says so.
+	Nodes  []string  `json:"nodes"`
+	Absent []Absence `json:"absent,omitempty"`
+	// Lacks is empty if the snapshot is complete.
+	Lacks []Lack `json:"lacks,omitempty"`
+	// Until says, by kind, when the last of its facts stops mattering.
+	Until map[string]time.Time `json:"until,omitempty"`
+}
+
+// Absence says why a node took no part.
+type Absence struct {
+	Node  string `json:"node"`
+	Cause string `json:"cause"`
+}
+
+// Lack says why facts of a kind may be missing from a snapshot.
+type Lack struct {
+	Kind  string `json:"kind"`
+	Cause string `json:"cause"`
+}
+
+// Info describes a file that has been read to its end. It contains no secret.
+type Info struct {
+	Header
+	Trailer
+	// Kinds are in the order of their first chunks.
+	Kinds []Total
+	Bytes int64
+	// Checksum is that of the last record, which identifies the whole file.
+	Checksum Checksum
+}
+
+// Total sums up the chunks of one kind.
+type Total struct {
+	Kind         string
+	Items, Bytes int64
+}
+
+// Checksum is the SHA-256 that ends a record.
+type Checksum [sha256.Size]byte
+
+// chain returns the checksum of the record that follows previous.
+func chain(previous []byte, record ...[]byte) (sum Checksum) {
+	h := sha256.New()
+	h.Write(previous)
+	for _, part := range record {
+		h.Write(part)
+	}
+	h.Sum(sum[:0])
+	return sum
+}
