@@ -103,8 +103,7 @@ func (g *Gossip) OnExpress(receive func(from string, packet []byte)) {
 
 // SendExpress sends a packet of at most MaxPacket bytes in one datagram, at little more than the
 // cost of the system call. The packet may be lost. It reports false if nothing was
-// sent: the peer is not live, is of another lineage, or runs an older release; or the transport
-// is a custom one.
+// sent: the peer is not live, is of another lineage, or runs an older release.
 func (g *Gossip) SendExpress(name string, packet []byte) bool {
 	t, ok := findTarget(*g.peers.targets.Load(), name)
 	return ok && metaHas(t.node.Meta, flagExpress) && g.fits(packet, MaxPacket) && g.sendExpress(t, expressData, packet)
@@ -112,13 +111,9 @@ func (g *Gossip) SendExpress(name string, packet []byte) bool {
 
 func (g *Gossip) sendExpress(t target, kind expressKind, packet []byte) bool {
 	e := g.express
-	s := e.sockets.Load()
-	if s == nil {
-		return false
-	}
 	e.sendMu.Lock()
 	defer e.sendMu.Unlock()
-	if err := s.send(e.sealLocked(kind, packet), t.node); err != nil {
+	if err := e.sendDatagram(e.sealLocked(kind, packet), t.node); err != nil {
 		g.count(t, viaUnicastOut, nil, err)
 		return false
 	}

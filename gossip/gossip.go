@@ -113,6 +113,7 @@ type station struct {
 
 	ml      atomic.Pointer[memberlist.Memberlist] // replaced when the node moves
 	sockets atomic.Pointer[sockets]               // likewise; nil with a custom transport
+	custom  atomic.Pointer[transport]             // nil without one
 	self    atomic.Pointer[string]                // the advertised address
 	leaving atomic.Bool
 
@@ -196,8 +197,12 @@ func (g *Gossip) start() error {
 	mc := g.cfg.memberlist()
 	mc.Keyring = g.keys.ring
 	logger := log.New(&logBridge{log: g.log, metrics: g.metrics, limit: g.limit}, "", 0)
-	inner := g.cfg.Transport
-	if inner == nil {
+	var inner memberlist.Transport
+	var custom *customTransport
+	if g.cfg.Transport != nil {
+		custom = newCustomTransport(g.cfg.Transport)
+		inner = custom
+	} else {
 		nt, bound, err := listen(g.bound, logger)
 		if err != nil {
 			return err
@@ -219,6 +224,10 @@ func (g *Gossip) start() error {
 	tr.serveStream.Store(new(g.serveStream))
 	g.transport.Store(tr)
 	mc.Transport = tr
+	if custom != nil {
+		g.custom.Store(tr)
+		custom.wg.Go(func() { custom.receive(g.takeDatagram) })
+	}
 	ml, err := memberlist.Create(mc)
 	if err != nil {
 		_ = tr.Shutdown()

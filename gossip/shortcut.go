@@ -66,14 +66,14 @@ func newCipher(key, from []byte) *lock {
 
 // send is memberlist's SendBestEffort.
 func (s *shortcut) send(to *memberlist.Node, frame []byte) error {
-	socket, aead := s.sockets.Load(), s.aead()
-	if socket == nil || aead == nil {
+	aead := s.aead()
+	if aead == nil {
 		return s.ml.Load().SendBestEffort(to, frame)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.out = s.seal(s.out[:0], aead, frame)
-	return socket.send(s.out, to)
+	return s.sendDatagram(s.out, to)
 }
 
 func (s *shortcut) seal(b []byte, aead cipher.AEAD, frame []byte) []byte {

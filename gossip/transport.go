@@ -131,7 +131,7 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	t.metrics.wireBytes.WithLabelValues("out", "udp").Add(float64(len(b)))
-	if n, ok := t.inner.(memberlist.NodeAwareTransport); ok {
+	if n, ok := t.inner.(*customTransport); ok {
 		return n.WriteToAddress(b, a)
 	}
 	return t.inner.WriteTo(b, a.Addr)
