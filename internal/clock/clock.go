@@ -75,6 +75,14 @@ func NewBoot() *Boot {
 	return b
 }
 
+// NewVirtual returns a clock that follows package time alone, and so the virtual time of
+// testing/synctest. Its first reading is uptime.
+func NewVirtual(uptime time.Duration) *Boot {
+	b := newBoot(func() (int64, bool) { return 0, false }, time.Time.UnixNano)
+	b.offset.Store(int64(uptime))
+	return b
+}
+
 func newBoot(read func() (int64, bool), wall func(time.Time) int64) *Boot {
 	b := &Boot{base: time.Now(), read: read, wall: wall}
 	b.anchor.Store(&anchor{})

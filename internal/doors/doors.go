@@ -20,6 +20,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -58,6 +59,9 @@ type Deps struct {
 	OnCut func(quota.Cut)
 	// DrainMax, unless it is 0, takes the place of node.drain.
 	DrainMax time.Duration
+	// Listen and Backends, if set, replace the system's network for the HTTP listeners.
+	Listen   func(address string) (net.Listener, error)
+	Backends http.RoundTripper
 
 	// Set by New.
 	access *accesslog.Log

@@ -36,8 +36,12 @@ func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.gate.Load().ServeHTTP(w, r)
 }
 
-func (*listener) listen(address string, at int, name string) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+func (d *listener) listen(address string, at int, name string) (l net.Listener, err error) {
+	if d.deps.Listen != nil {
+		l, err = d.deps.Listen(address)
+	} else {
+		l, err = net.Listen("tcp", address)
+	}
 	if err != nil {
 		return nil, remedy.Listen(fmt.Sprintf("listeners[%d].listen", at), fmt.Errorf("listener %q: %w", name, err))
 	}
@@ -85,7 +89,7 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 	}
 	return gate.New(gc, gate.Deps{
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
-		Keys: d.deps.Keys, Room: d.deps.room, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending,
+		Keys: d.deps.Keys, Room: d.deps.room, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending, Transport: d.deps.Backends,
 		Missing: func(t gate.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},

@@ -96,6 +96,8 @@ type Options struct {
 	Baseline string
 	// Replica, if set, makes a single node share the counts of keys with its like.
 	Replica *Replica
+	// Host is the zero value except in the fault campaign.
+	Host Host
 	// Started, if set, is called once all listeners accept.
 	Started func(*Node)
 	// Stopping, if set, is told at the beginning of the stop how long that may take.

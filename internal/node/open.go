@@ -16,7 +16,6 @@ import (
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/buildinfo"
-	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/doors"
@@ -38,7 +37,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, costs: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: clock.NewBoot(), reg: prometheus.NewRegistry(),
+		cfg: cfg, costs: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
 		calls: make(loop.Calls), board: status.NewBoard(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
 	}
 	if err := n.openParts(secrets); err != nil {
@@ -60,7 +59,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load,
 	})
 	n.doors = doors.New(cfg, doors.Deps{
-		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Book,
+		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Book, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.force.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.force.Load().limits[budget] },
@@ -74,7 +73,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.snapshot,
 	})
 	n.joining = joining.New(joining.Deps{
-		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, BootstrapFile: opts.BootstrapFile,
+		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
 		File: n.file.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
 		Begin: func(s lineage.Start, provisional bool) error {
 			n.changes.NewLife(provisional)
@@ -101,7 +100,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	n.snapshot(n.turn()) // until the loop runs, it is what status says
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
-			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts,
+			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
 			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.bills.Usage, Losses: losses{n},
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
@@ -136,7 +135,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 	}
 	gc := gossip.Config{
 		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, Listen: c.Listen.String(), Advertise: c.Advertise,
-		Seeds: c.Seeds, Keys: keys, Profile: profile, Fingerprint: root, Key: rowKey,
+		Seeds: c.Seeds, Keys: keys, Profile: profile, Fingerprint: root, Key: rowKey, Transport: n.opts.Host.Gossip, Lookup: n.opts.Host.Lookup,
 	}
 	if r := n.opts.Replica; r != nil {
 		gc.Fingerprint, gc.Lookup = replicaLineage, r.Lookup

@@ -46,10 +46,13 @@ func (a address) String() string { return a.text }
 // exposed says whether another machine could connect.
 func (a address) exposed() bool { return a.tcp != nil && !a.tcp.IP.IsLoopback() }
 
-func (a address) listen() (l net.Listener, err error) {
-	if a.tcp == nil {
+func (a address) listen(open func(string) (net.Listener, error)) (l net.Listener, err error) {
+	switch {
+	case open != nil:
+		l, err = open(a.text)
+	case a.tcp == nil:
 		l, err = socket.Listen(context.Background(), a.path)
-	} else {
+	default:
 		l, err = net.ListenTCP("tcp", a.tcp)
 	}
 	if err != nil {

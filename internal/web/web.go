@@ -107,6 +107,8 @@ type Config struct {
 	// Listen is host:port, or unix:/path of a socket. "" means DefaultListen.
 	// Port 0 picks a free one; see Server.Addr.
 	Listen string
+	// Open, if set, opens that address in place of the system.
+	Open func(address string) (net.Listener, error)
 	// Tokens are those at the start; see Server.SetTokens.
 	Tokens Tokens
 	// Insecure accepts a non-loopback address without a token: anyone who reaches
@@ -162,7 +164,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 	if err := cfg.allow(addr); err != nil {
 		return nil, err
 	}
-	listener, err := addr.listen()
+	listener, err := addr.listen(cfg.Open)
 	if err != nil {
 		return nil, err
 	}

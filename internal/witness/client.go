@@ -36,7 +36,13 @@ type Client struct {
 	namespace string
 	pod       string
 	name      string // of the ConfigMap
-	transport *http.Transport
+	transport Transport
+}
+
+// Transport carries the calls to the API server, as [http.Transport] does.
+type Transport interface {
+	http.RoundTripper
+	CloseIdleConnections()
 }
 
 // Open returns the witness of the Subak cluster of this name. It reads only the environment and
@@ -51,6 +57,11 @@ func Open(cluster string) (*Client, error) {
 
 // OpenPod returns a client that is only good for [Client.Siblings] and [Client.OutOfService].
 func OpenPod(getenv func(string) string) (*Client, error) { return open("", accountDir, getenv) }
+
+// OpenVia returns the witness of a simulated pod. dir has the file token of its service account.
+func OpenVia(transport Transport, cluster, pod, dir string) *Client {
+	return &Client{server: "kubernetes", dir: dir, namespace: "default", pod: pod, name: ObjectName(cluster), transport: transport}
+}
 
 func open(cluster, dir string, getenv func(string) string) (*Client, error) {
 	host, port := getenv("KUBERNETES_SERVICE_HOST"), getenv("KUBERNETES_SERVICE_PORT")

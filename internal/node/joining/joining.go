@@ -22,6 +22,7 @@ import (
 	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/remedy"
 	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/witness"
 )
 
 // Deps is what the shell needs of its node. The functions are called on the loop.
@@ -33,6 +34,8 @@ type Deps struct {
 	Drops  *status.Drops
 	// BootstrapFile, if set, may declare the cluster new after the start.
 	BootstrapFile string
+	// Witness, if set, replaces the API server of this process's pod.
+	Witness *witness.Client
 	// File returns the nodes and budgets of this node's file, as read last.
 	File func() *epoch.Document
 	// Core returns the present core, and Begin replaces it by that of a new life.

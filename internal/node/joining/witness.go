@@ -25,9 +25,12 @@ type witnessCalls struct {
 }
 
 func openWitness(deps Deps) (*witnessCalls, error) {
-	client, err := witness.Open(deps.Config.Cluster.Name)
-	if err != nil {
-		return nil, err
+	client := deps.Witness
+	if client == nil {
+		var err error
+		if client, err = witness.Open(deps.Config.Cluster.Name); err != nil {
+			return nil, err
+		}
 	}
 	w := &witnessCalls{deps: deps, client: client}
 	w.ctx, w.cancel = context.WithCancel(context.Background())

@@ -1,0 +1,36 @@
+package node
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/witness"
+)
+
+// Host replaces the machine's clock and network, so that whole nodes can run in virtual time. A
+// field that is not set leaves the real thing in place.
+type Host struct {
+	// Clock is the lease clock.
+	Clock *clock.Boot
+	// Gossip carries all traffic between nodes, and Lookup resolves the names of the seeds.
+	Gossip memberlist.Transport
+	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
+	// Listen opens the addresses of the HTTP listeners and of the admin interface.
+	Listen func(address string) (net.Listener, error)
+	// Backends carries the requests that the listeners forward.
+	Backends http.RoundTripper
+	// Witness is used with membership.without_majority: witness.
+	Witness *witness.Client
+}
+
+func (h *Host) leaseClock() *clock.Boot {
+	if h.Clock != nil {
+		return h.Clock
+	}
+	return clock.NewBoot()
+}
