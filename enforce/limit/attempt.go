@@ -13,16 +13,23 @@ import (
 // Attempt is an admitted call on its way to the origin. A budget with adapt finds its rate from
 // how attempts end.
 type Attempt struct {
-	withScope //nolint:unused // feedback.ScopeOf reaches it through a promoted method
-
 	call  feedback.Call
 	class *Class // nil unless the budget adapts
 	began int64
 	cost  int64
 	who   uint64
+	scope adapt.Scope
 }
 
-type withScope = feedback.Scoped //nolint:unused // see Attempt
+// Request has the parts of a call by which an origin may keep separate quotas. Any field may be
+// empty, and only hashes are kept.
+type Request struct {
+	Method, Host, Path string
+	// Query is the URL's query as it is sent, without the question mark.
+	Query string
+	// Header is an http.Header.
+	Header map[string][]string
+}
 
 // Answer is how an [Attempt] ended. The zero value says nothing about the origin.
 type Answer struct {
@@ -44,15 +51,20 @@ func (c *Class) Adapts() bool { return c.bound.Load().way.Origin().Adapts() }
 
 // Begin notes that an admitted call goes to the origin now. It charges nothing. Call
 // [Attempt.End] exactly once afterwards. Of call, only Cost, Tenant and Key count: the limit is
-// not lowered while the origin throttles some of them only. If the origin has a quota for each
-// model or route, name that in Key.
-func (c *Class) Begin(call Call) Attempt {
+// not lowered while the origin throttles some of them only.
+func (c *Class) Begin(call Call) Attempt { return c.BeginRequest(call, Request{}) }
+
+// BeginRequest is Begin for an origin that may have a quota for each credential, route or the
+// like. The limit is not lowered while the origin answers 429 to some of those only.
+func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	origin := c.bound.Load().way.Origin()
 	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)
 		a.class, a.began, a.who = c, c.now(), adapt.Who(call.Tenant, call.Key)
-		*feedback.ScopeOf(&a) = (&adapt.Request{Tenant: call.Tenant, Key: call.Key}).Scope()
+		a.scope = (&adapt.Request{
+			Tenant: call.Tenant, Key: call.Key, Method: r.Method, Host: r.Host, Path: r.Path, Query: r.Query, Header: r.Header,
+		}).Scope()
 	}
 	return a
 }
@@ -68,7 +80,7 @@ func (a Attempt) End(answer Answer) {
 	}
 	if a.class != nil {
 		const tooManyRequests = 429
-		out.Scope, out.OverQuota = *feedback.ScopeOf(&a), answer.Status == tooManyRequests
+		out.Scope, out.OverQuota = a.scope, answer.Status == tooManyRequests
 		out.Said = adapt.ReadHeaders(answer.Header, time.Now())
 		out.Latency = cmp.Or(out.Latency, time.Duration(a.class.now()-a.began))
 	}

@@ -84,15 +84,6 @@ func (c Call) End(out adapt.Outcome) {
 	}
 }
 
-// Scoped is embedded in limit.Attempt under an unexported name. It lets middleware describe the
-// whole request, and adds nothing to the public API.
-type Scoped struct{ scope adapt.Scope }
-
-func (s *Scoped) scoped() *Scoped { return s }
-
-// ScopeOf returns the place of a *limit.Attempt's scope.
-func ScopeOf(attempt interface{ scoped() *Scoped }) *adapt.Scope { return &attempt.scoped().scope }
-
 // Throttled counts a throttled request of a budget without adapt, by what it had paid.
 func (o *Origin) Throttled(paid int64) { o.alarm.Throttled(max(paid, 1)) }
 

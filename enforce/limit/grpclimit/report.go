@@ -11,7 +11,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback"
 )
 
 // charged is what an admitted RPC has paid to. class is nil if only its keys have paid.
@@ -29,12 +28,11 @@ func (c *charged) report(ctx context.Context, method string, fields metadata.MD,
 		c.call.Key = from.String() // so that one client's errors do not slow the others
 	}
 	var answer limit.Answer
-	attempt := c.class.Begin(c.call)
 	header := make(http.Header, len(fields))
 	for name, values := range fields {
 		header[http.CanonicalHeaderKey(name)] = values
 	}
-	*feedback.ScopeOf(&attempt) = (&adapt.Request{Tenant: c.call.Tenant, Key: c.call.Key, Path: method, Header: header}).Scope()
+	attempt := c.class.BeginRequest(c.call, limit.Request{Path: method, Header: header})
 	defer func() { attempt.End(answer) }() // a panic says nothing
 	err := run()
 	switch verdict := adapt.VerdictOfGRPC(int(status.Code(err))); {

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/limit"
-	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback"
 )
 
 // serveReporting runs the handler as the origin of a budget with adapt.
@@ -18,10 +16,8 @@ func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, c
 	if call.Tenant == "" && call.Key == "" { // so that one client's errors do not slow the others
 		call.Key, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
-	rep, attempt := &reporter{ResponseWriter: w, began: time.Now()}, class.Begin(call)
-	*feedback.ScopeOf(&attempt) = (&adapt.Request{
-		Tenant: call.Tenant, Key: call.Key, Method: r.Method, Host: r.Host, Path: r.URL.Path, Query: r.URL.RawQuery, Header: r.Header,
-	}).Scope()
+	rep := &reporter{ResponseWriter: w, began: time.Now()}
+	attempt := class.BeginRequest(call, limit.Request{Method: r.Method, Host: r.Host, Path: r.URL.Path, Query: r.URL.RawQuery, Header: r.Header})
 	if r.Body != nil && r.Body != http.NoBody {
 		r = r.WithContext(r.Context()) // a copy
 		r.Body = timedBody{r.Body, rep}
