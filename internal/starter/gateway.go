@@ -2,7 +2,6 @@ package starter
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -20,9 +19,8 @@ func gateway() Job {
 	return Job{
 		Name: gatewayJob, About: "one account at a provider of language models, shared by teams with keys of their own",
 		Asks: []string{Provider, Limit, Tokens, Teams, Backend}, port: 8080, public: true, gateway: true,
-		file: `budgets:
-  - {name: calls, limit: {{.limit}}, adapt: true, tenants: {fair: true}}
-  - {name: tokens, limit: {{.tokens}}, adapt: true, tenants: {fair: true}}
+		file: `budgets: [{name: calls, limit: {{.limit}}, adapt: true, tenants: {fair: true}},
+          {name: tokens, limit: {{.tokens}}, adapt: true, tenants: {fair: true}}]
 listeners:
   - name: gateway
     listen: {{.listen}}
@@ -146,15 +144,10 @@ func (p *plan) withAnyKey(file string) string {
 	return strings.ReplaceAll(file, p.answers.provider().reference(), "key")
 }
 
-var twoBudgets = regexp.MustCompile(`budgets:\n  - (.*)\n  - (.*)\n`)
-
 // withSchema adds the comment for editors, unless that would make a gateway too long.
 func (p *plan) withSchema(file string) string {
-	switch lines := strings.Count(file, "\n"); {
-	case !p.job.gateway || lines < gatewayLines:
-		return schemaComment + file
-	case lines > gatewayLines: // with a line for admin
-		return twoBudgets.ReplaceAllString(file, "budgets: [$1,\n          $2]\n")
+	if p.job.gateway && strings.Count(file, "\n") >= gatewayLines {
+		return file
 	}
-	return file
+	return schemaComment + file
 }

@@ -191,3 +191,15 @@ func TestEveryJobLogsItsRefusals(t *testing.T) {
 		}
 	}
 }
+
+func TestTheUsualFileOfEveryJobNamesItsSchema(t *testing.T) {
+	for _, job := range Jobs() {
+		start, err := New(Options{Answers: Answers{JobName: job.Name}, Free: allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(start.Files, func(f File) bool { return f.Name == SharedFile && strings.HasPrefix(f.Text, schemaComment) }) {
+			t.Errorf("%s: no comment for editors", job.Name)
+		}
+	}
+}
