@@ -159,7 +159,7 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.T
 
 // preferLonger replaces a key's refusal by that of the class, if that would last longer. class may be nil.
 func (m *middleware) preferLonger(key *keyface.Told, class *limit.Class, call *limit.Call) {
-	if class == nil {
+	if class == nil || key.Problem != "" { // no wait helps a malformed request
 		return
 	}
 	if d := class.Probe(*call); !d.OK {
