@@ -28,6 +28,7 @@ func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {
 	for _, tc := range []struct{ target, header, kept string }{
 		{"/x?a=1&api-key=KEY&b=2", "", "/x?a=1&b=2 "},
 		{"/x?access_token=ESCAPED", "", "/x "},
+		{"/x?off=5%&access_token=ESCAPED", "", "/x?off=5% "},
 		{"/x?a=1&KEY", "", "/x?a=1 "},
 		{"/x", "Sec-WebSocket-Protocol: realtime, openai-insecure-api-key.KEY, openai-beta.realtime-v1", "[realtime, openai-beta.realtime-v1]"},
 		{"/x", "Cookie: theme=dark; session=KEY; lang=en", "[theme=dark; lang=en]"},

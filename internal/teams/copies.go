@@ -2,8 +2,8 @@ package teams
 
 import (
 	"net/http"
-	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -73,14 +73,22 @@ func (s *search) withoutKeys(list, separator string) string {
 
 // holdsKey reports whether a text has a key in it, as it is or with percent-encoding.
 func (s *search) holdsKey(text string) bool {
-	if s.holdsPlainKey(text) {
-		return true
+	return s.holdsPlainKey(text) || strings.Contains(text, "%") && s.holdsPlainKey(unescape(text))
+}
+
+// unescape leaves a % that begins no escape as it is, so that it does not hide the escapes beside it.
+func unescape(text string) string {
+	plain := make([]byte, 0, len(text))
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c == '%' && i+2 < len(text) {
+			if n, err := strconv.ParseUint(text[i+1:i+3], 16, 8); err == nil {
+				c, i = byte(n), i+2
+			}
+		}
+		plain = append(plain, c)
 	}
-	if !strings.Contains(text, "%") {
-		return false
-	}
-	decoded, err := url.PathUnescape(text)
-	return err == nil && s.holdsPlainKey(decoded)
+	return string(plain)
 }
 
 // holdsPlainKey finds the request's own key anywhere. Of the others only digests are known, so

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -20,6 +21,7 @@ const (
 
 var (
 	assignment = regexp.MustCompile(`^(?i:[a-z_]*(key|token|secret))=[^=]`)
+	emptyCell  = regexp.MustCompile(` ?[,;][ "]*[,;]`)
 	// attachedNote matches words that follow a key without a space.
 	attachedNote = regexp.MustCompile(`^[\w.+/=-]{16,}[,;#(][A-Za-z'-]{3,}\)?$`)
 )
@@ -40,8 +42,15 @@ func wordsOf(line string) []string {
 		}
 		return words
 	}
+	if slices.ContainsFunc(words, func(word string) bool { return strings.Count(word, `"`)%2 == 1 }) {
+		return words // a quoted cell with a space is neither a name nor a key, let alone both
+	}
+	row := strings.TrimLeft(strings.Join(words, " "), `,;" `)
+	if at := emptyCell.FindStringIndex(row); at != nil && !strings.ContainsAny(row[:at[0]], ",; ") {
+		row = row[:at[0]] // or a note in the next column would become the key
+	}
 	var cells []string
-	for cell := range strings.FieldsFuncSeq(strings.Join(words, " "), func(r rune) bool { return r == ' ' || r == ',' || r == ';' }) {
+	for cell := range strings.FieldsFuncSeq(row, func(r rune) bool { return r == ' ' || r == ',' || r == ';' }) {
 		if cell = strings.Trim(cell, `"`); cell != "" {
 			cells = append(cells, cell)
 		}

@@ -107,3 +107,15 @@ func TestSpreadsheetsAndListsGiveTheKeysOfThePlainFile(t *testing.T) {
 		}
 	}
 }
+
+func TestARowWithAnEmptyKeyCellHasNoKey(t *testing.T) {
+	for row, text := range map[string]string{
+		"ads,,OPS-4711": "OPS-4711", "ads; ;OPS-4711": "OPS-4711", "ads , , OPS-4711": "OPS-4711", `"ads","","OPS-4711"`: "OPS-4711",
+		",ads,,OPS-4711": "OPS-4711", `"Squad 42",`: "42", `"Squad 42",""`: "42",
+	} {
+		l, err := Parse("search," + secret + "\n" + row)
+		if _, known := l.Find(text); known || err != nil || len(l.Ignored) != 1 {
+			t.Errorf("%s: %s is a key: %t; ignored: %v; %v", row, text, known, l.Ignored, err)
+		}
+	}
+}
