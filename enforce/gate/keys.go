@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/billing"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keydoor"
 )
 
 // payKeys makes the request's keys pay, and returns the status that stands for the result.
@@ -18,7 +19,8 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	}
 	c.tab.Waits = c.wait.hopeful
 	c.till.ShowTo(c.tab)
-	c.tab.AddRequest(&c.request, c.bill.ShowTo(c.tab, &c.request, g.tenant))
+	c.bill.ShowTo(c.tab)
+	c.tab.AddRequest(&c.request, g.keyTenant(c))
 	if !c.priced(c.till.Lacks(c.tab)) {
 		return http.StatusForbidden
 	}
@@ -34,6 +36,20 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	}
 	c.outlasted = g.biller.Outlasts(&c.bill, &c.request, billing.Choice{Own: c.among.Own, Order: c.way.open}, &told)
 	return http.StatusTooManyRequests
+}
+
+// keyTenant returns where key limits find the tenant of a request that is not exempt.
+func (g *Gate) keyTenant(c *call) keydoor.Tenant {
+	source := g.tenantSource(c)
+	switch {
+	case c.request.Team != "":
+		return keydoor.Tenant{Name: c.request.Team}
+	case source == nil:
+		return c.bill.KeyTenant()
+	case source.Client:
+		return keydoor.Tenant{Name: c.request.ClientName()}
+	}
+	return keydoor.Tenant{Header: source.Header}
 }
 
 // billSpeaks reports whether the bill has an outcome that the client may be told.

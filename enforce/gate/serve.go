@@ -95,6 +95,7 @@ type call struct {
 	// rule is charged.
 	unmatched, ruled bool
 	exempt           bool                 // only rules that allow match
+	onlyOverridePays bool                 // its own method is not exempt, but has no charge
 	tab              *keydoor.Tab         // nil without key limits
 	keyRefused       bool                 // so the bill was not decided
 	outlasted        bool                 // but a budget would refuse for longer than the key
@@ -159,7 +160,9 @@ func (g *Gate) chargesFor(c *call) (charges []billing.Charge) {
 		charges = billing.Merge(charges, g.fallback)
 	}
 	if g.readsMethods {
+		free := len(charges) == 0 && !c.exempt
 		charges = g.addOverrides(c, charges)
+		c.onlyOverridePays = free && len(charges) > 0
 	}
 	return charges
 }
@@ -177,6 +180,18 @@ func (g *Gate) addOverrides(c *call, charges []billing.Charge) []billing.Charge 
 		}
 	}
 	return charges
+}
+
+// tenantSource returns where a request's tenant is found, or nil if the bill's first charge has it. That
+// charge does not count if it is an override's, or a client could choose its tenant by sending one.
+func (g *Gate) tenantSource(c *call) *billing.TenantSource {
+	switch {
+	case c.onlyOverridePays:
+		return &c.way.tenant
+	case c.bill.Free() && !c.exempt:
+		return &g.tenant
+	}
+	return nil
 }
 
 // denies reports whether a request is refused for want of a rule.
@@ -201,8 +216,8 @@ func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.tab, c.keyRefused, c.outlasted, c.verdict = nil, false, false, 0
 	if g.proxy.HasSeats() && c.request.Problem == "" {
 		tenant, class, classes := c.bill.Rank()
-		if c.bill.Free() && !c.exempt { // it pays no budget, but concurrency.per_tenant still applies
-			tenant = g.biller.TenantOf(&c.request, &g.tenant)
+		if source := g.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
+			tenant = g.biller.TenantOf(&c.request, source)
 		}
 		if c.seat, c.problem = g.proxy.TakeSeat(r.Context(), tenant, class, classes); c.problem != nil {
 			return

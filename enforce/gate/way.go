@@ -24,6 +24,7 @@ type BackendBudgets struct {
 type way struct {
 	proxy   *proxy.Proxy
 	several bool
+	tenant  billing.TenantSource // of the rule, or else of the listener
 	// own has the charges of each backend, and is nil if none has any.
 	own [][]billing.Charge
 	// open are the backends whose budgets are all in force. The others get no request that must pay.
@@ -49,11 +50,11 @@ func (c *Config) backendsOf(r *Rule) []Backend {
 func (g *Gate) compileWays() error {
 	var errs []error
 	for _, r := range append(slices.Clone(g.cfg.Rules), Rule{}) {
-		backends := g.cfg.backendsOf(&r)
-		w := way{several: len(backends) > 1}
+		backends, tenant := g.cfg.backendsOf(&r), cmp.Or(r.Tenant, g.cfg.Tenant)
+		w := way{several: len(backends) > 1, tenant: tenant.canonical()}
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
-			own, err := g.compileCharges(b.Target, b.Charges, cmp.Or(r.Tenant, g.cfg.Tenant))
+			own, err := g.compileCharges(b.Target, b.Charges, tenant)
 			if w.own, errs = append(w.own, own), append(errs, err); own != nil {
 				w.open = append(w.open, i)
 			}

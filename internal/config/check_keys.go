@@ -130,6 +130,7 @@ func (k keyChecker) match(path string, m *KeyMatch) {
 	}
 	if r := m.request(); describes(r) || len(r.Header) > 0 {
 		doorChecker(k).match(path, &r)
+		m.Method = r.Method // now in upper case
 	}
 	for key, pattern := range m.Descriptor {
 		at := path + ".descriptor"

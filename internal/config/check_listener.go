@@ -176,8 +176,8 @@ func (k doorChecker) match(path string, m *Match) {
 		k.Fault(path, "matches every request", "write method, path, host, header or network; use the listener's default for the rest")
 	}
 	for i, method := range m.Method {
-		if !httpguts.ValidHeaderFieldName(method) || method != strings.ToUpper(method) {
-			k.Fault(fmt.Sprintf("%s.method[%d]", path, i), fmt.Sprintf("%q is not an HTTP method", method), "write it in capitals, such as GET or POST")
+		if m.Method[i] = strings.ToUpper(method); !httpguts.ValidHeaderFieldName(method) {
+			k.Fault(fmt.Sprintf("%s.method[%d]", path, i), fmt.Sprintf("%q is not an HTTP method", method), "write one method in each entry, such as [GET, POST]")
 		}
 	}
 	if m.Path != "" && !strings.HasPrefix(m.Path, "/") && !strings.HasPrefix(m.Path, "*") {

@@ -129,6 +129,38 @@ func TestRulesChargeBothMethodsAndAnOverrideGainsNothing(t *testing.T) {
 	f.want(200, "GET /a", "GET /a|X-HTTP-Method-Override: get")
 }
 
+func TestAnOverrideChoosesNoTenantForARequestThatMatchesNoRule(t *testing.T) {
+	const (
+		budget   = "budgets: [{name: deletes, limit: 2/s}]"
+		listener = "on_unknown: allow, tenant: {client: true}, rules: [{match: {method: [DELETE]}, budget: deletes, tenant: {header: X-User}}]"
+	)
+	f := newFrontend(t, budget+"\nkey_limits: [{name: k, per: {tenant: true}, limit: 1/hour}]", listener)
+	f.want(200, "POST /a", "DELETE /a|X-User: ada")
+	f.want(429, "POST /a", "POST /a?_method=DELETE|X-User: invented", "DELETE /a|X-User: ada")
+
+	f = newFrontend(t, budget, listener+", concurrency: {per_tenant: 1}")
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f.want(200, "POST /hold")
+	}()
+	<-f.held
+	f.want(429, "POST /a", "POST /a?_method=DELETE|X-User: invented")
+	f.want(200, "DELETE /a|X-User: ada")
+	close(f.release)
+	<-done
+}
+
+func TestAMethodIsReadInAnyCase(t *testing.T) {
+	f := newFrontend(t, "budgets: [{name: puts, limit: 2/s}]\nkey_limits: [{name: k, per: {client: true}, match: {method: [delete]}, limit: 1/hour}]",
+		"on_unknown: allow, retry_by: off, rules: [{match: {method: [Put]}, budget: puts}]")
+	f.want(200, "DELETE /a", "PUT /a", "PUT /a", "GET /a")
+	f.want(429, "DELETE /a", "PUT /a")
+	if got := f.cfg.KeyPolicy()[0].Match.Methods; got[0] != "DELETE" {
+		t.Errorf("other nodes would get the methods %q", got)
+	}
+}
+
 func TestAnEmbeddedIPv4AddressIsTheClient(t *testing.T) {
 	for name, per := range map[string][2]string{"key": {"client", "debug: false"}, "tenant": {"tenant", "tenant: {client: true}"}} {
 		t.Run(name, func(t *testing.T) {

@@ -6,22 +6,17 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// ShowTo tells a tab the charges of a bill that is not paid yet, and returns where the request's
-// tenant is found. A free request has that of its listener.
-func (bill *Bill) ShowTo(tab *keydoor.Tab, f *match.Request, listeners TenantSource) keydoor.Tenant {
+// ShowTo tells a tab the charges of a bill that is not paid yet.
+func (bill *Bill) ShowTo(tab *keydoor.Tab) {
 	for i := range bill.charges {
 		c := &bill.charges[i]
 		tab.Charged(keydoor.Cost{Budget: c.To.Budget, Units: c.Cost, Varies: c.Tariff != nil})
 	}
-	switch {
-	case f.Team != "":
-		return keydoor.Tenant{Name: f.Team}
-	case !bill.Free():
-		return keydoor.Tenant{Header: bill.charges[0].Tenant.Header, Name: bill.tickets()[0].Request.Name}
-	case listeners.Client:
-		return keydoor.Tenant{Name: f.ClientName()}
-	}
-	return keydoor.Tenant{Header: listeners.Header}
+}
+
+// KeyTenant returns where the tenant of the first charge is found. The bill must not be free.
+func (bill *Bill) KeyTenant() keydoor.Tenant {
+	return keydoor.Tenant{Header: bill.charges[0].Tenant.Header, Name: bill.tickets()[0].Request.Name}
 }
 
 // Outlasts reports whether a bill would be refused for longer than a key limit has refused its request.

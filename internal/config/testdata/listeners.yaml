@@ -24,7 +24,7 @@ listeners:
     rules:
       - {budget: origin, class: hi} # FAULT listeners[1].rules[0].match: matches every request; default
       - match:
-          method: [post]           # FAULT listeners[1].rules[1].match.method[0]: not an HTTP method; capitals
+          method: [GET POST]       # FAULT listeners[1].rules[1].match.method[0]: not an HTTP method; one method in each entry
           path: api/*              # FAULT listeners[1].rules[1].match.path: can match no path; write /api/*
           host: "http://x"         # FAULT listeners[1].rules[1].match.host: not a host name; name only
           header: {"X Y": "1"}     # FAULT listeners[1].rules[1].match.header.X Y: not an HTTP header; NAME: VALUE
