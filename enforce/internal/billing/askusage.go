@@ -3,8 +3,8 @@ package billing
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -83,24 +83,25 @@ type readCloser struct {
 }
 
 func hideUsage(res *http.Response) {
-	res.Body = readCloser{&usageFilter{lines: bufio.NewReader(res.Body)}, res.Body}
+	lines := bufio.NewScanner(res.Body)
+	lines.Split(splitEventLines)
+	res.Body = readCloser{&usageFilter{lines: lines}, res.Body}
 	res.ContentLength = -1
 	res.Header.Del("Content-Length")
 }
 
 // usageFilter passes on the lines of an event stream, but for an event with only the usage.
 type usageFilter struct {
-	lines *bufio.Reader
+	lines *bufio.Scanner
 	rest  []byte
-	err   error
 }
 
 func (f *usageFilter) Read(p []byte) (int, error) {
 	for dropped := false; len(f.rest) == 0; {
-		if f.err != nil && !errors.Is(f.err, bufio.ErrBufferFull) {
-			return 0, f.err
+		if !f.lines.Scan() {
+			return 0, cmp.Or(f.lines.Err(), io.EOF)
 		}
-		f.rest, f.err = f.lines.ReadSlice('\n')
+		f.rest = f.lines.Bytes()
 		if dropped = onlyUsage(f.rest) || dropped && len(bytes.TrimSpace(f.rest)) == 0; dropped {
 			f.rest = nil
 		}
@@ -108,6 +109,23 @@ func (f *usageFilter) Read(p []byte) (int, error) {
 	n := copy(p, f.rest)
 	f.rest = f.rest[n:]
 	return n, nil
+}
+
+// splitEventLines returns each line with its end, which is CR, LF or both. It does not wait for the LF
+// after a CR, and passes a long line on in parts.
+func splitEventLines(data []byte, atEOF bool) (n int, line []byte, _ error) {
+	const partBytes = 4 << 10
+	switch end := bytes.IndexAny(data, "\r\n"); {
+	case end >= 0 && bytes.HasPrefix(data[end:], []byte("\r\n")):
+		n = end + 2
+	case end >= 0:
+		n = end + 1
+	case len(data) >= partBytes || atEOF && len(data) > 0:
+		n = len(data)
+	default:
+		return 0, nil, nil
+	}
+	return n, data[:n], nil
 }
 
 func onlyUsage(line []byte) bool {

@@ -218,6 +218,7 @@ func hasBlankLine(text []byte) bool {
 // others send an object with a member of that name.
 func isErrorEvent(text []byte) bool {
 	var data []byte
+	text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	for line := range bytes.Lines(bytes.TrimLeft(text, "\ufeff\r\n")) {
 		if line = bytes.TrimSpace(line); len(line) == 0 {
 			break

@@ -259,6 +259,7 @@ func TestACopyIsTheBodyWithItsSplice(t *testing.T) {
 
 func TestOnlyAFirstEventThatIsAnErrorCounts(t *testing.T) {
 	for text, want := range map[string]bool{
+		"event: error\rdata: {}\r\r":                         true,
 		"event: error\ndata: {\"type\":\"error\"}\n\n":       true,
 		"\ufeffdata: {\"error\":\r\ndata: {\"code\":5}}\r\n": true,
 		"data: {\"error\":null,\"choices\":[]}\n\n":          false,
