@@ -89,7 +89,8 @@ func (s *Service) answer(ctx context.Context, c *call) bool {
 	if c.decided {
 		c.tab.Finish(ok)
 	} else if allowed && !s.cfg.Shadow {
-		c.probeClasses()
+		key := c.tab.Told()
+		c.probeClasses(&key)
 	}
 	if afterwards && (allowed || s.cfg.Shadow) {
 		s.book(c)

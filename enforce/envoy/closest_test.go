@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
 func TestBehindATreeAnAdmittedCallHasTheRemainderOfItsClosestLimit(t *testing.T) {
@@ -51,5 +54,38 @@ func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	wantCodes(t, res, "- -")
 	if wait := header(res, "retry-after"); len(wait) != 3 || wait != header(byClass, "retry-after") || header(res, "ratelimit") != header(byClass, "ratelimit") {
 		t.Errorf("got %v\nwant %v", res, byClass)
+	}
+}
+
+func TestATreesRefusalNamesAKeyLimitThatRefusesForLonger(t *testing.T) {
+	for period, want := range map[time.Duration]string{48 * time.Hour: "- -- 172800", time.Minute: "- -+ "} {
+		limit := keystest.Limit(2)
+		limit.Default.Amounts[0].Period = period
+		n := keystest.New(t, true, limit)
+		s := newWorld(t, 100, 100).treed(t, envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, n, 1)
+		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "+ ++")
+		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "- -+")
+		wantCodes(t, ask(t, s, edge(key("a"))), "+ +") // the call before has taken nothing from the key
+		res := ask(t, s, edge(vip(), key("a")))
+		if got := signs(res) + " " + header(res, "retry-after"); got != want || n.Count(keys.Refused) != 0 {
+			t.Errorf("2 in %v beside 1 a day: got %q and %d refusals of the key, want %q and none", period, got, n.Count(keys.Refused), want)
+		}
+	}
+}
+
+func TestATreesRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
+	w := newWorld(t, 100, 100)
+	n := keystest.New(t, true, keystest.Limit(1000))
+	s := w.treedFor(t, rules(), n, tree.RateLimit{Unit: "second", Requests: 1})
+	const rate = allocator.Unit / 200
+	wantCodes(t, ask(t, s, edge(vip(), web())), "+ ++")
+	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+	var byClass *response
+	for range 6 {
+		byClass = ask(t, s, edge(web()))
+	}
+	res := ask(t, s, edge(vip(), web()))
+	if wait := header(res, "retry-after"); len(wait) != 3 || wait != header(byClass, "retry-after") {
+		t.Errorf("got %v\nwant the wait of %v", res, byClass)
 	}
 }

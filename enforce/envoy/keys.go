@@ -36,9 +36,9 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	return c.tab.Pay(ctx)
 }
 
-// probeClasses follows a key's refusal. It marks the descriptors whose classes would refuse the call for longer.
-func (c *call) probeClasses() {
-	key := c.tab.Told()
+// probeClasses follows a refusal by a key or by the tree. It marks the descriptors whose classes would
+// refuse the call for longer, and reports whether there are any.
+func (c *call) probeClasses(refusal *keyface.Told) (longer bool) {
 	for i := range c.judged {
 		j := &c.judged[i]
 		if j.ticket < 0 {
@@ -48,10 +48,11 @@ func (c *call) probeClasses() {
 		if t.Probe(c.now, c.tickets[:j.ticket]); t.OK() {
 			continue
 		}
-		if limit := t.Binding(c.now); key.OutlastedBy(&limit) {
-			j.ok, j.reason = false, enforce.Reason(t.Cause().Reason())
+		if limit := t.Binding(c.now); refusal.OutlastedBy(&limit) {
+			j.ok, j.reason, longer = false, enforce.Reason(t.Cause().Reason()), true
 		}
 	}
+	return longer
 }
 
 // hearKeys lets a descriptor speak of one of its keys, where that binds it rather than its class.

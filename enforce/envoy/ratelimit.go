@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -21,7 +20,7 @@ import (
 
 // With Deps.RateLimit, a call first meets the tree of envoyproxy/ratelimit's configuration. What
 // that admits goes on to the budgets and the key limits. The answer is the tree's, unless they refuse
-// or have less left (closest.go).
+// or have less left (closest.go), or would refuse for longer than the tree does (refused.go).
 
 // treeDescriptors is maxDescriptors with a tree. Envoy Gateway sends one for each rule of a policy.
 const treeDescriptors = 4096
@@ -73,9 +72,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	defer c.tab.Close()
 	charges := c.tab != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
 	ok := !c.tree.Over
-	if charges && !ok {
-		s.bookOnly(ctx, c)
-	}
+	outlasted := charges && !ok && s.followRefusal(ctx, c)
 	if charges = charges && ok; charges {
 		ok = s.answer(ctx, c)
 	} else {
@@ -83,6 +80,11 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	}
 	c.tree.speaks = !charges || ok && c.tree.Shadowed
 	s.logAccess(ctx, c)
+	if outlasted {
+		c.out = c.out[:0]
+		s.write(c, false)
+		return nil
+	}
 	if charges && !ok && !s.cfg.Shadow {
 		return nil
 	}
@@ -91,27 +93,6 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 		s.writeMetadata(&c.out, c.decisive()) // protobuf joins the two
 	}
 	return err
-}
-
-// bookOnly books the costs afterwards of a call that the tree refuses. The work has been done.
-func (s *Service) bookOnly(ctx context.Context, c *call) {
-	reports := func(d descriptor) bool {
-		_, _, afterwards := s.matcher.find(c.domain, c.pairs[d.from:d.to])
-		_, done := c.split(&d, afterwards)
-		return done > 0
-	}
-	if !slices.ContainsFunc(c.descriptors, reports) {
-		return
-	}
-	c.judged, c.tickets, c.decided = c.judged[:0], c.tickets[:0], false
-	for i := range c.descriptors {
-		c.judged = append(c.judged, s.classify(c, &c.descriptors[i]))
-	}
-	if s.payKeys(ctx, c) {
-		c.tab.Finish(false)
-	}
-	c.now = s.deps.Now()
-	s.book(c)
 }
 
 func (c *call) forTree() *ratelimit.Call {

@@ -17,12 +17,16 @@ import (
 
 // treed returns a service whose tree allows each user so many hits in a day.
 func (w *world) treed(t *testing.T, cfg envoy.Config, n *keystest.Node, daily uint32) *envoy.Service {
+	return w.treedFor(t, cfg, n, tree.RateLimit{Unit: "day", Requests: daily})
+}
+
+func (w *world) treedFor(t *testing.T, cfg envoy.Config, n *keystest.Node, perUser tree.RateLimit) *envoy.Service {
 	n.SetSums(keys.NewSums(n.Limits().Counter, keys.Secret{}, time.Second))
 	deps := w.deps()
 	deps.Keys = &n.Service
 	deps.RateLimit = ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: keystest.Start, Log: slog.New(slog.DiscardHandler)})
 	deps.RateLimit.Load(tree.New([]tree.File{{Domain: "edge", Descriptors: []tree.Descriptor{
-		{Key: "user", RateLimit: &tree.RateLimit{Unit: "day", Requests: daily}},
+		{Key: "user", RateLimit: &perUser},
 	}}}, false))
 	s, err := envoy.New(cfg, deps)
 	if err != nil {

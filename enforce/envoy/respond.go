@@ -35,7 +35,12 @@ func (s *Service) write(c *call, ok bool) {
 	o.varint(responseCode, code(ok))
 	for i := range c.judged[:c.count] {
 		at := o.begin(responseStatuses)
-		s.writeStatus(o, &c.judged[i])
+		if j := &c.judged[i]; j.ok && c.tree.refuses(i) {
+			o.varint(statusCode, codeOver)
+			o.treeLimit(&c.tree.Statuses[i])
+		} else {
+			s.writeStatus(o, j)
+		}
 		o.end(at)
 	}
 	decisive, jitter := c.decisive(), time.Duration(0)
