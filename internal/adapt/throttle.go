@@ -31,6 +31,7 @@ type throttleMemory struct {
 
 func (e *Estimator) judgeThrottling(s *step) proposal {
 	all := max(s.answers(), s.counts[begun])
+	before := e.acceptedBefore(all)
 	e.throttled = ratio(s.counts[throttled], all)
 	if p, ok := e.judgePause(s); ok {
 		return p
@@ -64,16 +65,28 @@ func (e *Estimator) judgeThrottling(s *step) proposal {
 		e.growth = 16 * percent
 		return proposal{}
 	}
-	e.average(min(mulDiv(s.accepted, One, One-min(e.background, mostBackground)), mostField), all)
+	e.average(min(mulDiv(s.accepted, One, One-min(e.background, mostBackground)), mostField), all, before)
 	return proposal{Scale(min(e.accepted, s.rate), One+overshoot), Throttling}
+}
+
+// acceptedBefore returns the rate that the origin accepted in the last step, if that step may distort
+// this one, and otherwise 0. A step with many refusals may have spent the origin's window early, so that
+// the next gets far less than the origin takes. A low rate would need half a minute to recover from
+// that. At a high one recovery is faster, and waiting for a second step would cost many refusals.
+func (e *Estimator) acceptedBefore(requests int64) int64 {
+	const lowRate = 100 // requests in a step
+	if e.throttled > mostBackground && requests < lowRate {
+		return e.runAccepted
+	}
+	return 0
 }
 
 // average takes in the rate that the origin accepted in a step with so many requests. Chance, a
 // pause of the machine and the edges of the origin's windows all move that rate, so it is followed
-// at once only if it has changed much and many were refused.
-func (e *Estimator) average(accepted, requests int64) {
+// at once only if it has changed much and many were refused. For a fall, the rate before must be low too.
+func (e *Estimator) average(accepted, requests, before int64) {
 	far := Scale(e.accepted, max(25*percent, 2*One/max(root(requests), 1)))
-	if e.accepted == 0 || accepted > e.accepted+2*far || accepted < e.accepted-min(far, e.accepted/2) && e.throttled > 25*percent {
+	if e.accepted == 0 || accepted > e.accepted+2*far || max(accepted, before) < e.accepted-min(far, e.accepted/2) && e.throttled > 25*percent {
 		e.accepted = accepted
 		return
 	}
