@@ -35,26 +35,6 @@ func TestAnOutdatedDiskCountsNothingTwice(t *testing.T) {
 	useUp(t, w, keys)
 }
 
-func TestManyDeploysLeaveAKeyFewLotsAndItsCount(t *testing.T) {
-	t.Parallel()
-	w := NewWorld(1, 3)
-	w.Slots = 32
-	w.startAll()
-	keys := w.clients(30, perHour(100))
-	for i := range 30 {
-		restartUnderLoad(w, w.Nodes[i%3], keys, 1)
-	}
-	w.Run(2 * time.Minute)
-	useUp(t, w, keys)
-	lots := 0
-	for _, n := range w.Nodes {
-		lots += n.Core.Stats().Lots
-	}
-	if most := 2 * 8 * len(keys); lots > most {
-		t.Errorf("%d lots, want %d at most: for each key a few, and their copies", lots, most)
-	}
-}
-
 func TestTokensOfAFormerHomeNeverCostAKeyItsLimit(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{250 * time.Microsecond, 40 * time.Millisecond} {

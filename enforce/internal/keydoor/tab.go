@@ -167,6 +167,7 @@ func (t *Tab) claim(it *item) {
 		// A guess must not be too large for ever: the true cost may fit.
 		c := &t.claims[i]
 		c.Cost = min(c.Cost+min(it.cost.Hold, c.Rule.Most()/holdParts), c.Rule.Most())
+		c.Rule.Estimated = true
 	}
 }
 

@@ -56,7 +56,8 @@ func (l *limit) describe(c *keys.Claim) binding.Limit {
 	switch {
 	case !c.OK:
 		b.Remaining, b.Reset = 0, c.Retry
-		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit
+		// A minority of the nodes refuses for a short time what the day or month still has.
+		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit && (c.Retry > count.MinorityRetry || c.Retry >= c.Reset)
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
 	default: // the ends of counts are rounded up, which would make a new minute 61 s

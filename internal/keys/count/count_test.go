@@ -45,7 +45,10 @@ func TestAKeyPassesAtTheTimeItIsToldAndNotBefore(t *testing.T) {
 }
 
 func TestANewBucketGivesItsWholeBurstAtOnce(t *testing.T) {
-	for _, r := range []Rule{{Bucket, false, false, 100, 20, time.Minute, 0}, {Bucket, false, false, 7, 20, time.Second, 0}, {Bucket, false, false, 3, 1000, time.Hour, 0}} {
+	for _, r := range []Rule{
+		{Kind: Bucket, Limit: 100, Burst: 20, Period: time.Minute}, {Kind: Bucket, Limit: 7, Burst: 20, Period: time.Second},
+		{Kind: Bucket, Limit: 3, Burst: 1000, Period: time.Hour},
+	} {
 		c, passed := New(100, true, rand.Uint64), int64(0)
 		for k := open(c, second, r); k.Rest > 0; passed++ {
 			k.Take(1, Terms{})

@@ -28,7 +28,7 @@ type Copy struct {
 	ID      uint64
 	Tag     uint32
 	Used    int64
-	Left    time.Duration // until its end; 0 says that the lot was folded into another
+	Left    time.Duration // until its end; 0, from a node of v0.3.0, says that it has added the lot to another
 	Level   int64
 	Lasting bool
 }
@@ -36,7 +36,7 @@ type Copy struct {
 // CopyOf returns the copy of a lot that has not ended.
 func CopyOf(now int64, l *table.Lot) Copy {
 	c := Copy{l.ID, l.Tag, l.Used(), time.Duration(l.End() - now), l.Level(), l.Is(table.Lasting)}
-	if l.Tag == bucketTag {
+	if isBucket(l.Tag) {
 		c.Used, c.Left = 0, max(1, time.Duration(fullAt(l)-now))
 	}
 	return c
@@ -46,8 +46,8 @@ func CopyOf(now int64, l *table.Lot) Copy {
 type Counts struct {
 	*table.Table
 	random func() uint64
-	dirty  []uint64 // IDs with a dirty lot
-	folded []Copy
+	dirty  []uint64                 // IDs with a dirty lot
+	marked [table.Slots / 64]uint64 // the slots that may have markers of a minority
 	// horizon is the latest end of a lasting shard that the table has had.
 	horizon int64
 }
@@ -61,7 +61,7 @@ func New(most int, evicts bool, random func() uint64) *Counts {
 // copy's end a little later, so a known lot keeps its own unless extend is set.
 func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	if from.Left == 0 {
-		c.Remove(from.ID, from.Tag)
+		c.removeFolded(from.ID, from.Tag)
 		return true
 	}
 	lots := c.Find(from.ID)
@@ -72,12 +72,12 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 		}
 	}
 	switch end := now + int64(from.Left); {
-	case from.Tag == bucketTag:
+	case isBucket(from.Tag):
 		setFullAt(l, max(fullAt(l), end))
 	case extend || l.End() <= now:
 		l.SetEnd(max(l.End(), end))
 	}
-	if from.Tag != bucketTag && from.Used > l.Used() {
+	if !isBucket(from.Tag) && from.Used > l.Used() {
 		l.SetUsed(from.Used)
 		l.Clear(table.Mine)
 	}
@@ -85,10 +85,21 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 		l.Set(table.Lasting)
 		c.horizon = max(c.horizon, l.End())
 	}
+	if hasMarker(lots, from.Tag) {
+		c.noteMarker(from.ID)
+	}
 	for i := range lots {
 		lots[i].SetLevel(max(lots[i].Level(), from.Level))
 	}
 	return true
+}
+
+// removeFolded removes a lot that a node of v0.3.0 has added to another. It keeps one with increments that
+// have not been sent yet, since that node cannot have added those.
+func (c *Counts) removeFolded(id uint64, tag uint32) {
+	if l := withTag(c.Find(id), tag); l != nil && !l.Is(table.Dirty) {
+		c.Remove(id, tag)
+	}
 }
 
 // Changes calls visit with every lot that this node has changed since the last call, at most for
@@ -104,14 +115,8 @@ func (c *Counts) Changes(now int64, keys int, visit func(Copy)) (more bool) {
 			lots[i].Clear(table.Dirty)
 		}
 	}
-	if c.dirty = c.dirty[:rest]; rest > 0 {
-		return true
-	}
-	for _, gone := range c.folded { // after the lots that they went into
-		visit(gone)
-	}
-	c.folded = c.folded[:0]
-	return false
+	c.dirty = c.dirty[:rest]
+	return rest > 0
 }
 
 // Horizon returns until when the counts that are worth saving matter, or 0 if there were none.
@@ -158,6 +163,8 @@ func withTag(lots []table.Lot, tag uint32) *table.Lot {
 	}
 	return nil
 }
+
+func isBucket(tag uint32) bool { return tag == bucketTag || tag == bucketMarkerTag }
 
 func fullAt(l *table.Lot) int64 { return l.End() - l.Used() }
 

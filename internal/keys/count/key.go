@@ -19,16 +19,27 @@ type Key struct {
 	now    int64
 	first  int64 // the earliest end of a lot that counts, or 0
 	last   int64 // the latest
+
+	fullRest  int64 // Rest, as it is without Restrict
+	some, all int   // of Restrict, or 0
 }
 
 // Open sets k to the standing of a key.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
 	k.counts, k.rule, k.id, k.now, k.lots = c, r, id, now, c.Find(id)
+	k.some, k.all = 0, 0
 	k.add()
 }
 
-// add sums up the lots.
 func (k *Key) add() {
+	k.sum()
+	if k.fullRest = k.Rest; k.restricted() {
+		k.restrict()
+	}
+}
+
+// sum sums up the lots.
+func (k *Key) sum() {
 	k.Rest, k.first, k.last = k.rule.Most(), 0, 0
 	if k.rule.Kind == Bucket {
 		if l := withTag(k.lots, bucketTag); l != nil && fullAt(l) > k.now {
@@ -70,16 +81,27 @@ func (k *Key) Reset() time.Duration {
 	return time.Duration(max(0, k.last-k.now))
 }
 
-// Until returns how long it takes until n units can be taken, if nothing is taken meanwhile.
+// Until returns how long it takes until n units can be taken, if nothing is taken meanwhile. If only
+// Restrict keeps them back, that is at most MinorityRetry.
 func (k *Key) Until(n int64) time.Duration {
 	if n = min(n, k.rule.Most()); n <= k.Rest {
+		return 0
+	}
+	if k.restricted() {
+		return max(k.untilRenewed(n), k.minorityWait(n))
+	}
+	return k.untilRenewed(n)
+}
+
+func (k *Key) untilRenewed(n int64) time.Duration {
+	if n <= k.fullRest {
 		return 0
 	}
 	if k.rule.Kind == Bucket {
 		return time.Duration(max(1, k.last-k.now-k.rule.timeFor(k.rule.Burst-n)))
 	}
 	at := k.now
-	for rest := k.Rest; rest < n && at < k.last; {
+	for rest := k.fullRest; rest < n && at < k.last; {
 		next, freed := int64(math.MaxInt64), int64(0)
 		for i := range k.lots {
 			l := &k.lots[i]

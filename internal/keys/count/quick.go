@@ -2,8 +2,8 @@ package count
 
 import "github.com/subak-io/subak/internal/keys/table"
 
-// Quick is [Key.Open] and [Key.Take] for the usual key: a window with one lot, which this node
-// raised last and in which n more units fit. It returns that lot, or nil if the key is not such a
+// Quick is [Key.Open] and [Key.Take] for the usual key: a window with one lot, to which this node
+// has the right and in which n more units fit. It returns that lot, or nil if the key is not such a
 // one and nothing was taken.
 func (c *Counts) Quick(now int64, id uint64, r *Rule, n int64) *table.Lot {
 	if r.Kind != Window {

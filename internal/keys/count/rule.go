@@ -3,7 +3,8 @@
 //
 // Lots are made to be copied between nodes in any order and any number of times. Two copies of a
 // lot merge to the higher one, and different lots add up. A node that may not be the only one to
-// count a key therefore opens a lot of its own, and nothing is lost when the nodes meet again.
+// count a key therefore opens a lot of its own, and nothing is lost when the nodes meet again
+// (rights.go). Nodes that are cut off use only a part of what a key has left (minority.go).
 //
 // Times are ns of the node's own clock, and amounts are whole units. Nothing here is safe for
 // concurrent use.
@@ -31,8 +32,11 @@ const (
 // come with the same Kind, Strict and Period, the calendar's aside. The amounts may change.
 type Rule struct {
 	Kind   Kind
-	Strict bool          // never exceed the limit, even if that refuses keys below it
-	Sum    bool          // a Window that counts on beyond its limit, up to MaxLimit
+	Strict bool // never exceed the limit, even if that refuses keys below it
+	Sum    bool // a Window that counts on beyond its limit, up to MaxLimit
+	// Estimated says that costs are corrected afterwards. Only the node that asks uses it, so it is not sent.
+	Estimated bool
+
 	Limit  int64         // units in a period, 1 to MaxLimit
 	Burst  int64         // of a Bucket, 1 to MaxLimit
 	Period time.Duration // up to MaxPeriod; under a calendar, the length of the next window

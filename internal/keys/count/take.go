@@ -8,8 +8,8 @@ import (
 
 // Terms say how units are taken.
 type Terms struct {
-	// Sole says that no other node counts this key, or that a majority will check the result. A lot
-	// that another node opened may then be raised.
+	// Sole says that no other node counts this key, or that a majority will check the result. See
+	// rights.go for when a lot of another node may then be raised.
 	Sole bool
 	// Stay is how long the units must remain usable, for their way to the node that asked.
 	Stay time.Duration
@@ -31,8 +31,6 @@ const (
 	slidingStay = 128
 	// A debt is carried into at most this many windows.
 	debtWindows = 24
-	// A window's lots are folded beyond this many.
-	unfolded = 4
 )
 
 // Take counts n units, also if they exceed Rest. It fails only if the table is full.
@@ -46,8 +44,11 @@ func (k *Key) Take(n int64, t Terms) (got Taken, ok bool) {
 		got, ok = k.takeWindow(n, t)
 	}
 	k.add()
-	level := int64(table.MaxLevel)
-	if most, rest := k.rule.Below(k.rule.Most()), k.rule.Below(k.Rest); rest > 0 {
+	level, rest := int64(table.MaxLevel), k.rule.Below(k.Rest)
+	if k.restricted() { // a key that has used its part must not be evicted either
+		rest = min(k.fullRest, max(0, rest)*int64(k.all)/int64(k.some))
+	}
+	if most := k.rule.Below(k.rule.Most()); rest > 0 {
 		level = (most - rest) * (table.MaxLevel + 1) / most
 	}
 	for i := range k.lots {
@@ -65,6 +66,7 @@ func (k *Key) takeBucket(n int64) (Taken, bool) {
 	}
 	setFullAt(l, min(max(k.last, k.now)+k.rule.timeFor(n), k.now+farthest))
 	k.counts.touch(l)
+	k.chargeMinority(n)
 	return Taken{Until: k.now + farthest}, true
 }
 
@@ -84,16 +86,13 @@ func (k *Key) takeSliding(n int64, t Terms) (Taken, bool) {
 			return Taken{}, false
 		}
 	}
-	return k.raise(l, n, l.End()-period), true
+	return k.spend(l, n, l.End()-period), true
 }
 
 // takeWindow counts what fits in the present window, and the rest in the following ones.
 func (k *Key) takeWindow(n int64, t Terms) (Taken, bool) {
 	end := k.windowEnd()
-	if t.Sole && len(k.lots) > unfolded && !k.rule.Strict && k.rule.Period >= LastingPeriod {
-		k.fold(end)
-	}
-	fits := min(n, max(0, k.Rest))
+	fits := min(n, max(0, k.fullRest))
 	got, ok := k.takeIn(end, fits, t)
 	//mutant:carry-debt set 0
 	windows := debtWindows
@@ -121,7 +120,7 @@ func (k *Key) takeIn(end, n int64, t Terms) (Taken, bool) {
 			return Taken{}, false
 		}
 	}
-	return k.raise(l, n, l.End()), true
+	return k.spend(l, n, l.End()), true
 }
 
 func (k *Key) roomIn(end int64) int64 {
@@ -134,51 +133,6 @@ func (k *Key) roomIn(end int64) int64 {
 	return max(0, room)
 }
 
-// writable returns a lot that this node may raise and whose end suits, or nil.
-func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
-	for i := range k.lots {
-		l := &k.lots[i]
-		if l.Used() > MaxLimit { // by estimates that were given back; more might not fit
-			continue
-		}
-		//mutant:own-lot set true at 1
-		if (t.Sole || l.Is(table.Mine)) && !IsBack(l) && l.End() > k.now && suits(l.End()) {
-			return l
-		}
-	}
-	return nil
-}
-
-// fold joins lots of one window, or a month's key would gain a lot with every deploy. An outdated
-// disk can bring a folded lot back, which then counts twice. So few are folded, and the smallest.
-// This node's own stay, since their tokens may still be given back.
-func (k *Key) fold(end int64) {
-	inWindow := func(e int64) bool { return k.near(e, end) }
-	for {
-		into := k.writable(Terms{Sole: true}, inWindow)
-		var from *table.Lot
-		lots := 0
-		for i := range k.lots {
-			l := &k.lots[i]
-			if IsBack(l) || l.End() <= k.now || !inWindow(l.End()) {
-				continue
-			}
-			if lots++; l != into && !l.Is(table.Mine) && (from == nil || l.Used() < from.Used()) {
-				from = l
-			}
-		}
-		if into == nil || from == nil || lots <= unfolded {
-			return
-		}
-		k.raise(into, k.net(from), 0)
-		for _, tag := range []uint32{from.Tag, from.Tag | backBit} {
-			k.counts.folded = append(k.counts.folded, Copy{ID: k.id, Tag: tag})
-			k.counts.Remove(k.id, tag)
-		}
-		k.lots = k.counts.Find(k.id)
-	}
-}
-
 func (k *Key) open(tag uint32, end int64) (l *table.Lot) {
 	if k.lots, l = k.counts.open(k.now, k.id, tag, k.lots); l != nil {
 		l.SetEnd(end)
@@ -187,6 +141,14 @@ func (k *Key) open(tag uint32, end int64) (l *table.Lot) {
 		}
 	}
 	return l
+}
+
+func (k *Key) spend(l *table.Lot, n, until int64) Taken {
+	got := k.raise(l, n, until)
+	if k.restricted() {
+		k.mark(l.Tag, got.Net-n, l.End())
+	}
+	return got
 }
 
 func (k *Key) raise(l *table.Lot, n, until int64) Taken {
@@ -213,6 +175,7 @@ func (k *Key) Return(tag uint32, n int64) {
 		return
 	case tag == bucketTag:
 		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))
+		k.chargeMinority(-n)
 	default:
 		back, end := withTag(k.lots, tag|backBit), l.End()
 		if back == nil {

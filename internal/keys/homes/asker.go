@@ -74,6 +74,7 @@ func (a *asker) take(r *Request, home *peer) (v Verdict, decided bool) {
 		return h.admitOwed(now), true
 	case far && len(h.waiters) == 0 && a.guess(h).advance(r.Cost, a.partsFor(h)):
 		a.stats.Advanced++
+		h.hasAdvanced = true
 		a.ask(h)
 		return h.admitOwed(now), true
 	}
@@ -104,7 +105,9 @@ func (a *asker) holderOf(h *holder, r *Request) *holder {
 		a.giveBack(h)
 		h.final, h.resetAt, h.retryAt = false, 0, 0
 	}
+	estimated := h.rule.Estimated || r.Rule.Estimated // other requests of the key may have fixed costs
 	h.rule, h.limit, h.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
+	h.rule.Estimated = estimated
 	return h
 }
 
@@ -113,7 +116,7 @@ func (a *asker) holderOf(h *holder, r *Request) *holder {
 func (a *asker) guess(h *holder) *holder {
 	if a.now >= max(h.resetAt, h.retryAt) {
 		var k count.Key
-		k.Open(a.counts, a.now, h.id, &h.rule)
+		a.openKey(&k, a.counts, h.id, &h.rule)
 		h.rest, h.advanced, h.final = max(0, k.Rest), h.owed+h.ask.owed, false
 		h.resetAt = a.now + max(int64(k.Reset()), recheckAfter)
 		h.retryAt = a.now + int64(k.Until(1))
@@ -151,14 +154,7 @@ func (a *asker) ask(h *holder) {
 	a.giveBack(h)
 	ask := wire.Ask{Number: a.number(), ID: h.id, Rule: h.rule, Owed: h.owed, Forwarded: substitute}
 	cost := h.addNeeds(&ask)
-	switch lately := h.lately / latelyUnit; {
-	case h.rule.Strict || h.rule.Sum || a.leaving || h.passing || h.refuses(a.now, 1):
-	case a.far(to):
-		ask.Want = lately * 7 / 10
-	case !lendable(&h.rule, false):
-	case lately >= hotRequests*cost && h.worthBorrowing(a.now, cost):
-		ask.Want = 2 * lately // the sum fades, and an ask costs more than tokens that go back
-	}
+	ask.Want, h.hasAdvanced = a.spareWanted(h, to, ask.Need, cost), false
 	ask.Stay = max(h.ask.stay, stayLeast+2*time.Duration(to.link.RTT()))
 	//mutant:last-seen set $1.resetAt-$0.now
 	left := h.usedUntil - a.now - to.link.RTT()
@@ -168,6 +164,27 @@ func (a *asker) ask(h *holder) {
 	h.ask, h.owed = openAsk{to, to.session, ask.Number, a.now, ask.Need, ask.Owed, h.ask.stay}, 0
 	ask.Code(a.begin(wire.KindAsk))
 	a.to(to)
+}
+
+// spareWanted returns how many tokens to ask for beyond the need of the waiting requests, the highest of
+// which has that cost.
+//
+// A node admits requests from spare tokens without asking, even after the key has run into debt at another
+// node. An estimate can be far below the true cost, so each such request can exceed the limit by a whole
+// call (rule "no-spare-for-debts").
+func (a *asker) spareWanted(h *holder, to *peer, need, cost int64) int64 {
+	switch lately := h.lately / latelyUnit; {
+	case h.rule.Strict || h.rule.Sum || a.leaving || h.passing || h.refuses(a.now, 1):
+	//mutant:no-spare-for-debts set false
+	case need == 0 && !h.hasAdvanced:
+	case a.far(to):
+		return lately * 7 / 10
+	//mutant:no-spare-for-debts/estimates set false
+	case h.rule.Estimated && h.rule.Period >= count.LastingPeriod:
+	case lendable(&h.rule, false) && lately >= hotRequests*cost && h.worthBorrowing(a.now, cost):
+		return 2 * lately // the sum fades, and an ask costs more than tokens that go back
+	}
+	return 0
 }
 
 // addNeeds writes what the waiting requests need into an ask, and returns the highest of their costs.
@@ -285,6 +302,7 @@ func (a *asker) decideAlone(h *holder, w *Waiter) {
 func (a *asker) correct(r *Request, tag uint32) {
 	h := a.holderOf(a.holders[r.ID], r)
 	if r.Cost > 0 {
+		h.rule.Estimated = true // also for a frontend that learns of costs only afterwards
 		var paid int64
 		if a.now < h.until {
 			paid = min(r.Cost, h.tokens)

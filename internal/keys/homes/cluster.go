@@ -44,6 +44,8 @@ type peer struct {
 	session uint64 // changes whenever items for it may have been lost
 	lives   int    // changes when it has restarted
 
+	features wire.Features // that its present incarnation has announced
+
 	said   wire.Hello // the last one sent to it
 	sayDue int64
 
@@ -76,6 +78,7 @@ type cluster struct {
 func newCluster(cfg Config, now int64) *cluster {
 	c := &cluster{Config: cfg, now: now, began: now, byName: map[string]*peer{}, items: wire.NewWriter(), head: wire.NewWriter()}
 	c.slots = make([]order, cmp.Or(cfg.Slots, table.Slots))
+	c.successors = make([]*peer, len(c.slots))
 	c.self = c.named(cfg.Name)
 	c.self.live, c.self.greeted = true, true
 	return c
@@ -157,6 +160,8 @@ func (c *cluster) greet(p *peer, h wire.Hello) {
 		return
 	}
 	p.said, p.sayDue = h, c.now+c.beat()
+	features := wire.AllFeatures.Held()
+	features.Code(c.begin(wire.KindHeld))
 	h.Code(c.begin(wire.KindHello))
 	c.emit(p, p.link.Header(c.now, 0), c.items.Take())
 }
@@ -179,6 +184,7 @@ func (c *cluster) greeted(p *peer, h wire.Hello) bool {
 func (c *cluster) reborn(p *peer) {
 	c.setLive(p, false)
 	p.lives++
+	p.features = 0
 	p.hello, p.greeted, p.sayDue, p.liveAt = wire.Hello{}, false, 0, c.now
 }
 

@@ -24,6 +24,7 @@ const (
 type copier struct {
 	*cluster
 	counts *count.Counts
+	rights rights
 	due    int64
 }
 
@@ -73,6 +74,8 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 	case !c.reader.OK():
 	case kind == wire.KindCopy:
 		c.counts.Merge(now, lot, false)
+	case kind == wire.KindRight:
+		c.copier.rights.take(lot)
 	case lot.Left > 0 && !c.rounds.counts.Merge(now, lot, false):
 		c.council.missed(lot.Left)
 	}
@@ -81,6 +84,7 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 // newView forgets what was sent to nodes that no longer hold it, since they miss the changes.
 func (c *copier) newView() {
 	c.due = 0
+	c.rights.newView()
 	for _, p := range c.peers {
 		if !p.live || p == c.self {
 			continue
@@ -101,6 +105,7 @@ func (c *copier) send() (more bool) {
 			c.due = c.now + copyEvery
 		}
 	}
+	more = c.rights.send() || more
 	for _, p := range c.peers {
 		if p.live && p != c.self {
 			c.handOver(p)
@@ -155,9 +160,9 @@ func (c *copier) handOver(p *peer) {
 	}
 }
 
-// given reports whether a peer has received all slots that it holds.
+// given reports whether a peer has received all slots that it holds, and the rights that are due to it.
 func (c *copier) given(p *peer) bool {
-	return p.live && p.handed.cursor.slot == len(c.slots) && p.link.Delivered(p.handed.mark)
+	return p.live && p.handed.cursor.slot == len(c.slots) && c.rights.done() && p.link.Delivered(p.handed.mark)
 }
 
 // done reports whether all peers have.

@@ -3,7 +3,8 @@
 // Every key has a home, the one node that counts it (view.go). Other nodes ask the home for
 // tokens, and spend them (asker.go, holder.go). The home grants them, and recalls those that lie
 // unused before it refuses (home.go, loans.go, returns.go). It sends copies of its counts to the
-// node that would follow it, and all counts to a node that joins (copier.go).
+// node that would follow it, and all counts to a node that joins (copier.go). The right to increment
+// a count moves with it (rights.go).
 //
 // Nodes may briefly disagree on a home. Both then count, and the counts add up. A strict limit
 // does not rely on the home at all: a majority of the members records every count before its
@@ -94,7 +95,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c := &Core{cluster: newCluster(cfg, now), reader: wire.NewReader(), tickedAt: now}
 	c.counts = count.New(cfg.Lots, true, cfg.Random)
 	strict := count.New(cfg.Lots, false, cfg.Random)
-	c.copier = &copier{cluster: c.cluster, counts: c.counts}
+	c.copier = &copier{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
 	c.council = &council{cluster: c.cluster, counts: strict}
 	c.rounds = &rounds{cluster: c.cluster, council: c.council, counts: strict, desks: map[uint64]*desk{}}
 	c.home = newHome(c.cluster, c.copier, c.rounds)
@@ -202,7 +203,7 @@ func (c *Core) Leave() { c.leaving = true }
 func (c *Core) Left() bool {
 	cl := c.cluster
 	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > patience && // for what is on its way here
-		!c.counts.Changed() && c.asker.settled() && !c.home.relaying() && cl.delivered()
+		!c.counts.Changed() && c.copier.rights.done() && c.asker.settled() && !c.home.relaying() && cl.delivered()
 }
 
 // Ready reports whether the node has its counts, and a vote that lets the next node restart. It

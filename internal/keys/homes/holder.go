@@ -77,6 +77,8 @@ type holder struct {
 	reported   int64  // how many the source believes to be here
 	reporting  bool   // among those that are borrowing
 
+	hasAdvanced bool // a request has passed in advance since the last ask
+
 	overlapUntil int64 // requests have lately waited for the owner at the same time
 
 	waiters []*Waiter

@@ -7,6 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/keys/wire"
 )
 
+// markerSlots is how many slots one tick clears of a minority's markers.
+const markerSlots = 128
+
 // home counts keys, and answers asks.
 type home struct {
 	*cluster
@@ -39,14 +42,7 @@ func newHome(c *cluster, copier *copier, r *rounds) *home {
 	return &home{cluster: c, counts: copier.counts, copier: copier, rounds: r, loans: map[uint64]*loan{}}
 }
 
-// open finds a key. A side with less than half of the nodes has its fraction of every limit.
-func (h *home) open(k *count.Key, id uint64, r *count.Rule) {
-	if h.minority() {
-		part := r.Part(max(1, h.counted), h.expected)
-		r = &part
-	}
-	k.Open(h.counts, h.now, id, r)
-}
+func (h *home) open(k *count.Key, id uint64, r *count.Rule) { h.openKey(k, h.counts, id, r) }
 
 func (h *home) book(k *count.Key, n int64, substitute bool, stay time.Duration) count.Taken {
 	got, ok := k.Take(n, count.Terms{Sole: !substitute && h.calm(), Stay: stay})
@@ -201,6 +197,11 @@ func (h *home) relaying() bool { return len(h.relays[0])+len(h.relays[1]) > 0 }
 
 func (h *home) tick() {
 	h.watchLoans()
+	// Once the sides have exchanged their counts, a later minority begins with what is left then.
+	//mutant:minority-part/ends set false at 1
+	if !h.minority() && !h.shifting() && h.copier.done() {
+		h.counts.DeleteMarkers(markerSlots)
+	}
 	if h.now-h.relaysAt > askLife {
 		h.relays, h.relaysAt = [2]map[uint64]relayed{nil, h.relays[0]}, h.now
 	}

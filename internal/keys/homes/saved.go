@@ -31,17 +31,12 @@ func (c *Core) ExportOwned(now int64, slot int, to []Saved) []Saved {
 func (c *Core) orderOfSlot(slot int) *order { return c.cluster.orderOf(table.First(slot)) }
 
 func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict bool) []Saved {
-	for lots := counts.Next(slot, table.First(slot)); lots != nil; {
+	for lots := counts.Next(slot, table.First(slot)); lots != nil; lots = counts.After(lots[0].ID) {
 		for i := range lots {
 			if l := &lots[i]; l.Is(table.Lasting) && l.End() > now {
 				to = append(to, Saved{count.CopyOf(now, l), strict})
 			}
 		}
-		next := lots[0].ID + 1
-		if next == 0 {
-			break
-		}
-		lots = counts.Next(slot, next)
 	}
 	return to
 }

@@ -78,14 +78,14 @@ func (c *Core) read(from *peer, newest bool) {
 		case wire.KindHeld:
 			var h wire.Held
 			if h.Code(in); in.OK() {
-				c.home.held(from, &h)
+				c.readHeld(from, &h)
 			}
 		case wire.KindRecall:
 			var r wire.Recall
 			if r.Code(in); in.OK() {
 				c.asker.recalled(from, r.ID)
 			}
-		case wire.KindCopy, wire.KindStrictCopy:
+		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight:
 			c.readCopy(now, kind)
 		case wire.KindProposal:
 			var p wire.Proposal
@@ -100,6 +100,14 @@ func (c *Core) read(from *peer, newest bool) {
 	}
 	if !in.OK() {
 		c.cluster.stats.Dropped++
+	}
+}
+
+func (c *Core) readHeld(from *peer, h *wire.Held) {
+	if features, ok := h.Features(); ok {
+		from.features = features
+	} else {
+		c.home.held(from, h)
 	}
 }
 

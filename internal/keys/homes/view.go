@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/internal/keys/count"
 	"github.com/subak-io/subak/internal/keys/table"
 	"github.com/subak-io/subak/internal/keys/wire"
 )
@@ -15,16 +16,17 @@ const calmAfter = int64(time.Minute)
 
 // view is where the slots live, as this node sees it.
 type view struct {
-	slots     []order
-	own       [table.Slots / 64]atomic.Uint64 // the slots whose home is this node; atomic for Expect
-	gained    [table.Slots / 64]uint64        // of those, the ones that came shortly before rankedAt
-	rankedAt  int64
-	stale     bool // rank must run
-	changedAt int64
-	serving   int // nodes that are homes
-	present   int // members that are live
-	counted   int // of those, the ones that have not left
-	expected  int // members that have not left, live or not
+	slots      []order
+	successors []*peer                         // the owner of each slot after the joins and leaves in progress
+	own        [table.Slots / 64]atomic.Uint64 // the slots whose home is this node; atomic for Expect
+	gained     [table.Slots / 64]uint64        // of those, the ones that came shortly before rankedAt
+	rankedAt   int64
+	stale      bool // rank must run
+	changedAt  int64
+	serving    int // nodes that are homes
+	present    int // members that are live
+	counted    int // of those, the ones that have not left
+	expected   int // members that have not left, live or not
 }
 
 // order names the nodes that hold a slot's counts, by rendezvous hashing: the home, the keeper of
@@ -79,8 +81,10 @@ func (c *cluster) rank() {
 	var own [len(c.own)]uint64
 	for slot := range c.slots {
 		var o order
-		if o[0], o[1] = topTwo(slot, now); !steady {
+		o[0], o[1] = topTwo(slot, now)
+		if c.successors[slot] = o[0]; !steady {
 			first, second := topTwo(slot, soon)
+			c.successors[slot] = first
 			if !o.has(first) {
 				o[2] = first
 			}
@@ -146,6 +150,13 @@ func (c *cluster) calm() bool { return c.now-c.changedAt > calmAfter && c.presen
 
 // minority reports whether this node is with less than half of the members.
 func (c *cluster) minority() bool { return 2*c.counted < c.expected }
+
+// openKey finds a key. A minority has its fraction of what the key had left.
+func (c *cluster) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
+	if k.Open(counts, c.now, id, r); c.minority() {
+		k.Restrict(max(1, c.counted), c.expected)
+	}
+}
 
 // far reports whether a request should not wait for a peer.
 func (c *cluster) far(p *peer) bool { return p != nil && p.link.Farther(int64(c.Wait)) }

@@ -14,7 +14,7 @@ type Flag uint64
 
 // The flags. Only Lasting travels to other nodes.
 const (
-	Mine    Flag = 1 << iota // this node was the last to raise the lot
+	Mine    Flag = 1 << iota // this node has the right to increment the lot
 	Dirty                    // the other holders have not been sent its present amount
 	Lasting                  // it is worth saving to disk
 )

@@ -119,6 +119,14 @@ func (t *Table) Next(slot int, from uint64) []Lot {
 	return nil
 }
 
+// After returns the lots of the next higher ID in the same slot, or nil.
+func (t *Table) After(id uint64) []Lot {
+	if id+1 == 0 {
+		return nil
+	}
+	return t.Next(SlotOf(id), id+1)
+}
+
 // Insert adds an empty lot after those that the ID has, and returns them all. It returns nil if
 // there is no room.
 func (t *Table) Insert(now int64, id uint64, tag uint32) []Lot {

@@ -57,6 +57,7 @@ const (
 	KindProposal
 	KindVote
 	KindHeld
+	KindRight // a lot with the right to increment it; only for a peer that has announced TakesRights
 	kinds
 )
 
@@ -215,6 +216,27 @@ func (h *Held) Code(c *Coder) {
 	c.id(&h.ID)
 	c.amount(&h.Tokens)
 }
+
+// Features are the kinds of items that a node reads beyond those of v0.3.0. That release drops the rest of
+// a packet after an unknown kind, yet acknowledges it, so a peer must announce a feature before it is used.
+type Features int64
+
+// The features.
+const (
+	TakesRights Features = 1 << iota
+
+	AllFeatures = TakesRights
+)
+
+// featuresID is no key's ID, since those are odd.
+const featuresID = 2
+
+// Held returns the item that announces the features. It reports on tokens that nobody has lent, which
+// v0.3.0 ignores.
+func (f Features) Held() Held { return Held{ID: featuresID, Tokens: int64(f)} }
+
+// Features returns what the item announces, and whether it is an announcement.
+func (h *Held) Features() (Features, bool) { return Features(h.Tokens), h.ID == featuresID }
 
 // Recall asks for the unused tokens of a key. A Back answers it.
 type Recall struct{ ID uint64 }

@@ -97,7 +97,7 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 			"which only a strict limit refuses; fix: raise node.key_table and reload, or stop the client that invents keys", c.Most, c.Evicted, c.Uncounted)
 	}
 	if lasts(&t.minoritySince, now, serves && c.Minority) {
-		raise(api.AlarmKeyMinority, "only %d of %d nodes answer here, so each key gets only that fraction of its limit; %s", c.Live, c.Members, repair)
+		raise(api.AlarmKeyMinority, "only %d of %d nodes answer here, so each key gets only that fraction of what it had left; %s", c.Live, c.Members, repair)
 	}
 	strict := slices.ContainsFunc(k.setting.Limits, func(l policy.Limit) bool { return l.Strict && !l.Shadow })
 	switch {

@@ -146,11 +146,14 @@ func (n *Node) Stop(disk bool) {
 func (n *Node) Save() {
 	n.Disk = nil
 	for slot := range n.w.Slots {
-		for _, s := range n.Core.Export(n.now(), slot, nil) {
+		for _, s := range n.Export(slot) {
 			n.Disk = append(n.Disk, saved{s, n.w.Now})
 		}
 	}
 }
+
+// Export returns the counts of a slot that Save would write.
+func (n *Node) Export(slot int) []homes.Saved { return n.Core.Export(n.now(), slot, nil) }
 
 // Pause stops the process for a while. What arrives meanwhile waits.
 func (n *Node) Pause(d time.Duration) { n.paused = max(n.paused, n.w.Now+d) }
