@@ -223,7 +223,10 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", c.address, err)
 	}
-	if body != nil {
+	if file, ok := body.(*transferBody); ok {
+		request.ContentLength = file.size
+		request.Header.Set("Content-Type", SnapshotMediaType)
+	} else if body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
 	if c.token != "" {

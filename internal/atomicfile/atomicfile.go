@@ -58,7 +58,16 @@ func Replace(files ...File) error {
 
 // Stream is [Replace] for one file that is too large to be kept in memory.
 func Stream(path string, write func(io.Writer) error) error {
-	written, err := writeBeside(path+".*", 0o600, write)
+	return StreamTo(path, func(w io.Writer) (string, error) { return path, write(w) })
+}
+
+// StreamTo is [Stream] for a file whose name depends on its content. write returns the path to
+// replace, which must be in the same directory as the given one.
+func StreamTo(path string, write func(io.Writer) (string, error)) error {
+	written, err := writeBeside(path+".*", 0o600, func(w io.Writer) (err error) {
+		path, err = write(w)
+		return err
+	})
 	if err == nil {
 		err = os.Rename(written, path)
 	}

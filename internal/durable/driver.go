@@ -56,8 +56,10 @@ type Config struct {
 type Driver struct {
 	cfg   Config
 	kinds []Kind // fixed after Load
-	inbox chan inbound
-	wake  chan struct{} // capacity 1
+	// saveTurns has a channel for each kind, which holds a token while the kind is not being saved.
+	saveTurns []chan struct{}
+	inbox     chan inbound
+	wake      chan struct{} // capacity 1
 
 	mu       sync.Mutex // guards the next three
 	tracker  *tracker
@@ -90,6 +92,8 @@ func (d *Driver) Load(kinds ...Kind) error {
 	now := time.Now()
 	t := newTracker(now, d.cfg.Node, &m)
 	for i, kind := range kinds {
+		d.saveTurns = append(d.saveTurns, make(chan struct{}, 1))
+		signal(d.saveTurns[i])
 		about := kind.Describe()
 		if k := t.addKind(about, m.Kinds[about.Name], found[i], rand.Uint64()|2); k.damage != nil {
 			d.cfg.Log.Warn("cluster.data_dir: cannot read all of "+about.Noun+"; the rest comes from the other nodes, if they have it", "err", k.damage)
@@ -134,8 +138,8 @@ func (d *Driver) Run(ctx context.Context) error {
 	if d.cfg.Dir != "" {
 		savers.Go(func() { d.keepManifest(ctx, dirty) })
 	}
-	for _, k := range d.kinds {
-		savers.Go(func() { keepSaving(ctx, k) })
+	for i := range d.kinds {
+		savers.Go(func() { d.keepSaving(ctx, i) })
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -164,8 +168,8 @@ func signal(c chan<- struct{}) {
 }
 
 // keepSaving leaves errors to the kind, which raises its own alarm for a failing disk.
-func keepSaving(ctx context.Context, k Kind) {
-	every := k.Describe().SaveEvery
+func (d *Driver) keepSaving(ctx context.Context, kind int) {
+	every := d.kinds[kind].Describe().SaveEvery
 	for rest := every; every > 0; {
 		select {
 		case <-ctx.Done():
@@ -173,7 +177,7 @@ func keepSaving(ctx context.Context, k Kind) {
 		case <-time.After(rest):
 		}
 		start := time.Now()
-		_ = k.Save(false)
+		_ = d.save(ctx, kind, false)
 		rest = min(max(every, restFactor*time.Since(start)), SaveEveryMax)
 	}
 }
@@ -293,8 +297,8 @@ func (d *Driver) handedOver(t *tracker, k *trackedKind, err error) {
 // Close saves everything for the last time. Run must have returned.
 func (d *Driver) Close() error {
 	var errs []error
-	for _, k := range d.kinds {
-		errs = append(errs, k.Save(true))
+	for i := range d.kinds {
+		errs = append(errs, d.save(context.Background(), i, true))
 	}
 	progress := d.progress()
 	d.update(func(t *tracker) {
@@ -304,7 +308,7 @@ func (d *Driver) Close() error {
 		t.holdAtEnd(time.Now())
 	})
 	if len(d.kinds) > 0 {
-		d.saveManifest(true)
+		_ = d.saveManifest(true)
 	}
 	return errors.Join(errs...)
 }

@@ -56,7 +56,8 @@ type Kind interface {
 	// damaged or missing file is reported in the result instead.
 	Load() (Loaded, error)
 	// Save writes what has changed. final is set for the last call, after all requests have ended.
-	// Calls do not overlap. Without a data directory it does nothing.
+	// Calls do not overlap. Without a data directory it does nothing. An error of the last call fails
+	// the stop, and one of another call is reported by a restore that waits for it.
 	Save(final bool) error
 	// Progress must be cheap, and must not wait for the disk or the loop.
 	Progress() Progress

@@ -73,7 +73,7 @@ func (d *Driver) Accept(ids []string) (accepted []Gap) {
 	for _, name := range d.cfg.View().Live {
 		d.sendGaps(name, accepted)
 	}
-	d.saveManifest(false)
+	_ = d.saveManifest(false)
 	return accepted
 }
 

@@ -25,9 +25,11 @@ type manifest struct {
 	Format  int    `json:"format"`
 	Cluster string `json:"cluster"`
 	// Version rises with each save. It is the wall clock in ms, unless that has stepped back.
-	Version int64                   `json:"version"`
-	Kinds   map[string]manifestKind `json:"kinds"`
-	Gaps    gapLog                  `json:"gaps,omitempty"`
+	Version int64 `json:"version"`
+	// Since is that of [Driver.Since], in ms.
+	Since int64                   `json:"since,omitempty"`
+	Kinds map[string]manifestKind `json:"kinds"`
+	Gaps  gapLog                  `json:"gaps,omitempty"`
 }
 
 type manifestKind struct {
@@ -87,7 +89,7 @@ type savedManifest struct {
 
 // outline is the part of a manifest whose change must be saved at once.
 func (m *manifest) outline() string {
-	text := fmt.Appendln(nil, m.Gaps.digest())
+	text := fmt.Appendln(nil, m.Gaps.digest(), m.Since)
 	for _, name := range slices.Sorted(maps.Keys(m.Kinds)) {
 		k := m.Kinds[name]
 		text = fmt.Appendln(text, name, k.Generation, k.Stored, k.Until.Truncate(time.Hour).Unix())
@@ -104,13 +106,13 @@ func (d *Driver) keepManifest(ctx context.Context, dirty <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-dirty:
-			d.saveManifest(false)
+			_ = d.saveManifest(false)
 		}
 	}
 }
 
-// saveManifest only logs a failure: the kinds share the disk, and raise their alarms.
-func (d *Driver) saveManifest(force bool) {
+// saveManifest logs a failure. Most callers ignore it: the kinds share the disk, and raise their alarms.
+func (d *Driver) saveManifest(force bool) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	now := time.Now()
@@ -127,11 +129,11 @@ func (d *Driver) saveManifest(force bool) {
 		})
 	})
 	if m == nil {
-		return
+		return nil
 	}
 	outline := m.outline()
 	if !force && outline == d.saved.outline && (!refresh || now.Sub(d.saved.at) < manifestEvery) {
-		return
+		return nil
 	}
 	err := writeManifest(d.cfg.Dir, m)
 	if err == nil {
@@ -140,4 +142,5 @@ func (d *Driver) saveManifest(force bool) {
 		d.cfg.Log.Error("cannot save the manifest; after a restart, this node may not notice a loss; fix: free or replace the disk of cluster.data_dir", "err", err)
 	}
 	d.saved = savedManifest{outline, now, err != nil}
+	return err
 }

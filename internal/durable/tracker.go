@@ -17,6 +17,7 @@ type report struct {
 	Version int64                 `msgpack:"v"` // of the manifest on the disk
 	Loaded  int64                 `msgpack:"l"` // see sighting
 	Started int64                 `msgpack:"s"`
+	Since   int64                 `msgpack:"b"` // see Driver.Since
 	Kinds   map[string]kindReport `msgpack:"k"`
 	Gaps    uint64                `msgpack:"g"` // the digest of the log
 	// Active says that the sender has something to keep track of, and so wants reports.
@@ -48,6 +49,7 @@ type tracker struct {
 	self                     string
 	began                    time.Time
 	version, loaded, started int64
+	since                    int64 // see Driver.Since
 	kinds                    []*trackedKind
 	gaps                     gapLog
 	peers                    map[string]heardReport
@@ -72,7 +74,7 @@ type trackedKind struct {
 
 func newTracker(now time.Time, self string, m *manifest) *tracker {
 	t := &tracker{self: self, began: now, loaded: m.Version, started: max(now.UnixMilli(), m.Version+1), peers: map[string]heardReport{}}
-	t.version = t.loaded
+	t.version, t.since = t.loaded, cmp.Or(m.Since, now.UnixMilli())
 	for _, g := range m.Gaps {
 		t.gaps.add(g)
 	}
@@ -116,7 +118,7 @@ func (t *tracker) active(now time.Time) bool {
 
 func (t *tracker) report(now time.Time) *report {
 	r := &report{
-		Version: max(t.version, t.started), Loaded: t.loaded, Started: t.started, Kinds: map[string]kindReport{},
+		Version: max(t.version, t.started), Loaded: t.loaded, Started: t.started, Since: t.since, Kinds: map[string]kindReport{},
 		Gaps: t.gaps.digest(), Active: t.active(now), Leaving: t.leaving,
 	}
 	for _, k := range t.kinds {
@@ -133,6 +135,9 @@ func (t *tracker) report(now time.Time) *report {
 // time may have handed their facts to nobody.
 func (t *tracker) hear(now time.Time, from string, r *report) {
 	t.peers[from] = heardReport{r, now}
+	if r.Since > 0 {
+		t.since = min(t.since, r.Since)
+	}
 	for _, k := range t.kinds {
 		s := r.sighting(from, k.Name)
 		if s == nil {
@@ -247,7 +252,7 @@ func (t *tracker) somebodyStays(live []string) bool {
 
 // manifest returns what is to be saved, without a version.
 func (t *tracker) manifest(cluster string) *manifest {
-	m := &manifest{Format: manifestFormat, Cluster: cluster, Kinds: map[string]manifestKind{}, Gaps: slices.Clone(t.gaps)}
+	m := &manifest{Format: manifestFormat, Cluster: cluster, Since: t.since, Kinds: map[string]manifestKind{}, Gaps: slices.Clone(t.gaps)}
 	for _, k := range t.kinds {
 		list := slices.SortedFunc(slices.Values(k.list), func(a, b holder) int { return cmp.Compare(a.Generation, b.Generation) })
 		m.Kinds[k.Name] = manifestKind{Generation: k.generation, Stored: k.progress.Stored, Until: k.until, Holders: list}

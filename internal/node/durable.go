@@ -7,6 +7,7 @@ import (
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/durable/snapshot"
 	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/web"
 )
@@ -30,6 +31,13 @@ func (n *Node) newDriver() *durable.Driver {
 	})
 	n.mux.Handle(peer.Durable, d.Receive)
 	return d
+}
+
+func (n *Node) newBackups() *snapshot.Service {
+	return snapshot.New(snapshot.Config{
+		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Release: n.opts.Version, Log: n.log,
+		Driver: n.durable, RPC: &n.rpc, Members: n.keys.Members, Live: n.staff.peers,
+	})
 }
 
 // openLosses returns the words of the alarm for each open gap, newest first.

@@ -60,6 +60,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/doors"
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/durable/snapshot"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
@@ -121,6 +122,7 @@ type Node struct {
 	doors    *doors.Doors
 	handles  *limit.Set // for a program that embeds the node
 	web      *web.Server
+	backups  *snapshot.Service
 	joining  *joining.Shell
 	changes  *changes.Desk
 	file     *reload.File

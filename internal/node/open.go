@@ -97,11 +97,12 @@ func (n *Node) openParts(secrets config.Secrets) error {
 		return err
 	}
 	n.durable.Start()
+	n.backups = n.newBackups()
 	n.snapshot(n.turn()) // until the loop runs, it is what status says
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.bills.Usage, Losses: losses{n},
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.bills.Usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return remedy.Listen("admin.listen", err)
@@ -175,6 +176,9 @@ func (n *Node) close() error {
 	}
 	if n.gossip != nil {
 		errs = append(errs, n.gossip.Close())
+	}
+	if n.backups != nil {
+		n.backups.Close()
 	}
 	n.joining.Close()
 	n.keys.Stop()

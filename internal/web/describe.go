@@ -22,6 +22,8 @@ type Operation struct {
 	// Body and Answer are the types of the JSON. Without Answer, Text is the answer's media type.
 	Body, Answer reflect.Type
 	Text         string
+	// File says that the body is a snapshot.
+	File bool
 }
 
 // Parameter is one key of a query.
@@ -84,6 +86,18 @@ func descriptions() map[string]Operation {
 		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Answer: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
 			oneLimit, {Name: "top", About: fmt.Sprintf("How many keys of each limit, 1 to %d. Default %d.", api.RefusedKeysMax, api.RefusedKeysDefault), Number: true},
 		}},
+
+		api.SnapshotPath: {ID: "saveSnapshot", Summary: "A snapshot of the cluster's counts, overrides, usage and bill; it needs the admin token", Text: api.SnapshotMediaType},
+		api.SnapshotVerifyPath: {
+			ID: "verifySnapshot", Summary: "Check a snapshot, and allow one restore of it at this node; it changes nothing", File: true, Answer: reflect.TypeFor[api.Snapshot](),
+		},
+		api.SnapshotRestorePath: {
+			ID: "restoreSnapshot", Summary: "Merge the snapshot that this node has just verified into all nodes", File: true, Answer: reflect.TypeFor[api.Restored](),
+			Query: []Parameter{{
+				Name: "old_overrides", Choices: []string{api.RestoreOld, api.SkipOld},
+				About: "What to do with the overrides of a snapshot that is 30 days old or more, and could revive removed ones. Without it, such a snapshot is refused.",
+			}},
+		},
 
 		"/v1/change": {ID: "getChange", Summary: "The progress of a change", Answer: change, Query: []Parameter{
 			{Name: "epoch", About: "Its epoch, as VERSION-HASH. Default the latest."},

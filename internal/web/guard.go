@@ -22,9 +22,9 @@ const (
 
 // needs returns the scope of a route. No route can forget to keep readers out: all but a GET is
 // privileged, except the POST that shows a key. So are profiles, which slow the node and show its
-// command line.
+// command line, and snapshots, which contain the secrets of the key hash.
 func (rt *route) needs() scope {
-	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/")) {
+	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
 		return privileged
 	}
 	return rt.scope

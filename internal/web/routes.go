@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/pprof"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -53,7 +55,7 @@ func (s *Server) routes() []route {
 		{"/debug/pprof/trace", http.MethodGet, private, profile(pprof.Trace)},
 		{"/", http.MethodGet, public, serveNothing},
 	}
-	list = append(list, s.keyRoutes()...)
+	list = slices.Concat(list, s.keyRoutes(), s.snapshotRoutes())
 	if s.cfg.Gatherer != nil {
 		// Compression is half the cost of a scrape and gains nothing on loopback.
 		opts := promhttp.HandlerOpts{MaxRequestsInFlight: 4, DisableCompression: !s.address.exposed()}
@@ -94,6 +96,8 @@ func (s *Server) guarded(rt route) http.Handler {
 			most = changeBytesMax
 		} else if strings.HasPrefix(rt.path, api.KeysPath) {
 			most = keyBytesMax
+		} else if strings.HasPrefix(rt.path, api.SnapshotPath) {
+			most = math.MaxInt64 // it is streamed
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, most)
 		if rt.scope == private {

@@ -124,8 +124,9 @@ type Config struct {
 	Keys KeyDesk
 	// Usage returns the bill of a month, or of the present one for "". nil means that there are none.
 	Usage func(ctx context.Context, month string) (api.Usage, error)
-	// Losses may be nil.
-	Losses Losses
+	// Losses and Snapshots may be nil.
+	Losses    Losses
+	Snapshots Snapshots
 	// Gatherer is what /metrics shows; nil means no /metrics.
 	Gatherer prometheus.Gatherer
 	// Registerer takes the server's own metrics; nil means they are not shown.

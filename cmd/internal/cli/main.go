@@ -181,7 +181,7 @@ location; together they never admit more than the budget.
 	root.SetErr(p.err)
 	addGroup(root, "Start", p.initCommand(), p.runCommand(), rateLimitCommand(p), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
 	addGroup(root, "Watch", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), usageCommand(p), p.explainCommand())
-	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
+	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), snapshotCommand(p), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
 	addGroup(root, "Ask what if", p.simCommand(), p.auditCommand(), p.traceCommand())
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	shortenHelp(root)

@@ -25,13 +25,18 @@ func isTerminal(stream any) bool {
 
 // progress shows a counter on standard error, until stop is called. tell is nil if nobody reads it.
 func (p *program) progress(what string, quiet bool) (tell func(done, all int), stop func()) {
+	return progressAs(p, what+": %d of %d, %s", quiet)
+}
+
+// progressAs is progress with a format, whose arguments are the two counts and the time taken.
+func progressAs(p *program, format string, quiet bool) (tell func(done, all int), stop func()) {
 	if _, ok := p.err.(*os.File); quiet || !ok {
 		return nil, func() {}
 	}
 	if !isTerminal(p.err) {
-		return countAloud(p.err, what+": %d of %d, %s\n", progressInLog)
+		return countAloud(p.err, format+"\n", progressInLog)
 	}
-	tell, end := countAloud(p.err, "\r"+what+": %d of %d, %s ", progressOnTerminal)
+	tell, end := countAloud(p.err, "\r"+format+" ", progressOnTerminal)
 	return tell, func() {
 		end()
 		fmt.Fprint(p.err, "\r\x1b[K")

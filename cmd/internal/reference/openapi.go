@@ -43,8 +43,11 @@ func openAPI(dir string) *page {
 func (s *apiSchema) operation(op web.Operation) object {
 	asJSON := func(t reflect.Type) object { return object{"application/json": object{"schema": s.value(t)}} }
 	content := object{op.Text: object{"schema": object{"type": "string"}}}
+	file := object{api.SnapshotMediaType: object{"schema": object{"type": "string", "format": "binary"}}}
 	if op.Answer != nil {
 		content = asJSON(op.Answer)
+	} else if op.Text == api.SnapshotMediaType {
+		content = file
 	}
 	responses := object{
 		"200": object{"description": "Success.", "content": content},
@@ -59,6 +62,8 @@ func (s *apiSchema) operation(op web.Operation) object {
 	}
 	if op.Body != nil {
 		out["requestBody"] = object{"required": true, "content": asJSON(op.Body)}
+	} else if op.File {
+		out["requestBody"] = object{"required": true, "content": file}
 	}
 	var parameters []any
 	for _, p := range op.Query {

@@ -1,7 +1,9 @@
 // Package snapshot backs up the durable state of a whole cluster into one file, and restores it.
 //
 // A snapshot holds facts only, as the chunks that each [durable.Facts] exports. This package does
-// not interpret them. [Writer] and [Reader] implement the file format, and need no cluster.
+// not interpret them. [Writer] and [Reader] implement the file format, and need no cluster. Each
+// node has a [Service], which gathers from all nodes (save.go) and merges into them (verify.go and
+// restore.go), in memory that does not grow with the file.
 //
 // # File format, version 1
 //

@@ -75,3 +75,18 @@ func (c *Core) HasSuccessor() bool {
 		return p != c.cluster.self && p.live && !p.silent && (p.hello.State == wire.Serving || p.hello.State == wire.Joining)
 	})
 }
+
+// Placement returns a digest of the holders of all slots, when they were last worked out, and whether
+// some of them may still lack counts that this node has.
+func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
+	for slot := range c.cluster.slots {
+		o := &c.cluster.slots[slot]
+		for _, p := range o {
+			if holders = mix(holders + 1); p != nil {
+				holders ^= p.hash
+			}
+		}
+		moving = moving || o[0] == nil || o[2] != nil || o[3] != nil
+	}
+	return holders, c.cluster.rankedAt, moving || !c.copier.done()
+}

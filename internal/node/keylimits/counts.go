@@ -37,10 +37,12 @@ func (c countsKind) Save(final bool) error {
 	if r := k.running.Load(); r != nil {
 		k.save(r)
 	}
-	if err := k.disk.failed(); err != nil && final {
+	err := k.disk.failed()
+	if err != nil && final {
 		k.deps.Log.Error("cannot save the counts of keys; they last only if another node has them", "err", err)
+		return nil
 	}
-	return nil
+	return err
 }
 
 func (c countsKind) Progress() durable.Progress {
@@ -138,4 +140,18 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 		return fmt.Errorf("the table of keys is full, and at least %d counts found no room; fix: raise node.key_table, reload, and restore again", noRoom)
 	}
 	return nil
+}
+
+// Items implements [durable.Countable].
+func (countsKind) Items(chunk []byte) (n int) {
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []homes.Saved) { n += len(saved) }) // Export has written it
+	return n
+}
+
+// Placement implements [durable.Sharded].
+func (c countsKind) Placement() (p durable.Placement) {
+	if r := c.keys.running.Load(); r != nil {
+		r.counter.With(func(core *homes.Core, _ int64) { p.Holders, p.Version, p.Moving = core.Placement() })
+	}
+	return p
 }

@@ -130,7 +130,7 @@ func (d *Desk) Run(ctx context.Context) {
 	d.mu.Lock()
 	d.node = nil
 	d.mu.Unlock()
-	d.save()
+	_ = d.save() // it has reported the failure
 }
 
 func (d *Desk) exchange(ctx context.Context) {

@@ -121,7 +121,7 @@ func appendLines(to []byte, records []*overrides.Record) []byte {
 // keepSaving writes each change at once, because its command waits for that.
 func (d *Desk) keepSaving(ctx context.Context) {
 	for {
-		d.save()
+		_ = d.save() // it has reported the failure
 		select {
 		case <-ctx.Done():
 			return
@@ -131,7 +131,7 @@ func (d *Desk) keepSaving(ctx context.Context) {
 }
 
 // save makes all changes so far durable, or raises an alarm.
-func (d *Desk) save() {
+func (d *Desk) save() error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	err := d.saveLocked()
@@ -142,6 +142,7 @@ func (d *Desk) save() {
 		}
 	}
 	d.failing = err != nil
+	return err
 }
 
 func (d *Desk) saveLocked() (err error) {

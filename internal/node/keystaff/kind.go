@@ -37,8 +37,11 @@ func (k kind) Load() (durable.Loaded, error) {
 	return durable.Loaded{Found: found, Damage: damage}, nil
 }
 
-func (k kind) Save(bool) error {
-	k.desk.save()
+// Save does not fail the stop, since the peers have the overrides.
+func (k kind) Save(final bool) error {
+	if err := k.desk.save(); !final {
+		return err
+	}
 	return nil
 }
 
@@ -117,3 +120,6 @@ func (k kind) Merge(_ context.Context, chunk []byte) error {
 	})
 	return nil
 }
+
+// Items implements [durable.Countable].
+func (kind) Items(chunk []byte) int { return bytes.Count(chunk, []byte("\n")) }

@@ -1,0 +1,361 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/durable/snapshot"
+)
+
+const (
+	// snapshotTimeout is longer than a node waits for any one of its peers.
+	snapshotTimeout = 2 * time.Minute
+	// restoreAttempts is how often a restore is made while nodes keep starting and stopping.
+	restoreAttempts = 3
+	standardStream  = "-"
+)
+
+func snapshotCommand(p *program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "snapshot", Short: "Back up and restore counts, overrides, allowances and the bill",
+		Long: `A snapshot is one file with what all nodes have counted and recorded: the counts and
+overrides of keys, allowances, usage and the bill. It does not hold the configuration.
+Ask any node, with the admin token. Keep the file secret: it lets its reader test
+guesses of keys.`,
+		Example: `  subak snapshot save backup.snap
+  subak snapshot inspect backup.snap
+  subak snapshot restore backup.snap`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(saveCommand(p), inspectCommand(p), restoreCommand(p))
+	return cmd
+}
+
+func oneFile(_ *cobra.Command, args []string) error {
+	if len(args) != 1 || args[0] == "" {
+		return errors.New("expected one argument, the snapshot's FILE")
+	}
+	return nil
+}
+
+// withTransferFlags is withFlags for a command that may take long.
+func withTransferFlags(a *asker, cmd *cobra.Command) *cobra.Command {
+	timeout := a.withFlags(cmd).Flags().Lookup("timeout")
+	a.timeout, timeout.DefValue, timeout.Usage = snapshotTimeout, snapshotTimeout.String(), "how long to wait without any progress"
+	return cmd
+}
+
+// savedSnapshot is what subak snapshot save prints.
+type savedSnapshot struct {
+	api.Snapshot
+	File string `json:"file"`
+	// Kept is where the file that had the requested name is now, if it was not replaced.
+	Kept string `json:"kept,omitempty"`
+	why  string // it was kept
+}
+
+func saveCommand(p *program) *cobra.Command {
+	a := &asker{program: p}
+	return withTransferFlags(a, &cobra.Command{
+		Use: "save FILE", Short: "Write a snapshot of the whole cluster, while it serves",
+		Long: `Write a snapshot of the whole cluster, while it serves. FILE gets mode 0600, and is
+replaced only once the new snapshot is verified. "-" writes to standard output.
+
+If nodes are missing whose state nobody else has, the snapshot is incomplete, and the
+exit code is 1. If FILE exists, it is then left alone, and FILE.incomplete is written.`,
+		Example: "  subak snapshot save backup.snap",
+		Args:    oneFile,
+		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+			ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // to remove the temporary file
+			defer stop()
+			save, report := saveToFile, *p
+			if args[0] == standardStream {
+				save, report.out = saveToOutput, p.err
+			}
+			saved, err := save(args[0], p.out, func(out io.Writer) (snapshot.Info, error) { return fetchSnapshot(ctx, p, c, out) })
+			if err != nil && ctx.Err() != nil {
+				return errors.New("interrupted; nothing was saved")
+			} else if err != nil {
+				return snapshotFailure(err)
+			}
+			text := lineOf("saved %s", saved.File)
+			if saved.Kept != "" {
+				text.line("kept %s, %s", saved.Kept, saved.why)
+			}
+			return judged(report.show(saved, snapshotPage(text, &saved.Snapshot)), saved.Complete)
+		}),
+	})
+}
+
+// fetchSnapshot copies a snapshot from the node to out, and verifies it on the way.
+func fetchSnapshot(ctx context.Context, p *program, c *api.Client, out io.Writer) (info snapshot.Info, err error) {
+	tell, stop := progressAs(p, "saving: %[1]d KiB, %[3]s", false)
+	defer stop()
+	err = c.SaveSnapshot(ctx, func(in io.Reader) (err error) {
+		info, err = snapshot.Inspect(io.TeeReader(&progressReader{in: in, tell: tell}, out))
+		return err
+	})
+	return info, err
+}
+
+func saveToOutput(name string, out io.Writer, fetch func(io.Writer) (snapshot.Info, error)) (savedSnapshot, error) {
+	if isTerminal(out) {
+		return savedSnapshot{}, &failure{exitUsage, errors.New("a snapshot is binary and secret, and standard output is a terminal"), "name a file, or redirect the output"}
+	}
+	info, err := fetch(out)
+	return savedSnapshot{Snapshot: info.Describe(), File: name}, err
+}
+
+// saveToFile never replaces a snapshot by one that is known to have less.
+func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, error)) (saved savedSnapshot, err error) {
+	if target, err := filepath.EvalSymlinks(path); err == nil && isSymlink(path) {
+		path = target
+	}
+	existing, err := os.Stat(path)
+	if err == nil && !existing.Mode().IsRegular() {
+		return saved, &failure{exitUsage, fmt.Errorf("%s is not a regular file", path), `name a file, or "-" for standard output`}
+	}
+	exists := err == nil
+	err = atomicfile.StreamTo(path, func(out io.Writer) (string, error) {
+		info, err := fetch(out)
+		if err != nil {
+			return "", err
+		}
+		saved = savedSnapshot{Snapshot: info.Describe(), File: path}
+		if exists && !saved.Complete {
+			saved.File, saved.Kept, saved.why = path+".incomplete", path, "because the new snapshot is incomplete"
+		} else if before, ok := headerOf(path); ok && (before.Cluster != info.Cluster || before.Since.Before(info.Since)) {
+			// A regular backup that runs just after a disaster must not destroy the file that repairs it.
+			saved.Kept = path + "." + before.Taken.UTC().Format("20060102T150405Z")
+			saved.why = "because it is of another cluster, or from before this one lost its state"
+			err = os.Rename(path, saved.Kept)
+		}
+		return saved.File, err
+	})
+	if cause, ok := errors.AsType[*fs.PathError](err); ok {
+		err = fmt.Errorf("cannot write %s: %w", path, cause.Err) // the temporary name means nothing to a user
+	}
+	return saved, err
+}
+
+func isSymlink(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode()&fs.ModeSymlink != 0
+}
+
+func headerOf(path string) (snapshot.Header, bool) {
+	file, err := os.Open(path)
+	if err != nil {
+		return snapshot.Header{}, false
+	}
+	defer file.Close()
+	r, err := snapshot.NewReader(file)
+	if err != nil {
+		return snapshot.Header{}, false
+	}
+	return r.Info().Header, true
+}
+
+func inspectCommand(p *program) *cobra.Command {
+	return p.withJSON(&cobra.Command{
+		Use: "inspect FILE", Short: "Verify a snapshot and show what it holds; needs no cluster",
+		Long: `Verify a snapshot and show what it holds. This needs no cluster, and shows no secret.
+"-" reads standard input. The exit code is 1 if the file is damaged or incomplete.`,
+		Example: "  subak snapshot inspect backup.snap",
+		Args:    oneFile,
+		RunE: func(_ *cobra.Command, args []string) error {
+			name, in, size := "standard input", p.piped, int64(0)
+			if args[0] != standardStream {
+				file, err := os.Open(args[0])
+				if err != nil {
+					return err
+				}
+				defer file.Close()
+				if stat, err := file.Stat(); err == nil {
+					size = stat.Size()
+				}
+				name, in = args[0], file
+			}
+			info, err := inspectSnapshot(p, name, in, size)
+			if err != nil {
+				return err
+			}
+			found := info.Describe()
+			return judged(p.show(found, snapshotPage(lineOf("%s is intact", name), &found)), found.Complete)
+		},
+	})
+}
+
+func inspectSnapshot(p *program, name string, in io.Reader, size int64) (info snapshot.Info, err error) {
+	err = readWithProgress(p, "checking the file", in, size, func(in io.Reader) (err error) {
+		info, err = snapshot.Inspect(in)
+		return err
+	})
+	if err != nil {
+		return info, fmt.Errorf("%s: %w", name, err)
+	}
+	return info, nil
+}
+
+func restoreCommand(p *program) *cobra.Command {
+	a := &asker{program: p}
+	var oldOverrides string
+	cmd := &cobra.Command{
+		Use: "restore FILE", Short: "Merge a snapshot into the running cluster",
+		Long: `Merge a snapshot into the running cluster, which must have the same cluster.name and
+the key limits and budgets that the snapshot has counts for. Nothing is rolled back,
+and a second restore changes nothing. The whole file is verified first.
+
+The command returns when all nodes have the data, and have saved it if they have a data
+directory. It names the nodes that do not, and the exit code is then 1.`,
+		Example: "  subak snapshot restore backup.snap",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if oldOverrides != "" && oldOverrides != api.RestoreOld && oldOverrides != api.SkipOld {
+				return errors.New("--old-overrides must be restore or skip")
+			}
+			return oneFile(cmd, args)
+		},
+		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
+			restored, err := restoreFile(ctx, p, c, args[0], oldOverrides)
+			if err != nil {
+				return snapshotFailure(err)
+			}
+			return judged(p.show(restored, restoredPage(args[0], &restored)), restored.Complete)
+		}),
+	}
+	cmd.Flags().StringVar(&oldOverrides, "old-overrides", "", "`CHOICE` for a snapshot that is 30 days old or more, and could revive removed overrides: restore or skip")
+	return withTransferFlags(a, cmd)
+}
+
+func restoreFile(ctx context.Context, p *program, c *api.Client, path, oldOverrides string) (restored api.Restored, err error) {
+	stat, err := os.Stat(path)
+	if path == standardStream || err == nil && !stat.Mode().IsRegular() {
+		return restored, &failure{exitUsage, errors.New("a restore reads its file several times, so it needs a regular file"), "write the snapshot to a file first"}
+	} else if err != nil {
+		return restored, err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return restored, err
+	}
+	defer file.Close()
+	size := stat.Size()
+	whole := func() io.Reader { return io.NewSectionReader(file, 0, size) }
+	_, err = inspectSnapshot(p, path, whole(), size)
+	for attempt := 0; err == nil && attempt < restoreAttempts && (attempt == 0 || restored.Repeat); attempt++ {
+		err = readWithProgress(p, "verifying at the node", whole(), size, func(in io.Reader) error {
+			_, err := c.VerifySnapshot(ctx, in, size)
+			return err
+		})
+		if err == nil {
+			err = readWithProgress(p, "restoring", whole(), size, func(in io.Reader) (err error) {
+				restored, err = c.RestoreSnapshot(ctx, in, size, oldOverrides)
+				return err
+			})
+		}
+	}
+	return restored, err
+}
+
+// snapshotFailure replaces the advice that does not fit snapshots.
+func snapshotFailure(err error) error {
+	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusNotFound {
+		return &failure{exitRefused, fmt.Errorf("the node at %s has no snapshots", refused.Address), "upgrade it, or ask a node that runs this release"}
+	}
+	if silent, ok := errors.AsType[*api.Unreachable](err); ok && silent.Unsure {
+		return &failure{exitUnreachable, err, "run the command again: a second restore does no harm"}
+	}
+	return err
+}
+
+func readWithProgress(p *program, what string, in io.Reader, size int64, read func(io.Reader) error) error {
+	format := what + ": %d of %d KiB, %s"
+	if size == 0 {
+		format = what + ": %[1]d KiB, %[3]s"
+	}
+	tell, stop := progressAs(p, format, false)
+	defer stop()
+	return read(&progressReader{in: in, size: size, tell: tell})
+}
+
+// progressReader tells how many KiB have been read. tell may be nil.
+type progressReader struct {
+	in         io.Reader
+	read, size int64
+	tell       func(done, all int)
+}
+
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.in.Read(p)
+	if r.read += int64(n); r.tell != nil {
+		r.tell(int(r.read>>10), int(r.size>>10))
+	}
+	return n, err
+}
+
+func snapshotPage(text *page, s *api.Snapshot) *page {
+	text.fact("cluster", s.Cluster)
+	text.fact("taken", fmt.Sprintf("%s at %s, release %s", s.Taken.UTC().Format(time.RFC3339), s.Node, s.Release))
+	text.fact("file", fmt.Sprintf("format %d, %s, checksum %.16s", s.Format, humanize.IBytes(uint64(s.Bytes)), s.Checksum))
+	text.fact("nodes", list(s.Nodes))
+	text.fact("absent", problemLines(s.Absent)...)
+	text.fact("complete", yesNo(s.Complete))
+	text.fact("lacks", problemLines(s.Lacks)...)
+	var rows [][]string
+	for _, k := range s.Kinds {
+		rows = append(rows, []string{k.Kind, humanize.Comma(k.Items), humanize.IBytes(uint64(k.Bytes))})
+	}
+	if text.line(""); rows == nil {
+		text.line("It is empty: the cluster had nothing to back up.")
+	} else {
+		text.table("", []string{"KIND", ">ITEMS", ">SIZE"}, rows)
+	}
+	return text
+}
+
+func restoredPage(path string, r *api.Restored) *page {
+	verdict := "restored"
+	if !r.Complete {
+		verdict = "partly restored"
+	}
+	text := lineOf("%s %s, taken %s", verdict, path, r.Snapshot.Taken.UTC().Format(time.RFC3339))
+	text.fact("nodes", list(r.Nodes))
+	text.fact("missed", problemLines(r.Missed)...)
+	text.fact("skipped", list(r.Skipped))
+	text.fact("lacks", problemLines(r.Snapshot.Lacks)...)
+	if len(r.Losses) > 0 {
+		text.fact("loss", "the cluster lost its state after this snapshot, and what happened in between is missing",
+			"subak loss list shows that, and subak loss accept ends its alarm")
+	}
+	if !r.Complete {
+		text.fact("fix", "remove the causes, and restore again")
+	}
+	return text
+}
+
+func problemLines(problems []api.SnapshotProblem) (lines []string) {
+	for _, x := range problems {
+		switch {
+		case x.Node != "" && x.Kind != "":
+			lines = append(lines, fmt.Sprintf("%s, %s: %s", x.Node, x.Kind, x.Cause))
+		default:
+			lines = append(lines, x.Node+x.Kind+": "+x.Cause)
+		}
+	}
+	return lines
+}

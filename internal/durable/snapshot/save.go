@@ -1,0 +1,172 @@
+package snapshot
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// A save is not a picture of one instant, and does not need to be: facts only merge, so it is enough
+// that every fact that existed at its start is in the file at least once.
+//
+// Normally each node exports only what it owns. That is safe while all nodes answer and agree on
+// the owners. Otherwise each exports its replicas too. But nodes are read at different times, so a
+// fact could move from a node that has not been read yet to one that has. The save therefore
+// surveys the nodes before and after each kind, and gathers the kind again if the owners have
+// changed. The chunks of the earlier pass stay in the file, where they do no harm.
+
+const (
+	// maxPasses is how often a kind is gathered before the save gives up on a quiet moment.
+	maxPasses = 4
+	// maxRestarts is how often one node's export may begin again.
+	maxRestarts = 2
+)
+
+// saver is one save in progress.
+type saver struct {
+	*participants
+	out     *Writer
+	written map[Checksum]bool // of the present kind's chunks; many are the same at all nodes
+	trailer Trailer
+}
+
+// Save writes a snapshot of all nodes. Nodes that do not take part are no error: the trailer names
+// them, and what is missing because of them. After a [Refusal], nothing has been written.
+func (s *Service) Save(ctx context.Context, out io.Writer) error {
+	taken := time.Now().UTC()
+	p, err := s.findParticipants(ctx)
+	if err != nil {
+		return err
+	}
+	w, err := NewWriter(out, Header{Cluster: s.cfg.Cluster, Taken: taken, Node: s.cfg.Node, Release: s.cfg.Release, Since: p.latest.since()})
+	if err != nil {
+		return err
+	}
+	save := &saver{participants: p, out: w, trailer: Trailer{Until: map[string]time.Time{}}}
+	for _, k := range s.kinds() {
+		if err := save.addKind(ctx, k); err != nil {
+			return err
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(p.absent)) {
+		save.trailer.Absent = append(save.trailer.Absent, Absence{node, p.absent[node]})
+	}
+	save.trailer.Nodes = p.latest.nodes()
+	if err := w.Close(save.trailer); err != nil {
+		return err
+	}
+	s.cfg.Log.Info("saved a snapshot", "took", time.Since(taken).Round(time.Millisecond), "absent", p.absentMembers(), "complete", len(save.trailer.Lacks) == 0)
+	return nil
+}
+
+func (s *saver) addKind(ctx context.Context, k kind) error {
+	s.written = map[Checksum]bool{}
+	for pass := 1; ; pass++ {
+		before, absentBefore := maps.Clone(s.latest), len(s.absent)
+		scope := durable.Scope{Owned: pass == 1 && absentBefore == 0 && before.settled(k.Name)}
+		if err := s.gather(ctx, k.Name, scope); err != nil {
+			return err
+		}
+		if err := s.survey(ctx); err != nil {
+			return err
+		}
+		if until := s.latest.until(k.Name); !until.IsZero() {
+			s.trailer.Until[k.Name] = until
+		}
+		//mutant:save-again set false
+		again := before.reassigned(s.latest, k.Name) || scope.Owned && (len(s.absent) > 0 || !slices.Equal(before.nodes(), s.latest.nodes()))
+		if again && pass < maxPasses {
+			continue
+		}
+		if again {
+			s.lack(k, fmt.Sprintf("their owners changed during each of %d attempts; save again when no node starts or stops", maxPasses))
+		} else {
+			s.checkCopies(k, before)
+		}
+		return nil
+	}
+}
+
+// checkCopies records a lack if some facts may be held only by absent nodes. A node that is catching
+// up cannot stand in for one of those.
+func (s *saver) checkCopies(k kind, before survey) {
+	absent, behind := s.absentMembers(), before.catchingUp(k.Name)
+	behind = slices.DeleteFunc(behind, func(node string) bool { return s.absent[node] != "" })
+	copies := len(s.members)
+	if k.Copies > 0 {
+		copies = min(copies, k.Copies)
+	}
+	if len(absent) == 0 || len(absent)+len(behind) < copies {
+		return
+	}
+	why := "some may be only at " + strings.Join(absent, ", ") + ", which took no part"
+	if len(absent) < copies {
+		why += ", while " + strings.Join(behind, ", ") + " had not caught up"
+	}
+	s.lack(k, why)
+}
+
+func (s *saver) lack(k kind, why string) {
+	s.trailer.Lacks = append(s.trailer.Lacks, Lack{k.Name, k.Noun + " may be incomplete: " + why})
+}
+
+// gather writes what all participants export of one kind, and drops those that fail.
+func (s *saver) gather(ctx context.Context, kind string, scope durable.Scope) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	nodes, chunks := s.latest.nodes(), make(chan exported)
+	errs := make([]error, len(nodes))
+	go func() {
+		defer close(chunks)
+		inParallel(nodes, parallelCalls, func(i int, node string) {
+			errs[i] = s.service.pull(ctx, node, exportRequest{Kind: kind, Owned: scope.Owned}, chunks)
+		})
+	}()
+	for c := range chunks {
+		if sum := sha256.Sum256(c.Data); err == nil && !s.written[sum] {
+			s.written[sum] = true
+			if err = s.out.Add(Chunk{kind, c.Items, c.Data}); err != nil {
+				cancel()
+			}
+		}
+	}
+	for i, node := range nodes {
+		if errs[i] != nil {
+			s.drop(node, errs[i])
+		}
+	}
+	return err
+}
+
+// pull sends all chunks of one node's export to a channel, which must be read until it returns.
+func (s *Service) pull(ctx context.Context, node string, r exportRequest, chunks chan<- exported) error {
+	for range 1 + maxRestarts {
+		for r.ID, r.Batch = rand.Uint64(), 0; ; r.Batch++ {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			response, err := call[exportResponse](ctx, s, node, exportMethod, pack(r))
+			if err != nil {
+				return err
+			}
+			for _, c := range response.Chunks {
+				chunks <- c
+			}
+			if response.Done {
+				return nil
+			}
+			if response.Lost {
+				break
+			}
+		}
+	}
+	return errExportLost
+}
