@@ -188,5 +188,9 @@ func Mutants() []Mutant {
 		{"whole-vote/roster", "a new roster counts without the old one", keys},
 		{"later-wins", "the override that arrives last wins", Adversary{Tests: "internal/keys/overrides"}},
 		{"reset-ends-empty", "a reset ends after a fixed time", Adversary{Tests: "internal/node/keystaff"}},
+		{"save-again", "a save reads each node once", Adversary{Tests: "internal/durable/snapshot"}},
+		{"restore-again", "a restore ignores a change of owners", Adversary{Tests: "internal/durable/snapshot"}},
+		{"restore-leaves-gap", "a restore reports no loss", Adversary{Tests: "internal/durable/snapshot"}},
+		{"old-overrides", "a snapshot of any age is restored", Adversary{Tests: "internal/durable/snapshot"}},
 	}
 }
