@@ -34,8 +34,8 @@ const (
 
 const exitCodes = `Exit codes:
   0  success; for status: the node is ready and no budget is exceeded
-  1  a check failed (budget exceeded, invalid configuration, refused reload,
-     failed demo), or any other failure
+  1  a check failed (budget exceeded, data lost, invalid configuration,
+     refused reload, failed demo), or any other failure
   2  invalid command line
   3  no answer from the node
   4  the node answered but is not ready

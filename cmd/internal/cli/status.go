@@ -117,7 +117,8 @@ func verdict(s *api.Status) error {
 	case !s.Ready:
 		return &failure{code: exitNotReady}
 	}
-	return judged(nil, len(s.Reload.Problems) == 0)
+	lost := slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss })
+	return judged(nil, len(s.Reload.Problems) == 0 && !lost)
 }
 
 func statusPage(s *api.Status) *page {
