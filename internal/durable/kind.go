@@ -109,6 +109,16 @@ type Loaded struct {
 	Found bool
 	// Damage names the file that could not be read whole, and why. It is nil if nothing is missing.
 	Damage error
+	// Extent is that of a file which is appended to.
+	Extent Extent
+}
+
+// Extent is the length of a file that only grows. Such a file still looks whole after it was cut, so
+// the manifest remembers how long it was. Other kinds leave it zero.
+type Extent struct {
+	// File is drawn at random whenever the file is written anew.
+	File   uint64 `json:"file,string"`
+	Length int    `json:"length"`
 }
 
 // Progress is the present state of a kind at one node.
@@ -123,6 +133,8 @@ type Progress struct {
 	Until time.Time
 	// Stored says that the kind has files, which the next Load must find.
 	Stored bool
+	// Extent is what the next Load must find at least.
+	Extent Extent
 }
 
 // Forever is the Until of facts that have no end.

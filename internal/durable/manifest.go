@@ -35,7 +35,8 @@ type manifest struct {
 type manifestKind struct {
 	Generation uint64    `json:"generation,string"`
 	Stored     bool      `json:"stored,omitempty"` // see Progress
-	Until      time.Time `json:"until,omitzero"`   // the latest of any node
+	Extent     Extent    `json:"extent,omitzero"`
+	Until      time.Time `json:"until,omitzero"` // the latest of any node
 	Holders    []holder  `json:"holders,omitempty"`
 }
 
@@ -92,7 +93,7 @@ func (m *manifest) outline() string {
 	text := fmt.Appendln(nil, m.Gaps.digest(), m.Since)
 	for _, name := range slices.Sorted(maps.Keys(m.Kinds)) {
 		k := m.Kinds[name]
-		text = fmt.Appendln(text, name, k.Generation, k.Stored, k.Until.Truncate(time.Hour).Unix())
+		text = fmt.Appendln(text, name, k.Generation, k.Stored, k.Extent, k.Until.Truncate(time.Hour).Unix())
 		for _, x := range k.Holders {
 			text = fmt.Appendln(text, x.Generation)
 		}

@@ -89,8 +89,12 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 	for i := range k.list {
 		k.list[i].heard = beforeStart
 	}
-	if k.damage == nil && saved.Stored && !found.Found {
+	switch {
+	case k.damage != nil:
+	case saved.Stored && !found.Found:
 		k.damage = errors.New("their files have vanished from cluster.data_dir")
+	case found.Extent.File == saved.Extent.File && found.Extent.Length < saved.Extent.Length:
+		k.damage = errors.New("their file in cluster.data_dir has been cut short")
 	}
 	if k.damage != nil {
 		own := func(x holder) bool { return x.Generation == saved.Generation }
@@ -255,7 +259,7 @@ func (t *tracker) manifest(cluster string) *manifest {
 	m := &manifest{Format: manifestFormat, Cluster: cluster, Since: t.since, Kinds: map[string]manifestKind{}, Gaps: slices.Clone(t.gaps)}
 	for _, k := range t.kinds {
 		list := slices.SortedFunc(slices.Values(k.list), func(a, b holder) int { return cmp.Compare(a.Generation, b.Generation) })
-		m.Kinds[k.Name] = manifestKind{Generation: k.generation, Stored: k.progress.Stored, Until: k.until, Holders: list}
+		m.Kinds[k.Name] = manifestKind{Generation: k.generation, Stored: k.progress.Stored, Extent: k.progress.Extent, Until: k.until, Holders: list}
 	}
 	return m
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/subak-io/subak/internal/clock"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/overrides"
 	"github.com/subak-io/subak/internal/keys/refused"
@@ -60,8 +61,8 @@ type Desk struct {
 	inbox   chan inbound
 	dirty   chan struct{} // capacity 1
 	census  census
-	stored  atomic.Bool // the file exists
-	saving  sync.Mutex  // guards the next two
+	stored  atomic.Pointer[durable.Extent] // nil without a file
+	saving  sync.Mutex                     // guards the next two
 	file    file
 	failing bool // the last save has failed
 	// running keeps a new Run waiting until the one before has ended.

@@ -303,7 +303,7 @@ func TestOverridesComeBackFromOneDiskAndDamageCostsOnlyItsLine(t *testing.T) {
 		c.want(c.listed(c.restartAll(dir, keys.Secret{1}))[1], "blocked 192.0.2.1"+voidSecret)
 		c.want(c.alarmed("have no effect"), true)
 
-		later := appendLine(nil, header{format + 1, "test"})
+		later := appendLine(nil, header{Format: format + 1, Cluster: "test"})
 		edit(func([]byte) []byte { return later })
 		c.restartAll(dir, keys.Secret{})
 		c.want(c.change(c.nodes["a"], api.KeyBlock, api.KeyRequest{Name: "api", Key: "k"}).Saved, false)

@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keys/overrides"
 )
 
@@ -28,11 +30,14 @@ const (
 type header struct {
 	Format  int    `json:"format"`
 	Cluster string `json:"cluster"`
+	ID      uint64 `json:"id,omitempty,string"` // see durable.Extent; v0.3.0 writes none
 }
 
 type file struct {
 	path    string // "" if nothing is saved; fixed after load
 	cluster string
+	id      uint64
+	whole   int  // the lines that are known to be whole
 	lines   int  // of records
 	sound   bool // it may be appended to
 }
@@ -45,6 +50,13 @@ func newFile(dir, cluster string) file {
 }
 
 func (f *file) kept() bool { return f.path != "" }
+
+func (f *file) extent() *durable.Extent {
+	if f.id == 0 {
+		return &durable.Extent{}
+	}
+	return &durable.Extent{File: f.id, Length: f.whole}
+}
 
 func appendLine(to []byte, v any) []byte {
 	text, _ := json.Marshal(v) // numbers and strings
@@ -78,16 +90,18 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	for _, name := range left {
 		_ = os.Remove(name)
 	}
+	f.id = h.ID
 	damaged := 0
 	for line := range bytes.Lines(rest) {
 		var r overrides.Record
 		if f.lines++; parseLine(line, &r) && r.Valid() {
+			f.whole++
 			take(&r)
 		} else if bytes.HasSuffix(line, []byte("\n")) { // else a crash cut it, before anybody was told that it is saved
 			damaged++
 		}
 	}
-	if f.sound = headed && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
+	if f.sound = headed && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
 		return true, nil
 	}
 	f.lines++ // so that even an empty file is replaced
@@ -102,12 +116,18 @@ func (f *file) add(records []*overrides.Record) error {
 	}
 	_, err = out.Write(appendLines(nil, records))
 	f.lines += len(records)
-	return errors.Join(err, out.Sync(), out.Close())
+	if err = errors.Join(err, out.Sync(), out.Close()); err == nil {
+		f.whole += len(records)
+	}
+	return err
 }
 
 func (f *file) replace(records []*overrides.Record) error {
-	err := atomicfile.Replace(atomicfile.File{Path: f.path, Data: appendLines(appendLine(nil, header{format, f.cluster}), records)})
-	f.lines, f.sound = len(records), err == nil
+	id := rand.Uint64() | 1
+	err := atomicfile.Replace(atomicfile.File{Path: f.path, Data: appendLines(appendLine(nil, header{format, f.cluster, id}), records)})
+	if f.lines, f.sound = len(records), err == nil; err == nil {
+		f.id, f.whole = id, len(records)
+	}
 	return err
 }
 
@@ -163,7 +183,7 @@ func (d *Desk) saveLocked() (err error) {
 	d.with(func() {
 		if d.tried = changes; err == nil {
 			d.saved = changes
-			d.stored.Store(true)
+			d.stored.Store(f.extent())
 		}
 	})
 	return err

@@ -29,12 +29,14 @@ func (k kind) Load() (durable.Loaded, error) {
 	d := k.desk
 	now := d.now().Wall
 	found, damage := d.file.load(func(r *overrides.Record) { d.set.Merge(now, r) })
-	d.stored.Store(found)
+	if found {
+		d.stored.Store(d.file.extent())
+	}
 	if found && !d.file.kept() { // the peers cannot make up for a node that saves nothing
 		d.deps.Log.Error(damage.Error())
 		d.deps.Loss(damage.Error())
 	}
-	return durable.Loaded{Found: found, Damage: damage}, nil
+	return durable.Loaded{Found: found, Damage: damage, Extent: *d.file.extent()}, nil
 }
 
 // Save does not fail the stop, since the peers have the overrides.
@@ -47,7 +49,10 @@ func (k kind) Save(final bool) error {
 
 func (k kind) Progress() durable.Progress {
 	d := k.desk
-	p := durable.Progress{Background: d.deps.Served(), Stored: d.stored.Load()}
+	p := durable.Progress{Background: d.deps.Served()}
+	if extent := d.stored.Load(); extent != nil {
+		p.Stored, p.Extent = true, *extent
+	}
 	if d.set.HasAny() {
 		p.Until = durable.Forever
 	}
