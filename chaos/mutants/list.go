@@ -154,6 +154,7 @@ func Mutants() []Mutant {
 		{"tables-before-removal/rises", "a majority confirms a claim of a node that withdraws", amounts},
 		{"fold-agreed", "a node folds without its peers", amounts},
 		{"count-once", "inherited claims forget their lineage", amounts},
+		{"restore-by-origin", "a snapshot names its counts by the lineage alone", amounts},
 		{"count-follows-calendar", "a new calendar counts from 0", amounts},
 		{"calendar-changes-last", "a calendar counts as soon as its epoch is adopted", amounts},
 		{"ask-once", "a repeated packet is taken again", keys},

@@ -24,6 +24,41 @@ type Usage struct {
 	// Complete says that no call is known to be missing. Otherwise Gaps say what may be.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps,omitempty"`
+	// Tenants is absent in a cluster without fair classes. The fields above are only about calls to models.
+	Tenants *TenantUsage `json:"tenants,omitempty"`
+}
+
+// TenantUsage is what the tenants of fair classes have used in the same month, at all nodes.
+type TenantUsage struct {
+	// Months lists those of which the node has anything, newest first.
+	Months []string `json:"months"`
+	// Lines are sorted by budget and class, and then by falling use.
+	Lines []TenantUsageLine `json:"lines"`
+	Nodes []UsageNode       `json:"nodes"`
+	// Complete says that no request is known to be missing. Otherwise Gaps say what may be.
+	Complete bool     `json:"complete"`
+	Gaps     []string `json:"gaps,omitempty"`
+}
+
+// TenantUsageLine is what one tenant has used in one class.
+type TenantUsageLine struct {
+	Budget string `json:"budget"`
+	Class  string `json:"class"`
+	// Tenant is its id, or other for all that have no line of their own.
+	Tenant string `json:"tenant"`
+	// Name needs usage.names, and is escaped as in the usage file.
+	Name  string `json:"name,omitempty"`
+	Total Totals `json:"total"`
+}
+
+// CSV returns a header and the lines, with the columns of a node's usage file but for the node.
+func (u *TenantUsage) CSV(month string) []string {
+	rows := []string{"month,budget,class,tenant,name,requests,used,refusals,refused"}
+	for _, l := range u.Lines {
+		t := l.Total
+		rows = append(rows, fmt.Sprintf("%s,%s,%s,%s,%s,%d,%d,%d,%d", month, l.Budget, l.Class, l.Tenant, l.Name, t.Requests, t.Used, t.Refusals, t.Refused))
+	}
+	return rows
 }
 
 // UsageLine is what one team has used of one model. Their names are escaped as those of tenants are.

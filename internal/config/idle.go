@@ -80,7 +80,7 @@ func (d *idler) node() {
 	if c.Cluster.Single {
 		d.unused("admin", c.Admin, "with cluster.single: there are no peers to lose", "ready_when_isolated")
 	}
-	bills := slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.measuresTokens() })
+	bills := c.MeasuresTokens()
 	if !bills && !c.anyClass(func(*Tenants) bool { return true }) && c.AccessLog.Requests == "none" && !c.HasRateLimit() {
 		d.unused("usage", c.Usage, "while no budget has tenants", "names")
 	}

@@ -253,7 +253,7 @@ func (k *checker) unmeasured(path string, l *Listener) {
 // dollars checks that something prices and measures what a limit in dollars counts. A change has
 // neither prices nor doors, so nodes without prices refuse the calls that such a limit applies to.
 func (k *checker) dollars() {
-	measuring := slices.ContainsFunc(k.c.Listeners, func(l Listener) bool { return l.measuresTokens() })
+	measuring := k.c.MeasuresTokens()
 	const chargeFix = "add charges: [{budget: tokens, measure: llm-tokens}] to a listener with backends"
 	if k.c.Prices != nil && !measuring && len(k.c.Listeners)+len(k.c.Envoy) > 0 {
 		k.Warn("prices", "has no effect: no listener measures tokens; "+chargeFix)
@@ -277,4 +277,9 @@ func (k *checker) dollars() {
 			k.Warn(path, "counts nothing at checks, quotas and doors for Envoy: they see no answers")
 		}
 	}
+}
+
+// MeasuresTokens reports whether some listener counts the tokens of calls, so that there is a bill.
+func (c *Config) MeasuresTokens() bool {
+	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.measuresTokens() })
 }

@@ -152,9 +152,20 @@ func (a *Accounts) Allowances(now int64) []allowance.Status { return a.allowance
 // Counts is [allowance.Book.Counts]. After [Core.Retire] it has exactly what this node spent.
 func (a *Accounts) Counts() []byte { return a.allowances.Counts() }
 
+// Facts is [allowance.Book.Facts].
+func (a *Accounts) Facts(now int64, wall time.Time) [][]byte { return a.allowances.Facts(now, wall) }
+
+// MergeFacts is [allowance.Book.MergeFacts].
+func (a *Accounts) MergeFacts(wall time.Time, chunk []byte) (unused []allowance.Status, err error) {
+	return a.allowances.MergeFacts(wall, chunk)
+}
+
 // HandedOver is [allowance.Book.HandedOver]. Ask it after [Core.Leave], and with
 // "nodes: auto" after the node was released.
 func (a *Accounts) HandedOver() bool { return a.allowances.HandedOver() }
+
+// CopiedTo is [allowance.Book.CopiedTo].
+func (a *Accounts) CopiedTo(members int) bool { return a.allowances.CopiedTo(members) }
 
 // missing reports whether the node should not be ready, because it has yet to get its
 // first part of the allowances. If a member is silent, that may last. A node that has a budget

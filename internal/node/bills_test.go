@@ -22,6 +22,7 @@ import (
 type pricedGateway struct {
 	t              *testing.T
 	dir, url, seed string
+	calls          string       // further fields of the budget for calls
 	held           atomic.Int64 // calls that wait for release
 	release        chan struct{}
 }
@@ -70,11 +71,11 @@ node: {name: %s, key_wait: 1s}
 gossip: {listen: "127.0.0.1:0", seeds: [%q], keys: [%q], profile: local, tick: 100ms, term: 1s}
 admin: {listen: "127.0.0.1:0"}
 nodes: %s
-budgets: [{name: calls, limit: 100000/s}, {name: tokens, limit: 1G tokens/s}]
+budgets: [{name: calls, limit: 100000/s%s}, {name: tokens, limit: 1G tokens/s}]
 prices: {file: %q}
 key_limits: [{name: spend, per: {tenant: true}, limit: $500/366d, keys: {ads: $0.03/366d, batch: $0.12/366d}}]
 listeners: [{name: g, listen: "127.0.0.1:0", auth: {key_file: %q}, backends: [{url: %q}], wait: 1m, budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]
-`, farDay(), cluster, name, g.seed, testKey, nodes, filepath.Join(g.dir, "prices.json"), filepath.Join(g.dir, "teams.txt"), g.url))
+`, farDay(), cluster, name, g.seed, testKey, nodes, g.calls, filepath.Join(g.dir, "prices.json"), filepath.Join(g.dir, "teams.txt"), g.url))
 	if g.seed == "127.0.0.1:1" {
 		g.seed = l.node.gossip.Addr()
 	}

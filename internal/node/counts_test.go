@@ -74,9 +74,9 @@ func TestCountsThatWereSetAsideAreReadAsOutdated(t *testing.T) {
 		if used := a.used(); torn && used != 0 || !torn && used <= 30 {
 			t.Errorf("torn %v: %d count as used", torn, used)
 		}
-		if alarms := a.status().Alarms; !slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss }) {
-			t.Errorf("torn %v: no alarm for the loss in %v", torn, alarms)
-		}
+		eventually(t, "no peer has turned up with the counts, so the loss is reported", func() bool {
+			return slices.ContainsFunc(a.status().Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss })
+		})
 	}
 }
 

@@ -17,6 +17,9 @@ func (n *Node) kinds() []durable.Kind {
 	return []durable.Kind{
 		n.staff.Kind(),
 		n.keys.CountsKind(),
+		n.accounts.AllowanceKind(),
+		n.bills,
+		n.accounts.UsageKind(),
 	}
 }
 

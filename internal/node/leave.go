@@ -10,7 +10,6 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/member"
 	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/loop"
 )
 
@@ -38,7 +37,7 @@ const (
 //  4. It hands over its counts, and tells gossip that it has left.
 func (n *Node) leave() {
 	drain := n.doors.DrainMax()
-	deadline := time.Now().Add(drain + accounts.CountsMax)
+	deadline := time.Now().Add(drain + time.Second)
 	n.leaving.Store(true)
 	if n.opts.Stopping != nil {
 		n.opts.Stopping(drain + n.removalMax() + savingMax)
@@ -61,25 +60,15 @@ func (n *Node) leave() {
 	n.returnCapacity()
 	last := n.withdraw(drained)
 	if !n.accounts.InUse() && !n.keys.InUse() && !n.bills.InUse() && !n.durable.InUse() { // nothing more to tell the peers
-		n.accounts.Finish()
 		n.announceLeave()
 		<-drained
 		return
 	}
-	select {
-	case <-drained:
-	default:
-		n.accounts.PassTotals()
-		n.accounts.HandOverCounts() // in case the process is killed before its last request ends
-		<-drained
-	}
-	n.accounts.HandOverCounts()
-	n.durable.HandOver()
-	n.bills.HandOver()
+	<-drained
 	if last {
 		n.awaitLeavers(deadline)
 	}
-	n.accounts.Finish()
+	n.durable.HandOver()
 	n.announceLeave()
 }
 

@@ -73,6 +73,7 @@ func (n *Node) work(at *schedule, news bool) time.Duration {
 		if n.opts.Replica == nil {
 			n.gossip.SetState(n.core.State())
 		}
+		n.accounts.Observe(n.turn())
 		n.board.Watch(n.facts(n.turn()))
 		n.file.FollowUp(n.turn())
 		n.shedNames(n.turn())

@@ -29,6 +29,21 @@ var mergeViews = map[string]func(*live) string{
 		}
 		return fmt.Sprint(key.Amounts[0].Left)
 	},
+	durable.Allowances: func(l *live) string {
+		tenants, err := l.node.accounts.Tenants(api.TenantQuery{By: "cost", Top: 1})
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		return fmt.Sprint(tenants.Allowances[0].Used)
+	},
+	durable.Bill: func(l *live) string { return fmt.Sprint(billAt(l).Lines) },
+	durable.Usage: func(l *live) string {
+		all, err := l.client().Usage(l.t.Context(), "")
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		return fmt.Sprint(all.Tenants.Lines)
+	},
 }
 
 // mergeNode starts a cluster of one node that has every kind of durable state.
@@ -99,6 +114,7 @@ func viewAll(l *live) map[string]string {
 func TestEveryKindOfDurableStateObeysTheMergeLaws(t *testing.T) {
 	t.Parallel()
 	g := newPricedGateway(t)
+	g.calls = ", allowances: [1M/month], tenants: {fair: true}"
 	var exports []exported // an earlier and a later one of each of three clusters
 	var sources []*live
 	for i, name := range []string{"a", "b", "c"} {

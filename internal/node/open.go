@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/doors"
 	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/joining"
@@ -55,8 +56,11 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.keys = n.newKeys(secrets)
 	n.wireStaff()
 	n.digests.comparison.grace = fileGrace
-	n.bills = bills.New(bills.Deps{
-		Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load,
+	n.bills = bills.New(bills.Deps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
+	n.accounts = accounts.New(accounts.Deps{
+		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
+		File: func() *config.Config { return n.costs }, Core: func() *core.Core { return n.core },
+		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Book.SetCalendar,
 	})
 	n.doors = doors.New(cfg, doors.Deps{
 		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Book, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
@@ -102,7 +106,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.bills.Usage, Losses: losses{n}, Snapshots: n.backups,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return remedy.Listen("admin.listen", err)
@@ -184,9 +188,6 @@ func (n *Node) close() error {
 	n.keys.Stop()
 	errs = append(errs, n.durable.Close())
 	n.keys.Close()
-	if n.accounts != nil {
-		errs = append(errs, n.accounts.Close(n.core), n.bills.Close())
-	}
 	if n.state != nil {
 		errs = append(errs, n.state.Close())
 	}

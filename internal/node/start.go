@@ -2,18 +2,17 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/doors"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/lineage"
-	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/remedy"
 	"github.com/subak-io/subak/internal/state"
@@ -28,14 +27,6 @@ func (n *Node) openCore() error {
 	if err != nil {
 		return err
 	}
-	n.accounts, err = accounts.Open(accounts.Deps{
-		Config: n.cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Mishaps: n.mishaps, Drops: &n.drops,
-		File:  func() *config.Config { return n.costs },
-		Peers: func() []gossip.Member { return n.gossip.Members() }, Leaving: n.leaving.Load, Calendar: n.bills.Book.SetCalendar,
-	})
-	if err := errors.Join(err, n.bills.Open()); err != nil {
-		return err
-	}
 	if err := n.durable.Load(n.kinds()...); err != nil {
 		return err
 	}
@@ -43,14 +34,27 @@ func (n *Node) openCore() error {
 	if err := n.joining.Start(stored, torn); err != nil {
 		return err
 	}
-	if n.state != nil {
-		n.accounts.NoteFaults(n.turn(), n.state)
-	}
+	n.noteStateFault()
 	if err := n.joining.OpenAgent(); err != nil {
 		return err
 	}
 	n.doors.RecallQuotas(n.core, n.joining.Provisional())
 	return nil
+}
+
+// noteStateFault reports a file of the node's own state that was torn or missing. That state is the
+// configuration in force and the node's rights, so it is no kind of durable facts.
+func (n *Node) noteStateFault() {
+	if n.state == nil {
+		return
+	}
+	switch fault := n.state.Fault(); {
+	case fault.Lost:
+		n.mishaps.Loss(fmt.Sprintf("%v, and no spare is left: this node has forgotten the configuration in force. "+
+			"Without peers that remember it, what `subak apply` had changed is undone; fix: check `subak status`, and apply it again", fault.Err))
+	case fault.Err != nil:
+		n.log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in", "err", fault.Err)
+	}
 }
 
 // openState locks the data directory and reads what it remembers. A damaged

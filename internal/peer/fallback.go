@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// ErrNoOldAnswer says that a [Fallback] has used the old format, and got no answer.
+var ErrNoOldAnswer = errors.New("no answer in the format of older releases")
+
 // Numbering says how an old format matches a response to its request.
 type Numbering int
 
@@ -89,7 +92,7 @@ func (f *Fallback) Call(ctx context.Context, rpc *RPC, peer string, request []by
 		case <-ctx.Done():
 		}
 	}
-	return nil, fmt.Errorf("call %s at %s: no answer in the format of older releases", f.Method, peer)
+	return nil, fmt.Errorf("call %s at %s: %w", f.Method, peer, ErrNoOldAnswer)
 }
 
 // expect returns the number for a request, whose response will go to complete.

@@ -18,6 +18,8 @@ import (
 const (
 	recordPath = "records/%s.usage"
 	exportPath = "usage/%s.csv"
+	// The baseline is the last record that parts account for (older.go).
+	baselinePath = "usage-baselines/%s.usage"
 	// The seal is an empty file. Versions that keep no record count on in the CSV, and remove
 	// this name as a temporary file when they do. So while it is there, the record is newer.
 	sealPath = "usage/%s.csv.0"
@@ -30,6 +32,7 @@ const (
 
 // Notice is something that happened to the files.
 type Notice struct {
+	Month string
 	Words string
 	Loss  bool // counts may be missing
 }
@@ -40,6 +43,10 @@ type files struct {
 	notify           func(Notice)
 	export           string // digest of the CSV that may be replaced without keeping it
 	torn             []byte // a record that is yet to be set aside
+	process          uint64 // see record
+
+	// What load has found: its book is that of the record, parts account for that, or the record is gone.
+	fromRecord, inParts, recordLost bool
 }
 
 func (f *files) path(pattern string) string {
@@ -47,7 +54,7 @@ func (f *files) path(pattern string) string {
 }
 
 func (f *files) say(loss bool, format string, args ...any) {
-	f.notify(Notice{fmt.Sprintf(format, args...), loss})
+	f.notify(Notice{f.month, fmt.Sprintf(format, args...), loss})
 }
 
 // load returns what the files have counted, and whether there are any. It changes none.
@@ -63,11 +70,12 @@ func (f *files) load() (b *Book, exist bool, err error) {
 	export, sealed := found[exportPath], found[sealPath] != nil
 	b = f.readRecord(found[recordPath], sealed)
 	if b != nil && (sealed || export == nil || digest(export) == f.export) {
+		f.fromRecord = true
 		return b, true, nil
 	}
-	if b == nil {
-		b = unbounded(f.month)
-		if export == nil && (sealed || f.torn != nil) {
+	if f.inParts = false; b == nil {
+		b, f.recordLost = unbounded(f.month), export != nil && sealed
+		if _, err := os.Lstat(f.path(baselinePath)); export == nil && (sealed || f.torn != nil || err == nil) {
 			f.say(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
 		}
 	}
@@ -94,7 +102,7 @@ func (f *files) readRecord(data []byte, sealed bool) *Book {
 		f.say(false, "%s: %v; the CSV stands in", f.path(recordPath), err)
 		return nil
 	}
-	f.export = r.Export
+	f.export, f.inParts = r.Export, r.Process != 0
 	return b
 }
 
@@ -140,7 +148,7 @@ func (f *files) changed() bool {
 // save writes the record and the CSV, or neither if the disk is full. It keeps whatever it
 // would overwrite and has not written itself.
 func (f *files) save(b *Book) error {
-	for _, pattern := range []string{recordPath, exportPath} {
+	for _, pattern := range []string{recordPath, exportPath, baselinePath} {
 		if err := os.MkdirAll(filepath.Dir(f.path(pattern)), 0o700); err != nil {
 			return err
 		}
@@ -157,8 +165,10 @@ func (f *files) save(b *Book) error {
 		return err
 	}
 	export := b.CSV(f.node)
-	r := record{b.pack(), digest(export)}
-	list = append(list, atomicfile.File{Path: f.path(exportPath), Data: export}, atomicfile.File{Path: f.path(recordPath), Data: r.encode()})
+	r := record{b.pack(), digest(export), f.process}
+	data := r.encode()
+	list = append(list, atomicfile.File{Path: f.path(exportPath), Data: export}, atomicfile.File{Path: f.path(recordPath), Data: data},
+		atomicfile.File{Path: f.path(baselinePath), Data: data})
 	if _, err := os.Lstat(f.path(sealPath)); err != nil {
 		list = append(list, atomicfile.File{Path: f.path(sealPath)})
 	}
@@ -207,12 +217,12 @@ func monthsIn(dir string) (months []string) {
 func (f *files) prune() {
 	for i, month := range monthsIn(f.dir) {
 		if old := (files{dir: f.dir, month: month}); i >= monthsKept && month != f.month {
-			for _, pattern := range []string{sealPath, exportPath, recordPath} {
+			for _, pattern := range []string{sealPath, exportPath, recordPath, baselinePath} {
 				_ = os.Remove(old.path(pattern))
 			}
 		}
 	}
-	for _, pattern := range []string{recordPath, exportPath} {
+	for _, pattern := range []string{recordPath, exportPath, baselinePath} {
 		dir := filepath.Dir(f.path(pattern))
 		entries, _ := os.ReadDir(dir)
 		for _, e := range entries {

@@ -10,16 +10,18 @@ import (
 func (s *Store) SetCalendar(c calendar.Calendar, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.calendar = c
+	s.calendar, s.midnight = c, time.Time{}
 	s.present = s.monthAtLocked(now)
 }
 
-// Midnight returns the next time at which a month may end.
-func (s *Store) Midnight(now time.Time) time.Time {
+// Advance begins a new book if the month has ended. It is cheap enough to precede every Add.
+func (s *Store) Advance(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, end := s.calendar.Window(calendar.Day, now)
-	return end
+	if !now.Before(s.midnight) {
+		_, s.midnight = s.calendar.Window(calendar.Day, now)
+		s.present = s.monthAtLocked(now)
+	}
 }
 
 // monthAtLocked names a month by the date of its first day. A change of calendar can make that

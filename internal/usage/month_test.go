@@ -33,6 +33,10 @@ func TestMonthsFollowTheCalendarAndNeverGoBack(t *testing.T) {
 	count("2026-12", 3)
 	now = time.Date(2027, 1, 14, 14, 59, 59, 0, time.UTC)
 	count("2026-12", 4)
-	now = s.Midnight(now)
+	s.Advance(now)
+	now = now.Add(time.Second)
+	if s.Advance(now); s.Snapshot().Month != "2027-01" {
+		t.Errorf("at midnight the month is %s, even without a flush", s.Snapshot().Month)
+	}
 	count("2027-01", 1)
 }

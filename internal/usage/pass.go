@@ -59,6 +59,8 @@ type Letter struct {
 	ToDisk  bool       `json:"to_disk,omitempty"` // of an offer: only a taker with a disk will do
 	Leaving bool       `json:"leaving,omitempty"` // of a ready
 	Counts  *packed    `json:"counts,omitempty"`
+	// Parts, in a ready and with the counts, says that the sender's release also counts in parts (older.go).
+	Parts bool `json:"parts,omitempty"`
 }
 
 // ReadLetter decodes a letter.
@@ -101,6 +103,7 @@ type Giver struct {
 	Outcome Outcome
 	Taker   string // once one is chosen
 	Book    *Book  // likewise
+	Older   bool   // the taker's release has no parts
 
 	offer       Offer
 	send        Send
@@ -147,9 +150,9 @@ func (g *Giver) Hear(now int64, from string, l Letter) {
 	}
 	if g.Book == nil {
 		if l.Kind == ready && (!l.Leaving || now-g.began >= choosyFor) {
-			g.Taker, g.ticket, g.Book = from, l.Ticket, g.offer.Detach()
+			g.Taker, g.ticket, g.Book, g.Older = from, l.Ticket, g.offer.Detach(), !l.Parts
 			p := g.Book.pack()
-			g.letter, g.began, g.next = mustMarshal(Letter{Kind: counts, ID: l.ID, Ticket: l.Ticket, Counts: &p}), now, now
+			g.letter, g.began, g.next = mustMarshal(Letter{Kind: counts, ID: l.ID, Ticket: l.Ticket, Counts: &p, Parts: true}), now, now
 			g.Step(now)
 		}
 		return
@@ -173,8 +176,8 @@ func (g *Giver) end(o Outcome) {
 type Keeper interface {
 	// Wants reports whether the node would keep what is offered, and whether it is leaving.
 	Wants(offer Letter) (yes, leaving bool)
-	// Keep returns when the counts are as safe as the node's own.
-	Keep(from string, id uint64, b *Book)
+	// Keep returns when the counts are as safe as the node's own. l is the letter that has brought them.
+	Keep(from string, l Letter, b *Book)
 }
 
 // Taker answers givers. Its memory ends a minute after a handover, so it does not grow with
@@ -216,12 +219,12 @@ func (t *Taker) Hear(now int64, from string, l Letter) {
 			t.tickets[l.ID] = x
 		}
 		x.heardAt = now
-		t.send(from, mustMarshal(Letter{Kind: ready, ID: l.ID, Ticket: x.number, Leaving: leaving}))
+		t.send(from, mustMarshal(Letter{Kind: ready, ID: l.ID, Ticket: x.number, Leaving: leaving, Parts: true}))
 	case l.Kind == counts && x != nil && x.number == l.Ticket:
 		if x.heardAt = now; x.answer == "" {
 			x.answer = refused
 			if b, err := l.Counts.unpack(); err == nil && !t.closed {
-				t.keeper.Keep(from, l.ID, b)
+				t.keeper.Keep(from, l, b)
 				x.answer = taken
 			}
 		}

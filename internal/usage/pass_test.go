@@ -40,7 +40,8 @@ type runner struct {
 
 func (n *runner) Wants(Letter) (yes, leaving bool) { return true, n.r.now >= n.leaveAt }
 
-func (n *runner) Keep(_ string, id uint64, b *Book) {
+func (n *runner) Keep(_ string, l Letter, b *Book) {
+	id := l.ID
 	n.store.Attach(b)
 	n.r.takings[id]++
 }

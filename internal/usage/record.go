@@ -20,6 +20,8 @@ const recordFormat = "subak usage 1"
 type record struct {
 	packed
 	Export string `json:"export"` // digest of the CSV that was written with it
+	// Process identifies the writer, and says that parts account for all of the record. Older releases drop it.
+	Process uint64 `json:"process,omitempty"`
 }
 
 // packed is a book as it is stored and sent.

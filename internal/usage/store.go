@@ -20,6 +20,10 @@ type Config struct {
 	Names bool
 	// Notify is told what happens to the files. It must not call the store.
 	Notify func(Notice)
+	// Import, if it is set, makes a durable part of what an older release has counted in the files. It
+	// must not call the store. Process is a random number other than 0.
+	Import  func(Import) error
+	Process uint64
 }
 
 // Store keeps the present month's book, and the files of each month. It is safe for
@@ -34,7 +38,8 @@ type Store struct {
 	months  map[string]*month // the present one, and those that are not saved yet
 
 	calendar   calendar.Calendar
-	newestFile string // the month of it, at the start
+	midnight   time.Time // when Advance looks at the month again
+	newestFile string    // the month of it, at the start
 }
 
 type month struct {
@@ -122,13 +127,20 @@ func (s *Store) Flush(now time.Time) (err error) {
 	return err
 }
 
+func (s *Store) filesOf(month string) *files {
+	return &files{dir: s.cfg.Dir, node: s.cfg.Node, month: month, notify: s.cfg.Notify, process: s.cfg.Process}
+}
+
 // load adds a month's files to its book, once.
 func (s *Store) load(name string, m *month) error {
 	if m.files != nil || s.cfg.Dir == "" {
 		return nil
 	}
-	f := &files{dir: s.cfg.Dir, node: s.cfg.Node, month: name, notify: s.cfg.Notify}
+	f := s.filesOf(name)
 	found, exist, err := f.load()
+	if err == nil {
+		err = s.importFound(f, found)
+	}
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func TestEachMonthHasItsFilesAndOldOnesGo(t *testing.T) {
 	if used := d.flush(15); used != 15 {
 		t.Errorf("a clock that went back found %d", used)
 	}
-	if files, _ := filepath.Glob(d.dir + "/*/*"); len(files) != 3*monthsKept || filepath.Base(files[0]) != "2026-03.usage" {
+	if files, _ := filepath.Glob(d.dir + "/*/*"); len(files) != 4*monthsKept || filepath.Base(files[0]) != "2026-03.usage" {
 		t.Errorf("files: %v", files)
 	}
 }

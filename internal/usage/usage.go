@@ -4,6 +4,9 @@
 // A [Store] keeps each month in a record with a checksum, and exports it as CSV for people
 // (files.go). The CSV is read only where there is no record, or an older version has counted
 // on in it (sheet.go). Counts that a node cannot keep pass to another, once (pass.go).
+//
+// The usage of the whole cluster is the sum of one book for each process, which package parts
+// replicates. part.go has their format, and older.go adds what older releases have counted.
 package usage
 
 import (
@@ -19,6 +22,11 @@ const Other epoch.TenantID = 0
 
 // Class names a class of a budget.
 type Class struct{ Budget, Name string }
+
+// Compare orders classes by budget, and then by name.
+func (c Class) Compare(o Class) int {
+	return cmp.Or(cmp.Compare(c.Budget, o.Budget), cmp.Compare(c.Name, o.Name))
+}
 
 // Account is one tenant's totals in one class.
 type Account struct {
@@ -102,9 +110,7 @@ func (b *Book) Clone() *Book {
 func (b *Book) blank() *Book { return New(b.Month, b.most, b.names) }
 
 func (b *Book) classes() []Class {
-	return slices.SortedFunc(maps.Keys(b.Classes), func(x, y Class) int {
-		return cmp.Or(cmp.Compare(x.Budget, y.Budget), cmp.Compare(x.Name, y.Name))
-	})
+	return slices.SortedFunc(maps.Keys(b.Classes), Class.Compare)
 }
 
 // merge adds the accounts of o, and returns b.

@@ -71,7 +71,7 @@ func descriptions() map[string]Operation {
 			{Name: "by", About: "The order. Default use.", Choices: api.TenantOrders()},
 			{Name: "top", About: fmt.Sprintf("How many tenants of each class, 1 to %d. Default %d.", api.TenantsMax, api.TenantsDefault), Number: true},
 		}},
-		api.UsagePath: {ID: "getUsage", Summary: "A month's tokens and dollars by team and model, over all nodes", Answer: reflect.TypeFor[api.Usage](), Query: []Parameter{
+		api.UsagePath: {ID: "getUsage", Summary: "A month's tokens and dollars by team and model, and its usage by tenant, over all nodes", Answer: reflect.TypeFor[api.Usage](), Query: []Parameter{
 			{Name: "month", About: "The month, as YYYY-MM. Default the present one."},
 		}},
 

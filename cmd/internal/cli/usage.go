@@ -21,16 +21,19 @@ const thisMonth = "now"
 func usageCommand(p *program) *cobra.Command {
 	a := &asker{program: p}
 	var month string
-	var asCSV bool
+	var asCSV, onlyTenants bool
 	cmd := &cobra.Command{
 		Use:   "usage [--month [YYYY-MM]]",
-		Short: "Show the month's bill: tokens and dollars by team and model",
+		Short: "Show the month's bill by team and model, and its usage by tenant",
 		Long: `Ask any node. It adds up the calls of all nodes, also of those that have left, and says if
 some may be missing. A call has the price that was in force when it was made.
 
-The table rounds to the cent. CSV and JSON have exact dollars, and every kind of token.`,
+The table rounds to the cent. CSV and JSON have exact dollars, and every kind of token.
+
+With fair classes, a second table has what their heaviest tenants have used at all nodes.`,
 		Example: `  subak usage --month
-  subak usage --month 2026-03 --csv > march.csv`,
+  subak usage --month 2026-03 --csv > march.csv
+  subak usage --tenants --csv > tenants.csv`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if month == thisMonth { // the flag's value is optional, so one after a space is an argument
 				if month = ""; len(args) > 0 {
@@ -54,16 +57,29 @@ The table rounds to the cent. CSV and JSON have exact dollars, and every kind of
 				return &failure{exitRefused, errors.New("this node is of a version that keeps no bills"), "ask a newer one"}
 			case err != nil:
 				return err
+			case onlyTenants && bill.Tenants == nil:
+				return &failure{exitRefused, errors.New("this node has no usage of tenants"), "add fair: true to the tenants of a budget, or ask a node of a newer version"}
+			case onlyTenants && asCSV:
+				return p.writeCSV(bill.Tenants.CSV(bill.Month), bill.Tenants.Gaps)
+			case onlyTenants:
+				return p.show(bill, new(page).tenantUsage(bill.Month, bill.Tenants, len(bill.Tenants.Lines)))
 			case !asCSV:
 				return p.show(bill, usagePage(&bill))
+			case len(bill.Lines) == 0 && bill.Tenants != nil:
+				bill.Gaps = append(bill.Gaps, "no call to a model is counted; for the usage of tenants, add --tenants")
 			}
-			return errors.Join(new(page).each("", bill.CSV()).writeTo(p.out), new(page).each("warning: ", bill.Gaps).writeTo(p.err))
+			return p.writeCSV(bill.CSV(), bill.Gaps)
 		}),
 	}
 	cmd.Flags().StringVar(&month, "month", "", "the month, as `YYYY-MM` (default the present one)")
 	cmd.Flags().Lookup("month").NoOptDefVal = thisMonth
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV, with a line for each team, model and kind of token")
+	cmd.Flags().BoolVar(&onlyTenants, "tenants", false, "show every tenant of the fair classes instead of the bill, also with --csv")
 	return a.withFlags(cmd)
+}
+
+func (p *program) writeCSV(rows, warnings []string) error {
+	return errors.Join(new(page).each("", rows).writeTo(p.out), new(page).each("warning: ", warnings).writeTo(p.err))
 }
 
 // usageRow is a row of the table, in which similar kinds of token share a column.
@@ -101,7 +117,20 @@ func (r *usageRow) cells(team, model string) []string {
 	return []string{team, model, humanize.Comma(r.calls), humanize.Comma(r.input), humanize.Comma(r.cached), humanize.Comma(r.written), humanize.Comma(r.output), dollars}
 }
 
-func usagePage(bill *api.Usage) *page {
+// usagePage leaves out the bill of a cluster that counts only tenants.
+func usagePage(all *api.Usage) *page {
+	switch {
+	case all.Tenants == nil:
+		return billPage(all)
+	case len(all.Months) == 0 && len(all.Tenants.Months) > 0 && (all.Complete || !all.Tenants.Complete):
+		return new(page).tenantUsage(all.Month, all.Tenants, tenantsShown)
+	}
+	p := billPage(all)
+	p.line("")
+	return p.tenantUsage(all.Month, all.Tenants, tenantsShown)
+}
+
+func billPage(bill *api.Usage) *page {
 	p := &page{}
 	var rows [][]string
 	var team, total usageRow
@@ -131,8 +160,12 @@ func usagePage(bill *api.Usage) *page {
 	if total.unpriced > 0 {
 		p.line("There is no cost for %s, since the node had no prices.", count(int(total.unpriced), "call", "calls"))
 	}
+	return p.countedAt(bill.Nodes, bill.Gaps)
+}
+
+func (p *page) countedAt(nodes []api.UsageNode, gaps []string) *page {
 	in := func(states ...api.UsageState) (n int) {
-		for _, node := range bill.Nodes {
+		for _, node := range nodes {
 			if slices.Contains(states, node.State) {
 				n++
 			}
@@ -144,5 +177,5 @@ func usagePage(bill *api.Usage) *page {
 		words += fmt.Sprintf(", of which %d stopped as planned", stopped)
 	}
 	p.line("%s.", words)
-	return p.each("INCOMPLETE: ", bill.Gaps)
+	return p.each("INCOMPLETE: ", gaps)
 }

@@ -17,9 +17,9 @@
 //
 // table.go has these rules, and policy.go decides how much to claim. Tables travel in rows
 // (part.go) and in sheets (sheet.go), to new nodes and from leaving ones (handover.go), and
-// between lineages (counts.go). fold.go keeps them small, correct.go lets an operator change
-// them, and calendar.go moves them to other windows. One goroutine owns a Book.
-// The package is told the time.
+// between lineages (counts.go). facts.go puts what was spent into snapshots. fold.go keeps the
+// tables small, correct.go lets an operator change them, and calendar.go moves them to other
+// windows. One goroutine owns a Book. The package is told the time.
 package allowance
 
 import (
@@ -166,6 +166,7 @@ func (b *Book) Step(now int64, wall time.Time, active bool) (urgent bool) {
 		b.followAmount(t, active)
 		b.confirm(t)
 		b.fold(t, now, wall)
+		b.writeOrigin(t, now, wall)
 		b.plan(t, now, wall)
 		b.noteHandover(t)
 		b.noteShared(t, wall)

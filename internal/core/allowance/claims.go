@@ -23,7 +23,7 @@ type Claim struct {
 	Lineage uint64 `json:"lineage,omitempty"`
 }
 
-// The claims that belong to no node.
+// The claims that belong to no node. facts.go has one more, the origin.
 const (
 	floorID   = 1 + iota // no claim below its version is confirmed any more (fold.go)
 	foldID               // the sum of the claims below its version
@@ -74,6 +74,8 @@ func readClaims(r *varint.Reader, claims []Claim, whole bool) []Claim {
 	}
 	return claims
 }
+
+func byNode(a, b Claim) int { return cmp.Compare(a.Node, b.Node) }
 
 func (t *table) find(node uint64) (int, bool) {
 	return slices.BinarySearchFunc(t.Claims, node, func(c Claim, node uint64) int { return cmp.Compare(c.Node, node) })

@@ -34,26 +34,39 @@ const (
 // Counts returns all that was or may have been spent, or nil if that is nothing. Equal
 // tables give equal bytes.
 func (b *Book) Counts() []byte {
-	p := binary.BigEndian.AppendUint64([]byte{countsFormat}, b.cfg.Root)
+	p := beginCounts(b.cfg.Root)
 	head := len(p)
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		t := b.tables[key]
 		if len(t.Claims) == 0 {
 			continue
 		}
-		p = binary.AppendUvarint(t.appendWindow(p), uint64(len(t.Budget)))
-		p = binary.AppendUvarint(append(p, t.Budget...), uint64(len(t.Claims)))
-		for _, c := range t.Claims {
-			if c.Node == b.self {
-				c.Units = max(c.Units, t.spent()) // debts since the last step
-			}
-			p = c.appendWhole(p)
+		claims := slices.Clone(t.Claims)
+		if i, ok := t.find(b.self); ok {
+			claims[i].Units = max(claims[i].Units, t.spent()) // debts since the last step
 		}
+		p = t.appendCounts(p, claims)
 	}
 	if len(p) == head {
 		return nil
 	}
-	return binary.BigEndian.AppendUint64(p, xxhash.Sum64(p))
+	return sealCounts(p)
+}
+
+func beginCounts(root uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{countsFormat}, root)
+}
+
+func sealCounts(p []byte) []byte { return binary.BigEndian.AppendUint64(p, xxhash.Sum64(p)) }
+
+// appendCounts writes the window with these claims.
+func (s *StoredTable) appendCounts(p []byte, claims []Claim) []byte {
+	p = binary.AppendUvarint(s.appendWindow(p), uint64(len(s.Budget)))
+	p = binary.AppendUvarint(append(p, s.Budget...), uint64(len(claims)))
+	for _, c := range claims {
+		p = c.appendWhole(p)
+	}
+	return p
 }
 
 func (s *StoredTable) appendWindow(p []byte) []byte {

@@ -48,6 +48,12 @@ func (b *Book) HandedOver() bool {
 	})
 }
 
+// CopiedTo reports whether so many other members have the node's last claims. It serves a node that
+// stops while most members are down.
+func (b *Book) CopiedTo(members int) bool {
+	return b.everyOpen(func(t *table) bool { return t.agreed.others >= members && t.claimOf(b.self).Units >= t.spent() })
+}
+
 // everyOpen reports whether done holds for all open tables that have claims. Between Configure
 // and Step none is open, and nothing is known.
 func (b *Book) everyOpen(done func(*table) bool) bool {

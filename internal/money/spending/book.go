@@ -3,10 +3,9 @@ package spending
 import (
 	"cmp"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/money"
 )
 
@@ -30,74 +29,25 @@ type Config struct {
 
 // Book is what one node knows of the bills.
 type Book struct {
-	cfg   Config
-	begun chan struct{} // closed at the first call or part
-	begin func()
-	shelf shelf
-	team  teamCache
-
-	sealing sync.Mutex // keeps versions in order; taken before mu
-
-	mu       sync.Mutex // guards the rest
-	calendar calendar.Calendar
-	month    string
-	ends     time.Time // of the month
-	own      *draft    // nil until there is a call
-	ended    []*draft  // of months that are over, until they are sealed
+	*parts.Store
+	cfg  Config
+	team teamCache
 }
 
-// draft is a part that this process counts in.
+// draft is what this process has counted in one month.
 type draft struct {
-	Head
 	lines    sheet
 	order    []*Line
 	unlisted map[string]int // by team; it has every team
-	changed  bool
 }
 
 // New returns an empty book.
 func New(cfg Config) *Book {
-	b := &Book{cfg: cfg, begun: make(chan struct{}), shelf: shelf{dir: cfg.Dir, months: map[string]*rack{}}}
-	b.begin = sync.OnceFunc(func() { close(b.begun) })
-	return b
-}
-
-// Begun is closed once there may be anything to save or to exchange.
-func (b *Book) Begun() <-chan struct{} { return b.begun }
-
-// Expect notes that a call has begun, so that a node which stops waits for it.
-func (b *Book) Expect() { b.begin() }
-
-// SetCalendar says when months begin from now on.
-func (b *Book) SetCalendar(c calendar.Calendar) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.calendar, b.ends = c, time.Time{}
-}
-
-// Month returns the present month, named by the date of its first day.
-func (b *Book) Month(now time.Time) string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.turnLocked(now)
-	return b.month
-}
-
-// turnLocked begins a new month when it is due. Counting does not go back from a month that has
-// calls to an earlier one, whose bill may have been sent.
-func (b *Book) turnLocked(now time.Time) {
-	if now.Before(b.ends) {
-		return
-	}
-	start, end := b.calendar.Window(calendar.Month, now)
-	b.month, b.ends = b.calendar.In(start).Format(monthLayout), end
-	switch next := b.calendar.In(end).Format(monthLayout); {
-	case b.own == nil || b.own.Month == b.month:
-	case b.own.Month == next:
-		b.month = next
-	default:
-		b.ended, b.own = append(b.ended, b.own), nil
-	}
+	return &Book{cfg: cfg, Store: parts.NewStore(parts.Config{
+		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
+		New:   func() parts.Content { return &draft{lines: sheet{}, unlisted: map[string]int{}} },
+		Valid: func(body []byte) bool { return decodeLines(body, func(*Line) {}) },
+	})}
 }
 
 // Call is one call that has ended.
@@ -128,19 +78,16 @@ func (b *Book) Add(now time.Time, c *Call) (micro int64) {
 		add.Team = b.cfg.Shown(c.Tenant)
 	}
 	add.Team = cmp.Or(add.Team, None)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.turnLocked(now); b.own == nil {
-		b.own = &draft{Head: Head{ID: b.cfg.Random(), Month: b.month, Node: b.cfg.Node, From: now.UnixMilli()}, lines: sheet{}, unlisted: map[string]int{}}
-		b.begin()
-	}
-	if _, known := b.own.unlisted[add.Team]; len(add.Team) > money.MaxNameBytes || !known && c.Team == "" && len(b.own.unlisted) >= b.cfg.Tenants {
-		add.Team = Other
-	}
-	l := b.own.lineOf(add.Key, listed)
-	micro = money.Sum{Pico: l.Cost().Pico}.Plus(add.Cost()).Micro
-	l.Add(&add)
-	b.own.changed = true
+	isTenant := c.Team == ""
+	b.Update(now, func(c parts.Content) {
+		own := c.(*draft)
+		if _, known := own.unlisted[add.Team]; len(add.Team) > money.MaxNameBytes || !known && isTenant && len(own.unlisted) >= b.cfg.Tenants {
+			add.Team = Other
+		}
+		l := own.lineOf(add.Key, listed)
+		micro = money.Sum{Pico: l.Cost().Pico}.Plus(add.Cost()).Micro
+		l.Add(&add)
+	})
 	return micro
 }
 
@@ -159,62 +106,4 @@ func (d *draft) lineOf(k Key, listed bool) *Line {
 	}
 	d.lines[l.Key], d.order, d.unlisted[l.Team] = l, append(d.order, l), n
 	return l
-}
-
-// Seal makes a new version of this process's part, if it has new calls. Only versions are saved
-// and exchanged.
-func (b *Book) Seal(now time.Time) { b.seal(now, false) }
-
-// Close seals the part for good. A later call begins another.
-func (b *Book) Close(now time.Time) { b.seal(now, true) }
-
-func (b *Book) seal(now time.Time, last bool) {
-	b.sealing.Lock()
-	defer b.sealing.Unlock()
-	b.mu.Lock()
-	if b.turnLocked(now); last && b.own != nil {
-		b.ended, b.own = append(b.ended, b.own), nil
-	}
-	due := b.ended
-	b.ended = nil
-	for _, d := range due {
-		d.Closed = true
-	}
-	if d := b.own; d != nil && d.changed {
-		due = append(due, d)
-	}
-	var parts []*stored
-	for _, d := range due {
-		d.Version, d.Until, d.changed = d.Version+1, now.UnixMilli(), false
-		p := &stored{Head: d.Head, data: encodePart(d.Head, d.order)}
-		p.Size, parts = len(p.data), append(parts, p)
-	}
-	b.mu.Unlock()
-	for _, p := range parts {
-		b.shelf.put(p, true)
-	}
-}
-
-// Open returns the id of the part that this process counts in, or 0.
-func (b *Book) Open() uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.own == nil {
-		return 0
-	}
-	return b.own.ID
-}
-
-// monthsKept is fewer without files, because memory is dearer than a disk.
-func (b *Book) monthsKept() int {
-	if b.cfg.Dir == "" {
-		return 2
-	}
-	return 13
-}
-
-// Oldest returns the first month that is kept.
-func (b *Book) Oldest(now time.Time) string {
-	month, _ := time.Parse(monthLayout, b.Month(now))
-	return month.AddDate(0, 1-b.monthsKept(), 0).Format(monthLayout)
 }

@@ -1,10 +1,7 @@
 // Package spending keeps a cluster's bill for each month: tokens and money, by team and model.
 //
-// Each process counts its calls in a part of its own, under a random id. Only that process changes
-// the part, and numbers its versions. All nodes keep copies of all parts (exchange.go), and a
-// bill is the sum of the newest version of each. Counts never move from one part to another, so
-// no loss, repeat or restored backup can count a call twice. A part is closed when its process
-// stops or its month ends. One that stays open without its process may lack its last calls.
+// Each process counts its calls in a part of its own, and a bill is the sum of all parts. Package
+// parts stores and replicates them.
 //
 // A [Book] is told the time, and is safe for concurrent use. Add never waits for the disk.
 package spending

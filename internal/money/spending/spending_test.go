@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/money"
 )
 
@@ -41,10 +42,10 @@ func total(b *Book, month string) (all Line) {
 
 // meet has a exchange all months with b. Each question arrives as often as times says; at 0 the exchange ends.
 func meet(now time.Time, a, b *Book, times func() int) {
-	run := func(month string) *Exchange {
+	run := func(month string) *parts.Exchange {
 		x, q := a.Exchange(month, false, func(string) bool { return false })
 		for q != nil {
-			var answer *Answer
+			var answer *parts.Answer
 			for range times() {
 				answer = b.Answer(now, q)
 			}
@@ -234,12 +235,13 @@ func TestATeamSeesItsOwnCallsAtOnceAndEachOnlyOnce(t *testing.T) {
 }
 
 func FuzzAPartFromAPeerIsKeptOnlyIfItCanBeSummed(f *testing.F) {
-	part := encodePart(Head{ID: 1, Version: 1, Month: march}, []*Line{{Key: Key{"a", "m"}, Calls: 1, Tokens: money.Tokens{3}}, {Key: Key{"a", "n"}}})
-	f.Add(part[:len(part)-crc32.Size])
-	f.Add(part[:len(part)-crc32.Size-3])
+	lines := draft{order: []*Line{{Key: Key{"a", "m"}, Calls: 1, Tokens: money.Tokens{3}}, {Key: Key{"a", "n"}}}}
+	part := append([]byte(partFormat+`{"id":1,"version":1,"month":"2031-03"}`+"\n"), lines.Encode()...)
+	f.Add(part)
+	f.Add(part[:len(part)-3])
 	f.Fuzz(func(t *testing.T, data []byte) {
 		b := newBook("a", "")
-		a := b.Answer(inMarch(), &Question{Month: march, Parts: [][]byte{binary.BigEndian.AppendUint32(slices.Clone(data), crc32.ChecksumIEEE(data))}})
+		a := b.Answer(inMarch(), &parts.Question{Month: march, Parts: [][]byte{binary.BigEndian.AppendUint32(slices.Clone(data), crc32.ChecksumIEEE(data))}})
 		if a.Refused != (len(b.Months()) == 0) {
 			t.Fatalf("refused %v, and kept %v", a.Refused, b.Months())
 		}
@@ -271,7 +273,7 @@ func BenchmarkAMonth(b *testing.B) {
 			fill()
 			book.Close(now)
 		}
-		for _, h := range book.shelf.heads(march) {
+		for _, h := range book.Heads(march) {
 			bytes += h.Size
 		}
 		b.Run(size.name+"/sum", func(b *testing.B) {

@@ -1,43 +1,46 @@
 package spending
 
 import (
-	"cmp"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/durable/parts"
 )
 
 // Bill is the sum of the parts that a node has of one month.
 type Bill struct {
 	Lines []*Line // by team, and then by model
-	Parts []Head
+	Parts []parts.Head
 	// Damaged counts the files that could not be read. Full says that some parts found no room.
 	Damaged int
 	Full    bool
 }
 
+// Total adds up parts. Its zero value is empty.
+type Total struct{ lines sheet }
+
+// AddPart adds the body of a valid part.
+func (t *Total) AddPart(body []byte) {
+	if t.lines == nil {
+		t.lines = sheet{}
+	}
+	decodeLines(body, t.lines.add)
+}
+
+// Lines returns the lines by team, and then by model.
+func (t *Total) Lines() []*Line { return t.lines.sorted() }
+
 // Sum adds up the sealed versions of a month.
 func (b *Book) Sum(month string) (*Bill, error) {
-	lines := sheet{}
-	parts, err := b.sum(b.shelf.heads(month), lines.add)
-	b.shelf.mu.Lock()
-	defer b.shelf.mu.Unlock()
-	r := cmp.Or(b.shelf.months[month], &rack{})
-	return &Bill{Lines: lines.sorted(), Parts: parts, Damaged: len(r.damaged), Full: r.full}, err
+	var total Total
+	read, err := b.Read(b.Heads(month), total.AddPart)
+	damaged, full := b.Lacks(month)
+	return &Bill{Lines: total.Lines(), Parts: read, Damaged: damaged, Full: full}, err
 }
 
 // sum visits the lines of some parts, and returns the versions that it has read.
-func (b *Book) sum(heads []Head, add func(*Line)) (parts []Head, err error) {
-	for _, h := range heads {
-		data, err := b.shelf.read(h.Month, h.ID)
-		if err != nil {
-			return parts, err
-		}
-		if data != nil {
-			h, _ = decodePart(data, add) // it is sound
-			parts = append(parts, h)
-		}
-	}
-	return parts, nil
+func (b *Book) sum(heads []parts.Head, add func(*Line)) ([]parts.Head, error) {
+	return b.Read(heads, func(body []byte) { decodeLines(body, add) })
 }
 
 // teamsFor is how long one sum answers the teams, which may ask as often as they like.
@@ -68,14 +71,14 @@ func (c *teamCache) renew(b *Book, month string) {
 	if c.going = (teams{}); c.month != month {
 		c.month, c.added, c.done = month, map[uint64]bool{}, teams{}
 	}
-	for _, h := range b.shelf.heads(month) {
+	for _, h := range b.Heads(month) {
 		switch {
 		case h.ID == c.open || c.added[h.ID]:
 		case h.Closed:
-			read, _ := b.sum([]Head{h}, c.done.add)
+			read, _ := b.sum([]parts.Head{h}, c.done.add)
 			c.added[h.ID] = len(read) > 0
 		default:
-			_, _ = b.sum([]Head{h}, c.going.add)
+			_, _ = b.sum([]parts.Head{h}, c.going.add)
 		}
 	}
 }
@@ -83,18 +86,14 @@ func (c *teamCache) renew(b *Book, month string) {
 // Team returns the present month and a team's lines in it, by model. It asks no other node, so
 // their calls show after about 10 s, and in a cluster of more than five nodes after a minute or two.
 func (b *Book) Team(now time.Time, team string) (month string, lines []*Line) {
-	own, open := sheet{}, uint64(0)
-	b.mu.Lock()
-	if b.turnLocked(now); b.own != nil {
-		open = b.own.ID
-		for _, l := range b.own.order {
+	own := sheet{}
+	month, open := b.View(now, func(c parts.Content) {
+		for _, l := range c.(*draft).order {
 			if l.Team == team {
 				own.add(l)
 			}
 		}
-	}
-	month = b.month
-	b.mu.Unlock()
+	})
 	c := &b.team
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,20 +1,21 @@
 package accounts
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/calendar"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/allowance"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/remedy"
@@ -28,6 +29,10 @@ type counts struct {
 	dir     *state.Dir // nil until something is saved
 	stored  *allowance.Stored
 	saveErr error
+
+	// For other goroutines:
+	onDisk atomic.Bool
+	until  atomic.Int64 // Unix seconds at which the last window with a count ends, or 0
 }
 
 // outdatedFile is the last saved state of the allowances, once the node has gone on without
@@ -43,29 +48,41 @@ func (c *counts) open() (err error) {
 	return err
 }
 
-func (c *counts) load() error {
+func (c *counts) load(log *slog.Logger) (found durable.Loaded, err error) {
 	if _, err := os.Stat(c.path()); errors.Is(err, os.ErrNotExist) {
-		return nil
+		return found, nil
 	}
-	err := c.open()
-	if err == nil {
+	if err = c.open(); err == nil {
 		_, err = c.dir.Load(&c.stored)
 	}
 	if errors.Is(err, state.ErrTorn) {
-		c.stored = nil // NoteFaults raises the alarm
+		c.stored = nil
 	} else if err != nil {
-		return remedy.DataDir(err)
+		return found, remedy.DataDir(err)
 	}
 	if s := (&allowance.Stored{Outdated: true}); c.stored == nil && c.dir.LoadAside(outdatedFile, s) {
 		c.stored = s
 	}
-	return nil
+	switch fault := c.dir.Fault().Err; {
+	case c.stored != nil && c.stored.Outdated:
+		found.Damage = errors.New("the node could not save them before it stopped, and has forgotten what was spent since")
+	case c.stored == nil && fault != nil:
+		found.Damage = fmt.Errorf("%w, and no spare is left", fault)
+	case fault != nil:
+		log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in", "err", fault)
+	}
+	found.Found = c.stored != nil
+	c.onDisk.Store(found.Found)
+	return found, nil
 }
 
 // save is [allowance.Config].Save.
 func (c *counts) save(s allowance.Stored) error {
 	if c.saveErr = c.open(); c.saveErr == nil {
 		c.saveErr = c.dir.Save(s)
+	}
+	if c.saveErr == nil {
+		c.onDisk.Store(true)
 	}
 	c.stored, s.Outdated = &s, c.saveErr != nil // the next core must not take it for saved
 	return c.saveErr
@@ -90,52 +107,6 @@ func (c *counts) close() (err error) {
 		return err
 	}
 	return errors.Join(err, c.dir.Close())
-}
-
-// NoteFaults reports the files that were torn or missing at the start: those of the counts, and
-// those of the node's own state in dir.
-func (a *Accounts) NoteFaults(t loop.Turn, dir *state.Dir) {
-	const mended = "cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in"
-	ledger := dir.Fault()
-	switch {
-	case ledger.Lost:
-		a.deps.Mishaps.Loss(fmt.Sprintf("%v, and no spare is left: this node has forgotten the configuration in force. "+
-			"Without peers that remember it, what `subak apply` had changed is undone; fix: check `subak status`, and apply it again", ledger.Err))
-	case ledger.Err != nil:
-		a.deps.Log.Warn(mended, "err", ledger.Err)
-	}
-	var err error
-	if a.counts.dir != nil {
-		err = a.counts.dir.Fault().Err
-	}
-	// The allowances of a remembered epoch have been saved, even if their whole directory is gone.
-	remembered := dir.Found() && slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return b.Allowance() != nil })
-	switch {
-	case a.counts.stored != nil && a.counts.stored.Outdated:
-		a.deps.Mishaps.Loss("this node could not save the allowances before it stopped, and has forgotten what was spent since. " +
-			"Without peers that remember it, that can be spent again; fix: check the counts in `subak top`")
-	case a.counts.stored == nil && (err != nil || remembered):
-		a.deps.Mishaps.Loss(fmt.Sprintf("%v, and no spare is left: this node has forgotten what was spent of the allowances. "+
-			"Without peers that remember it, they can be spent again; fix: check the counts in `subak top`",
-			cmp.Or(err, fmt.Errorf("the state in %s is missing", a.counts.path()))))
-	case err != nil:
-		a.deps.Log.Warn(mended, "err", err)
-	}
-}
-
-// CountsMax bounds one handover of the counts.
-const CountsMax = time.Second
-
-// HandOverCounts waits until the members know what this node has spent, for at most CountsMax.
-func (a *Accounts) HandOverCounts() {
-	deadline := time.Now().Add(CountsMax)
-	for !a.deps.Calls.Is(func(t loop.Turn) bool { return t.Core.Accounts().HandedOver() }) {
-		if time.Now().After(deadline) {
-			a.deps.Log.Warn("leaving: the members have not confirmed what this node spent of the allowances; its reserves may count as spent")
-			return
-		}
-		time.Sleep(loop.HandoverPoll)
-	}
 }
 
 // correctionPatience bounds the wait for a majority to have a correction.

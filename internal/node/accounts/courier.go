@@ -27,9 +27,11 @@ const (
 type courier struct {
 	deps               Deps
 	totals             *totals
+	usage              *usageKind
 	forTaker, forGiver chan letter
+	due                chan struct{} // capacity 1; see passSoon
 
-	giving sync.Mutex // held during a handover
+	giving chan struct{} // has a value during a handover
 
 	taking sync.Mutex // guards taker
 	taker  *usage.Taker
@@ -40,8 +42,8 @@ type letter struct {
 	usage.Letter
 }
 
-func newCourier(deps Deps, t *totals) *courier {
-	c := &courier{deps: deps, totals: t, forTaker: make(chan letter, lettersMax), forGiver: make(chan letter, lettersMax)}
+func newCourier(deps Deps, t *totals, u *usageKind) *courier {
+	c := &courier{deps: deps, totals: t, usage: u, due: make(chan struct{}, 1), giving: make(chan struct{}, 1), forTaker: make(chan letter, lettersMax), forGiver: make(chan letter, lettersMax)}
 	c.taker = usage.NewTaker(rand.Uint64(), c, c.send)
 	return c
 }
@@ -83,15 +85,23 @@ func (c *courier) run(ctx context.Context) {
 
 // Wants implements usage.Keeper.
 func (c *courier) Wants(offer usage.Letter) (yes, leaving bool) {
-	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.Keeps(offer.Month, time.Now()), c.deps.Leaving()
+	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.Keeps(offer.Month, time.Now()), c.deps.Cluster.Leaving()
 }
 
 // Keep implements usage.Keeper.
-func (c *courier) Keep(from string, id uint64, b *usage.Book) {
+func (c *courier) Keep(from string, l usage.Letter, b *usage.Book) {
+	if !l.Parts {
+		c.addImport(usage.ImportOfTaken(l.ID, b))
+	}
 	c.totals.store.Attach(b)
 	c.totals.taken.Add(b.Requests())
 	_ = c.totals.flush() // if it fails, these counts are passed on with the node's own
-	c.deps.Log.Info("usage taken over", "from", from, "month", b.Month, "requests", b.Requests(), "handover", handoverName(id))
+	c.deps.Log.Info("usage taken over", "from", from, "month", b.Month, "requests", b.Requests(), "handover", handoverName(l.ID))
+}
+
+func (c *courier) addImport(x usage.Import) {
+	_ = c.usage.addImport(x) // a part that is not saved stays in memory, and raises an alarm
+	c.totals.imports.Add(1)
 }
 
 func handoverName(id uint64) string { return fmt.Sprintf("%016x", id) }
@@ -108,10 +118,34 @@ func (c *courier) stopTaking() {
 	}
 }
 
+// passSoon has the totals passed on that are not safe here, without waiting for that.
+func (c *courier) passSoon() {
+	select {
+	case c.due <- struct{}{}:
+	default:
+	}
+}
+
+// runPasses serves passSoon. A node that stays gives its totals only to a peer with a disk.
+func (c *courier) runPasses(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.due:
+		}
+		if c.deps.Cluster.Leaving() {
+			c.pass(ctx, c.totals.fleeting(), false)
+		} else {
+			c.pass(ctx, usage.UnsavedPart, true)
+		}
+	}
+}
+
 // pass gives a part of each month away. What nobody takes stays in the store.
 func (c *courier) pass(ctx context.Context, part usage.Part, toDisk bool) {
-	c.giving.Lock()
-	defer c.giving.Unlock()
+	c.giving <- struct{}{}
+	defer func() { <-c.giving }()
 	store := c.totals.store
 	for _, month := range store.Months(part) {
 		outcome := usage.Refused
@@ -144,14 +178,18 @@ func (c *courier) give(ctx context.Context, o usage.Offer) usage.Outcome {
 	switch {
 	case g.Book == nil:
 	case g.Outcome == usage.Taken:
-		c.totals.given.Add(g.Book.Requests())
+		if c.totals.given.Add(g.Book.Requests()); g.Older {
+			c.addImport(usage.ImportOfGiven(o.ID, g.Book))
+			c.totals.givenToOlder.Store(true)
+		}
 		c.deps.Log.Info("usage handed over", "to", g.Taker, "month", o.Month, "requests", g.Book.Requests(), "handover", handoverName(o.ID))
 	case g.Outcome == usage.Refused:
 		c.totals.store.Attach(g.Book)
 	default:
 		c.totals.log(slog.LevelError, "this usage was sent but not confirmed; add it to the bill, unless the peer has logged the handover",
 			g.Book, "to", g.Taker, "handover", handoverName(o.ID))
-		c.deps.Mishaps.Loss(fmt.Sprintf("%s did not confirm the counts of %d requests; they are in this node's log under the handover %s", g.Taker, g.Book.Requests(), handoverName(o.ID)))
+		c.usage.reportLoss(o.Month, fmt.Sprintf("%s did not confirm the counts of %d requests, so the nodes' usage files may lack them; they are in the log of %s under the handover %s",
+			g.Taker, g.Book.Requests(), c.deps.Config.Node.Name, handoverName(o.ID)))
 	}
 	return g.Outcome
 }

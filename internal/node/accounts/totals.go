@@ -4,17 +4,18 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/remedy"
 	"github.com/subak-io/subak/internal/usage"
 )
-
-// usageEvery is the time between two saves of the totals, and so what a crash can lose.
-const usageEvery = 5 * time.Second
 
 // loggedEach is how many accounts share a line of the log. With one each, a journal would
 // drop lines.
@@ -26,6 +27,8 @@ type totals struct {
 	store                *usage.Store
 	flushErr             atomic.Pointer[error] // of the last flush
 	taken, given, logged atomic.Int64          // requests
+	imports              atomic.Int64          // handovers to and from older releases
+	givenToOlder         atomic.Bool
 }
 
 func (t *totals) failure() error {
@@ -43,18 +46,29 @@ func (t *totals) endangered() int64 {
 	return t.store.Unsaved()
 }
 
-func openTotals(deps Deps) *totals {
-	t := &totals{deps: deps}
-	t.store = usage.NewStore(usage.Config{
-		Dir: t.deps.Config.Cluster.DataDir, Node: t.deps.Config.Node.Name, Most: t.deps.Config.Usage.Tenants, Names: t.deps.Config.Usage.Names,
+func newTotals(deps Deps, u *usageKind) *totals {
+	cfg := deps.Config
+	return &totals{deps: deps, store: usage.NewStore(usage.Config{
+		Dir: cfg.Cluster.DataDir, Node: cfg.Node.Name, Most: cfg.Usage.Tenants, Names: cfg.Usage.Names, Import: u.addImport, Process: rand.Uint64() | 1,
 		Notify: func(x usage.Notice) {
-			if t.deps.Log.Warn("usage files", "what", x.Words); x.Loss {
-				deps.Mishaps.Loss(x.Words)
+			if deps.Log.Warn("usage files", "what", x.Words); x.Loss {
+				u.reportLoss(x.Month, "at "+cfg.Node.Name+", "+x.Words)
 			}
 		},
-	}, time.Now())
-	_ = t.flush() // it raises an alarm
-	return t
+	}, time.Now())}
+}
+
+// reportLoss records that some of a month's totals are missing, for as long as that month is kept.
+func (k *usageKind) reportLoss(month, cause string) {
+	start, end := k.parts.Window(month)
+	g := durable.Gap{
+		ID: fmt.Sprintf("%s-%08x", durable.Usage, uint32(xxhash.Sum64String(cause))), Kind: durable.Usage, Cause: cause,
+		From: start, Expires: end.AddDate(1, 0, 0),
+	}
+	if end.Before(time.Now()) {
+		g.To = end.Add(-time.Second)
+	}
+	k.accounts.deps.Gaps.Report(g)
 }
 
 func (t *totals) flush() error {
@@ -81,6 +95,11 @@ func (t *totals) close() error {
 			t.given.Load(), t.logged.Load(), err))
 	}
 	return nil
+}
+
+// endWithNode reports whether some totals would be lost if the node stopped now.
+func (t *totals) endWithNode() bool {
+	return t.failure() != nil || !t.deps.hasDisk() || t.deps.Config.Usage.HandOver
 }
 
 // fleeting is the part of the totals that ends with the node.

@@ -1,49 +1,87 @@
 package bills
 
 import (
-	"encoding/binary"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/money"
 	"github.com/subak-io/subak/internal/money/spending"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 func oneOfTwo(name string) *Bills {
 	cfg := &config.Config{}
 	cfg.Node.Name = name
-	return New(Deps{Config: cfg, Leaving: func() bool { return false }, Peers: func() []gossip.Member {
-		return []gossip.Member{{Name: "a", State: gossip.Alive}, {Name: "b", State: gossip.Alive}}
-	}})
+	other := map[string][]string{"a": {"b"}, "b": {"a"}}[name]
+	return New(Deps{Config: cfg, RPC: &peer.RPC{}, Cluster: parts.Cluster{Leaving: func() bool { return false }, Peers: func() []string { return other }}})
+}
+
+// stalledLink connects node a to node b, which does nothing until a time.
+type stalledLink struct {
+	until time.Time
+	older bool // b is of a release that has only parcels
+	serve func(from string, stream io.ReadWriteCloser)
+}
+
+func (l *stalledLink) OnStream(serve func(string, io.ReadWriteCloser)) { l.serve = serve }
+
+func (l *stalledLink) OpenStream(ctx context.Context, _ string) (io.ReadWriteCloser, error) {
+	if l.older {
+		return nil, errors.ErrUnsupported
+	}
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(time.Until(l.until)):
+	}
+	near, far := net.Pipe()
+	go l.serve("a", far)
+	return near, nil
+}
+
+func (l *stalledLink) connect(t *testing.T, a, b *Bills) {
+	a.deps.RPC.Connect(l)
+	b.deps.RPC.Connect(l)
+	a.post.send = func(_ string, tag parcel.Tag, data []byte) {
+		if !l.older {
+			t.Error("a parcel was sent to a peer that has the RPC")
+		}
+		if !time.Now().Before(l.until) {
+			b.post.receive("a", tag, data)
+		}
+	}
+	b.post.send = func(_ string, tag parcel.Tag, data []byte) { a.post.receive("b", tag, data) }
+	go b.post.answer(t.Context())
 }
 
 func TestANodeThatStopsWaitsForAPeerThatStalls(t *testing.T) {
-	for stall, want := range map[time.Duration]int{0: 1, handOverMax - time.Second: 1, time.Hour: 0} {
-		synctest.Test(t, func(t *testing.T) {
-			a, b, began := oneOfTwo("a"), oneOfTwo("b"), time.Now()
-			a.post.send = func(_ string, _ parcel.Tag, data []byte) {
-				if time.Since(began) >= stall {
-					b.post.questions <- letter{"a", data}
-				}
-			}
-			b.post.send = func(_ string, _ parcel.Tag, data []byte) {
-				a.post.mu.Lock()
-				defer a.post.mu.Unlock()
-				if asker := a.post.waiting[awaited{"b", binary.BigEndian.Uint64(data)}]; asker != nil && len(asker) == 0 {
-					asker <- data[numberBytes:]
-				}
-			}
-			go b.post.answer(t.Context(), b.Book)
-			a.Book.Add(began, &spending.Call{Team: "search", Tokens: money.Tokens{money.Input: 1}})
-			a.HandOver()
-			bill, _ := b.Book.Sum(b.Book.Month(began))
-			if took := time.Since(began); len(bill.Lines) != want || a.passed.Load() != (want > 0) || took > min(stall+repeatEvery, handOverMax) {
-				t.Errorf("a peer that stalls for %v has %d lines after %v, want %d", stall, len(bill.Lines), took, want)
-			}
-		})
+	for _, older := range []bool{false, true} {
+		for stall, want := range map[time.Duration]int{0: 1, durable.HandOverMax - time.Second: 1, time.Hour: 0} {
+			t.Run(fmt.Sprintf("older %t, stalls %v", older, stall), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					a, b, began := oneOfTwo("a"), oneOfTwo("b"), time.Now()
+					(&stalledLink{until: began.Add(stall), older: older}).connect(t, a, b)
+					a.Book.Add(began, &spending.Call{Team: "search", Tokens: money.Tokens{money.Input: 1}})
+					ctx, cancel := context.WithTimeout(t.Context(), durable.HandOverMax)
+					defer cancel()
+					err := a.HandOver(ctx)
+					bill, _ := b.Book.Sum(b.Book.Month(began))
+					if took := time.Since(began); len(bill.Lines) != want || (err == nil) != (want > 0) || took > min(stall+repeatEvery, durable.HandOverMax) {
+						t.Errorf("the peer has %d lines after %v, want %d", len(bill.Lines), took, want)
+					}
+					time.Sleep(time.Minute) // idle streams end
+				})
+			})
+		}
 	}
 }

@@ -4,33 +4,36 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
-	"math/rand/v2"
-	"sync"
+	"errors"
 	"time"
 
 	"github.com/subak-io/subak/internal/core/parcel"
-	"github.com/subak-io/subak/internal/money/spending"
+	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 const (
-	// A question is repeated until it is answered, or for patience.
-	repeatEvery = 500 * time.Millisecond
-	patience    = 2 * time.Second
-	// Questions beyond these are dropped, and repeated by their askers.
-	questionsMax = 64
-	// A letter is the number of its question, and then JSON. So the loop finds an asker without decoding.
+	// exchangeMethod takes a parts.Question and returns a parts.Answer, both as JSON.
+	exchangeMethod = "bills.exchange"
+	// patience is how long a question waits for its answer.
+	patience = 2 * time.Second
+
+	// v0.3.0 sends the same JSON in parcels, behind the number of the question. Parcels also carry
+	// the rare part of a bill that is too large for an RPC.
 	numberBytes = 8
+	repeatEvery = 500 * time.Millisecond
+	// Questions in parcels beyond these are dropped, and repeated by their askers.
+	questionsMax = 64
 )
 
-// post carries questions and answers as parcels.
+// post carries the questions and answers of an exchange.
 type post struct {
 	deps      Deps
+	respond   func(*parts.Question) *parts.Answer
+	call      peer.Fallback
 	questions chan letter
 	send      func(to string, tag parcel.Tag, data []byte)
-
-	mu      sync.Mutex
-	waiting map[awaited]chan []byte
 }
 
 type letter struct {
@@ -38,94 +41,80 @@ type letter struct {
 	data []byte
 }
 
-type awaited struct {
-	peer   string
-	number uint64
-}
-
-func newPost(deps Deps) *post {
-	send := func(to string, tag parcel.Tag, data []byte) {
+func newPost(deps Deps, respond func(*parts.Question) *parts.Answer) *post {
+	p := &post{deps: deps, respond: respond, questions: make(chan letter, questionsMax)}
+	p.send = func(to string, tag parcel.Tag, data []byte) {
 		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, tag, data) })
 	}
-	return &post{deps: deps, send: send, questions: make(chan letter, questionsMax), waiting: map[awaited]chan []byte{}}
+	p.call = peer.Fallback{Method: exchangeMethod, Send: func(to string, number uint64, question []byte) {
+		p.send(to, parcel.BillQuestions, append(binary.BigEndian.AppendUint64(nil, number), question...))
+	}}
+	deps.RPC.Handle(exchangeMethod, p.handle)
+	return p
 }
 
-// listen connects a core. Its handlers run on the loop, so they only pass the bytes on.
+// ask is [parts.Cluster].Ask.
+func (p *post) ask(ctx context.Context, to string, q *parts.Question) (*parts.Answer, error) {
+	timing := peer.Timing{Timeout: patience, Attempts: int(patience / repeatEvery), Interval: repeatEvery}
+	if len(q.Want)+len(q.Parts) > 0 { // the peer is there, and the messages may be long
+		timing.Timeout, timing.Interval = 2*patience, 2*repeatEvery
+	}
+	question, _ := json.Marshal(q) // strings, bytes and integers
+	reply, err := p.call.Call(ctx, p.deps.RPC, to, question, timing)
+	if errors.Is(err, peer.ErrNoOldAnswer) {
+		return nil, parts.ErrOlderPeerSilent
+	} else if err != nil {
+		return nil, err
+	}
+	var a parts.Answer
+	if err := json.Unmarshal(reply, &a); err != nil {
+		p.deps.Drops.Count("bills-malformed")
+		return nil, err
+	}
+	return &a, nil
+}
+
+// handle answers a question, whichever way it came.
+func (p *post) handle(_ context.Context, _ string, question []byte) ([]byte, error) {
+	var q parts.Question
+	if json.Unmarshal(question, &q) != nil || !parts.IsMonth(q.Month) {
+		p.deps.Drops.Count("bills-malformed")
+		return nil, errors.New("the question about a bill is malformed")
+	}
+	return json.Marshal(p.respond(&q))
+}
+
+// listen connects a core's parcels. Their handlers run on the loop, so they only pass the bytes on.
 func (p *post) listen(parcels *parcel.Post) {
-	parcels.Handle(parcel.BillQuestions, func(_ int64, from string, data []byte) {
+	for _, tag := range []parcel.Tag{parcel.BillQuestions, parcel.BillAnswers} {
+		parcels.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })
+	}
+}
+
+func (p *post) receive(from string, tag parcel.Tag, data []byte) {
+	switch {
+	case len(data) < numberBytes:
+		p.deps.Drops.Count("bills-malformed")
+	case tag == parcel.BillAnswers:
+		p.call.Deliver(from, peer.Whole(binary.BigEndian.Uint64(data), data[numberBytes:]))
+	default:
 		select {
 		case p.questions <- letter{from, data}:
 		default:
 		}
-	})
-	parcels.Handle(parcel.BillAnswers, func(_ int64, from string, data []byte) {
-		if len(data) < numberBytes {
-			p.deps.Drops.Count("bills-malformed")
-			return
-		}
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		select {
-		case p.waiting[awaited{from, binary.BigEndian.Uint64(data)}] <- data[numberBytes:]:
-		default: // it is late, or a repeat
-		}
-	})
+	}
 }
 
-func pack(number uint64, letter any) []byte {
-	data, _ := json.Marshal(letter) // strings, bytes and integers
-	return append(binary.BigEndian.AppendUint64(nil, number), data...)
-}
-
-// answer answers questions until ctx ends.
-func (p *post) answer(ctx context.Context, book *spending.Book) {
+// answer answers the questions that come in parcels, until ctx ends.
+func (p *post) answer(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case l := <-p.questions:
-			var q spending.Question
-			if len(l.data) < numberBytes || json.Unmarshal(l.data[numberBytes:], &q) != nil || !spending.IsMonth(q.Month) {
-				p.deps.Drops.Count("bills-malformed")
-				continue
+			if a, err := p.handle(ctx, l.from, l.data[numberBytes:]); err == nil {
+				p.send(l.from, parcel.BillAnswers, append(l.data[:numberBytes:numberBytes], a...))
 			}
-			a := book.Answer(time.Now(), &q)
-			a.Leaving = p.deps.Leaving()
-			p.send(l.from, parcel.BillAnswers, pack(binary.BigEndian.Uint64(l.data), a))
 		}
 	}
-}
-
-// ask returns nil if no answer comes.
-func (p *post) ask(ctx context.Context, peer string, q *spending.Question) *spending.Answer {
-	key, arrived := awaited{peer, rand.Uint64()}, make(chan []byte, 1)
-	p.mu.Lock()
-	p.waiting[key] = arrived
-	p.mu.Unlock()
-	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.waiting, key)
-	}()
-	data, slow := pack(key.number, q), time.Duration(1)
-	if len(q.Want)+len(q.Parts) > 0 { // the peer is there, and the letters may be long
-		slow = 2
-	}
-	ctx, cancel := context.WithTimeout(ctx, slow*patience)
-	defer cancel()
-	for ctx.Err() == nil {
-		p.send(peer, parcel.BillQuestions, data)
-		select {
-		case <-ctx.Done():
-		case <-time.After(slow * repeatEvery):
-		case reply := <-arrived:
-			var a spending.Answer
-			if json.Unmarshal(reply, &a) == nil {
-				return &a
-			}
-			p.deps.Drops.Count("bills-malformed")
-			return nil
-		}
-	}
-	return nil
 }

@@ -1,4 +1,4 @@
-package spending
+package parts
 
 import (
 	"slices"
@@ -42,6 +42,11 @@ type Answer struct {
 	// Refused says that it has not kept all parts of the question, and Leaving that it will stop soon.
 	Refused bool `json:"refused,omitempty"`
 	Leaving bool `json:"leaving,omitempty"`
+	// CatchingUp says that the node has just started, and may not have all parts yet.
+	CatchingUp bool `json:"catching_up,omitempty"`
+	// Damaged are the parts whose files it has lost. Full says that it takes no further parts of the month.
+	Damaged []uint64 `json:"damaged,omitempty"`
+	Full    bool     `json:"full,omitempty"`
 }
 
 // digest does not depend on the order. Ids are random, so their sum is as good as a hash.
@@ -54,13 +59,17 @@ func digest(heads []Head, openToo bool) (sum uint64) {
 	return sum
 }
 
-// take reports whether all parts were sound, and are kept. A peer's month may begin a little earlier.
-func (b *Book) take(now time.Time, parts [][]byte) (all bool) {
+// keeps reports whether a month is kept. A peer's month may begin a little earlier.
+func (b *Store) keeps(now time.Time, month string) bool {
+	return month >= b.Oldest(now) && month <= now.AddDate(0, 2, 0).Format(monthLayout)
+}
+
+// take reports whether all parts were sound, and are kept.
+func (b *Store) take(now time.Time, parts [][]byte) (all bool) {
 	all = true
-	oldest, newest := b.Oldest(now), now.AddDate(0, 2, 0).Format(monthLayout)
 	for _, data := range parts {
-		h, err := decodePart(data, func(*Line) {})
-		if err != nil || h.Month < oldest || h.Month > newest || !b.shelf.put(&stored{h, data}, false) {
+		p, err := b.shelf.decode(data)
+		if err != nil || !b.keeps(now, p.Month) || !b.shelf.put(p, false) {
 			all = false
 			continue
 		}
@@ -70,7 +79,7 @@ func (b *Book) take(now time.Time, parts [][]byte) (all bool) {
 }
 
 // Answer answers a question, which it does not trust. It may wait for the disk.
-func (b *Book) Answer(now time.Time, q *Question) *Answer {
+func (b *Store) Answer(now time.Time, q *Question) *Answer {
 	if q.Fresh {
 		b.Seal(now)
 	}
@@ -85,6 +94,7 @@ func (b *Book) Answer(now time.Time, q *Question) *Answer {
 		}
 	}
 	a.Heads = b.shelf.heads(q.Month)
+	a.Damaged, a.Full = b.shelf.lacks(q.Month)
 	if a.Whole = digest(a.Heads, false) != q.Closed; !a.Whole {
 		a.Heads = slices.DeleteFunc(a.Heads, func(h Head) bool { return h.Closed })
 	}
@@ -101,7 +111,7 @@ type Exchange struct {
 	// Failed says that a part did not get to the other side.
 	Failed bool
 
-	book  *Book
+	book  *Store
 	month string
 	third func(node string) bool
 	moved map[uint64]bool // each part moves once, so that the exchange ends
@@ -110,7 +120,7 @@ type Exchange struct {
 
 // Exchange begins one, and returns its first question. third reports whether a node runs, and is
 // neither of the two.
-func (b *Book) Exchange(month string, fresh bool, third func(node string) bool) (*Exchange, *Question) {
+func (b *Store) Exchange(month string, fresh bool, third func(node string) bool) (*Exchange, *Question) {
 	x := &Exchange{book: b, month: month, third: third, moved: map[uint64]bool{}}
 	x.asked = &Question{Month: month, Closed: digest(b.shelf.heads(month), false), Fresh: fresh}
 	return x, x.asked
@@ -126,7 +136,8 @@ func (x *Exchange) Hear(now time.Time, a *Answer) *Question {
 	mine := b.shelf.heads(x.month)
 	q := &Question{Month: x.month, Closed: digest(mine, false)}
 	if x.month >= b.Oldest(now) {
-		for _, h := range x.newer(now, a.Heads, mine) {
+		_, full := b.shelf.lacks(x.month)
+		for _, h := range x.newer(now, a.Heads, mine, full) {
 			q.Want = append(q.Want, h.ID)
 		}
 	}
@@ -134,7 +145,7 @@ func (x *Exchange) Hear(now time.Time, a *Answer) *Question {
 		mine = slices.DeleteFunc(mine, func(h Head) bool { return h.Closed })
 	}
 	if x.month >= a.Oldest {
-		for _, h := range x.newer(now, mine, a.Heads) {
+		for _, h := range x.newer(now, mine, a.Heads, a.Full) {
 			data, _ := b.shelf.read(x.month, h.ID)
 			if q.Parts = append(q.Parts, data); data == nil {
 				q.Parts, x.Failed = q.Parts[:len(q.Parts)-1], true
@@ -147,16 +158,21 @@ func (x *Exchange) Hear(now time.Time, a *Answer) *Question {
 	return q
 }
 
-// newer returns a letter's worth of the parts that should move from one side to the other.
-func (x *Exchange) newer(now time.Time, from, to []Head) (list []Head) {
+// newer returns a letter's worth of the parts that should move from one side to the other. full
+// says that the other side takes no new ones.
+func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head) {
 	has, size := make(map[uint64]Head, len(to)), 0
 	for _, h := range to {
 		has[h.ID] = h
 	}
 	for _, h := range from {
 		old, known := has[h.ID]
-		recent := known && !h.Closed && x.third(h.Node) && now.Sub(time.UnixMilli(old.Until)) < hearsayFor
+		recent := known && !h.Closed && !old.Empty && x.third(h.Node) && now.Sub(time.UnixMilli(old.Until)) < hearsayFor
 		if h.Version <= old.Version || recent || x.moved[h.ID] {
+			continue
+		}
+		if full && !known {
+			x.Failed = true
 			continue
 		}
 		if size += min(max(h.Size, 1), partMost); size > letterBytes && len(list) > 0 {

@@ -1,0 +1,157 @@
+package allowance
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// A snapshot has what was spent, as foreign claims in the format of counts.go. A foreign claim adds
+// to the count and entitles nobody to spend. It is named by its node and its lineage, so merging it
+// twice changes nothing, and a book skips the claims of its own lineage, which it has already.
+//
+// That is not enough for listed nodes. Their lineage is derived from the configuration, so a cluster
+// that is founded again has the same one, although it counts from 0. Each of their tables therefore
+// has an origin: a claim of no units with a unique version, which is written before anything is
+// spent. In a snapshot, the origin takes the place of the lineage (rule "restore-by-origin").
+//
+// If several nodes write an origin at once, the highest version wins, as with any claim. So does the
+// new origin when a machine of the lost cluster returns with its disk.
+
+const (
+	originID = 0
+	// originBit keeps the version of an origin above every fold, which would otherwise drop it.
+	originBit = 1 << 60
+)
+
+// Reasons for refusing a snapshot's facts.
+var (
+	ErrNotFacts = errors.New("these counts of an allowance are damaged, or of a later version")
+	ErrUnsynced = errors.New("this node does not hear enough members to tell which counts of the allowances it has already; start them, and try again")
+)
+
+// writeOrigin gives a table its origin, once a majority agrees that it has none.
+func (b *Book) writeOrigin(t *table, now int64, wall time.Time) {
+	if b.auto || !t.agreed.majority || t.Start.Sub(wall) >= advance || t.claimOf(originID).Version != 0 {
+		return
+	}
+	if b.peers.members[b.self] && b.hearsMajority(now) {
+		unique := millis(wall)<<16 | (b.self^b.cfg.Life())&0xffff
+		b.write(t, Claim{Node: originID, Version: originBit | unique&(originBit-1)})
+	}
+}
+
+// isOrigin reports whether c is the origin of its lineage, which may be a foreign one.
+func (c Claim) isOrigin() bool { return c.Node == originID^c.Lineage && c.Version&originBit != 0 }
+
+// source returns the name that a snapshot has for one of the table's lineages, where 0 is the book's own.
+func (b *Book) source(t *table, lineage uint64) uint64 {
+	//mutant:restore-by-origin set false
+	if origin := t.claimOf(originID ^ lineage); origin.isOrigin() {
+		return scrambled(origin.Version &^ foreignBit)
+	}
+	if lineage == 0 {
+		return b.cfg.Root
+	}
+	return lineage
+}
+
+func scrambled(x uint64) uint64 { return xxhash.Sum64(binary.BigEndian.AppendUint64(nil, x)) }
+
+// under returns the claim as a foreign one of another lineage.
+func (c Claim) under(lineage uint64) Claim {
+	return Claim{Node: c.Node ^ c.Lineage ^ lineage, Version: c.Version | foreignBit, Units: c.Units, Lineage: lineage}
+}
+
+// Facts returns what was spent in each window that has not ended, for [Book.MergeFacts]. A member that
+// does not report may have spent its whole claim, so that counts.
+func (b *Book) Facts(now int64, wall time.Time) (chunks [][]byte) {
+	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
+		t := b.tables[key]
+		var facts []Claim
+		for _, c := range t.Claims {
+			if v, reported := t.votes[c.Node]; c.Node == b.self {
+				c.Units = t.spent()
+			} else if reported && b.peers.heard[c.Node].live(now) {
+				c.Units = v.spent
+			}
+			switch {
+			case c.correction() || c.foreign() && c.Lineage == 0 && c.Units > 0:
+				facts = append(facts, c)
+			case c.Units > 0:
+				facts = append(facts, c.under(b.source(t, c.Lineage)))
+			}
+		}
+		if len(facts) > 0 && t.end().After(wall) {
+			slices.SortFunc(facts, byNode)
+			chunks = append(chunks, sealCounts(t.appendCounts(beginCounts(0), facts)))
+		}
+	}
+	return chunks
+}
+
+// MergeFacts adds what a chunk of any book's Facts has beyond this book's tables, and saves it. It
+// returns the windows that got counts although no allowance is configured for them. They are kept, and
+// count if the allowance is added.
+func (b *Book) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err error) {
+	s, ok := readCounts(chunk)
+	grants := func(c Claim) bool { return !c.foreign() && !c.correction() }
+	if !ok || slices.ContainsFunc(s.Tables, func(t StoredTable) bool { return slices.ContainsFunc(t.Claims, grants) }) {
+		return nil, ErrNotFacts
+	}
+	// A node that has lost its disk would take its own cluster's counts for those of another.
+	if len(b.budgets) > 0 && (len(b.open) == 0 || slices.ContainsFunc(b.open, func(t *table) bool { return !t.synced })) {
+		return nil, ErrUnsynced
+	}
+	for _, from := range s.Tables {
+		if from.Claims = b.newFacts(&from); len(from.Claims) == 0 || !from.end().After(wall) {
+			continue
+		}
+		b.join(&Stored{Root: b.cfg.Root, Tables: []StoredTable{from}})
+		if b.present(from.Budget, from.Per) == nil {
+			unused = append(unused, Status{Budget: from.Budget, Per: from.Per, Ends: from.end()})
+		}
+		for _, p := range b.peers.heard {
+			p.due = true // only a sheet has room for foreign claims
+		}
+	}
+	b.save() // a Step saves nothing while there are no budgets; a failure shows in [Book.Disk]
+	return unused, nil
+}
+
+// newFacts returns the claims of a snapshot's table without those that this cluster has counted
+// itself, and under the lineage by which the book knows them.
+func (b *Book) newFacts(from *StoredTable) (claims []Claim) {
+	const own = 0
+	known := map[uint64]uint64{b.cfg.Root: own}
+	if !b.auto {
+		known[b.cfg.Root] = scrambled(b.cfg.Root) // without an origin, it may be of an earlier founding
+	}
+	for _, t := range b.tables {
+		for _, c := range t.Claims {
+			if c.isOrigin() {
+				known[b.source(t, c.Lineage)] = own
+			}
+		}
+	}
+	if t := b.tables[from.key()]; t != nil { // the origins of other tables are from before a change of calendar
+		for _, c := range t.Claims {
+			if c.isOrigin() {
+				known[b.source(t, c.Lineage)] = c.Lineage
+			}
+		}
+	}
+	for _, c := range from.Claims {
+		switch lineage, ok := known[c.Lineage]; {
+		case !ok:
+			claims = append(claims, c)
+		case lineage != own:
+			claims = append(claims, c.under(lineage))
+		}
+	}
+	return claims
+}

@@ -1,0 +1,222 @@
+package parts
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/atomicfile"
+)
+
+const (
+	// savedAtOnce bounds the open files.
+	savedAtOnce = 16
+	partSuffix  = ".part"
+	// indexFile has a line MONTH/ID for each part that was saved, so that a deleted one is noticed.
+	// v0.3.0 ignores it.
+	indexFile = "index"
+)
+
+func (s *shelf) path(month string, id uint64) string {
+	return filepath.Join(s.dir, month, fmt.Sprintf("%016x%s", id, partSuffix))
+}
+
+// Load finds the parts that earlier processes have saved, and checks their checksums.
+func (b *Store) Load() error {
+	s := &b.shelf
+	if s.dir == "" {
+		return nil
+	}
+	entries, err := os.ReadDir(s.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, e := range entries {
+		if e.IsDir() && IsMonth(e.Name()) {
+			err = errors.Join(err, s.load(e.Name()))
+		} else if isTemporary(e.Name(), indexFile) {
+			_ = os.Remove(filepath.Join(s.dir, e.Name()))
+		}
+	}
+	s.loadIndex(b.monthsKept())
+	if len(b.Months()) > 0 {
+		s.indexDue = true // an older release may have added parts
+		b.begin()
+	}
+	return err
+}
+
+// isTemporary reports whether a file is left from an interrupted save of another.
+func isTemporary(name, of string) bool {
+	after, ok := strings.CutPrefix(name, of+".")
+	return ok && strings.Trim(after, ".0123456789") == ""
+}
+
+func (s *shelf) load(month string) error {
+	files, err := os.ReadDir(filepath.Join(s.dir, month))
+	for _, f := range files {
+		digits, _, _ := strings.Cut(f.Name(), partSuffix)
+		id, notOurs := strconv.ParseUint(digits, 16, 64)
+		switch path := filepath.Join(s.dir, month, f.Name()); {
+		case notOurs != nil:
+		case path == s.path(month, id):
+			data, _ := os.ReadFile(path) // what cannot be read counts as damaged
+			if h, _, err := s.split(data); err == nil && h.ID == id && h.Month == month {
+				s.put(&stored{Head: h}, true)
+			} else {
+				s.noteMissing(month, id)
+			}
+		case isTemporary(f.Name(), digits+partSuffix):
+			_ = os.Remove(path)
+		}
+	}
+	return err
+}
+
+// noteMissing marks a part as damaged, unless the shelf has it.
+func (s *shelf) noteMissing(month string, id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.rackLocked(month); r.parts[id] == nil {
+		r.damaged[id] = true
+	}
+}
+
+// loadIndex skips what it cannot read: the index holds no counts, and the next save writes it again.
+func (s *shelf) loadIndex(monthsKept int) {
+	index, _ := os.ReadFile(filepath.Join(s.dir, indexFile))
+	// An older release drops old months without updating the index.
+	oldest := ""
+	if newest, err := time.Parse(monthLayout, slices.Max(append(slices.Collect(maps.Keys(s.months)), ""))); err == nil {
+		oldest = newest.AddDate(0, 1-monthsKept, 0).Format(monthLayout)
+	}
+	for line := range strings.FieldsSeq(string(index)) {
+		month, digits, _ := strings.Cut(line, "/")
+		if id, err := strconv.ParseUint(digits, 16, 64); err == nil && len(digits) == 16 && IsMonth(month) && month >= oldest {
+			s.noteMissing(month, id)
+		}
+	}
+}
+
+// Damage names a file that is missing or cannot be read, and that no peer has replaced, or is nil.
+func (b *Store) Damage() error {
+	var paths []string
+	for _, month := range b.Months() {
+		ids, _ := b.shelf.lacks(month)
+		for _, id := range ids {
+			paths = append(paths, b.shelf.path(month, id))
+		}
+	}
+	switch len(paths) {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("%s is missing or damaged", paths[0])
+	}
+	return fmt.Errorf("%s and %d more are missing or damaged", paths[0], len(paths)-1)
+}
+
+// Save writes the new versions, and drops the months that are no longer kept. What it cannot
+// write stays in memory for the next call.
+func (b *Store) Save(now time.Time) (err error) {
+	s := &b.shelf
+	s.saving.Lock()
+	defer s.saving.Unlock()
+	pruned := s.prune(b.Oldest(now), b.monthsKept())
+	if s.dir == "" {
+		return nil
+	}
+	s.indexDue = s.indexDue || pruned
+	for batch := range slices.Chunk(s.unsaved(), savedAtOnce) {
+		var files []atomicfile.File
+		for _, p := range batch {
+			files = append(files, atomicfile.File{Path: s.path(p.Month, p.ID), Data: p.data})
+			err = cmp.Or(err, os.MkdirAll(filepath.Join(s.dir, p.Month), 0o700))
+		}
+		if err = cmp.Or(err, atomicfile.Replace(files...)); err != nil {
+			return err
+		}
+		s.mu.Lock()
+		for _, p := range batch {
+			p.data = nil
+			if r := s.months[p.Month]; !r.saved[p.ID] {
+				r.saved[p.ID], s.indexDue = true, true
+			}
+		}
+		s.mu.Unlock()
+	}
+	return s.saveIndex()
+}
+
+// saveIndex comes after the parts, so that a crash leaves no line without its file.
+func (s *shelf) saveIndex() error {
+	if !s.indexDue {
+		return nil
+	}
+	var lines []string
+	s.mu.Lock()
+	for month, r := range s.months {
+		for _, ids := range []map[uint64]bool{r.saved, r.damaged} {
+			for id := range ids {
+				lines = append(lines, fmt.Sprintf("%s/%016x\n", month, id))
+			}
+		}
+	}
+	s.mu.Unlock()
+	slices.Sort(lines)
+	index := []byte(strings.Join(slices.Compact(lines), ""))
+	err := atomicfile.Replace(atomicfile.File{Path: filepath.Join(s.dir, indexFile), Data: index})
+	s.indexDue = err != nil
+	return err
+}
+
+func (s *shelf) unsaved() (parts []*stored) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.months {
+		for _, p := range r.parts {
+			if p.data != nil {
+				parts = append(parts, p)
+			}
+		}
+	}
+	return parts
+}
+
+// prune goes by the number of months as well as by their age, so that a clock that jumps ahead by
+// years does not erase them all. What it cannot remove does no harm.
+func (s *shelf) prune(oldest string, kept int) (pruned bool) {
+	s.mu.Lock()
+	months := slices.Sorted(maps.Keys(s.months))
+	gone := slices.DeleteFunc(months[:max(len(months)-kept, 0)], func(month string) bool { return month >= oldest })
+	for _, month := range gone {
+		delete(s.months, month)
+	}
+	s.mu.Unlock()
+	for _, month := range gone {
+		if s.dir != "" {
+			_ = os.RemoveAll(filepath.Join(s.dir, month))
+		}
+	}
+	return len(gone) > 0
+}
+
+// Stored reports whether a file has counts.
+func (b *Store) Stored() bool {
+	b.shelf.mu.Lock()
+	defer b.shelf.mu.Unlock()
+	for _, r := range b.shelf.months {
+		if r.counted && len(r.saved) > 0 {
+			return true
+		}
+	}
+	return false
+}

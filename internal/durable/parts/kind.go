@@ -1,0 +1,110 @@
+package parts
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// Kind says what the parts count.
+type Kind struct {
+	Name, Noun string // as in [durable.Description]
+	Gaps       durable.Gaps
+}
+
+// Describe implements [durable.Kind].
+func (r *Replicator) Describe() durable.Description {
+	return durable.Description{Name: r.cfg.Name, Noun: r.cfg.Noun, SaveEvery: sealEvery}
+}
+
+// Load implements [durable.Kind].
+func (r *Replicator) Load() (durable.Loaded, error) {
+	if err := r.store.Load(); err != nil {
+		return durable.Loaded{}, fmt.Errorf("read %s: %w", r.cfg.Noun, err)
+	}
+	return durable.Loaded{Found: len(r.store.Months()) > 0, Damage: r.store.Damage()}, nil
+}
+
+// Save implements [durable.Kind].
+func (r *Replicator) Save(final bool) error {
+	if !r.InUse() {
+		return nil
+	}
+	if final {
+		r.passed.Store(r.passed.Load() && r.store.Open() == 0) // a request may have ended after the handover
+		r.store.Close(time.Now())
+	} else if r.store.cfg.Dir != "" {
+		r.store.Seal(time.Now())
+	}
+	return r.save()
+}
+
+func (r *Replicator) save() error {
+	err := r.store.Save(time.Now())
+	r.saveErr.Store(&err)
+	return err
+}
+
+// SaveError returns the error of the last save.
+func (r *Replicator) SaveError() error {
+	if err := r.saveErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// InUse reports whether the node has parts, or may get counts from a request under way.
+func (r *Replicator) InUse() bool {
+	select {
+	case <-r.store.Begun():
+		return true
+	default:
+		return false
+	}
+}
+
+// Progress implements [durable.Kind]. A node that knows no peer yet waits for nothing.
+func (r *Replicator) Progress() (p durable.Progress) {
+	if !r.caughtUp.Load() && r.cluster.Ready() {
+		r.background.Store(true) // a node that already serves stays ready
+	}
+	if !r.InUse() {
+		return p
+	}
+	if months := r.store.Counted(); len(months) > 0 {
+		_, end := r.store.Window(months[0])
+		p.Until, p.Stored = end.AddDate(0, r.store.monthsKept()-1, 0), r.store.Stored()
+	}
+	if !r.caughtUp.Load() && len(r.cluster.Peers()) > 0 {
+		p.Waiting, p.Background = "fetching "+r.cfg.Noun+" from the other nodes", r.background.Load()
+		r.signal()
+	}
+	return p
+}
+
+// StopWaiting implements [durable.Kind].
+func (r *Replicator) StopWaiting() { r.caughtUp.Store(true) }
+
+// HandOver implements [durable.Kind]. It closes this process's part, and gives all parts to peers that stay.
+func (r *Replicator) HandOver(ctx context.Context) error {
+	if r.store.Close(time.Now()); len(r.store.Months()) == 0 {
+		return nil
+	}
+	_ = r.save() // the last Save tries again, and reports it
+	for {
+		peers := r.cluster.Peers()
+		switch r.passed.Store(r.give(ctx, peers)); {
+		case r.passed.Load():
+			return nil
+		case !r.anySilent(peers, ErrUnsupported):
+			return durable.ErrNobodyStays
+		case !pause(ctx, retryEvery): // a peer that has stalled may be the only one that stays
+			return fmt.Errorf("no node that stays has answered: %w", ctx.Err())
+		}
+	}
+}
+
+// HandedOver reports whether a peer that stays has all that this node has counted.
+func (r *Replicator) HandedOver() bool { return r.passed.Load() }

@@ -1,0 +1,179 @@
+package parts
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// askMax is how long a report waits for the other nodes. It is shorter than a command's timeout.
+const askMax = 3500 * time.Millisecond
+
+// Report says how much of a month the sum of its parts covers.
+type Report struct {
+	Nodes []Node // by name
+	// Since is the time of the first count, if that is known.
+	Since time.Time
+	// Gaps say what may be missing. The sum is complete if there are none.
+	Gaps []string
+}
+
+// Node says how much of one node's counts a sum has.
+type Node struct {
+	Name  string
+	State State
+	Until time.Time // up to when a node is counted that has stopped, crashed or not answered
+}
+
+// State is that of a node in a report.
+type State string
+
+// The states, as the admin API names them. A sum has all counts of a node in the first two.
+const (
+	Current State = "current" // it has answered
+	Stopped State = "stopped" // as planned
+	Crashed State = "crashed" // and runs again
+	Old     State = "old"     // it does not answer, and a copy stands in
+	Missing State = "missing" // it does not answer, and there is no copy
+)
+
+// Query selects a report.
+type Query struct {
+	Month  string
+	Roster []string // the members, who are expected to answer
+	// Items names what is counted, such as "calls", and Escape makes the name of a node safe to show.
+	Items  string
+	Escape func(string) string
+}
+
+// Gather asks all nodes for their newest parts of a month, and calls visit with the body of each part.
+func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte)) (Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, askMax)
+	defer cancel()
+	b := r.store
+	b.Seal(time.Now())
+	s := survey{Query: q, running: r.cluster.Peers(), open: map[string]uint64{}}
+	first, _ := time.Parse(monthLayout, q.Month)
+	before := first.AddDate(0, -1, 0).Format(monthLayout)
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for _, peer := range s.running {
+		all.Go(func() {
+			x := r.exchange(ctx, peer, q.Month, true, s.running)
+			if x == nil || x.Failed {
+				return
+			}
+			if slices.Contains(x.Differing(time.Now()), before) {
+				r.exchange(ctx, peer, before, false, s.running)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			s.open[peer], s.damaged = x.Last.Open, append(s.damaged, x.Last.Damaged...)
+		})
+	}
+	all.Wait()
+	s.open[b.cfg.Node] = b.Open()
+	read, err := b.Read(b.Heads(q.Month), visit)
+	if err != nil {
+		return Report{}, fmt.Errorf("read %s: %w", r.cfg.Noun, err)
+	}
+	damaged, full := b.shelf.lacks(q.Month)
+	s.damaged = append(s.damaged, damaged...)
+	start, end := b.Window(q.Month)
+	s.before = b.Heads(before)
+	report := s.check(read)
+	if full {
+		report.Gaps = append(report.Gaps, "nodes have started so often in this month that some of their parts found no room")
+	}
+	if oldest := b.Oldest(time.Now()); q.Month < oldest {
+		report.Gaps = append(report.Gaps, fmt.Sprintf("this node keeps no month before %s", oldest))
+	}
+	// A loss that an operator has accepted counts too, since the counts are still missing.
+	for _, g := range r.cfg.Gaps.List(r.cfg.Name) {
+		if g.From.Before(end) && !g.To.Before(start) {
+			report.Gaps = append(report.Gaps, g.Cause)
+		}
+	}
+	return report, nil
+}
+
+// survey is what one question to all nodes has shown.
+type survey struct {
+	Query
+	running []string
+	open    map[string]uint64 // the part that each node which has answered counts in, or 0
+	damaged []uint64          // the parts whose files any of them has lost
+	before  []Head            // the parts of the month before
+}
+
+// check says of each node how much of its counts the parts have.
+func (s *survey) check(read []Head) (r Report) {
+	byNode, lost := map[string][]Head{}, map[uint64]bool{}
+	for _, name := range slices.Concat(s.Roster, s.running, slices.Collect(maps.Keys(s.open))) {
+		byNode[name] = nil
+	}
+	for _, id := range s.damaged {
+		lost[id] = true
+	}
+	for _, h := range read {
+		if delete(lost, h.ID); h.Imported {
+			continue
+		}
+		byNode[h.Node] = append(byNode[h.Node], h)
+		if from := time.UnixMilli(h.From).UTC(); !h.Empty && (r.Since.IsZero() || from.Before(r.Since)) {
+			r.Since = from
+		}
+	}
+	// A process that was cut off before the month began, and then ended, has told nobody of its part
+	// of this month. It shows only as a part of the month before that is still open, and its node's last.
+	last := map[string]Head{}
+	for _, h := range s.before {
+		if !h.Imported && h.Until >= last[h.Node].Until {
+			last[h.Node] = h
+		}
+	}
+	for name, h := range last {
+		if _, known := byNode[name]; known && !h.Closed {
+			byNode[name] = append(byNode[name], h)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byNode)) {
+		node, gaps := s.checkNode(name, byNode[name])
+		r.Nodes, r.Gaps = append(r.Nodes, node), append(r.Gaps, gaps...)
+	}
+	if len(lost) > 0 {
+		r.Gaps = append(r.Gaps, fmt.Sprintf("%d of the files of %s are missing or damaged, and no node that has answered has a copy", len(lost), s.Month))
+	}
+	return r
+}
+
+func (s *survey) checkNode(name string, parts []Head) (node Node, gaps []string) {
+	slices.SortFunc(parts, func(a, b Head) int { return cmp.Compare(a.Until, b.Until) })
+	open, answered := s.open[name]
+	node = Node{Name: s.Escape(name), State: Current}
+	for i, h := range parts {
+		until := time.UnixMilli(h.Until).UTC().Truncate(time.Second)
+		moment := until.Format(time.DateTime + " MST")
+		switch last := i == len(parts)-1; {
+		case !answered && last && h.Closed && !slices.Contains(s.running, name):
+			if node.State == Current {
+				node.State, node.Until = Stopped, until
+			}
+		case !answered && last:
+			node.State, node.Until = Old, until
+			gaps = append(gaps, fmt.Sprintf("%s does not answer, and a copy stands in: any %s that it had after %s are missing", node.Name, s.Items, moment))
+		case !h.Closed && h.ID != open:
+			node.State, node.Until = Crashed, until
+			gaps = append(gaps, fmt.Sprintf("%s has crashed: any %s that it had between %s and the crash are missing", node.Name, s.Items, moment))
+		}
+	}
+	if !answered && len(parts) == 0 {
+		node.State = Missing
+		gaps = append(gaps, fmt.Sprintf("%s does not answer, or is of an older version, and there is no copy: any %s that it had are missing", node.Name, s.Items))
+	}
+	return node, gaps
+}

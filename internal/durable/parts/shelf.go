@@ -1,0 +1,154 @@
+package parts
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+)
+
+// partsMost bounds the parts of a month: a hundred nodes that each restart six times a day.
+const partsMost = 20_000
+
+// shelf has the newest known version of each part: in a file MONTH/ID.part, or else in memory.
+type shelf struct {
+	dir, format string
+	monthBytes  int
+	valid       func(body []byte) bool
+
+	saving   sync.Mutex // taken before mu; guards indexDue
+	indexDue bool
+
+	mu      sync.Mutex // guards the rest
+	months  map[string]*rack
+	changes uint64
+}
+
+// rack is the parts of one month.
+type rack struct {
+	parts   map[uint64]*stored
+	damaged map[uint64]bool // files that cannot be read, until a peer has replaced them
+	saved   map[uint64]bool // parts of which some version has a file
+	full    bool            // some part found no room
+	counted bool            // some part is not empty
+	bytes   int
+}
+
+type stored struct {
+	Head
+	data []byte // nil once it is saved
+}
+
+func (s *shelf) rackLocked(month string) *rack {
+	if s.months[month] == nil {
+		s.months[month] = &rack{parts: map[uint64]*stored{}, damaged: map[uint64]bool{}, saved: map[uint64]bool{}}
+	}
+	return s.months[month]
+}
+
+// put reports whether the shelf now has this version or a later one.
+func (s *shelf) put(p *stored, always bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.rackLocked(p.Month)
+	switch have := r.parts[p.ID]; {
+	case have == nil && !always && (len(r.parts) >= partsMost || s.monthBytes > 0 && r.bytes >= s.monthBytes):
+		r.full = true
+		return false
+	case have == nil || have.Version < p.Version:
+		if have != nil {
+			r.bytes -= have.Size
+		}
+		if p.data == nil {
+			r.saved[p.ID] = true
+		}
+		r.parts[p.ID], r.bytes, r.counted = p, r.bytes+p.Size, r.counted || !p.Empty
+		delete(r.damaged, p.ID)
+		s.changes++
+	}
+	return true
+}
+
+// heads lists the parts of a month in the order of their ids.
+func (s *shelf) heads(month string) (all []Head) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range cmp.Or(s.months[month], &rack{}).parts {
+		all = append(all, p.Head)
+	}
+	slices.SortFunc(all, func(a, b Head) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// read returns the bytes of a part, which are sound. A damaged file leaves the shelf, so that
+// the next exchange brings the part again.
+func (s *shelf) read(month string, id uint64) (data []byte, err error) {
+	s.mu.Lock()
+	p := cmp.Or(s.months[month], &rack{}).parts[id]
+	if p != nil {
+		data = p.data
+	}
+	s.mu.Unlock()
+	if p == nil || data != nil {
+		return data, nil
+	}
+	if data, err = os.ReadFile(s.path(month, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	if h, err := s.decode(data); err == nil && h.ID == id && h.Month == month && h.Version >= p.Version {
+		return data, nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.rackLocked(month); r.parts[id] == p {
+		delete(r.parts, id)
+		r.damaged[id], r.bytes = true, r.bytes-p.Size
+		s.changes++
+	}
+	return nil, nil
+}
+
+// Months lists the months that have a part, newest first.
+func (b *Store) Months() []string {
+	b.shelf.mu.Lock()
+	defer b.shelf.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(b.shelf.months), func(x, y string) int { return cmp.Compare(y, x) })
+}
+
+// Changes returns a number that grows with every new version of any part.
+func (b *Store) Changes() uint64 {
+	b.shelf.mu.Lock()
+	defer b.shelf.mu.Unlock()
+	return b.shelf.changes
+}
+
+// lacks returns the damaged parts of a month, and whether a part has found no room.
+func (s *shelf) lacks(month string) (damaged []uint64, full bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := cmp.Or(s.months[month], &rack{})
+	return slices.Sorted(maps.Keys(r.damaged)), r.full
+}
+
+// Lacks returns how many files of a month are missing or damaged, and whether a part has found no room.
+func (b *Store) Lacks(month string) (damaged int, full bool) {
+	ids, full := b.shelf.lacks(month)
+	return len(ids), full
+}
+
+// counted adds the months with counts to a list, and sorts it newest first.
+func (s *shelf) counted(months []string) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for month, r := range s.months {
+		if r.counted {
+			months = append(months, month)
+		}
+	}
+	slices.Sort(months)
+	slices.Reverse(months)
+	return slices.Compact(months)
+}

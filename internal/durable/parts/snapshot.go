@@ -1,0 +1,74 @@
+package parts
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// A chunk is whole parts, each after its length as a varint. The parts name their own format.
+
+// Export implements [durable.Facts]. The newest month comes first. It ignores the scope: parts of
+// processes that have ended have no owner, and a live owner may be of a release without snapshots.
+func (r *Replicator) Export(ctx context.Context, _ durable.Scope) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		b := r.store
+		b.Seal(time.Now())
+		for _, month := range b.Months() {
+			var chunk []byte
+			for _, h := range b.Heads(month) {
+				data, err := b.shelf.read(month, h.ID)
+				if err == nil {
+					err = ctx.Err()
+				}
+				if err != nil {
+					yield(nil, fmt.Errorf("read %s of %s: %w", r.cfg.Noun, month, err))
+					return
+				}
+				if len(chunk) > 0 && len(chunk)+len(data) > durable.ChunkSize {
+					if !yield(chunk, nil) {
+						return
+					}
+					chunk = nil
+				}
+				if data != nil {
+					chunk = append(binary.AppendUvarint(chunk, uint64(len(data))), data...)
+				}
+			}
+			if len(chunk) > 0 && !yield(chunk, nil) {
+				return
+			}
+		}
+	}
+}
+
+// Merge implements [durable.Facts]. It skips the months that this node does not keep.
+func (r *Replicator) Merge(_ context.Context, chunk []byte) error {
+	var found []*stored
+	for len(chunk) > 0 {
+		size, n := binary.Uvarint(chunk)
+		if n <= 0 || size > uint64(len(chunk)-n) {
+			return fmt.Errorf("cannot read a chunk of %s: it is cut short", r.cfg.Noun)
+		}
+		p, err := r.store.shelf.decode(bytes.Clone(chunk[n : n+int(size)]))
+		if err != nil {
+			return fmt.Errorf("cannot read a part of %s: %w", r.cfg.Noun, err)
+		}
+		found, chunk = append(found, p), chunk[n+int(size):]
+	}
+	for _, p := range found {
+		switch {
+		case !r.store.keeps(time.Now(), p.Month):
+		case r.store.shelf.put(p, false):
+			r.store.begin()
+		default:
+			return fmt.Errorf("there is no room for further parts of %s in %s", r.cfg.Noun, p.Month)
+		}
+	}
+	return r.save()
+}
