@@ -163,6 +163,11 @@ mutants: ## switch off each rule of the protocol in the simulator: all must be c
 explore: ## every interleaving of small worlds, some minutes for each
 	@EXPLORE_WORLD=all scripts/check.sh explore $(GO) test ./allocator/ledger -run TestExploreLong -count=1 -v -timeout 0
 
+.PHONY: explore-voting
+explore: explore-voting
+explore-voting: ## its part on strict key limits: every sequence of restarts, pauses and lost disks, about a minute
+	@scripts/check.sh $@ $(GO) test ./internal/keys/homes -run TestExploreVoting -count=1 -v -timeout 0 -deep
+
 .PHONY: adapt adapt-claims
 adapt: ## a limit that follows its origin beside the rules of others, at 1, 5 and 50 simulated nodes
 	@$(GO) run ./chaos/adapt -seeds 6

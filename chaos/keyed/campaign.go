@@ -258,8 +258,11 @@ func (r *run) heal() {
 
 // checkServes sends twice the limit of a new key, one request after the other.
 func (r *run) checkServes() {
-	if slices.ContainsFunc(r.roster, func(n *Node) bool { return !n.Core.Whole() }) {
-		r.World.Run(70 * time.Second) // the stated wait of a member that cannot catch up
+	if r.Forgot { // members may wait for counts that no node has any more, until an operator accepts that
+		for _, n := range r.roster {
+			n.With(func(core *homes.Core, now int64) { core.AcceptLoss(now) })
+		}
+		r.World.Run(time.Second)
 	}
 	const limit = 4
 	for _, strict := range []bool{false, true} {

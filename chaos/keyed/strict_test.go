@@ -87,7 +87,7 @@ func TestTwoOfThreeServeStrictKeysSoonAfterAFirstStart(t *testing.T) {
 	w.Nodes[0].Start()
 	w.Nodes[1].Start()
 	w.Run(72 * second)
-	keys := w.clients(5, strictly(perHour(5)))
+	keys := w.clients(5, strictly(perMinute(5)))
 	rush(w, keys, 0, 1)
 	atMost(t, keys, 5)
 }

@@ -95,6 +95,7 @@ func (c *counter) turn() {
 		return
 	}
 	if c.p.Paused == 0 {
+		c.ResumeIfExpired(c.p.Reading(), strictRule.Period)
 		c.Turn(c.p.Reading())
 	}
 	c.p.w.after(keyTurn, c.turn)

@@ -41,6 +41,10 @@ func (d *idler) keyLimits() {
 		if p.Shadow {
 			d.say(path+".shadow", "%s is in shadow mode: it refuses nothing", p.Name)
 		}
+		if p.Strict && !p.Shadow && d.c.Membership.WithoutMajority == Regroup {
+			d.say(path+".strict", "does not hold with membership.without_majority: regroup. Nodes that have lost the majority go on without the others' counts, "+
+				"so a key can get all of %s on each side of a partition; choose refuse, or witness in Kubernetes", p.Name)
+		}
 		if p.Strict && len(d.c.Nodes) == 2 {
 			d.say(path+".strict", "needs a majority, so with two nodes %s refuses every key while one is down, also in a deploy; run three", p.Name)
 		}

@@ -105,3 +105,15 @@ func TestWithoutMajorityAndTheWaitOfAListNeedARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestAStrictLimitWithRegroupIsWarnedOf(t *testing.T) {
+	for mode, want := range map[WithoutMajority]bool{Refuse: false, Regroup: true, Witness: false} {
+		c, err := withMembership("", "auto\nkey_limits: [{name: l, per: {header: X-Key}, limit: 5/month, strict: true}]", "without_majority: "+string(mode))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if said := strings.Join(c.warnings, "\n"); strings.Contains(said, "each side of a partition") != want {
+			t.Errorf("with %s, the warnings are:\n%s", mode, said)
+		}
+	}
+}

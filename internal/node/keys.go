@@ -20,10 +20,16 @@ type keysSource struct {
 	provisional     bool
 	sums            bool
 	tuning          homes.Tuning
+	lineage         uint64
+	regroups        int
+	bootstrapped    bool
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
+	if m := n.cfg.Membership; m.WithoutMajority.Recovers() {
+		deps.Recovery = keylimits.Recovery{Mode: string(m.WithoutMajority), After: m.RemoveAfter, Partitions: m.WithoutMajority == config.Regroup}
+	}
 	if len(secrets.Keys) > 0 {
 		deps.GossipKey = secrets.Keys[0]
 	}
@@ -43,14 +49,17 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
 // which a canary does alone. A new roster applies only once it is in force: until then it may
 // be abandoned. Loop only, or before it runs.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait}}
+	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait},
+		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
 	replicas := n.replicas()
 	if from == n.keysFrom && (replicas == nil || slices.Equal(replicas, n.keys.Members())) {
 		return
 	}
+	newLineage := from.lineage != n.keysFrom.lineage
 	n.keysFrom = from
 	s := keylimits.Setting{Limits: from.doc.KeyLimits, Calendar: from.doc.Calendar, Sums: from.sums, Members: n.keys.Members(), Tuning: from.tuning}
-	if from.provisional || from.active == from.adopted {
+	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
+	if from.provisional || from.active == from.adopted || newLineage {
 		s.Members = nil
 	}
 	if !from.provisional && s.Members == nil {
@@ -59,7 +68,7 @@ func (n *Node) followKeys(t loop.Turn) {
 		}
 	}
 	if n.opts.Replica != nil {
-		s.Members = replicas
+		s.Members, s.Lineage = replicas, replicaLineage
 	}
 	n.keys.Follow(s)
 }

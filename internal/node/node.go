@@ -144,6 +144,8 @@ type Node struct {
 	reloading bool           // the doors are about to get other rules
 	keysFrom  keysSource
 	namesMost int // see shedNames
+	// bootstrapped says that the operator declared the cluster new when the present core began.
+	bootstrapped bool
 
 	force   atomic.Pointer[inForce]
 	last    atomic.Pointer[api.Status]

@@ -119,6 +119,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		return err
 	}
 	before := n.core
+	n.bootstrapped = s.Bootstrap
 	n.core, n.namesMost = c, c.Names()+namesToMeet()
 	c.Steering().Configure(n.clock.Now(), n.doors.Steered())
 	n.putInForce()

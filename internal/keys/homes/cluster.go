@@ -51,6 +51,11 @@ type peer struct {
 
 	handed handover // the copier's
 	told   telling  // the council's
+
+	rosterAt   int64  // when its present incarnation was first heard under the roster of its hello
+	markedLife uint64 // its last incarnation, by this node's clean-stop marker
+	toldOnce   bool   // it has sent its strict counts under the present roster
+	testified  bool   // it has shown which incarnation of this node it knew; see marker.go
 }
 
 // cluster is who is there, and the way to them. All parts of a Core share it.
@@ -148,6 +153,7 @@ func (c *cluster) to(peers ...*peer) {
 }
 
 func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
+	h.To = cmp.Or(h.To, p.markedLife) // so that the peer can check a marker of its own
 	h.Code(c.head)
 	c.packet = append(append(c.packet[:0], c.head.Take()...), body...)
 	c.stats.Sent++
@@ -170,6 +176,9 @@ func (c *cluster) greet(p *peer, h wire.Hello) {
 func (c *cluster) greeted(p *peer, h wire.Hello) bool {
 	news, known := !p.greeted || h != p.hello, p.greeted
 	c.stale = c.stale || h.State != p.hello.State
+	if !known || h.Roster != p.hello.Roster {
+		p.rosterAt = c.now
+	}
 	p.hello, p.greeted, p.liveAt = h, true, c.now
 	if !p.live && p.link.Live(c.now, c.beat()*deadBeats) {
 		if known { // it was taken for dead, and has not restarted

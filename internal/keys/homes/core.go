@@ -97,7 +97,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	strict := count.New(cfg.Lots, false, cfg.Random)
 	c.copier = &copier{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
 	c.council = &council{cluster: c.cluster, counts: strict}
-	c.rounds = &rounds{cluster: c.cluster, council: c.council, counts: strict, desks: map[uint64]*desk{}}
+	c.rounds = &rounds{cluster: c.cluster, council: c.council, counts: strict, desks: map[uint64]*desk{}, possibleAt: now}
 	c.home = newHome(c.cluster, c.copier, c.rounds)
 	c.asker = &asker{cluster: c.cluster, counts: c.counts, holders: map[uint64]*holder{}, atHand: newAtHand(len(c.cluster.slots))}
 	c.SetMembers(now, members)
@@ -203,7 +203,8 @@ func (c *Core) Leave() { c.leaving = true }
 func (c *Core) Left() bool {
 	cl := c.cluster
 	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > patience && // for what is on its way here
-		!c.counts.Changed() && c.copier.rights.done() && c.asker.settled() && !c.home.relaying() && cl.delivered()
+		!c.counts.Changed() && c.copier.rights.done() && c.asker.settled() && !c.home.relaying() && cl.delivered() &&
+		!c.council.owesCounts()
 }
 
 // Ready reports whether the node has its counts, and a vote that lets the next node restart. It

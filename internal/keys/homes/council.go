@@ -8,16 +8,53 @@ import (
 	"github.com/subak-io/subak/internal/keys/wire"
 )
 
-// blindFor is how long a member that cannot catch up has no full vote, if it hears a majority. What
-// it lacks of a window of a minute has ended by then. A longer time would make a month's limit
-// refuse everything for a month.
-const blindFor = int64(70 * time.Second)
-
 // council is this node as a voter on strict counts.
 //
-// Two majorities share a member, so each count is seen by the next one. That fails if the member
-// has forgotten it, or if the roster has changed. A member is therefore *whole* only once it has
-// been told the counts of so many others that every earlier majority had one of them.
+// # Model
+//
+// A strict count is a replicated counter with majority quorums, and without a leader or a log. Any
+// node may propose an increment (rounds.go). Each voter records it and answers with what it had of
+// the key, so one round trip is both the read and the write. The proposal commits when a quorum has
+// answered and the sum still fits the limit.
+//
+// That is safe because two majorities share a voter, who shows the earlier count to the later
+// round. But votes are kept in memory, and the set of voters (the roster) changes. So the shared
+// voter may have restarted, or there may be none. As in the recovery protocol of Viewstamped
+// Replication (Liskov and Cowling 2012, section 4.3), a voter therefore does not count towards a
+// majority until it has caught up. The code calls such a voter "whole".
+//
+// # Invariants
+//
+//  1. Every committed count that has not expired is held by some voter of every majority of
+//     caught-up voters. A caught-up voter need not have every count: it answers for those that were
+//     committed before it caught up, and for those that it has voted on since.
+//  2. A quorum is a majority of caught-up voters, or all voters. In the second case there is nobody
+//     else to ask.
+//  3. Time alone gives up only counts that have expired. A voter that has run under the same roster
+//     for longer than a limit's period counts as caught up for that limit, and for no longer one.
+//
+// A voter catches up in one of these ways, which update tries:
+//
+//	recovers   caught-up voters that intersect every majority have sent it their counts
+//	succeeds   after a change of the roster, such a set of each former roster has done so
+//	heardAll   all present and former voters have sent theirs, as at a first start
+//	marker     its previous process stopped cleanly, and saved all that it had voted on (marker.go)
+//
+// Otherwise it waits, and the node reports that. Only the caller can end the wait (waiting.go).
+//
+// # Example
+//
+// The voters are a, b and c, and a key may use 20 in a month.
+//
+//  1. c is paused. The key uses all 20, which a and b record.
+//  2. c returns. It has forgotten nothing, so it keeps its vote. a and b send it the counts that it
+//     may have missed (transfer.go). Safety does not depend on that, but it restores the third copy.
+//  3. a is paused, and b restarts with an empty disk. b and c are a majority, but b has not caught
+//     up: it needs the counts of both a and c, since any round of a and b may have missed c.
+//  4. A limit of a minute serves again after 70 s, when all that b could lack of it has expired. The
+//     monthly limit refuses every key.
+//  5. a returns, b recovers, and nothing is lost. Or an operator accepts the loss, and b goes on with
+//     the counts of c. Thanks to step 2, these include the 20.
 type council struct {
 	*cluster
 	counts  *count.Counts
@@ -27,6 +64,7 @@ type council struct {
 	current former
 	since   int64 // of the roster
 	lacking int64 // it had no room for a count that ends then
+	marker  markerCheck
 }
 
 type former struct {
@@ -37,14 +75,6 @@ type former struct {
 // blocking returns the fewest of n members that have one in common with every majority.
 func blocking(n int) int { return (n + 1) / 2 }
 
-// telling is how far a peer has been sent the strict counts, and what this node was at the start.
-type telling struct {
-	roster, wholeIn uint64
-	weight          wire.Weight
-	cursor          cursor
-	mark            uint64
-}
-
 func (c *council) newRoster() {
 	if !slices.Contains(c.current.names, c.Name) {
 		c.formers = nil // it had no part in that roster, whose members answer for the earlier ones
@@ -53,13 +83,17 @@ func (c *council) newRoster() {
 		c.formers = append(c.formers, c.current)
 	}
 	c.current, c.whole, c.since = former{c.roster, c.members}, false, c.now
+	c.marker.pending = false
+	for _, p := range c.peers {
+		p.toldOnce = false
+	}
 }
 
 // missed notes a copy for which there was no room. A whole member answers only for what it has voted
 // on, so a flood that fills its table does not take its vote on other keys.
 func (c *council) missed(left time.Duration) {
 	if !c.whole {
-		c.lacking = max(c.lacking, c.now+min(int64(left), blindFor))
+		c.lacking = max(c.lacking, c.now+int64(left))
 	}
 }
 
@@ -70,10 +104,12 @@ func (c *council) weight() wire.Weight {
 	if c.whole {
 		return wire.Whole
 	}
+	remembers := func(p *peer) bool { return p.member && (p.hello.Remembers || p == c.self && c.remembers()) }
+	heard := func(p *peer) bool { return p == c.self || p.toldOnce }
 	for _, f := range c.formers {
 		//mutant:whole-vote/roster set false
-		if c.among(f.names, func(p *peer) bool { return p.member && (p.hello.Remembers || p == c.self && c.remembers()) }) < blocking(len(f.names)) {
-			return wire.NoWeight // even all members together may lack a count
+		if c.among(f.names, remembers) < blocking(len(f.names)) && c.among(f.names, heard) < len(f.names) {
+			return wire.NoWeight // even all members together may lack a count that a former member has
 		}
 	}
 	return wire.Plain
@@ -96,10 +132,21 @@ func (c *council) hasTold(p *peer) bool { return p.hello.Told && p.hello.Roster 
 // update makes a member whole once it has been told enough. Other nodes get no proposals, so they
 // would not stay whole.
 func (c *council) update() {
-	//mutant:whole-vote set true at 3
-	if !c.whole && c.self.member && (c.succeeds() || c.recovers() || c.heardAll() || c.waitedOut()) {
-		c.whole, c.wholeIn, c.formers = true, c.current, nil
+	if len(c.formers) > 0 {
+		// A peer repeats its transfer when its weight changes. If that lowered this node's weight in
+		// turn, the two would never settle.
+		for _, p := range c.peers {
+			p.toldOnce = p.toldOnce || c.hasTold(p)
+		}
 	}
+	//mutant:whole-vote set true at 3
+	if !c.whole && c.self.member && (c.succeeds() || c.recovers() || c.heardAll() || c.markerHolds()) {
+		c.becomeWhole()
+	}
+}
+
+func (c *council) becomeWhole() {
+	c.whole, c.wholeIn, c.formers, c.marker.pending = true, c.current, nil, false
 }
 
 // succeeds: enough members of each former roster have moved on to this one, and told what they had.
@@ -131,48 +178,54 @@ func (c *council) heardAll() bool {
 	return c.weight() != wire.NoWeight && !slices.ContainsFunc(c.peers, lacks)
 }
 
-func (c *council) waitedOut() bool {
-	return c.now-c.since > blindFor && c.among(c.members, func(p *peer) bool { return p == c.self || c.hasTold(p) }) >= c.majority()
-}
+// expiryMargin covers a round that was in progress, and the time for which tokens stay usable.
+const expiryMargin = 6 * time.Second
 
-// wants reports whether this node waits to be told. A round in which its last life voted must end
-// first, or the others might tell before they have that count. Among three, the proposer tells too.
-func (c *council) wants() bool {
-	return !c.whole && c.self.member && (len(c.members) <= 3 || c.now-c.began > roundLife)
-}
+// Expiry returns the longest time for which a strict count of that period applies after its round
+// began. A sliding window rounds its ends up by less than a sixteenth of the period.
+func Expiry(period time.Duration) time.Duration { return period + period/16 + expiryMargin }
 
-// tell sends the strict counts to the peers that want them.
-func (c *council) tell() {
-	for _, p := range c.peers {
-		if !p.live || !p.hello.Wants || p.hello.Roster != c.roster {
-			continue
-		}
-		t, weight := &p.told, c.weight()
-		if t.roster != c.roster || t.weight != weight {
-			*t = telling{roster: c.roster, wholeIn: c.wholeIn.hash, weight: weight}
-		}
-		for at := &t.cursor; at.slot < len(c.slots); *at = (cursor{slot: at.slot + 1}) {
-			if c.counts.LenOf(at.slot) == 0 {
-				continue
-			}
-			if !c.pour(p, wire.KindStrictCopy, c.counts, at) {
-				break
-			}
-			t.mark = p.link.Mark()
-		}
+// outlived reports whether a voter has run under this roster for so long that all earlier counts of a
+// rule have expired. The proposer decides that, because a proposal does not carry the period. It
+// measures from when it first heard the voter's present incarnation, so it errs on the safe side.
+func (c *council) outlived(p *peer, r *count.Rule) bool {
+	expiry := Expiry(r.Period)
+	if r.Left > 0 {
+		// Earlier counts ended with the last calendar window. Period is the length of the next one,
+		// and the present one can be longer by up to an eighth, as January is than February.
+		expiry = r.Period + r.Period/8 - r.Left + expiryMargin
 	}
+	//mutant:outlive-period/vote set $0.now-max($0.since,$1.rosterAt)>70e9
+	return c.now-max(c.since, p.rosterAt) > int64(expiry)
 }
 
-func (c *council) describe(to *peer, h *wire.Hello) {
-	h.Roster, h.Weight, h.Remembers, h.Wants = c.roster, c.weight(), c.remembers(), c.wants()
-	if t := &to.told; t.roster == c.roster && t.cursor.slot == len(c.slots) && to.link.Delivered(t.mark) {
-		h.Told, h.ToldWeight, h.ToldRoster = true, t.weight, t.wholeIn
+// announced returns the weight that a voter claims for limits of any period.
+func (c *council) announced(p *peer) wire.Weight {
+	if p == c.self {
+		return c.weight()
 	}
+	return p.hello.Weight
+}
+
+// worth returns what a vote with that weight counts in a round under a rule. A nil rule stands for
+// any period.
+func (c *council) worth(p *peer, w wire.Weight, r *count.Rule) wire.Weight {
+	switch {
+	case w != wire.Plain:
+		return w
+	case r != nil && c.outlived(p, r):
+		return wire.Whole
+	}
+	return min(w, c.announced(p))
 }
 
 // vote records a count, and answers with what this node had of the key before.
 func (c *council) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
 	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Lot.ID, c.weight(), 0
+	if c.now-c.since > int64(expiryMargin) {
+		// The vote may count for a short period. For a long one, the proposer goes by the hello.
+		v.Weight = max(v.Weight, wire.Plain)
+	}
 	lots := c.counts.Find(p.Lot.ID)
 	for i := range lots {
 		switch {

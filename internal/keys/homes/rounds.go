@@ -11,6 +11,10 @@ import (
 // roundLife is how long votes count for a round, and how long an ask waits for a round to be possible.
 const roundLife = int64(1500 * time.Millisecond)
 
+// outageAfter is how long rounds must have been impossible for asks to be refused without a wait.
+// A start or a change of the roster takes less.
+const outageAfter = int64(5 * time.Second)
+
 // rounds is the home of strict limits.
 //
 // The units of a lot are numbered. A round claims the numbers from one amount to the next, and
@@ -23,6 +27,8 @@ type rounds struct {
 	counts  *count.Counts
 	desks   map[uint64]*desk
 	open    []*desk
+	// possibleAt is the last tick at which there was a quorum for limits of any period.
+	possibleAt int64
 }
 
 // desk is a key with asks that wait. It has at most one round at a time.
@@ -60,20 +66,21 @@ func (r *rounds) carries(t tally) bool {
 	return t.whole >= r.majority() || t.whole+t.plain == len(r.members) && len(r.members) > 0
 }
 
-// possible reports whether a round would succeed, by the members' hellos. One that fails uses up
-// its numbers.
-func (r *rounds) possible() bool {
+// possible reports whether a round under a rule would succeed, by the members' hellos. One that
+// fails uses up its numbers. A nil rule stands for any period.
+func (r *rounds) possible(rule *count.Rule) bool {
 	var t tally
 	for _, p := range r.peers {
-		switch {
-		case !p.member:
-		case p == r.self:
-			t.add(r.council.weight())
-		case p.live && !p.silent && p.hello.Roster == r.roster:
-			t.add(p.hello.Weight)
+		if p.member && (p == r.self || p.live && !p.silent && p.hello.Roster == r.roster) {
+			t.add(r.voteOf(p, rule))
 		}
 	}
 	return r.carries(t)
+}
+
+// voteOf returns what a member's vote is worth if the member records the proposal.
+func (r *rounds) voteOf(p *peer, rule *count.Rule) wire.Weight {
+	return r.council.worth(p, max(r.council.announced(p), wire.Plain), rule)
 }
 
 func (r *rounds) asked(a parked) {
@@ -98,7 +105,8 @@ func (r *rounds) work(d *desk) {
 		return
 	}
 	var k count.Key
-	rule, possible := d.queue[0].Rule, r.possible()
+	rule := d.queue[0].Rule
+	possible := r.possible(&rule)
 	k.Open(r.counts, r.now, d.id, &rule)
 	var sum int64
 	var stay time.Duration
@@ -109,7 +117,7 @@ func (r *rounds) work(d *desk) {
 		case a.Need == 0 || k.Rest < a.Least:
 			answer := answerTo(&a, &k, 0, count.Taken{})
 			r.answer(&a, &answer)
-		case r.now-a.arrived > roundLife:
+		case r.now-a.arrived > roundLife || !possible && r.now-r.possibleAt > outageAfter:
 			r.answer(&a, &wire.Answer{Cause: wire.Unreachable})
 		case !possible || k.Rest-sum < a.Least:
 			return false
@@ -143,10 +151,10 @@ func (r *rounds) propose(d *desk, k *count.Key, n int64, stay time.Duration) {
 	p := wire.Proposal{Round: d.number, Roster: r.roster}
 	p.Lot, _ = k.Copy(d.taken.Tag)
 	p.Code(r.begin(wire.KindProposal))
-	r.to(voters...)
+	r.council.broadcast(voters)
 	r.stats.Rounds++
 	if r.self.member {
-		d.tally.add(r.council.weight())
+		d.tally.add(r.voteOf(r.self, &d.grants[0].Rule))
 		r.judge(d)
 	}
 }
@@ -168,7 +176,7 @@ func (r *rounds) voted(from *peer, v *wire.Vote) {
 		r.fail(d)
 		return
 	}
-	d.tally.add(v.Weight)
+	d.tally.add(r.council.worth(from, v.Weight, &d.grants[0].Rule))
 	r.judge(d)
 }
 
@@ -221,12 +229,27 @@ func (r *rounds) announce(id uint64) {
 		if lots[i].End() > r.now {
 			lot := count.CopyOf(r.now, &lots[i])
 			r.begin(wire.KindStrictCopy).Copy(&lot)
-			r.to(others...)
+			r.council.broadcast(others)
 		}
 	}
 }
 
+// restore merges a count from a snapshot, and reports whether there was room. The snapshot is one more
+// witness of the key, so it ends a round whose numbers it has seen, as a vote would. Its other
+// shards need no care here, since judge adds them all up before it grants anything.
+func (r *rounds) restore(lot count.Copy) bool {
+	merged := r.counts.Merge(r.now, lot, false)
+	//mutant:number-once/restore set false
+	if d := r.desks[lot.ID]; d != nil && d.number != 0 && lot.Tag == d.taken.Tag && lot.Used > d.taken.From {
+		r.fail(d)
+	}
+	return merged
+}
+
 func (r *rounds) tick() {
+	if r.possible(nil) {
+		r.possibleAt = r.now
+	}
 	r.open = slices.DeleteFunc(r.open, func(d *desk) bool {
 		if d.number != 0 && r.now >= d.ends {
 			r.fail(d)

@@ -61,7 +61,8 @@ func (c *Core) merge(now int64, s Saved) bool {
 		return true
 	}
 	if s.Lasting = true; s.Strict {
-		return c.rounds.counts.Merge(now, s.Copy, false)
+		c.cluster.now = now
+		return c.rounds.restore(s.Copy)
 	}
 	return c.counts.Merge(now, s.Copy, false)
 }

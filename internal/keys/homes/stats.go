@@ -29,7 +29,7 @@ func (c *Core) Stats() Stats {
 	s := cl.stats
 	s.Evicted, s.Lots, s.StrictLots, s.Holders = c.counts.Evicted(), c.counts.Len(), strict.Len(), len(c.asker.holders)
 	s.Bytes, s.State, s.Members, s.Live = c.counts.Bytes()+strict.Bytes(), cl.state(), len(cl.members), cl.present
-	s.Minority, s.StrictServes, s.Whole = cl.minority(), c.rounds.possible(), c.council.whole
+	s.Minority, s.StrictServes, s.Whole = cl.minority(), c.rounds.possible(nil), c.council.whole
 	return s
 }
 

@@ -31,6 +31,9 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 		return
 	}
 	cl.stats.Received++
+	if !c.council.testify(p, &h) {
+		return
+	}
 	a := p.link.Receive(now, &h)
 	if a.Stranger {
 		if _, any := in.Next(); any { // a reply has no items, and gets no reply

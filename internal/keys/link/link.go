@@ -223,6 +223,9 @@ func (l *Link) measure(now, rtt int64) {
 	l.least[0] = min(l.least[0], rtt)
 }
 
+// Life returns the peer's incarnation, or 0 while it is not known.
+func (l *Link) Life() uint64 { return l.life }
+
 // RTT returns the usual round trip.
 func (l *Link) RTT() int64 { return l.rtt }
 

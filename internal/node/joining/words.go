@@ -34,6 +34,9 @@ func (l *Shell) logEvents(now int64) {
 	l.logged = e
 }
 
+// Regroups returns how often this process has founded a lineage without a majority. Loop only.
+func (l *Shell) Regroups() int { return l.logged.Regroups }
+
 // Alarms tells of a second cluster, a recent regrouping and a failing witness.
 func (l *Shell) Alarms(now int64) (list []api.Alarm) {
 	s := l.agent.Status(now)

@@ -35,7 +35,9 @@ func (c countsKind) Load() (durable.Loaded, error) {
 func (c countsKind) Save(final bool) error {
 	k := c.keys
 	if r := k.running.Load(); r != nil {
-		k.save(r)
+		if k.save(r); final {
+			k.leaveMarker(r)
+		}
 	}
 	err := k.disk.failed()
 	if err != nil && final {

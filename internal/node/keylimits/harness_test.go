@@ -26,6 +26,7 @@ type world struct {
 	members []string
 	limits  []policy.Limit
 	lots    int
+	lineage uint64
 	log     lockedBuffer
 	packets atomic.Int64
 
@@ -79,7 +80,7 @@ func (w *world) all() (all []*node) {
 }
 
 func (w *world) setting() Setting {
-	return Setting{Limits: w.limits, Members: w.members, Tuning: homes.Tuning{Lots: w.lots, Wait: 10 * time.Millisecond}}
+	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: homes.Tuning{Lots: w.lots, Wait: 10 * time.Millisecond}}
 }
 
 // add makes a node that follows nothing yet.

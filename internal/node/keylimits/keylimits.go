@@ -33,6 +33,7 @@ type Deps struct {
 	Now           func() int64 // lease clock
 	Mux           *peer.Mux
 	Gaps          durable.Gaps
+	Recovery      Recovery
 }
 
 // Setting is what the node has in force.
@@ -44,6 +45,11 @@ type Setting struct {
 	// Members is nil while the node does not know its cluster. Whatever a limit applies to is then
 	// refused.
 	Members []string
+	// Lineage is that of the members. Regroups is how often this node has founded one without a majority.
+	Lineage  uint64
+	Regroups int
+	// Bootstrapped says that the operator has declared the cluster new at this node's start.
+	Bootstrapped bool
 	homes.Tuning
 }
 
@@ -58,6 +64,8 @@ type Staff interface {
 	Run(ctx context.Context)
 	// Ready reports whether a node that starts has the overrides.
 	Ready() bool
+	// EachOverride calls visit with the amounts of each key that has its own under a limit.
+	EachOverride(limit string, visit func(policy.Allowed))
 }
 
 // Keys is the key limits of one node.
@@ -129,7 +137,7 @@ func (k *Keys) Follow(s Setting) {
 		if !slices.Equal(s.Members, before.Members) {
 			r.noteAt = 0 // counts that are handed to a new member are of no use without the secret
 		}
-		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); core.SetMembers(now, s.Members) })
+		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
 	case s.needsCounter():
 		k.startLocked()
 	}

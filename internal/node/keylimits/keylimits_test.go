@@ -229,8 +229,10 @@ type lateStaff struct {
 	ready atomic.Bool
 }
 
-func (s *lateStaff) Run(context.Context) {}
-func (s *lateStaff) Ready() bool         { return s.ready.Load() }
+func (s *lateStaff) Run(context.Context)                       {}
+func (s *lateStaff) EachOverride(string, func(policy.Allowed)) {}
+
+func (s *lateStaff) Ready() bool { return s.ready.Load() }
 
 func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
 	inWorld(t, func(w *world) {

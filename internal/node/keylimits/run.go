@@ -24,7 +24,13 @@ type run struct {
 	newSecret chan struct{} // capacity 1
 	began     int64
 
+	vote voteWatch
+
 	// Guarded by Keys.mu.
+	lineage    uint64
+	members    []string // of that lineage
+	leftBehind []string // the members of the lineage before that this one began without
+
 	heard  map[string]bool // the nodes that have told their secret, until it is settled
 	noteAt int64           // when the next notes are due
 }
@@ -40,12 +46,16 @@ func (k *Keys) startLocked() {
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
 		Send: func(to string, packet []byte) { k.deps.Mux.Send(to, peer.Counts, packet) },
 	})
+	if err := k.disk.consumeMarker(counter, k.setting.Lineage); err != nil { // loadCounts would remove it
+		k.deps.Log.Warn("cannot use this node's saved vote on strict counts; it catches up from the other nodes instead", "file", k.disk.path(markerFile), "err", err)
+	}
 	k.disk.loadCounts(counter)
 	if k.leaving {
 		counter.With(leave)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), began: k.deps.Now(), heard: map[string]bool{}}
+	r.lineage, r.members = k.setting.Lineage, k.setting.Members
 	k.wantedAt, k.troubles = r.began, troubles{}
 	k.running.Store(r)
 	k.settleLocked(r)
@@ -57,7 +67,7 @@ func (k *Keys) startLocked() {
 	}
 }
 
-// keep saves a new secret at once, and ends the run once no node has limits.
+// keep saves a new secret at once, watches the vote on strict counts, and ends the run once no node has limits.
 func (k *Keys) keep(ctx context.Context, r *run) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
@@ -68,8 +78,10 @@ func (k *Keys) keep(ctx context.Context, r *run) {
 		case <-r.newSecret:
 			k.disk.saveSecret(k.currentSecret())
 		case <-look.C:
+			k.watchVote(r)
 			if k.unwanted() {
 				k.save(r) // the limits may come back
+				k.endWait(&r.vote)
 				k.endIfUnwanted(r)
 			}
 		}

@@ -2,7 +2,6 @@ package keylimits
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -10,7 +9,6 @@ import (
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/wire"
 	"github.com/subak-io/subak/internal/status"
 )
@@ -51,7 +49,12 @@ func (k *Keys) report() *report {
 		return nil
 	}
 	var s homes.Stats
-	running.counter.With(func(core *homes.Core, _ int64) { s = core.Stats() })
+	running.counter.With(func(core *homes.Core, now int64) {
+		s = core.Stats()
+		if longest := running.vote.longest.Load(); longest > 0 {
+			s.StrictServes = core.ServesStrict(now, time.Duration(longest))
+		}
+	})
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r := &report{stats: s, KeyCounter: api.KeyCounter{
@@ -99,14 +102,13 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 	if lasts(&t.minoritySince, now, serves && c.Minority) {
 		raise(api.AlarmKeyMinority, "only %d of %d nodes answer here, so each key gets only that fraction of what it had left; %s", c.Live, c.Members, repair)
 	}
-	strict := slices.ContainsFunc(k.setting.Limits, func(l policy.Limit) bool { return l.Strict && !l.Shadow })
 	switch {
-	case !lasts(&t.strictSince, now, serves && strict && !c.StrictServes):
+	case !lasts(&t.strictSince, now, serves && hasStrict(k.setting.Limits) && !c.StrictServes):
 	case 2*c.Live <= c.Members:
 		raise(api.AlarmKeyStrict, "strict key limits refuse every request: they need a majority, and only %d of %d nodes answer here; %s", c.Live, c.Members, repair)
 	default:
-		raise(api.AlarmKeyStrict, "strict key limits refuse every request: too many of the %d nodes that answer have restarted or are new, and may lack counts. "+
-			"That ends within 70 s, or once all %d nodes answer", c.Live, c.Members)
+		raise(api.AlarmKeyStrict, "strict key limits refuse requests: too many of the %d nodes that answer have restarted or are new, and may lack counts. "+
+			"A limit resumes when its whole period has passed; fix: start or reconnect the missing nodes, or go on without their counts: see subak loss list, and run subak loss accept", c.Live)
 	}
 	if err := k.disk.failed(); err != nil {
 		raise(api.AlarmKeyDisk, "cannot save the counts of keys (%v): limits hold, but a restart of all nodes would forget them; fix: free or replace the disk of cluster.data_dir", err)

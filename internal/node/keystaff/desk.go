@@ -22,6 +22,7 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/overrides"
+	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/refused"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
@@ -100,6 +101,19 @@ func (d *Desk) Find(key uint64) (keys.Override, bool) { return d.set.Find(key) }
 
 // HasOverrides implements keys.SumsAdmin.
 func (d *Desk) HasOverrides() bool { return d.set.HasAny() }
+
+// EachOverride calls visit with the amounts of each key that has its own under a limit. visit runs
+// under the desk's lock.
+func (d *Desk) EachOverride(limit string, visit func(policy.Allowed)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Now().UnixMilli()
+	for r := range d.set.From(0) {
+		if r.Limit == limit && r.Applies(now) {
+			visit(r.Allowed)
+		}
+	}
+}
 
 // Receive takes a packet, and does not keep it.
 func (d *Desk) Receive(from string, packet []byte) {

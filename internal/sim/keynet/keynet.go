@@ -38,6 +38,7 @@ type Node struct {
 	Core    *homes.Core // nil while it is down
 	Members []string    // the roster as this machine knows it
 	Disk    []saved
+	Marker  *homes.Marker // on the disk, from a clean stop
 
 	w       *World
 	offset  int64 // of its clock
@@ -116,6 +117,10 @@ func (n *Node) Start() {
 		s.Left -= w.Now - s.at
 		n.Core.Import(n.now(), s.Saved)
 	}
+	if n.Marker != nil && n.Disk != nil {
+		n.Core.UseMarker(*n.Marker)
+	}
+	n.Marker = nil
 	n.do(func() {})
 }
 
@@ -135,6 +140,7 @@ func (n *Node) Stop(disk bool) {
 		default:
 			if n.Disk = nil; disk {
 				n.Save()
+				n.saveMarker()
 			}
 			n.Kill()
 		}
@@ -154,6 +160,23 @@ func (n *Node) Save() {
 
 // Export returns the counts of a slot that Save would write.
 func (n *Node) Export(slot int) []homes.Saved { return n.Core.Export(n.now(), slot, nil) }
+
+// saveMarker adds the vote and all strict counts to the disk. Whoever empties Disk destroys it too.
+func (n *Node) saveMarker() {
+	m, voted := n.Core.Marker(n.now())
+	if !voted {
+		return
+	}
+	n.Marker, n.Disk = &m, append([]saved{}, n.Disk...)
+	for slot := range n.w.Slots {
+		for _, s := range n.Core.ExportStrict(n.now(), slot, nil) {
+			n.Disk = append(n.Disk, saved{s, n.w.Now})
+		}
+	}
+}
+
+// With calls f with the running core and its time, after any pause.
+func (n *Node) With(f func(core *homes.Core, now int64)) { n.do(func() { f(n.Core, n.now()) }) }
 
 // Pause stops the process for a while. What arrives meanwhile waits.
 func (n *Node) Pause(d time.Duration) { n.paused = max(n.paused, n.w.Now+d) }

@@ -1,0 +1,123 @@
+package keylimits
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/table"
+)
+
+// markerFile has the clean-stop marker (see [homes.Marker]): a line of JSON, and then all strict
+// counts in the format of the file of counts. That file would not do, since it lacks short periods
+// and may be older. A release that knows no markers takes this name for a leftover of a save, and
+// removes it before it votes. So no marker survives a rollback.
+const markerFile = countsFile + ".vote"
+
+type markerHeader struct {
+	Cluster string `json:"cluster"`
+	Node    string `json:"node"`
+	Lineage uint64 `json:"lineage"`
+	// Inode is that of the file itself. It exposes most copies even if no peer knows better.
+	Inode uint64 `json:"inode"`
+	homes.Marker
+}
+
+func inodeOf(file *os.File) (uint64, error) {
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Sys().(*syscall.Stat_t).Ino, nil
+}
+
+// saveMarker writes the marker, if the counter has a vote to pass on. The counter must have stopped.
+func (d *disk) saveMarker(counter *keys.Counter, lineage uint64) error {
+	h, voted := markerHeader{Cluster: d.deps.Cluster, Node: d.deps.Name, Lineage: lineage}, false
+	counter.With(func(core *homes.Core, now int64) { h.Marker, voted = core.Marker(now) })
+	if d.deps.DataDir == "" || !voted {
+		return nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err := d.openLocked(); err != nil {
+		return err
+	}
+	return atomicfile.Stream(d.path(markerFile), func(w io.Writer) (err error) {
+		if file, ok := w.(*os.File); ok {
+			if h.Inode, err = inodeOf(file); err != nil {
+				return err
+			}
+		}
+		out := bufio.NewWriterSize(w, 1<<16) // Flush returns the first error
+		_ = json.NewEncoder(out).Encode(h)
+		_, _ = out.WriteString(firstLine)
+		var saved []homes.Saved
+		for slot := range table.Slots {
+			if counter.With(func(core *homes.Core, now int64) { saved = core.ExportStrict(now, slot, saved[:0]) }); len(saved) > 0 {
+				_, _ = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
+			}
+		}
+		_, _ = out.Write(appendBlock(nil, time.Now(), nil))
+		return out.Flush()
+	})
+}
+
+// consumeMarker removes the marker from the disk, and only then gives it to a counter that has not
+// run yet. After an error the node catches up from its peers, as it does after a crash.
+func (d *disk) consumeMarker(counter *keys.Counter, lineage uint64) error {
+	if d.deps.DataDir == "" {
+		return nil
+	}
+	file, err := os.Open(d.path(markerFile))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	h, err := d.readMarker(file, counter)
+	if err := errors.Join(err, file.Close(), os.Remove(file.Name()), atomicfile.SyncDir(d.path(""))); err != nil {
+		return err
+	}
+	if h.Lineage == lineage {
+		counter.With(func(core *homes.Core, _ int64) { core.UseMarker(h.Marker) })
+	}
+	return nil
+}
+
+// readMarker merges the marker's counts. They are facts, so that is safe even if the marker is not valid.
+func (d *disk) readMarker(file *os.File, counter *keys.Counter) (h markerHeader, err error) {
+	in := bufio.NewReader(file)
+	if line, err := in.ReadBytes('\n'); err != nil || json.Unmarshal(line, &h) != nil {
+		return h, errDamaged
+	}
+	if h.Cluster != d.deps.Cluster || h.Node != d.deps.Name {
+		return h, errors.New("it belongs to another node or cluster")
+	}
+	room := true
+	damage := readCounts(in, time.Now, func(saved []homes.Saved) {
+		counter.With(func(core *homes.Core, now int64) {
+			for _, s := range saved {
+				room = core.Restore(now, s) && room
+			}
+		})
+	})
+	switch inode, err := inodeOf(file); {
+	case damage != nil || err != nil:
+		return h, errors.Join(damage, err)
+	case !room:
+		return h, errors.New("its counts do not fit node.key_table")
+	case inode != h.Inode:
+		return h, errors.New("it is a copy, so the original may have been used")
+	}
+	return h, nil
+}

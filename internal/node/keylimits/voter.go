@@ -1,0 +1,217 @@
+package keylimits
+
+import (
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/status"
+)
+
+// This file decides what happens while the node cannot get its vote on strict counts. It reports a
+// gap, and goes on once the absent nodes return, their counts expire, or the loss is accepted.
+
+// Recovery is membership.without_majority, if that lets nodes go on without an operator.
+type Recovery struct {
+	Mode string // "regroup", "witness", or "" to wait
+	// After is how long the node waits for its vote before it accepts the loss by itself.
+	After time.Duration
+	// Partitions says that the absent nodes may still be running.
+	Partitions bool
+}
+
+const (
+	// The IDs of gaps begin with one of these. A waiting node has given nothing up yet, so its gap
+	// ends with the wait. A loss stays until an operator accepts it.
+	waitPrefix = "strict-wait-"
+	lossPrefix = "strict-loss-"
+	// lossShownFor is the shortest life of the alarm for a loss, however short the periods are.
+	lossShownFor = 10 * time.Minute
+)
+
+// voteWatch is what watchVote remembers. Only longest is for other goroutines.
+type voteWatch struct {
+	blockedSince int64  // lease clock, or 0
+	gapID        string // of the present wait, once it is reported
+	firstStart   bool   // the cluster is new, so the absent nodes have no counts
+	regroups     int    // that have been dealt with
+	longest      atomic.Int64
+}
+
+func hasStrict(limits []policy.Limit) bool {
+	return slices.ContainsFunc(limits, func(l policy.Limit) bool { return l.Strict && !l.Shadow })
+}
+
+// longestStrictPeriod covers the limits in force, their plans and keys, and their overrides. It is 0
+// if no limit is strict.
+func (k *Keys) longestStrictPeriod() (longest time.Duration) {
+	limits := k.service.Limits()
+	if limits == nil {
+		return 0
+	}
+	for _, e := range limits.Entries {
+		if !e.Strict || e.Shadow {
+			continue
+		}
+		include := func(a policy.Allowed) { longest = max(longest, e.LongestPeriod(&a)) }
+		for _, a := range e.All() {
+			include(a)
+		}
+		if k.staff != nil {
+			k.staff.EachOverride(e.Name, include)
+		}
+	}
+	return longest
+}
+
+// watchVote runs once a second. It must not hold k.mu, since the driver of the gaps calls Progress.
+func (k *Keys) watchVote(r *run) {
+	k.mu.Lock()
+	s, leftBehind := k.setting, r.leftBehind
+	k.mu.Unlock()
+	w := &r.vote
+	if s.Members == nil {
+		return
+	}
+	if s.Regroups > w.regroups {
+		if w.regroups = s.Regroups; len(leftBehind) > 0 && hasStrict(s.Limits) {
+			k.reportLoss("had no majority, and began the cluster anew", leftBehind)
+		}
+	}
+	var v homes.Voter
+	r.counter.With(func(core *homes.Core, now int64) { v = core.Voter(now) })
+	switch {
+	case v.CaughtUp:
+		k.endWait(w)
+		w.blockedSince, w.firstStart = 0, false
+		w.longest.Store(0)
+	case v.Blocked:
+		if w.blockedSince == 0 {
+			w.blockedSince, w.firstStart = k.deps.Now(), s.Bootstrapped && v.Fresh
+		}
+		k.whileBlocked(r, v)
+	}
+	k.recoverAbandoned(w, s.Members, v.CaughtUp)
+}
+
+func (k *Keys) whileBlocked(r *run, v homes.Voter) {
+	w, longest := &r.vote, k.longestStrictPeriod()
+	w.longest.Store(int64(longest))
+	if w.firstStart {
+		longest = 0
+	}
+	var serves, resumed bool
+	r.counter.With(func(core *homes.Core, now int64) {
+		serves = core.ResumeIfExpired(now, longest) || longest == 0 || core.ServesStrict(now, longest)
+	})
+	accept := func(core *homes.Core, now int64) { resumed = core.AcceptLoss(now) }
+	switch waited := k.deps.Now() - w.blockedSince; {
+	case serves:
+		k.endWait(w)
+	case w.gapID != "" && k.deps.Gaps.Accepted(w.gapID):
+		if r.counter.With(accept); resumed {
+			k.deps.Log.Warn("strict key limits: an operator has accepted the loss, so this node votes again", "loss", w.gapID, "absent", v.Absent)
+			w.gapID = ""
+		}
+	case waited < alarmAfter:
+	case k.deps.Recovery.Mode != "" && waited >= int64(k.deps.Recovery.After):
+		if r.counter.With(accept); resumed {
+			k.endWait(w)
+			k.reportLoss("could not catch up, and went on", v.Absent)
+		}
+	case !slices.ContainsFunc(k.deps.Gaps.List(durable.KeyCounts), func(g durable.Gap) bool { return g.ID == w.gapID && time.Now().Before(g.Expires) }):
+		w.gapID = gapID(waitPrefix, k.deps.Name)
+		k.deps.Gaps.Report(durable.Gap{ID: w.gapID, Kind: durable.KeyCounts, Cause: k.waitCause(v), Expires: time.Now().Add(homes.Expiry(longest))})
+	}
+}
+
+func (k *Keys) waitCause(v homes.Voter) string {
+	const orAccept = "If you accept the loss instead, they serve at once, and keys may use those counts again"
+	if v.TableFull {
+		return fmt.Sprintf("strict key limits refuse requests: node %s had no room for all counts of the other nodes. "+
+			"Raise node.key_table and restart it, and nothing is lost. %s", k.deps.Name, orAccept)
+	}
+	return fmt.Sprintf("strict key limits refuse requests: node %s has restarted or has new peers, and waits for the counts of %s. "+
+		"Start or reconnect what is missing, and nothing is lost; a limit also resumes when its whole period has passed. %s", k.deps.Name, namesOf(v.Absent), orAccept)
+}
+
+func namesOf(absent []string) string {
+	if len(absent) == 0 {
+		return "its former peers"
+	}
+	return status.Names(absent)
+}
+
+// reportLoss records that this node went on by itself, without the counts of some nodes.
+func (k *Keys) reportLoss(what string, absent []string) {
+	cause := fmt.Sprintf("strict key limits may be exceeded: node %s %s without the counts of %s (membership.without_majority: %s). Keys may use again what only those nodes had counted",
+		k.deps.Name, what, namesOf(absent), k.deps.Recovery.Mode)
+	if k.deps.Recovery.Partitions {
+		cause += ". If they still run behind a partition, each side grants the whole limit"
+	}
+	expires := time.Now().Add(max(lossShownFor, homes.Expiry(k.longestStrictPeriod())))
+	k.deps.Gaps.Report(durable.Gap{ID: gapID(lossPrefix, k.deps.Name), Kind: durable.KeyCounts, Cause: cause, Expires: expires})
+}
+
+func (k *Keys) endWait(w *voteWatch) {
+	if w.gapID != "" {
+		k.deps.Gaps.Recover(w.gapID)
+		w.gapID = ""
+	}
+}
+
+// recoverAbandoned ends the gaps of waits whose process has ended: those of this node's earlier
+// processes and, once this node has its vote, those of nodes that have left the roster.
+func (k *Keys) recoverAbandoned(w *voteWatch, members []string, caughtUp bool) {
+	for _, g := range k.deps.Gaps.List(durable.KeyCounts) {
+		if !strings.HasPrefix(g.ID, waitPrefix) || g.ID == w.gapID || !g.Open(time.Now()) {
+			continue
+		}
+		of := func(node string) bool { return strings.HasPrefix(g.ID, gapStem(waitPrefix, node)) }
+		if of(k.deps.Name) || caughtUp && slices.Contains(members, k.deps.Name) && !slices.ContainsFunc(members, of) {
+			k.deps.Gaps.Recover(g.ID)
+		}
+	}
+}
+
+// gapID differs for each event, so that the acceptance of one never applies to the next.
+func gapID(prefix, node string) string {
+	return fmt.Sprintf("%s%x", gapStem(prefix, node), time.Now().UnixMilli())
+}
+
+// gapStem has a hash of the node's name, which may be too long for an ID.
+func gapStem(prefix, node string) string {
+	h := fnv.New32a()
+	h.Write([]byte(node))
+	return fmt.Sprintf("%s%08x-", prefix, h.Sum32())
+}
+
+// followRosterLocked gives a running counter the members, which may be those of another lineage.
+func (r *run) followRosterLocked(core *homes.Core, now int64, s *Setting) {
+	if s.Lineage == r.lineage {
+		core.SetMembers(now, s.Members)
+	} else {
+		core.NewLineage(now, s.Members)
+		r.leftBehind = slices.DeleteFunc(slices.Clone(r.members), func(name string) bool { return slices.Contains(s.Members, name) })
+	}
+	r.lineage, r.members = s.Lineage, s.Members
+}
+
+// leaveMarker saves the vote for the next process. The counter must have stopped.
+func (k *Keys) leaveMarker(r *run) {
+	k.mu.Lock()
+	needed, lineage := k.closed && hasStrict(k.setting.Limits), r.lineage
+	k.mu.Unlock()
+	if !needed {
+		return
+	}
+	if err := k.disk.saveMarker(r.counter, lineage); err != nil {
+		k.deps.Log.Warn("cannot save this node's vote on strict counts; at its next start it catches up from the other nodes", "err", err)
+	}
+}
