@@ -9,9 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/keys/wire"
 )
 
-const month = 30 * 24 * time.Hour
-
-func perMonth(n int64) count.Rule { return count.Rule{Strict: true, Limit: n, Period: month} }
+func strictMonth(n int64) count.Rule { return count.Rule{Strict: true, Limit: n, Period: month} }
 
 // threeVoters returns a running cluster with few slots, in which minutes pass quickly.
 func threeVoters() *World {
@@ -74,13 +72,13 @@ func restartCleanly(w *World, n *Node, whileDown func()) {
 func TestRuleVoterReturns_ItHasTheCountsThatItMissed(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
-	keys := spendWithoutThird(t, w, perMonth(5))
+	keys := spendWithoutThird(t, w, strictMonth(5))
 	w.connect()
 	w.Run(second)
 	loseFirstTwo(w)
 	w.Nodes[1].With(func(core *homes.Core, now int64) { core.AcceptLoss(now) })
 	w.Run(second)
-	fresh := w.clients(5, perMonth(5))
+	fresh := w.clients(5, strictMonth(5))
 	callEach(w, append(fresh, keys...), 1, 7)
 	exactly(t, append(fresh, keys...), 5)
 }
@@ -88,9 +86,9 @@ func TestRuleVoterReturns_ItHasTheCountsThatItMissed(t *testing.T) {
 func TestRuleOutlivePeriod_AMonthWaitsForTheAbsentNodeAndAMinuteDoesNot(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
-	keys := spendWithoutThird(t, w, perMonth(5))
+	keys := spendWithoutThird(t, w, strictMonth(5))
 	loseFirstTwo(w)
-	minute, fresh := w.clients(5, strictly(perMinute(5))), w.clients(5, perMonth(5))
+	minute, fresh := w.clients(5, strictly(perMinute(5))), w.clients(5, strictMonth(5))
 	w.Run(50 * second)
 	callEach(w, minute, 1, 1)
 	exactly(t, minute, 0)
@@ -142,7 +140,7 @@ func TestRuleOutlivePeriod_AShortPeriodResumesUnderANewRoster(t *testing.T) {
 	loseFirstTwo(w)
 	w.SetMembers(w.Nodes[1:])
 	w.Run(20 * second)
-	short, long := w.clients(5, count.Rule{Strict: true, Limit: 5, Period: 10 * second}), w.clients(5, perMonth(5))
+	short, long := w.clients(5, count.Rule{Strict: true, Limit: 5, Period: 10 * second}), w.clients(5, strictMonth(5))
 	callEach(w, append(short, long...), 1, 7)
 	exactly(t, short, 5)
 	exactly(t, long, 0)
@@ -153,7 +151,7 @@ func TestRuleStopMarker_ACleanRestartKeepsTheVoteAndShortCounts(t *testing.T) {
 	w := threeVoters()
 	keys := spendWithoutThird(t, w, strictly(perMinute(5)))
 	restartCleanly(w, w.Nodes[1], func() { w.isolate(0) })
-	fresh := w.clients(5, perMonth(5))
+	fresh := w.clients(5, strictMonth(5))
 	callEach(w, append(fresh, keys...), 2, 7)
 	exactly(t, append(fresh, keys...), 5)
 }
@@ -161,7 +159,7 @@ func TestRuleStopMarker_ACleanRestartKeepsTheVoteAndShortCounts(t *testing.T) {
 func TestRuleStopMarker_ANodeThatHasNotCaughtUpLeavesNone(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
-	keys := spendWithoutThird(t, w, perMonth(5))
+	keys := spendWithoutThird(t, w, strictMonth(5))
 	loseFirstTwo(w)
 	restartCleanly(w, w.Nodes[1], func() {})
 	callEach(w, keys, 2, 5)
@@ -175,7 +173,7 @@ func TestRuleStopMarker_OneFromABackupGivesNoVote(t *testing.T) {
 		b := w.Nodes[1]
 		var backup Node
 		restartCleanly(w, b, func() { backup.Disk, backup.Marker = b.Disk, b.Marker })
-		keys := spendWithoutThird(t, w, perMonth(5))
+		keys := spendWithoutThird(t, w, strictMonth(5))
 		if b.Kill(); witnessRestarts {
 			restartCleanly(w, w.Nodes[2], func() {})
 		}
@@ -191,7 +189,7 @@ func TestRuleStopMarker_OneFromABackupGivesNoVote(t *testing.T) {
 func TestRuleWholeVote_NodesThatLeaveTogetherTellTheLastOneFirst(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
-	keys := spendWithoutThird(t, w, perMonth(5))
+	keys := spendWithoutThird(t, w, strictMonth(5))
 	w.connect()
 	leavers, last := w.Nodes[:2], w.Nodes[2]
 	for _, n := range leavers {
@@ -205,7 +203,7 @@ func TestRuleWholeVote_NodesThatLeaveTogetherTellTheLastOneFirst(t *testing.T) {
 	w.Run(300 * time.Millisecond)
 	last.SetMembers([]string{last.Name})
 	w.Run(3 * second)
-	fresh := w.clients(5, perMonth(5))
+	fresh := w.clients(5, strictMonth(5))
 	callEach(w, append(fresh, keys...), 2, 7)
 	exactly(t, append(fresh, keys...), 5)
 }
@@ -213,7 +211,7 @@ func TestRuleWholeVote_NodesThatLeaveTogetherTellTheLastOneFirst(t *testing.T) {
 func TestRuleNewLineageVotes_TheSurvivorOfARegroupServesAtOnce(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
-	keys, last := w.clients(10, perMonth(5)), w.Nodes[2]
+	keys, last := w.clients(10, strictMonth(5)), w.Nodes[2]
 	callEach(w, keys, 0, 3)
 	w.Nodes[0].Kill()
 	w.Nodes[1].Kill()
@@ -231,7 +229,7 @@ func TestRuleNewLineageVotes_NodesOfALineageThatLostAMergeCatchUpFirst(t *testin
 	w.SetMembers(w.Nodes[1:])
 	w.Nodes[0].SetMembers([]string{w.Nodes[0].Name})
 	w.startAll()
-	keys := w.clients(10, perMonth(5))
+	keys := w.clients(10, strictMonth(5))
 	callEach(w, keys, 0, 5)
 	for _, n := range w.Nodes[1:] {
 		n.With(func(core *homes.Core, now int64) { core.NewLineage(now, []string{"n0", "n1", "n2"}) })
@@ -245,7 +243,7 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 	t.Parallel()
 	for _, sameShard := range []bool{true, false} {
 		w := threeVoters()
-		c := w.client(perMonth(5))
+		c := w.client(strictMonth(5))
 		owner, _ := c.places()
 		callEach(w, []*client{c}, owner.Index, 1)
 		owner.Save()
@@ -267,7 +265,7 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 func TestANodeWithoutRoomForTheCountsWaitsUntilTheyExpire(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
-	keys := spendWithoutThird(t, w, perMonth(5))
+	keys := spendWithoutThird(t, w, strictMonth(5))
 	w.Tuning.Lots = 3
 	w.Nodes[1].Start()
 	w.connect()

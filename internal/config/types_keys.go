@@ -27,7 +27,8 @@ type KeyLimit struct {
 	// Window is fixed, or sliding so that no period at all holds more than the limit. Default fixed.
 	Window KeyWindow `yaml:"window" default:"fixed"`
 	// Strict never exceeds the limit, even when nodes fail or are far apart. Requests then wait for
-	// a majority of the nodes, and are refused without one. Default false.
+	// a majority of the nodes, and are refused without one. It does not hold in a partition with
+	// membership.without_majority: regroup. Default false.
 	Strict bool `yaml:"strict" default:"false"`
 	// Shadow counts and reports, but refuses nothing. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
