@@ -144,8 +144,7 @@ func TestACleanRestartKeepsTheVoteOnStrictCounts(t *testing.T) {
 func TestStrictKeysReturnWithTheRestAfterARegroup(t *testing.T) {
 	t.Parallel()
 	v := newVoters(t, "nodes: auto"+regroup)
-	nodes := v.Start(fleet.Options{}, "a", "b", "c")
-	v.AwaitShared(nodes...)
+	nodes := foundCluster(v.Fleet, false, "a", "b", "c")
 	v.awaitQuorum(nodes...)
 	c := nodes[2]
 	left, before := v.spend(c, "spent"), lineageOf(c)
