@@ -23,6 +23,7 @@ func (n *Node) wireStaff() {
 		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.doors.KnownTenants() },
 		Settled: func() bool { _, settled := k.Secret(); return settled },
 		Send:    func(to string, packet []byte) { n.mux.Send(to, peer.Overrides, packet) },
+		RPC:     &n.rpc,
 	})
 	k.Attach(n.staff.Desk)
 }

@@ -66,14 +66,14 @@ type Accounts struct {
 	totals        *totals
 	courier       *courier
 	counts        counts
-	names         names
+	names         *names
 	periods       status.Periods // loop only
 	bounded       bool           // some class has only tenants.each; loop only
 }
 
 // New returns empty accounts. The driver loads their kinds.
 func New(deps Deps) *Accounts {
-	a := &Accounts{deps: deps, counts: counts{cfg: deps.Config}, names: names{deps: deps}}
+	a := &Accounts{deps: deps, counts: counts{cfg: deps.Config}, names: newNames(deps)}
 	a.usage = newUsageKind(a)
 	a.totals = newTotals(deps, a.usage)
 	a.courier = newCourier(deps, a.totals, a.usage)

@@ -1,14 +1,18 @@
 package accounts
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 // Rows carry the ids of tenants, so a node does not know the name of a tenant that calls only its
@@ -16,9 +20,14 @@ import (
 // nodes that both have usage.names. An id is the hash of its name, so an answer cannot be wrong.
 
 const (
+	// namesMethod takes a list of ids and returns a list of names, both as JSON. v0.3.0 sends the same
+	// JSON in parcels.
+	namesMethod      = "accounts.names"
 	namesPerQuestion = 256
 	namesKept        = 4096
-	// namesPatience is how long `subak top` waits for the answers. Older nodes give none.
+	// namesTimeout is how long `subak top` waits for the answers. It waits only namesPatience for a
+	// parcel, because an older node without usage.names sends none.
+	namesTimeout  = 1500 * time.Millisecond
 	namesPatience = 500 * time.Millisecond
 	namesRetry    = 10 * time.Second
 )
@@ -26,6 +35,7 @@ const (
 // names is the names that were asked for. It is safe for concurrent use.
 type names struct {
 	deps Deps
+	call peer.Fallback
 
 	mu    sync.Mutex
 	asked map[epoch.TenantID]askedName
@@ -36,36 +46,54 @@ type askedName struct {
 	at   time.Time
 }
 
-// listen connects a new core.
+func newNames(deps Deps) *names {
+	n := &names{deps: deps}
+	n.call = peer.Fallback{Method: namesMethod, Numbering: peer.Unnumbered, Send: func(to string, _ uint64, question []byte) {
+		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, parcel.NameQuestions, question) })
+	}}
+	deps.RPC.Handle(namesMethod, func(_ context.Context, _ string, question []byte) ([]byte, error) {
+		return loop.Answer(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.answer(t.Core, question) })
+	})
+	return n
+}
+
+// listen connects the parcels of a new core.
 func (n *names) listen(t loop.Turn) {
 	if !n.deps.Config.Usage.Names {
 		return
 	}
 	c := t.Core
-	c.Parcels().Handle(parcel.NameAnswers, n.hear)
-	c.Parcels().Handle(parcel.NameQuestions, func(_ int64, from string, value []byte) {
-		var ids []epoch.TenantID
-		if json.Unmarshal(value, &ids) != nil || len(ids) > namesPerQuestion {
-			n.deps.Drops.Count("names-malformed")
-			return
+	c.Parcels().Handle(parcel.NameAnswers, func(_ int64, from string, answer []byte) {
+		n.hear(answer) // an answer that is too late for its call still serves the next look
+		n.call.Deliver(from, peer.Whole(0, answer))
+	})
+	c.Parcels().Handle(parcel.NameQuestions, func(_ int64, from string, question []byte) {
+		if answer, err := n.answer(c, question); err == nil {
+			c.Parcels().Send(from, parcel.NameAnswers, answer)
 		}
-		var found [][]byte // a name need not be UTF-8
-		for _, id := range ids {
-			if name := c.Accounts().TenantName(id); name != "" {
-				found = append(found, []byte(name))
-			}
-		}
-		send(c.Parcels(), from, parcel.NameAnswers, found)
 	})
 }
 
-func send[T any](post *parcel.Post, to string, tag parcel.Tag, list []T) {
-	if value, err := json.Marshal(list); err == nil {
-		post.Send(to, tag, value)
+// answer returns the names that this node knows. Loop only.
+func (n *names) answer(c *core.Core, question []byte) ([]byte, error) {
+	if !n.deps.Config.Usage.Names {
+		return nil, errors.New("usage.names is off at this node")
 	}
+	var ids []epoch.TenantID
+	if json.Unmarshal(question, &ids) != nil || len(ids) > namesPerQuestion {
+		n.deps.Drops.Count("names-malformed")
+		return nil, errors.New("the list of tenant ids is malformed")
+	}
+	var found [][]byte // a name need not be UTF-8
+	for _, id := range ids {
+		if name := c.Accounts().TenantName(id); name != "" {
+			found = append(found, []byte(name))
+		}
+	}
+	return json.Marshal(found)
 }
 
-func (n *names) hear(_ int64, _ string, value []byte) {
+func (n *names) hear(value []byte) {
 	var found [][]byte
 	if json.Unmarshal(value, &found) != nil || len(found) > namesPerQuestion {
 		n.deps.Drops.Count("names-malformed")
@@ -83,23 +111,17 @@ func (n *names) hear(_ int64, _ string, value []byte) {
 
 // fetch asks for the names that it does not have, each at its node, and waits briefly.
 func (n *names) fetch(nodeOf map[epoch.TenantID]string) {
-	questions := n.questions(nodeOf)
-	if len(questions) == 0 {
-		return
-	}
-	n.deps.Calls.Ask(func(t loop.Turn) {
-		for node, ids := range questions {
-			send(t.Core.Parcels(), node, parcel.NameQuestions, ids)
-		}
-	})
-	start := time.Now()
-	for _, ids := range questions {
-		for _, id := range ids {
-			for n.of(id) == "" && time.Since(start) < namesPatience {
-				time.Sleep(loop.HandoverPoll)
+	var calls sync.WaitGroup
+	for node, ids := range n.questions(nodeOf) {
+		calls.Go(func() {
+			question, _ := json.Marshal(ids) // ids always encode
+			timing := peer.Timing{Timeout: namesTimeout, Attempts: 1, Interval: namesPatience}
+			if answer, err := n.call.Call(context.Background(), n.deps.RPC, node, question, timing); err == nil {
+				n.hear(answer)
 			}
-		}
+		})
 	}
+	calls.Wait()
 }
 
 func (n *names) questions(nodeOf map[epoch.TenantID]string) map[string][]epoch.TenantID {

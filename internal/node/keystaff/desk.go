@@ -24,6 +24,7 @@ import (
 	"github.com/subak-io/subak/internal/keys/overrides"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
@@ -52,6 +53,7 @@ type Deps struct {
 	Peers      func() []string // the other nodes that are live, in the roster or not
 	// Send sends a datagram, which may be lost.
 	Send func(peer string, packet []byte)
+	RPC  *peer.RPC
 }
 
 // Desk has the overrides and the refusals of one node.
@@ -86,10 +88,12 @@ type inbound struct {
 
 // New returns a desk without overrides. Its [Desk.Kind] loads them.
 func New(deps Deps) *Desk {
-	return &Desk{
+	d := &Desk{
 		deps: deps, began: time.Now(), inbox: make(chan inbound, inboxMost), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
 		file: newFile(deps.DataDir, deps.Cluster),
 	}
+	d.openCensus()
+	return d
 }
 
 func (d *Desk) now() overrides.Time {

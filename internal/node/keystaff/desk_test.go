@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +23,7 @@ import (
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/overrides"
 	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/web"
 )
 
@@ -46,6 +49,7 @@ type cluster struct {
 	mu     sync.Mutex
 	nodes  map[string]*node
 	cut    string // a node that nothing reaches
+	older  string // a node that is called, and calls, as v0.3.0 does
 	alarms []string
 	sent   bytes.Buffer // by the desks
 }
@@ -54,6 +58,31 @@ type node struct {
 	*Desk
 	limits *keys.Limits
 	stop   func()
+	rpc    peer.RPC
+	serve  func(from string, stream io.ReadWriteCloser)
+}
+
+// streams is a node's peer.Streams.
+type streams struct {
+	*cluster
+	name string
+	node *node
+}
+
+func (s streams) OnStream(serve func(string, io.ReadWriteCloser)) { s.node.serve = serve }
+
+func (s streams) OpenStream(_ context.Context, name string) (io.ReadWriteCloser, error) {
+	var older bool
+	if s.locked(func() { older = s.older == name || s.older == s.name }); older {
+		return nil, errors.ErrUnsupported
+	}
+	to := s.reach(s.name, name)
+	if to == nil {
+		return nil, errors.New("no route")
+	}
+	near, far := net.Pipe()
+	go to.serve(s.name, far)
+	return near, nil
 }
 
 func inCluster(t *testing.T, dirs []string, story func(c *cluster, a, b *node)) {
@@ -67,6 +96,7 @@ func inCluster(t *testing.T, dirs []string, story func(c *cluster, a, b *node)) 
 			for _, name := range c.names {
 				c.nodes[name].stop()
 			}
+			time.Sleep(time.Minute) // idle streams end
 		}()
 		time.Sleep(10 * time.Second)
 		story(c, c.nodes["a"], c.nodes["b"])
@@ -114,7 +144,9 @@ func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 				to.Receive(name, b)
 			}
 		},
+		RPC: &n.rpc,
 	})
+	n.rpc.Connect(streams{c, name, n})
 	if found, _ := n.Kind().Load(); found.Damage != nil {
 		n.deps.Loss(found.Damage.Error())
 	}
@@ -380,7 +412,14 @@ func TestBadRequestsChangeNothingAndDoNotRepeatTheKey(t *testing.T) {
 }
 
 func TestTheMostRefusedKeysAreSummedOverAllNodes(t *testing.T) {
+	for _, older := range []string{"", "a", "b"} {
+		t.Run("older release at "+older, func(t *testing.T) { sumMostRefused(t, older) })
+	}
+}
+
+func sumMostRefused(t *testing.T, older string) {
 	inCluster(t, nil, func(c *cluster, a, b *node) {
+		c.locked(func() { c.older = older })
 		b.call("api", "sk-secret-loud", "", 25)
 		for _, n := range c.nodes {
 			n.call("api", "sk-secret-spread", "", 15)
@@ -404,7 +443,7 @@ func TestTheMostRefusedKeysAreSummedOverAllNodes(t *testing.T) {
 		login, trial := got.Limits[1].Keys[0], got.Limits[2]
 		c.want(fmt.Sprint(got.Nodes, login.Address, login.Refusals, trial.Shadow, trial.Keys[0].Refusals), "3ffff:ffff:ffff:ff39::/64130 true 2")
 		c.locked(func() { c.want(bytes.Contains(c.sent.Bytes(), []byte("secret")), false); c.cut = "b" })
-		time.Sleep(censusLife)
+		time.Sleep(10 * time.Second) // the answers and the open streams expire
 		got, _ = a.MostRefused(context.Background(), "trial", 3)
 		c.want(fmt.Sprint(got.Nodes, got.Missing, len(got.Limits), got.Limits[0].Refusals), "2 [b] 1 0")
 	})

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -17,12 +16,17 @@ import (
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
 // Nodes tell each other their most refused keys only while somebody looks.
 
-// The first bytes of the packets, above those of package overrides. msgpack follows.
+// topMethod has an empty request. Its response is the parts of the answer, each encoded as a msgpack bin.
+const topMethod = "keys.top"
+
+// v0.3.0 sends each part in a datagram. These are the first bytes, above those of package overrides.
+// msgpack follows.
 const (
 	kindAskTop = 64 // a number
 	kindTop    = 65 // a part, and then its keys
@@ -32,7 +36,9 @@ const (
 	// keysInPart fit a packet, with the longest addresses.
 	keysInPart = 15
 	partsMost  = policy.MaxLimits * (api.RefusedKeysMax/keysInPart + 1)
-	// A silent peer is asked censusTries times, censusPatience apart. That is above most round trips.
+	// censusTimeout is how long the answers are waited for.
+	censusTimeout = 1500 * time.Millisecond
+	// A silent peer of v0.3.0 is asked censusTries times, censusPatience apart. That is above most round trips.
 	censusTries    = 2
 	censusPatience = 400 * time.Millisecond
 	// censusLife is how long the answers are used again, however many people look.
@@ -66,17 +72,25 @@ func withoutRateLimit(answers map[string][]part) (nodes []string) {
 
 // census gathers the answers of the peers.
 type census struct {
-	asking sync.Mutex // held by the caller who asks; guards the two below
+	call   peer.Fallback
+	asking chan struct{} // full while a caller asks; guards the two below
 	at     time.Time
 	whole  map[string][]part // by node
-
-	// Guarded by Desk.mu.
-	answers map[answer]map[uint16]part
 }
 
-type answer struct {
-	peer   string
-	number uint64
+// openCensus lets the desk ask and answer.
+func (d *Desk) openCensus() {
+	d.census.asking = make(chan struct{}, 1)
+	d.census.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
+		ask, _ := msgpack.Marshal(number) // a number always fits
+		d.deps.Send(to, append([]byte{kindAskTop}, ask...))
+	}}
+	d.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) (response []byte, _ error) {
+		for _, encoded := range d.encodedParts(0) {
+			response = append(response, asBin(encoded)...)
+		}
+		return response, nil
+	})
 }
 
 // parts returns this node's answer. It has a part even if nothing was refused.
@@ -95,88 +109,103 @@ func (d *Desk) parts(limits *catalog) (parts []part) {
 	return parts[:min(len(parts), partsMost)]
 }
 
-func (d *Desk) receiveTop(from string, packet []byte) {
-	in := bytes.NewReader(packet[1:])
-	dec := msgpack.NewDecoder(in)
-	switch packet[0] {
-	case kindAskTop:
-		if number, err := dec.DecodeUint64(); err == nil {
-			d.tellTop(from, number)
-		}
-	case kindTop:
-		var p part
-		err := dec.Decode(&p)
-		for err == nil && in.Len() > 0 && len(p.keys) < keysInPart {
-			var k refused.Key
-			err = dec.DecodeMulti(&k.Hash, &k.Refusals, &k.Address)
-			p.keys = append(p.keys, k)
-		}
-		if err == nil && p.Index < p.Parts && p.Parts <= partsMost {
-			d.with(func() { d.census.takeLocked(from, p) })
-		}
-	}
-}
-
-func (d *Desk) tellTop(to string, number uint64) {
+// encodedParts returns this node's answer to the request with a number.
+func (d *Desk) encodedParts(number uint64) (encoded [][]byte) {
 	parts := d.parts(d.catalog())
 	for i, p := range parts {
 		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
-		out := bytes.NewBuffer([]byte{kindTop})
-		enc := msgpack.NewEncoder(out)
+		var out bytes.Buffer
+		enc := msgpack.NewEncoder(&out)
 		_ = enc.Encode(&p) // a bytes.Buffer takes everything
 		for _, k := range p.keys {
 			_ = enc.EncodeMulti(k.Hash, k.Refusals, k.Address)
 		}
-		d.deps.Send(to, out.Bytes())
+		encoded = append(encoded, out.Bytes())
 	}
+	return encoded
 }
 
-func (c *census) takeLocked(from string, p part) {
-	if parts, asked := c.answers[answer{from, p.Number}]; asked {
-		parts[p.Index] = p
-	}
+func asBin(encoded []byte) []byte {
+	bin, _ := msgpack.Marshal(encoded) // bytes always fit
+	return bin
 }
 
-// wholeLocked returns the answers of which no part is missing. Those to two tries do not mix,
-// since a key may have moved from one part to another.
-func (c *census) wholeLocked() map[string][]part {
-	whole := map[string][]part{}
-	for a, parts := range c.answers {
-		if first, ok := parts[0]; ok && len(parts) == int(first.Parts) {
-			whole[a.peer] = slices.Collect(maps.Values(parts))
+func decodePart(encoded []byte) (p part, ok bool) {
+	in := bytes.NewReader(encoded)
+	dec := msgpack.NewDecoder(in)
+	err := dec.Decode(&p)
+	for err == nil && in.Len() > 0 && len(p.keys) < keysInPart {
+		var k refused.Key
+		err = dec.DecodeMulti(&k.Hash, &k.Refusals, &k.Address)
+		p.keys = append(p.keys, k)
+	}
+	return p, err == nil && p.Index < p.Parts && p.Parts <= partsMost
+}
+
+// decodeAnswer returns nil if a response of topMethod is malformed.
+func decodeAnswer(response []byte) (parts []part) {
+	in := bytes.NewReader(response)
+	for dec := msgpack.NewDecoder(in); in.Len() > 0 && len(parts) < partsMost; {
+		size, err := dec.DecodeBytesLen()
+		if err != nil || size < 0 || size > in.Len() {
+			return nil
+		}
+		encoded := make([]byte, size)
+		_ = dec.ReadFull(encoded) // that many bytes are there
+		p, ok := decodePart(encoded)
+		if !ok {
+			return nil
+		}
+		parts = append(parts, p)
+	}
+	return parts
+}
+
+// receiveTop takes a datagram of v0.3.0.
+func (d *Desk) receiveTop(from string, packet []byte) {
+	switch kind, body := packet[0], packet[1:]; kind {
+	case kindAskTop:
+		var number uint64
+		if msgpack.Unmarshal(body, &number) != nil {
+			return
+		}
+		for _, encoded := range d.encodedParts(number) {
+			d.deps.Send(from, append([]byte{kindTop}, encoded...))
+		}
+	case kindTop:
+		if p, ok := decodePart(body); ok {
+			d.census.call.Deliver(from, peer.Fragment{Number: p.Number, Index: int(p.Index), Count: int(p.Parts), Data: asBin(body)})
 		}
 	}
-	return whole
 }
 
 // askPeers returns the answers of the live nodes.
 func (d *Desk) askPeers(ctx context.Context) map[string][]part {
 	c := &d.census
-	c.asking.Lock()
-	defer c.asking.Unlock()
+	c.asking <- struct{}{}
+	defer func() { <-c.asking }()
 	if time.Since(c.at) < censusLife {
 		return c.whole
 	}
+	ctx = context.WithoutCancel(ctx) // others will use the result, so it must not end with this caller
 	peers := d.deps.Peers()
-	c.whole = nil
-	d.with(func() { c.answers = map[answer]map[uint16]part{} })
-	for try := 0; try < censusTries && len(c.whole) < len(peers); try++ {
-		number := rand.Uint64()
-		ask, _ := msgpack.Marshal(number) // a number always fits
-		for _, peer := range peers {
-			if c.whole[peer] == nil {
-				d.with(func() { c.answers[answer{peer, number}] = map[uint16]part{} })
-				d.deps.Send(peer, append([]byte{kindAskTop}, ask...))
+	answers := make([][]part, len(peers))
+	var calls sync.WaitGroup
+	for i, name := range peers {
+		calls.Go(func() {
+			timing := peer.Timing{Timeout: censusTimeout, Attempts: censusTries, Interval: censusPatience}
+			if response, err := c.call.Call(ctx, d.deps.RPC, name, nil, timing); err == nil {
+				answers[i] = decodeAnswer(response)
 			}
-		}
-		// Others will use the result, so it must not end with this caller.
-		d.await(context.WithoutCancel(ctx), censusPatience, func() bool {
-			c.whole = c.wholeLocked()
-			return len(c.whole) == len(peers)
 		})
 	}
-	d.with(func() { c.answers = nil })
-	c.at = time.Now()
+	calls.Wait()
+	c.at, c.whole = time.Now(), map[string][]part{}
+	for i, parts := range answers {
+		if parts != nil {
+			c.whole[peers[i]] = parts
+		}
+	}
 	return c.whole
 }
 
