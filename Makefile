@@ -208,6 +208,10 @@ testbed-report: bin/testbed ## the same, and write docs/internals/reports/testbe
 testbed-ci: bin/testbed ## the five scenarios that CI runs
 	@bin/testbed run --ci --out $(REPORTS)/testbed-ci
 
+.PHONY: relay-choice
+relay-choice: ## the relays that serf's coordinates choose, beside random ones, on the emulated WAN: seven minutes
+	@$(GO) test -tags relaychoice -count=1 -timeout 30m -v -run TestTheRelay ./testbed/run
+
 testbed-check: bin/testbed ## what this machine lacks for the testbed
 	@bin/testbed check
 

@@ -19,6 +19,7 @@
 // SendExpress is for packets that a request waits for. They are encrypted with the same keys and
 // pass only within one lineage, but go straight from socket to socket (express.go).
 // OpenStream is for requests and bulk data, under the same keys and within the same lineage (stream.go).
+// Both go through another peer while the direct link is broken (express_route.go).
 //
 // # Admission
 //

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // An express packet shares the gossip port, but passes neither memberlist nor the inbox:
@@ -41,6 +42,11 @@ const (
 	expressData      expressKind = iota
 	expressChallenge             // random bytes
 	expressProof                 // the bytes of a challenge
+	// Only peers with flagRelays get the following ones.
+	expressProbe
+	expressProbeReply
+	expressToRelay
+	expressFromRelay
 )
 
 type salt [saltBytes]byte
@@ -49,6 +55,8 @@ type salt [saltBytes]byte
 type express struct {
 	*station
 	handler atomic.Pointer[func(from string, packet []byte)]
+	began   time.Time
+	checks  chan *pathCheck // to checkLoop
 
 	sendMu sync.Mutex // guards the next four
 	sealer lock
@@ -69,7 +77,7 @@ type express struct {
 func newExpress(s *station) *express {
 	e := &express{
 		station: s, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
-		openers: map[salt]*lock{}, sessions: map[sessionID]*session{},
+		openers: map[salt]*lock{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
 	}
 	_, _ = rand.Read(e.salt[:sessionBytes]) // it never fails
 	return e
@@ -104,9 +112,11 @@ func (g *Gossip) OnExpress(receive func(from string, packet []byte)) {
 // SendExpress sends a packet of at most MaxPacket bytes in one datagram, at little more than the
 // cost of the system call. The packet may be lost. It reports false if nothing was
 // sent: the peer is not live, is of another lineage, or runs an older release.
+//
+// If the peer stops answering directly but another peer reaches it, packets go through that one.
 func (g *Gossip) SendExpress(name string, packet []byte) bool {
 	t, ok := findTarget(*g.peers.targets.Load(), name)
-	return ok && metaHas(t.node.Meta, flagExpress) && g.fits(packet, MaxPacket) && g.sendExpress(t, expressData, packet)
+	return ok && metaHas(t.node.Meta, flagExpress) && g.fits(packet, MaxPacket) && g.sendData(t, packet)
 }
 
 func (g *Gossip) sendExpress(t target, kind expressKind, packet []byte) bool {

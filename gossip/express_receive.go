@@ -13,7 +13,7 @@ const (
 	// maxUnopened is the length of each queue of datagrams with an unknown salt.
 	maxUnopened = 256
 	// expressMax is the size of the largest express datagram.
-	expressMax = expressHeader + expressFixed + MaxName + MaxPacket + 16
+	expressMax = expressHeader + expressFixed + MaxName + relayHeader + MaxPacket + 16
 	// derivePause follows a datagram that no key opens. Anybody can send those, and with the pause
 	// they cost at most a thousand attempts a second.
 	derivePause = time.Millisecond

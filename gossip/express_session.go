@@ -47,6 +47,7 @@ type challenge struct {
 
 type heldPacket struct {
 	sequence uint64
+	kind     expressKind
 	packet   []byte
 }
 
@@ -77,13 +78,13 @@ func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, pack
 	case kind == expressChallenge: // even of an unproven session, or two new peers would wait for each other
 		g.sendExpress(peer, expressProof, packet)
 	case kind == expressProof:
-		g.takeProofLocked(s, packet)
-	case kind != expressData:
+		g.takeProofLocked(s, peer, packet)
+	case kind > expressFromRelay:
 		return reasonMalformed
 	case s.proven || !metaHas(peer.node.Meta, flagProves):
-		g.express.deliver(s.name, packet)
+		return g.acceptLocked(peer, kind, packet)
 	default:
-		g.holdLocked(s, peer, heldPacket{sequence, slices.Clone(packet)})
+		g.holdLocked(s, peer, heldPacket{sequence, kind, slices.Clone(packet)})
 	}
 	return ""
 }
@@ -114,7 +115,7 @@ func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
 
 // takeProofLocked delivers the held packets that were sent shortly before the proof. A peer has one
 // process at a time, so its other sessions must prove themselves again.
-func (g *Gossip) takeProofLocked(s *session, nonce []byte) {
+func (g *Gossip) takeProofLocked(s *session, peer target, nonce []byte) {
 	c := s.pending
 	if c == nil || !bytes.Equal(nonce, c.nonce[:]) || time.Since(c.made) > challengeFor {
 		return
@@ -122,10 +123,12 @@ func (g *Gossip) takeProofLocked(s *session, nonce []byte) {
 	maps.DeleteFunc(g.express.sessions, func(_ sessionID, other *session) bool { return other != s && other.name == s.name })
 	s.proven, s.pending = true, nil
 	for _, p := range c.held {
+		reason := reasonReplay
 		if s.seen.covers(p.sequence) {
-			g.express.deliver(s.name, p.packet)
-		} else {
-			g.dropExpress(reasonReplay)
+			reason = g.acceptLocked(peer, p.kind, p.packet)
+		}
+		if reason != "" {
+			g.dropExpress(reason)
 		}
 	}
 }

@@ -111,10 +111,11 @@ const (
 	flagExpress = 4  // it reads express packets; an older release would report them as another cluster's
 	flagProves  = 8  // it answers challenges, see express_session.go
 	flagStreams = 16 // it accepts streams, see stream.go
+	flagRelays  = 32 // it answers path probes and relays, see express_route.go
 )
 
 func encodeMeta(fingerprint uint64) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves|flagStreams)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves|flagStreams|flagRelays)
 }
 
 func metaGreets(b []byte) bool { return metaHas(b, flagGreets) }

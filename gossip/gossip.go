@@ -75,8 +75,9 @@ type Gossip struct {
 	express  *express
 	shortcut *shortcut
 
-	transport     atomic.Pointer[transport] // replaced when the node moves
-	streamHandler atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
+	transport      atomic.Pointer[transport] // replaced when the node moves
+	relayedStreams atomic.Int64
+	streamHandler  atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
 
 	seen      *seenTable
 	relay     *relayQueue
@@ -251,7 +252,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		g.life.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop, g.deriveLoop} {
+	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop, g.deriveLoop, g.checkLoop} {
 		g.wg.Go(loop)
 	}
 	g.pingWG.Go(g.pingLoop)

@@ -54,6 +54,7 @@ func (t *peerTable) pinged(name string, rtt time.Duration, ok bool) {
 	if ok && rtt >= 0 && rtt <= maxRTT {
 		p.rtts[p.rttCount%rttSamples] = rtt
 		p.rttCount++
+		p.route.rtt.Store(int64(p.medianRTT()))
 	}
 }
 

@@ -58,6 +58,9 @@ type metrics struct {
 	pings         *prometheus.CounterVec // result
 	reports       *prometheus.CounterVec // reason
 	moves         prometheus.Counter
+	pathProbes    prometheus.Counter
+
+	relayedSent, relayedForwarded, relayedReceived prometheus.Counter
 
 	all []prometheus.Collector
 	reg prometheus.Registerer
@@ -94,6 +97,9 @@ func newMetrics() *metrics {
 	m.pings = vec("pings_total", "Direct pings, by result.", "result")
 	m.reports = vec("memberlist_reports_total", "Warnings and errors of memberlist, by kind.", "kind")
 	m.moves = counter("address_changes_total", "Times this node announced a new address.")
+	m.pathProbes = counter("path_probes_total", "Probes of the direct path and of relays, sent to peers that have stopped answering packets of key limits.")
+	relayed := vec("relayed_key_packets_total", "Packets of key limits that went through a relay, by this node's role: sender, relay or receiver.", "role")
+	m.relayedSent, m.relayedForwarded, m.relayedReceived = relayed.WithLabelValues("sender"), relayed.WithLabelValues("relay"), relayed.WithLabelValues("receiver")
 	return m
 }
 

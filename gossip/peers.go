@@ -61,6 +61,7 @@ type Member struct {
 	LossPPM     int           // estimated one-way loss of direct rows, parts per million
 	Lossy       bool          // changed rows are sent to it twice
 	Held        Held
+	Relay       string // the peer through which express packets and streams reach it now; "" if they go directly
 }
 
 // peer is one entry of the table; guarded by the table's lock unless said
@@ -87,14 +88,17 @@ type peer struct {
 	coord    *coordinate.Coordinate
 	isLossy  bool
 	sent     atomic.Uint32 // rows sent to it; not guarded
+	route    route         // not guarded
 }
 
-// target is where a row is sent; immutable except for rows.
+// target is where a row is sent; immutable except for rows and route.
 type target struct {
 	name  string
 	node  *memberlist.Node
 	lossy bool
 	rows  *atomic.Uint32 // rows sent to it, see frame.counter
+	id    nodeID
+	route *route
 }
 
 // peerTable contains all peers. Senders read the snapshots without a lock.
@@ -325,7 +329,7 @@ func (t *peerTable) publishLocked() {
 		if t.refusedLocked(p) != "" {
 			continue
 		}
-		to := target{name: name, node: p.at(), lossy: p.isLossy, rows: &p.sent}
+		to := target{name: name, node: p.at(), lossy: p.isLossy, rows: &p.sent, id: nodeIDOf(name), route: &p.route}
 		reach = append(reach, to)
 		if relate(t.own.Load(), p.fingerprint) == sameLineage {
 			targets = append(targets, to)
@@ -394,7 +398,7 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 		p := t.byName[name]
 		m := Member{
 			Name: name, State: p.state, Since: p.since, Fingerprint: p.fingerprint, Refused: t.refusedLocked(p),
-			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy,
+			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy, Relay: p.route.relayName(),
 		}
 		if p.node != nil {
 			m.Addr, m.Greets, m.Held = p.at().Address(), metaGreets(p.at().Meta), heldIn(p.at().Meta).words()

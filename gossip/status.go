@@ -64,15 +64,18 @@ func (g *Gossip) Conflicts() []Conflict { return g.conflicts.list() }
 
 func (g *Gossip) registerGauges() {
 	g.metrics.gauge("peers_live", "Peers that rows are exchanged with.", func() float64 { return float64(len(*g.peers.targets.Load())) })
-	g.metrics.gauge("peers_lossy", "Live peers with an estimated loss of 5 % or more.", func() float64 {
-		n := 0.0
-		for _, t := range *g.peers.targets.Load() {
-			if t.lossy {
-				n++
+	peersThat := func(holds func(target) bool) func() float64 {
+		return func() (n float64) {
+			for _, t := range *g.peers.targets.Load() {
+				if holds(t) {
+					n++
+				}
 			}
+			return n
 		}
-		return n
-	})
+	}
+	g.metrics.gauge("peers_lossy", "Live peers with an estimated loss of 5 % or more.", peersThat(func(t target) bool { return t.lossy }))
+	g.metrics.gauge("peers_relayed", "Live peers that packets of key limits reach only through another node.", peersThat(func(t target) bool { return t.route.relayName() != "" }))
 	g.metrics.gauge("isolated", "1 if seeds are configured and no peer is live.", func() float64 {
 		if g.Joined().Isolated {
 			return 1

@@ -10,6 +10,8 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 )
 
@@ -23,16 +25,21 @@ import (
 // Since both sides contribute a random salt, a recorded stream cannot be replayed to either. The
 // caller's first record is its introduction, which the callee tries to open with each of its keys:
 //
-//	fingerprint(8) cluster " " callee " " caller
+//	fingerprint(8) cluster " " callee " " caller [ " " target ]
+//
+// With a target, the callee is a relay (express_route.go). It connects to the target and copies bytes both
+// ways, and the caller makes a second handshake, with the target, inside the first stream.
 //
 // Without gossip keys nothing is sealed, and there is no tag.
 const (
 	streamMark = 246 // memberlist's streams begin with 244, for their label
 	// maxRecord bounds the content of a record, and so the two buffers of a stream.
 	maxRecord       = 64 << 10
-	maxIntroduction = 8 + 3*MaxName + 2
+	maxIntroduction = 8 + 4*MaxName + 3
 	recordHeader    = 4
-	tagBytes        = 16
+	// maxRelayedStreams bounds the streams that a node relays at once.
+	maxRelayedStreams = 64
+	tagBytes          = 16
 	// handshakeTimeout bounds the connection attempt, and then the handshake. It allows for two lost SYNs.
 	handshakeTimeout = 5 * time.Second
 )
@@ -64,12 +71,16 @@ func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteClose
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := g.transport.Load().dialStream(ctx, t.node.Address())
+	hops := []target{t}
+	if relay, live := findTarget(*g.peers.targets.Load(), t.route.relayName()); live {
+		hops = []target{relay, t}
+	}
+	conn, err := g.transport.Load().dialStream(ctx, hops[0].node.Address())
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	s, err := g.introduce(conn, name)
+	s, err := g.introduceAlong(conn, hops)
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -80,8 +91,20 @@ func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteClose
 	return s, nil
 }
 
-// introduce is the caller's half of the handshake.
-func (g *Gossip) introduce(conn net.Conn, callee string) (*secureStream, error) {
+// introduceAlong makes the handshake with the only hop, or with a relay and then with the target.
+func (g *Gossip) introduceAlong(conn io.ReadWriteCloser, hops []target) (*secureStream, error) {
+	if len(hops) == 1 {
+		return g.introduce(conn, hops[0].name, "")
+	}
+	outer, err := g.introduce(conn, hops[0].name, " "+hops[1].name)
+	if err != nil {
+		return nil, err
+	}
+	return g.introduce(outer, hops[1].name, "")
+}
+
+// introduce is the caller's half of the handshake. suffix follows the caller's name.
+func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*secureStream, error) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails
 	if _, err := conn.Write(append([]byte{streamMark}, ours[:]...)); err != nil {
@@ -91,7 +114,7 @@ func (g *Gossip) introduce(conn net.Conn, callee string) (*secureStream, error) 
 		return nil, err
 	}
 	s := g.newStream(conn, g.keys.orPlaintext()[0], ours, theirs)
-	_, err := s.Write(append(g.introductionTo(callee, s.fingerprint), g.cfg.Name...))
+	_, err := s.Write(append(g.introductionTo(callee, s.fingerprint), g.cfg.Name+suffix...))
 	return s, err
 }
 
@@ -103,23 +126,45 @@ func (s *station) introductionTo(callee string, fingerprint uint64) []byte {
 // serveStream takes an untrusted connection whose mark has been read.
 func (g *Gossip) serveStream(conn *trackedConn) {
 	defer conn.Close()
-	serve := g.streamHandler.Load()
-	if serve == nil {
-		return
-	}
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() })
-	s, from, reason := g.authenticate(conn)
+	s, names, reason := g.authenticate(conn)
 	if timeout.Stop(); reason != "" {
 		g.metrics.dropped.WithLabelValues(reason).Inc()
 		return
 	}
 	conn.trust()
-	(*serve)(from, s)
+	if from, to, relayed := strings.Cut(names, " "); relayed {
+		g.relayStream(s, to)
+	} else if serve := g.streamHandler.Load(); serve != nil && validName(from) {
+		(*serve)(from, s)
+	}
 }
 
-// authenticate is the callee's half of the handshake. The caller need not be a live peer here: the
-// handshake proves that it runs, and a node that has announced its leave may still hand over state.
-func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, from, reason string) {
+// relayStream connects a stream to a live peer until either side closes.
+func (g *Gossip) relayStream(s *secureStream, name string) {
+	defer g.relayedStreams.Add(-1)
+	t, live := findTarget(*g.peers.targets.Load(), name)
+	if g.relayedStreams.Add(1) > maxRelayedStreams || !live || !t.relays() {
+		return
+	}
+	conn, err := g.transport.Load().dialStream(g.ctx, t.node.Address())
+	if err != nil {
+		return
+	}
+	var copying sync.WaitGroup
+	for _, ends := range [][2]io.ReadWriteCloser{{s, conn}, {conn, s}} {
+		copying.Go(func() {
+			_, _ = io.Copy(ends[0], ends[1]) // the two sides see any failure as the end of the stream
+			_, _ = s.Close(), conn.Close()
+		})
+	}
+	copying.Wait()
+}
+
+// authenticate is the callee's half of the handshake. It returns the introduction from the caller's name
+// on, or why the stream is refused. The caller need not be a live peer here: the handshake proves that it
+// runs, and a node that has announced its leave may still hand over state.
+func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason string) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails
 	if _, err := io.ReadFull(conn, theirs[:]); err != nil {
@@ -139,7 +184,7 @@ func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, from, reason stri
 			continue
 		}
 		caller, forUs := bytes.CutPrefix(introduction, g.introductionTo(g.cfg.Name, s.fingerprint))
-		if !forUs || s.fingerprint == 0 || !validName(string(caller)) {
+		if !forUs || s.fingerprint == 0 {
 			return nil, "", reasonFingerprint
 		}
 		return s, string(caller), ""
@@ -149,7 +194,7 @@ func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, from, reason stri
 
 // secureStream is a connection after the exchange of salts.
 type secureStream struct {
-	conn        net.Conn
+	conn        io.ReadWriteCloser
 	station     *station
 	fingerprint uint64 // this node's, at the handshake
 	in, out     direction
@@ -163,7 +208,7 @@ type direction struct {
 	buffer  []byte
 }
 
-func (s *station) newStream(conn net.Conn, key []byte, ours, theirs salt) *secureStream {
+func (s *station) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs salt) *secureStream {
 	keyOf := func(sender, receiver salt) direction {
 		return direction{lock: deriveLock(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
 	}

@@ -82,7 +82,7 @@ func TestAStreamIsConfinedToItsKeyLineageAndPeer(t *testing.T) {
 			return &recordingConn{Conn: conn}
 		}
 		answered := func(from *node, conn net.Conn, callee string) bool {
-			s, err := from.introduce(conn, callee)
+			s, err := from.introduce(conn, callee, "")
 			return err == nil && len(exchangeOn(s, request)) > 0
 		}
 		recorded := dial()

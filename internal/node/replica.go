@@ -57,7 +57,7 @@ func (n *Node) replicas() []string {
 	}
 	names, before := []string{n.cfg.Node.Name}, n.keys.Members()
 	for _, m := range n.gossip.Members() {
-		if m.Refused == "" && m.State == gossip.Alive && m.Fingerprint == replicaLineage {
+		if m.Refused == "" && (m.State == gossip.Alive || m.Relay != "") && m.Fingerprint == replicaLineage {
 			names = append(names, m.Name)
 		}
 	}

@@ -1,0 +1,247 @@
+package gossip
+
+import (
+	"encoding/binary"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// A path check runs from when a peer falls silent until the direct path works again. It sends probes,
+// which the peer returns on the path that they came by, so a reply proves a path in both directions.
+//
+//  1. The first round probes only the direct path. A reply ends the check, so a false alarm costs two packets.
+//  2. Further rounds also probe a few relays, in the order of relaysTo. The first that replies is used.
+//     Until then packets go directly, so a dead peer looks as it would without relays, and the rounds slow down.
+//  3. While a relay is used, each round probes it and the direct path. If the relay stops replying, the
+//     search begins again. When the direct path has replied several times in a row, the check ends.
+//
+// If a link is cut in one direction, only the node at its far end notices silence. Its probes say so,
+// and make the other node start a check too.
+//
+// A probe and its reply are: silent(1) time of sending(8), on the prober's clock.
+const probeBytes = 1 + 8
+
+const (
+	// directPatience and one round trip are the length of the first round.
+	directPatience = 30 * time.Millisecond
+	// The rounds of a search take searchEvery for fastRounds, and then double up to searchEveryMax.
+	searchEvery    = 100 * time.Millisecond
+	fastRounds     = 6
+	searchEveryMax = 2 * time.Second
+	// rankedPerRound relays are probed in a round, so that one lost packet or bad estimate costs no time.
+	rankedPerRound = 2
+	// A relay in use is probed every keepEvery. It has failed after relayTimeout and a round trip without a
+	// reply, which allows for one lost probe.
+	keepEvery    = 200 * time.Millisecond
+	relayTimeout = 2*keepEvery + 50*time.Millisecond
+	// healedAfter direct replies in a row end the use of a relay. A single one may be luck on a bad link.
+	healedAfter = 3
+	// A check ends when no data has been sent to the peer for checkIdle.
+	checkIdle = 10 * time.Second
+	// maxSightings is how many events may wait for a check.
+	maxSightings = 16
+)
+
+// pathCheck is the part of a running check that other goroutines use.
+type pathCheck struct {
+	target    target
+	used      atomic.Bool // data was sent since the last round
+	sightings chan sighting
+}
+
+// sighting is a reply to a probe, or a probe of the peer that has come through a relay.
+type sighting struct {
+	relay string // "" for the direct path
+	reply bool
+	rtt   time.Duration // of a reply
+}
+
+// startCheck starts a check unless one runs. It never blocks.
+func (g *Gossip) startCheck(t target) {
+	if t.route.check.Load() != nil || !t.relays() {
+		return
+	}
+	c := &pathCheck{target: t, sightings: make(chan sighting, maxSightings)}
+	if !t.route.check.CompareAndSwap(nil, c) {
+		return
+	}
+	select {
+	case g.express.checks <- c:
+	default: // the next packet tries again
+		t.route.check.Store(nil)
+	}
+}
+
+func (r *route) report(s sighting) {
+	if c := r.check.Load(); c != nil {
+		select {
+		case c.sightings <- s:
+		default: // as if the packet had been lost
+		}
+	}
+}
+
+func (g *Gossip) answerProbe(from target, relay string, probe []byte) {
+	g.sendVia(relay, from, expressProbeReply, probe)
+	if silent := probe[0] != 0; silent && relay != "" {
+		//mutant:relay-around-cut/one-way drop
+		g.startCheck(from)
+		from.route.report(sighting{relay: relay})
+	}
+}
+
+func (g *Gossip) takeProbeReply(from target, relay string, reply []byte) {
+	if rtt := g.express.now() - time.Duration(binary.BigEndian.Uint64(reply[1:])); rtt >= 0 && rtt <= maxRTT {
+		from.route.report(sighting{relay: relay, reply: true, rtt: rtt})
+	}
+}
+
+func (g *Gossip) sendProbe(relay string, t target) {
+	probe := binary.BigEndian.AppendUint64(make([]byte, 1, probeBytes), uint64(g.express.now()))
+	if t.route.silent() {
+		probe[0] = 1
+	}
+	if g.sendVia(relay, t, expressProbe, probe) {
+		g.metrics.pathProbes.Inc()
+	}
+}
+
+// checkLoop gives each check a goroutine.
+func (g *Gossip) checkLoop() {
+	for {
+		select {
+		case <-g.ctx.Done():
+			return
+		case c := <-g.express.checks:
+			g.wg.Go(func() { g.runCheck(c) })
+		}
+	}
+}
+
+func (g *Gossip) runCheck(c *pathCheck) {
+	name, r := c.target.name, c.target.route
+	s := &pathSearch{
+		directRTT: time.Duration(r.rtt.Load()), usedAt: g.express.now(),
+		rank: func() []string { return g.relaysTo(name) }, random: func(n int) int { return int(g.random(time.Duration(n - 1))) },
+	}
+	round := time.NewTimer(0)
+	defer round.Stop()
+	for !s.done {
+		select {
+		case <-g.ctx.Done():
+			return
+		case seen := <-c.sightings:
+			s.see(g.express.now(), seen)
+		case <-round.C:
+			t, live := findTarget(*g.peers.targets.Load(), name)
+			if !live || !t.relays() || t.route != r {
+				s.end()
+				break
+			}
+			paths, next := s.round(g.express.now(), c.used.Swap(false))
+			for _, relay := range paths {
+				g.sendProbe(relay, t)
+			}
+			round.Reset(next)
+		}
+		g.setRelay(c.target, s.relay)
+	}
+	r.unanswered.Store(0)
+	r.check.Store(nil)
+}
+
+func (g *Gossip) setRelay(t target, relay string) {
+	switch relay {
+	case t.route.relayName():
+	case "":
+		t.route.relay.Store(nil)
+		g.logEvery("direct "+t.name, time.Minute, slog.LevelInfo, "packets of key limits to a peer are no longer relayed", "peer", t.name)
+	default:
+		t.route.relay.Store(new(relay))
+		g.logEvery("relay "+t.name, time.Minute, slog.LevelWarn,
+			"a peer does not answer directly, so packets of key limits are relayed; check the network and firewalls between the two nodes", "peer", t.name, "relay", relay)
+	}
+}
+
+// pathSearch makes the decisions of one check. It is told the time, and does no I/O.
+type pathSearch struct {
+	directRTT time.Duration
+	rank      func() []string // the possible relays, the best first
+	random    func(n int) int // from 0 to n-1
+
+	relay string // the one in use, or ""
+	done  bool
+
+	usedAt   time.Duration
+	rounds   int      // of the present search
+	ranked   []string // the relays of the present search
+	next     int      // index into ranked
+	likely   string   // a relay that has worked lately, in one direction at least
+	relayDue time.Duration
+	directAt time.Duration // of the last direct reply
+	directs  int           // direct replies in a row
+}
+
+func (s *pathSearch) end() { s.relay, s.done = "", true }
+
+// round returns the paths to probe now, with "" for the direct one, and the time until the next round.
+func (s *pathSearch) round(now time.Duration, used bool) (paths []string, next time.Duration) {
+	if used {
+		s.usedAt = now
+	}
+	if now-s.usedAt > checkIdle {
+		s.end()
+		return nil, 0
+	}
+	//mutant:relay-around-cut/failover set false
+	if s.relay != "" && now >= s.relayDue {
+		s.relay, s.likely, s.rounds, s.ranked = "", s.relay, 1, nil
+	}
+	if s.relay != "" {
+		return []string{"", s.relay}, min(keepEvery, max(s.relayDue-now, directPatience))
+	}
+	if s.rounds++; s.rounds == 1 {
+		return []string{""}, s.directRTT + directPatience
+	}
+	slowdown := min(max(s.rounds-fastRounds, 0), 8)
+	return append([]string{""}, s.candidates()...), min(searchEvery<<slowdown, searchEveryMax)
+}
+
+// candidates returns the relays for a round of the search. When the link between two sites is cut, the
+// relays that look best are in those sites and are cut off too. So later rounds add a random one.
+func (s *pathSearch) candidates() (relays []string) {
+	first := s.ranked == nil
+	if s.next >= len(s.ranked) {
+		s.ranked, s.next = s.rank(), 0
+	}
+	end := min(s.next+rankedPerRound, len(s.ranked))
+	relays, s.next = slices.Clone(s.ranked[s.next:end]), end
+	if !first && len(s.ranked) > 0 {
+		relays = append(relays, s.ranked[s.random(len(s.ranked))])
+	}
+	if s.likely != "" {
+		relays, s.likely = append(relays, s.likely), ""
+	}
+	slices.Sort(relays)
+	return slices.Compact(relays)
+}
+
+func (s *pathSearch) see(now time.Duration, seen sighting) {
+	switch {
+	case !seen.reply:
+		s.likely = seen.relay
+	case seen.relay == "":
+		if now-s.directAt > keepEvery*3/2 {
+			s.directs = 0
+		}
+		s.directAt, s.directs = now, s.directs+1
+		//mutant:relay-around-cut/heal set false at 2
+		if s.relay == "" || s.directs >= healedAfter {
+			s.end()
+		}
+	case s.relay == "" || s.relay == seen.relay:
+		s.relay, s.relayDue = seen.relay, now+relayTimeout+seen.rtt
+	}
+}

@@ -1,0 +1,187 @@
+package gossip
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/fnv"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// When two nodes cannot reach each other but both reach a third, their express packets go through that
+// relay. This file sends and forwards such packets, and express_check.go chooses the path.
+//
+// Each of the two hops is an ordinary express packet, with its own encryption and its own protection
+// against replay. A packet takes only one path, so it still arrives at most once. The content is
+//
+//	node id(8) kind(1) packet
+//
+// where the id names the target on the way to the relay, and the origin on the way from it. A relay
+// forwards only on its direct path, so packets cannot loop.
+const relayHeader = 8 + 1
+
+const (
+	// The direct path is checked when suspectAfterPackets packets in a row, the first of them longer than
+	// suspectPatience and two round trips ago, were followed by nothing from the peer. Counting packets
+	// adapts to their rate: peers that only exchange heartbeats, however slowly, never get that far.
+	suspectAfterPackets = 3
+	suspectPatience     = 50 * time.Millisecond
+)
+
+// nodeID stands for a name in a relayed packet, which has no room for a long one.
+type nodeID uint64
+
+func nodeIDOf(name string) nodeID {
+	h := fnv.New64a()
+	h.Write([]byte(name))
+	return nodeID(h.Sum64())
+}
+
+// route is the path of express packets to one peer. Senders and the socket's reader use it without a lock.
+type route struct {
+	unanswered atomic.Int64 // data packets sent since the last packet that came directly from the peer
+	firstSent  atomic.Int64 // when the first of those was sent, by express.now
+	rtt        atomic.Int64 // of the direct path, as last measured
+
+	check atomic.Pointer[pathCheck] // nil while the direct path is trusted
+	relay atomic.Pointer[string]    // nil while packets go directly; set by the check
+}
+
+func (r *route) relayName() string {
+	if name := r.relay.Load(); name != nil {
+		return *name
+	}
+	return ""
+}
+
+// silent reports whether packets to the peer have gone unanswered on the direct path.
+func (r *route) silent() bool { return r.unanswered.Load() >= suspectAfterPackets }
+
+// now is a monotonic clock.
+func (e *express) now() time.Duration { return time.Since(e.began) }
+
+// sendData sends a packet of SendExpress on the peer's present path.
+func (g *Gossip) sendData(t target, packet []byte) bool {
+	r := t.route
+	switch n := r.unanswered.Add(1); {
+	case n == 1:
+		r.firstSent.Store(int64(g.express.now()))
+	case n >= suspectAfterPackets && g.express.now() > time.Duration(r.firstSent.Load()+2*r.rtt.Load())+suspectPatience:
+		g.startCheck(t)
+	}
+	check := r.check.Load()
+	if check == nil {
+		return g.sendExpress(t, expressData, packet)
+	}
+	check.used.Store(true)
+	relay := r.relayName()
+	if relay != "" {
+		g.metrics.relayedSent.Inc()
+	}
+	//mutant:relay-around-cut set "" at 1
+	return g.sendVia(relay, t, expressData, packet)
+}
+
+// sendVia sends a packet through a relay, or directly if that is "".
+func (g *Gossip) sendVia(relay string, t target, kind expressKind, packet []byte) bool {
+	if relay == "" {
+		return g.sendExpress(t, kind, packet)
+	}
+	via, live := findTarget(*g.peers.targets.Load(), relay)
+	return live && via.relays() && g.sendWrapped(via, expressToRelay, t.id, kind, packet)
+}
+
+func (g *Gossip) sendWrapped(to target, outer expressKind, id nodeID, inner expressKind, packet []byte) bool {
+	var buffer [relayHeader + MaxPacket]byte
+	return g.sendExpress(to, outer, append(append(binary.BigEndian.AppendUint64(buffer[:0], uint64(id)), byte(inner)), packet...))
+}
+
+// relays reports whether a peer's release knows relayed packets and probes.
+func (t target) relays() bool { return metaHas(t.node.Meta, flagRelays) }
+
+// acceptLocked takes a packet that has come directly from a peer, and has passed the checks against replay.
+func (g *Gossip) acceptLocked(from target, kind expressKind, packet []byte) (reason string) {
+	from.route.unanswered.Store(0)
+	if kind != expressToRelay && kind != expressFromRelay {
+		return g.dispatchLocked(from, "", kind, packet)
+	}
+	if len(packet) < relayHeader || len(packet) > relayHeader+MaxPacket {
+		return reasonMalformed
+	}
+	id, inner, content := nodeID(binary.BigEndian.Uint64(packet)), expressKind(packet[8]), packet[relayHeader:]
+	targets := *g.peers.targets.Load()
+	i := slices.IndexFunc(targets, func(t target) bool { return t.id == id })
+	switch {
+	case i < 0 || !targets[i].relays():
+		return reasonUnknownPeer
+	case kind == expressFromRelay:
+		if inner == expressData {
+			g.metrics.relayedReceived.Inc()
+		}
+		return g.dispatchLocked(targets[i], from.name, inner, content)
+	}
+	if g.sendWrapped(targets[i], expressFromRelay, from.id, inner, content) && inner == expressData {
+		g.metrics.relayedForwarded.Inc()
+	}
+	return ""
+}
+
+// dispatchLocked takes a packet that is meant for this node. relay is "" if it came directly.
+func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, packet []byte) (reason string) {
+	switch {
+	case kind == expressData:
+		g.express.deliver(from.name, packet)
+	case kind == expressProbe && len(packet) >= probeBytes:
+		g.answerProbe(from, relay, packet)
+	case kind == expressProbeReply && len(packet) >= probeBytes:
+		g.takeProbeReply(from, relay, packet)
+	default:
+		return reasonMalformed
+	}
+	return ""
+}
+
+// relaysTo returns the peers that could relay to a peer, with the shortest estimated round trip first.
+// This node measures its own distance to each. Only the Vivaldi coordinates tell it the distance from a
+// relay to the target (Dabek et al., SIGCOMM 2004). Without them, it assumes the worst that the triangle
+// inequality allows.
+func (g *Gossip) relaysTo(name string) []string {
+	type candidate struct {
+		name string
+		rtt  time.Duration
+	}
+	var candidates []candidate
+	direct, _ := g.peers.roundTrip(name, g.distance)
+	for _, t := range *g.peers.targets.Load() {
+		if t.name == name || !t.relays() || t.route.relay.Load() != nil {
+			continue
+		}
+		first, known := g.peers.roundTrip(t.name, g.distance)
+		if !known || t.route.silent() && t.route.check.Load() != nil {
+			first = maxRTT
+		}
+		second, known := g.peers.between(t.name, name)
+		if !known {
+			second = first + direct
+		}
+		candidates = append(candidates, candidate{t.name, first + second})
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.rtt, b.rtt) })
+	names := make([]string, len(candidates))
+	for i, c := range candidates {
+		names[i] = c.name
+	}
+	return names
+}
+
+// between estimates the round trip between two peers by their coordinates.
+func (t *peerTable) between(a, b string) (rtt time.Duration, known bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p, q := t.byName[a], t.byName[b]
+	if p == nil || q == nil || p.coord == nil || q.coord == nil {
+		return 0, false
+	}
+	return p.coord.DistanceTo(q.coord), true
+}

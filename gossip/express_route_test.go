@@ -1,0 +1,321 @@
+package gossip
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const (
+	// heartbeat is how often the key counter sends to an idle peer.
+	heartbeat = 200 * time.Millisecond
+	// relayWithin is the documented bound from a cut until packets pass again, on a LAN.
+	relayWithin = 3*heartbeat + 200*time.Millisecond
+	lanDelay    = time.Millisecond
+)
+
+// mesh is a cluster in which every node sends numbered express packets to every other.
+type mesh struct {
+	*cluster
+	delay func(a, b int) time.Duration
+
+	mu     sync.Mutex
+	cuts   map[[2]int]bool
+	heard  map[[2]string]time.Time // by sender and receiver
+	gaps   map[[2]string]time.Duration
+	seen   map[string]bool
+	paused bool // no packets are sent
+}
+
+func inMesh(t *testing.T, size int, delay func(a, b int) time.Duration, test func(t *testing.T, m *mesh)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &mesh{cluster: newCluster(t, 1), delay: delay, cuts: map[[2]int]bool{}, heard: map[[2]string]time.Time{}, gaps: map[[2]string]time.Duration{}, seen: map[string]bool{}}
+		defer m.stop()
+		index := map[string]int{}
+		for i := range size {
+			index[addrOf(i)] = i
+		}
+		m.net.setRule(func(src, dst string) (l link) {
+			m.locked(func() { l = link{delay: delay(index[src], index[dst]), cut: m.cuts[[2]int{index[src], index[dst]}]} })
+			return l
+		})
+		for i := range size {
+			n := m.start(i, func(cfg *Config) { cfg.Keys = keysOf("k") })
+			n.OnExpress(func(from string, packet []byte) { m.receive(from, nameOf(i), packet) })
+		}
+		m.within(time.Minute, "all are live", m.see(size-1))
+		for _, n := range m.nodes {
+			go m.beat(n)
+		}
+		time.Sleep(20 * time.Second)
+		m.locked(func() { clear(m.gaps) })
+		test(t, m)
+	})
+}
+
+func onLAN(int, int) time.Duration { return lanDelay }
+
+func (m *mesh) locked(f func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f()
+}
+
+func (m *mesh) beat(n *node) {
+	for number := uint64(0); n.pause(heartbeat); number++ {
+		var paused bool
+		m.locked(func() { paused = m.paused })
+		for _, to := range *n.peers.targets.Load() {
+			if !paused {
+				n.SendExpress(to.name, binary.BigEndian.AppendUint64(make([]byte, MaxPacket-8, MaxPacket), number))
+			}
+		}
+	}
+}
+
+func (m *mesh) receive(from, to string, packet []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	pair, id := [2]string{from, to}, fmt.Sprint(from, to, packet[MaxPacket-8:])
+	if m.seen[id] {
+		m.t.Errorf("a packet from %s has reached %s twice", from, to)
+	}
+	m.seen[id], m.gaps[pair], m.heard[pair] = true, max(m.gaps[pair], time.Since(m.heard[pair])), time.Now()
+}
+
+// cut blocks the given directions, and no others.
+func (m *mesh) cut(directions ...[2]int) {
+	m.locked(func() {
+		clear(m.cuts)
+		for _, d := range directions {
+			m.cuts[d] = true
+		}
+	})
+}
+
+func bothWays(a, b int) [][2]int { return [][2]int{{a, b}, {b, a}} }
+
+// expectFlow checks the longest silence between nodes 0 and 1 since the last call.
+func (m *mesh) expectFlow(most time.Duration) {
+	m.t.Helper()
+	var longest time.Duration
+	m.locked(func() {
+		for _, pair := range [][2]string{{nameOf(0), nameOf(1)}, {nameOf(1), nameOf(0)}} {
+			longest = max(longest, m.gaps[pair], time.Since(m.heard[pair]))
+		}
+		clear(m.gaps)
+	})
+	if longest > most {
+		m.t.Fatalf(`checker "silence" objects at a peak of %d ppm: no packet passed for %v, want at most %v`, 1e6*longest/most, longest, most)
+	}
+}
+
+// relay returns the relay of node 0 for node 1.
+func (m *mesh) relay() string {
+	member, _ := m.nodes[0].member(nameOf(1))
+	return member.Relay
+}
+
+func (m *mesh) total(of func(*metrics) float64) (sum float64) {
+	for _, n := range m.nodes {
+		if n != nil {
+			sum += of(n.metrics)
+		}
+	}
+	return sum
+}
+
+func probesOf(m *metrics) float64    { return counter(m.pathProbes) }
+func forwardedBy(m *metrics) float64 { return counter(m.relayedForwarded) }
+
+func TestRuleRelayAroundCut_PacketsPassAndReturnToTheDirectPath(t *testing.T) {
+	for name, cuts := range map[string][][2]int{"both ways": bothWays(0, 1), "one way": {{0, 1}}} {
+		t.Run(name, func(t *testing.T) {
+			inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+				m.cut(cuts...)
+				time.Sleep(time.Minute)
+				m.expectFlow(relayWithin + heartbeat) // the first packet after that is up to a heartbeat later
+				m.cut()
+				time.Sleep(time.Second)
+				forwarded, probes := m.total(forwardedBy), m.total(probesOf)
+				time.Sleep(10 * time.Second)
+				m.expectFlow(heartbeat + 10*lanDelay)
+				if m.relay() != "" || m.total(forwardedBy) != forwarded || m.total(probesOf) != probes {
+					t.Fatal(`checker "detour" objects at a peak of 0 ppm: the relay is still used after the link has healed`)
+				}
+			})
+		})
+	}
+}
+
+func TestRuleRelayAroundCut_AnotherRelayReplacesOneThatFails(t *testing.T) {
+	inMesh(t, 4, onLAN, func(t *testing.T, m *mesh) {
+		m.cut(bothWays(0, 1)...)
+		time.Sleep(5 * time.Second)
+		m.expectFlow(relayWithin + heartbeat)
+		m.kill(slices.IndexFunc(m.nodes, func(n *node) bool { return n.cfg.Name == m.relay() }))
+		time.Sleep(5 * time.Second)
+		m.expectFlow(relayWithin + heartbeat)
+	})
+}
+
+func TestABusyLinkIsRelayedBeforeAnOwnerCountsAsSilent(t *testing.T) {
+	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+		m.nodes[1].OnExpress(func(string, []byte) {})
+		m.cut(bothWays(0, 1)...)
+		time.Sleep(2 * lanDelay)                                                      // packets that were on their way arrive
+		for start := time.Now(); m.relay() == ""; time.Sleep(30 * time.Millisecond) { // as an ask is repeated
+			if m.nodes[0].SendExpress(nameOf(1), nil); time.Since(start) >= 120*time.Millisecond {
+				t.Fatal("there is no relay after 120 ms")
+			}
+		}
+	})
+}
+
+func TestHealthyLinksCostNoProbes(t *testing.T) {
+	inMesh(t, 4, func(a, b int) time.Duration { return time.Duration(1+40*(a+b)) * time.Millisecond }, func(t *testing.T, m *mesh) {
+		probes := m.total(probesOf)
+		time.Sleep(time.Minute)
+		if got := m.total(probesOf) - probes + m.total(forwardedBy); got != 0 {
+			t.Errorf("%v packets were probes or relayed", got)
+		}
+	})
+}
+
+func TestADeadPeerCostsATrickleOfProbesAndNoRelayedData(t *testing.T) {
+	inMesh(t, 8, onLAN, func(t *testing.T, m *mesh) {
+		m.kill(1)
+		time.Sleep(time.Minute)
+		probes := counter(m.nodes[0].metrics.pathProbes)
+		if t.Logf("%v probes", probes); probes == 0 || probes > 60 || m.total(forwardedBy) != 0 {
+			t.Errorf("%v probes were sent and %v packets relayed", probes, m.total(forwardedBy))
+		}
+		if time.Sleep(time.Minute); counter(m.nodes[0].metrics.pathProbes) != probes {
+			t.Error("probes go on after the peer was declared dead")
+		}
+	})
+}
+
+func TestProbesEndWhenNothingIsSent(t *testing.T) {
+	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+		m.cut(bothWays(0, 1)...)
+		time.Sleep(5 * time.Second)
+		m.locked(func() { m.paused = true })
+		time.Sleep(3 * checkIdle)
+		probes := m.total(probesOf)
+		if time.Sleep(checkIdle); m.total(probesOf) != probes {
+			t.Error("idle nodes go on probing")
+		}
+	})
+}
+
+func TestTheRelayNearestToBothEndsIsChosen(t *testing.T) {
+	// Places on a line. Nodes 2 and 3 are the nearest to node 0, but lie away from node 1.
+	at := []int{0, 100, -10, -15, 160, 50, 190}
+	distance := func(a, b int) time.Duration { return time.Duration(max(at[a]-at[b], at[b]-at[a])) * time.Millisecond }
+	inMesh(t, len(at), distance, func(t *testing.T, m *mesh) {
+		m.locked(func() { m.paused = true })
+		time.Sleep(3 * time.Minute) // the coordinates converge
+		m.locked(func() { m.paused = false })
+		m.cut(bothWays(0, 1)...)
+		if time.Sleep(5 * time.Second); m.relay() != nameOf(5) {
+			t.Errorf("the relay is %q, want %s; the ranking is %v", m.relay(), nameOf(5), m.nodes[0].relaysTo(nameOf(1)))
+		}
+	})
+}
+
+func TestAThirdSiteIsFoundWhenTheLinkBetweenTwoIsCut(t *testing.T) {
+	const size, third = 11, 10
+	delay := func(a, b int) time.Duration {
+		if a == third || b == third {
+			return 10 * lanDelay
+		}
+		return lanDelay
+	}
+	inMesh(t, size, delay, func(t *testing.T, m *mesh) {
+		var cuts [][2]int
+		for a := 0; a < third; a += 2 {
+			for b := 1; b < third; b += 2 {
+				cuts = append(cuts, bothWays(a, b)...)
+			}
+		}
+		m.cut(cuts...)
+		time.Sleep(3 * time.Second)
+		m.expectFlow(relayWithin + heartbeat + size/rankedPerRound*searchEvery)
+	})
+}
+
+// asReleased makes a node see a peer as one of v0.3.0.
+func asReleased(n *node, name string) {
+	known, _ := n.peers.nodeOf(name)
+	released := copyNode(known)
+	released.Meta[metaBytes] &^= flagStreams | flagRelays
+	delegate{n.Gossip}.NotifyUpdate(released)
+}
+
+func TestAnOlderReleaseIsNeitherRelayNorTarget(t *testing.T) {
+	for _, older := range []int{1, 2} {
+		inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+			for i, n := range m.nodes {
+				if i != older {
+					asReleased(n, nameOf(older))
+				}
+				for _, to := range *n.peers.targets.Load() {
+					if i == older { // it starts no check either
+						asReleased(n, to.name)
+					}
+				}
+			}
+			m.cut(bothWays(0, 1)...)
+			time.Sleep(3 * time.Second)
+			// Each of the nodes would drop a relayed packet that is from or for an older one.
+			dropped := m.total(func(m *metrics) float64 { return counter(m.dropped.WithLabelValues(reasonUnknownPeer)) })
+			if m.relay() != "" || dropped != 0 || older == 1 && m.total(probesOf) != 0 {
+				t.Errorf("node %d is older: the relay is %q, with %v probes and %v dropped packets", older, m.relay(), m.total(probesOf), dropped)
+			}
+		})
+	}
+}
+
+func TestARecordedPacketIsRelayedOnlyOnce(t *testing.T) {
+	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+		a, b, relay := m.nodes[0], m.nodes[1], m.nodes[2]
+		record := func(from *node, kind expressKind, other int, number byte) []byte {
+			packet := append(binary.BigEndian.AppendUint64(nil, uint64(nodeIDOf(nameOf(other)))), byte(expressData))
+			from.express.sendMu.Lock()
+			defer from.express.sendMu.Unlock()
+			return slices.Clone(from.express.sealLocked(kind, append(packet, slices.Repeat([]byte{number}, MaxPacket)...)))
+		}
+		firstHop, secondHop := record(a, expressToRelay, 1, 1), record(relay, expressFromRelay, 0, 2)
+		for range 3 {
+			m.net.host(addrOf(0)).WriteTo(firstHop, addrOf(2))
+			m.net.host(addrOf(2)).WriteTo(secondHop, addrOf(1))
+		}
+		if time.Sleep(time.Second); counter(b.metrics.relayedReceived) != 2 {
+			t.Errorf("%v packets were delivered, want 2", counter(b.metrics.relayedReceived))
+		}
+	})
+}
+
+func TestAStreamTakesTheRelayToo(t *testing.T) {
+	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+		request := make([]byte, 3*maxRecord)
+		answerWithName(m.nodes[1].Gossip, len(request))
+		m.cut(bothWays(0, 1)...)
+		time.Sleep(2 * time.Second)
+		s, err := m.nodes[0].OpenStream(t.Context(), nameOf(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := exchangeOn(s, request); !slices.Equal(got, append([]byte(nameOf(0)), request...)) {
+			t.Errorf("%d bytes came back as %d", len(request), len(got))
+		}
+		if time.Sleep(time.Second); m.nodes[2].relayedStreams.Load() != 0 {
+			t.Error("the relay keeps the stream open")
+		}
+	})
+}
