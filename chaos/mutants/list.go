@@ -201,6 +201,7 @@ func Mutants() []Mutant {
 		{"relay-around-cut/one-way", "a node that still hears its peer seeks no relay", Adversary{Tests: "gossip"}},
 		{"relay-around-cut/failover", "a relay that has failed is kept", Adversary{Tests: "gossip"}},
 		{"relay-around-cut/heal", "a relay is kept after the link has healed", Adversary{Tests: "gossip"}},
+		{"limit-rises-last", "a key limit rises on adoption", Adversary{Tests: "enforce/limit/keylimit"}},
 		{"later-wins", "the override that arrives last wins", Adversary{Tests: "internal/keys/overrides"}},
 		{"reset-ends-empty", "a reset ends after a fixed time", Adversary{Tests: "internal/node/keystaff"}},
 		{"save-again", "a save reads each node once", Adversary{Tests: "internal/durable/snapshot"}},

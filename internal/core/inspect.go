@@ -58,8 +58,8 @@ func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds {
 // Twin returns what is known of another process of this name.
 func (c *Core) Twin() life.Twin { return c.identity.Twin() }
 
-// Knows reports whether the epoch id is remembered here, in force or not.
-func (c *Core) Knows(id ledger.EpochID) bool { return c.changes.Record(id) != nil }
+// Record returns an epoch that is remembered here, in force or not, or else nil.
+func (c *Core) Record(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) }
 
 // MemoryOld is [life.Identity.MemoryOld].
 func (c *Core) MemoryOld(now int64) bool { return c.identity.MemoryOld(now) }

@@ -81,6 +81,8 @@ type Setting struct {
 type Entry struct {
 	policy.Limit
 	Counts *Counts
+	// Outgoing is the version in force while a change of the limit is pending, or nil. Requests must pass both.
+	Outgoing *Entry
 
 	setting    Setting
 	k0, k1     uint64

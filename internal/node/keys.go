@@ -16,6 +16,7 @@ import (
 // keysSource is all that the setting of key limits follows from.
 type keysSource struct {
 	doc             *epoch.Document
+	parent          *epoch.Record // of an epoch that is not in force yet, if it is known
 	adopted, active ledger.EpochID
 	provisional     bool
 	sums            bool
@@ -23,6 +24,20 @@ type keysSource struct {
 	lineage         uint64
 	regroups        int
 	bootstrapped    bool
+}
+
+// limits returns a setting with the limits and the calendar that apply.
+func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
+	adopted := keylimits.Policy{Limits: s.doc.KeyLimits, Calendar: s.doc.Calendar}
+	switch {
+	case s.provisional: // these are only from the node's file
+		return keylimits.Setting{Limits: adopted.Limits, Calendar: adopted.Calendar}
+	case s.active == s.adopted:
+		return inForce.Active(adopted)
+	case s.parent == nil:
+		return inForce.Pending(adopted, nil)
+	}
+	return inForce.Pending(adopted, &keylimits.Policy{Limits: s.parent.Doc.KeyLimits, Calendar: s.parent.Doc.Calendar})
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
@@ -45,19 +60,23 @@ func (n *Node) CountsKeys() bool { return n.keys.InUse() }
 // RateLimits returns the services of the doors that have ratelimit, in the order of the file.
 func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
 
-// followKeys passes a new epoch or tuning on. Limits apply as soon as this node has adopted them,
-// which a canary does alone. A new roster applies only once it is in force: until then it may
-// be abandoned. Loop only, or before it runs.
+// followKeys passes a new epoch or tuning on. Lower limits apply as soon as this node has adopted them,
+// which a canary does alone. Higher limits and a new roster apply only once they are in force: until then
+// they may be abandoned. Loop only, or before it runs.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait},
+	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
+	if from.active != from.adopted {
+		from.parent = t.Core.Record(t.Core.Epoch().Parent)
+	}
 	replicas := n.replicas()
 	if from == n.keysFrom && (replicas == nil || slices.Equal(replicas, n.keys.Members())) {
 		return
 	}
 	newLineage := from.lineage != n.keysFrom.lineage
 	n.keysFrom = from
-	s := keylimits.Setting{Limits: from.doc.KeyLimits, Calendar: from.doc.Calendar, Sums: from.sums, Members: n.keys.Members(), Tuning: from.tuning}
+	s := from.limits(n.keys.InForce)
+	s.Sums, s.Members, s.Tuning = from.sums, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
 	if from.provisional || from.active == from.adopted || newLineage {
 		s.Members = nil

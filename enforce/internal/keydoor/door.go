@@ -72,6 +72,7 @@ type limit struct {
 	readsPath bool // or the host, so that these must be well formed
 
 	readsClient bool // for its key
+	outgoing    bool // it is the keys.Entry.Outgoing of the limit before it
 }
 
 // source is a policy.Source with a header's name in canonical form.
@@ -90,18 +91,27 @@ func sourceOf(s policy.Source) source { return source{s, http.CanonicalHeaderKey
 func compile(limits *keys.Limits, style answer.Style) *compiled {
 	c := &compiled{Limits: limits}
 	for _, e := range limits.Entries {
-		l := limit{Entry: e, answers: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy)}
-		for _, s := range e.Per {
-			l.per = append(l.per, sourceOf(s))
+		c.limits = append(c.limits, compileLimit(e, style))
+		if e.Outgoing != nil {
+			l := compileLimit(e.Outgoing, style)
+			l.outgoing = true
+			c.limits = append(c.limits, l)
 		}
-		l.compileMatch(&e.Match)
-		l.readsRule = e.CostOf != "" || slices.Contains(e.Per, policy.Source{From: policy.Tenant})
-		l.readsClient = slices.Contains(e.Per, policy.Source{From: policy.Client})
-		l.onlyEnvoy = e.OnlyEnvoy()
-		l.readsPath = e.Match.Path != "" || e.Match.Host != "" || slices.Contains(e.Per, policy.Source{From: policy.Path})
-		c.limits = append(c.limits, l)
 	}
 	return c
+}
+
+func compileLimit(e *keys.Entry, style answer.Style) limit {
+	l := limit{Entry: e, answers: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy)}
+	for _, s := range e.Per {
+		l.per = append(l.per, sourceOf(s))
+	}
+	l.compileMatch(&e.Match)
+	l.readsRule = e.CostOf != "" || slices.Contains(e.Per, policy.Source{From: policy.Tenant})
+	l.readsClient = slices.Contains(e.Per, policy.Source{From: policy.Client})
+	l.onlyEnvoy = e.OnlyEnvoy()
+	l.readsPath = e.Match.Path != "" || e.Match.Host != "" || slices.Contains(e.Per, policy.Source{From: policy.Path})
+	return l
 }
 
 func (l *limit) compileMatch(m *policy.Match) {

@@ -33,20 +33,31 @@ func (t *Tab) AddKey(name, plan string, cost Cost, parts []string) (budget strin
 	if at < 0 {
 		return "", false, nil
 	}
-	it, from := item{limit: &t.limits[at], plan: plan, cost: cost}, len(t.text)
+	l := &t.limits[at]
+	if err := t.addParts(l, plan, cost, parts); err != nil {
+		return "", true, err
+	}
+	if l.Outgoing != nil {
+		_ = t.addParts(&t.limits[at+1], plan, cost, parts) // the program may already send the parts of the new version
+	}
+	return l.CostOf, true, nil
+}
+
+func (t *Tab) addParts(l *limit, plan string, cost Cost, parts []string) (err error) {
+	it, from := item{limit: l, plan: plan, cost: cost}, len(t.text)
 	if len(parts) != len(it.per) {
-		return "", true, fmt.Errorf("a key of %s is made of %s, but %d parts were given", name, it.KeyWords(), len(parts))
+		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, it.KeyWords(), len(parts))
 	}
 	for k, part := range parts {
 		var f match.Request
 		if it.per[k].From == policy.Client {
 			if f.Client, err = netip.ParseAddr(part); err != nil {
-				return "", true, fmt.Errorf("a key of %s: %w", name, err)
+				return fmt.Errorf("a key of %s: %w", l.Name, err)
 			}
 			part = ""
 		}
 		t.appendPart(&it, k, &f, part, sound)
 	}
 	t.add(it, from)
-	return it.CostOf, true, nil
+	return nil
 }

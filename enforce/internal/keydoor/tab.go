@@ -162,13 +162,16 @@ func (t *Tab) claim(it *item) {
 	if it.free {
 		t.claims = t.claims[:from]
 	}
-	it.own = span{from, len(t.claims)}
 	for i := from; i < len(t.claims) && it.cost.Varies; i++ {
 		// A guess must not be too large for ever: the true cost may fit.
 		c := &t.claims[i]
 		c.Cost = min(c.Cost+min(it.cost.Hold, c.Rule.Most()/holdParts), c.Rule.Most())
 		c.Rule.Estimated = true
 	}
+	if it.outgoing {
+		t.claims = keys.JoinClaims(t.claims, from)
+	}
+	it.own = span{from, len(t.claims)}
 }
 
 // Finish follows a Pay that succeeded, when the budgets have decided. If they have refused, the
@@ -209,7 +212,7 @@ func (t *Tab) report(admitted bool) {
 	for i := range t.items {
 		it, result := &t.items[i], keys.Refused
 		switch why := t.refusalOf(it); {
-		case why == cause.None && !admitted:
+		case why == cause.None && !admitted, it.outgoing && t.reported(i, why):
 			continue
 		case why == cause.None:
 			result = keys.Admitted
@@ -225,6 +228,14 @@ func (t *Tab) report(admitted bool) {
 		it.NotePlan(it.plan)
 		it.Report(result, it.key, t.text[it.text.from:it.text.to], it.team)
 	}
+}
+
+// reported says whether the new version of a limit has reported the request already, for the item at an
+// index that is of its outgoing version.
+func (t *Tab) reported(at int, why cause.Cause) bool {
+	return slices.ContainsFunc(t.items[:at], func(it item) bool {
+		return it.Outgoing == t.items[at].Entry && (why == cause.None || t.refusalOf(&it) != cause.None)
+	})
 }
 
 // refusalOf returns why an item refuses or would.

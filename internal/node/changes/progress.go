@@ -29,7 +29,7 @@ func (d *Desk) Progress(text string) (api.Change, error) {
 		switch {
 		case t.Provisional:
 			return api.Change{}, change.ErrNotReady
-		case text != "" && !t.Core.Knows(id):
+		case text != "" && t.Core.Record(id) == nil:
 			return api.Change{}, fmt.Errorf("%w: epoch %s is not known here; it is too old, or has not arrived yet; fix: see subak change for the newest", web.ErrNotFound, text)
 		}
 		return d.describe(t, id), nil

@@ -38,7 +38,9 @@ type Deps struct {
 
 // Setting is what the node has in force.
 type Setting struct {
-	Limits   []policy.Limit
+	Limits []policy.Limit
+	// Outgoing has the versions in force of the limits whose change is pending. See [InForce].
+	Outgoing []policy.Limit
 	Calendar calendar.Spec
 	// Sums says that a door of this node brings its own limits.
 	Sums bool
@@ -70,6 +72,9 @@ type Staff interface {
 
 // Keys is the key limits of one node.
 type Keys struct {
+	// InForce makes the limits of a Setting from the epochs. Only the node's loop uses it.
+	InForce *InForce
+
 	deps    Deps
 	service keys.Service
 	tally   keys.Tally
@@ -90,7 +95,7 @@ type Keys struct {
 
 // New returns key limits that do nothing until Follow.
 func New(deps Deps) *Keys {
-	k := &Keys{deps: deps, disk: disk{deps: deps}}
+	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}}
 	deps.Mux.Handle(peer.Counts, k.receiveCounts)
 	deps.Mux.Handle(peer.Secrets, k.receiveNote)
 	deps.Mux.Handle(peer.Overrides, k.receiveOverrides)
@@ -142,7 +147,7 @@ func (k *Keys) Follow(s Setting) {
 		k.startLocked()
 	}
 	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
-		s.Sums != before.Sums || s.Sums && s.Wait != before.Wait {
+		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Sums != before.Sums || s.Sums && s.Wait != before.Wait {
 		k.publishLocked()
 	}
 }
@@ -184,7 +189,7 @@ func (k *Keys) publishLocked() {
 	if k.staff != nil {
 		s.Overrides, s.Refusals = k.staff, k.staff
 	}
-	k.service.Set(keys.NewLimits(k.setting.Limits, s))
+	k.service.Set(keys.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
 }
 
 func (k *Keys) receiveCounts(from string, packet []byte) {

@@ -2,6 +2,7 @@ package keylimits
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -9,6 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keys/policy"
 	"github.com/subak-io/subak/internal/keys/wire"
 	"github.com/subak-io/subak/internal/status"
 )
@@ -64,6 +66,9 @@ func (k *Keys) report() *report {
 		Limits: []api.KeyLimitCount{},
 	}}
 	for _, l := range k.setting.Limits {
+		if i := slices.IndexFunc(k.setting.Outgoing, func(o policy.Limit) bool { return o.Name == l.Name && l.Default.Raises(o.Default) }); i >= 0 {
+			l = k.setting.Outgoing[i]
+		}
 		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.In(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: map[string]int64{}}
 		for result := range keys.Results {
 			c.Requests[result.String()] = k.tally.Of(l.Name)[result].Load()

@@ -92,6 +92,7 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 	if e == nil {
 		return k
 	}
+	e = e.Stricter(s.hash, plan)
 	allowed, _ := e.AllowedFor(s.hash, plan)
 	source := e.Source(s.hash, plan)
 	if k.Limit, k.Source, k.Shadow = allowed.In(e.Unit), string(source), e.Shadow; source == keys.FromDefault {
