@@ -162,6 +162,9 @@ func keepsCountsOnDisk(t *testing.T, old release) {
 		if i == 3 {
 			admitted.spendAll(t, f)
 		}
+		if binary == present {
+			awaitClusterUsage(t, f, nodes[0], admitted)
+		}
 		if codes := f.Stop(patience, nodes...); slices.Max(codes) != 0 || slices.Min(codes) != 0 {
 			t.Errorf("%s: the nodes exit with %v", binary, codes)
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -32,4 +33,32 @@ func TestTheBillIsATableForPeopleAndExactForPrograms(t *testing.T) {
 		all.WriteString("$ subak usage " + args + "\n" + r.out + r.err + "\n")
 	}
 	golden(t, "usage", all.String())
+}
+
+func TestUsageShowsTheHeaviestTenantsAndSumsAll(t *testing.T) {
+	tenants := &api.TenantUsage{Months: []string{"2031-03"}, Nodes: []api.UsageNode{{Name: "a", State: api.UsageCrashed}}, Gaps: []string{"a has crashed"}}
+	for i := range int64(tenantsShown + 2) {
+		tenants.Lines = append(tenants.Lines, api.TenantUsageLine{Budget: "api", Class: "default", Tenant: fmt.Sprintf("%016x", i), Total: api.Totals{Requests: 1, Used: 100 - i}})
+	}
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(api.Usage{Month: "2031-03", Complete: true, Tenants: tenants})
+	}))
+	defer node.Close()
+	const lightest = "0000000000000015"
+	for args, c := range map[string]struct {
+		has   []string
+		lacks string
+	}{
+		"":                {[]string{"1,969", "2 more tenants", "INCOMPLETE: a has crashed"}, lightest},
+		"--tenants":       {[]string{"1,969", lightest}, "more tenants"},
+		"--tenants --csv": {[]string{"2031-03,api,default," + lightest + ",,1,79,0,0\n", "warning: a has crashed"}, "(all)"},
+		"--csv":           {[]string{"month,team,model", "add --tenants"}, lightest},
+	} {
+		r := subak(t, nil, append([]string{"usage", "--admin", node.Listener.Addr().String()}, strings.Fields(args)...)...)
+		for _, want := range c.has {
+			if got := r.out + r.err; !strings.Contains(got, want) || strings.Contains(got, c.lacks) {
+				t.Errorf("usage %s: want %q without %q, got:\n%s", args, want, c.lacks, got)
+			}
+		}
+	}
 }

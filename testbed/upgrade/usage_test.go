@@ -1,0 +1,63 @@
+//go:build release
+
+package upgrade
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+// awaitClusterUsage waits until a node reports exactly what was admitted at all nodes, as complete.
+func awaitClusterUsage(t *testing.T, f *fleet.Fleet, n *fleet.Node, admitted tally) {
+	t.Helper()
+	last := ""
+	f.Await(fmt.Sprintf("%s reports the usage %v", n.Name, admitted), func() bool {
+		all, err := n.Admin.Usage(t.Context(), "")
+		if err != nil || all.Tenants == nil {
+			return false
+		}
+		used := tally{}
+		for _, l := range all.Tenants.Lines {
+			if l.Total.Used != 0 {
+				used[l.Name] += int(l.Total.Used)
+			}
+		}
+		if now := fmt.Sprint(used, all.Tenants.Gaps); now != last {
+			last = now
+			t.Logf("%s reports %s", n.Name, now)
+		}
+		return all.Tenants.Complete && maps.Equal(used, admitted)
+	})
+}
+
+// Without disks, the totals move to the next node at each step, from either release to either.
+func TestUpgradeAndRollbackWithoutDisksCountUsageOnce(t *testing.T) {
+	since(t, v030, func(t *testing.T, old release) {
+		f, admitted := newFleet(t, auto), tally{}
+		a := f.Start(fleet.Options{Binary: old.binary, Flags: founderIsA}, "a")[0]
+		f.AwaitShared(a)
+		add := func(name, binary string) *fleet.Node {
+			admitted.spend(f, "acme", 4)
+			n := f.Start(fleet.Options{Binary: binary, Seeds: f.Running()}, name)[0]
+			f.AwaitShared(f.Running()...)
+			admitted.spend(f, "walk-in", 4)
+			return n
+		}
+		b := add("b", present)
+		a.Stop(patience)
+		awaitClusterUsage(t, f, b, admitted)
+
+		c := add("c", old.binary) // a whole rollback, which only the totals survive
+		b.Stop(patience)
+		d := add("d", present)
+		c.Stop(patience)
+		awaitClusterUsage(t, f, d, admitted)
+
+		e := add("e", present)
+		d.Stop(patience)
+		awaitClusterUsage(t, f, e, admitted)
+	})
+}
