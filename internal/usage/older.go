@@ -32,7 +32,9 @@ type Import struct {
 }
 
 // ImportOfTaken returns the import for totals that an older release has handed over.
-func ImportOfTaken(handover uint64, b *Book) Import { return Import{ID: handover, Version: 1, Counts: b} }
+func ImportOfTaken(handover uint64, b *Book) Import {
+	return Import{ID: handover, Version: 1, Counts: b}
+}
 
 // ImportOfGiven returns the import for totals that were handed over to an older release.
 func ImportOfGiven(handover uint64, b *Book) Import {
