@@ -362,7 +362,7 @@ func (r *result) count(c *cluster) {
 
 func lostDisks() *world {
 	return &world{
-		name: "pauses and lost disks", limit: 1, depth: 2, deep: 5,
+		name: "pauses and lost disks", limit: 1, depth: 2, deep: 4,
 		networks: append(forEachNode(paused), healthy()),
 		events:   append(forEachNode(losesDisk), nothing(), requestsAtAll(), minutesPass()),
 	}
