@@ -37,6 +37,9 @@ type Counter struct {
 	core *homes.Core
 	last int64 // the latest time that the core was told
 	out  outbox
+	// For Activity: the longest that a count can last which was opened since, and the decisions until then.
+	longest time.Duration
+	decided int64
 
 	sending outbox // belongs to Turn
 }
@@ -120,6 +123,16 @@ func (c *Counter) With(f func(core *homes.Core, now int64)) {
 	f(c.core, c.nowLocked())
 	c.mu.Unlock()
 	c.poke()
+}
+
+// Activity reports whether this node has decided requests since the last call, and for how long from now
+// the counts that they have opened can last.
+func (c *Counter) Activity() (active bool, lasts time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	active, lasts = c.core.Decided() != c.decided, c.longest
+	c.decided, c.longest = c.core.Decided(), 0
+	return active || lasts > 0, lasts
 }
 
 // Receive takes in a packet, and does not keep it.

@@ -18,6 +18,7 @@ type Claim struct {
 	Amount policy.Amount // as it was written
 	Key    uint64        // the hash of the key, the same for all amounts of the entry
 
+	former  *formerCounts // nil unless the key may have counts under former secrets
 	paid    bool
 	pending bool
 }
@@ -33,6 +34,9 @@ const answerTime = 3
 // of which nothing is known are OK, with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, claims []Claim) bool {
 	for i := range claims {
+		if claims[i].former != nil {
+			return c.decideWithFormer(ctx, claims, true)
+		}
 		c.core.Expect(claims[i].ID)
 	}
 	now := c.now() // before the lock, so that it overlaps that fetch
@@ -62,6 +66,7 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, claims []Claim, fro
 			continue
 		}
 		var decided bool
+		c.longest = max(c.longest, cl.Rule.Lasts())
 		cl.Verdict, decided = c.core.Take(now, &cl.Request)
 		cl.paid, cl.pending = cl.OK, !decided
 		ok, waits = ok && (!decided || !cl.Refuses()), waits || !decided
@@ -82,6 +87,9 @@ const probeWait = 300 * time.Millisecond
 
 // Probe is Decide without taking anything. The claims must not be paid.
 func (c *Counter) Probe(ctx context.Context, claims []Claim) bool {
+	if hasFormerCounts(claims) {
+		return c.decideWithFormer(ctx, claims, false)
+	}
 	for i := range claims {
 		claims[i].Verdict = homes.Unknown()
 	}
@@ -238,7 +246,7 @@ func (c *Counter) Correct(cl *Claim, cost int64) {
 // becomes a debt.
 func (c *Counter) Book(cl *Claim, units int64) {
 	by := cl.Request
-	by.Cost = min(units, count.MaxLimit)
+	by.Rule, by.Cost = cl.debtRule(), min(units, count.MaxLimit)
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
 	c.unlock()
@@ -246,7 +254,7 @@ func (c *Counter) Book(cl *Claim, units int64) {
 
 func (c *Counter) correctLocked(cl *Claim, cost int64) {
 	if by := cl.Request; cost != cl.Cost {
-		by.Cost, cl.Cost = cost-cl.Cost, cost
+		by.Rule, by.Cost, cl.Cost = cl.debtRule(), cost-cl.Cost, cost
 		c.core.Correct(c.nowLocked(), &by, cl.Tag)
 	}
 }

@@ -20,7 +20,7 @@ func daily(t *testing.T) *keystest.Node {
 }
 
 func decide(t *testing.T, n *keystest.Node, cost int64) *keys.Claim {
-	claims, _ := n.Limits().Entries[0].Claims(nil, 1, "", cost)
+	claims, _ := n.Limits().Entries[0].Claims(nil, keys.Key{ID: 1}, "", cost)
 	n.Limits().Decide(t.Context(), claims)
 	return &claims[0]
 }
@@ -68,7 +68,7 @@ func TestACountDoesNotPassToAnotherUnit(t *testing.T) {
 	if left := decide(t, n, 0).Remaining; left != 40 {
 		t.Errorf("back in tokens, %d are left, want 40", left)
 	}
-	if e := n.Limits().Entries[0]; e.PossibleClaims(1, 0)[0].ID != decide(t, n, 0).ID {
+	if e := n.Limits().Entries[0]; e.PossibleClaims(keys.Key{ID: 1}, 0)[0].ID != decide(t, n, 0).ID {
 		t.Error("a reset would look at another count")
 	}
 }
@@ -86,10 +86,10 @@ func TestAPreparedClaimIsTheOneThatIsWorkedOut(t *testing.T) {
 			e := keys.NewLimits([]policy.Limit{l}, keys.Setting{Overrides: resets, Wall: func() time.Time { return now }}).Entries[0]
 			now = now.Add(time.Hour)
 			for _, plan := range []string{"", "gold"} {
-				for _, key := range []uint64{1, uint64(resets), math.MaxUint64} {
+				for _, key := range []keys.Key{{ID: 1}, {ID: uint64(resets)}, {ID: math.MaxUint64}} {
 					want, _ := e.Claims(nil, key, plan, 7) // without room, nothing prepared is used
 					if got, _ := e.Claims(make([]keys.Claim, 1, 4), key, plan, 7); !slices.Equal(got[1:], want) {
-						t.Errorf("%+v, plan %q, key %d:\ngot  %+v\nwant %+v", l, plan, key, got[1:], want)
+						t.Errorf("%+v, plan %q, key %d:\ngot  %+v\nwant %+v", l, plan, key.ID, got[1:], want)
 					}
 				}
 			}

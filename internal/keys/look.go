@@ -18,6 +18,9 @@ const lookTime = 1500 * time.Millisecond
 // Look gives each claim the standing of its key at the home, and takes nothing. It reports
 // whether all homes answered. A claim without an answer has a Remaining of -1.
 func (c *Counter) Look(ctx context.Context, claims []Claim) (all bool) {
+	if hasFormerCounts(claims) {
+		return c.lookWithFormer(ctx, claims)
+	}
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
 	waiters, done := make([]homes.Waiter, len(claims)), make(chan struct{}, len(claims))
@@ -66,11 +69,11 @@ const (
 )
 
 // Source returns what decides AllowedFor.
-func (e *Entry) Source(key uint64, plan string) Source {
+func (e *Entry) Source(key Key, plan string) Source {
 	switch allowed, _ := e.AllowedFor(key, plan); allowed {
 	case &e.Default:
 		return FromDefault
-	case e.keys[key]:
+	case e.keys[key.ID]:
 		return FromKeys
 	case e.plans[e.PlanNamed(plan)]:
 		return FromPlan
@@ -80,18 +83,15 @@ func (e *Entry) Source(key uint64, plan string) Source {
 
 // PossibleClaims returns a claim for each count that a key may have under a number of a reset,
 // whichever plan its requests name.
-func (e *Entry) PossibleClaims(key, reset uint64) (claims []Claim) {
+func (e *Entry) PossibleClaims(key Key, reset uint64) (claims []Claim) {
 	present, _ := e.AllowedFor(key, "")
 	seen := map[uint64]bool{}
-	for _, allowed := range append([]*policy.Allowed{present, e.keys[key], &e.Default}, slices.Collect(maps.Values(e.plans))...) {
+	for _, allowed := range append([]*policy.Allowed{present, e.keys[key.ID], &e.Default}, slices.Collect(maps.Values(e.plans))...) {
 		if allowed == nil {
 			continue
 		}
-		under := &Entry{Limit: e.Limit, setting: e.setting, unit: e.unit}
-		under.setting.Overrides = forAll{allowed, e.Unit, reset}
-		some, _ := under.Claims(nil, key, "", 0)
-		for _, cl := range some {
-			if cl.Entry = e; !seen[cl.ID] {
+		for _, cl := range e.appendClaims(nil, key, allowed, reset, 0) {
+			if !seen[cl.ID] {
 				seen[cl.ID], claims = true, append(claims, cl)
 			}
 		}
@@ -99,11 +99,6 @@ func (e *Entry) PossibleClaims(key, reset uint64) (claims []Claim) {
 	return claims
 }
 
-// forAll gives every key the same override.
-type forAll Override
-
-func (o forAll) Find(uint64) (Override, bool) { return Override(o), true }
-
-// Scope identifies the limit's name together with the secret. Hashes of keys mean nothing in
+// Scope identifies the limit's name together with the current secret. Hashes of keys mean nothing in
 // another scope.
-func (e *Entry) Scope() uint32 { return uint32(e.Hash(nil) >> 32) }
+func (e *Entry) Scope() uint32 { return e.scope() }

@@ -49,9 +49,9 @@ type Refusals interface {
 }
 
 // Report counts a decided request. text is read only if the request was not admitted.
-func (e *Entry) Report(r Result, key uint64, text []byte, public bool) {
+func (e *Entry) Report(r Result, key Key, text []byte, public bool) {
 	e.Counts[r].Add(1)
 	if r != Admitted && e.setting.Refusals != nil {
-		e.setting.Refusals.Refused(e, key, text, public)
+		e.setting.Refusals.Refused(e, key.ID, text, public)
 	}
 }

@@ -70,6 +70,7 @@ type Limits struct {
 type Setting struct {
 	Counter   *Counter
 	Secret    Secret
+	Former    *Former // nil while the cluster has one secret
 	Calendar  calendar.Calendar
 	Overrides Overrides // may be nil
 	Refusals  Refusals  // may be nil
@@ -85,9 +86,9 @@ type Entry struct {
 	Outgoing *Entry
 
 	setting    Setting
-	k0, k1     uint64
-	unit       uint64 // keeps the counts of different units apart
-	usual      *Claim // prepared, if the default is one amount of a fixed period
+	hasher              // of the current secret
+	former     []hasher // of the former ones
+	usual      *Claim   // prepared, if the default is one amount of a fixed period
 	keys       map[uint64]*policy.Allowed
 	plans      map[string]*policy.Allowed
 	day, month atomic.Pointer[window]
@@ -108,12 +109,9 @@ func NewLimits(limits []policy.Limit, s Setting) *Limits {
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Tally.Of(limit.Name), setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
 		e.unknownPlans = s.Tally.UnknownPlans(limit.Name)
-		e.k0, e.k1 = s.Secret.hashKeys(limit.Name)
-		if limit.Unit != "" {
-			e.unit = e.Hash([]byte(limit.Unit))
-		}
+		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
 		for text, allowed := range limit.Keys {
-			e.keys[e.Hash([]byte(text))] = &allowed
+			e.keys[e.hash([]byte(text))] = &allowed
 		}
 		for name, allowed := range limit.Plans {
 			e.plans[name] = &allowed
@@ -128,16 +126,28 @@ func NewLimits(limits []policy.Limit, s Setting) *Limits {
 }
 
 // Hash returns the hash of a key's whole text.
-func (e *Entry) Hash(key []byte) uint64 { return siphash.Hash(e.k0, e.k1, key) }
+func (e *Entry) Hash(text []byte) Key {
+	if e.former != nil {
+		return e.hashUnderAll(text)
+	}
+	return Key{ID: siphash.Hash(e.k0, e.k1, text)}
+}
 
 // AllowedFor returns what a key may use: by its override, its own entry, its plan or the default,
 // whichever comes first. An unknown plan has the default.
-func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, reset uint64) {
-	if e.setting.Overrides != nil {
-		if o, ok := e.setting.Overrides.Find(key); ok {
-			if reset = o.Reset; o.Fits(e.Unit) {
-				allowed = o.Allowed
-			}
+func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset uint64) {
+	var o Override
+	var found bool
+	switch {
+	case e.setting.Overrides == nil:
+	case key.all == nil:
+		o, found = e.setting.Overrides.Find(key.ID)
+	default:
+		o, found = e.overrideUnderAll(key)
+	}
+	if found {
+		if reset = o.Reset; o.Fits(e.Unit) {
+			allowed = o.Allowed
 		}
 	}
 	if allowed == nil {
@@ -147,9 +157,9 @@ func (e *Entry) AllowedFor(key uint64, plan string) (allowed *policy.Allowed, re
 }
 
 // Configured is AllowedFor without the override.
-func (e *Entry) Configured(key uint64, plan string) (allowed *policy.Allowed) {
+func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
 	if len(e.keys) > 0 {
-		allowed = e.keys[key]
+		allowed = e.keys[key.ID]
 	}
 	if allowed == nil && plan != "" {
 		allowed = e.plans[e.PlanNamed(plan)]
@@ -161,21 +171,28 @@ func (e *Entry) Configured(key uint64, plan string) (allowed *policy.Allowed) {
 }
 
 // Claims appends a request's claims on this limit, unless the key is blocked.
-func (e *Entry) Claims(to []Claim, key uint64, plan string, cost int64) (claims []Claim, blocked bool) {
+func (e *Entry) Claims(to []Claim, key Key, plan string, cost int64) (claims []Claim, blocked bool) {
 	allowed, reset := e.AllowedFor(key, plan)
-	if n := len(to); allowed == &e.Default && reset == 0 && e.usual != nil && n < cap(to) {
+	if n := len(to); allowed == &e.Default && reset == 0 && e.usual != nil && n < cap(to) && key.all == nil {
 		to = to[:n+1] // append would copy twice
 		cl := &to[n]
 		*cl = *e.usual
-		cl.fillIn(key, cost)
+		cl.fillIn(key.ID, cost)
 		return to, allowed.Blocked
 	}
+	return e.appendClaims(to, key, allowed, reset, cost), allowed.Blocked
+}
+
+func (e *Entry) appendClaims(to []Claim, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Claim {
 	for i := range allowed.Amounts {
 		to = append(to, Claim{})
 		e.prepare(&to[len(to)-1], allowed, &allowed.Amounts[i], reset)
-		to[len(to)-1].fillIn(key, cost)
+		to[len(to)-1].fillIn(key.ID, cost)
 	}
-	return to, allowed.Blocked
+	if key.all != nil && e.HasFormerCounts() {
+		e.addFormerCounts(to[len(to)-len(allowed.Amounts):], key, allowed)
+	}
+	return to
 }
 
 // prepare sets the part of an empty claim that is the same for all keys.
@@ -183,10 +200,14 @@ func (e *Entry) prepare(cl *Claim, allowed *policy.Allowed, a *policy.Amount, re
 	cl.ID, cl.Entry, cl.Amount = scramble(e.rule(&cl.Rule, allowed, a)+reset+e.unit), e, *a
 }
 
-// fillIn completes a prepared claim. The key alone chooses the slot, so that all its amounts have one home.
+// fillIn completes a prepared claim.
 func (c *Claim) fillIn(key uint64, cost int64) {
-	c.ID = table.First(table.SlotOf(key)) | scramble(key+c.ID)/table.Slots | 1
-	c.Cost, c.Key = min(cost, count.MaxLimit+1), key
+	c.ID, c.Cost, c.Key = countID(key, c.ID), min(cost, count.MaxLimit+1), key
+}
+
+// countID returns the ID of one of a key's counts. The key alone chooses the slot, so that all its amounts have one home.
+func countID(key, amount uint64) uint64 {
+	return table.First(table.SlotOf(key)) | scramble(key+amount)/table.Slots | 1
 }
 
 // rule sets an empty r to how an amount is counted. It returns a number that differs where counts must not mix.

@@ -8,6 +8,7 @@ import (
 	"github.com/dchest/siphash"
 
 	"github.com/subak-io/subak/internal/keys/count"
+	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/policy"
 )
 
@@ -23,8 +24,10 @@ type Sums struct {
 	counter *Counter
 	secret  Secret
 	admin   SumsAdmin // may be nil
+	former  *Former   // may be nil
 	k0, k1  uint64
-	entry   Entry // in shadow mode, so that no claim turns the others away
+	counted []hasher // of the former secrets that have counts
+	entry   Entry    // in shadow mode, so that no claim turns the others away
 }
 
 // AddMost is the most that one claim adds. It is far above every limit.
@@ -49,13 +52,23 @@ type SumsAdmin interface {
 // Attach adds the overrides and refusals. Call it before the sums are put in force.
 func (s *Sums) Attach(admin SumsAdmin) { s.admin = admin }
 
+// SetFormer adds the former secrets. Call it before the sums are put in force.
+func (s *Sums) SetFormer(f *Former) {
+	s.former = f
+	for i, h := range f.hashers("", "") {
+		if f.secrets[i].HasCounts {
+			s.counted = append(s.counted, h)
+		}
+	}
+}
+
 // HasOverrides reports whether any key has an override. s may be nil.
 func (s *Sums) HasOverrides() bool { return s != nil && s.admin != nil && s.admin.HasOverrides() }
 
 // Describe returns an entry for a limit that its listener judges itself. The entry hashes keys, finds
 // their overrides and reports their refusals. It is not for claims.
 func (s *Sums) Describe(l policy.Limit) *Entry {
-	setting := Setting{Secret: s.secret}
+	setting := Setting{Secret: s.secret, Former: s.former}
 	if s.admin != nil {
 		setting.Overrides, setting.Refusals = s.admin, s.admin
 	}
@@ -63,11 +76,7 @@ func (s *Sums) Describe(l policy.Limit) *Entry {
 }
 
 // Scope returns the scope that Describe gives to a limit with this name.
-func (s *Sums) Scope(name string) uint32 {
-	var e Entry
-	e.k0, e.k1 = s.secret.hashKeys(name)
-	return e.Scope()
-}
+func (s *Sums) Scope(name string) uint32 { return s.secret.Scope(name) }
 
 // Look gives each claim its total, and adds nothing. It reports whether all totals have come.
 func (s *Sums) Look(ctx context.Context, claims []Claim) bool { return s.counter.Look(ctx, claims) }
@@ -91,6 +100,9 @@ func (s *Sums) Claim(name []byte, limit int64, period, left time.Duration) (cl C
 	// Lots are joined if their ends differ by a small part of the period, and clocks differ by more
 	// than that part of a second.
 	cl.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), Left: left}
+	for i := range s.counted {
+		cl.addFormerID(s.former, s.counted[i].hash(name)|1)
+	}
 	return cl
 }
 
@@ -98,6 +110,10 @@ func (s *Sums) Claim(name []byte, limit int64, period, left time.Duration) (cl C
 // is estimated, and the cost is counted all the same.
 func (s *Sums) Add(ctx context.Context, by time.Time, claims []Claim) {
 	s.Added.Add(1)
+	s.decide(ctx, by, claims)
+}
+
+func (s *Sums) decide(ctx context.Context, by time.Time, claims []Claim) {
 	left := max(0, time.Until(by))
 	by = by.Add(left / (answerTime - 1)) // the part that Decide leaves for the way back
 	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {
@@ -115,8 +131,24 @@ type due struct {
 func (d due) Deadline() (time.Time, bool) { return d.at, true }
 
 // Subtract takes units from a claim's sum, down to 0. An Add must follow, and sees that.
-func (s *Sums) Subtract(cl *Claim, units int64) {
-	by, c := cl.Request, s.counter
+func (s *Sums) Subtract(ctx context.Context, cl *Claim, units int64) {
+	if cl.former == nil {
+		s.subtract(cl.Request, units)
+		return
+	}
+	// The sum has a part under each secret. None goes below 0, so the parts have to be read first.
+	parts := cl.appendReads(nil)
+	s.decide(ctx, time.Now().Add(s.Wait), parts)
+	for i := range parts {
+		n := min(units, parts[i].Total())
+		s.subtract(parts[i].Request, n)
+		units -= n
+	}
+	s.subtract(cl.Request, units)
+}
+
+func (s *Sums) subtract(by homes.Request, units int64) {
+	c := s.counter
 	by.Cost = -units
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyLot)

@@ -15,6 +15,7 @@ import (
 // kinds lists all durable state, in the order in which it is loaded and restored.
 func (n *Node) kinds() []durable.Kind {
 	return []durable.Kind{
+		n.keys.SecretsKind(),
 		n.staff.Kind(),
 		n.keys.CountsKind(),
 		n.accounts.AllowanceKind(),

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -13,6 +14,14 @@ import (
 // mergeViews has, for each kind of durable state, what an operator sees of it. The laws are checked
 // on that, since exported bytes also depend on the time of the export.
 var mergeViews = map[string]func(*live) string{
+	durable.Secrets: func(l *live) string {
+		var values []string // of the secrets that have state
+		for chunk := range l.node.keys.SecretsKind().Export(l.t.Context(), durable.Scope{}) {
+			values = regexp.MustCompile(`"value":"[^"]*"`).FindAllString(string(chunk), -1)
+		}
+		slices.Sort(values)
+		return fmt.Sprint(values)
+	},
 	durable.Overrides: func(l *live) string {
 		list, err := l.client().Overrides(l.t.Context(), "")
 		var seen []string

@@ -53,7 +53,7 @@ type Status struct {
 	hits    int64 // asked for
 	adds    int64 // of those, the ones that are counted
 	rule    *Rule // with key, set by identify
-	key     uint64
+	key     keys.Key
 	own     tree.Limit // what Limit points to under an override
 	blocked bool       // by an override; its hits are not counted
 	claim   int

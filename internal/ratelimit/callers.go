@@ -58,7 +58,7 @@ func (s *Service) Log(c *Call, st *Status, e *accesslog.Entry) {
 	if st == nil || !s.identify(c, st, st.match) {
 		return
 	}
-	e.KeyLimit, e.KeyID, e.KeyRemaining = st.rule.Name, st.key, int64(st.Remaining)
+	e.KeyLimit, e.KeyID, e.KeyRemaining = st.rule.Name, st.key.ID, int64(st.Remaining)
 	e.KeyAmount, e.KeyBlocked, e.KeySource = amountOf(st.Limit), st.Limit.Requests == 0, string(st.rule.Source(st.key, ""))
 	if st.rule.public {
 		e.Key = string(c.name)
@@ -79,11 +79,11 @@ type recentCallers [1024]struct {
 const counterBytesMax = 1024
 
 func (r *recentCallers) put(st *Status) {
-	slot := &r[st.key%uint64(len(r))]
+	slot := &r[st.key.ID%uint64(len(r))]
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
-	if slot.key != st.key {
-		if slot.key, slot.counter = st.key, st.match.AppendCounter(slot.counter[:0]); len(slot.counter) > counterBytesMax {
+	if slot.key != st.key.ID {
+		if slot.key, slot.counter = st.key.ID, st.match.AppendCounter(slot.counter[:0]); len(slot.counter) > counterBytesMax {
 			slot.counter = nil
 		}
 	}
@@ -92,7 +92,7 @@ func (r *recentCallers) put(st *Status) {
 // Caller is one key of a rule.
 type Caller struct {
 	Rule    *Rule
-	Key     uint64
+	Key     keys.Key
 	Text    string // of the key, if that is known and may be shown
 	counter []byte // nil if only the hash is known
 }
@@ -101,7 +101,7 @@ type Caller struct {
 // refused or logged it lately.
 func (r *Rule) ByHash(key uint64) Caller {
 	recent := &r.set.service.recent
-	slot, c := &recent[key%uint64(len(recent))], Caller{Rule: r, Key: key}
+	slot, c := &recent[key%uint64(len(recent))], Caller{Rule: r, Key: r.ByID(key)}
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
 	if slot.key == key {
@@ -160,7 +160,7 @@ func (c Caller) Reset(ctx context.Context) bool {
 	}
 	for i := range claims {
 		if hits := claims[i].Total(); hits > 0 {
-			sums.Subtract(&claims[i], hits)
+			sums.Subtract(ctx, &claims[i], hits)
 		}
 	}
 	return sums.Look(ctx, claims) // the answer follows the subtraction

@@ -27,7 +27,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	by := time.Now().Add(sums.Wait)
 	for i := range c.Statuses {
 		if st := &c.Statuses[i]; st.Limit != nil && st.refund {
-			sums.Subtract(&c.claims[st.claim], st.hits)
+			sums.Subtract(ctx, &c.claims[st.claim], st.hits)
 		}
 	}
 	if c.Settings.StopIncrement {

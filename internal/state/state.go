@@ -72,6 +72,7 @@ type Dir struct {
 	cluster, node string
 	lock          *os.File
 	used          bool // the lock file is not empty, which says that there has been a state
+	anyOwner      bool
 	found         bool
 	fault         Fault
 }
@@ -117,6 +118,9 @@ func (d *Dir) sweep() {
 		}
 	}
 }
+
+// AcceptAnyOwner makes Load take the file of any node and cluster. It is for a state that grants nothing.
+func (d *Dir) AcceptAnyOwner() { d.anyOwner = true }
 
 // Close releases the lock.
 func (d *Dir) Close() error { return d.lock.Close() }
@@ -227,7 +231,7 @@ func (d *Dir) read(name string) ([]byte, error) {
 	if h.Format != format && h.Format != formatVotes {
 		return nil, fmt.Errorf("state: %s has format %d, this version knows %d and %d: %w", f.Name(), h.Format, format, formatVotes, ErrFormat)
 	}
-	if h.Cluster != d.cluster || h.Node != d.node {
+	if !d.anyOwner && (h.Cluster != d.cluster || h.Node != d.node) {
 		return nil, fmt.Errorf("state: %s is of node %q in cluster %q: %w", f.Name(), h.Node, h.Cluster, ErrForeign)
 	}
 	return raw, nil

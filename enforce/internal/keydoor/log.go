@@ -12,7 +12,7 @@ import (
 func (t *Tab) logAmount(e *accesslog.Entry, told *keyface.Told) {
 	for i := range t.items {
 		it := &t.items[i]
-		if it.Name != told.Name || it.key != told.Key || it.why == cause.BadKey {
+		if it.Name != told.Name || it.key.ID != told.Key || it.why == cause.BadKey {
 			continue
 		}
 		source := it.Source(it.key, it.plan)

@@ -47,7 +47,7 @@ const holdParts = 10
 // item is one key of one limit.
 type item struct {
 	*limit
-	key        uint64
+	key        keys.Key
 	text, own  span // of the tab's text, and of its claims
 	descriptor int  // that the key was read from
 	plan       string
@@ -81,7 +81,7 @@ func (t *Tab) Empty() bool { return t == nil || len(t.items) == 0 }
 // Identity is the same for tabs with the same keys, and 0 without any.
 func (t *Tab) Identity() (sum uint64) {
 	for i := 0; t != nil && i < len(t.items); i++ {
-		sum += t.items[i].key
+		sum += t.items[i].key.ID
 	}
 	return sum
 }
@@ -102,7 +102,7 @@ func (t *Tab) add(it item, from int) {
 		it.why = cause.BadKey
 	}
 	for i := len(t.items) - 1; i >= 0 && t.items[i].limit == it.limit; i-- {
-		if have := &t.items[i]; have.key == it.key && have.plan == it.plan && have.why == it.why {
+		if have := &t.items[i]; have.key.ID == it.key.ID && have.plan == it.plan && have.why == it.why {
 			have.cost.Units, t.text = max(have.cost.Units, it.cost.Units), t.text[:from]
 			have.cost.Done = max(have.cost.Done, it.cost.Done)
 			return

@@ -43,7 +43,7 @@ func (t *Tab) each(it *item, visit func(keyface.Told)) {
 }
 
 func (it *item) tell(l binding.Limit, cost int64) keyface.Told {
-	return keyface.Told{Answers: it.answers, Limit: l, Cost: cost, Name: it.Name, Key: it.key, Problem: it.problem, Lasts: !it.readsRule}
+	return keyface.Told{Answers: it.answers, Limit: l, Cost: cost, Name: it.Name, Key: it.key.ID, Problem: it.problem, Lasts: !it.readsRule}
 }
 
 func (l *limit) unit() string { return cmp.Or(l.Unit, "requests") }

@@ -82,6 +82,19 @@ func (r *Rule) Most() int64 {
 	return r.Limit
 }
 
+// Lasts returns for how long a unit that is taken now can count, debts aside.
+func (r *Rule) Lasts() time.Duration {
+	switch {
+	case r.Left > 0:
+		return r.Left
+	case r.Kind == Bucket:
+		return time.Duration(r.timeFor(r.Burst))
+	case r.Kind == Sliding:
+		return r.Period + r.Period/8 // its shards end a little late
+	}
+	return r.Period
+}
+
 // Below returns how far a key with that rest is below its limit. A Sum may be above it.
 func (r *Rule) Below(rest int64) int64 {
 	if r.Sum {

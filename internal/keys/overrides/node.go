@@ -107,10 +107,16 @@ func (n *Node) Write(now Time, r Record) (*Push, error) {
 
 // Retire removes a record, unless a later one has replaced it.
 func (n *Node) Retire(now Time, r *Record) {
-	n.now = now
-	if end := Retired(now.Wall, r); n.set.Merge(now.Wall, &end) {
-		n.push(&end)
+	n.Merge(now, new(Retired(now.Wall, r)))
+}
+
+// Merge takes in a record that has its stamp, and sends it to the peers. It returns nil if the set has a
+// later one.
+func (n *Node) Merge(now Time, r *Record) *Push {
+	if n.now = now; !r.Valid() || !n.set.Merge(now.Wall, r) {
+		return nil
 	}
+	return n.push(r)
 }
 
 func (n *Node) push(r *Record) *Push {

@@ -4,8 +4,8 @@
 // in any order and any number of times. A removal is a record too, and is remembered for a while.
 // A [Node] brings its set and those of its peers together over a network that loses packets.
 //
-// The package is pure: it is told the wall time, in ms since 1970. Only Set.Find and Set.HasAny
-// are safe for concurrent use.
+// The package is pure: it is told the wall time, in ms since 1970. Only Set.Find, Set.HasAny,
+// Set.Stamps and Set.HasScope are safe for concurrent use.
 package overrides
 
 import (
@@ -48,6 +48,10 @@ var (
 type Set struct {
 	// inForce is what requests read. A bucket is sorted, and is replaced as a whole.
 	inForce [buckets]atomic.Pointer[[]found]
+
+	// stamps is what requests read beside, while the cluster has former secrets. It is kept in the same way.
+	stamps [buckets]atomic.Pointer[[]stamps]
+	scopes scopes
 
 	// hasAny says that inForce may have a record.
 	hasAny atomic.Bool
@@ -148,12 +152,14 @@ func (s *Set) Merge(now int64, r *Record) bool {
 	}
 	if known {
 		s.sums[b] -= s.records[b][i].sum
+		s.scopes.add(&s.records[b][i].Record, -1)
 		h.applied, s.records[b][i] = s.records[b][i].applied, h
 	} else {
 		s.records[b] = slices.Insert(s.records[b], i, h)
 		s.known++
 	}
 	s.sums[b] += h.sum
+	s.scopes.add(r, 1)
 	s.settle(now, b)
 	return true
 }
@@ -195,6 +201,7 @@ func (s *Set) settle(now int64, b int) {
 		if h.forgotten(now) {
 			s.sums[b] -= h.sum
 			s.known--
+			s.scopes.add(&h.Record, -1)
 			return true
 		}
 		h.applied = h.Applies(now)
@@ -209,6 +216,7 @@ func (s *Set) settle(now int64, b int) {
 	} else {
 		s.inForce[b].Store(&list)
 	}
+	s.stamps[b].Store(stampsOf(s.records[b]))
 }
 
 // with adds a record to the sorted list, which will have up to most keys.

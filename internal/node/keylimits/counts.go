@@ -39,7 +39,7 @@ func (c countsKind) Save(final bool) error {
 			k.leaveMarker(r)
 		}
 	}
-	err := k.disk.failed()
+	err := k.diskFailure()
 	if err != nil && final {
 		k.deps.Log.Error("cannot save the counts of keys; they last only if another node has them", "err", err)
 		return nil
@@ -62,7 +62,7 @@ func (c countsKind) Progress() durable.Progress {
 	hasOverrides := k.staff == nil || k.staff.Ready()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !caughtUp || !k.secret.settled() {
+	if !caughtUp || !k.secrets.current().settled() {
 		p.Waiting = "starting: taking over its part of the keys' counts from the other nodes"
 	} else if hasOverrides && slices.Contains(k.setting.Members, k.deps.Name) {
 		k.served = true

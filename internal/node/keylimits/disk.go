@@ -2,7 +2,6 @@ package keylimits
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -19,7 +18,6 @@ import (
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/table"
-	"github.com/subak-io/subak/internal/state"
 )
 
 const (
@@ -29,64 +27,18 @@ const (
 	countsFile = "counts"
 )
 
-// disk is the directory keys inside cluster.data_dir, which is made when it is first needed. The
+// disk is the file of counts, in the directory keys inside cluster.data_dir, which is made when it is first needed. The
 // other nodes have what it holds, so no failure here stops the node.
 type disk struct {
 	deps    Deps
-	failure atomic.Pointer[error] // of the last saves
+	failure atomic.Pointer[error] // of the last save
 	stored  atomic.Bool           // the file of counts exists
 
-	mu                   sync.Mutex // guards the rest
-	dir                  *state.Dir // has the secret
-	secret               secret     // as saved
-	hasCounts            bool       // the file may have some
-	secretErr, countsErr error
+	mu        sync.Mutex // guards the rest
+	hasCounts bool       // the file may have some
 }
 
 func (d *disk) path(name string) string { return filepath.Join(d.deps.DataDir, "keys", name) }
-
-func (d *disk) openLocked() (err error) {
-	if d.dir == nil {
-		d.dir, err = state.Open(d.path(""), d.deps.Cluster, d.deps.Name)
-	}
-	return err
-}
-
-func (d *disk) loadSecret() (s secret, found bool) {
-	if d.deps.DataDir == "" {
-		return s, false
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if _, err := os.Stat(d.path("")); errors.Is(err, fs.ErrNotExist) {
-		return s, false
-	}
-	err := d.openLocked()
-	if err == nil {
-		found, err = d.dir.Load(&s)
-	}
-	if err != nil {
-		d.deps.Log.Warn("cluster.data_dir: cannot read the secret of key limits; this node takes that of the others", "err", err)
-		return secret{}, false
-	}
-	d.secret = s
-	return s, found
-}
-
-func (d *disk) saveSecret(s secret) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.deps.DataDir == "" || !s.settled() || s == d.secret {
-		return
-	}
-	if d.secretErr = d.openLocked(); d.secretErr == nil {
-		d.secretErr = d.dir.Save(s)
-	}
-	if d.secretErr == nil {
-		d.secret = s
-	}
-	d.noteLocked()
-}
 
 // checkCounts reads the file of counts without keeping them. The counter loads them when it starts,
 // which may be much later.
@@ -152,8 +104,9 @@ func (d *disk) saveCounts(counter *keys.Counter) {
 	if !some && !d.hasCounts {
 		return
 	}
-	if d.countsErr = d.openLocked(); d.countsErr == nil {
-		d.countsErr = atomicfile.Stream(d.path(countsFile), func(file io.Writer) error {
+	err := os.MkdirAll(d.path(""), 0o700)
+	if err == nil {
+		err = atomicfile.Stream(d.path(countsFile), func(file io.Writer) error {
 			out := bufio.NewWriterSize(file, 1<<16)
 			_, err := out.WriteString(firstLine)
 			for more := some; more && err == nil; more = next() {
@@ -163,15 +116,11 @@ func (d *disk) saveCounts(counter *keys.Counter) {
 			return out.Flush()
 		})
 	}
-	if d.countsErr == nil {
+	if err == nil {
 		d.stored.Store(true)
 	}
-	d.hasCounts = some || d.countsErr != nil
-	d.noteLocked()
-}
-
-func (d *disk) noteLocked() {
-	d.failure.Store(new(cmp.Or(d.countsErr, d.secretErr)))
+	d.hasCounts = some || err != nil
+	d.failure.Store(&err)
 }
 
 func (d *disk) failed() error {
@@ -179,13 +128,4 @@ func (d *disk) failed() error {
 		return *err
 	}
 	return nil
-}
-
-func (d *disk) close() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.dir != nil {
-		_ = d.dir.Close() // it only gives up the lock
-		d.dir = nil
-	}
 }

@@ -93,7 +93,7 @@ func (w *world) add(deps Deps) *node {
 	})
 	deps.Gaps = driver
 	n := &node{Keys: New(deps), w: w, driver: driver}
-	if err := driver.Load(n.CountsKind()); err != nil {
+	if err := driver.Load(n.SecretsKind(), n.CountsKind()); err != nil {
 		w.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -153,6 +153,12 @@ func (n *node) stop() {
 	defer cancel()
 	n.CountsKind().HandOver(ctx)
 	n.Close()
+}
+
+func (n *node) currentSecret() secret {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.secrets.current()
 }
 
 func (n *node) Close()          { n.end() }

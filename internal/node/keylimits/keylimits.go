@@ -1,5 +1,5 @@
-// Package keylimits runs the counter of key limits inside a node: its packets, the secret of its
-// hash (secret.go), its counts as durable state (counts.go, disk.go) and its status (status.go).
+// Package keylimits runs the counter of key limits inside a node: its packets, the secrets of its
+// hash (secret*.go), its counts as durable state (counts.go, disk.go) and its status (status.go).
 //
 // It starts nothing until the node has key limits, or a member has them. So a canary that tries the
 // first ones finds homes for its keys, and one that tries to do without them remains a home.
@@ -60,6 +60,9 @@ func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
 // Staff keeps what support staff have set for single keys.
 type Staff interface {
 	keys.SumsAdmin
+	keys.Records
+	// UsesSecret reports whether any override was made under a secret. It must not call the Keys.
+	UsesSecret(keys.Secret) bool
 	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
 	Receive(from string, packet []byte)
 	// Run is called whenever the counter starts, and ctx ends when that stops.
@@ -83,11 +86,14 @@ type Keys struct {
 	wg      sync.WaitGroup
 	disk    disk
 
+	secretFile secretFile
+
 	mu       sync.Mutex // guards the rest
 	setting  Setting
-	secret   secret
-	wantedAt int64 // when this node or a member was last known to have limits
-	served   bool  // the node has been ready, and stays so
+	secrets  secretSet
+	outline  []secretUse // of the secrets, as in force; it is replaced as a whole
+	wantedAt int64       // when this node or a member was last known to have limits
+	served   bool        // the node has been ready, and stays so
 	leaving  bool
 	closed   bool
 	troubles troubles
@@ -95,7 +101,7 @@ type Keys struct {
 
 // New returns key limits that do nothing until Follow.
 func New(deps Deps) *Keys {
-	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}}
+	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}, secretFile: secretFile{deps: deps}}
 	deps.Mux.Handle(peer.Counts, k.receiveCounts)
 	deps.Mux.Handle(peer.Secrets, k.receiveNote)
 	deps.Mux.Handle(peer.Overrides, k.receiveOverrides)
@@ -118,12 +124,12 @@ func (k *Keys) Members() []string {
 	return k.setting.Members
 }
 
-// Secret returns the secret of the hash, and whether the members have had their say on it. Even then
-// it changes if the node meets an older one, as when two clusters merge.
+// Secret returns the current secret of the hash, and whether the members have had their say on it. Even
+// then it may change if the node meets another one, as when two clusters merge.
 func (k *Keys) Secret() (s keys.Secret, settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.secret.Value, k.secret.settled()
+	return k.secrets.current().Value, k.secrets.current().settled()
 }
 
 // Follow puts a setting in force. The first one with limits reads the saved counts.
@@ -140,7 +146,7 @@ func (k *Keys) Follow(s Setting) {
 	case s.Members == nil:
 	case r != nil:
 		if !slices.Equal(s.Members, before.Members) {
-			r.noteAt = 0 // counts that are handed to a new member are of no use without the secret
+			r.tellSoon() // counts that are handed to a new member are of no use without the secret
 		}
 		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
 	case s.needsCounter():
@@ -164,19 +170,21 @@ func (k *Keys) Counts() bool {
 // countsLocked trusts a proposal only at a node that has served without limits. The cluster then
 // has no counts yet. At one that starts, a spent key would pass as a new one.
 func (k *Keys) countsLocked() bool {
-	return k.setting.Members != nil && (!k.setting.needsCounter() || k.secret.settled() || k.served)
+	return k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
 }
 
 // publishLocked gives the doors the limits.
 func (k *Keys) publishLocked() {
 	var sums *keys.Sums
+	current, former := k.secrets.current().Value, k.formerLocked()
 	if r := k.running.Load(); r != nil && k.setting.Sums && k.countsLocked() {
-		sums = keys.NewSums(r.counter, k.secret.Value, k.setting.Wait)
+		sums = keys.NewSums(r.counter, current, k.setting.Wait)
 		sums.Attach(k.staff)
+		sums.SetFormer(former)
 	}
 	k.service.SetSums(sums)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
-	s := keys.Setting{Secret: k.secret.Value, Calendar: days, Wall: time.Now, Tally: &k.tally}
+	s := keys.Setting{Secret: current, Former: former, Calendar: days, Wall: time.Now, Tally: &k.tally}
 	switch r := k.running.Load(); {
 	case len(k.setting.Limits) == 0:
 		k.service.Set(nil)

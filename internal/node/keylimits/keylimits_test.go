@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/policy"
 )
@@ -232,7 +233,9 @@ type lateStaff struct {
 func (s *lateStaff) Run(context.Context)                       {}
 func (s *lateStaff) EachOverride(string, func(policy.Allowed)) {}
 
-func (s *lateStaff) Ready() bool { return s.ready.Load() }
+func (s *lateStaff) HasOverrides() bool          { return false }
+func (s *lateStaff) UsesSecret(keys.Secret) bool { return false }
+func (s *lateStaff) Ready() bool                 { return s.ready.Load() }
 
 func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
 	inWorld(t, func(w *world) {

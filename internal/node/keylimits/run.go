@@ -1,6 +1,7 @@
 package keylimits
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -21,7 +22,8 @@ const (
 type run struct {
 	counter   *keys.Counter
 	stop      context.CancelFunc
-	newSecret chan struct{} // capacity 1
+	newSecret chan struct{} // capacity 1; the secrets are to be saved
+	newNote   chan struct{} // capacity 1; they are to be told
 	began     int64
 
 	vote voteWatch
@@ -35,12 +37,22 @@ type run struct {
 	noteAt int64           // when the next notes are due
 }
 
+// tellSoon makes the next notes due now. The caller holds Keys.mu.
+func (r *run) tellSoon() {
+	r.noteAt = 0
+	signal(r.newNote)
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 func (k *Keys) startLocked() {
 	if k.closed {
 		return
-	}
-	if k.secret == (secret{}) {
-		k.secret = k.firstSecret()
 	}
 	counter := keys.NewCounter(keys.Config{
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
@@ -54,11 +66,11 @@ func (k *Keys) startLocked() {
 		counter.With(leave)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), began: k.deps.Now(), heard: map[string]bool{}}
+	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), newNote: make(chan struct{}, 1), began: k.deps.Now(), heard: map[string]bool{}}
 	r.lineage, r.members = k.setting.Lineage, k.setting.Members
 	k.wantedAt, k.troubles = r.began, troubles{}
 	k.running.Store(r)
-	k.settleLocked(r)
+	k.startSecretsLocked(r)
 	k.wg.Go(func() { counter.Run(ctx) })
 	k.wg.Go(func() { k.tell(ctx, r) })
 	k.wg.Go(func() { k.keep(ctx, r) })
@@ -76,7 +88,7 @@ func (k *Keys) keep(ctx context.Context, r *run) {
 		case <-ctx.Done():
 			return
 		case <-r.newSecret:
-			k.disk.saveSecret(k.currentSecret())
+			k.saveSecrets()
 		case <-look.C:
 			k.watchVote(r)
 			if k.unwanted() {
@@ -89,9 +101,12 @@ func (k *Keys) keep(ctx context.Context, r *run) {
 }
 
 func (k *Keys) save(r *run) {
-	k.disk.saveSecret(k.currentSecret())
+	k.saveSecrets()
 	k.disk.saveCounts(r.counter)
 }
+
+// diskFailure returns the error of the last save, of the counts or of the secrets.
+func (k *Keys) diskFailure() error { return cmp.Or(k.disk.failed(), k.secretFile.failed()) }
 
 func (k *Keys) unwanted() bool {
 	k.mu.Lock()
@@ -141,5 +156,5 @@ func (k *Keys) Stop() {
 func (k *Keys) Close() {
 	k.Stop()
 	k.running.Store(nil)
-	k.disk.close()
+	k.secretFile.close()
 }

@@ -41,7 +41,8 @@ func lasts(since *int64, now int64, holds bool) bool {
 // report is a status with the figures that only metrics show.
 type report struct {
 	api.KeyCounter
-	stats homes.Stats
+	stats   homes.Stats
+	secrets int
 }
 
 // report returns nil while the counter does not run.
@@ -59,7 +60,7 @@ func (k *Keys) report() *report {
 	})
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r := &report{stats: s, KeyCounter: api.KeyCounter{
+	r := &report{stats: s, secrets: len(k.secrets.list), KeyCounter: api.KeyCounter{
 		State: [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving"}[s.State],
 		Live:  s.Live, Members: s.Members, Minority: s.Minority, StrictServes: s.StrictServes,
 		Counts: s.Lots, StrictCounts: s.StrictLots, Most: k.setting.Lots, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
@@ -115,7 +116,7 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		raise(api.AlarmKeyStrict, "strict key limits refuse requests: too many of the %d nodes that answer have restarted or are new, and may lack counts. "+
 			"A limit resumes when its whole period has passed; fix: start or reconnect the missing nodes, or go on without their counts: see subak loss list, and run subak loss accept", c.Live)
 	}
-	if err := k.disk.failed(); err != nil {
+	if err := k.diskFailure(); err != nil {
 		raise(api.AlarmKeyDisk, "cannot save the counts of keys (%v): limits hold, but a restart of all nodes would forget them; fix: free or replace the disk of cluster.data_dir", err)
 	}
 	return list
@@ -159,6 +160,7 @@ func (k *Keys) Collector() prometheus.Collector {
 		one("key_table_bytes", "Memory of both tables.", func(r *report) float64 { return float64(r.Bytes) }),
 		one("key_table_evicted_total", "Counts that a full table gave up before their end.", func(r *report) float64 { return float64(r.Evicted) }),
 		one("key_table_uncounted_total", "New counts that found no room. Only a strict limit refuses their requests.", func(r *report) float64 { return float64(r.Uncounted) }),
+		one("key_secrets", "Secrets of the key hash under which counts or overrides exist. It is above 1 after a restore or a merge of clusters.", func(r *report) float64 { return float64(r.secrets) }),
 		one("key_live_members", "Members that answer the packets of key limits, this node included.", func(r *report) float64 { return float64(r.Live) }),
 	}}
 }

@@ -19,10 +19,10 @@ const noPlan = "default"
 // present returns the amounts that a key has under a plan. For a key that an override blocks, those
 // are the amounts that it would have without.
 func (s *subject) present(plan string) policy.Allowed {
-	if allowed, _ := s.entry.AllowedFor(s.hash, plan); !allowed.Blocked {
+	if allowed, _ := s.entry.AllowedFor(s.key, plan); !allowed.Blocked {
 		return *allowed
 	}
-	return *s.entry.Configured(s.hash, plan)
+	return *s.entry.Configured(s.key, plan)
 }
 
 // possiblePlans returns the plans that may decide a key's amounts, with "" for none. A node does not
@@ -56,7 +56,7 @@ func (s *subject) keeping(next policy.Allowed, given string) (policy.Allowed, er
 	switch {
 	case len(next.Amounts) == 0:
 		return next, refuse(web.ErrInvalid, "%s replaces all amounts, so none can be kept; fix: leave out --keep", next)
-	case given != "" && given != noPlan && !slices.Contains(plans, given) && s.entry.Source(s.hash, given) == keys.FromDefault:
+	case given != "" && given != noPlan && !slices.Contains(plans, given) && s.entry.Source(s.key, given) == keys.FromDefault:
 		return next, refuse(web.ErrInvalid, "%s has no such plan; fix: %s", s.name, whichPlan)
 	}
 	all := next.Keeping(s.present(given))

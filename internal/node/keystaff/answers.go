@@ -32,7 +32,9 @@ const (
 	voidGone    = "there is no such key limit now"
 	voidUnit    = "it is in another unit than its key limit now"
 	voidAddress = "its key limit groups addresses in another way now"
-	voidSecret  = "it was made before this cluster merged with an older one, which hashes keys otherwise"
+	voidSecret  = "it was made under a secret of the key hash that this cluster does not have"
+
+	formerUnknown = "the cluster has counts under an earlier secret, which a fingerprint leads to only at a node that has served the key lately; give the key itself"
 )
 
 // refusal is an error in our own words, which one of web's errors gives its status.
@@ -83,22 +85,22 @@ func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
 		return api.Key{}, err
 	}
 	k := d.standing(ctx, &s, r.Plan)
-	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !d.inUse(ctx, &s)
+	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !s.lacksFormerCounts() && !d.inUse(ctx, &s)
 	return k, nil
 }
 
 func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
-	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.hash), ID: policy.KeyID(s.hash), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
+	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.key.ID), ID: policy.KeyID(s.key.ID), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
 	if e == nil {
 		return k
 	}
-	e = e.Stricter(s.hash, plan)
-	allowed, _ := e.AllowedFor(s.hash, plan)
-	source := e.Source(s.hash, plan)
+	e = e.Stricter(s.key, plan)
+	allowed, _ := e.AllowedFor(s.key, plan)
+	source := e.Source(s.key, plan)
 	if k.Limit, k.Source, k.Shadow = allowed.In(e.Unit), string(source), e.Shadow; source == keys.FromDefault {
 		k.Plans = slices.Sorted(maps.Keys(e.Plans))
 	}
-	for _, r := range d.recordsOf(s.hash) {
+	for _, r := range d.recordsOf(s.key.ID) {
 		k.Overrides = append(k.Overrides, shown(e, r))
 	}
 	if rule := s.caller.Rule; rule != nil {
@@ -107,12 +109,15 @@ func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
 		}
 		return k
 	}
-	claims, _ := e.Claims(nil, s.hash, plan, 0)
+	claims, _ := e.Claims(nil, s.key, plan, 0)
 	s.limits.keyLimits.Look(ctx, claims)
 	s.limits.keyLimits.With(func(core *homes.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
 	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
 	for _, c := range claims {
 		a := api.KeyAmount{Amount: c.Amount.In(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
+		if s.lacksFormerCounts() {
+			a.Left, a.Unknown = -1, formerUnknown
+		}
 		if a.Left >= 0 && a.Left < a.Most {
 			a.RenewsSeconds, a.RetrySeconds = c.Reset.Seconds(), c.Retry.Seconds()
 		}
@@ -138,7 +143,7 @@ func whyVoid(e *keys.Entry, r *overrides.Record) string {
 	switch {
 	case e == nil:
 		return voidGone
-	case e.Scope() != r.Scope:
+	case e.Scope() != r.Scope && !e.HasFormerScope(r.Scope):
 		return voidSecret
 	case !keys.Override{Allowed: &r.Allowed, Unit: r.Unit}.Fits(e.Unit):
 		return voidUnit
@@ -167,7 +172,7 @@ func unused(action api.KeyAction, r *api.KeyRequest) error {
 }
 
 func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec overrides.Record, err error) {
-	rec = overrides.Record{Key: s.hash, Removed: action == api.KeyUnset}
+	rec = overrides.Record{Key: s.key.ID, Removed: action == api.KeyUnset}
 	switch err = unused(action, r); {
 	case err != nil || rec.Removed:
 		return rec, err
@@ -214,8 +219,11 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 	if !d.inRoster(d.deps.Name) {
 		return done, errOutside
 	}
+	if err := d.keepScope(&s, &rec); err != nil {
+		return done, err
+	}
 	var replaced string
-	for _, old := range d.recordsOf(s.hash) {
+	for _, old := range d.recordsOf(s.key.ID) {
 		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
 			replaced = shown(s.entry, old).Limit
 		}
@@ -224,7 +232,7 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 	if action == api.KeySet {
 		dropped = s.dropped(rec.Allowed, r.Plan)
 	}
-	unused := !rec.Removed && !d.inUse(ctx, &s) // before the change hides the key's counts
+	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s) // before the change hides the key's counts
 	if action == api.KeyReset && s.caller.Rule != nil {
 		done, err = d.resetCaller(ctx, &s)
 	} else {
@@ -239,6 +247,21 @@ func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyReques
 		done.Key.Unused = unused
 	}
 	return done, err
+}
+
+// keepScope gives a record the scope of the one that it replaces, if that is under a former secret or if it
+// is removed. The scope says which secret the cluster has to keep for the record.
+func (d *Desk) keepScope(s *subject, rec *overrides.Record) error {
+	for _, old := range d.recordsOf(rec.Key) {
+		former := s.entry != nil && s.entry.HasFormerScope(old.Scope)
+		if former && rec.Kind == overrides.Reset && s.caller.Rule == nil {
+			return refuse(web.ErrInvalid, "nothing was reset: that fingerprint is from an earlier secret, and does not lead to the key's present counts; fix: give the key itself")
+		}
+		if former || rec.Removed {
+			rec.Limit, rec.Scope = old.Limit, old.Scope
+		}
+	}
+	return nil
 }
 
 // write puts a record in force, and waits for the other nodes and the disk.

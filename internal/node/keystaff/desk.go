@@ -1,6 +1,6 @@
 // Package keystaff is the part of a node that support staff talk to about single keys: it runs
-// the overrides (desk.go), makes them durable (kind.go, file.go), ends resets (resets.go), answers the admin
-// interface (answers.go, with subject.go for the key that a request means) and gathers the most
+// the overrides (desk.go), makes them durable (kind.go, file.go), ends resets (resets.go), moves those
+// of former secrets (moves.go), answers the admin interface (answers.go, with subject.go for the key that a request means) and gathers the most
 // refused keys (top.go). The limits of ratelimit are among its limits (catalog.go).
 //
 // A key's text is hashed at once. It is kept, sent or shown only if it is known to be no secret.
@@ -63,6 +63,7 @@ type Desk struct {
 	began   time.Time
 	inbox   chan inbound
 	dirty   chan struct{} // capacity 1
+	moves   chan move
 	census  census
 	stored  atomic.Pointer[durable.Extent] // nil without a file
 	saving  sync.Mutex                     // guards the next two
@@ -71,7 +72,7 @@ type Desk struct {
 	// running keeps a new Run waiting until the one before has ended.
 	running sync.Mutex
 
-	mu       sync.Mutex // guards the rest, but for set.Find and set.HasAny
+	mu       sync.Mutex // guards the rest, but for the methods of set that are safe for concurrent use
 	set      overrides.Set
 	node     *overrides.Node // nil unless Run runs
 	unsaved  []*overrides.Record
@@ -90,7 +91,7 @@ type inbound struct {
 func New(deps Deps) *Desk {
 	d := &Desk{
 		deps: deps, began: time.Now(), inbox: make(chan inbound, inboxMost), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
-		file: newFile(deps.DataDir, deps.Cluster),
+		file: newFile(deps.DataDir, deps.Cluster), moves: make(chan move, movesMax),
 	}
 	d.openCensus()
 	return d
@@ -144,6 +145,7 @@ func (d *Desk) Run(ctx context.Context) {
 	var helpers sync.WaitGroup
 	helpers.Go(func() { d.keepSaving(ctx) })
 	helpers.Go(func() { d.keepEndingResets(ctx) })
+	helpers.Go(func() { d.keepMoving(ctx) })
 	d.exchange(ctx)
 	helpers.Wait()
 	d.mu.Lock()

@@ -186,7 +186,7 @@ func (n *node) call(limit, key, plan string, requests int) (admitted int) {
 		if !blocked && n.limits.Decide(context.Background(), claims) && !slices.ContainsFunc(claims, func(c keys.Claim) bool { return !c.OK }) {
 			admitted++
 		} else {
-			n.Refused(e, hash, []byte(key), false)
+			n.Refused(e, hash.ID, []byte(key), false)
 		}
 	}
 	return admitted
@@ -433,7 +433,7 @@ func sumMostRefused(t *testing.T, older string) {
 		got, err := a.MostRefused(context.Background(), "", 3)
 		c.want(err, nil)
 		fingerprint := func(limit, key string) string {
-			return api.Fingerprint(limit, entryOf(a.limits, limit).Hash([]byte(key)))
+			return api.Fingerprint(limit, entryOf(a.limits, limit).Hash([]byte(key)).ID)
 		}
 		c.want(got.Limits[0], api.LimitRefused{Name: "api", Per: "header X-Key", Limit: "5/min", Refusals: 61, Keys: []api.RefusedKey{
 			{Fingerprint: fingerprint("api", "sk-secret-spread"), Refusals: 40, Nodes: 3},
@@ -468,9 +468,9 @@ func TestAnOverrideKeepsItsUnitAndABlockHasNone(t *testing.T) {
 		k, _ := e.AllowedFor(e.Hash([]byte("k")), "")
 		thief, _ := e.AllowedFor(e.Hash([]byte("thief")), "")
 		c.want(k.In(e.Unit)+" "+thief.In(e.Unit), "$0.000005/min blocked")
-		o := shown(e, b.recordsOf(e.Hash([]byte("k")))[0])
+		o := shown(e, b.recordsOf(e.Hash([]byte("k")).ID)[0])
 		c.want(o.Limit+": "+o.Void, "2000000/min: it is in another unit than its key limit now")
-		c.want(shown(e, b.recordsOf(e.Hash([]byte("thief")))[0]).Void, "")
+		c.want(shown(e, b.recordsOf(e.Hash([]byte("thief")).ID)[0]).Void, "")
 		login := dollars.Entries[1]
 		c.want(shown(login, &overrides.Record{Scope: login.Scope(), Address: "2001:db8::/48"}).Void, voidAddress)
 	})

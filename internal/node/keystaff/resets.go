@@ -22,11 +22,14 @@ const (
 	// resetLeast is the shortest life of a reset, whatever the key's windows. It is far above the
 	// time in which all nodes learn of it.
 	resetLeast = time.Minute
+	// secretDelay is above the time in which nodes tell each other their secrets.
+	secretDelay = 1500 * time.Millisecond
 )
 
 func (d *Desk) keepEndingResets(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
+	unknownSince := map[uint32]time.Time{} // for each scope of which the node has lacked the secret
 	for from := uint64(0); ; {
 		select {
 		case <-ctx.Done():
@@ -41,7 +44,12 @@ func (d *Desk) keepEndingResets(ctx context.Context) {
 		step, from = d.walk(from)
 		for _, r := range step {
 			e := entryOf(limits, r.Limit)
-			if why := whyVoid(e, r); e != nil && why != "" && r.Kind == overrides.Limits {
+			why := whyVoid(e, r)
+			if why == voidSecret && unknownSince[r.Scope].IsZero() {
+				unknownSince[r.Scope] = time.Now()
+			}
+			// An override from a node that has just joined may arrive before its secret.
+			if e != nil && why != "" && r.Kind == overrides.Limits && (why != voidSecret || time.Since(unknownSince[r.Scope]) >= secretDelay) {
 				d.deps.Loss(fmt.Sprintf("some overrides of the key limit %s have no effect: %s; fix: see subak key list, set them again by their keys, and unset the old ones", r.Limit, why))
 			}
 			if r.Kind == overrides.Reset && ctx.Err() == nil && spent(ctx, limits, e, r) {
@@ -77,10 +85,16 @@ func spent(ctx context.Context, limits *keys.Limits, e *keys.Entry, r *overrides
 	if !mayJudge {
 		return false
 	}
-	if e == nil || e.Scope() != r.Scope {
+	switch {
+	case e != nil && e.HasFormerCounts(): // the reset may hide counts under the key's other hashes
+		return false
+	case e != nil && e.HasFormerScope(r.Scope):
+		return true
+	case e == nil || e.Scope() != r.Scope:
 		return age >= overrides.Remembered // the limit may come back
 	}
-	claims := append(e.PossibleClaims(r.Key, 0), e.PossibleClaims(r.Key, r.Number())...)
+	key := keys.Key{ID: r.Key}
+	claims := append(e.PossibleClaims(key, 0), e.PossibleClaims(key, r.Number())...)
 	// Until the longest window is over, a disk may still bring back an old count.
 	if slices.ContainsFunc(claims, func(c keys.Claim) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
 		return false

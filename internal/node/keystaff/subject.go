@@ -25,12 +25,25 @@ type subject struct {
 	entry         *keys.Entry      // nil if the limit is gone
 	caller        ratelimit.Caller // has a Rule for a limit of ratelimit
 	name, address string
-	hash          uint64
+	key           keys.Key
 }
 
-// subjectOf finds the key that a request names. An override outlives its limit, so its
-// fingerprint may be used then.
-func (d *Desk) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
+// subjectOf finds the key that a request names, with its override under its current hash.
+func (d *Desk) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
+	s, err := d.findSubject(ctx, action, r)
+	if err == nil && s.entry != nil && s.entry.FormerHashes(s.key) != nil {
+		d.move(ctx, moveOf(s.entry, s.key))
+	}
+	return s, err
+}
+
+// lacksFormerCounts reports whether a key limit's key may have counts that its hash does not lead to.
+func (s *subject) lacksFormerCounts() bool {
+	return s.caller.Rule == nil && s.entry != nil && s.entry.HasFormerCounts() && s.entry.FormerHashes(s.key) == nil
+}
+
+// findSubject reads the key of a request. An override outlives its limit, so its fingerprint may be used then.
+func (d *Desk) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
 	settled := d.deps.Settled()
 	s = subject{limits: d.catalog(), name: r.Name}
 	s.entry, s.caller.Rule = s.limits.find(r.Name)
@@ -73,7 +86,7 @@ func (d *Desk) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRe
 // or an override of it is to be removed.
 func (d *Desk) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
 	if spelt, err := s.entry.Spell(text); err == nil && s.caller.Rule == nil {
-		if s.hash = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && d.hasOverride(s.name, s.hash) || d.inUse(ctx, &s) {
+		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
 			return s, nil
 		}
 	}
@@ -81,7 +94,12 @@ func (d *Desk) teamKey(ctx context.Context, action api.KeyAction, s subject, tex
 }
 
 func (d *Desk) withHash(s subject, hash uint64) subject {
-	s.hash, s.address = hash, d.addressOf(s.name, hash)
+	d.mu.Lock()
+	hash = d.set.MovedTo(hash)
+	d.mu.Unlock()
+	if s.key, s.address = (keys.Key{ID: hash}), d.addressOf(s.name, hash); s.entry != nil {
+		s.key = s.entry.ByID(hash)
+	}
 	if s.caller.Rule != nil {
 		s.caller = s.caller.Rule.ByHash(hash)
 	}
@@ -104,7 +122,7 @@ func (d *Desk) withKey(ctx context.Context, action api.KeyAction, s subject, tex
 		if s.caller, err = rule.Find(text); err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
-		s.entry, s.name, s.hash = s.caller.Rule.Entry, s.caller.Rule.Name, s.caller.Key
+		s.entry, s.name, s.key = s.caller.Rule.Entry, s.caller.Rule.Name, s.caller.Key
 		if len(s.caller.Text) <= refused.AddressMost && strings.ToValidUTF8(s.caller.Text, "") == s.caller.Text {
 			s.address = s.caller.Text
 		}
@@ -116,40 +134,46 @@ func (d *Desk) withKey(ctx context.Context, action api.KeyAction, s subject, tex
 		if err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
-		if s.hash = s.entry.Hash([]byte(spelt)); refused.Public(&s.entry.Limit) {
+		if s.key = s.entry.Hash([]byte(spelt)); refused.Public(&s.entry.Limit) {
 			s.address = spelt
 		}
 		mistake = cmp.Or(d.deps.Tenants().Mistake(&s.entry.Limit, text), s.entry.Mistake(text))
 	}
 	onlyLooks := action == api.KeyShow || action == api.KeyUnset
-	if mistake == "" || onlyLooks && d.hasOverride(s.name, s.hash) || d.inUse(ctx, &s) {
+	if mistake == "" || onlyLooks && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
 		return s, nil
 	}
-	return s, refuse(web.ErrInvalid, "no request has that key: %s (to insist on it as written, give %s)", mistake, api.Fingerprint(s.name, s.hash))
+	return s, refuse(web.ErrInvalid, "no request has that key: %s (to insist on it as written, give %s)", mistake, api.Fingerprint(s.name, s.key.ID))
 }
 
 // isKnown reports whether requests, the file or an override have a key.
 func (d *Desk) isKnown(ctx context.Context, s *subject) bool {
-	return d.hasOverride(s.name, s.hash) || s.entry.Source(s.hash, "") == keys.FromKeys || d.inUse(ctx, s)
+	return d.hasAnyOverride(s) || s.entry.Source(s.key, "") == keys.FromKeys || d.inUse(ctx, s)
 }
 
 // inUse reports whether a key has a count under any plan, or was refused at this node lately.
 func (d *Desk) inUse(ctx context.Context, s *subject) bool {
-	if d.LimitOf(s.hash) == s.name {
+	if d.LimitOf(s.key.ID) == s.name {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, useLookTime)
 	defer cancel()
 	if s.caller.Rule != nil {
 		hits, _, _ := s.caller.Count(ctx)
-		return hits > 0 || s.caller.Rule.ByHash(s.hash).Countable()
+		return hits > 0 || s.caller.Rule.ByHash(s.key.ID).Countable()
 	}
-	claims := s.entry.PossibleClaims(s.hash, 0)
-	if _, reset := s.entry.AllowedFor(s.hash, ""); reset != 0 {
-		claims = append(claims, s.entry.PossibleClaims(s.hash, reset)...)
+	claims := s.entry.PossibleClaims(s.key, 0)
+	if _, reset := s.entry.AllowedFor(s.key, ""); reset != 0 {
+		claims = append(claims, s.entry.PossibleClaims(s.key, reset)...)
 	}
 	s.limits.keyLimits.Look(ctx, claims)
 	return slices.ContainsFunc(claims, func(c keys.Claim) bool { return c.Remaining >= 0 && c.Remaining < c.Rule.Most() })
+}
+
+// hasAnyOverride is hasOverride for all known hashes of a key.
+func (d *Desk) hasAnyOverride(s *subject) bool {
+	has := func(hash uint64) bool { return d.hasOverride(s.name, hash) }
+	return has(s.key.ID) || slices.ContainsFunc(s.entry.FormerHashes(s.key), has)
 }
 
 func (d *Desk) hasOverride(name string, hash uint64) bool {

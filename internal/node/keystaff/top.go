@@ -276,8 +276,8 @@ func sumUp(e *keys.Entry, parts []part, top int) api.LimitRefused {
 		}
 	}
 	for _, k := range refused.Most(slices.Collect(maps.Values(sums)), top) {
-		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: k.Address, Empty: k.Hash == e.Hash(nil), Refusals: k.Refusals, Nodes: nodes[k.Hash]}
-		if allowed, _ := e.AllowedFor(k.Hash, ""); allowed != &e.Default {
+		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: k.Address, Empty: k.Hash == e.Hash(nil).ID, Refusals: k.Refusals, Nodes: nodes[k.Hash]}
+		if allowed, _ := e.AllowedFor(e.ByID(k.Hash), ""); allowed != &e.Default {
 			row.Limit = allowed.In(e.Unit)
 		}
 		l.Keys = append(l.Keys, row)

@@ -104,7 +104,7 @@ func (c *cluster) decideAtHome(number uint32) bool {
 	e, text := c.nodes[0].Entries[0], textOf(number)
 	key := e.Hash(text[:])
 	c.claims, _ = e.Claims(c.claims[:0], key, "", 1)
-	return c.nodes[c.homes[table.SlotOf(key)]].Decide(c.hurried, c.claims)
+	return c.nodes[c.homes[table.SlotOf(key.ID)]].Decide(c.hurried, c.claims)
 }
 
 func textOf(number uint32) (text [8]byte) {

@@ -1,0 +1,144 @@
+package keylimits
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/state"
+)
+
+// secretFile keeps the secrets in two state files inside cluster.data_dir:
+//
+//	keys/state.json          the current secret, as v0.3.0 reads it
+//	keys/secrets/state.json  all secrets; it exists only if there have ever been several
+//
+// The second is written first, and has the current secret too. So neither a crash between the two, nor
+// v0.3.0 replacing the first, loses a secret.
+type secretFile struct {
+	deps    Deps
+	stored  atomic.Bool
+	failure atomic.Pointer[error] // of the last save
+
+	mu           sync.Mutex // guards the rest
+	current, all *state.Dir // nil until needed
+	saved        []secretUse
+}
+
+// currentSecretFile is the content of the first file.
+type currentSecretFile struct {
+	secret
+	// Others says that the second file exists, so that its absence is noticed. v0.3.0 ignores it.
+	Others bool `json:"others,omitempty"`
+}
+
+type allSecretsFile struct {
+	Secrets []secretUse `json:"secrets"`
+}
+
+const allSecretsDir = "secrets"
+
+func (f *secretFile) open(dir **state.Dir, name string) (err error) {
+	if *dir == nil {
+		*dir, err = state.Open(filepath.Join(f.deps.DataDir, "keys", name), f.deps.Cluster, f.deps.Name)
+	}
+	return err
+}
+
+// read takes the file of any node and cluster. Unlike a vote, a secret is valid wherever the counts and
+// overrides beside it go.
+func (f *secretFile) read(dir **state.Dir, name string, v any) (found bool, damage error) {
+	if info, err := os.Stat(filepath.Join(f.deps.DataDir, "keys", name)); err != nil || !info.IsDir() {
+		return false, nil
+	}
+	if err := f.open(dir, name); err != nil {
+		return false, err
+	}
+	(*dir).AcceptAnyOwner()
+	found, err := (*dir).Load(v)
+	if fault := (*dir).Fault(); err == nil && fault.Lost {
+		err = fault.Err
+	}
+	return found, err
+}
+
+// load returns the saved secrets, the current one first.
+func (f *secretFile) load() (list []secretUse, damage error) {
+	if f.deps.DataDir == "" {
+		return nil, nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var current currentSecretFile
+	var all allSecretsFile
+	found, currentErr := f.read(&f.current, "", &current)
+	foundAll, allErr := f.read(&f.all, allSecretsDir, &all)
+	if found {
+		list = append(list, secretUse{secret: current.secret})
+	}
+	if current.Others && !foundAll && allErr == nil {
+		allErr = fmt.Errorf("%s was deleted", filepath.Join(f.deps.DataDir, "keys", allSecretsDir))
+	}
+	if len(all.Secrets) > 0 {
+		list, currentErr = append(list, all.Secrets...), nil
+	}
+	f.stored.Store(len(list) > 0)
+	return list, errors.Join(currentErr, allErr)
+}
+
+// save writes the secrets that outline returns, unless they are saved already. It calls that under its lock,
+// so an older set never replaces a newer one.
+func (f *secretFile) save(outline func() []secretUse) {
+	if f.deps.DataDir == "" {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	list := outline()
+	if len(list) == 0 || !list[0].settled() || slices.Equal(list, f.saved) {
+		return
+	}
+	err := f.write(list)
+	if f.failure.Store(&err); err == nil {
+		f.saved = list
+		f.stored.Store(true)
+	}
+}
+
+func (f *secretFile) write(list []secretUse) error {
+	others := len(list) > 1 || f.all != nil
+	if others {
+		if err := f.open(&f.all, allSecretsDir); err != nil {
+			return err
+		}
+		if err := f.all.Save(allSecretsFile{list}); err != nil {
+			return err
+		}
+	}
+	if err := f.open(&f.current, ""); err != nil {
+		return err
+	}
+	return f.current.Save(currentSecretFile{list[0].secret, others})
+}
+
+func (f *secretFile) failed() error {
+	if err := f.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+func (f *secretFile) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, dir := range []*state.Dir{f.current, f.all} {
+		if dir != nil {
+			_ = dir.Close() // it only gives up the lock
+		}
+	}
+	f.current, f.all = nil, nil
+}

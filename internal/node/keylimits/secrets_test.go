@@ -1,0 +1,342 @@
+package keylimits
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/node/keystaff"
+	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/state"
+)
+
+// objection is how chaos/mutants recognizes a test that has caught a mutant.
+const objection = `checker "limit" objects at a peak of 0 ppm: `
+
+// fullNode has real overrides too.
+type fullNode struct {
+	*node
+	desk *keystaff.Desk
+}
+
+// found starts a cluster with a secret of its own. Its nodes take no notice of other clusters.
+func (w *world) found(names ...string) (nodes []fullNode) {
+	w.members, w.limits[0].Per = names, []policy.Source{{From: policy.Header, Name: "X-Key"}}
+	for _, name := range names {
+		nodes = append(nodes, w.startFull(Deps{Name: name, DataDir: w.t.TempDir()}))
+	}
+	time.Sleep(5 * time.Second)
+	return nodes
+}
+
+func (w *world) startFull(deps Deps) fullNode {
+	n := w.add(deps)
+	desk := keystaff.New(keystaff.Deps{
+		Cluster: "c", Name: deps.Name, DataDir: deps.DataDir, Log: n.deps.Log, Loss: func(words string) { w.t.Errorf(objection+"%s reports: %s", deps.Name, words) },
+		Limits: n.Service().Limits, Sums: n.Service().Sums, Members: n.Members, InUse: n.InUse, Served: n.Served,
+		RateLimits: func() []*ratelimit.Service { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
+		Settled: func() bool { return n.currentSecret().settled() },
+		Peers: func() []string {
+			return slices.DeleteFunc(slices.Clone(n.Members()), func(name string) bool { return name == deps.Name })
+		},
+		Send: func(to string, packet []byte) { n.deps.Mux.Send(to, peer.Overrides, packet) },
+	})
+	if _, err := desk.Kind().Load(); err != nil {
+		w.t.Fatal(err)
+	}
+	n.Attach(desk)
+	s := w.setting()
+	s.Sums = true
+	n.Follow(s)
+	return fullNode{n, desk}
+}
+
+// join makes one cluster of the nodes.
+func (w *world) join(nodes ...fullNode) {
+	w.members = nil
+	for _, n := range nodes {
+		w.members = append(w.members, n.deps.Name)
+	}
+	s := w.setting()
+	s.Sums = true
+	for _, n := range nodes {
+		n.Follow(s)
+	}
+	time.Sleep(5 * time.Second)
+}
+
+// restoreInto merges all that one node has, with a pause after the secrets.
+func (n fullNode) restoreInto(nodes []fullNode, pause time.Duration) {
+	kinds := func(n fullNode) []durable.Kind { return []durable.Kind{n.SecretsKind(), n.desk.Kind(), n.CountsKind()} }
+	for i, kind := range kinds(n) {
+		for chunk, err := range kind.Export(n.w.t.Context(), durable.Scope{}) {
+			for _, to := range nodes {
+				if err == nil {
+					err = kinds(to)[i].Merge(n.w.t.Context(), chunk)
+				}
+			}
+			if err != nil {
+				n.w.t.Fatal(err)
+			}
+		}
+		if i == 0 {
+			time.Sleep(pause)
+		}
+	}
+}
+
+func (n fullNode) change(action api.KeyAction, r api.KeyRequest) api.KeyChange {
+	n.w.t.Helper()
+	r.Name = "api"
+	done, err := n.desk.Change(n.w.t.Context(), action, r)
+	if err != nil {
+		n.w.t.Fatal(err)
+	}
+	time.Sleep(10 * time.Millisecond)
+	return done
+}
+
+func (n fullNode) blocks(key string) bool {
+	e := n.Service().Limits().Entries[0]
+	_, blocked := e.Claims(nil, e.Hash([]byte(key)), "", 1)
+	return blocked
+}
+
+func (n fullNode) secretCount() int { return n.report().secrets }
+
+// spend sends a key's requests to all nodes in turn, and checks how many pass.
+func (w *world) spend(what string, nodes []fullNode, key string, want int) {
+	w.t.Helper()
+	got := 0
+	for i := range 3 * perHour {
+		got += nodes[i%len(nodes)].ask(key, 1)
+	}
+	if got != want {
+		w.t.Errorf(objection+"%s: %d requests of %s pass, want %d", what, got, key, want)
+	}
+}
+
+func TestRuleCountsAddUp_RestoredAndNewCountsShareOneLimit(t *testing.T) {
+	for name, edit := range map[string]func(*policy.Limit){
+		"window":  func(*policy.Limit) {},
+		"strict":  func(l *policy.Limit) { l.Strict = true },
+		"sliding": func(l *policy.Limit) { l.Sliding = true },
+		"bucket":  func(l *policy.Limit) { l.Burst, l.Default.Amounts[0].Period = perHour, 1000*time.Hour },
+		"dollars": func(l *policy.Limit) {
+			l.Unit, l.Default.Amounts[0] = "USD", policy.Amount{Units: perHour, Calendar: calendar.Month}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				edit(&w.limits[0])
+				lost, live := w.found("old")[0], w.found("a", "b", "c")
+				for _, key := range []string{"both", "reset", "reset before"} {
+					lost.ask(key, 5)
+					live[0].ask(key, 3)
+				}
+				lost.ask("spent", perHour)
+				lost.change(api.KeyReset, api.KeyRequest{Key: "reset before"})
+				lost.ask("reset before", 2)
+				lost.restoreInto(live, 20*time.Second)
+				live[1].ask("both", 1)
+				lost.restoreInto(live, 0)
+				shown, err := live[2].desk.Show(w.t.Context(), api.KeyRequest{Name: "api", Key: "both"})
+				if err != nil || shown.Amounts[0].Left != perHour-9 {
+					t.Errorf(objection+"show gives %+v, %v", shown.Amounts, err)
+				}
+				w.spend("after two restores", live, "both", perHour-9)
+				w.spend("after two restores", live, "spent", 0)
+				w.spend("after two restores", live, "reset before", perHour-5)
+				live[0].change(api.KeyReset, api.KeyRequest{Key: "reset"})
+				w.spend("after a reset", live, "reset", perHour)
+			})
+		})
+	}
+}
+
+func TestSumsAddUpOverSecretsAndAreRefundedOverThem(t *testing.T) {
+	inWorld(t, func(w *world) {
+		add := func(n fullNode, hits int64) int64 {
+			sums := n.Service().Sums()
+			claims := []keys.Claim{sums.Claim([]byte("ada"), 10, 24*time.Hour, time.Hour)}
+			if claims[0].Cost = max(hits, 0); hits < 0 {
+				sums.Subtract(w.t.Context(), &claims[0], -hits)
+			}
+			sums.Add(w.t.Context(), time.Now().Add(sums.Wait), claims)
+			return claims[0].Total()
+		}
+		lost, live := w.found("old")[0], w.found("a", "b", "c")
+		add(lost, 5)
+		add(live[0], 3)
+		time.Sleep(2 * time.Second) // all nodes know that their secret is in use
+		lost.restoreInto(live, 0)
+		if got := fmt.Sprint(add(live[1], 1), add(live[2], -7), add(live[0], -7), add(live[1], 1)); got != "9 2 0 1" {
+			t.Errorf("the totals are %s", got)
+		}
+	})
+}
+
+func TestRuleKeepSecrets_ClustersThatMergeKeepTheirCountsAndBlocks(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limits = hourly(true)
+		first, second := w.found("a", "b"), w.found("c", "d")
+		for i, side := range [][]fullNode{first, second} {
+			side[0].ask("both", 4)
+			side[1].change(api.KeyBlock, api.KeyRequest{Key: fmt.Sprint("thief", i)})
+		}
+		all := slices.Concat(first, second)
+		w.join(all...)
+		for _, n := range all {
+			n.stop()
+		}
+		for i, n := range all {
+			all[i] = w.startFull(Deps{Name: n.deps.Name, DataDir: n.deps.DataDir})
+		}
+		time.Sleep(70 * time.Second) // beyond the time for which a saved secret is kept in any case
+		w.spend("after the merge and a restart", all, "both", perHour-8)
+		for _, n := range all {
+			if !n.blocks("thief0") || !n.blocks("thief1") {
+				t.Errorf(objection+"a block is void at %s", n.deps.Name)
+			}
+		}
+	})
+}
+
+func TestASecretGoesOnceItsCountsHaveEndedAndItsOverridesHaveMoved(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limits[0].Default.Amounts[0].Period = time.Minute
+		first, second := w.found("a")[0], w.found("b")[0]
+		first.change(api.KeyBlock, api.KeyRequest{Key: "other"})
+		second.ask("k", 1)
+		fingerprint := second.change(api.KeyBlock, api.KeyRequest{Key: "thief"}).Key.Fingerprint
+		w.join(first, second)
+		if time.Sleep(3 * time.Minute); first.secretCount() != 2 || !first.blocks("thief") {
+			t.Fatal("the secret of a block was dropped")
+		}
+		time.Sleep(2 * time.Minute)
+		if list, _ := second.desk.List("", ""); first.secretCount()+second.secretCount() != 2 || !second.blocks("thief") || len(list.Overrides) != 2 {
+			t.Errorf("there are %d secrets, and the overrides %+v", first.secretCount(), list.Overrides)
+		}
+		if first.change(api.KeyUnset, api.KeyRequest{Fingerprint: fingerprint}); second.blocks("thief") {
+			t.Error("the former fingerprint does not lead to the block")
+		}
+	})
+}
+
+func TestRuleLaterAcrossSecrets_TheLatestOverrideOrRemovalApplies(t *testing.T) {
+	inWorld(t, func(w *world) {
+		sides := slices.Concat(w.found("a"), w.found("b"))
+		for i, n := range sides {
+			other := sides[1-i]
+			other.change(api.KeySet, api.KeyRequest{Key: fmt.Sprint("blocked", i), Limit: []string{"99/hour"}})
+			n.change(api.KeyBlock, api.KeyRequest{Key: fmt.Sprint("blocked", i)})
+			other.change(api.KeyBlock, api.KeyRequest{Key: fmt.Sprint("freed", i)})
+			n.change(api.KeyBlock, api.KeyRequest{Key: fmt.Sprint("freed", i)})
+			n.change(api.KeyUnset, api.KeyRequest{Key: fmt.Sprint("freed", i)})
+			n.change(api.KeyBlock, api.KeyRequest{Key: fmt.Sprint("freed afterwards", i)})
+		}
+		w.join(sides...)
+		for i, n := range sides {
+			n.change(api.KeyUnset, api.KeyRequest{Key: fmt.Sprint("freed afterwards", 1-i)})
+		}
+		for range 2 { // before and after the overrides have moved
+			for i := range 4 {
+				n, side := sides[i/2], i%2
+				if !n.blocks(fmt.Sprint("blocked", side)) || n.blocks(fmt.Sprint("freed", side)) || n.blocks(fmt.Sprint("freed afterwards", side)) {
+					t.Errorf(objection+"an earlier decision applies at %s", n.deps.Name)
+				}
+			}
+			time.Sleep(time.Second)
+		}
+		if list, _ := sides[0].desk.List("", ""); len(list.Overrides) != 2 {
+			t.Errorf("the list is %+v", list.Overrides)
+		}
+	})
+}
+
+func TestRuleLiveSecretStays_AnOldMachineChangesNeitherTheSecretNorTheFileOfTheLastRelease(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old, live := w.found("old"), w.found("a", "b", "c")
+		old[0].ask("k", 2)
+		live[0].ask("k", 3)
+		before, older := live[0].currentSecret(), old[0].currentSecret()
+		all := slices.Concat(live, old)
+		w.join(all...)
+		w.spend("with the old machine", all, "k", perHour-5)
+		for _, n := range all {
+			n.stop()
+			var saved secret
+			dir, err := state.Open(filepath.Join(n.deps.DataDir, "keys"), "c", n.deps.Name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err = dir.Load(&saved); err != nil || saved.Value != before.Value || !saved.beats(older) {
+				t.Errorf(objection+"v0.3.0 would use another secret at %s (%v)", n.deps.Name, err)
+			}
+			dir.Close()
+		}
+	})
+}
+
+func TestTheSecretOfAnEmptyNodeGoesAtOnceEvenIfItIsTheOldest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		all := slices.Concat(w.found("empty", "idle"), w.found("a"))
+		all[2].ask("k", 3)
+		used := all[2].currentSecret().Value
+		w.join(all...)
+		for _, n := range all {
+			if n.secretCount() != 1 || n.currentSecret().Value != used {
+				t.Errorf("%s has %d secrets, or the empty one", n.deps.Name, n.secretCount())
+			}
+		}
+		w.spend("afterwards", all, "k", perHour-3)
+	})
+}
+
+func TestASecretBeyondTheBoundIsALoss(t *testing.T) {
+	inWorld(t, func(w *world) {
+		n := w.found("a")[0]
+		n.ask("k", 1)
+		for i := range keys.MaxSecrets {
+			if gaps := n.driver.List(durable.Secrets); len(gaps) > 0 {
+				t.Fatalf("with %d secrets: %v", n.secretCount(), gaps)
+			}
+			chunk := fmt.Sprintf(`{"format": 1, "secrets": [{"value": "%dAAAAAAAAAAAAAAAAAAAAA=="}]}`, i)
+			if err := n.SecretsKind().Merge(w.t.Context(), []byte(chunk)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if gaps := n.driver.List(durable.Secrets); len(gaps) != 1 || n.secretCount() != keys.MaxSecrets {
+			t.Errorf("%d secrets are kept, and the gaps are %v", n.secretCount(), gaps)
+		}
+		n.expect("with all of them", "k", perHour-1)
+	})
+}
+
+func TestALostSecretFileIsALoss(t *testing.T) {
+	inWorld(t, func(w *world) {
+		start, dir := w.alone()
+		a := start()
+		a.ask("k", 1)
+		a.stop()
+		for _, name := range []string{"state.json", "state.json.spare"} {
+			if err := os.Remove(filepath.Join(dir, name)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a = start()
+		if time.Sleep(time.Second); len(a.driver.List(durable.Secrets)) != 1 {
+			t.Errorf("the gaps are %v", a.driver.List(""))
+		}
+	})
+}
