@@ -26,7 +26,7 @@ func (n *Node) kinds() []durable.Kind {
 
 func (n *Node) newDriver() *durable.Driver {
 	d := durable.New(durable.Config{
-		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.cfg.Cluster.DataDir, Log: n.log,
+		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.keysDir(), Log: n.log,
 		Send: func(to string, packet []byte) { n.mux.Send(to, peer.Durable, packet) },
 		View: func() durable.View {
 			live := n.staff.peers()

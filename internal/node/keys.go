@@ -41,7 +41,7 @@ func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
-	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.cfg.Cluster.DataDir, Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
+	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
 	if m := n.cfg.Membership; m.WithoutMajority.Recovers() {
 		deps.Recovery = keylimits.Recovery{Mode: string(m.WithoutMajority), After: m.RemoveAfter, Partitions: m.WithoutMajority == config.Regroup}
 	}

@@ -3,11 +3,14 @@ package node
 import (
 	"context"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
@@ -22,6 +25,46 @@ type Replica struct {
 	Unready func(members int) string
 	// Apart says why the replicas may count apart, or is empty.
 	Apart func() string
+	// DataDir is for the counts and overrides of keys, or is empty. The caller has locked it. Nothing in it
+	// is tied to a name, so it serves a replica at another address, and a node of any cluster.
+	DataDir string
+}
+
+// keysDir returns the directory for the state of keys and for the manifest, or "".
+func (n *Node) keysDir() string {
+	if r := n.opts.Replica; r != nil {
+		return r.DataDir
+	}
+	return n.cfg.Cluster.DataDir
+}
+
+// overridesOwner returns the cluster that the file of overrides is tied to, or "" for none.
+func (n *Node) overridesOwner() string {
+	if n.opts.Replica != nil {
+		return ""
+	}
+	return n.cfg.Cluster.Name
+}
+
+// ownCountNames is a file that says that a replica has named its counts by variables, which no other node reads.
+const ownCountNames = "own-count-names"
+
+// MarkOwnCountNames writes or removes that file in a replica's directory.
+func MarkOwnCountNames(dir string, own bool) error {
+	if own {
+		return os.WriteFile(filepath.Join(dir, ownCountNames), nil, 0o600)
+	}
+	return os.RemoveAll(filepath.Join(dir, ownCountNames))
+}
+
+// reportReplicaCounts reports, once, that a node has the directory of a replica whose counts it cannot find.
+func (n *Node) reportReplicaCounts() {
+	if dir := n.cfg.Cluster.DataDir; dir != "" && os.Remove(filepath.Join(dir, ownCountNames)) == nil {
+		n.durable.Report(durable.Gap{
+			ID: durable.KeyCounts + "-of-replicas", Kind: durable.KeyCounts, Expires: time.Now().AddDate(0, 1, 0),
+			Cause: "counts of subak ratelimit have begun again at 0: they were made with CACHE_KEY_PREFIX or USE_CALENDAR_MONTH_RATE_LIMIT, which subak run does not have",
+		})
+	}
 }
 
 func (r *Replica) alarms() []api.Alarm {

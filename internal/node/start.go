@@ -30,6 +30,7 @@ func (n *Node) openCore() error {
 	if err := n.durable.Load(n.kinds()...); err != nil {
 		return err
 	}
+	n.reportReplicaCounts()
 	n.watchdog.beat(n.clock.Now())
 	if err := n.joining.Start(stored, torn); err != nil {
 		return err

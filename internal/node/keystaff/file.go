@@ -29,7 +29,7 @@ const (
 
 type header struct {
 	Format  int    `json:"format"`
-	Cluster string `json:"cluster"`
+	Cluster string `json:"cluster"`             // empty at a replica of ratelimit, whose file any cluster may take over
 	ID      uint64 `json:"id,omitempty,string"` // see durable.Extent; v0.3.0 writes none
 }
 
@@ -79,7 +79,7 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	first, rest, _ := bytes.Cut(data, []byte("\n"))
 	var h header
 	headed := parseLine(first, &h)
-	if headed && (h.Format != format || h.Cluster != f.cluster) {
+	if headed && (h.Format != format || h.Cluster != f.cluster && h.Cluster != "" && f.cluster != "") {
 		err = fmt.Errorf("it has format %d and is of cluster %q; this node knows format %d", h.Format, h.Cluster, format)
 	}
 	if err != nil {
@@ -101,7 +101,7 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 			damaged++
 		}
 	}
-	if f.sound = headed && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
+	if f.sound = headed && h.Cluster == f.cluster && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
 		return true, nil
 	}
 	f.lines++ // so that even an empty file is replaced

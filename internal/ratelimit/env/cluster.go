@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	peersName = "SUBAK_PEERS"
-	apiServer = "KUBERNETES_SERVICE_HOST"
+	peersName   = "SUBAK_PEERS"
+	dataDirName = "SUBAK_CLUSTER_DATA_DIR"
+	apiServer   = "KUBERNETES_SERVICE_HOST"
 )
 
 // Peers says how a replica finds the others.
@@ -58,11 +59,10 @@ func (v *variables) cluster(c *config.Config, peers Peers, host Host) {
 	}
 }
 
-// ours returns the variables that set fields. The image names a data directory, of which a replica
-// has no use.
+// ours returns the variables that set fields.
 func (v *variables) ours() (environ []string) {
 	for _, name := range slices.Sorted(maps.Keys(v.values)) {
-		if strings.HasPrefix(name, config.EnvPrefix) && !slices.Contains([]string{peersName, "SUBAK_NODE", "SUBAK_CLUSTER_DATA_DIR"}, name) {
+		if strings.HasPrefix(name, config.EnvPrefix) && !slices.Contains([]string{peersName, "SUBAK_NODE", dataDirName}, name) {
 			environ = append(environ, name+"="+v.values[name])
 		}
 	}

@@ -34,6 +34,8 @@ type Settings struct {
 	Peers  Peers
 	// KeyFrom is a secret file that all replicas are taken to share, if they have no gossip key.
 	KeyFrom string
+	// DataDir is for the counts and overrides of keys. Replicas may share it, so it is not in Config.
+	DataDir string
 	Debug   string // HOST:PORT
 	Metrics
 	Ignored []string // names of variables
@@ -45,6 +47,7 @@ func Read(environ []string, host Host) (*Settings, error) {
 	c := config.Default()
 	c.Envoy, c.Log = []config.Envoy{v.door()}, v.log()
 	s := &Settings{Config: c, Peers: v.peers(), Debug: v.endpoint("DEBUG_HOST", "DEBUG_PORT", 6070).Address, Metrics: v.metrics(), Ignored: v.ignored()}
+	s.DataDir = v.values[dataDirName]
 	v.cluster(c, s.Peers, host)
 	if len(v.faults) > 0 {
 		return nil, v.faults

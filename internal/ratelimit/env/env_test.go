@@ -67,7 +67,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 			metrics, "Name:n Tags:map[t:$1]"},
 		{"REDIS_URL=r REDIS_AUTH=s MEMCACHE_HOST_PORT=m:1 TRACING_SERVICE_NAME=t PATH=/bin", ignored, "[MEMCACHE_HOST_PORT REDIS_AUTH REDIS_URL TRACING_SERVICE_NAME]"},
 		{"REDIS_PORT=tcp://10.0.0.1:6379 REDIS_PORT_6379_TCP_ADDR=x REDIS_SERVICE_HOST=x REDIS_SERVICE_PORT_REDIS=1 RATELIMIT_PORT=tcp://x", ignored, "[]"},
-		{"SUBAK_CLUSTER_DATA_DIR=/var/lib/subak SUBAK_CONFIG=/etc/x", func(s *Settings) any { return []any{s.Config.Cluster.DataDir, s.Config.Warnings()} }, "[ []]"},
+		{"SUBAK_CLUSTER_DATA_DIR=/var/lib/subak SUBAK_CONFIG=/etc/x", func(s *Settings) any { return []any{s.DataDir, s.Config.Cluster.DataDir, s.Config.Warnings()} }, "[/var/lib/subak  []]"},
 	} {
 		s, err := Read(strings.Fields(row.env), Host{})
 		if err != nil {

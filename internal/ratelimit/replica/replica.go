@@ -23,6 +23,7 @@ import (
 	"github.com/subak-io/subak/internal/node"
 	"github.com/subak-io/subak/internal/ratelimit/env"
 	"github.com/subak-io/subak/internal/ratelimit/peers"
+	"github.com/subak-io/subak/internal/state"
 	"github.com/subak-io/subak/internal/witness"
 )
 
@@ -34,6 +35,8 @@ type Replica struct {
 	settings *env.Settings
 	watch    *peers.Watch
 	ports    ports
+	diskLock *state.Dir // nil without a disk
+	diskErr  error
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 }
@@ -62,6 +65,7 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 		r.Close()
 		return nil, err
 	}
+	r.openDisk()
 	return r, nil
 }
 
@@ -143,6 +147,9 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	if len(s.Ignored) > 0 {
 		log.Warn("these variables are set and have no effect here", "names", strings.Join(s.Ignored, " "))
 	}
+	if r.diskErr != nil {
+		log.Error("cannot use SUBAK_CLUSTER_DATA_DIR, so the counts are lost when all replicas stop; fix: mount a volume there that this user may write to", "err", r.diskErr)
+	}
 	if r.ports.unmapped {
 		log.Warn("the file of PROMETHEUS_MAPPER_YAML does not exist, so metrics have their default names")
 	}
@@ -178,11 +185,14 @@ func sharing(n *node.Node) (s peers.Sharing) {
 	return s
 }
 
-// Close sends the last metrics, and frees the ports.
+// Close sends the last metrics, and frees the ports and the directory.
 func (r *Replica) Close() {
 	r.stop()
 	r.ports.close()
 	r.running.Wait()
+	if r.diskLock != nil {
+		_ = r.diskLock.Close() // it only gives up the lock
+	}
 }
 
 // Explain puts the names of variables into an error of the node, which names fields of a file.
