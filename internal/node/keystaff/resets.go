@@ -22,8 +22,8 @@ const (
 	// resetLeast is the shortest life of a reset, whatever the key's windows. It is far above the
 	// time in which all nodes learn of it.
 	resetLeast = time.Minute
-	// secretDelay is above the time in which nodes tell each other their secrets.
-	secretDelay = 1500 * time.Millisecond
+	// secretDelay is above the round trip in which a node that joins tells its secrets.
+	secretDelay = 500 * time.Millisecond
 )
 
 func (d *Desk) keepEndingResets(ctx context.Context) {
