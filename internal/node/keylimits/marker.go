@@ -48,7 +48,7 @@ func (d *disk) saveMarker(counter *keys.Counter, lineage uint64) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.openLocked(); err != nil {
+	if err := os.MkdirAll(d.path(""), 0o700); err != nil {
 		return err
 	}
 	return atomicfile.Stream(d.path(markerFile), func(w io.Writer) (err error) {
