@@ -19,7 +19,7 @@ func (l *Limits) AddOutgoing(outgoing []policy.Limit) *Limits {
 
 // Stricter returns the version of the limit to show for a key: the outgoing one if the change raises
 // what the key may use.
-func (e *Entry) Stricter(key uint64, plan string) *Entry {
+func (e *Entry) Stricter(key Key, plan string) *Entry {
 	if o := e.Outgoing; o != nil && e.Configured(key, plan).Raises(*o.Configured(key, plan)) {
 		return o
 	}
