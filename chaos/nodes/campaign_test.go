@@ -1,0 +1,83 @@
+package nodes
+
+import (
+	"flag"
+	"fmt"
+	"log/slog"
+	"os"
+	"runtime/debug"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+//nolint:gochecknoglobals // flags
+var (
+	from  = flag.Uint64("from", 1, "the first seed")
+	seeds = flag.Uint64("seeds", 5, "how many seeds to run")
+	logs  = flag.Bool("logs", false, "print the logs of the nodes")
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is small, and the collector would take a third of the time
+	os.Exit(m.Run())
+}
+
+func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
+	for seed := *from; seed < *from+*seeds; seed++ {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			plan := Generate(seed)
+			h := runVirtual(t, plan)
+			t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At).Round(time.Second), len(h.Requests))
+			for i, v := range h.Check() {
+				if i == 0 {
+					t.Logf("%s\nTo run it again: make sim-nodes FROM=%d SEEDS=1 ARGS='-test.count 20 -logs'", plan, seed)
+				}
+				t.Errorf("seed %d breaks the rule %s\n%s", seed, &v, h.Explain(v))
+			}
+		})
+	}
+}
+
+// runVirtual runs a plan in a bubble of its own.
+func runVirtual(t *testing.T, plan *Plan) *history.History {
+	root := memoryDir(t)
+	var h *history.History
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2000, 2, 1, 0, 0, 0, 0, time.UTC).Add(-plan.MonthEndsIn)))
+		cluster := newVirtual(t, plan, root, nodeLog())
+		defer cluster.close()
+		var err error
+		if h, err = Run(plan, cluster); err != nil {
+			t.Fatalf("%v\n%s%s", err, plan, h.Explain(history.Violation{At: time.Now()}))
+		}
+	})
+	return h
+}
+
+// memoryDir returns a temporary directory in which fsync costs nothing, if the system has such a place.
+func memoryDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "subak-nodes")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+// nodeLog gives times as a history does, in seconds since the start.
+func nodeLog() slog.Handler {
+	if !*logs {
+		return slog.DiscardHandler
+	}
+	start := time.Now()
+	return slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
+			a.Value = slog.StringValue(fmt.Sprintf("%.3f", a.Value.Time().Sub(start).Seconds()))
+		}
+		return a
+	}})
+}

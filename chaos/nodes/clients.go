@@ -1,0 +1,186 @@
+package nodes
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+const (
+	model           = "model"
+	tokensPerDollar = 100_000
+	// patience is how long a client or the operator waits for an answer.
+	patience = 4 * time.Second
+	// pace is the mean time between two sessions of the clients.
+	pace = 350 * time.Millisecond
+	// largeKeys is how many keys the limit Large has.
+	largeKeys = 4
+)
+
+// provider is the backend. Each call to the model costs $1.
+type provider struct{ log *recorder }
+
+func (p provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.ContentLength == 0 {
+		return
+	}
+	p.log.add(func(h *history.History) { h.Served = append(h.Served, time.Now()) })
+	w.Header().Set("Content-Type", "application/json")
+	fmt.Fprintf(w, `{"choices": [], "usage": {"prompt_tokens": 1, "completion_tokens": %d}}`, tokensPerDollar)
+}
+
+type key struct {
+	limit history.Limit
+	name  string
+}
+
+// clients is the workload. It consists of sessions, which may overlap. In each, one key sends a few
+// requests in a row to any nodes, ready or not.
+type clients struct {
+	plan     *Plan
+	operator *operator
+	rand     *rand.Rand // belongs to the goroutine that begins sessions
+	pace     atomic.Int64
+	cancel   context.CancelFunc
+	sessions sync.WaitGroup
+
+	mu   sync.Mutex
+	used []key // in the order of their first sessions
+}
+
+func newClients(p *Plan, o *operator) *clients {
+	return &clients{plan: p, operator: o, rand: rand.New(rand.NewPCG(p.Seed, 42)), cancel: func() {}}
+}
+
+// expect slows the clients down for a long wait, which would otherwise be most of the cost of a run.
+func (c *clients) expect(wait time.Duration) { c.pace.Store(int64(max(pace, wait/100))) }
+
+func (c *clients) start() {
+	c.expect(0)
+	var ctx context.Context
+	ctx, c.cancel = context.WithCancel(context.Background())
+	c.sessions.Go(func() {
+		for {
+			c.begin()
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(time.Duration(c.rand.Int64N(2 * c.pace.Load()))):
+			}
+		}
+	})
+}
+
+func (c *clients) stop() {
+	c.cancel()
+	c.sessions.Wait()
+}
+
+func (c *clients) usedKeys() []key {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.used)
+}
+
+func (c *clients) begin() {
+	machine := c.rand.IntN(c.plan.Nodes)
+	switch n := c.rand.IntN(40); {
+	case n < 8:
+		c.session(c.keyOf(history.Plain, 6), 1+c.rand.IntN(6), 0)
+	case n < 13: // a new key spends its month at once
+		c.session(c.keyOf(history.Strict, 4), history.Strict.Amount()*c.rand.IntN(2)+1, 0)
+	case n < 17:
+		c.session(c.keyOf(history.Strict, 1000), 1+c.rand.IntN(2), 0)
+	case n < 25:
+		for i := range largeKeys {
+			c.session(c.remember(key{history.Large, "k" + strconv.Itoa(i)}), c.rand.IntN(2), 0)
+		}
+	case n < 29:
+		c.session(key{limit: history.Allowance}, 1+c.rand.IntN(10), 0)
+	case n < 30:
+		for range c.plan.Nodes {
+			c.session(key{limit: history.Rate}, 2*history.RatePerSecond, 40*time.Millisecond)
+		}
+	case n < 34: // half of the keys are never blocked
+		name, block := "k"+strconv.Itoa(c.rand.IntN(largeKeys/2)), c.rand.IntN(3) > 0
+		c.sessions.Go(func() { c.operator.override(machine, name, block) })
+	case c.plan.Mixed:
+	case n < 39:
+		c.session(c.keyOf(history.Dollars, 4), 1+c.rand.IntN(4), 300*time.Millisecond)
+	default:
+		c.sessions.Go(func() { c.operator.readBill(machine) })
+	}
+}
+
+// keyOf returns a new key once in so many calls, and else one that was used before.
+func (c *clients) keyOf(l history.Limit, newEvery int) key {
+	old := slices.DeleteFunc(c.usedKeys(), func(k key) bool { return k.limit != l })
+	if len(old) == 0 || c.rand.IntN(newEvery) == 0 {
+		return c.remember(key{l, "k" + strconv.Itoa(len(old))})
+	}
+	return pick(c.rand, old...)
+}
+
+func (c *clients) remember(k key) key {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.used, k) {
+		c.used = append(c.used, k)
+	}
+	return k
+}
+
+// session sends n requests in a row, until one is told to stay away for long.
+func (c *clients) session(k key, n int, gap time.Duration) {
+	machines := make([]int, n)
+	for i := range machines {
+		machines[i] = c.rand.IntN(c.plan.Nodes)
+	}
+	c.sessions.Go(func() {
+		for _, machine := range machines {
+			if r := c.send(machine, k); r.RetryAfter > time.Hour {
+				return
+			}
+			time.Sleep(gap)
+		}
+	})
+}
+
+func (c *clients) send(machine int, k key) history.Request {
+	method, body := http.MethodPost, io.Reader(nil) // a transport would repeat a GET by itself
+	if k.limit == history.Dollars {
+		body = strings.NewReader(`{"model": "` + model + `", "max_tokens": 10, "messages": [{"role": "user", "content": "hi"}]}`)
+	}
+	r := history.Request{Node: machine, Limit: k.limit, Key: k.name, Outcome: history.Unknown}
+	header := http.Header{"X-Key": {k.name}, "Content-Type": {"application/json"}}
+	a := c.operator.exchange(method, c.operator.cluster.Listener(machine), "/"+string(k.limit), header, body)
+	switch r.Span = a.Span; {
+	case errors.Is(a.err, syscall.ECONNREFUSED):
+		return r
+	case a.err != nil:
+	case a.status == http.StatusOK:
+		r.Outcome = history.Admitted
+	case a.status == http.StatusTooManyRequests:
+		var problem struct{ Cause string }
+		_ = json.Unmarshal(a.body, &problem) // a refusal without a cause is still one
+		seconds, _ := strconv.Atoi(a.header.Get("Retry-After"))
+		r.Outcome, r.Cause, r.RetryAfter = history.Refused, problem.Cause, time.Duration(seconds)*time.Second
+	default:
+		r.Outcome, r.Cause = history.Refused, fmt.Sprintf("status %d", a.status)
+	}
+	c.operator.log.add(func(h *history.History) { h.Requests = append(h.Requests, r) })
+	return r
+}

@@ -1,0 +1,104 @@
+package nodes
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+// diskImage is the files of a data directory, by their paths within it.
+type diskImage map[string][]byte
+
+// readDisk leaves out files that vanish meanwhile, as the temporary ones of a running node do.
+func readDisk(dir string) (diskImage, error) {
+	image := diskImage{}
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && !entry.IsDir() {
+			if data, err = os.ReadFile(path); err == nil {
+				image[path[len(dir)+1:]] = data
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+	return image, err
+}
+
+// write replaces the content of a directory.
+func (image diskImage) write(dir string) error {
+	err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
+	for name, data := range image {
+		path := filepath.Join(dir, name)
+		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600))
+	}
+	return err
+}
+
+// damage spoils one file that is not empty, and says how.
+func (image diskImage) damage(choice uint64) string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(image)), func(name string) bool { return len(image[name]) == 0 })
+	if len(names) == 0 {
+		return ""
+	}
+	name := names[choice>>8%uint64(len(names))]
+	at := int(choice >> 24 % uint64(len(image[name])))
+	switch choice % 4 {
+	case 0:
+		delete(image, name)
+		return name + " is deleted"
+	case 1:
+		image[name] = nil
+		return name + " is emptied"
+	case 2:
+		image[name] = image[name][:at]
+		return fmt.Sprintf("%s is cut at byte %d", name, at)
+	default:
+		image[name][at] ^= 0x10
+		return fmt.Sprintf("%s has a wrong bit in byte %d", name, at)
+	}
+}
+
+func (r *run) backUp() error {
+	r.log.event(history.Noted, 0, "the disks are backed up")
+	for machine := range r.All().Each {
+		image, err := readDisk(r.cluster.DataDir(machine))
+		if err != nil {
+			return err
+		}
+		r.backups[machine] = append(r.backups[machine], image)
+	}
+	return nil
+}
+
+// harmDisk loses, replaces or damages the disks of machines that are down.
+func (r *run) harmDisk(s Step) (err error) {
+	for machine := range s.Nodes.Each {
+		dir, kind, note := r.cluster.DataDir(machine), history.DiskLost, ""
+		var image diskImage
+		switch s.Action {
+		case OldDisk:
+			i := s.Choice % uint64(len(r.backups[machine]))
+			image, kind, note = r.backups[machine][i], history.DiskOld, fmt.Sprintf("(backup %d)", i+1)
+		case DamageDisk:
+			if image, err = readDisk(dir); err != nil {
+				return err
+			}
+			kind, note = history.DiskDamaged, image.damage(s.Choice)
+		default:
+		}
+		r.log.event(kind, history.One(machine), note)
+		if err := image.write(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,211 @@
+package nodes
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+// generator draws a plan. Each plan uses only a few kinds of fault, so that long sequences of those
+// kinds are likely (Groce et al., Swarm Testing, ISSTA 2012). No sequence is scripted.
+type generator struct {
+	*rand.Rand
+	plan   *Plan
+	faults []func() (undo []Step)
+	disks  []Action    // what may happen to the disk of a node that is down
+	free   history.Set // the machines that no present fault concerns
+	// mostDown bounds how many machines one fault ends or pauses.
+	mostDown int
+	// long is how many more waits may outlast the product's timers of a minute.
+	long int
+}
+
+func newGenerator(seed uint64) *generator {
+	return &generator{Rand: rand.New(rand.NewPCG(seed, 40)), plan: &Plan{Seed: seed, MonthEndsIn: 15 * 24 * time.Hour}}
+}
+
+// Generate returns the plan of a seed, for a cluster in virtual time.
+func Generate(seed uint64) *Plan {
+	g := newGenerator(seed)
+	p := g.plan
+	p.Setup = history.Setup{Nodes: pick(g.Rand, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5), Mode: history.Refuse, Disks: g.IntN(4) > 0}
+	kinds := []func() []Step{g.crash, g.restart}
+	if p.Nodes > 1 {
+		p.Auto, p.SeedsByName = g.IntN(2) == 0, g.IntN(2) == 0
+		p.Mode = pick(g.Rand, history.Refuse, history.Refuse, history.Regroup, history.Witness)
+		kinds = append(kinds, g.crash, g.deploy, g.pause, g.partition, g.oneWay, g.rotateKey)
+		if p.Mode != history.Witness { // a witness does that by itself
+			kinds = append(kinds, g.foundAgain)
+		}
+	}
+	if g.IntN(12) == 0 {
+		p.MonthEndsIn = g.between(15*time.Second, 45*time.Second)
+	}
+	if g.IntN(8) == 0 {
+		g.long = 2
+	}
+	g.mostDown, g.faults = p.Nodes, some(g.Rand, kinds, 2+g.IntN(2))
+	if p.Disks {
+		g.disks = some(g.Rand, []Action{LoseDisk, OldDisk, DamageDisk}, g.IntN(3))
+	}
+	g.episodes(pick(g.Rand, 1, 1, 2, 2, 3, 4) + g.long/2)
+	return p
+}
+
+// GenerateShort returns a plan for three real processes on one network, of about half a minute. A
+// mixed one has one fault at a time, because the last release does not promise to survive more.
+func GenerateShort(seed uint64, mixed bool) *Plan {
+	g := newGenerator(seed)
+	p := g.plan
+	p.Setup, p.Mixed = history.Setup{Nodes: 3, Auto: g.IntN(2) == 0, Mode: history.Refuse, Disks: true}, mixed
+	g.mostDown, g.disks = 2, []Action{LoseDisk}
+	if mixed {
+		g.mostDown = 1
+	}
+	g.settle()
+	for _, fault := range some(g.Rand, []func() []Step{g.crash, g.pause, g.restart}, 3) {
+		g.free = p.All()
+		undo := fault()
+		g.wait(g.between(time.Second, 3*time.Second))
+		g.add(undo...)
+		g.settle()
+	}
+	return p
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// some returns up to n of the choices, in a random order.
+func some[T any](r *rand.Rand, choices []T, n int) []T {
+	r.Shuffle(len(choices), func(i, j int) { choices[i], choices[j] = choices[j], choices[i] })
+	return choices[:min(n, len(choices))]
+}
+
+func (g *generator) between(least, most time.Duration) time.Duration {
+	return (least + time.Duration(g.Int64N(int64(most-least)))).Round(10 * time.Millisecond)
+}
+
+func (g *generator) add(steps ...Step) { g.plan.Steps = append(g.plan.Steps, steps...) }
+
+func (g *generator) wait(d time.Duration) { g.plan.Steps[len(g.plan.Steps)-1].Wait += d }
+
+// duration returns a time that is below, around or far above those after which the product acts.
+func (g *generator) duration() time.Duration {
+	switch {
+	case g.long > 0 && g.IntN(2) == 0:
+		g.long--
+		return g.between(65*time.Second, 130*time.Second)
+	case g.IntN(4) == 0:
+		return g.between(6*time.Second, 18*time.Second)
+	}
+	return g.between(50*time.Millisecond, 4*time.Second)
+}
+
+func (g *generator) settle() {
+	g.add(Step{Action: Settle, Choice: g.Uint64(), Wait: g.between(time.Second, 3*time.Second)})
+}
+
+// episodes adds groups of overlapping faults. The cluster settles after each.
+func (g *generator) episodes(n int) {
+	g.settle()
+	for range n {
+		if g.plan.Disks && g.IntN(4) == 0 {
+			g.wait(11 * time.Second) // the counts are saved
+		}
+		if slices.Contains(g.disks, OldDisk) {
+			g.add(Step{Action: BackUp})
+		}
+		g.free = g.plan.All()
+		var undos [][]Step
+		for range pick(g.Rand, 1, 1, 1, 2, 2, 3) {
+			if g.free == 0 {
+				break
+			}
+			if undo := pick(g.Rand, g.faults...)(); undo != nil {
+				undos = append(undos, undo)
+				g.wait(g.duration())
+			}
+		}
+		for i, undo := range some(g.Rand, undos, len(undos)) {
+			if g.add(undo...); i < len(undos)-1 {
+				g.wait(g.duration())
+			}
+		}
+		g.settle()
+	}
+	g.plan.Steps[len(g.plan.Steps)-1].Wait = 0
+}
+
+// take removes up to n machines from the free ones, and returns them.
+func (g *generator) take(n int) (taken history.Set) {
+	for _, machine := range some(g.Rand, slices.Collect(g.free.Each), n) {
+		taken |= history.One(machine)
+	}
+	g.free &^= taken
+	return taken
+}
+
+// victims returns one machine, or less often a majority or all.
+func (g *generator) victims() history.Set {
+	return g.take(min(g.mostDown, pick(g.Rand, 1, 1, 1, 1, g.plan.Nodes/2+1, g.plan.Nodes)))
+}
+
+func (g *generator) crash() []Step   { return g.down(Kill, g.victims()) }
+func (g *generator) restart() []Step { return g.down(Stop, g.victims()) }
+
+func (g *generator) down(how Action, nodes history.Set) []Step {
+	g.add(Step{Action: how, Nodes: nodes})
+	for machine := range nodes.Each {
+		if len(g.disks) > 0 && g.IntN(3) > 0 {
+			g.add(Step{Action: pick(g.Rand, g.disks...), Nodes: history.One(machine), Choice: g.Uint64()})
+		}
+	}
+	return []Step{{Action: Start, Nodes: nodes, Choice: g.Uint64()}}
+}
+
+// deploy restarts the free machines in turn.
+func (g *generator) deploy() []Step {
+	for machine := range g.free.Each {
+		g.add(g.down(Stop, history.One(machine))...)
+		g.add(Step{Action: AwaitReady, Nodes: history.One(machine), Wait: g.between(0, time.Second)})
+	}
+	return nil
+}
+
+func (g *generator) pause() []Step {
+	nodes := g.take(1)
+	g.add(Step{Action: Pause, Nodes: nodes})
+	return []Step{{Action: Resume, Nodes: nodes}}
+}
+
+func (g *generator) partition() []Step { return g.cut(Cut) }
+func (g *generator) oneWay() []Step    { return g.cut(pick(g.Rand, CutOut, CutIn)) }
+
+// cut separates a minority from all others, or less often from one of them.
+func (g *generator) cut(how Action) []Step {
+	nodes := g.take(1 + g.IntN(g.plan.Nodes/2))
+	others := g.plan.All() &^ nodes
+	if g.IntN(4) == 0 {
+		others = history.One(pick(g.Rand, slices.Collect(others.Each)...))
+	}
+	g.add(Step{Action: how, Nodes: nodes, To: others})
+	return []Step{{Action: Heal, Nodes: nodes, To: others}}
+}
+
+// rotateKey and foundAgain are the work of an operator, who does not begin it during a fault.
+func (g *generator) rotateKey() []Step {
+	if g.free == g.plan.All() {
+		g.add(Step{Action: RotateKey})
+	}
+	return nil
+}
+
+func (g *generator) foundAgain() []Step {
+	if g.free == g.plan.All() {
+		g.add(Step{Action: FoundAgain, Choice: g.Uint64()})
+		g.free = 0
+	}
+	return nil
+}

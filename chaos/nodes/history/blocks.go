@@ -1,0 +1,70 @@
+package history
+
+import (
+	"slices"
+	"time"
+)
+
+// checkBlocks requires that a request is refused as blocked exactly if its key is. The later change
+// of a key wins, so a node acts on the last change that it must know, or on any later one.
+func (c *checker) checkBlocks() {
+	for _, r := range c.Requests {
+		blocked := r.Outcome == Refused && r.Cause == "blocked"
+		if r.Limit != Large || !blocked && r.Outcome != Admitted {
+			continue
+		}
+		v := Violation{At: r.Done, Limit: Large, Key: r.Key}
+		switch {
+		case !c.explains(r, blocked, kept) && blocked:
+			v.Rule = "no wrongful block"
+			c.fail(v, "%s refused %q as blocked, which it is not", Name(r.Node), r.Key)
+		case !c.explains(r, blocked, kept):
+			v.Rule = "blocks hold"
+			c.fail(v, "%s admitted %q, although it can reach a copy of its block", Name(r.Node), r.Key)
+		case !c.explains(r, blocked, lostLoudly):
+			v.Rule = "loss is reported (overrides)"
+			c.fail(v, "%s does not know the last override of %q, and no node raised the alarm", Name(r.Node), r.Key)
+		}
+	}
+}
+
+// explains reports whether a node may take the key for blocked or not, if it knows all changes
+// whose fate is no worse than the given one.
+func (c *checker) explains(r Request, blocked bool, known fate) bool {
+	for _, o := range slices.Backward(c.Overrides) {
+		switch {
+		case o.Key != r.Key || o.Sent.After(r.Done):
+		case o.Block == blocked:
+			return true
+		case o.Confirmed != 0 && o.Done.Before(r.Sent) && c.overrideFate(o, r) <= known && !c.overtaken(o, r.Done):
+			return false
+		}
+	}
+	return !blocked
+}
+
+// overtaken reports whether an opposite change was under way at the same time, and may have come later.
+func (c *checker) overtaken(o Override, until time.Time) bool {
+	return slices.ContainsFunc(c.Overrides, func(other Override) bool {
+		return other.Key == o.Key && other.Block != o.Block && other.Sent.Before(until) && other.Sent.Before(o.Done) && !other.Done.Before(o.Sent)
+	})
+}
+
+func (c *checker) overrideFate(o Override, r Request) fate {
+	k := durability{copies: c.Nodes, spread: 2 * time.Second}
+	if e := c.faults.during(r.Span); e != nil {
+		d := e.until(r.Done)
+		hadIt := e.replicated(k, o.Span) && !d.emptied.Has(r.Node) || o.Confirmed.Has(r.Node) && !d.ended.Has(r.Node)
+		fetched := e.replicated(k, o.Span) && d.touched.Len() == 1 && d.separated == 0 && c.Nodes > 1
+		if d.unready.Has(r.Node) || !hadIt && !fetched && !d.orderly() {
+			return lostSilently
+		}
+	} else if !o.Confirmed.Has(r.Node) && r.Sent.Sub(o.Done) < k.spread {
+		return lostSilently
+	}
+	result := c.faults.fate(k, o.Span, r.Done)
+	if result == lostLoudly && c.faults.saw(LossAlarm, o.Sent, monthEnd(r.Done)) {
+		return lostSilently
+	}
+	return result
+}

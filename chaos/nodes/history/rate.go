@@ -1,0 +1,35 @@
+package history
+
+// checkRate checks the budget's bound for every window: limit x (window + burst), and one request
+// for each bucket. A request counts only in windows that contain it whole. With regroup, the bound
+// does not hold while nodes are separated, nor until the groups have merged.
+func (c *checker) checkRate() {
+	var admitted []Request
+	for _, r := range c.Requests {
+		if r.Limit != Rate || r.Outcome != Admitted {
+			continue
+		}
+		if e := c.faults.during(r.Span); e == nil || !c.mayHaveRivals(e.until(r.Done)) {
+			admitted = append(admitted, r)
+		}
+	}
+	for _, first := range admitted {
+		count := 0
+		for _, last := range admitted {
+			if last.Sent.Before(first.Sent) {
+				continue
+			}
+			count++
+			window := last.Done.Sub(first.Sent)
+			if most := RatePerSecond*(window.Seconds()+1) + float64(c.Nodes); float64(count) > most {
+				c.fail(Violation{Rule: "the budget's bound", At: last.Done, Limit: Rate}, "%d requests were admitted in %v, and %.1f may be", count, window, most)
+				return
+			}
+		}
+	}
+}
+
+// mayHaveRivals reports whether two lineages may have run at once. An old disk can bring one back.
+func (c *checker) mayHaveRivals(d *damage) bool {
+	return c.Mode == Regroup && !d.orderly() || d.oldDisk || d.refounded
+}

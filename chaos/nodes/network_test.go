@@ -1,0 +1,200 @@
+package nodes
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+const (
+	gossipPort = 7946
+	// socketBuffer is how many datagrams wait for a paused process.
+	socketBuffer = 256
+)
+
+// network connects the machines in virtual time. Everything in it waits on channels and timers.
+type network struct {
+	mu     sync.Mutex // guards all, and the endpoints' paused, dead and held
+	rand   *rand.Rand
+	hosts  [8]*endpoint // by machine; nil without a process
+	cut    [8][8]bool
+	change chan struct{} // closed and replaced when a link or a process changes
+}
+
+func newNetwork(seed uint64) *network {
+	return &network{rand: rand.New(rand.NewPCG(seed, 43)), change: make(chan struct{})}
+}
+
+func addressOf(machine int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + machine)}) }
+
+func machineOf(address string) int {
+	at, _ := netip.ParseAddrPort(address) // the nodes know only those of addressOf
+	return int(at.Addr().Unmap().As4()[3]) - 1
+}
+
+func (n *network) edit(change func()) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	change()
+	close(n.change)
+	n.change = make(chan struct{})
+}
+
+// await waits until the condition holds, which is called under the lock. It reports false if done ends first.
+func (n *network) await(done <-chan struct{}, holds func() bool) bool {
+	for {
+		n.mu.Lock()
+		ok, change := holds(), n.change
+		n.mu.Unlock()
+		if ok {
+			return true
+		}
+		select {
+		case <-change:
+		case <-done:
+			return false
+		}
+	}
+}
+
+// running returns the machines that have a process.
+func (n *network) running() (machines []int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for machine, e := range n.hosts {
+		if e != nil {
+			machines = append(machines, machine)
+		}
+	}
+	return machines
+}
+
+// endpoint is the gossip port of one process. It implements memberlist.Transport.
+type endpoint struct {
+	net     *network
+	machine int
+	addr    *net.UDPAddr
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+	ctx     context.Context // ends with the endpoint
+	cancel  context.CancelFunc
+
+	paused bool
+	dead   bool // the process was killed
+	held   []*memberlist.Packet
+}
+
+func (n *network) attach(machine int) *endpoint {
+	e := &endpoint{
+		net: n, machine: machine, addr: net.UDPAddrFromAddrPort(netip.AddrPortFrom(addressOf(machine), gossipPort)),
+		packets: make(chan *memberlist.Packet, 2*socketBuffer), streams: make(chan net.Conn, 16),
+	}
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	n.edit(func() { n.hosts[machine] = e })
+	return e
+}
+
+// pause stands in for SIGSTOP, which a goroutine cannot get: the process sends nothing, and what
+// arrives for it waits. Its timers go on, so it also acts like a node that is cut off.
+func (e *endpoint) pause(paused bool) {
+	e.net.edit(func() {
+		held := e.held
+		e.paused, e.held = paused, nil
+		for _, p := range held {
+			e.deliverLocked(p)
+		}
+	})
+}
+
+// kill cuts the process off for good.
+func (e *endpoint) kill() {
+	e.net.edit(func() { e.dead = true })
+	_ = e.Shutdown()
+}
+
+// awaitAwake waits while the process is paused. It reports false if it is killed, or if ctx ends.
+func (e *endpoint) awaitAwake(ctx context.Context) bool {
+	var dead bool
+	return e.net.await(ctx.Done(), func() bool { dead = e.dead; return !e.paused || dead }) && !dead
+}
+
+func (e *endpoint) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return e.addr.IP, e.addr.Port, nil
+}
+func (e *endpoint) PacketCh() <-chan *memberlist.Packet { return e.packets }
+func (e *endpoint) StreamCh() <-chan net.Conn           { return e.streams }
+
+func (e *endpoint) Shutdown() error {
+	e.net.edit(func() {
+		if e.cancel(); e.net.hosts[e.machine] == e {
+			e.net.hosts[e.machine] = nil
+		}
+	})
+	return nil
+}
+
+func (e *endpoint) WriteTo(b []byte, address string) (time.Time, error) {
+	n, to := e.net, machineOf(address)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if target := n.hosts[to]; target != nil && n.hosts[e.machine] == e && !e.paused && !n.cut[e.machine][to] {
+		p := &memberlist.Packet{Buf: slices.Clone(b), From: e.addr}
+		// The delays are few, so that packets overtake each other, but many arrive together.
+		time.AfterFunc(time.Duration(1+n.rand.IntN(2))*300*time.Microsecond, func() {
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			target.deliverLocked(p)
+		})
+	}
+	return time.Now(), nil
+}
+
+func (e *endpoint) deliverLocked(p *memberlist.Packet) {
+	if e.paused {
+		if len(e.held) < socketBuffer {
+			e.held = append(e.held, p)
+		}
+		return
+	}
+	p.Timestamp = time.Now()
+	select {
+	case e.packets <- p:
+	default:
+	}
+}
+
+// openLocked reports whether a stream between two processes makes progress. It needs both directions.
+func (n *network) openLocked(a, b *endpoint) bool {
+	return !a.paused && !b.paused && !n.cut[a.machine][b.machine] && !n.cut[b.machine][a.machine]
+}
+
+func (e *endpoint) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(e.ctx, timeout)
+	defer cancel()
+	n, to := e.net, machineOf(address)
+	var target *endpoint
+	if !n.await(ctx.Done(), func() bool {
+		target = n.hosts[to]
+		return !e.paused && !n.cut[e.machine][to] && !n.cut[to][e.machine] && (target == nil || !target.paused)
+	}) || ctx.Err() != nil {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	}
+	if target != nil {
+		near, far := connect(e, target, func() bool { return n.openLocked(e, target) })
+		select {
+		case target.streams <- far:
+			return near, nil
+		default:
+			_ = near.Close()
+		}
+	}
+	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+}

@@ -1,0 +1,218 @@
+package nodes
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+	"github.com/subak-io/subak/internal/api"
+)
+
+const (
+	pollEvery = 250 * time.Millisecond
+	// settleMax is well above the documented times of recovery, for the plans' remove_after and term.
+	settleMax = 50 * time.Second
+	// steadyFor is how long all nodes must be ready together before the cluster counts as settled.
+	steadyFor = 2 * time.Second
+)
+
+// operator uses the admin interface, and records its answers. It is safe for concurrent use.
+type operator struct {
+	cluster Cluster
+	log     *recorder
+	setup   history.Setup
+}
+
+type answer struct {
+	history.Span
+	status int
+	header http.Header
+	body   []byte
+	err    error
+}
+
+func (o *operator) exchange(method, address, path string, header http.Header, body io.Reader) (a answer) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, body)
+	if err != nil {
+		return answer{err: err}
+	}
+	request.Header, a.Sent = header, time.Now()
+	response, err := o.cluster.Transport().RoundTrip(request)
+	if a.err = err; err == nil {
+		a.status, a.header = response.StatusCode, response.Header
+		a.body, a.err = io.ReadAll(response.Body)
+		_ = response.Body.Close()
+	}
+	a.Done = time.Now()
+	return a
+}
+
+// call sends a GET, or a POST if in is not nil, and decodes the answer into out.
+func (o *operator) call(machine int, path string, in, out any) (history.Span, error) {
+	method, body := http.MethodGet, io.Reader(nil)
+	if in != nil {
+		text, _ := json.Marshal(in) // plain structs
+		method, body = http.MethodPost, bytes.NewReader(text)
+	}
+	a := o.exchange(method, o.cluster.Admin(machine), path, http.Header{"Content-Type": {"application/json"}}, body)
+	switch {
+	case a.err != nil:
+		return a.Span, a.err
+	case a.status != http.StatusOK:
+		return a.Span, fmt.Errorf("%d %s", a.status, bytes.TrimSpace(a.body))
+	case out == nil:
+		return a.Span, nil
+	}
+	return a.Span, json.Unmarshal(a.body, out)
+}
+
+// status is the part of api.Status that the operator reads.
+type status struct {
+	Ready      bool
+	Reason     string
+	Epoch      api.Epoch
+	Membership *api.Membership
+	Alarms     []api.Alarm
+	Keys       *api.KeyCounter
+}
+
+// watchStart records when a node becomes ready, unless ctx ends first.
+func (o *operator) watchStart(ctx context.Context, machine int) {
+	for wait := pollEvery; ; wait = min(wait+wait/8, 2*time.Second) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+		if _, err := o.call(machine, "/readyz", nil, nil); err == nil && ctx.Err() == nil {
+			o.log.event(history.Ready, history.One(machine), "")
+			return
+		}
+	}
+}
+
+// awaitSettled returns "" once the cluster has settled, or else what it still lacks after settleMax.
+func (o *operator) awaitSettled() (why string) {
+	wait := 2 * pollEvery
+	for deadline := time.Now().Add(settleMax); time.Now().Before(deadline); wait = min(wait+wait/4, 3*time.Second) {
+		if time.Sleep(wait); o.log.unready() != 0 {
+			continue
+		}
+		if why = o.unsettled(); why == "" {
+			time.Sleep(steadyFor)
+			if why = o.unsettled(); why == "" {
+				return ""
+			}
+		}
+	}
+	if why = o.unsettled(); why == "" {
+		return o.awaitSettled() // it got there just now
+	}
+	return why
+}
+
+func (o *operator) unsettled() string {
+	var first api.Epoch
+	for machine := range o.setup.All().Each {
+		var s status
+		_, err := o.call(machine, "/v1/status", nil, &s)
+		if machine == 0 {
+			first = s.Epoch
+		}
+		switch name, n := history.Name(machine), o.setup.Nodes; {
+		case err != nil:
+			return fmt.Sprintf("%s does not answer: %v", name, err)
+		case !s.Ready:
+			return fmt.Sprintf("%s is not ready: %s", name, s.Reason)
+		case s.Epoch != first || !s.Epoch.Active:
+			return fmt.Sprintf("%s has the epoch %+v, and a has %+v", name, s.Epoch, first)
+		case s.Membership != nil && s.Membership.Nodes != n:
+			return fmt.Sprintf("%s has a roster of %d", name, s.Membership.Nodes)
+		case s.Keys == nil || s.Keys.Live != n || s.Keys.State != "serving":
+			return fmt.Sprintf("the key counter of %s lacks peers or counts", name)
+		}
+	}
+	return ""
+}
+
+// lookForAlarms records and returns the nodes that have the alarm loss.
+func (o *operator) lookForAlarms(nodes history.Set) (alarmed history.Set) {
+	var words string
+	for machine := range nodes.Each {
+		var s status
+		_, _ = o.call(machine, "/v1/status", nil, &s) // without an answer there is no alarm
+		if i := slices.IndexFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss }); i >= 0 {
+			alarmed, words = alarmed|history.One(machine), s.Alarms[i].Words
+		}
+	}
+	if alarmed != 0 {
+		o.log.event(history.LossAlarm, alarmed, fmt.Sprintf("%.150q", words))
+	}
+	return alarmed
+}
+
+func (o *operator) acceptLosses(at history.Set) {
+	machine := slices.Collect(at.Each)[0]
+	if _, err := o.call(machine, "/v1/losses/accept", map[string]bool{"all": true}, nil); err == nil {
+		o.log.event(history.LossAccepted, history.One(machine), "")
+	}
+}
+
+func (o *operator) showKey(machine int, l history.Limit, name string) {
+	var k api.Key
+	span, err := o.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: string(l), Key: name}, &k)
+	if err != nil || len(k.Amounts) == 0 || k.Amounts[0].Left < 0 {
+		return // it is blocked, or the node says that it does not know
+	}
+	a := k.Amounts[0]
+	used := float64(a.Most-a.Left) * float64(l.Amount()) / float64(a.Most)
+	o.log.add(func(h *history.History) {
+		h.Readings = append(h.Readings, history.Reading{Span: span, Node: machine, Limit: l, Key: name, Used: used})
+	})
+}
+
+func (o *operator) override(machine int, name string, block bool) {
+	action := api.KeyUnset
+	if block {
+		action = api.KeyBlock
+	}
+	var change api.KeyChange
+	span, err := o.call(machine, action.Path(), api.KeyRequest{Name: string(history.Large), Key: name}, &change)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return
+	}
+	record := history.Override{Span: span, Node: machine, Key: name, Block: block}
+	switch {
+	case err != nil || !change.Changed:
+	case change.Nodes == o.setup.Nodes:
+		record.Confirmed = o.setup.All()
+	default: // Missing names only members, so it does not say who has the change
+		record.Confirmed = history.One(machine)
+	}
+	o.log.add(func(h *history.History) { h.Overrides = append(h.Overrides, record) })
+}
+
+func (o *operator) readBill(machine int) {
+	var u api.Usage
+	span, err := o.call(machine, api.UsagePath, nil, &u)
+	if err != nil {
+		return
+	}
+	bill := history.Bill{Span: span, Node: machine, Complete: u.Complete}
+	bill.USD, _ = strconv.ParseFloat(u.USD, 64) // 0 fails the check
+	for _, line := range u.Lines {
+		bill.Calls += int(line.Calls)
+	}
+	o.log.add(func(h *history.History) { h.Bills = append(h.Bills, bill) })
+}

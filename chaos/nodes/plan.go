@@ -1,0 +1,137 @@
+package nodes
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+// Plan is one run: the cluster, and what is done to it.
+type Plan struct {
+	Seed uint64
+	history.Setup
+	// SeedsByName gives gossip.seeds one name that resolves to the running nodes, and not their addresses.
+	SeedsByName bool
+	// MonthEndsIn is the time from the start to the end of the month, where the cluster can choose that.
+	MonthEndsIn time.Duration
+	// Mixed runs some nodes on the last release, which has neither prices nor bills.
+	Mixed bool
+	Steps []Step
+}
+
+// Step is one action, and the time that passes before the next.
+type Step struct {
+	Action Action
+	Nodes  history.Set
+	To     history.Set // for Cut and Heal
+	// Choice selects among the action's variants, such as the file to damage or the backup to use.
+	Choice uint64
+	Wait   time.Duration
+}
+
+// Action is what a [Step] does.
+type Action string
+
+// The actions.
+const (
+	Start      Action = "start"
+	AwaitReady Action = "wait until ready"
+	Stop       Action = "stop"
+	Kill       Action = "kill"
+	Pause      Action = "pause"
+	Resume     Action = "resume"
+	Cut        Action = "cut"        // both directions between Nodes and To
+	CutOut     Action = "cut from"   // only what Nodes send to To
+	CutIn      Action = "cut toward" // only what To send to Nodes
+	Heal       Action = "heal"
+	BackUp     Action = "back up the disks"
+	LoseDisk   Action = "lose the disk"
+	OldDisk    Action = "put back an old disk"
+	DamageDisk Action = "damage the disk"
+	RotateKey  Action = "rotate the gossip key"
+	FoundAgain Action = "destroy the cluster and found it again"
+	// Settle waits until all nodes are ready together, and then reads every count and the bill.
+	Settle Action = "settle"
+)
+
+func (p *Plan) String() string {
+	var text strings.Builder
+	roster := "listed"
+	if p.Auto {
+		roster = "auto"
+	}
+	fmt.Fprintf(&text, "seed %d: %d nodes, %s, without_majority: %s, disks: %t, seeds by name: %t, the month ends in %v\n",
+		p.Seed, p.Nodes, roster, p.Mode, p.Disks, p.SeedsByName, p.MonthEndsIn)
+	for _, s := range p.Steps {
+		fmt.Fprintf(&text, "  %s", strings.TrimSpace(string(s.Action)+" "+s.Nodes.String()))
+		if s.To != 0 {
+			fmt.Fprintf(&text, " | %s", s.To)
+		}
+		if s.Wait > 0 {
+			fmt.Fprintf(&text, ", then %v", s.Wait)
+		}
+		text.WriteByte('\n')
+	}
+	return text.String()
+}
+
+// term is short with nodes: auto, where each join and leave takes terms. With a list, fewer rows
+// make a run cheaper.
+func (p *Plan) term() time.Duration {
+	if p.Auto {
+		return time.Second
+	}
+	return 2 * time.Second
+}
+
+// config returns a node's file, without its name, its data directory and its gossip and admin
+// addresses. $DOOR stands for the address of its listener.
+func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
+	var text strings.Builder
+	add := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
+	switch {
+	case p.Nodes == 1:
+		add("cluster: {name: campaign, single: true}")
+	case bootstrap && p.Mode == history.Refuse:
+		add("cluster: {name: campaign, state: new}")
+	default:
+		add("cluster: {name: campaign}")
+	}
+	term := p.term()
+	add("gossip: {profile: lan, tick: %v, term: %v, keys: [%s]}", term/4, term, strings.Join(keys, ", "))
+	if p.Auto {
+		add("nodes: auto\nmembership: {remove_after: %v, without_majority: %s, founder: a}", 3*term, p.Mode)
+	} else {
+		add("nodes: [{name: %s}]", strings.ReplaceAll(p.All().String(), ",", "}, {name: "))
+		add("membership: {remove_after: %v, without_majority: %s}", 3*term, p.Mode)
+	}
+	keyLimit := func(l history.Limit, unit, more string) {
+		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, limit: %s%d/month%s}", l, unit, l.Amount(), more)
+	}
+	add("key_limits:")
+	keyLimit(history.Plain, "", "")
+	keyLimit(history.Large, "", "")
+	keyLimit(history.Strict, "", ", strict: true")
+	if !p.Mixed {
+		keyLimit(history.Dollars, "$", "")
+		add("prices: {models: {%s: {input: 0, output: %d}}}", model, 1_000_000/tokensPerDollar)
+	}
+	add(`budgets:
+  - {name: rate, limit: %d/s, burst: 1s}
+  - {name: allowance, limit: 100000/s, allowances: [%d/month]}
+  - {name: tokens, limit: 1G tokens/s}
+listeners:
+  - name: web
+    listen: "$DOOR"
+    backends: [{url: %q}]
+    on_unknown: allow
+    rules:
+      - {match: {path: /rate}, budget: rate}
+      - {match: {path: /allowance}, budget: allowance}`, history.RatePerSecond, history.Allowance.Amount(), backend)
+	if !p.Mixed {
+		add("      - {match: {path: /dollars}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
+	}
+	return text.String()
+}

@@ -1,0 +1,279 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/node"
+	"github.com/subak-io/subak/internal/witness"
+)
+
+// virtual is a [Cluster] inside a synctest bubble. Its processes are calls of node.Run.
+type virtual struct {
+	t         *testing.T
+	plan      *Plan
+	root      string // of the data directories
+	log       slog.Handler
+	net       *network
+	outside   *endpoint // where the clients and the operator are
+	transport *http.Transport
+	backend   http.Handler
+	kube      *apiServer
+	began     time.Time
+
+	dirs      []string   // by machine
+	processes []*process // by machine, the latest
+	starts    int
+	exited    sync.WaitGroup
+
+	mu        sync.Mutex
+	listeners map[string]*port // by address
+}
+
+type port struct {
+	*listener
+	owner *endpoint
+}
+
+type process struct {
+	*endpoint
+	pod       string
+	terminate context.CancelFunc
+	reload    chan os.Signal
+	done      chan struct{}
+	file      *config.Config // guarded by virtual.mu
+	ports     []*port        // likewise
+}
+
+var errKilled = errors.New("the process was killed")
+
+func newVirtual(t *testing.T, p *Plan, root string, log slog.Handler) *virtual {
+	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes), listeners: map[string]*port{}}
+	v.outside = &endpoint{net: v.net, addr: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}}
+	v.transport = &http.Transport{DialContext: v.dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
+	v.kube = &apiServer{pods: v.pods, objects: map[string]object{}}
+	for machine := range p.Nodes {
+		v.dirs = append(v.dirs, filepath.Join(root, history.Name(machine)))
+	}
+	v.check(os.WriteFile(filepath.Join(root, "token"), []byte("token"), 0o600))
+	return v
+}
+
+func (v *virtual) check(err error) {
+	v.t.Helper()
+	if err != nil {
+		v.t.Fatal(err)
+	}
+}
+
+func (v *virtual) Transport() http.RoundTripper { return v.transport }
+func (v *virtual) DataDir(machine int) string   { return v.dirs[machine] }
+func (*virtual) Listener(machine int) string    { return fmt.Sprintf("127.0.0.%d:80", 1+machine) }
+func (*virtual) Admin(machine int) string       { return fmt.Sprintf("127.0.0.%d:81", 1+machine) }
+
+func (v *virtual) ServeBackend(h http.Handler) string {
+	v.backend = h
+	return "http://10.0.1.1"
+}
+
+func (v *virtual) parse(machine int, text string) *config.Config {
+	seeds := fmt.Sprintf("nodes.internal:%d", gossipPort)
+	if !v.plan.SeedsByName {
+		var all []string
+		for other := range v.plan.Nodes {
+			all = append(all, netip.AddrPortFrom(addressOf(other), gossipPort).String())
+		}
+		seeds = strings.Join(all, `", "`)
+	}
+	if v.plan.Nodes > 1 {
+		text = strings.Replace(text, "gossip: {", `gossip: {seeds: ["`+seeds+`"], `, 1)
+	}
+	if v.plan.Disks {
+		text = strings.Replace(text, "cluster: {", fmt.Sprintf("cluster: {data_dir: %q, ", v.dirs[machine]), 1)
+	}
+	text = strings.Replace(text, "$DOOR", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", history.Name(machine), v.Admin(machine))
+	cfg, err := config.Parse("subak.yaml", []byte(text))
+	v.check(err)
+	return cfg
+}
+
+func (v *virtual) Start(machine int, text string, _ uint64) {
+	v.starts++
+	cfg := v.parse(machine, text)
+	p := &process{pod: fmt.Sprintf("%s-%d", history.Name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
+	v.mu.Lock()
+	p.endpoint, v.processes[machine] = v.net.attach(machine), p
+	v.mu.Unlock()
+	started := make(chan struct{})
+	options := node.Options{
+		Log: slog.New(v.log).With("process", p.pod), Reload: p.reload, Started: func(*node.Node) { close(started) },
+		Load: func() (*config.Config, error) {
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			return p.file, nil
+		},
+		Host: node.Host{
+			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), Gossip: p.endpoint, Lookup: v.lookup,
+			Listen:   func(address string) (net.Listener, error) { return v.listen(p, address), nil },
+			Backends: direct{p.endpoint, v.backend}, Witness: witness.OpenVia(direct{p.endpoint, v.kube}, cfg.Cluster.Name, p.pod, v.root),
+		},
+	}
+	var ctx context.Context
+	ctx, p.terminate = context.WithCancel(context.Background())
+	v.exited.Go(func() {
+		defer close(p.done)
+		defer p.kill()
+		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, errKilled) {
+			v.t.Errorf("%s has failed: %v\n%s", p.pod, err, v.plan)
+		}
+	})
+	select {
+	case <-started:
+	case <-p.done:
+	}
+}
+
+func (v *virtual) Reload(machine int, text string) {
+	p, cfg := v.processes[machine], v.parse(machine, text)
+	v.mu.Lock()
+	p.file = cfg
+	v.mu.Unlock()
+	p.reload <- syscall.SIGHUP
+}
+
+func (v *virtual) Stop(nodes history.Set) {
+	for machine := range nodes.Each {
+		v.processes[machine].terminate()
+	}
+	for machine := range nodes.Each {
+		select {
+		case <-v.processes[machine].done:
+		case <-time.After(3 * time.Minute):
+			v.t.Fatalf("%s does not stop\n%s", history.Name(machine), v.plan)
+		}
+	}
+}
+
+// Kill cannot end goroutines. It cuts them off, and gives the machine a copy of its directory as it
+// is at this instant. A failing listener then makes the old node end without leaving.
+func (v *virtual) Kill(nodes history.Set) {
+	synctest.Wait() // no file is half written, unless its writer waits for something
+	for machine := range nodes.Each {
+		image, err := readDisk(v.dirs[machine])
+		v.dirs[machine] += "+"
+		v.check(errors.Join(err, image.write(v.dirs[machine])))
+	}
+	v.discard(nodes)
+}
+
+func (v *virtual) discard(nodes history.Set) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for machine := range nodes.Each {
+		if p := v.processes[machine]; p != nil {
+			p.kill()
+			for _, port := range p.ports {
+				port.end(errKilled)
+			}
+		}
+	}
+}
+
+func (v *virtual) Pause(machine int, paused bool) { v.processes[machine].pause(paused) }
+
+func (v *virtual) Cut(from, to int, cut bool) { v.net.edit(func() { v.net.cut[from][to] = cut }) }
+
+// close ends all processes, and gives their last goroutines the time to end too.
+func (v *virtual) close() {
+	v.discard(v.plan.All())
+	v.exited.Wait()
+	v.transport.CloseIdleConnections()
+	time.Sleep(2 * time.Minute)
+}
+
+func (v *virtual) listen(p *process, address string) net.Listener {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	l := &port{newListener(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))), p.endpoint}
+	v.listeners[address], p.ports = l, append(p.ports, l)
+	return l
+}
+
+func (v *virtual) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	v.mu.Lock()
+	l := v.listeners[address]
+	v.mu.Unlock()
+	if l == nil || l.ctx.Err() != nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	near, far := connect(v.outside, l.owner, func() bool { return !l.owner.paused })
+	select {
+	case l.conns <- far:
+		return near, nil
+	case <-l.ctx.Done():
+		return nil, syscall.ECONNREFUSED
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// lookup is a headless Service: its name resolves to all pods that run.
+func (v *virtual) lookup(context.Context, string) (addresses []netip.Addr, _ error) {
+	for _, machine := range v.net.running() {
+		addresses = append(addresses, addressOf(machine))
+	}
+	return addresses, nil
+}
+
+func (v *virtual) pods() (names []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, p := range v.processes {
+		v.net.mu.Lock()
+		if p != nil && !p.dead {
+			names = append(names, p.pod)
+		}
+		v.net.mu.Unlock()
+	}
+	return names
+}
+
+// direct takes the requests of one process to a handler, without a connection.
+type direct struct {
+	from    *endpoint
+	handler http.Handler
+}
+
+func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !d.from.awaitAwake(r.Context()) {
+		return nil, syscall.ECONNRESET
+	}
+	w := httptest.NewRecorder()
+	if d.handler.ServeHTTP(w, r); r.Body != nil {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_ = r.Body.Close()
+	}
+	response := w.Result()
+	response.Request, response.ContentLength = r, int64(w.Body.Len())
+	return response, nil
+}
+
+func (direct) CloseIdleConnections() {}
