@@ -78,7 +78,7 @@ linters:
             - {pkg: github.com/subak-io/subak/enforce, desc: "gossip does not know enforce"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
         bound:
-          files: ["**/internal/sim/bound/*.go", "!$test"]
+          files: ["**/internal/sim/bound/*.go", "**/chaos/nodes/history/*.go", "!$test"]
           deny:
             - {pkg: github.com/subak-io/subak/enforce, desc: "the checker must not share code with what it checks"}
             - {pkg: github.com/subak-io/subak/allocator/ledger, desc: "the checker must not share code with what it checks"}
@@ -92,7 +92,7 @@ linters:
         - {pattern: '^(print|println|panic\(err\))$'}
   exclusions:
     rules:
-      - path-except: '(^|/)(allocator|enforce|chaos/(schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage|keys/(count|homes|link|overrides|refused|table|wire)))/'
+      - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage|keys/(count|homes|link|overrides|refused|table|wire)))/'
         linters: [forbidigo]
       # The doors are shells: they read clocks and wait.
       - path: 'enforce/(answer|envoy|gate|internal/(billing|httpserver|proxy)|limit|seats|tlsfiles)/'

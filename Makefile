@@ -80,7 +80,7 @@ test-long: setup ## the random searches, at full length
 # nothing to race; their tests are the longest, ten times so under the detector. The one
 # exception is the ledger's explorer, whose workers each have ledgers of their own.
 PURE  = allocator allocator/ledger(/.*)? allocator/steer gossip/wire enforce/(drf|glob|wide)
-PURE += chaos chaos/(churn|figures|keyed|mixed|schedule|stories|timed) testbed/(judge|present|scenario)
+PURE += chaos chaos/(churn|figures|keyed|mixed|nodes/history|schedule|stories|timed) testbed/(judge|present|scenario)
 PURE += internal/sim/(adapting|bound|contest|engine|evaluation/(contention|outcome)|routing/(findings|network)|topology)
 PURE += internal/(calendar|drift|epoch|keys/(count|homes|link|table|wire)|lineage|ratelimit/tree|series|snippet|starter|strict|table|textfile)
 PURE += internal/core internal/core/(adapting|agree|allowance|change|credits|life|local|member|parcel|quota|rows|share|steering|tenants)
@@ -147,6 +147,14 @@ sim-keys: ## the campaign against strict key limits: SEEDS=n runs from the seed 
 
 sim-keys-smoke: ## a slice of it, as in CI
 	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=2000
+
+.PHONY: sim-nodes sim-nodes-smoke
+sim-nodes: ## the campaign of whole nodes with their files: SEEDS=n runs from the seed FROM, in JOBS processes
+	@$(GO) test -c -o bin/nodes.test ./chaos/nodes
+	@scripts/sim-nodes.sh bin/nodes.test $(or $(FROM),1) $(if $(filter file,$(origin SEEDS)),500,$(SEEDS)) $(or $(JOBS),$$(nproc)) $(ARGS)
+
+sim-nodes-smoke: ## a slice of it, as in CI
+	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=150
 
 sim-smoke: bin/sim ## a slice of both campaigns, as in CI
 	@bin/sim --seeds 36000
@@ -305,7 +313,7 @@ fmt: ## format the tree
 
 # What runs beside only computes, and gets the CPU that the others leave. The fuzzer takes a long wait
 # for a hang, so it starts when the others mostly wait for real processes.
-CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
+CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
     test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test demo-short demo-changes testbed-ci docker
 
 ci: ## what CI runs, with the time of each step

@@ -18,8 +18,6 @@ type generator struct {
 	free   history.Set // the machines that no present fault concerns
 	// mostDown bounds how many machines one fault ends or pauses.
 	mostDown int
-	// long is how many more waits may outlast the product's timers of a minute.
-	long int
 }
 
 func newGenerator(seed uint64) *generator {
@@ -31,27 +29,45 @@ func Generate(seed uint64) *Plan {
 	g := newGenerator(seed)
 	p := g.plan
 	p.Setup = history.Setup{Nodes: pick(g.Rand, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5), Mode: history.Refuse, Disks: g.IntN(4) > 0}
-	kinds := []func() []Step{g.crash, g.restart}
 	if p.Nodes > 1 {
 		p.Auto, p.SeedsByName = g.IntN(2) == 0, g.IntN(2) == 0
 		p.Mode = pick(g.Rand, history.Refuse, history.Refuse, history.Regroup, history.Witness)
-		kinds = append(kinds, g.crash, g.deploy, g.pause, g.partition, g.oneWay, g.rotateKey)
-		if p.Mode != history.Witness { // a witness does that by itself
-			kinds = append(kinds, g.foundAgain)
-		}
 	}
 	if g.IntN(12) == 0 {
 		p.MonthEndsIn = g.between(15*time.Second, 45*time.Second)
 	}
-	if g.IntN(8) == 0 {
-		g.long = 2
-	}
-	g.mostDown, g.faults = p.Nodes, some(g.Rand, kinds, 2+g.IntN(2))
+	g.mostDown, g.faults = p.Nodes, g.kinds()
 	if p.Disks {
 		g.disks = some(g.Rand, []Action{LoseDisk, OldDisk, DamageDisk}, g.IntN(3))
 	}
-	g.episodes(pick(g.Rand, 1, 1, 2, 2, 3, 4) + g.long/2)
+	g.settle()
+	long := g.IntN(10) == 0
+	episodes := pick(g.Rand, 1, 1, 1, 2, 2, 3)
+	if long { // faults of minutes are expensive, so each gets a past to act on
+		episodes = 3 + g.IntN(2)
+	}
+	for i := range episodes {
+		g.episode(long && i == episodes-1)
+	}
+	p.Steps[len(p.Steps)-1].Wait = 0
 	return p
+}
+
+// kinds draws the kinds of fault for a plan: planned work, accidents, or any few.
+func (g *generator) kinds() []func() []Step {
+	switch n := g.IntN(5); {
+	case g.plan.Nodes == 1:
+		return []func() []Step{g.crash, g.restart}
+	case n == 0:
+		return []func() []Step{g.deploy, g.restart}
+	case n == 1:
+		return []func() []Step{g.crash, pick(g.Rand, g.pause, g.partition)}
+	}
+	all := []func() []Step{g.crash, g.crash, g.restart, g.deploy, g.pause, g.partition, g.oneWay, g.rotateKey}
+	if g.plan.Mode != history.Witness { // with a witness, the nodes do that by themselves
+		all = append(all, g.foundAgain)
+	}
+	return some(g.Rand, all, 2+g.IntN(2))
 }
 
 // GenerateShort returns a plan for three real processes on one network, of about half a minute. A
@@ -91,14 +107,10 @@ func (g *generator) add(steps ...Step) { g.plan.Steps = append(g.plan.Steps, ste
 
 func (g *generator) wait(d time.Duration) { g.plan.Steps[len(g.plan.Steps)-1].Wait += d }
 
-// duration returns a time that is below, around or far above those after which the product acts.
+// duration returns a time that is mostly below remove_after, and sometimes well above it.
 func (g *generator) duration() time.Duration {
-	switch {
-	case g.long > 0 && g.IntN(2) == 0:
-		g.long--
-		return g.between(65*time.Second, 130*time.Second)
-	case g.IntN(4) == 0:
-		return g.between(6*time.Second, 18*time.Second)
+	if g.IntN(4) == 0 {
+		return g.between(5*time.Second, 15*time.Second)
 	}
 	return g.between(50*time.Millisecond, 4*time.Second)
 }
@@ -107,35 +119,32 @@ func (g *generator) settle() {
 	g.add(Step{Action: Settle, Choice: g.Uint64(), Wait: g.between(time.Second, 3*time.Second)})
 }
 
-// episodes adds groups of overlapping faults. The cluster settles after each.
-func (g *generator) episodes(n int) {
-	g.settle()
-	for range n {
-		if g.plan.Disks && g.IntN(4) == 0 {
-			g.wait(11 * time.Second) // the counts are saved
-		}
-		if slices.Contains(g.disks, OldDisk) {
-			g.add(Step{Action: BackUp})
-		}
-		g.free = g.plan.All()
-		var undos [][]Step
-		for range pick(g.Rand, 1, 1, 1, 2, 2, 3) {
-			if g.free == 0 {
-				break
-			}
-			if undo := pick(g.Rand, g.faults...)(); undo != nil {
-				undos = append(undos, undo)
-				g.wait(g.duration())
-			}
-		}
-		for i, undo := range some(g.Rand, undos, len(undos)) {
-			if g.add(undo...); i < len(undos)-1 {
-				g.wait(g.duration())
-			}
-		}
-		g.settle()
+// episode adds faults that overlap, and lets the cluster settle. In a long one, they outlast the
+// product's timers of a minute.
+func (g *generator) episode(long bool) {
+	if g.plan.Disks && g.IntN(5) == 0 {
+		g.wait(11 * time.Second) // the counts are saved
 	}
-	g.plan.Steps[len(g.plan.Steps)-1].Wait = 0
+	if slices.Contains(g.disks, OldDisk) {
+		g.add(Step{Action: BackUp})
+	}
+	g.free = g.plan.All()
+	var undos [][]Step
+	for n := pick(g.Rand, 1, 1, 1, 2, 2, 3); g.free != 0 && (n > 0 || n == 0 && long && len(undos) < 2); n-- {
+		if undo := pick(g.Rand, g.faults...)(); undo != nil {
+			undos = append(undos, undo)
+			g.wait(g.duration())
+		}
+	}
+	if long && len(undos) > 0 {
+		g.wait(g.between(70*time.Second, 130*time.Second))
+	}
+	for i, undo := range some(g.Rand, undos, len(undos)) {
+		if g.add(undo...); i < len(undos)-1 {
+			g.wait(g.duration())
+		}
+	}
+	g.settle()
 }
 
 // take removes up to n machines from the free ones, and returns them.
@@ -202,10 +211,17 @@ func (g *generator) rotateKey() []Step {
 	return nil
 }
 
+// foundAgain may overlook one machine, which boots later with its old disk.
 func (g *generator) foundAgain() []Step {
-	if g.free == g.plan.All() {
-		g.add(Step{Action: FoundAgain, Choice: g.Uint64()})
-		g.free = 0
+	if g.free != g.plan.All() {
+		return nil
 	}
-	return nil
+	g.free = 0
+	if !g.plan.Disks || g.IntN(3) == 0 {
+		g.add(Step{Action: FoundAgain, Nodes: g.plan.All(), Choice: g.Uint64()})
+		return nil
+	}
+	late := history.One(1 + g.IntN(g.plan.Nodes-1)) // a is the founder
+	g.add(Step{Action: FoundAgain, Nodes: g.plan.All() &^ late, Choice: g.Uint64()}, Step{Action: AwaitReady, Nodes: g.plan.All() &^ late, Wait: 3 * time.Second})
+	return []Step{{Action: Start, Nodes: late}}
 }

@@ -51,7 +51,7 @@ const (
 	OldDisk    Action = "put back an old disk"
 	DamageDisk Action = "damage the disk"
 	RotateKey  Action = "rotate the gossip key"
-	FoundAgain Action = "destroy the cluster and found it again"
+	FoundAgain Action = "destroy the cluster, and found it again on"
 	// Settle waits until all nodes are ready together, and then reads every count and the bill.
 	Settle Action = "settle"
 )

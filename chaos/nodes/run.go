@@ -109,7 +109,7 @@ func (r *run) step(s Step) error {
 	case RotateKey:
 		r.rotateKey()
 	case FoundAgain:
-		return r.foundAgain(s.Choice)
+		return r.foundAgain(s.Nodes, s.Choice)
 	case Settle:
 		return r.settle(s.Choice)
 	}
@@ -208,16 +208,21 @@ func (r *run) rotateKey() {
 	}
 }
 
-// foundAgain ends all nodes, empties their disks, and repeats the first start.
-func (r *run) foundAgain(choice uint64) error {
+// foundAgain ends all nodes, and repeats the first start on some machines, with empty disks. Half of
+// the operators also make a new gossip key.
+func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 	r.kill(r.running)
-	r.log.event(history.FoundedAgain, r.All(), "")
-	for machine := range r.All().Each {
+	note := ""
+	if choice>>8%2 == 0 {
+		r.keys, note = []string{r.newKey()}, "with a new gossip key"
+	}
+	r.log.event(history.FoundedAgain, nodes, note)
+	for machine := range nodes.Each {
 		if err := diskImage(nil).write(r.cluster.DataDir(machine)); err != nil {
 			return err
 		}
 	}
-	r.start(r.All(), true, choice)
+	r.start(nodes, true, choice)
 	return nil
 }
 
@@ -225,7 +230,7 @@ func (r *run) foundAgain(choice uint64) error {
 func (r *run) settle(choice uint64) error {
 	if why := r.operator.awaitSettled(); why != "" {
 		r.log.event(history.Stuck, 0, why)
-		if err := r.foundAgain(choice); err != nil {
+		if err := r.foundAgain(r.All(), choice); err != nil {
 			return err
 		}
 		if why := r.operator.awaitSettled(); why != "" {

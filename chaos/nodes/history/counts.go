@@ -214,6 +214,8 @@ func (k *counter) weight(q Request) (n int) {
 	afterwards := Span{q.Sent, q.Done.Add(copyLag)}
 	switch {
 	case k.limit == Allowance:
+	case k.limit == Strict && slow && k.disrupted(q.Span): // each owner that it was sent to may have granted it
+		n += k.Nodes - 1
 	case k.limit == Dollars && n == 0: // only the estimate
 	case k.limit == Dollars && k.disrupted(afterwards), slow && k.disrupted(q.Span):
 		n++

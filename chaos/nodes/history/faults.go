@@ -227,8 +227,12 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if erased.Len() < f.copies(k, d, replicated) {
 		return kept
 	}
-	survivor := d.ended != f.All() || f.Mode == Witness || saved && d.destroyed&^d.damaged == 0
-	if replicated && d.destroyed.Len() >= min(k.copies, f.Nodes) && survivor && !d.refounded {
+	destroyed := d.destroyed
+	if !saved { // the crash lost it, whichever file was damaged afterwards
+		destroyed &^= d.damaged & d.crashed
+	}
+	survivor := d.ended != f.All() || f.Mode == Witness || destroyed&^d.damaged == 0
+	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && survivor && !d.refounded {
 		return lostLoudly
 	}
 	return lostSilently
