@@ -252,7 +252,7 @@ scale-test: ## 3 to 30 to 2 real nodes with nodes: auto, under load; needs two f
 	@scripts/check.sh scale-test $(GO) test -count=1 -v ./testbed/scaling -nodes 30 -limit 300 -stay 5s
 
 .PHONY: recovery-test
-recovery-test: ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
+recovery-test: released ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
 
 .PHONY: joint-test

@@ -116,7 +116,8 @@ func (p *process) groupMemory() [budgets]int64 {
 	return known
 }
 
-// countExcess notes why more than an allowance was admitted in all, if it was.
+// countExcess notes whether the run spent an allowance, and whether a proxy exceeded it. Package
+// nodes checks the sum over several lineages.
 func (w *world) countExcess() {
 	for b := range budgets {
 		var amount int64
@@ -124,11 +125,7 @@ func (w *world) countExcess() {
 			amount = max(amount, t.amount[b])
 		}
 		switch all := w.admitted[b]; {
-		case amount == 0 || amount >= ample:
-		case all > amount && w.seen.RivalsRan > 0:
-			w.seen.ExcessByRivals = 1
-		case all > amount:
-			w.seen.ExcessByLostMemory = 1
+		case amount == 0 || amount >= ample || all > amount:
 		case b == api && all+w.spentByProxy > amount:
 			w.seen.ExcessByProxy = 1
 		case all > amount*9/10:

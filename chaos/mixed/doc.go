@@ -8,7 +8,6 @@
 //	process.go, agent.go, gossip.go           models of packages node and gossip
 //	witness.go, traffic.go                    models of the API server, clients and proxies
 //	sum.go, allowance.go, service.go          the checks
-//	keys.go                                   key limits, in some of the runs, and their checks
 //
 // The released version's code cannot run here. A released process is today's core without an
 // agent, so it neither greets, yields nor regroups.

@@ -37,7 +37,6 @@ const (
 	loss                      // packets are lost and late
 	pause                     // a process is paused
 	drift                     // clocks are off by as much as the protocol allows
-	keyLimit                  // a process counts keys
 	features
 )
 
@@ -45,7 +44,7 @@ func (f feature) String() string {
 	return [features]string{
 		"list", "auto", "refuse", "regroup", "witness", "all disks", "no disks", "some disks", "lost disk",
 		"founder's flags", "repeated first start", "merge", "takeover", "allowance", "named limit", "canary", "quota", "full disk",
-		"mixed versions", "crash", "planned stop", "rolling deploy", "scale to zero", "partition", "loss", "pause", "drift", "key limit",
+		"mixed versions", "crash", "planned stop", "rolling deploy", "scale to zero", "partition", "loss", "pause", "drift",
 	}[f]
 }
 

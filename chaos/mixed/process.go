@@ -55,7 +55,6 @@ type process struct {
 	shares  [budgets]allocator.Rate // after the last turn
 	memory  memory
 	traffic traffic
-	counter *counter // nil unless the run has key limits
 }
 
 // flags is how a process was started.
@@ -105,7 +104,6 @@ func (p *process) begin(s lineage.Start) {
 		}
 	}
 	p.Begin(s.Directory, s.Record.Epoch, s.Record.Doc, s.Bootstrap)
-	p.counter = nil
 }
 
 var errDiskFull = errors.New("disk full")
@@ -128,7 +126,6 @@ func (p *process) step() {
 	if p.agent != nil {
 		p.turnAgent()
 	}
-	p.countKeys()
 	if p.stopping != nil {
 		p.depart()
 	} else {
@@ -295,7 +292,6 @@ func (p *process) effects() (e set) {
 		return e
 	}
 	e.add(canary, p.tries())
-	e.add(keyLimit, p.counter != nil)
 	e.add(takeover, p.w.plan.takeoverPPM > 0 && p.Ledger.Parts(p.Reading(), api).Taken > 0)
 	if p.w.plan.policy == refuse {
 		roster, near := p.Core.Document().Nodes, 0

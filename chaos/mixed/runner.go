@@ -17,18 +17,14 @@ type Runner struct{}
 
 // seen is the outcomes of a run, each 0 or 1. See [chaos.Counters].
 type seen struct {
-	Served             int64 `must:"service returned"`
-	AllowanceSpent     int64 `must:"an allowance was spent, and not exceeded"`
-	StrictKeyHeld      int64 `must:"a strict key was refused at its limit, and a new one served after the faults"`
-	KeysForgotten      int64 `may:"excused: a majority lost its memory of a strict key"`
-	RivalsRan          int64 `must:"excused: lineages that were cut off from each other had a limit each"`
-	ExcessByRivals     int64 `may:"excused: such lineages exceeded an allowance together"`
-	ExcessByLostMemory int64 `may:"excused: an allowance was exceeded by counts that no survivor knew"`
-	ExcessByProxy      int64 `may:"excused: an allowance was exceeded by a proxy's quota"`
-	NeededFirstStart   int64 `must:"excused: refuse lost its majority, and the operator repeated the first start"`
-	NeededForget       int64 `may:"excused: the status asked for subak forget"`
-	NeededUpgrade      int64 `may:"excused: released nodes cannot merge, and the operator upgraded them"`
-	GapTrial           int64 `may:"known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"`
+	Served           int64 `must:"service returned"`
+	AllowanceSpent   int64 `must:"an allowance was spent, and not exceeded"`
+	RivalsRan        int64 `must:"excused: lineages that were cut off from each other had a limit each"`
+	ExcessByProxy    int64 `may:"excused: an allowance was exceeded by a proxy's quota"`
+	NeededFirstStart int64 `must:"excused: refuse lost its majority, and the operator repeated the first start"`
+	NeededForget     int64 `may:"excused: the status asked for subak forget"`
+	NeededUpgrade    int64 `may:"excused: released nodes cannot merge, and the operator upgraded them"`
+	GapTrial         int64 `may:"known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"`
 }
 
 // Counters lists the outcomes of a run, and then all pairs of features.
@@ -72,7 +68,6 @@ func play(seed uint64, faults int, log func(string)) *world {
 	}
 	if w.Violation == nil {
 		w.heal()
-		w.checkKeysServe()
 	}
 	w.countExcess()
 	return w

@@ -28,7 +28,6 @@ type world struct {
 	started     int   // processes so far
 	faults      faults
 	store       store
-	keys        keyLimits
 
 	lineages     []*tally
 	admitted     [budgets]int64 // units that an allowance must cover, over all lineages
@@ -67,7 +66,6 @@ func newWorld(seed uint64, p plan, log func(string)) *world {
 		w.replicas = append(w.replicas, w.newMachine())
 	}
 	w.founder = w.replicas[0]
-	w.keys = newKeyLimits(seed)
 	w.beat()
 	return w
 }
@@ -99,7 +97,6 @@ func (w *world) beat() {
 	}
 	w.followCounts()
 	w.checkLineages()
-	w.watchKeyMemory()
 	w.noteEffects()
 	w.after(time.Duration(beat), w.beat)
 }

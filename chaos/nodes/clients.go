@@ -97,7 +97,9 @@ func (c *clients) usedKeys() []key {
 
 func (c *clients) begin() {
 	machine := c.rand.IntN(c.plan.Nodes)
-	switch n := c.rand.IntN(40); {
+	switch n := c.rand.IntN(43) - 3; {
+	case n < 0:
+		c.session(key{history.Sliding, "k0"}, 1+c.rand.IntN(4), 0)
 	case n < 8:
 		c.session(c.keyOf(history.Plain, 6), 1+c.rand.IntN(6), 0)
 	case n < 13: // a new key spends its month at once

@@ -63,7 +63,7 @@ func (g *generator) kinds() []func() []Step {
 	case n == 1:
 		return []func() []Step{g.crash, pick(g.Rand, g.pause, g.partition)}
 	}
-	all := []func() []Step{g.crash, g.crash, g.restart, g.deploy, g.pause, g.partition, g.oneWay, g.rotateKey}
+	all := []func() []Step{g.crash, g.crash, g.restart, g.deploy, g.pause, g.partition, g.oneWay, g.lossy, g.rotateKey}
 	if g.plan.Mode != history.Witness { // with a witness, the nodes do that by themselves
 		all = append(all, g.foundAgain)
 	}
@@ -171,7 +171,7 @@ func (g *generator) down(how Action, nodes history.Set) []Step {
 			g.add(Step{Action: pick(g.Rand, g.disks...), Nodes: history.One(machine), Choice: g.Uint64()})
 		}
 	}
-	return []Step{{Action: Start, Nodes: nodes, Choice: g.Uint64()}}
+	return []Step{{Action: Start, Nodes: nodes}}
 }
 
 // deploy restarts the free machines in turn.
@@ -187,6 +187,11 @@ func (g *generator) pause() []Step {
 	nodes := g.take(1)
 	g.add(Step{Action: Pause, Nodes: nodes})
 	return []Step{{Action: Resume, Nodes: nodes}}
+}
+
+func (g *generator) lossy() []Step {
+	g.add(Step{Action: DropPackets, Choice: g.Uint64()})
+	return []Step{{Action: DropNone}}
 }
 
 func (g *generator) partition() []Step { return g.cut(Cut) }

@@ -26,6 +26,7 @@ type network struct {
 	rand   *rand.Rand
 	hosts  [8]*endpoint // by machine; nil without a process
 	cut    [8][8]bool
+	loss   int           // percent of the datagrams
 	change chan struct{} // closed and replaced when a link or a process changes
 }
 
@@ -145,7 +146,7 @@ func (e *endpoint) WriteTo(b []byte, address string) (time.Time, error) {
 	n, to := e.net, machineOf(address)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if target := n.hosts[to]; target != nil && n.hosts[e.machine] == e && !e.paused && !n.cut[e.machine][to] {
+	if target := n.hosts[to]; target != nil && n.hosts[e.machine] == e && !e.paused && !n.cut[e.machine][to] && n.rand.IntN(100) >= n.loss {
 		p := &memberlist.Packet{Buf: slices.Clone(b), From: e.addr}
 		// The delays are few, so that packets overtake each other, but many arrive together.
 		time.AfterFunc(time.Duration(1+n.rand.IntN(2))*300*time.Microsecond, func() {

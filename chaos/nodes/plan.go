@@ -36,22 +36,24 @@ type Action string
 
 // The actions.
 const (
-	Start      Action = "start"
-	AwaitReady Action = "wait until ready"
-	Stop       Action = "stop"
-	Kill       Action = "kill"
-	Pause      Action = "pause"
-	Resume     Action = "resume"
-	Cut        Action = "cut"        // both directions between Nodes and To
-	CutOut     Action = "cut from"   // only what Nodes send to To
-	CutIn      Action = "cut toward" // only what To send to Nodes
-	Heal       Action = "heal"
-	BackUp     Action = "back up the disks"
-	LoseDisk   Action = "lose the disk"
-	OldDisk    Action = "put back an old disk"
-	DamageDisk Action = "damage the disk"
-	RotateKey  Action = "rotate the gossip key"
-	FoundAgain Action = "destroy the cluster, and found it again on"
+	Start       Action = "start"
+	AwaitReady  Action = "wait until ready"
+	Stop        Action = "stop"
+	Kill        Action = "kill"
+	Pause       Action = "pause"
+	Resume      Action = "resume"
+	Cut         Action = "cut"        // both directions between Nodes and To
+	CutOut      Action = "cut from"   // only what Nodes send to To
+	CutIn       Action = "cut toward" // only what To send to Nodes
+	Heal        Action = "heal"
+	DropPackets Action = "lose packets"
+	DropNone    Action = "lose no more packets"
+	BackUp      Action = "back up the disks"
+	LoseDisk    Action = "lose the disk"
+	OldDisk     Action = "put back an old disk"
+	DamageDisk  Action = "damage the disk"
+	RotateKey   Action = "rotate the gossip key"
+	FoundAgain  Action = "destroy the cluster, and found it again on"
 	// Settle waits until all nodes are ready together, and then reads every count and the bill.
 	Settle Action = "settle"
 )
@@ -114,6 +116,7 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	keyLimit(history.Plain, "", "")
 	keyLimit(history.Large, "", "")
 	keyLimit(history.Strict, "", ", strict: true")
+	add("  - {name: sliding, match: {path: /sliding}, per: {header: X-Key}, limit: %d/%v, window: sliding, strict: true}", history.Sliding.Amount(), history.SlidingPeriod)
 	if !p.Mixed {
 		keyLimit(history.Dollars, "$", "")
 		add("prices: {models: {%s: {input: 0, output: %d}}}", model, 1_000_000/tokensPerDollar)

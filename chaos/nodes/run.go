@@ -15,8 +15,8 @@ import (
 // Cluster is the machines on which a plan runs. Only Transport and the addresses are used concurrently.
 type Cluster interface {
 	// Start starts a node, and returns once its addresses are open. In the file, $DOOR stands for the
-	// address of its listener. choice is random, for whatever the cluster varies between starts.
-	Start(machine int, config string, choice uint64)
+	// address of its listener.
+	Start(machine int, config string)
 	// Reload gives a running node another file.
 	Reload(machine int, config string)
 	// Stop sends SIGTERM to the nodes at once, and waits for their end.
@@ -25,6 +25,8 @@ type Cluster interface {
 	Pause(machine int, paused bool)
 	// Cut blocks or opens the gossip of one node to another.
 	Cut(from, to int, cut bool)
+	// Drop makes the network lose that percentage of all datagrams.
+	Drop(percent int)
 	// DataDir returns the directory of a machine. It may change when the node is killed.
 	DataDir(machine int) string
 
@@ -64,7 +66,7 @@ func Run(p *Plan, c Cluster) (*history.History, error) {
 	}
 	r.clients = newClients(p, r.operator)
 	r.keys = []string{r.newKey()}
-	r.start(p.All(), true, p.Seed)
+	r.start(p.All(), true)
 	err := r.steps()
 	r.clients.stop()
 	r.ended(p.All())
@@ -91,7 +93,7 @@ func (r *run) steps() error {
 func (r *run) step(s Step) error {
 	switch s.Action {
 	case Start:
-		r.start(s.Nodes, false, s.Choice)
+		r.start(s.Nodes, false)
 	case AwaitReady:
 		r.awaitReady(s.Nodes)
 	case Stop:
@@ -102,6 +104,12 @@ func (r *run) step(s Step) error {
 		r.pause(s.Nodes, s.Action == Pause)
 	case Cut, CutOut, CutIn, Heal:
 		r.cut(s)
+	case DropPackets:
+		r.log.event(history.Separated, r.All(), "by the loss of packets")
+		r.cluster.Drop(5 + int(s.Choice%30))
+	case DropNone:
+		r.log.event(history.Rejoined, r.All(), "")
+		r.cluster.Drop(0)
 	case BackUp:
 		return r.backUp()
 	case LoseDisk, OldDisk, DamageDisk:
@@ -124,10 +132,10 @@ func (r *run) newKey() string {
 	return fmt.Sprintf("%q", base64.StdEncoding.EncodeToString(key))
 }
 
-func (r *run) start(nodes history.Set, bootstrap bool, choice uint64) {
+func (r *run) start(nodes history.Set, bootstrap bool) {
 	r.log.event(history.Started, nodes, "")
 	for machine := range nodes.Each {
-		r.cluster.Start(machine, r.config(r.keys, r.backend, bootstrap), choice>>machine)
+		r.cluster.Start(machine, r.config(r.keys, r.backend, bootstrap))
 		ctx, cancel := context.WithCancel(context.Background())
 		r.probes[machine] = cancel
 		r.probing.Go(func() { r.operator.watchStart(ctx, machine) })
@@ -222,7 +230,7 @@ func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 			return err
 		}
 	}
-	r.start(nodes, true, choice)
+	r.start(nodes, true)
 	return nil
 }
 

@@ -115,7 +115,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 	return cfg
 }
 
-func (v *virtual) Start(machine int, text string, _ uint64) {
+func (v *virtual) Start(machine int, text string) {
 	v.starts++
 	cfg := v.parse(machine, text)
 	p := &process{pod: fmt.Sprintf("%s-%d", history.Name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
@@ -200,6 +200,8 @@ func (v *virtual) discard(nodes history.Set) {
 func (v *virtual) Pause(machine int, paused bool) { v.processes[machine].pause(paused) }
 
 func (v *virtual) Cut(from, to int, cut bool) { v.net.edit(func() { v.net.cut[from][to] = cut }) }
+
+func (v *virtual) Drop(percent int) { v.net.edit(func() { v.net.loss = percent }) }
 
 // close ends all processes, and gives their last goroutines the time to end too.
 func (v *virtual) close() {

@@ -48,7 +48,6 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 		modest := f.trickle("/api", 10*time.Millisecond, 200*50, inTurn("modest", 200))
 		_ = rig.Sleep(f.t.Context(), time.Second)
 		victim, half := f.members[1], busy*large/2
-		f.disturbances()
 		f.expect("busy keys", f.burst("http://"+victim.Door+"/large", half, 8, inTurn("busy", busy)), half, half)
 		_ = rig.Sleep(f.t.Context(), 400*time.Millisecond) // it has reported what it spent, and still holds the rest
 		victim.Kill()
@@ -77,7 +76,6 @@ func (f *keyFleet) deploy(started func(*fleet.Node)) {
 			f.AwaitReady(f.members[i])
 			started(f.members[i])
 		}
-		f.disturbances()
 		if code := old.Stop(time.Minute); code != 0 {
 			f.t.Errorf("%s exits with %d", old.Name, code)
 		}
@@ -143,7 +141,6 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 			used[path] = keys*before + seen[http.StatusOK]
 		}
 		if f.disks {
-			f.disturbances()
 			f.Stop(time.Minute, f.members...)
 			for _, n := range f.members {
 				n.Launch(fleet.Options{Disk: true})

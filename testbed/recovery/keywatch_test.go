@@ -4,62 +4,38 @@ package recovery
 
 import (
 	"fmt"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // A busy machine can pause a node for so long that others take it for silent. That is a failure which
 // the test did not plan, and under which the product promises less. What misses its claim under such
 // a disturbance is tried again. What misses it without one, or every time, fails.
-const (
-	storyTries, stepTries = 4, 10
-	nearlySilent          = 75 * time.Millisecond
-)
+const storyTries, stepTries = 4, 10
 
 // keyWatch is the missed claims of a test, and the signs of a disturbance.
 type keyWatch struct {
 	missed []string
-	pauses atomic.Int64 // of this process
-	lapses map[*rig.Process]int64
+	pauses *fleet.Pauses
 }
 
 func (w *keyWatch) miss(format string, args ...any) {
 	w.missed = append(w.missed, fmt.Sprintf(format, args...))
 }
 
-func (f *keyFleet) watchPauses() {
-	const gap = 10 * time.Millisecond
-	for before := time.Now(); rig.Sleep(f.t.Context(), gap) == nil; before = time.Now() {
-		if time.Since(before)-gap > nearlySilent {
-			f.pauses.Add(1)
-		}
-	}
-}
-
-// disturbances returns a number that grows with each one. Call it before a node ends, too.
-func (f *keyFleet) disturbances() int64 {
-	for _, n := range f.Running() {
-		lapses, _ := n.Metric("budget_key_lapses_total")
-		f.lapses[n.Process()] = max(f.lapses[n.Process()], int64(lapses))
-	}
-	sum := f.pauses.Load()
-	for _, n := range f.lapses {
-		sum += n
-	}
-	return sum
-}
+// disturbances returns how many pauses have been observed from outside the nodes.
+func (f *keyFleet) disturbances() int { return len(f.pauses.Seen()) }
 
 // excused reports whether claims were missed under a disturbance since an earlier count. Other
 // misses, and those of the last try, fail the test.
-func (f *keyFleet) excused(since int64, last bool) bool {
+func (f *keyFleet) excused(since int, last bool) bool {
 	missed := f.missed
 	if f.missed = nil; len(missed) == 0 {
 		return false
 	}
-	time.Sleep(time.Second) // a node's figures are that old at most
+	time.Sleep(time.Second) // a pause is seen when it ends
 	now := f.disturbances()
 	if now > since && !last {
 		f.t.Logf("tried again after %d disturbances: %q", now-since, missed)
@@ -75,11 +51,9 @@ func undisturbed(t *testing.T, start func(*testing.T) *keyFleet, story func(*tes
 		again = false
 		t.Run(fmt.Sprint("try ", try), func(t *testing.T) {
 			f := start(t)
-			f.lapses = map[*rig.Process]int64{}
-			since := f.disturbances()
-			go f.watchPauses()
+			f.pauses = f.WatchPauses()
 			story(t, f)
-			again = f.excused(since, try == storyTries)
+			again = f.excused(0, try == storyTries)
 		})
 	}
 }

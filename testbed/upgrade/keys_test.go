@@ -4,9 +4,9 @@ package upgrade
 
 import (
 	"net/http"
-	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/testbed/fleet"
@@ -58,19 +58,16 @@ func addsKeyLimits(t *testing.T, old release) {
 	}
 	replace(present, all[2])
 	f.Await("the change is taken", func() bool { return change(limits) == nil })
+	pauses := f.WatchPauses()
 	awaitLimits(true)
-	key := "k"
+	key, since := "k", time.Time{}
 	for got := admitted(key); got != 10; got = admitted(key) {
 		t.Logf("with the limit, a key gets %d of 30, want 10", got)
 		if key += "k"; len(key) > 4 {
 			t.FailNow()
 		}
-		f.Await("a busy machine explains that: a node was taken for silent", func() bool {
-			return slices.ContainsFunc(all, func(n *fleet.Node) bool {
-				lapses, _ := n.Metric("budget_key_lapses_total")
-				return lapses > 0
-			})
-		})
+		f.Await("a pause of a process explains that", func() bool { return pauses.Since(since) })
+		since = time.Now()
 		awaitLimits(true)
 	}
 

@@ -24,7 +24,7 @@ func (c *checker) durabilityOf(l Limit) durability {
 	case Strict:
 		return durability{copies: c.Nodes, spread: copyLag, save: saveLag, quorum: true}
 	case Allowance:
-		return durability{copies: c.Nodes/2 + 1, quorum: true}
+		return durability{copies: c.Nodes/2 + 1, spread: 2 * time.Second, quorum: true}
 	default:
 		return durability{copies: 2, spread: copyLag, save: saveLag, moves: true}
 	}
@@ -50,7 +50,7 @@ func (c *checker) checkCounts() {
 		return counters[i]
 	}
 	for _, r := range c.Requests {
-		if r.Limit != Rate {
+		if r.Limit != Rate && r.Limit != Sliding {
 			k := find(r.Limit, r.Key)
 			k.requests = append(k.requests, r)
 		}
@@ -127,7 +127,7 @@ func (k *counter) atLeast(answer Span, node int, requests []Request) (certain, u
 		if q.Outcome != Admitted || !q.within(month) || !k.precedes(q.Span, answer) {
 			continue
 		}
-		switch max(k.faults.fate(k.kind, q.Span, answer.Done), k.reach(q.Span, answer, node)) {
+		switch max(k.faults.fate(k.kind, q.Span, answer.Done), k.reach(q, answer, node)) {
 		case kept:
 			certain++
 			unlessReported++
@@ -153,7 +153,8 @@ func (k *counter) precedes(request, answer Span) bool {
 }
 
 // reach says whether a node can get at a count that still has a copy somewhere.
-func (k *counter) reach(made, answer Span, node int) fate {
+func (k *counter) reach(q Request, answer Span, node int) fate {
+	made := q.Span
 	if k.limit == Allowance && k.oldDiskSince(made.Sent, answer.Done) {
 		return lostSilently
 	}
@@ -168,7 +169,7 @@ func (k *counter) reach(made, answer Span, node int) fate {
 	replicated := e.replicated(k.kind, made)
 	if k.kind.quorum {
 		// Without a majority the node must refuse. Only regroup and witness go on with what they have.
-		ownCopy := k.limit == Strict && replicated && !d.ended.Has(node)
+		ownCopy := (replicated || q.Node == node && q.Sent.After(e.begin)) && !d.ended.Has(node)
 		rival := k.Mode == Regroup && d.touched != 0
 		if k.Mode == Refuse && !d.refounded || d.orderly() || ownCopy || !rival && d.touched.Len() < k.faults.copies(k.kind, d, replicated) {
 			return kept

@@ -166,6 +166,8 @@ type durability struct {
 	quorum bool
 	// moves says that the copies are on some nodes only, so one that leaves may not keep its own.
 	moves bool
+	// volatile says that the fact is never on a disk.
+	volatile bool
 }
 
 // fate is what the faults may have done to a fact. A higher one demands less of the product.
@@ -210,6 +212,9 @@ func (e *episode) replicated(k durability, made Span) bool {
 
 func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	replicated := e.replicated(k, made)
+	if k.volatile && d.crashed|d.stranded != 0 && d.ended.Len() >= f.copies(k, d, replicated) {
+		return lostSilently
+	}
 	if d.erasedBefore(made) {
 		return kept
 	}

@@ -79,6 +79,7 @@ const (
 	Plain     Limit = "plain"     // a monthly key limit that keys soon reach
 	Large     Limit = "large"     // one that they rarely reach; its keys get blocked
 	Strict    Limit = "strict"    // a strict monthly key limit
+	Sliding   Limit = "sliding"   // a strict sliding window of SlidingPeriod
 	Dollars   Limit = "dollars"   // a monthly key limit in dollars; each call costs $1, far above its estimate
 )
 
@@ -88,7 +89,7 @@ const RatePerSecond = 6
 // Amount returns what a key, or the allowance, may use in a month. None is above 500, so the
 // documentation promises that no node holds spare tokens, and that counts are exact.
 func (l Limit) Amount() int {
-	return map[Limit]int{Allowance: 80, Plain: 18, Large: 480, Strict: 10, Dollars: 6}[l]
+	return map[Limit]int{Allowance: 80, Plain: 18, Large: 480, Strict: 10, Sliding: 4, Dollars: 6}[l]
 }
 
 // Span is the time in which an operation took effect, if it did.
@@ -214,6 +215,7 @@ func (h *History) Check() []Violation {
 	c.checkService()
 	c.checkRate()
 	c.checkCounts()
+	c.checkSliding()
 	c.checkBlocks()
 	c.checkBills()
 	return c.found

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const staffedNode = `cluster: {name: staffed, data_dir: %q}
@@ -41,7 +43,7 @@ func TestStaffSeeAndChangeAKeyAtAnyOfThreeProcesses(t *testing.T) {
 	t.Error("no try had the right counts")
 }
 
-// staffStory returns false if a count was wrong because a node was taken for silent, as on a busy
+// staffStory returns false if a count was wrong after a process was seen to pause, as on a busy
 // machine. Two nodes may count a key then.
 func staffStory(t *testing.T) (undisturbed bool) {
 	const key = "sk-secret"
@@ -50,6 +52,7 @@ func staffStory(t *testing.T) (undisturbed bool) {
 		t.Fatal(err)
 	}
 	dir, nodes, seen := t.TempDir(), make([]*process, 3), ""
+	pauses := fleet.WatchPauses(t)
 	start := func(flags string, which ...int) {
 		var all sync.WaitGroup
 		for _, i := range which {
@@ -58,6 +61,9 @@ func staffStory(t *testing.T) (undisturbed bool) {
 		}
 		if all.Wait(); t.Failed() {
 			t.FailNow()
+		}
+		for _, i := range which {
+			pauses.Watch(nodes[i].admin, nil)
 		}
 	}
 	kill := func(which ...int) {
@@ -99,7 +105,7 @@ func staffStory(t *testing.T) (undisturbed bool) {
 		}
 		if got != want {
 			t.Logf("%d of 6 were admitted, want %d", got, want)
-			nodes[0].await(func() string { return nodes[0].metrics() + nodes[1].metrics() + nodes[2].metrics() }, `\nbudget_key_(lapses|unanswered)_total [1-9]`)
+			nodes[0].await(func() string { return fmt.Sprint("paused: ", pauses.Since(time.Time{})) }, "paused: true")
 			kill(0, 1, 2)
 		}
 		return got == want

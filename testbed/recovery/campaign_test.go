@@ -1,0 +1,133 @@
+//go:build recovery
+
+package recovery
+
+import (
+	"cmp"
+	"flag"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes"
+	"github.com/subak-io/subak/chaos/nodes/history"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+var campaignSeed = flag.Uint64("campaign-seed", 0, "the seed of the campaign on real processes, instead of the usual ones") //nolint:gochecknoglobals // a flag
+
+func TestCampaignOnRealProcesses(t *testing.T) {
+	t.Parallel()
+	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 1), false))
+}
+
+func TestCampaignBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true))
+}
+
+func runCampaign(t *testing.T, plan *nodes.Plan) {
+	t.Log(plan)
+	c := &processes{Fleet: fleet.New(t, ""), t: t, transport: &http.Transport{MaxIdleConnsPerHost: 8}, released: map[int]bool{}}
+	t.Cleanup(c.transport.CloseIdleConnections)
+	for machine := range plan.Nodes {
+		c.nodes = append(c.nodes, c.Node(history.Name(machine)))
+	}
+	if plan.Mixed {
+		dirs, err := exec.CommandContext(t.Context(), "../../scripts/released.sh").Output()
+		c.check(err)
+		lines := strings.Split(strings.TrimSpace(string(dirs)), "\n")
+		c.release = lines[len(lines)-1] + "/subak"
+	}
+	pauses := c.WatchPauses()
+	h, err := nodes.Run(plan, c)
+	c.check(err)
+	for _, p := range pauses.Seen() {
+		h.Stalls = append(h.Stalls, history.Span{Sent: p.From, Done: p.To})
+	}
+	t.Logf("%d requests, %d readings, %d overrides and %d bills; the machine caused %d pauses", len(h.Requests), len(h.Readings), len(h.Overrides), len(h.Bills), len(h.Stalls))
+	if len(h.Requests) == 0 || len(h.Readings) == 0 {
+		t.Error("the run has nothing to check")
+	}
+	for _, v := range h.Check() {
+		t.Errorf("%s\n%s", &v, h.Explain(v))
+	}
+}
+
+// processes is a [nodes.Cluster] on loopback.
+type processes struct {
+	*fleet.Fleet
+	t         *testing.T
+	nodes     []*fleet.Node
+	transport *http.Transport
+	release   string       // the binary of the last release, or "" to run only today's
+	released  map[int]bool // by machine: its last process ran that binary
+}
+
+func (c *processes) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// Start begins with the last release on b, and then upgrades or rolls back each node that restarts.
+func (c *processes) Start(machine int, config string) {
+	o := fleet.Options{Disk: true, Flags: []string{"--node-key-wait", "1s"}} // on a busy machine, loopback may seem far
+	was, ran := c.released[machine]
+	if c.released[machine] = c.release != "" && (ran && !was || !ran && machine == 1); c.released[machine] {
+		o.Binary = c.release
+	}
+	c.Config = config
+	c.nodes[machine].Start(o)
+}
+
+func (c *processes) Reload(machine int, config string) {
+	c.nodes[machine].Configure(config)
+	c.check(c.nodes[machine].Process().Signal(syscall.SIGHUP))
+}
+
+func (c *processes) Stop(set history.Set) {
+	var some []*fleet.Node
+	for machine := range set.Each {
+		some = append(some, c.nodes[machine])
+	}
+	for i, code := range c.Fleet.Stop(2*time.Minute, some...) {
+		if code != 0 {
+			c.t.Errorf("%s exits with %d", some[i].Name, code)
+		}
+	}
+}
+
+func (c *processes) Kill(set history.Set) {
+	for machine := range set.Each {
+		c.nodes[machine].Kill()
+	}
+}
+
+func (c *processes) Pause(machine int, paused bool) {
+	if p := c.nodes[machine].Process(); paused {
+		c.check(p.Pause())
+	} else {
+		c.check(p.Resume())
+	}
+}
+
+func (c *processes) Cut(int, int, bool) { c.t.Fatal("processes on loopback cannot be partitioned") }
+
+func (c *processes) Drop(int) { c.t.Fatal("loopback loses no packets") }
+
+func (c *processes) DataDir(machine int) string   { return c.nodes[machine].DataDir }
+func (c *processes) Transport() http.RoundTripper { return c.transport }
+func (c *processes) Listener(machine int) string  { return c.nodes[machine].Door }
+func (c *processes) Admin(machine int) string     { return c.nodes[machine].AdminAddress }
+
+func (c *processes) ServeBackend(h http.Handler) string {
+	server := httptest.NewServer(h)
+	c.t.Cleanup(server.Close)
+	return server.URL
+}
