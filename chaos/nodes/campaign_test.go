@@ -47,7 +47,7 @@ func runVirtual(t *testing.T, plan *Plan) *history.History {
 	root := memoryDir(t)
 	var h *history.History
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(time.Date(2000, 2, 1, 0, 0, 0, 0, time.UTC).Add(-plan.MonthEndsIn)))
+		time.Sleep(time.Until(time.Date(2031, 4, 1, 0, 0, 0, 0, time.UTC).Add(-plan.MonthEndsIn)))
 		cluster := newVirtual(t, plan, root, nodeLog())
 		defer cluster.close()
 		var err error

@@ -12,10 +12,11 @@ import (
 // kinds are likely (Groce et al., Swarm Testing, ISSTA 2012). No sequence is scripted.
 type generator struct {
 	*rand.Rand
-	plan   *Plan
-	faults []func() (undo []Step)
-	disks  []Action    // what may happen to the disk of a node that is down
-	free   history.Set // the machines that no present fault concerns
+	plan      *Plan
+	faults    []func() (undo []Step)
+	disks     []Action    // what may happen to the disk of a node that is down
+	free      history.Set // the machines that no present fault concerns
+	snapshots bool        // the operator saves and restores them
 	// mostDown bounds how many machines one fault ends or pauses.
 	mostDown int
 }
@@ -40,6 +41,7 @@ func Generate(seed uint64) *Plan {
 	if p.Disks {
 		g.disks = some(g.Rand, []Action{LoseDisk, OldDisk, DamageDisk}, g.IntN(3))
 	}
+	g.snapshots = g.IntN(5) == 0
 	g.settle()
 	long := g.IntN(10) == 0
 	episodes := pick(g.Rand, 1, 1, 1, 2, 2, 3)
@@ -128,6 +130,9 @@ func (g *generator) episode(long bool) {
 	if slices.Contains(g.disks, OldDisk) {
 		g.add(Step{Action: BackUp})
 	}
+	if g.snapshots {
+		g.add(Step{Action: SaveSnapshot})
+	}
 	g.free = g.plan.All()
 	var undos [][]Step
 	for n := pick(g.Rand, 1, 1, 1, 2, 2, 3); g.free != 0 && (n > 0 || n == 0 && long && len(undos) < 2); n-- {
@@ -145,6 +150,9 @@ func (g *generator) episode(long bool) {
 		}
 	}
 	g.settle()
+	for g.snapshots && g.IntN(3) > 0 {
+		g.add(Step{Action: RestoreSnapshot, Choice: g.Uint64(), Wait: g.between(0, time.Second)})
+	}
 }
 
 // take removes up to n machines from the free ones, and returns them.

@@ -36,24 +36,26 @@ type Action string
 
 // The actions.
 const (
-	Start       Action = "start"
-	AwaitReady  Action = "wait until ready"
-	Stop        Action = "stop"
-	Kill        Action = "kill"
-	Pause       Action = "pause"
-	Resume      Action = "resume"
-	Cut         Action = "cut"        // both directions between Nodes and To
-	CutOut      Action = "cut from"   // only what Nodes send to To
-	CutIn       Action = "cut toward" // only what To send to Nodes
-	Heal        Action = "heal"
-	DropPackets Action = "lose packets"
-	DropNone    Action = "lose no more packets"
-	BackUp      Action = "back up the disks"
-	LoseDisk    Action = "lose the disk"
-	OldDisk     Action = "put back an old disk"
-	DamageDisk  Action = "damage the disk"
-	RotateKey   Action = "rotate the gossip key"
-	FoundAgain  Action = "destroy the cluster, and found it again on"
+	Start           Action = "start"
+	AwaitReady      Action = "wait until ready"
+	Stop            Action = "stop"
+	Kill            Action = "kill"
+	Pause           Action = "pause"
+	Resume          Action = "resume"
+	Cut             Action = "cut"        // both directions between Nodes and To
+	CutOut          Action = "cut from"   // only what Nodes send to To
+	CutIn           Action = "cut toward" // only what To send to Nodes
+	Heal            Action = "heal"
+	DropPackets     Action = "lose packets"
+	DropNone        Action = "lose no more packets"
+	BackUp          Action = "back up the disks"
+	LoseDisk        Action = "lose the disk"
+	OldDisk         Action = "put back an old disk"
+	DamageDisk      Action = "damage the disk"
+	SaveSnapshot    Action = "save a snapshot"
+	RestoreSnapshot Action = "restore a snapshot"
+	RotateKey       Action = "rotate the gossip key"
+	FoundAgain      Action = "destroy the cluster, and found it again on"
 	// Settle waits until all nodes are ready together, and then reads every count and the bill.
 	Settle Action = "settle"
 )

@@ -48,12 +48,13 @@ type run struct {
 	backend  string
 	rand     *rand.Rand
 
-	keys    []string            // the gossip keys in the file
-	backups map[int][]diskImage // by machine, oldest first
-	running history.Set         // paused nodes too
-	paused  history.Set
-	probes  []context.CancelFunc // by machine: ends the wait for its readiness
-	probing sync.WaitGroup
+	keys      []string            // the gossip keys in the file
+	backups   map[int][]diskImage // by machine, oldest first
+	snapshots []snapshot
+	running   history.Set // paused nodes too
+	paused    history.Set
+	probes    []context.CancelFunc // by machine: ends the wait for its readiness
+	probing   sync.WaitGroup
 }
 
 // Run carries out a plan, and returns what happened. The nodes still run afterwards. An error is a
@@ -114,6 +115,10 @@ func (r *run) step(s Step) error {
 		return r.backUp()
 	case LoseDisk, OldDisk, DamageDisk:
 		return r.harmDisk(s)
+	case SaveSnapshot:
+		r.save(r.rand.IntN(r.Nodes))
+	case RestoreSnapshot:
+		r.restore(r.rand.IntN(r.Nodes), s.Choice)
 	case RotateKey:
 		r.rotateKey()
 	case FoundAgain:
@@ -246,15 +251,20 @@ func (r *run) settle(choice uint64) error {
 		}
 	}
 	r.log.event(history.Settled, 0, "")
-	time.Sleep(time.Millisecond)
+	r.readAll()
+	if alarmed := r.operator.lookForAlarms(r.All()); alarmed != 0 && choice%2 == 0 {
+		r.operator.acceptLosses(alarmed)
+	}
+	return nil
+}
+
+// readAll reads every count and the bill, each at any node.
+func (r *run) readAll() {
+	time.Sleep(time.Millisecond) // the readings are then later than the event before them
 	for _, k := range r.clients.usedKeys() {
 		r.operator.showKey(r.rand.IntN(r.Nodes), k.limit, k.name)
 	}
 	if !r.Mixed {
 		r.operator.readBill(r.rand.IntN(r.Nodes))
 	}
-	if alarmed := r.operator.lookForAlarms(r.All()); alarmed != 0 && choice%2 == 0 {
-		r.operator.acceptLosses(alarmed)
-	}
-	return nil
 }

@@ -117,7 +117,7 @@ func newFaults(h *History) *faults {
 	var calmSince time.Time
 	for _, e := range h.Events {
 		switch {
-		case e.Kind == Noted || e.Kind == LossAlarm || e.Kind == LossAccepted:
+		case e.Kind == Noted || e.Kind == LossAlarm || e.Kind == LossAccepted || e.Kind == SnapshotFailed:
 		case e.Kind == Settled:
 			if open != nil {
 				open.end, open, calmSince, d = e.At, nil, e.At, damage{running: h.All()}
@@ -260,6 +260,9 @@ func (f *faults) copies(k durability, d *damage, replicated bool) int {
 // need its operator instead, once half of the nodes have lost their state.
 func (c *checker) checkService() {
 	for _, e := range c.Events {
+		if e.Kind == SnapshotFailed && c.faults.calm(Span{e.At, e.At}) {
+			c.fail(Violation{Rule: "snapshots work", At: e.At}, "all nodes are well, but %s", e.Note)
+		}
 		if e.Kind != Stuck {
 			continue
 		}

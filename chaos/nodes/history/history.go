@@ -172,11 +172,12 @@ const (
 
 // What the operator saw.
 const (
-	Ready        EventKind = "ready"
-	Settled      EventKind = "settled"       // no fault lasts, and all nodes have been ready together for a while
-	Stuck        EventKind = "stuck"         // no fault lasts, but they do not get there
-	LossAlarm    EventKind = "alarm loss"    // in the status of these nodes
-	LossAccepted EventKind = "loss accepted" // by the operator
+	Ready          EventKind = "ready"
+	Settled        EventKind = "settled"    // no fault lasts, and all nodes have been ready together for a while
+	Stuck          EventKind = "stuck"      // no fault lasts, but they do not get there
+	LossAlarm      EventKind = "alarm loss" // in the status of these nodes
+	SnapshotFailed EventKind = "snapshot failed"
+	LossAccepted   EventKind = "loss accepted" // by the operator
 )
 
 // Restore is a snapshot that was saved without a gap, and restored with success.
