@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"strconv"
 	"testing"
@@ -18,6 +19,7 @@ import (
 var (
 	from  = flag.Uint64("from", 1, "the first seed")
 	seeds = flag.Uint64("seeds", 5, "how many seeds to run")
+	match = flag.String("match", "", "run only the seeds whose plans match this regular expression")
 	logs  = flag.Bool("logs", false, "print the logs of the nodes")
 )
 
@@ -27,9 +29,13 @@ func TestMain(m *testing.M) {
 }
 
 func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
+	wanted := regexp.MustCompile("(?s)" + *match)
 	for seed := *from; seed < *from+*seeds; seed++ {
+		plan := Generate(seed)
+		if !wanted.MatchString(plan.String()) {
+			continue
+		}
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			plan := Generate(seed)
 			h := runVirtual(t, plan)
 			t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At).Round(time.Second), len(h.Requests))
 			for i, v := range h.Check() {

@@ -32,7 +32,13 @@ func (r *run) restore(machine int, choice uint64) {
 	}
 	i := choice % uint64(len(r.snapshots))
 	s, header := r.snapshots[i], http.Header{"Content-Type": {api.SnapshotMediaType}}
-	a := r.operator.exchange(http.MethodPost, r.cluster.Admin(machine), api.SnapshotRestorePath, header, bytes.NewReader(s.file))
+	post := func(path string) answer {
+		return r.operator.exchange(http.MethodPost, r.cluster.Admin(machine), path, header, bytes.NewReader(s.file))
+	}
+	a := post(api.SnapshotVerifyPath)
+	if a.status == http.StatusOK {
+		a = post(api.SnapshotRestorePath)
+	}
 	var restored api.Restored
 	if a.err != nil || json.Unmarshal(a.body, &restored) != nil || !restored.Complete {
 		r.log.event(history.SnapshotFailed, history.One(machine), fmt.Sprintf("a restore ends with %d %.900q, %v", a.status, a.body, a.err))
