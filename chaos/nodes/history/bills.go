@@ -51,12 +51,9 @@ func (c *checker) checkBill(b Bill, served, known, surviving int) {
 	}
 }
 
-// untraceable reports whether a bill may lack a lost call and still say complete: the operator has
-// accepted the loss, or every node has lost its state, and no witness remembers that there was any.
+// untraceable reports whether a bill may lack a lost call and still say complete: every node has
+// lost its state, and no witness remembers that there was any.
 func (c *checker) untraceable(r Request, now time.Time) bool {
-	if c.faults.saw(LossAccepted, r.Sent, now) {
-		return true
-	}
 	for _, e := range c.faults.episodes {
 		if e.begin.After(now) || !e.end.After(r.Sent) {
 			continue
