@@ -93,7 +93,7 @@ func (c *client) want(t *testing.T, passed, refused int) {
 // object fails a test in the words that the runner of mutants reads.
 func object(t *testing.T, got, limit int, format string, args ...any) {
 	t.Helper()
-	t.Fatalf(`checker "limit" objects at a peak of %d ppm: %s`, 1e6*got/limit, fmt.Sprintf(format, args...))
+	t.Fatalf(`checker "limit" objects at a peak of %d ppm: %s`, 1e6*got/max(1, limit), fmt.Sprintf(format, args...))
 }
 
 // cut loses the packets between the nodes for which apart says so.

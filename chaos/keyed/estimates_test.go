@@ -46,9 +46,7 @@ func TestRuleNoSpareForDebts_NoNodeAdmitsAnEstimateOnceAnotherHasSpentTheMonth(t
 	w := smallWorld(3)
 	c := w.clientOf(w.Nodes[0], count.Rule{Limit: 5_000_000, Period: month, Estimated: true})
 	c.req.Cost = 100
-	for range 3 {
-		c.callAndSettle(w.Nodes[1], 8, c.req.Cost)
-	}
+	c.callAndSettle(w.Nodes[1], 8, c.req.Cost) // with fixed costs, so many at once would borrow
 	c.callAndSettle(w.Nodes[2], 1, c.req.Rule.Limit)
 	c.expect(t, 5, 0, w.Nodes[1])
 }
