@@ -3,15 +3,21 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -87,15 +93,7 @@ key_limits:
 	if proxies[b].blocked.Store(a.Gossip, true); !oneWay {
 		proxies[a].blocked.Store(b.Gossip, true)
 	}
-	// Without a relay, the two have taken each other's keys over long before a ping shows the cut.
-	f.Await("a suspects b", func() bool {
-		for line := range strings.Lines(a.MustRun("members")) {
-			if strings.HasPrefix(line, "b ") && strings.Contains(line, "suspect") {
-				return true
-			}
-		}
-		return false
-	})
+	awaitSuspicion(f, a, proxies[b])
 	const keys, limit = 40, 4
 	for header, slack := range map[string]int{"X-Plain": keys * limit / 10, "X-Strict": 0} {
 		admitted := 0
@@ -123,4 +121,77 @@ key_limits:
 			return relayed == 0
 		})
 	}
+}
+
+// launchProxiedReplica starts subak ratelimit with its HTTP port at n.Door, and a limit of 4 a year for each user.
+func launchProxiedReplica(t *testing.T, f *fleet.Fleet, n *fleet.Node, advertise string, peers []string) {
+	root := t.TempDir()
+	rules := filepath.Join(root, "ratelimit", "config")
+	if err := cmp.Or(os.MkdirAll(rules, 0o700), os.WriteFile(filepath.Join(rules, "edge.yaml"),
+		[]byte("domain: edge\ndescriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 4}}]\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
+	err := n.Node.Launch(rig.Launch{Path: cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), Args: []string{"ratelimit"}, Env: []string{
+		"RUNTIME_ROOT=" + root, "RUNTIME_SUBDIRECTORY=ratelimit", "USE_STATSD=false",
+		"HOST=127.0.0.1", "PORT=" + port(n.Door), "GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(f.FreeAddress()),
+		"SUBAK_NODE_KEY_WAIT=1s", "SUBAK_ADMIN_LISTEN=" + n.AdminAddress, "SUBAK_PEERS=" + strings.Join(peers, ","),
+		"SUBAK_GOSSIP_KEYS=" + f.Key, "SUBAK_GOSSIP_LISTEN=" + n.Gossip, "SUBAK_GOSSIP_ADVERTISE=" + advertise,
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The members of a replica's counter are those that gossip finds alive, so a relayed one must stay among them.
+func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
+	t.Parallel()
+	f := fleet.New(t, "")
+	nodes := []*fleet.Node{f.Node("a"), f.Node("b"), f.Node("c")}
+	var proxies []*gossipProxy
+	var peers []string
+	for _, n := range nodes {
+		p := newGossipProxy(t, f, n)
+		proxies, peers = append(proxies, p), append(peers, p.address)
+	}
+	for i, n := range nodes {
+		launchProxiedReplica(t, f, n, peers[i], peers)
+	}
+	for _, n := range nodes {
+		f.Await(n.Name+" counts with all the others", func() bool {
+			s, err := n.Admin.Status(t.Context())
+			return err == nil && s.Keys != nil && s.Keys.State == "serving" && s.Keys.Live == len(nodes)
+		})
+	}
+	proxies[0].blocked.Store(nodes[1].Gossip, true)
+	proxies[1].blocked.Store(nodes[0].Gossip, true)
+	awaitSuspicion(f, nodes[0], proxies[1])
+	awaitSuspicion(f, nodes[1], proxies[0])
+
+	const keys, limit = 40, 4
+	admitted, client := 0, &http.Client{Timeout: f.Patience}
+	for i := range 2 * keys * limit {
+		body := fmt.Sprintf(`{"domain": "edge", "descriptors": [{"entries": [{"key": "user", "value": "u%d"}]}]}`, i%keys)
+		response, err := client.Post("http://"+nodes[i/keys%2].Door+"/json", "application/json", strings.NewReader(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if response.Body.Close(); response.StatusCode == http.StatusOK {
+			admitted++
+		}
+	}
+	if t.Logf("%d admitted", admitted); admitted > keys*limit*11/10 || admitted < keys*limit*9/10 {
+		t.Errorf("%d requests were admitted, want %d", admitted, keys*limit)
+	}
+	f.Await("a has the most refused keys of all replicas", func() bool {
+		top, err := nodes[0].Admin.RefusedKeys(t.Context(), "", 1)
+		return err == nil && top.Nodes == len(nodes)
+	})
+}
+
+// awaitSuspicion waits until pings have shown a cut. Without a relay, the keys have moved long before.
+func awaitSuspicion(f *fleet.Fleet, n *fleet.Node, other *gossipProxy) {
+	f.Await(n.Name+" suspects "+other.address, func() bool {
+		return slices.ContainsFunc(n.Status().Members, func(m api.Member) bool { return m.Address == other.address && m.Gossip == "suspect" })
+	})
 }
