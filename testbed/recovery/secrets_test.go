@@ -5,6 +5,7 @@ package recovery
 import (
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -77,5 +78,35 @@ func TestAnOldMachineWithAnotherSecretVoidsNoBlockAndNoCount(t *testing.T) {
 		if strings.Contains(n.Log(), "have no effect") {
 			t.Errorf("%s reports void overrides", n.Name)
 		}
+	}
+}
+
+func TestASnapshotAddsToTheKeysOfAClusterWithAnotherSecret(t *testing.T) {
+	t.Parallel()
+	const limit = 20
+	config := "nodes: auto\nnode: {key_wait: 1s}" + originOf(3000) + fleet.Door + fmt.Sprintf("key_limits: [{name: api, per: {header: X-Key}, limit: %d/1000h}]\n", limit)
+	f, file := fleet.New(t, config), filepath.Join(t.TempDir(), "snapshot")
+	spend := func(key string, requests int) (admitted int) {
+		for i, nodes := 0, f.Running(); i < requests; i++ {
+			if nodes[i%len(nodes)].Check(http.Header{"X-Key": {key}})/100 == 2 {
+				admitted++
+			}
+		}
+		return admitted
+	}
+	lost := foundCluster(f, false, "lost")[0]
+	used := spend("customer", 5)
+	lost.MustRun("key", "block", "api", "thief")
+	lost.MustRun("snapshot", "save", file)
+	lost.Kill()
+
+	f.Config = config + fmt.Sprintf("gossip: {keys: [%q]}\n", rig.NewKey())
+	live := foundCluster(f, true, "a", "b")
+	for range 2 {
+		used += spend("customer", 3)
+		live[0].MustRun("snapshot", "restore", file)
+	}
+	if thief, customer := spend("thief", 4), used+spend("customer", limit); thief > 0 || customer != limit || used != 11 {
+		t.Errorf("a blocked key has had %d requests, and another %d of %d, %d of them before", thief, customer, limit, used)
 	}
 }
