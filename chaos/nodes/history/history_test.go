@@ -1,0 +1,153 @@
+package history
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+const a, b, c = 0, 1, 2
+
+// script writes a history by hand. Each entry takes a second.
+type script struct {
+	History
+	now time.Time
+}
+
+func settledCluster(s Setup) *script {
+	h := &script{History: History{Setup: s}, now: time.Date(2031, 3, 10, 0, 0, 0, 0, time.UTC)}
+	h.event(Started, a, b, c)
+	h.settle(a, b, c)
+	return h
+}
+
+func (h *script) span() Span {
+	h.now = h.now.Add(time.Second)
+	return Span{h.now, h.now.Add(time.Millisecond)}
+}
+
+func (h *script) event(kind EventKind, machines ...int) {
+	e := Event{At: h.span().Sent, Kind: kind}
+	for _, machine := range machines {
+		e.Nodes |= One(machine)
+	}
+	h.Events = append(h.Events, e)
+}
+
+func (h *script) settle(started ...int) {
+	h.event(Ready, started...)
+	h.event(Settled)
+}
+
+// admit also waits until the counts are saved.
+func (h *script) admit(node int, l Limit, n int) {
+	for range n {
+		h.Requests = append(h.Requests, Request{Span: h.span(), Node: node, Limit: l, Key: "k", Outcome: Admitted})
+		if l == Dollars {
+			h.Served = append(h.Served, h.now)
+		}
+	}
+	h.now = h.now.Add(saveLag)
+}
+
+func (h *script) refuse(node int, l Limit, cause string, retry time.Duration) {
+	h.Requests = append(h.Requests, Request{Span: h.span(), Node: node, Limit: l, Key: "k", Outcome: Refused, Cause: cause, RetryAfter: retry})
+}
+
+func (h *script) read(l Limit, used float64) {
+	h.Readings = append(h.Readings, Reading{Span: h.span(), Limit: l, Key: "k", Used: used})
+}
+
+func (h *script) bill(calls int, complete bool) {
+	h.Bills = append(h.Bills, Bill{Span: h.span(), Calls: calls, USD: float64(calls), Complete: complete})
+}
+
+func (h *script) block() {
+	h.Overrides = append(h.Overrides, Override{Span: h.span(), Key: "k", Block: true, Confirmed: h.All()})
+	h.now = h.now.Add(saveLag)
+}
+
+// restart kills the nodes, does something to their disks, and lets the cluster settle.
+func (h *script) restart(disk EventKind, machines ...int) {
+	h.event(Killed, machines...)
+	h.event(disk, machines...)
+	h.event(Started, machines...)
+	h.settle(machines...)
+}
+
+func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
+	const days = 96 * time.Hour
+	for _, test := range []struct {
+		name string
+		mode Mode
+		play func(*script)
+		want string // the broken rule, or "" for none
+	}{
+		{"a spent key is refused", Refuse, func(h *script) { h.admit(a, Plain, 18); h.refuse(b, Plain, "key-limit", days) }, ""},
+		{"one request too many", Refuse, func(h *script) { h.admit(a, Plain, 19) }, "no excess (plain)"},
+		{"an allowance is exceeded", Refuse, func(h *script) { h.admit(a, Allowance, 81) }, "no excess (allowance)"},
+		{"a sliding window is exceeded", Refuse, func(h *script) { h.admit(a, Sliding, 5) }, "no excess (sliding)"},
+		{"a count is too high", Refuse, func(h *script) { h.admit(a, Plain, 3); h.read(Plain, 4) }, "no overcount (plain)"},
+		{"a refusal without a cause", Refuse, func(h *script) { h.refuse(a, Strict, "no-majority", time.Second) }, "no wrongful refusal (strict)"},
+		{"a minority sends a key away for days", Refuse, func(h *script) {
+			h.admit(a, Plain, 7)
+			h.event(Killed, b, c)
+			h.refuse(a, Plain, "key-limit", days)
+		}, "Retry-After is honest (plain)"},
+		{"a minority withholds its fraction", Refuse, func(h *script) {
+			h.admit(a, Plain, 7)
+			h.event(Killed, b, c)
+			h.refuse(a, Plain, "key-limit", time.Second)
+		}, "a minority gets its fraction (plain)"},
+		{"both sides of a partition serve", Refuse, func(h *script) { h.event(Separated, c); h.admit(a, Plain, 18); h.admit(c, Plain, 6) }, ""},
+		{"both sides serve a strict key", Refuse, func(h *script) { h.event(Separated, c); h.admit(a, Strict, 10); h.admit(c, Strict, 1) }, "no excess (strict)"},
+		{"regroup does so in silence", Regroup, func(h *script) { h.event(Separated, c); h.admit(a, Strict, 10); h.admit(c, Strict, 1) }, "loss is reported (strict)"},
+		{"regroup does so with the alarm", Regroup, func(h *script) {
+			h.event(Separated, c)
+			h.admit(a, Strict, 10)
+			h.admit(c, Strict, 1)
+			h.event(LossAlarm, c)
+		}, ""},
+		{"a regrouped node forgets the allowance", Regroup, func(h *script) { h.admit(a, Allowance, 80); h.event(Separated, c); h.admit(c, Allowance, 1) }, "no excess (allowance)"},
+		{"an alarm excuses nothing while a copy survives", Refuse, func(h *script) {
+			h.admit(a, Plain, 5)
+			h.restart(DiskLost, b)
+			h.event(LossAlarm, a)
+			h.read(Plain, 0)
+		}, "counts survive (plain)"},
+		{"saved counts survive a crash of all", Refuse, func(h *script) { h.admit(a, Plain, 5); h.restart(Noted, a, b, c); h.read(Plain, 0) }, "counts survive (plain)"},
+		{"both copies are lost in silence", Refuse, func(h *script) { h.admit(a, Plain, 5); h.restart(DiskLost, b, c); h.read(Plain, 0) }, "loss is reported (plain)"},
+		{"nobody can know of a total loss", Refuse, func(h *script) { h.admit(a, Plain, 5); h.restart(DiskLost, a, b, c); h.read(Plain, 0) }, ""},
+		{"but a witness can", Witness, func(h *script) { h.admit(a, Plain, 5); h.restart(DiskLost, a, b, c); h.read(Plain, 0) }, "loss is reported (plain)"},
+		{"a restore brings counts back", Refuse, func(h *script) {
+			h.admit(a, Plain, 5)
+			saved := h.span()
+			h.restart(DiskLost, a, b, c)
+			h.Restores = append(h.Restores, Restore{saved, h.span()})
+			h.read(Plain, 0)
+		}, "counts survive (plain)"},
+		{"a blocked key passes", Refuse, func(h *script) { h.block(); h.restart(DiskLost, a, b); h.admit(a, Large, 1) }, "blocks hold"},
+		{"a key is blocked by nobody", Refuse, func(h *script) { h.refuse(a, Large, "blocked", 0) }, "no wrongful block"},
+		{"a bill is too high", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.bill(3, true) }, "the bill is not above the truth"},
+		{"a bill is short", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.event(Killed, a); h.bill(1, true) }, "a complete bill is whole"},
+		{"and says so", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.event(Killed, a); h.bill(1, false) }, ""},
+		{"but has a copy", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.restart(DiskLost, a); h.bill(1, false) }, "the bill survives"},
+		{"a cluster is stuck after one crash", Refuse, func(h *script) { h.event(Killed, a); h.event(Started, a); h.event(Stuck) }, "service returns"},
+		{"a burst is above the budget", Refuse, func(h *script) {
+			h.Requests = slices.Repeat([]Request{{Span: h.span(), Limit: Rate, Outcome: Admitted}}, 10)
+		}, "the budget's bound"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			h := settledCluster(Setup{Nodes: 3, Mode: test.mode, Disks: true})
+			test.play(h)
+			got := ""
+			for _, v := range h.Check() {
+				got += v.Rule
+				t.Log(h.Explain(v))
+			}
+			if got != test.want {
+				t.Errorf("broken rules: got %q, want %q", got, test.want)
+			}
+		})
+	}
+}
