@@ -106,10 +106,15 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	term := p.term()
 	add("gossip: {profile: lan, tick: %v, term: %v, keys: [%s]}", term/4, term, strings.Join(keys, ", "))
 	if p.Auto {
-		add("nodes: auto\nmembership: {remove_after: %v, without_majority: %s, founder: a}", 3*term, p.Mode)
+		add("nodes: auto")
 	} else {
 		add("nodes: [{name: %s}]", strings.ReplaceAll(p.All().String(), ",", "}, {name: "))
+	}
+	switch {
+	case p.Mode != history.Refuse:
 		add("membership: {remove_after: %v, without_majority: %s}", 3*term, p.Mode)
+	case p.Auto:
+		add("membership: {remove_after: %v, founder: a}", 3*term)
 	}
 	keyLimit := func(l history.Limit, unit, more string) {
 		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, limit: %s%d/month%s}", l, unit, l.Amount(), more)
