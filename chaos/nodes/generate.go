@@ -141,10 +141,14 @@ func (g *generator) episode(long bool) {
 			g.wait(g.duration())
 		}
 	}
+	longBefore := -1
 	if long && len(undos) > 0 {
-		g.wait(g.between(70*time.Second, 130*time.Second))
+		longBefore = g.IntN(len(undos))
 	}
 	for i, undo := range some(g.Rand, undos, len(undos)) {
+		if i == longBefore {
+			g.wait(g.between(75*time.Second, 130*time.Second))
+		}
 		if g.add(undo...); i < len(undos)-1 {
 			g.wait(g.duration())
 		}
