@@ -243,6 +243,9 @@ func (k *counter) lostAdvances(t time.Time) (units int) {
 
 func (k *counter) checkRefusal(r Request) {
 	amount, most := k.limit.Amount(), k.atMost(r.Done, &r)
+	if k.limit == Strict { // an earlier owner may have granted this very request
+		most += k.weight(r)
+	}
 	said := fmt.Sprintf("%s refused %q (%s, Retry-After %v), which has used at most %d of %d", Name(r.Node), k.key, r.Cause, r.RetryAfter, most, amount)
 	switch {
 	case r.RetryAfter > monthEnd(r.Sent).Sub(r.Sent)+shortRetry && most < 2*amount:
