@@ -231,14 +231,29 @@ func (k *counter) disrupted(s Span) bool {
 }
 
 // lostAdvances returns how much of the allowance may count as spent although nobody got it. A node
-// that crashes loses up to 16 requests, and one that loses its state a quarter of its part.
+// that crashes loses 16 requests or 2 s of its demand, and one that loses its state a quarter of its part.
 func (k *counter) lostAdvances(t time.Time) (units int) {
 	for _, e := range k.faults.episodes {
 		if d := e.until(t); !e.begin.After(t) && !d.orderly() || d.oldDisk {
-			units += d.touched.Len() * max(16, k.limit.Amount()/4)
+			units += d.touched.Len() * max(16, k.peakDemand(t), k.limit.Amount()/4)
 		}
 	}
 	return units
+}
+
+// peakDemand returns the requests of 2 s, at the highest rate that a quarter of a second has had so far.
+func (k *counter) peakDemand(t time.Time) (most int) {
+	first := 0
+	for i, q := range k.requests {
+		if q.Done.After(t) {
+			break
+		}
+		for q.Done.Sub(k.requests[first].Done) > time.Second/4 {
+			first++
+		}
+		most = max(most, 8*(i-first+1))
+	}
+	return most
 }
 
 func (k *counter) checkRefusal(r Request) {
