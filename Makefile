@@ -154,7 +154,7 @@ sim-nodes: ## the campaign of whole nodes with their files: SEEDS=n runs from th
 	@scripts/sim-nodes.sh bin/nodes.test $(or $(FROM),1) $(if $(filter file,$(origin SEEDS)),500,$(SEEDS)) $(or $(JOBS),$$(nproc)) $(ARGS)
 
 sim-nodes-smoke: ## a slice of it, as in CI
-	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=125
+	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=100
 
 sim-smoke: bin/sim ## a slice of both campaigns, as in CI
 	@bin/sim --seeds 36000

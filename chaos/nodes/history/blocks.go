@@ -56,7 +56,7 @@ func (c *checker) overrideFate(o Override, r Request) fate {
 		d := e.until(r.Done)
 		hadIt := e.replicated(k, o.Span) && !d.emptied.Has(r.Node) || o.Confirmed.Has(r.Node) && !d.ended.Has(r.Node)
 		fetched := e.replicated(k, o.Span) && d.touched.Len() == 1 && d.separated == 0 && c.Nodes > 1
-		if d.unready.Has(r.Node) || !hadIt && !fetched && !d.orderly() {
+		if d.unready.Has(r.Node) || !hadIt && !fetched && (!d.orderly() || o.Confirmed != c.All() && !e.replicated(k, o.Span)) {
 			return lostSilently
 		}
 	} else if !o.Confirmed.Has(r.Node) && r.Sent.Sub(o.Done) < k.spread {
