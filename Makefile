@@ -251,6 +251,10 @@ docker: build ## five PoPs in containers: up, cut, healed, killed, judged
 scale-test: ## 3 to 30 to 2 real nodes with nodes: auto, under load; needs two free cores
 	@scripts/check.sh scale-test $(GO) test -count=1 -v ./testbed/scaling -nodes 30 -limit 300 -stay 5s
 
+.PHONY: bench-snapshot
+bench-snapshot: ## time and memory of a snapshot's restore and save at three nodes; KEYS=1000000
+	$(GO) test -tags recovery -count=1 -timeout 30m -v -run ALargeSnapshot ./testbed/recovery -snapshot-keys $(or $(KEYS),1000000)
+
 .PHONY: recovery-test
 recovery-test: released ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
