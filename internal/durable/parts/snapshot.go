@@ -72,3 +72,12 @@ func (r *Replicator) Merge(_ context.Context, chunk []byte) error {
 	}
 	return r.save()
 }
+
+// Items implements [durable.Countable]. An item is what one process has counted in one month.
+func (r *Replicator) Items(chunk []byte) (parts int) {
+	for ; len(chunk) > 0; parts++ {
+		size, n := binary.Uvarint(chunk) // Export has written it
+		chunk = chunk[n+int(size):]
+	}
+	return parts
+}

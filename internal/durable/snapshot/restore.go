@@ -278,11 +278,12 @@ func gapsAfter(info *Info, since time.Time, kinds []kind) (gaps []durable.Gap) {
 	for _, k := range kinds {
 		until, hadFacts := info.Until[k.Name]
 		lacking := slices.ContainsFunc(info.Lacks, func(l Lack) bool { return l.Kind == k.Name })
-		if !hadFacts && !lacking {
+		// A secret matters only to the counts and overrides under it, which have gaps of their own.
+		if !hadFacts && !lacking || k.Name == durable.Secrets {
 			continue
 		}
 		g := durable.Gap{ID: fmt.Sprintf("%s-%08x", k.Name, uint32(since.UnixMilli())), Kind: k.Name, From: info.Taken, To: end, Expires: until}
-		g.Cause = fmt.Sprintf("%s come from a snapshot of %s, and what changed between then and the loss of the cluster is missing", k.Noun, info.Taken.UTC().Format(time.RFC3339))
+		g.Cause = fmt.Sprintf("%s may be incomplete, because the restored snapshot of %s lacks what changed between then and the loss of the cluster", k.Noun, info.Taken.UTC().Format(time.RFC3339))
 		if lacking {
 			g.From, g.Cause = time.Time{}, g.Cause+"; the snapshot was also incomplete"
 		}

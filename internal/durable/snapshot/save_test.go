@@ -161,3 +161,18 @@ func TestInterruptedSavesLeaveNothingBehind(t *testing.T) {
 		}
 	})
 }
+
+func TestASaveLacksTheUsageAtAnOlderRelease(t *testing.T) {
+	for how, lacks := range map[error]int{peer.ErrUnsupported: 1, errDown: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, "a", "b", "c")
+			c.fill(3)
+			c.fail("b", how)
+			p, _ := c.nodes["a"].findParticipants(t.Context())
+			s := saver{participants: p, trailer: Trailer{Until: map[string]time.Time{durable.Usage: durable.Forever}}}
+			if s.checkCopies(kind{Description: durable.Description{Name: durable.Usage}}, p.latest); len(s.trailer.Lacks) != lacks {
+				t.Errorf("%v: it lacks %v", how, s.trailer.Lacks)
+			}
+		})
+	}
+}

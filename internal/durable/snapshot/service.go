@@ -164,13 +164,15 @@ func call[Response any](ctx context.Context, s *Service, node, method string, re
 	return response, unpack.Into(packed, &response)
 }
 
+const olderRelease = "it runs a release without snapshots; upgrade it"
+
 // causeOf explains a failed call to an operator.
 func causeOf(err error) string {
 	if said, ok := errors.AsType[peer.RemoteError](err); ok {
 		return said.Error()
 	}
 	if errors.Is(err, peer.ErrUnsupported) {
-		return "it runs a release without snapshots; upgrade it"
+		return olderRelease
 	}
 	return fmt.Sprintf("it does not answer (%v)", err)
 }
