@@ -141,3 +141,10 @@ func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	}
 	return nil
 }
+
+// Items implements [durable.Countable].
+func (secretsKind) Items(chunk []byte) int {
+	var c secretsChunk
+	_ = json.Unmarshal(chunk, &c) // Export has written it
+	return len(c.Secrets)
+}
