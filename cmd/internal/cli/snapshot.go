@@ -48,7 +48,7 @@ guesses of keys.`,
 
 func oneFile(_ *cobra.Command, args []string) error {
 	if len(args) != 1 || args[0] == "" {
-		return errors.New("expected one argument, the snapshot's FILE")
+		return errors.New("expected one argument, the snapshot's file")
 	}
 	return nil
 }
@@ -56,7 +56,8 @@ func oneFile(_ *cobra.Command, args []string) error {
 // withTransferFlags is withFlags for a command that may take long.
 func withTransferFlags(a *asker, cmd *cobra.Command) *cobra.Command {
 	timeout := a.withFlags(cmd).Flags().Lookup("timeout")
-	a.timeout, timeout.DefValue, timeout.Usage = snapshotTimeout, snapshotTimeout.String(), "how long to wait without any progress"
+	a.timeout, timeout.DefValue = snapshotTimeout, snapshotTimeout.String()
+	cmd.Long += "\n\n--timeout bounds the time without any progress, and not the whole transfer."
 	return cmd
 }
 
@@ -173,7 +174,7 @@ func headerOf(path string) (snapshot.Header, bool) {
 
 func inspectCommand(p *program) *cobra.Command {
 	return p.withJSON(&cobra.Command{
-		Use: "inspect FILE", Short: "Verify a snapshot and show what it holds; needs no cluster",
+		Use: "inspect SNAPSHOT", Short: "Verify a snapshot and show what it holds; needs no cluster",
 		Long: `Verify a snapshot and show what it holds. This needs no cluster, and shows no secret.
 "-" reads standard input. The exit code is 1 if the file is damaged or incomplete.`,
 		Example: "  subak snapshot inspect backup.snap",
