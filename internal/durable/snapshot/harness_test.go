@@ -20,6 +20,9 @@ import (
 	"github.com/subak-io/subak/internal/peer"
 )
 
+// objection begins the failure of a rule's test, in the form that chaos/mutants recognizes.
+const objection = `checker "snapshot" objects at a peak of 0 ppm: `
+
 // cluster is nodes with real drivers and services in a synctest bubble. Their facts are sets of
 // numbers, of which the test decides the holders.
 type cluster struct {

@@ -93,7 +93,7 @@ func TestRuleSaveAgain_ACountThatMovesOrWhoseOwnerFailsDuringASaveIsNotLost(t *t
 				c.fill(30)
 				c.whenExportingCounts(sync.OnceValue(func() error { fault(c); return nil }))
 				if file, info := c.save("a"); countsIn(file) != 30 || info.Lacks != nil {
-					t.Errorf("it has %d of 30 counts, and lacks %v", countsIn(file), info.Lacks)
+					t.Errorf(objection+"it has %d of 30 counts, and lacks %v", countsIn(file), info.Lacks)
 				}
 			})
 		})
