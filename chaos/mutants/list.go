@@ -211,6 +211,8 @@ func Mutants() []Mutant {
 		{"save-again", "a save reads each node once", Adversary{Tests: "internal/durable/snapshot"}},
 		{"restore-again", "a restore ignores a change of owners", Adversary{Tests: "internal/durable/snapshot"}},
 		{"restore-leaves-gap", "a restore reports no loss", Adversary{Tests: "internal/durable/snapshot"}},
+		{"witness-final", "the snapshot at the witness always counts as final", Adversary{Tests: "internal/durable/snapshot"}},
+		{"witness-merge", "a regular save overwrites what another node has written", Adversary{Tests: "internal/durable/snapshot"}},
 		{"old-overrides", "a snapshot of any age is restored", Adversary{Tests: "internal/durable/snapshot"}},
 	}
 }

@@ -27,6 +27,17 @@ metadata:
     app.kubernetes.io/instance: "subak"
 automountServiceAccountToken: false
 ---
+# The pods keep counts, overrides and bills in its data, which no upgrade touches.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: subak-subak-witness
+  namespace: "subak"
+  labels:
+    app.kubernetes.io/name: subak
+    app.kubernetes.io/instance: "subak"
+type: Opaque
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -89,6 +100,7 @@ metadata:
     app.kubernetes.io/instance: "subak"
 rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [subak-subak-witness], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [subak-subak-witness], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -13,6 +13,12 @@ type Countable interface {
 	Items(chunk []byte) int
 }
 
+// Digester is implemented by facts whose chunks differ from one export to the next although nothing has changed.
+type Digester interface {
+	// Digest returns the sum of a hash of each fact in a chunk that Export has yielded.
+	Digest(chunk []byte) uint64
+}
+
 // Sharded is implemented by a kind whose facts move between nodes when the membership changes. A
 // snapshot uses it to notice a move while it reads from the nodes, or writes to them.
 type Sharded interface {
@@ -35,6 +41,17 @@ func (d *Driver) Since() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return time.UnixMilli(d.tracker.since)
+}
+
+// Until says, by kind, when the last fact of any node stops mattering, as of the last reports.
+func (d *Driver) Until() map[string]time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	until := map[string]time.Time{}
+	for _, k := range d.tracker.kinds {
+		until[k.Name] = k.until
+	}
+	return until
 }
 
 // SaveNow saves all kinds and the manifest without waiting for their turn.

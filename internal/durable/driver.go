@@ -49,6 +49,9 @@ type Config struct {
 	View          func() View
 	// Send sends a datagram to the [Driver.Receive] of a peer. It may be lost.
 	Send func(peer string, packet []byte)
+	// SaveOutside, if set, is called after the handover, with whether that has succeeded. It reports
+	// whether it has put the node's facts in a place that outlives all nodes.
+	SaveOutside func(handedOver bool) (saved bool)
 }
 
 // Driver takes the kinds through their life cycle. Call Load, Start, Run, Leave, HandOver and Close,
@@ -265,13 +268,18 @@ func (d *Driver) HandOver() {
 	all.Wait()
 	d.step()
 	live := d.cfg.View().Live
-	var gaps gapLog
 	d.update(func(t *tracker) {
-		for i, k := range t.kinds {
+		for i := range errs {
 			if errs[i] == nil && !t.somebodyStays(live) {
 				errs[i] = ErrNobodyStays
 			}
-			d.handedOver(t, k, errs[i])
+		}
+	})
+	saved := d.cfg.SaveOutside != nil && d.cfg.SaveOutside(errors.Join(errs...) == nil)
+	var gaps gapLog
+	d.update(func(t *tracker) {
+		for i, k := range t.kinds {
+			d.handedOver(t, k, errs[i], saved)
 		}
 		d.reportAt, gaps = time.Time{}, slices.Clone(t.gaps)
 	})
@@ -283,11 +291,11 @@ func (d *Driver) HandOver() {
 
 // handedOver records the result of a handover. A node with a disk loses nothing by a failure. It
 // stays on its peers' lists of holders, so they report a gap if it is missed.
-func (d *Driver) handedOver(t *tracker, k *trackedKind, err error) {
+func (d *Driver) handedOver(t *tracker, k *trackedKind, err error, savedOutside bool) {
 	now := time.Now()
 	switch k.handedOver = err == nil; {
 	case err == nil || !now.Before(k.progress.Until):
-	case d.cfg.Dir == "":
+	case d.cfg.Dir == "" && !savedOutside:
 		t.timedOut(now, k, fmt.Sprintf("%s had no data directory, and stopped before another node had them all (%v)", t.self, err))
 	case !errors.Is(err, ErrNobodyStays):
 		d.cfg.Log.Warn("leaving: the other nodes have not confirmed all of "+k.Noun+"; they go on from their copies", "err", err)

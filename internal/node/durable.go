@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/durable/snapshot"
 	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/witness"
 )
 
 // kinds lists all durable state, in the order in which it is loaded and restored.
@@ -27,7 +28,8 @@ func (n *Node) kinds() []durable.Kind {
 func (n *Node) newDriver() *durable.Driver {
 	d := durable.New(durable.Config{
 		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.keysDir(), Log: n.log,
-		Send: func(to string, packet []byte) { n.mux.Send(to, peer.Durable, packet) },
+		Send:        func(to string, packet []byte) { n.mux.Send(to, peer.Durable, packet) },
+		SaveOutside: func(handedOver bool) bool { return n.keeper != nil && n.keeper.SaveLast(handedOver) },
 		View: func() durable.View {
 			live := n.staff.peers()
 			return durable.View{Live: live, Alone: len(live) == 0 && len(n.keys.Members()) == 1 && len(n.cfg.Gossip.Seeds) == 0}
@@ -42,6 +44,30 @@ func (n *Node) newBackups() *snapshot.Service {
 		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Release: n.opts.Version, Log: n.log,
 		Driver: n.durable, RPC: &n.rpc, Members: n.keys.Members, Live: n.staff.peers,
 	})
+}
+
+// newKeeper returns nil without a witness. With one, key limits refuse all requests until the
+// restore has ended, since any key may be blocked.
+func (n *Node) newKeeper() *snapshot.Keeper {
+	client := n.joining.Witness()
+	if client == nil {
+		return nil
+	}
+	n.keys.Suspend(true)
+	return snapshot.NewKeeper(n.backups, snapshot.KeeperConfig{
+		Secret: client.Snapshot(), Manifest: client.Manifest(), Room: witness.SnapshotMax, Resumed: n.resumed, Leaving: n.leaving.Load,
+		Restored: func() {
+			n.keys.Suspend(false)
+			n.calls.Ask(n.snapshot) // the node may be ready now
+		},
+	})
+}
+
+func (n *Node) keeperAlarms() []api.Alarm {
+	if words := n.keeper.Failure(); words != "" {
+		return []api.Alarm{{Kind: api.AlarmWitness, Words: words}}
+	}
+	return nil
 }
 
 // openLosses returns the words of the alarm for each open gap, newest first.

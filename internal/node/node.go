@@ -123,6 +123,8 @@ type Node struct {
 	handles  *limit.Set // for a program that embeds the node
 	web      *web.Server
 	backups  *snapshot.Service
+	keeper   *snapshot.Keeper // nil without a witness
+	resumed  bool             // the node has found its own state on the disk
 	joining  *joining.Shell
 	changes  *changes.Desk
 	file     *reload.File
@@ -198,6 +200,9 @@ func (n *Node) run(ctx context.Context) error {
 	part(n.runLoop)
 	part(n.watch)
 	part(n.durable.Run)
+	if n.keeper != nil {
+		part(n.keeper.Run)
+	}
 	part(n.accounts.Run)
 	part(n.bills.Run)
 	part(n.compareFiles)

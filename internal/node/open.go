@@ -102,6 +102,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	}
 	n.durable.Start()
 	n.backups = n.newBackups()
+	n.keeper = n.newKeeper()
 	n.snapshot(n.turn()) // until the loop runs, it is what status says
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{

@@ -31,6 +31,7 @@ func (n *Node) openCore() error {
 		return err
 	}
 	n.reportReplicaCounts()
+	n.resumed = stored != nil
 	n.watchdog.beat(n.clock.Now())
 	if err := n.joining.Start(stored, torn); err != nil {
 		return err

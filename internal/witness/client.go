@@ -35,7 +35,7 @@ type Client struct {
 	dir       string // of the service account
 	namespace string
 	pod       string
-	name      string // of the ConfigMap
+	name      string // of the ConfigMap and the Secret
 	transport Transport
 }
 
@@ -199,9 +199,11 @@ func (c *Client) refusal(call call, code int, text []byte) error {
 	case code == http.StatusUnauthorized:
 		return fmt.Errorf("the Kubernetes API refuses this pod's token (%s), as it does once the pod or its service account is deleted; fix: replace the pod", said)
 	case code == http.StatusForbidden:
-		return fmt.Errorf("the Kubernetes API answers %s; fix: bind a Role to the pod's service account that allows %s on %s in namespace %s", said, call.verb, path.Join(call.resource, call.name), c.namespace)
+		return denial{fmt.Errorf("the Kubernetes API answers %s; fix: bind a Role to the pod's service account that allows %s on %s in namespace %s", said, call.verb, path.Join(call.resource, call.name), c.namespace)}
+	case code == http.StatusNotFound && call.resource == "secrets":
+		return denial{fmt.Errorf("%s does not exist; fix: run helm upgrade, or kubectl -n %s create secret generic %s", c.Snapshot(), c.namespace, c.name)}
 	case code == http.StatusNotFound && call.name != "":
-		return fmt.Errorf("%s does not exist; fix: run helm upgrade, or kubectl -n %s create configmap %s --from-literal=selector=LABELS with the labels of this cluster's pods", c.object(), c.namespace, c.name)
+		return denial{fmt.Errorf("%s does not exist; fix: run helm upgrade, or kubectl -n %s create configmap %s --from-literal=selector=LABELS with the labels of this cluster's pods", c.object(), c.namespace, c.name)}
 	}
 	return fmt.Errorf("the Kubernetes API answers %s %s with %s", call.verb, call.resource, said)
 }

@@ -5,6 +5,9 @@
 // cluster's pods. The account needs get and patch on that ConfigMap, and list on pods.
 // These reads are consistent: none may be answered from a stale cache.
 //
+// A Secret of the same name holds the cluster's durable state, and a second entry of the ConfigMap
+// says what it should hold: see [Entry]. The account needs get and patch on that Secret too.
+//
 // [Client.Siblings] serves another user of the same account: a replica that looks for its peers.
 //
 // A [Client] is safe for concurrent use.

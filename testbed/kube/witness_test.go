@@ -233,8 +233,11 @@ func TestTheRoleLacksNothingAndHasNothingSpare(t *testing.T) {
 	var rights []right
 	for _, rule := range role.list("rules") {
 		for _, resource := range rule.list("resources") {
-			if (resource.String() == "configmaps") != (len(rule.list("resourceNames")) == 1) {
-				t.Errorf("%v is not for one ConfigMap", rule)
+			if (resource.String() != "pods") != (len(rule.list("resourceNames")) == 1) {
+				t.Errorf("%v is not for one object", rule)
+			}
+			if resource.String() == "secrets" {
+				continue // pods run without it; see the tests of the snapshot
 			}
 			for _, verb := range rule.list("verbs") {
 				rights = append(rights, right{verb.String(), resource.String(),

@@ -33,7 +33,7 @@ const (
 // saver is one save in progress.
 type saver struct {
 	*participants
-	out     *Writer
+	out     interface{ Add(Chunk) error }
 	written map[Checksum]bool // of the present kind's chunks; many are the same at all nodes
 	trailer Trailer
 }

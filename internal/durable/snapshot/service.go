@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -62,6 +63,8 @@ type Service struct {
 	handlers map[string]handler
 	exports  exports
 	verified verifiedFiles
+	// restoring is set until a [Keeper] lets the node serve.
+	restoring atomic.Bool
 }
 
 type handler = func(ctx context.Context, from string, request []byte) ([]byte, error)

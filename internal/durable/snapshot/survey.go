@@ -2,17 +2,21 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/peer"
 )
 
 // nodeState is a node's answer to a survey.
 type nodeState struct {
 	Since int64                `msgpack:"s"` // ms of the wall clock
 	Kinds map[string]kindState `msgpack:"k"`
+	// Restoring says that the node still waits for the snapshot at the witness.
+	Restoring bool `msgpack:"r"`
 }
 
 type kindState struct {
@@ -25,7 +29,7 @@ type kindState struct {
 }
 
 func (s *Service) serveSurvey(context.Context, struct{}) (nodeState, error) {
-	state := nodeState{Since: s.cfg.Driver.Since().UnixMilli(), Kinds: map[string]kindState{}}
+	state := nodeState{Since: s.cfg.Driver.Since().UnixMilli(), Kinds: map[string]kindState{}, Restoring: s.restoring.Load()}
 	for _, k := range s.cfg.Driver.Kinds() {
 		p := k.Progress()
 		x := kindState{CatchingUp: p.Waiting != ""}
@@ -98,6 +102,8 @@ type participants struct {
 	members []string          // all that were in the roster at any survey
 	absent  map[string]string // the cause, by node; such a node is not asked again
 	latest  survey            // without the absent nodes
+	// olderPeer says that one of the absent nodes runs a release without snapshots.
+	olderPeer bool
 }
 
 func (s *Service) findParticipants(ctx context.Context) (*participants, error) {
@@ -129,7 +135,7 @@ func (p *participants) survey(ctx context.Context) error {
 
 // drop leaves a node out from now on.
 func (p *participants) drop(node string, err error) {
-	p.absent[node] = causeOf(err)
+	p.absent[node], p.olderPeer = causeOf(err), p.olderPeer || errors.Is(err, peer.ErrUnsupported)
 	delete(p.latest, node)
 }
 

@@ -37,6 +37,14 @@ func openWitness(deps Deps) (*witnessCalls, error) {
 	return w, nil
 }
 
+// Witness returns the client of the witness, or nil without one. Call it after OpenAgent.
+func (l *Shell) Witness() *witness.Client {
+	if l.witness == nil {
+		return nil
+	}
+	return l.witness.client
+}
+
 // call makes a request, and has the loop run what it returns.
 func (w *witnessCalls) call(request func() (answer func(loop.Turn))) {
 	w.running.Go(func() { w.deps.Calls.Send(w.ctx, request()) })
@@ -77,9 +85,12 @@ func (w *witnessCalls) close(agent *lineage.Agent) {
 	ctx, cancel := context.WithTimeout(context.Background(), lastSaveMax)
 	defer cancel()
 	record := agent.Record(now)
-	s, err := w.client.Read(ctx)
-	if err == nil && lineage.SameLineage(s.Record, record) {
-		err = w.client.Swap(ctx, s.Version, record)
+	err := witness.ErrChanged
+	for errors.Is(err, witness.ErrChanged) { // other nodes that stop write the manifest into the same object
+		var s witness.Sight
+		if s, err = w.client.Read(ctx); err == nil && lineage.SameLineage(s.Record, record) {
+			err = w.client.Swap(ctx, s.Version, record)
+		}
 	}
 	if err != nil {
 		w.deps.Log.Error("cannot save the last counts at the witness; it has those of a few seconds ago", "err", err)

@@ -150,6 +150,16 @@ func (countsKind) Items(chunk []byte) (n int) {
 	return n
 }
 
+// Digest implements [durable.Digester]. It leaves out the time that a count has left.
+func (countsKind) Digest(chunk []byte) (sum uint64) {
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []homes.Saved) { // Export has written it
+		for _, s := range saved {
+			sum += ((s.ID ^ uint64(s.Tag)<<32) | 1) * (2*uint64(s.Used) + 1) // IDs are hashes already
+		}
+	})
+	return sum
+}
+
 // Placement implements [durable.Sharded].
 func (c countsKind) Placement() (p durable.Placement) {
 	if r := c.keys.running.Load(); r != nil {

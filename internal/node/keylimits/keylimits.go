@@ -88,15 +88,16 @@ type Keys struct {
 
 	secretFile secretFile
 
-	mu       sync.Mutex // guards the rest
-	setting  Setting
-	secrets  secretSet
-	outline  []secretUse // of the secrets, as in force; it is replaced as a whole
-	wantedAt int64       // when this node or a member was last known to have limits
-	served   bool        // the node has been ready, and stays so
-	leaving  bool
-	closed   bool
-	troubles troubles
+	mu        sync.Mutex // guards the rest
+	setting   Setting
+	secrets   secretSet
+	outline   []secretUse // of the secrets, as in force; it is replaced as a whole
+	wantedAt  int64       // when this node or a member was last known to have limits
+	served    bool        // the node has been ready, and stays so
+	leaving   bool
+	closed    bool
+	suspended bool // see Suspend
+	troubles  troubles
 }
 
 // New returns key limits that do nothing until Follow.
@@ -167,10 +168,18 @@ func (k *Keys) Counts() bool {
 	return counts && (!starts || k.staff == nil || k.staff.Ready())
 }
 
+// Suspend makes the limits act as at a node that has not joined, while their state is being restored.
+func (k *Keys) Suspend(on bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.suspended = on
+	k.publishLocked()
+}
+
 // countsLocked trusts a proposal only at a node that has served without limits. The cluster then
 // has no counts yet. At one that starts, a spent key would pass as a new one.
 func (k *Keys) countsLocked() bool {
-	return k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
+	return !k.suspended && k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
 }
 
 // publishLocked gives the doors the limits.

@@ -12,6 +12,16 @@ metadata:
 data:
   # It must match every pod that runs a node of this Subak cluster, and no other.
   selector: {{ join "," $selector }}
+---
+# The pods keep counts, overrides and bills in its data, which no upgrade touches.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "subak.witnessName" . }}
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "subak.release" . | nindent 4 }}
+type: Opaque
 {{- if not .Values.serviceAccountName }}
 ---
 apiVersion: v1
@@ -26,6 +36,7 @@ kind: Role
 {{ include "subak.metadata" (list . "") }}
 rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ include "subak.witnessName" . }}], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [secrets], resourceNames: [{{ include "subak.witnessName" . }}], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,0 +1,188 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// lastSave is what the node that saves for all remembers, so that it need not read the Secret each time.
+type lastSave struct {
+	reading *reading // nil if the Secret may hold facts that the cluster has not merged
+	readAt  time.Time
+	digest  uint64
+}
+
+func (k *Keeper) savesForAll() bool {
+	return slices.Contains(k.cfg.Members(), k.cfg.Node) && k.liveMembers()[0] == k.cfg.Node
+}
+
+// saveAll gathers from all nodes, and writes the result if it has changed.
+func (k *Keeper) saveAll(ctx context.Context) error {
+	return untilSwapped(ctx, func() (err error) {
+		last := k.last
+		k.last = lastSave{}
+		r, fresh := last.reading, false
+		if r == nil || time.Since(last.readAt) > recheckEvery {
+			if r, err = k.read(ctx); err != nil {
+				return err
+			}
+			fresh, last.readAt = last.reading == nil || r.version != last.reading.version, time.Now()
+		}
+		p, err := k.surveyAll(ctx)
+		if err != nil {
+			return err
+		}
+		doubtful := false
+		//mutant:witness-merge set false
+		mustMerge := fresh
+		if mustMerge {
+			k.reportLoss(ctx, r)
+			if doubtful, err = k.mergeEverywhere(ctx, p, r); err != nil {
+				return err
+			}
+		}
+		s := &stored{Header: Header{Taken: time.Now().UTC()}}
+		if r.denied == nil {
+			if doubtful, err = k.gatherAll(ctx, p, r, s, doubtful); err != nil {
+				return err
+			}
+		}
+		digest := k.digest(s)
+		if !fresh && digest == last.digest {
+			k.last = last
+			return nil
+		}
+		version, err := k.write(ctx, r, s)
+		if err == nil && !doubtful {
+			k.last = lastSave{&reading{manifest: r.manifest, stored: *s, version: version}, last.readAt, digest}
+		}
+		return err
+	})
+}
+
+// gatherAll fills s. If it is doubtful that the nodes which have answered hold all that r has, it
+// carries that over, and says so.
+func (k *Keeper) gatherAll(ctx context.Context, p *participants, r *reading, s *stored, doubtful bool) (bool, error) {
+	save := &saver{participants: p, trailer: Trailer{Until: map[string]time.Time{}}}
+	for _, x := range k.keptKinds() {
+		all := &collector{}
+		if save.out = all; x.Name == durable.GapLog {
+			all.chunks = k.exportHere(ctx, x, s) // the logs of all nodes are the same
+		} else if err := save.addKind(ctx, x); err != nil {
+			return false, err
+		}
+		if x.Copies > 0 {
+			s.spare, s.Trimmed = append(s.spare, all.chunks...), s.Trimmed || all.overflowed()
+		} else if s.needed = append(s.needed, all.chunks...); all.overflowed() {
+			s.lack(x.Name)
+		}
+	}
+	old, live := &r.stored, k.cfg.Live()
+	known := union(p.members, live)
+	if r.continuedBy(k.clusterSince()) {
+		s.Stopped = without(old.Stopped, without(old.Stopped, known...)...)
+		s.Running = without(old.Running, without(old.Running, known...)...)
+	}
+	s.Stopped = without(s.Stopped, k.cfg.Node)
+	s.Running = union(s.Running, without(k.liveMembers(), s.Stopped...))
+	// A node that has stopped may still be the owner of keys, and what it is given now ends with it.
+	doubtful = doubtful || len(save.trailer.Lacks) > 0 || len(without(live, s.Stopped...)) < len(live)
+	s.until = save.trailer.Until
+	for i, c := range old.chunks() {
+		x, unknown := k.kind(c.Kind) // as after a rollback
+		if unknown == nil && (x.Copies == 0 || !doubtful) {
+			continue
+		}
+		if s.until[c.Kind] = latestUntil(time.Time{}, s.until, old.until)[c.Kind]; i < len(old.needed) {
+			s.needed = append(s.needed, c)
+		} else {
+			s.spare = append(s.spare, c)
+		}
+	}
+	if doubtful {
+		for _, l := range old.lacks {
+			s.lack(l.Kind)
+		}
+	}
+	return doubtful, nil
+}
+
+// digest is equal for snapshots with the same facts and nodes. It does not depend on the order of the chunks.
+func (k *Keeper) digest(s *stored) uint64 {
+	sum := xxhash.Sum64String(fmt.Sprint(k.clusterSince().UnixMilli(), s.Running, s.Stopped))
+	for _, c := range s.chunks() {
+		x, _ := k.kind(c.Kind)
+		if d, ok := x.Facts.(durable.Digester); ok {
+			sum += d.Digest(c.Data)
+		} else {
+			sum += xxhash.Sum64(c.Data)
+		}
+	}
+	return sum
+}
+
+// SaveLast adds this node's facts to the Secret after its last request, and reports whether they are
+// there. handedOver says that a node which stays has them too. Run does nothing more afterwards.
+func (k *Keeper) SaveLast(handedOver bool) (saved bool) {
+	k.interrupt()
+	<-k.turn
+	defer func() { k.turn <- struct{}{} }()
+	if len(k.ownUntil()) == 0 {
+		return false
+	}
+	patience := lastSaveMax
+	if handedOver {
+		patience = shortWait
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	var own stored
+	for _, x := range k.keptKinds() {
+		if x.Copies > 0 {
+			own.needed = append(own.needed, k.exportHere(ctx, x, &own)...)
+		}
+	}
+	var err error
+	for again := true; again; again = err != nil && !isDenied(err) && sleep(ctx, settleEvery) {
+		err = untilSwapped(ctx, func() (err error) {
+			saved, err = k.addOwn(ctx, &own, handedOver)
+			return err
+		})
+	}
+	if err != nil {
+		k.cfg.Log.Error("leaving: cannot save this node's counts, overrides and bills at the witness; they last only if another node or a volume has them", "err", err)
+	}
+	return saved
+}
+
+func (k *Keeper) addOwn(ctx context.Context, own *stored, handedOver bool) (saved bool, err error) {
+	r, err := k.read(ctx)
+	if err != nil {
+		return false, err
+	}
+	continued := r.continuedBy(k.clusterSince())
+	if !continued && k.restoring.Load() {
+		return false, nil // it has served nothing, and the snapshot is still that of the cluster before
+	}
+	s := k.mergeHere(ctx, r)
+	if !continued || r.stored.Version == 0 {
+		s.Running = k.liveMembers()
+	}
+	s.Running, s.Stopped = without(s.Running, k.cfg.Node), union(s.Stopped, []string{k.cfg.Node})
+	if handedOver {
+		s.spare = slices.Concat(own.needed, s.spare)
+	} else {
+		s.needed = append(s.needed, own.needed...)
+		for _, l := range own.lacks {
+			s.lack(l.Kind)
+		}
+	}
+	version, err := k.write(ctx, r, s)
+	return version != "", err
+}

@@ -1,0 +1,229 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// memberPoll is the time between two looks at whether the node has joined and caught up.
+const memberPoll = 50 * time.Millisecond
+
+// start restores, and then lets the node serve. It reports whether the Secret knows of this node.
+func (k *Keeper) start(ctx context.Context) (registered bool) {
+	for !slices.Contains(k.cfg.Members(), k.cfg.Node) || k.cfg.Driver.Unready() != "" {
+		if !sleep(ctx, memberPoll) {
+			return false
+		}
+	}
+	var err error
+	for began := time.Now(); ; {
+		// A node need not wait for the API server if the cluster has its state anyway.
+		optional, patience := k.at.Resumed || k.peerServes(ctx), durable.CatchUpMax
+		if optional {
+			patience = shortWait
+		}
+		attempt, cancel := context.WithTimeout(ctx, patience)
+		err = k.restore(attempt)
+		cancel()
+		if ctx.Err() != nil {
+			return false
+		}
+		if k.noteResult(err); k.merged || optional {
+			break
+		}
+		if time.Since(began) > durable.CatchUpMax {
+			k.reportUnread(err)
+			break
+		}
+		sleep(ctx, lookEvery)
+	}
+	k.restoring.Store(false)
+	k.at.Restored()
+	return err == nil
+}
+
+// peerServes reports whether another node is past its restore, or is of a release that has none.
+func (k *Keeper) peerServes(ctx context.Context) bool {
+	p, err := k.surveyAll(ctx)
+	return err == nil && (p.olderPeer || slices.ContainsFunc(p.latest.nodes(), func(node string) bool { return !p.latest[node].Restoring }))
+}
+
+// reportUnread records that the node serves without knowing what the witness has.
+func (k *Keeper) reportUnread(err error) {
+	since := k.clusterSince()
+	for _, name := range []string{durable.Overrides, durable.KeyCounts, durable.Bill} {
+		if x, unknown := k.kind(name); unknown == nil {
+			k.cfg.Driver.Report(durable.Gap{
+				ID: fmt.Sprintf("%s-%08x", name, uint32(since.UnixMilli())), Kind: name, To: since, Expires: since.Add(longestWindow),
+				Cause: fmt.Sprintf("%s may be incomplete: %s could not be read within %v: %v", x.Noun, k.at.Secret, durable.CatchUpMax, err),
+			})
+		}
+	}
+}
+
+// restore merges what the witness has, and lists this node as running, so that its crash will show.
+func (k *Keeper) restore(ctx context.Context) error {
+	return untilSwapped(ctx, func() error {
+		r, err := k.read(ctx)
+		if err != nil {
+			return err
+		}
+		if len(r.until(time.Now())) == 0 && len(k.ownUntil()) == 0 {
+			k.merged = true
+			return nil
+		}
+		p, err := k.surveyForEarlierState(ctx, r)
+		if err != nil {
+			return err
+		}
+		continued := r.continuedBy(k.clusterSince())
+		if !continued {
+			// The other nodes may own keys that this one is about to be asked for.
+			if _, err := k.mergeEverywhere(ctx, p, r); err != nil {
+				return err
+			}
+		}
+		s := k.mergeHere(ctx, r)
+		if k.merged = ctx.Err() == nil; continued && !r.behind() && slices.Contains(s.Running, k.cfg.Node) {
+			return ctx.Err()
+		}
+		s.Stopped = without(s.Stopped, k.cfg.Node)
+		s.Running = union(s.Running, without(k.liveMembers(), s.Stopped...))
+		if _, err = k.write(ctx, r, s); err == nil && !continued {
+			k.cfg.Log.Info("restored the snapshot at the witness", "taken", r.stored.Taken, "final", len(r.stored.Running) == 0 && !r.behind())
+		}
+		return err
+	})
+}
+
+// surveyForEarlierState gives silent members some time before it concludes that none has the earlier state.
+func (k *Keeper) surveyForEarlierState(ctx context.Context, r *reading) (*participants, error) {
+	for began := time.Now(); ; sleep(ctx, settleEvery) {
+		p, err := k.surveyAll(ctx)
+		if err != nil || r.continuedBy(k.clusterSince()) || len(p.absentMembers()) == 0 || p.olderPeer || time.Since(began) > settleTime {
+			return p, err
+		}
+	}
+}
+
+// mergeable returns the chunks that are safe to merge. Removals of overrides are forgotten after a
+// while, so old ones are left out if any cluster has run since they were written.
+func (k *Keeper) mergeable(r *reading) []Chunk {
+	outdated := time.Since(time.UnixMilli(r.stored.Version)) > safeOverridesAge && (r.behind() || r.continuedBy(k.clusterSince()))
+	return slices.DeleteFunc(r.stored.chunks(), func(c Chunk) bool { return outdated && c.Kind == durable.Overrides })
+}
+
+// mergeEverywhere gives the snapshot to all nodes. It reports whether the owners kept changing, so
+// that some facts may have reached none.
+func (k *Keeper) mergeEverywhere(ctx context.Context, p *participants, r *reading) (moved bool, err error) {
+	chunks := k.mergeable(r)
+	var kinds []Total
+	for _, x := range k.keptKinds() {
+		kinds = append(kinds, Total{Kind: x.Name})
+	}
+	for pass := 0; pass < maxPasses && len(chunks) > 0; pass++ {
+		all, before := &restorer{participants: p}, maps.Clone(p.latest)
+		for _, c := range chunks {
+			if err := all.add(ctx, c); err != nil {
+				return false, err
+			}
+		}
+		if err := all.sendBatch(ctx); err != nil {
+			return false, err
+		}
+		if err := p.survey(ctx); err != nil {
+			return false, err
+		}
+		if all.conclude(before, kinds); !all.result.Repeat {
+			return false, nil
+		}
+		moved = true
+	}
+	return moved, nil
+}
+
+// reportLoss gives the driver the gaps that the witness knows of, and those that a loss of the whole cluster has left.
+func (k *Keeper) reportLoss(ctx context.Context, r *reading) {
+	if len(r.manifest.Gaps) > 0 {
+		_ = k.cfg.Driver.Merge(ctx, r.manifest.Gaps) // the snapshot has them too
+	}
+	if since := k.clusterSince(); !r.continuedBy(since) {
+		for _, g := range r.gaps(time.Now(), since, k.keptKinds(), k.at.Secret.String()) {
+			k.cfg.Driver.Report(g)
+		}
+	}
+}
+
+// mergeHere merges the snapshot into this node, and returns its successor. Kinds that every node holds
+// are exported again, which merges their chunks. Those of other kinds can only be carried over.
+func (k *Keeper) mergeHere(ctx context.Context, r *reading) *stored {
+	k.reportLoss(ctx, r)
+	since, old := k.clusterSince(), &r.stored
+	continued := r.continuedBy(since)
+	s := &stored{Header: Header{Taken: time.Now().UTC()}, until: old.until}
+	if continued && old.Version != 0 {
+		s.Header, s.Custody, s.lacks = old.Header, old.Custody, slices.Clone(old.lacks)
+	}
+	unmerged := map[string]bool{}
+	for _, c := range k.mergeable(r) {
+		x, err := k.kind(c.Kind)
+		if err == nil {
+			err = x.Merge(ctx, c.Data)
+		}
+		if err == nil || unmerged[c.Kind] {
+			continue
+		}
+		if unmerged[c.Kind] = true; !continued && ctx.Err() == nil {
+			k.cfg.Driver.Report(durable.Gap{
+				ID: fmt.Sprintf("%s-%08x", c.Kind, uint32(old.Version)), Kind: c.Kind, To: since, Expires: old.until[c.Kind],
+				Cause: fmt.Sprintf("%s could not restore all %s from %s: %v", k.cfg.Node, c.Kind, k.at.Secret, err),
+			})
+		}
+	}
+	for _, x := range k.keptKinds() {
+		if x.Copies == 0 {
+			s.needed = append(s.needed, k.exportHere(ctx, x, s)...)
+		}
+	}
+	for i, c := range old.chunks() {
+		if x, _ := k.kind(c.Kind); x.Copies == 0 && !unmerged[c.Kind] {
+			continue
+		}
+		if continued && i < len(old.needed) && !unmerged[c.Kind] {
+			s.needed = append(s.needed, c)
+		} else {
+			s.spare = append(s.spare, c)
+		}
+	}
+	return s
+}
+
+// exportHere returns this node's chunks of a kind, and notes in s if those are not all.
+func (k *Keeper) exportHere(ctx context.Context, x kind, s *stored) []Chunk {
+	var all collector
+	for data, err := range x.Export(ctx, durable.Scope{}) {
+		if err == nil {
+			_ = all.Add(Chunk{x.Name, x.items(data), data})
+		}
+		if err != nil || all.overflowed() {
+			s.lack(x.Name)
+			break
+		}
+	}
+	return all.chunks
+}
+
+// liveMembers is sorted, and includes this node.
+func (k *Keeper) liveMembers() []string {
+	members := k.cfg.Members()
+	return union(slices.DeleteFunc(slices.Clone(k.cfg.Live()), func(node string) bool { return !slices.Contains(members, node) }), []string{k.cfg.Node})
+}
+
+func without(nodes []string, others ...string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(others, node) })
+}
