@@ -1,0 +1,119 @@
+//go:build kube
+
+package kube
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/api"
+)
+
+// callModel sends calls of one key to the pods in turn, and returns how many were admitted.
+func (r release) callModel(key string, calls int) (admitted int) {
+	pods := r.nodes()
+	for i := range calls {
+		request := must(http.NewRequest("POST", "http://127.0.0.1:8080/v1/chat/completions", strings.NewReader(`{"model":"m","max_tokens":1,"messages":[]}`)))
+		request.Header = http.Header{"X-Key": {key}, "Content-Type": {"application/json"}}
+		if answer, err := pods[i%len(pods)].client.Do(request); err == nil {
+			io.Copy(io.Discard, answer.Body)
+			answer.Body.Close()
+			if answer.StatusCode == http.StatusOK {
+				admitted++
+			}
+		}
+	}
+	return admitted
+}
+
+// expectBill checks the bill and the alarm at each pod. loss is a part of the alarm's words, or empty for no alarm.
+func (r release) expectBill(calls int, loss string) {
+	r.Helper()
+	for _, p := range r.nodes() {
+		var bill api.Usage
+		_, body := p.get("http://127.0.0.1:7947/v1/usage", adminToken)
+		check(json.Unmarshal([]byte(body), &bill))
+		billed := 0
+		for _, line := range bill.Lines {
+			billed += int(line.Calls)
+		}
+		s, _ := p.nodeStatus()
+		alarmed := slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss && strings.Contains(a.Words, loss) })
+		if billed != calls || bill.Complete != (loss == "") || alarmed != (loss != "") {
+			r.Fatalf("%s has billed %d of %d calls; complete: %v, gaps: %q, alarms: %v", p.name, billed, calls, bill.Complete, bill.Gaps, s.Alarms)
+		}
+	}
+}
+
+func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
+	t.Parallel()
+	const limit, used = 10, 4
+	r := newRelease(t, "snapshot", "restricted")
+	r.helm("install", chart, "--values=testdata/billed.yaml", "--disable-openapi-validation", "--no-hooks", "--set=replicas=3")
+	secret := core(r.namespace, "secrets/subak-snapshot-witness")
+	awaitReady := func(old []*pod, pods int) {
+		r.awaitNodes(pods, "new pods are ready", func(p *pod, s api.Status) bool {
+			if old != nil && r.callModel("thief", pods) > 0 {
+				t.Fatal("a blocked key has passed")
+			}
+			return s.Ready && s.Epoch.Active && !slices.Contains(old, p)
+		})
+	}
+	scaleToZero := func() []*pod {
+		old := r.nodes()
+		r.upgrade("--no-hooks", "--set=replicas=0")
+		r.await("no pod is left", func() bool { return len(r.nodes()) == 0 })
+		return old
+	}
+	awaitReady(nil, 3)
+	block := r.nodes()[0].start("key", "block", "api", "thief")
+	<-block.Done()
+	if _, err := block.Ended(); err != nil {
+		t.Fatal(block.Failure())
+	}
+	calls := 0
+	for key := range 20 {
+		calls += r.callModel(fmt.Sprint("customer", key), used)
+	}
+
+	old := scaleToZero()
+	newKey := base64.StdEncoding.EncodeToString([]byte("another gossip key of this test."))
+	r.call("PATCH", core(r.namespace, "secrets/subak"), fmt.Sprintf(`{"stringData": {"gossip-keys": %q}}`, newKey))
+	r.upgrade("--no-hooks", "--set=replicas=3")
+	awaitReady(old, 3)
+	r.expectBill(calls, "")
+	for key := range 10 {
+		admitted := r.callModel(fmt.Sprint("customer", key), limit)
+		if calls += admitted; admitted != limit-used {
+			t.Fatalf("after a scale to zero, key %d had %d calls left, want %d", key, admitted, limit-used)
+		}
+	}
+
+	// The first of the next two saves may have begun before the last call.
+	for range 2 {
+		before := get(secret).text("metadata.resourceVersion")
+		r.expectBill(calls, "") // makes each pod seal its part
+		r.nodes()[0].start("key", "block", "api", "other"+before)
+		r.await("the snapshot is saved", func() bool { return get(secret).text("metadata.resourceVersion") != before })
+	}
+	old = r.nodes()
+	r.crash(old...)
+	awaitReady(old, 3)
+	r.expectBill(calls, "could save at their end")
+	if admitted := r.callModel("customer0", limit) + r.callModel("customer19", limit); admitted != limit-used {
+		t.Fatalf("after a crash, two keys had %d calls left, want %d", admitted, limit-used)
+	}
+
+	scaleToZero()
+	r.call("PATCH", "/apis/rbac.authorization.k8s.io/v1/namespaces/snapshot/roles/subak", `{"rules": [
+		{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "patch"]}, {"apiGroups": [""], "resources": ["pods"], "verbs": ["list"]}]}`)
+	r.call("PATCH", "/apis/apps/v1/namespaces/snapshot/deployments/subak", `{"spec": {"replicas": 1}}`)
+	awaitReady(nil, 1)
+	r.expectBill(0, "allows get on secrets/subak-snapshot-witness")
+}
