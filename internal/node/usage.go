@@ -24,12 +24,18 @@ func (n *Node) partsCluster() parts.Cluster {
 
 // usage returns a month's bill with the tenants' usage. Each waits for the other nodes, so both ask at once.
 func (n *Node) usage(ctx context.Context, month string) (api.Usage, error) {
+	restoring := n.keeper.Waiting() != ""
 	var tenants *api.TenantUsage
 	var tenantsErr error
 	var asking sync.WaitGroup
 	asking.Go(func() { tenants, tenantsErr = n.accounts.Usage(ctx, month) })
 	all, err := n.bills.Usage(ctx, month)
 	asking.Wait()
-	all.Tenants = tenants
+	if all.Tenants = tenants; restoring {
+		const gap = "this node has not restored the snapshot at the witness yet; ask again once it is ready"
+		if all.Complete, all.Gaps = false, append(all.Gaps, gap); tenants != nil {
+			tenants.Complete, tenants.Gaps = false, append(tenants.Gaps, gap)
+		}
+	}
 	return all, errors.Join(err, tenantsErr)
 }
