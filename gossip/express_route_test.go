@@ -80,7 +80,7 @@ func (m *mesh) beat(n *node) {
 func (m *mesh) receive(from, to string, packet []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	pair, id := [2]string{from, to}, fmt.Sprint(from, to, packet[MaxPacket-8:])
+	pair, id := [2]string{from, to}, fmt.Sprint(from, to, string(packet[MaxPacket-8:]))
 	if m.seen[id] {
 		m.t.Errorf("a packet from %s has reached %s twice", from, to)
 	}

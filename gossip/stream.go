@@ -125,7 +125,7 @@ func (s *station) introductionTo(callee string, fingerprint uint64) []byte {
 
 // serveStream takes an untrusted connection whose mark has been read.
 func (g *Gossip) serveStream(conn *trackedConn) {
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() })
 	s, names, reason := g.authenticate(conn)
 	if timeout.Stop(); reason != "" {

@@ -24,7 +24,7 @@ type Claim struct {
 }
 
 // Refuses reports whether the claim turns its request away.
-func (c *Claim) Refuses() bool { return !c.OK && !c.Entry.Shadow }
+func (cl *Claim) Refuses() bool { return !cl.OK && !cl.Entry.Shadow }
 
 // answerTime is the part of a caller's deadline that is left for the answer's way back.
 const answerTime = 3

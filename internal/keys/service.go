@@ -201,8 +201,8 @@ func (e *Entry) prepare(cl *Claim, allowed *policy.Allowed, a *policy.Amount, re
 }
 
 // fillIn completes a prepared claim.
-func (c *Claim) fillIn(key uint64, cost int64) {
-	c.ID, c.Cost, c.Key = countID(key, c.ID), min(cost, count.MaxLimit+1), key
+func (cl *Claim) fillIn(key uint64, cost int64) {
+	cl.ID, cl.Cost, cl.Key = countID(key, cl.ID), min(cost, count.MaxLimit+1), key
 }
 
 // countID returns the ID of one of a key's counts. The key alone chooses the slot, so that all its amounts have one home.

@@ -156,4 +156,4 @@ func (s *Sums) subtract(by homes.Request, units int64) {
 }
 
 // Total returns the sum after an Add.
-func (c *Claim) Total() int64 { return c.Rule.Most() - c.Remaining }
+func (cl *Claim) Total() int64 { return cl.Rule.Most() - cl.Remaining }

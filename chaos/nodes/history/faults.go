@@ -116,9 +116,9 @@ func newFaults(h *History) *faults {
 	var d damage
 	var calmSince time.Time
 	for _, e := range h.Events {
-		switch {
-		case e.Kind == Noted || e.Kind == LossAlarm || e.Kind == LossAccepted || e.Kind == SnapshotFailed:
-		case e.Kind == Settled:
+		switch e.Kind {
+		case Noted, LossAlarm, LossAccepted, SnapshotFailed:
+		case Settled:
 			if open != nil {
 				open.end, open, calmSince, d = e.At, nil, e.At, damage{running: h.All()}
 			}

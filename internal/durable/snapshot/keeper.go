@@ -263,7 +263,10 @@ func (k *Keeper) write(ctx context.Context, r *reading, s *stored) (version stri
 		return "", err
 	}
 	m := witnessManifest{Version: s.Version, Since: s.Since, Until: maps.Clone(s.until), Final: err == nil && len(s.Running) == 0, Failed: err != nil}
-	for m.Gaps = range k.cfg.Driver.Export(ctx, durable.Scope{}) { // at most one chunk, and no error
+	for gaps, failure := range k.cfg.Driver.Export(ctx, durable.Scope{}) { // at most one chunk
+		if failure == nil {
+			m.Gaps = gaps
+		}
 	}
 	if m.outline() == r.manifest.outline() {
 		return version, err

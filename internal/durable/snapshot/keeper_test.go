@@ -75,14 +75,14 @@ func newPods(t *testing.T) *pods {
 }
 
 // replace kills all nodes, and starts new ones at once.
-func (old *pods) replace(names ...string) *pods {
-	for name := range old.keepers {
-		old.kill(name)
+func (p *pods) replace(names ...string) *pods {
+	for name := range p.keepers {
+		p.kill(name)
 	}
 	time.Sleep(time.Minute)
-	p := &pods{&cluster{t: old.t, nodes: map[string]*testNode{}, ring: names}, old.secret, old.manifest, map[string]*Keeper{}}
-	p.add(names...)
-	return p
+	next := &pods{&cluster{t: p.t, nodes: map[string]*testNode{}, ring: names}, p.secret, p.manifest, map[string]*Keeper{}}
+	next.add(names...)
+	return next
 }
 
 func (p *pods) add(names ...string) {
