@@ -179,7 +179,7 @@ func TestNodesThatStopTogetherLoseNothing(t *testing.T) {
 	})
 }
 
-func TestANodeThatCouldNotSaveLeavesAGap(t *testing.T) {
+func TestRuleWitnessFinal_ANodeThatCouldNotSaveLeavesAGap(t *testing.T) {
 	for _, stopped := range [][]string{nil, {"a", "b"}} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPods(t)
@@ -195,7 +195,7 @@ func TestANodeThatCouldNotSaveLeavesAGap(t *testing.T) {
 	}
 }
 
-func TestARegularSaveKeepsWhatAStoppedNodeHasAdded(t *testing.T) {
+func TestRuleWitnessMerge_ARegularSaveKeepsWhatAStoppedNodeHasAdded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPods(t)
 		p.fill(10)
