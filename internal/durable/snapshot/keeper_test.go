@@ -137,7 +137,7 @@ func (p *pods) expect(blocks []int, counts int, cause string) {
 				found[i] = true
 			}
 			if len(n.blocks.has) != len(blocks) || slices.ContainsFunc(blocks, func(i int) bool { return !n.blocks.has[i] }) {
-				p.t.Errorf("%s has the blocks %v, want %v", name, n.blocks.has, blocks)
+				p.t.Errorf(objection+"%s has the blocks %v, want %v", name, n.blocks.has, blocks)
 			}
 		})
 		gaps, want := n.driver.List(""), 2
@@ -145,14 +145,14 @@ func (p *pods) expect(blocks []int, counts int, cause string) {
 			want = 0
 		}
 		if len(gaps) != want || slices.ContainsFunc(gaps, func(g durable.Gap) bool { return !g.Open(time.Now()) || !strings.Contains(g.Cause, cause) }) {
-			p.t.Errorf("%s has the gaps %+v, want %d with %q", name, gaps, want, cause)
+			p.t.Errorf(objection+"%s has the gaps %+v, want %d with %q", name, gaps, want, cause)
 		}
 		if waiting := p.keepers[name].Waiting(); waiting != "" {
-			p.t.Errorf("%s: %s", name, waiting)
+			p.t.Errorf(objection+"%s: %s", name, waiting)
 		}
 	}
 	if len(found) != counts {
-		p.t.Errorf("%d counts, want %d", len(found), counts)
+		p.t.Errorf(objection+"%d counts, want %d", len(found), counts)
 	}
 }
 
