@@ -101,6 +101,11 @@ func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
 		call("POST", "/v1/keys/"+route, `{"name": "each", "key": "other"}`, 200)
 	}
 	call("POST", "/v1/keys/set", `{"name": "each", "key": "other", "limit": ["5/min"]}`, 200)
+	call("POST", "/v1/losses/accept", `{"all": true}`, 200)
+	call("POST", "/v1/losses/accept", `{"ids": ["none"]}`, 400)
+	snapshot := savedSnapshot(t, admin)
+	call("POST", "/v1/snapshot/verify", snapshot, 200)
+	call("POST", "/v1/snapshot/restore", snapshot, 200)
 	call("POST", "/v1/apply", change(90, `, "dry_run": true`), 200)
 	call("POST", "/v1/apply", `{"file": "budgets: 1"}`, 400)
 	call("POST", "/v1/promote", "", 409)
@@ -118,11 +123,25 @@ func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
 	}
 }
 
+func savedSnapshot(t *testing.T, admin string) string {
+	answer, err := http.Get(admin + "/v1/snapshot")
+	must(t, err)
+	defer answer.Body.Close()
+	file, err := io.ReadAll(answer.Body)
+	must(t, err)
+	return string(file)
+}
+
 // validatedCall checks a request and its answer against a route, and returns the status.
 func validatedCall(t *testing.T, route *routers.Route, url, body string) int {
 	r, err := http.NewRequestWithContext(t.Context(), route.Method, url, strings.NewReader(body))
 	must(t, err)
 	r.Header.Set("Content-Type", "application/json")
+	if described := route.Operation.RequestBody; described != nil {
+		for kind := range described.Value.Content { // each route takes one
+			r.Header.Set("Content-Type", kind)
+		}
+	}
 	options := &openapi3filter.Options{IncludeResponseStatus: true, MultiError: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc}
 	request := &openapi3filter.RequestValidationInput{Request: r, Route: route, Options: options}
 	must(t, openapi3filter.ValidateRequest(t.Context(), request))
