@@ -40,6 +40,7 @@ type node struct {
 	cut     atomic.Bool
 	receive func(string, []byte)
 	driver  *durable.Driver
+	begin   func()
 	end     func()
 }
 
@@ -98,7 +99,7 @@ func (w *world) add(deps Deps) *node {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { driver.Run(ctx) })
+	n.begin = sync.OnceFunc(func() { running.Go(func() { driver.Run(ctx) }) })
 	n.end = sync.OnceFunc(func() {
 		cancel()
 		running.Wait()
@@ -132,6 +133,12 @@ func (w *world) awaitReady(nodes ...*node) {
 			w.t.Fatal("a node does not get ready")
 		}
 	}
+}
+
+// Follow starts the driver, which must not run before Attach.
+func (n *node) Follow(s Setting) {
+	n.begin()
+	n.Keys.Follow(s)
 }
 
 func (n *node) OnExpress(f func(string, []byte)) { n.receive = f }
