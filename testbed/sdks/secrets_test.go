@@ -65,7 +65,8 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	g.rig.Write("second.key", fromFile+"\n")
 	g.edit(starter.SharedFile, func(file string) string {
 		file = strings.Replace(file, "{requests: refused}", "{requests: all}", 1)
-		return strings.Replace(file, `}}]`, fmt.Sprintf(`}}, {url: %q, set_headers: {api-key: "${file:second.key}", X-Token: %s}}]`, second, literal), 1)
+		head, backends, _ := strings.Cut(file, "backends:")
+		return head + "backends:" + strings.Replace(backends, `}}]`, fmt.Sprintf(`}}, {url: %q, set_headers: {api-key: "${file:second.key}", X-Token: %s}}]`, second, literal), 1)
 	})
 	g.add("    debug: true\n    probe: {path: /health, interval: 1s}\nlog: {level: debug}\nusage: {names: true}\nnode: {watch: true}\n")
 	g.start()
