@@ -56,6 +56,10 @@ func TestRuleHandOver_ADeployUnderLoadLosesNoCount(t *testing.T) {
 			}
 			w.Run(4 * second)
 			keys := append(w.clients(100, perHour(100)), w.clients(20, strictly(perHour(100)))...)
+			// An hour's shards also travel with their rights. Those of shorter periods have only this rule.
+			short := perHour(100)
+			short.Period /= 2
+			keys = append(keys, w.clients(100, short)...)
 			for _, c := range keys {
 				c.spread(60, 14*second)
 			}
