@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -266,6 +267,21 @@ func TestTheFirstManifestIsRead(t *testing.T) {
 		c.start("a")
 		c.expectLoss(0, "an earlier loss")
 		c.expectLoss(0, "vanished")
+	})
+}
+
+func TestANodeWithWholeFilesIsACopyEvenIfItStoppedBeforeItWasListed(t *testing.T) {
+	inCluster(t, "ab", func(c *cluster) { c.copies = 0 }, func(c *cluster) {
+		c.crash("ab")
+		m, err := readManifest(c.dir("a"), "test")
+		c.check(err)
+		k := m.Kinds["facts"]
+		k.Holders = slices.DeleteFunc(k.Holders, func(x holder) bool { return x.Node == "a" })
+		m.Kinds["facts"] = k
+		c.check(writeManifest(c.dir("a"), &m))
+		c.wipe("b")
+		c.start("ab")
+		c.expectNoLoss()
 	})
 }
 

@@ -107,6 +107,10 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 			k.until = t.began.Add(unknownFor)
 		}
 	}
+	// The last process may have stopped before it had listed itself. Its files are a copy all the same.
+	if k.damage == nil && saved.Stored && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self || x.Generation == k.generation }) {
+		k.list = append(k.list, holder{Node: t.self, Copy: Copy{k.generation, t.loaded}, heard: beforeStart})
+	}
 	if k.damage != nil || k.generation == 0 {
 		k.generation = fresh
 	}

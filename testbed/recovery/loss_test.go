@@ -3,6 +3,7 @@
 package recovery
 
 import (
+	"encoding/json"
 	"io/fs"
 	"net/http"
 	"os"
@@ -102,7 +103,10 @@ func TestAClusterReportsALossOnlyIfNoCopyIsLeft(t *testing.T) {
 		f.Await("all nodes know the holders", func() bool {
 			return !slices.ContainsFunc(all, func(n *fleet.Node) bool {
 				text, _ := os.ReadFile(filepath.Join(n.DataDir, "manifest.json"))
-				return strings.Count(string(text), `"node"`) < 5 // three hold the overrides, and two the count
+				var manifest struct {
+					Kinds map[string]struct{ Holders []any }
+				}
+				return json.Unmarshal(text, &manifest) != nil || len(manifest.Kinds["overrides"].Holders) < 3 || len(manifest.Kinds["key-counts"].Holders) < 2
 			})
 		})
 		f.Stop(billGrace, all...)
