@@ -3,12 +3,16 @@
 package run
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -57,6 +61,28 @@ claims:
   - {kind: bound-kept}
 `
 
+// runFromMemory moves the temporary directory to a tmpfs, and returns a copy of the binary there. A node
+// syncs its state before it answers a change, and a disk that the compilers of other packages keep busy
+// can stall for longer than the test's clients wait. Only this process's namespace sees the mount.
+func runFromMemory(t *testing.T) (binary string) {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "m") // short, since it will hold sockets
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = errors.Join(unix.Unmount(dir, unix.MNT_DETACH), os.Remove(dir)) })
+	program, err := os.ReadFile(rig.Subak())
+	binary = filepath.Join(dir, "subak")
+	if err = cmp.Or(err, unix.Mount("tmpfs", dir, "tmpfs", 0, "")); err == nil {
+		err = os.WriteFile(binary, program, 0o700)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("TMPDIR", dir)
+	return binary
+}
+
 func TestAStoryIsPlayedAndTakenDown(t *testing.T) {
 	if !isolated {
 		t.Skipf("no namespaces of our own here: %s", strings.Join(wan.Check(), "; "))
@@ -65,9 +91,10 @@ func TestAStoryIsPlayedAndTakenDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	binary := runFromMemory(t)
 	logs, asked := t.TempDir(), false
 	r, err := Run(t.Context(), &s, Options{
-		Binaries: Binaries{Subak: rig.Subak(), Version: "test"}, Logs: logs,
+		Binaries: Binaries{Subak: binary, Version: "test"}, Logs: logs,
 		Keep: func(*evidence.Run) bool { asked = true; return true },
 	})
 	if err != nil {

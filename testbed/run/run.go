@@ -112,6 +112,7 @@ type session struct {
 	keys     keyClients
 	servers  []context.CancelFunc
 	served   sync.WaitGroup // the servers
+	changing sync.Mutex     // held from when a change is applied until it is in force
 }
 
 // Run plays s. It fails if something does not start, a node crashes or ctx ends, and then still
