@@ -46,6 +46,7 @@ const (
 
 var (
 	errBadRecord = errors.New("gossip stream: a record is too long or cannot be decrypted")
+	errOwnSalt   = errors.New("gossip stream: the other side has sent back this node's own salt")
 	errRevoked   = errors.New("gossip stream: its key was removed, or this node has changed its lineage")
 )
 
@@ -112,6 +113,9 @@ func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*sec
 	}
 	if _, err := io.ReadFull(conn, theirs[:]); err != nil {
 		return nil, err
+	}
+	if theirs == ours { // both directions would have one key, so the caller would accept its own records
+		return nil, errOwnSalt
 	}
 	s := g.newStream(conn, g.keys.orPlaintext()[0], ours, theirs)
 	_, err := s.Write(append(g.introductionTo(callee, s.fingerprint), g.cfg.Name+suffix...))

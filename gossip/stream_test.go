@@ -135,3 +135,21 @@ func TestNoStreamIsOpenedToAnOlderOrUnknownPeer(t *testing.T) {
 		}
 	})
 }
+
+func TestACallerRefusesItsOwnSalt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, a, _ := streamPair(t, bytes.Repeat([]byte{1}, keyBytes))
+		defer c.stop()
+		caller, mirror := net.Pipe()
+		defer caller.Close()
+		go func() {
+			opening := make([]byte, 1+saltBytes)
+			io.ReadFull(mirror, opening)
+			mirror.Write(opening[1:])
+			io.Copy(io.Discard, mirror)
+		}()
+		if _, err := a.introduce(caller, nameOf(1), ""); err == nil {
+			t.Error("the handshake succeeded, so the caller would take its own records for the answer")
+		}
+	})
+}
