@@ -237,6 +237,9 @@ func (n *Node) Class(budget, class string) (*limit.Class, error) {
 // GossipAddr returns the address that gossip listens on.
 func (n *Node) GossipAddr() string { return n.gossip.Addr() }
 
+// GossipMembers returns the other nodes that gossip knows.
+func (n *Node) GossipMembers() []gossip.Member { return n.gossip.Members() }
+
 // Metrics gathers what /metrics of the admin interface shows.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 

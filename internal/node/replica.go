@@ -92,6 +92,11 @@ const (
 	lookFor = 3 * time.Second
 )
 
+// SharesCounts reports whether a replica can count with a peer, directly or through a relay.
+func SharesCounts(m *gossip.Member) bool {
+	return m.Refused == "" && (m.State == gossip.Alive || m.Relay != "")
+}
+
 // replicas returns the members of a replica's counter, or nil while it looks for them, and at other
 // nodes. Loop only, or before it runs.
 func (n *Node) replicas() []string {
@@ -100,7 +105,7 @@ func (n *Node) replicas() []string {
 	}
 	names, before := []string{n.cfg.Node.Name}, n.keys.Members()
 	for _, m := range n.gossip.Members() {
-		if m.Refused == "" && (m.State == gossip.Alive || m.Relay != "") && m.Fingerprint == replicaLineage {
+		if SharesCounts(&m) && m.Fingerprint == replicaLineage {
 			names = append(names, m.Name)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
 	"github.com/subak-io/subak/internal/ratelimit/env"
@@ -163,7 +164,9 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	}
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
-	r.running.Go(func() { r.watch.Run(ctx, log, func() peers.Sharing { return sharing(n) }) })
+	r.running.Go(func() {
+		r.watch.Run(ctx, log, func() peers.Sharing { return sharing(n.GossipAddr(), n.GossipMembers(), n.Status().Keys) })
+	})
 	door := n.RateLimits()[0]
 	if s.Statsd != nil {
 		r.running.Go(func() { door.Stats().Push(ctx, *s.Statsd, log) })
@@ -171,16 +174,16 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	r.ports.serve(&r.running, door, n.Metrics(), r.watch.Collector())
 }
 
-func sharing(n *node.Node) (s peers.Sharing) {
-	status := n.Status()
-	s.Self, _ = netip.ParseAddrPort(n.GossipAddr())
-	for _, m := range status.Members {
-		if at, err := netip.ParseAddrPort(m.Address); err == nil && !m.Self && m.Refused == "" && m.Gossip == gossip.Alive.String() {
+// sharing takes a replica for met if its packets are relayed, although it does not answer pings.
+func sharing(self string, members []gossip.Member, keys *api.KeyCounter) (s peers.Sharing) {
+	s.Self, _ = netip.ParseAddrPort(self)
+	for _, m := range members {
+		if at, err := netip.ParseAddrPort(m.Addr); err == nil && node.SharesCounts(&m) {
 			s.Met = append(s.Met, at)
 		}
 	}
-	if s.Live = 1; status.Keys != nil {
-		s.Live = status.Keys.Live
+	if s.Live = 1; keys != nil {
+		s.Live = keys.Live
 	}
 	return s
 }
