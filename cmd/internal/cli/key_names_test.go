@@ -209,7 +209,7 @@ func TestTopKeyAndTheAccessLogCoverTheLimitsOfReplicas(t *testing.T) {
 	}
 	b.prints(`^exit 5.*matches no limit`, "key", "block", "shop", "customer=ada")
 	b.prints(`^exit 5.*one amount`, "key", "set", "shop.user", "ada", "5/7s")
-	b.await(func() string { return b.ask("key", "reset", "shop.user", "ada") }, `^exit 0`)
+	b.await(func() string { return b.ask("key", "reset", "shop.user", "ada") }, `(?s)^exit 0.*not on this node's disk`)
 	a.await(a.hit("0"), `^200.*"limitRemaining": ?1000000`)
 	b.prints(`^exit 0\nblocked`, "key", "block", "shop.user", fingerprint)
 	a.await(a.hit("1"), `^429`)
