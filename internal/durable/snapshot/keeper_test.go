@@ -327,3 +327,12 @@ func TestCountsAreLeftOutBeforeOverridesAndLeaveAGap(t *testing.T) {
 		t.Errorf("the gaps are %+v", gaps)
 	}
 }
+
+func TestAChunkThatFitsOnlyCompressedDoesNotFailTheSave(t *testing.T) {
+	s := stored{until: map[string]time.Time{durable.Bill: durable.Forever}}
+	s.needed = []Chunk{{Kind: durable.Bill, Data: make([]byte, MaxChunk+1)}, {Kind: durable.Bill, Data: []byte("small")}}
+	s.fit(time.Now(), nil, witness.SnapshotMax)
+	if _, err := s.encode(); err != nil || len(s.needed) != 1 || len(s.lacks) != 1 {
+		t.Errorf("%d chunks are kept, with the lacks %v: %v", len(s.needed), s.lacks, err)
+	}
+}

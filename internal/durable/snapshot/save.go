@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -72,7 +73,7 @@ func (s *saver) addKind(ctx context.Context, k kind) error {
 	for pass := 1; ; pass++ {
 		before, absentBefore := maps.Clone(s.latest), len(s.absent)
 		scope := durable.Scope{Owned: pass == 1 && absentBefore == 0 && before.settled(k.Name)}
-		if err := s.gather(ctx, k.Name, scope); err != nil {
+		if err := s.gather(ctx, k, scope); err != nil {
 			return err
 		}
 		if err := s.survey(ctx); err != nil {
@@ -120,11 +121,13 @@ func (s *saver) checkCopies(k kind, before survey) {
 }
 
 func (s *saver) lack(k kind, why string) {
-	s.trailer.Lacks = append(s.trailer.Lacks, Lack{k.Name, k.Noun + " may be incomplete: " + why})
+	if l := (Lack{k.Name, k.Noun + " may be incomplete: " + why}); !slices.Contains(s.trailer.Lacks, l) {
+		s.trailer.Lacks = append(s.trailer.Lacks, l)
+	}
 }
 
 // gather writes what all participants export of one kind, and drops those that fail.
-func (s *saver) gather(ctx context.Context, kind string, scope durable.Scope) (err error) {
+func (s *saver) gather(ctx context.Context, k kind, scope durable.Scope) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	nodes, chunks := s.latest.nodes(), make(chan exported)
@@ -132,13 +135,16 @@ func (s *saver) gather(ctx context.Context, kind string, scope durable.Scope) (e
 	go func() {
 		defer close(chunks)
 		inParallel(nodes, parallelCalls, func(i int, node string) {
-			errs[i] = s.service.pull(ctx, node, exportRequest{Kind: kind, Owned: scope.Owned}, chunks)
+			errs[i] = s.service.pull(ctx, node, exportRequest{Kind: k.Name, Owned: scope.Owned}, chunks)
 		})
 	}()
 	for c := range chunks {
 		if sum := sha256.Sum256(c.Data); err == nil && !s.written[sum] {
 			s.written[sum] = true
-			if err = s.out.Add(Chunk{kind, c.Items, c.Data}); err != nil {
+			if err = s.out.Add(Chunk{k.Name, c.Items, c.Data}); errors.Is(err, errChunkTooLarge) {
+				err = nil // one huge part of a bill must not prevent the backup of everything else
+				s.lack(k, fmt.Sprintf("an item of more than %d MiB was left out", MaxChunk>>20))
+			} else if err != nil {
 				cancel()
 			}
 		}

@@ -176,3 +176,16 @@ func TestASaveLacksTheUsageAtAnOlderRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestAnItemThatIsTooLargeIsNamedAndTheRestIsSaved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a")
+		c.padding = MaxChunk - 1 // only a number of two digits is too large
+		c.fill(1)
+		c.with(func() { c.nodes["a"].blocks.has[10] = true })
+		file, info := c.save("a")
+		if len(info.Lacks) != 1 || info.Lacks[0].Kind != durable.Overrides || info.Kinds[0].Items != 1 || countsIn(file) != 1 {
+			t.Errorf("%+v", info)
+		}
+	})
+}

@@ -95,7 +95,7 @@ func (s *stored) fit(now time.Time, order []string, room int) {
 				return true
 			}
 			size := c.Size() - len(c.Data) + compressedSize(c.Data)
-			if size > room {
+			if size > room || len(c.Data) > MaxChunk {
 				noRoom(c.Kind)
 				return true
 			}

@@ -3,11 +3,15 @@ package snapshot
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"strconv"
 )
+
+// errChunkTooLarge leaves the file as it was, so further chunks may be added.
+var errChunkTooLarge = errors.New("a chunk is too large for a snapshot")
 
 // Writer writes a snapshot, and keeps none of it in memory. A file on which Close was not called,
 // or has failed, reads as truncated. It is not safe for concurrent use.
@@ -26,8 +30,11 @@ func NewWriter(out io.Writer, h Header) (*Writer, error) {
 
 // Add writes a chunk. The file grows by [Chunk.Size].
 func (w *Writer) Add(c Chunk) error {
-	if c.Kind == "" || len(c.Kind) > maxKindName || len(c.Data) > MaxChunk {
-		return fmt.Errorf("a snapshot cannot hold a chunk of %d bytes of the kind %q", len(c.Data), c.Kind)
+	if c.Kind == "" || len(c.Kind) > maxKindName {
+		return fmt.Errorf("a snapshot cannot hold the kind %q", c.Kind)
+	}
+	if len(c.Data) > MaxChunk {
+		return fmt.Errorf("%w: %d bytes of the kind %q", errChunkTooLarge, len(c.Data), c.Kind)
 	}
 	prefix := append([]byte{byte(len(c.Kind))}, c.Kind...)
 	return w.writeRecord(chunkRecord, binary.LittleEndian.AppendUint32(prefix, uint32(c.Items)), c.Data)
