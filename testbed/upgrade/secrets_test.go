@@ -13,7 +13,7 @@ import (
 )
 
 // The old machine runs the release, which tells its secret and adopts the oldest that it is told.
-func TestAnOldMachineOfTheReleaseAndARollbackKeepTheLiveCountsAndBlocks(t *testing.T) {
+func TestUpgradeKeepsLiveCountsAndBlocksOverAnOldMachineAndARollback(t *testing.T) {
 	between(t, v030, v030, func(t *testing.T, old release) {
 		const limit = 20
 		config := "nodes: auto\nnode: {key_wait: 1s}\nbudgets: [{name: origin, limit: 3000/s}]" + fleet.Door +
