@@ -6,7 +6,7 @@ const (
 	AlarmKeyMinority AlarmKind = "key-minority" // this node hears less than half of the members, and cuts the limits
 	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
 	AlarmKeyEntry    AlarmKind = "key-entry"    // an entry in keys names a team that does not exist
-	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts cannot be saved
+	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts or the overrides cannot be saved
 )
 
 // AlarmUntrustedProxy says that all clients of a proxy count as one, because its X-Forwarded-For is ignored.

@@ -44,6 +44,8 @@ const (
 	Usage      = "usage"
 	Bill       = "bill"
 	GapLog     = "gaps" // the driver's own facts
+	// Configuration is only the kind of a gap: a node has forgotten the configuration in force.
+	Configuration = "configuration"
 )
 
 // Kind is one sort of durable state. All methods are safe for concurrent use, and none is called

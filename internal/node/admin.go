@@ -37,7 +37,7 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	}
 	return status.Facts{
 		Turn: t, Config: n.cfg, File: n.costs, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.doors.Unready(), n.durable.Unready(), n.keeper.Waiting(), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Words(t.Now), Change: n.changes.Summary(t),
-		Alarms: slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.keeperAlarms(), n.mishaps.Alarms(t.Now, n.openLosses()...), t.Core.Steering().Alarms(t.Now), n.doors.Alarms(), n.digests.alarms(), n.doors.KeyEntryAlarms(), keyAlarms, n.opts.Replica.alarms()),
+		Alarms: slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.keeperAlarms(), n.lossAlarms(), n.mishaps.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.doors.Alarms(), n.digests.alarms(), n.doors.KeyEntryAlarms(), keyAlarms, n.opts.Replica.alarms()),
 		Given: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
 			FileDiffers: n.file.Differs(t), Reload: reload, Tenants: n.accounts.Shown(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/snapshot"
+	"github.com/subak-io/subak/internal/node/keystaff"
 	"github.com/subak-io/subak/internal/peer"
 	"github.com/subak-io/subak/internal/web"
 	"github.com/subak-io/subak/internal/witness"
@@ -70,20 +71,26 @@ func (n *Node) keeperAlarms() []api.Alarm {
 	return nil
 }
 
-// openLosses returns the words of the alarm for each open gap, newest first.
-func (n *Node) openLosses() (words []string) {
+// lossAlarms is the only source of the alarm "loss". It names the open gaps, newest first.
+func (n *Node) lossAlarms() []api.Alarm {
+	var words []string
 	now := time.Now()
 	for _, g := range slices.Backward(n.durable.List("")) {
 		if !g.Open(now) {
 			continue
 		}
 		fix := "restore a snapshot if you have one, and then run subak loss accept " + g.ID
-		if g.Fatal > 0 {
+		switch {
+		case g.Fatal > 0:
 			fix = "start the nodes with their data directories; if those are gone, " + fix
+		case g.Kind == durable.Configuration:
+			fix = "check subak status, apply the configuration again, and run subak loss accept " + g.ID
+		case keystaff.IsVoidGap(g.ID):
+			fix = "see subak key list, set them again by their keys, and unset the old ones; or run subak loss accept " + g.ID
 		}
 		words = append(words, g.Cause+"; fix: "+fix)
 	}
-	return words
+	return api.AlarmOf(api.AlarmLoss, words)
 }
 
 // losses is the gaps as the admin interface sees them.

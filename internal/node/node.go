@@ -148,6 +148,8 @@ type Node struct {
 	namesMost int // see shedNames
 	// bootstrapped says that the operator declared the cluster new when the present core began.
 	bootstrapped bool
+	// forgottenGap is the ID of the gap for a lost state file, while the node waits for its peers' configuration.
+	forgottenGap string
 
 	force   atomic.Pointer[inForce]
 	last    atomic.Pointer[api.Status]

@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/epoch"
 	"github.com/subak-io/subak/internal/lineage"
 	"github.com/subak-io/subak/internal/node/loop"
@@ -52,8 +53,15 @@ func (n *Node) noteStateFault() {
 	}
 	switch fault := n.state.Fault(); {
 	case fault.Lost:
-		n.mishaps.Loss(fmt.Sprintf("%v, and no spare is left: this node has forgotten the configuration in force. "+
-			"Without peers that remember it, what `subak apply` had changed is undone; fix: check `subak status`, and apply it again", fault.Err))
+		id := fmt.Sprintf("%s-%08x", durable.Configuration, rand.Uint32())
+		n.durable.Report(durable.Gap{
+			ID: id, Kind: durable.Configuration, Expires: time.Now().Add(time.Hour),
+			Cause: fmt.Sprintf("at %s, %v, and no spare is left: the node has forgotten the configuration in force. "+
+				"Without peers that remember it, what `subak apply` had changed is undone", n.cfg.Node.Name, fault.Err),
+		})
+		if n.joining.Provisional() {
+			n.forgottenGap = id
+		}
 	case fault.Err != nil:
 		n.log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its spare stood in", "err", fault.Err)
 	}
@@ -119,6 +127,12 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {
 		return err
+	}
+	if !provisional && n.forgottenGap != "" {
+		if !s.Bootstrap { // the peers have remembered the configuration
+			n.durable.Recover(n.forgottenGap)
+		}
+		n.forgottenGap = ""
 	}
 	before := n.core
 	n.bootstrapped = s.Bootstrap

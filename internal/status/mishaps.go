@@ -13,9 +13,6 @@ import (
 	"github.com/subak-io/subak/internal/api"
 )
 
-// lossFor is how long the alarm for a loss lasts. Nothing that the node can see ends it.
-const lossFor = time.Hour
-
 // cutFor is how long the alarm outlasts a report that was cut.
 const cutFor = 5 * time.Minute
 
@@ -50,15 +47,12 @@ func (m *Mishaps) note(kind api.AlarmKind, about, words string, lasts time.Durat
 	m.list = append(m.list[max(0, len(m.list)-mishapsMax):], x)
 }
 
-// Alarms lists those that still stand. The open gaps in durable state join the alarm for losses.
-func (m *Mishaps) Alarms(now int64, gaps ...string) (list []api.Alarm) {
+// Alarms lists those that still stand.
+func (m *Mishaps) Alarms(now int64) (list []api.Alarm) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, kind := range []api.AlarmKind{api.AlarmLoss, api.AlarmReport, api.AlarmDescriptors} {
+	for _, kind := range []api.AlarmKind{api.AlarmReport, api.AlarmDescriptors} {
 		var words []string
-		if kind == api.AlarmLoss {
-			words = slices.Clone(gaps)
-		}
 		for _, x := range m.list {
 			if x.kind == kind && now < x.until {
 				words = append(words, x.words)
@@ -68,9 +62,6 @@ func (m *Mishaps) Alarms(now int64, gaps ...string) (list []api.Alarm) {
 	}
 	return list
 }
-
-// Loss says that something which should have lasted is gone.
-func (m *Mishaps) Loss(words string) { m.note(api.AlarmLoss, words, words, lossFor) }
 
 // Cut says that a proxy's usage report was not believed.
 func (m *Mishaps) Cut(c quota.Cut) {

@@ -69,6 +69,8 @@ type Staff interface {
 	Run(ctx context.Context)
 	// Ready reports whether a node that starts has the overrides.
 	Ready() bool
+	// DiskProblem says why the overrides are not being saved, or is empty. It must not call the Keys.
+	DiskProblem() string
 	// EachOverride calls visit with the amounts of each key that has its own under a limit.
 	EachOverride(limit string, visit func(policy.Allowed))
 }

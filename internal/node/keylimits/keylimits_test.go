@@ -233,6 +233,7 @@ type lateStaff struct {
 func (s *lateStaff) Run(context.Context)                       {}
 func (s *lateStaff) EachOverride(string, func(policy.Allowed)) {}
 
+func (s *lateStaff) DiskProblem() string         { return "" }
 func (s *lateStaff) HasOverrides() bool          { return false }
 func (s *lateStaff) UsesSecret(keys.Secret) bool { return false }
 func (s *lateStaff) Ready() bool                 { return s.ready.Load() }

@@ -39,10 +39,18 @@ func (w *world) found(names ...string) (nodes []fullNode) {
 	return nodes
 }
 
+// noLosses fails the test when a gap is reported.
+type noLosses struct {
+	durable.Gaps
+	t *testing.T
+}
+
+func (n noLosses) Report(g durable.Gap) { n.t.Errorf(objection+"a node reports: %s", g.Cause) }
+
 func (w *world) startFull(deps Deps) fullNode {
 	n := w.add(deps)
 	desk := keystaff.New(keystaff.Deps{
-		Cluster: "c", Name: deps.Name, DataDir: deps.DataDir, Log: n.deps.Log, Loss: func(words string) { w.t.Errorf(objection+"%s reports: %s", deps.Name, words) },
+		Cluster: "c", Name: deps.Name, DataDir: deps.DataDir, Log: n.deps.Log, Gaps: noLosses{n.deps.Gaps, w.t},
 		Limits: n.Service().Limits, Sums: n.Service().Sums, Members: n.Members, InUse: n.InUse, Served: n.Served,
 		RateLimits: func() []*ratelimit.Service { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
 		Settled: func() bool { return n.currentSecret().settled() },

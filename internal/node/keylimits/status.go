@@ -116,10 +116,14 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		raise(api.AlarmKeyStrict, "strict key limits refuse requests: too many of the %d nodes that answer have restarted or are new, and may lack counts. "+
 			"A limit resumes when its whole period has passed; fix: start or reconnect the missing nodes, or go on without their counts: see subak loss list, and run subak loss accept", c.Live)
 	}
+	var disk []string
 	if err := k.diskFailure(); err != nil {
-		raise(api.AlarmKeyDisk, "cannot save the counts of keys (%v): limits hold, but a restart of all nodes would forget them; fix: free or replace the disk of cluster.data_dir", err)
+		disk = append(disk, fmt.Sprintf("cannot save the counts of keys (%v): limits hold, but a restart of all nodes would forget them; fix: free or replace the disk of cluster.data_dir", err))
 	}
-	return list
+	if k.staff != nil && k.staff.DiskProblem() != "" {
+		disk = append(disk, k.staff.DiskProblem())
+	}
+	return append(list, api.AlarmOf(api.AlarmKeyDisk, disk)...)
 }
 
 // Collector exports the counter's figures while it runs.

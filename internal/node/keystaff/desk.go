@@ -40,7 +40,7 @@ type Deps struct {
 	Cluster, Name string
 	DataDir       string // "" without a disk
 	Log           *slog.Logger
-	Loss          func(words string) // raises an alarm
+	Gaps          durable.Gaps
 
 	Limits     func() *keys.Limits
 	Sums       func() *keys.Sums
@@ -66,9 +66,9 @@ type Desk struct {
 	moves   chan move
 	census  census
 	stored  atomic.Pointer[durable.Extent] // nil without a file
-	saving  sync.Mutex                     // guards the next two
+	problem atomic.Pointer[string]         // why overrides are not being saved, or nil
+	saving  sync.Mutex                     // guards file
 	file    file
-	failing bool // the last save has failed
 	// running keeps a new Run waiting until the one before has ended.
 	running sync.Mutex
 

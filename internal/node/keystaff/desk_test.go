@@ -19,6 +19,7 @@ import (
 
 	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keys"
 	"github.com/subak-io/subak/internal/keys/homes"
 	"github.com/subak-io/subak/internal/keys/overrides"
@@ -46,16 +47,16 @@ type cluster struct {
 	t     *testing.T
 	names []string
 
-	mu     sync.Mutex
-	nodes  map[string]*node
-	cut    string // a node that nothing reaches
-	older  string // a node that is called, and calls, as v0.3.0 does
-	alarms []string
-	sent   bytes.Buffer // by the desks
+	mu    sync.Mutex
+	nodes map[string]*node
+	cut   string       // a node that nothing reaches
+	older string       // a node that is called, and calls, as v0.3.0 does
+	sent  bytes.Buffer // by the desks
 }
 
 type node struct {
 	*Desk
+	gaps   *durable.Driver
 	limits *keys.Limits
 	stop   func()
 	rpc    peer.RPC
@@ -120,6 +121,7 @@ func (c *cluster) reach(from, to string) (n *node) {
 
 func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 	n, began := &node{}, time.Now()
+	n.gaps = durable.New(durable.Config{Node: name, Log: slog.New(slog.DiscardHandler), View: func() durable.View { return durable.View{} }})
 	counter := keys.NewCounter(keys.Config{
 		Name: name, Members: c.names, Tuning: homes.Tuning{Lots: 10_000, Wait: 10 * time.Millisecond}, Now: func() int64 { return int64(time.Since(began) + time.Hour) },
 		Send: func(peer string, b []byte) {
@@ -129,7 +131,7 @@ func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 		},
 	})
 	n.Desk = New(Deps{
-		Cluster: "test", Name: name, DataDir: dir, Log: slog.New(slog.DiscardHandler), Loss: func(words string) { c.locked(func() { c.alarms = append(c.alarms, words) }) },
+		Cluster: "test", Name: name, DataDir: dir, Log: slog.New(slog.DiscardHandler), Gaps: n.gaps,
 		Limits: func() *keys.Limits { return n.limits }, Settled: func() bool { return true }, Members: func() []string { return c.names },
 		Sums: func() *keys.Sums { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
 		Peers: func() []string {
@@ -148,7 +150,7 @@ func (c *cluster) start(name, dir string, secret keys.Secret) *node {
 	})
 	n.rpc.Connect(streams{c, name, n})
 	if found, _ := n.Kind().Load(); found.Damage != nil {
-		n.deps.Loss(found.Damage.Error())
+		n.gaps.Report(durable.Gap{ID: "damage", Cause: found.Damage.Error(), Expires: durable.Forever})
 	}
 	n.limits = keys.NewLimits(testLimits(), keys.Setting{Counter: counter, Secret: secret, Overrides: n.Desk, Refusals: n.Desk, Wall: time.Now})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -172,8 +174,14 @@ func (c *cluster) restartAll(dir string, secret keys.Secret) *node {
 	return c.nodes["c"]
 }
 
+// alarmed reports whether a running node has an open gap or a problem with its disk that mentions a text.
 func (c *cluster) alarmed(about string) (found bool) {
-	c.locked(func() { found = strings.Contains(strings.Join(c.alarms, "\n"), about) })
+	c.locked(func() {
+		for _, n := range c.nodes {
+			found = found || strings.Contains(n.DiskProblem(), about) ||
+				slices.ContainsFunc(n.gaps.List(""), func(g durable.Gap) bool { return g.Open(time.Now()) && strings.Contains(g.Cause, about) })
+		}
+	})
 	return found
 }
 
@@ -344,6 +352,21 @@ func TestOverridesComeBackFromOneDiskAndDamageCostsOnlyItsLine(t *testing.T) {
 	})
 }
 
+func TestTheLossOfVoidOverridesCanBeAcceptedAndEndsWithThem(t *testing.T) {
+	dir := t.TempDir()
+	inCluster(t, []string{dir}, func(c *cluster, a, _ *node) {
+		fingerprint := c.change(a, api.KeyBlock, api.KeyRequest{Name: "api", Key: "k"}).Key.Fingerprint
+		n := c.restartAll(dir, keys.Secret{1})
+		c.want(len(n.gaps.Accept(nil)), 1)
+		time.Sleep(time.Minute)
+		c.want(len(n.gaps.Accept(nil)), 0) // it was not opened again
+		c.want(c.alarmed("have no effect"), true)
+		c.change(n, api.KeyUnset, api.KeyRequest{Name: "api", Key: fingerprint})
+		time.Sleep(3 * time.Second)
+		c.want(c.alarmed("have no effect"), false)
+	})
+}
+
 func TestTheFileStaysSmallAndOutlivesADiskThatFailedForAWhile(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "later")
 	inCluster(t, []string{dir}, func(c *cluster, a, b *node) {
@@ -351,6 +374,7 @@ func TestTheFileStaysSmallAndOutlivesADiskThatFailedForAWhile(t *testing.T) {
 		c.want(c.alarmed("cannot be saved"), true)
 		c.want(os.Mkdir(dir, 0o700), nil)
 		c.want(a.Kind().Save(false), nil)
+		c.want(c.alarmed("cannot be saved"), false)
 		_, err := os.Stat(filepath.Join(dir, fileName))
 		c.want(err, nil)
 		c.want(c.listed(c.restartAll(dir, keys.Secret{})), []string{"blocked 192.0.2.1"})

@@ -157,12 +157,21 @@ func (d *Desk) save() error {
 	err := d.saveLocked()
 	if err != nil {
 		words := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", d.deps.DataDir)
-		if d.deps.Loss(words); !d.failing {
+		if d.problem.Swap(&words) == nil {
 			d.deps.Log.Error(words, "err", err)
 		}
+	} else if d.file.kept() {
+		d.problem.Store(nil)
 	}
-	d.failing = err != nil
 	return err
+}
+
+// DiskProblem says why the overrides are not being saved, with the fix, or is empty.
+func (d *Desk) DiskProblem() string {
+	if words := d.problem.Load(); words != nil {
+		return *words
+	}
+	return ""
 }
 
 func (d *Desk) saveLocked() (err error) {

@@ -34,7 +34,7 @@ func (k kind) Load() (durable.Loaded, error) {
 	}
 	if found && !d.file.kept() { // the peers cannot make up for a node that saves nothing
 		d.deps.Log.Error(damage.Error())
-		d.deps.Loss(damage.Error())
+		d.problem.Store(new(damage.Error()))
 	}
 	return durable.Loaded{Found: found, Damage: damage, Extent: *d.file.extent()}, nil
 }

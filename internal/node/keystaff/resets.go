@@ -2,7 +2,6 @@ package keystaff
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -30,6 +29,7 @@ func (d *Desk) keepEndingResets(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	unknownSince := map[uint32]time.Time{} // for each scope of which the node has lacked the secret
+	void := voidOverrides{gaps: d.deps.Gaps, seen: map[string]bool{}}
 	for from := uint64(0); ; {
 		select {
 		case <-ctx.Done():
@@ -50,11 +50,14 @@ func (d *Desk) keepEndingResets(ctx context.Context) {
 			}
 			// An override from a node that has just joined may arrive before its secret.
 			if e != nil && why != "" && r.Kind == overrides.Limits && (why != voidSecret || time.Since(unknownSince[r.Scope]) >= secretDelay) {
-				d.deps.Loss(fmt.Sprintf("some overrides of the key limit %s have no effect: %s; fix: see subak key list, set them again by their keys, and unset the old ones", r.Limit, why))
+				void.found(r.Limit, why)
 			}
 			if r.Kind == overrides.Reset && ctx.Err() == nil && spent(ctx, limits, e, r) {
 				d.with(func() { d.node.Retire(d.now(), r) })
 			}
+		}
+		if from == 0 {
+			void.endWalk()
 		}
 	}
 }
