@@ -90,7 +90,7 @@ func mostAt(i int) int64 {
 func Parse(data []byte) (r Report, rest []byte, ok bool) {
 	var counts [counters]int64
 	fields := r.fields(&counts, make([]*int64, 0, reportFields))
-	in := varint.Reader{Rest: data}
+	in := varint.VarintReader{Rest: data}
 	var marks uint64
 	for i := range int(in.Uint(reportFields)) {
 		if i%7 == 0 {

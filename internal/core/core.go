@@ -120,10 +120,10 @@ type Core struct {
 	cfg       Config
 	node      *local.Node
 	shares    *share.Set
-	quotas    *quota.Guard
-	agreement *agree.Tracker
+	quotas    *quota.QuotaGuard
+	agreement *agree.AgreementTracker
 	steering  *steering.Set
-	adapting  *adapting.Set
+	adapting  *adapting.AdaptiveBudgets
 	rows      *rows.Exchange
 	parcels   *parcel.Post
 	disk      *life.Disk
@@ -166,11 +166,11 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	}
 
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clocks{node, drift.New(cfg.EpsPPM)}}
-	c.quotas = quota.New(node, source, now+cfg.CarvedBefore.Nanoseconds())
+	c.quotas = quota.NewQuotaGuard(node, source, now+cfg.CarvedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
-	c.agreement = agree.New(node, c.shares)
+	c.agreement = agree.NewAgreementTracker(node, c.shares)
 	c.steering = steering.New(node, c.shares)
-	c.adapting = adapting.New(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
+	c.adapting = adapting.NewAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
 	c.rows = rows.New(node, out, c.lineage)
 	c.parcels = parcel.New(c.rows.SendParcel)
 	c.shares.SendNote = func(to string, note []byte) { c.parcels.SendNow(to, parcel.Savings, note) }

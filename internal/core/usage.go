@@ -39,7 +39,7 @@ type Usage struct {
 type Accounts struct {
 	node       *local.Node
 	shares     *share.Set
-	credits    *credits.Book
+	credits    *credits.ClassCredits
 	tenants    *tenants.Tracker
 	allowances *allowance.Book
 
@@ -66,7 +66,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parc
 			a.node.CountDrop("allowances-malformed")
 		}
 	})
-	a.credits = credits.New(a.node, a.shares)
+	a.credits = credits.NewClassCredits(a.node, a.shares)
 	a.node.Attach(ledger.TagCredits, a.credits.AppendPart)
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)

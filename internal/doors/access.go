@@ -25,7 +25,7 @@ func (e *edit) planAccessLog(c config.AccessLog) error {
 	requests := accesslog.Requests(max(0, slices.Index(c.Requests.Choices(), string(c.Requests))))
 	commit, discard, err := e.deps.access.Prepare(requests, c.File)
 	if err != nil {
-		return remedy.Field("access_log.file", err,
+		return remedy.FieldError("access_log.file", err,
 			"name a file in a directory that the node may write to, such as /var/log/subak under systemd, or remove the field to use standard output")
 	}
 	e.steps = append(e.steps, func(starter) { commit() })

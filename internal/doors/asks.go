@@ -35,7 +35,7 @@ func (s *snippetWatch) digestOf(limits *keys.Limits) string {
 		for _, e := range limits.Entries {
 			all = append(all, e.Limit)
 		}
-		d = &digest{limits, asks.For(all).Digest()}
+		d = &digest{limits, asks.PlanForProxy(all).Digest()}
 		s.wanted.Store(d)
 	}
 	return d.text

@@ -37,7 +37,7 @@ func (ds *Doors) newEnvoyDoor() *envoyDoor {
 func (*envoyDoor) listen(address string, at int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
-		return nil, remedy.Listen(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
+		return nil, remedy.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
 	}
 	return l, nil
 }
@@ -61,7 +61,7 @@ func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
 		return r, fmt.Errorf("node: envoy door %q: %w", c.Name, err)
 	}
 	if service == nil && quotas == nil {
-		return r, remedy.Field(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
+		return r, remedy.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
 	}
 	rates := d.rates
 	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always so for a new door
@@ -128,7 +128,7 @@ func (d *envoyDoor) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas
 	if tc := c.TLS.Files(); tc != nil {
 		var err error
 		if s.files, err = tlsfiles.Open(*tc, "h2"); err != nil {
-			return nil, remedy.TLS(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy door %q: %w", c.Name, err))
+			return nil, remedy.TLSError(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy door %q: %w", c.Name, err))
 		}
 		sc.TLS = s.files.TLS()
 	}

@@ -43,7 +43,7 @@ func (d *listener) listen(address string, at int, name string) (l net.Listener, 
 		l, err = net.Listen("tcp", address)
 	}
 	if err != nil {
-		return nil, remedy.Listen(fmt.Sprintf("listeners[%d].listen", at), fmt.Errorf("listener %q: %w", name, err))
+		return nil, remedy.ListenError(fmt.Sprintf("listeners[%d].listen", at), fmt.Errorf("listener %q: %w", name, err))
 	}
 	return l, nil
 }
@@ -76,7 +76,7 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 		return r, nil
 	}
 	if r.server, err = gate.NewServer(gc, d, d.deps.Log); err != nil {
-		err = remedy.TLS(fmt.Sprintf("listeners[%d].tls", at), fmt.Errorf("listener %q: %w", l.Name, err))
+		err = remedy.TLSError(fmt.Sprintf("listeners[%d].tls", at), fmt.Errorf("listener %q: %w", l.Name, err))
 	}
 	return r, err
 }

@@ -33,8 +33,8 @@ type rateLimit struct {
 
 // source is where the configuration comes from. One of the two is set.
 type source struct {
-	dir dir.Config
-	xds *xds.Config
+	dir dir.Dir
+	xds *xds.XDS
 }
 
 func newRateLimit(name string, deps Deps) *rateLimit {
@@ -46,9 +46,9 @@ func newRateLimit(name string, deps Deps) *rateLimit {
 func sourceOf(c *config.RateLimit) source {
 	x := c.XDS
 	if x == nil {
-		return source{dir: dir.Config{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
+		return source{dir: dir.Dir{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
 	}
-	return source{xds: &xds.Config{
+	return source{xds: &xds.XDS{
 		Address: x.Address, Node: x.Node, Metadata: x.Metadata, Headers: x.Headers, Merge: c.MergeDomains,
 		TLS: x.TLS, CertFile: x.CertFile, KeyFile: x.KeyFile, CAFile: x.CAFile, ServerName: x.ServerName,
 		MaxBytes: x.MaxBytes, RetryMin: x.RetryMin, RetryMax: x.RetryMax,
@@ -71,7 +71,7 @@ func (d *envoyDoor) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 	r := newRateLimit(c.Name, d.deps)
 	// A door without limits makes its node unready, and a reload may reach all nodes at once.
 	if from := sourceOf(c.RateLimit); from.xds == nil && d.nodeServes() {
-		t, err := dir.Load(from.dir)
+		t, err := dir.LoadDir(from.dir)
 		if err != nil {
 			return nil, fmt.Errorf("ratelimit.dir: %w", err)
 		}
@@ -96,12 +96,12 @@ func (r *rateLimit) follow(c *config.RateLimit) {
 			before()
 		}
 		if from.xds == nil {
-			dir.Follow(ctx, from.dir, r.Load)
+			dir.FollowDir(ctx, from.dir, r.Load)
 			return
 		}
 		x := *from.xds
 		x.Log = r.log
-		xds.Follow(ctx, x, r.Load)
+		xds.FollowXDS(ctx, x, r.Load)
 	}()
 }
 
@@ -195,7 +195,7 @@ var _ kind[jsonEntry] = (*jsonDoor)(nil)
 func (d *jsonDoor) listen(address string, _ int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
-		return nil, remedy.Listen(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
+		return nil, remedy.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
 	}
 	return l, nil
 }

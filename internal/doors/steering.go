@@ -21,7 +21,7 @@ import (
 // Doors.mu guards the lists.
 type steered struct {
 	listeners []steering.Listener
-	exporters []*weights.Exporter
+	exporters []*weights.WeightExporter
 	next      chan []worker // replaces the running workers; it has room for one list
 }
 
@@ -110,29 +110,29 @@ func steeredListener(cfg *config.Config, l *config.Listener, table *route.Table)
 	return out
 }
 
-func exporters(l *config.Listener, table *route.Table) (all []*weights.Exporter) {
+func exporters(l *config.Listener, table *route.Table) (all []*weights.WeightExporter) {
 	if l.ExportWeights == nil {
 		return nil
 	}
-	var servers []weights.Server
+	var servers []weights.WeightedServer
 	for _, b := range l.Backends {
-		servers = append(servers, weights.Server{Name: b.Label(), Address: b.Address()})
+		servers = append(servers, weights.WeightedServer{Name: b.Label(), Address: b.Address()})
 	}
-	add := func(p weights.Proxy, interval time.Duration) {
-		all = append(all, &weights.Exporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
+	add := func(p weights.WeightedProxy, interval time.Duration) {
+		all = append(all, &weights.WeightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
 	}
 	if e := l.ExportWeights.Envoy; e != nil {
-		add(weights.Envoy(*e), time.Second)
+		add(weights.WeightsForEnvoy(*e), time.Second)
 	}
 	if e := l.ExportWeights.Nginx; e != nil {
-		add(&weights.Nginx{File: e.File, Reload: e.Reload}, e.Interval)
+		add(&weights.WeightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
 	}
 	if e := l.ExportWeights.HAProxy; e != nil {
 		network := "tcp"
 		if filepath.IsAbs(e.Socket) {
 			network = "unix"
 		}
-		add(weights.HAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
+		add(weights.WeightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
 	}
 	return all
 }

@@ -52,13 +52,13 @@ func (d *Driver) receive(in inbound) {
 	var g Gap
 	var lacking gapLog
 	switch kind, body := in.packet[0], in.packet[1:]; {
-	case kind == reportMessage && unpack.Into(body, &r) == nil:
+	case kind == reportMessage && unpack.Msgpack(body, &r) == nil:
 		d.update(func(t *tracker) {
 			if t.hear(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
 				lacking = slices.Clone(t.gaps)
 			}
 		})
-	case kind == gapMessage && unpack.Into(body, &g) == nil:
+	case kind == gapMessage && unpack.Msgpack(body, &g) == nil:
 		d.update(func(t *tracker) { t.gaps.add(g) })
 	}
 	d.sendGaps(in.from, lacking)

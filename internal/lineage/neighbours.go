@@ -154,7 +154,7 @@ func (a *Agent) greet(peer string, g *greeting) {
 // Receive takes a greeting, and reports whether it was well-formed.
 func (a *Agent) Receive(now int64, from string, packet []byte) bool {
 	var g greeting
-	if unpack.Into(packet, &g) != nil {
+	if unpack.Msgpack(packet, &g) != nil {
 		return false
 	}
 	ns := &a.neighbours

@@ -57,7 +57,7 @@ func decodeSnapshot(b []byte) (s snapshot, err error) {
 	case b[0] != snapshotFormat:
 		err = errors.New("it is not a record of subak")
 	default:
-		if err = unpack.Into(b[1:], &s); err != nil {
+		if err = unpack.Msgpack(b[1:], &s); err != nil {
 			s = snapshot{}
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // hundred bytes.
 const queued = 4096
 
-// Writer is an [io.Writer] for whole lines that never blocks and never fails. It
-// may be used from several goroutines. Make it with [New].
-type Writer struct {
+// AsyncLogWriter is an [io.Writer] for whole lines that never blocks and never fails. It
+// may be used from several goroutines. Make it with [NewAsyncLogWriter].
+type AsyncLogWriter struct {
 	to     io.Writer
 	report func(lost int)
 	lines  chan []byte
@@ -27,17 +27,17 @@ type Writer struct {
 	lost   int
 }
 
-// New returns a writer to w and starts the goroutine that serves it. It ends with
+// NewAsyncLogWriter returns a writer to w and starts the goroutine that serves it. It ends with
 // Close, or with the process if w never takes another byte. When the reader resumes
 // after lines were lost, report gets their number; it may log.
-func New(w io.Writer, report func(lost int)) *Writer {
-	l := &Writer{to: w, report: report, lines: make(chan []byte, queued), done: make(chan struct{})}
+func NewAsyncLogWriter(w io.Writer, report func(lost int)) *AsyncLogWriter {
+	l := &AsyncLogWriter{to: w, report: report, lines: make(chan []byte, queued), done: make(chan struct{})}
 	go l.serve()
 	return l
 }
 
 // Write takes a copy of one or more whole lines, or counts them as lost.
-func (l *Writer) Write(p []byte) (int, error) {
+func (l *AsyncLogWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -51,7 +51,7 @@ func (l *Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *Writer) serve() {
+func (l *AsyncLogWriter) serve() {
 	defer close(l.done)
 	for line := range l.lines {
 		// An error means that there is no reader at the moment; the next line tries again.
@@ -62,7 +62,7 @@ func (l *Writer) serve() {
 	}
 }
 
-func (l *Writer) takeLost() int {
+func (l *AsyncLogWriter) takeLost() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := l.lost
@@ -72,7 +72,7 @@ func (l *Writer) takeLost() int {
 
 // Close ends the writer and waits for what is queued, at most for the given time.
 // What is written later is dropped.
-func (l *Writer) Close(within time.Duration) {
+func (l *AsyncLogWriter) Close(within time.Duration) {
 	l.mu.Lock()
 	if !l.closed {
 		l.closed = true

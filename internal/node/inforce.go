@@ -73,7 +73,7 @@ func (n *Node) setDoors(cfg *config.Config) error {
 // ShedsByMemory reports whether a listener in force has shed.memory.
 func (n *Node) ShedsByMemory() bool { return n.tight.Load() }
 
-// swapFile is [reload.Deps].Swap. The doors are renewed only at its end, so that the old
+// swapFile is [reload.ReloadDeps].Swap. The doors are renewed only at its end, so that the old
 // rules never meet the new budgets.
 func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) error {
 	n.reloading = true

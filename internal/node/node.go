@@ -127,7 +127,7 @@ type Node struct {
 	resumed  bool             // the node has found its own state on the disk
 	joining  *joining.Shell
 	changes  *changes.Desk
-	file     *reload.File
+	file     *reload.Reloader
 	bills    *bills.Bills
 	digests  fileDigests
 	accounts *accounts.Accounts

@@ -56,7 +56,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.keys = n.newKeys(secrets)
 	n.wireStaff()
 	n.digests.comparison.grace = fileGrace
-	n.bills = bills.New(bills.Deps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
+	n.bills = bills.NewBills(bills.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
 	n.accounts = accounts.New(accounts.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
 		File: func() *config.Config { return n.costs }, Core: func() *core.Core { return n.core },
@@ -72,7 +72,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays, Peers: func() []gossip.Member { return n.gossip.Members() },
 		HasRateLimit: func() bool { return len(n.RateLimits()) > 0 },
 	})
-	n.file = reload.New(reload.Deps{
+	n.file = reload.NewReloader(reload.ReloadDeps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
 		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.snapshot,
 	})
@@ -110,7 +110,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
-			return remedy.Listen("admin.listen", err)
+			return remedy.ListenError("admin.listen", err)
 		}
 		n.web = server
 	}
@@ -148,7 +148,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 		n.outbox.muted.Store(true)
 	}
 	if n.gossip, err = gossip.New(gc, n.log, n.reg); err != nil {
-		return remedy.Listen("gossip.listen", err)
+		return remedy.ListenError("gossip.listen", err)
 	}
 	n.outbox.gossip = n.gossip
 	n.mux.Connect(n.gossip)

@@ -12,17 +12,17 @@ import (
 	"github.com/subak-io/subak/internal/state"
 )
 
-// Field is a startup error in the format of configuration errors: field, cause and
+// FieldError is a startup error in the format of configuration errors: field, cause and
 // fix.
-func Field(field string, err error, fix string) error {
+func FieldError(field string, err error, fix string) error {
 	return fmt.Errorf("%s: %w; fix: %s", field, err, fix)
 }
 
-// Listen adds a fix to an error from binding an address, and returns other errors
+// ListenError adds a fix to an error from binding an address, and returns other errors
 // unchanged.
-func Listen(field string, err error) error {
+func ListenError(field string, err error) error {
 	if fix := ListenFix(err); fix != "" {
-		return Field(field, err, fix)
+		return FieldError(field, err, fix)
 	}
 	return err
 }
@@ -47,28 +47,28 @@ func ListenFix(err error) string {
 	return ""
 }
 
-// TLS explains why the files of a door's TLS could not be used.
-func TLS(field string, err error) error {
+// TLSError explains why the files of a door's TLS could not be used.
+func TLSError(field string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-		return Field(field, err, "use files that exist and that this user may read")
+		return FieldError(field, err, "use files that exist and that this user may read")
 	}
-	return Field(field, err, "use PEM files: a certificate with its chain, and the matching key")
+	return FieldError(field, err, "use PEM files: a certificate with its chain, and the matching key")
 }
 
-// DataDir explains why the data directory could not be used.
-func DataDir(err error) error {
+// DataDirError explains why the data directory could not be used.
+func DataDirError(err error) error {
 	const field = "cluster.data_dir"
 	switch {
 	case errors.Is(err, state.ErrLocked):
-		return Field(field, err, "stop the other process of this node; each node needs its own directory")
+		return FieldError(field, err, "stop the other process of this node; each node needs its own directory")
 	case errors.Is(err, state.ErrForeign):
-		return Field(field, err, "use this node's directory, or empty this one if its saved state is no longer needed")
+		return FieldError(field, err, "use this node's directory, or empty this one if its saved state is no longer needed")
 	case errors.Is(err, state.ErrFormat):
-		return Field(field, err, "start the version that wrote it, or a later one; empty the directory only if its saved state is no longer needed")
+		return FieldError(field, err, "start the version that wrote it, or a later one; empty the directory only if its saved state is no longer needed")
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return Field(field, err, "free the disk of this directory")
+		return FieldError(field, err, "free the disk of this directory")
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrNotExist):
-		return Field(field, err, "use a directory that this user can create and write, or give this one to the user (chown; in Kubernetes, storage that supports fsGroup)")
+		return FieldError(field, err, "use a directory that this user can create and write, or give this one to the user (chown; in Kubernetes, storage that supports fsGroup)")
 	}
-	return Field(field, err, "replace the disk, or use another directory; without saved state the node gets its base back from its peers")
+	return FieldError(field, err, "replace the disk, or use another directory; without saved state the node gets its base back from its peers")
 }

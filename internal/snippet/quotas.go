@@ -20,7 +20,7 @@ type plan struct {
 	Buckets []*bucket
 	node    netip.AddrPort
 	routes  []route // the first that matches decides; the last matches everything
-	asks    asks.Plan
+	asks    asks.ProxyPlan
 	digest  string // of asks
 
 	counters counters // of HAProxy

@@ -7,9 +7,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Into is msgpack.Unmarshal for bytes that may be damaged. That function believes the lengths in
+// Msgpack is msgpack.Unmarshal for bytes that may be damaged. That function believes the lengths in
 // them, and keeps the buffer that it has grown for one, so they are first passed over without it.
-func Into(b []byte, v any) error {
+func Msgpack(b []byte, v any) error {
 	if err := msgpack.NewDecoder(bytes.NewReader(b)).Skip(); err != nil {
 		return err
 	}

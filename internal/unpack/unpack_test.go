@@ -9,7 +9,7 @@ func TestAFalseLengthTakesLittleMemory(t *testing.T) {
 	var v struct {
 		Part []byte `msgpack:"p"`
 	}
-	if err := Into([]byte("\x81\xa1p\xc4\x01x"), &v); err != nil || string(v.Part) != "x" {
+	if err := Msgpack([]byte("\x81\xa1p\xc4\x01x"), &v); err != nil || string(v.Part) != "x" {
 		t.Fatalf("got %q, %v", v.Part, err)
 	}
 	const times, most = 20, 8 << 20
@@ -17,7 +17,7 @@ func TestAFalseLengthTakesLittleMemory(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range times {
-			if v.Part = nil; Into([]byte(damaged), &v) == nil {
+			if v.Part = nil; Msgpack([]byte(damaged), &v) == nil {
 				t.Fatalf("%q was read", damaged)
 			}
 		}

@@ -3,20 +3,20 @@ package varint
 
 import "encoding/binary"
 
-// Reader is a cursor. After the first error every read returns 0, so that callers
+// VarintReader is a cursor. After the first error every read returns 0, so that callers
 // check once.
-type Reader struct {
+type VarintReader struct {
 	Rest   []byte
 	Failed bool
 }
 
-func (r *Reader) fail() uint64 {
+func (r *VarintReader) fail() uint64 {
 	r.Rest, r.Failed = nil, true
 	return 0
 }
 
 // Uint reads an unsigned varint of at most limit.
-func (r *Reader) Uint(limit uint64) uint64 {
+func (r *VarintReader) Uint(limit uint64) uint64 {
 	v, n := binary.Uvarint(r.Rest)
 	if n <= 0 || v > limit {
 		return r.fail()
@@ -26,7 +26,7 @@ func (r *Reader) Uint(limit uint64) uint64 {
 }
 
 // Fixed reads a big-endian number of up to eight bytes.
-func (r *Reader) Fixed(size int) (v uint64) {
+func (r *VarintReader) Fixed(size int) (v uint64) {
 	if len(r.Rest) < size {
 		return r.fail()
 	}

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// Envoy gets a file for its endpoint discovery service (EDS).
-type Envoy struct{ File, Cluster string }
+// WeightsForEnvoy gets a file for its endpoint discovery service (EDS).
+type WeightsForEnvoy struct{ File, Cluster string }
 
-// Apply implements [Proxy]. It omits servers that are down: if most were marked unhealthy,
+// Apply implements [WeightedProxy]. It omits servers that are down: if most were marked unhealthy,
 // Envoy's panic mode would use them again.
-func (e Envoy) Apply(_ context.Context, servers []Server) error {
+func (e WeightsForEnvoy) Apply(_ context.Context, servers []WeightedServer) error {
 	type object = map[string]any
 	var endpoints []object
 	for _, s := range servers {
@@ -42,8 +42,8 @@ func (e Envoy) Apply(_ context.Context, servers []Server) error {
 	return err
 }
 
-// Nginx gets a file of server lines to include in an upstream block.
-type Nginx struct {
+// WeightsForNginx gets a file of server lines to include in an upstream block.
+type WeightsForNginx struct {
 	File string
 	// Reload is a command and its arguments. It may be empty.
 	Reload []string
@@ -51,8 +51,8 @@ type Nginx struct {
 	loaded bool // nginx has read the file as it is
 }
 
-// Apply implements [Proxy].
-func (n *Nginx) Apply(ctx context.Context, servers []Server) error {
+// Apply implements [WeightedProxy].
+func (n *WeightsForNginx) Apply(ctx context.Context, servers []WeightedServer) error {
 	text := []byte("# Written by Subak. Changes are overwritten.\n")
 	for _, s := range servers {
 		state := "down"
@@ -74,11 +74,11 @@ func (n *Nginx) Apply(ctx context.Context, servers []Server) error {
 	return nil
 }
 
-// HAProxy gets commands at its runtime socket. Its servers must have the backends' names.
-type HAProxy struct{ Network, Address, Backend string }
+// WeightsForHAProxy gets commands at its runtime socket. Its servers must have the backends' names.
+type WeightsForHAProxy struct{ Network, Address, Backend string }
 
-// Apply implements [Proxy]. It reads the weights each time, because a reload resets them.
-func (h HAProxy) Apply(ctx context.Context, servers []Server) error {
+// Apply implements [WeightedProxy]. It reads the weights each time, because a reload resets them.
+func (h WeightsForHAProxy) Apply(ctx context.Context, servers []WeightedServer) error {
 	var raise, lower []string
 	for _, s := range servers {
 		name, have, want := h.Backend+"/"+s.Name, 0, s.scaled(256)
@@ -107,7 +107,7 @@ func (h HAProxy) Apply(ctx context.Context, servers []Server) error {
 	return nil
 }
 
-func (h HAProxy) ask(ctx context.Context, command string) (string, error) {
+func (h WeightsForHAProxy) ask(ctx context.Context, command string) (string, error) {
 	var reply []byte
 	conn, err := new(net.Dialer).DialContext(ctx, h.Network, h.Address)
 	if err == nil {

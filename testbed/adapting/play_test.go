@@ -120,7 +120,7 @@ func start(t *testing.T, scenes []*scene) *cluster.Cluster {
 			listeners[i] += fmt.Sprintf("  - {name: %s, listen: %q, backends: [{url: %q}], response_timeout: 2m, %s}\n", s.name, s.doors[i], server.URL, s.door)
 		}
 	}
-	c, err := cluster.New(r, cluster.Config{
+	c, err := cluster.NewCluster(r, cluster.ClusterConfig{
 		Binary: rig.Subak(), Nodes: []cluster.Node{{Name: "a"}, {Name: "b"}, {Name: "c"}},
 		Policy: func(n cluster.Node) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
 	})

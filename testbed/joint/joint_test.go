@@ -180,7 +180,7 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 				"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, a.doors[i], server.URL)
 		}
 	}
-	c, err := cluster.New(r, cluster.Config{
+	c, err := cluster.NewCluster(r, cluster.ClusterConfig{
 		Binary: rig.Subak(), Nodes: []cluster.Node{{Name: "a"}, {Name: "b"}, {Name: "c"}},
 		Policy: func(n cluster.Node) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
 	})

@@ -93,7 +93,7 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 	var kept strings.Builder
 	r := &run{options: o, screen: io.MultiWriter(screen, &kept), progress: screen}
 	r.report = show.Report{Started: time.Now().UTC().Truncate(time.Second), Rounds: o.rounds, Smoke: o.smoke, Machine: hardware(where)}
-	defer machine.Favour()()
+	defer machine.RaisePriority()()
 	ok := r.all(ctx, chosen)
 	if err := ctx.Err(); err != nil {
 		return exitShort, err

@@ -37,7 +37,7 @@ func three(t *testing.T, ctx context.Context) *cluster.Cluster {
 	t.Cleanup(func() { r.Close(0) })
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
-	cfg := cluster.Config{
+	cfg := cluster.ClusterConfig{
 		Binary: rig.Subak(), Origin: origin.Listener.Addr().String(), Limit: 1000,
 		Classes: []cluster.Class{{Name: "confirmed", Reserve: 600_000}, {Name: "uncleared", Reserve: 400_000}},
 		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local",
@@ -45,7 +45,7 @@ func three(t *testing.T, ctx context.Context) *cluster.Cluster {
 	for i := range 3 {
 		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: fmt.Sprintf("n%d", i), Weight: 1})
 	}
-	c, err := cluster.New(r, cfg)
+	c, err := cluster.NewCluster(r, cfg)
 	must(t, err)
 	for i := range 3 {
 		must(t, c.Start(i))

@@ -105,7 +105,7 @@ func (r *session) classNames() (names []string) {
 
 func (r *session) newCluster() error {
 	s := &r.story
-	cfg := cluster.Config{
+	cfg := cluster.ClusterConfig{
 		Binary: r.opt.Binaries.Subak, Origin: r.at(r.nodes, originPort),
 		Limit: int64(math.Round(s.Limit())), Burst: scenario.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
 		Tick: s.Cluster.Tick, Term: s.Cluster.Term, Profile: string(s.Cluster.Profile), KeyLimits: keyLimits(s.Keys),
@@ -136,7 +136,7 @@ func (r *session) newCluster() error {
 		cfg.Nodes = append(cfg.Nodes, n)
 	}
 	var err error
-	if r.cluster, err = cluster.New(r.rig, cfg); err != nil {
+	if r.cluster, err = cluster.NewCluster(r.rig, cfg); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
 	var counters []string
@@ -148,7 +148,7 @@ func (r *session) newCluster() error {
 			counters = append(counters, c.Counter)
 		}
 	}
-	r.sampler = sample.New(r.cluster.Nodes, r.pace(), counters)
+	r.sampler = sample.NewSampler(r.cluster.Nodes, r.pace(), counters)
 	return nil
 }
 

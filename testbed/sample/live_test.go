@@ -39,13 +39,13 @@ func watched(t *testing.T) (c *cluster.Cluster, s *Sampler, stop func()) {
 	r, err := rig.New("sbk")
 	must(t, err)
 	t.Cleanup(func() { r.Close(0) })
-	c, err = cluster.New(r, cluster.Config{
+	c, err = cluster.NewCluster(r, cluster.ClusterConfig{
 		Binary: rig.Subak(), Origin: "127.0.0.1:1", Limit: 1000, Classes: []cluster.Class{{Name: "a", Reserve: 600_000}, {Name: "b", Reserve: 400_000}},
 		Tick: 50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local", Nodes: []cluster.Node{{Name: "n0"}, {Name: "n1"}, {Name: "n2", Absent: true}},
 	})
 	must(t, err)
 	must(t, errors.Join(c.Start(0), c.Start(1)))
-	s = New(c.Nodes, Pace{Status: 20 * time.Millisecond, Usage: 20 * time.Millisecond, Metrics: 50 * time.Millisecond},
+	s = NewSampler(c.Nodes, Pace{Status: 20 * time.Millisecond, Usage: 20 * time.Millisecond, Metrics: 50 * time.Millisecond},
 		[]string{"budget_gossip_inbox_queued_total", `budget_gossip_inbox_queued_total{via="direct"}`, "no_such_metric"})
 	must(t, c.AwaitReady(t.Context(), nil, nil))
 	ctx, cancel := context.WithCancel(t.Context())

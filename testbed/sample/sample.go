@@ -47,9 +47,9 @@ type node struct {
 	page     rig.Metrics        // the last one
 }
 
-// New returns a sampler without samples. counters are the selectors (see [rig.Metrics.Sum]) whose
+// NewSampler returns a sampler without samples. counters are the selectors (see [rig.Metrics.Sum]) whose
 // last values it records.
-func New(nodes []*rig.Node, pace Pace, counters []string) *Sampler {
+func NewSampler(nodes []*rig.Node, pace Pace, counters []string) *Sampler {
 	s := &Sampler{pace: pace}
 	for _, rigged := range nodes {
 		n := &node{Node: rigged, counters: map[string]counter{}}

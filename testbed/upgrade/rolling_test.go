@@ -34,7 +34,7 @@ type trio struct {
 func newRig(t *testing.T, old release) *trio {
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
-	cfg := cluster.Config{
+	cfg := cluster.ClusterConfig{
 		Binary: old.binary, Origin: origin.Listener.Addr().String(),
 		Limit: limit, Burst: burst, Term: term, Tick: term / 10, Profile: "local",
 		Classes: []cluster.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
@@ -42,7 +42,7 @@ func newRig(t *testing.T, old release) *trio {
 	for _, name := range [nodes]string{"ams", "fra", "sin"} {
 		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: name})
 	}
-	c, err := cluster.New(fleet.Rig(t), cfg)
+	c, err := cluster.NewCluster(fleet.Rig(t), cfg)
 	must(t, err)
 	return &trio{Cluster: c, t: t}
 }

@@ -15,8 +15,8 @@ import (
 // auditResult is what subak audit prints.
 type auditResult struct {
 	*audit.Report
-	Baselines []textbook.Result `json:"baselines"`
-	Surveys   []textbook.Survey `json:"surveys"`
+	Baselines []textbook.TextbookResult `json:"baselines"`
+	Surveys   []textbook.Survey         `json:"surveys"`
 }
 
 func (p *program) auditCommand() *cobra.Command {
@@ -53,7 +53,7 @@ or touched.`,
 			if err != nil {
 				return err
 			}
-			r := auditResult{report, textbook.Play(o.Seed), textbook.Surveys(o.Seed)}
+			r := auditResult{report, textbook.RunTextbook(o.Seed), textbook.Surveys(o.Seed)}
 			return judged(p.show(r, r.page()), r.Over == 0)
 		},
 	}

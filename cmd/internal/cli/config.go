@@ -34,7 +34,7 @@ type checked struct {
 }
 
 func (p *program) configCheckCommand() *cobra.Command {
-	var theirs dir.Config
+	var theirs dir.Dir
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Report every error in a configuration",

@@ -48,12 +48,12 @@ func (c *checked) addDoors(doors []config.Envoy) {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("envoy %s: %s does not exist on this machine, so its files were not checked", e.Name, r.Dir))
 			continue
 		}
-		c.addRateLimit(dir.Config{Merge: r.MergeDomains, IgnoreDotFiles: r.IgnoreDotFiles}, []string{r.Dir})
+		c.addRateLimit(dir.Dir{Merge: r.MergeDomains, IgnoreDotFiles: r.IgnoreDotFiles}, []string{r.Dir})
 	}
 }
 
-func (c *checked) addRateLimit(how dir.Config, paths []string) {
-	t, err := dir.LoadAll(how, paths)
+func (c *checked) addRateLimit(how dir.Dir, paths []string) {
+	t, err := dir.LoadAllDirs(how, paths)
 	if err != nil {
 		c.addFaults(err, paths[0])
 		return

@@ -96,14 +96,14 @@ type simRun struct {
 	topology                  string
 	trace, budget, budgetName string
 	against                   string
-	change                    simulate.Change
+	change                    simulate.WhatIfChange
 	csv, markdown, quiet      bool
 	protocol                  bool
 	report                    string // file
 	decimal                   string
 	tables                    bool
-	places                    topology.Topology // of the scenarios, once they are read
-	own                       *simulate.Budget  // the budget of a trace, once it is read
+	places                    topology.Topology      // of the scenarios, once they are read
+	own                       *simulate.WhatIfBudget // the budget of a trace, once it is read
 }
 
 func (p *program) simRunCommand() *cobra.Command {
@@ -232,7 +232,7 @@ func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*outcome.
 	if err != nil {
 		return nil, err
 	}
-	return outcome.New(noon, rows).Find("S7", "paper", 1), nil
+	return outcome.NewReport(noon, rows).Find("S7", "paper", 1), nil
 }
 
 // vertexEvery is how many cycles apart the two-class LP is solved by the simplex: it
@@ -273,12 +273,12 @@ func (s *simRun) budgetWords() string {
 // the testbed.
 const protocolLimit = 1100
 
-func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]through.Row, error) {
-	c := contest.Default()
+func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]through.ProtocolRow, error) {
+	c := contest.DefaultContest()
 	c.Topology, c.Limit = s.places, protocolLimit
 	tell, stop := s.progress("through the protocol", s.quiet)
 	defer stop()
-	return through.Run(ctx, &through.Plan{Contest: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
+	return through.RunProtocol(ctx, &through.ProtocolPlan{Contest: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
 }
 
 func usage(format string, args ...any) error {

@@ -78,5 +78,5 @@ func (s *simRun) play(ctx context.Context, plan *evaluation.Plan, what string) (
 	if err != nil {
 		return nil, err
 	}
-	return outcome.New(plan, rows), nil
+	return outcome.NewReport(plan, rows), nil
 }

@@ -35,7 +35,7 @@ func (s *simRun) findBudget() error {
 	return nil
 }
 
-func (s *simRun) readBudget(name string) (*simulate.Budget, error) {
+func (s *simRun) readBudget(name string) (*simulate.WhatIfBudget, error) {
 	text, err := textfile.ReadFile(name, strict.MaxBytes)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (s *simRun) recorded() (cases []evaluation.Case, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if cases, err = simulate.Cases(trace, s.own, &s.change); err != nil {
+	if cases, err = simulate.WhatIfCases(trace, s.own, &s.change); err != nil {
 		return nil, err
 	}
 	if w := strict.NumberWarning(s.change.Limit); w != "" {

@@ -70,7 +70,7 @@ func descriptors() (all []string, err error) {
 	found := make(chan *prometheus.Desc)
 	go func() {
 		registry.Describe(found)
-		new(peers.Watch).Collector().Describe(found) // only subak ratelimit has one
+		new(peers.PeerWatch).Collector().Describe(found) // only subak ratelimit has one
 		close(found)
 	}()
 	for d := range found {

@@ -16,7 +16,7 @@ import (
 const partMax = 512
 
 // appendPart writes the reports of the busy budgets. That of an idle one would tell nobody anything.
-func (s *Set) appendPart(_ int64, dst []byte) []byte {
+func (s *AdaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
 	end := len(dst) + partMax
 	for range s.origins {
 		if len(dst) >= end {
@@ -31,12 +31,12 @@ func (s *Set) appendPart(_ int64, dst []byte) []byte {
 }
 
 // Merged takes in the reports of a peer's row.
-func (s *Set) Merged(now int64, row *ledger.Row) {
+func (s *AdaptiveBudgets) Merged(now int64, row *ledger.Row) {
 	if len(s.origins) == 0 {
 		return
 	}
 	for part := row.Tagged.Part(ledger.TagAdapt); len(part) > 0; {
-		r := varint.Reader{Rest: part}
+		r := varint.VarintReader{Rest: part}
 		id := uint32(r.Fixed(4))
 		report, rest, ok := adapt.Parse(r.Rest)
 		if r.Failed || !ok {

@@ -16,8 +16,8 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// Tracker compares the digests of peers with this node's.
-type Tracker struct {
+// AgreementTracker compares the digests of peers with this node's.
+type AgreementTracker struct {
 	node     *local.Node
 	shares   *share.Set
 	trails   []trail          // by NodeID
@@ -26,11 +26,13 @@ type Tracker struct {
 	digestAt uint64 // shares.ViewChanges when digest was computed
 }
 
-// New returns a tracker that has seen no row.
-func New(node *local.Node, shares *share.Set) *Tracker { return &Tracker{node: node, shares: shares} }
+// NewAgreementTracker returns a tracker that has seen no row.
+func NewAgreementTracker(node *local.Node, shares *share.Set) *AgreementTracker {
+	return &AgreementTracker{node: node, shares: shares}
+}
 
 // Digest returns the digest of the present view, including this node's next row.
-func (a *Tracker) Digest() uint32 {
+func (a *AgreementTracker) Digest() uint32 {
 	if at := a.shares.ViewChanges(); at != a.digestAt {
 		a.digest, a.digestAt = a.sumViews(), at
 	}
@@ -38,7 +40,7 @@ func (a *Tracker) Digest() uint32 {
 }
 
 // Published records this node's row and reports whether its content has changed.
-func (a *Tracker) Published(r *ledger.Row) (changed bool) {
+func (a *AgreementTracker) Published(r *ledger.Row) (changed bool) {
 	t := a.trailOf(r.Node)
 	before := t.hash
 	t.note(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, a.rowHash(r))
@@ -47,7 +49,7 @@ func (a *Tracker) Published(r *ledger.Row) (changed bool) {
 
 // Merged checks the digest of a peer's row. If some rows that it lists have not
 // arrived, the check is repeated with that peer's next row.
-func (a *Tracker) Merged(now int64, r *ledger.Row) {
+func (a *AgreementTracker) Merged(now int64, r *ledger.Row) {
 	t := a.trailOf(r.Node)
 	own := a.rowHash(r)
 	t.note(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, own)
@@ -61,7 +63,7 @@ func (a *Tracker) Merged(now int64, r *ledger.Row) {
 }
 
 // Agrees reports whether a peer's rows matched within the last term.
-func (a *Tracker) Agrees(now int64, id ledger.NodeID) bool {
+func (a *AgreementTracker) Agrees(now int64, id ledger.NodeID) bool {
 	at := a.trailOf(id).agreed
 	return at != 0 && now-at <= a.node.Term.Nanoseconds()
 }
@@ -74,7 +76,7 @@ type undecided struct {
 
 // judge compares a row's digest with this node's copies of the rows that it lists.
 // It returns false if one is missing.
-func (a *Tracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
+func (a *AgreementTracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
 	if len(a.shares.Budgets()) == 0 { // a cluster with only key limits allocates nothing
 		a.trailOf(r.Node).agreed = now
 		return true
@@ -96,7 +98,7 @@ func (a *Tracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
 	return true
 }
 
-func (a *Tracker) sumViews() (sum uint32) {
+func (a *AgreementTracker) sumViews() (sum uint32) {
 	for i, m := range a.node.Epoch.Roster {
 		a.content = a.content[:0]
 		live := false
@@ -115,7 +117,7 @@ func (a *Tracker) sumViews() (sum uint32) {
 }
 
 // rowHash is the hash of a published row's content.
-func (a *Tracker) rowHash(r *ledger.Row) uint32 {
+func (a *AgreementTracker) rowHash(r *ledger.Row) uint32 {
 	t := a.trailOf(r.Node)
 	if t.sections != nil && share.SameMemory(t.sections, r.Sections) {
 		return t.hash
@@ -124,7 +126,7 @@ func (a *Tracker) rowHash(r *ledger.Row) uint32 {
 	return t.hash
 }
 
-func (a *Tracker) hashOf(r *ledger.Row) uint32 {
+func (a *AgreementTracker) hashOf(r *ledger.Row) uint32 {
 	a.content = a.content[:0]
 	for i := range r.Sections {
 		a.content = append(a.content, r.Sections[i].Ceiling)
@@ -165,7 +167,7 @@ type sighting struct {
 }
 
 // trailOf returns the memory of a node's rows.
-func (a *Tracker) trailOf(id ledger.NodeID) *trail {
+func (a *AgreementTracker) trailOf(id ledger.NodeID) *trail {
 	for int(id) >= len(a.trails) {
 		a.trails = append(a.trails, trail{})
 	}

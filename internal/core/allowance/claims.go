@@ -63,7 +63,7 @@ func (c Claim) appendWhole(dst []byte) []byte {
 }
 
 // readClaims reads a number and that many claims into the room of claims.
-func readClaims(r *varint.Reader, claims []Claim, whole bool) []Claim {
+func readClaims(r *varint.VarintReader, claims []Claim, whole bool) []Claim {
 	claims = claims[:0]
 	for n := r.Uint(claimsMax); n > 0 && !r.Failed; n-- {
 		c := Claim{Node: r.Fixed(8), Version: r.Uint(1<<62 - 1), Units: int64(r.Uint(unitsMax))}

@@ -33,8 +33,8 @@ const (
 	repayTicks = 16
 )
 
-// Book is the balances at one node.
-type Book struct {
+// ClassCredits is the balances at one node.
+type ClassCredits struct {
 	node      *local.Node
 	shares    *share.Set
 	accounts  []account
@@ -49,11 +49,13 @@ type account struct {
 	balances []time.Duration // by class; positive for a lender
 }
 
-// New returns a book without budgets.
-func New(node *local.Node, shares *share.Set) *Book { return &Book{node: node, shares: shares} }
+// NewClassCredits returns a book without budgets.
+func NewClassCredits(node *local.Node, shares *share.Set) *ClassCredits {
+	return &ClassCredits{node: node, shares: shares}
+}
 
 // Replace follows a replacement of the budgets. Classes keep their balances by name.
-func (b *Book) Replace(now int64, budgets []*share.Budget) {
+func (b *ClassCredits) Replace(now int64, budgets []*share.Budget) {
 	kept := map[[2]string]time.Duration{}
 	for _, a := range b.accounts {
 		for k, class := range a.budget.Doc.Spec.Classes {
@@ -74,7 +76,7 @@ func (b *Book) Replace(now int64, budgets []*share.Budget) {
 }
 
 // Tick counts what was lent since the last tick, unless a peer does that.
-func (b *Book) Tick(now int64) {
+func (b *ClassCredits) Tick(now int64) {
 	if len(b.accounts) == 0 {
 		return
 	}
@@ -99,7 +101,7 @@ func (b *Book) Tick(now int64) {
 }
 
 // source returns the row to copy from, or nil.
-func (b *Book) source(now int64) *ledger.Row {
+func (b *ClassCredits) source(now int64) *ledger.Row {
 	for _, m := range b.node.Epoch.Roster {
 		if m.ID == b.node.ID {
 			if b.informed {
@@ -113,7 +115,7 @@ func (b *Book) source(now int64) *ledger.Row {
 }
 
 // Merged copies the balances of a peer's row, if this node follows that peer.
-func (b *Book) Merged(now int64, row *ledger.Row) {
+func (b *ClassCredits) Merged(now int64, row *ledger.Row) {
 	if len(b.accounts) == 0 {
 		return
 	}
@@ -129,8 +131,8 @@ func (b *Book) Merged(now int64, row *ledger.Row) {
 }
 
 // read takes all balances from a part, or none.
-func (b *Book) read(part []byte) bool {
-	r, accounts := varint.Reader{Rest: part}, slices.Clone(b.accounts)
+func (b *ClassCredits) read(part []byte) bool {
+	r, accounts := varint.VarintReader{Rest: part}, slices.Clone(b.accounts)
 	for i := range accounts {
 		a := &accounts[i]
 		a.balances = make([]time.Duration, len(a.balances))
@@ -146,7 +148,7 @@ func (b *Book) read(part []byte) bool {
 }
 
 // AppendPart appends the balances to a row's part.
-func (b *Book) AppendPart(_ int64, dst []byte) []byte {
+func (b *ClassCredits) AppendPart(_ int64, dst []byte) []byte {
 	if b.informed {
 		for _, a := range b.accounts {
 			for _, balance := range a.balances {
@@ -158,7 +160,7 @@ func (b *Book) AppendPart(_ int64, dst []byte) []byte {
 }
 
 // apply gives the allocators the balances, rounded as peers read them.
-func (b *Book) apply() {
+func (b *ClassCredits) apply() {
 	for _, a := range b.accounts {
 		rates := make([]allocator.Rate, len(a.balances))
 		for k, balance := range a.balances {

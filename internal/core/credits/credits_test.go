@@ -8,7 +8,9 @@ import (
 
 func FuzzAPartIsReadWholeOrNotAtAll(f *testing.F) {
 	first := []time.Duration{24 * time.Hour, -24 * time.Hour, -grain}
-	book := func() *Book { return &Book{informed: true, accounts: []account{{balances: slices.Clone(first)}}} }
+	book := func() *ClassCredits {
+		return &ClassCredits{informed: true, accounts: []account{{balances: slices.Clone(first)}}}
+	}
 	f.Add(book().AppendPart(0, nil))
 	f.Add([]byte{1, 2, 3})
 	f.Add([]byte{1, 2})

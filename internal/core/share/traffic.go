@@ -48,7 +48,7 @@ func (s *Set) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffi
 }
 
 func findTraffic(part []byte, place uint64) (demand.Traffic, bool) {
-	r := varint.Reader{Rest: part}
+	r := varint.VarintReader{Rest: part}
 	number := func() uint64 { return r.Uint(uint64(ledger.MaxRate)) }
 	for len(r.Rest) > 0 {
 		at, t := number(), demand.Traffic{Admitted: allocator.Rate(number()), Refused: allocator.Rate(number())}

@@ -99,7 +99,7 @@ func (s *Set) appendTracked(now int64, dst []byte) []byte {
 // hearTracked takes in a peer's reports about this listener's backends.
 func (p *pool) hearTracked(now int64, x *peer, part []byte) {
 	for len(part) > 0 {
-		r := varint.Reader{Rest: part}
+		r := varint.VarintReader{Rest: part}
 		listener, backend := uint32(r.Fixed(4)), r.Fixed(3)
 		report, rest, ok := adapt.Parse(r.Rest)
 		if !ok {

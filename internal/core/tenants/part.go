@@ -138,7 +138,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 	if len(t.classes) == 0 || row.Epoch != t.node.Epoch.ID {
 		return
 	}
-	r := varint.Reader{Rest: row.Tagged.Part(ledger.TagTenants)}
+	r := varint.VarintReader{Rest: row.Tagged.Part(ledger.TagTenants)}
 	movedHere := false
 	for len(r.Rest) > 0 {
 		c := t.classes[r.Uint(uint64(len(t.classes)-1))]
@@ -157,7 +157,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 }
 
 // read reports whether a tenant of this node has just left the peer.
-func (c *class) read(r *varint.Reader, from ledger.NodeID, until int64) (movedHere bool) {
+func (c *class) read(r *varint.VarintReader, from ledger.NodeID, until int64) (movedHere bool) {
 	number := func() int64 { return expand(uint16(r.Fixed(2))) }
 	rate := func() float64 { return units(allocator.Rate(number())) }
 	curve := make(share.Curve, r.Uint(groupsMax))

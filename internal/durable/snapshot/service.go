@@ -128,7 +128,7 @@ func (s *Service) kind(name string) (kind, error) {
 func serve[Request, Response any](h func(context.Context, Request) (Response, error)) handler {
 	return func(ctx context.Context, _ string, packed []byte) ([]byte, error) {
 		var request Request
-		if err := unpack.Into(packed, &request); err != nil {
+		if err := unpack.Msgpack(packed, &request); err != nil {
 			return nil, fmt.Errorf("cannot read the request: %w", err)
 		}
 		response, err := h(ctx, request)
@@ -164,7 +164,7 @@ func call[Response any](ctx context.Context, s *Service, node, method string, re
 	if err != nil {
 		return response, err
 	}
-	return response, unpack.Into(packed, &response)
+	return response, unpack.Msgpack(packed, &response)
 }
 
 const olderRelease = "it runs a release without snapshots; upgrade it"

@@ -16,31 +16,31 @@ import (
 // DigestField is the header in which a proxy sends the digest of its plan.
 const DigestField = "X-Subak-Keys"
 
-// Plan does not change with amounts, plans or single keys.
-type Plan struct {
-	When []When // any of them; the strict ones come last
+// ProxyPlan does not change with amounts, plans or single keys.
+type ProxyPlan struct {
+	When []ProxyCondition // any of them; the strict ones come last
 
 	// Requests that agree in method, host and these have the same keys.
 	Headers             []string // in lower case
 	Path, Query, Client bool
 }
 
-// When describes at least the requests that a limit matches. The node knows which it really does.
-type When struct {
+// ProxyCondition describes at least the requests that a limit matches. The node knows which it really does.
+type ProxyCondition struct {
 	Methods []string // or any request with a method override
 	Word    string   // every spelling of the path without escapes has it, in some case
 	Strict  bool
 }
 
-// For returns the plan of some limits.
-func For(limits []policy.Limit) (p Plan) {
-	var strict []When
+// PlanForProxy returns the plan of some limits.
+func PlanForProxy(limits []policy.Limit) (p ProxyPlan) {
+	var strict []ProxyCondition
 	for i := range limits {
 		l := &limits[i]
 		if l.OnlyEnvoy() {
 			continue
 		}
-		if w := (When{l.Match.Methods, longestWord(l.Match.Path), l.Strict && !l.Shadow}); w.Strict {
+		if w := (ProxyCondition{l.Match.Methods, longestWord(l.Match.Path), l.Strict && !l.Shadow}); w.Strict {
 			strict = append(strict, w)
 		} else {
 			p.When = append(p.When, w)
@@ -59,13 +59,13 @@ func For(limits []policy.Limit) (p Plan) {
 	}
 	slices.Sort(p.Headers)
 	p.Headers = slices.Compact(p.Headers)
-	p.When = slices.CompactFunc(append(p.When, strict...), func(a, b When) bool {
+	p.When = slices.CompactFunc(append(p.When, strict...), func(a, b ProxyCondition) bool {
 		return slices.Equal(a.Methods, b.Methods) && a.Word == b.Word && a.Strict == b.Strict
 	})
 	return p
 }
 
-func (p *Plan) reads(s policy.Source) {
+func (p *ProxyPlan) reads(s policy.Source) {
 	switch s.From {
 	case policy.Header:
 		p.Headers = append(p.Headers, strings.ToLower(s.Name))
@@ -90,7 +90,7 @@ func longestWord(pattern string) (longest string) {
 }
 
 // Digest is short, and empty if no request needs to be asked about.
-func (p Plan) Digest() string {
+func (p ProxyPlan) Digest() string {
 	if len(p.When) == 0 {
 		return ""
 	}

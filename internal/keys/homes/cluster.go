@@ -102,7 +102,7 @@ func hashOf(names ...string) uint64 {
 func (c *cluster) named(name string) *peer {
 	p := c.byName[name]
 	if p == nil && len(c.peers) < peersMost {
-		p = &peer{name: name, hash: hashOf(name), link: link.New(c.Life, c.now), liveAt: c.now}
+		p = &peer{name: name, hash: hashOf(name), link: link.NewLink(c.Life, c.now), liveAt: c.now}
 		p.emit = func(h wire.Header, body []byte) { c.emit(p, h, body) }
 		c.byName[name], c.peers = p, append(c.peers, p)
 	}

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// MaxBody is the most bytes of items in a packet. With the header it fits an MTU of 1280.
-	MaxBody = 1000
+	// MaxLinkBody is the most bytes of items in a packet. With the header it fits an MTU of 1280.
+	MaxLinkBody = 1000
 	// window is the most packets between the oldest that is unacknowledged and the newest.
 	window = 64
 	// bulkWindow is the part of it that copies of whole slots may fill.
@@ -68,14 +68,14 @@ type packet struct {
 	first, again int64 // when it was sent first; when it is due again
 }
 
-// New returns the link of the life self to a peer that it has not heard yet. Numbers begin at the
+// NewLink returns the link of the life self to a peer that it has not heard yet. Numbers begin at the
 // clock, so that they go on rising for a peer that remembers an earlier link.
-func New(self uint64, now int64) *Link { return &Link{self: self, nextSeq: 1 + uint64(now)>>12} }
+func NewLink(self uint64, now int64) *Link { return &Link{self: self, nextSeq: 1 + uint64(now)>>12} }
 
-// Add queues an item of at most MaxBody bytes.
+// Add queues an item of at most MaxLinkBody bytes.
 func (l *Link) Add(item []byte) {
 	last := len(l.queue) - 1
-	if last < 0 || len(l.queue[last])+len(item) > MaxBody {
+	if last < 0 || len(l.queue[last])+len(item) > MaxLinkBody {
 		var body []byte
 		if n := len(l.free); n > 0 {
 			body, l.free = l.free[n-1], l.free[:n-1]
@@ -150,8 +150,8 @@ func (l *Link) Header(now int64, seq uint64) wire.Header {
 	}
 }
 
-// Arrival is what a packet's header means.
-type Arrival struct {
+// LinkArrival is what a packet's header means.
+type LinkArrival struct {
 	Stranger bool // its life is unproven: send it Reply, and ignore the items
 	Reborn   bool // it is the first of a new life; what was queued for the old one is gone
 	New      bool // its items have not been seen before
@@ -164,9 +164,9 @@ func (l *Link) Reply(now int64, to *wire.Header) wire.Header {
 }
 
 // Receive takes in a header.
-func (l *Link) Receive(now int64, h *wire.Header) (a Arrival) {
+func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 	if h.To != l.self || h.Echo > now || h.From != l.life && (h.Echo <= l.echoed || now-h.Echo > fresh) {
-		return Arrival{Stranger: true}
+		return LinkArrival{Stranger: true}
 	}
 	if a.Reborn = h.From != l.life; a.Reborn {
 		l.Abandon()

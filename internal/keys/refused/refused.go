@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// Minutes is how far the counts go back. The present minute is one of them.
-	Minutes = 5
+	// RefusalMinutes is how far the counts go back. The present minute is one of them.
+	RefusalMinutes = 5
 
 	// A key may have any of the places in one row. A table takes 50 kB.
 	rows, places = 64, 8
@@ -31,8 +31,8 @@ const (
 	tablesMax = 3 * policy.MaxLimits
 )
 
-// Tracker counts refusals. The zero value is ready.
-type Tracker struct {
+// RefusalTracker counts refusals. The zero value is ready.
+type RefusalTracker struct {
 	mu     sync.Mutex                        // for replacing tables
 	tables atomic.Pointer[map[string]*table] // by limit
 }
@@ -44,7 +44,7 @@ type table struct {
 	rows   [rows][places]place
 }
 
-type counts [Minutes]uint32
+type counts [RefusalMinutes]uint32
 
 func (c *counts) sum() (sum int64) {
 	for _, n := range c {
@@ -61,8 +61,8 @@ type place struct {
 	address  [AddressMost]byte
 }
 
-// Key is a key and its refusals.
-type Key struct {
+// RefusedKey is a key and its refusals.
+type RefusedKey struct {
 	Hash     uint64
 	Refusals int64
 	Address  string // "" if the key may be a secret
@@ -72,7 +72,7 @@ type Key struct {
 func Public(l *policy.Limit) bool { return len(l.Per) == 1 && l.Per[0].From == policy.Client }
 
 // Refused implements keys.Refusals.
-func (t *Tracker) Refused(e *keys.Entry, key uint64, text []byte, public bool) {
+func (t *RefusalTracker) Refused(e *keys.Entry, key uint64, text []byte, public bool) {
 	tb := t.find(e.Name)
 	if all := t.tables.Load(); tb == nil && all != nil && len(*all) >= tablesMax {
 		return
@@ -105,7 +105,7 @@ func (t *Tracker) Refused(e *keys.Entry, key uint64, text []byte, public bool) {
 	p.counts[tb.minute]++
 }
 
-func (t *Tracker) find(limit string) *table {
+func (t *RefusalTracker) find(limit string) *table {
 	if all := t.tables.Load(); all != nil {
 		return (*all)[limit]
 	}
@@ -113,7 +113,7 @@ func (t *Tracker) find(limit string) *table {
 }
 
 // change replaces the map of tables by an edited copy.
-func (t *Tracker) change(edit func(map[string]*table)) {
+func (t *RefusalTracker) change(edit func(map[string]*table)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	next := map[string]*table{}
@@ -124,7 +124,7 @@ func (t *Tracker) change(edit func(map[string]*table)) {
 	t.tables.Store(&next)
 }
 
-func (t *Tracker) add(e *keys.Entry) (tb *table) {
+func (t *RefusalTracker) add(e *keys.Entry) (tb *table) {
 	t.change(func(all map[string]*table) {
 		if tb = all[e.Name]; tb == nil {
 			tb = &table{}
@@ -135,7 +135,7 @@ func (t *Tracker) add(e *keys.Entry) (tb *table) {
 }
 
 // NextMinute forgets the oldest minute, and the tables that have nothing left.
-func (t *Tracker) NextMinute() {
+func (t *RefusalTracker) NextMinute() {
 	t.change(func(all map[string]*table) {
 		maps.DeleteFunc(all, func(_ string, tb *table) bool { return !tb.nextMinute() })
 	})
@@ -144,7 +144,7 @@ func (t *Tracker) NextMinute() {
 func (tb *table) nextMinute() (inUse bool) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
-	tb.minute = (tb.minute + 1) % Minutes
+	tb.minute = (tb.minute + 1) % RefusalMinutes
 	tb.all[tb.minute] = 0
 	for r := range tb.rows {
 		for i := range tb.rows[r] {
@@ -157,7 +157,7 @@ func (tb *table) nextMinute() (inUse bool) {
 }
 
 // Limits returns the names of the limits that have refusals, sorted.
-func (t *Tracker) Limits() []string {
+func (t *RefusalTracker) Limits() []string {
 	if all := t.tables.Load(); all != nil {
 		return slices.Sorted(maps.Keys(*all))
 	}
@@ -165,7 +165,7 @@ func (t *Tracker) Limits() []string {
 }
 
 // LimitOf returns the limit that has refused a key lately, or "". A key's hash depends on its limit.
-func (t *Tracker) LimitOf(key uint64) string {
+func (t *RefusalTracker) LimitOf(key uint64) string {
 	for _, name := range t.Limits() {
 		if tb := t.find(name); tb != nil && tb.has(key) {
 			return name
@@ -181,7 +181,7 @@ func (tb *table) has(key uint64) bool {
 }
 
 // Top returns all refusals of a limit, and up to n of the keys with the most.
-func (t *Tracker) Top(limit string, n int) (all int64, top []Key) {
+func (t *RefusalTracker) Top(limit string, n int) (all int64, top []RefusedKey) {
 	tb := t.find(limit)
 	if tb == nil {
 		return 0, nil
@@ -192,15 +192,17 @@ func (t *Tracker) Top(limit string, n int) (all int64, top []Key) {
 	for r := range rows {
 		for i := range rows[r] {
 			if p := &rows[r][i]; p.counts.sum() > 0 {
-				top = append(top, Key{p.key, p.counts.sum(), string(p.address[:p.length])})
+				top = append(top, RefusedKey{p.key, p.counts.sum(), string(p.address[:p.length])})
 			}
 		}
 	}
-	return all, Most(top, n)
+	return all, MostRefused(top, n)
 }
 
-// Most sorts keys by their refusals, and returns the first n.
-func Most(list []Key, n int) []Key {
-	slices.SortFunc(list, func(a, b Key) int { return cmp.Or(cmp.Compare(b.Refusals, a.Refusals), cmp.Compare(a.Hash, b.Hash)) })
+// MostRefused sorts keys by their refusals, and returns the first n.
+func MostRefused(list []RefusedKey, n int) []RefusedKey {
+	slices.SortFunc(list, func(a, b RefusedKey) int {
+		return cmp.Or(cmp.Compare(b.Refusals, a.Refusals), cmp.Compare(a.Hash, b.Hash))
+	})
 	return list[:min(n, len(list))]
 }

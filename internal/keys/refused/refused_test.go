@@ -17,7 +17,7 @@ func entry(per ...policy.From) *keys.Entry {
 }
 
 func TestKeysThatAreRefusedOftenStandOutOfAFlood(t *testing.T) {
-	var tracker Tracker
+	var tracker RefusalTracker
 	e, rng := entry(policy.Client), rand.New(rand.NewPCG(1, 2))
 	often := map[uint64]int64{}
 	var list []uint64
@@ -53,7 +53,7 @@ func TestOnlyAnAddressIsKept(t *testing.T) {
 		per  []policy.From
 		want string
 	}{{[]policy.From{policy.Client}, "text"}, {[]policy.From{policy.Header}, ""}, {[]policy.From{policy.Path}, ""}, {[]policy.From{policy.Client, policy.Cookie}, ""}} {
-		var tracker Tracker
+		var tracker RefusalTracker
 		tracker.Refused(entry(c.per...), 1, []byte("text"), false)
 		if _, top := tracker.Top("limit", 1); top[0].Address != c.want {
 			t.Errorf("%v: got %q, want %q", c.per, top[0].Address, c.want)
@@ -62,10 +62,10 @@ func TestOnlyAnAddressIsKept(t *testing.T) {
 }
 
 func TestRefusalsAreForgottenAfterTheirMinutes(t *testing.T) {
-	var tracker Tracker
+	var tracker RefusalTracker
 	e := entry(policy.Header)
 	tracker.Refused(e, 1, nil, false)
-	for range Minutes - 1 {
+	for range RefusalMinutes - 1 {
 		tracker.NextMinute()
 	}
 	tracker.Refused(e, 2, nil, false)
@@ -76,7 +76,7 @@ func TestRefusalsAreForgottenAfterTheirMinutes(t *testing.T) {
 	if all, top := tracker.Top(e.Name, 9); all != 1 || len(top) != 1 || top[0].Hash != 2 {
 		t.Errorf("after it: %d, %v", all, top)
 	}
-	for range Minutes {
+	for range RefusalMinutes {
 		tracker.NextMinute()
 	}
 	if tracker.find(e.Name) != nil {
@@ -85,7 +85,7 @@ func TestRefusalsAreForgottenAfterTheirMinutes(t *testing.T) {
 }
 
 func BenchmarkAFloodOfRefusedKeys(b *testing.B) {
-	var tracker Tracker
+	var tracker RefusalTracker
 	e, text, key := entry(policy.Client), []byte("192.0.2.1"), uint64(1)
 	for b.Loop() {
 		key = key*0x9e3779b97f4a7c15 + 1

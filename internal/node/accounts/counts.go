@@ -58,7 +58,7 @@ func (c *counts) load(log *slog.Logger) (found durable.Loaded, err error) {
 	if errors.Is(err, state.ErrTorn) {
 		c.stored = nil
 	} else if err != nil {
-		return found, remedy.DataDir(err)
+		return found, remedy.DataDirError(err)
 	}
 	if s := (&allowance.Stored{Outdated: true}); c.stored == nil && c.dir.LoadAside(outdatedFile, s) {
 		c.stored = s
@@ -101,7 +101,7 @@ func (c *counts) setAside() error {
 
 func (c *counts) close() (err error) {
 	if c.saveErr != nil {
-		err = remedy.DataDir(fmt.Errorf("the allowances were not saved, so a restart loses as much as after a crash: %w", c.saveErr))
+		err = remedy.DataDirError(fmt.Errorf("the allowances were not saved, so a restart loses as much as after a crash: %w", c.saveErr))
 	}
 	if c.dir == nil {
 		return err

@@ -28,8 +28,8 @@ import (
 	"github.com/subak-io/subak/internal/status"
 )
 
-// Deps is what the bills need of their node.
-type Deps struct {
+// BillsDeps is what the bills need of their node.
+type BillsDeps struct {
 	Config *config.Config // as at the start
 	Log    *slog.Logger
 	Calls  loop.Calls
@@ -45,13 +45,13 @@ type Bills struct {
 	*parts.Replicator
 	Book *spending.Book
 
-	deps   Deps
+	deps   BillsDeps
 	post   *post
 	roster atomic.Pointer[[]string]
 }
 
-// New returns the bills, with an empty book.
-func New(deps Deps) *Bills {
+// NewBills returns the bills, with an empty book.
+func NewBills(deps BillsDeps) *Bills {
 	cfg := spending.Config{Node: deps.Config.Node.Name, Tenants: deps.Config.Usage.Tenants, Random: rand.Uint64}
 	if cfg.Shown = func(tenant string) string { return epoch.IDOf(tenant).String() }; deps.Config.Usage.Names {
 		cfg.Shown = func(tenant string) string { return tenant }
@@ -70,7 +70,7 @@ func New(deps Deps) *Bills {
 func (b *Bills) Load() (durable.Loaded, error) {
 	found, err := b.Replicator.Load()
 	if err != nil {
-		return found, remedy.DataDir(err)
+		return found, remedy.DataDirError(err)
 	}
 	return found, nil
 }
@@ -103,7 +103,7 @@ func (b *Bills) Save(final bool) error {
 		b.log()
 	}
 	if err != nil {
-		return remedy.DataDir(fmt.Errorf("cannot save the bills: %w", err))
+		return remedy.DataDirError(fmt.Errorf("cannot save the bills: %w", err))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func oneOfTwo(name string) *Bills {
 	cfg := &config.Config{}
 	cfg.Node.Name = name
 	other := map[string][]string{"a": {"b"}, "b": {"a"}}[name]
-	return New(Deps{Config: cfg, RPC: &peer.RPC{}, Cluster: parts.Cluster{Leaving: func() bool { return false }, Peers: func() []string { return other }}})
+	return NewBills(BillsDeps{Config: cfg, RPC: &peer.RPC{}, Cluster: parts.Cluster{Leaving: func() bool { return false }, Peers: func() []string { return other }}})
 }
 
 // stalledLink connects node a to node b, which does nothing until a time.

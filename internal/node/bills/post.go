@@ -29,7 +29,7 @@ const (
 
 // post carries the questions and answers of an exchange.
 type post struct {
-	deps      Deps
+	deps      BillsDeps
 	respond   func(*parts.Question) *parts.Answer
 	call      peer.Fallback
 	questions chan letter
@@ -41,7 +41,7 @@ type letter struct {
 	data []byte
 }
 
-func newPost(deps Deps, respond func(*parts.Question) *parts.Answer) *post {
+func newPost(deps BillsDeps, respond func(*parts.Question) *parts.Answer) *post {
 	p := &post{deps: deps, respond: respond, questions: make(chan letter, questionsMax)}
 	p.send = func(to string, tag parcel.Tag, data []byte) {
 		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, tag, data) })

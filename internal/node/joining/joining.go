@@ -83,7 +83,7 @@ func (l *Shell) Start(stored *ledger.Stored, torn bool) error {
 		case err == nil:
 			return l.deps.Begin(lineage.Start{Record: r, Directory: dir, Stored: stored}, false)
 		case errors.Is(err, epoch.ErrNewer):
-			return remedy.Field("cluster.data_dir", err, "start the version that wrote it, or a later one")
+			return remedy.FieldError("cluster.data_dir", err, "start the version that wrote it, or a later one")
 		}
 		l.hadMemory = true
 		l.deps.Log.Error("starting without memory: the stored epoch cannot be read", "err", err)

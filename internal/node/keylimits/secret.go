@@ -240,7 +240,7 @@ func (k *Keys) notesDue(r *run) (members []string, packet []byte) {
 
 func (k *Keys) receiveNote(from string, packet []byte) {
 	var n note
-	if unpack.Into(packet, &n) != nil || !n.valid() {
+	if unpack.Msgpack(packet, &n) != nil || !n.valid() {
 		return
 	}
 	if reply := k.takeNote(from, &n); reply != nil {

@@ -58,7 +58,7 @@ type Deps struct {
 
 // Desk has the overrides and the refusals of one node.
 type Desk struct {
-	refused.Tracker
+	refused.RefusalTracker
 	deps    Deps
 	began   time.Time
 	inbox   chan inbound

@@ -17,7 +17,7 @@ type reader struct {
 	values *filewatch.Set
 }
 
-func newReader(deps Deps) *reader {
+func newReader(deps ReloadDeps) *reader {
 	return &reader{deps.Load, deps.Log, deps.Config, filewatch.New(deps.Config.ReferencedFiles()...)}
 }
 

@@ -3,7 +3,7 @@
 // cluster. It remembers what was refused, tries again where that can help, and says how the
 // file differs from what is in force.
 //
-// Run reads the files beside the loop. All other methods of [File] belong to the loop.
+// Run reads the files beside the loop. All other methods of [Reloader] belong to the loop.
 package reload
 
 import (
@@ -32,8 +32,8 @@ import (
 // seen it.
 const lookEvery = 500 * time.Millisecond
 
-// Deps is what a reload needs of its node.
-type Deps struct {
+// ReloadDeps is what a reload needs of its node.
+type ReloadDeps struct {
 	Config  *config.Config // as at the start
 	Secrets config.Secrets // likewise
 	Log     *slog.Logger
@@ -54,9 +54,9 @@ type Deps struct {
 	Done func(loop.Turn)
 }
 
-// File is a node's configuration file, and how much of it is in force.
-type File struct {
-	deps     Deps
+// Reloader is a node's configuration file, and how much of it is in force.
+type Reloader struct {
+	deps     ReloadDeps
 	reader   *reader
 	doc      *epoch.Document
 	compared compared
@@ -73,9 +73,9 @@ type File struct {
 // errAtStart: a node begins with what the cluster has in force, not with its file.
 var errAtStart = errors.New("the cluster had a different configuration when this node started")
 
-// New returns the file as it was at the start.
-func New(deps Deps) *File {
-	r := &File{deps: deps, reader: newReader(deps), doc: canonical(deps.Config)}
+// NewReloader returns the file as it was at the start.
+func NewReloader(deps ReloadDeps) *Reloader {
+	r := &Reloader{deps: deps, reader: newReader(deps), doc: canonical(deps.Config)}
 	if r.watching() { // a watched file is expected to be in force
 		r.shared = errAtStart
 	}
@@ -89,11 +89,11 @@ func canonical(cfg *config.Config) *epoch.Document {
 }
 
 // Document returns the file's nodes and budgets, which must not be changed.
-func (r *File) Document() *epoch.Document { return r.doc }
+func (r *Reloader) Document() *epoch.Document { return r.doc }
 
 // Run reads the configuration again when it is told to or a watched file has
 // changed, until ctx ends.
-func (r *File) Run(ctx context.Context) error {
+func (r *Reloader) Run(ctx context.Context) error {
 	files, secretFiles := filewatch.New(), []string(nil)
 	follow := func(cfg *config.Config) {
 		if r.watching() && cfg != nil && !slices.Equal(secretFiles, cfg.SecretFiles()) {
@@ -125,7 +125,7 @@ func (r *File) Run(ctx context.Context) error {
 }
 
 // changedSinceStart reports whether a file changed before it was watched.
-func (r *File) changedSinceStart() bool {
+func (r *Reloader) changedSinceStart() bool {
 	cfg, err := r.deps.Load()
 	if err != nil || !reflect.DeepEqual(cfg, r.deps.Config) {
 		return true
@@ -134,12 +134,12 @@ func (r *File) changedSinceStart() bool {
 	return err != nil || !reflect.DeepEqual(secrets, r.deps.Secrets)
 }
 
-func (r *File) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
+func (r *Reloader) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
 
 // reloadOnce reads the TLS files and the configuration, and hands that to the loop.
 // It waits for a loop that is busy: a watched change comes only once. It returns the
 // configuration, or nil if that has errors.
-func (r *File) reloadOnce(ctx context.Context) *config.Config {
+func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	r.deps.ReloadTLS()
 	if r.deps.Load == nil {
 		return nil
@@ -174,7 +174,7 @@ func (r *File) reloadOnce(ctx context.Context) *config.Config {
 }
 
 // takeSecrets reads the keys and tokens, and puts them in force.
-func (r *File) takeSecrets(cfg *config.Config) error {
+func (r *Reloader) takeSecrets(cfg *config.Config) error {
 	s, err := cfg.Secrets()
 	if err == nil {
 		err = r.deps.SetSecrets(s)
@@ -190,7 +190,7 @@ func (r *File) takeSecrets(cfg *config.Config) error {
 // take puts a checked configuration in force: listeners here, nodes and budgets in
 // the cluster. Either may fail without the other. It is one turn of the loop, so
 // that no request meets the rules of one file with the budgets of another.
-func (r *File) take(t loop.Turn, cfg *config.Config, restart []string) {
+func (r *Reloader) take(t loop.Turn, cfg *config.Config, restart []string) {
 	if r.outcome.NeedRestart = restart; len(restart) > 0 {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
@@ -214,7 +214,7 @@ func (r *File) take(t loop.Turn, cfg *config.Config, restart []string) {
 }
 
 // applyFile tries to put the file's nodes and budgets in force.
-func (r *File) applyFile(t loop.Turn, ch core.Change) {
+func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 	c, err := r.deps.Changes.Apply(t, ch, 0)
 	r.shared, r.pending, r.over = err, nil, nil
 	switch {
@@ -232,7 +232,7 @@ func (r *File) applyFile(t loop.Turn, ch core.Change) {
 
 // FollowUp drops a refusal once the cluster has the file's content after all,
 // and tries a pending change again.
-func (r *File) FollowUp(t loop.Turn) {
+func (r *Reloader) FollowUp(t loop.Turn) {
 	switch {
 	case r.shared == nil || t.Provisional:
 	case len(r.Differs(t)) == 0:
@@ -246,7 +246,7 @@ func (r *File) FollowUp(t loop.Turn) {
 }
 
 // Status says what came of the reloads.
-func (r *File) Status(t loop.Turn) api.Reload {
+func (r *Reloader) Status(t loop.Turn) api.Reload {
 	s := r.outcome
 	s.Watching = r.watching()
 	if r.file != nil {
@@ -266,7 +266,7 @@ func (r *File) Status(t loop.Turn) api.Reload {
 }
 
 // sharedProblem says why the file's nodes and budgets were refused, and what to type.
-func (r *File) sharedProblem() string {
+func (r *Reloader) sharedProblem() string {
 	command := "subak apply -f FILE --revert"
 	if len(r.deps.Files) == 1 {
 		command = "subak apply -f " + r.deps.Files[0] + " --revert"
@@ -288,7 +288,7 @@ func (r *File) sharedProblem() string {
 
 // Differs says in words how the file differs from the epoch that this
 // node works under. Lower costs are no change: other nodes may have more expensive rules.
-func (r *File) Differs(t loop.Turn) []string {
+func (r *Reloader) Differs(t loop.Turn) []string {
 	if t.Provisional {
 		return nil // unknown yet
 	}
@@ -308,7 +308,7 @@ type compared struct {
 }
 
 // WarnIfDiffers says that the file is not what is in force.
-func (r *File) WarnIfDiffers(t loop.Turn) {
+func (r *Reloader) WarnIfDiffers(t loop.Turn) {
 	words := api.Few(r.Differs(t), 5)
 	if len(words) == 0 {
 		return

@@ -22,8 +22,8 @@ import (
 	"github.com/subak-io/subak/internal/textfile"
 )
 
-// Config says what to read.
-type Config struct {
+// Dir says what to read.
+type Dir struct {
 	Path           string // a directory, or one file
 	Merge          bool   // several files may have the same domain
 	IgnoreDotFiles bool   // skip files and directories whose names begin with a dot
@@ -46,15 +46,15 @@ const (
 
 var errUnsteady = errors.New("the files keep changing while they are read")
 
-// Load reads the files as they are at one moment. A directory without files gives a tree
+// LoadDir reads the files as they are at one moment. A directory without files gives a tree
 // without domains. The error has one line for each fault.
-func Load(c Config) (*tree.Tree, error) {
+func LoadDir(c Dir) (*tree.Tree, error) {
 	t, _, err := load(c)
 	return t, err
 }
 
-// LoadAll is [Load] for several paths, which take the place of c.Path and make one tree.
-func LoadAll(c Config, paths []string) (*tree.Tree, error) {
+// LoadAllDirs is [LoadDir] for several paths, which take the place of c.Path and make one tree.
+func LoadAllDirs(c Dir, paths []string) (*tree.Tree, error) {
 	var all []tree.Source
 	for _, c.Path = range paths {
 		sources, _, err := c.readSteady()
@@ -66,9 +66,9 @@ func LoadAll(c Config, paths []string) (*tree.Tree, error) {
 	return build(all, c.Merge)
 }
 
-// Follow calls update with the result of [Load], at once and after each change, until ctx
+// FollowDir calls update with the result of [LoadDir], at once and after each change, until ctx
 // ends. After an error the caller should keep the tree that it has.
-func Follow(ctx context.Context, c Config, update func(*tree.Tree, error)) {
+func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
 	t, files, err := load(c)
 	update(t, err)
 	tick := time.NewTicker(lookEvery)
@@ -87,7 +87,7 @@ func Follow(ctx context.Context, c Config, update func(*tree.Tree, error)) {
 	}
 }
 
-func load(c Config) (*tree.Tree, *filewatch.Set, error) {
+func load(c Dir) (*tree.Tree, *filewatch.Set, error) {
 	sources, files, err := c.readSteady()
 	if err != nil {
 		return nil, files, err
@@ -98,7 +98,7 @@ func load(c Config) (*tree.Tree, *filewatch.Set, error) {
 
 // readSteady also returns a set that knows the content which it read. A swap in the middle
 // of reading would mix two versions or lose a file, so it reads again after one.
-func (c Config) readSteady() ([]tree.Source, *filewatch.Set, error) {
+func (c Dir) readSteady() ([]tree.Source, *filewatch.Set, error) {
 	files := filewatch.Listed(c.list)
 	for range readsMax {
 		if sources, err := c.read(); !files.Mark() {
@@ -108,7 +108,7 @@ func (c Config) readSteady() ([]tree.Source, *filewatch.Set, error) {
 	return nil, files, fmt.Errorf("%s: %w", c.Path, errUnsteady)
 }
 
-func (c Config) read() ([]tree.Source, error) {
+func (c Dir) read() ([]tree.Source, error) {
 	names, err := c.list()
 	if err != nil {
 		return nil, err
@@ -145,8 +145,8 @@ func build(sources []tree.Source, merge bool) (*tree.Tree, error) {
 }
 
 // list returns the names of the files, sorted within each directory.
-func (c Config) list() ([]string, error) {
-	l := lister{Config: c}
+func (c Dir) list() ([]string, error) {
+	l := lister{Dir: c}
 	info, err := os.Stat(c.Path)
 	switch {
 	case err != nil:
@@ -182,7 +182,7 @@ func unlisted(err error, dir string) bool {
 }
 
 type lister struct {
-	Config
+	Dir
 	names   []string
 	entries int
 	bytes   int64

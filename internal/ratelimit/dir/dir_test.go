@@ -70,14 +70,14 @@ func TestEveryFileBelowTheDirectoryCounts(t *testing.T) {
 	}
 	link(t, dir, filepath.Join(dir, "loop"))
 	link(t, "nowhere", filepath.Join(dir, "dangling"))
-	for c, want := range map[Config]string{
+	for c, want := range map[Dir]string{
 		{Path: dir}:                       "[a b c d e]",
 		{Path: dir, IgnoreDotFiles: true}: "[a b c]",
 		{Path: dir + "/a.yaml"}:           "[a]",
 		{Path: t.TempDir()}:               "[]",
 		{Path: dir + "/missing"}:          "error",
 	} {
-		if got := outcome(Load(c)); got != want {
+		if got := outcome(LoadDir(c)); got != want {
 			t.Errorf("%+v: got %s, want %s", c, got, want)
 		}
 	}
@@ -90,7 +90,7 @@ func TestFilesBesideTheDirectoryCountIfTheyHaveItsNameAndADot(t *testing.T) {
 	}
 	project(t, volume, 1, "config.yaml=a", "config.d/b=b", "other.yaml=c")
 	write(t, neither+"/limits.yaml", "a")
-	for c, want := range map[Config]string{
+	for c, want := range map[Dir]string{
 		{Path: both + "/config", Beside: true}:         "[a b c]",
 		{Path: both + "/config"}:                       "[a]",
 		{Path: volume + "/config", Beside: true}:       "[a b]",
@@ -98,7 +98,7 @@ func TestFilesBesideTheDirectoryCountIfTheyHaveItsNameAndADot(t *testing.T) {
 		{Path: neither + "/config", Beside: true}:      "error",
 		{Path: neither + "/gone/config", Beside: true}: "error",
 	} {
-		if got := outcome(Load(c)); got != want {
+		if got := outcome(LoadDir(c)); got != want {
 			t.Errorf("%+v: got %s, want %s", c, got, want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestTheFaultsOfAllFilesAreReported(t *testing.T) {
 	for name, domain := range map[string]string{"a": "same", "b": "x\nlimit: 1", "c": "same"} {
 		write(t, filepath.Join(dir, name), domain)
 	}
-	_, err := Load(Config{Path: dir})
+	_, err := LoadDir(Dir{Path: dir})
 	if got := fmt.Sprint(err); !strings.Contains(got, dir+"/b:2: unknown field") || !strings.Contains(got, dir+`/c:1: domain "same" is also in `+dir+"/a:1") {
 		t.Errorf("got %s", got)
 	}
@@ -119,7 +119,7 @@ func TestADirectoryOfSomethingElseIsRefusedUnread(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/disk.img", "a")
 	must(t, os.Truncate(dir+"/disk.img", bytesMax+1))
-	if _, err := Load(Config{Path: dir}); !strings.Contains(fmt.Sprint(err), "files or 32 MiB") {
+	if _, err := LoadDir(Dir{Path: dir}); !strings.Contains(fmt.Sprint(err), "files or 32 MiB") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -131,7 +131,7 @@ func TestEachChangeIsReportedOnce(t *testing.T) {
 		updates := make(chan string, 100)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		go Follow(ctx, Config{Path: base + "/current/config"}, func(t *tree.Tree, err error) { updates <- outcome(t, err) })
+		go FollowDir(ctx, Dir{Path: base + "/current/config"}, func(t *tree.Tree, err error) { updates <- outcome(t, err) })
 		expect := func(step, want string) {
 			t.Helper()
 			time.Sleep(10*lookEvery + time.Millisecond)
@@ -173,7 +173,7 @@ func TestASwapWhileReadingNeverMixesVersions(t *testing.T) {
 		var swapping sync.WaitGroup
 		swapping.Go(func() { swap(v) })
 		for range 4 {
-			got := outcome(Load(Config{Path: dir}))
+			got := outcome(LoadDir(Dir{Path: dir}))
 			if got != fmt.Sprintf("[a%d b%[1]d c%[1]d]", v-1) && got != fmt.Sprintf("[a%d b%[1]d c%[1]d]", v) {
 				t.Errorf("during swap %d: got %s", v, got)
 			}

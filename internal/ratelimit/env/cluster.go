@@ -20,39 +20,39 @@ const (
 	apiServer   = "KUBERNETES_SERVICE_HOST"
 )
 
-// Peers says how a replica finds the others.
-type Peers uint8
+// Discovery says how a replica finds the others.
+type Discovery uint8
 
 // The ways.
 const (
-	Unknown    Peers = iota // it was told nothing, and is in no pod
-	None                    // it was told that it is the only one
-	DNS                     // by gossip.seeds
-	Kubernetes              // by the API; gossip.seeds has one name that stands for the pods
+	DiscoveryUnknown    Discovery = iota // it was told nothing, and is in no pod
+	DiscoveryNone                        // it was told that it is the only one
+	DiscoveryDNS                         // by gossip.seeds
+	DiscoveryKubernetes                  // by the API; gossip.seeds has one name that stands for the pods
 )
 
-func (v *variables) peers() Peers {
+func (v *variables) peers() Discovery {
 	switch {
 	case strings.EqualFold(strings.TrimSpace(v.values[peersName]), "none"):
-		return None
+		return DiscoveryNone
 	case len(v.list(peersName))+len(v.list("SUBAK_GOSSIP_SEEDS")) > 0:
-		return DNS
+		return DiscoveryDNS
 	case v.values[apiServer] != "":
-		return Kubernetes
+		return DiscoveryKubernetes
 	}
-	return Unknown
+	return DiscoveryUnknown
 }
 
 // cluster makes c a single node. Its name keeps two services apart when one gets an address that
 // the other has had.
-func (v *variables) cluster(c *config.Config, peers Peers, host Host) {
+func (v *variables) cluster(c *config.Config, peers Discovery, host Host) {
 	c.Cluster.Name, c.Cluster.Single = "ratelimit", true
 	if scope := host.Namespace + "/" + v.values["CACHE_KEY_PREFIX"]; scope != "/" {
 		c.Cluster.Name += fmt.Sprintf("-%.4x", sha256.Sum256([]byte(scope)))
 	}
 	c.Node.Name, c.Nodes, c.Gossip.Profile = ownName, config.NodeList{{Name: ownName, Weight: 1}}, config.LAN
 	switch {
-	case peers == Unknown || peers == None: // nobody should call
+	case peers == DiscoveryUnknown || peers == DiscoveryNone: // nobody should call
 		c.Gossip.Listen = netip.MustParseAddrPort("127.0.0.1:0")
 	case host.IPv6Only:
 		c.Gossip.Listen = netip.AddrPortFrom(netip.IPv6Unspecified(), c.Gossip.Listen.Port())
@@ -72,14 +72,14 @@ func (v *variables) ours() (environ []string) {
 var hostName = regexp.MustCompile(`^[\w.-]+$`)
 
 // seeds gives names without a port that of this replica.
-func (v *variables) seeds(c *config.Config, peers Peers) {
+func (v *variables) seeds(c *config.Config, peers Discovery) {
 	names := v.list(peersName)
 	switch peers {
-	case Unknown, None:
+	case DiscoveryUnknown, DiscoveryNone:
 		return
-	case Kubernetes:
+	case DiscoveryKubernetes:
 		names = []string{"pods"}
-	case DNS:
+	case DiscoveryDNS:
 	}
 	for _, name := range names {
 		host, port, err := net.SplitHostPort(name)

@@ -31,22 +31,22 @@ type Host struct {
 type Settings struct {
 	// Config has a stand-in for the node's name, which comes from its address.
 	Config *config.Config
-	Peers  Peers
+	Peers  Discovery
 	// KeyFrom is a secret file that all replicas are taken to share, if they have no gossip key.
 	KeyFrom string
 	// DataDir is for the counts and overrides of keys. Replicas may share it, so it is not in Config.
 	DataDir string
 	Debug   string // HOST:PORT
-	Metrics
+	MetricsSettings
 	Ignored []string // names of variables
 }
 
-// Read returns the settings, or a [config.Faults] that names every bad variable.
-func Read(environ []string, host Host) (*Settings, error) {
+// ReadSettings returns the settings, or a [config.Faults] that names every bad variable.
+func ReadSettings(environ []string, host Host) (*Settings, error) {
 	v := newVariables(environ)
 	c := config.Default()
 	c.Envoy, c.Log = []config.Envoy{v.door()}, v.log()
-	s := &Settings{Config: c, Peers: v.peers(), Debug: v.endpoint("DEBUG_HOST", "DEBUG_PORT", 6070).Address, Metrics: v.metrics(), Ignored: v.ignored()}
+	s := &Settings{Config: c, Peers: v.peers(), Debug: v.endpoint("DEBUG_HOST", "DEBUG_PORT", 6070).Address, MetricsSettings: v.metrics(), Ignored: v.ignored()}
 	s.DataDir = v.values[dataDirName]
 	v.cluster(c, s.Peers, host)
 	if len(v.faults) > 0 {

@@ -69,7 +69,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{"REDIS_PORT=tcp://10.0.0.1:6379 REDIS_PORT_6379_TCP_ADDR=x REDIS_SERVICE_HOST=x REDIS_SERVICE_PORT_REDIS=1 RATELIMIT_PORT=tcp://x", ignored, "[]"},
 		{"SUBAK_CLUSTER_DATA_DIR=/var/lib/subak SUBAK_CONFIG=/etc/x", func(s *Settings) any { return []any{s.DataDir, s.Config.Cluster.DataDir, s.Config.Warnings()} }, "[/var/lib/subak  []]"},
 	} {
-		s, err := Read(strings.Fields(row.env), Host{})
+		s, err := ReadSettings(strings.Fields(row.env), Host{})
 		if err != nil {
 			t.Errorf("%s: %v", row.env, err)
 			continue
@@ -97,7 +97,7 @@ func TestBadValuesNameTheirVariablesAndAreNotRepeated(t *testing.T) {
 		"SUBAK_PEERS=dns://hush":                                     "SUBAK_PEERS",
 		"SUBAK_GOSSIP_KEYS=hush":                                     "SUBAK_GOSSIP_KEYS",
 	} {
-		_, err := Read(strings.Fields(env), Host{})
+		_, err := ReadSettings(strings.Fields(env), Host{})
 		for name := range strings.FieldsSeq(names) {
 			if got := fmt.Sprint(err); !strings.Contains(got, "env "+name+":") || strings.Contains(got, "hush") {
 				t.Errorf("%s: got %s, want %s without its value", env, got, name)
@@ -110,7 +110,7 @@ func TestServicesOfOtherNamespacesOrPrefixesNeverJoin(t *testing.T) {
 	names := map[string]bool{}
 	for _, host := range []Host{{}, {Namespace: "test"}, {Namespace: "live"}} {
 		for _, prefix := range []string{"", "a"} {
-			s, err := Read([]string{"CACHE_KEY_PREFIX=" + prefix}, host)
+			s, err := ReadSettings([]string{"CACHE_KEY_PREFIX=" + prefix}, host)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -11,25 +11,25 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/stats"
 )
 
-// Metrics says where metrics go. Either may be nil.
-type Metrics struct {
-	Prometheus *Prometheus
+// MetricsSettings says where metrics go. Either may be nil.
+type MetricsSettings struct {
+	Prometheus *PrometheusSettings
 	Statsd     *stats.Statsd
 }
 
-// Prometheus is the port for scrapers.
-type Prometheus struct {
+// PrometheusSettings is the port for scrapers.
+type PrometheusSettings struct {
 	Address, Path string
 	MapperFile    string // "" for the default names
 	Millis        bool   // response times are in milliseconds
 }
 
-func (v *variables) metrics() (m Metrics) {
+func (v *variables) metrics() (m MetricsSettings) {
 	if v.flag("DISABLE_STATS", false) {
 		return m
 	}
 	if v.flag("USE_PROMETHEUS", false) {
-		m.Prometheus = &Prometheus{
+		m.Prometheus = &PrometheusSettings{
 			Address: parsed(v, "PROMETHEUS_ADDR", ":9090", "HOST:PORT or :PORT", ":9090", func(s string) (string, bool) {
 				_, _, err := net.SplitHostPort(s)
 				return s, err == nil

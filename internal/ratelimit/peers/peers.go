@@ -1,7 +1,7 @@
 // Package peers tells when the replicas of a rate limit service count apart, which multiplies every
 // limit. It compares the replicas that DNS or Kubernetes knows with those that share the counts.
 //
-// A [Watch] is safe for concurrent use.
+// A [PeerWatch] is safe for concurrent use.
 package peers
 
 import (
@@ -32,11 +32,11 @@ const (
 	holdFor = 10 * time.Second
 )
 
-// Find returns the gossip addresses of all replicas. The caller's own may be among them.
-type Find func(context.Context) ([]netip.AddrPort, error)
+// FindPeers returns the gossip addresses of all replicas. The caller's own may be among them.
+type FindPeers func(context.Context) ([]netip.AddrPort, error)
 
-// InDNS finds the replicas by a list of HOST:PORT.
-func InDNS(seeds []string) Find {
+// PeersInDNS finds the replicas by a list of HOST:PORT.
+func PeersInDNS(seeds []string) FindPeers {
 	return func(ctx context.Context) (found []netip.AddrPort, failed error) {
 		for _, seed := range seeds {
 			host, port, _ := net.SplitHostPort(seed) // checked with the configuration
@@ -61,26 +61,26 @@ type Sharing struct {
 	Live int              // that answer the counter, this one included
 }
 
-// Watch looks for the replicas again and again.
-type Watch struct {
+// PeerWatch looks for the replicas again and again.
+type PeerWatch struct {
 	// OutOfService, if set before Run, returns those of some addresses that are known to get no
 	// calls. They allow nothing, so they need not be met.
 	OutOfService func(context.Context, []netip.Addr) []netip.Addr
 
-	find  Find
+	find  FindPeers
 	found atomic.Pointer[[]netip.AddrPort]
 	apart atomic.Pointer[string] // why, or nil
 	began time.Time
 	free  atomic.Bool // Unready has nothing more to wait for
 }
 
-// New returns a watch that does nothing until Run.
-func New(find Find) *Watch { return &Watch{find: find, began: time.Now()} }
+// NewPeerWatch returns a watch that does nothing until Run.
+func NewPeerWatch(find FindPeers) *PeerWatch { return &PeerWatch{find: find, began: time.Now()} }
 
 // Unready says why a replica that starts should not pass its health check yet, or is empty. A deploy
 // would stop the old replicas, and their counts would be lost. A new pod's network policy or sidecar
 // often needs some seconds. members includes this replica.
-func (w *Watch) Unready(members int) string {
+func (w *PeerWatch) Unready(members int) string {
 	if members > 1 {
 		w.free.Store(true)
 	}
@@ -91,7 +91,7 @@ func (w *Watch) Unready(members int) string {
 }
 
 // Apart says why the replicas may count apart, with the fix, or is empty.
-func (w *Watch) Apart() string {
+func (w *PeerWatch) Apart() string {
 	if why := w.apart.Load(); why != nil {
 		return "the replicas may count apart, and then each allows the whole limit: " + *why
 	}
@@ -99,7 +99,7 @@ func (w *Watch) Apart() string {
 }
 
 // Lookup gives gossip the addresses that Run found last, whatever the name.
-func (w *Watch) Lookup(context.Context, string) (ips []netip.Addr, err error) {
+func (w *PeerWatch) Lookup(context.Context, string) (ips []netip.Addr, err error) {
 	found := w.found.Load()
 	if found == nil || len(*found) == 0 {
 		return nil, errors.New("no pod is known yet")
@@ -111,7 +111,7 @@ func (w *Watch) Lookup(context.Context, string) (ips []netip.Addr, err error) {
 }
 
 // Look finds the replicas once. After a failure, the former ones stay known.
-func (w *Watch) Look(ctx context.Context) ([]netip.AddrPort, error) {
+func (w *PeerWatch) Look(ctx context.Context) ([]netip.AddrPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookEvery)
 	defer cancel()
 	found, err := w.find(ctx)
@@ -122,7 +122,7 @@ func (w *Watch) Look(ctx context.Context) ([]netip.AddrPort, error) {
 }
 
 // Run logs while the replicas count apart, until ctx ends.
-func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharing) {
+func (w *PeerWatch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharing) {
 	var since, said time.Time
 	var met []netip.AddrPort // at some time, and still found
 	for first := true; ; first = false {
@@ -164,7 +164,7 @@ func (w *Watch) Run(ctx context.Context, log *slog.Logger, sharing func() Sharin
 }
 
 // inService leaves out the replicas that are not met for a known reason.
-func (w *Watch) inService(ctx context.Context, found []netip.AddrPort, s Sharing) []netip.AddrPort {
+func (w *PeerWatch) inService(ctx context.Context, found []netip.AddrPort, s Sharing) []netip.AddrPort {
 	var missing []netip.Addr
 	for _, a := range unmet(found, s) {
 		missing = append(missing, a.Addr())
@@ -189,7 +189,7 @@ func without(all, some []netip.AddrPort) []netip.AddrPort {
 	return slices.DeleteFunc(slices.Clone(all), func(a netip.AddrPort) bool { return slices.Contains(some, a) })
 }
 
-// Lookalike is the error of a [Find] that has also seen a pod which seems to be a replica, but belongs
+// Lookalike is the error of a [FindPeers] that has also seen a pod which seems to be a replica, but belongs
 // to another workload. Only the operator knows whether the two should have one count.
 type Lookalike struct {
 	Workload string
@@ -201,7 +201,7 @@ func (l Lookalike) Error() string {
 		"fix: for one count, set SUBAK_PEERS in both to a headless Service that selects both; for two services, give each its own SUBAK_CLUSTER_NAME", l.At.Addr(), l.Workload)
 }
 
-// Lasting is a failure of a [Find] that waiting will not end.
+// Lasting is a failure of a [FindPeers] that waiting will not end.
 type Lasting struct{ Err error }
 
 func (l Lasting) Error() string { return l.Err.Error() }
@@ -239,9 +239,9 @@ func judge(found []netip.AddrPort, err error, s Sharing) error {
 }
 
 // Collector exports the verdict.
-func (w *Watch) Collector() prometheus.Collector {
-	return &status.Collector[Watch]{Read: func() *Watch { return w }, Families: []status.Family[Watch]{
-		status.NewFamily("replicas_apart", "1 while this replica cannot look for the others, or does not reach them all. Each may then allow the whole limit.", func(w *Watch, add status.Add) {
+func (w *PeerWatch) Collector() prometheus.Collector {
+	return &status.Collector[PeerWatch]{Read: func() *PeerWatch { return w }, Families: []status.Family[PeerWatch]{
+		status.NewFamily("replicas_apart", "1 while this replica cannot look for the others, or does not reach them all. Each may then allow the whole limit.", func(w *PeerWatch, add status.Add) {
 			if w.Apart() != "" {
 				add(1)
 			} else {

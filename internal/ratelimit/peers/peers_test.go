@@ -64,7 +64,7 @@ func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T)
 		{"it has no way to look", nil, Lasting{errors.New("no token")}, 1, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := New(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
+			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
 			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing { return Sharing{Self: self[0], Live: 1} })
 			time.Sleep(holdFor - time.Second)
 			if now, alone := w.Unready(row.members), w.Unready(1); (now != "") != row.waits || alone != now {
@@ -89,7 +89,7 @@ func TestTroubleIsToldEveryMinuteOnceItLasts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var mended atomic.Bool
 			var log lines
-			w := New(func(context.Context) ([]netip.AddrPort, error) {
+			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) {
 				if mended.Load() {
 					return nil, nil
 				}
@@ -125,7 +125,7 @@ func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			both, began := at("10.0.0.1", "10.0.0.2"), time.Now()
-			w := New(func(context.Context) ([]netip.AddrPort, error) { return both, nil })
+			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return both, nil })
 			w.OutOfService = func(_ context.Context, addrs []netip.Addr) []netip.Addr {
 				if time.Since(began) < row.out {
 					return nil

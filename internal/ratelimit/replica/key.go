@@ -35,7 +35,7 @@ func (r *Replica) followKey() error {
 		}
 		key, err := derive(from)
 		if err != nil {
-			return nil, remedy.TLS("GRPC_SERVER_TLS_KEY", err)
+			return nil, remedy.TLSError("GRPC_SERVER_TLS_KEY", err)
 		}
 		if len(keys) == 0 || keys[0] != key {
 			keys = slices.Concat([]string{key}, keys[:min(len(keys), keysKept-1)])

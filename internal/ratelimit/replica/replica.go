@@ -34,7 +34,7 @@ type Replica struct {
 	Options node.Options
 
 	settings *env.Settings
-	watch    *peers.Watch
+	watch    *peers.PeerWatch
 	ports    ports
 	diskLock *state.Dir // nil without a disk
 	diskErr  error
@@ -44,7 +44,7 @@ type Replica struct {
 
 // Open reads the environment, and takes the ports that are not the node's.
 func Open(ctx context.Context, environ []string, getenv func(string) string) (*Replica, error) {
-	s, err := env.Read(environ, thisHost(ctx))
+	s, err := env.ReadSettings(environ, thisHost(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -52,13 +52,13 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 	if err := name(ctx, s.Config); err != nil {
 		return nil, err
 	}
-	r.watch = peers.New(r.finder(getenv))
+	r.watch = peers.NewPeerWatch(r.finder(getenv))
 	r.watch.OutOfService = outOfService(getenv)
 	r.Options.Replica.Unready, r.Options.Replica.Apart = r.watch.Unready, r.watch.Apart
 	if err := r.followKey(); err != nil {
 		return nil, err
 	}
-	if s.Peers == env.Kubernetes {
+	if s.Peers == env.DiscoveryKubernetes {
 		r.Options.Replica.Lookup = r.watch.Lookup
 		_, _ = r.watch.Look(ctx) // so that the node's first call finds them; Run reports failures
 	}
@@ -96,17 +96,17 @@ func name(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
-func (r *Replica) finder(getenv func(string) string) peers.Find {
+func (r *Replica) finder(getenv func(string) string) peers.FindPeers {
 	const remedy = "set SUBAK_PEERS to a name that resolves to all replicas, such as a headless Service, or to none if this is the only one"
-	cannot := func(err error) peers.Find {
+	cannot := func(err error) peers.FindPeers {
 		return func(context.Context) ([]netip.AddrPort, error) { return nil, peers.Lasting{Err: err} }
 	}
 	switch r.settings.Peers {
-	case env.Unknown:
+	case env.DiscoveryUnknown:
 		return cannot(errors.New("SUBAK_PEERS is not set; fix: " + remedy))
-	case env.None, env.DNS:
-		return peers.InDNS(r.Config.Gossip.Seeds)
-	case env.Kubernetes:
+	case env.DiscoveryNone, env.DiscoveryDNS:
+		return peers.PeersInDNS(r.Config.Gossip.Seeds)
+	case env.DiscoveryKubernetes:
 	}
 	api, err := witness.OpenPod(getenv)
 	if err != nil {
@@ -155,7 +155,7 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 		log.Warn("the file of PROMETHEUS_MAPPER_YAML does not exist, so metrics have their default names")
 	}
 	switch {
-	case s.Peers == env.Unknown || s.Peers == env.None:
+	case s.Peers == env.DiscoveryUnknown || s.Peers == env.DiscoveryNone:
 	case s.KeyFrom != "":
 		log.Info("the gossip key is derived from GRPC_SERVER_TLS_KEY, so all replicas need the same file, or else SUBAK_GOSSIP_KEYS")
 	case len(g.Keys) == 0 && g.KeyFile == "":

@@ -25,8 +25,8 @@ const (
 	pemMax = 8 << 20
 )
 
-// Config says which server to follow.
-type Config struct {
+// XDS says which server to follow.
+type XDS struct {
 	// Address is HOST:PORT, dns:///HOST:PORT or unix:PATH.
 	Address string
 	// Node is the id by which the server picks a snapshot. Metadata goes with it.
@@ -56,7 +56,7 @@ type Config struct {
 }
 
 // Validate returns every fault that shows without reading a file.
-func (c Config) Validate() error {
+func (c XDS) Validate() error {
 	var errs []error
 	if network, address := c.target(); network == "tcp" {
 		if _, port, err := net.SplitHostPort(address); err != nil || port == "" {
@@ -72,7 +72,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (c Config) target() (network, address string) {
+func (c XDS) target() (network, address string) {
 	if path, ok := strings.CutPrefix(c.Address, "unix:"); ok {
 		return "unix", strings.TrimPrefix(path, "//")
 	}
@@ -80,7 +80,7 @@ func (c Config) target() (network, address string) {
 }
 
 // credentials reads the files. A set that is half renewed fails one attempt only.
-func (c Config) credentials() (credentials.TransportCredentials, error) {
+func (c XDS) credentials() (credentials.TransportCredentials, error) {
 	if !c.TLS {
 		return insecure.NewCredentials(), nil
 	}

@@ -94,7 +94,7 @@ type verdict struct {
 // plane is go-control-plane's server, set up as Envoy Gateway does, and a client's settings for it.
 type plane struct {
 	t   *testing.T
-	cfg Config
+	cfg XDS
 
 	cache cache.SnapshotCache
 	stop  func()
@@ -110,7 +110,7 @@ func newPlane(t *testing.T) *plane {
 	dir := must(os.MkdirTemp("", "xds"))
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	p := &plane{t: t}
-	p.cfg = Config{
+	p.cfg = XDS{
 		Address: "unix://" + filepath.Join(dir, "s"), Node: "limiter", TLS: true, ServerName: "plane",
 		CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key"), CAFile: filepath.Join(dir, "ca.crt"),
 		RetryMin: time.Millisecond, RetryMax: 20 * time.Millisecond, Log: slog.New(slog.NewTextHandler(p, nil)),
@@ -181,12 +181,14 @@ func (p *plane) set(version string, resources ...types.Resource) {
 func (p *plane) follow() {
 	var following sync.WaitGroup
 	cfg := p.cfg
-	following.Go(func() { Follow(p.t.Context(), cfg, func(t *tree.Tree, err error) { p.verdicts.add(verdict{t, err}) }) })
+	following.Go(func() {
+		FollowXDS(p.t.Context(), cfg, func(t *tree.Tree, err error) { p.verdicts.add(verdict{t, err}) })
+	})
 	p.t.Cleanup(following.Wait)
 }
 
 // started returns a plane that a client with a valid certificate follows.
-func started(t *testing.T, change func(*Config)) (*plane, *tls.Certificate) {
+func started(t *testing.T, change func(*XDS)) (*plane, *tls.Certificate) {
 	p, ca := newPlane(t), issue("authority", nil)
 	change(&p.cfg)
 	p.trust(ca, ca)

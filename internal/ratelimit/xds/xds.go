@@ -33,10 +33,10 @@ const (
 	staleVersion = "stale"
 )
 
-// Follow calls apply with each new snapshot, or with the reason why it is refused, until ctx
+// FollowXDS calls apply with each new snapshot, or with the reason why it is refused, until ctx
 // ends. The server learns the same verdict. While there is no connection nothing is called,
 // so the last tree stays in force.
-func Follow(ctx context.Context, cfg Config, apply func(*tree.Tree, error)) {
+func FollowXDS(ctx context.Context, cfg XDS, apply func(*tree.Tree, error)) {
 	if err := cfg.Validate(); err != nil {
 		apply(nil, err)
 		return
@@ -45,7 +45,7 @@ func Follow(ctx context.Context, cfg Config, apply func(*tree.Tree, error)) {
 	cfg.RetryMin = cmp.Or(cfg.RetryMin, defaultRetryMin)
 	cfg.RetryMax = max(cmp.Or(cfg.RetryMax, defaultRetryMax), cfg.RetryMin)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("server", cfg.Address, "node_id", cfg.Node)
-	f := follower{Config: cfg, apply: apply}
+	f := follower{XDS: cfg, apply: apply}
 	for wait := cfg.RetryMin; ; wait = min(2*wait, cfg.RetryMax) {
 		answered, err := f.stream(ctx)
 		if ctx.Err() != nil {
@@ -60,7 +60,7 @@ func Follow(ctx context.Context, cfg Config, apply func(*tree.Tree, error)) {
 }
 
 type follower struct {
-	Config
+	XDS
 	apply func(*tree.Tree, error)
 
 	judged  [sha256.Size]byte // the last snapshot; zero before the first

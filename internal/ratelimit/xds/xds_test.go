@@ -25,7 +25,7 @@ func domain(name string, keys ...string) *conf.RateLimitConfig {
 	return c
 }
 
-func asIs(*Config) {}
+func asIs(*XDS) {}
 
 // wantDomains checks the next call of apply.
 func (p *plane) wantDomains(want ...string) *tree.Tree {
@@ -43,7 +43,7 @@ func (p *plane) awaitAck(version string) {
 }
 
 func TestEachNewSnapshotReplacesTheLastAndIsAcknowledged(t *testing.T) {
-	p, _ := started(t, func(c *Config) {
+	p, _ := started(t, func(c *XDS) {
 		c.Address, c.Metadata, c.Headers = "127.0.0.1:0", map[string]string{"zone": "a"}, map[string]string{"Authorization": "open"}
 	})
 	if node := p.requests.await(t, nil).Node; node.Id != "limiter" || node.Metadata.AsMap()["zone"] != "a" {
@@ -67,7 +67,7 @@ func TestEachNewSnapshotReplacesTheLastAndIsAcknowledged(t *testing.T) {
 
 func TestABadSnapshotIsRefusedWithItsCauseAndWithoutSpinning(t *testing.T) {
 	const wait = 30 * time.Millisecond
-	p, _ := started(t, func(c *Config) { c.RetryMin = wait })
+	p, _ := started(t, func(c *XDS) { c.RetryMin = wait })
 	p.set("1", domain("a"))
 	p.wantDomains("a")
 	p.awaitAck("1")
@@ -145,7 +145,7 @@ func TestLargeSnapshotsPassUpToTheBound(t *testing.T) {
 	p.follow()
 	p.wantDomains("a")
 
-	p, _ = started(t, func(c *Config) { c.MaxBytes = 1000 })
+	p, _ = started(t, func(c *XDS) { c.MaxBytes = 1000 })
 	p.set("1", domain("a", strings.Repeat("k", 1000)))
 	if err := p.verdicts.await(t, nil).err; !strings.Contains(fmt.Sprint(err), "larger than max") {
 		t.Errorf("got %v, want the size as the cause", err)

@@ -1,7 +1,7 @@
 // Package cluster configures and starts the nodes of one Subak cluster on a [rig.Rig], waits
 // until they agree, and changes their roster and budget as an operator would.
 //
-// Nodes are identified by their index in [Config.Nodes]. Those that are not Absent form the
+// Nodes are identified by their index in [ClusterConfig.Nodes]. Those that are not Absent form the
 // initial roster. By default a node's admin interface is a unix socket, so it still answers
 // during a partition.
 //
@@ -49,7 +49,7 @@ type Node struct {
 	Admin string
 	// Host is where the node runs; nil means directly on this machine.
 	Host Host
-	// Binary is the node's executable (default [Config.Binary]).
+	// Binary is the node's executable (default [ClusterConfig.Binary]).
 	Binary string
 	// Absent nodes are not in the initial roster. They join through an [Edit].
 	Absent bool
@@ -64,8 +64,8 @@ type Class struct {
 	Reserve int64 // ppm of the limit
 }
 
-// Config describes a cluster. Zero values select the defaults.
-type Config struct {
+// ClusterConfig describes a cluster. Zero values select the defaults.
+type ClusterConfig struct {
 	// Name of the cluster (default "testbed").
 	Name string
 	// Binary is the subak executable. Required, unless every node names its own.
@@ -94,12 +94,12 @@ type Config struct {
 	Profile string        // of gossip: wan (default), lan or local
 }
 
-// Cluster is a set of nodes. Create it with [New].
+// Cluster is a set of nodes. Create it with [NewCluster].
 type Cluster struct {
 	// Nodes can be asked, signalled and killed. [Cluster.Start] starts them.
 	Nodes []*rig.Node
 
-	cfg Config
+	cfg ClusterConfig
 
 	mu       sync.Mutex // guards what follows
 	keys     []string
@@ -115,8 +115,8 @@ type content struct {
 	reserve  []int64 // ppm, by class
 }
 
-// New prepares the nodes and starts none.
-func New(r *rig.Rig, cfg Config) (*Cluster, error) {
+// NewCluster prepares the nodes and starts none.
+func NewCluster(r *rig.Rig, cfg ClusterConfig) (*Cluster, error) {
 	cfg.Name, cfg.Profile, cfg.Burst = cmp.Or(cfg.Name, "testbed"), cmp.Or(cfg.Profile, "wan"), cmp.Or(cfg.Burst, time.Second)
 	cfg.Tick, cfg.Term = cmp.Or(cfg.Tick, 200*time.Millisecond), cmp.Or(cfg.Term, 3*time.Second)
 	cfg.Nodes = slices.Clone(cfg.Nodes)

@@ -50,7 +50,7 @@ func (c *Cluster) File(i int, state string) string {
 }
 
 // seeds are the addresses of the first roster. An absent seed would delay every start.
-func (c *Config) seeds() (all []string) {
+func (c *ClusterConfig) seeds() (all []string) {
 	for _, n := range c.Nodes {
 		if !n.Absent {
 			all = append(all, cmp.Or(n.Advertise, n.Gossip))
@@ -59,7 +59,7 @@ func (c *Config) seeds() (all []string) {
 	return all
 }
 
-func (c *Config) roster(nodes []int) string {
+func (c *ClusterConfig) roster(nodes []int) string {
 	var b strings.Builder
 	b.WriteString("nodes:\n")
 	for _, i := range nodes {
@@ -79,7 +79,7 @@ func Budget(s *api.Status) api.Budget {
 	return api.Budget{}
 }
 
-func (c *Config) budgets(now content) string {
+func (c *ClusterConfig) budgets(now content) string {
 	var b strings.Builder
 	b.WriteString("budgets:\n")
 	var classes []string
@@ -103,7 +103,7 @@ func (c *Config) budgets(now content) string {
 	return b.String()
 }
 
-func (c *Config) listener(proxy string, routing []string) string {
+func (c *ClusterConfig) listener(proxy string, routing []string) string {
 	if len(routing) == 0 {
 		routing = []string{fmt.Sprintf("backends: [{url: %q}]", "http://"+c.Origin)}
 	}
@@ -118,7 +118,7 @@ func (c *Config) listener(proxy string, routing []string) string {
 }
 
 // edit returns a file for subak apply with only the sections that e changes.
-func (c *Config) edit(next content, e Edit) string {
+func (c *ClusterConfig) edit(next content, e Edit) string {
 	text := ""
 	if len(e.Roster) > 0 {
 		text += c.roster(next.roster)

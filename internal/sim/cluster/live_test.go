@@ -17,7 +17,7 @@ import (
 func TestACrashIsNamedAndKeptWithItsLog(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	c, err := New(r, testConfig(t, 3))
+	c, err := NewCluster(r, testConfig(t, 3))
 	must(t, err)
 	up(t, c)
 	must(t, c.Nodes[0].Process().Signal(syscall.SIGQUIT)) // Go programs end by it with all stacks

@@ -19,11 +19,11 @@ func TestMain(m *testing.M) {
 
 // testConfig is a cluster of quick nodes on loopback: all but the last are its
 // first roster.
-func testConfig(t *testing.T, nodes int) Config {
+func testConfig(t *testing.T, nodes int) ClusterConfig {
 	t.Helper()
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
-	cfg := Config{
+	cfg := ClusterConfig{
 		Binary: rig.Subak(), Origin: origin.Listener.Addr().String(),
 		Limit: 1000, Burst: 500 * time.Millisecond, Insurance: 100_000,
 		Classes: []Class{{"confirmed", 600_000}, {"uncleared", 400_000}},
@@ -44,9 +44,9 @@ func newRig(t *testing.T) *rig.Rig {
 	return r
 }
 
-func newCluster(t *testing.T, cfg Config) *Cluster {
+func newCluster(t *testing.T, cfg ClusterConfig) *Cluster {
 	t.Helper()
-	c, err := New(newRig(t), cfg)
+	c, err := NewCluster(newRig(t), cfg)
 	must(t, err)
 	return c
 }
@@ -59,7 +59,7 @@ func soon(t *testing.T) context.Context {
 }
 
 // run is a cluster whose first roster is up.
-func run(t *testing.T, cfg Config) *Cluster { return up(t, newCluster(t, cfg)) }
+func run(t *testing.T, cfg ClusterConfig) *Cluster { return up(t, newCluster(t, cfg)) }
 
 func up(t *testing.T, c *Cluster) *Cluster {
 	t.Helper()

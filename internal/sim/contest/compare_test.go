@@ -9,7 +9,7 @@ import (
 )
 
 func twoCycles() Contest {
-	c := Default()
+	c := DefaultContest()
 	c.Topology, c.Scenario, c.Limit, c.Cycle, c.Cycles = topology.Five(), "S1", 2000, 500*time.Millisecond, 2
 	return c
 }

@@ -38,9 +38,9 @@ type Contest struct {
 	Burst, Tick, Term time.Duration
 }
 
-// Default returns the settings of a node's configuration and of the
+// DefaultContest returns the settings of a node's configuration and of the
 // testbed: insurance 10 %, burst 500 ms, tick 200 ms, term 3 s.
-func Default() Contest {
+func DefaultContest() Contest {
 	return Contest{
 		Cycle: 2 * time.Second, Cycles: 30, Hasten: 5, Seed: 1,
 		InsurancePPM: 100_000, Burst: 500 * time.Millisecond, Tick: 200 * time.Millisecond, Term: 3 * time.Second,

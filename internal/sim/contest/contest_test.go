@@ -13,7 +13,7 @@ import (
 
 // short is a contest over five cities.
 func short(scenario string) Contest {
-	c := Default()
+	c := DefaultContest()
 	c.Scenario, c.Topology, c.Limit, c.Cycle, c.Cycles = scenario, topology.Five(), 2000, time.Second, 8
 	return c
 }

@@ -60,9 +60,9 @@ func (c *cluster) up(ctx context.Context) error {
 }
 
 // startNodes starts the first roster.
-func (c *cluster) startNodes(cfg nodes.Config) (err error) {
+func (c *cluster) startNodes(cfg nodes.ClusterConfig) (err error) {
 	cfg.Binary = c.opt.Exe
-	c.nodes, err = nodes.New(c.rig, cfg)
+	c.nodes, err = nodes.NewCluster(c.rig, cfg)
 	for i := 0; i < c.plan.founders() && err == nil; i++ {
 		err = c.nodes.Start(i)
 	}
@@ -85,8 +85,8 @@ func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 }
 
 // setup returns the plan's cluster configuration, without the binary.
-func (p *plan) setup(origin string) nodes.Config {
-	cfg := nodes.Config{
+func (p *plan) setup(origin string) nodes.ClusterConfig {
+	cfg := nodes.ClusterConfig{
 		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst, Insurance: 10_000 * p.insurance,
 		Tick: p.tick, Term: p.term, Profile: "local",
 	}

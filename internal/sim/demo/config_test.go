@@ -23,7 +23,7 @@ func parse(t *testing.T, i int) *config.Config {
 		t.Fatal(err)
 	}
 	defer r.Close(0)
-	c, err := nodes.New(r, cfg)
+	c, err := nodes.NewCluster(r, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func compare(ctx context.Context, opt Options, scene tokens.Scene) (c tokens.Com
 	alone := scene
 	alone.GreedyRegions = 0
 	var both sync.WaitGroup
-	for result, scene := range map[*tokens.Result]tokens.Scene{&c.With: scene, &c.Without: alone} {
+	for result, scene := range map[*tokens.GatewayResult]tokens.Scene{&c.With: scene, &c.Without: alone} {
 		var g gateways
 		defer g.close()
 		if err := g.startForScene(opt); err != nil {
@@ -57,7 +57,7 @@ func (g *gateways) startForScene(opt Options) error {
 	return g.startWith(address, func(n nodes.Node) string { return tokens.ScenePolicy(n.Proxy, address) })
 }
 
-func (g *gateways) perform(ctx context.Context, scene tokens.Scene) (r tokens.Result, err error) {
+func (g *gateways) perform(ctx context.Context, scene tokens.Scene) (r tokens.GatewayResult, err error) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	if err = g.awaitReady(ctx); err == nil {

@@ -13,7 +13,7 @@ import (
 
 func TestTheJSONOfTheGatewayHasAllThatItWasReleasedWith(t *testing.T) {
 	scene := func(used int64) tokens.Comparison {
-		r := tokens.Result{Seconds: 60, Teams: map[string]tokens.Team{"batch": {Calls: 1, Tokens: used, Refusals: 2, WaitSeconds: 3}}}
+		r := tokens.GatewayResult{Seconds: 60, Teams: map[string]tokens.Team{"batch": {Calls: 1, Tokens: used, Refusals: 2, WaitSeconds: 3}}}
 		return tokens.Comparison{With: r, Without: r}
 	}
 	var out bytes.Buffer

@@ -18,15 +18,15 @@ const (
 	perRow      = 14 // from one node to another
 )
 
-// Work is the busiest second of a run.
-type Work struct {
+// MachineWork is the busiest second of a run.
+type MachineWork struct {
 	Offered, Admitted int64 // requests
 	Nodes             int
 	Tick              time.Duration
 }
 
 // Need returns the bare requests a second that a machine must carry for w.
-func (w Work) Need() int64 {
+func (w MachineWork) Need() int64 {
 	rows := int64(w.Nodes*(w.Nodes-1)) * int64(time.Second) / int64(w.Tick)
 	return perOffered*w.Offered + perAdmitted*w.Admitted + perRow*rows
 }

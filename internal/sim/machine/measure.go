@@ -13,19 +13,19 @@ import (
 	"time"
 )
 
-// Capacity is what the machine carries, in bare requests.
-type Capacity struct {
+// MachineCapacity is what the machine carries, in bare requests.
+type MachineCapacity struct {
 	Rate int64         // per second, on all cores
 	Cost time.Duration // CPU time per request
 }
 
-// Measure keeps all cores busy for the given time with requests to a bare HTTP server
+// MeasureMachine keeps all cores busy for the given time with requests to a bare HTTP server
 // on loopback. No code of the product takes part, so that a product that has become
 // slower does not make its own test easier.
-func Measure(ctx context.Context, length time.Duration) (Capacity, error) {
+func MeasureMachine(ctx context.Context, length time.Duration) (MachineCapacity, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return Capacity{}, fmt.Errorf("measure the machine: %w", err)
+		return MachineCapacity{}, fmt.Errorf("measure the machine: %w", err)
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	go func() { _ = server.Serve(listener) }() // until it is closed
@@ -45,9 +45,9 @@ func Measure(ctx context.Context, length time.Duration) (Capacity, error) {
 	}
 	clients.Wait()
 	if err := errors.Join(errs...); err != nil {
-		return Capacity{}, fmt.Errorf("measure the machine: %w", err)
+		return MachineCapacity{}, fmt.Errorf("measure the machine: %w", err)
 	}
-	return Capacity{
+	return MachineCapacity{
 		Rate: done.Load() * int64(time.Second) / int64(time.Since(start)),
 		Cost: (cpuUsed() - before) / time.Duration(done.Load()),
 	}, nil

@@ -7,7 +7,7 @@ import (
 )
 
 func TestMeasureAccountsForNoMoreCPUThanThereIs(t *testing.T) {
-	m, err := Measure(t.Context(), 50*time.Millisecond)
+	m, err := MeasureMachine(t.Context(), 50*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}

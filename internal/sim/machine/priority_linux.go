@@ -15,9 +15,9 @@ const Priority = -15
 // only within its session.
 const autogroup = "/proc/self/autogroup"
 
-// Favour raises the priority of this process and its children. The returned function
+// RaisePriority raises the priority of this process and its children. The returned function
 // restores the session's priority.
-func Favour() (restore func()) {
+func RaisePriority() (restore func()) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return func() {}

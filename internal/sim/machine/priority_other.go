@@ -3,4 +3,4 @@
 package machine
 
 // Favour does nothing here.
-func Favour() (restore func()) { return func() {} }
+func RaisePriority() (restore func()) { return func() {} }

@@ -16,15 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/strict"
 )
 
-// Budget is one budget of a file.
-type Budget struct {
+// WhatIfBudget is one budget of a file.
+type WhatIfBudget struct {
 	cfg *config.Config
 	at  int // in cfg.Budgets
 }
 
 // ReadBudget reads a file with nodes and budgets, which may be a node's configuration. name
 // may be empty if there is one budget.
-func ReadBudget(file string, text []byte, name string) (*Budget, error) {
+func ReadBudget(file string, text []byte, name string) (*WhatIfBudget, error) {
 	values, err := config.ValuesOf(file, text, nil)
 	if err != nil {
 		return nil, err
@@ -48,25 +48,25 @@ func ReadBudget(file string, text []byte, name string) (*Budget, error) {
 	case at < 0:
 		return nil, fmt.Errorf("%s: no budget %q; fix: one of %s", file, name, strings.Join(names, ", "))
 	}
-	return &Budget{cfg, at}, nil
+	return &WhatIfBudget{cfg, at}, nil
 }
 
-func (b *Budget) budget() *config.Budget { return &b.cfg.Budgets[b.at] }
+func (b *WhatIfBudget) budget() *config.Budget { return &b.cfg.Budgets[b.at] }
 
 // Spec returns the budget as the allocator's specification.
-func (b *Budget) Spec() *allocator.Spec { return &b.cfg.Specs()[b.at] }
+func (b *WhatIfBudget) Spec() *allocator.Spec { return &b.cfg.Specs()[b.at] }
 
 // Limit is the budget's limit as written.
-func (b *Budget) Limit() string { return b.budget().Limit.String() }
+func (b *WhatIfBudget) Limit() string { return b.budget().Limit.String() }
 
 // Unit is the unit of the limit.
-func (b *Budget) Unit() string { return string(b.budget().Limit.Unit) }
+func (b *WhatIfBudget) Unit() string { return string(b.budget().Limit.Unit) }
 
 // Warnings point out values in the file that may be mistakes.
-func (b *Budget) Warnings() []string { return b.cfg.Warnings() }
+func (b *WhatIfBudget) Warnings() []string { return b.cfg.Warnings() }
 
 // Names returns the names of the nodes and classes, in the order of Spec.
-func (b *Budget) Names() (names evaluation.Names) {
+func (b *WhatIfBudget) Names() (names evaluation.Names) {
 	for _, n := range b.cfg.Roster() {
 		names.Nodes = append(names.Nodes, n.Name)
 	}
@@ -76,9 +76,9 @@ func (b *Budget) Names() (names evaluation.Names) {
 	return names
 }
 
-// Change describes a what-if. The zero value changes nothing.
-type Change struct {
-	Against *Budget           // a replacement with the same nodes and classes; the other fields apply to it
+// WhatIfChange describes a what-if. The zero value changes nothing.
+type WhatIfChange struct {
+	Against *WhatIfBudget     // a replacement with the same nodes and classes; the other fields apply to it
 	Limit   string            // 12000/s
 	Reserve map[string]string // by class: 70%
 	Weights map[string]string // by node: 80
@@ -86,12 +86,12 @@ type Change struct {
 }
 
 // Zero reports whether nothing is changed.
-func (c *Change) Zero() bool {
+func (c *WhatIfChange) Zero() bool {
 	return c.Against == nil && c.Limit == "" && len(c.Reserve) == 0 && len(c.Weights) == 0 && len(c.Without) == 0
 }
 
 // Words describes the change in one line.
-func (c *Change) Words() string {
+func (c *WhatIfChange) Words() string {
 	var words []string
 	if c.Against != nil {
 		words = append(words, "the other budget")
@@ -112,7 +112,7 @@ func (c *Change) Words() string {
 }
 
 // With returns the changed budget. An error names the flag that caused it.
-func (b *Budget) With(c *Change) (*Budget, error) {
+func (b *WhatIfBudget) With(c *WhatIfChange) (*WhatIfBudget, error) {
 	if o := c.Against; o != nil {
 		was, is := b.Names(), o.Names()
 		if !slices.Equal(was.Nodes, is.Nodes) || !slices.Equal(was.Classes, is.Classes) {
@@ -123,7 +123,7 @@ func (b *Budget) With(c *Change) (*Budget, error) {
 	}
 	cfg := *b.cfg
 	cfg.Nodes, cfg.Budgets = slices.Clone(cfg.Nodes), slices.Clone(cfg.Budgets)
-	changed := &Budget{&cfg, b.at}
+	changed := &WhatIfBudget{&cfg, b.at}
 	own := changed.budget()
 	own.Classes, own.Cells = slices.Clone(own.Classes), slices.Clone(own.Cells)
 	if c.Limit != "" {
@@ -155,7 +155,7 @@ func (b *Budget) With(c *Change) (*Budget, error) {
 	return changed, nil
 }
 
-func (b *Budget) changeNodes(c *Change) error {
+func (b *WhatIfBudget) changeNodes(c *WhatIfChange) error {
 	names := b.Names().Nodes
 	for name, value := range c.Weights {
 		i := slices.IndexFunc(b.cfg.Nodes, func(n config.Node) bool { return n.Name == name })
@@ -185,9 +185,9 @@ func noSuch(flag, what, name string, known []string) error {
 	return fmt.Errorf("--%s: no %s %q; fix: %s", flag, what, name, strict.Suggestion(name, known))
 }
 
-// Cases returns a case for the trace under the current budget and, unless c is zero, one under
+// WhatIfCases returns a case for the trace under the current budget and, unless c is zero, one under
 // the changed budget.
-func Cases(trace *evaluation.Recorded, b *Budget, c *Change) ([]evaluation.Case, error) {
+func WhatIfCases(trace *evaluation.Recorded, b *WhatIfBudget, c *WhatIfChange) ([]evaluation.Case, error) {
 	now := evaluation.Case{
 		Name: "as-is", Title: "as it is", Spec: b.Spec(),
 		Open: func(uint64) (evaluation.Trace, error) { return trace.Replay, nil },

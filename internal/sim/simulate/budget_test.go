@@ -22,7 +22,7 @@ budgets:
       - {node: fra, class: high, cap: 100/s}
 `
 
-func budget(t *testing.T) *Budget {
+func budget(t *testing.T) *WhatIfBudget {
 	t.Helper()
 	b, err := ReadBudget("my.yaml", []byte(file), "")
 	if err != nil {
@@ -33,7 +33,7 @@ func budget(t *testing.T) *Budget {
 
 func TestWhatIfChangesTheBudgetAndLeavesTheOldOneAlone(t *testing.T) {
 	b := budget(t)
-	n, err := b.With(&Change{Limit: "800/s", Reserve: map[string]string{"high": "75%", "low": "25%"}, Weights: map[string]string{"sin": "7"}, Without: []string{"fra"}})
+	n, err := b.With(&WhatIfChange{Limit: "800/s", Reserve: map[string]string{"high": "75%", "low": "25%"}, Weights: map[string]string{"sin": "7"}, Without: []string{"fra"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestTheClientsOfALostNodeGoToTheOthersByWeight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cases, err := Cases(trace, b, &Change{Without: []string{"fra"}, Weights: map[string]string{"sin": "2"}})
+	cases, err := WhatIfCases(trace, b, &WhatIfChange{Without: []string{"fra"}, Weights: map[string]string{"sin": "2"}})
 	if err != nil || len(cases) != 2 {
 		t.Fatalf("%d cases, %v, want as-is and what-if", len(cases), err)
 	}
@@ -71,17 +71,17 @@ func TestTheClientsOfALostNodeGoToTheOthersByWeight(t *testing.T) {
 
 func TestAChangeThatMakesNoSenseNamesItsFlagAndAFix(t *testing.T) {
 	for _, c := range []struct {
-		change Change
+		change WhatIfChange
 		says   string
 	}{
-		{Change{Limit: "many"}, "--set-limit: "},
-		{Change{Reserve: map[string]string{"mid": "1%"}}, `--set-reserve: no class "mid"; fix: `},
-		{Change{Reserve: map[string]string{"high": "x"}}, "--set-reserve high: "},
-		{Change{Reserve: map[string]string{"high": "70%"}}, "add up to 110%; fix: change them by -10%"},
-		{Change{Weights: map[string]string{"ams": "0"}}, "--set-weight ams=0: no weight; fix: write a whole number"},
-		{Change{Weights: map[string]string{"amz": "1"}}, `no node "amz"; fix: did you mean ams?`},
-		{Change{Without: []string{"lhr"}}, `--without: no node "lhr"`},
-		{Change{Without: []string{"ams", "fra", "sin"}}, "--without leaves no node"},
+		{WhatIfChange{Limit: "many"}, "--set-limit: "},
+		{WhatIfChange{Reserve: map[string]string{"mid": "1%"}}, `--set-reserve: no class "mid"; fix: `},
+		{WhatIfChange{Reserve: map[string]string{"high": "x"}}, "--set-reserve high: "},
+		{WhatIfChange{Reserve: map[string]string{"high": "70%"}}, "add up to 110%; fix: change them by -10%"},
+		{WhatIfChange{Weights: map[string]string{"ams": "0"}}, "--set-weight ams=0: no weight; fix: write a whole number"},
+		{WhatIfChange{Weights: map[string]string{"amz": "1"}}, `no node "amz"; fix: did you mean ams?`},
+		{WhatIfChange{Without: []string{"lhr"}}, `--without: no node "lhr"`},
+		{WhatIfChange{Without: []string{"ams", "fra", "sin"}}, "--without leaves no node"},
 	} {
 		if _, err := budget(t).With(&c.change); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%+v: %v, want %q", c.change, err, c.says)

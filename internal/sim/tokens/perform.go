@@ -24,9 +24,9 @@ type Stage struct {
 }
 
 // Perform plays the scene in real time, without its Quiet.
-func (s Scene) Perform(ctx context.Context, on Stage) (Result, error) {
+func (s Scene) Perform(ctx context.Context, on Stage) (GatewayResult, error) {
 	if err := rig.Sleep(ctx, s.Warmup); err != nil {
-		return Result{}, err
+		return GatewayResult{}, err
 	}
 	ctx, end := context.WithTimeoutCause(ctx, s.Length, errOver)
 	defer end()
@@ -45,7 +45,7 @@ func (s Scene) Perform(ctx context.Context, on Stage) (Result, error) {
 	<-ctx.Done()
 	callers.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, errOver) {
-		return Result{}, err
+		return GatewayResult{}, err
 	}
 	p.result.ProviderRefusals = int(on.Account.Totals().Refused)
 	return p.result, nil
@@ -55,7 +55,7 @@ type performance struct {
 	Stage
 
 	mu     sync.Mutex
-	result Result // guarded by mu
+	result GatewayResult // guarded by mu
 }
 
 func (p *performance) run(ctx context.Context, c *caller) (err error) {

@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// Result is what the teams and the provider saw in one scene.
-type Result struct {
+// GatewayResult is what the teams and the provider saw in one scene.
+type GatewayResult struct {
 	Seconds          float64         `json:"seconds"`
 	ProviderRefusals int             `json:"provider_refusals"`
 	Teams            map[string]Team `json:"teams"`
@@ -29,24 +29,24 @@ type Team struct {
 
 func (t Team) meanWait() float64 { return t.WaitSeconds / float64(max(t.Calls, 1)) }
 
-func (s Scene) newResult() Result {
-	return Result{Seconds: s.Length.Seconds(), Teams: map[string]Team{}}
+func (s Scene) newResult() GatewayResult {
+	return GatewayResult{Seconds: s.Length.Seconds(), Teams: map[string]Team{}}
 }
 
-func (r *Result) served(team string, c call) {
+func (r *GatewayResult) served(team string, c call) {
 	t := r.Teams[team]
 	t.Calls, t.Tokens = t.Calls+1, t.Tokens+c.tokens()
 	r.Teams[team] = t
 }
 
-func (r *Result) refused(team string, pause time.Duration) {
+func (r *GatewayResult) refused(team string, pause time.Duration) {
 	t := r.Teams[team]
 	t.Refusals, t.WaitSeconds = t.Refusals+1, t.WaitSeconds+pause.Seconds()
 	r.Teams[team] = t
 }
 
 // Tokens returns what all teams used.
-func (r *Result) Tokens() (sum int64) {
+func (r *GatewayResult) Tokens() (sum int64) {
 	for _, t := range r.Teams {
 		sum += t.Tokens
 	}
@@ -55,14 +55,14 @@ func (r *Result) Tokens() (sum int64) {
 
 // UsedPercent compares Tokens with the limit for the scene's length. A short scene can be
 // above 100, by the tokens that were in the buckets at its start.
-func (r *Result) UsedPercent() float64 {
+func (r *GatewayResult) UsedPercent() float64 {
 	return 100 * float64(r.Tokens()) / (r.Seconds / 60 * TokensPerMinute)
 }
 
 // Comparison is one scene with and without the greedy team.
 type Comparison struct {
-	With    Result `json:"with_greedy"`
-	Without Result `json:"without_greedy"`
+	With    GatewayResult `json:"with_greedy"`
+	Without GatewayResult `json:"without_greedy"`
 }
 
 // Claims are what the gateway promises, each beginning with label.

@@ -34,14 +34,14 @@ type simulation struct {
 	*engine.World
 	tariffs  []*cost.Tariff // by region
 	provider *provider.Account
-	result   Result
+	result   GatewayResult
 }
 
-func (s Scene) simulate(policy string) (Result, error) {
+func (s Scene) simulate(policy string) (GatewayResult, error) {
 	const cluster = "cluster: {name: tokens}\nnode: {name: n00}\nnodes: [{name: n00}, {name: n01}, {name: n02}]\ngossip: {seeds: [\"127.0.0.1:1\"]}\n"
 	cfg, err := config.Parse("policy", []byte(cluster+policy))
 	if err != nil {
-		return Result{}, err
+		return GatewayResult{}, err
 	}
 	sim := &simulation{World: newWorld(s.Seed, cfg), result: s.newResult(), provider: provider.New(provider.Limits{Requests: RequestsPerMinute, Tokens: TokensPerMinute})}
 	for range Regions {

@@ -62,7 +62,7 @@ func TestWithoutFairTenantsSmallTeamsWait(t *testing.T) {
 }
 
 // mustSimulate changes the policy by pairs of old and new text.
-func mustSimulate(t *testing.T, s Scene, changes []string) Result {
+func mustSimulate(t *testing.T, s Scene, changes []string) GatewayResult {
 	t.Helper()
 	s.Warmup = 30 * time.Second
 	r, err := s.simulate(strings.NewReplacer(changes...).Replace(ScenePolicy("127.0.0.1:0", "127.0.0.1:1")))

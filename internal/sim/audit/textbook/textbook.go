@@ -15,8 +15,8 @@ const (
 	second     = 1000 // time is in milliseconds
 )
 
-// Result is what one trick gains against one scheme.
-type Result struct {
+// TextbookResult is what one trick gains against one scheme.
+type TextbookResult struct {
 	Scheme   string  `json:"scheme"`
 	Strategy string  `json:"strategy"`
 	Measure  string  `json:"measure"`
@@ -25,10 +25,10 @@ type Result struct {
 	Gain     float64 `json:"gain"`
 }
 
-// Play returns the results of all schemes.
-func Play(seed uint64) (all []Result) {
+// RunTextbook returns the results of all schemes.
+func RunTextbook(seed uint64) (all []TextbookResult) {
 	add := func(scheme, strategy, measure string, without, with float64) {
-		all = append(all, Result{scheme, strategy, measure, without, with, with / without})
+		all = append(all, TextbookResult{scheme, strategy, measure, without, with, with / without})
 	}
 	const requests = "requests/s"
 	for _, s := range []struct {

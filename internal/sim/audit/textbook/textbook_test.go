@@ -43,7 +43,7 @@ func TestEverySchemeHasItsKnownGain(t *testing.T) {
 	for name, gain := range known {
 		ranges[name] = [2]float64{0.99 * gain, 1.01 * gain}
 	}
-	for _, r := range Play(1) {
+	for _, r := range RunTextbook(1) {
 		name := r.Scheme + ": " + r.Strategy
 		if want := ranges[name]; r.Gain < want[0] || r.Gain > want[1] || math.IsNaN(r.Gain) {
 			t.Errorf("%s gains %.3f, want %.3f", name, r.Gain, want)

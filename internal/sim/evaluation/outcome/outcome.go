@@ -21,8 +21,8 @@ type Report struct {
 	Lines []Line `json:"results"`
 	// Protocol has the results of running the same demand through the protocol, if that was
 	// done.
-	Protocol []through.Row `json:"protocol,omitempty"`
-	Claims   []Claim       `json:"claims,omitempty"`
+	Protocol []through.ProtocolRow `json:"protocol,omitempty"`
+	Claims   []Claim               `json:"claims,omitempty"`
 	// Vertices are the solutions of the two-class LP that gonum's simplex found.
 	Vertices []Vertex `json:"lp2_vertices,omitempty"`
 }
@@ -80,8 +80,8 @@ type Line struct {
 // High is the first class's figure.
 func (l *Line) High() evaluation.Figures { return l.Classes[0] }
 
-// New builds a report from a plan and its results.
-func New(p *evaluation.Plan, rows []evaluation.Row) *Report {
+// NewReport builds a report from a plan and its results.
+func NewReport(p *evaluation.Plan, rows []evaluation.Row) *Report {
 	r := &Report{About: About{Seeds: p.Seeds, Lags: p.Lags}}
 	for i := range p.Cases {
 		r.Cases = append(r.Cases, Name{p.Cases[i].Name, p.Cases[i].Title})

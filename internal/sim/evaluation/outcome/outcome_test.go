@@ -38,7 +38,7 @@ func played(t *testing.T, scenarios, methods []string) *Report {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := New(p, rows)
+	r := NewReport(p, rows)
 	r.About.Budget = "1000/s"
 	return r
 }
@@ -139,7 +139,7 @@ func TestEveryClaimCanFail(t *testing.T) {
 		r.set("revocable", 1, 86, 57)
 		r.set("protect50", 1, 95, 50)
 		for _, c := range r.Cases {
-			r.Protocol = append(r.Protocol, through.Row{Case: c.Name, High: evaluation.Figures{Mean: 80}, Ideal: evaluation.Figures{Mean: 81}, PeakPPM: 1_000_000})
+			r.Protocol = append(r.Protocol, through.ProtocolRow{Case: c.Name, High: evaluation.Figures{Mean: 80}, Ideal: evaluation.Figures{Mean: 81}, PeakPPM: 1_000_000})
 		}
 		return r
 	}

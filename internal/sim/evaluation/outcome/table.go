@@ -119,13 +119,13 @@ const protocolTitle = "first class served through the protocol (whole nodes, wit
 func (r *Report) protocolGrid() [][]string {
 	rows := []struct {
 		title string
-		of    func(*through.Row) float64
+		of    func(*through.ProtocolRow) float64
 	}{
-		{"through the protocol", func(x *through.Row) float64 { return x.High.Mean }},
-		{"ideal of the same rule, lag 1", func(x *through.Row) float64 { return x.Ideal.Mean }},
-		{"ideal of the same rule, lag 0", func(x *through.Row) float64 { return x.Ahead.Mean }},
-		{"legitimate part, through the protocol", func(x *through.Row) float64 { return x.Legit.Mean }},
-		{"most enforced at an instant, % of the budget", func(x *through.Row) float64 { return float64(x.PeakPPM) / 10_000 }},
+		{"through the protocol", func(x *through.ProtocolRow) float64 { return x.High.Mean }},
+		{"ideal of the same rule, lag 1", func(x *through.ProtocolRow) float64 { return x.Ideal.Mean }},
+		{"ideal of the same rule, lag 0", func(x *through.ProtocolRow) float64 { return x.Ahead.Mean }},
+		{"legitimate part, through the protocol", func(x *through.ProtocolRow) float64 { return x.Legit.Mean }},
+		{"most enforced at an instant, % of the budget", func(x *through.ProtocolRow) float64 { return float64(x.PeakPPM) / 10_000 }},
 	}
 	head := []string{""}
 	for i := range r.Protocol {

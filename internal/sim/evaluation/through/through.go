@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 )
 
-// Row is the result of one scenario. Figures are percentages, summarized over the seeds.
-type Row struct {
+// ProtocolRow is the result of one scenario. Figures are percentages, summarized over the seeds.
+type ProtocolRow struct {
 	Case  string             `json:"case"`
 	Title string             `json:"title"`
 	High  evaluation.Figures `json:"high"`  // admitted requests of the high class
@@ -27,8 +27,8 @@ type Row struct {
 	Objection string `json:"objection,omitempty"`
 }
 
-// Plan lists the scenarios and seeds to play.
-type Plan struct {
+// ProtocolPlan lists the scenarios and seeds to play.
+type ProtocolPlan struct {
 	Contest   contest.Contest // Scenario and Seed are set for each run
 	Scenarios []string
 	Seeds     []uint64
@@ -36,8 +36,8 @@ type Plan struct {
 	Progress  func(done, all int)
 }
 
-// Run plays a plan.
-func Run(ctx context.Context, p *Plan) ([]Row, error) {
+// RunProtocol plays a plan.
+func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
 	type play struct {
 		contested  contest.Result
 		lag1, lag0 evaluation.Result
@@ -60,9 +60,9 @@ func Run(ctx context.Context, p *Plan) ([]Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	var rows []Row
+	var rows []ProtocolRow
 	for i, name := range p.Scenarios {
-		r := Row{Case: name, Title: contention.Title(name)}
+		r := ProtocolRow{Case: name, Title: contention.Title(name)}
 		of := plays[i*len(p.Seeds) : (i+1)*len(p.Seeds)]
 		figures := func(f func(*play) float64) evaluation.Figures {
 			return evaluation.Spread(len(of), func(n int) float64 { return f(&of[n]) })

@@ -9,9 +9,9 @@ import (
 )
 
 func TestTheProtocolServesAboutWhatItsIdealDoesAndNeverMoreThanTheBudget(t *testing.T) {
-	c := contest.Default()
+	c := contest.DefaultContest()
 	c.Topology, c.Limit, c.Cycle, c.Cycles = topology.Five(), 200, 2*time.Second, 6
-	rows, err := Run(t.Context(), &Plan{Contest: c, Scenarios: []string{"S2", "S4"}, Seeds: []uint64{1, 2}, Workers: 2})
+	rows, err := RunProtocol(t.Context(), &ProtocolPlan{Contest: c, Scenarios: []string{"S2", "S4"}, Seeds: []uint64{1, 2}, Workers: 2})
 	if err != nil {
 		t.Fatal(err)
 	}
