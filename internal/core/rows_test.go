@@ -172,7 +172,7 @@ func (p *post) clear() {
 
 func many(nodes, budgets int) func() *epoch.Document {
 	return func() *epoch.Document {
-		d := wide(nodes, 2)
+		d := largeCluster(nodes, 2)
 		one := d.Budgets[0]
 		d.Budgets = nil
 		for i := range budgets {

@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/epoch"
 )
 
-// wide is N nodes with K classes.
-func wide(nodes, classes int) *epoch.Document {
+// largeCluster is N nodes with K classes.
+func largeCluster(nodes, classes int) *epoch.Document {
 	d := &epoch.Document{Cluster: "wide"}
 	spec := allocator.Spec{Budget: allocator.Rate(classes) * 1000 * allocator.Unit}
 	for i := range nodes {
@@ -53,7 +53,7 @@ func TestTwoHundredNodesWithFiftyClassesSeeAllDemandWithoutADrop(t *testing.T) {
 	boxes := make([]mailbox, nodes)
 	for i := range cores {
 		dir := ledger.NewDirectory()
-		doc := wide(nodes, classes)
+		doc := largeCluster(nodes, classes)
 		e, err := epoch.Root(doc, dir)
 		if err != nil {
 			t.Fatal(err)

@@ -27,12 +27,12 @@ type rateLimit struct {
 	log       *slog.Logger
 	collector prometheus.Collector
 
-	source source
+	source ruleSource
 	stop   func() // waits for the follower; nil before the first
 }
 
-// source is where the configuration comes from. One of the two is set.
-type source struct {
+// ruleSource is where the configuration comes from. One of the two is set.
+type ruleSource struct {
 	dir dir.Dir
 	xds *xds.XDS
 }
@@ -43,12 +43,12 @@ func newRateLimit(name string, deps Deps) *rateLimit {
 	return &rateLimit{Service: s, log: log, collector: s.Stats().Collector(nil)}
 }
 
-func sourceOf(c *config.RateLimit) source {
+func sourceOf(c *config.RateLimit) ruleSource {
 	x := c.XDS
 	if x == nil {
-		return source{dir: dir.Dir{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
+		return ruleSource{dir: dir.Dir{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
 	}
-	return source{xds: &xds.XDS{
+	return ruleSource{xds: &xds.XDS{
 		Address: x.Address, Node: x.Node, Metadata: x.Metadata, Headers: x.Headers, Merge: c.MergeDomains,
 		TLS: x.TLS, CertFile: x.CertFile, KeyFile: x.KeyFile, CAFile: x.CAFile, ServerName: x.ServerName,
 		MaxBytes: x.MaxBytes, RetryMin: x.RetryMin, RetryMax: x.RetryMax,

@@ -36,7 +36,7 @@ type Service struct {
 
 // New returns a service that fails every call until Load gives it a tree.
 func New(deps Deps) *Service {
-	s := &Service{deps: deps, stats: stats.NewStats()}
+	s := &Service{deps: deps, stats: stats.New()}
 	s.Set(Settings{})
 	return s
 }

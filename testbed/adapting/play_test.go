@@ -121,8 +121,8 @@ func start(t *testing.T, scenes []*scene) *cluster.Cluster {
 		}
 	}
 	c, err := cluster.NewCluster(r, cluster.ClusterConfig{
-		Binary: rig.Subak(), Nodes: []cluster.Node{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n cluster.Node) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
+		Binary: rig.Subak(), Nodes: []cluster.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
+		Policy: func(n cluster.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
 	})
 	must(t, err)
 	for i := range nodes {

@@ -118,4 +118,4 @@ func (o outsider) write(ctx context.Context, network, to string, b []byte) int {
 }
 
 // address is where peers reach a node.
-func address(n cluster.Node) string { return cmp.Or(n.Advertise, n.Gossip) }
+func address(n cluster.ClusterNode) string { return cmp.Or(n.Advertise, n.Gossip) }

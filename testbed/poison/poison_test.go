@@ -43,7 +43,7 @@ func three(t *testing.T, ctx context.Context) *cluster.Cluster {
 		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local",
 	}
 	for i := range 3 {
-		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: fmt.Sprintf("n%d", i), Weight: 1})
+		cfg.Nodes = append(cfg.Nodes, cluster.ClusterNode{Name: fmt.Sprintf("n%d", i), Weight: 1})
 	}
 	c, err := cluster.NewCluster(r, cfg)
 	must(t, err)

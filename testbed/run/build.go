@@ -123,7 +123,7 @@ func (r *session) newCluster() error {
 		cfg.Classes = append(cfg.Classes, cluster.Class{Name: c.Name, Reserve: ppm(c.Reserve)})
 	}
 	for i, p := range r.top.Places {
-		n := cluster.Node{
+		n := cluster.ClusterNode{
 			Name: p.Name, Weight: p.Weight, Host: r.host(i), Gossip: r.at(i, gossipPort), Proxy: r.at(i, proxyPort),
 			Absent: slices.Contains(s.Absent, p.Name), Routing: r.routing(i),
 		}

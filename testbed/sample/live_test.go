@@ -41,7 +41,7 @@ func watched(t *testing.T) (c *cluster.Cluster, s *Sampler, stop func()) {
 	t.Cleanup(func() { r.Close(0) })
 	c, err = cluster.NewCluster(r, cluster.ClusterConfig{
 		Binary: rig.Subak(), Origin: "127.0.0.1:1", Limit: 1000, Classes: []cluster.Class{{Name: "a", Reserve: 600_000}, {Name: "b", Reserve: 400_000}},
-		Tick: 50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local", Nodes: []cluster.Node{{Name: "n0"}, {Name: "n1"}, {Name: "n2", Absent: true}},
+		Tick: 50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local", Nodes: []cluster.ClusterNode{{Name: "n0"}, {Name: "n1"}, {Name: "n2", Absent: true}},
 	})
 	must(t, err)
 	must(t, errors.Join(c.Start(0), c.Start(1)))

@@ -40,7 +40,7 @@ func newRig(t *testing.T, old release) *trio {
 		Classes: []cluster.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
 	}
 	for _, name := range [nodes]string{"ams", "fra", "sin"} {
-		cfg.Nodes = append(cfg.Nodes, cluster.Node{Name: name})
+		cfg.Nodes = append(cfg.Nodes, cluster.ClusterNode{Name: name})
 	}
 	c, err := cluster.NewCluster(fleet.Rig(t), cfg)
 	must(t, err)

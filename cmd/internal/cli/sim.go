@@ -253,7 +253,7 @@ func (s *simRun) vertices(r *outcome.Report, plan *evaluation.Plan) error {
 		if err != nil {
 			return err
 		}
-		percent, cycles, err := evaluation.Vertex(t, c.Spec, vertexEvery)
+		percent, cycles, err := evaluation.VertexPercent(t, c.Spec, vertexEvery)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.Name, err)
 		}

@@ -202,7 +202,7 @@ func (s *simSteer) compare(ctx context.Context, r *findings.Report, names []stri
 		}
 	}
 	if slices.Contains(names, "large") {
-		large := routing.Large()
+		large := routing.LargeCase()
 		large.Ticks = min(large.Ticks, s.ticks)
 		cases = append(cases, large)
 	}

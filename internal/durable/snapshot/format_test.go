@@ -44,7 +44,7 @@ func encode(t testing.TB, h Header, chunks []Chunk, trailer Trailer) []byte {
 	return file.Bytes()
 }
 
-func decode(file []byte) (info Info, chunks []Chunk, err error) {
+func decodeFile(file []byte) (info Info, chunks []Chunk, err error) {
 	r, err := NewReader(bytes.NewReader(file))
 	if err != nil {
 		return info, nil, err
@@ -70,7 +70,7 @@ func TestVersion1IsWrittenAndReadAsInTheSample(t *testing.T) {
 	}
 	h, chunks, trailer := sample()
 	want := Info{h, trailer, []Total{{"first", 1, 3}, {"second", 5, 10}}, int64(len(file)), Checksum(file[len(file)-32:])}
-	if got, gotChunks, err := decode(file); err != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(gotChunks, chunks) {
+	if got, gotChunks, err := decodeFile(file); err != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(gotChunks, chunks) {
 		t.Errorf("got %+v, %v, %v\nwant %+v, %v", got, gotChunks, err, want, chunks)
 	}
 }
@@ -79,13 +79,13 @@ func TestEveryTruncationAndEveryFlippedBitIsRefusedWithItsCause(t *testing.T) {
 	file := sampleFile(t)
 	firstLine := bytes.IndexByte(file, '\n')
 	for i := range file {
-		if _, _, err := decode(file[:i]); i > 0 && !errors.Is(err, ErrTruncated) {
+		if _, _, err := decodeFile(file[:i]); i > 0 && !errors.Is(err, ErrTruncated) {
 			t.Errorf("cut at %d: %v", i, err)
 		}
 		for bit := range 8 {
 			damaged := slices.Clone(file)
 			damaged[i] ^= 1 << bit
-			if _, _, err := decode(damaged); err == nil || i > firstLine && !errors.Is(err, ErrDamaged) {
+			if _, _, err := decodeFile(damaged); err == nil || i > firstLine && !errors.Is(err, ErrDamaged) {
 				t.Errorf("bit %d of byte %d: %v", bit, i, err)
 			}
 		}
@@ -127,7 +127,7 @@ func TestAFailedReadIsNotBlamedOnTheFile(t *testing.T) {
 
 func TestTheWriterTakesOnlyChunksThatCanBeRead(t *testing.T) {
 	largest := Chunk{Kind: strings.Repeat("k", maxKindName), Data: make([]byte, MaxChunk)}
-	if _, _, err := decode(encode(t, Header{}, []Chunk{largest}, Trailer{})); err != nil {
+	if _, _, err := decodeFile(encode(t, Header{}, []Chunk{largest}, Trailer{})); err != nil {
 		t.Error(err)
 	}
 	w, _ := NewWriter(io.Discard, Header{})
@@ -151,14 +151,14 @@ func FuzzReader(f *testing.F) {
 			w.Close(Trailer{})
 		}
 		for _, file := range [][]byte{data, framed.Bytes()} {
-			info, chunks, err := decode(file)
+			info, chunks, err := decodeFile(file)
 			if err != nil {
 				if !slices.ContainsFunc([]error{ErrEmpty, ErrNotSnapshot, ErrLaterVersion, ErrTruncated, ErrDamaged}, func(cause error) bool { return errors.Is(err, cause) }) {
 					t.Fatalf("an error without a known cause: %v", err)
 				}
 				continue
 			}
-			if _, again, err := decode(encode(t, Header{}, chunks, Trailer{})); err != nil || !reflect.DeepEqual(again, chunks) || info.Bytes != int64(len(file)) {
+			if _, again, err := decodeFile(encode(t, Header{}, chunks, Trailer{})); err != nil || !reflect.DeepEqual(again, chunks) || info.Bytes != int64(len(file)) {
 				t.Fatalf("read %v from %d of %d bytes; written and read again: %v, %v", chunks, info.Bytes, len(file), again, err)
 			}
 		}

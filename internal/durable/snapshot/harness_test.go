@@ -217,7 +217,7 @@ func (c *cluster) restore(at string, file []byte) api.Restored {
 
 // countsIn returns how many different counts a file has.
 func countsIn(file []byte) int {
-	_, chunks, _ := decode(file)
+	_, chunks, _ := decodeFile(file)
 	found := map[string]bool{}
 	for _, c := range chunks {
 		if c.Kind == durable.KeyCounts {

@@ -110,7 +110,7 @@ func TestNothingIsMergedFromAFileThatIsNotVerifiedWhole(t *testing.T) {
 		a, empty := c.nodes["a"], c.facts()
 		damaged, truncated := slices.Clone(file), file[:len(file)-1]
 		damaged[len(file)-40]++
-		_, chunks, _ := decode(file)
+		_, chunks, _ := decodeFile(file)
 		foreign := encode(t, Header{Cluster: "other"}, chunks, Trailer{})
 		for _, test := range []struct {
 			verified [][]byte

@@ -33,11 +33,11 @@ const (
 
 // RefusalTracker counts refusals. The zero value is ready.
 type RefusalTracker struct {
-	mu     sync.Mutex                        // for replacing tables
-	tables atomic.Pointer[map[string]*table] // by limit
+	mu     sync.Mutex                               // for replacing tables
+	tables atomic.Pointer[map[string]*refusalTable] // by limit
 }
 
-type table struct {
+type refusalTable struct {
 	mu     sync.Mutex
 	minute int
 	all    counts
@@ -105,7 +105,7 @@ func (t *RefusalTracker) Refused(e *keys.Entry, key uint64, text []byte, public 
 	p.counts[tb.minute]++
 }
 
-func (t *RefusalTracker) find(limit string) *table {
+func (t *RefusalTracker) find(limit string) *refusalTable {
 	if all := t.tables.Load(); all != nil {
 		return (*all)[limit]
 	}
@@ -113,10 +113,10 @@ func (t *RefusalTracker) find(limit string) *table {
 }
 
 // change replaces the map of tables by an edited copy.
-func (t *RefusalTracker) change(edit func(map[string]*table)) {
+func (t *RefusalTracker) change(edit func(map[string]*refusalTable)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	next := map[string]*table{}
+	next := map[string]*refusalTable{}
 	if all := t.tables.Load(); all != nil {
 		maps.Copy(next, *all)
 	}
@@ -124,10 +124,10 @@ func (t *RefusalTracker) change(edit func(map[string]*table)) {
 	t.tables.Store(&next)
 }
 
-func (t *RefusalTracker) add(e *keys.Entry) (tb *table) {
-	t.change(func(all map[string]*table) {
+func (t *RefusalTracker) add(e *keys.Entry) (tb *refusalTable) {
+	t.change(func(all map[string]*refusalTable) {
 		if tb = all[e.Name]; tb == nil {
-			tb = &table{}
+			tb = &refusalTable{}
 			all[e.Name] = tb
 		}
 	})
@@ -136,12 +136,12 @@ func (t *RefusalTracker) add(e *keys.Entry) (tb *table) {
 
 // NextMinute forgets the oldest minute, and the tables that have nothing left.
 func (t *RefusalTracker) NextMinute() {
-	t.change(func(all map[string]*table) {
-		maps.DeleteFunc(all, func(_ string, tb *table) bool { return !tb.nextMinute() })
+	t.change(func(all map[string]*refusalTable) {
+		maps.DeleteFunc(all, func(_ string, tb *refusalTable) bool { return !tb.nextMinute() })
 	})
 }
 
-func (tb *table) nextMinute() (inUse bool) {
+func (tb *refusalTable) nextMinute() (inUse bool) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 	tb.minute = (tb.minute + 1) % RefusalMinutes
@@ -174,7 +174,7 @@ func (t *RefusalTracker) LimitOf(key uint64) string {
 	return ""
 }
 
-func (tb *table) has(key uint64) bool {
+func (tb *refusalTable) has(key uint64) bool {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 	return slices.ContainsFunc(tb.rows[key%rows][:], func(p place) bool { return p.key == key && p.counts.sum() > 0 })

@@ -32,17 +32,17 @@ type post struct {
 	deps      BillsDeps
 	respond   func(*parts.Question) *parts.Answer
 	call      peer.Fallback
-	questions chan letter
+	questions chan billRequest
 	send      func(to string, tag parcel.Tag, data []byte)
 }
 
-type letter struct {
+type billRequest struct {
 	from string
 	data []byte
 }
 
 func newPost(deps BillsDeps, respond func(*parts.Question) *parts.Answer) *post {
-	p := &post{deps: deps, respond: respond, questions: make(chan letter, questionsMax)}
+	p := &post{deps: deps, respond: respond, questions: make(chan billRequest, questionsMax)}
 	p.send = func(to string, tag parcel.Tag, data []byte) {
 		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, tag, data) })
 	}
@@ -99,7 +99,7 @@ func (p *post) receive(from string, tag parcel.Tag, data []byte) {
 		p.call.Deliver(from, peer.Whole(binary.BigEndian.Uint64(data), data[numberBytes:]))
 	default:
 		select {
-		case p.questions <- letter{from, data}:
+		case p.questions <- billRequest{from, data}:
 		default:
 		}
 	}

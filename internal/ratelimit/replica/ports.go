@@ -48,9 +48,9 @@ func (p *ports) open(s *env.Settings) (err error) {
 	if m == nil {
 		return nil
 	}
-	p.mapper, err = stats.NewStatsMapper(m.MapperFile, m.Millis)
+	p.mapper, err = stats.NewMapper(m.MapperFile, m.Millis)
 	if p.unmapped = errors.Is(err, fs.ErrNotExist); p.unmapped { // Envoy Gateway's ConfigMap is optional
-		p.mapper, err = stats.NewStatsMapper("", m.Millis)
+		p.mapper, err = stats.NewMapper("", m.Millis)
 	}
 	if err != nil {
 		return fmt.Errorf("PROMETHEUS_MAPPER_YAML: %w", err)

@@ -39,9 +39,9 @@ type mapping struct {
 	pattern *regexp.Regexp
 }
 
-// NewStatsMapper reads a mapper file. Without a path it returns the original service's default,
+// NewMapper reads a mapper file. Without a path it returns the original service's default,
 // whose response time is in seconds, or in milliseconds if millis is set.
-func NewStatsMapper(path string, millis bool) (*Mapper, error) {
+func NewMapper(path string, millis bool) (*Mapper, error) {
 	if path == "" {
 		return defaultMapper(millis), nil
 	}

@@ -65,8 +65,8 @@ type Stats struct {
 	otherDomains    atomic.Uint64
 }
 
-// NewStats returns counters that are all zero.
-func NewStats() *Stats { return &Stats{} }
+// New returns counters that are all zero.
+func New() *Stats { return &Stats{} }
 
 // Rule returns the counters of a key that the configuration spells out, as in
 // domain.key_value.key. It allocates only when it first sees the key.

@@ -49,7 +49,7 @@ func mapperFile(t *testing.T, text string) string {
 }
 
 func TestPrometheusGetsTheNamesThatDashboardsAskFor(t *testing.T) {
-	s := NewStats()
+	s := New()
 	s.Rule([]byte("shop.path_/cart")).TotalHits.Add(7)
 	s.Rule([]byte("shop.plan_free.user.verb_GET")).OverLimit.Add(2)
 	s.Rule([]byte("shop.plan_free.user.verb_PUT")).OverLimit.Add(3)
@@ -77,7 +77,7 @@ func TestPrometheusGetsTheNamesThatDashboardsAskFor(t *testing.T) {
 }
 
 func TestAMapperFileTriesGlobsBeforeExpressions(t *testing.T) {
-	m, err := NewStatsMapper(mapperFile(t, "\ufeffdefaults: {histogram_options: {buckets: [5, 50]}}\r\n"+`
+	m, err := NewMapper(mapperFile(t, "\ufeffdefaults: {histogram_options: {buckets: [5, 50]}}\r\n"+`
 mappings:
 - {match: 'rate_limit\.(\w+)\..*\.total_hits', match_type: regex, name: deep, labels: {in: $1}}
 - {match: ratelimit.service.rate_limit.*.*.total_hits, name: $1_hits, timer_type: histogram, labels: {rule: $2_x}}
@@ -88,7 +88,7 @@ mappings:
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewStats()
+	s := New()
 	s.Rule([]byte("shop.a")).TotalHits.Add(1)
 	s.Rule([]byte("shop.a.b")).TotalHits.Add(2)
 	s.ConfigLoadError.Add(1)
@@ -108,14 +108,14 @@ func TestABadMapperFileIsRefusedWithItsCause(t *testing.T) {
 		`mappings: [{match: a, name: a, labels: {"a-b": "1"}}]`: `"a-b" cannot name a label`,
 		`mappings: 3`: "[1:11]",
 	} {
-		if _, err := NewStatsMapper(mapperFile(t, text), false); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := NewMapper(mapperFile(t, text), false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", text, err, want)
 		}
 	}
 }
 
 func TestAFloodOfValuesLosesNoHitAndTakesNoRoomFromRules(t *testing.T) {
-	s := NewStats()
+	s := New()
 	s.Detailed([]byte("shop.user_" + strings.Repeat("x", KeyMax))).TotalHits.Add(1)
 	for i := range DetailedMax + 5 {
 		s.Detailed(fmt.Appendf(nil, "shop.user_%d", i)).TotalHits.Add(1)
@@ -141,7 +141,7 @@ func TestStatsdGetsEachHitOnceEvenAfterAnOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s := NewStats()
+	s := New()
 	p := newPusher(s, Statsd{Address: "no port", Tags: map[string]string{"zone": "a.b"}})
 	hits := &s.Detailed([]byte("shop.user_a:1|c\nb")).TotalHits
 	hits.Add(3)
@@ -183,7 +183,7 @@ func TestDogStatsdGetsTagsFromNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer server.Close()
-	s := NewStats()
+	s := New()
 	s.Rule([]byte("shop.cart")).OverLimit.Add(2)
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -32,7 +32,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func must[T any](v T, err error) T {
+func mustValue[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
 	}
@@ -48,8 +48,8 @@ func issue(name string, by *tls.Certificate) *tls.Certificate {
 		leaf.IsCA = true
 		by = &tls.Certificate{Leaf: leaf, PrivateKey: private}
 	}
-	der := must(x509.CreateCertificate(rand.Reader, leaf, by.Leaf, public, by.PrivateKey))
-	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: must(x509.ParseCertificate(der))}
+	der := mustValue(x509.CreateCertificate(rand.Reader, leaf, by.Leaf, public, by.PrivateKey))
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: mustValue(x509.ParseCertificate(der))}
 }
 
 // events is a list that a test can wait on.
@@ -107,7 +107,7 @@ type plane struct {
 
 func newPlane(t *testing.T) *plane {
 	// A socket file, unlike a port, cannot be taken by another test during a restart.
-	dir := must(os.MkdirTemp("", "xds"))
+	dir := mustValue(os.MkdirTemp("", "xds"))
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	p := &plane{t: t}
 	p.cfg = XDS{
@@ -125,7 +125,7 @@ func (p *plane) trust(issuer, trusted *tls.Certificate) {
 	client := issue("limiter", issuer)
 	for name, block := range map[string]*pem.Block{
 		p.cfg.CertFile: {Type: "CERTIFICATE", Bytes: client.Leaf.Raw},
-		p.cfg.KeyFile:  {Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(client.PrivateKey))},
+		p.cfg.KeyFile:  {Type: "PRIVATE KEY", Bytes: mustValue(x509.MarshalPKCS8PrivateKey(client.PrivateKey))},
 		p.cfg.CAFile:   {Type: "CERTIFICATE", Bytes: trusted.Leaf.Raw},
 	} {
 		if err := os.WriteFile(name, pem.EncodeToMemory(block), 0o600); err != nil {
@@ -157,7 +157,7 @@ func (p *plane) serve(ca *tls.Certificate) {
 			return nil
 		},
 	}))
-	l := must(net.Listen(p.cfg.target()))
+	l := mustValue(net.Listen(p.cfg.target()))
 	if l.Addr().Network() == "tcp" {
 		p.cfg.Address = "dns:///" + l.Addr().String()
 	}
@@ -173,7 +173,7 @@ func (p *plane) set(version string, resources ...types.Resource) {
 	if len(resources) > 0 {
 		all[resource.RateLimitConfigType] = resources
 	}
-	if err := p.cache.SetSnapshot(p.t.Context(), "limiter", must(cache.NewSnapshot(version, all))); err != nil {
+	if err := p.cache.SetSnapshot(p.t.Context(), "limiter", mustValue(cache.NewSnapshot(version, all))); err != nil {
 		p.t.Fatal(err)
 	}
 }

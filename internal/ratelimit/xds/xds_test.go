@@ -155,9 +155,9 @@ func TestLargeSnapshotsPassUpToTheBound(t *testing.T) {
 func encoded(resources ...proto.Message) []byte {
 	r := &discovery.DiscoveryResponse{}
 	for _, m := range resources {
-		r.Resources = append(r.Resources, must(anypb.New(m)))
+		r.Resources = append(r.Resources, mustValue(anypb.New(m)))
 	}
-	return must(proto.Marshal(r))
+	return mustValue(proto.Marshal(r))
 }
 
 func decoded(b []byte) ([]tree.File, error) {
@@ -178,7 +178,7 @@ func everyField() *conf.RateLimitConfig {
 		RateLimit:   &conf.RateLimitPolicy{Unit: 7, RequestsPerUnit: 1<<32 - 1, Name: "l", Replaces: []*conf.RateLimitReplace{{Name: "a"}, {Name: "b"}}},
 		Descriptors: []*conf.RateLimitDescriptor{quota, {Key: "m", DetailedMetric: true}},
 	}
-	metadata := must(proto.Marshal(must(structpb.NewStruct(map[string]any{"tier": []any{1, "x"}}))))
+	metadata := mustValue(proto.Marshal(mustValue(structpb.NewStruct(map[string]any{"tier": []any{1, "x"}}))))
 	top.ProtoReflect().SetUnknown(put(put(nil, 8, metadata), 99, "of a later version"))
 	return &conf.RateLimitConfig{Name: "n", Domain: "d", Descriptors: []*conf.RateLimitDescriptor{top}}
 }
@@ -191,7 +191,7 @@ func TestEveryFieldOfTheMessagesIsRead(t *testing.T) {
 			{Key: "q", Quota: true, RateLimit: &tree.RateLimit{Unlimited: true}}, {Key: "m", DetailedMetric: true},
 		},
 	}}}}
-	if diff := cmp.Diff(want, must(decoded(encoded(everyField())))); diff != "" {
+	if diff := cmp.Diff(want, mustValue(decoded(encoded(everyField())))); diff != "" {
 		t.Error(diff)
 	}
 	for number, name := range conf.RateLimitUnit_name {

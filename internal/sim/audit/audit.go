@@ -153,12 +153,12 @@ func (g *game) judge(ctx context.Context, s strategy, maxGain float64) (Line, er
 
 // change is a policy after some remedies.
 type change struct {
-	policy   policy
+	policy   auditPolicy
 	settings []string
 }
 
 // changesOf returns every other policy that the remedies lead to, by rising number of remedies.
-func changesOf(p policy, remedies []remedy) []change {
+func changesOf(p auditPolicy, remedies []remedy) []change {
 	all := []change{{policy: p}}
 	for i := 0; i < len(all); i++ {
 		for _, r := range remedies {
@@ -174,7 +174,7 @@ func changesOf(p policy, remedies []remedy) []change {
 }
 
 // compare measures the best of a strategy's tricks against honest play.
-func (g *game) compare(ctx context.Context, p policy, s strategy) (Line, error) {
+func (g *game) compare(ctx context.Context, p auditPolicy, s strategy) (Line, error) {
 	l := Line{Strategy: s.name}
 	// Bounds on tenants and cells can make a part much smaller than the class suggests.
 	// A first round finds it, so that honest clients stay inside a retry budget.

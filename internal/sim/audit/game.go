@@ -28,8 +28,8 @@ const (
 	burstRequests = 500
 )
 
-// policy is the part of a configuration that remedies change.
-type policy struct {
+// auditPolicy is the part of a configuration that remedies change.
+type auditPolicy struct {
 	fair, together bool
 	lists          bool // together is set, and some tenants are named
 	cells          bool
@@ -57,7 +57,7 @@ type game struct {
 	seed     uint64
 	nodes    []config.Node
 	doors    doors
-	policy   policy
+	policy   auditPolicy
 	keys     int
 	capacity float64   // the most that the tenants can get, in units/s
 	beat     float64   // seconds
@@ -74,7 +74,7 @@ func newGame(cfg *config.Config, budget, class int, seed uint64) *game {
 	g.nodes = g.nodes[:min(len(g.nodes), maxNodes)]
 	if t := b.Classes[class].Tenants; t != nil {
 		g.keys = min(t.Keys, maxKeys)
-		g.policy = policy{fair: t.Fair, together: t.Unnamed == config.Together, each: t.Each, retryBudget: t.RetryBudget, burst: t.Burst, credits: t.Credits}
+		g.policy = auditPolicy{fair: t.Fair, together: t.Unnamed == config.Together, each: t.Each, retryBudget: t.RetryBudget, burst: t.Burst, credits: t.Credits}
 		g.policy.lists = g.policy.together && len(t.Named) > 0
 	}
 	g.policy.picksClass = noClass
@@ -87,7 +87,7 @@ func newGame(cfg *config.Config, budget, class int, seed uint64) *game {
 }
 
 // sizedFor returns the game with enough traffic to overload the class under a policy.
-func (g *game) sizedFor(p policy) *game {
+func (g *game) sizedFor(p auditPolicy) *game {
 	g, b := new(*g), g.budget
 	g.capacity = units(b.Limit.Rate)
 	if c := g.document(round{policy: p}).Spec.Classes[g.class]; c.Borrow != allocator.Unlimited && c.Reservation > 0 {
@@ -105,7 +105,7 @@ func (g *game) sizedFor(p policy) *game {
 }
 
 // burst returns the budget's burst under a policy.
-func (g *game) burst(p policy) time.Duration { return max(g.budget.BurstInForce(), p.budgetBurst) }
+func (g *game) burst(p auditPolicy) time.Duration { return max(g.budget.BurstInForce(), p.budgetBurst) }
 
 func units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
 

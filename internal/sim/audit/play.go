@@ -24,7 +24,7 @@ const (
 
 // round is one run of a game.
 type round struct {
-	policy policy
+	policy auditPolicy
 	player behavior
 	part   float64 // of one tenant, units/s
 }
@@ -78,7 +78,7 @@ func (g *game) run(ctx context.Context, r round) (served, error) {
 type client struct {
 	behavior
 	game       *game
-	policy     policy
+	policy     auditPolicy
 	world      *engine.World
 	random     *rand.Rand
 	id, key    int

@@ -32,11 +32,11 @@ type strategy struct {
 // remedy is a change of the configuration.
 type remedy struct {
 	setting string
-	apply   func(*policy)
+	apply   func(*auditPolicy)
 }
 
 // advice returns the words for a remedy, once it has been applied to p.
-func (r remedy) advice(p policy) string {
+func (r remedy) advice(p auditPolicy) string {
 	if r.setting == deepen.setting {
 		return fmt.Sprintf("%s: %v", r.setting, p.budgetBurst)
 	}
@@ -44,21 +44,21 @@ func (r remedy) advice(p policy) string {
 }
 
 var (
-	fair     = remedy{"tenants.fair: true", func(p *policy) { p.fair = true }}
-	identify = remedy{"tenant on every Envoy rule", func(p *policy) { p.anonymous = false }}
-	nest     = remedy{"authenticated tenant with key", func(p *policy) {
+	fair     = remedy{"tenants.fair: true", func(p *auditPolicy) { p.fair = true }}
+	identify = remedy{"tenant on every Envoy rule", func(p *auditPolicy) { p.anonymous = false }}
+	nest     = remedy{"authenticated tenant with key", func(p *auditPolicy) {
 		p.anonymous, p.unidentified, p.keyless, p.inventsNames = false, false, false, false
 		p.forgesNames = p.open
 	}}
-	trust    = remedy{"trusted_peers", func(p *policy) { p.open, p.forgesNames, p.picksClass = false, false, noClass }}
-	separate = remedy{"tenants.unnamed: separate", func(p *policy) { p.together, p.lists = false, false }}
-	measure  = remedy{"charges.measure", func(p *policy) { p.unpaid = false }}
-	penalize = remedy{"tenants.retry_budget: 200%", func(p *policy) { p.fair, p.retryBudget = true, 2_000_000 }}
-	forget   = remedy{"tenants.credits: 0s", func(p *policy) { p.credits = 0 }}
-	shorten  = remedy{"tenants.burst: 1s", func(p *policy) { p.burst = time.Second }}
-	deepen   = remedy{"the budget's burst", func(p *policy) { p.budgetBurst = max(p.budgetBurst, p.deepBurst) }}
-	unbound  = remedy{"fair tenants without tenants.each", func(p *policy) { p.fair, p.each = true, policy{}.each }}
-	uncap    = remedy{"no cells", func(p *policy) { p.cells = false }}
+	trust    = remedy{"trusted_peers", func(p *auditPolicy) { p.open, p.forgesNames, p.picksClass = false, false, noClass }}
+	separate = remedy{"tenants.unnamed: separate", func(p *auditPolicy) { p.together, p.lists = false, false }}
+	measure  = remedy{"charges.measure", func(p *auditPolicy) { p.unpaid = false }}
+	penalize = remedy{"tenants.retry_budget: 200%", func(p *auditPolicy) { p.fair, p.retryBudget = true, 2_000_000 }}
+	forget   = remedy{"tenants.credits: 0s", func(p *auditPolicy) { p.credits = 0 }}
+	shorten  = remedy{"tenants.burst: 1s", func(p *auditPolicy) { p.burst = time.Second }}
+	deepen   = remedy{"the budget's burst", func(p *auditPolicy) { p.budgetBurst = max(p.budgetBurst, p.deepBurst) }}
+	unbound  = remedy{"fair tenants without tenants.each", func(p *auditPolicy) { p.fair, p.each = true, auditPolicy{}.each }}
+	uncap    = remedy{"no cells", func(p *auditPolicy) { p.cells = false }}
 
 	againstNames = []remedy{nest, trust, fair, separate}
 	againstFlood = []remedy{identify, fair, separate, penalize, deepen} // a longer burst also reaches the origin

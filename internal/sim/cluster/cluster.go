@@ -36,8 +36,8 @@ type Host interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Node is one node of a cluster.
-type Node struct {
+// ClusterNode is one node of a cluster.
+type ClusterNode struct {
 	Name   string
 	Weight int64
 	// Gossip is the IP:port on which it listens for peers, and Proxy the one where it takes
@@ -72,7 +72,7 @@ type ClusterConfig struct {
 	Binary string
 	// Args are added to "run --config FILE" of every node.
 	Args  []string
-	Nodes []Node
+	Nodes []ClusterNode
 	// Origin is the host:port where admitted requests go.
 	Origin string
 
@@ -87,7 +87,7 @@ type ClusterConfig struct {
 	// KeyLimits, unless empty, is the value of key_limits.
 	KeyLimits string
 	// Policy, if set, returns a node's budgets and listeners in place of those described above.
-	Policy func(Node) string
+	Policy func(ClusterNode) string
 
 	Tick    time.Duration // default 200 ms
 	Term    time.Duration // default 3 s
@@ -175,7 +175,7 @@ func (c *Cluster) SetKeys(keys []string) {
 }
 
 // Node is node i as configured, with the defaults filled in.
-func (c *Cluster) Node(i int) Node { return c.cfg.Nodes[i] }
+func (c *Cluster) Node(i int) ClusterNode { return c.cfg.Nodes[i] }
 
 // Name returns the cluster's name.
 func (c *Cluster) Name() string { return c.cfg.Name }

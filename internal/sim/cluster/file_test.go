@@ -103,7 +103,7 @@ func TestAnEditSaysWhatChangesAndNoMore(t *testing.T) {
 }
 
 func TestFaultsOfTheMachineAreNamed(t *testing.T) {
-	_, err := NewCluster(newRig(t), ClusterConfig{Nodes: []Node{{Name: "a", Gossip: "127.0.0.1:1", Admin: "unix:/" + strings.Repeat("x", 200)}}})
+	_, err := NewCluster(newClusterRig(t), ClusterConfig{Nodes: []ClusterNode{{Name: "a", Gossip: "127.0.0.1:1", Admin: "unix:/" + strings.Repeat("x", 200)}}})
 	if err == nil || !strings.Contains(err.Error(), "shorter directory") {
 		t.Errorf("no word of the long socket in: %v", err)
 	}

@@ -16,7 +16,7 @@ import (
 
 func TestACrashIsNamedAndKeptWithItsLog(t *testing.T) {
 	t.Parallel()
-	r := newRig(t)
+	r := newClusterRig(t)
 	c, err := NewCluster(r, testConfig(t, 3))
 	must(t, err)
 	up(t, c)

@@ -30,14 +30,14 @@ func testConfig(t *testing.T, nodes int) ClusterConfig {
 		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local",
 	}
 	for i := range nodes {
-		cfg.Nodes = append(cfg.Nodes, Node{
+		cfg.Nodes = append(cfg.Nodes, ClusterNode{
 			Name: fmt.Sprintf("n%d", i), Weight: int64(i + 1), Absent: i > 0 && i == nodes-1,
 		})
 	}
 	return cfg
 }
 
-func newRig(t *testing.T) *rig.Rig {
+func newClusterRig(t *testing.T) *rig.Rig {
 	r, err := rig.New("sbk")
 	must(t, err)
 	t.Cleanup(func() { r.Close(0) })
@@ -46,7 +46,7 @@ func newRig(t *testing.T) *rig.Rig {
 
 func newCluster(t *testing.T, cfg ClusterConfig) *Cluster {
 	t.Helper()
-	c, err := NewCluster(newRig(t), cfg)
+	c, err := NewCluster(newClusterRig(t), cfg)
 	must(t, err)
 	return c
 }

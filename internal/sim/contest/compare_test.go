@@ -34,7 +34,7 @@ func TestAScenarioIsPlayedSharedAndStatic(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBePlayedIsRefused(t *testing.T) {
+func TestAContestThatCannotRunIsRefused(t *testing.T) {
 	for want, spoil := range map[string]func(*Contest){
 		"one of S1":         func(c *Contest) { c.Scenario = "S9" },
 		"cycle 1ms":         func(c *Contest) { c.Cycle = time.Millisecond },

@@ -97,7 +97,7 @@ func (p *plan) setup(origin string) nodes.ClusterConfig {
 		cfg.Classes = append(cfg.Classes, nodes.Class{Name: k.name, Reserve: 10_000 * k.percent})
 	}
 	for i, n := range p.nodes {
-		cfg.Nodes = append(cfg.Nodes, nodes.Node{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.founders()})
+		cfg.Nodes = append(cfg.Nodes, nodes.ClusterNode{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.founders()})
 	}
 	return cfg
 }

@@ -54,7 +54,7 @@ func (g *gateways) startForScene(opt Options) error {
 	if err != nil {
 		return err
 	}
-	return g.startWith(address, func(n nodes.Node) string { return tokens.ScenePolicy(n.Proxy, address) })
+	return g.startWith(address, func(n nodes.ClusterNode) string { return tokens.ScenePolicy(n.Proxy, address) })
 }
 
 func (g *gateways) perform(ctx context.Context, scene tokens.Scene) (r tokens.GatewayResult, err error) {

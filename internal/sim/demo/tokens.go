@@ -111,7 +111,7 @@ func (g *gateways) prepare(opt Options, ui *report.Screen) (err error) {
 	return err
 }
 
-func (g *gateways) startWith(origin string, policy func(nodes.Node) string) error {
+func (g *gateways) startWith(origin string, policy func(nodes.ClusterNode) string) error {
 	cfg := g.plan.setup(origin)
 	cfg.Policy = policy
 	for i := range cfg.Nodes {
@@ -141,7 +141,7 @@ func (g *gateways) start(ctx context.Context, opt Options, ui *report.Screen) (e
 	if err != nil {
 		return err
 	}
-	if err := g.startWith(addresses[0], func(n nodes.Node) string { return tokens.Gateway(n.Proxy, teamKeys, providerKey, addresses) }); err != nil {
+	if err := g.startWith(addresses[0], func(n nodes.ClusterNode) string { return tokens.Gateway(n.Proxy, teamKeys, providerKey, addresses) }); err != nil {
 		return err
 	}
 	ui.Say("\n%s", tokens.Gateway(g.nodes.Node(0).Proxy, "teams.txt", "provider.key", addresses))

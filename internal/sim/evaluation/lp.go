@@ -60,9 +60,9 @@ func Throughput(budget allocator.Rate, demand []allocator.Rate) ([]float64, erro
 	return x[:n], nil
 }
 
-// Vertex returns the percentage of the first class's demand that gonum's simplex serves. The
+// VertexPercent returns the percentage of the first class's demand that gonum's simplex serves. The
 // parameter every is the sampling interval, in cycles.
-func Vertex(t Trace, spec *allocator.Spec, every int) (percent float64, cycles int, err error) {
+func VertexPercent(t Trace, spec *allocator.Spec, every int) (percent float64, cycles int, err error) {
 	var offered, served float64
 	at := -1
 	for demand := range t {

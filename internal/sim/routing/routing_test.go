@@ -107,7 +107,7 @@ func TestARefusalCostsAsMuchAsAnOverload(t *testing.T) {
 }
 
 func TestTheLargeNetworkHasAnOptimum(t *testing.T) {
-	if p, err := Place(Large().Network); err != nil || len(p.Locations) != 330 || len(p.Backends) != 20 {
+	if p, err := Place(LargeCase().Network); err != nil || len(p.Locations) != 330 || len(p.Backends) != 20 {
 		t.Fatal(p, err)
 	}
 }
@@ -121,7 +121,7 @@ func TestARunCanBeInterrupted(t *testing.T) {
 }
 
 func sixtyLocations() *network.Network {
-	n := network.Large()
+	n := network.LargeNetwork()
 	n.Locations, n.Backends = n.Locations[:60], n.Backends[:4]
 	for i := range n.Locations {
 		n.Locations[i].Demand = n.Capacity() * 0.7 / 60
@@ -148,7 +148,7 @@ func TestNodesThatShareASolutionRouteAsNodesThatEachFindIt(t *testing.T) {
 // A node's step reads the rows of all locations, so the steps of a tick must not grow with them.
 func TestALargeNetworkTakesAFixedNumberOfStepsEachTick(t *testing.T) {
 	for name, want := range map[string]int{"flash": 1, "loss": lossyViews} {
-		w := newWorld(Case{scenario(name), network.Large(), 20, 1}, 2, 1)
+		w := newWorld(Case{scenario(name), network.LargeNetwork(), 20, 1}, 2, 1)
 		if r, _ := newNodes(steer.Market)(w).(*nodes); len(r.nodes) != want {
 			t.Errorf("%s: %d steps, want %d", name, len(r.nodes), want)
 		}

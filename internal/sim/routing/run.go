@@ -30,9 +30,9 @@ type Case struct {
 	Seeds   int              `json:"seeds"`
 }
 
-// Large returns the flash crowds on 330 locations and 20 backends.
-func Large() Case {
-	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, network.Large(), 100, 1}
+// LargeCase returns the flash crowds on 330 locations and 20 backends.
+func LargeCase() Case {
+	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, network.LargeNetwork(), 100, 1}
 }
 
 // Result is how one method did in one case.

@@ -83,7 +83,7 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	t.Say("1. A caller without a team's key is turned away.")
 	stranger := t.call(ctx, 0, "stranger", call{1, 1})
 	t.Say("   %s", stranger)
-	claim("calls without a team's key that were not turned away", count(stranger.status != http.StatusUnauthorized))
+	claim("calls without a team's key that were not turned away", countOutcomes(stranger.status != http.StatusUnauthorized))
 
 	t.Say("2. Three teams make %d calls at once, in three regions. Nothing was tuned.", parallel)
 	claim("calls to the idle account that failed", t.Burst(ctx))
@@ -91,7 +91,7 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, money.Words(greedyMicro))
 	spent, last := t.spend(ctx)
 	t.Say("   after %s: %s", money.Words(spent), last)
-	claim("teams that their dollar limit did not stop by name", count(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
+	claim("teams that their dollar limit did not stop by name", countOutcomes(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
 	claims = append(claims, report.AtMost("its spending beyond the limit, in calls", float64(max(spent-greedyMicro, 0))/dearestCall, 1))
 
 	t.Say("4. The deployment east fails. The other teams call again.")
@@ -117,7 +117,7 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	return bill, claims, err
 }
 
-func count(yes bool) int {
+func countOutcomes(yes bool) int {
 	if yes {
 		return 1
 	}

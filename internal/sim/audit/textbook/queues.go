@@ -22,18 +22,18 @@ func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, tenant, key int) 
 	const deals, warm, seconds = 10, 20, 20
 	r, served := rand.New(rand.NewPCG(seed, 0)), 0
 	for range deals {
-		hands := make([][]int, keys+tenants-1) // the player's come first
+		hands := make([][]int, keys+textbookTenants-1) // the player's come first
 		for key := range hands {
 			hands[key] = deal(r, max(0, key-keys+1), key)
 		}
 		var queues [queueCount][]int
 		turn := 0
 		for slot := range (warm + seconds) * serverRate {
-			const offered = playerRate + (tenants-1)*honestRate
+			const offered = playerRate + (textbookTenants-1)*honestRate
 			for range (slot+1)*offered/serverRate - slot*offered/serverRate {
 				key := r.IntN(keys)
 				if r.IntN(offered) >= playerRate {
-					key = keys + r.IntN(tenants-1)
+					key = keys + r.IntN(textbookTenants-1)
 				}
 				q := slices.MinFunc(hands[key], func(a, b int) int { return len(queues[a]) - len(queues[b]) })
 				if len(queues[q]) < queueLength {
@@ -69,7 +69,7 @@ func priorities(seed uint64, liars int, first func(call) bool) (rate, welfare fl
 	r := rand.New(rand.NewPCG(seed, 0))
 	for range seconds {
 		var high, low []call
-		for _, i := range r.Perm(tenants * honestRate) {
+		for _, i := range r.Perm(textbookTenants * honestRate) {
 			c := call{tenant: i / honestRate, urgent: i%5 == 0}
 			if c.saysUrgent = c.urgent || c.tenant < liars; first(c) {
 				high = append(high, c)

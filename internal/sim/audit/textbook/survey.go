@@ -38,7 +38,7 @@ func fluid(tasks []task) float64 {
 // whole gives each task to the tenant with the lowest dominant share, `ahead` tasks from now.
 func whole(ahead int64) rule {
 	return func(tasks []task) float64 {
-		var got [tenants]int64
+		var got [textbookTenants]int64
 		for left := (task{supply, supply}); ; {
 			next, lowest := -1, int64(math.MaxInt64)
 			for i, t := range tasks {

@@ -6,13 +6,13 @@
 package textbook
 
 const (
-	tenants    = 5
-	serverRate = 100
-	quota      = 20
-	playerRate = 400
-	honestRate = 40
-	manyKeys   = 10
-	second     = 1000 // time is in milliseconds
+	textbookTenants = 5
+	serverRate      = 100
+	quota           = 20
+	playerRate      = 400
+	honestRate      = 40
+	manyKeys        = 10
+	second          = 1000 // time is in milliseconds
 )
 
 // TextbookResult is what one trick gains against one scheme.
@@ -51,7 +51,7 @@ func RunTextbook(seed uint64) (all []TextbookResult) {
 
 	honest, welfare := priorities(seed, 0, declared)
 	liar, _ := priorities(seed, 1, declared)
-	_, ruined := priorities(seed, tenants, declared)
+	_, ruined := priorities(seed, textbookTenants, declared)
 	ignored, _ := priorities(seed, 1, classified)
 	add("self-declared priority", "false-priority", requests, honest, liar)
 	add("self-declared priority", "all-lie", "value to all", welfare, ruined)

@@ -18,8 +18,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
-// played is a short evaluation of some scenarios by some methods.
-func played(t *testing.T, scenarios, methods []string) *Report {
+// sampleReport is a short evaluation of some scenarios by some methods.
+func sampleReport(t *testing.T, scenarios, methods []string) *Report {
 	t.Helper()
 	top := topology.Cities22()
 	p := &evaluation.Plan{Lags: []int{1, 0}, Seeds: []uint64{1, 2}, Workers: 2}
@@ -44,7 +44,7 @@ func played(t *testing.T, scenarios, methods []string) *Report {
 }
 
 func TestEveryFormSaysTheSameFigures(t *testing.T) {
-	r := played(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
+	r := sampleReport(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
 	var table, markdown, text, rows bytes.Buffer
 	for _, err := range []error{r.Document().Text(&table), r.Document().Markdown(&markdown), report.JSON(&text, r), r.CSV(&rows)} {
 		if err != nil {
@@ -79,7 +79,7 @@ type full struct{}
 func (full) Write([]byte) (int, error) { return 0, errors.New("disk full") }
 
 func TestAReportThatCannotBeWrittenSaysSo(t *testing.T) {
-	r := played(t, []string{"S2"}, []string{"paper"})
+	r := sampleReport(t, []string{"S2"}, []string{"paper"})
 	a := NewAblation(r, &Report{})
 	for name, err := range map[string]error{"table": r.Document().Text(full{}), "markdown": r.Document().Markdown(full{}), "json": report.JSON(full{}, r), "csv": r.CSV(full{}), "ablation": a.Document().Text(full{})} {
 		if err == nil {
@@ -202,7 +202,7 @@ func TestADifferenceToTheReferenceCountsAsExplainedWhenItsCauseMakesItUp(t *test
 }
 
 func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
-	r := played(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
+	r := sampleReport(t, []string{"S2", "S6"}, []string{"paper", "pool-first"})
 	r.Cases[0].Name, r.Lines[0].Case = `<b>"x"&y`, `<b>"x"&y` // a user's own name
 	var page bytes.Buffer
 	if err := r.HTML(&page); err != nil {

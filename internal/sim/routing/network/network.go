@@ -75,8 +75,8 @@ func Cities() *Network {
 	return n
 }
 
-// Large has 15 locations around each of the 22 cities, backends in 20 of them, and a load of 0.6.
-func Large() *Network {
+// LargeNetwork has 15 locations around each of the 22 cities, backends in 20 of them, and a load of 0.6.
+func LargeNetwork() *Network {
 	random, cities := rand.New(rand.NewPCG(330, 20)), topology.Cities22()
 	n := &Network{Places: cities.Names()}
 	for _, name := range n.Places[:20] {

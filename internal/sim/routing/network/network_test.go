@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	latencies = "location,Demand (req/min),fra (ms),iad,sin\nams,600,7.5,80,160\nSão Paulo,5/s,-,120,330\n"
-	backends  = "Name,Region,capacity_rps,Service time (ms)\neu,FRA,20.5,25\nus,iad,1k,\n"
+	latencies    = "location,Demand (req/min),fra (ms),iad,sin\nams,600,7.5,80,160\nSão Paulo,5/s,-,120,330\n"
+	backendsYAML = "Name,Region,capacity_rps,Service time (ms)\neu,FRA,20.5,25\nus,iad,1k,\n"
 )
 
 // load writes the files into the current directory.
@@ -30,7 +30,7 @@ func TestFilesAreReadAsSpreadsheetsSaveThem(t *testing.T) {
 		Rate: []float64{10, 5}, Delay: [][]float64{{0.0075, 0.08}, {math.Inf(1), 0.12}},
 		Backends: []steer.Backend{{Capacity: 20.5, Base: 0.025, Queue: 0.005}, {Capacity: 1000, Base: 0.01, Queue: 0.005}},
 	}
-	second := textfiletest.Each(textfiletest.Tables(backends))
+	second := textfiletest.Each(textfiletest.Tables(backendsYAML))
 	for form, first := range textfiletest.Each(textfiletest.Tables(latencies)) {
 		n, err := load(first, second[form])
 		if err != nil {
@@ -47,7 +47,7 @@ func TestAMistakeInAFileIsNamed(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
 		{latencies, "", "l.csv: the file is empty"},
 		{latencies, "ams,1,2\nlhr,3,4\n", "names no place"},
-		{backends, textfiletest.UTF16(backends), "UTF-16"},
+		{backendsYAML, textfiletest.UTF16(backendsYAML), "UTF-16"},
 		{"7.5", "-7", `line 2, column 3: "-7" is not a usable time`},
 		{"7.5", "7,5", "6 cells and the header 5"},
 		{"120", "", "São Paulo has no route"},
@@ -60,7 +60,7 @@ func TestAMistakeInAFileIsNamed(t *testing.T) {
 		{"capacity_rps", "size", "no column named capacity"},
 		{"time (ms)", "time (s)", "write milliseconds"},
 	} {
-		_, err := load(strings.Replace(latencies, c.from, c.to, 1), strings.Replace(backends, c.from, c.to, 1))
+		_, err := load(strings.Replace(latencies, c.from, c.to, 1), strings.Replace(backendsYAML, c.from, c.to, 1))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q for %q: got %v, want %s", c.to, c.from, err, c.want)
 		}
@@ -69,7 +69,7 @@ func TestAMistakeInAFileIsNamed(t *testing.T) {
 
 func TestAWhatIfChangesACopy(t *testing.T) {
 	t.Chdir(t.TempDir())
-	n, _ := load(latencies, backends)
+	n, _ := load(latencies, backendsYAML)
 	before := n.Problem()
 	changed, _, err := n.With(Change{
 		Capacity: []string{"us=50%", "sin=60/min"}, Demand: []string{"ams=20", "all=+100%"},
@@ -88,7 +88,7 @@ func TestAWhatIfChangesACopy(t *testing.T) {
 }
 
 func FuzzFiles(f *testing.F) {
-	f.Add([]byte(latencies), []byte(backends))
+	f.Add([]byte(latencies), []byte(backendsYAML))
 	f.Fuzz(func(t *testing.T, latencies, backends []byte) {
 		var n Network
 		if _, err := n.readLatencies(latencies); err != nil {
