@@ -46,19 +46,19 @@ linters:
           list-mode: strict
         enforce:
           files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,carve,cause,meter,repeat,tenant}/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/enforce/wide, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/savings]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/gateway/queue, github.com/subak-io/subak/internal/savings]
           list-mode: strict
         leaves:
-          files: ["**/enforce/glob/*.go", "**/enforce/internal/paged/*.go", "**/enforce/keyed/*.go", "**/enforce/wide/*.go", "**/internal/textfile/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/enforce/internal/paged, github.com/subak-io/subak/internal/clientaddr, github.com/subak-io/subak/internal/prefetch]
+          files: ["**/internal/base/glob/*.go", "**/internal/base/paged/*.go", "**/enforce/keyed/*.go", "**/internal/base/wide/*.go", "**/internal/base/textfile/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/base/prefetch]
           list-mode: strict
         accesslog:
           files: ["**/internal/accesslog/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/internal/keys/policy]
+          allow: [$gostd, github.com/subak-io/subak/internal/keylimit/policy]
           list-mode: strict
         tlsfiles:
           files: ["**/enforce/tlsfiles/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/internal/textfile]
+          allow: [$gostd, github.com/subak-io/subak/internal/base/textfile]
           list-mode: strict
         limit:
           files: ["**/enforce/limit/*.go", "!$test"]
@@ -67,7 +67,7 @@ linters:
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/clientaddr, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/keys, github.com/subak-io/subak/internal/methodoverride, github.com/subak-io/subak/internal/money, github.com/subak-io/subak/internal/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/savings, github.com/subak-io/subak/internal/series, github.com/subak-io/subak/internal/socket, github.com/subak-io/subak/internal/teams, github.com/subak-io/subak/internal/queue]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/base/methodoverride, github.com/subak-io/subak/internal/gateway/pricing, github.com/subak-io/subak/internal/base/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/savings, github.com/subak-io/subak/internal/base/promseries, github.com/subak-io/subak/internal/base/socket, github.com/subak-io/subak/internal/gateway/teams, github.com/subak-io/subak/internal/gateway/queue]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

@@ -58,7 +58,7 @@ test test-long race bench-once: export GOGC := 400
 # More packages than cores, since many mostly wait; less so under the race detector. make lint vets.
 GO_TEST = $(GO) test -shuffle=on -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(if $(RACE),1,2)))
 # All packages. The longest begin, so that none of them ends alone.
-SLOW_FIRST = ./testbed/scaling ./testbed/doors ./internal/web ./testbed/... ./...
+SLOW_FIRST = ./testbed/scaling ./testbed/proxies ./internal/admin/web ./testbed/... ./...
 
 test: setup ## every test, with short random searches; RACE=1 as in CI
 ifdef RACE
@@ -91,8 +91,8 @@ race: ## every test under the race detector, but for the pure packages
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/check.sh race $(GO_TEST) -short -race $$($(GO) list $(SLOW_FIRST) | grep -vE $(IS_PURE))
 
 baseline: ## the build that is compared with: its code is not in the shipped one
-	@$(GO) vet -tags baseline ./cmd/internal/cli ./chaos/stories ./internal/core ./internal/node
-	@scripts/check.sh baseline $(GO) test -tags baseline -run Baseline ./cmd/internal/cli ./chaos/stories ./internal/core ./internal/node
+	@$(GO) vet -tags baseline ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node
+	@scripts/check.sh baseline $(GO) test -tags baseline -run Baseline ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node
 
 fuzz-smoke: ## each fuzz target FUZZTIME times (or e.g. FUZZTIME=60s)
 	@scripts/fuzz.sh $(FUZZTIME)
@@ -112,7 +112,7 @@ bench-gateway: ## a gateway's latency and CPU beside those of the program LITELL
 	@scripts/bench-gateway.sh "$(LITELLM)"
 
 quota-floods: setup ## nginx and HAProxy under ten times their limit: two minutes, on a quiet machine
-	@scripts/check.sh quota-floods $(GO) test -tags floods -count 1 -v -run Flood ./testbed/doors
+	@scripts/check.sh quota-floods $(GO) test -tags floods -count 1 -v -run Flood ./testbed/proxies
 
 bench-peers-smoke: ## the benchmark's own tests, and each of its measurements once
 	@scripts/bench-peers.sh test
@@ -143,7 +143,7 @@ sim-mixed-smoke: bin/sim ## a slice of it, as in CI
 
 .PHONY: sim-keys sim-keys-smoke
 sim-keys: ## the campaign against strict key limits: SEEDS=n runs from the seed FIRST
-	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keyed -first $(or $(FIRST),1) -seeds $(SEEDS)
+	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keylimits -first $(or $(FIRST),1) -seeds $(SEEDS)
 
 sim-keys-smoke: ## a slice of it, as in CI
 	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=2000
@@ -174,7 +174,7 @@ explore: ## every interleaving of small worlds, some minutes for each
 .PHONY: explore-voting
 explore: explore-voting
 explore-voting: ## its part on strict key limits: every sequence of restarts, pauses and lost disks, about a minute
-	@scripts/check.sh $@ $(GO) test ./internal/keys/homes -run TestExploreVoting -count=1 -v -timeout 0 -deep
+	@scripts/check.sh $@ $(GO) test ./internal/keylimit/replication -run TestExploreVoting -count=1 -v -timeout 0 -deep
 
 .PHONY: adapt adapt-claims
 adapt: ## a limit that follows its origin beside the rules of others, at 1, 5 and 50 simulated nodes
@@ -261,7 +261,7 @@ recovery-test: released ## accidents on real processes: nothing is lost, and ser
 
 .PHONY: joint-test
 joint-test: ## three real nodes act as one bucket at a model's provider: four minutes
-	@scripts/check.sh joint-test $(GO) test -tags joint -count=1 -v ./testbed/joint
+	@scripts/check.sh joint-test $(GO) test -tags joint -count=1 -v ./testbed/sharedbucket
 
 .PHONY: wait-test
 wait-test: ## batches of 1,000 wait at three nodes beside a small team: three minutes, on a quiet machine

@@ -53,7 +53,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
-	"github.com/subak-io/subak/internal/buildinfo"
+	"github.com/subak-io/subak/internal/base/buildinfo"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
 )

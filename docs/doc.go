@@ -5,7 +5,7 @@
 //   - A file, whose first line is a comment with its name. Some command must use it.
 //   - A session, marked "console". Lines that begin with "$ " are commands, and the others must
 //     appear in their output, in order. There, "..." stands for any text.
-//   - A proxy's file from testbed/doors, which runs it with that proxy.
+//   - A proxy's file from testbed/proxies, which runs it with that proxy.
 //
 // Each page has a directory and free loopback ports of its own, and a service at what it calls
 // 127.0.0.1:9000. A command that ends in "&" keeps running, until "kill %N" or the end of the

@@ -64,7 +64,7 @@ func follow(t *testing.T, page string) {
 		case name != nil:
 			r.save(name[1], text)
 			unused = append(unused, name[1])
-		case !slices.ContainsFunc(glob(t, "../testbed/doors/*"), func(path string) bool { return read(t, path) == text }):
+		case !slices.ContainsFunc(glob(t, "../testbed/proxies/*"), func(path string) bool { return read(t, path) == text }):
 			t.Errorf("no test runs this block:\n%s", text)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 func benchLimiter(now int64, perSecond allocator.Rate) *enforce.Limiter {

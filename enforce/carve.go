@@ -2,7 +2,7 @@ package enforce
 
 import (
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/internal/carve"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 )
 
 // Hold is a rate of one class that other data planes, such as Envoys, may spend until a given
@@ -14,7 +14,7 @@ type Hold struct {
 }
 
 // HoldsMax is the highest number of holds in one profile.
-const HoldsMax = carve.HoldsMax
+const HoldsMax = delegation.HoldsMax
 
 // Carve replaces the carver's profile for a class. In a profile, Until rises and Rate
 // falls. When Carve returns true, the rates have left the local buckets.
@@ -23,7 +23,7 @@ const HoldsMax = carve.HoldsMax
 // guarantees, is out of order or longer than HoldsMax, or if the class is unknown. The
 // caller must not drop a rate that a data plane may still spend: that breaks the bound.
 func (l *Limiter) Carve(now int64, class int, carver string, profile []Hold) bool {
-	return l.schedule.Carve(now, class, carver, convert(profile, func(h Hold) carve.Hold { return carve.Hold(h) }))
+	return l.schedule.Carve(now, class, carver, convert(profile, func(h Hold) delegation.Hold { return delegation.Hold(h) }))
 }
 
 // Carvable returns the highest rate of a class that the carver may have from now to until,
@@ -54,7 +54,7 @@ func (l *Limiter) Lapsed(now int64) bool { return l.schedule.Lapsed(now) }
 
 // CarvedProfile returns the sum of all carvers' profiles.
 func (l *Limiter) CarvedProfile(now int64) []Hold {
-	return convert(l.schedule.CarvedProfile(now), func(h carve.Hold) Hold { return Hold(h) })
+	return convert(l.schedule.CarvedProfile(now), func(h delegation.Hold) Hold { return Hold(h) })
 }
 
 // Cover allows schedules below the carved rate until the given time, because the node owns

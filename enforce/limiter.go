@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/internal/carve"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 	"github.com/subak-io/subak/internal/feedback"
@@ -21,7 +21,7 @@ type Limiter struct {
 	front
 	way      *admit.Limiter
 	buckets  *bucket.Group
-	schedule *carve.Schedule
+	schedule *delegation.Schedule
 	fair     []*Fair // by class; nil for one that is not fair
 }
 
@@ -42,7 +42,7 @@ func NewLimiter(cfg LimiterConfig, now int64) *Limiter {
 		panic("enforce: " + err.Error())
 	}
 	buckets := bucket.New(cfg.buckets(), now)
-	l := &Limiter{buckets: buckets, schedule: carve.New(buckets), fair: make([]*Fair, cfg.Classes)}
+	l := &Limiter{buckets: buckets, schedule: delegation.New(buckets), fair: make([]*Fair, cfg.Classes)}
 	tenants := make([]*tenant.Table, cfg.Classes)
 	for k := range tenants {
 		fair := entry(cfg.Fair, k).withDefaults(buckets.Burst())

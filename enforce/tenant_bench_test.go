@@ -11,7 +11,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/keyed"
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 // lockedMap is what people write around golang.org/x/time/rate.

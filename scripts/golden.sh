@@ -3,7 +3,7 @@
 # same bits on every build. Runs the golden tests on amd64 v1, amd64 v3 and 386;
 # arm64 is cross-compiled and, where an emulator is installed, run.
 set -euo pipefail
-packages=(allocator internal/sim/evaluation/contention internal/sim/topology)
+packages=(allocator internal/sim/contention internal/sim/topology)
 run() {
     echo "golden: $*"
     env "$@" CGO_ENABLED=0 go test -count=1 -run Golden "${packages[@]/#/./}"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
@@ -92,7 +92,7 @@ func (l *Ledger) learn(e *Epoch) {
 }
 
 // needs reports whether y must not be forgotten.
-func (l *Ledger) needs(y *book.Layout) bool {
+func (l *Ledger) needs(y *loanbook.Layout) bool {
 	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.Reads(y)
 }
 

@@ -11,14 +11,14 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
-	"github.com/subak-io/subak/allocator/ledger/internal/disk"
+	"github.com/subak-io/subak/allocator/ledger/internal/entitlement"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/market"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/persist"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
-	"github.com/subak-io/subak/allocator/ledger/internal/tenure"
 )
 
 // The explorer copies and encodes whole ledgers, so it must see inside the parts. It looks at
@@ -38,13 +38,13 @@ type layoutTwin struct {
 
 type bookTwin struct {
 	Demand        []allocator.Rate
-	Pressure      book.Pressure
+	Pressure      loanbook.Pressure
 	name          string
 	grain         allocator.Rate
 	index         int
 	base, ceiling allocator.Rate
-	own           []book.Step
-	ownTold       book.Step
+	own           []loanbook.Step
+	ownTold       loanbook.Step
 	in            []struct {
 		amount allocator.Rate
 		end    int64
@@ -102,7 +102,7 @@ type lifeTwin struct {
 	cfg                            model.Config
 	durable                        bool
 	peers                          *peers.Table
-	chain                          *chain.Chain
+	chain                          *epochchain.Chain
 	highest                        uint64
 	superseded, proved, recovering bool
 	former                         *restart.Memory
@@ -114,7 +114,7 @@ type lifeTwin struct {
 
 type diskTwin struct {
 	life        *restart.Life
-	books       *book.Shelf
+	books       *loanbook.Shelf
 	version     uint64
 	held        bool
 	lent, saved model.Set
@@ -124,10 +124,10 @@ type diskTwin struct {
 type lowerParts struct {
 	cfg   model.Config
 	peers *peers.Table
-	chain *chain.Chain
+	chain *epochchain.Chain
 	life  *restart.Life
-	books *book.Shelf
-	disk  *disk.State
+	books *loanbook.Shelf
+	disk  *persist.State
 }
 
 type tenureTwin struct {
@@ -151,12 +151,12 @@ type tenureTwin struct {
 	absent                                 int
 	horizon                                int64
 	sorted                                 []int64
-	steps                                  []book.Step
+	steps                                  []loanbook.Step
 }
 
 type voterTwin struct {
 	lowerParts
-	tenure *tenure.Tenure
+	tenure *entitlement.Tenure
 	nodes  []struct {
 		cast                      ballot.Vote
 		echo, goneFrom, aliveFrom int64
@@ -174,9 +174,9 @@ type voterTwin struct {
 
 type deskTwin struct {
 	lowerParts
-	tenure  *tenure.Tenure
+	tenure  *entitlement.Tenure
 	market  market.Market
-	plan    []book.Planned
+	plan    []loanbook.Planned
 	loans   []model.Loan
 	lenders []int
 }
@@ -263,7 +263,7 @@ func cloneLedger(l *Ledger) *Ledger {
 	own(&to.table.peers)
 	for k := range to.table.peers {
 		if r := &to.table.peers[k].row; r.Layout != nil {
-			r.Layout = as[book.Layout](to.layouts[slices.Index(from.layouts, as[layoutTwin](r.Layout))])
+			r.Layout = as[loanbook.Layout](to.layouts[slices.Index(from.layouts, as[layoutTwin](r.Layout))])
 		}
 	}
 	own(&to.table.log.entries)

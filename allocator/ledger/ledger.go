@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
-	"github.com/subak-io/subak/allocator/ledger/internal/disk"
+	"github.com/subak-io/subak/allocator/ledger/internal/entitlement"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
 	"github.com/subak-io/subak/allocator/ledger/internal/lending"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/persist"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
-	"github.com/subak-io/subak/allocator/ledger/internal/tenure"
 )
 
 // Ledger is the conservation state of one node for all budgets. See the package comment.
@@ -22,15 +22,15 @@ type Ledger struct {
 	epoch  *Epoch // the adopted one, as it was handed over
 	last   *Row   // newest own row
 	digest uint32
-	steps  []book.Step // scratch
+	steps  []loanbook.Step // scratch
 
 	// The parts. Each knows only those above it.
-	books  *book.Shelf
+	books  *loanbook.Shelf
 	peers  *peers.Table
-	chain  *chain.Chain
+	chain  *epochchain.Chain
 	life   *restart.Life
-	disk   *disk.State
-	tenure *tenure.Tenure
+	disk   *persist.State
+	tenure *entitlement.Tenure
 	voter  *takeover.Voter
 	desk   *lending.Desk
 }
@@ -77,13 +77,13 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 
 func assemble(cfg Config) *Ledger {
 	c := model.Config{Self: int(cfg.Self), Term: cfg.Term, Live: cfg.Live, Guard: cfg.Guard, EpsPPM: cfg.EpsPPM}
-	l := &Ledger{cfg: cfg, books: new(book.Shelf)}
+	l := &Ledger{cfg: cfg, books: new(loanbook.Shelf)}
 	//mutant:unique-life set 1 at 2
 	l.peers = peers.New(c, cfg.Inc)
-	l.chain = chain.New(c, l.peers)
+	l.chain = epochchain.New(c, l.peers)
 	l.life = restart.New(c, cfg.Durable, l.peers, l.chain)
-	l.disk = disk.New(l.life, l.books)
-	l.tenure = tenure.New(c, l.peers, l.chain, l.life, l.books, l.disk)
+	l.disk = persist.New(l.life, l.books)
+	l.tenure = entitlement.New(c, l.peers, l.chain, l.life, l.books, l.disk)
 	l.voter = takeover.New(c, l.peers, l.chain, l.life, l.books, l.disk, l.tenure)
 	l.desk = lending.New(c, l.peers, l.chain, l.life, l.books, l.disk, l.tenure)
 	return l

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
@@ -17,7 +17,7 @@ func (l *Ledger) Budgets() int { return len(l.books.Listed()) }
 // BudgetName returns the name of budget b.
 func (l *Ledger) BudgetName(b int) string { return l.book(b).Name() }
 
-func (l *Ledger) book(b int) *book.Book { return l.books.All()[b] }
+func (l *Ledger) book(b int) *loanbook.Book { return l.books.All()[b] }
 
 // Step is a stretch of the enforced share: Rate holds while the lease clock reads
 // less than Until.
@@ -83,7 +83,7 @@ func (l *Ledger) Claim(now int64, b int) allocator.Rate {
 // HasBase reports whether the epochs give this node a part of some budget, whatever its
 // standing and the votes on it.
 func (l *Ledger) HasBase() bool {
-	return slices.ContainsFunc(l.books.Listed(), func(b *book.Book) bool { return b.Ceiling() > 0 })
+	return slices.ContainsFunc(l.books.Listed(), func(b *loanbook.Book) bool { return b.Ceiling() > 0 })
 }
 
 // Lent returns the most that all lives of k may be using of this node's base of budget b

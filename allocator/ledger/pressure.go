@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
 // Pressure is what a node reports about one budget beyond its demand. It only advises the
@@ -35,7 +35,7 @@ func (p Pressure) Equal(o Pressure) bool {
 
 // SetPressure sets what the next rows say of budget p.Section. Rows share
 // p.Repeats, so the caller must not change it afterwards.
-func (l *Ledger) SetPressure(p Pressure) { l.book(p.Section).Pressure = book.Pressure(p) }
+func (l *Ledger) SetPressure(p Pressure) { l.book(p.Section).Pressure = loanbook.Pressure(p) }
 
 // pressures lists the pressure for the next row.
 func (l *Ledger) pressures() (out []Pressure) {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
 // GuestsMax is how many nodes outside the roster a row acknowledges. Rows spell their
@@ -37,7 +37,7 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 		Node: l.cfg.Self, Inc: own.Inc, Seq: own.Seq, Term: l.cfg.Term,
 		Epoch: l.epoch.ID, Acked: l.chain.Acked(), Recovering: l.life.Recovering(),
 		Digest: l.digest, Clock: rowClock(now), Pressures: l.pressures(),
-		Heard: l.heardVector(now), Extra: chain.Announced[NodeID](l.chain), Sections: make([]Section, len(listed)),
+		Heard: l.heardVector(now), Extra: epochchain.Announced[NodeID](l.chain), Sections: make([]Section, len(listed)),
 	}
 	term := l.cfg.Term
 	if l.voter.Voting() {
@@ -70,7 +70,7 @@ func rowClock(now int64) uint32 {
 }
 
 // fillSection writes what b has just published into s, a section of r.
-func (l *Ledger) fillSection(now int64, b *book.Book, r *Row, s *Section) {
+func (l *Ledger) fillSection(now int64, b *loanbook.Book, r *Row, s *Section) {
 	s.Ceiling, s.Demand = l.desk.Offered(now, b), make([]allocator.Rate, len(b.Demand))
 	if !l.books.Frozen() {
 		copy(s.Demand, b.Demand)

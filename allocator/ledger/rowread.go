@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
@@ -13,7 +13,7 @@ import (
 type lists Row
 
 // read returns r as the parts read it. y is the layout of its epoch.
-func (r *Row) read(self NodeID, y *book.Layout) peers.Row {
+func (r *Row) read(self NodeID, y *loanbook.Layout) peers.Row {
 	return peers.Row{
 		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: model.EpochID(r.Epoch), Acked: r.Acked, Recovering: r.Recovering,
 		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Layout: y, Lists: (*lists)(r),

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
@@ -145,7 +145,7 @@ func (l *Ledger) resume(now int64, s *Stored) {
 		}
 	}
 	l.grow()
-	l.chain.Resume(chain.Memory{Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, Wait: wait})
+	l.chain.Resume(epochchain.Memory{Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, Wait: wait})
 	l.disk.Resume(lent)
 	if l.life.Resume(now, &restart.Memory{
 		Incarnation: s.Incarnation, Term: s.Term, Epoch: model.EpochID(s.Epoch),

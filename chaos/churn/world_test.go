@@ -9,8 +9,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/core/member"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/core/membership"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -94,7 +94,7 @@ func (w *world) pollStop(h *engine.Host) {
 	switch {
 	case !h.Up:
 		delete(w.stopping, h)
-	case h.Runs() && h.Core.Withdraw(h.Reading()) == member.Released:
+	case h.Runs() && h.Core.Withdraw(h.Reading()) == membership.Released:
 		delete(w.stopping, h)
 		h.Kill()
 	default:

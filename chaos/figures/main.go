@@ -16,9 +16,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/engine"
-	scenarios "github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
@@ -54,7 +54,7 @@ func contests(places topology.Topology, limit int64) (claims []report.Claim) {
 	c.Topology, c.Limit = places, limit
 	t := report.Table{{places.Name + ", served in %, subak | static", "high class", "legitimate", "all", "idle"}}
 	pair := func(a, b float64) string { return fmt.Sprintf("%5.1f |%5.1f", a, b) }
-	for _, c.Scenario = range scenarios.Names() {
+	for _, c.Scenario = range contention.Names() {
 		r, err := c.Compare()
 		must(err)
 		a, b := r.Subak, r.Static

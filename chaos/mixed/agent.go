@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // shell is a process as its agent sees it. It implements [lineage.Process].

@@ -7,11 +7,11 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/allowance"
-	"github.com/subak-io/subak/internal/core/member"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/core/membership"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -231,7 +231,7 @@ func (p *process) needed() bool {
 		return true
 	}
 	stage := p.Core.Withdraw(now)
-	if stage == member.Needed && waited < t.removeAfter+5*t.term {
+	if stage == membership.Needed && waited < t.removeAfter+5*t.term {
 		return true
 	}
 	if d.freeAt == 0 {
@@ -241,7 +241,7 @@ func (p *process) needed() bool {
 		return false
 	}
 	since := time.Duration(w.Now - d.freeAt)
-	if stage == member.Last && since < 2*countsMax*t.tick {
+	if stage == membership.Last && since < 2*countsMax*t.tick {
 		removed := p.Core.Membership(now).Removed
 		return slices.ContainsFunc(slices.Collect(p.peers), func(q *process) bool { return slices.Contains(removed, q.Name) })
 	}

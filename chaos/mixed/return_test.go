@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/core/member"
+	"github.com/subak-io/subak/internal/core/membership"
 )
 
 // Accidents after which service must return without an operator.
@@ -46,7 +46,7 @@ func TestTheLastMemberRemembersThatTheOtherHasLeft(t *testing.T) {
 		if last.Disk.Active != last.Disk.Epoch {
 			unsaved++
 		}
-		if last.Core.Withdraw(last.Reading()) != member.Last || last.Disk.Active != last.Disk.Epoch {
+		if last.Core.Withdraw(last.Reading()) != membership.Last || last.Disk.Active != last.Disk.Epoch {
 			t.Errorf("run %d: it stops with epoch %v saved as active", run, last.Disk.Active)
 		}
 	}

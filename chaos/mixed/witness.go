@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/cluster/lineage"
 )
 
 // store stands in for the API server of Kubernetes.

@@ -44,8 +44,8 @@ func Mutants() []Mutant {
 	wholeNodes := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	stories, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
-	joint := Adversary{Tests: "internal/core/joint"}
-	keys := Adversary{Tests: "chaos/keyed"}
+	joint := Adversary{Tests: "internal/gateway/sharedbucket"}
+	keys := Adversary{Tests: "chaos/keylimits"}
 	return []Mutant{
 		{"unique-life", "every life has the same incarnation", search("all", "", 4000)},
 		{"newest-row", "rows are applied in the order of arrival", search("all", "", 500)},
@@ -68,11 +68,11 @@ func Mutants() []Mutant {
 		{"self-expiry/on-ticks", "only the control loop ends loans", wholeNodes},
 		{"suspend-clock", "the lease clock stops during a pause", search("all", "", 500)},
 		{"no-fresh-burst", "a change of share fills the buckets", wholeNodes},
-		{"one-first-request", "a restart brings another first request", Adversary{Tests: "chaos/stories"}},
+		{"one-first-request", "a restart brings another first request", Adversary{Tests: "chaos/scenarios"}},
 		{"gift-once", "an asker takes every copy of a gift", joint},
 		{"room-first", "a giver goes on using the room that it has lent", joint},
 		{"room-expires", "only the control loop ends borrowed room", joint},
-		{"full-once", "a restart fills a joint bucket", Adversary{Tests: "chaos/stories"}},
+		{"full-once", "a restart fills a joint bucket", Adversary{Tests: "chaos/scenarios"}},
 		{"scaled-burst", "each bucket is sized for five nodes", wholeNodes},
 		{"fallback-waits", "the watchdog uses the ceiling a term early", search("all", "", 500)},
 		{"deterministic", "the settlement visits lenders in random order",
@@ -202,17 +202,17 @@ func Mutants() []Mutant {
 		{"relay-around-cut/failover", "a relay that has failed is kept", Adversary{Tests: "gossip"}},
 		{"relay-around-cut/heal", "a relay is kept after the link has healed", Adversary{Tests: "gossip"}},
 		{"limit-rises-last", "a key limit rises on adoption", Adversary{Tests: "enforce/limit/keylimit"}},
-		{"later-wins", "the override that arrives last wins", Adversary{Tests: "internal/keys/overrides"}},
+		{"later-wins", "the override that arrives last wins", Adversary{Tests: "internal/keylimit/overrides"}},
 		{"keep-secrets", "a node keeps only the current secret", Adversary{Tests: "internal/node/keylimits"}},
 		{"counts-add-up", "a key has its whole limit under each secret", Adversary{Tests: "internal/node/keylimits"}},
 		{"later-across-secrets", "the override under the current secret wins", Adversary{Tests: "internal/node/keylimits"}},
 		{"live-secret-stays", "the oldest secret with state becomes the current one", Adversary{Tests: "internal/node/keylimits"}},
-		{"reset-ends-empty", "a reset ends after a fixed time", Adversary{Tests: "internal/node/keystaff"}},
-		{"save-again", "a save reads each node once", Adversary{Tests: "internal/durable/snapshot"}},
-		{"restore-again", "a restore ignores a change of owners", Adversary{Tests: "internal/durable/snapshot"}},
-		{"restore-leaves-gap", "a restore reports no loss", Adversary{Tests: "internal/durable/snapshot"}},
-		{"witness-final", "the snapshot at the witness always counts as final", Adversary{Tests: "internal/durable/snapshot"}},
-		{"witness-merge", "a regular save overwrites what another node has written", Adversary{Tests: "internal/durable/snapshot"}},
-		{"old-overrides", "a snapshot of any age is restored", Adversary{Tests: "internal/durable/snapshot"}},
+		{"reset-ends-empty", "a reset ends after a fixed time", Adversary{Tests: "internal/node/keyadmin"}},
+		{"save-again", "a save reads each node once", Adversary{Tests: "internal/cluster/snapshot"}},
+		{"restore-again", "a restore ignores a change of owners", Adversary{Tests: "internal/cluster/snapshot"}},
+		{"restore-leaves-gap", "a restore reports no loss", Adversary{Tests: "internal/cluster/snapshot"}},
+		{"witness-final", "the snapshot at the witness always counts as final", Adversary{Tests: "internal/cluster/snapshot"}},
+		{"witness-merge", "a regular save overwrites what another node has written", Adversary{Tests: "internal/cluster/snapshot"}},
+		{"old-overrides", "a snapshot of any age is restored", Adversary{Tests: "internal/cluster/snapshot"}},
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (

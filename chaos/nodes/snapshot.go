@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 type snapshot struct {

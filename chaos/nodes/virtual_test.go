@@ -20,10 +20,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
-	"github.com/subak-io/subak/internal/witness"
 )
 
 // virtual is a [Cluster] inside a synctest bubble. Its processes are calls of node.Run.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/rig"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/report"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // names are those of a budget and a class, or that of a key limit, in quotes.
@@ -153,8 +153,8 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 
 // appendLimit writes a limit as a file would, such as 100/min or 200000 tokens/day.
 func appendLimit(dst []byte, b *enforce.Binding) []byte {
-	if b.Unit == money.Unit {
-		dst = money.AppendWords(dst, b.Quota)
+	if b.Unit == pricing.Unit {
+		dst = pricing.AppendWords(dst, b.Quota)
 	} else if dst = strconv.AppendInt(dst, b.Quota, 10); b.Unit != "" && b.Unit != "requests" {
 		dst = appendWord(append(dst, ' '), b.Unit)
 	}

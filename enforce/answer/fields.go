@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // Tell writes the quota fields of the limit that binds a request. Where waiting cannot help, it
@@ -38,15 +38,15 @@ func triple(h http.Header, limit, remaining, reset string, b *enforce.Binding) {
 
 // quotaOf returns a limit's number. The fields allow only whole ones, so dollars become cents.
 func quotaOf(b *enforce.Binding) int64 {
-	if b.Unit == money.Unit {
-		return (b.Quota + money.Cent - 1) / money.Cent
+	if b.Unit == pricing.Unit {
+		return (b.Quota + pricing.Cent - 1) / pricing.Cent
 	}
 	return b.Quota
 }
 
 func remainingOf(b *enforce.Binding) int64 {
-	if b.Unit == money.Unit {
-		return b.Remaining / money.Cent
+	if b.Unit == pricing.Unit {
+		return b.Remaining / pricing.Cent
 	}
 	return b.Remaining
 }
@@ -56,7 +56,7 @@ func (c *Class) AppendPolicy(dst []byte, b *enforce.Binding) []byte {
 	dst = appendInteger(c.appendItem(dst, b), ";q=", quotaOf(b))
 	switch b.Unit {
 	case "", "requests": // the draft's default
-	case money.Unit:
+	case pricing.Unit:
 		dst = append(dst, `;qu="USD-cents"`...)
 	case "bytes":
 		dst = append(dst, `;qu="content-bytes"`...)

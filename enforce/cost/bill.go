@@ -3,7 +3,7 @@ package cost
 import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/hatch"
+	"github.com/subak-io/subak/enforce/internal/billstate"
 )
 
 // Bill is all charges of one request. They are corrected together, because a tenant's
@@ -22,7 +22,7 @@ type Bill struct {
 	paid    []int64
 }
 
-type tickets = hatch.Hatch
+type tickets = billstate.Hatch
 
 // Admit charges all estimates, or nothing. bodyBytes is negative if the size is unknown.
 //
@@ -34,7 +34,7 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 	for i, t := range b.Tariffs {
 		r := &ts[i].Request
 		if b.paid[i] = r.Cost; t != nil {
-			b.paid[i] = t.estimate(r.Tenant, bodyBytes, hatch.CallOf(&b.tickets).Ask)
+			b.paid[i] = t.estimate(r.Tenant, bodyBytes, billstate.CallOf(&b.tickets).Ask)
 			r.Cost = min(b.paid[i], t.rule.Cost)
 			ts[i].Extra = b.paid[i] - r.Cost
 		}
@@ -56,7 +56,7 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 }
 
 func (b *Bill) writeTickets() []admit.Ticket {
-	ts := hatch.Tickets(&b.tickets)
+	ts := billstate.Tickets(&b.tickets)
 	if b.Charges != nil {
 		*ts = make([]admit.Ticket, len(b.Charges))
 	}
@@ -71,7 +71,7 @@ func (b *Bill) writeTickets() []admit.Ticket {
 // pay sets the whole cost of one charge.
 func (b *Bill) pay(now int64, index int, cost int64) {
 	b.paid[index] = cost
-	ts := *hatch.Tickets(&b.tickets)
+	ts := *billstate.Tickets(&b.tickets)
 	admit.AdjustAll(now, ts, b.paid)
 	for i := range b.Charges {
 		b.Charges[i].Request.Cost = ts[i].Request.Cost

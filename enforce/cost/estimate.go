@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Tariff is a rule together with what it has learned about tenants. It is safe for

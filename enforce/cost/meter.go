@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/hatch"
-	"github.com/subak-io/subak/enforce/internal/jsonscan"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/enforce/internal/billstate"
+	"github.com/subak-io/subak/internal/base/jsonscan"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Meter keeps the charge of one admitted request in step with its answer. Call Head, then
@@ -78,7 +78,7 @@ func (m *Meter) Write(p []byte) {
 func (m *Meter) Progress(now int64) bool {
 	rule, cost := &m.tariff.rule, m.running(now)
 	if m.answer != nil && m.status == http.StatusSwitchingProtocols && m.answer.HasUsage() {
-		hatch.CallOf(&m.bill.tickets).Used = m.answer.Stated().Used
+		billstate.CallOf(&m.bill.tickets).Used = m.answer.Stated().Used
 	}
 	m.pay(now, max(cost, m.paid))
 	switch {
@@ -160,7 +160,7 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 		o = Capped
 	}
 	m.pay(now, cost)
-	hatch.CallOf(&m.bill.tickets).Spent = min(spent, m.paid)
+	billstate.CallOf(&m.bill.tickets).Spent = min(spent, m.paid)
 	if o != Unserved && m.tariff.rule.Estimate == ByRecent {
 		m.tariff.learn(m.ticket.Request.Tenant, m.paid)
 	}

@@ -3,8 +3,8 @@ package cost
 import (
 	"bytes"
 
-	"github.com/subak-io/subak/enforce/internal/jsonscan"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/internal/base/jsonscan"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Prompt finds the bytes of a request to a language model that say nothing about its tokens.

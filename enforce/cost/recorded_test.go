@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 var cassettes = flag.String("cassettes", "", "a directory with recorded exchanges")

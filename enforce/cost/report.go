@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/internal/jsonscan"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/internal/base/jsonscan"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // report is what an answer has said in the fields of a rule so far. Streams repeat running totals,

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/hatch"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/enforce/internal/billstate"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // A call to a language model has two costs. Its budget stands for the provider's limit, and pays
@@ -32,12 +32,12 @@ func (m *Meter) ask() *llm.Ask {
 	if m.tariff.rule.Estimate != ByModel {
 		return nil
 	}
-	return hatch.CallOf(&m.bill.tickets).Ask
+	return billstate.CallOf(&m.bill.tickets).Ask
 }
 
 // endTokens returns what the budget pays in the end and what the caller has spent.
 func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
-	rule, a, call := &m.tariff.rule, m.answer, hatch.CallOf(&m.bill.tickets)
+	rule, a, call := &m.tariff.rule, m.answer, billstate.CallOf(&m.bill.tickets)
 	a.Trailer(e.Trailer)
 	whole := e.Whole || a.Ended() && m.status != 0
 	if unserved, outage := m.unserved(e.Sent, whole); unserved {
@@ -85,7 +85,7 @@ func (m *Meter) unserved(sent, whole bool) (is, outage bool) {
 
 // guess returns the tokens of an answer that has not stated them all.
 func (m *Meter) guess(e Ending, whole bool) llm.Tally {
-	ask := hatch.CallOf(&m.bill.tickets).Ask
+	ask := billstate.CallOf(&m.bill.tickets).Ask
 	if ask == nil {
 		t := m.answer.Evident(m.tariff.rule.unitsOf(e.RequestBytes - e.OpaqueBytes))
 		t.Used.Guessed = true

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/hatch"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/enforce/internal/billstate"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // exchange is a call to a model under the rule that a file gets if it writes only the measure.
@@ -25,7 +25,7 @@ type exchange struct {
 }
 
 type result struct {
-	hatch.Call
+	billstate.Call
 	reserved, paid int64
 	outcome        Outcome
 	cut            bool
@@ -53,7 +53,7 @@ func (x exchange) play(piece int) (r result) {
 	}
 	l := limiter(bucket, 1)
 	b := &Bill{Charges: []enforce.Charge{{Limiter: l, Request: enforce.Request{Tenant: 1 << 50}}}, Tariffs: []*Tariff{x.tariff}}
-	*hatch.CallOf(b) = hatch.Call{Ask: x.ask, Stranded: x.stranded}
+	*billstate.CallOf(b) = billstate.Call{Ask: x.ask, Stranded: x.stranded}
 	b.Admit(start, 0)
 	m := b.Meters[0]
 	if r.reserved = bucket - l.Quota(start, 0).Tokens; x.status > 0 {
@@ -65,7 +65,7 @@ func (x exchange) play(piece int) (r result) {
 		r.cut = !m.Progress(start) || r.cut
 	}
 	_, r.outcome = m.End(start, Ending{Sent: true, Whole: x.whole})
-	r.Call, r.paid = *hatch.CallOf(b), bucket-l.Quota(start, 0).Tokens
+	r.Call, r.paid = *billstate.CallOf(b), bucket-l.Quota(start, 0).Tokens
 	return r
 }
 

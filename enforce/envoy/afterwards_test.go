@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/envoy"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
 func afterwards() envoy.Config {
@@ -41,9 +41,9 @@ func TestAHugeCostDoesNotWrapAroundToNothing(t *testing.T) {
 }
 
 func TestAKeyBooksACostInItsBudgetsUnit(t *testing.T) {
-	l := keystest.Limit(1000)
+	l := keylimittest.Limit(1000)
 	l.CostOf = "origin"
-	s := newWorld(t, 10_000, 100).keyed(afterwards(), keystest.New(t, true, l))
+	s := newWorld(t, 10_000, 100).keyed(afterwards(), keylimittest.New(t, true, l))
 	if left := ask(t, s, edge(hits(pay(), 150))).GetStatuses()[0].GetLimitRemaining(); left != 250 {
 		t.Errorf("%d left, want 250", left)
 	}
@@ -52,7 +52,7 @@ func TestAKeyBooksACostInItsBudgetsUnit(t *testing.T) {
 }
 
 func TestShadowModePilesUpNoDebt(t *testing.T) {
-	w, cfg, n := newWorld(t, 100, 100), afterwards(), keystest.New(t, true, keystest.Limit(200))
+	w, cfg, n := newWorld(t, 100, 100), afterwards(), keylimittest.New(t, true, keylimittest.Limit(200))
 	cfg.Shadow = true
 	s := w.keyed(cfg, n)
 	for range 10 {

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
 // call is the state of one RPC. It is pooled, so nothing may keep a reference into it.
@@ -23,9 +23,9 @@ type call struct {
 	now     int64
 	out     out
 
-	tab     *keydoor.Tab // nil without key limits
-	entries []keydoor.Entry
-	keyed   []keydoor.Descriptor
+	tab     *keycheck.Tab // nil without key limits
+	entries []keycheck.Entry
+	keyed   []keycheck.Descriptor
 
 	tree treeCall
 }

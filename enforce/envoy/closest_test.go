@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
@@ -30,7 +30,7 @@ func TestBehindATreeAnAdmittedCallHasTheRemainderOfItsClosestLimit(t *testing.T)
 		{"a key with more", open, both, 1000, "49 of 50 ", ""},
 		{"a class alone", rules(), web(), 1000, "99 of 100 origin/low", `"origin/low";r=99;t=1`},
 	} {
-		res := ask(t, newWorld(t, 100, 100).treed(t, row.cfg, keystest.New(t, true, keystest.Limit(row.key)), 50), edge(row.d))
+		res := ask(t, newWorld(t, 100, 100).treed(t, row.cfg, keylimittest.New(t, true, keylimittest.Limit(row.key)), 50), edge(row.d))
 		wantCodes(t, res, "+ +")
 		st := res.GetStatuses()[0]
 		got := fmt.Sprintf("%d of %d %s", st.GetLimitRemaining(), st.GetCurrentLimit().GetRequestsPerUnit(), st.GetCurrentLimit().GetName())
@@ -42,7 +42,7 @@ func TestBehindATreeAnAdmittedCallHasTheRemainderOfItsClosestLimit(t *testing.T)
 
 func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	w := newWorld(t, 100, 100)
-	s := w.keyed(rules(), keystest.New(t, true, keystest.Limit(1)))
+	s := w.keyed(rules(), keylimittest.New(t, true, keylimittest.Limit(1)))
 	const rate = allocator.Unit / 200
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
@@ -59,23 +59,23 @@ func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 
 func TestATreesRefusalNamesAKeyLimitThatRefusesForLonger(t *testing.T) {
 	for period, want := range map[time.Duration]string{48 * time.Hour: "- -- 172800", time.Minute: "- -+ "} {
-		limit := keystest.Limit(2)
+		limit := keylimittest.Limit(2)
 		limit.Default.Amounts[0].Period = period
-		n := keystest.New(t, true, limit)
+		n := keylimittest.New(t, true, limit)
 		s := newWorld(t, 100, 100).treed(t, envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, n, 1)
 		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "+ ++")
 		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "- -+")
 		wantCodes(t, ask(t, s, edge(key("a"))), "+ +") // the call before has taken nothing from the key
 		res := ask(t, s, edge(vip(), key("a")))
-		if got := signs(res) + " " + header(res, "retry-after"); got != want || n.Count(keys.Refused) != 0 {
-			t.Errorf("2 in %v beside 1 a day: got %q and %d refusals of the key, want %q and none", period, got, n.Count(keys.Refused), want)
+		if got := signs(res) + " " + header(res, "retry-after"); got != want || n.Count(keylimit.Refused) != 0 {
+			t.Errorf("2 in %v beside 1 a day: got %q and %d refusals of the key, want %q and none", period, got, n.Count(keylimit.Refused), want)
 		}
 	}
 }
 
 func TestATreesRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	w := newWorld(t, 100, 100)
-	n := keystest.New(t, true, keystest.Limit(1000))
+	n := keylimittest.New(t, true, keylimittest.Limit(1000))
 	s := w.treedFor(t, rules(), n, tree.RateLimit{Unit: "second", Requests: 1})
 	const rate = allocator.Unit / 200
 	wantCodes(t, ask(t, s, edge(vip(), web())), "+ ++")

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
@@ -113,7 +113,7 @@ type Deps struct {
 	// Access is the access log of a node, or nil.
 	Access *accesslog.Log
 	// Keys has the key limits of a node, or is nil.
-	Keys *keys.Service
+	Keys *keylimit.Service
 	// RateLimit has a node's configuration of envoyproxy/ratelimit, or is nil.
 	RateLimit *ratelimit.Service
 }

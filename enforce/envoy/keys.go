@@ -5,8 +5,8 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
 // payKeys makes the keys of a classified call pay, and reports whether they admit it.
@@ -17,7 +17,7 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	c.tab.Shadow = s.cfg.Shadow
 	c.entries, c.keyed = c.entries[:0], c.keyed[:0]
 	for _, p := range c.pairs {
-		c.entries = append(c.entries, keydoor.Entry(p))
+		c.entries = append(c.entries, keycheck.Entry(p))
 	}
 	for i := range c.judged {
 		j, d := &c.judged[i], &c.descriptors[i]
@@ -25,11 +25,11 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 			continue
 		}
 		hits, done := c.split(d, j.afterwards)
-		c.keyed = append(c.keyed, keydoor.Descriptor{
+		c.keyed = append(c.keyed, keycheck.Descriptor{
 			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Done: int64(done), Tenant: j.tenant,
 		})
 		if j.ticket >= 0 {
-			c.tab.Charged(keydoor.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
+			c.tab.Charged(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
 		}
 	}
 	c.tab.AddDescriptors(c.keyed)
@@ -38,7 +38,7 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 
 // probeClasses follows a refusal by a key or by the tree. It marks the descriptors whose classes would
 // refuse the call for longer, and reports whether there are any.
-func (c *call) probeClasses(refusal *keyface.Told) (longer bool) {
+func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
 	for i := range c.judged {
 		j := &c.judged[i]
 		if j.ticket < 0 {
@@ -65,7 +65,7 @@ func (c *call) hearKeys(ok bool) {
 		if told.Answers == nil || j.denied {
 			continue
 		}
-		if told.Or(keyface.Told{Answers: j.answers, Limit: j.limit, Cost: j.cost}); told.Name != "" {
+		if told.Or(keyapi.Told{Answers: j.answers, Limit: j.limit, Cost: j.cost}); told.Name != "" {
 			j.answers, j.label, j.limit, j.cost, j.ofKey = told.Answers, told.Name, told.Limit, told.Cost, true
 			j.ok = told.Limit.Cause == cause.None
 		}

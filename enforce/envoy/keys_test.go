@@ -8,12 +8,12 @@ import (
 
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-func (w *world) keyed(cfg envoy.Config, n *keystest.Node) *envoy.Service {
+func (w *world) keyed(cfg envoy.Config, n *keylimittest.Node) *envoy.Service {
 	deps := w.deps()
 	deps.Keys = &n.Service
 	s, err := envoy.New(cfg, deps)
@@ -26,7 +26,7 @@ func (w *world) keyed(cfg envoy.Config, n *keystest.Node) *envoy.Service {
 func key(value string) *descriptor { return describe(entry("x_api_key", value)) }
 
 func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
-	s := newWorld(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keystest.New(t, true, keystest.Limit(2)))
+	s := newWorld(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keylimittest.New(t, true, keylimittest.Limit(2)))
 	res := ask(t, s, edge(web(), key("a"), key("a")))
 	wantHeaders(t, res, map[string]string{"ratelimit-policy": `"per-key";q=2;w=60`, "ratelimit": `"per-key";r=1;t=60`})
 	if st := res.GetStatuses()[1]; st.GetLimitRemaining() != 1 || st.GetCurrentLimit().GetName() != "per-key" ||
@@ -52,9 +52,9 @@ func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
 func TestACallPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 	w, cfg := newWorld(t, 5, 100), rules()
 	cfg.Domains[0].Rules = append(cfg.Domains[0].Rules, envoy.Rule{Match: map[string]string{"path": "/health"}, Allow: true})
-	l := keystest.Limit(7)
+	l := keylimittest.Limit(7)
 	l.CostOf = "origin"
-	s := w.keyed(cfg, keystest.New(t, true, l))
+	s := w.keyed(cfg, keylimittest.New(t, true, l))
 	wantCodes(t, ask(t, s, edge(pay())), "+ +")
 	wantCodes(t, ask(t, s, edge(vip())), "- -") // by its class
 	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")
@@ -64,9 +64,9 @@ func TestACallPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 }
 
 func TestEnvoysPathsAndAddressesAreReadAsAListenerReadsThem(t *testing.T) {
-	l := keystest.Limit(1, policy.Source{From: policy.Client}, policy.Source{From: policy.Query, Name: "user"})
+	l := keylimittest.Limit(1, policy.Source{From: policy.Client}, policy.Source{From: policy.Query, Name: "user"})
 	l.Match = policy.Match{Methods: []string{"POST"}, Path: "/login"}
-	n := keystest.New(t, true, l)
+	n := keylimittest.New(t, true, l)
 	s := newWorld(t, 100, 100).keyed(rules(), n)
 	for _, c := range [][4]string{
 		{"POST", "/login?user=a", "2001:db8::1", "+ +"},
@@ -81,21 +81,21 @@ func TestEnvoysPathsAndAddressesAreReadAsAListenerReadsThem(t *testing.T) {
 }
 
 func TestADoorInShadowModeCountsWhatKeysWouldRefuse(t *testing.T) {
-	cfg, n := rules(), keystest.New(t, true, keystest.Limit(1))
+	cfg, n := rules(), keylimittest.New(t, true, keylimittest.Limit(1))
 	cfg.Shadow = true
 	s := newWorld(t, 100, 100).keyed(cfg, n)
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
-	if n.Count(keys.Shadowed) != 1 || n.Count(keys.Refused) != 0 {
-		t.Errorf("counted %d shadowed and %d refused", n.Count(keys.Shadowed), n.Count(keys.Refused))
+	if n.Count(keylimit.Shadowed) != 1 || n.Count(keylimit.Refused) != 0 {
+		t.Errorf("counted %d shadowed and %d refused", n.Count(keylimit.Shadowed), n.Count(keylimit.Refused))
 	}
 }
 
 // The node's clock stands still, so only the deadline can end the wait for the silent others.
 func TestEnvoyGetsAnAnswerBeforeItsDeadline(t *testing.T) {
-	l := keystest.Limit(5)
+	l := keylimittest.Limit(5)
 	l.Strict = true
-	s := newWorld(t, 100, 100).keyed(rules(), keystest.New(t, false, l))
+	s := newWorld(t, 100, 100).keyed(rules(), keylimittest.New(t, false, l))
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	began := time.Now()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/enforce/glob"
+	"github.com/subak-io/subak/internal/base/glob"
 )
 
 // Pair is one entry of a descriptor, or of an RLQS bucket id.

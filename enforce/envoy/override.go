@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/methodoverride"
+	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
 func isMethod(key string) bool { return key == "method" || key == ":method" }

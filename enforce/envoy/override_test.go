@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/envoy"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
 func TestADescriptorWithAMethodOverridePaysForBothMethods(t *testing.T) {
@@ -13,9 +13,9 @@ func TestADescriptorWithAMethodOverridePaysForBothMethods(t *testing.T) {
 		{Match: map[string]string{"method": "DELETE"}, Class: "high"},
 		{Match: map[string]string{"method": "GET"}, Allow: true},
 	}
-	l := keystest.Limit(1)
+	l := keylimittest.Limit(1)
 	l.Match.Methods = []string{"PUT"}
-	s := w.keyed(cfg, keystest.New(t, true, l))
+	s := w.keyed(cfg, keylimittest.New(t, true, l))
 	call := func(method, key, value, want string) {
 		t.Helper()
 		wantCodes(t, ask(t, s, edge(describe(entry("method", method), entry(key, value)))), want)

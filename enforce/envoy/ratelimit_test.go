@@ -9,22 +9,22 @@ import (
 
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/ratelimit"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
 // treed returns a service whose tree allows each user so many hits in a day.
-func (w *world) treed(t *testing.T, cfg envoy.Config, n *keystest.Node, daily uint32) *envoy.Service {
+func (w *world) treed(t *testing.T, cfg envoy.Config, n *keylimittest.Node, daily uint32) *envoy.Service {
 	return w.treedFor(t, cfg, n, tree.RateLimit{Unit: "day", Requests: daily})
 }
 
-func (w *world) treedFor(t *testing.T, cfg envoy.Config, n *keystest.Node, perUser tree.RateLimit) *envoy.Service {
-	n.SetSums(keys.NewSums(n.Limits().Counter, keys.Secret{}, time.Second))
+func (w *world) treedFor(t *testing.T, cfg envoy.Config, n *keylimittest.Node, perUser tree.RateLimit) *envoy.Service {
+	n.SetSums(keylimit.NewSums(n.Limits().Counter, keylimit.Secret{}, time.Second))
 	deps := w.deps()
 	deps.Keys = &n.Service
-	deps.RateLimit = ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: keystest.Start, Log: slog.New(slog.DiscardHandler)})
+	deps.RateLimit = ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: keylimittest.Start, Log: slog.New(slog.DiscardHandler)})
 	deps.RateLimit.Load(tree.New([]tree.File{{Domain: "edge", Descriptors: []tree.Descriptor{
 		{Key: "user", RateLimit: &perUser},
 	}}}, false))
@@ -37,7 +37,7 @@ func (w *world) treedFor(t *testing.T, cfg envoy.Config, n *keystest.Node, perUs
 
 func TestACostThatTheTreeRefusesIsBookedAllTheSame(t *testing.T) {
 	w := newWorld(t, 100, 100)
-	s := w.treed(t, afterwards(), keystest.New(t, true, keystest.Limit(1000)), 50)
+	s := w.treed(t, afterwards(), keylimittest.New(t, true, keylimittest.Limit(1000)), 50)
 	wantCodes(t, ask(t, s, edge(hits(vip(), 300))), "- -")
 	wantCodes(t, ask(t, s, edge(vip())), "- -")
 	if debt := w.lim.Debt(w.now.Load(), 0); debt != 200 {
@@ -46,7 +46,7 @@ func TestACostThatTheTreeRefusesIsBookedAllTheSame(t *testing.T) {
 }
 
 func TestBehindATreeTheBudgetIsChargedAllOrNothing(t *testing.T) {
-	s := newWorld(t, 100, 100).treed(t, rules(), keystest.New(t, true, keystest.Limit(1000)), 1000)
+	s := newWorld(t, 100, 100).treed(t, rules(), keylimittest.New(t, true, keylimittest.Limit(1000)), 1000)
 	sixty := edge(slices.Repeat([]*descriptor{vip()}, 60)...)
 	wantCodes(t, ask(t, s, sixty), "+ "+strings.Repeat("+", 60))
 	if got := signs(ask(t, s, sixty)); got[0] != '-' {
@@ -59,7 +59,7 @@ func TestBehindATreeTheBudgetIsChargedAllOrNothing(t *testing.T) {
 }
 
 func TestBehindATreeAKeyLimitRefusesToo(t *testing.T) {
-	s := newWorld(t, 100, 100).treed(t, rules(), keystest.New(t, true, keystest.Limit(1)), 1000)
+	s := newWorld(t, 100, 100).treed(t, rules(), keylimittest.New(t, true, keylimittest.Limit(1)), 1000)
 	wantCodes(t, ask(t, s, edge(vip())), "+ +")
 	wantCodes(t, ask(t, s, edge(vip())), "- -")
 }
@@ -76,7 +76,7 @@ func TestBehindATreeOnlyACallThatMayBeChargedHasTheLowerBound(t *testing.T) {
 		{"a key limit", elsewhere, true, 256},
 		{"neither", elsewhere, false, 4096},
 	} {
-		n := keystest.New(t, true, keystest.Limit(1000))
+		n := keylimittest.New(t, true, keylimittest.Limit(1000))
 		s := newWorld(t, 10_000, 10_000).treed(t, row.cfg, n, uint32(row.most))
 		if !row.keys {
 			n.Set(nil)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 )
 
 // followRefusal shows a call that the tree has refused to the budgets and key limits. It books the
@@ -45,7 +45,7 @@ func (s *Service) followRefusal(ctx context.Context, c *call) (outlasted bool) {
 }
 
 // longestRefusal returns how long the tree refuses a call, in the form in which keys say that.
-func (t *treeCall) longestRefusal() (longest keyface.Told) {
+func (t *treeCall) longestRefusal() (longest keyapi.Told) {
 	for i := range t.Statuses {
 		switch st := &t.Statuses[i]; {
 		case !st.Over:

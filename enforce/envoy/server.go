@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
-	"github.com/subak-io/subak/internal/socket"
+	"github.com/subak-io/subak/internal/base/socket"
 )
 
 // Part is a gRPC service that a Server offers. A part with long streams ends them

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -28,7 +28,7 @@ type Service struct {
 	places  []place // by Target.at
 	classes []*class
 	tally   *tally
-	keys    *keydoor.Door
+	keys    *keycheck.Door
 
 	suspect  atomic.Uint64 // the hash of the descriptor whose cost was refused last; see watch
 	unbooked atomic.Pointer[string]
@@ -86,7 +86,7 @@ func compile(cfg Config, deps Deps, seed maphash.Seed, t *tally) (*Service, erro
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, tally: t, keys: keydoor.New(deps.Keys, answer.Plain)}
+	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, tally: t, keys: keycheck.New(deps.Keys, answer.Plain)}
 	var errs []error
 	for _, to := range m.Targets() {
 		c, err := s.class(to)

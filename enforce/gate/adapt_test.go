@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback/feedbacktest"
+	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
 func sendOne(ctx context.Context, g *gate.Gate, body io.Reader) {
@@ -51,7 +51,7 @@ func TestOnlyAnswersAboutCapacityCountAsThrottling(t *testing.T) {
 		{"the client hangs up", func(_ http.ResponseWriter, r *http.Request) { hangUp(); <-r.Context().Done() }, 0, 0},
 	} {
 		w := newWorld(t, 0, 10)
-		judge := feedbacktest.Adapt(w.lim.Origin())
+		judge := adapttest.Adapt(w.lim.Origin())
 		ctx, cancel := context.WithCancel(t.Context())
 		hangUp = cancel
 		sendOne(ctx, w.gate(gate.Config{Backends: to(serve(t, c.backend)), ResponseTimeout: c.timeout}), nil)
@@ -74,7 +74,7 @@ func (s slowUpload) Read(p []byte) (int, error) {
 
 func TestASlowUploadIsNoLatencyOfTheOrigin(t *testing.T) {
 	w := newWorld(t, 0, 10)
-	judge := feedbacktest.Adapt(w.lim.Origin())
+	judge := adapttest.Adapt(w.lim.Origin())
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		w.now.Add(int64(300 * time.Millisecond))
@@ -82,7 +82,7 @@ func TestASlowUploadIsNoLatencyOfTheOrigin(t *testing.T) {
 	for range 10 {
 		sendOne(t.Context(), g, slowUpload{strings.NewReader("body"), w})
 	}
-	if got := judge().Latency; !feedbacktest.Near(got, 300*time.Millisecond) {
+	if got := judge().Latency; !adapttest.Near(got, 300*time.Millisecond) {
 		t.Errorf("latency %v", got)
 	}
 }
@@ -99,7 +99,7 @@ func TestABudgetInTokensHearsTheTrueCost(t *testing.T) {
 			io.WriteString(w, usage)
 		})
 		origin := m.tokens.lim.Origin()
-		feedbacktest.Adapt(origin)
+		adapttest.Adapt(origin)
 		for _, want := range []int64{42, 42 + 160/16} {
 			if sendOne(t.Context(), m.gate, strings.NewReader(`{"model":"m","messages":[]}`)); origin.UsualCost() != want {
 				t.Errorf("%s: the usual cost is %d, want %d", contentType, origin.UsualCost(), want)
@@ -111,7 +111,7 @@ func TestABudgetInTokensHearsTheTrueCost(t *testing.T) {
 func TestAThrottledCallUsesUpALoweredRateAlthoughItIsRefunded(t *testing.T) {
 	left := func(lowered bool) int64 {
 		m := newMetered(t, tokenCharge(cost.Tokens), func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(429) })
-		feedbacktest.Adapt(m.tokens.lim.Origin())
+		adapttest.Adapt(m.tokens.lim.Origin())
 		m.tokens.lim.Origin().Enforce(lowered, 0)
 		sendOne(t.Context(), m.gate, strings.NewReader(`{"model":"m","messages":[]}`))
 		return m.tokens.tokensLeft()
@@ -123,12 +123,12 @@ func TestAThrottledCallUsesUpALoweredRateAlthoughItIsRefunded(t *testing.T) {
 
 func TestABackendsRefusalCountsForItsOwnBudgetOnly(t *testing.T) {
 	w, own := newWorld(t, 0, 10), []*world{newWorld(t, 0, 10), newWorld(t, 0, 10)}
-	judges := []func() adapt.State{feedbacktest.Adapt(w.lim.Origin())}
+	judges := []func() adapt.State{adapttest.Adapt(w.lim.Origin())}
 	var backends []gate.Backend
 	for i, status := range []int{429, 200} {
 		name := fmt.Sprint("own", i)
 		own[i].limits[0].Name = name
-		w.limits, judges = append(w.limits, own[i].limits...), append(judges, feedbacktest.Adapt(own[i].lim.Origin()))
+		w.limits, judges = append(w.limits, own[i].limits...), append(judges, adapttest.Adapt(own[i].lim.Origin()))
 		b := to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })))[0]
 		b.Budgets = &gate.BackendBudgets{Target: gate.Target{Budget: name, Class: "low"}}
 		backends = append(backends, b)
@@ -159,7 +159,7 @@ func TestABudgetWithoutAdaptCountsWhatItsOriginThrottles(t *testing.T) {
 func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 	for admitted, want := range []int64{0, adapt.One} {
 		w := newWorld(t, 0, 10)
-		judge := feedbacktest.Adapt(w.lim.Origin())
+		judge := adapttest.Adapt(w.lim.Origin())
 		w.lim.Decide(w.now.Load(), 1, int64(admitted))
 		w.lim.Origin().Tally(1)
 		ctx, stop := context.WithCancel(t.Context())

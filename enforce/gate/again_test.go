@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/feedback/feedbacktest"
+	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
 // scripted stands for the network to the backends one and two.
@@ -89,7 +89,7 @@ func TestOnlyACallForAnAnswerIsRepeatedAfterABackendMayHaveProcessedIt(t *testin
 // A backend may refuse an upload while the transport still writes it.
 func TestTheEndOfAnAbandonedUploadMeetsNothingOfTheNextAttempt(t *testing.T) {
 	a := twoAccounts(t)
-	judge := feedbacktest.Adapt(a.more["two"].lim.Origin())
+	judge := adapttest.Adapt(a.more["two"].lim.Origin())
 	var first *httptrace.ClientTrace
 	var hooked bool
 	g := a.over(t, func(r *http.Request) (int, error) {
@@ -110,7 +110,7 @@ func TestTheEndOfAnAbandonedUploadMeetsNothingOfTheNextAttempt(t *testing.T) {
 	for range 8 {
 		sendOne(t.Context(), g, strings.NewReader(aChat))
 	}
-	if got := judge().Latency; !feedbacktest.Near(got, 300*time.Millisecond) {
+	if got := judge().Latency; !adapttest.Near(got, 300*time.Millisecond) {
 		t.Errorf("the second backend's latency is %v", got)
 	}
 }

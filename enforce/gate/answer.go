@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
@@ -45,7 +45,7 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 
 // told returns the limit that binds a decided request, among those of its keys and its budgets.
 // Bill.Told asks the Binding of each ticket.
-func (c *call) told(now int64) keyface.Told {
+func (c *call) told(now int64) keyapi.Told {
 	told := c.tab.Told()
 	if c.billSpeaks() {
 		told.Or(c.bill.Told(now))

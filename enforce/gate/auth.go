@@ -6,8 +6,8 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/methodoverride"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/base/methodoverride"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // authenticate takes the key out of a request, before anything can forward or log it, and notes

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/gateway/teams"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 const (
@@ -66,9 +66,9 @@ func TestABackendGetsItsOwnKeyAndNoneOfTheTeam(t *testing.T) {
 }
 
 func TestOnlyWhatABrowserSendsIsAFreePreflight(t *testing.T) {
-	limit := keystest.Limit(1, policy.Source{From: policy.Tenant})
+	limit := keylimittest.Limit(1, policy.Source{From: policy.Tenant})
 	deps := newWorld(t, 100, 100).deps()
-	deps.Keys = &keystest.New(t, true, limit).Service
+	deps.Keys = &keylimittest.New(t, true, limit).Service
 	g, err := gate.New(gate.Config{Teams: twoTeams(t), FreePreflights: true, Default: gate.Target{Budget: "origin", Class: "low"}, Backends: []gate.Backend{withKey(serve(t, http.HandlerFunc(echo)))}}, deps)
 	if err != nil {
 		t.Fatal(err)
@@ -191,9 +191,9 @@ func TestAClientCannotLeaveThePathOfABackend(t *testing.T) {
 }
 
 func TestATeamIsToldItsOwnFiguresAndNotTheAccounts(t *testing.T) {
-	limit := keystest.Limit(3)
+	limit := keylimittest.Limit(3)
 	limit.Per = []policy.Source{{From: policy.Tenant}}
-	n, w := keystest.New(t, true, limit), newWorld(t, 100, 100)
+	n, w := keylimittest.New(t, true, limit), newWorld(t, 100, 100)
 	deps := w.deps()
 	deps.Keys = &n.Service
 	g, err := gate.New(gate.Config{Teams: twoTeams(t), Default: gate.Target{Budget: "origin", Class: "low"}, Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

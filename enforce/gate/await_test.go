@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // cold is a proxy with an open waiting room and no share, in virtual time.

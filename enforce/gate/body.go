@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/billing"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // reading is what a request's body is needed for.
@@ -34,7 +34,7 @@ func (c Config) KeepsBodies() bool {
 }
 
 // readingOf returns what the charges and the backends of a call need of its body.
-func (g *Gate) readingOf(c *call, charges []billing.Charge) reading {
+func (g *Gate) readingOf(c *call, charges []charging.Charge) reading {
 	switch {
 	case c.exempt || g.denies(c):
 	case c.countsTokens(charges) && g.prices() != nil:
@@ -48,8 +48,8 @@ func (g *Gate) readingOf(c *call, charges []billing.Charge) reading {
 }
 
 // countsTokens reports whether the charges of a call, or those of a backend, measure tokens.
-func (c *call) countsTokens(charges []billing.Charge) bool {
-	some := func(list []billing.Charge) bool { return slices.ContainsFunc(list, billing.Charge.CountsTokens) }
+func (c *call) countsTokens(charges []charging.Charge) bool {
+	some := func(list []charging.Charge) bool { return slices.ContainsFunc(list, charging.Charge.CountsTokens) }
 	return some(charges) || slices.ContainsFunc(c.way.own, some)
 }
 

@@ -19,11 +19,11 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/money/spending"
-	"github.com/subak-io/subak/internal/queue"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/gateway/teams"
+	"github.com/subak-io/subak/internal/keylimit"
 )
 
 // Config describes one listener's gate. Name is required; a gate without backends serves
@@ -263,9 +263,9 @@ type Deps struct {
 	// Access is the access log of a node, or nil.
 	Access *accesslog.Log
 	// Keys has the key limits of a node, or is nil.
-	Keys *keys.Service
+	Keys *keylimit.Service
 	// Prices has those of a node, and Spending its bills. Without Spending, no call is priced.
-	Prices   *money.Prices
+	Prices   *pricing.Prices
 	Spending *spending.Book
 	// Room is where the proxied requests of a node wait; nil means one for this gate and its successors.
 	Room *queue.Room

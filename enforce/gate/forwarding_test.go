@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestAnUntrustedProxyIsNoticed(t *testing.T) {
-	byClient, byHeader := keystest.Limit(1, policy.Source{From: policy.Client}), keystest.Limit(1)
+	byClient, byHeader := keylimittest.Limit(1, policy.Source{From: policy.Client}), keylimittest.Limit(1)
 	otherPeers := gate.Config{TrustedHops: 1, TrustedPeers: []netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")}}
 	for name, c := range map[string]struct {
 		cfg     gate.Config

@@ -12,11 +12,11 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/billing"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // Gate is the handler of one listener.
@@ -30,19 +30,19 @@ type Gate struct {
 
 	trust       match.Trust
 	rules       match.Rules
-	charges     [][]billing.Charge // of each rule
-	fallback    []billing.Charge   // for requests that no rule matches; nil without a default
-	ways        []way              // of each rule, and last of the default
-	readsModels bool               // some rule matches by model
-	keys        *keydoor.Door
-	tenant      billing.TenantSource // of the listener
+	charges     [][]charging.Charge // of each rule
+	fallback    []charging.Charge   // for requests that no rule matches; nil without a default
+	ways        []way               // of each rule, and last of the default
+	readsModels bool                // some rule matches by model
+	keys        *keycheck.Door
+	tenant      charging.TenantSource // of the listener
 
 	readsMethods   bool // some rule matches by method
 	tenantByClient bool // some tenant is a client's address
 	proxies        proxyWatch
 
 	// Renew derives these from those of the gate before.
-	biller *billing.Biller
+	biller *charging.Biller
 	proxy  *proxy.Proxy
 	tally  *tally
 }
@@ -63,7 +63,7 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 		deps.Room = new(queue.Room)
 	}
 	empty := &Gate{
-		deps: deps, tally: &tally{}, biller: billing.New(deps.Now, deps.Hash),
+		deps: deps, tally: &tally{}, biller: charging.New(deps.Now, deps.Hash),
 		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver}),
 	}
 	return empty.Renew(cfg, deps.Limits)
@@ -84,14 +84,14 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 		trust: match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers}, tally: g.tally,
 	}
 	next.deps.Limits = limits
-	next.keys, next.tenant = keydoor.New(g.deps.Keys, next.style), cfg.Tenant.canonical()
+	next.keys, next.tenant = keycheck.New(g.deps.Keys, next.style), cfg.Tenant.canonical()
 	next.readsMethods = slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return len(r.Match.Methods) > 0 })
 	next.tenantByClient = cfg.Tenant.Client || slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return r.Tenant.Client })
 	for name, value := range cfg.AddHeaders {
 		next.added.Set(name, value)
 	}
 	log := logOf(g.deps.Log, cfg.Name)
-	next.biller = g.biller.Renew(billing.Config{
+	next.biller = g.biller.Renew(charging.Config{
 		Style: next.style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log,
 	})
 	if err := errors.Join(cfg.Validate(), next.compileRules(), next.compileWays()); err != nil {
@@ -136,7 +136,7 @@ func (g *Gate) compileRules() error {
 
 // chargesOf returns all that a rule's requests pay, with the listener's settings as defaults.
 // It returns nil if they pay nothing, or if one of the budgets is missing.
-func (g *Gate) chargesOf(r Rule) ([]billing.Charge, error) {
+func (g *Gate) chargesOf(r Rule) ([]charging.Charge, error) {
 	if r.Allow {
 		return nil, nil
 	}
@@ -161,37 +161,37 @@ func (g *Gate) chargesOf(r Rule) ([]billing.Charge, error) {
 
 // compileCharges returns the charge of a target, unless that is zero, and the others. It returns
 // nil only if one of the budgets is missing.
-func (g *Gate) compileCharges(target Target, others []Charge, tenant TenantSource) ([]billing.Charge, error) {
-	first := billing.Charge{Cost: max(target.Cost, 1), Tenant: tenant.canonical()}
+func (g *Gate) compileCharges(target Target, others []Charge, tenant TenantSource) ([]charging.Charge, error) {
+	first := charging.Charge{Cost: max(target.Cost, 1), Tenant: tenant.canonical()}
 	if target.Budget != "" {
 		var err error
 		if first.To, err = g.class(target); first.To == nil {
 			return nil, err
 		}
 	}
-	more := []billing.Charge{}
+	more := []charging.Charge{}
 	for i, c := range others {
 		to, err := g.class(Target{Budget: c.Budget, Class: c.Class})
 		if err := errors.Join(err, c.Validate()); err != nil {
 			return nil, fmt.Errorf("charges[%d]: %w", i, err)
 		}
-		switch units, tariff := max(c.Cost, 1), g.biller.Tariff(billing.Terms(c)); to {
+		switch units, tariff := max(c.Cost, 1), g.biller.Tariff(charging.Terms(c)); to {
 		case nil:
 			return nil, nil
 		case first.To:
 			first.Cost, first.Tariff = units, tariff
 		default:
-			more = append(more, billing.Charge{To: to, Cost: units, Tariff: tariff, Tenant: first.Tenant})
+			more = append(more, charging.Charge{To: to, Cost: units, Tariff: tariff, Tenant: first.Tenant})
 		}
 	}
 	if first.To == nil {
 		return more, nil
 	}
-	return billing.Merge([]billing.Charge{first}, more), nil
+	return charging.Merge([]charging.Charge{first}, more), nil
 }
 
 // class returns the class of a target, or nil if it is missing.
-func (g *Gate) class(t Target) (*billing.Class, error) {
+func (g *Gate) class(t Target) (*charging.Class, error) {
 	limiter, index, ok := g.deps.Limits.Limiter(t.Budget, t.Class)
 	if !ok && g.deps.Missing != nil {
 		g.deps.Missing(t)
@@ -203,9 +203,9 @@ func (g *Gate) class(t Target) (*billing.Class, error) {
 	return g.biller.Class(t.Budget, t.Class, limiter, index), nil
 }
 
-func (t TenantSource) canonical() billing.TenantSource {
+func (t TenantSource) canonical() charging.TenantSource {
 	t.Header, t.Key, t.Priority = http.CanonicalHeaderKey(t.Header), http.CanonicalHeaderKey(t.Key), http.CanonicalHeaderKey(t.Priority)
-	return billing.TenantSource(t)
+	return charging.TenantSource(t)
 }
 
 // style returns the problem documents that a listener's clients can read.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // A request with Wait that cannot be admitted in time, given those ahead of it, is refused at once. The

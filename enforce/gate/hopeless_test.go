@@ -15,9 +15,9 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // flood sends 100 requests, some time apart, and checks how many pass. The others must be refused at once,
@@ -72,8 +72,8 @@ func TestRequestsThatCannotGetTheirKeyInTimeAreRefusedAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				row.limit.Name, row.limit.Per, row.limit.Default.Amounts = "per-key", []policy.Source{{From: policy.Header, Name: "X-Team"}}, row.amounts
-				for i, m := range keystest.Three(t, 250*time.Microsecond) { // at the key's owner, and elsewhere
-					m.Set(keys.NewLimits([]policy.Limit{row.limit}, keys.Setting{Counter: m.Counter, Wall: time.Now}))
+				for i, m := range keylimittest.Three(t, 250*time.Microsecond) { // at the key's owner, and elsewhere
+					m.Set(keylimit.NewLimits([]policy.Limit{row.limit}, keylimit.Setting{Counter: m.Counter, Wall: time.Now}))
 					cfg := gate.Config{Name: "edge", Wait: 10 * time.Second, OnUnknown: gate.UnknownAllow, Backends: to(&url.URL{Scheme: "http", Host: "backend"})}
 					g, err := gate.New(cfg, gate.Deps{Keys: &m.Service, Transport: &patient{}, Now: func() int64 { return 0 }})
 					if err != nil {
@@ -81,7 +81,7 @@ func TestRequestsThatCannotGetTheirKeyInTimeAreRefusedAtOnce(t *testing.T) {
 					}
 					flood(t, g, time.Duration(i%2)*time.Millisecond, row.passes, row.retryAfter)
 					counts := m.Limits().Entries[0].Counts
-					if admitted, refused := counts[keys.Admitted].Load(), counts[keys.Refused].Load(); admitted != int64(row.passes) || admitted+refused != 100 {
+					if admitted, refused := counts[keylimit.Admitted].Load(), counts[keylimit.Refused].Load(); admitted != int64(row.passes) || admitted+refused != 100 {
 						t.Errorf("counted %d admitted and %d refused", admitted, refused)
 					}
 					g.Close()

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/billing"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
 // payKeys makes the request's keys pay, and returns the status that stands for the result.
@@ -34,22 +34,22 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 		c.request.Problem = told.Problem
 		return http.StatusBadRequest
 	}
-	c.outlasted = g.biller.Outlasts(&c.bill, &c.request, billing.Choice{Own: c.among.Own, Order: c.way.open}, &told)
+	c.outlasted = g.biller.Outlasts(&c.bill, &c.request, charging.Choice{Own: c.among.Own, Order: c.way.open}, &told)
 	return http.StatusTooManyRequests
 }
 
 // keyTenant returns where key limits find the tenant of a request that is not exempt.
-func (g *Gate) keyTenant(c *call) keydoor.Tenant {
+func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	source := g.tenantSource(c)
 	switch {
 	case c.request.Team != "":
-		return keydoor.Tenant{Name: c.request.Team}
+		return keycheck.Tenant{Name: c.request.Team}
 	case source == nil:
 		return c.bill.KeyTenant()
 	case source.Client:
-		return keydoor.Tenant{Name: c.request.ClientName()}
+		return keycheck.Tenant{Name: c.request.ClientName()}
 	}
-	return keydoor.Tenant{Header: source.Header}
+	return keycheck.Tenant{Header: source.Header}
 }
 
 // billSpeaks reports whether the bill has an outcome that the client may be told.

@@ -15,25 +15,25 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // keyed is a gate with key limits, in front of a backend that reports the cost that it is asked to.
 type keyed struct {
 	*world
-	*keystest.Node
+	*keylimittest.Node
 	*gate.Gate
 	log *accesslog.Log // off until a test prepares it
 }
 
 func newKeyed(t *testing.T, cfg gate.Config, limits ...policy.Limit) *keyed {
-	return newKeyedAt(t, keystest.New(t, true, limits...), cfg)
+	return newKeyedAt(t, keylimittest.New(t, true, limits...), cfg)
 }
 
-func newKeyedAt(t *testing.T, n *keystest.Node, cfg gate.Config) *keyed {
+func newKeyedAt(t *testing.T, n *keylimittest.Node, cfg gate.Config) *keyed {
 	k := &keyed{world: newWorld(t, 2, 100_000), Node: n, log: accesslog.New(accesslog.Config{})}
 	t.Cleanup(k.log.Close)
 	deps := k.deps()
@@ -70,7 +70,7 @@ func (k *keyed) do(target string, header ...string) answer {
 
 func TestAKeyIsToldItsOwnFigures(t *testing.T) {
 	for _, path := range []string{"/", "/v1/check"} {
-		k := newKeyed(t, gate.Config{}, keystest.Limit(2))
+		k := newKeyed(t, gate.Config{}, keylimittest.Limit(2))
 		a := k.do(path, "X-Api-Key: a")
 		wantHeader(t, a, "RateLimit-Policy", `"per-key";q=2;w=60`)
 		wantHeader(t, a, "RateLimit", `"per-key";r=1;t=60`)
@@ -87,14 +87,14 @@ func TestAKeyIsToldItsOwnFigures(t *testing.T) {
 		wantStatus(t, k.do(path, "X-Api-Key: b"), 200)
 		k.Pass(40 * time.Second)
 		wantStatus(t, k.do(path, "X-Api-Key: a"), 200)
-		if k.Count(keys.Admitted) != 4 || k.Count(keys.Refused) != 1 || k.LastRefused() != "a" {
-			t.Errorf("counted %d admitted and %d refused", k.Count(keys.Admitted), k.Count(keys.Refused))
+		if k.Count(keylimit.Admitted) != 4 || k.Count(keylimit.Refused) != 1 || k.LastRefused() != "a" {
+			t.Errorf("counted %d admitted and %d refused", k.Count(keylimit.Admitted), k.Count(keylimit.Refused))
 		}
 	}
 }
 
 func TestAMonthIsToldWithItsLengthAndItsEnd(t *testing.T) {
-	l := keystest.Limit(10)
+	l := keylimittest.Limit(10)
 	l.Default.Amounts = append(l.Default.Amounts, policy.Amount{Units: 1, Calendar: calendar.Month})
 	k := newKeyed(t, gate.Config{}, l)
 	k.do("/")
@@ -106,10 +106,10 @@ func TestAMonthIsToldWithItsLengthAndItsEnd(t *testing.T) {
 }
 
 func TestARequestPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
-	byClient := keystest.Limit(5, policy.Source{From: policy.Client})
+	byClient := keylimittest.Limit(5, policy.Source{From: policy.Client})
 	byClient.Name = "per-client"
 	k := newKeyed(t, gate.Config{Rules: []gate.Rule{{Match: gate.Match{Path: "/dear"}, Target: gate.Target{Budget: "origin", Class: "high", Cost: 2}}}},
-		byClient, keystest.Limit(3))
+		byClient, keylimittest.Limit(3))
 	wantHeader(t, k.do("/dear"), "RateLimit-Policy", `"origin/high";q=2;w=1`) // the budget binds
 	for range 10 {
 		wantStatus(t, k.do("/dear"), 429)
@@ -126,7 +126,7 @@ func TestARequestPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 }
 
 func TestOnlyRulesThatAllowAndFreePreflightsAreExemptFromKeyLimits(t *testing.T) {
-	l := keystest.Limit(1)
+	l := keylimittest.Limit(1)
 	l.Default = policy.Allowed{Blocked: true}
 	k := newKeyed(t, gate.Config{OnUnknown: gate.UnknownAllow, FreePreflights: true, Rules: []gate.Rule{{Match: gate.Match{Path: "/health"}, Allow: true}}}, l)
 	wantStatus(t, k.do("/health"), 200)
@@ -141,7 +141,7 @@ func TestOnlyRulesThatAllowAndFreePreflightsAreExemptFromKeyLimits(t *testing.T)
 }
 
 func TestNoSpellingOfARequestEscapesItsKeyLimit(t *testing.T) {
-	l := keystest.Limit(1, policy.Source{From: policy.Client})
+	l := keylimittest.Limit(1, policy.Source{From: policy.Client})
 	l.Match = policy.Match{Methods: []string{"POST"}, Path: "/login", Headers: map[string]string{"X-App": "web"}}
 	k := newKeyed(t, gate.Config{TrustedPeers: prefixes("10.0.0.0/8")}, l)
 	wantStatus(t, k.do("POST /login", "X-App: web"), 200)
@@ -210,7 +210,7 @@ func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 		{two, "/|A: a", "/|B: a", 200},
 		{two, "/|A: a,b|B: c", "/|A: a,b|B: c", 429},
 	} {
-		l := keystest.Limit(1, c.per...)
+		l := keylimittest.Limit(1, c.per...)
 		k := newKeyed(t, gate.Config{Tenant: gate.TenantSource{Header: "X-Team"}}, l)
 		first, second := strings.Split(c.first, "|"), strings.Split(c.second, "|")
 		wantStatus(t, k.do(first[0], first[1:]...), 200)
@@ -226,8 +226,8 @@ func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 }
 
 func TestOnlyAKnownPlanFromATrustedPeerReplacesTheLimit(t *testing.T) {
-	l := keystest.Limit(1)
-	l.PlanBy, l.Plans = policy.Source{From: policy.Header, Name: "X-Plan"}, map[string]policy.Allowed{"pro": keystest.PerMinute(2), "staff": {}}
+	l := keylimittest.Limit(1)
+	l.PlanBy, l.Plans = policy.Source{From: policy.Header, Name: "X-Plan"}, map[string]policy.Allowed{"pro": keylimittest.PerMinute(2), "staff": {}}
 	k := newKeyed(t, gate.Config{TrustedPeers: prefixes("192.0.2.0/24")}, l)
 	wantStatus(t, k.do("/"), 200)
 	wantStatus(t, k.do("/", "X-Plan: invented"), 429)
@@ -238,7 +238,7 @@ func TestOnlyAKnownPlanFromATrustedPeerReplacesTheLimit(t *testing.T) {
 }
 
 func TestAKeyLimitInShadowModeRefusesNothingAndCounts(t *testing.T) {
-	l := keystest.Limit(1)
+	l := keylimittest.Limit(1)
 	l.Shadow, l.Keys = true, map[string]policy.Allowed{"bad": {Blocked: true}}
 	k := newKeyed(t, gate.Config{OnUnknown: gate.UnknownAllow}, l)
 	for _, header := range [][]string{nil, nil, {"X-Api-Key: bad"}, {"X-Api-Key: a", "X-Api-Key: b"}} {
@@ -246,27 +246,27 @@ func TestAKeyLimitInShadowModeRefusesNothingAndCounts(t *testing.T) {
 		wantStatus(t, a, 200)
 		wantHeader(t, a, "RateLimit", "")
 	}
-	if k.Count(keys.Admitted) != 1 || k.Count(keys.Shadowed) != 3 {
-		t.Errorf("counted %d admitted and %d shadowed", k.Count(keys.Admitted), k.Count(keys.Shadowed))
+	if k.Count(keylimit.Admitted) != 1 || k.Count(keylimit.Shadowed) != 3 {
+		t.Errorf("counted %d admitted and %d shadowed", k.Count(keylimit.Admitted), k.Count(keylimit.Shadowed))
 	}
 }
 
 func TestAStrictKeyLimitWithoutAMajoritySaysSo(t *testing.T) {
-	l := keystest.Limit(5)
+	l := keylimittest.Limit(5)
 	l.Strict = true
-	k := newKeyedAt(t, keystest.New(t, false, l), gate.Config{})
+	k := newKeyedAt(t, keylimittest.New(t, false, l), gate.Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	w := httptest.NewRecorder()
 	k.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/", nil))
-	if w.Code != 429 || w.Header().Get("Retry-After") != "1" || !strings.Contains(w.Body.String(), "no answer from a majority") || k.Count(keys.NoMajority) != 1 {
+	if w.Code != 429 || w.Header().Get("Retry-After") != "1" || !strings.Contains(w.Body.String(), "no answer from a majority") || k.Count(keylimit.NoMajority) != 1 {
 		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
 	}
 }
 
 func TestAKeyPaysWhatTheBudgetIsChargedInTheEnd(t *testing.T) {
 	start := func(typical int64) *keyed {
-		l := keystest.Limit(100)
+		l := keylimittest.Limit(100)
 		l.CostOf, l.Unit = "origin", "tokens"
 		rule := cost.Rule{Cost: typical, Max: 10_000, Measure: cost.Header, Fields: []string{"X-Cost"}, Estimate: cost.ByRecent}
 		return newKeyed(t, gate.Config{Charges: []gate.Charge{{Budget: "origin", Class: "low", Rule: rule}}}, l)
@@ -290,7 +290,7 @@ func TestAKeyPaysWhatTheBudgetIsChargedInTheEnd(t *testing.T) {
 }
 
 func TestAFixedCostAboveAKeysWholeLimitIsRefusedForGood(t *testing.T) {
-	l := keystest.Limit(100)
+	l := keylimittest.Limit(100)
 	l.CostOf = "origin"
 	k := newKeyed(t, gate.Config{Rules: []gate.Rule{{Target: gate.Target{Budget: "origin", Class: "low", Cost: 101}}}}, l)
 	if a := k.do("/"); a.StatusCode != 429 || a.Header.Get("Retry-After") != "" || !strings.Contains(a.body, "too-large-for-key") {
@@ -299,9 +299,9 @@ func TestAFixedCostAboveAKeysWholeLimitIsRefusedForGood(t *testing.T) {
 }
 
 func TestTheAccessLogNamesTheKeyLimitAndNotTheKey(t *testing.T) {
-	watched := keystest.Limit(1)
+	watched := keylimittest.Limit(1)
 	watched.Name, watched.Shadow = "watched", true
-	k, path := newKeyed(t, gate.Config{}, keystest.Limit(2), watched), filepath.Join(t.TempDir(), "access.log")
+	k, path := newKeyed(t, gate.Config{}, keylimittest.Limit(2), watched), filepath.Join(t.TempDir(), "access.log")
 	commit, _, err := k.log.Prepare(accesslog.All, path)
 	if err != nil {
 		t.Fatal(err)
@@ -324,7 +324,7 @@ $`)
 }
 
 func TestAProxyMayKeepOnlyAKeysRefusalAndOnlyBriefly(t *testing.T) {
-	k := newKeyed(t, gate.Config{}, keystest.Limit(1))
+	k := newKeyed(t, gate.Config{}, keylimittest.Limit(1))
 	const request = "192.0.2.1\nGET\n/\nexample.com\nconnection: x-api-key\nx-api-key: a\ncontent-type: application/grpc"
 	for _, c := range []struct {
 		after      time.Duration

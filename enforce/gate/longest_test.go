@@ -12,15 +12,15 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestOfTwoSpentKeyLimitsTheClientIsToldTheLongerWait(t *testing.T) {
-	long := keystest.Limit(1, policy.Source{From: policy.Client})
+	long := keylimittest.Limit(1, policy.Source{From: policy.Client})
 	long.Name, long.Default.Amounts[0].Period = "per-client", 12*time.Hour
 	for _, path := range []string{"/", "/v1/check"} {
-		k := newKeyed(t, gate.Config{}, keystest.Limit(1), long)
+		k := newKeyed(t, gate.Config{}, keylimittest.Limit(1), long)
 		k.do(path)
 		a := k.do(path)
 		wantHeader(t, a, "Retry-After", "43200")
@@ -31,7 +31,7 @@ func TestOfTwoSpentKeyLimitsTheClientIsToldTheLongerWait(t *testing.T) {
 
 func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 	for _, path := range []string{"/", "/v1/check"} {
-		k := newKeyed(t, gate.Config{}, keystest.Limit(1))
+		k := newKeyed(t, gate.Config{}, keylimittest.Limit(1))
 		wantStatus(t, k.do(path), 200)
 		const rate = allocator.Unit / 200
 		k.lim.SetSchedule(k.world.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})

@@ -5,9 +5,9 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/series"
+	"github.com/subak-io/subak/internal/base/promseries"
 )
 
 // collector collects families of series from the present things of one kind. The first label
@@ -20,7 +20,7 @@ type collector[T any] struct {
 }
 
 type family[T any] struct {
-	about *series.Family
+	about *promseries.Family
 	read  func(T, put)
 }
 
@@ -29,7 +29,7 @@ type put func(value int64, labels ...string)
 
 // add adds a family. It is a counter if its name ends in _total, and else a gauge.
 func (c *collector[T]) add(name, help string, read func(T, put), labels ...string) {
-	c.families = append(c.families, family[T]{series.NewFamily(name, help, append([]string{c.label}, labels...)...), read})
+	c.families = append(c.families, family[T]{promseries.NewFamily(name, help, append([]string{c.label}, labels...)...), read})
 }
 
 // one adds a family that has one series for each thing.
@@ -44,7 +44,7 @@ func (c *collector[T]) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (c *collector[T]) Collect(ch chan<- prometheus.Metric) {
-	scrape := series.To(ch)
+	scrape := promseries.To(ch)
 	for _, thing := range c.things() {
 		for _, f := range c.families {
 			f.read(thing, func(value int64, labels ...string) {
@@ -88,7 +88,7 @@ func collectDecisions(c *collector[*Gate]) {
 	c.one("gate_preflights_total", "CORS preflights that passed uncharged.", func(g *Gate) int64 { return g.tally.preflights.Load() })
 	c.one("gate_egress_waits_total", "Pieces of responses that had to wait for egress.", func(g *Gate) int64 { return g.biller.Waits() })
 
-	measured := func(name, help string, read func(*billing.Outcomes, cost.Outcome) int64) {
+	measured := func(name, help string, read func(*charging.Outcomes, cost.Outcome) int64) {
 		c.add(name, help, func(g *Gate, put put) {
 			for budget, outcomes := range g.measured() {
 				for o := range cost.Outcome(cost.Outcomes) {
@@ -97,12 +97,12 @@ func collectDecisions(c *collector[*Gate]) {
 			}
 		}, "budget", "outcome")
 	}
-	measured("gate_measured_requests_total", "Requests of varying cost that have ended, by what their cost rests on.", func(all *billing.Outcomes, o cost.Outcome) int64 { return all[o].Requests.Load() })
-	measured("gate_measured_units_total", "What those requests paid in the end.", func(all *billing.Outcomes, o cost.Outcome) int64 { return all[o].Units.Load() })
+	measured("gate_measured_requests_total", "Requests of varying cost that have ended, by what their cost rests on.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Requests.Load() })
+	measured("gate_measured_units_total", "What those requests paid in the end.", func(all *charging.Outcomes, o cost.Outcome) int64 { return all[o].Units.Load() })
 }
 
 // measured is empty without backends, because a check measures nothing.
-func (g *Gate) measured() map[string]*billing.Outcomes {
+func (g *Gate) measured() map[string]*charging.Outcomes {
 	if len(g.cfg.Backends) == 0 {
 		return nil
 	}

@@ -16,9 +16,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 const monthlyTokens, monthlyCalls = 5000, 50
@@ -44,12 +44,12 @@ func newAllowed(t *testing.T, backend http.HandlerFunc, changes ...func(*gate.Co
 	budget("calls", &a.calls)
 	budget("of-backend", new(enforce.Purse))
 	budget("tokens", &a.tokens)
-	calls, tokens := keystest.Limit(0), keystest.Limit(0)
+	calls, tokens := keylimittest.Limit(0), keylimittest.Limit(0)
 	calls.Default.Amounts = []policy.Amount{{Units: monthlyCalls, Calendar: calendar.Month}}
 	tokens.Default.Amounts = []policy.Amount{{Units: monthlyTokens, Calendar: calendar.Month}}
 	tokens.Name, tokens.CostOf, tokens.Unit = "tokens", "tokens", "tokens"
 	deps := a.bucket.deps()
-	deps.Keys = &keystest.New(t, true, calls, tokens).Service
+	deps.Keys = &keylimittest.New(t, true, calls, tokens).Service
 	cfg := gate.Config{
 		Name: "edge", Default: gate.Target{Budget: "calls", Class: "low"}, Backends: to(serve(t, backend)),
 		Charges: []gate.Charge{{Budget: "tokens", Class: "low", AskUsage: true, Rule: cost.Rule{Cost: 100, Max: 1e7, Estimate: cost.ByModel, Measure: cost.Tokens}}},

@@ -3,13 +3,13 @@ package gate
 import (
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/billing"
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // prices returns those in force, or nil.
-func (g *Gate) prices() *money.List {
+func (g *Gate) prices() *pricing.List {
 	if g.deps.Prices == nil {
 		return nil
 	}
@@ -18,12 +18,12 @@ func (g *Gate) prices() *money.List {
 
 // openTill finds the price of a request, if its tokens will be measured. It reports false if it has
 // set c.problem.
-func (g *Gate) openTill(c *call, charges []billing.Charge) bool {
+func (g *Gate) openTill(c *call, charges []charging.Charge) bool {
 	if g.deps.Spending == nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
 		return true
 	}
 	var err error
-	c.till, err = billing.NewTill(g.deps.Spending, g.prices(), &c.request)
+	c.till, err = charging.NewTill(g.deps.Spending, g.prices(), &c.request)
 	return c.priced(err)
 }
 

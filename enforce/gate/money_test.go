@@ -11,11 +11,11 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/money/spending"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/gateway/teams"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
@@ -28,17 +28,17 @@ func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
 			io.WriteString(w, `{"choices":[],"usage":{"prompt_tokens":500,"completion_tokens":500}}`)
 		}
 	}))
-	price := money.NewPrice("lark", map[money.Kind]money.Rate{money.Input: 1000 * money.Dollar, money.Output: 1000 * money.Dollar})
-	spend := keystest.Limit(money.Dollar, policy.Source{From: policy.Tenant}) // which pays for one call
-	spend.Unit, spend.CostOf = money.Unit, policy.Priced
+	price := pricing.NewPrice("lark", map[pricing.Kind]pricing.Rate{pricing.Input: 1000 * pricing.Dollar, pricing.Output: 1000 * pricing.Dollar})
+	spend := keylimittest.Limit(pricing.Dollar, policy.Source{From: policy.Tenant}) // which pays for one call
+	spend.Unit, spend.CostOf = pricing.Unit, policy.Priced
 
 	w, tokens := newWorld(t, 0, 1000), newWorld(t, 0, 1_000_000)
 	tokens.limits[0].Name = "tokens"
 	w.limits = append(w.limits, tokens.limits...)
 	deps := w.deps()
-	deps.Keys, deps.Prices = &keystest.New(t, true, spend).Service, new(money.Prices)
+	deps.Keys, deps.Prices = &keylimittest.New(t, true, spend).Service, new(pricing.Prices)
 	deps.Spending = spending.New(spending.Config{Node: "a", Random: rand.Uint64})
-	deps.Prices.Store(&money.List{Own: map[string]*money.Price{"lark": price}, Default: price})
+	deps.Prices.Store(&pricing.List{Own: map[string]*pricing.Price{"lark": price}, Default: price})
 	list, _ := teams.Parse("search " + key)
 	cfg := gate.Config{
 		Name: "gateway", Teams: new(teams.Keys), Backends: to(provider),

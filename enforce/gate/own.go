@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/billing"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // What a team is told of its limits, in place of what the provider says of the whole account.
@@ -34,8 +34,8 @@ func (g *Gate) tellTeam(h http.Header, r *http.Request, c *call) {
 	if !g.oneAccount || g.cfg.Headers == HeadersOff {
 		return
 	}
-	var requests, tokens keyface.Told
-	tighten := func(t keyface.Told) {
+	var requests, tokens keyapi.Told
+	tighten := func(t keyapi.Told) {
 		switch t.Limit.Unit {
 		case "", "requests":
 			requests.Or(t)
@@ -51,7 +51,7 @@ func (g *Gate) tellTeam(h http.Header, r *http.Request, c *call) {
 	tellAs(h, anthropic, "Tokens", &tokens)
 }
 
-func tellAs(h http.Header, anthropic bool, unit string, t *keyface.Told) {
+func tellAs(h http.Header, anthropic bool, unit string, t *keyapi.Told) {
 	if t.Answers == nil || t.Limit.Cause.Final() {
 		return
 	}
@@ -106,12 +106,12 @@ func (g *Gate) serveOwn(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	figures := ownFigures{Team: c.request.Team, Limits: []ownLimit{}, Month: g.monthOf(c.request.Team)}
-	add := func(t keyface.Told) { figures.Limits = append(figures.Limits, ownLimitOf(&t)) }
+	add := func(t keyapi.Told) { figures.Limits = append(figures.Limits, ownLimitOf(&t)) }
 	if c.tab = g.keys.Open(); !c.tab.Look(r.Context(), c.request.Team, add) {
 		g.turnAway(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
 		return
 	}
-	var all billing.Bill
+	var all charging.Bill
 	g.biller.Write(&all, &c.request, g.eachClass())
 	all.Left(g.deps.Now(), add)
 
@@ -129,12 +129,12 @@ func (g *Gate) monthOf(team string) *ownMonth {
 		return nil
 	}
 	name, lines := g.deps.Spending.Team(time.Now(), team)
-	month, total := &ownMonth{Name: name, Models: []ownModel{}}, money.Sum{}
+	month, total := &ownMonth{Name: name, Models: []ownModel{}}, pricing.Sum{}
 	for _, l := range lines {
 		m := ownModel{l.Model, l.Calls, map[string]int64{}, json.Number(l.Cost().String())}
 		for kind, n := range l.Tokens {
 			if n > 0 {
-				m.Tokens[money.Kind(kind).String()] = n
+				m.Tokens[pricing.Kind(kind).String()] = n
 			}
 		}
 		month.Models, total = append(month.Models, m), total.Plus(l.Cost())
@@ -144,24 +144,24 @@ func (g *Gate) monthOf(team string) *ownMonth {
 }
 
 // eachClass returns one charge for each class that a request may pay.
-func (g *Gate) eachClass() (list []billing.Charge) {
-	lists := append([][]billing.Charge{g.fallback}, g.charges...)
+func (g *Gate) eachClass() (list []charging.Charge) {
+	lists := append([][]charging.Charge{g.fallback}, g.charges...)
 	for _, w := range g.ways {
 		lists = append(lists, w.own...)
 	}
 	for _, c := range slices.Concat(lists...) {
-		if !slices.ContainsFunc(list, func(have billing.Charge) bool { return have.To == c.To }) {
-			list = append(list, billing.Charge{To: c.To, Cost: 1})
+		if !slices.ContainsFunc(list, func(have charging.Charge) bool { return have.To == c.To }) {
+			list = append(list, charging.Charge{To: c.To, Cost: 1})
 		}
 	}
 	return list
 }
 
-func ownLimitOf(t *keyface.Told) ownLimit {
+func ownLimitOf(t *keyapi.Told) ownLimit {
 	l := &t.Limit
 	amount := func(units int64) json.Number {
-		if l.Unit == money.Unit {
-			return json.Number(money.Sum{Micro: units}.String())
+		if l.Unit == pricing.Unit {
+			return json.Number(pricing.Sum{Micro: units}.String())
 		}
 		return json.Number(strconv.FormatInt(units, 10))
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback/feedbacktest"
+	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
 // callersBy has ways to tell an origin who asks, none of which the listener is configured to read.
@@ -78,7 +78,7 @@ func TestOnlyAQuotaForAllCallersLowersTheLimit(t *testing.T) {
 		for by, request := range callersBy {
 			for _, shared := range []bool{false, true} {
 				w, origin := newWorld(t, 1e6, 1e6), c.origin
-				second := feedbacktest.Follow(w.lim.Origin(), 100)
+				second := adapttest.Follow(w.lim.Origin(), 100)
 				g, lowest := origin.behind(t, w), int64(adapt.One)
 				for nth := range 800 {
 					if !shared {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 )
 
 // A backend may have limits of its own, and state them in its answer. The client must not be told that
@@ -26,7 +26,7 @@ var (
 
 // addQuotaBeside writes the quota fields of an admitted request into a backend's answer, unless the
 // backend has refused the request or states a tighter limit.
-func addQuotaBeside(h http.Header, status int, fields HeaderMode, told *keyface.Told) {
+func addQuotaBeside(h http.Header, status int, fields HeaderMode, told *keyapi.Told) {
 	theirs := readRemainder(h)
 	yields := refusedByLimit(h, status) || theirs.tighterThan(told)
 	policy, list := h["Ratelimit-Policy"], h["Ratelimit"]
@@ -75,7 +75,7 @@ type remainder struct {
 }
 
 // tighterThan prefers, of two limits with the same remainder, the one that renews later.
-func (r *remainder) tighterThan(told *keyface.Told) bool {
+func (r *remainder) tighterThan(told *keyapi.Told) bool {
 	ours := float64(told.Limit.Remaining / max(told.Cost, 1))
 	return r.requests < ours || r.requests == ours && r.reset > told.Limit.Reset.Seconds()
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
 // Each answer has either all of the backend's fields or all of ours, of a key that has 99 of 100 left for 60 s.
@@ -61,7 +61,7 @@ func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 	} {
 		w := newWorld(t, 2, 100_000)
 		deps := w.deps()
-		deps.Keys = &keystest.New(t, true, keystest.Limit(100)).Service
+		deps.Keys = &keylimittest.New(t, true, keylimittest.Limit(100)).Service
 		g, err := gate.New(gate.Config{Name: "edge", OnUnknown: gate.UnknownAllow, Headers: row.mode, Backends: backend}, deps)
 		if err != nil {
 			t.Fatal(err)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/billing"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
@@ -90,29 +90,29 @@ type call struct {
 	asked, mayKeep bool // see ServeAsk
 
 	request match.Request
-	bill    billing.Bill
+	bill    charging.Bill
 	// unmatched says that some reading of the path matches no rule, and ruled that some
 	// rule is charged.
 	unmatched, ruled bool
-	exempt           bool                 // only rules that allow match
-	onlyOverridePays bool                 // its own method is not exempt, but has no charge
-	tab              *keydoor.Tab         // nil without key limits
-	keyRefused       bool                 // so the bill was not decided
-	outlasted        bool                 // but a budget would refuse for longer than the key
-	body             *proxy.Body          // nil unless it is kept
-	bodyRead         bool                 // as far as it will be
-	problem          *proxy.Problem       // why a proxied request was not decided
-	seat             *proxy.Seat          // nil unless the proxy has seats
-	till             *billing.Till        // nil unless it calls a model
-	measurement      *billing.Measurement // nil if all costs are fixed
-	watch            *billing.Watch       // nil if no budget has adapt
-	verdict          int                  // of decide; 0 if the request did not get that far
-	backend          string               // the last that was tried
+	exempt           bool                  // only rules that allow match
+	onlyOverridePays bool                  // its own method is not exempt, but has no charge
+	tab              *keycheck.Tab         // nil without key limits
+	keyRefused       bool                  // so the bill was not decided
+	outlasted        bool                  // but a budget would refuse for longer than the key
+	body             *proxy.Body           // nil unless it is kept
+	bodyRead         bool                  // as far as it will be
+	problem          *proxy.Problem        // why a proxied request was not decided
+	seat             *proxy.Seat           // nil unless the proxy has seats
+	till             *charging.Till        // nil unless it calls a model
+	measurement      *charging.Measurement // nil if all costs are fixed
+	watch            *charging.Watch       // nil if no budget has adapt
+	verdict          int                   // of decide; 0 if the request did not get that far
+	backend          string                // the last that was tried
 	wait             waiting
 
-	way    *way           // of its first rule
-	among  billing.Choice // zero unless backends have budgets; no Order means all, in their turn
-	chosen int            // the backend whose budgets it has paid
+	way    *way            // of its first rule
+	among  charging.Choice // zero unless backends have budgets; no Order means all, in their turn
+	chosen int             // the backend whose budgets it has paid
 }
 
 // match writes the bill of a request whose body is not seen.
@@ -147,17 +147,17 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 
 // chargesFor returns the charges of the rules that match. Renew has compiled each rule's, and
 // those of the default as the fallback. That comes last, so that a rule's class ranks the request.
-func (g *Gate) chargesFor(c *call) (charges []billing.Charge) {
+func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
 	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // room on the stack
 	c.exempt, c.wait.most = !unmatched, g.cfg.waitOf(rules, unmatched)
 	if c.way = &g.ways[len(g.rules)]; len(rules) > 0 {
 		c.way = &g.ways[rules[0]]
 	}
 	for _, i := range rules {
-		charges, c.exempt = billing.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
+		charges, c.exempt = charging.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
 	}
 	if c.unmatched, c.ruled = unmatched, len(rules) > 0; unmatched {
-		charges = billing.Merge(charges, g.fallback)
+		charges = charging.Merge(charges, g.fallback)
 	}
 	if g.readsMethods {
 		free := len(charges) == 0 && !c.exempt
@@ -169,14 +169,14 @@ func (g *Gate) chargesFor(c *call) (charges []billing.Charge) {
 
 // addOverrides adds what a request would pay under each method that it asks the backend to use. These
 // charges come last, so the request's own method decides its rank, its tenant and its backends.
-func (g *Gate) addOverrides(c *call, charges []billing.Charge) []billing.Charge {
+func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charge {
 	for _, method := range g.rules.OtherMethods(&c.request) {
 		rules, unmatched := g.rules.MatchAs(&c.request, method, nil)
 		for _, i := range rules {
-			charges, c.exempt = billing.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
+			charges, c.exempt = charging.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
 		}
 		if unmatched {
-			charges, c.exempt, c.unmatched = billing.Merge(charges, g.fallback), false, true
+			charges, c.exempt, c.unmatched = charging.Merge(charges, g.fallback), false, true
 		}
 	}
 	return charges
@@ -184,7 +184,7 @@ func (g *Gate) addOverrides(c *call, charges []billing.Charge) []billing.Charge 
 
 // tenantSource returns where a request's tenant is found, or nil if the bill's first charge has it. That
 // charge does not count if it is an override's, or a client could choose its tenant by sending one.
-func (g *Gate) tenantSource(c *call) *billing.TenantSource {
+func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
 	case c.onlyOverridePays:
 		return &c.way.tenant
@@ -250,12 +250,12 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	}
 	if g.freePreflight(&c.request) {
 		g.tally.preflights.Add(1)
-		c.bill = billing.Bill{}
+		c.bill = charging.Bill{}
 		return http.StatusOK
 	}
 	if g.denies(c) {
 		g.tally.unknown.Add(1)
-		c.bill = billing.Bill{}
+		c.bill = charging.Bill{}
 		return http.StatusForbidden
 	}
 	status = g.payKeys(ctx, c) // first, so that what a key refuses is no demand on a budget

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Otherwise subak key block reports success, and blocks a key that no request has.
@@ -28,7 +28,7 @@ func TestAKeyCopiedFromARequestNamesThatRequestsKey(t *testing.T) {
 		{two, "/|A: a%b|B: c%2C", "a%b,c%2C"},
 		{two, "/|A: a,b|B: c", "a%2Cb,c"},
 	} {
-		l := keystest.Limit(1, c.per...)
+		l := keylimittest.Limit(1, c.per...)
 		k, request := newKeyed(t, gate.Config{}, l), strings.Split(c.request, "|")
 		wantStatus(t, k.do(request[0], request[1:]...), 200)
 		wantStatus(t, k.do(request[0], request[1:]...), 429)

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/billing"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // A proxied request waits for three reasons: its listener or rule has Wait, the node has no share
@@ -172,12 +172,12 @@ func (c *call) look(g *Gate, r *http.Request, crowd queue.Crowd, began time.Time
 }
 
 // outlook says what waiting can do for a call that was refused.
-func (c *call) outlook(waited time.Duration) billing.Outlook {
+func (c *call) outlook(waited time.Duration) charging.Outlook {
 	if !c.keyRefused {
 		return c.bill.Outlook()
 	}
 	limit := c.tab.Told().Limit
-	o := billing.Outlook{Never: limit.Cause.Final(), Own: true, Due: keyRestMost}
+	o := charging.Outlook{Never: limit.Cause.Final(), Own: true, Due: keyRestMost}
 	if limit.Cause == cause.KeyLimit {
 		o.Sure, o.Due = limit.Reset, limit.Reset
 		if waited < settleTime { // the other amounts may only seem spent
@@ -192,7 +192,7 @@ func (c *call) outlook(waited time.Duration) billing.Outlook {
 }
 
 // patience returns how much longer a refused call may wait, if that can help.
-func (c *call) patience(room *queue.Room, o billing.Outlook, waited time.Duration) time.Duration {
+func (c *call) patience(room *queue.Room, o charging.Outlook, waited time.Duration) time.Duration {
 	most := max(c.wait.most, o.Coming)
 	if room.Cold() && !c.keyRefused {
 		most = max(most, coldMost)

@@ -19,10 +19,10 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // patient is a proxy whose requests wait, with a share of 10 a second, in virtual time.
@@ -184,7 +184,7 @@ func awaitWaiting(t *testing.T, g *gate.Gate, want float64) {
 }
 
 func TestARequestWaitsForItsKeyAndPaysItOnce(t *testing.T) {
-	k, path := newKeyed(t, gate.Config{Wait: 2 * time.Minute}, keystest.Limit(2)), filepath.Join(t.TempDir(), "access.log")
+	k, path := newKeyed(t, gate.Config{Wait: 2 * time.Minute}, keylimittest.Limit(2)), filepath.Join(t.TempDir(), "access.log")
 	commit, _, err := k.log.Prepare(accesslog.All, path)
 	if err != nil {
 		t.Fatal(err)
@@ -202,8 +202,8 @@ func TestARequestWaitsForItsKeyAndPaysItOnce(t *testing.T) {
 	if a := <-late; a.StatusCode != http.StatusOK || !strings.Contains(a.Header.Get("RateLimit"), ";r=1;") {
 		t.Errorf("%d %v", a.StatusCode, a.Header)
 	}
-	if k.Count(keys.Admitted) != 4 || k.Count(keys.Refused) != 1 || k.counts(1).Offered != 4 {
-		t.Errorf("the key counts %d admitted and %d refused, and the budget %+v", k.Count(keys.Admitted), k.Count(keys.Refused), k.counts(1))
+	if k.Count(keylimit.Admitted) != 4 || k.Count(keylimit.Refused) != 1 || k.counts(1).Offered != 4 {
+		t.Errorf("the key counts %d admitted and %d refused, and the budget %+v", k.Count(keylimit.Admitted), k.Count(keylimit.Refused), k.counts(1))
 	}
 	k.log.Close()
 	if text, _ := os.ReadFile(path); strings.Count(string(text), `"waited_ms":`) != 1 {
@@ -212,13 +212,13 @@ func TestARequestWaitsForItsKeyAndPaysItOnce(t *testing.T) {
 }
 
 func TestNobodyWaitsForALimitThatRenewsTooLate(t *testing.T) {
-	l := keystest.Limit(10)
+	l := keylimittest.Limit(10)
 	l.Default.Amounts = append(l.Default.Amounts, policy.Amount{Units: 1, Calendar: calendar.Month})
 	k := newKeyed(t, gate.Config{Wait: time.Hour}, l)
 	k.do("/")
 	a := k.do("/")
-	if !strings.Contains(a.body, "it renews in 10d") || k.Count(keys.Refused) != 1 {
-		t.Errorf("%d refusals, and %s", k.Count(keys.Refused), a.body)
+	if !strings.Contains(a.body, "it renews in 10d") || k.Count(keylimit.Refused) != 1 {
+		t.Errorf("%d refusals, and %s", k.Count(keylimit.Refused), a.body)
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/enforce/internal/billing"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // BackendBudgets are what a request pays only if it goes to one backend.
@@ -24,9 +24,9 @@ type BackendBudgets struct {
 type way struct {
 	proxy   *proxy.Proxy
 	several bool
-	tenant  billing.TenantSource // of the rule, or else of the listener
+	tenant  charging.TenantSource // of the rule, or else of the listener
 	// own has the charges of each backend, and is nil if none has any.
-	own [][]billing.Charge
+	own [][]charging.Charge
 	// open are the backends whose budgets are all in force. The others get no request that must pay.
 	open []int
 	// pool stands for all their budgets in the queue.
@@ -85,7 +85,7 @@ func connect(ways []way, rules []Rule, listeners *proxy.Proxy) {
 func (c *call) paysBackend() bool { return c.among.Own != nil }
 
 // writeBill writes the bill of a proxied request. Until it is paid, any open backend stands for all.
-func (g *Gate) writeBill(c *call, charges []billing.Charge) {
+func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	g.biller.Write(&c.bill, &c.request, charges)
 	if c.way.own == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
 		return
@@ -99,7 +99,7 @@ func (g *Gate) writeBill(c *call, charges []billing.Charge) {
 }
 
 // pay makes the charges of the bill, with those of a backend that has room.
-func (c *call) pay(biller *billing.Biller, proxied *http.Request) (admitted bool) {
+func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted bool) {
 	if !c.paysBackend() {
 		c.measurement, admitted = biller.Pay(&c.bill, proxied)
 		return admitted
@@ -162,7 +162,7 @@ func (g *Gate) move(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 	}
 	next := call{
 		request: c.request, body: c.body, bodyRead: true, way: c.way, ruled: true, exempt: true,
-		among: billing.Choice{Own: c.way.own, Order: others}, wait: waiting{most: max(c.wait.most-c.wait.took, 0)},
+		among: charging.Choice{Own: c.way.own, Order: others}, wait: waiting{most: max(c.wait.most-c.wait.took, 0)},
 	}
 	next.bill.NoRepeat()
 	g.biller.Aim(&next.bill, &next.request, c.way.own[others[0]])
@@ -171,7 +171,7 @@ func (g *Gate) move(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {
 		return false
 	}
-	failure := billing.Failure{Status: x.Failure(), Sent: x.Sent()}
+	failure := charging.Failure{Status: x.Failure(), Sent: x.Sent()}
 	if res != nil {
 		failure.Header = res.Header
 	}

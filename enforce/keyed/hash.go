@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"net/netip"
 
-	"github.com/subak-io/subak/internal/clientaddr"
+	"github.com/subak-io/subak/internal/base/clientaddr"
 )
 
 // Hash returns a name's key. It is at least 2, because 0 and 1 are reserved. All users of a

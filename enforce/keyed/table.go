@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/subak-io/subak/enforce/internal/paged"
-	"github.com/subak-io/subak/internal/prefetch"
+	"github.com/subak-io/subak/internal/base/paged"
+	"github.com/subak-io/subak/internal/base/prefetch"
 )
 
 const (

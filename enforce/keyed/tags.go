@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/subak-io/subak/enforce/internal/paged"
-	"github.com/subak-io/subak/internal/prefetch"
+	"github.com/subak-io/subak/internal/base/paged"
+	"github.com/subak-io/subak/internal/base/prefetch"
 )
 
 // Tags is a bounded table of one counter, a tag, for each key. It is set-associative like

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/tlsfiles"
-	"github.com/subak-io/subak/internal/textfile/textfiletest"
+	"github.com/subak-io/subak/internal/base/textfile/textfiletest"
 )
 
 func TestPEMFilesAreReadHoweverTheyWereSaved(t *testing.T) {

@@ -14,7 +14,7 @@ package adapt
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func (a *Adapt) inEpoch() epoch.Adapt {

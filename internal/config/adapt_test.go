@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func withAdapt(value, rest string) (*Config, error) {

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/teams"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/teams"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // modelTimeout is how long the SDKs of OpenAI and Anthropic wait for an answer.
@@ -24,7 +24,7 @@ const modelTimeout = 10 * time.Minute
 // lines, the error comes with an empty list: a node does not start with it, but one that runs obeys it.
 func (a Auth) Read() (*teams.List, error) {
 	wrong := func(line int, what, fix string) (*teams.List, error) {
-		return nil, Faults{strict.Origin{File: a.KeyFile, Line: line}.Fault("auth.key_file", what, fix)}
+		return nil, Faults{yamlfile.Origin{File: a.KeyFile, Line: line}.Fault("auth.key_file", what, fix)}
 	}
 	if info, err := os.Stat(a.KeyFile); err == nil && !info.Mode().IsRegular() { // a pipe would block
 		return wrong(1, "is not a regular file", "name a file with a line for each key")
@@ -61,7 +61,7 @@ func (k doorChecker) gateway(path string, l *Listener) {
 		c.Usage.Names = c.anyClass(func(*Tenants) bool { return true })
 	}
 	for name, value := range l.AddHeaders {
-		if at := strict.Join(path+".add_headers", name); isSecret(name, value) {
+		if at := yamlfile.Join(path+".add_headers", name); isSecret(name, value) {
 			k.Fault(at, "is a credential, and add_headers would hand it to every client that is refused", "move it to set_headers of the backend that needs it")
 		}
 	}
@@ -138,12 +138,12 @@ func (k doorChecker) tenantOfTeam(path string, t *TenantSource) {
 // message repeats a value.
 func (k doorChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 	for _, name := range slices.Sorted(maps.Keys(b.SetHeaders)) {
-		b.SetHeaders[name] = k.providerKey(strict.Join(path+".set_headers", name), b, name, b.SetHeaders[name])
+		b.SetHeaders[name] = k.providerKey(yamlfile.Join(path+".set_headers", name), b, name, b.SetHeaders[name])
 	}
 	k.noteCredentials(path+".set_headers", b.SetHeaders)
 	k.headers(path+".set_headers", b.SetHeaders)
 	for name, value := range b.SetHeaders {
-		at := strict.Join(path+".set_headers", name)
+		at := yamlfile.Join(path+".set_headers", name)
 		switch hasKey = hasKey || teams.IsKeyHeader(name) && value != ""; http.CanonicalHeaderKey(name) {
 		case "Host":
 			k.Fault(at, "cannot be set here", "remove it; rewrite_host: true on the listener sends the backend's own name")

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 // Calendar says when the cluster's days and months begin.

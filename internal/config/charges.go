@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/shed"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 const (
@@ -77,7 +77,7 @@ func (s *Shed) load() shed.Load {
 	return shed.Load{Delay: s.Delay, Memory: int64(s.Memory), InFlight: int64(s.InFlight)}
 }
 
-func checkTypicalCosts(r *strict.Report, budgets []Budget) {
+func checkTypicalCosts(r *yamlfile.Report, budgets []Budget) {
 	for i, b := range budgets {
 		between(r, fmt.Sprintf("budgets[%d].typical_cost", i), b.TypicalCost, 0, maxCost, "write what one call costs, such as 2000")
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Bounds on the settings.
@@ -32,7 +32,7 @@ const (
 
 // checker validates a decoded configuration as a whole.
 type checker struct {
-	*strict.Report
+	*yamlfile.Report
 	c    *Config
 	self bool // node.name is required
 }
@@ -41,7 +41,7 @@ type checker struct {
 type doorChecker struct{ *checker }
 
 // between reports a value outside a range.
-func between[T int | int64 | time.Duration | Percent](r *strict.Report, path string, value, least, most T, fix string) {
+func between[T int | int64 | time.Duration | Percent](r *yamlfile.Report, path string, value, least, most T, fix string) {
 	if value >= least && value <= most {
 		return
 	}
@@ -52,7 +52,7 @@ func between[T int | int64 | time.Duration | Percent](r *strict.Report, path str
 	r.Fault(path, fmt.Sprintf("%v is not between %v and %s", value, least, top), fix)
 }
 
-func check(r *strict.Report, c *Config, self bool) {
+func check(r *yamlfile.Report, c *Config, self bool) {
 	k := &checker{r, c, self}
 	k.cluster()
 	k.calendar()
@@ -199,9 +199,9 @@ func (k *checker) known(path, what, name string, names []string) bool {
 		k.Fault(path, "must name a budget, but this file has no budgets",
 			"add one under budgets, or remove what needs it; key limits have their own match, and a rule without a budget can only have allow: true")
 	} else if name == "" {
-		k.Fault(path, "is missing", strict.Suggestion("", names))
+		k.Fault(path, "is missing", yamlfile.Suggestion("", names))
 	} else {
-		k.Fault(path, fmt.Sprintf("there is no %s %q", what, name), strict.Suggestion(name, names))
+		k.Fault(path, fmt.Sprintf("there is no %s %q", what, name), yamlfile.Suggestion(name, names))
 	}
 	return false
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 const (
@@ -84,7 +84,7 @@ func (k *checker) classes(path string, b *Budget) {
 func (k *checker) singleClass(list string, b *Budget) {
 	if len(b.Classes) == 0 {
 		b.Classes = []Class{{Name: DefaultClass}}
-		strict.SetDefaults(reflect.ValueOf(&b.Classes[0]).Elem())
+		yamlfile.SetDefaults(reflect.ValueOf(&b.Classes[0]).Elem())
 	}
 	if reserve := list + "[0].reserve"; len(b.Classes) == 1 && !k.Given(reserve) {
 		b.Classes[0].Reserve = Portion{Percent: Whole}

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/subak-io/subak/internal/clientaddr"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 const (
@@ -111,7 +111,7 @@ func (k keyChecker) source(path string, s KeySource, fix string) {
 		k.Fault(path+".query", fmt.Sprintf("%q is not the name of a parameter", s.Query), "write the name only, such as api_key")
 	}
 	for field, name := range map[string]string{"header": s.Header, "query": s.Query, "cookie": s.Cookie, "descriptor": s.Descriptor} {
-		if _, isBool := strict.ParseBool(name); isBool && len(name) > len("off") {
+		if _, isBool := yamlfile.ParseBool(name); isBool && len(name) > len("off") {
 			k.Fault(path+"."+field, fmt.Sprintf("is %s, where a name is expected", name), fmt.Sprintf("write the name of the %s", field))
 		} else if len(name) > maxTextBytes {
 			k.Fault(path+"."+field, fmt.Sprintf("is longer than %d bytes", maxTextBytes), "write a shorter name")
@@ -160,7 +160,7 @@ func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
 		k.Fault(path+".limits", fmt.Sprintf("has more than %d plans", policy.MaxPlans), "write fewer, and use keys for single customers")
 	}
 	for name, amounts := range p.Limits {
-		at := strict.Join(path+".limits", name)
+		at := yamlfile.Join(path+".limits", name)
 		k.label(at, name)
 		k.amounts(at, amounts, unit)
 	}
@@ -185,7 +185,7 @@ func (k keyChecker) label(path, text string) {
 func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 	first := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
-		at := strict.Join(path, key)
+		at := yamlfile.Join(path, key)
 		k.label(at, key)
 		k.amounts(at, l.Keys[key], p.Unit)
 		spelt, err := p.Spell(key)
@@ -220,7 +220,7 @@ func (k keyChecker) kind(path string, p *policy.Limit) {
 func (k keyChecker) cost(path string, p *policy.Limit) {
 	unit, names := cmp.Or(p.Unit, "requests"), budgetsIn(p.Unit, k.c.budgetUnits())
 	switch at := path + ".cost_of"; {
-	case p.Unit == money.Unit: // see checker.dollars
+	case p.Unit == pricing.Unit: // see checker.dollars
 	case k.c.keepsBudgets || slices.ContainsFunc(k.c.Budgets, func(b Budget) bool { return b.Limit.Unit == "" }):
 	case p.CostOf != "" && k.c.ofBackend(p.CostOf):
 		k.Fault(at, fmt.Sprintf("%s is a backend's own budget, and a call that goes to another backend would escape this limit", p.CostOf),
@@ -236,6 +236,6 @@ func (k keyChecker) cost(path string, p *policy.Limit) {
 		k.Fault(path+".limit", fmt.Sprintf("is in %s, but no budget is, so nothing says what a request costs", unit),
 			fmt.Sprintf("add a budget in %s, which may be as high as you like, and charge it in the listener's charges; or, to count requests, write %v", unit, p.Default))
 	case len(names) > 1:
-		k.Fault(at, fmt.Sprintf("is missing, and several budgets are in %s", unit), "write "+strict.OneOf(names))
+		k.Fault(at, fmt.Sprintf("is missing, and several budgets are in %s", unit), "write "+yamlfile.OneOf(names))
 	}
 }

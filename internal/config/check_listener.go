@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 const (
@@ -204,7 +204,7 @@ func (k doorChecker) addable(path string, header map[string]string) {
 	for name := range header {
 		switch http.CanonicalHeaderKey(name) {
 		case "Connection", "Content-Length", "Content-Type", "Date", "Retry-After", "Trailer", "Transfer-Encoding", "Upgrade":
-			k.Fault(strict.Join(path, name), "is set by the node itself", "remove it")
+			k.Fault(yamlfile.Join(path, name), "is set by the node itself", "remove it")
 		}
 	}
 }
@@ -215,7 +215,7 @@ func (k doorChecker) headers(path string, header map[string]string) {
 		canonical := http.CanonicalHeaderKey(name)
 		other, again := first[canonical]
 		first[canonical] = name
-		switch at := strict.Join(path, name); {
+		switch at := yamlfile.Join(path, name); {
 		case !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value):
 			k.Fault(at, "is not an HTTP header", "write NAME: VALUE, such as X-Verified: \"1\"")
 		case again:

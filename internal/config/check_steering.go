@@ -14,7 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/steer"
 	"github.com/subak-io/subak/enforce/route"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 const (
@@ -44,7 +44,7 @@ func (k doorChecker) steering() {
 		for j := range l.Backends {
 			k.steeredBackend(fmt.Sprintf("%s.backends[%d]", path, j), l, j)
 		}
-		if on, ok := strict.ParseBool(l.LoadMetric); ok && !on {
+		if on, ok := yamlfile.ParseBool(l.LoadMetric); ok && !on {
 			l.LoadMetric = "off"
 		} else if !strings.Contains(l.LoadMetric, ".") { // the name after a dot is the backend's own
 			l.LoadMetric = strings.ToLower(l.LoadMetric)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 func compareAddresses() cmp.Option {
@@ -27,19 +27,19 @@ func compareAddresses() cmp.Option {
 // eachField calls f for every field of the file, lists entered as name[].
 func eachField(t reflect.Type, path string, f func(path string, parent reflect.Type, field reflect.StructField)) {
 	for field := range t.Fields() {
-		name := strict.FieldName(field)
+		name := yamlfile.FieldName(field)
 		if name == "" {
 			continue
 		}
-		at, inner := strict.Join(path, name), field.Type
+		at, inner := yamlfile.Join(path, name), field.Type
 		f(at, t, field)
-		if inner.Kind() == reflect.Slice && !strict.IsLeaf(inner) {
+		if inner.Kind() == reflect.Slice && !yamlfile.IsLeaf(inner) {
 			inner, at = inner.Elem(), at+"[]"
 		}
-		if inner.Kind() == reflect.Pointer && !strict.IsLeaf(inner) {
+		if inner.Kind() == reflect.Pointer && !yamlfile.IsLeaf(inner) {
 			inner = inner.Elem()
 		}
-		if inner.Kind() == reflect.Struct && !strict.IsLeaf(inner) {
+		if inner.Kind() == reflect.Struct && !yamlfile.IsLeaf(inner) {
 			eachField(inner, at, f)
 		}
 	}
@@ -60,23 +60,23 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	_, rateLimit, _ := strings.Cut(Example(), "    # ratelimit:")
 	eachField(reflect.TypeFor[Config](), "", func(path string, _ reflect.Type, field reflect.StructField) {
 		if strings.HasPrefix(path, "envoy[].ratelimit") {
-			shown[path] = strings.Contains(" ratelimit:"+rateLimit, strict.FieldName(field)+":")
+			shown[path] = strings.Contains(" ratelimit:"+rateLimit, yamlfile.FieldName(field)+":")
 		}
 		if strings.HasPrefix(path, "budgets[].adapt") { // and adapt, which is off by default
 			_, line, _ := strings.Cut(Example(), "# adapt: {")
 			line, _, _ = strings.Cut(line, "\n")
-			shown[path] = strings.Contains("adapt:"+line, strict.FieldName(field)+":") && line != ""
+			shown[path] = strings.Contains("adapt:"+line, yamlfile.FieldName(field)+":") && line != ""
 		}
 		if _, prices, _ := strings.Cut(Example(), "# prices:"); strings.HasPrefix(path, "prices") { // and prices, which refuse other models
 			prices, _, _ = strings.Cut(prices, "\n\n")
-			shown[path] = strings.Contains("prices:"+prices, strict.FieldName(field)+":")
+			shown[path] = strings.Contains("prices:"+prices, yamlfile.FieldName(field)+":")
 		}
 		// So are models, which a listener that answers checks cannot have. A backend's charges have the
 		// same fields as the listener's, and a rule's backends too.
 		path = strings.Replace(path, "rules[].backends[].", "backends[].", 1)
 		path = strings.Replace(path, "backends[].charges[]", "charges[]", 1)
 		if slices.Contains([]string{"auth", "backends[].set_headers", "backends[].budget", "backends[].class", "backends[].charges", "rules[].backends", "rules[].match.model"}, strings.TrimPrefix(path, "listeners[].")) {
-			shown[path] = strings.Contains(Example(), "# "+strict.FieldName(field)+": ")
+			shown[path] = strings.Contains(Example(), "# "+yamlfile.FieldName(field)+": ")
 		}
 		if path == "listeners[].auth.key_file" {
 			shown[path] = strings.Contains(Example(), "# auth: {key_file: ")
@@ -130,7 +130,7 @@ func TestEveryFieldIsDocumentedWithItsDefault(t *testing.T) {
 	docs := fieldDocs(t)
 	eachField(reflect.TypeFor[Config](), "", func(path string, parent reflect.Type, field reflect.StructField) {
 		inner := field.Type
-		if inner.Kind() == reflect.Struct && !strict.IsLeaf(inner) && inner != reflect.TypeFor[Target]() {
+		if inner.Kind() == reflect.Struct && !yamlfile.IsLeaf(inner) && inner != reflect.TypeFor[Target]() {
 			return // a section: its fields are documented
 		}
 		doc := docs[parent.Name()+"."+field.Name]

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Document is the part of a configuration that all nodes must agree on.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // cutDollars removes the currency from an amount such as $500, 500$, 500 USD or USD 500.
@@ -29,21 +29,21 @@ func notInDollars(s string) error {
 	if _, found := cutDollars(amount); !found {
 		return nil
 	}
-	return strict.Wrong(fmt.Sprintf("%q is in dollars, which only key_limits count", s),
+	return yamlfile.Wrong(fmt.Sprintf("%q is in dollars, which only key_limits count", s),
 		fmt.Sprintf("add prices, and key_limits: [{name: spend, per: {tenant: true}, limit: %s}]", s))
 }
 
 // readDollars reads the number of a key's amount, such as 0.50 or 2k, as microdollars.
 func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 	bad := func(what string) error {
-		return strict.Wrong(fmt.Sprintf("%q %s", a.Written, what), "write an amount such as $500/month or $0.50/day")
+		return yamlfile.Wrong(fmt.Sprintf("%q %s", a.Written, what), "write an amount such as $500/month or $0.50/day")
 	}
 	if err := checkSeparators(number); err != nil {
 		return err
 	}
 	digits := strings.TrimRight(number, "kKM ")
 	power, known := map[string]int{"": 6, "k": 9, "K": 9, "M": 12}[strings.TrimSpace(number[len(digits):])]
-	micro, exact, err := money.Decimal(digits, power)
+	micro, exact, err := pricing.Decimal(digits, power)
 	switch {
 	case !known || err != nil:
 		return bad("is not a plain number of dollars")
@@ -52,7 +52,7 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 	case micro > policy.MaxUnits:
 		return bad("is more than $70M")
 	}
-	if a.Unit, a.Blocked = money.Unit, micro == 0; !a.Blocked {
+	if a.Unit, a.Blocked = pricing.Unit, micro == 0; !a.Blocked {
 		amount.Units = micro
 		a.Amount = amount
 	}
@@ -62,12 +62,12 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 // lacksDollars reports whether an amount for a limit in dollars is a bare number. A shell makes
 // one of $250/month, and even 00/month of $500/month, so it must not be taken for dollars.
 func (a KeyAmount) lacksDollars(unit string) bool {
-	return unit == money.Unit && a.Unit == "" && strings.ContainsAny(a.Written, "0123456789")
+	return unit == pricing.Unit && a.Unit == "" && strings.ContainsAny(a.Written, "0123456789")
 }
 
 // unitWords names the unit of a key limit in a sentence.
 func unitWords(unit string) string {
-	if unit == money.Unit {
+	if unit == pricing.Unit {
 		return "dollars"
 	}
 	return cmp.Or(unit, "requests")

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // Spellings that are valid, and that people often write with another meaning in mind.
@@ -31,21 +31,21 @@ func doubt(text string) string {
 	return ""
 }
 
-// Doubt implements [strict.Doubter].
+// Doubt implements [yamlfile.Doubter].
 func (Amount) Doubt(text string) string { return doubt(text) }
 
-// Doubt implements [strict.Doubter].
+// Doubt implements [yamlfile.Doubter].
 func (Portion) Doubt(text string) string { return doubt(text) }
 
-// Doubt implements [strict.Doubter]. A key's limit takes a month as it takes a minute.
+// Doubt implements [yamlfile.Doubter]. A key's limit takes a month as it takes a minute.
 func (a KeyAmount) Doubt(text string) string {
-	if a.Unit == money.Unit {
+	if a.Unit == pricing.Unit {
 		return a.doubtDollars()
 	}
 	return strings.NewReplacer("allowances: [", "", "/month]", "/month").Replace(doubt(text))
 }
 
-// Doubt implements [strict.Doubter].
+// Doubt implements [yamlfile.Doubter].
 func (Allowance) Doubt(text string) string { return doubt(text) }
 
 // doubtDollars returns a warning about an amount of money that was probably meant differently, or "".
@@ -59,20 +59,20 @@ func (a KeyAmount) doubtDollars() string {
 	amount, per = strings.TrimSpace(amount), strings.TrimSpace(per)
 	number, _ := cutDollars(amount)
 	length := lengthOf(a.Amount)
-	switch monthly := float64(a.Amount.Units) / money.Dollar * float64(month) / float64(max(length, time.Second)); {
+	switch monthly := float64(a.Amount.Units) / pricing.Dollar * float64(month) / float64(max(length, time.Second)); {
 	case a.Blocked:
 	case strings.TrimLeft(per, "0123456789 ") == "m" && length <= 12*time.Minute:
 		if length > time.Minute {
 			return fmt.Sprintf("m means a minute, not a month; write %s/%sin to confirm that, or a number of days", amount, per)
 		}
 		return fmt.Sprintf("m means a minute, not a month; write %s/min to confirm that, or %s/month", amount, amount)
-	case strict.NumberWarning(number) != "" && strict.NumberWarning(a.Written) == "": // the decoder sees a number that comes first
-		return strict.NumberWarning(number)
+	case yamlfile.NumberWarning(number) != "" && yamlfile.NumberWarning(a.Written) == "": // the decoder sees a number that comes first
+		return yamlfile.NumberWarning(number)
 	case strings.HasSuffix(number, "M"):
 		return fmt.Sprintf("M means a million dollars in %s; to confirm that, write it with k or in digits", a.Written)
 	case monthly > monthlyDollars:
 		return fmt.Sprintf("%s allows $%.0f million in a month; check its period, such as %s/month", a.Written, monthly/1e6, amount)
-	case a.Amount.Units < money.Cent && length >= day:
+	case a.Amount.Units < pricing.Cent && length >= day:
 		return fmt.Sprintf("%s is less than a cent, which pays for hardly a call; a limit is in dollars, not a price for each token", a.Written)
 	}
 	return ""
@@ -85,7 +85,7 @@ func DoubtKeyAmounts(texts []string) (warnings []string) {
 		if a.UnmarshalText([]byte(text)) != nil { // the node reports that
 			continue
 		}
-		for _, w := range []string{strict.NumberWarning(text), a.Doubt(text)} {
+		for _, w := range []string{yamlfile.NumberWarning(text), a.Doubt(text)} {
 			if w != "" {
 				warnings = append(warnings, w)
 			}

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/subak-io/subak/enforce/wide"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // TenantBurst returns how much time's worth of tenants.each a tenant of the budget has at once.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func parseShop(budget, rest string) (*Config, error) {

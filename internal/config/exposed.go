@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // GuardedFile is a file that decides who has access.
@@ -57,7 +57,7 @@ func (k *checker) noteSecret(path, holds string) {
 func (k *checker) noteCredentials(path string, headers map[string]string) {
 	for name, value := range headers {
 		if value != "" && teams.IsCredential(name) {
-			k.noteSecret(strict.Join(path, name), "a backend's key")
+			k.noteSecret(yamlfile.Join(path, name), "a backend's key")
 		}
 	}
 }

@@ -3,7 +3,7 @@ package config
 import (
 	"fmt"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // FileFormat is the version of the configuration's format. It rises only if an existing
@@ -13,7 +13,7 @@ type FileFormat int
 // UnmarshalText accepts the formats that this version reads.
 func (f *FileFormat) UnmarshalText(text []byte) error {
 	if string(text) != "1" {
-		return strict.Wrong(fmt.Sprintf("is %q, but this version of subak reads format 1", text), "upgrade subak, or use a file that was written for this version")
+		return yamlfile.Wrong(fmt.Sprintf("is %q, but this version of subak reads format 1", text), "upgrade subak, or use a file that was written for this version")
 	}
 	*f = 1
 	return nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/textfile/textfiletest"
+	"github.com/subak-io/subak/internal/base/textfile/textfiletest"
 )
 
 func TestAConfigurationIsTheSameHoweverItWasSaved(t *testing.T) {

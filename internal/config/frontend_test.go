@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
 // frontend is the gate that a node makes of a file's only listener. Its clock stands still, and each
@@ -21,7 +21,7 @@ type frontend struct {
 	t    *testing.T
 	cfg  *Config
 	gate *gate.Gate
-	keys *keystest.Node
+	keys *keylimittest.Node
 	// The backend announces a request for /hold on held, and answers it when release is closed.
 	held, release chan struct{}
 }
@@ -59,7 +59,7 @@ func newFrontend(t *testing.T, limits, listener string) *frontend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.keys = keystest.New(t, true, f.cfg.KeyPolicy()...)
+	f.keys = keylimittest.New(t, true, f.cfg.KeyPolicy()...)
 	f.gate, err = gate.New(gc, gate.Deps{Limits: budgets, Keys: &f.keys.Service, Now: func() int64 { return int64(time.Minute) }, Rand: func() uint64 { return 1 }})
 	if err != nil {
 		t.Fatal(err)

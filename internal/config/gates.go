@@ -8,7 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/tlsfiles"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Gate returns what the gate of a listener needs.
@@ -105,7 +105,7 @@ func (t *Target) target() gate.Target {
 // A word is a field with a fixed set of values.
 type word interface {
 	~string
-	strict.Chooser
+	yamlfile.Chooser
 }
 
 // numbered returns the constant that a word stands for. Its Choices must be in the order of

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Hops is a listener's trusted_hops: a number of proxies, or AutoHops.
@@ -27,7 +27,7 @@ func (h *Hops) UnmarshalText(text []byte) error {
 	}
 	n, err := strconv.ParseInt(string(text), 10, 16)
 	if err != nil {
-		return strict.Wrong(fmt.Sprintf("%q is neither a small whole number nor auto", text), hopsFix)
+		return yamlfile.Wrong(fmt.Sprintf("%q is neither a small whole number nor auto", text), hopsFix)
 	}
 	*h = Hops(n)
 	return nil

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // idler warns of settings that have no effect, in a configuration without errors. Files that
@@ -49,14 +49,14 @@ func (d *idler) sayAs(kind, path, what string) {
 func (d *idler) unused(path string, section any, why string, fields ...string) {
 	set := reflect.Indirect(reflect.ValueOf(section))
 	unset := reflect.New(set.Type()).Elem()
-	strict.SetDefaults(unset)
+	yamlfile.SetDefaults(unset)
 	for f, value := range set.Fields() {
-		name := strict.FieldName(f)
+		name := yamlfile.FieldName(f)
 		if !slices.Contains(fields, name) || value.Kind() == reflect.Slice && value.Len() == 0 {
 			continue
 		}
 		if !reflect.DeepEqual(value.Interface(), unset.FieldByIndex(f.Index).Interface()) {
-			d.sayAs(name+why, strict.Join(path, name), "has no effect "+why)
+			d.sayAs(name+why, yamlfile.Join(path, name), "has no effect "+why)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/glob"
+	"github.com/subak-io/subak/internal/base/glob"
 )
 
 func (d *idler) listeners() {

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys/count"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // keyLimits is about the limits themselves, so it applies to a change too.
@@ -21,12 +21,12 @@ func (d *idler) keyLimits() {
 		p := l.policy()
 		d.keyAmounts(path+".limit", p.Default, &p)
 		for _, name := range slices.Sorted(maps.Keys(p.Plans)) {
-			d.keyAmounts(strict.Join(path+".plans.limits", name), p.Plans[name], &p)
-			d.droppedAmounts(strict.Join(path+".plans.limits", name), p.Plans[name], &p)
+			d.keyAmounts(yamlfile.Join(path+".plans.limits", name), p.Plans[name], &p)
+			d.droppedAmounts(yamlfile.Join(path+".plans.limits", name), p.Plans[name], &p)
 		}
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
-			d.keyAmounts(strict.Join(path+".keys", key), l.Keys[key].allowed(), &p)
-			d.droppedAmounts(strict.Join(path+".keys", key), l.Keys[key].allowed(), &p)
+			d.keyAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
+			d.droppedAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 		}
 		if strings.Contains(p.Match.Path, "?") {
 			d.say(path+".match.path", "has a ?, but the query is no part of the path")

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/clientaddr"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // way is one way in which a door charges a class.

@@ -8,10 +8,10 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/subak-io/subak/internal/clientaddr"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // KeyPolicy returns the key limits in the order of their names; nil if there are none.
@@ -60,8 +60,8 @@ func (l *KeyLimit) policy() policy.Limit {
 			p.IPv6Prefix = s.IPv6Prefix
 		}
 	}
-	if p.Unit == money.Unit {
-		p.CostOf, p.Burst = policy.Priced, min(l.Burst, policy.MaxUnits/money.Dollar+1)*money.Dollar
+	if p.Unit == pricing.Unit {
+		p.CostOf, p.Burst = policy.Priced, min(l.Burst, policy.MaxUnits/pricing.Dollar+1)*pricing.Dollar
 	}
 	if l.Plans != nil {
 		p.Plans = map[string]policy.Allowed{}

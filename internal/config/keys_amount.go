@@ -10,8 +10,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // KeyAmount is an amount such as 100/min, or the word blocked or unlimited.
@@ -29,13 +29,13 @@ func (a KeyAmount) MarshalText() ([]byte, error) { return []byte(a.Written), nil
 func (a *KeyAmount) UnmarshalText(text []byte) error {
 	s := strings.TrimSpace(string(text))
 	bad := func(what string) error {
-		return strict.Wrong(fmt.Sprintf("%q %s", s, what), "write an amount such as 100/min, 10/5s, 5M/month, 200k tokens/day or $500/month, or unlimited, or blocked")
+		return yamlfile.Wrong(fmt.Sprintf("%q %s", s, what), "write an amount such as 100/min, 10/5s, 5M/month, 200k tokens/day or $500/month, or unlimited, or blocked")
 	}
 	if *a = (KeyAmount{Written: s, Blocked: strings.EqualFold(s, blocked)}); a.Blocked || strings.EqualFold(s, "unlimited") {
 		return nil
 	}
 	if strings.Count(s, "/") > 1 {
-		return strict.Wrong(fmt.Sprintf("%q has several amounts in one text", s), "write a list, such as [10/s, 1000/hour]")
+		return yamlfile.Wrong(fmt.Sprintf("%q has several amounts in one text", s), "write a list, such as [10/s, 1000/hour]")
 	}
 	if err := checkSeparators(s); err != nil {
 		return err
@@ -62,9 +62,9 @@ func (a *KeyAmount) UnmarshalText(text []byte) error {
 	n, rest := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(scale)), new(big.Int).Mul(pow10(decimals), big.NewInt(divisor)), new(big.Int))
 	switch {
 	case rest.Sign() != 0:
-		return strict.Wrong(fmt.Sprintf("%q is not a whole number in its period", s), "write a longer period, such as 1/2s for 0.5/s, or a smaller unit, such as cents")
+		return yamlfile.Wrong(fmt.Sprintf("%q is not a whole number in its period", s), "write a longer period, such as 1/2s for 0.5/s, or a smaller unit, such as cents")
 	case n.Cmp(big.NewInt(policy.MaxUnits)) > 0:
-		return strict.Wrong(fmt.Sprintf("%q is more than %s", s, humanize.Comma(policy.MaxUnits)), "write less, or unlimited")
+		return yamlfile.Wrong(fmt.Sprintf("%q is more than %s", s, humanize.Comma(policy.MaxUnits)), "write less, or unlimited")
 	case n.Sign() == 0:
 		a.Blocked = true
 	default:
@@ -129,7 +129,7 @@ func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
 	for i, text := range texts {
 		err := amounts[i].UnmarshalText([]byte(text))
 		if amounts[i].lacksDollars(unit) && !strings.Contains(text, "$") {
-			err = strict.Wrong(fmt.Sprintf("%q is not in dollars", text), "write 500USD/month, or '$500/month' in single quotes: a shell removes $5")
+			err = yamlfile.Wrong(fmt.Sprintf("%q is not in dollars", text), "write 500USD/month, or '$500/month' in single quotes: a shell removes $5")
 		}
 		if err != nil {
 			return policy.Allowed{}, err
@@ -140,7 +140,7 @@ func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
 		amounts[i].Unit = cmp.Or(amounts[i].Unit, unit)
 	}
 	if what, fix := amounts.problem(unit); what != "" {
-		return policy.Allowed{}, strict.Wrong("the limit: "+what, fix)
+		return policy.Allowed{}, yamlfile.Wrong("the limit: "+what, fix)
 	}
 	return amounts.allowed(), nil
 }

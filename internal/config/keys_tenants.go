@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/clientaddr"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/teams"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // KnownTenants says which tenants the requests at one node can have, so that a written key which
@@ -77,12 +77,12 @@ func (t KnownTenants) Mistake(l *policy.Limit, key string) string {
 	}
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	fix := "add the team there first"
-	if nearest := strict.Nearest(parts[i], names); nearest != "" {
+	if nearest := yamlfile.Nearest(parts[i], names); nearest != "" {
 		fix = "did you mean " + nearest + "?"
 	} else if t.anyName {
 		return ""
 	} else if len(names) > 0 {
-		fix = "write " + strict.OneOf(names) + ", or " + fix
+		fix = "write " + yamlfile.OneOf(names) + ", or " + fix
 	}
 	return fmt.Sprintf("no team in %s has that name; fix: %s", strings.Join(slices.Sorted(maps.Keys(t.teams)), " or "), fix)
 }
@@ -144,7 +144,7 @@ func (d *idler) keyEntries() {
 				why = p.Mistake(key)
 			}
 			if why != "" {
-				d.say(strict.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
+				d.say(yamlfile.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
 			}
 		}
 	}

@@ -11,15 +11,15 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Default is the configuration of an empty file. It does not pass the checks:
 // a cluster's name, nodes and budgets have no defaults.
 func Default() *Config {
 	c := &Config{}
-	strict.SetDefaults(reflect.ValueOf(c).Elem())
+	yamlfile.SetDefaults(reflect.ValueOf(c).Elem())
 	return c
 }
 
@@ -43,17 +43,17 @@ func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error)
 }
 
 // read decodes all sources, and checks nothing across fields.
-func read(files, env []string, flags *pflag.FlagSet) (*strict.Report, *Config) {
+func read(files, env []string, flags *pflag.FlagSet) (*yamlfile.Report, *Config) {
 	c, r := Default(), newReport("")
 	if len(files) > 0 {
 		r = newReport(files[0])
 	}
 	r.Sources = localSources(env)
 	for _, file := range files {
-		data, err := textfile.ReadFile(file, strict.MaxBytes)
+		data, err := textfile.ReadFile(file, yamlfile.MaxBytes)
 		if err != nil {
 			what, fix := unreadable(err, "name a readable file, or write one with subak init")
-			r.Unreadable(strict.Origin{File: file, Line: 1}, "", what, fix)
+			r.Unreadable(yamlfile.Origin{File: file, Line: 1}, "", what, fix)
 			continue
 		}
 		r.Decode(file, data, c)
@@ -64,7 +64,7 @@ func read(files, env []string, flags *pflag.FlagSet) (*strict.Report, *Config) {
 	return r, c
 }
 
-func checked(r *strict.Report, c *Config, self bool) (*Config, error) {
+func checked(r *yamlfile.Report, c *Config, self bool) (*Config, error) {
 	// A file that is not YAML leaves nothing to check: everything would be missing.
 	if !r.Bad("") {
 		check(r, c, self)
@@ -83,7 +83,7 @@ func checked(r *strict.Report, c *Config, self bool) (*Config, error) {
 func Complete(c *Config, env []string) error {
 	r := newReport("environment")
 	for i := range c.Envoy {
-		r.Override(fmt.Sprintf("envoy[%d].listen", i), strict.Origin{File: "environment"})
+		r.Override(fmt.Sprintf("envoy[%d].listen", i), yamlfile.Origin{File: "environment"})
 	}
 	applyEnv(r, c, env)
 	warnings := c.warnings
@@ -115,7 +115,7 @@ func unreadable(err error, otherwise string) (what, fix string) {
 
 // applyEnv sets fields from SUBAK_ variables. Unknown ones are a warning, not an error:
 // Kubernetes invents such names for a service called subak.
-func applyEnv(r *strict.Report, c *Config, env []string) {
+func applyEnv(r *yamlfile.Report, c *Config, env []string) {
 	known := map[string]setting{}
 	names := []string{EnvAdmin, EnvTokenFile, EnvConfig}
 	ours := len(names)
@@ -130,8 +130,8 @@ func applyEnv(r *strict.Report, c *Config, env []string) {
 		}
 		s, ok := known[name]
 		if ok {
-			assign(r, s, c, value, strict.Origin{File: "env " + name})
-		} else if best := strict.Nearest(name, names); best != "" {
+			assign(r, s, c, value, yamlfile.Origin{File: "env " + name})
+		} else if best := yamlfile.Nearest(name, names); best != "" {
 			c.warnings = append(c.warnings, fmt.Sprintf("environment variable %s is unknown and ignored; did you mean %s?", name, best))
 		} else if looksLikeField(name) {
 			c.warnings = append(c.warnings, fmt.Sprintf("environment variable %s is ignored: that field can be set only in the file, where you can write ${env:NAME}", name))
@@ -144,7 +144,7 @@ var serviceLink = regexp.MustCompile(`_(SERVICE_(HOST|PORT)|PORT(_\d+_\w+)?$)`)
 
 // looksLikeField reports whether a variable is named like a field of a section of the file.
 func looksLikeField(name string) bool {
-	return !serviceLink.MatchString(name) && slices.ContainsFunc(strict.FieldNames(reflect.TypeFor[Config]()), func(section string) bool {
+	return !serviceLink.MatchString(name) && slices.ContainsFunc(yamlfile.FieldNames(reflect.TypeFor[Config]()), func(section string) bool {
 		return strings.HasPrefix(name+"_", EnvPrefix+strings.ToUpper(section)+"_")
 	})
 }
@@ -178,25 +178,25 @@ func AddFlags(flags *pflag.FlagSet) {
 	flags.Bool(bootstrapFlag, false, "first start of the whole cluster: cluster.state=new")
 }
 
-func applyFlags(r *strict.Report, c *Config, flags *pflag.FlagSet) {
+func applyFlags(r *yamlfile.Report, c *Config, flags *pflag.FlagSet) {
 	if flags == nil {
 		return
 	}
 	for _, s := range settings() {
 		if f := flags.Lookup(s.flag); s.flag != "" && f != nil && f.Changed {
-			assign(r, s, c, f.Value.String(), strict.Origin{File: "flag --" + s.flag})
+			assign(r, s, c, f.Value.String(), yamlfile.Origin{File: "flag --" + s.flag})
 		}
 	}
 	if f := flags.Lookup(bootstrapFlag); f != nil && f.Changed && f.Value.String() == "true" {
 		c.Cluster.State = New
-		r.Override("cluster.state", strict.Origin{File: "flag --" + bootstrapFlag})
+		r.Override("cluster.state", yamlfile.Origin{File: "flag --" + bootstrapFlag})
 	}
 }
 
 // assign overrides one field. If the replaced value could not be read, that error stays.
-func assign(r *strict.Report, s setting, c *Config, text string, from strict.Origin) {
+func assign(r *yamlfile.Report, s setting, c *Config, text string, from yamlfile.Origin) {
 	r.Override(s.path, from)
-	if bad, ok := errors.AsType[*strict.ValueError](s.set(c, text)); ok {
+	if bad, ok := errors.AsType[*yamlfile.ValueError](s.set(c, text)); ok {
 		r.Unreadable(from, s.path, bad.What, bad.Fix)
 	}
 	r.DoubtNumber(s.path, text)

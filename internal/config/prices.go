@@ -9,23 +9,23 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 const tableFix = "name a table in the format of LiteLLM's model_prices_and_context_window.json"
 
 // ReadTable reads the file of the prices. It returns nil if there is none.
-func (p *Prices) ReadTable() (*money.Table, error) {
+func (p *Prices) ReadTable() (*pricing.Table, error) {
 	if p == nil || p.File == "" {
 		return nil, nil
 	}
-	data, err := textfile.ReadFile(p.File, money.MaxTableBytes)
+	data, err := textfile.ReadFile(p.File, pricing.MaxTableBytes)
 	if err != nil {
 		return nil, err
 	}
-	table, err := money.ReadTable(data)
+	table, err := pricing.ReadTable(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.File, &textfile.Error{What: err.Error(), Fix: tableFix})
 	}
@@ -33,12 +33,12 @@ func (p *Prices) ReadTable() (*money.Table, error) {
 }
 
 // PriceList returns the prices together with their table, which may be nil. It is nil without prices.
-func (c *Config) PriceList(table *money.Table) *money.List {
+func (c *Config) PriceList(table *pricing.Table) *pricing.List {
 	p := c.Prices
 	if p == nil {
 		return nil
 	}
-	l := &money.List{Own: map[string]*money.Price{}, Like: map[string]string{}, Table: table}
+	l := &pricing.List{Own: map[string]*pricing.Price{}, Like: map[string]string{}, Table: table}
 	for name, price := range p.Models {
 		if price.Like != "" {
 			l.Like[strings.ToLower(name)] = strings.ToLower(price.Like)
@@ -65,7 +65,7 @@ func (c *Config) PriceList(table *money.Table) *money.List {
 
 // providersIn returns the table's prefixes that the domains of the backends name, such as groq for
 // api.groq.com, xai for api.x.ai, and together_ai for api.together.xyz.
-func (c *Config) providersIn(table *money.Table) (providers []string) {
+func (c *Config) providersIn(table *pricing.Table) (providers []string) {
 	for i := range c.Listeners {
 		for _, b := range c.Listeners[i].eachBackend("") {
 			u, err := url.Parse(b.URL)
@@ -87,9 +87,9 @@ func (c *Config) providersIn(table *money.Table) (providers []string) {
 	return providers
 }
 
-func (p *Price) rates() map[money.Kind]money.Rate {
-	rates := map[money.Kind]money.Rate{}
-	for kind, d := range map[money.Kind]*Dollars{money.Input: p.Input, money.CachedInput: p.CachedInput, money.CacheWrite: p.CacheWrite, money.Output: p.Output} {
+func (p *Price) rates() map[pricing.Kind]pricing.Rate {
+	rates := map[pricing.Kind]pricing.Rate{}
+	for kind, d := range map[pricing.Kind]*Dollars{pricing.Input: p.Input, pricing.CachedInput: p.CachedInput, pricing.CacheWrite: p.CacheWrite, pricing.Output: p.Output} {
 		if d != nil {
 			rates[kind] = d.Rate
 		}
@@ -97,7 +97,7 @@ func (p *Price) rates() map[money.Kind]money.Rate {
 	return rates
 }
 
-func (p *Price) named(name string) *money.Price { return money.NewPrice(name, p.rates()) }
+func (p *Price) named(name string) *pricing.Price { return pricing.NewPrice(name, p.rates()) }
 
 // prices checks the section, once the listeners are checked.
 func (k *checker) prices() {
@@ -132,9 +132,9 @@ func (k *checker) prices() {
 	}
 	seen := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(p.Models)) {
-		at, price := strict.Join("prices.models", name), p.Models[name]
+		at, price := yamlfile.Join("prices.models", name), p.Models[name]
 		switch {
-		case name == "" || len(name) > money.MaxNameBytes || strings.Contains(name, "*"):
+		case name == "" || len(name) > pricing.MaxNameBytes || strings.Contains(name, "*"):
 			k.Fault(at, "is not the name of a model", "write the whole name; prices.default is for all other models")
 		case seen[strings.ToLower(name)]:
 			k.Fault(at, "is there twice, in different letter case", "keep one of the two")
@@ -149,7 +149,7 @@ func (k *checker) prices() {
 }
 
 // price checks one entry. list is nil if the table cannot be read.
-func (k *checker) price(path string, p *Price, list *money.List) {
+func (k *checker) price(path string, p *Price, list *pricing.List) {
 	switch {
 	case !(keyChecker{k}).readWell(path):
 	case p.Like != "" && len(p.rates()) > 0:
@@ -175,7 +175,7 @@ func (k *checker) price(path string, p *Price, list *money.List) {
 // doubt returns a warning about prices that do not fit each other, or "". Input and Output are set.
 func (p *Price) doubt() string {
 	switch in, out := p.Input.Rate, p.Output.Rate; {
-	case in >= money.LeastUsualRate && in < money.Cent && out > 0: // only embeddings are that cheap
+	case in >= pricing.LeastUsualRate && in < pricing.Cent && out > 0: // only embeddings are that cheap
 		return "looks like the prices of a thousand tokens, but is read as those of a million"
 	case out > 0 && in > 2*out:
 		return "has a far higher price for input than for output; check that the two are not swapped"
@@ -186,16 +186,16 @@ func (p *Price) doubt() string {
 }
 
 // comparePrice warns of a price that is too far from the table's to be a discount. list may be nil.
-func (k *checker) comparePrice(path, model string, p *Price, list *money.List) {
+func (k *checker) comparePrice(path, model string, p *Price, list *pricing.List) {
 	const factor = 100
 	if list == nil || p.Input == nil || p.Input.Rate == 0 {
 		return
 	}
-	listed := (&money.List{Table: list.Table, Providers: list.Providers}).Listed(model)
+	listed := (&pricing.List{Table: list.Table, Providers: list.Providers}).Listed(model)
 	if listed == nil {
 		return
 	}
-	if own, other := p.Input.Rate, listed.Standard(money.Input); other > 0 && (own >= factor*other || other >= factor*own) {
+	if own, other := p.Input.Rate, listed.Standard(pricing.Input); other > 0 && (own >= factor*other || other >= factor*own) {
 		k.Warn(path+".input", fmt.Sprintf("differs %d times or more from the %s in prices.file; write the dollars for a million tokens", factor, decimal(int64(other), 6)))
 	}
 }
@@ -262,7 +262,7 @@ func (k *checker) dollars() {
 		k.unmeasured(fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i])
 	}
 	for i := range k.c.KeyLimits {
-		if k.c.KeyLimits[i].unit() != money.Unit {
+		if k.c.KeyLimits[i].unit() != pricing.Unit {
 			continue
 		}
 		path, p := fmt.Sprintf("key_limits[%d]", i), k.c.KeyLimits[i].policy()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // redacted stands for a secret in everything that is printed.
@@ -71,14 +71,14 @@ func (c *Config) asWritten(path string, value any) any {
 	switch v := value.(type) {
 	case yaml.MapSlice:
 		for i, item := range v {
-			v[i].Value = c.asWritten(strict.Join(path, fmt.Sprint(item.Key)), item.Value)
+			v[i].Value = c.asWritten(yamlfile.Join(path, fmt.Sprint(item.Key)), item.Value)
 		}
 	case []any:
 		for i := range v {
 			v[i] = c.asWritten(fmt.Sprintf("%s[%d]", path, i), v[i])
 		}
 	case string:
-		return strict.Escape(v)
+		return yamlfile.Escape(v)
 	}
 	return value
 }

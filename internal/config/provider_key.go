@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // assignedKey matches what a line of a .env, YAML or shell file has before a key. A name must have

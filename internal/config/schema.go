@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // setting is a field that the environment and the flags can set.
@@ -27,14 +27,14 @@ func settings() []setting { return settingsOf(reflect.TypeFor[Config](), "", nil
 func settingsOf(t reflect.Type, path string, index []int) []setting {
 	var out []setting
 	for f := range t.Fields() {
-		name := strict.FieldName(f)
+		name := yamlfile.FieldName(f)
 		if name == "" || f.Tag.Get("flag") == "-" {
 			continue
 		}
-		at, where := strict.Join(path, name), append(index[:len(index):len(index)], f.Index...)
-		list := f.Type.Kind() == reflect.Slice && strict.IsLeaf(f.Type.Elem())
+		at, where := yamlfile.Join(path, name), append(index[:len(index):len(index)], f.Index...)
+		list := f.Type.Kind() == reflect.Slice && yamlfile.IsLeaf(f.Type.Elem())
 		switch {
-		case strict.IsLeaf(f.Type) || list:
+		case yamlfile.IsLeaf(f.Type) || list:
 			flag := f.Tag.Get("flag")
 			if flag == "" {
 				flag = strings.NewReplacer(".", "-", "_", "-").Replace(at)
@@ -56,7 +56,7 @@ func settingsOf(t reflect.Type, path string, index []int) []setting {
 func (s setting) set(c *Config, text string) error {
 	v := reflect.ValueOf(c).Elem().FieldByIndex(s.index)
 	if !s.list {
-		return strict.SetText(v, text)
+		return yamlfile.SetText(v, text)
 	}
 	list := reflect.MakeSlice(v.Type(), 0, 0)
 	for part := range strings.SplitSeq(text, ",") {
@@ -64,7 +64,7 @@ func (s setting) set(c *Config, text string) error {
 			continue
 		}
 		item := reflect.New(v.Type().Elem()).Elem()
-		if err := strict.SetText(item, part); err != nil {
+		if err := yamlfile.SetText(item, part); err != nil {
 			return err
 		}
 		list = reflect.Append(list, item)

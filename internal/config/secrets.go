@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/enforce/tlsfiles"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Secrets are what the configuration names but must never print.
@@ -50,7 +50,7 @@ func (c *Config) Secrets() (Secrets, error) {
 	}
 	s.Tokens, s.ReadTokens = tokens("admin.token_file", c.Admin.TokenFile), tokens("admin.read_token_file", c.Admin.ReadTokenFile)
 	if slices.ContainsFunc(s.ReadTokens, func(t string) bool { return slices.Contains(s.Tokens, t) }) {
-		faults = append(faults, strict.Origin{File: c.Admin.ReadTokenFile, Line: 1}.Fault("admin.read_token_file",
+		faults = append(faults, yamlfile.Origin{File: c.Admin.ReadTokenFile, Line: 1}.Fault("admin.read_token_file",
 			"has a token of admin.token_file, which may change everything", "write another output of subak keygen"))
 	}
 	if len(faults) > 0 {
@@ -65,7 +65,7 @@ func (c *Config) SecretFiles() []string {
 }
 
 func readKeys(file string) (keys [][]byte, faults Faults) {
-	at := strict.Origin{File: file, Line: 1}
+	at := yamlfile.Origin{File: file, Line: 1}
 	data, err := textfile.ReadFile(file, maxSecretBytes)
 	if err != nil {
 		what, fix := unreadable(err, "copy the cluster's key there (subak keygen makes one for a new cluster), and let this user read it")
@@ -86,7 +86,7 @@ func readKeys(file string) (keys [][]byte, faults Faults) {
 		at.Line++
 	}
 	if len(keys) == 0 || len(keys) > maxKeys {
-		faults = append(faults, strict.Origin{File: file, Line: 1}.Fault("gossip.key_file", fmt.Sprintf("contains %d keys", len(keys)), fmt.Sprintf("write one to %d keys, one on each line", maxKeys)))
+		faults = append(faults, yamlfile.Origin{File: file, Line: 1}.Fault("gossip.key_file", fmt.Sprintf("contains %d keys", len(keys)), fmt.Sprintf("write one to %d keys, one on each line", maxKeys)))
 	}
 	return keys, faults
 }

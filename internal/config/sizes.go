@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Sizes returns each budget's period and adapt, and the costs that the file names for it.

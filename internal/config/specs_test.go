@@ -17,7 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/tlsfiles"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func TestSpecsAreInCanonicalOrderAndExact(t *testing.T) {

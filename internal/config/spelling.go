@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // The ways in which people and other rate limiters spell a rate.
@@ -68,18 +68,18 @@ func periodSeconds(words string) (seconds int64, ok bool) {
 // checkSeparators refuses a rate whose number depends on the writer's country.
 // 1.500/s passes as 1.5, with a warning from the decoder, because released versions read it so.
 func checkSeparators(s string) error {
-	small, large, two := strict.TwoReadings(s)
+	small, large, two := yamlfile.TwoReadings(s)
 	switch comma := strings.Contains(s, ","); {
 	case two && comma:
-		return strict.Wrong(fmt.Sprintf("%q may mean %s or %s", s, small, large), "write the one that you mean")
+		return yamlfile.Wrong(fmt.Sprintf("%q may mean %s or %s", s, small, large), "write the one that you mean")
 	case comma:
 		return errComma(s)
 	case groupedDigits.MatchString(s):
-		return strict.Wrong(fmt.Sprintf("%q has a separator between its digits", s), "write the digits together, such as 20000/s, or 20k/s")
+		return yamlfile.Wrong(fmt.Sprintf("%q has a separator between its digits", s), "write the digits together, such as 20000/s, or 20k/s")
 	}
 	return nil
 }
 
 func errComma(s string) error {
-	return strict.Wrong(fmt.Sprintf("%q has a comma", s), "write decimals with a point and thousands without a separator, such as 1500.5")
+	return yamlfile.Wrong(fmt.Sprintf("%q has a comma", s), "write decimals with a point and thousands without a separator, such as 1500.5")
 }

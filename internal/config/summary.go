@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Summary is what a configuration amounts to, for people and JSON. Rates are

@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/strict/stricttest"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/base/yamlfile/yamltest"
 )
 
 // Each file in testdata marks its mistakes: a line that ends in
@@ -28,7 +28,7 @@ func TestEveryMistakeIsReportedOnceWithLineFieldAndFix(t *testing.T) {
 			}
 			_, err = Load([]string{file}, nil, nil)
 			faults, _ := errors.AsType[Faults](err)
-			stricttest.Match(t, string(data), faults)
+			yamltest.Match(t, string(data), faults)
 			for _, f := range faults {
 				if want := fmt.Sprintf("%s:%d: %s: ", file, f.Line, f.Field); !strings.HasPrefix(f.Error(), want) || f.Fix == "" {
 					t.Errorf("%q: want it to begin %q and end with a fix", f.Error(), want)
@@ -60,9 +60,9 @@ func TestBrokenYAMLGivesLineAndColumn(t *testing.T) {
 		{"deep dashes", strings.Repeat("- ", 5000), "nested too deeply"},
 		{"long line", "a: " + strings.Repeat("x", 20000), "longer than 16 KiB"},
 		{"large", strings.Repeat(strings.Repeat("# x", 1000)+"\n", 400), "larger than 1 MiB"},
-		{"many lines", strings.Repeat("# x\n", strict.MaxLines+1), "x.yaml:60001: the file has more than 60000 lines"},
-		{"many keys", strings.Repeat("a:\n", strict.MaxFields+1), "x.yaml:1001: more than 1000 fields"},
-		{"many keys in braces", "a: {" + strings.Repeat("a: 1,\n", strict.MaxFields+1), "x.yaml:1001: more than 1000 fields"},
+		{"many lines", strings.Repeat("# x\n", yamlfile.MaxLines+1), "x.yaml:60001: the file has more than 60000 lines"},
+		{"many keys", strings.Repeat("a:\n", yamlfile.MaxFields+1), "x.yaml:1001: more than 1000 fields"},
+		{"many keys in braces", "a: {" + strings.Repeat("a: 1,\n", yamlfile.MaxFields+1), "x.yaml:1001: more than 1000 fields"},
 		{"many empty fields", strings.Repeat("- {a: }\n- a:\n  b: 1\n", 600), "more than 1000 others have no value"},
 		{"question mark", "? a\n: b\n", "question mark"},
 	}

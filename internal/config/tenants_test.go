@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func parseTenants(tenants string) (*Config, error) {

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/teams"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 const minTokenBytes = 16
@@ -26,7 +26,7 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	if file == "" {
 		return nil, nil, nil
 	}
-	at := strict.Origin{File: file, Line: 1}
+	at := yamlfile.Origin{File: file, Line: 1}
 	data, err := textfile.ReadFile(file, maxSecretBytes)
 	if err != nil {
 		what, fix := unreadable(err, "write a token to it, for example with subak keygen, readable by this user")

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Config is the whole configuration of one node. Everything but [Self] is the
@@ -58,10 +58,10 @@ type Config struct {
 	Envoy []Envoy `yaml:"envoy"`
 
 	warnings      []string
-	droppedCosts  epoch.Sizes        // those of the doors that ParseChange has dropped
-	references    *strict.References // of the files that Load has read; nil for none
-	standalone    bool               // it was loaded with flags, so no Go program embeds the node
-	secretSources []GuardedFile      // the files that the keys among the fields come from
+	droppedCosts  epoch.Sizes          // those of the doors that ParseChange has dropped
+	references    *yamlfile.References // of the files that Load has read; nil for none
+	standalone    bool                 // it was loaded with flags, so no Go program embeds the node
+	secretSources []GuardedFile        // the files that the keys among the fields come from
 	// droppedRateLimit says that a door which ParseChange has dropped had ratelimit.
 	droppedRateLimit bool
 	// What a file from ParseChange says nothing about.
@@ -278,12 +278,12 @@ func (e *Endpoint) UnmarshalText(text []byte) error {
 	s := string(text)
 	if path, ok := strings.CutPrefix(s, "unix:"); ok {
 		if !strings.HasPrefix(path, "/") || len(path) > 100 {
-			return strict.Wrong(fmt.Sprintf("%q is not an absolute path of at most 100 bytes", path), "write unix:/run/subak.sock")
+			return yamlfile.Wrong(fmt.Sprintf("%q is not an absolute path of at most 100 bytes", path), "write unix:/run/subak.sock")
 		}
 		*e = Endpoint{"unix", path}
 		return nil
 	}
-	a, err := strict.ParseAddrPort(s)
+	a, err := yamlfile.ParseAddrPort(s)
 	if err != nil {
 		return err
 	}

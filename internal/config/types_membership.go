@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // NodeList is the value of nodes: a list, or the word auto.
@@ -16,7 +16,7 @@ const anyNode = "(auto)"
 // Auto reports whether the members change the roster themselves.
 func (l NodeList) Auto() bool { return len(l) == 1 && l[0].Name == anyNode }
 
-// SetWord implements [strict.WordOrList].
+// SetWord implements [yamlfile.WordOrList].
 func (l *NodeList) SetWord(word string) bool {
 	auto := strings.EqualFold(word, "auto")
 	if auto {
@@ -25,7 +25,7 @@ func (l *NodeList) SetWord(word string) bool {
 	return auto
 }
 
-var _ strict.WordOrList = (*NodeList)(nil)
+var _ yamlfile.WordOrList = (*NodeList)(nil)
 
 // MarshalYAML writes the form that was read.
 func (l NodeList) MarshalYAML() (any, error) {
@@ -73,7 +73,7 @@ const (
 	Witness WithoutMajority = "witness"
 )
 
-// Choices implements [strict.Chooser].
+// Choices implements [yamlfile.Chooser].
 func (WithoutMajority) Choices() []string {
 	return []string{string(Refuse), string(Regroup), string(Witness)}
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // Prices say what the tokens of each model cost, for key limits in dollars and for subak usage.
@@ -39,12 +39,12 @@ type Price struct {
 }
 
 // Dollars is the price of a million tokens, such as 2.50.
-type Dollars struct{ Rate money.Rate }
+type Dollars struct{ Rate pricing.Rate }
 
 // MarshalText writes a number that has one reading only.
 func (d Dollars) MarshalText() ([]byte, error) {
 	text := decimal(int64(d.Rate), 6)
-	if confirmed, _, two := strict.TwoReadings(text); two {
+	if confirmed, _, two := yamlfile.TwoReadings(text); two {
 		text = confirmed
 	}
 	return []byte(text), nil
@@ -56,28 +56,28 @@ func (d *Dollars) UnmarshalText(text []byte) error {
 	if strings.Contains(s, ",") {
 		return errComma(s)
 	}
-	n, exact, err := money.Decimal(strings.TrimPrefix(s, "$"), 6)
+	n, exact, err := pricing.Decimal(strings.TrimPrefix(s, "$"), 6)
 	const fix = "write the dollars for a million tokens, such as 2.50"
-	switch d.Rate = money.Rate(n); {
+	switch d.Rate = pricing.Rate(n); {
 	case err != nil:
-		return strict.Wrong(fmt.Sprintf("%q %v", s, err), fix)
+		return yamlfile.Wrong(fmt.Sprintf("%q %v", s, err), fix)
 	case !exact:
-		return strict.Wrong(fmt.Sprintf("%q has more than six decimals", s), fix)
-	case d.Rate > money.MaxRate:
-		return strict.Wrong(fmt.Sprintf("%q is more than a dollar for each token", s), fix)
+		return yamlfile.Wrong(fmt.Sprintf("%q has more than six decimals", s), fix)
+	case d.Rate > pricing.MaxRate:
+		return yamlfile.Wrong(fmt.Sprintf("%q is more than a dollar for each token", s), fix)
 	}
 	return nil
 }
 
-// Doubt implements [strict.Doubter]. The cheapest models cost about a cent.
+// Doubt implements [yamlfile.Doubter]. The cheapest models cost about a cent.
 func (d Dollars) Doubt(text string) string {
 	switch {
-	case d.Rate > 0 && d.Rate < money.LeastUsualRate:
+	case d.Rate > 0 && d.Rate < pricing.LeastUsualRate:
 		return fmt.Sprintf("%s looks like the price of one token, but is read as that of a million", text)
-	case d.Rate > money.MostUsualRate:
+	case d.Rate > pricing.MostUsualRate:
 		return fmt.Sprintf("%s is far more than any model costs; write the dollars for a million tokens, such as 2.50", text)
 	case strings.HasPrefix(text, "$"): // the decoder sees only a number that comes first
-		return strict.NumberWarning(text[1:])
+		return yamlfile.NumberWarning(text[1:])
 	}
 	return ""
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Usage says what a node records and shows about the tenants of fair classes.
@@ -50,7 +50,7 @@ func (a Allowance) MarshalText() ([]byte, error) { return []byte(a.Written), nil
 func (a *Allowance) UnmarshalText(text []byte) error {
 	s := strings.TrimSpace(string(text))
 	bad := func(what string) error {
-		return strict.Wrong(fmt.Sprintf("%q %s", s, what), "write an amount for a day or a month, such as 50000/day, 2M/month or 5TB/month")
+		return yamlfile.Wrong(fmt.Sprintf("%q %s", s, what), "write an amount for a day or a month, such as 50000/day, 2M/month or 5TB/month")
 	}
 	if err := cmp.Or(notInDollars(s), checkSeparators(s)); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Unit says what a budget counts.
@@ -65,7 +65,7 @@ func prefix(word string) (scale int64, ok bool) {
 // come out even in micro-units are rounded down, so that a limit is never
 // exceeded; a finer fraction of a second than a micro-unit is refused.
 func ParseAmount(s string) (Amount, error) {
-	bad := func(what string) (Amount, error) { return Amount{}, strict.Wrong(what, rateFix) }
+	bad := func(what string) (Amount, error) { return Amount{}, yamlfile.Wrong(what, rateFix) }
 	if err := cmp.Or(notInDollars(s), checkSeparators(s)); err != nil {
 		return Amount{}, err
 	}
@@ -75,7 +75,7 @@ func ParseAmount(s string) (Amount, error) {
 	}
 	period, ok := periodSeconds(strings.TrimSpace(per))
 	if !ok && calendarPeriod(per) != "" {
-		return Amount{}, strict.Wrong(fmt.Sprintf("%q is not a rate, because months differ in length", s), fmt.Sprintf("write a rate such as 100/s here, and beside it allowances: [%s]", s))
+		return Amount{}, yamlfile.Wrong(fmt.Sprintf("%q is not a rate, because months differ in length", s), fmt.Sprintf("write a rate such as 100/s here, and beside it allowances: [%s]", s))
 	}
 	if !ok {
 		return bad(fmt.Sprintf("%q has an unknown time unit %q", s, strings.TrimSpace(per)))
@@ -95,7 +95,7 @@ func ParseAmount(s string) (Amount, error) {
 		return bad(fmt.Sprintf("%q is finer than a millionth per second", s))
 	}
 	if n.Cmp(big.NewInt(int64(MaxRate))) > 0 {
-		return Amount{}, strict.Wrong(fmt.Sprintf("%q is above the largest rate, 10^11 per second", s), "write a smaller rate")
+		return Amount{}, yamlfile.Wrong(fmt.Sprintf("%q is above the largest rate, 10^11 per second", s), "write a smaller rate")
 	}
 	return Amount{allocator.Rate(n.Int64()), unit}, nil
 }
@@ -118,7 +118,7 @@ func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 	case named != nil:
 		unit, word = Unit(" "+named[2]+"/s"), named[1]
 	case strings.HasSuffix(word, "b"):
-		return "", 0, 0, strict.Wrong(fmt.Sprintf("%q may mean bits or bytes", whole), "write Mbit/s for bits or MB/s for bytes")
+		return "", 0, 0, yamlfile.Wrong(fmt.Sprintf("%q may mean bits or bytes", whole), "write Mbit/s for bits or MB/s for bytes")
 	}
 	scale, ok := prefix(strings.TrimSpace(word))
 	if !ok {
@@ -199,18 +199,18 @@ func ParsePercent(s string) (Percent, error) {
 	mantissa, decimals, rest, ok := cutNumber(strings.TrimSpace(s))
 	switch {
 	case !ok:
-		return 0, strict.Wrong(fmt.Sprintf("%q is not a percentage", s), percentFix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q is not a percentage", s), percentFix)
 	case strings.HasPrefix(rest, ","):
 		return 0, errComma(s)
 	case rest != "%":
-		return 0, strict.Wrong(fmt.Sprintf("%q has no %% sign", s), percentFix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q has no %% sign", s), percentFix)
 	}
 	n, finer := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(10_000)), pow10(decimals), new(big.Int))
 	if finer.Sign() != 0 {
-		return 0, strict.Wrong(fmt.Sprintf("%q is finer than 0.0001%%", s), "round it to four decimals")
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q is finer than 0.0001%%", s), "round it to four decimals")
 	}
 	if n.Cmp(big.NewInt(1000*int64(Whole))) > 0 {
-		return 0, strict.Wrong(fmt.Sprintf("%q is above 100000%%", s), percentFix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q is above 100000%%", s), percentFix)
 	}
 	return Percent(n.Int64()), nil
 }
@@ -263,7 +263,7 @@ func (p *Portion) UnmarshalText(text []byte) (err error) {
 		return errComma(s)
 	}
 	if p.Percent, err = ParsePercent(s); err != nil || p.Percent < 0 {
-		return strict.Wrong(fmt.Sprintf("%q is neither a percentage nor a rate", s), "write a percentage such as 60% or a rate such as 12000/s")
+		return yamlfile.Wrong(fmt.Sprintf("%q is neither a percentage nor a rate", s), "write a percentage such as 60% or a rate such as 12000/s")
 	}
 	return nil
 }
@@ -286,22 +286,22 @@ func ParseSize(s string) (Size, error) {
 	word, isBytes := strings.CutSuffix(word, "B")
 	switch {
 	case !ok:
-		return 0, strict.Wrong(fmt.Sprintf("%q is not a size", s), fix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q is not a size", s), fix)
 	case strings.HasPrefix(word, ","):
 		return 0, errComma(s)
 	case !isBytes:
-		return 0, strict.Wrong(fmt.Sprintf("%q has no unit of bytes", s), fix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q has no unit of bytes", s), fix)
 	}
 	scale, ok := prefix(strings.TrimSpace(word))
 	if !ok {
-		return 0, strict.Wrong(fmt.Sprintf("%q has an unknown unit %q", s, word+"B"), fix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q has an unknown unit %q", s, word+"B"), fix)
 	}
 	n, rest := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(scale)), pow10(decimals), new(big.Int))
 	switch {
 	case rest.Sign() != 0:
-		return 0, strict.Wrong(fmt.Sprintf("%q is not a whole number of bytes", s), fix)
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q is not a whole number of bytes", s), fix)
 	case n.Cmp(big.NewInt(maxSize)) > 0:
-		return 0, strict.Wrong(fmt.Sprintf("%q is above the largest size, 1024 TiB", s), "write a smaller one")
+		return 0, yamlfile.Wrong(fmt.Sprintf("%q is above the largest size, 1024 TiB", s), "write a smaller one")
 	}
 	return Size(n.Int64()), nil
 }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 func TestAmountsAreReadExactly(t *testing.T) {
@@ -97,7 +97,7 @@ func TestWrongAmountsAreRefusedWithAFix(t *testing.T) {
 	}
 	for _, tc := range cases {
 		_, err := ParseAmount(tc.text)
-		bad, ok := errors.AsType[*strict.ValueError](err)
+		bad, ok := errors.AsType[*yamlfile.ValueError](err)
 		if !ok || !strings.Contains(bad.What, tc.what) || bad.Fix == "" {
 			t.Errorf("%s: got %v, want %q and a fix", tc.text, err, tc.what)
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // knownNoun matches the units that are read in any case, in the singular, and joined to their prefix.
@@ -41,7 +41,7 @@ func errUnit(word, whole string) error {
 	case namedUnit.MatchString(strings.ToLower(word)):
 		fix = "write the unit in lower case, with a space after a prefix, as in 200k tokens/min"
 	}
-	return strict.Wrong(fmt.Sprintf("%q has an unknown unit %q", whole, word), fix)
+	return yamlfile.Wrong(fmt.Sprintf("%q has an unknown unit %q", whole, word), fix)
 }
 
 // meansRequests reports whether a key limit's unit is only another word for requests. It is a unit of

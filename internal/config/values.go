@@ -8,17 +8,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // localSources replaces references by this machine's files and by env, which is as for [Load].
 // With nil it is the environment of the process.
-func localSources(env []string) strict.Sources {
+func localSources(env []string) yamlfile.Sources {
 	if env == nil {
 		env = os.Environ()
 	}
-	return strict.Sources{Read: func(source string) (string, error) {
+	return yamlfile.Sources{Read: func(source string) (string, error) {
 		if file, ok := strings.CutPrefix(source, "file:"); ok {
 			return readValue(file)
 		}
@@ -26,7 +26,7 @@ func localSources(env []string) strict.Sources {
 	}}
 }
 
-func unset(what, fix string) error { return errors.Join(strict.Wrong(what, fix), strict.ErrUnset) }
+func unset(what, fix string) error { return errors.Join(yamlfile.Wrong(what, fix), yamlfile.ErrUnset) }
 
 // lookUp takes an empty variable for a missing one: Compose and templates turn the one into the
 // other, and an empty token_file or pattern would silently turn a check off.
@@ -42,7 +42,7 @@ func lookUp(env []string, name string) (string, error) {
 func readValue(file string) (string, error) {
 	// A reload would wait at a pipe for ever.
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
-		return "", strict.Wrong(file+" is not a regular file", "name a file that contains the value")
+		return "", yamlfile.Wrong(file+" is not a regular file", "name a file that contains the value")
 	}
 	data, err := textfile.ReadFile(file, maxSecretBytes)
 	if err == nil {
@@ -52,7 +52,7 @@ func readValue(file string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", unset("the file "+file+" "+what, fix)
 	}
-	return "", strict.Wrong(file+": "+what, fix)
+	return "", yamlfile.Wrong(file+": "+what, fix)
 }
 
 func oneLine(source, text string) (string, error) {
@@ -60,14 +60,14 @@ func oneLine(source, text string) (string, error) {
 	case text == "":
 		return "", unset(source+" is empty", "give it the value; if it may be empty, end the reference with :-}")
 	case strings.ContainsAny(text, "\r\n"):
-		return "", strict.Wrong(source+" has several lines, but a reference stands for one value", "keep one line; for a list, write one reference for each entry")
+		return "", yamlfile.Wrong(source+" has several lines, but a reference stands for one value", "keep one line; for a list, write one reference for each entry")
 	}
 	return text, nil
 }
 
 // noSources is for a text that a program gives: only defaults apply.
-func noSources() strict.Sources {
-	return strict.Sources{Read: func(source string) (string, error) {
+func noSources() yamlfile.Sources {
+	return yamlfile.Sources{Read: func(source string) (string, error) {
 		return "", unset(fmt.Sprintf("${%s} is replaced only in a file", source), "write the value here, or load the configuration from a file")
 	}}
 }
@@ -84,7 +84,7 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 		return nil, nil
 	}
 	values, local, r := Values{}, localSources(env), newReport(name)
-	r.Sources = strict.Sources{Needed: shared, Read: func(source string) (_ string, err error) {
+	r.Sources = yamlfile.Sources{Needed: shared, Read: func(source string) (_ string, err error) {
 		values[source], err = local.Read(source)
 		return values[source], err
 	}}
@@ -97,16 +97,16 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 // HasDoors reports whether a file has listeners or Envoy doors, which a change leaves as they are.
 func HasDoors(data []byte) bool {
 	c, r := Default(), newReport("")
-	r.Sources = strict.Sources{Needed: func(string) bool { return false }}
+	r.Sources = yamlfile.Sources{Needed: func(string) bool { return false }}
 	r.Decode("", data, c)
 	return len(c.Listeners)+len(c.Envoy) > 0
 }
 
-func (v Values) sources() strict.Sources {
-	return strict.Sources{Needed: shared, Read: func(source string) (string, error) {
+func (v Values) sources() yamlfile.Sources {
+	return yamlfile.Sources{Needed: shared, Read: func(source string) (string, error) {
 		text, ok := v[source]
 		if !ok {
-			return "", strict.Wrong(fmt.Sprintf("${%s} came without its value, and a node never reads its own for a change", source),
+			return "", yamlfile.Wrong(fmt.Sprintf("${%s} came without its value, and a node never reads its own for a change", source),
 				"send the file with subak apply, or write the value here")
 		}
 		return oneLine("${"+source+"}", text)

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 func TestTheSenderOfAChangeReadsOnlyWhatTheClusterShares(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 const onlyKeyLimit = "key_limits: [{name: k, per: {header: X-Key}, match: {path: /limited}, limit: 1/hour}]"
@@ -125,7 +125,7 @@ func fieldsOf(t reflect.Type, path string) (paths []string) {
 		t = t.Elem()
 	}
 	for f := range t.Fields() {
-		switch at := strict.Join(path, strict.FieldName(f)); at {
+		switch at := yamlfile.Join(path, yamlfile.FieldName(f)); at {
 		case "name", "listen", "backends": // every case has them
 		case "tenant", "concurrency", "rules", "rules.match":
 			paths = append(paths, fieldsOf(f.Type, at)...)

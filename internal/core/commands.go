@@ -5,8 +5,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/core/parcel"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Apply is [change.Tracker.Apply], followed by a row.
@@ -84,7 +84,7 @@ func (c *Core) ReserveKnown(now int64, former map[string]Former, ttl time.Durati
 }
 
 // Parcels returns what carries values of any size to peers. The next Turn sends them.
-func (c *Core) Parcels() *parcel.Post { return c.parcels }
+func (c *Core) Parcels() *chunked.Post { return c.parcels }
 
 // TryDisk saves the state now and reports whether that worked.
 func (c *Core) TryDisk() bool { return c.disk.Save() }

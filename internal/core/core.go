@@ -34,16 +34,16 @@ import (
 	"github.com/subak-io/subak/internal/core/adapting"
 	"github.com/subak-io/subak/internal/core/agree"
 	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/drift"
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
-	"github.com/subak-io/subak/internal/core/member"
-	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/core/membership"
 	"github.com/subak-io/subak/internal/core/quota"
 	"github.com/subak-io/subak/internal/core/rows"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
-	"github.com/subak-io/subak/internal/drift"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Types of the parts that every caller needs.
@@ -125,12 +125,12 @@ type Core struct {
 	steering  *steering.Set
 	adapting  *adapting.AdaptiveBudgets
 	rows      *rows.Exchange
-	parcels   *parcel.Post
+	parcels   *chunked.Post
 	disk      *life.Disk
 	identity  *life.Identity
 	lineage   *change.Lineage
 	changes   *change.Tracker
-	members   *member.Manager
+	members   *membership.Manager
 	clocks    clocks
 	accounts  *Accounts
 	timing    timing
@@ -172,15 +172,15 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.steering = steering.New(node, c.shares)
 	c.adapting = adapting.NewAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
 	c.rows = rows.New(node, out, c.lineage)
-	c.parcels = parcel.New(c.rows.SendParcel)
-	c.shares.SendNote = func(to string, note []byte) { c.parcels.SendNow(to, parcel.Savings, note) }
-	c.parcels.Handle(parcel.Savings, c.shares.ReceiveNote)
+	c.parcels = chunked.New(c.rows.SendParcel)
+	c.shares.SendNote = func(to string, note []byte) { c.parcels.SendNow(to, chunked.Savings, note) }
+	c.parcels.Handle(chunked.Savings, c.shares.ReceiveNote)
 	c.accounts = newAccounts(&c.cfg, node, c.shares, c.parcels)
 	c.timing = timing{node: node, shares: c.shares, rows: c.rows, gapMin: cfg.GapMin, tickDue: cfg.FirstTick}
 	c.disk = life.NewDisk(node, out.Save)
 	c.identity = life.NewIdentity(node, cfg.NewLife)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
-	c.members = member.New(now, node, c.changes, member.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.accounts.allowances.MayBeRemoved})
+	c.members = membership.New(now, node, c.changes, membership.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.accounts.allowances.MayBeRemoved})
 
 	budgets, err := c.shares.Draft(now, rec)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// The tests here need the core's insides. Those of whole clusters are in chaos/stories.
+// The tests here need the core's insides. Those of whole clusters are in chaos/scenarios.
 
 func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testing.T) {
 	t.Parallel()

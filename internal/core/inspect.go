@@ -5,11 +5,11 @@ import (
 	"github.com/subak-io/subak/internal/core/adapting"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/core/drift"
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
-	"github.com/subak-io/subak/internal/drift"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Budgets returns the budgets in the epoch's order.

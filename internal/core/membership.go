@@ -2,7 +2,7 @@ package core
 
 import (
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/core/member"
+	"github.com/subak-io/subak/internal/core/membership"
 )
 
 // endExpiredLife begins a new life if this one's lease has run out. It comes before anything
@@ -27,13 +27,13 @@ func (c *Core) endExpiredLife(now int64) {
 	c.node.Urgent = true
 }
 
-// Withdraw is [member.Manager.Withdraw] and returns [member.Manager.Departure]. Call it
+// Withdraw is [membership.Manager.Withdraw] and returns [membership.Manager.Departure]. Call it
 // until the node may stop.
-func (c *Core) Withdraw(now int64) member.Departure {
+func (c *Core) Withdraw(now int64) membership.Departure {
 	c.members.Withdraw(now)
 	c.accounts.allowances.Withdraw()
 	stage := c.members.Departure(now)
-	if stage == member.Last && c.disk.Behind() {
+	if stage == membership.Last && c.disk.Behind() {
 		c.disk.Save() // or its next life would wait for the members that it has seen leave
 	}
 	return stage
@@ -48,8 +48,8 @@ func (c *Core) StandAside(now int64, aside bool) {
 	}
 }
 
-// Membership is [member.Manager.Status].
-func (c *Core) Membership(now int64) member.Status { return c.members.Status(now) }
+// Membership is [membership.Manager.Status].
+func (c *Core) Membership(now int64) membership.Status { return c.members.Status(now) }
 
 // LeaseEnd returns when this life ends unless its peers hear it; math.MaxInt64 for never.
 func (c *Core) LeaseEnd() int64 { return c.node.Until }
@@ -64,10 +64,10 @@ func (c *Core) Retire(now int64) {
 	c.accounts.allowances.Retire()
 }
 
-// Majority is [member.Manager.Majority].
+// Majority is [membership.Manager.Majority].
 func (c *Core) Majority(now int64) bool { return c.members.Majority(now) }
 
-// Remembers is [member.Manager.Remembers].
+// Remembers is [membership.Manager.Remembers].
 func (c *Core) Remembers(id ledger.NodeID) bool { return c.members.Remembers(id) }
 
 // EpochForJoiner is [change.Tracker.ForJoiner].

@@ -4,8 +4,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/core/drift"
 	"github.com/subak-io/subak/internal/core/local"
-	"github.com/subak-io/subak/internal/drift"
 )
 
 // Receive takes one packet from a peer; the next Turn acts on it. An unusable packet

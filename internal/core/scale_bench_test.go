@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/core/rows"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // crowd is whole cores that exchange their rows at the end of each tick.

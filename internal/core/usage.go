@@ -6,14 +6,14 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/core/allowance"
+	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/core/credits"
 	"github.com/subak-io/subak/internal/core/local"
-	"github.com/subak-io/subak/internal/core/parcel"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/tenants"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // WallOrigin is the Unix time in milliseconds from which a core's wall clock counts, so
@@ -46,12 +46,12 @@ type Accounts struct {
 	tellCalendar func(calendar.Calendar) // or nil
 }
 
-func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parcel.Post) *Accounts {
+func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *chunked.Post) *Accounts {
 	a, u := &Accounts{node: node, shares: shares, tellCalendar: cfg.Usage.Calendar}, cfg.Usage
 	a.tenants = tenants.New(a.node, a.shares, u.Record)
 	a.allowances = allowance.New(allowance.Config{
 		Self: cfg.Self, Root: a.node.Epoch.Root, Life: a.node.Ledger.Incarnation,
-		Send:   func(peer string, sheet []byte) { parcels.Send(peer, parcel.Allowances, sheet) },
+		Send:   func(peer string, sheet []byte) { parcels.Send(peer, chunked.Allowances, sheet) },
 		Stored: u.Stored, Save: u.Save, SetAside: u.SetAside,
 		First: cfg.Bootstrap && cfg.Stored == nil && u.Save != nil && u.Inherited == nil,
 	})
@@ -61,7 +61,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *parc
 		}
 	}
 	cfg.Usage.Inherited = nil
-	parcels.Handle(parcel.Allowances, func(now int64, from string, sheet []byte) {
+	parcels.Handle(chunked.Allowances, func(now int64, from string, sheet []byte) {
 		if !a.allowances.ReadSheet(now, from, sheet) {
 			a.node.CountDrop("allowances-malformed")
 		}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 // The deadlines of the life cycle.

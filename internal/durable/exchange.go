@@ -6,7 +6,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/subak-io/subak/internal/unpack"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // A datagram is one of these bytes, and then msgpack. Others are ignored.
@@ -52,13 +52,13 @@ func (d *Driver) receive(in inbound) {
 	var g Gap
 	var lacking gapLog
 	switch kind, body := in.packet[0], in.packet[1:]; {
-	case kind == reportMessage && unpack.Msgpack(body, &r) == nil:
+	case kind == reportMessage && decode.Msgpack(body, &r) == nil:
 		d.update(func(t *tracker) {
 			if t.hear(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
 				lacking = slices.Clone(t.gaps)
 			}
 		})
-	case kind == gapMessage && unpack.Msgpack(body, &g) == nil:
+	case kind == gapMessage && decode.Msgpack(body, &g) == nil:
 		d.update(func(t *tracker) { t.gaps.add(g) })
 	}
 	d.sendGaps(in.from, lacking)

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
 const (

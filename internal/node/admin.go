@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/changes"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/status"
-	"github.com/subak-io/subak/internal/web"
 )
 
 // admin is the node as the admin interface sees it.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // pricedGateway is what the nodes of a test share. Each answer has 1,000 tokens in, of which 400

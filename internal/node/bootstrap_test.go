@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // beginWithBootstrapFile starts a node without memory. The function that it returns

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // These tests change clusters of real nodes through their admin interface.

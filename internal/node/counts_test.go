@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // beginCounting starts a node on its own, with an allowance of 1000.

@@ -5,7 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/cluster/snapshot"
+	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/snapshot"
 	"github.com/subak-io/subak/internal/node/keystaff"

@@ -11,8 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/frontend"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (
@@ -50,7 +50,7 @@ type fileDifference struct {
 	lasting        bool
 }
 
-func encodeDigests(own []doors.FileDigest) (message []byte) {
+func encodeDigests(own []frontend.FileDigest) (message []byte) {
 	for _, f := range own[:min(len(own), digestEntriesMax)] {
 		message = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(message, xxhash.Sum64String(f.Listener)), f.Digest)
 	}
@@ -78,7 +78,7 @@ func (c *fileComparison) hear(now time.Time, peer string, message []byte) bool {
 
 // compare returns a sentence for each file that has differed for too long. running are the sorted
 // names of the peers that run.
-func (c *fileComparison) compare(now time.Time, own []doors.FileDigest, running []string) (problems []string) {
+func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, running []string) (problems []string) {
 	maps.DeleteFunc(c.heard, func(_ string, p peerDigests) bool { return now.Sub(p.at) > digestsValidFor })
 	before := c.differences
 	c.differences = map[string]fileDifference{}

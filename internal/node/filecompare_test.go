@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/frontend"
 )
 
 func TestNodesWhoseTeamsOrPricesDifferRaiseAnAlarm(t *testing.T) {
@@ -65,10 +65,10 @@ func TestOnlyALastingDifferenceOfFilesIsAProblem(t *testing.T) {
 			var running []string
 			for i, version := range tc.peers {
 				if running = append(running, fmt.Sprint("n", i)); version(second) > 0 {
-					c.hear(now, running[i], encodeDigests([]doors.FileDigest{{Listener: "g", Digest: uint64(version(second))}, {Listener: "only there", Digest: 7}}))
+					c.hear(now, running[i], encodeDigests([]frontend.FileDigest{{Listener: "g", Digest: uint64(version(second))}, {Listener: "only there", Digest: 7}}))
 				}
 			}
-			if len(c.compare(now, []doors.FileDigest{{Listener: "g", Digest: 2}, {Listener: "only here", Digest: 9}}, running)) > 0 {
+			if len(c.compare(now, []frontend.FileDigest{{Listener: "g", Digest: 2}, {Listener: "only here", Digest: 9}}, running)) > 0 {
 				if last = second; first == never {
 					first = second
 				}

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/clock"
-	"github.com/subak-io/subak/internal/core/parcel"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (
@@ -32,7 +32,7 @@ type fileDigests struct {
 
 // followFileDigests connects a core. The handler runs on the loop.
 func (n *Node) followFileDigests(t loop.Turn) {
-	t.Core.Parcels().Handle(parcel.FileDigests, func(_ int64, from string, message []byte) {
+	t.Core.Parcels().Handle(chunked.FileDigests, func(_ int64, from string, message []byte) {
 		n.digests.mu.Lock()
 		defer n.digests.mu.Unlock()
 		if !n.digests.comparison.hear(time.Now(), from, message) {
@@ -63,7 +63,7 @@ func (n *Node) compareFiles(ctx context.Context) error {
 			sent, sentTo, sentAt = message, peers, now
 			n.calls.Send(ctx, func(t loop.Turn) {
 				for _, peer := range peers {
-					t.Core.Parcels().SendNow(peer, parcel.FileDigests, message)
+					t.Core.Parcels().SendNow(peer, chunked.FileDigests, message)
 				}
 			})
 		}

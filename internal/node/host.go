@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/subak-io/subak/internal/clock"
-	"github.com/subak-io/subak/internal/witness"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/cluster/witness"
 )
 
 // Host replaces the machine's clock and network, so that whole nodes can run in virtual time. A

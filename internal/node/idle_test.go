@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // idleBy waits until a node's status has an idle part whose words begin so.

@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/core/share"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // inForce is an immutable copy of the limiters (for the doors) and planes (for the

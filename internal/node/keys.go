@@ -5,11 +5,11 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/node/keylimits"
-	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
@@ -20,7 +20,7 @@ type keysSource struct {
 	adopted, active ledger.EpochID
 	provisional     bool
 	sums            bool
-	tuning          homes.Tuning
+	tuning          replication.Tuning
 	lineage         uint64
 	regroups        int
 	bootstrapped    bool
@@ -52,7 +52,7 @@ func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 }
 
 // Keys returns the key limits, for a program that embeds the node.
-func (n *Node) Keys() *keys.Service { return n.keys.Service() }
+func (n *Node) Keys() *keylimit.Service { return n.keys.Service() }
 
 // CountsKeys reports whether the node runs a counter of keys.
 func (n *Node) CountsKeys() bool { return n.keys.InUse() }
@@ -64,7 +64,7 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.doors.RateLimits() }
 // which a canary does alone. Higher limits and a new roster apply only once they are in force: until then
 // they may be abandoned. Loop only, or before it runs.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), homes.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait},
+	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.costs.HasRateLimit(), replication.Tuning{Lots: n.costs.Node.KeyTable, Wait: n.costs.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)

@@ -4,14 +4,14 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/node/keystaff"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 
 // staff is the overrides of keys. They begin to run with the first epoch, before gossip is open.
 type staff struct {
-	*keystaff.Desk
+	*keyadmin.Desk
 	gossip atomic.Pointer[gossip.Gossip]
 }
 

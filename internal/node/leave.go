@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/core/member"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/core/membership"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // leaveMax bounds how long the announcement of a leave may take.
@@ -100,10 +100,10 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	linger := n.cfg.Membership.WaitForSuccessor
 	n.log.Info("leaving: waiting for the members to remove this node", "at_most", most)
 	for start := time.Now(); time.Since(start) < most; time.Sleep(loop.PollEvery) {
-		switch d, _ := loop.Answer(n.calls, func(t loop.Turn) (member.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
-		case d == member.Released:
+		switch d, _ := loop.Answer(n.calls, func(t loop.Turn) (membership.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
+		case d == membership.Released:
 			return false
-		case d == member.Last && time.Since(start) >= linger:
+		case d == membership.Last && time.Since(start) >= linger:
 			n.log.Warn("leaving: this is the last member; the cluster continues only if it starts again with its data directory")
 			return true
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // A first test by hand: one URL, one address, and no regard for Retry-After. How
-// soon the shares are right is tested in virtual time, in chaos/stories.
+// soon the shares are right is tested in virtual time, in chaos/scenarios.
 func TestALoadToolSeesTheWholeLimit(t *testing.T) {
 	wrk, err := exec.LookPath("wrk")
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // autoFile is the file of a cluster that a founds. No stall is taken for a crash.

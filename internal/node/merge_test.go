@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // mergeViews has, for each kind of durable state, what an operator sees of it. The laws are checked

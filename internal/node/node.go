@@ -15,9 +15,9 @@
 // This package has the loop (loop.go), the start (start.go) and the stop (leave.go). Each other
 // job is a package that owns its state, and is given only what it needs (open.go):
 //
-//	internal/doors   listeners for HTTP, Envoys and quotas
+//	internal/frontend   listeners for HTTP, Envoys and quotas
 //	internal/durable the life cycle of counts, overrides and bills (durable.go lists them)
-//	internal/status  status, readiness, alarms and metrics
+//	internal/admin/status  status, readiness, alarms and metrics
 //	./loop           the way to the loop's goroutine
 //	./joining        finding, founding and leaving a lineage
 //	./changes        the operator's changes, and trials
@@ -51,27 +51,27 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/descriptors"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/fdlimit"
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/durable/snapshot"
+	"github.com/subak-io/subak/internal/frontend"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/joining"
 	"github.com/subak-io/subak/internal/node/keylimits"
-	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/node/reload"
-	"github.com/subak-io/subak/internal/peer"
-	"github.com/subak-io/subak/internal/state"
-	"github.com/subak-io/subak/internal/status"
-	"github.com/subak-io/subak/internal/web"
 )
 
 // Options are what a node is given beside its configuration.
@@ -119,7 +119,7 @@ type Node struct {
 	gossip   *gossip.Gossip
 	rpc      peer.RPC // set its handlers while the node opens
 	outbox   *outbox
-	doors    *doors.Doors
+	doors    *frontend.Doors
 	handles  *limit.Set // for a program that embeds the node
 	web      *web.Server
 	backups  *snapshot.Service
@@ -277,7 +277,7 @@ func (n *Node) watch(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(min(clock.UntilBeat(watchEvery), n.watchdog.rest(n.clock.Now()))):
-			if descriptors.Exhausted() {
+			if fdlimit.Exhausted() {
 				n.mishaps.Shortage()
 			}
 			if n.watchdog.check(n.clock.Now(), n.force.Load().planes) {

@@ -23,9 +23,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 // A probe of memberlist's own may outlive its Shutdown by the probe's timeout;

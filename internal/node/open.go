@@ -15,20 +15,20 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/buildinfo"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/base/buildinfo"
+	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/doors"
-	"github.com/subak-io/subak/internal/lineage"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/joining"
-	"github.com/subak-io/subak/internal/node/loop"
 	"github.com/subak-io/subak/internal/node/reload"
 	"github.com/subak-io/subak/internal/remedy"
-	"github.com/subak-io/subak/internal/status"
-	"github.com/subak-io/subak/internal/web"
 )
 
 // open acquires all resources, and releases them again if it fails.
@@ -62,7 +62,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		File: func() *config.Config { return n.costs }, Core: func() *core.Core { return n.core },
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Book.SetCalendar,
 	})
-	n.doors = doors.New(cfg, doors.Deps{
+	n.doors = frontend.New(cfg, frontend.Deps{
 		Keys: n.keys.Service(), CountsKeys: n.keys.Counts, Spending: n.bills.Book, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.mishaps.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.force.Load().budgets },

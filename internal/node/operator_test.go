@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
 )
 
 // startFault returns why a node with a configuration did not start.

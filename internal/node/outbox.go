@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/state"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 // outbox is the core's way to the network and the disk. The loop owns it.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestANodeSaysHowFarItReaches(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // These tests start whole nodes with files that are not what is in force.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 

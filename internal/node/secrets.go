@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/web"
 )
 
 // setSecrets puts gossip keys and admin tokens in force. Either may fail without the other.

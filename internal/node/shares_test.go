@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
 )
 
 func TestSharesAreToldWithoutTheLoop(t *testing.T) {

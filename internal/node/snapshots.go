@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // The cells of all budgets are most of the work and memory of a snapshot, and probes, metrics and

@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestTheStatusShowsAChangeAsSoonAsItIsReportedInForce(t *testing.T) {

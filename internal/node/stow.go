@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
 )
 
 // stowedFile has the saved tokens of joint budgets between a stop and the next start.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/admin/web"
 )
 
 func TestMetricsAreWellFormedAndLabelledByConfiguredNamesOnly(t *testing.T) {

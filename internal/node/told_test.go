@@ -18,8 +18,8 @@ import (
 
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // idle is a budget that these tests never exhaust.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable/parts"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // partsCluster is the node as the replicators of the bill and of the tenants' usage see it.

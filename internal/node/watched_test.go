@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // watchedSetup is node a of two, with its file on disk.

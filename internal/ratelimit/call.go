@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
@@ -24,7 +24,7 @@ type Call struct {
 
 	replaced map[string]bool
 	models   map[model]bool // empty between calls, since its strings are the request's
-	claims   []keys.Claim
+	claims   []keylimit.Claim
 	claimOf  map[uint64]int // by ID
 	name     []byte
 }
@@ -53,7 +53,7 @@ type Status struct {
 	hits    int64 // asked for
 	adds    int64 // of those, the ones that are counted
 	rule    *Rule // with key, set by identify
-	key     keys.Key
+	key     keylimit.Key
 	own     tree.Limit // what Limit points to under an override
 	blocked bool       // by an override; its hits are not counted
 	claim   int
@@ -143,7 +143,7 @@ func (c *Call) apply(i int, m tree.Match) {
 	if d.HasHits {
 		hits = d.Hits
 	}
-	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keys.AddMost)), d.Refund
+	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.AddMost)), d.Refund
 }
 
 // conclude finds the overall code: one ordinary descriptor is over, or all quotas are spent.

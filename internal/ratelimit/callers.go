@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/accesslog"
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
@@ -47,7 +47,7 @@ func (s *Service) reportRefusals(c *Call) {
 		st := &c.Statuses[i]
 		refuses := st.Exceeded && (!st.Over || !st.quota || c.Over || c.Settings.Shadow)
 		if refuses && s.identify(c, st, st.match) {
-			st.rule.Report(keys.Refused, st.key, c.name, st.rule.public)
+			st.rule.Report(keylimit.Refused, st.key, c.name, st.rule.public)
 			s.recent.put(st)
 		}
 	}
@@ -92,7 +92,7 @@ func (r *recentCallers) put(st *Status) {
 // Caller is one key of a rule.
 type Caller struct {
 	Rule    *Rule
-	Key     keys.Key
+	Key     keylimit.Key
 	Text    string // of the key, if that is known and may be shown
 	counter []byte // nil if only the hash is known
 }
@@ -125,7 +125,7 @@ func (c Caller) limit() (l tree.Limit) {
 }
 
 // claims returns claims on the caller's present windows: that of its limit, or those of all units.
-func (c Caller) claims(only tree.Unit) (claims []keys.Claim) {
+func (c Caller) claims(only tree.Unit) (claims []keylimit.Claim) {
 	s := c.Rule.set.service
 	call, now := Call{Settings: s.settings.Load()}, s.deps.Wall()
 	for u := tree.Second; u <= tree.Week && c.Countable(); u++ {

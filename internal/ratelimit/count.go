@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/ratelimit/stats"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
@@ -37,7 +37,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	for i := range c.Statuses {
 		if st := &c.Statuses[i]; st.Limit != nil {
 			cl := &c.claims[st.claim]
-			st.ahead, cl.Cost = cl.Cost, min(cl.Cost+st.adds, keys.AddMost)
+			st.ahead, cl.Cost = cl.Cost, min(cl.Cost+st.adds, keylimit.AddMost)
 		}
 	}
 	sums.Add(ctx, by, c.claims)
@@ -51,7 +51,7 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 }
 
 // claim gives every descriptor with a limit its count. Equal descriptors share one.
-func (c *Call) claim(sums *keys.Sums, now time.Time) {
+func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 	if c.claimOf == nil {
 		c.claimOf = map[uint64]int{}
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/ratelimit"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
@@ -35,7 +35,7 @@ const (
 // node is a door with a counter.
 type node struct {
 	*ratelimit.Service
-	member *keystest.Member
+	member *keylimittest.Member
 	door   *envoy.Service
 	skew   time.Duration
 }
@@ -51,7 +51,7 @@ func (n *node) ask(t *testing.T, r *rlsv3.RateLimitRequest) *rlsv3.RateLimitResp
 }
 
 func three(t *testing.T, delay time.Duration, settings ratelimit.Settings, file string) (nodes []*node) {
-	for _, m := range keystest.Three(t, delay) {
+	for _, m := range keylimittest.Three(t, delay) {
 		n := &node{member: m}
 		n.Service = ratelimit.New(ratelimit.Deps{Keys: &m.Service, Wall: n.wall, Log: slog.New(slog.DiscardHandler)})
 		n.Set(settings)

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
@@ -24,7 +24,7 @@ import (
 // Descriptors that bring their own limit and match none of the tree have one rule for each domain.
 // That has the domain's name, and its keys are whole descriptors, such as user=ada,path=/cart.
 type Rule struct {
-	*keys.Entry
+	*keylimit.Entry
 	set    *ruleSet
 	origin tree.Rule // zero for the rule of a domain
 	domain string
@@ -36,7 +36,7 @@ type Rule struct {
 type ruleSet struct {
 	service *Service
 	tree    *tree.Tree
-	sums    *keys.Sums
+	sums    *keylimit.Sums
 	rules   sync.Map // *Rule by tree.Rule
 	domains sync.Map // *Rule by name
 }

@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/ratelimit/stats"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
 // Deps is what a service needs of its node.
 type Deps struct {
-	Keys *keys.Service
+	Keys *keylimit.Service
 	Wall func() time.Time // chooses the windows
 	Log  *slog.Logger
 	// Names lets the values of all descriptors be shown, although they may be secrets.

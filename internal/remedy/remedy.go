@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 // FieldError is a startup error in the format of configuration errors: field, cause and

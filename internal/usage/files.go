@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
 // The files of a month, in the data directory.

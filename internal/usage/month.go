@@ -3,7 +3,7 @@ package usage
 import (
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 // SetCalendar says when months begin from now on.

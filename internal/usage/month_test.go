@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 func TestMonthsFollowTheCalendarAndNeverGoBack(t *testing.T) {

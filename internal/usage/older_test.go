@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // releases runs this release and v0.3.0 on one data directory, and adds up the parts as a cluster would.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // PartFormat begins a part of package parts that has a book. Its body is a list of classes:

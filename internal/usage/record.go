@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // A record is a line with the format and the SHA-256 of the rest, and then JSON.

@@ -15,8 +15,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // sheet reads a CSV of a book, also after a spreadsheet has saved it: with another separator,

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Config configures a store.

@@ -14,7 +14,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Other is the id of the account of all tenants that have none of their own.

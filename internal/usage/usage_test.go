@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 var gold = Class{"api", "gold"}

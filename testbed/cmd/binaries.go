@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/run"

@@ -15,15 +15,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/testbed/checker"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/judge"
-	"github.com/subak-io/subak/testbed/present"
+	"github.com/subak-io/subak/testbed/render"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
 // verdict returns the summary line and whether every claim was kept.
 func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool) {
-	t, word := present.Count(all), "kept"
+	t, word := render.Count(all), "kept"
 	if kept = t.Kept == t.Claims; !kept {
 		word = "BROKEN"
 	}
@@ -42,8 +42,8 @@ func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool
 
 // conclude prints the claims and writes the report into dir.
 func conclude(out io.Writer, dir string, all []evidence.Outcome, command string) error {
-	about := present.About{Machine: hardware(), Command: command}
-	if err := errors.Join(present.Document(all, about).Text(out), present.Write(dir, all, about)); err != nil {
+	about := render.About{Machine: hardware(), Command: command}
+	if err := errors.Join(render.Document(all, about).Text(out), render.Write(dir, all, about)); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "\nreport: %s\n", filepath.Join(dir, "report.html"))
@@ -98,7 +98,7 @@ func rejudge(dir string, outcomes []evidence.Outcome) error {
 		if k < 0 || slices.ContainsFunc(o.Verdicts, func(v report.Claim) bool { return v.Claim == wentThrough }) {
 			continue
 		}
-		o.Verdicts = judge.Judge(&all[k], &o.Run)
+		o.Verdicts = checker.Judge(&all[k], &o.Run)
 		if err := store(dir, o); err != nil {
 			return err
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/machine"
 	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/testbed/checker"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/judge"
 	"github.com/subak-io/subak/testbed/run"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
@@ -175,7 +175,7 @@ func (o *options) playOne(ctx context.Context, s *screen, sc *scenario.Scenario,
 	var verdicts []report.Claim
 	opt.Seed, opt.Say, opt.Progress, opt.Logs = o.seed, s.say, s.progress, filepath.Join(o.out, "logs")
 	opt.Keep = func(r *evidence.Run) bool {
-		verdicts = judge.Judge(sc, r)
+		verdicts = checker.Judge(sc, r)
 		broken := evidence.Outcome{Verdicts: verdicts}
 		return o.keepLogs || !broken.Kept()
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const slower = "--set=config.gossip.term=2s,config.gossip.tick=200ms"

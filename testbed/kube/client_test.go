@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/subak-io/subak/internal/witness"
+	"github.com/subak-io/subak/internal/cluster/witness"
 )
 
 // openAs makes the test process a pod of the release, for as long as the test lasts.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // callModel sends calls of one key to the pods in turn, and returns how many were admitted.

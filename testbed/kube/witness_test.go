@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (

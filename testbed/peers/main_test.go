@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/testbed/peers/doors"
+	"github.com/subak-io/subak/testbed/peers/frontends"
 	"github.com/subak-io/subak/testbed/peers/measure"
 	"github.com/subak-io/subak/testbed/peers/place"
 )
@@ -105,7 +105,7 @@ func TestFloorsAreServedAndDriven(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &doors.Bench{Self: self, Node: "/none", Place: place.Find(), Scale: doors.Scale{Batch: 20 * time.Millisecond, Batches: 1}}
+	b := &frontends.Bench{Self: self, Node: "/none", Place: place.Find(), Scale: frontends.Scale{Batch: 20 * time.Millisecond, Batches: 1}}
 	for _, c := range b.Floors() {
 		f, err := c.Run(t.Context(), 1, nil)
 		if err != nil {

@@ -19,7 +19,7 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/machine"
 	"github.com/subak-io/subak/testbed/peers/counters"
-	"github.com/subak-io/subak/testbed/peers/doors"
+	"github.com/subak-io/subak/testbed/peers/frontends"
 	"github.com/subak-io/subak/testbed/peers/library"
 	"github.com/subak-io/subak/testbed/peers/measure"
 	"github.com/subak-io/subak/testbed/peers/perkey"
@@ -114,14 +114,14 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 func (o *options) cases() ([]measure.Case, place.Place, error) {
 	lib := library.Scale{Batch: 4 * time.Millisecond, Batches: 10}
 	span := 10 * time.Second
-	door := doors.Scale{Batch: 125 * time.Millisecond, Batches: 8, Keys: 1_000_000}
+	door := frontends.Scale{Batch: 125 * time.Millisecond, Batches: 8, Keys: 1_000_000}
 	perKey := perkey.Scale{Decisions: 200_000, Batches: 4, Few: 100_000, Many: 10_000_000, Flood: 2_000_000}
 	if o.smoke {
 		o.rounds = 1
 		perKey = perkey.Scale{Decisions: 2000, Batches: 1, Few: 1000, Many: 10_000, Flood: 30_000, Smoke: true}
 		lib = library.Scale{Batch: time.Millisecond, Batches: 2}
 		span = time.Second
-		door = doors.Scale{Batch: 50 * time.Millisecond, Batches: 2, Keys: 20_000, Smoke: true}
+		door = frontends.Scale{Batch: 50 * time.Millisecond, Batches: 2, Keys: 20_000, Smoke: true}
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -131,7 +131,7 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 	if err != nil {
 		return nil, place.Place{}, err
 	}
-	b := &doors.Bench{Self: self, Node: node, Repo: o.repo, Place: place.Find(), Scale: door}
+	b := &frontends.Bench{Self: self, Node: node, Repo: o.repo, Place: place.Find(), Scale: door}
 	if o.floors {
 		return b.Floors(), b.Place, nil
 	}

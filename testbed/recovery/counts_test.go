@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 

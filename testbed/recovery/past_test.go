@@ -14,7 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/allowance"
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/durable/snapshot"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )

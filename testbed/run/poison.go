@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/cluster"
-	"github.com/subak-io/subak/testbed/poison"
+	"github.com/subak-io/subak/testbed/badinput"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
@@ -58,7 +58,7 @@ const garbageRounds = 30
 // garbage sends invalid input from the origin's host, which is not a peer. The input counts as
 // refused if no request was accepted and every node still answers.
 func (d *activeFault) garbage(ctx context.Context) error {
-	sent, err := poison.Send(ctx, d.cluster, d.host(d.session.nodes), d.cluster.Roster(), garbageRounds, d.seed)
+	sent, err := badinput.Send(ctx, d.cluster, d.host(d.session.nodes), d.cluster.Roster(), garbageRounds, d.seed)
 	if err != nil {
 		return err
 	}

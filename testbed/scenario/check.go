@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -22,7 +22,7 @@ const (
 // checker judges a decoded scenario as a whole. It refuses what would leave a load, a fault or
 // a claim without effect. The nodes check the budget and the timing when a run starts.
 type checker struct {
-	*strict.Report
+	*yamlfile.Report
 	s       *Scenario
 	names   []string // of all nodes; empty where the topology is wrong
 	classes []string
@@ -104,7 +104,7 @@ func (c *checker) known(path, what, name string, names []string) bool {
 	if name == "" {
 		say = "is missing"
 	}
-	c.Fault(path, say, strict.Suggestion(name, names))
+	c.Fault(path, say, yamlfile.Suggestion(name, names))
 	return false
 }
 
@@ -132,7 +132,7 @@ func (c *checker) variants() {
 		at := fmt.Sprintf("variants[%d]", i)
 		c.once(at+".name", string(v.Name), seen, "name each variant once")
 		for phase, length := range v.Lengths {
-			path := strict.Join(at+".lengths", phase)
+			path := yamlfile.Join(at+".lengths", phase)
 			if c.known(path, "phase", phase, c.phaseNames()) {
 				c.length(path, length)
 			}

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/strict"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -63,11 +63,11 @@ func (k FaultKind) onNodes() bool {
 // written lists the fields of a struct that differ from their defaults.
 func written[T any](v T) []string {
 	var plain T
-	strict.SetDefaults(reflect.ValueOf(&plain).Elem())
+	yamlfile.SetDefaults(reflect.ValueOf(&plain).Elem())
 	var names []string
 	for f, field := range reflect.ValueOf(v).Fields() {
 		if !reflect.DeepEqual(field.Interface(), reflect.ValueOf(plain).FieldByIndex(f.Index).Interface()) {
-			names = append(names, strict.FieldName(f))
+			names = append(names, yamlfile.FieldName(f))
 		}
 	}
 	return names
@@ -90,7 +90,7 @@ func (c *checker) fields(at, kind string, common []string, t takes, written []st
 func (c *checker) faultAt(i int, seen map[string]bool) {
 	at, f := fmt.Sprintf("faults[%d]", i), &c.s.Faults[i]
 	if f.Kind == "" {
-		c.Fault(at+".kind", "is missing", strict.Suggestion("", f.Kind.Choices()))
+		c.Fault(at+".kind", "is missing", yamlfile.Suggestion("", f.Kind.Choices()))
 		return
 	}
 	c.once(at+".name", f.Name, seen, "give each its own name")
@@ -224,7 +224,7 @@ var claimKinds = map[ClaimKind]takes{
 func (c *checker) claimAt(i int) {
 	at, k := fmt.Sprintf("claims[%d]", i), &c.s.Claims[i]
 	if k.Kind == "" {
-		c.Fault(at+".kind", "is missing", strict.Suggestion("", k.Kind.Choices()))
+		c.Fault(at+".kind", "is missing", yamlfile.Suggestion("", k.Kind.Choices()))
 		return
 	}
 	c.fields(at, string(k.Kind), []string{"kind", "variant"}, claimKinds[k.Kind], written(*k))

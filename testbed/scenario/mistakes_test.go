@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/strict/stricttest"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/base/yamlfile/yamltest"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -17,8 +17,8 @@ func TestEveryMistakeIsReportedOnceWithLineFieldAndFix(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Parse("mistakes.yaml", text)
-	faults, _ := errors.AsType[strict.Faults](err)
-	stricttest.Match(t, string(text), faults)
+	faults, _ := errors.AsType[yamlfile.Faults](err)
+	yamltest.Match(t, string(text), faults)
 }
 
 // base is a scenario without mistakes, to which a test adds one.

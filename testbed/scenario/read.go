@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
@@ -57,11 +57,11 @@ func (s *Scenario) each() []Scenario {
 }
 
 // Parse reads the scenario of one file; name is the file's, which messages repeat. The error is
-// a [strict.Faults] with everything that is wrong. A trace called Each stays as it is written.
+// a [yamlfile.Faults] with everything that is wrong. A trace called Each stays as it is written.
 func Parse(name string, text []byte) (Scenario, error) {
 	var s Scenario
-	strict.SetDefaults(reflect.ValueOf(&s).Elem())
-	r := strict.New(name, "start from a copy of steady.yaml")
+	yamlfile.SetDefaults(reflect.ValueOf(&s).Elem())
+	r := yamlfile.New(name, "start from a copy of steady.yaml")
 	r.Decode(name, text, &s)
 	s.fill()
 	if !r.Bad("") {
@@ -79,7 +79,7 @@ func Parse(name string, text []byte) (Scenario, error) {
 
 // Validate reports all problems of a scenario that was not read from a file.
 func (s *Scenario) Validate() error {
-	c := checker{Report: strict.New(s.Name, ""), s: s}
+	c := checker{Report: yamlfile.New(s.Name, ""), s: s}
 	c.check()
 	if c.OK() {
 		return nil

@@ -182,7 +182,7 @@ func (Spread) Choices() []string { return []string{string(ByWeight), string(Equa
 
 // Trace is a contention scenario of the evaluation, as load.
 type Trace struct {
-	Name   string        `yaml:"name"`              // as internal/sim/evaluation/contention lists them
+	Name   string        `yaml:"name"`              // as internal/sim/contention lists them
 	Cycle  time.Duration `yaml:"cycle"`             // how long each cycle of the trace is offered
 	Cycles int           `yaml:"cycles"`            // how many of them
 	First  int           `yaml:"first" default:"0"` // cycle to begin with

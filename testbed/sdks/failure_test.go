@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/sim/provider"
-	"github.com/subak-io/subak/internal/starter"
 )
 
 var roomy = provider.Limits{Requests: 5000, Tokens: 2_000_000}
@@ -33,7 +33,7 @@ func besideOthers(t *testing.T) {
 
 // addDeployment gives the listener a second backend.
 func (g *gateway) addDeployment(first, second *account) {
-	g.edit(starter.SharedFile, func(file string) string {
+	g.edit(scaffold.SharedFile, func(file string) string {
 		backend := regexp.MustCompile(`\{url: .*\}\}`).FindString(file)
 		return strings.Replace(file, backend, backend+", "+strings.Replace(backend, first.url, second.url, 1), 1)
 	})
@@ -77,7 +77,7 @@ func TestASpentAllowanceFailsAtOnceWithItsName(t *testing.T) {
 	eachSDK(t, func(t *testing.T, sdk string) {
 		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy)
 		g.add("    wait: 2m\n" + teamLimits)
-		g.edit(starter.SharedFile, func(file string) string {
+		g.edit(scaffold.SharedFile, func(file string) string {
 			return strings.Replace(file, "{fair: true}", "{fair: true, named: [{name: batch, allowances: [2/month]}]}", 1)
 		})
 		g.start()
@@ -112,17 +112,17 @@ func TestARevokedKeyStopsWorkingAtEveryNodeWithoutARestart(t *testing.T) {
 
 		// As Notepad saves it.
 		good := "\ufeffsupport " + g.keys["support"] + "\r\n"
-		g.edit(starter.TeamFile, func(string) string { return good })
+		g.edit(scaffold.TeamFile, func(string) string { return good })
 		everywhere("the revocation", "search", http.StatusUnauthorized)
 		if got := g.one("search", 1); got.failure.Kind != "AuthenticationError" || !strings.Contains(got.failure.Message, "revoked") || got.retried > 0 {
 			t.Errorf("with a revoked key, %v", got)
 		}
 
-		g.edit(starter.TeamFile, func(string) string { return good + "search: " + g.keys["search"] + "\r\n" })
+		g.edit(scaffold.TeamFile, func(string) string { return good + "search: " + g.keys["search"] + "\r\n" })
 		g.await("the alarm about a wrong line", alarm)
 		everywhere("the keys of the other lines", "support", http.StatusOK)
 
-		g.edit(starter.TeamFile, func(string) string { return "" })
+		g.edit(scaffold.TeamFile, func(string) string { return "" })
 		everywhere("an empty file to revoke all", "support", http.StatusUnauthorized)
 		g.await("the end of the alarm", func() bool { return !alarm() })
 	})

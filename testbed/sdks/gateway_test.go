@@ -21,9 +21,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/rig"
-	"github.com/subak-io/subak/internal/starter"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -100,12 +100,12 @@ func newGateway(t *testing.T, sdk, backend string, l provider.Limits) *gateway {
 		"--limit", fmt.Sprint(l.Requests, "/min"), "--tokens", fmt.Sprint(l.Tokens, "/min"), "--teams", "search,batch,support")
 	var done struct {
 		Warnings []string
-		Steps    []starter.Step
+		Steps    []scaffold.Step
 	}
 	if err != nil || json.Unmarshal([]byte(out), &done) != nil || len(done.Warnings) > 0 {
 		t.Fatalf("subak init: %v\n%s", err, out)
 	}
-	if lines := strings.Count(g.read(starter.SharedFile), "\n"); lines > 15 {
+	if lines := strings.Count(g.read(scaffold.SharedFile), "\n"); lines > 15 {
 		t.Errorf("the file has %d lines", lines)
 	}
 	// Another test may want the ports that init has found free.
@@ -122,7 +122,7 @@ func newGateway(t *testing.T, sdk, backend string, l provider.Limits) *gateway {
 			return moved[a]
 		})
 	}
-	g.edit(starter.SharedFile, move)
+	g.edit(scaffold.SharedFile, move)
 	for i, command := range done.Steps[0].Commands {
 		own := fmt.Sprintf("n%d.yaml", i+1)
 		g.edit(own, move)
@@ -130,7 +130,7 @@ func newGateway(t *testing.T, sdk, backend string, l provider.Limits) *gateway {
 		g.doors = append(g.doors, "http://"+loopback.FindString(g.starts[i]))
 		g.admins = append(g.admins, "http://"+loopback.FindAllString(g.read(own), -1)[1])
 	}
-	for line := range strings.Lines(g.read(starter.TeamFile)) {
+	for line := range strings.Lines(g.read(scaffold.TeamFile)) {
 		if words := strings.Fields(line); len(words) == 2 {
 			g.keys[words[0]] = words[1]
 		}
@@ -154,7 +154,7 @@ func (g *gateway) edit(name string, change func(string) string) {
 
 // add appends to the shared file, which ends with the listener.
 func (g *gateway) add(text string) {
-	g.edit(starter.SharedFile, func(file string) string { return file + text })
+	g.edit(scaffold.SharedFile, func(file string) string { return file + text })
 }
 
 // subak runs a command in the directory, and returns all that it prints.

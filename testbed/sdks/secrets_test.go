@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/subak-io/subak/internal/starter"
+	"github.com/subak-io/subak/internal/admin/scaffold"
 )
 
 // outputs is all that a test has collected, by where it came from.
@@ -63,7 +63,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	first, second := o.careless(t, "first backend"), o.careless(t, "second backend")
 	g := newGateway(t, "openai", first+"/base", roomy)
 	g.rig.Write("second.key", fromFile+"\n")
-	g.edit(starter.SharedFile, func(file string) string {
+	g.edit(scaffold.SharedFile, func(file string) string {
 		file = strings.Replace(file, "{requests: refused}", "{requests: all}", 1)
 		head, backends, _ := strings.Cut(file, "backends:")
 		return head + "backends:" + strings.Replace(backends, `}}]`, fmt.Sprintf(`}}, {url: %q, set_headers: {api-key: "${file:second.key}", X-Token: %s}}]`, second, literal), 1)
@@ -85,7 +85,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	})
 	g.rig.Write("second.key", rotated+"\n")
 	g.await("probes with the rotated key", func() bool { return o.has("second backend", rotated) && o.has("first backend", "GET /health") })
-	g.edit(starter.TeamFile, func(file string) string { return file + stranger + " team\n" })
+	g.edit(scaffold.TeamFile, func(file string) string { return file + stranger + " team\n" })
 	// The log has it at once, and the status only at the node's next look at its alarms.
 	g.await("an alarm for the broken key file", func() bool { return strings.Contains(get(g.admins[0]+"/v1/status", "").text, "key first") })
 
@@ -129,7 +129,7 @@ func (g *gateway) collect(o *outputs) {
 	}
 	for i, broken := range []string{"    add_headers: {Authorization: \"Bearer " + providerKey + "\"}\n", "    set_headers: {Authorization: " + providerKey + "}\n", "    add_headers: {X-Api-Key: \"" + providerKey + "}\n"} {
 		name := fmt.Sprintf("broken%d.yaml", i)
-		g.rig.Write(name, strings.Replace(g.read(starter.SharedFile), "    debug: true\n", broken, 1))
+		g.rig.Write(name, strings.Replace(g.read(scaffold.SharedFile), "    debug: true\n", broken, 1))
 		if out, err := g.subak("config", "check", name); err == nil {
 			g.t.Errorf("config check accepts %s", broken)
 		} else {
@@ -142,7 +142,7 @@ func (g *gateway) collect(o *outputs) {
 		}
 	}
 	filepath.WalkDir(g.rig.Dir, func(path string, d fs.DirEntry, _ error) error {
-		if name, _ := filepath.Rel(g.rig.Dir, path); d != nil && d.Type().IsRegular() && (strings.HasPrefix(name, starter.DataDir) || strings.HasSuffix(name, ".log")) {
+		if name, _ := filepath.Rel(g.rig.Dir, path); d != nil && d.Type().IsRegular() && (strings.HasPrefix(name, scaffold.DataDir) || strings.HasSuffix(name, ".log")) {
 			text, _ := os.ReadFile(path)
 			o.add(name, string(text))
 		}

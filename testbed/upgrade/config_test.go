@@ -124,7 +124,7 @@ func filesOfTheManual(t *testing.T, old release) (dirs []string) {
 
 // filesOfInit runs each job of the release's subak init, if it has that command.
 func filesOfInit(t *testing.T, old release) (dirs []string) {
-	if _, err := os.Stat(old.source + "/internal/starter"); err != nil {
+	if _, err := os.Stat(old.source + "/internal/admin/scaffold"); err != nil {
 		return nil
 	}
 	for _, job := range []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway"} {

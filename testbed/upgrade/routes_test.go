@@ -41,7 +41,7 @@ func ask(t *testing.T, method, address, path string) answer {
 // present one. Both must give the same kind of answer, which for other methods names the method.
 func keepsRoutes(t *testing.T, old release, oldNode, newNode string) {
 	var routes []string
-	sources, _ := filepath.Glob(old.source + "/internal/web/*.go")
+	sources, _ := filepath.Glob(old.source + "/internal/admin/web/*.go")
 	for _, file := range slices.DeleteFunc(sources, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
 		for _, m := range regexp.MustCompile(`"(/v1/\w+|/healthz|/readyz|/metrics)"`).FindAllStringSubmatch(read(t, file), -1) {
 			routes = append(routes, m[1]+"?budget=origin&class=high")
@@ -99,7 +99,7 @@ func withParent(paths, others []string) []string {
 }
 
 func sourceKeys(t *testing.T, source string) (keys []string) {
-	files, _ := filepath.Glob(source + "/internal/api/*.go")
+	files, _ := filepath.Glob(source + "/internal/model/api/*.go")
 	for _, file := range files {
 		for _, m := range regexp.MustCompile(`json:"(\w+)`).FindAllStringSubmatch(read(t, file), -1) {
 			keys = append(keys, m[1])

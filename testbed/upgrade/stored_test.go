@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 

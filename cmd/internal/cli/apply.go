@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // changing serves the routes of a change: the answer to apply, then one answer

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/ratelimit/dir"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/ratelimit/source"
 )
 
 func (p *program) configCommand() *cobra.Command {
@@ -34,7 +34,7 @@ type checked struct {
 }
 
 func (p *program) configCheckCommand() *cobra.Command {
-	var theirs dir.Dir
+	var theirs source.Dir
 	cmd := &cobra.Command{
 		Use:   "check FILE...",
 		Short: "Report every error in a configuration",

@@ -8,11 +8,11 @@ import (
 	"os"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/ratelimit/dir"
+	"github.com/subak-io/subak/internal/ratelimit/source"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
 )
 
 // checkedDomain is what config check says of a domain in envoyproxy/ratelimit's files.
@@ -48,12 +48,12 @@ func (c *checked) addDoors(doors []config.Envoy) {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("envoy %s: %s does not exist on this machine, so its files were not checked", e.Name, r.Dir))
 			continue
 		}
-		c.addRateLimit(dir.Dir{Merge: r.MergeDomains, IgnoreDotFiles: r.IgnoreDotFiles}, []string{r.Dir})
+		c.addRateLimit(source.Dir{Merge: r.MergeDomains, IgnoreDotFiles: r.IgnoreDotFiles}, []string{r.Dir})
 	}
 }
 
-func (c *checked) addRateLimit(how dir.Dir, paths []string) {
-	t, err := dir.LoadAllDirs(how, paths)
+func (c *checked) addRateLimit(how source.Dir, paths []string) {
+	t, err := source.LoadAllDirs(how, paths)
 	if err != nil {
 		c.addFaults(err, paths[0])
 		return
@@ -85,7 +85,7 @@ func (c *checked) addFaults(err error, path string) {
 		f = tree.Fault{File: path, Text: strings.TrimPrefix(err.Error(), path+": ")}
 	}
 	what, fix, _ := strings.Cut(f.Text, "; fix: ")
-	c.Faults = append(c.Faults, strict.Origin{File: f.File, Line: f.Line}.Fault("", what, cmp.Or(fix, "check the path and its permissions")))
+	c.Faults = append(c.Faults, yamlfile.Origin{File: f.File, Line: f.Line}.Fault("", what, cmp.Or(fix, "check the path and its permissions")))
 }
 
 func limitWords(l *tree.Limit) string {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/admin/doctor"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/doctor"
 )
 
 // examined is the JSON output of doctor.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestExplainSaysWhyANodeSendsToABackend(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/node"
 )
 

@@ -16,29 +16,29 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/admin/schemas"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/schemas"
-	"github.com/subak-io/subak/internal/starter"
 )
 
 // initer is one `subak init`.
 type initer struct {
 	*program
-	starter.Options
+	scaffold.Options
 	force, yes bool
 }
 
 // initialized is the JSON output of init.
 type initialized struct {
-	Written  []string       `json:"written"`
-	Kept     []string       `json:"kept"`
-	Warnings []string       `json:"warnings"`
-	Steps    []starter.Step `json:"steps"`
+	Written  []string        `json:"written"`
+	Kept     []string        `json:"kept"`
+	Warnings []string        `json:"warnings"`
+	Steps    []scaffold.Step `json:"steps"`
 }
 
 func (p *program) initCommand() *cobra.Command {
-	n := &initer{program: p, Options: starter.Options{Answers: starter.Answers{}, Free: canListen}}
+	n := &initer{program: p, Options: scaffold.Options{Answers: scaffold.Answers{}, Free: canListen}}
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Write a first configuration, and print the commands that run it",
@@ -54,13 +54,13 @@ It replaces no file without --force, and never a key. The jobs are:
   subak init --job per-client --each 5/s --limit 1000/s --nodes 10.0.0.1,10.0.0.2,10.0.0.3`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			for _, q := range starter.Questions() {
+			for _, q := range scaffold.Questions() {
 				if f := cmd.Flags().Lookup(q.Name); f.Changed {
 					n.Answers[q.Name] = f.Value.String()
 				}
 			}
 			err := n.run()
-			if m, ok := errors.AsType[*starter.Mistake](err); ok {
+			if m, ok := errors.AsType[*scaffold.Mistake](err); ok {
 				return &failure{exitUsage, fmt.Errorf("--%s: %s", m.Question, m.What), m.Fix}
 			}
 			return err
@@ -68,7 +68,7 @@ It replaces no file without --force, and never a key. The jobs are:
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false
-	for _, q := range starter.Questions() {
+	for _, q := range scaffold.Questions() {
 		flags.String(q.Name, q.Default, q.Help)
 	}
 	flags.BoolVar(&n.Auto, "auto", false, "let further nodes join by starting and leave by stopping (nodes: auto)")
@@ -79,7 +79,7 @@ It replaces no file without --force, and never a key. The jobs are:
 
 func jobList() string {
 	var lines []string
-	for i, job := range starter.Jobs() {
+	for i, job := range scaffold.Jobs() {
 		lines = append(lines, fmt.Sprintf("  %d  %-11s %s", i+1, job.Name, job.About))
 	}
 	return strings.Join(lines, "\n")
@@ -99,14 +99,14 @@ func canListen(a netip.AddrPort) bool {
 func (n *initer) run() error {
 	if n.in != nil && !n.yes && !n.json {
 		// Nobody should answer questions in vain.
-		if err := n.mayWrite(starter.SharedFile); err != nil {
+		if err := n.mayWrite(scaffold.SharedFile); err != nil {
 			return err
 		}
 		if err := n.interview(); err != nil {
 			return err
 		}
 	}
-	start, err := starter.New(n.Options)
+	start, err := scaffold.New(n.Options)
 	if err != nil {
 		return err
 	}
@@ -132,11 +132,11 @@ func (n *initer) run() error {
 // interview asks each open question until its answer can be used.
 func (n *initer) interview() error {
 	lines, flags := bufio.NewScanner(n.in), maps.Clone(n.Answers)
-	for _, q := range starter.Questions() {
+	for _, q := range scaffold.Questions() {
 		if _, given := flags[q.Name]; given || q.Prompt == "" || !n.Answers.Applies(q.Name) {
 			continue
 		}
-		if q.Default = n.Answers.Default(q.Name); q.Name == starter.JobName {
+		if q.Default = n.Answers.Default(q.Name); q.Name == scaffold.JobName {
 			fmt.Fprintf(n.err, "%s\n\n", jobList())
 		}
 		for {
@@ -146,8 +146,8 @@ func (n *initer) interview() error {
 				return &failure{exitUsage, errors.New("no answer, so nothing was written"), "answer each question, or pass --yes for the defaults"}
 			}
 			n.Answers[q.Name] = answerTo(q, strings.TrimSpace(lines.Text()))
-			_, err := starter.New(n.Options)
-			m, ok := errors.AsType[*starter.Mistake](err)
+			_, err := scaffold.New(n.Options)
+			m, ok := errors.AsType[*scaffold.Mistake](err)
 			if !ok || m.Question != q.Name {
 				break // a later answer may mend another mistake
 			}
@@ -159,12 +159,12 @@ func (n *initer) interview() error {
 }
 
 // answerTo reads an empty line as the default, and a job's number as its name.
-func answerTo(q starter.Question, text string) string {
+func answerTo(q scaffold.Question, text string) string {
 	if text == "" {
 		return q.Default
 	}
-	if number, err := strconv.Atoi(text); err == nil && q.Name == starter.JobName && number >= 1 && number <= len(starter.Jobs()) {
-		return starter.Jobs()[number-1].Name
+	if number, err := strconv.Atoi(text); err == nil && q.Name == scaffold.JobName && number >= 1 && number <= len(scaffold.Jobs()) {
+		return scaffold.Jobs()[number-1].Name
 	}
 	return text
 }
@@ -181,9 +181,9 @@ func (n *initer) mayWrite(name string) error {
 	return nil
 }
 
-func (n *initer) write(start *starter.Start) (*initialized, error) {
+func (n *initer) write(start *scaffold.Start) (*initialized, error) {
 	done := &initialized{Kept: []string{}, Warnings: []string{}, Steps: start.Steps}
-	files := append(slices.Clone(start.Files), starter.File{Name: starter.SchemaFile, Text: schemas.Config()})
+	files := append(slices.Clone(start.Files), scaffold.File{Name: scaffold.SchemaFile, Text: schemas.Config()})
 	for _, f := range files {
 		if err := n.mayWrite(f.Name); err != nil {
 			return nil, err
@@ -212,9 +212,9 @@ func (n *initer) write(start *starter.Start) (*initialized, error) {
 }
 
 // secretFiles returns the files that hold random keys.
-func secretFiles(start *starter.Start) (files []starter.File) {
+func secretFiles(start *scaffold.Start) (files []scaffold.File) {
 	for _, name := range start.Secrets {
-		files = append(files, starter.File{Name: name, Text: newKey() + "\n"})
+		files = append(files, scaffold.File{Name: name, Text: newKey() + "\n"})
 	}
 	if len(start.Teams) == 0 {
 		return files
@@ -223,11 +223,11 @@ func secretFiles(start *starter.Start) (files []starter.File) {
 	for _, team := range start.Teams {
 		text += team + " sk-team-" + rand.Text() + "\n" // some tools want sk- at the start of a key
 	}
-	return append(files, starter.File{Name: starter.TeamFile, Text: text})
+	return append(files, scaffold.File{Name: scaffold.TeamFile, Text: text})
 }
 
 // warnings are what the first node will say when it starts, and what is left of an earlier cluster.
-func (n *initer) warnings(start *starter.Start) []string {
+func (n *initer) warnings(start *scaffold.Start) []string {
 	names := []string{start.Files[0].Name}
 	if len(start.Files) > 1 {
 		names = append(names, start.Files[1].Name)
@@ -244,11 +244,11 @@ func (n *initer) warnings(start *starter.Start) []string {
 		return []string{err.Error()}
 	}
 	warnings := cfg.Warnings()
-	if given := n.Answers[starter.Teams]; len(start.Teams) > 1 && !strings.Contains(given, ",") && strings.Contains(given, " ") {
-		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in %s", len(start.Teams), strings.Join(start.Teams, "-"), starter.TeamFile))
+	if given := n.Answers[scaffold.Teams]; len(start.Teams) > 1 && !strings.Contains(given, ",") && strings.Contains(given, " ") {
+		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in %s", len(start.Teams), strings.Join(start.Teams, "-"), scaffold.TeamFile))
 	}
 	if cfg.Cluster.DataDir != "" && exists(cfg.Cluster.DataDir) {
-		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", starter.DataDir, starter.SharedFile))
+		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", scaffold.DataDir, scaffold.SharedFile))
 	}
 	return warnings
 }

@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // keyBytesMost is above the longest key that a door accepts.
@@ -281,8 +281,8 @@ func leftWords(a *api.KeyAmount) string {
 		return "unknown of " + a.Amount + ": " + cmp.Or(a.Unknown, "the node that counts this key did not answer")
 	}
 	amount := func(n int64) string { return strconv.FormatInt(n, 10) }
-	if a.Unit == money.Unit {
-		amount = money.Words
+	if a.Unit == pricing.Unit {
+		amount = pricing.Words
 	}
 	words := amount(a.Left) + " of " + a.Amount
 	if a.Most != a.Units {

@@ -17,9 +17,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/buildinfo"
+	"github.com/subak-io/subak/internal/base/buildinfo"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // Exit codes. Scripts may rely on them.

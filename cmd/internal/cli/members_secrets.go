@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // secretsWords says which nodes have which gossip keys and admin tokens, so that an operator

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
-	"github.com/subak-io/subak/internal/buildinfo"
+	"github.com/subak-io/subak/internal/base/buildinfo"
 )
 
 func readBuild() buildinfo.Info {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/internal/node"
-	"github.com/subak-io/subak/internal/ratelimit/replica"
+	"github.com/subak-io/subak/internal/node/dropin"
 )
 
 // arguments returns the command line without the program. Under the name ratelimit, that is the
@@ -49,11 +49,11 @@ Replicas share their counts over port 7946, TCP and UDP. These variables are new
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
-				r, err := replica.Open(ctx, p.env, p.getenv)
+				r, err := dropin.Open(ctx, p.env, p.getenv)
 				if err != nil {
-					return replica.Explain(err)
+					return dropin.Explain(err)
 				}
-				return replica.Explain(startNode(ctx, p, r.Config, r.Options, r))
+				return dropin.Explain(startNode(ctx, p, r.Config, r.Options, r))
 			})
 		},
 	}

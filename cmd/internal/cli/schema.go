@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/schemas"
+	"github.com/subak-io/subak/internal/admin/schemas"
 )
 
 func (p *program) configSchemaCommand() *cobra.Command {

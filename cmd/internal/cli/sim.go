@@ -10,17 +10,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
 	"github.com/subak-io/subak/internal/sim/evaluation/through"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/simulate"
 	"github.com/subak-io/subak/internal/sim/topology"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
 )
 
 func (p *program) simCommand() *cobra.Command {
@@ -372,7 +372,7 @@ func (s *simRun) readScenario(arg string, top topology.Topology) (contention.Sce
 	if !strings.ContainsAny(arg, "./") {
 		return contention.Find(arg)
 	}
-	text, err := textfile.ReadFile(arg, strict.MaxBytes)
+	text, err := textfile.ReadFile(arg, yamlfile.MaxBytes)
 	if err != nil {
 		return contention.Scenario{}, err
 	}
@@ -382,7 +382,7 @@ func (s *simRun) readScenario(arg string, top topology.Topology) (contention.Sce
 	}
 	s.warn(one.Warnings...)
 	if place := one.Flood.Place; place != "" && top.Index(place) < 0 {
-		s.warn(fmt.Sprintf("%s: flood.place: the topology has no place %q, so the flood goes to the place with the largest weight; %s", arg, place, strict.Suggestion(place, top.Names())))
+		s.warn(fmt.Sprintf("%s: flood.place: the topology has no place %q, so the flood goes to the place with the largest weight; %s", arg, place, yamlfile.Suggestion(place, top.Names())))
 	}
 	return one, nil
 }

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/sim/routing"
 	"github.com/subak-io/subak/internal/sim/routing/findings"
 	"github.com/subak-io/subak/internal/sim/routing/network"
-	"github.com/subak-io/subak/internal/strict"
 )
 
 // The claims are made for these values of --stale and --ticks.
@@ -127,7 +127,7 @@ func (s *simSteer) checkFlags() error {
 	}
 	for _, name := range s.methods {
 		if known := steerMethodNames(); !slices.Contains(known, name) {
-			return steerUsage("there is no method %q; %s", name, strict.Suggestion(name, known))
+			return steerUsage("there is no method %q; %s", name, yamlfile.Suggestion(name, known))
 		}
 	}
 	return nil
@@ -149,7 +149,7 @@ func (s *simSteer) chosen(args []string) ([]string, error) {
 		case arg == "paper" || arg == "large":
 			return nil, steerUsage("the scenario %s has a fixed network; run it without your own and without what-ifs", arg)
 		default:
-			return nil, steerUsage("there is no scenario %q; %s", arg, strict.Suggestion(arg, known))
+			return nil, steerUsage("there is no scenario %q; %s", arg, yamlfile.Suggestion(arg, known))
 		}
 	}
 	switch {

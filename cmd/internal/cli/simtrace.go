@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/simulate"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/textfile"
 )
 
 // warn tells how a file was read. --quiet does not hide it: the figures depend on it.
@@ -36,7 +36,7 @@ func (s *simRun) findBudget() error {
 }
 
 func (s *simRun) readBudget(name string) (*simulate.WhatIfBudget, error) {
-	text, err := textfile.ReadFile(name, strict.MaxBytes)
+	text, err := textfile.ReadFile(name, yamlfile.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (s *simRun) recorded() (cases []evaluation.Case, err error) {
 	if cases, err = simulate.WhatIfCases(trace, s.own, &s.change); err != nil {
 		return nil, err
 	}
-	if w := strict.NumberWarning(s.change.Limit); w != "" {
+	if w := yamlfile.NumberWarning(s.change.Limit); w != "" {
 		s.warn("--set-limit: " + w)
 	}
 	return cases, nil

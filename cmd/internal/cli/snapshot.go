@@ -16,9 +16,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/atomicfile"
-	"github.com/subak-io/subak/internal/durable/snapshot"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/cluster/snapshot"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/admin/snippet"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/snippet"
 )
 
 func (p *program) snippetCommand() *cobra.Command {

@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/subak-io/subak/internal/atomicfile"
-	"github.com/subak-io/subak/internal/snippet"
+	"github.com/subak-io/subak/internal/admin/snippet"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
 // readInto reads the file that --into names, if it names one.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // respelledFlag brings a flag's text into the spelling that the flag's own type reads.
@@ -36,7 +36,7 @@ func acceptFileSpellings(cmd *cobra.Command) {
 
 // goDuration leaves a text that is no duration as it is, so that the flag reports it.
 func goDuration(text string) string {
-	if d, err := strict.ParseDuration(text); err == nil {
+	if d, err := yamlfile.ParseDuration(text); err == nil {
 		return d.String()
 	}
 	return text

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestABlockedTenantIsNotShownAsATinyLimit(t *testing.T) {

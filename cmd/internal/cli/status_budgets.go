@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // budgetsPerPage is how many budgets subak status shows in full. Of more, it shows a line each.

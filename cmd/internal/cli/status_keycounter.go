@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func keyCounterPart(p *page, c *api.KeyCounter) {

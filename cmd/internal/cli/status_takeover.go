@@ -3,7 +3,7 @@ package cli
 import (
 	"fmt"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // takeoverWords lists what is taken over or given up.

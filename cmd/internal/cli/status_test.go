@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestAFixThatIsPartOfAnotherIsNotRepeated(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 // exitNeedsOperator (EX_CONFIG) tells systemd that another start would fail in the same way.

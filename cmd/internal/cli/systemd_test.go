@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 func TestOnlyUnderSystemdABadFileHasItsOwnExitCode(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func (p *program) topCommand() *cobra.Command {

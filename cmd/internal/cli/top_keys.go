@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // top is what subak top shows. Without key limits its JSON is that of the tenants.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 const billedNode = `cluster: {name: billed, single: true, data_dir: %q}

@@ -11,9 +11,9 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/money/spending"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const thisMonth = "now"
@@ -86,20 +86,20 @@ func (p *program) writeCSV(rows, warnings []string) error {
 type usageRow struct {
 	calls, guessed, unpriced       int64
 	input, cached, written, output int64
-	cost                           money.Sum
+	cost                           pricing.Sum
 }
 
 func (r *usageRow) add(l *api.UsageLine) *usageRow {
-	r.calls, r.guessed, r.unpriced, r.cost = r.calls+l.Calls, r.guessed+l.Guessed, r.unpriced+l.Unpriced, r.cost.Plus(money.ParseSum(l.USD))
+	r.calls, r.guessed, r.unpriced, r.cost = r.calls+l.Calls, r.guessed+l.Guessed, r.unpriced+l.Unpriced, r.cost.Plus(pricing.ParseSum(l.USD))
 	for _, k := range l.Kinds {
 		switch {
-		case k.Kind == money.CachedInput.String():
+		case k.Kind == pricing.CachedInput.String():
 			r.cached += k.Tokens
-		case strings.HasPrefix(k.Kind, money.CacheWrite.String()):
+		case strings.HasPrefix(k.Kind, pricing.CacheWrite.String()):
 			r.written += k.Tokens
-		case strings.HasSuffix(k.Kind, money.Input.String()):
+		case strings.HasSuffix(k.Kind, pricing.Input.String()):
 			r.input += k.Tokens
-		case k.Kind != money.Searches.String():
+		case k.Kind != pricing.Searches.String():
 			r.output += k.Tokens
 		}
 	}
@@ -107,7 +107,7 @@ func (r *usageRow) add(l *api.UsageLine) *usageRow {
 }
 
 func (r *usageRow) cells(team, model string) []string {
-	cents := money.Add(r.cost.Micro, money.Cent/2) / money.Cent
+	cents := pricing.Add(r.cost.Micro, pricing.Cent/2) / pricing.Cent
 	dollars := fmt.Sprintf("$%s.%02d", humanize.Comma(cents/100), cents%100)
 	if r.unpriced == r.calls {
 		dollars = "-"

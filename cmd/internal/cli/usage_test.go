@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestTheBillIsATableForPeopleAndExactForPrograms(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/strict"
 )
 
 const aboutFields = `A configuration is a [YAML or JSON file](files.md#yaml). ` + "`subak config check FILE`" + ` names every
@@ -37,25 +37,25 @@ func (f fields) section(path string, t reflect.Type) {
 	f.printf("\n")
 	var below []reflect.Type
 	for field := range t.Fields() {
-		name := strict.FieldName(field)
+		name := yamlfile.FieldName(field)
 		if name == "" {
 			continue
 		}
-		at := strict.Join(path, name)
+		at := yamlfile.Join(path, name)
 		f.printf("* **`%s`** %s", name, f.describe("field "+at, f.of(t.Name(), field.Name, "")))
 		inner := field.Type
-		for !strict.IsLeaf(inner) && (inner.Kind() == reflect.Slice || inner.Kind() == reflect.Pointer) {
+		for !yamlfile.IsLeaf(inner) && (inner.Kind() == reflect.Slice || inner.Kind() == reflect.Pointer) {
 			if inner.Kind() == reflect.Slice {
 				at += "[]"
 			}
 			inner = inner.Elem()
 		}
-		if inner.Kind() == reflect.Struct && !strict.IsLeaf(inner) {
+		if inner.Kind() == reflect.Struct && !yamlfile.IsLeaf(inner) {
 			if f.paths[inner] == "" {
 				f.paths[inner], below = at, append(below, inner)
 			}
 			f.printf(" [Its fields](#%s).", strings.NewReplacer(".", "", "[]", "").Replace(f.paths[inner]))
-		} else if c, ok := reflect.New(inner).Interface().(strict.Chooser); ok {
+		} else if c, ok := reflect.New(inner).Interface().(yamlfile.Chooser); ok {
 			f.printf(" Values: `%s`.", strings.Join(c.Choices(), "`, `"))
 		}
 		f.printf("\n")

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const aboutAPI = `The admin listener of a Subak node. Rates are per second. New versions add routes and fields, so

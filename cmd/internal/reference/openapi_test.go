@@ -72,7 +72,7 @@ func answers(url, with string) bool {
 }
 
 func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
-	p := openAPI(root + "/internal/api")
+	p := openAPI(root + "/internal/model/api")
 	doc, err := openapi3.NewLoader().LoadFromData([]byte(p.text.String()))
 	must(t, err)
 	must(t, doc.Validate(t.Context()))

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/strict"
 )
 
 // object is a JSON object in the making.
@@ -57,7 +57,7 @@ var always = regexp.MustCompile(`Required(\.|, unique)`)
 func (s fileSchema) structure(t reflect.Type, inList bool) object {
 	properties, required := object{}, []string{}
 	for field := range t.Fields() {
-		name := strict.FieldName(field)
+		name := yamlfile.FieldName(field)
 		if name == "" {
 			continue
 		}
@@ -83,17 +83,17 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 	switch {
 	case t.Kind() == reflect.Pointer:
 		return s.value(t.Elem(), inList)
-	case strict.IsLeaf(t):
+	case yamlfile.IsLeaf(t):
 		return leaf(t)
 	case t.Kind() == reflect.Map:
 		return object{"type": "object", "additionalProperties": s.value(t.Elem(), false)}
 	case t.Kind() == reflect.Slice:
 		list := object{"type": "array", "items": s.value(t.Elem(), true)}
-		if l, ok := reflect.New(t).Interface().(strict.WordOrList); ok {
+		if l, ok := reflect.New(t).Interface().(yamlfile.WordOrList); ok {
 			words := slices.DeleteFunc([]string{"auto", "all", "none"}, func(word string) bool { return !l.SetWord(word) })
 			return object{"anyOf": []any{list, object{"enum": words}, definition("reference")}}
 		}
-		if _, ok := reflect.Zero(t).Interface().(strict.OneOrList); ok {
+		if _, ok := reflect.Zero(t).Interface().(yamlfile.OneOrList); ok {
 			return object{"anyOf": []any{list["items"], list}}
 		}
 		return list
@@ -106,7 +106,7 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 		s.definitions[name] = object{} // a type may contain itself
 		s.definitions[name] = s.structure(t, inList)
 	}
-	if _, ok := reflect.Zero(t).Interface().(strict.OrSwitch); ok {
+	if _, ok := reflect.Zero(t).Interface().(yamlfile.OrSwitch); ok {
 		return object{"anyOf": []any{definition(name), leaf(reflect.TypeFor[bool]())}}
 	}
 	return definition(name)
@@ -114,7 +114,7 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 
 // takes reports whether a field of type t can be written as the text.
 func takes(t reflect.Type, text string) bool {
-	return strict.SetText(reflect.New(t).Elem(), text) == nil
+	return yamlfile.SetText(reflect.New(t).Elem(), text) == nil
 }
 
 // leaf describes one value. An editor reads 1.2 as a number and false as a boolean, where the
@@ -122,7 +122,7 @@ func takes(t reflect.Type, text string) bool {
 func leaf(t reflect.Type) object {
 	var forms []any
 	var words []string
-	chooser, chooses := reflect.New(t).Interface().(strict.Chooser)
+	chooser, chooses := reflect.New(t).Interface().(yamlfile.Chooser)
 	switch {
 	case chooses:
 		words = chooser.Choices()

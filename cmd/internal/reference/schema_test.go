@@ -11,8 +11,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/starter"
 )
 
 // validator compiles the schema of the present source, which checks it against JSON Schema's own.
@@ -52,10 +52,10 @@ func TestTheSchemaAcceptsTheFilesOfTheManualTheExamplesAndInit(t *testing.T) {
 	if len(files) < 15 {
 		t.Fatalf("only %d files were found", len(files))
 	}
-	for _, job := range starter.Jobs() {
+	for _, job := range scaffold.Jobs() {
 		for _, nodes := range []string{"1", "2"} {
-			start, err := starter.New(starter.Options{
-				Answers: starter.Answers{starter.JobName: job.Name, starter.Nodes: nodes}, Auto: nodes == "2", Free: func(netip.AddrPort) bool { return true },
+			start, err := scaffold.New(scaffold.Options{
+				Answers: scaffold.Answers{scaffold.JobName: job.Name, scaffold.Nodes: nodes}, Auto: nodes == "2", Free: func(netip.AddrPort) bool { return true },
 			})
 			must(t, err)
 			for _, f := range start.Files {

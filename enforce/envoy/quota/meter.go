@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // meter estimates one bucket's demand from its reports. It also feeds their counts to the

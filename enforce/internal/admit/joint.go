@@ -6,7 +6,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/savings"
 )
 

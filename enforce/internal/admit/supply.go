@@ -3,7 +3,7 @@ package admit
 import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // AppendSupplies appends upper bounds on what the ticket's limits admit from now on.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // Work that waits for tokens counts as demand once, when it arrives. Again charges it later.

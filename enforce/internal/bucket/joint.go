@@ -4,12 +4,12 @@ import (
 	"math"
 	"slices"
 
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/savings"
 )
 
 // The buckets of a joint budget are sized by a room instead of their rate. Package
-// internal/core/joint keeps the sum of all nodes' rooms, and moves tokens between them.
+// internal/gateway/sharedbucket keeps the sum of all nodes' rooms, and moves tokens between them.
 
 // Joint reports whether the group has a room.
 func (g *Group) Joint() bool { return g.room.Load() != nil }

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/keyed"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // PartConfig has the rate of an enforce.TenantConfig. Without Share and Rate there is no part.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/wide"
-	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // Upper bounds on what the buckets admit from now on, for the requests that wait.

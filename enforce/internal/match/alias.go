@@ -5,7 +5,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/subak-io/subak/enforce/glob"
+	"github.com/subak-io/subak/internal/base/glob"
 )
 
 // pathPattern is the path of a rule, for readings and for their aliases; see path.go.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/clientaddr"
+	"github.com/subak-io/subak/internal/base/clientaddr"
 )
 
 func within(nets []netip.Prefix, a netip.Addr) bool {

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/glob"
-	"github.com/subak-io/subak/enforce/internal/llm"
+	"github.com/subak-io/subak/internal/base/glob"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Request has the properties by which a request is classified.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/methodoverride"
+	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
 // overrides returns the methods that a backend may use in place of the request's own. They are read

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/descriptors"
+	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
 const (
@@ -82,7 +82,7 @@ func (l *link) newWire(address netip.Addr) *wire {
 	if given := l.deps.Transport; given != nil {
 		return &wire{transport: given, brief: given, closeIdle: func() {}}
 	}
-	dial := dialing(&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, Control: descriptors.DialControl, Resolver: l.deps.Resolver}, address)
+	dial := dialing(&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, Control: fdlimit.DialControl, Resolver: l.deps.Resolver}, address)
 	t, up := newTransport(dial, l.timeout, l.scheme == "h2c"), newTransport(dial, l.timeout, false)
 	up.Protocols = new(http.Protocols)
 	up.Protocols.SetHTTP1(true)

@@ -17,9 +17,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/subak-io/subak/enforce/descriptors"
 	"github.com/subak-io/subak/enforce/orca"
 	"github.com/subak-io/subak/internal/adapt"
+	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
 const (
@@ -157,7 +157,7 @@ func (p *prober) probe(ctx context.Context) {
 		}
 		return
 	}
-	if ctx.Err() != nil || descriptors.IsShortage(err) {
+	if ctx.Err() != nil || fdlimit.IsShortage(err) {
 		return
 	}
 	if p.bad++; p.bad < probeFailures {

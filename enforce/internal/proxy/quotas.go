@@ -6,9 +6,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/enforce/internal/llm"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/adapt"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // quotas tells whether the 429s of an address come from the quota of one caller, model or route.

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/subak-io/subak/internal/methodoverride"
-	"github.com/subak-io/subak/internal/teams"
+	"github.com/subak-io/subak/internal/base/methodoverride"
+	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // A backend's own headers usually hold a provider's key. They are written into a copy of the

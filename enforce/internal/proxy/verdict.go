@@ -11,7 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/enforce/descriptors"
+	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
 // What an attempt says about the health of its address.
@@ -150,7 +150,7 @@ func (x *Exchange) blame(why string, wait time.Duration) (repeated bool) {
 // notConnected notes a connection that could not be made.
 func (x *Exchange) notConnected(err error) {
 	p, b, s := x.proxy.pool, x.backend, avoided
-	if failedIn(err, "dial") && !descriptors.IsShortage(err) {
+	if failedIn(err, "dial") && !fdlimit.IsShortage(err) {
 		s = unreachable
 	}
 	x.endpoint.notConnected(p.Now(), s, causeOf(err))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/internal/paged"
+	"github.com/subak-io/subak/internal/base/paged"
 )
 
 // Table remembers, for a bounded number of refused requests, when their Retry-After

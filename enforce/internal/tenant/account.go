@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/internal/paged"
+	"github.com/subak-io/subak/internal/base/paged"
 )
 
 // Every tenant has a tag, but only a few thousand have an account: a name, counters, a rule

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // Tags wrap around at 2^64 and are compared by signed difference.

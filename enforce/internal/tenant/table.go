@@ -17,8 +17,8 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/internal/paged"
 	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/internal/base/paged"
 )
 
 // Request is enforce.Request.

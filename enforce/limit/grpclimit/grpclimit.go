@@ -32,7 +32,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -48,7 +48,7 @@ type Config struct {
 	// Keys, if set, applies the node's key limits to a server's calls: it is Keys() of a
 	// subak.Node. A call is a POST to its full method name, and its metadata are the headers. With
 	// Keys, neither Class nor Classify is needed.
-	Keys keyface.Keys
+	Keys keyapi.Keys
 	// TrustedHops is how many proxies in front append to x-forwarded-for. Key limits find the
 	// client that many entries from the right; with 0 it is the connection's peer.
 	TrustedHops int

@@ -12,13 +12,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
 // payKeys makes the keys of a server's RPC pay. class may be nil.
-func (c *Config) payKeys(ctx context.Context, tab keyface.Tab, method string, class *limit.Class, call *limit.Call) error {
-	r := keyface.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
+func (c *Config) payKeys(ctx context.Context, tab keyapi.Tab, method string, class *limit.Class, call *limit.Call) error {
+	r := keyapi.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 	if class != nil {
 		r.Budget = class.Budget()
 	}

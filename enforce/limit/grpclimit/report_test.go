@@ -13,14 +13,14 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback/feedbacktest"
+	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
 func TestUnaryCallsAreReportedToABudgetWithAdapt(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	l.SetSchedule(0, []enforce.Step{{Until: 1 << 62, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})
 	class, _ := limit.NewSet(limit.Config{Limits: limits{l}, Now: func() int64 { return 1 << 40 }}).Class("origin", "rpc")
-	judge, cfg := feedbacktest.Adapt(l.Origin()), grpclimit.Config{Class: class}
+	judge, cfg := adapttest.Adapt(l.Origin()), grpclimit.Config{Class: class}
 	for _, code := range []codes.Code{codes.OK, codes.ResourceExhausted, codes.NotFound, codes.Canceled} {
 		end := status.Error(code, "")
 		_, served := cfg.UnaryServer()(t.Context(), nil, &grpc.UnaryServerInfo{}, func(context.Context, any) (any, error) { return nil, end })

@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -37,7 +37,7 @@ type Config struct {
 	Classify func(*http.Request) (*limit.Class, limit.Call)
 	// Keys, if set, applies the node's key limits too: it is Keys() of a subak.Node. With Keys,
 	// neither Class nor Classify is needed.
-	Keys keyface.Keys
+	Keys keyapi.Keys
 	// TrustedHops is how many proxies in front append to X-Forwarded-For. Key limits find the
 	// client that many entries from the right; with 0 it is the connection's peer.
 	TrustedHops int
@@ -104,7 +104,7 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
 	}
-	var tab keyface.Tab
+	var tab keyapi.Tab
 	if h.cfg.Keys != nil {
 		tab = h.cfg.Keys.Open()
 	}
@@ -119,12 +119,12 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // admit makes the keys pay and then the class, and writes the refusal or the quota fields. tab and
 // class may be nil.
-func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.Tab, class *limit.Class, call *limit.Call) bool {
-	var told keyface.Told
+func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyapi.Tab, class *limit.Class, call *limit.Call) bool {
+	var told keyapi.Told
 	ok := true
 	if tab != nil {
 		defer tab.Close()
-		request := keyface.Request{HTTP: r, TrustedHops: m.cfg.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
+		request := keyapi.Request{HTTP: r, TrustedHops: m.cfg.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 		if class != nil {
 			request.Budget = class.Budget()
 		}
@@ -139,7 +139,7 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.T
 	if class != nil {
 		d = decide(r, class, call)
 		if ok = d.OK; tells || !ok {
-			told.Or(keyface.Told{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
+			told.Or(keyapi.Told{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
 		}
 	}
 	if tab != nil {
@@ -158,13 +158,13 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, tab keyface.T
 }
 
 // preferLonger replaces a key's refusal by that of the class, if that would last longer. class may be nil.
-func (m *middleware) preferLonger(key *keyface.Told, class *limit.Class, call *limit.Call) {
+func (m *middleware) preferLonger(key *keyapi.Told, class *limit.Class, call *limit.Call) {
 	if class == nil || key.Problem != "" { // no wait helps a malformed request
 		return
 	}
 	if d := class.Probe(*call); !d.OK {
 		if b := d.Binding(); key.OutlastedBy(&b) {
-			*key = keyface.Told{Answers: m.answersFor(class), Limit: b}
+			*key = keyapi.Told{Answers: m.answersFor(class), Limit: b}
 		}
 	}
 }
@@ -177,7 +177,7 @@ func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decisio
 	return class.Decide(*call)
 }
 
-func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, told *keyface.Told, never bool) {
+func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, told *keyapi.Told, never bool) {
 	if told.Problem != "" {
 		answer.ProblemTo(w, r, http.StatusBadRequest, told.Problem)
 		return

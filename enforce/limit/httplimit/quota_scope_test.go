@@ -9,12 +9,12 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback/feedbacktest"
+	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
 // lowestFactor makes 100 calls in each of eight seconds.
 func lowestFactor(w *world, call func(nth int)) int64 {
-	second, lowest := feedbacktest.Follow(w.budgets[0].Limiter.Origin(), 100), int64(adapt.One)
+	second, lowest := adapttest.Follow(w.budgets[0].Limiter.Origin(), 100), int64(adapt.One)
 	for nth := range 800 {
 		if call(nth); nth%100 == 99 {
 			lowest = min(lowest, second().Factor)

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback/feedbacktest"
+	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
 type slowBody struct{ io.Reader }
@@ -26,7 +26,7 @@ func (b slowBody) Read(p []byte) (int, error) {
 func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		judge := feedbacktest.Adapt(w.budgets[0].Limiter.Origin())
+		judge := adapttest.Adapt(w.budgets[0].Limiter.Origin())
 		wrap, _ := httplimit.New(httplimit.Config{Class: w.class(t, "low")})
 		h := wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			io.Copy(io.Discard, r.Body)
@@ -39,7 +39,7 @@ func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 		for i := range 10 {
 			h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", []string{"/", "/busy"}[i%2], slowBody{strings.NewReader("x")}))
 		}
-		if s := judge(); s.Throttled != adapt.One/2 || !feedbacktest.Near(s.Latency, 200*time.Millisecond) {
+		if s := judge(); s.Throttled != adapt.One/2 || !adapttest.Near(s.Latency, 200*time.Millisecond) {
 			t.Errorf("%+v", s)
 		}
 	})
@@ -47,7 +47,7 @@ func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 
 func TestAProgramReportsItsOwnAttempts(t *testing.T) {
 	w := newWorld()
-	judge, class := feedbacktest.Adapt(w.budgets[0].Limiter.Origin()), w.class(t, "low")
+	judge, class := adapttest.Adapt(w.budgets[0].Limiter.Origin()), w.class(t, "low")
 	for _, answer := range []limit.Answer{
 		{Status: 429}, {Err: context.DeadlineExceeded}, // throttled
 		{Status: 200, Cost: 7}, {Err: context.Canceled}, {Status: 404}, {}, {Status: 500}, {Err: io.EOF},

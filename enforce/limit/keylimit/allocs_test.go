@@ -10,17 +10,17 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	keys "github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // The race detector makes pools drop what they are given.
 func TestADecisionWithTokensAtHandAllocatesNothing(t *testing.T) {
-	l := keystest.Limit(1e6, policy.Source{From: policy.Header, Name: "X-Api-Key"}, policy.Source{From: policy.Client},
+	l := keylimittest.Limit(1e6, policy.Source{From: policy.Header, Name: "X-Api-Key"}, policy.Source{From: policy.Client},
 		policy.Source{From: policy.Query, Name: "user"}, policy.Source{From: policy.Cookie, Name: "sid"}, policy.Source{From: policy.Path})
 	l.Match.Path = "/v1/*"
-	n := keystest.New(t, true, l)
+	n := keylimittest.New(t, true, l)
 	handle := keylimit.New(&n.Service, nil)
 	wrap, _ := httplimit.New(httplimit.Config{Keys: handle, QuietAdmitted: true})
 	middleware := wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -18,10 +18,10 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/keydoor"
-	"github.com/subak-io/subak/enforce/internal/keyface"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/limit"
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 )
 
 // ErrUnknown says that no key limit of that name is in force.
@@ -30,17 +30,17 @@ var ErrUnknown = errors.New("keylimit: no such key limit")
 // Limits is the handle of a node's key limits. It follows their changes, and is safe for
 // concurrent use.
 type Limits struct {
-	door *keydoor.Door
+	door *keycheck.Door
 	done <-chan struct{}
 }
 
 // New is for the node, which closes done when it has ended. Programs call Keys of their subak.Node.
-func New(service *keys.Service, done <-chan struct{}) *Limits {
-	return &Limits{keydoor.New(service, answer.Plain), done}
+func New(service *keylimit.Service, done <-chan struct{}) *Limits {
+	return &Limits{keycheck.New(service, answer.Plain), done}
 }
 
 // Open is for httplimit and grpclimit.
-func (l *Limits) Open() keyface.Tab {
+func (l *Limits) Open() keyapi.Tab {
 	if tab := l.door.Open(); tab != nil {
 		return tab
 	}
@@ -65,7 +65,7 @@ type Decision struct {
 	OK bool
 	enforce.Binding
 
-	tab    *keydoor.Tab // of an estimate that was admitted
+	tab    *keycheck.Tab // of an estimate that was admitted
 	budget string
 }
 
@@ -85,7 +85,7 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 	}
 	tab, found := l.door.Open(), false
 	if tab != nil {
-		d.budget, found, err = tab.AddKey(call.Limit, call.Plan, keydoor.Cost{Units: cmp.Or(call.Cost, 1), Varies: call.Estimate}, key)
+		d.budget, found, err = tab.AddKey(call.Limit, call.Plan, keycheck.Cost{Units: cmp.Or(call.Cost, 1), Varies: call.Estimate}, key)
 	}
 	switch {
 	case !found:

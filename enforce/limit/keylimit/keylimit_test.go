@@ -21,12 +21,12 @@ import (
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func handle(t *testing.T, limits ...policy.Limit) *keylimit.Limits {
-	return keylimit.New(&keystest.New(t, true, limits...).Service, nil)
+	return keylimit.New(&keylimittest.New(t, true, limits...).Service, nil)
 }
 
 type oneLimiter struct{ l *enforce.Limiter }
@@ -62,7 +62,7 @@ func invoke(cfg grpclimit.Config, pairs ...string) *status.Status {
 }
 
 func TestAKeyHasOneCountInMiddlewareInterceptorsAndCalls(t *testing.T) {
-	keys, a := handle(t, keystest.Limit(3)), http.Header{"X-Api-Key": {"a"}, "Connection": {"X-Api-Key"}}
+	keys, a := handle(t, keylimittest.Limit(3)), http.Header{"X-Api-Key": {"a"}, "Connection": {"X-Api-Key"}}
 	if w := get(t, httplimit.Config{Keys: keys}, a); w.Code != 200 || w.Header().Get("RateLimit") != `"per-key";r=2;t=60` {
 		t.Errorf("%d %v", w.Code, w.Header())
 	}
@@ -98,7 +98,7 @@ func TestMiddlewareChargesKeyAndClassAllOrNothing(t *testing.T) {
 			return invoke(grpclimit.Config{Keys: k, Class: c}).Code() == codes.OK
 		},
 	} {
-		keys, small, large, passed := handle(t, keystest.Limit(5)), classOf(t, 2), classOf(t, 100), 0
+		keys, small, large, passed := handle(t, keylimittest.Limit(5)), classOf(t, 2), classOf(t, 100), 0
 		for _, class := range []*limit.Class{small, large} {
 			for range 10 {
 				if passes(keys, class) {
@@ -113,7 +113,7 @@ func TestMiddlewareChargesKeyAndClassAllOrNothing(t *testing.T) {
 }
 
 func TestAnEstimateIsCorrected(t *testing.T) {
-	keys := handle(t, keystest.Limit(100))
+	keys := handle(t, keylimittest.Limit(100))
 	d, _ := keys.Decide(t.Context(), keylimit.Call{Limit: "per-key", Cost: 500, Estimate: true}, "a")
 	d.SetCost(30)
 	if d, _ = keys.Decide(t.Context(), keylimit.Call{Limit: "per-key"}, "a"); !d.OK || d.Remaining != 69 {
@@ -123,7 +123,7 @@ func TestAnEstimateIsCorrected(t *testing.T) {
 
 func TestAMistakenCallIsAnErrorAndNotAdmitted(t *testing.T) {
 	done := make(chan struct{})
-	keys := keylimit.New(&keystest.New(t, true, keystest.Limit(9, policy.Source{From: policy.Client})).Service, done)
+	keys := keylimit.New(&keylimittest.New(t, true, keylimittest.Limit(9, policy.Source{From: policy.Client})).Service, done)
 	for _, key := range [][]string{nil, {"192.0.2.1", "more"}, {"192.0.2.1:80"}} {
 		if d, err := keys.Decide(t.Context(), keylimit.Call{Limit: "per-key"}, key...); d.OK || err == nil {
 			t.Errorf("the key %q: %+v, %v", key, d, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
 func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
@@ -23,7 +23,7 @@ func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys := handle(t, keystest.Limit(1))
+	keys := handle(t, keylimittest.Limit(1))
 	if w := get(t, httplimit.Config{Keys: keys, Class: class}, nil); w.Code != 200 {
 		t.Fatalf("status %d", w.Code)
 	}

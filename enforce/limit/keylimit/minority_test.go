@@ -8,16 +8,16 @@ import (
 
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestOnlyARefusalOfASpentMonthSaysThatTheMonthMustRenew(t *testing.T) {
-	monthly := keystest.Limit(0)
+	monthly := keylimittest.Limit(0)
 	monthly.Default = policy.Allowed{Amounts: []policy.Amount{{Units: 9, Calendar: calendar.Month}}}
 	for _, whole := range []bool{true, false} { // the only member, or one of three
-		cfg := httplimit.Config{Keys: keylimit.New(&keystest.New(t, whole, monthly).Service, nil)}
+		cfg := httplimit.Config{Keys: keylimit.New(&keylimittest.New(t, whole, monthly).Service, nil)}
 		header := http.Header{"X-Api-Key": {"a"}, "Accept": {"application/json"}}
 		w := get(t, cfg, header)
 		for w.Code == http.StatusOK {

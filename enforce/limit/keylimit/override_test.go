@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/limit/httplimit"
-	"github.com/subak-io/subak/internal/keys/keystest"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
 func statusOf(t *testing.T, cfg httplimit.Config, method, target string, header http.Header) int {
@@ -21,7 +21,7 @@ func statusOf(t *testing.T, cfg httplimit.Config, method, target string, header 
 }
 
 func TestTheMiddlewareMatchesAnOverriddenMethod(t *testing.T) {
-	deletes := keystest.Limit(1)
+	deletes := keylimittest.Limit(1)
 	deletes.Match.Methods = []string{"DELETE"}
 	cfg := httplimit.Config{Keys: handle(t, deletes)}
 	for _, row := range []struct {
@@ -45,7 +45,7 @@ func TestTheMiddlewareMatchesAnOverriddenMethod(t *testing.T) {
 }
 
 func TestAMalformedRequestIsNotToldToWaitForItsClass(t *testing.T) {
-	cfg := httplimit.Config{Keys: handle(t, keystest.Limit(1)), Class: classOf(t, 1)}
+	cfg := httplimit.Config{Keys: handle(t, keylimittest.Limit(1)), Class: classOf(t, 1)}
 	for cfg.Class.Allow() {
 		continue
 	}

@@ -7,23 +7,23 @@ import (
 
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/keystest"
-	"github.com/subak-io/subak/internal/keys/policy"
+	keys "github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestRuleLimitRisesLast_AKeyGetsOnlyWhatBothVersionsAllow(t *testing.T) {
 	const requests = 40
 	type edit func(*policy.Limit)
 	same := func(*policy.Limit) {}
-	amount := func(n int64) edit { return func(l *policy.Limit) { l.Default = keystest.PerMinute(n) } }
+	amount := func(n int64) edit { return func(l *policy.Limit) { l.Default = keylimittest.PerMinute(n) } }
 	burst := func(n int64) edit { return func(l *policy.Limit) { l.Burst = n } }
 	entry := func(a policy.Allowed) edit {
 		return func(l *policy.Limit) { l.Keys = map[string]policy.Allowed{"a": a} }
 	}
 	plan := func(n int64) edit {
 		return func(l *policy.Limit) {
-			l.PlanBy, l.Plans = policy.Source{From: policy.Header, Name: "X-Plan"}, map[string]policy.Allowed{"pro": keystest.PerMinute(n)}
+			l.PlanBy, l.Plans = policy.Source{From: policy.Header, Name: "X-Plan"}, map[string]policy.Allowed{"pro": keylimittest.PerMinute(n)}
 		}
 	}
 	shadow := func(l *policy.Limit) { l.Shadow = true }
@@ -36,8 +36,8 @@ func TestRuleLimitRisesLast_AKeyGetsOnlyWhatBothVersionsAllow(t *testing.T) {
 		"a lower amount":         {same, amount(4), 4, 0},
 		"a higher plan":          {plan(12), plan(30), 12, 18},
 		"a new, lower plan":      {same, plan(3), 3, 0},
-		"a key's own entry":      {same, entry(keystest.PerMinute(30)), 10, 20},
-		"an entry below a plan":  {plan(30), func(l *policy.Limit) { plan(30)(l); entry(keystest.PerMinute(20))(l) }, 20, 0},
+		"a key's own entry":      {same, entry(keylimittest.PerMinute(30)), 10, 20},
+		"an entry below a plan":  {plan(30), func(l *policy.Limit) { plan(30)(l); entry(keylimittest.PerMinute(20))(l) }, 20, 0},
 		"an unlimited key":       {same, entry(policy.Allowed{}), 10, requests},
 		"a lifted block":         {entry(policy.Allowed{Blocked: true}), same, 0, 10},
 		"a new block":            {same, entry(policy.Allowed{Blocked: true}), 0, 0},
@@ -47,7 +47,7 @@ func TestRuleLimitRisesLast_AKeyGetsOnlyWhatBothVersionsAllow(t *testing.T) {
 		"a narrower match":       {same, elsewhere, 10, requests},
 		"a wider match":          {elsewhere, same, 10, 0},
 		"a removed limit":        {same, nil, 10, requests},
-		"another name":           {same, func(l *policy.Limit) { l.Name, l.Default = "renamed", keystest.PerMinute(25) }, 10, 15},
+		"another name":           {same, func(l *policy.Limit) { l.Name, l.Default = "renamed", keylimittest.PerMinute(25) }, 10, 15},
 		"another period": {same, func(l *policy.Limit) {
 			l.Default = policy.Allowed{Amounts: []policy.Amount{{Units: 25, Period: time.Hour}}}
 		}, 10, 15},
@@ -57,11 +57,11 @@ func TestRuleLimitRisesLast_AKeyGetsOnlyWhatBothVersionsAllow(t *testing.T) {
 				if change == nil {
 					return nil
 				}
-				l := keystest.Limit(10)
+				l := keylimittest.Limit(10)
 				change(&l)
 				return []policy.Limit{l}
 			}
-			node := keystest.New(t, true)
+			node := keylimittest.New(t, true)
 			setting, cfg := keys.Setting{Counter: node.Limits().Counter}, httplimit.Config{Keys: keylimit.New(&node.Service, nil)}
 			expect := func(when string, want int) {
 				got := 0

@@ -19,7 +19,7 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // alarmsEvery is how often the budgets without adapt are looked at.

@@ -32,8 +32,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Config configures a book.

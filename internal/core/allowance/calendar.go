@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 // Another calendar has other windows. So that the change gives nothing away, each node moves the

@@ -3,7 +3,7 @@ package allowance
 import (
 	"errors"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 // An operator's corrections are two sums that only grow: of the units added, and of those

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 func (l *lab) wall() time.Time { return time.Unix(1_800_000_000, l.now) }

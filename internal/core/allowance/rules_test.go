@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 // spendAll lets all nodes spend what they can, and requires that the allowance holds and is

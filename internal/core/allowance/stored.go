@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 )
 
 // Stored is a book's durable state.

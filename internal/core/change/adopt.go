@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Tracker takes one node from epoch to epoch.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Apply makes the epoch for a change, then adopts, saves and spreads it. With an error

@@ -2,7 +2,7 @@ package change
 
 import (
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // recordsMax is how many epochs are remembered: enough to read the rows of slow peers

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // After a change of the roster, a member without memory also needs witnesses from the former

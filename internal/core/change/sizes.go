@@ -3,7 +3,7 @@ package change
 import (
 	"maps"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // The first epoch of a list has no sizes, and nor has one that a released node made. Each node

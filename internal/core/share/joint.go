@@ -5,19 +5,19 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/wide"
-	"github.com/subak-io/subak/internal/core/joint"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/savings"
 )
 
 // jointState connects a joint budget to its account.
 type jointState struct {
-	account *joint.Account // nil unless the budget is or was joint; it outlasts epochs
-	least   int64          // units of the most expensive rule
-	fills   bool           // the budget is new, and this node's room has yet to be filled
-	stowed  []int64        // by class: the most that it is filled with; nil for no bound
-	offered int64          // the limiter's count at the last step
+	account *sharedbucket.Account // nil unless the budget is or was joint; it outlasts epochs
+	least   int64                 // units of the most expensive rule
+	fills   bool                  // the budget is new, and this node's room has yet to be filled
+	stowed  []int64               // by class: the most that it is filled with; nil for no bound
+	offered int64                 // the limiter's count at the last step
 	counts  []enforce.Counts
 }
 
@@ -63,7 +63,7 @@ func (s *Set) draftJoint(rec *epoch.Record, b, old *Budget) {
 		j.fills = s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
 	}
 	if j.fills = j.fills && b.Pace().Joint; b.Pace().Joint && j.account == nil {
-		j.account = &joint.Account{}
+		j.account = &sharedbucket.Account{}
 	}
 	j.least, j.counts = max(s.node.File.SizeOf(rec.Doc, b.Doc).Largest, 1), make([]enforce.Counts, b.Classes())
 }
@@ -81,7 +81,7 @@ func (s *Set) sizeJoint(now int64, b *Budget) {
 	}
 	limit, period := b.Doc.Spec.Budget, b.Pace().Period
 	whole, _ := wide.Earned(int64(limit), period)
-	t := joint.Terms{
+	t := sharedbucket.Terms{
 		Buckets: b.Limiter.Savings(), Self: s.node.Name, Life: s.node.Ledger.Incarnation(), Budget: b.Name, Period: period,
 		Whole: min(whole, enforce.MaxCost) * int64(allocator.Unit), All: int64(b.scaledDown(limit)),
 		Least: j.least * int64(allocator.Unit), Peers: s.jointPeers(now, b),
@@ -104,14 +104,14 @@ func (s *Set) sizeJoint(now int64, b *Budget) {
 	}
 }
 
-func (s *Set) jointPeers(now int64, b *Budget) (peers []joint.Peer) {
+func (s *Set) jointPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
 	led := s.node.Ledger
 	if s.node.Pos < 0 || led.Frozen() {
 		return nil
 	}
 	for pos, m := range s.node.Epoch.Roster {
 		if pos != s.node.Pos && led.Live(now, m.ID) && !led.Distrusted(m.ID) {
-			peers = append(peers, joint.Peer{Name: s.node.Dir.Name(m.ID), Rate: int64(b.scaledDown(s.node.Epoch.Budgets[b.Index].Base[pos]))})
+			peers = append(peers, sharedbucket.Peer{Name: s.node.Dir.Name(m.ID), Rate: int64(b.scaledDown(s.node.Epoch.Budgets[b.Index].Base[pos]))})
 		}
 	}
 	return peers
@@ -134,11 +134,11 @@ func (s *Set) stepJoint(now int64, b *Budget) (busy bool) {
 	return busy
 }
 
-func (s *Set) sendNote(to string, n joint.Note) { s.SendNote(to, n.Append(nil)) }
+func (s *Set) sendNote(to string, n sharedbucket.Note) { s.SendNote(to, n.Append(nil)) }
 
 // ReceiveNote takes a peer's note about a joint budget.
 func (s *Set) ReceiveNote(now int64, from string, value []byte) {
-	n, ok := joint.Parse(value)
+	n, ok := sharedbucket.Parse(value)
 	if !ok {
 		s.node.CountDrop("savings-malformed")
 	} else if b := Named(s.budgets, n.Budget); b != nil && b.joint.account != nil {

@@ -2,7 +2,7 @@ package share
 
 import (
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // LargestCost returns the cost that the budget's buckets are sized for.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func TestOnlyTenantsWithAShareGetABase(t *testing.T) {

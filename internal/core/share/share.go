@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/local"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Set is the budgets of one node.

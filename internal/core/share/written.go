@@ -7,8 +7,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/wide"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // writtenOf returns how the limit of a budget of an epoch was written, by a node's file.

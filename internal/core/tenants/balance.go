@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Every node compares what a tenant got at all nodes with its part, from the rates in the

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func TestInventedNamesNeitherFillMemoryNorEraseANamedTenantsCredits(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/share"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // A class remembers the heaviest hereMax tenants of this node, and at most knownMax with those

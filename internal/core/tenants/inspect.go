@@ -2,7 +2,7 @@ package tenants
 
 import (
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Class is a fair class as this node sees it. Rates are in units per second.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/core/share"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/varint"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Recorder is given what each tenant did at this node since the last tick.

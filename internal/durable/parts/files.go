@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/atomicfile"
+	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/durable"
 )
 

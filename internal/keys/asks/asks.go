@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/methodoverride"
+	"github.com/subak-io/subak/internal/base/methodoverride"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // DigestField is the header in which a proxy sends the digest of its plan.

@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys/wire"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 const (
@@ -71,8 +71,8 @@ type RefusedKey struct {
 // Public reports whether the keys of a limit may be shown. Only an address is known to be no secret.
 func Public(l *policy.Limit) bool { return len(l.Per) == 1 && l.Per[0].From == policy.Client }
 
-// Refused implements keys.Refusals.
-func (t *RefusalTracker) Refused(e *keys.Entry, key uint64, text []byte, public bool) {
+// Refused implements keylimit.Refusals.
+func (t *RefusalTracker) Refused(e *keylimit.Entry, key uint64, text []byte, public bool) {
 	tb := t.find(e.Name)
 	if all := t.tables.Load(); tb == nil && all != nil && len(*all) >= tablesMax {
 		return
@@ -124,7 +124,7 @@ func (t *RefusalTracker) change(edit func(map[string]*refusalTable)) {
 	t.tables.Store(&next)
 }
 
-func (t *RefusalTracker) add(e *keys.Entry) (tb *refusalTable) {
+func (t *RefusalTracker) add(e *keylimit.Entry) (tb *refusalTable) {
 	t.change(func(all map[string]*refusalTable) {
 		if tb = all[e.Name]; tb == nil {
 			tb = &refusalTable{}

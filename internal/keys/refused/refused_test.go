@@ -4,12 +4,12 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-func entry(per ...policy.From) *keys.Entry {
-	e := &keys.Entry{Limit: policy.Limit{Name: "limit"}}
+func entry(per ...policy.From) *keylimit.Entry {
+	e := &keylimit.Entry{Limit: policy.Limit{Name: "limit"}}
 	for _, from := range per {
 		e.Per = append(e.Per, policy.Source{From: from})
 	}

@@ -20,17 +20,17 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/peer"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -106,7 +106,7 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 
 // Follow takes note of a new core, or of its new budgets.
 func (a *Accounts) Follow(t loop.Turn) {
-	t.Core.Parcels().Handle(parcel.Usage, a.courier.receive)
+	t.Core.Parcels().Handle(chunked.Usage, a.courier.receive)
 	a.names.listen(t)
 	a.bounded = slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return boundsTenants(t.Now, b) })
 	fair := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return len(b.Divisions) > 0 })

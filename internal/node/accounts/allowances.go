@@ -9,10 +9,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/core/allowance"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // syncPatience bounds how long a restore waits for a node to learn its cluster's counts.

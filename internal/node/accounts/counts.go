@@ -11,16 +11,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/allowance"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/internal/remedy"
-	"github.com/subak-io/subak/internal/state"
-	"github.com/subak-io/subak/internal/web"
 )
 
 // counts keeps the allowances' counts on disk. The loop owns it.

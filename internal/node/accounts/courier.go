@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/core/parcel"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -49,7 +49,7 @@ func newCourier(deps Deps, t *totals, u *usageKind) *courier {
 }
 
 func (c *courier) send(to string, data []byte) {
-	c.deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, parcel.Usage, data) })
+	c.deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, chunked.Usage, data) })
 }
 
 // receive is called on the loop.

@@ -3,9 +3,9 @@ package accounts
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/usage"
 )
 

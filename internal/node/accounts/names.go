@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/core/parcel"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Rows carry the ids of tenants, so a node does not know the name of a tenant that calls only its
@@ -49,7 +49,7 @@ type askedName struct {
 func newNames(deps Deps) *names {
 	n := &names{deps: deps}
 	n.call = peer.Fallback{Method: namesMethod, Numbering: peer.Unnumbered, Send: func(to string, _ uint64, question []byte) {
-		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, parcel.NameQuestions, question) })
+		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, chunked.NameQuestions, question) })
 	}}
 	deps.RPC.Handle(namesMethod, func(_ context.Context, _ string, question []byte) ([]byte, error) {
 		return loop.Answer(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.answer(t.Core, question) })
@@ -63,13 +63,13 @@ func (n *names) listen(t loop.Turn) {
 		return
 	}
 	c := t.Core
-	c.Parcels().Handle(parcel.NameAnswers, func(_ int64, from string, answer []byte) {
+	c.Parcels().Handle(chunked.NameAnswers, func(_ int64, from string, answer []byte) {
 		n.hear(answer) // an answer that is too late for its call still serves the next look
 		n.call.Deliver(from, peer.Whole(0, answer))
 	})
-	c.Parcels().Handle(parcel.NameQuestions, func(_ int64, from string, question []byte) {
+	c.Parcels().Handle(chunked.NameQuestions, func(_ int64, from string, question []byte) {
 		if answer, err := n.answer(c, question); err == nil {
-			c.Parcels().Send(from, parcel.NameAnswers, answer)
+			c.Parcels().Send(from, chunked.NameAnswers, answer)
 		}
 	})
 }

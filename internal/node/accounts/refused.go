@@ -1,10 +1,10 @@
 package accounts
 
 import (
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // boundsTenants reports whether a class of the budget has tenants.each and is not fair.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/usage"
 )

@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/tenants"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/usage"
-	"github.com/subak-io/subak/internal/web"
 )
 
 // Tenants implements web.Backend. The loop only copies the figures.

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/remedy"
 	"github.com/subak-io/subak/internal/usage"
 )

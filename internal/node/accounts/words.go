@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core/tenants"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // tenantWords explains the only tenant of c.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/core/tenants"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestATenantsExplanationNamesWhatChangesItsPart(t *testing.T) {

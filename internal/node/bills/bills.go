@@ -16,16 +16,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/money/spending"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/remedy"
-	"github.com/subak-io/subak/internal/status"
 )
 
 // BillsDeps is what the bills need of their node.

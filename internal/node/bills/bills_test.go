@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/money/spending"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
 )
 
 func oneOfTwo(name string) *Bills {
@@ -52,7 +52,7 @@ func (l *stalledLink) OpenStream(ctx context.Context, _ string) (io.ReadWriteClo
 func (l *stalledLink) connect(t *testing.T, a, b *Bills) {
 	a.deps.RPC.Connect(l)
 	b.deps.RPC.Connect(l)
-	a.post.send = func(_ string, tag parcel.Tag, data []byte) {
+	a.post.send = func(_ string, tag chunked.Tag, data []byte) {
 		if !l.older {
 			t.Error("a parcel was sent to a peer that has the RPC")
 		}
@@ -60,7 +60,7 @@ func (l *stalledLink) connect(t *testing.T, a, b *Bills) {
 			b.post.receive("a", tag, data)
 		}
 	}
-	b.post.send = func(_ string, tag parcel.Tag, data []byte) { a.post.receive("b", tag, data) }
+	b.post.send = func(_ string, tag chunked.Tag, data []byte) { a.post.receive("b", tag, data) }
 	go b.post.answer(t.Context())
 }
 
@@ -71,7 +71,7 @@ func TestANodeThatStopsWaitsForAPeerThatStalls(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					a, b, began := oneOfTwo("a"), oneOfTwo("b"), time.Now()
 					(&stalledLink{until: began.Add(stall), older: older}).connect(t, a, b)
-					a.Book.Add(began, &spending.Call{Team: "search", Tokens: money.Tokens{money.Input: 1}})
+					a.Book.Add(began, &spending.Call{Team: "search", Tokens: pricing.Tokens{pricing.Input: 1}})
 					ctx, cancel := context.WithTimeout(t.Context(), durable.HandOverMax)
 					defer cancel()
 					err := a.HandOver(ctx)

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/subak-io/subak/internal/core/parcel"
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/peer"
 )
 
 const (
@@ -33,7 +33,7 @@ type post struct {
 	respond   func(*parts.Question) *parts.Answer
 	call      peer.Fallback
 	questions chan billRequest
-	send      func(to string, tag parcel.Tag, data []byte)
+	send      func(to string, tag chunked.Tag, data []byte)
 }
 
 type billRequest struct {
@@ -43,11 +43,11 @@ type billRequest struct {
 
 func newPost(deps BillsDeps, respond func(*parts.Question) *parts.Answer) *post {
 	p := &post{deps: deps, respond: respond, questions: make(chan billRequest, questionsMax)}
-	p.send = func(to string, tag parcel.Tag, data []byte) {
+	p.send = func(to string, tag chunked.Tag, data []byte) {
 		deps.Calls.Ask(func(t loop.Turn) { t.Core.Parcels().Send(to, tag, data) })
 	}
 	p.call = peer.Fallback{Method: exchangeMethod, Send: func(to string, number uint64, question []byte) {
-		p.send(to, parcel.BillQuestions, append(binary.BigEndian.AppendUint64(nil, number), question...))
+		p.send(to, chunked.BillQuestions, append(binary.BigEndian.AppendUint64(nil, number), question...))
 	}}
 	deps.RPC.Handle(exchangeMethod, p.handle)
 	return p
@@ -85,17 +85,17 @@ func (p *post) handle(_ context.Context, _ string, question []byte) ([]byte, err
 }
 
 // listen connects a core's parcels. Their handlers run on the loop, so they only pass the bytes on.
-func (p *post) listen(parcels *parcel.Post) {
-	for _, tag := range []parcel.Tag{parcel.BillQuestions, parcel.BillAnswers} {
+func (p *post) listen(parcels *chunked.Post) {
+	for _, tag := range []chunked.Tag{chunked.BillQuestions, chunked.BillAnswers} {
 		parcels.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })
 	}
 }
 
-func (p *post) receive(from string, tag parcel.Tag, data []byte) {
+func (p *post) receive(from string, tag chunked.Tag, data []byte) {
 	switch {
 	case len(data) < numberBytes:
 		p.deps.Drops.Count("bills-malformed")
-	case tag == parcel.BillAnswers:
+	case tag == chunked.BillAnswers:
 		p.call.Deliver(from, peer.Whole(binary.BigEndian.Uint64(data), data[numberBytes:]))
 	default:
 		select {
@@ -113,7 +113,7 @@ func (p *post) answer(ctx context.Context) {
 			return
 		case l := <-p.questions:
 			if a, err := p.handle(ctx, l.from, l.data[numberBytes:]); err == nil {
-				p.send(l.from, parcel.BillAnswers, append(l.data[:numberBytes:numberBytes], a...))
+				p.send(l.from, chunked.BillAnswers, append(l.data[:numberBytes:numberBytes], a...))
 			}
 		}
 	}

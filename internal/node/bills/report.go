@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/money"
-	"github.com/subak-io/subak/internal/money/spending"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -39,13 +39,13 @@ func NodesOf(r *parts.Report) (nodes []api.UsageNode) {
 
 func usageOf(month string, lines []*spending.Line) api.Usage {
 	bill := api.Usage{Month: month, Months: []string{}, Lines: make([]api.UsageLine, 0, len(lines))}
-	var total money.Sum
+	var total pricing.Sum
 	for _, l := range lines {
 		line := api.UsageLine{
 			Team: shown(l.Team), Model: shown(l.Model), Calls: l.Calls, Guessed: l.Guessed, Unpriced: l.Unpriced,
 			USD: l.Cost().String(), Kinds: []api.UsageKind{},
 		}
-		for k := range money.Kinds {
+		for k := range pricing.Kinds {
 			if l.Tokens[k] > 0 {
 				line.Kinds = append(line.Kinds, api.UsageKind{Kind: k.String(), Tokens: l.Tokens[k], USD: l.Costs[k].String()})
 			}

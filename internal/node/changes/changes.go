@@ -17,13 +17,13 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Deps is what a desk needs of its node.

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/status"
-	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // Progress implements web.Backend.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestATrialIsJudgedByWhatItsCanaryDoes(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // checkVersions refuses to give a calendar or key limits to members that cannot read them. They

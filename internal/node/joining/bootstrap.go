@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/textfile"
 )
 
 // lateBootstrap lets the operator declare a cluster new after its nodes have started,

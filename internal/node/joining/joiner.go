@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // A node that joins a cluster without saved state does not know the epoch in force. Its

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/epoch"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // contents is a cluster's document with the given limit, in units per second.

@@ -15,14 +15,14 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/cluster/lineage"
+	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/lineage"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/remedy"
-	"github.com/subak-io/subak/internal/status"
-	"github.com/subak-io/subak/internal/witness"
 )
 
 // Deps is what the shell needs of its node. The functions are called on the loop.

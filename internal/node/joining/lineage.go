@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/lineage"
-	"github.com/subak-io/subak/internal/node/loop"
+	"github.com/subak-io/subak/internal/core/loop"
 )
 
 // strangerFor is how long a peer of another lineage counts as present after it was met. Its

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/lineage"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/witness"
+	"github.com/subak-io/subak/internal/cluster/lineage"
+	"github.com/subak-io/subak/internal/cluster/witness"
+	"github.com/subak-io/subak/internal/core/loop"
 )
 
 // lastSaveMax bounds how long the last save of the record may delay a stop.

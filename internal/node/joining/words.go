@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/lineage"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
 var errNoCounter = errors.New("this node has no key limits, so it cannot take counts of keys; fix: apply the configuration with the key limits first")
@@ -54,7 +54,7 @@ func (c countsKind) Progress() durable.Progress {
 		return p
 	}
 	var caughtUp bool
-	r.counter.With(func(core *homes.Core, now int64) {
+	r.counter.With(func(core *replication.Core, now int64) {
 		if caughtUp = core.Ready(); core.Horizon() > now {
 			p.Until = time.Now().Add(time.Duration(core.Horizon() - now))
 		}
@@ -73,7 +73,7 @@ func (c countsKind) Progress() durable.Progress {
 
 func (c countsKind) StopWaiting() {
 	if r := c.keys.running.Load(); r != nil {
-		r.counter.With((*homes.Core).StopWaiting)
+		r.counter.With((*replication.Core).StopWaiting)
 	}
 }
 
@@ -83,7 +83,7 @@ func (c countsKind) HandOver(ctx context.Context) error {
 		return nil
 	}
 	err := r.counter.Leave(ctx)
-	r.counter.With(func(core *homes.Core, _ int64) {
+	r.counter.With(func(core *replication.Core, _ int64) {
 		if err == nil && !core.HasSuccessor() {
 			err = durable.ErrNobodyStays
 		}
@@ -93,20 +93,20 @@ func (c countsKind) HandOver(ctx context.Context) error {
 
 // Export holds the counter's lock for one slot at a time.
 func (c countsKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[]byte, error] {
-	export := (*homes.Core).Export
+	export := (*replication.Core).Export
 	if scope.Owned {
-		export = (*homes.Core).ExportOwned
+		export = (*replication.Core).ExportOwned
 	}
 	return func(yield func([]byte, error) bool) {
 		r := c.keys.running.Load()
 		chunk := []byte(firstLine)
-		var saved []homes.Saved
+		var saved []replication.Saved
 		for slot := 0; r != nil && slot < table.Slots; slot++ {
 			if err := ctx.Err(); err != nil {
 				yield(nil, err)
 				return
 			}
-			if r.counter.With(func(core *homes.Core, now int64) { saved = export(core, now, slot, saved[:0]) }); len(saved) > 0 {
+			if r.counter.With(func(core *replication.Core, now int64) { saved = export(core, now, slot, saved[:0]) }); len(saved) > 0 {
 				chunk = appendBlock(chunk, time.Now(), saved)
 			}
 			if len(chunk) >= durable.ChunkSize || slot == table.Slots-1 && len(chunk) > len(firstLine) {
@@ -120,15 +120,15 @@ func (c countsKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[
 }
 
 func (c countsKind) Merge(_ context.Context, chunk []byte) error {
-	if err := readCounts(bytes.NewReader(chunk), time.Now, func([]homes.Saved) {}); err != nil {
+	if err := readCounts(bytes.NewReader(chunk), time.Now, func([]replication.Saved) {}); err != nil {
 		return fmt.Errorf("cannot read counts of keys: %w", err)
 	}
 	r, noRoom := c.keys.running.Load(), 0
 	if r == nil {
 		return errNoCounter
 	}
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []homes.Saved) { // it was read above
-		r.counter.With(func(core *homes.Core, now int64) {
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // it was read above
+		r.counter.With(func(core *replication.Core, now int64) {
 			evicted := core.Stats().Evicted
 			for _, s := range saved {
 				if !core.Restore(now, s) {
@@ -146,13 +146,13 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 
 // Items implements [durable.Countable].
 func (countsKind) Items(chunk []byte) (n int) {
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []homes.Saved) { n += len(saved) }) // Export has written it
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { n += len(saved) }) // Export has written it
 	return n
 }
 
 // Digest implements [durable.Digester]. It leaves out the time that a count has left.
 func (countsKind) Digest(chunk []byte) (sum uint64) {
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []homes.Saved) { // Export has written it
+	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // Export has written it
 		for _, s := range saved {
 			sum += ((s.ID ^ uint64(s.Tag)<<32) | 1) * (2*uint64(s.Used) + 1) // IDs are hashes already
 		}
@@ -163,7 +163,7 @@ func (countsKind) Digest(chunk []byte) (sum uint64) {
 // Placement implements [durable.Sharded].
 func (c countsKind) Placement() (p durable.Placement) {
 	if r := c.keys.running.Load(); r != nil {
-		r.counter.With(func(core *homes.Core, _ int64) { p.Holders, p.Version, p.Moving = core.Placement() })
+		r.counter.With(func(core *replication.Core, _ int64) { p.Holders, p.Version, p.Moving = core.Placement() })
 	}
 	return p
 }

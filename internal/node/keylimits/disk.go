@@ -14,10 +14,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/subak-io/subak/internal/atomicfile"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
 const (
@@ -51,7 +51,7 @@ func (d *disk) checkCounts() (found bool, damage error) {
 		return false, nil
 	}
 	if d.stored.Store(true); err == nil {
-		err = errors.Join(readCounts(file, time.Now, func([]homes.Saved) {}), file.Close())
+		err = errors.Join(readCounts(file, time.Now, func([]replication.Saved) {}), file.Close())
 	}
 	if err != nil {
 		return true, fmt.Errorf("%s cannot be read whole (%w)", d.path(countsFile), err)
@@ -59,7 +59,7 @@ func (d *disk) checkCounts() (found bool, damage error) {
 	return true, nil
 }
 
-func (d *disk) loadCounts(counter *keys.Counter) {
+func (d *disk) loadCounts(counter *keylimit.Counter) {
 	if d.deps.DataDir == "" {
 		return
 	}
@@ -76,8 +76,8 @@ func (d *disk) loadCounts(counter *keys.Counter) {
 		return
 	}
 	defer file.Close()
-	_ = readCounts(file, time.Now, func(saved []homes.Saved) { // checkCounts has reported any damage
-		counter.With(func(core *homes.Core, now int64) {
+	_ = readCounts(file, time.Now, func(saved []replication.Saved) { // checkCounts has reported any damage
+		counter.With(func(core *replication.Core, now int64) {
 			for _, s := range saved {
 				core.Import(now, s)
 			}
@@ -86,17 +86,17 @@ func (d *disk) loadCounts(counter *keys.Counter) {
 }
 
 // saveCounts holds the counter's lock for one slot at a time. Short windows alone cost no write.
-func (d *disk) saveCounts(counter *keys.Counter) {
+func (d *disk) saveCounts(counter *keylimit.Counter) {
 	if d.deps.DataDir == "" {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var saved []homes.Saved
+	var saved []replication.Saved
 	slot := 0
 	next := func() bool {
 		for saved = saved[:0]; len(saved) == 0 && slot < table.Slots; slot++ {
-			counter.With(func(core *homes.Core, now int64) { saved = core.Export(now, slot, saved) })
+			counter.With(func(core *replication.Core, now int64) { saved = core.Export(now, slot, saved) })
 		}
 		return len(saved) > 0
 	}

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/keys/count"
-	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // alone returns a function that starts the only node, always on the same disk.
@@ -114,10 +114,10 @@ func TestADiskThatFailsRaisesAnAlarmAndStopsNothing(t *testing.T) {
 
 // The bytes are those of the first version, which every later one must read.
 func TestTheFirstFormatIsRead(t *testing.T) {
-	want := []homes.Saved{{Strict: true, Copy: count.Copy{ID: 7, Tag: 2, Used: 5, Left: time.Minute, Level: 3, Lasting: true}}}
+	want := []replication.Saved{{Strict: true, Copy: count.Copy{ID: 7, Tag: 2, Used: 5, Left: time.Minute, Level: 3, Lasting: true}}}
 	for wall, left := range map[int64]time.Duration{1000: time.Minute, 31_000: 30 * time.Second, 0: time.Minute} {
-		var got []homes.Saved
-		err := readCounts(strings.NewReader(firstFormat), func() time.Time { return time.UnixMilli(wall) }, func(s []homes.Saved) { got = append(got, s...) })
+		var got []replication.Saved
+		err := readCounts(strings.NewReader(firstFormat), func() time.Time { return time.UnixMilli(wall) }, func(s []replication.Saved) { got = append(got, s...) })
 		if want[0].Left = left; err != nil || !slices.Equal(got, want) {
 			t.Errorf("at %d ms: got %v, %v", wall, got, err)
 		}
@@ -132,8 +132,8 @@ const firstFormat = "subak key counts 1\n" +
 func FuzzReadCounts(f *testing.F) {
 	f.Add([]byte(firstFormat))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_ = readCounts(bytes.NewReader(b), time.Now, func(saved []homes.Saved) {
-			if slices.ContainsFunc(saved, func(s homes.Saved) bool { return s.Left <= 0 }) {
+		_ = readCounts(bytes.NewReader(b), time.Now, func(saved []replication.Saved) {
+			if slices.ContainsFunc(saved, func(s replication.Saved) bool { return s.Left <= 0 }) {
 				t.Errorf("a count has ended: %v", saved)
 			}
 		})

@@ -9,8 +9,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys/count"
-	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 // The file of counts is its first line, a block for each slot that has counts, and an empty block.
@@ -32,7 +32,7 @@ const (
 var errDamaged = errors.New("it is damaged")
 
 // appendBlock appends counts whose times are from wall.
-func appendBlock(b []byte, wall time.Time, saved []homes.Saved) []byte {
+func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	le, start := binary.LittleEndian, len(b)
 	b = le.AppendUint64(append(b, make([]byte, blockHead)...), uint64(wall.UnixMilli()))
 	for _, s := range saved {
@@ -49,13 +49,13 @@ func appendBlock(b []byte, wall time.Time, saved []homes.Saved) []byte {
 }
 
 // readCounts calls take with the counts of each whole block, less the time since it was saved.
-func readCounts(file io.Reader, wall func() time.Time, take func([]homes.Saved)) (err error) {
+func readCounts(file io.Reader, wall func() time.Time, take func([]replication.Saved)) (err error) {
 	le, in := binary.LittleEndian, bufio.NewReader(file)
 	if line, _ := in.Peek(len(firstLine)); string(line) != firstLine {
 		return fmt.Errorf("%w, or of a later version", errDamaged)
 	}
 	_, _ = in.Discard(len(firstLine))
-	var saved []homes.Saved
+	var saved []replication.Saved
 	for head := make([]byte, blockHead); ; {
 		if _, cut := io.ReadFull(in, head); cut != nil {
 			return errDamaged
@@ -77,12 +77,12 @@ func readCounts(file io.Reader, wall func() time.Time, take func([]homes.Saved))
 	}
 }
 
-func appendCounts(to []homes.Saved, body []byte, wall time.Time) []homes.Saved {
+func appendCounts(to []replication.Saved, body []byte, wall time.Time) []replication.Saved {
 	le := binary.LittleEndian
 	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back lengthens nothing
 	for b := body[clockBytes:]; len(b) > 0; b = b[countBytes:] {
 		if left := min(le.Uint64(b[20:]), leftMost); left > passed {
-			to = append(to, homes.Saved{Strict: b[29] == 1, Copy: count.Copy{
+			to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{
 				ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
 				Left: time.Duration(left-passed) * time.Millisecond, Level: int64(b[28]), Lasting: true,
 			}})

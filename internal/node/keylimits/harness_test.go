@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // world is nodes in virtual time, on a network that takes a millisecond.
@@ -81,7 +81,7 @@ func (w *world) all() (all []*node) {
 }
 
 func (w *world) setting() Setting {
-	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: homes.Tuning{Lots: w.lots, Wait: 10 * time.Millisecond}}
+	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{Lots: w.lots, Wait: 10 * time.Millisecond}}
 }
 
 // add makes a node that follows nothing yet.
@@ -176,7 +176,7 @@ func (n *node) ask(key string, requests int) (admitted int) {
 	for range requests {
 		l := n.Service().Limits()
 		e := l.Entries[0]
-		var claims []keys.Claim
+		var claims []keylimit.Claim
 		if claims, _ = e.Claims(claims, e.Hash([]byte(key)), "", 1); l.Decide(context.Background(), claims) {
 			admitted++
 		}

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"reflect"
 
-	"github.com/subak-io/subak/internal/atomicfile"
-	"github.com/subak-io/subak/internal/calendar"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // inForceFile exists only while a change of the key limits is not in force yet. A node stores only the

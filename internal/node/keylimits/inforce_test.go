@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestTheLimitsInForceOutlastARestartDuringAChange(t *testing.T) {

@@ -16,12 +16,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 // Deps is what key limits need of their node.
@@ -52,17 +52,17 @@ type Setting struct {
 	Regroups int
 	// Bootstrapped says that the operator has declared the cluster new at this node's start.
 	Bootstrapped bool
-	homes.Tuning
+	replication.Tuning
 }
 
 func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
 
 // Staff keeps what support staff have set for single keys.
 type Staff interface {
-	keys.SumsAdmin
-	keys.Records
+	keylimit.SumsAdmin
+	keylimit.Records
 	// UsesSecret reports whether any override was made under a secret. It must not call the Keys.
-	UsesSecret(keys.Secret) bool
+	UsesSecret(keylimit.Secret) bool
 	// Receive gets the packets of the channel Overrides. It must be brief, and not keep the bytes.
 	Receive(from string, packet []byte)
 	// Run is called whenever the counter starts, and ctx ends when that stops.
@@ -81,8 +81,8 @@ type Keys struct {
 	InForce *InForce
 
 	deps    Deps
-	service keys.Service
-	tally   keys.Tally
+	service keylimit.Service
+	tally   keylimit.Tally
 	staff   Staff               // may be nil
 	running atomic.Pointer[run] // nil while nothing runs; written under mu
 	wg      sync.WaitGroup
@@ -115,7 +115,7 @@ func New(deps Deps) *Keys {
 func (k *Keys) Attach(s Staff) { k.staff = s }
 
 // Service returns what the doors ask.
-func (k *Keys) Service() *keys.Service { return &k.service }
+func (k *Keys) Service() *keylimit.Service { return &k.service }
 
 // InUse reports whether the counter runs.
 func (k *Keys) InUse() bool { return k.running.Load() != nil }
@@ -129,7 +129,7 @@ func (k *Keys) Members() []string {
 
 // Secret returns the current secret of the hash, and whether the members have had their say on it. Even
 // then it may change if the node meets another one, as when two clusters merge.
-func (k *Keys) Secret() (s keys.Secret, settled bool) {
+func (k *Keys) Secret() (s keylimit.Secret, settled bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.secrets.current().Value, k.secrets.current().settled()
@@ -151,7 +151,7 @@ func (k *Keys) Follow(s Setting) {
 		if !slices.Equal(s.Members, before.Members) {
 			r.tellSoon() // counts that are handed to a new member are of no use without the secret
 		}
-		r.counter.With(func(core *homes.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
+		r.counter.With(func(core *replication.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
 	case s.needsCounter():
 		k.startLocked()
 	}
@@ -186,29 +186,29 @@ func (k *Keys) countsLocked() bool {
 
 // publishLocked gives the doors the limits.
 func (k *Keys) publishLocked() {
-	var sums *keys.Sums
+	var sums *keylimit.Sums
 	current, former := k.secrets.current().Value, k.formerLocked()
 	if r := k.running.Load(); r != nil && k.setting.Sums && k.countsLocked() {
-		sums = keys.NewSums(r.counter, current, k.setting.Wait)
+		sums = keylimit.NewSums(r.counter, current, k.setting.Wait)
 		sums.Attach(k.staff)
 		sums.SetFormer(former)
 	}
 	k.service.SetSums(sums)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
-	s := keys.Setting{Secret: current, Former: former, Calendar: days, Wall: time.Now, Tally: &k.tally}
+	s := keylimit.Setting{Secret: current, Former: former, Calendar: days, Wall: time.Now, Tally: &k.tally}
 	switch r := k.running.Load(); {
 	case len(k.setting.Limits) == 0:
 		k.service.Set(nil)
 		return
 	case r == nil || !k.countsLocked(): // a counter without members refuses
-		s.Counter = keys.NewCounter(keys.Config{Name: k.deps.Name, Now: k.deps.Now})
+		s.Counter = keylimit.NewCounter(keylimit.Config{Name: k.deps.Name, Now: k.deps.Now})
 	default:
 		s.Counter = r.counter
 	}
 	if k.staff != nil {
 		s.Overrides, s.Refusals = k.staff, k.staff
 	}
-	k.service.Set(keys.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
+	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
 }
 
 func (k *Keys) receiveCounts(from string, packet []byte) {

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestNothingRunsBeforeTheFirstLimitsOrLongAfterTheLast(t *testing.T) {
@@ -202,8 +202,8 @@ func TestPacketsThatMakeNoSenseChangeNothing(t *testing.T) {
 		for _, packet := range []string{"", "\x00", "\x00\xc1", "\x01", "\x01\xc0", "\x01\xdf\xff\xff\xff\xff", "\x02x", "\x7fx"} {
 			a.receive("b", []byte(packet))
 		}
-		var stats homes.Stats
-		a.running.Load().counter.With(func(core *homes.Core, _ int64) { stats = core.Stats() })
+		var stats replication.Stats
+		a.running.Load().counter.With(func(core *replication.Core, _ int64) { stats = core.Stats() })
 		if a.expect("afterwards", "k", perHour); a.currentSecret() != before || stats.Dropped != 2 {
 			t.Errorf("the secret has changed, or %d were dropped", stats.Dropped)
 		}

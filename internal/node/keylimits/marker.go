@@ -10,13 +10,13 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/subak-io/subak/internal/atomicfile"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// markerFile has the clean-stop marker (see [homes.Marker]): a line of JSON, and then all strict
+// markerFile has the clean-stop marker (see [replication.Marker]): a line of JSON, and then all strict
 // counts in the format of the file of counts. That file would not do, since it lacks short periods
 // and may be older. A release that knows no markers takes this name for a leftover of a save, and
 // removes it before it votes. So no marker survives a rollback.
@@ -28,7 +28,7 @@ type markerHeader struct {
 	Lineage uint64 `json:"lineage"`
 	// Inode is that of the file itself. It exposes most copies even if no peer knows better.
 	Inode uint64 `json:"inode"`
-	homes.Marker
+	replication.Marker
 }
 
 func inodeOf(file *os.File) (uint64, error) {
@@ -40,9 +40,9 @@ func inodeOf(file *os.File) (uint64, error) {
 }
 
 // saveMarker writes the marker, if the counter has a vote to pass on. The counter must have stopped.
-func (d *disk) saveMarker(counter *keys.Counter, lineage uint64) error {
+func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 	h, voted := markerHeader{Cluster: d.deps.Cluster, Node: d.deps.Name, Lineage: lineage}, false
-	counter.With(func(core *homes.Core, now int64) { h.Marker, voted = core.Marker(now) })
+	counter.With(func(core *replication.Core, now int64) { h.Marker, voted = core.Marker(now) })
 	if d.deps.DataDir == "" || !voted {
 		return nil
 	}
@@ -60,9 +60,9 @@ func (d *disk) saveMarker(counter *keys.Counter, lineage uint64) error {
 		out := bufio.NewWriterSize(w, 1<<16) // Flush returns the first error
 		_ = json.NewEncoder(out).Encode(h)
 		_, _ = out.WriteString(firstLine)
-		var saved []homes.Saved
+		var saved []replication.Saved
 		for slot := range table.Slots {
-			if counter.With(func(core *homes.Core, now int64) { saved = core.ExportStrict(now, slot, saved[:0]) }); len(saved) > 0 {
+			if counter.With(func(core *replication.Core, now int64) { saved = core.ExportStrict(now, slot, saved[:0]) }); len(saved) > 0 {
 				_, _ = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
 			}
 		}
@@ -73,7 +73,7 @@ func (d *disk) saveMarker(counter *keys.Counter, lineage uint64) error {
 
 // consumeMarker removes the marker from the disk, and only then gives it to a counter that has not
 // run yet. After an error the node catches up from its peers, as it does after a crash.
-func (d *disk) consumeMarker(counter *keys.Counter, lineage uint64) error {
+func (d *disk) consumeMarker(counter *keylimit.Counter, lineage uint64) error {
 	if d.deps.DataDir == "" {
 		return nil
 	}
@@ -89,13 +89,13 @@ func (d *disk) consumeMarker(counter *keys.Counter, lineage uint64) error {
 		return err
 	}
 	if h.Lineage == lineage {
-		counter.With(func(core *homes.Core, _ int64) { core.UseMarker(h.Marker) })
+		counter.With(func(core *replication.Core, _ int64) { core.UseMarker(h.Marker) })
 	}
 	return nil
 }
 
 // readMarker merges the marker's counts. They are facts, so that is safe even if the marker is not valid.
-func (d *disk) readMarker(file *os.File, counter *keys.Counter) (h markerHeader, err error) {
+func (d *disk) readMarker(file *os.File, counter *keylimit.Counter) (h markerHeader, err error) {
 	in := bufio.NewReader(file)
 	if line, err := in.ReadBytes('\n'); err != nil || json.Unmarshal(line, &h) != nil {
 		return h, errDamaged
@@ -104,8 +104,8 @@ func (d *disk) readMarker(file *os.File, counter *keys.Counter) (h markerHeader,
 		return h, errors.New("it belongs to another node or cluster")
 	}
 	room := true
-	damage := readCounts(in, time.Now, func(saved []homes.Saved) {
-		counter.With(func(core *homes.Core, now int64) {
+	damage := readCounts(in, time.Now, func(saved []replication.Saved) {
+		counter.With(func(core *replication.Core, now int64) {
 			for _, s := range saved {
 				room = core.Restore(now, s) && room
 			}

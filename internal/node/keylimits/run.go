@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 const (
@@ -20,7 +20,7 @@ const (
 
 // run is one life of the counter.
 type run struct {
-	counter   *keys.Counter
+	counter   *keylimit.Counter
 	stop      context.CancelFunc
 	newSecret chan struct{} // capacity 1; the secrets are to be saved
 	newNote   chan struct{} // capacity 1; they are to be told
@@ -54,7 +54,7 @@ func (k *Keys) startLocked() {
 	if k.closed {
 		return
 	}
-	counter := keys.NewCounter(keys.Config{
+	counter := keylimit.NewCounter(keylimit.Config{
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
 		Send: func(to string, packet []byte) { k.deps.Mux.Send(to, peer.Counts, packet) },
 	})
@@ -127,7 +127,7 @@ func (k *Keys) endIfUnwanted(r *run) {
 	}
 }
 
-func leave(core *homes.Core, _ int64) { core.Leave() }
+func leave(core *replication.Core, _ int64) { core.Leave() }
 
 // Leave begins to move this node's keys to their next homes. Requests are decided as before, so it
 // comes first in a stop: a process that is killed during a long drain has then lost nothing.

@@ -12,13 +12,13 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/count"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/peer"
-	"github.com/subak-io/subak/internal/unpack"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 // All nodes must hash with the same secrets, so they tell each other theirs, and merge them (secretset.go).
@@ -40,7 +40,7 @@ func (k *Keys) propose() (s secret) {
 		return s
 	}
 	derived, _ := hkdf.Key(sha256.New, k.deps.GossipKey, nil, "subak key limits "+k.deps.Cluster, len(s.Value)) // fails only for a wrong length
-	return secret{Value: keys.Secret(derived)}
+	return secret{Value: keylimit.Secret(derived)}
 }
 
 // startSecretsLocked follows the loading of the counts, which show until when the saved secret has any.
@@ -56,8 +56,8 @@ func (k *Keys) startSecretsLocked(r *run) {
 }
 
 // tableUntil returns when the last lasting count at this node ends, in ms of the wall clock, or 0.
-func tableUntil(counter *keys.Counter) (until int64) {
-	counter.With(func(core *homes.Core, now int64) {
+func tableUntil(counter *keylimit.Counter) (until int64) {
+	counter.With(func(core *replication.Core, now int64) {
 		if left := core.Horizon() - now; left > 0 {
 			until = time.Now().Add(time.Duration(left)).UnixMilli()
 		}
@@ -119,17 +119,17 @@ func (k *Keys) reportLost(h heldSecret) {
 	k.deps.Gaps.Report(durable.Gap{
 		ID: fmt.Sprintf("%s-%08x", durable.Secrets, h.Value.Scope("")), Kind: durable.Secrets, Expires: expires,
 		Cause: fmt.Sprintf("some counts and overrides of keys have no effect: they were made under one of more than %d different secrets of the key hash, "+
-			"which is the most that a cluster keeps; subak key list shows such overrides", keys.MaxSecrets),
+			"which is the most that a cluster keeps; subak key list shows such overrides", keylimit.MaxSecrets),
 	})
 }
 
 // formerLocked returns the former secrets for requests, or nil.
-func (k *Keys) formerLocked() *keys.Former {
-	var list []keys.FormerSecret
+func (k *Keys) formerLocked() *keylimit.Former {
+	var list []keylimit.FormerSecret
 	for _, h := range k.secrets.list[min(1, len(k.secrets.list)):] {
-		list = append(list, keys.FormerSecret{Secret: h.Value, HasCounts: h.CountsUntil != 0, UsedAt: h.UsedAt})
+		list = append(list, keylimit.FormerSecret{Secret: h.Value, HasCounts: h.CountsUntil != 0, UsedAt: h.UsedAt})
 	}
-	return keys.NewFormer(list, k.staff)
+	return keylimit.NewFormer(list, k.staff)
 }
 
 // note is what nodes tell each other. Unknown fields are ignored. v0.3.0 knows the first four.
@@ -160,7 +160,7 @@ func (n *note) secret() secret {
 }
 
 func (n *note) valid() bool {
-	return len(n.Set) <= keys.MaxSecrets && !slices.ContainsFunc(n.Set, func(t toldSecret) bool { return len(t.Value) != len(keys.Secret{}) })
+	return len(n.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(n.Set, func(t toldSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
 }
 
 // secrets returns what a note tells. v0.3.0 does not say what exists under its secret, so that is assumed
@@ -175,7 +175,7 @@ func (n *note) secrets(now int64) (list []heldSecret) {
 		return []heldSecret{h}
 	}
 	for _, t := range n.Set {
-		h := heldSecret{secretUse: secretUse{secret: secret{keys.Secret(t.Value), t.Born}, UsedAt: t.UsedAt}}
+		h := heldSecret{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt}}
 		if t.CountsLeft > 0 {
 			h.CountsUntil = now + min(t.CountsLeft, int64(leftMost))
 		}
@@ -240,7 +240,7 @@ func (k *Keys) notesDue(r *run) (members []string, packet []byte) {
 
 func (k *Keys) receiveNote(from string, packet []byte) {
 	var n note
-	if unpack.Msgpack(packet, &n) != nil || !n.valid() {
+	if decode.Msgpack(packet, &n) != nil || !n.valid() {
 		return
 	}
 	if reply := k.takeNote(from, &n); reply != nil {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/internal/state"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 // secretFile keeps the secrets in two state files inside cluster.data_dir:

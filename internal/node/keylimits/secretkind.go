@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 )
 
 const (
@@ -120,7 +120,7 @@ func (s secretsKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, er
 func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	var c secretsChunk
 	if json.Unmarshal(chunk, &c) != nil || c.Format != secretsFormat || slices.ContainsFunc(c.Secrets, func(x exportedSecret) bool {
-		return len(x.Value) != len(keys.Secret{}) || x.UsedAt < 0 || x.UsedAt >= restoredBorn/2
+		return len(x.Value) != len(keylimit.Secret{}) || x.UsedAt < 0 || x.UsedAt >= restoredBorn/2
 	}) {
 		return errors.New("cannot read the secrets of the key hash: they are damaged, or of a later version")
 	}
@@ -130,7 +130,7 @@ func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	k, now := s.keys, time.Now().UnixMilli()
 	k.mu.Lock()
 	for _, x := range c.Secrets {
-		use := secretUse{secret{keys.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(leftMost)), x.UsedAt}
+		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(leftMost)), x.UsedAt}
 		k.secrets.merge(heldSecret{secretUse: use, overridesUntil: now + restoreFor})
 	}
 	k.updateSecretsLocked(k.running.Load())

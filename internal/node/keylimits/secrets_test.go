@@ -8,16 +8,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/calendar"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/node/keystaff"
-	"github.com/subak-io/subak/internal/peer"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/state"
+	"github.com/subak-io/subak/internal/node/keyadmin"
 	"github.com/subak-io/subak/internal/ratelimit"
-	"github.com/subak-io/subak/internal/state"
 )
 
 // objection is how chaos/mutants recognizes a test that has caught a mutant.
@@ -26,7 +26,7 @@ const objection = `checker "limit" objects at a peak of 0 ppm: `
 // fullNode has real overrides too.
 type fullNode struct {
 	*node
-	desk *keystaff.Desk
+	desk *keyadmin.Desk
 }
 
 // found starts a cluster with a secret of its own. Its nodes take no notice of other clusters.
@@ -177,7 +177,7 @@ func TestSumsAddUpOverSecretsAndAreRefundedOverThem(t *testing.T) {
 	inWorld(t, func(w *world) {
 		add := func(n fullNode, hits int64) int64 {
 			sums := n.Service().Sums()
-			claims := []keys.Claim{sums.Claim([]byte("ada"), 10, 24*time.Hour, time.Hour)}
+			claims := []keylimit.Claim{sums.Claim([]byte("ada"), 10, 24*time.Hour, time.Hour)}
 			if claims[0].Cost = max(hits, 0); hits < 0 {
 				sums.Subtract(w.t.Context(), &claims[0], -hits)
 			}
@@ -316,7 +316,7 @@ func TestASecretBeyondTheBoundIsALoss(t *testing.T) {
 	inWorld(t, func(w *world) {
 		n := w.found("a")[0]
 		n.ask("k", 1)
-		for i := range keys.MaxSecrets {
+		for i := range keylimit.MaxSecrets {
 			if gaps := n.driver.List(durable.Secrets); len(gaps) > 0 {
 				t.Fatalf("with %d secrets: %v", n.secretCount(), gaps)
 			}
@@ -325,7 +325,7 @@ func TestASecretBeyondTheBoundIsALoss(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if gaps := n.driver.List(durable.Secrets); len(gaps) != 1 || n.secretCount() != keys.MaxSecrets {
+		if gaps := n.driver.List(durable.Secrets); len(gaps) != 1 || n.secretCount() != keylimit.MaxSecrets {
 			t.Errorf("%d secrets are kept, and the gaps are %v", n.secretCount(), gaps)
 		}
 		n.expect("with all of them", "k", perHour-1)

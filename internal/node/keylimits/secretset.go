@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys"
+	"github.com/subak-io/subak/internal/keylimit"
 )
 
 // The secrets of a cluster are a set, which nodes merge. New requests are counted under the current one,
-// and the former ones are kept while counts or overrides exist under them (see keys.Former).
+// and the former ones are kept while counts or overrides exist under them (see keylimit.Former).
 //
 // The current secret is the one with the lowest Born, which is the rule of v0.3.0 too. That release knows no
 // former secrets, so the current one should be the one whose state matters most. When it is not, a node gives
@@ -39,7 +39,7 @@ const (
 
 // secret never appears in the status or the log.
 type secret struct {
-	Value keys.Secret `json:"value"`
+	Value keylimit.Secret `json:"value"`
 	// Born orders the secrets. It begins as the wall clock, in ms, of the node that settled it, and is 0 for
 	// a proposal. It is only compared with other such values, so all nodes find the same order.
 	Born uint64 `json:"born"`
@@ -85,9 +85,9 @@ func (h *heldSecret) extend(until int64) {
 
 // user is what one member has named as its current secret.
 type user struct {
-	named        keys.Secret
+	named        keylimit.Secret
 	since, heard int64
-	using        *keys.Secret // the last one that it has named for long enough
+	using        *keylimit.Secret // the last one that it has named for long enough
 }
 
 // secretSet is the secrets that a node knows. It is pure.
@@ -105,7 +105,7 @@ func (s *secretSet) current() secret {
 	return s.list[0].secret
 }
 
-func (s *secretSet) find(value keys.Secret) *heldSecret {
+func (s *secretSet) find(value keylimit.Secret) *heldSecret {
 	if i := slices.IndexFunc(s.list, func(h heldSecret) bool { return h.Value == value }); i >= 0 {
 		return &s.list[i]
 	}
@@ -152,7 +152,7 @@ func (s *secretSet) count(now int64, a activity) {
 }
 
 // hear notes the secret that a member has named as its current one.
-func (s *secretSet) hear(now int64, member string, value keys.Secret) {
+func (s *secretSet) hear(now int64, member string, value keylimit.Secret) {
 	if s.users == nil {
 		s.users = map[string]user{}
 	}
@@ -168,7 +168,7 @@ func (s *secretSet) hear(now int64, member string, value keys.Secret) {
 
 // usedByMajority reports whether most members are using a secret. A node outside the roster has no say, and
 // follows any member at once: the members do not learn its secrets, so they would miss what it counts.
-func (s *secretSet) usedByMajority(value keys.Secret, self string, members []string) bool {
+func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members []string) bool {
 	outside, using := !slices.Contains(members, self), 0
 	for _, name := range members {
 		u, heard := s.users[name]
@@ -207,7 +207,7 @@ func (s *secretSet) update(now int64, self string, members []string) (lost []hel
 		//mutant:keep-secrets set true
 		return !h.hasState(now)
 	})
-	kept := min(len(former), keys.MaxSecrets-1)
+	kept := min(len(former), keylimit.MaxSecrets-1)
 	lost, s.list = slices.Clone(former[kept:]), s.list[:1+kept]
 	return lost
 }

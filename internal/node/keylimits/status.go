@@ -7,12 +7,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/keys/wire"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 const (
@@ -41,7 +41,7 @@ func lasts(since *int64, now int64, holds bool) bool {
 // report is a status with the figures that only metrics show.
 type report struct {
 	api.KeyCounter
-	stats   homes.Stats
+	stats   replication.Stats
 	secrets int
 }
 
@@ -51,8 +51,8 @@ func (k *Keys) report() *report {
 	if running == nil {
 		return nil
 	}
-	var s homes.Stats
-	running.counter.With(func(core *homes.Core, now int64) {
+	var s replication.Stats
+	running.counter.With(func(core *replication.Core, now int64) {
 		s = core.Stats()
 		if longest := running.vote.longest.Load(); longest > 0 {
 			s.StrictServes = core.ServesStrict(now, time.Duration(longest))
@@ -71,7 +71,7 @@ func (k *Keys) report() *report {
 			l = k.setting.Outgoing[i]
 		}
 		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.In(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: map[string]int64{}}
-		for result := range keys.Results {
+		for result := range keylimit.Results {
 			c.Requests[result.String()] = k.tally.Of(l.Name)[result].Load()
 		}
 		c.UnknownPlans, c.UnknownPlanNames = k.tally.UnknownPlans(l.Name).Read()

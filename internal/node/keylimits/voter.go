@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 // This file decides what happens while the node cannot get its vote on strict counts. It reports a
@@ -84,8 +84,8 @@ func (k *Keys) watchVote(r *run) {
 			k.reportLoss("had no majority, and began the cluster anew", leftBehind)
 		}
 	}
-	var v homes.Voter
-	r.counter.With(func(core *homes.Core, now int64) { v = core.Voter(now) })
+	var v replication.Voter
+	r.counter.With(func(core *replication.Core, now int64) { v = core.Voter(now) })
 	switch {
 	case v.CaughtUp:
 		k.endWait(w)
@@ -100,17 +100,17 @@ func (k *Keys) watchVote(r *run) {
 	k.recoverAbandoned(w, s.Members, v.CaughtUp)
 }
 
-func (k *Keys) whileBlocked(r *run, v homes.Voter) {
+func (k *Keys) whileBlocked(r *run, v replication.Voter) {
 	w, longest := &r.vote, k.longestStrictPeriod()
 	w.longest.Store(int64(longest))
 	if w.firstStart {
 		longest = 0
 	}
 	var serves, resumed bool
-	r.counter.With(func(core *homes.Core, now int64) {
+	r.counter.With(func(core *replication.Core, now int64) {
 		serves = core.ResumeIfExpired(now, longest) || longest == 0 || core.ServesStrict(now, longest)
 	})
-	accept := func(core *homes.Core, now int64) { resumed = core.AcceptLoss(now) }
+	accept := func(core *replication.Core, now int64) { resumed = core.AcceptLoss(now) }
 	switch waited := k.deps.Now() - w.blockedSince; {
 	case serves:
 		k.endWait(w)
@@ -127,11 +127,11 @@ func (k *Keys) whileBlocked(r *run, v homes.Voter) {
 		}
 	case !slices.ContainsFunc(k.deps.Gaps.List(durable.KeyCounts), func(g durable.Gap) bool { return g.ID == w.gapID && time.Now().Before(g.Expires) }):
 		w.gapID = gapID(waitPrefix, k.deps.Name)
-		k.deps.Gaps.Report(durable.Gap{ID: w.gapID, Kind: durable.KeyCounts, Cause: k.waitCause(v), Expires: time.Now().Add(homes.Expiry(longest))})
+		k.deps.Gaps.Report(durable.Gap{ID: w.gapID, Kind: durable.KeyCounts, Cause: k.waitCause(v), Expires: time.Now().Add(replication.Expiry(longest))})
 	}
 }
 
-func (k *Keys) waitCause(v homes.Voter) string {
+func (k *Keys) waitCause(v replication.Voter) string {
 	const orAccept = "If you accept the loss instead, they serve at once, and keys may use those counts again"
 	if v.TableFull {
 		return fmt.Sprintf("strict key limits refuse requests: node %s had no room for all counts of the other nodes. "+
@@ -155,7 +155,7 @@ func (k *Keys) reportLoss(what string, absent []string) {
 	if k.deps.Recovery.Partitions {
 		cause += ". If they still run behind a partition, each side grants the whole limit"
 	}
-	expires := time.Now().Add(max(lossShownFor, homes.Expiry(k.longestStrictPeriod())))
+	expires := time.Now().Add(max(lossShownFor, replication.Expiry(k.longestStrictPeriod())))
 	k.deps.Gaps.Report(durable.Gap{ID: gapID(lossPrefix, k.deps.Name), Kind: durable.KeyCounts, Cause: cause, Expires: expires})
 }
 
@@ -193,7 +193,7 @@ func gapStem(prefix, node string) string {
 }
 
 // followRosterLocked gives a running counter the members, which may be those of another lineage.
-func (r *run) followRosterLocked(core *homes.Core, now int64, s *Setting) {
+func (r *run) followRosterLocked(core *replication.Core, now int64, s *Setting) {
 	if s.Lineage == r.lineage {
 		core.SetMembers(now, s.Members)
 	} else {

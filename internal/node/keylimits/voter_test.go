@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys/policy"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func strictPer(period time.Duration) []policy.Limit {

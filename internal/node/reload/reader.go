@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/subak-io/subak/internal/base/filewatch"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/filewatch"
 )
 
 // reader loads the configuration, and follows what depends on its last content: the files that

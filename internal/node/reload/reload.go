@@ -17,15 +17,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/filewatch"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/filewatch"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/node/changes"
-	"github.com/subak-io/subak/internal/node/loop"
 )
 
 // lookEvery is the polling interval for watched files. A change counts once two polls have

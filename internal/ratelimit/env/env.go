@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/ratelimit"
-	"github.com/subak-io/subak/internal/strict"
 )
 
 // ownName is that of the only door, and stands in for the node's.
@@ -75,7 +75,7 @@ func (v *variables) log() config.Log {
 }
 
 func (v *variables) door() (e config.Envoy) {
-	strict.SetDefaults(reflect.ValueOf(&e).Elem())
+	yamlfile.SetDefaults(reflect.ValueOf(&e).Elem())
 	e.Name, e.Listen = ownName, v.endpoint("GRPC_HOST", "GRPC_PORT", 8081)
 	if path := v.values["GRPC_UDS"]; path != "" {
 		e.Listen = config.Endpoint{Network: "unix", Address: path}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/subak-io/subak/internal/status"
+	"github.com/subak-io/subak/internal/admin/status"
 )
 
 const (

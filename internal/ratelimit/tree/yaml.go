@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/textfile"
 )
 
 // This file reads YAML as envoyproxy/ratelimit's library, yaml.v2, does. yaml.v3 has

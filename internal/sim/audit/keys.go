@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	keypolicy "github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // keyGame is one player against one key limit. Keys do not compete, so it needs no rivals.
 type keyGame struct {
-	limit  keypolicy.Limit
+	limit  policy.Limit
 	open   bool // a client can choose what the doors read
 	nodes  int
 	wait   time.Duration
@@ -34,12 +34,12 @@ type keyGame struct {
 	played map[behavior]float64 // strategies share their honest rounds
 }
 
-func newKeyGame(cfg *config.Config, l keypolicy.Limit, seed uint64) keyGame {
+func newKeyGame(cfg *config.Config, l policy.Limit, seed uint64) keyGame {
 	g := keyGame{limit: l, nodes: 3, wait: cfg.Node.KeyWait, seed: seed}
 	if !cfg.Nodes.Auto() {
 		g.nodes = min(g.nodes, len(cfg.Nodes))
 	}
-	byAddress := !slices.ContainsFunc(l.Per, func(s keypolicy.Source) bool { return s.From != keypolicy.Client })
+	byAddress := !slices.ContainsFunc(l.Per, func(s policy.Source) bool { return s.From != policy.Client })
 	for _, d := range cfg.Listeners {
 		if len(d.TrustedPeers) == 0 && !d.Listen.Addr().IsLoopback() {
 			g.open = g.open || !byAddress || d.TrustedHops > 0
@@ -98,7 +98,7 @@ type keyPlayer struct {
 	behavior
 	keyGame
 	world   *keynet.World
-	entry   *keys.Entry
+	entry   *keylimit.Entry
 	plan    string
 	key     int
 	cost    int64
@@ -143,8 +143,8 @@ func (p *keyPlayer) prepare() {
 	}
 	p.period, p.cost = min(period, keyPeriodMost), max(1, written.Units/keyBatches)
 	p.shorter = float64(period) / float64(p.period)
-	played := func(units int64) keypolicy.Allowed {
-		return keypolicy.Allowed{Amounts: []keypolicy.Amount{{Units: units, Period: p.period}}}
+	played := func(units int64) policy.Allowed {
+		return policy.Allowed{Amounts: []policy.Amount{{Units: units, Period: p.period}}}
 	}
 	best := written.Units
 	for _, plan := range l.Plans {
@@ -158,11 +158,11 @@ func (p *keyPlayer) prepare() {
 			best = max(best, units)
 		}
 	}
-	l.Default, l.Keys, l.Plans = played(written.Units), nil, map[string]keypolicy.Allowed{"best": played(best)}
+	l.Default, l.Keys, l.Plans = played(written.Units), nil, map[string]policy.Allowed{"best": played(best)}
 	if p.urgent && p.open {
 		p.plan = "best"
 	}
-	p.entry = keys.NewLimits([]keypolicy.Limit{l}, keys.Setting{}).Entries[0]
+	p.entry = keylimit.NewLimits([]policy.Limit{l}, keylimit.Setting{}).Entries[0]
 	w := p.world
 	w.Slots, w.Tuning.Wait = keySlots, p.wait
 	w.Delay = func(_, _ *keynet.Node) time.Duration { return 15 * time.Millisecond }
@@ -198,12 +198,12 @@ func (p *keyPlayer) attempt(node *keynet.Node, useful bool, repeats int) {
 	claims, _ := p.entry.Claims(nil, p.entry.Hash(fmt.Append(nil, key)), p.plan, p.cost)
 	r := claims[0].Request
 	r.ID = r.ID/(table.Slots/keySlots) | 1
-	node.Request(r, func(v homes.Verdict, _ bool) {
+	node.Request(r, func(v replication.Verdict, _ bool) {
 		switch work := p.cost; {
 		case v.OK:
 			if p.pads && p.limit.CostOf != "" { // the answer shows the true cost
 				work *= padding
-				node.Correct(homes.Request{ID: r.ID, Rule: r.Rule, Cost: work - p.cost}, v.Tag)
+				node.Correct(replication.Request{ID: r.ID, Rule: r.Rule, Cost: work - p.cost}, v.Tag)
 			}
 			if useful && w.Now >= p.from {
 				p.work += work

@@ -22,7 +22,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 

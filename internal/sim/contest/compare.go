@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/report"
 )
 

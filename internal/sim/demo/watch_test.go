@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 	nodes "github.com/subak-io/subak/internal/sim/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/table"
+	"github.com/subak-io/subak/internal/base/csvfile"
 )
 
 // The columns of a trace.
@@ -41,7 +41,7 @@ func columnOf(cell string) (column int, unit string) {
 	return slices.IndexFunc(columnNames[:], func(names []string) bool { return slices.Contains(names, cell) }), unit
 }
 
-func scoreHeader(cells []string, _ []table.Row) (known int) {
+func scoreHeader(cells []string, _ []csvfile.Row) (known int) {
 	for _, cell := range cells {
 		if column, _ := columnOf(cell); column >= 0 {
 			known++
@@ -51,15 +51,15 @@ func scoreHeader(cells []string, _ []table.Row) (known int) {
 }
 
 // header finds the cell of each column.
-func (p *csvReader) header(head table.Row) error {
+func (p *csvReader) header(head csvfile.Row) error {
 	p.at = slices.Repeat([]int{-1}, columnCount)
 	for i, cell := range head.Cells {
 		column, unit := columnOf(cell)
 		switch {
 		case column < 0:
-			p.note("column %d, %s, is ignored", i+1, table.Quote(cell))
+			p.note("column %d, %s, is ignored", i+1, csvfile.Quote(cell))
 		case p.at[column] >= 0:
-			return head.Fault(i, fmt.Sprintf("%s and column %d both hold the %s", table.Quote(cell), p.at[column]+1, columnNames[column][0]), "rename or remove one of them")
+			return head.Fault(i, fmt.Sprintf("%s and column %d both hold the %s", csvfile.Quote(cell), p.at[column]+1, columnNames[column][0]), "rename or remove one of them")
 		case (column == demandColumn || column == legitColumn) && !perSecond.MatchString(unit):
 			return wrongUnit(head, i, unit)
 		default:
@@ -76,22 +76,22 @@ func (p *csvReader) header(head table.Row) error {
 		}
 	}
 	if len(missing) > 0 {
-		return head.Fault(-1, fmt.Sprintf("the header %s has no column named %s", table.Quote(strings.Join(head.Cells, ",")), strings.Join(missing, " or ")), headerFix)
+		return head.Fault(-1, fmt.Sprintf("the header %s has no column named %s", csvfile.Quote(strings.Join(head.Cells, ",")), strings.Join(missing, " or ")), headerFix)
 	}
 	return nil
 }
 
-func wrongUnit(row table.Row, cell int, unit string) error {
-	return row.Fault(cell, fmt.Sprintf("the unit %s is not requests or bytes per second", table.Quote(unit)), "convert the column to a rate per second, and remove the unit")
+func wrongUnit(row csvfile.Row, cell int, unit string) error {
+	return row.Fault(cell, fmt.Sprintf("the unit %s is not requests or bytes per second", csvfile.Quote(unit)), "convert the column to a rate per second, and remove the unit")
 }
 
 // annotation reports whether a row contains totals or units. A row that names a node is always
 // data.
-func (p *csvReader) annotation(row table.Row) (bool, error) {
+func (p *csvReader) annotation(row csvfile.Row) (bool, error) {
 	if at := p.at[locationColumn]; at < len(row.Cells) && p.nodes.Find(row.Cells[at]) >= 0 {
 		return false, nil
 	}
-	if slices.ContainsFunc(row.Cells, table.IsTotal) {
+	if slices.ContainsFunc(row.Cells, csvfile.IsTotal) {
 		p.note("line %d is ignored as a row of totals", row.Line)
 		return true, nil
 	}

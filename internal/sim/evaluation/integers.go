@@ -5,7 +5,7 @@ import (
 	"math/bits"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/wide"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // muldiv is a*b/c rounded down, for a, b >= 0, c > 0 and a quotient that fits.

@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 

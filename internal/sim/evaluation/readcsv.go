@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/table"
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Limits of a trace.
@@ -24,14 +24,14 @@ const (
 // legitimate part of the demand; docs/reference/files.md has the format. Rows with the same time form one
 // cycle. decimalMark is '.' or ',', or 0 to detect it from the file.
 func ReadCSV(r io.Reader, names Names, decimalMark byte) (*Recorded, error) {
-	t, err := table.Open(r, scoreHeader)
+	t, err := csvfile.Open(r, scoreHeader)
 	if errors.Is(err, io.EOF) {
-		return nil, &table.Error{What: "the file is empty", Fix: headerFix}
+		return nil, &csvfile.Error{What: "the file is empty", Fix: headerFix}
 	}
 	if err != nil {
 		return nil, err
 	}
-	p := &csvReader{table: t, out: &Recorded{names: names}, nodes: table.NewIndex(names.Nodes), classes: table.NewIndex(names.Classes)}
+	p := &csvReader{table: t, out: &Recorded{names: names}, nodes: csvfile.NewIndex(names.Nodes), classes: csvfile.NewIndex(names.Classes)}
 	if t.Above > 0 {
 		p.note("the text above the header on line %d is ignored", t.Header.Line)
 	}
@@ -40,7 +40,7 @@ func ReadCSV(r io.Reader, names Names, decimalMark byte) (*Recorded, error) {
 	}
 	p.numbers = t.Numbers(p.at[demandColumn], p.at[legitColumn], p.at[timeColumn])
 	p.numbers.Mark, p.numbers.Unit = decimalMark, "/s"
-	p.times = table.NewTimes(p.numbers, p.at[timeColumn])
+	p.times = csvfile.NewTimes(p.numbers, p.at[timeColumn])
 	for {
 		row, err := t.Next()
 		if errors.Is(err, io.EOF) {
@@ -56,11 +56,11 @@ func ReadCSV(r io.Reader, names Names, decimalMark byte) (*Recorded, error) {
 }
 
 type csvReader struct {
-	table          *table.Reader
-	numbers        *table.Numbers
-	times          *table.Times
+	table          *csvfile.Reader
+	numbers        *csvfile.Numbers
+	times          *csvfile.Times
 	at             []int // the cell of each column, or -1
-	nodes, classes table.Index
+	nodes, classes csvfile.Index
 	out            *Recorded // its cycles are indexed by the ids from times until finish sorts them
 }
 
@@ -72,7 +72,7 @@ func (p *csvReader) note(format string, args ...any) {
 	}
 }
 
-func (p *csvReader) row(row table.Row) error {
+func (p *csvReader) row(row csvfile.Row) error {
 	if skip, err := p.annotation(row); skip {
 		return err
 	}
@@ -104,7 +104,7 @@ func (p *csvReader) row(row table.Row) error {
 	return nil
 }
 
-func (p *csvReader) sample(row table.Row) (sample, error) {
+func (p *csvReader) sample(row csvfile.Row) (sample, error) {
 	names := &p.out.names
 	node, nodeErr := p.name(row, locationColumn, p.nodes, names.Nodes)
 	class, classErr := p.name(row, classColumn, p.classes, names.Classes)
@@ -120,20 +120,20 @@ func (p *csvReader) sample(row table.Row) (sample, error) {
 }
 
 // name returns the position of a row's node or class, or 0 without such a column.
-func (p *csvReader) name(row table.Row, column int, index table.Index, names []string) (int, error) {
+func (p *csvReader) name(row csvfile.Row, column int, index csvfile.Index, names []string) (int, error) {
 	at := p.at[column]
 	if at < 0 {
 		return 0, nil
 	}
 	i := index.Find(row.Cells[at])
 	if i < 0 {
-		return 0, row.Fault(at, fmt.Sprintf("%s %s is not in the budget file", columnNames[column][0], table.Quote(row.Cells[at])), "write "+strict.OneOf(names))
+		return 0, row.Fault(at, fmt.Sprintf("%s %s is not in the budget file", columnNames[column][0], csvfile.Quote(row.Cells[at])), "write "+yamlfile.OneOf(names))
 	}
 	return i, nil
 }
 
 // rate returns a rate rounded to six decimals, or 0 without such a column.
-func (p *csvReader) rate(row table.Row, column int) (allocator.Rate, error) {
+func (p *csvReader) rate(row csvfile.Row, column int) (allocator.Rate, error) {
 	at, name := p.at[column], columnNames[column][0]
 	if at < 0 {
 		return 0, nil
@@ -142,8 +142,8 @@ func (p *csvReader) rate(row table.Row, column int) (allocator.Rate, error) {
 	switch {
 	case row.Cells[at] == "":
 		return 0, row.Fault(at, name+" is empty", "write 0 for none, or remove the row")
-	case errors.Is(err, table.ErrNoNumber) || n.Whole < 0 || n.Nanos < 0:
-		return 0, row.Fault(at, fmt.Sprintf("%s %s is not a rate", name, table.Quote(row.Cells[at])), "write units per second, 0 or more, such as 1234.5")
+	case errors.Is(err, csvfile.ErrNoNumber) || n.Whole < 0 || n.Nanos < 0:
+		return 0, row.Fault(at, fmt.Sprintf("%s %s is not a rate", name, csvfile.Quote(row.Cells[at])), "write units per second, 0 or more, such as 1234.5")
 	case n.Whole > maxDemand:
 		return 0, row.Fault(at, fmt.Sprintf("%s %d is too much", name, n.Whole), fmt.Sprintf("write at most %d", maxDemand))
 	}
@@ -186,7 +186,7 @@ func (r *Recorded) repeatedRow() error {
 	for _, cycle := range r.cycles {
 		for _, s := range cycle {
 			if other := lines[s.cell]; other != 0 {
-				return &table.Error{
+				return &csvfile.Error{
 					Line: int(s.line),
 					What: fmt.Sprintf("location %s and class %s already have a row for this time, on line %d", r.names.Nodes[int(s.cell)%nodes], r.names.Classes[int(s.cell)/nodes], other),
 					Fix:  "add the rows up; if their times should differ, save them with seconds and in UTC",

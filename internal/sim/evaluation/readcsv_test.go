@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/textfile/textfiletest"
+	"github.com/subak-io/subak/internal/base/textfile/textfiletest"
 )
 
 func TestATraceIsTheSameHoweverItWasSaved(t *testing.T) {

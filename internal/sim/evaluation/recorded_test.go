@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/table"
+	"github.com/subak-io/subak/internal/base/csvfile"
 )
 
 var twoByTwo = Names{Nodes: []string{"ams", "fra"}, Classes: []string{"high", "low"}}
@@ -104,7 +104,7 @@ func TestAnErrorInATraceIsSaidWithItsPlaceAndFix(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := read(c.text)
-			if _, ok := errors.AsType[*table.Error](err); !ok || !strings.Contains(err.Error(), c.says) {
+			if _, ok := errors.AsType[*csvfile.Error](err); !ok || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%v, want %q", err, c.says)
 			}
 		})

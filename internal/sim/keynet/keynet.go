@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
 // World is some nodes and the network between them.
@@ -18,7 +18,7 @@ type World struct {
 	Now    time.Duration
 	Rand   *rand.Rand
 	Nodes  []*Node
-	Tuning homes.Tuning
+	Tuning replication.Tuning
 	Slots  int // that keys lie in; few make a start cheap
 	// Delay is the time from one node to another. A packet is lost if it is negative.
 	Delay func(from, to *Node) time.Duration
@@ -35,10 +35,10 @@ type World struct {
 type Node struct {
 	Name    string
 	Index   int
-	Core    *homes.Core // nil while it is down
-	Members []string    // the roster as this machine knows it
+	Core    *replication.Core // nil while it is down
+	Members []string          // the roster as this machine knows it
 	Disk    []saved
-	Marker  *homes.Marker // on the disk, from a clean stop
+	Marker  *replication.Marker // on the disk, from a clean stop
 
 	w       *World
 	offset  int64 // of its clock
@@ -47,13 +47,13 @@ type Node struct {
 }
 
 type saved struct {
-	homes.Saved
+	replication.Saved
 	at time.Duration
 }
 
 // NewWorld returns n machines that are down, a quarter of a millisecond apart.
 func NewWorld(seed uint64, n int) *World {
-	w := &World{Rand: rand.New(rand.NewPCG(seed, 26)), Slots: table.Slots, byName: map[string]*Node{}, Tuning: homes.Tuning{Lots: 1 << 22, Wait: 10 * time.Millisecond}}
+	w := &World{Rand: rand.New(rand.NewPCG(seed, 26)), Slots: table.Slots, byName: map[string]*Node{}, Tuning: replication.Tuning{Lots: 1 << 22, Wait: 10 * time.Millisecond}}
 	w.Delay = func(_, _ *Node) time.Duration { return 250 * time.Microsecond }
 	for i := range n {
 		node := &Node{Name: fmt.Sprint("n", i), Index: i, w: w}
@@ -112,7 +112,7 @@ func (n *Node) SetMembers(names []string) {
 func (n *Node) Start() {
 	w := n.w
 	n.offset, n.paused, n.turnDue = 1+w.Rand.Int64N(int64(100*time.Hour)), 0, -1
-	n.Core = homes.New(homes.Config{Name: n.Name, Life: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
+	n.Core = replication.New(replication.Config{Name: n.Name, Life: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
 	for _, s := range n.Disk {
 		s.Left -= w.Now - s.at
 		n.Core.Import(n.now(), s.Saved)
@@ -159,7 +159,7 @@ func (n *Node) Save() {
 }
 
 // Export returns the counts of a slot that Save would write.
-func (n *Node) Export(slot int) []homes.Saved { return n.Core.Export(n.now(), slot, nil) }
+func (n *Node) Export(slot int) []replication.Saved { return n.Core.Export(n.now(), slot, nil) }
 
 // saveMarker adds the vote and all strict counts to the disk. Whoever empties Disk destroys it too.
 func (n *Node) saveMarker() {
@@ -176,24 +176,24 @@ func (n *Node) saveMarker() {
 }
 
 // With calls f with the running core and its time, after any pause.
-func (n *Node) With(f func(core *homes.Core, now int64)) { n.do(func() { f(n.Core, n.now()) }) }
+func (n *Node) With(f func(core *replication.Core, now int64)) { n.do(func() { f(n.Core, n.now()) }) }
 
 // Pause stops the process for a while. What arrives meanwhile waits.
 func (n *Node) Pause(d time.Duration) { n.paused = max(n.paused, n.w.Now+d) }
 
 // Request asks a node for a verdict. done is not called if the node dies first.
-func (n *Node) Request(r homes.Request, done func(v homes.Verdict, waited bool)) {
+func (n *Node) Request(r replication.Request, done func(v replication.Verdict, waited bool)) {
 	n.do(func() {
 		if v, decided := n.Core.Take(n.now(), &r); decided {
 			done(v, false)
 			return
 		}
-		n.Core.Wait(n.now(), &r, &homes.Waiter{Done: func(v homes.Verdict) { done(v, true) }})
+		n.Core.Wait(n.now(), &r, &replication.Waiter{Done: func(v replication.Verdict) { done(v, true) }})
 	})
 }
 
 // Correct changes a cost afterwards.
-func (n *Node) Correct(r homes.Request, tag uint32) {
+func (n *Node) Correct(r replication.Request, tag uint32) {
 	n.w.After(0, func() { n.do(func() { n.Core.Correct(n.now(), &r, tag) }) })
 }
 

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // Node is one subak node over all its processes: a name, an admin address and files in the

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/strict"
 )
 
 // WhatIfBudget is one budget of a file.
@@ -182,7 +182,7 @@ func (b *WhatIfBudget) changeNodes(c *WhatIfChange) error {
 }
 
 func noSuch(flag, what, name string, known []string) error {
-	return fmt.Errorf("--%s: no %s %q; fix: %s", flag, what, name, strict.Suggestion(name, known))
+	return fmt.Errorf("--%s: no %s %q; fix: %s", flag, what, name, yamlfile.Suggestion(name, known))
 }
 
 // WhatIfCases returns a case for the trace under the current budget and, unless c is zero, one under

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/subak-io/subak/internal/api"
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/report"
 )
@@ -46,7 +46,7 @@ listeners:
     budget: calls
     wait: 1m
     backends:
-%s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, money.Words(greedyMicro), listen, teamKeys, &backends)
+%s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, pricing.Words(greedyMicro), listen, teamKeys, &backends)
 }
 
 // TeamKeys returns the file of the teams' keys.
@@ -88,9 +88,9 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	t.Say("2. Three teams make %d calls at once, in three regions. Nothing was tuned.", parallel)
 	claim("calls to the idle account that failed", t.Burst(ctx))
 
-	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, money.Words(greedyMicro))
+	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, pricing.Words(greedyMicro))
 	spent, last := t.spend(ctx)
-	t.Say("   after %s: %s", money.Words(spent), last)
+	t.Say("   after %s: %s", pricing.Words(spent), last)
 	claim("teams that their dollar limit did not stop by name", countOutcomes(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
 	claims = append(claims, report.AtMost("its spending beyond the limit, in calls", float64(max(spent-greedyMicro, 0))/dearestCall, 1))
 
@@ -110,8 +110,8 @@ func (t *Tour) Play(ctx context.Context) (bill api.Usage, claims []report.Claim,
 	}
 	a, b := east.Totals(), west.Totals()
 	owed := (a.Input+b.Input)*inputPrice + (a.Output+b.Output)*outputPrice
-	billed, _, err := money.Decimal(bill.USD, 6)
-	t.Say("6. The bill of all three nodes is $%s. By its own count, the provider is owed $%s.", bill.USD, money.Sum{Micro: owed})
+	billed, _, err := pricing.Decimal(bill.USD, 6)
+	t.Say("6. The bill of all three nodes is $%s. By its own count, the provider is owed $%s.", bill.USD, pricing.Sum{Micro: owed})
 	claim("calls that the provider refused", int(a.Refused+b.Refused+a.Unauthorized+b.Unauthorized))
 	claim("difference between the bill and the provider's, microdollars", int(max(billed-owed, owed-billed)))
 	return bill, claims, err

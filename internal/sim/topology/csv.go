@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/table"
-	"github.com/subak-io/subak/internal/textfile"
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/base/textfile"
 )
 
 // maxCSV is ten times the size of MaxPlaces squared cells with all the digits of a float.
@@ -51,9 +51,9 @@ func FromCSV(name string, r io.Reader) (Topology, error) {
 	if err != nil {
 		return Topology{}, err
 	}
-	rows, err := table.Open(bytes.NewReader(text), placesWithRows)
+	rows, err := csvfile.Open(bytes.NewReader(text), placesWithRows)
 	if errors.Is(err, io.EOF) {
-		err = &table.Error{Line: 1, What: "the table is empty", Fix: shapeAdvice}
+		err = &csvfile.Error{Line: 1, What: "the table is empty", Fix: shapeAdvice}
 	}
 	if err != nil {
 		return Topology{}, err
@@ -71,7 +71,7 @@ func FromCSV(name string, r io.Reader) (Topology, error) {
 const shapeAdvice = "write a header with a corner cell and the names of the places, then a row for each place with its name in the first cell"
 
 // placesWithRows recognizes the header: its cells are the names of the rows below.
-func placesWithRows(cells []string, below []table.Row) (n int) {
+func placesWithRows(cells []string, below []csvfile.Row) (n int) {
 	labels := labelsOf(below)
 	for _, cell := range cells[1:] {
 		if name := strings.ToLower(cell); labels[name] && !strings.ContainsAny(name, ",;\t|") {
@@ -86,7 +86,7 @@ func placesWithRows(cells []string, below []table.Row) (n int) {
 }
 
 // labelsOf are the first cells of rows, in lower case.
-func labelsOf(rows []table.Row) map[string]bool {
+func labelsOf(rows []csvfile.Row) map[string]bool {
 	labels := map[string]bool{}
 	for _, row := range rows {
 		labels[strings.ToLower(row.Cells[0])] = row.Cells[0] != ""
@@ -97,23 +97,23 @@ func labelsOf(rows []table.Row) map[string]bool {
 // matrix is a CSV while it is read.
 type matrix struct {
 	topology Topology
-	header   table.Row
-	numbers  *table.Numbers
-	places   table.Index
+	header   csvfile.Row
+	numbers  *csvfile.Numbers
+	places   csvfile.Index
 	column   []int // of the header: position of the place, -1 for any other column
 	seen     []int // line of each place's row, 0 for none yet
 	problems []error
 }
 
 func (t *matrix) problem(line int, what, fix string) {
-	t.problems = append(t.problems, &table.Error{Line: line, What: what, Fix: fix})
+	t.problems = append(t.problems, &csvfile.Error{Line: line, What: what, Fix: fix})
 }
 
 func (t *matrix) warn(what string) {
 	t.topology.Warnings = append(t.topology.Warnings, "topology "+t.topology.Name+": "+what)
 }
 
-func (t *matrix) read(rows *table.Reader) {
+func (t *matrix) read(rows *csvfile.Reader) {
 	below, err := rows.Peek(maxCSV)
 	if !errors.Is(err, io.EOF) {
 		t.problems = append(t.problems, err)
@@ -137,7 +137,7 @@ func (t *matrix) read(rows *table.Reader) {
 }
 
 // head reads the header and reports whether rows can be read by it.
-func (t *matrix) head(below []table.Row) bool {
+func (t *matrix) head(below []csvfile.Row) bool {
 	line, record, labels := t.header.Line, t.header.Cells, labelsOf(below)
 	t.column = make([]int, len(record))
 	first := map[string]int{}
@@ -157,7 +157,7 @@ func (t *matrix) head(below []table.Row) bool {
 			continue
 		}
 		if !labels[strings.ToLower(name)] && isRemark(c, below) {
-			t.warn(fmt.Sprintf("column %d, %s, is ignored: it has no row and no numbers", c+1, table.Quote(name)))
+			t.warn(fmt.Sprintf("column %d, %s, is ignored: it has no row and no numbers", c+1, csvfile.Quote(name)))
 			continue
 		}
 		if !plain(name) {
@@ -176,7 +176,7 @@ func (t *matrix) head(below []table.Row) bool {
 	if len(t.problems) > 0 {
 		return false
 	}
-	t.places = table.NewIndex(t.topology.Names())
+	t.places = csvfile.NewIndex(t.topology.Names())
 	t.seen = make([]int, len(t.topology.Places))
 	t.topology.OneWay = square(len(t.topology.Places))
 	return true
@@ -187,8 +187,8 @@ func isAttribute(name string) bool {
 }
 
 // isRemark reports whether column c has no numbers in it.
-func isRemark(c int, rows []table.Row) bool {
-	return len(rows) > 1 && !slices.ContainsFunc(rows, func(row table.Row) bool {
+func isRemark(c int, rows []csvfile.Row) bool {
+	return len(rows) > 1 && !slices.ContainsFunc(rows, func(row csvfile.Row) bool {
 		return c >= len(row.Cells) || strings.IndexAny(row.Cells[c], "0123456789") == 0
 	})
 }
@@ -196,11 +196,11 @@ func isRemark(c int, rows []table.Row) bool {
 // plain reports whether a node may have the name.
 var plain = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`).MatchString
 
-func (t *matrix) row(row table.Row) {
+func (t *matrix) row(row csvfile.Row) {
 	line, record := row.Line, row.Cells
 	i := t.places.Find(record[0])
 	switch {
-	case i < 0 && table.IsTotal(record[0]):
+	case i < 0 && csvfile.IsTotal(record[0]):
 		return
 	case record[0] == "":
 		t.problem(line, "the row has no name in its first cell", "name its place, or remove it; round trips are always in ms")
@@ -229,21 +229,21 @@ func (t *matrix) row(row table.Row) {
 }
 
 // number reads a decimal number within bounds.
-func (t *matrix) number(row table.Row, c int, what string, least, most float64) (float64, bool) {
+func (t *matrix) number(row csvfile.Row, c int, what string, least, most float64) (float64, bool) {
 	n, err := t.numbers.Read(row, c)
-	if err != nil && !errors.Is(err, table.ErrNoNumber) {
+	if err != nil && !errors.Is(err, csvfile.ErrNoNumber) {
 		t.problems = append(t.problems, err)
 		return 0, false
 	}
 	x := n.Float()
 	if err != nil || x < least || x > most {
-		t.problem(row.Line, what+": "+table.Quote(row.Cells[c]), fmt.Sprintf("a number from %v to %v", least, most))
+		t.problem(row.Line, what+": "+csvfile.Quote(row.Cells[c]), fmt.Sprintf("a number from %v to %v", least, most))
 		return 0, false
 	}
 	return x, true
 }
 
-func (t *matrix) attribute(row table.Row, c, i int) {
+func (t *matrix) attribute(row csvfile.Row, c, i int) {
 	line, text, column := row.Line, row.Cells[c], strings.ToLower(t.header.Cells[c])
 	p := &t.topology.Places[i]
 	what := p.Name + " " + column
@@ -272,7 +272,7 @@ func (t *matrix) attribute(row table.Row, c, i int) {
 	}
 }
 
-func (t *matrix) roundTrip(row table.Row, c, i, j int) {
+func (t *matrix) roundTrip(row csvfile.Row, c, i, j int) {
 	what := fmt.Sprintf("%s to %s", t.topology.Places[i].Name, t.topology.Places[j].Name)
 	if i == j {
 		t.number(row, c, what, 0, 0)

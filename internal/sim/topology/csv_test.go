@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/subak-io/subak/internal/textfile/textfiletest"
+	"github.com/subak-io/subak/internal/base/textfile/textfiletest"
 )
 
 func TestATopologyIsTheSameHoweverItWasSaved(t *testing.T) {

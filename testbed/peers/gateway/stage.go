@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/money"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/peers/measure"
@@ -152,7 +152,7 @@ func (s *stage) close() {
 
 // checkBill shows that Subak has priced every call that was timed.
 func (s *stage) checkBill(ctx context.Context) error {
-	want := money.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
+	want := pricing.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
 	bill, err := s.node.Admin.Usage(ctx, "")
 	if err == nil && bill.USD != want {
 		return fmt.Errorf("the bill is $%s, and the calls have cost $%s", bill.USD, want)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/clock"
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/testbed/peers/measure"
 	"github.com/subak-io/subak/testbed/peers/stress"
 )

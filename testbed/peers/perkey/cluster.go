@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/clock"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/keys/table"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
 const (
@@ -27,10 +27,10 @@ const (
 type cluster struct {
 	now    int64
 	delay  time.Duration
-	nodes  []*keys.Limits
+	nodes  []*keylimit.Limits
 	homes  [table.Slots]uint8 // the node of each slot
 	flight []packet           // in the order of arrival
-	claims []keys.Claim
+	claims []keylimit.Claim
 	// hurried makes a request that would wait be decided at once, as by a deadline.
 	hurried context.Context
 }
@@ -55,16 +55,16 @@ func newCluster(lots int, delay time.Duration) *cluster {
 	}
 	limit := policy.Limit{Name: "api", Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}
 	for i, name := range names {
-		counter := keys.NewCounter(keys.Config{
-			Name: name, Members: names, Now: now, Tuning: homes.Tuning{Lots: lots, Wait: 10 * time.Millisecond},
+		counter := keylimit.NewCounter(keylimit.Config{
+			Name: name, Members: names, Now: now, Tuning: replication.Tuning{Lots: lots, Wait: 10 * time.Millisecond},
 			Send: func(peer string, bytes []byte) {
 				c.flight = append(c.flight, packet{c.now + int64(c.delay), i, slices.Index(names, peer), slices.Clone(bytes)})
 			},
 		})
-		c.nodes = append(c.nodes, keys.NewLimits([]policy.Limit{limit}, keys.Setting{Counter: counter, Wall: time.Now}))
+		c.nodes = append(c.nodes, keylimit.NewLimits([]policy.Limit{limit}, keylimit.Setting{Counter: counter, Wall: time.Now}))
 	}
 	c.pass(5 * time.Second)
-	c.nodes[0].With(func(core *homes.Core, _ int64) {
+	c.nodes[0].With(func(core *replication.Core, _ int64) {
 		for slot := range c.homes {
 			c.homes[slot] = uint8(slices.Index(names, core.HomeOf(table.First(slot))))
 		}
@@ -93,7 +93,7 @@ func (c *cluster) pass(d time.Duration) {
 }
 
 // decide takes a key's text to a verdict, as a door does.
-func (c *cluster) decide(at *keys.Limits, text []byte) bool {
+func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 	e := at.Entries[0]
 	c.claims, _ = e.Claims(c.claims[:0], e.Hash(text), "", 1)
 	return at.Decide(c.hurried, c.claims)
@@ -115,12 +115,12 @@ func textOf(number uint32) (text [8]byte) {
 }
 
 // sum adds up a figure over the nodes.
-func (c *cluster) sum(of func(homes.Stats) int64) (n int64) {
+func (c *cluster) sum(of func(replication.Stats) int64) (n int64) {
 	for _, node := range c.nodes {
-		node.With(func(core *homes.Core, _ int64) { n += of(core.Stats()) })
+		node.With(func(core *replication.Core, _ int64) { n += of(core.Stats()) })
 	}
 	return n
 }
 
-func waited(s homes.Stats) int64 { return s.Waited }
-func lots(s homes.Stats) int64   { return int64(s.Lots) }
+func waited(s replication.Stats) int64 { return s.Waited }
+func lots(s replication.Stats) int64   { return int64(s.Lots) }

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/keys/homes"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/testbed/peers/drive"
 	"github.com/subak-io/subak/testbed/peers/library"
 	"github.com/subak-io/subak/testbed/peers/measure"
@@ -116,9 +116,9 @@ func (c *cluster) borrow(texts [][]byte) {
 	for range requests {
 		for i, text := range texts {
 			c.claims, _ = at.Entries[0].Claims(c.claims[:0], at.Entries[0].Hash(text), "", cost)
-			at.With(func(core *homes.Core, now int64) {
+			at.With(func(core *replication.Core, now int64) {
 				if _, decided := core.Take(now, &c.claims[0].Request); !decided {
-					core.Wait(now, &c.claims[0].Request, &homes.Waiter{Done: func(homes.Verdict) {}})
+					core.Wait(now, &c.claims[0].Request, &replication.Waiter{Done: func(replication.Verdict) {}})
 				}
 			})
 			if i%1000 == 0 {

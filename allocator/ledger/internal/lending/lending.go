@@ -9,40 +9,40 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
-	"github.com/subak-io/subak/allocator/ledger/internal/disk"
+	"github.com/subak-io/subak/allocator/ledger/internal/entitlement"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/market"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/persist"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
-	"github.com/subak-io/subak/allocator/ledger/internal/tenure"
 )
 
 // Desk makes and takes the loans of one node.
 type Desk struct {
 	cfg    model.Config
 	peers  *peers.Table
-	chain  *chain.Chain
+	chain  *epochchain.Chain
 	life   *restart.Life
-	books  *book.Shelf
-	disk   *disk.State
-	tenure *tenure.Tenure
+	books  *loanbook.Shelf
+	disk   *persist.State
+	tenure *entitlement.Tenure
 
 	// Scratch.
 	market  market.Market
-	plan    []book.Planned
+	plan    []loanbook.Planned
 	loans   []model.Loan
 	lenders []int // roster positions
 }
 
 // New returns the desk for these books.
-func New(cfg model.Config, p *peers.Table, c *chain.Chain, l *restart.Life, s *book.Shelf, d *disk.State, t *tenure.Tenure) *Desk {
+func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Life, s *loanbook.Shelf, d *persist.State, t *entitlement.Tenure) *Desk {
 	return &Desk{cfg: cfg, peers: p, chain: c, life: l, books: s, disk: d, tenure: t}
 }
 
 // Ceiling is what may be used or lent of b at the given time, loans aside.
-func (d *Desk) Ceiling(at int64, b *book.Book) allocator.Rate {
+func (d *Desk) Ceiling(at int64, b *loanbook.Book) allocator.Rate {
 	if !d.life.Usable() {
 		return 0
 	}
@@ -50,7 +50,7 @@ func (d *Desk) Ceiling(at int64, b *book.Book) allocator.Rate {
 }
 
 // Offered is the ceiling that this node brings to the pool.
-func (d *Desk) Offered(now int64, b *book.Book) allocator.Rate {
+func (d *Desk) Offered(now int64, b *loanbook.Book) allocator.Rate {
 	if d.books.Frozen() || d.tenure.Leaving() && b.Governed() {
 		return 0
 	}
@@ -73,7 +73,7 @@ func (d *Desk) Apply(k int, r *peers.Row) {
 }
 
 // Foresee returns what Apply would make of the loan of b from k, and when that would end.
-func (d *Desk) Foresee(b *book.Book, k int, r *peers.Row) (amount allocator.Rate, end int64) {
+func (d *Desk) Foresee(b *loanbook.Book, k int, r *peers.Row) (amount allocator.Rate, end int64) {
 	lease, _ := d.peers.Lease(r)
 	if !lease.Valid || d.refuses(k) {
 		return 0, 0
@@ -118,7 +118,7 @@ func (d *Desk) Remember(now int64) (save bool) {
 // Lend enters the loans of the row in the making into b, which then has them as Published.
 // A loan expires relative to when the borrower was last heard, so repeating it to a silent
 // borrower does not prolong it (rule "term-from-hearing").
-func (d *Desk) Lend(now int64, b *book.Book, term time.Duration) {
+func (d *Desk) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	plan := d.feasible(now, b)
 	for _, x := range plan {
 		b.Lend(x, d.peers.Own().Seq, d.peers.Row(x.To).Seq, d.peers.At(x.To)+d.cfg.LeaseWait(term))
@@ -133,7 +133,7 @@ func (d *Desk) Lend(now int64, b *book.Book, term time.Duration) {
 
 // feasible returns the part of the wanted loans of b that the next row may list, until the
 // next call.
-func (d *Desk) feasible(now int64, b *book.Book) []book.Planned {
+func (d *Desk) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
 	if !d.mayLend() {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (d *Desk) feasible(now int64, b *book.Book) []book.Planned {
 }
 
 // lendable is how much of b the next row may lend in all.
-func (d *Desk) lendable(now int64, b *book.Book) allocator.Rate {
+func (d *Desk) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	switch {
 	case !b.Governed():
 		return b.Ceiling()
@@ -164,13 +164,13 @@ func (d *Desk) lendable(now int64, b *book.Book) allocator.Rate {
 	return b.OwnAt(now + d.tenure.Horizon())
 }
 
-func (d *Desk) keepsTakeover(b *book.Book) bool {
+func (d *Desk) keepsTakeover(b *loanbook.Book) bool {
 	return b.Index() >= 0 && d.chain.Epoch().Budgets[b.Index()].Takeover
 }
 
 // termFor returns the longest term, in 256ths, with which the planned loans end before
 // the capacity that they come from (rule "loan-within-tenure"). 0 means not to make them.
-func (d *Desk) termFor(now int64, b *book.Book, plan []book.Planned) int {
+func (d *Desk) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) int {
 	if len(plan) == 0 || !b.Governed() {
 		return ballot.WholeTerm
 	}

@@ -2,7 +2,7 @@ package lending
 
 import (
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
@@ -10,7 +10,7 @@ import (
 // Settle turns the targets of b, by roster position, into releases and wanted loans. last is
 // this node's newest row. It returns by how much the next row would differ from that, and
 // how much it released.
-func (d *Desk) Settle(now int64, b *book.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
+func (d *Desk) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
 	before, self := b.Released(), d.chain.Position()
 	if b.Keep(0); d.life.Superseded() {
 		return 0, 0
@@ -31,7 +31,7 @@ func (d *Desk) Settle(now int64, b *book.Book, targets []allocator.Rate, last pe
 
 // survey fills the market from the newest rows: who is live, what each has above or below
 // its target, and the loans between live members, with announced releases counted as done.
-func (d *Desk) survey(now int64, b *book.Book, targets []allocator.Rate, last peers.Lists) {
+func (d *Desk) survey(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) {
 	e, m := d.chain.Epoch(), &d.market
 	m.Reset(len(e.Roster))
 	d.lenders = d.lenders[:0]
@@ -66,7 +66,7 @@ func (d *Desk) survey(now int64, b *book.Book, targets []allocator.Rate, last pe
 
 // unreleased is how much of x, a loan in the lender's newest row, remains after the
 // release of the borrower, who is live.
-func (d *Desk) unreleased(b *book.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
+func (d *Desk) unreleased(b *loanbook.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
 	c, life := b.Releases()[lender], d.peers.Own().Inc
 	if x.To != d.cfg.Self {
 		r := d.peers.Row(x.To)
@@ -81,14 +81,14 @@ func (d *Desk) unreleased(b *book.Book, lender int, row peers.Lists, x model.Loa
 
 // release gives back capacity borrowed above this node's target. It starts with the loans
 // that the settlement ends, so that borrower and lenders mostly choose the same ones.
-func (d *Desk) release(now int64, b *book.Book) {
+func (d *Desk) release(now int64, b *loanbook.Book) {
 	e, self, m := d.chain.Epoch(), d.chain.Position(), &d.market
 	over, next := b.Borrowed(now), d.peers.Own().Seq+1
 	if self >= 0 {
 		over -= min(over, m.Need(self))
 		for i, k := range e.Roster {
 			if over > 0 && m.Live(i) && i != self {
-				over = b.Trim(now, k, over, book.LoanTo(m.Loans(i), self), next)
+				over = b.Trim(now, k, over, loanbook.LoanTo(m.Loans(i), self), next)
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
@@ -23,7 +23,7 @@ type Row struct {
 	Acked, Recovering bool
 	Echo              Heard // what the publisher had heard of this node
 	Ballot            ballot.Ballot
-	Layout            *book.Layout // nil in a row of [Table.Whole]
+	Layout            *loanbook.Layout // nil in a row of [Table.Whole]
 	Lists
 }
 
@@ -39,7 +39,7 @@ type Lists interface {
 }
 
 // OfferOf returns the ceiling that r reports for b, and whether it lends any of it.
-func (r *Row) OfferOf(b *book.Book) (ceiling allocator.Rate, lends bool) {
+func (r *Row) OfferOf(b *loanbook.Book) (ceiling allocator.Rate, lends bool) {
 	if i := r.Layout.Section(b); i >= 0 {
 		return r.Offer(i)
 	}
@@ -47,7 +47,7 @@ func (r *Row) OfferOf(b *book.Book) (ceiling allocator.Rate, lends bool) {
 }
 
 // With returns what r lends k of b, and its release of k's loan.
-func (r *Row) With(k int, b *book.Book) (loan allocator.Rate, release model.Release) {
+func (r *Row) With(k int, b *loanbook.Book) (loan allocator.Rate, release model.Release) {
 	if i := r.Layout.Section(b); i >= 0 {
 		return r.Between(i, k)
 	}

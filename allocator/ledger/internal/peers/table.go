@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
@@ -67,7 +67,7 @@ func (t *Table) Sent(h Heard) (at int64, ok bool) {
 
 // Lease returns for how long the loans in r may be used. mine says that r has heard this
 // life: a seq means nothing without its incarnation (rule "same-life").
-func (t *Table) Lease(r *Row) (s book.Lease, mine bool) {
+func (t *Table) Lease(r *Row) (s loanbook.Lease, mine bool) {
 	//mutant:same-life set true
 	if r.Echo.Inc == t.inc {
 		s.Heard, mine = r.Echo.Seq, true
@@ -171,7 +171,7 @@ func (t *Table) LongestTerm() time.Duration {
 }
 
 // Reads reports whether the newest row of some node has layout y.
-func (t *Table) Reads(y *book.Layout) bool {
+func (t *Table) Reads(y *loanbook.Layout) bool {
 	return slices.ContainsFunc(t.peers, func(p peer) bool { return p.row.Layout == y })
 }
 

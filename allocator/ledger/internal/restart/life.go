@@ -7,7 +7,7 @@ package restart
 import (
 	"time"
 
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
@@ -17,7 +17,7 @@ type Life struct {
 	cfg     model.Config
 	durable bool // the memory is saved before rows leave
 	peers   *peers.Table
-	chain   *chain.Chain
+	chain   *epochchain.Chain
 
 	highest uint64 // incarnation of this node's name known to anyone heard
 	// superseded: a later life of this name is known. Nothing is enforced or published until
@@ -48,7 +48,7 @@ type Memory struct {
 }
 
 // New returns a life that must go on with Bootstrap, Resume or Forget.
-func New(cfg model.Config, durable bool, t *peers.Table, c *chain.Chain) *Life {
+func New(cfg model.Config, durable bool, t *peers.Table, c *epochchain.Chain) *Life {
 	return &Life{cfg: cfg, durable: durable, peers: t, chain: c, highest: t.Own().Inc}
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
 // voteOn returns the vote on k of a row made at now.
@@ -112,7 +112,7 @@ func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 
 func (v *Voter) flagsAt(now int64) (flags byte) {
 	t := v.tenure
-	demands := func(b *book.Book) bool {
+	demands := func(b *loanbook.Book) bool {
 		return b.Governed() && slices.ContainsFunc(b.Demand, func(d allocator.Rate) bool { return d > 0 })
 	}
 	if v.chain.Position() >= 0 && (t.Until() < now+t.Horizon() || now < v.oftenUntil || slices.ContainsFunc(v.books.All(), demands)) {

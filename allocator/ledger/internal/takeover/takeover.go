@@ -1,5 +1,5 @@
 // Package takeover decides how this node votes on the others, remembers that over a
-// restart, and reads their ballots. It passes all votes on to a [tenure.Tenure], which it
+// restart, and reads their ballots. It passes all votes on to a [entitlement.Tenure], which it
 // starts and stops. A Voter has one owner.
 package takeover
 
@@ -7,24 +7,24 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
-	"github.com/subak-io/subak/allocator/ledger/internal/book"
-	"github.com/subak-io/subak/allocator/ledger/internal/chain"
-	"github.com/subak-io/subak/allocator/ledger/internal/disk"
+	"github.com/subak-io/subak/allocator/ledger/internal/entitlement"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+	"github.com/subak-io/subak/allocator/ledger/internal/persist"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
-	"github.com/subak-io/subak/allocator/ledger/internal/tenure"
 )
 
 // Voter is one node's part in the votes.
 type Voter struct {
 	cfg    model.Config
 	peers  *peers.Table
-	chain  *chain.Chain
+	chain  *epochchain.Chain
 	life   *restart.Life
-	books  *book.Shelf
-	disk   *disk.State
-	tenure *tenure.Tenure
+	books  *loanbook.Shelf
+	disk   *persist.State
+	tenure *entitlement.Tenure
 
 	votes
 }
@@ -67,7 +67,7 @@ type Memory struct {
 }
 
 // New returns a Voter that must go on with Start.
-func New(cfg model.Config, p *peers.Table, c *chain.Chain, l *restart.Life, s *book.Shelf, d *disk.State, t *tenure.Tenure) *Voter {
+func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Life, s *loanbook.Shelf, d *persist.State, t *entitlement.Tenure) *Voter {
 	return &Voter{cfg: cfg, peers: p, chain: c, life: l, books: s, disk: d, tenure: t}
 }
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation/through"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/topology"

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/csvfile"
 	"github.com/subak-io/subak/internal/sim/evaluation"
 	"github.com/subak-io/subak/internal/sim/evaluation/through"
 	"github.com/subak-io/subak/internal/sim/report"
-	"github.com/subak-io/subak/internal/table"
 )
 
 // view is one table: a figure of every case and method.
@@ -193,7 +193,7 @@ func (r *Report) CSV(w io.Writer) error {
 		l := &r.Lines[i]
 		put := func(name string, f evaluation.Figures) {
 			number := func(x float64) string { return strconv.FormatFloat(x, 'f', 4, 64) }
-			_ = out.Write([]string{table.Text(l.Case), l.Method, strconv.Itoa(l.Lag), name, number(f.Mean), number(f.Least), number(f.Most)})
+			_ = out.Write([]string{csvfile.Text(l.Case), l.Method, strconv.Itoa(l.Lag), name, number(f.Mean), number(f.Least), number(f.Most)})
 		}
 		for k, f := range l.Classes {
 			put(fmt.Sprintf("class%d", k+1), f)

@@ -8,9 +8,9 @@ import (
 	"fmt"
 
 	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/sim/evaluation/contention"
 )
 
 // ProtocolRow is the result of one scenario. Figures are percentages, summarized over the seeds.

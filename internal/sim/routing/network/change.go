@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/strict"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // Change is a what-if, as its flags give it. The zero value changes nothing.
@@ -63,9 +63,9 @@ func eachPair(flag string, pairs []string, set func(name, value string, warnings
 		var err error
 		switch {
 		case !ok:
-			err = strict.Wrong("this is not NAME=VALUE", "use commas only between pairs, not within numbers")
+			err = yamlfile.Wrong("this is not NAME=VALUE", "use commas only between pairs, not within numbers")
 		case slices.Contains(seen, name):
-			err = strict.Wrong(name+" is there twice", "name it once")
+			err = yamlfile.Wrong(name+" is there twice", "name it once")
 		default:
 			err = set(name, strings.TrimSpace(value), warnings)
 		}
@@ -98,7 +98,7 @@ func (n *Network) setCapacity(name, value string, warnings *[]string) error {
 	}
 	if j < 0 {
 		if there := slices.IndexFunc(n.Backends, func(b Backend) bool { return b.Place == n.Places[place] }); there >= 0 {
-			return strict.Wrong(name+" is a place that has a backend", "name the backend, such as "+n.Backends[there].Name)
+			return yamlfile.Wrong(name+" is a place that has a backend", "name the backend, such as "+n.Backends[there].Name)
 		}
 		added := at(n.Places[place], 0)
 		if len(n.Backends) > 0 { // it serves the same requests as the others
@@ -129,16 +129,16 @@ func (n *Network) setDemand(name, value string, warnings *[]string) error {
 func (n *Network) setRTT(route, value string, _ *[]string) error {
 	from, to, ok := strings.Cut(route, ":")
 	if !ok {
-		return strict.Wrong("this is not a route", "write LOCATION:BACKEND=80ms")
+		return yamlfile.Wrong("this is not a route", "write LOCATION:BACKEND=80ms")
 	}
 	i, noLocation := find("location", from, n.LocationNames())
 	_, place, noPlace := n.locate(to)
-	rtt, noTime := strict.ParseDuration(value)
+	rtt, noTime := yamlfile.ParseDuration(value)
 	if err := cmp.Or(noLocation, noPlace, noTime); err != nil {
 		return err
 	}
 	if strings.ContainsAny(value, "+-") || rtt.Seconds() > longestTime {
-		return strict.Wrong(value+" is not a round trip", fmt.Sprintf("write the whole time, from 0ms to %ds", longestTime))
+		return yamlfile.Wrong(value+" is not a round trip", fmt.Sprintf("write the whole time, from 0ms to %ds", longestTime))
 	}
 	l := &n.Locations[i]
 	l.RTT = slices.Clone(l.RTT)

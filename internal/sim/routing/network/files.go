@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/internal/table"
+	"github.com/subak-io/subak/internal/base/csvfile"
 )
 
 // The limits of a user's files.
@@ -37,13 +37,13 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 	for c := 1; c < len(head); c++ {
 		switch {
 		case c == demand || c == weight || c == utc:
-		case slices.ContainsFunc(s.rows, func(row table.Row) bool { return numeric(row.Cells[c]) }):
+		case slices.ContainsFunc(s.rows, func(row csvfile.Row) bool { return numeric(row.Cells[c]) }):
 			for _, unit := range []string{"(ms)", "[ms]", "_ms"} {
 				head[c] = strings.TrimSpace(strings.TrimSuffix(head[c], unit))
 			}
 			places, n.Places = append(places, c), append(n.Places, s.name(s.header, c, n.Places))
 		default:
-			s.warnings = append(s.warnings, fmt.Sprintf("column %d, %s, is ignored: it has no numbers", c+1, table.Quote(head[c])))
+			s.warnings = append(s.warnings, fmt.Sprintf("column %d, %s, is ignored: it has no numbers", c+1, csvfile.Quote(head[c])))
 		}
 	}
 	if len(places) == 0 || namesAboveNumbers(head, s.rows) == 0 {
@@ -61,7 +61,7 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 		if utc >= 0 && row.Cells[utc] != "" {
 			hours, err := s.numbers.Read(row, utc)
 			if l.UTC = hours.Float(); err != nil || l.UTC < -12 || l.UTC > 14 {
-				s.fail(row, utc, row.Fault(utc, table.Quote(row.Cells[utc])+" is not a time zone", "write hours from -12 to 14"))
+				s.fail(row, utc, row.Fault(utc, csvfile.Quote(row.Cells[utc])+" is not a time zone", "write hours from -12 to 14"))
 			}
 		}
 		for k, c := range places {
@@ -81,12 +81,12 @@ func numeric(cell string) bool {
 }
 
 // namesAboveNumbers recognizes a header that has no fixed words.
-func namesAboveNumbers(cells []string, below []table.Row) (score int) {
+func namesAboveNumbers(cells []string, below []csvfile.Row) (score int) {
 	if slices.ContainsFunc(cells[1:], numeric) {
 		return 0
 	}
 	for c, cell := range cells[1:] {
-		if cell != "" && slices.ContainsFunc(below, func(row table.Row) bool { return c+1 < len(row.Cells) && numeric(row.Cells[c+1]) }) {
+		if cell != "" && slices.ContainsFunc(below, func(row csvfile.Row) bool { return c+1 < len(row.Cells) && numeric(row.Cells[c+1]) }) {
 			score++
 		}
 	}
@@ -104,7 +104,7 @@ func backendColumns(cells []string) []int {
 // readBackends reads a row for each backend, with its capacity and its name, its place or both.
 func (n *Network) readBackends(text []byte) (warnings []string, err error) {
 	const shape = "write the header backend,place,capacity and a row for each backend"
-	s, err := openSheet(text, func(cells []string, _ []table.Row) int {
+	s, err := openSheet(text, func(cells []string, _ []csvfile.Row) int {
 		return len(slices.DeleteFunc(backendColumns(cells), func(c int) bool { return c < 0 }))
 	}, MaxBackends, shape)
 	if err != nil {
@@ -124,7 +124,7 @@ func (n *Network) readBackends(text []byte) (warnings []string, err error) {
 	}
 	for c, cell := range s.header.Cells {
 		if !slices.Contains(known, c) {
-			s.warnings = append(s.warnings, fmt.Sprintf("column %d, %s, is ignored", c+1, table.Quote(cell)))
+			s.warnings = append(s.warnings, fmt.Sprintf("column %d, %s, is ignored", c+1, csvfile.Quote(cell)))
 		}
 	}
 	for _, row := range s.rows {

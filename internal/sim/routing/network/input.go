@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/topology"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/table"
-	"github.com/subak-io/subak/internal/textfile"
 )
 
 // Input is a network as the flags of the same names give it. The zero value gives [Cities].
@@ -29,11 +29,11 @@ func (in Input) Load() (n *Network, warnings []string, err error) {
 	n = Cities()
 	switch {
 	case in.Topology != "" && in.Latencies != "":
-		err = strict.Wrong("--topology and --latencies both give the round trips", "use one of them")
+		err = yamlfile.Wrong("--topology and --latencies both give the round trips", "use one of them")
 	case in.Backends != "":
 		warnings, err = in.read(n)
 	case in.Topology != "" || in.Latencies != "":
-		err = strict.Wrong("the network has no backends", "add --backends FILE.csv or --backends PLACE=4000/s,PLACE=6000/s")
+		err = yamlfile.Wrong("the network has no backends", "add --backends FILE.csv or --backends PLACE=4000/s,PLACE=6000/s")
 	}
 	if err != nil {
 		return nil, nil, err
@@ -86,7 +86,7 @@ func (n *Network) askAboutDemand() string {
 	var idle []string
 	for _, place := range n.Places {
 		if !slices.ContainsFunc(n.Backends, func(b Backend) bool { return b.Place == place }) {
-			idle = append(idle, table.Quote(place))
+			idle = append(idle, csvfile.Quote(place))
 		}
 	}
 	if len(idle) == 0 {
@@ -122,9 +122,9 @@ func parseRate(text string, warnings *[]string) (float64, error) {
 		amount, err = config.ParseAmount(text + "/s")
 	}
 	if err != nil || amount.Unit != config.Requests {
-		return 0, strict.Wrong(table.Quote(text)+" is not a rate of requests", "write one such as 4000/s or 90k/min, without thousands separators")
+		return 0, yamlfile.Wrong(csvfile.Quote(text)+" is not a rate of requests", "write one such as 4000/s or 90k/min, without thousands separators")
 	}
-	if w := strict.NumberWarning(text); w != "" {
+	if w := yamlfile.NumberWarning(text); w != "" {
 		*warnings = append(*warnings, w)
 	}
 	return float64(amount.Rate) / float64(allocator.Unit), nil
@@ -134,7 +134,7 @@ func checkRate(text string, rate float64) error {
 	if rate == 0 || rate >= 0.001 && rate <= 1e9 {
 		return nil
 	}
-	return strict.Wrong(table.Quote(text)+" is out of range", "keep rates between 0.001/s and 1000M/s")
+	return yamlfile.Wrong(csvfile.Quote(text)+" is out of range", "keep rates between 0.001/s and 1000M/s")
 }
 
 // rateOrPercent reads a rate, or a percentage of the whole. +20% and -20% are changes.
@@ -146,10 +146,10 @@ func rateOrPercent(text string, whole float64, warnings *[]string) (float64, err
 	}
 	percent, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
 	if err != nil {
-		return 0, strict.Wrong(table.Quote(text)+" is not a percentage", "write one such as 50% or +20%")
+		return 0, yamlfile.Wrong(csvfile.Quote(text)+" is not a percentage", "write one such as 50% or +20%")
 	}
 	if whole == 0 {
-		return 0, strict.Wrong("there is nothing to take a percentage of", "write a rate such as 4000/s")
+		return 0, yamlfile.Wrong("there is nothing to take a percentage of", "write a rate such as 4000/s")
 	}
 	if strings.ContainsAny(text[:1], "+-") {
 		percent += 100

@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/steer"
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/sim/topology"
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/table"
 )
 
 const (
@@ -146,7 +146,7 @@ func (n *Network) check() error {
 		return fmt.Errorf("there are %d backends with capacity; fix: keep 1 to %d", len(n.Backends), MaxBackends)
 	}
 	if !(n.Demand() > 0) {
-		return strict.Wrong("no location has any demand", "give one a demand above 0")
+		return yamlfile.Wrong("no location has any demand", "give one a demand above 0")
 	}
 	for i, routes := range n.Problem().Delay {
 		if math.IsInf(slices.Min(routes), 1) {
@@ -174,8 +174,8 @@ func (n *Network) BackendNames() (names []string) {
 
 // find returns the position of a name that a user wrote.
 func find(kind, name string, names []string) (int, error) {
-	if i := table.NewIndex(names).Find(name); i >= 0 {
+	if i := csvfile.NewIndex(names).Find(name); i >= 0 {
 		return i, nil
 	}
-	return 0, strict.Wrong(fmt.Sprintf("there is no %s %s", kind, table.Quote(name)), strict.Suggestion(name, names))
+	return 0, yamlfile.Wrong(fmt.Sprintf("there is no %s %s", kind, csvfile.Quote(name)), yamlfile.Suggestion(name, names))
 }

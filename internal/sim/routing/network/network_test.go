@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/allocator/steer"
-	"github.com/subak-io/subak/internal/textfile/textfiletest"
+	"github.com/subak-io/subak/internal/base/textfile/textfiletest"
 )
 
 const (

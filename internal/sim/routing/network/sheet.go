@@ -10,25 +10,25 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/subak-io/subak/internal/strict"
-	"github.com/subak-io/subak/internal/table"
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // sheet is a CSV file with a name in each row. It keeps the first error, so that a caller can
 // read a whole row and check once.
 type sheet struct {
-	header   table.Row
-	rows     []table.Row
-	numbers  *table.Numbers
+	header   csvfile.Row
+	rows     []csvfile.Row
+	numbers  *csvfile.Numbers
 	warnings []string
 	err      error
 }
 
 // openSheet reads 1 to most rows, each as wide as the header. shape says what the file should be.
-func openSheet(text []byte, score table.Score, most int, shape string) (*sheet, error) {
-	r, err := table.Open(bytes.NewReader(text), score)
+func openSheet(text []byte, score csvfile.Score, most int, shape string) (*sheet, error) {
+	r, err := csvfile.Open(bytes.NewReader(text), score)
 	if errors.Is(err, io.EOF) {
-		return nil, strict.Wrong("the file is empty", shape)
+		return nil, yamlfile.Wrong("the file is empty", shape)
 	} else if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func openSheet(text []byte, score table.Score, most int, shape string) (*sheet, 
 	}
 	s, width := &sheet{header: r.Header}, len(r.Header.Cells)
 	for _, row := range rows {
-		if table.IsTotal(row.Cells[0]) {
+		if csvfile.IsTotal(row.Cells[0]) {
 			continue
 		}
 		if len(row.Cells) < width || strings.Join(row.Cells[width:], "") != "" {
@@ -61,8 +61,8 @@ func openSheet(text []byte, score table.Score, most int, shape string) (*sheet, 
 	return s, nil
 }
 
-func (s *sheet) fail(row table.Row, cell int, err error) {
-	if wrong, ok := errors.AsType[*strict.ValueError](err); ok {
+func (s *sheet) fail(row csvfile.Row, cell int, err error) {
+	if wrong, ok := errors.AsType[*yamlfile.ValueError](err); ok {
 		err = row.Fault(cell, wrong.What, wrong.Fix)
 	}
 	if s.err == nil {
@@ -104,29 +104,29 @@ func column(cells []string, words ...string) int {
 }
 
 // name reads a name that differs from those before it.
-func (s *sheet) name(row table.Row, cell int, before []string) string {
+func (s *sheet) name(row csvfile.Row, cell int, before []string) string {
 	name := row.Cells[cell]
 	switch {
 	case name == "" || len(name) > 64 || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		s.fail(row, cell, strict.Wrong(table.Quote(name)+" cannot be a name", "write 1 to 64 characters, and save the file as UTF-8"))
+		s.fail(row, cell, yamlfile.Wrong(csvfile.Quote(name)+" cannot be a name", "write 1 to 64 characters, and save the file as UTF-8"))
 	case slices.Contains(before, name):
-		s.fail(row, cell, strict.Wrong(table.Quote(name)+" is there twice", "write one row or column for each name"))
+		s.fail(row, cell, yamlfile.Wrong(csvfile.Quote(name)+" is there twice", "write one row or column for each name"))
 	}
 	return name
 }
 
 // rate reads a number in the unit of its column, or a rate with its own unit.
-func (s *sheet) rate(row table.Row, cell int) float64 {
+func (s *sheet) rate(row csvfile.Row, cell int) float64 {
 	text := row.Cells[cell]
 	number, err := s.numbers.Read(row, cell)
 	rate := number.Float()
-	if errors.Is(err, table.ErrNoNumber) || strings.HasSuffix(text, "ms") {
+	if errors.Is(err, csvfile.ErrNoNumber) || strings.HasSuffix(text, "ms") {
 		rate, err = parseRate(text, &s.warnings)
 	} else if _, unit := heading(s.header.Cells[cell]); unit != "" {
 		// A day's seconds divide evenly by every usual period.
 		daily, wrong := parseRate("86400 "+strings.ReplaceAll(unit, "_", " "), &s.warnings)
 		if rate = rate * daily / 86400; wrong != nil {
-			s.fail(s.header, cell, strict.Wrong(table.Quote(unit)+" is not a unit of requests per time", "write req/s or req/min"))
+			s.fail(s.header, cell, yamlfile.Wrong(csvfile.Quote(unit)+" is not a unit of requests per time", "write req/s or req/min"))
 		}
 	}
 	s.fail(row, cell, err)
@@ -135,17 +135,17 @@ func (s *sheet) rate(row table.Row, cell int) float64 {
 }
 
 // seconds reads milliseconds. A missing column or an empty cell gives the fallback.
-func (s *sheet) seconds(row table.Row, cell int, least, fallback float64) float64 {
+func (s *sheet) seconds(row csvfile.Row, cell int, least, fallback float64) float64 {
 	if cell < 0 || slices.Contains([]string{"", "-", "n/a"}, strings.ToLower(row.Cells[cell])) {
 		return fallback
 	}
 	if _, unit := heading(s.header.Cells[cell]); slices.Contains([]string{"s", "sec", "seconds", "µs"}, unit) {
-		s.fail(s.header, cell, strict.Wrong("the column is in "+unit, "write milliseconds"))
+		s.fail(s.header, cell, yamlfile.Wrong("the column is in "+unit, "write milliseconds"))
 	}
 	number, err := s.numbers.Read(row, cell)
 	ms := number.Float()
-	if errors.Is(err, table.ErrNoNumber) || err == nil && (ms < least || ms > 1000*longestTime) {
-		err = strict.Wrong(table.Quote(row.Cells[cell])+" is not a usable time", fmt.Sprintf("write milliseconds from %g to %d", least, 1000*longestTime))
+	if errors.Is(err, csvfile.ErrNoNumber) || err == nil && (ms < least || ms > 1000*longestTime) {
+		err = yamlfile.Wrong(csvfile.Quote(row.Cells[cell])+" is not a usable time", fmt.Sprintf("write milliseconds from %g to %d", least, 1000*longestTime))
 	}
 	s.fail(row, cell, err)
 	return ms / 1000

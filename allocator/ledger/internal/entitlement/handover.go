@@ -1,0 +1,50 @@
+package entitlement
+
+// Leave begins a planned stop.
+func (t *Tenure) Leave() { t.leaving = true }
+
+// Leaving reports whether a planned stop has begun.
+func (t *Tenure) Leaving() bool { return t.leaving }
+
+// DeferHandover delays the handover until the given time.
+func (t *Tenure) DeferHandover(until int64) { t.handOverFrom = max(t.handOverFrom, until) }
+
+// mayHandOver requires tenure, so that a majority knows this life, and an active epoch, so
+// that no later life gets a base under an earlier one.
+func (t *Tenure) mayHandOver(now int64) bool {
+	//mutant:handover/quarantine set true at 1
+	return t.life.Usable() && t.chain.IsActive() && !t.disk.Held() && t.InForce() && now < t.until
+}
+
+// TryHandOver is rule "handover".
+func (t *Tenure) TryHandOver(now int64) {
+	if !t.leaving || t.handedOver || now < t.handOverFrom || !t.mayHandOver(now) {
+		return
+	}
+	for _, b := range t.books.All() {
+		//mutant:handover set false
+		if b.Governed() && b.Outstanding(now) > 0 {
+			return
+		}
+	}
+	t.handedOver, t.returning, t.stale = true, true, true
+	t.disk.Changed()
+}
+
+// HandedOver reports whether this life has given its bases to the others.
+func (t *Tenure) HandedOver() bool { return t.handedOver }
+
+// HandsOverSoon reports whether this node has handed over or can do so within a term.
+func (t *Tenure) HandsOverSoon(now int64) bool {
+	return t.leaving && t.chain.IsActive() && (t.handedOver || t.mayHandOver(now)) && t.handOverFrom <= now+int64(t.cfg.Term)
+}
+
+// Returning reports whether the others may be using the whole base.
+func (t *Tenure) Returning() bool { return t.returning }
+
+// Unsaved reports whether that has ended since Saved. A save is then useful, but no row
+// depends on it.
+func (t *Tenure) Unsaved() bool { return t.returned }
+
+// Saved says that the memory is on disk.
+func (t *Tenure) Saved() { t.returned = false }

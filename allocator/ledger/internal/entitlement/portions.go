@@ -1,0 +1,122 @@
+package entitlement
+
+import (
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
+
+// govern gives b the steps that the votes allow.
+func (t *Tenure) govern(now int64, b *loanbook.Book) {
+	own := t.steps[:0]
+	hard, governed := t.HardPart(b)
+	for i, from := 0, now; governed && i <= len(t.ends); i++ {
+		s := loanbook.Step{Until: model.Forever, Rate: hard}
+		if i < len(t.ends) {
+			s.Until = t.ends[i]
+		}
+		if !t.handedOver {
+			if from < t.until {
+				s.Rate = b.Ceiling()
+			}
+			s.Rate = min(model.AddSat(s.Rate, t.taken(from, b)), model.MaxRate)
+		}
+		if n := len(own); n > 0 && own[n-1].Rate == s.Rate {
+			own = own[:n-1]
+		}
+		own, from = append(own, s), s.Until
+	}
+	t.steps = own
+	b.Govern(now, own, t.horizon)
+}
+
+// HardPart is the part of b's ceiling that needs no vote. governed says that b has
+// takeover in some epoch that binds this node.
+func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, governed bool) {
+	hard = b.Ceiling()
+	for _, r := range t.rosters {
+		if spec := r.takeoverOf(b); spec != nil {
+			hard, governed = min(hard, spec.Base[r.self]-spec.Soft(r.self)), true
+		}
+	}
+	if governed && t.returning {
+		hard = 0
+	}
+	return hard, governed
+}
+
+// DeferPortions keeps this node from using other nodes' bases until the given time.
+func (t *Tenure) DeferPortions(until int64) { t.portionsFrom = max(t.portionsFrom, until) }
+
+// taken is what this node may use of other nodes' bases at the given time: the least of
+// its portions under the epochs that bind it.
+func (t *Tenure) taken(at int64, b *loanbook.Book) allocator.Rate {
+	if t.absent == 0 || t.books.Frozen() || t.now < t.portionsFrom || !t.rostersComplete() {
+		return 0
+	}
+	least := model.MaxRate
+	for _, r := range t.rosters {
+		spec := r.takeoverOf(b)
+		if spec == nil {
+			return 0
+		}
+		free, others := t.divide(at, r.epoch, spec)
+		least = min(least, model.Fraction(free, spec.Base[r.self], others))
+	}
+	return least
+}
+
+// divide is rule "portions". It returns what the absent members leave, and the bases of
+// all others. A node that uses a portion has tenure, so it is among the others in every
+// node's view, and the portions add up to at most what is free.
+func (t *Tenure) divide(at int64, e *model.Epoch, spec *model.Budget) (free, others allocator.Rate) {
+	for i, k := range e.Roster {
+		if t.remains(at, k) {
+			others += spec.Base[i]
+		} else {
+			free += t.freedBy(at, k, spec, i)
+		}
+	}
+	return free, others
+}
+
+func (t *Tenure) remains(at int64, k int) bool {
+	//mutant:portions set # && $0.peers.Live($1, $2) at 2
+	return k == t.cfg.Self || t.Verdict(at, k) == ballot.NoVote
+}
+
+// freedBy is the part of k's base, at that roster position, that the others may use.
+func (t *Tenure) freedBy(at int64, k int, spec *model.Budget, position int) allocator.Rate {
+	switch t.Verdict(at, k) {
+	case ballot.Left:
+		return spec.Base[position]
+	case ballot.Gone:
+		return spec.Soft(position)
+	default:
+		return 0
+	}
+}
+
+// EachPortion visits the portions of b that this node and its live peers use. This node
+// must be taking one.
+func (t *Tenure) EachPortion(now int64, b *loanbook.Book, visit func(from, to int, amount allocator.Rate)) {
+	r := t.rosters[0]
+	spec := r.takeoverOf(b)
+	_, others := t.divide(now, r.epoch, spec)
+	uses := func(k int, base allocator.Rate) bool {
+		ceiling, _ := t.peers.Row(k).OfferOf(b)
+		return ceiling > base
+	}
+	for i, from := range r.epoch.Roster {
+		free := t.freedBy(now, from, spec, i)
+		if free == 0 {
+			continue
+		}
+		for j, to := range r.epoch.Roster {
+			if j == r.self || t.remains(now, to) && t.peers.Live(now, to) && uses(to, spec.Base[j]) {
+				visit(from, to, model.Fraction(free, spec.Base[j], others))
+			}
+		}
+	}
+}

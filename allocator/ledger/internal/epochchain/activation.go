@@ -1,0 +1,224 @@
+package epochchain
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+	"github.com/subak-io/subak/allocator/ledger/internal/peers"
+)
+
+// MayActivate reports whether all concerned have acknowledged an epoch that is not active
+// yet (rule "raise-last").
+func (c *Chain) MayActivate(now int64) bool {
+	if !c.acked || c.IsActive() {
+		return false
+	}
+	w := c.Closure()
+	for k, in := range w {
+		if in && k != c.cfg.Self && (!c.Concurs(now, k) || c.MayHideRestart(k, w)) {
+			return false
+		}
+	}
+	return c.LivesClosed(w)
+}
+
+// LivesClosed reports whether no restart of a node in w may have been missed.
+func (c *Chain) LivesClosed(w model.Set) bool {
+	//mutant:stale-ack set false
+	if !c.incarnationsClosed(w) {
+		return false
+	}
+	//mutant:rival-change set true
+	return c.IsActive() || !c.rivalMayHideRestart(w)
+}
+
+// Closure is this node's wait set plus, transitively, the wait sets that its members
+// published under the current epoch. That adds the rosters of sibling epochs which this
+// node never saw (rule "wait-set"). Once a member has activated the epoch, the nodes that
+// left have acknowledged it and may have stopped, so only the roster and the nodes forced
+// out remain.
+func (c *Chain) Closure() model.Set {
+	if c.cur.Auto && c.seenActive == c.cur.ID {
+		return slices.Clone(c.cur.Members)
+	}
+	if c.someMemberShows(c.ShowsActive) {
+		w := slices.Clone(c.cur.Members)
+		for k := range c.cur.Forced {
+			if c.wait.Has(k) {
+				w.Add(k)
+			}
+		}
+		return w
+	}
+	w := slices.Clone(c.wait)
+	for grown := true; grown; {
+		grown = false
+		for k := range c.peers.Len() {
+			r := c.peers.Row(k)
+			if r == nil || !w.Has(k) || r.Epoch != c.cur.ID {
+				continue
+			}
+			for _, x := range c.waitOf(r) {
+				//mutant:wait-set set false
+				if !w.Has(x) {
+					w.Add(x)
+					grown = true
+				}
+			}
+		}
+	}
+	return w
+}
+
+// waitOf returns the wait set in r, until the next call.
+func (c *Chain) waitOf(r *peers.Row) []int {
+	c.scratch = r.AppendWait(c.scratch[:0])
+	return c.scratch
+}
+
+// Announced returns the wait set as rows carry it. Those who join are listed only after
+// activation, so that a row shows it; every reader under this epoch waits for them anyway.
+func Announced[ID ~int32](c *Chain) []ID {
+	ids, active := make([]ID, 0, c.wait.Count()), c.IsActive()
+	for k, in := range c.wait {
+		if in && (active || !c.cur.Joins(k)) {
+			ids = append(ids, ID(k))
+		}
+	}
+	return ids
+}
+
+// ShowsActive reports whether a row under the current epoch shows that its publisher has
+// activated it: its wait set omits a node that the epoch removes.
+func (c *Chain) ShowsActive(r *peers.Row) bool {
+	if len(c.cur.Removed) == 0 {
+		return false
+	}
+	wait := c.waitOf(r)
+	return len(wait) > 0 && slices.ContainsFunc(c.cur.Removed, func(k int) bool { return !slices.Contains(wait, k) })
+}
+
+// someMemberShows reports whether ok holds for a member's newest whole row under the
+// current epoch.
+func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
+	return slices.ContainsFunc(c.cur.Roster, func(k int) bool {
+		r := c.peers.Whole(k)
+		return r != nil && r.Epoch == c.cur.ID && ok(r)
+	})
+}
+
+// Concurs reports whether k counts as having acknowledged the current epoch. Both its
+// newest row and its newest whole row must say so (rule "exact-epoch"). A node that is
+// forced out counts once its loans have expired (rule "force-waits").
+func (c *Chain) Concurs(now int64, k int) bool {
+	if c.ForcedOut(k) {
+		//mutant:force-waits set true
+		return now >= c.ForceEnd()
+	}
+	r, f := c.peers.Row(k), c.peers.Whole(k)
+	//mutant:exact-epoch set !#1.Less(#2) at 3
+	//mutant:exact-epoch/hash set #1.Version == #2.Version at 3
+	return r != nil && r.Inc >= c.peers.Floor(k) && r.Epoch == c.cur.ID && r.Acked &&
+		f != nil && (f.Seq == r.Seq || f.Epoch == c.cur.ID && f.Acked)
+}
+
+// ForcedOut reports whether the operator's declaration covers every known life of k
+// (rule "force-one-life").
+func (c *Chain) ForcedOut(k int) bool {
+	life, forced := c.cur.Forced[k]
+	//mutant:force-one-life set true at 2
+	return forced && c.peers.Floor(k) <= life
+}
+
+// ForceEnd is when the loans of the forced nodes have expired. Their terms may be unknown
+// here. But no borrower uses a loan for longer than its own term, and every borrower is
+// heard before activation, so the longest term heard is enough.
+func (c *Chain) ForceEnd() int64 { return c.adoptedAt + c.cfg.LeaseWait(c.peers.LongestTerm()) }
+
+// incarnationsClosed reports that no row mentions a later life of a member of w than the
+// one that acknowledged or was forced out (rules "stale-ack" and "force-one-life").
+func (c *Chain) incarnationsClosed(w model.Set) bool {
+	for x, in := range w {
+		if !in {
+			continue
+		}
+		known := c.knownLife(x)
+		for k := range w {
+			if r := c.peers.Whole(k); r != nil && w[k] && r.HeardOf(x).Inc > known {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// knownLife is the life of x that an activation takes into account.
+func (c *Chain) knownLife(x int) uint64 {
+	if x == c.cfg.Self {
+		return c.peers.Own().Inc
+	}
+	//mutant:force-one-life set min(#, 1) << 63
+	life := c.cur.Forced[x]
+	if r := c.peers.Row(x); r != nil {
+		life = max(life, r.Inc)
+	}
+	return life
+}
+
+// MayHideRestart is the rule "lost-witness": the acknowledgement of a node without
+// memory counts only when it is proved, or when all the others in w have heard of its
+// present life. It reports whether k's acknowledgement does not count for that reason.
+//
+// Before it lost its memory, k may have been the last to know of a restart of x. If
+// x has heard of k's present life, any later life of x began too late for that. A
+// node that is forced out has usually heard nothing, so that k must be proved.
+func (c *Chain) MayHideRestart(k int, w model.Set) bool {
+	r := c.peers.Whole(k)
+	//mutant:lost-witness set # || len($0.cur.Forced) > 0
+	//mutant:lost-witness/unforced set # || len($0.cur.Forced) == 0
+	if r == nil || !r.Recovering || c.ForcedOut(k) {
+		return false
+	}
+	for x, in := range w {
+		if said := c.peers.Whole(x); in && x != k && x != c.cfg.Self && (said == nil || said.HeardOf(k).Inc != r.Inc) {
+			return true
+		}
+	}
+	return false
+}
+
+// rivalMayHideRestart is the rule "rival-change": an epoch that takes the place of another
+// change is activated only when all in w have heard of one another's present lives.
+//
+// The rival may be in force somewhere, with another roster. A node can acknowledge this
+// epoch, lose its memory and come back under the rival. If its witnesses lose their
+// memory too, the rosters of this epoch may prove them without knowing of that restart.
+// So their proof is not enough here. But the old acknowledgement cannot have heard of them.
+func (c *Chain) rivalMayHideRestart(w model.Set) bool {
+	if !c.hasRival(w) || c.someMemberShows(c.showsNewRoster) {
+		return false
+	}
+	counted := func(k int) bool { return w[k] && (k == c.cfg.Self || !c.ForcedOut(k)) }
+	for x := range w {
+		if x == c.cfg.Self || !counted(x) {
+			continue
+		}
+		for k := range w {
+			if said := c.peers.Whole(x); k != x && counted(k) && (said == nil || said.HeardOf(k).Inc != c.knownLife(k)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// hasRival reports whether the current epoch was made above another change, or waits for
+// somebody whom only another change lists.
+func (c *Chain) hasRival(w model.Set) bool {
+	for k, in := range w {
+		if in && !c.cur.Members.Has(k) && !c.cur.Former.Has(k) {
+			return true
+		}
+	}
+	return c.cur.Parent != model.EpochID{} && c.cur.ID.Version > c.cur.Parent.Version+1
+}

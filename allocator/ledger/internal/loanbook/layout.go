@@ -1,0 +1,62 @@
+package loanbook
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
+
+// layoutsMax is how many epochs' layouts are kept beside those that the newest
+// rows of peers need.
+const layoutsMax = 64
+
+// Layout says which book each section of a row is about. A row lists its sections in the
+// order of its own epoch; books are matched by name, because a budget's place may differ
+// between epochs.
+type Layout struct {
+	epoch *model.Epoch
+	books []*Book // by section; nil for a budget that has no book here
+}
+
+// Epoch returns the epoch whose rows y reads.
+func (y *Layout) Epoch() *model.Epoch { return y.epoch }
+
+// Section returns which section of a row is about b, or -1.
+func (y *Layout) Section(b *Book) int {
+	if i := b.index; i >= 0 && i < len(y.books) && y.books[i] == b {
+		return i
+	}
+	return slices.Index(y.books, b)
+}
+
+// Layout returns the layout of a known epoch, or nil.
+func (s *Shelf) Layout(id model.EpochID) *Layout {
+	for _, y := range slices.Backward(s.layouts) {
+		if y.epoch.ID == id {
+			return y
+		}
+	}
+	return nil
+}
+
+// Learn registers e, so that rows under it can be read. To make room, it forgets the oldest
+// layout that is not needed.
+func (s *Shelf) Learn(e *model.Epoch, needed func(*Layout) bool) {
+	if len(s.layouts) >= layoutsMax+s.nodes {
+		if i := slices.IndexFunc(s.layouts, func(y *Layout) bool { return !needed(y) }); i >= 0 {
+			s.layouts = slices.Delete(s.layouts, i, i+1)
+		}
+	}
+	y := &Layout{epoch: e, books: make([]*Book, len(e.Budgets))}
+	s.bind(y)
+	s.layouts = append(s.layouts, y)
+}
+
+// bind finds the books of the layouts' sections among the present ones.
+func (s *Shelf) bind(layouts ...*Layout) {
+	for _, y := range layouts {
+		for i := range y.books {
+			y.books[i] = s.Named(y.epoch.Budgets[i].Name)
+		}
+	}
+}

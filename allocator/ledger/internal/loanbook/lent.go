@@ -1,0 +1,154 @@
+package loanbook
+
+import (
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
+
+// lentRow is one published loan that the borrower may be using: it counts until
+// the clock reads end.
+type lentRow struct {
+	seq        uint64 // of the own row
+	hInc, hSeq uint64 // the borrower's row that the own row had heard
+	amount     allocator.Rate
+	end        int64
+}
+
+// Outstanding is the most that all borrowers together may be using at now. It prunes
+// expired rows.
+func (b *Book) Outstanding(now int64) allocator.Rate {
+	if b.outKnown && now < b.outUntil {
+		return b.outTotal
+	}
+	b.outTotal, b.outUntil, b.outKnown = 0, model.Forever, true
+	for j := range b.out {
+		if len(b.out[j]) > 0 {
+			b.outTotal += b.outTo(j, now)
+		}
+	}
+	return b.outTotal
+}
+
+// outTo prunes the expired loans to j, and returns LentAt.
+func (b *Book) outTo(j int, now int64) allocator.Rate {
+	kept := b.out[j][:0]
+	for _, e := range b.out[j] {
+		if e.end > now {
+			kept = append(kept, e)
+			b.outUntil = min(b.outUntil, e.end)
+		}
+	}
+	b.out[j] = kept
+	return b.LentAt(now, j)
+}
+
+// LentAt is the most that borrower j may be using at the given time: for each of its lives
+// the largest unexpired loan, because any of those rows may still arrive
+// (rules "count-in-flight" and "count-each-life").
+func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
+	var inc uint64
+	var most allocator.Rate
+	for _, e := range b.out[j] { // hInc never falls along the list
+		if e.end <= at {
+			continue
+		}
+		//mutant:count-each-life set false
+		if e.hInc != inc {
+			total += most
+			inc, most = e.hInc, 0
+		}
+		most = max(most, e.amount)
+	}
+	return total + most
+}
+
+// LastEnd returns when all loans out have ended (rule "fallback-waits").
+func (b *Book) LastEnd() (end int64) {
+	for _, rows := range b.out {
+		for i := range rows {
+			//mutant:fallback-waits add -2e9 at 2
+			end = max(end, rows[i].end)
+		}
+	}
+	return end
+}
+
+// renewable is the amount outstanding to life inc of borrower j. A new row can lend that
+// much without raising the count.
+func (b *Book) renewable(j int, inc uint64, now int64) (most allocator.Rate) {
+	for _, e := range b.out[j] {
+		if e.hInc == inc && e.end > now {
+			most = max(most, e.amount)
+		}
+	}
+	return most
+}
+
+// Lend records loan x of the own row seq, which is about to be published and has heard row
+// heard of the borrower. The loan counts until the clock reads end.
+//
+// An earlier row e1 to the same incarnation is dropped when the new row e2 has
+// at least its amount, expiry and heard seq. That changes no sum: while e2 is
+// there it is at least e1 in the maximum, and e2 outlives e1 under every rule:
+// it expires no earlier; an acknowledgement removes rows below a seq, and e2's
+// is higher; a release lowers rows below a heard seq, and where it lowers e2 it
+// lowers e1 to no more than e2. So a steady loan is a list of one.
+func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
+	e, list := lentRow{seq, x.life, heard, x.give, end}, b.out[x.To]
+	n := len(list)
+	for ; n > 0; n-- {
+		old := list[n-1]
+		//mutant:count-in-flight set #1
+		if old.hInc != e.hInc || old.amount > e.amount || old.end > e.end || old.hSeq > e.hSeq {
+			break
+		}
+	}
+	if n == len(list) {
+		list = append(list, e)
+	} else {
+		renewed := &list[n]
+		renewed.seq, renewed.hSeq, renewed.amount = e.seq, e.hSeq, e.amount
+		//mutant:term-from-hearing drop
+		renewed.end = e.end
+	}
+	b.out[x.To] = list[:n+1]
+	b.outKnown = false
+}
+
+// Acknowledge records that life inc of borrower j has merged this node's row seq and
+// announces release c (zero for none). Loans to other lives of j can only expire
+// (rule "count-each-life").
+func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
+	list := b.out[j]
+	if len(list) == 0 {
+		return
+	}
+	before := greatest(list)
+	kept := list[:0]
+	for _, e := range list {
+		//mutant:count-each-life/ack set true
+		if e.hInc == inc {
+			if e.seq < seq {
+				continue
+			}
+			//mutant:release set 0 at 1
+			if e.hSeq < c.Seq {
+				e.amount = min(e.amount, c.Amount)
+			}
+		}
+		if e.amount > 0 {
+			kept = append(kept, e)
+		}
+	}
+	//mutant:count-in-flight/ack tail
+	b.out[j] = kept
+	b.outKnown = false
+	b.moved = b.moved || greatest(kept) != before
+}
+
+func greatest(list []lentRow) (most allocator.Rate) {
+	for i := range list {
+		most = max(most, list[i].amount)
+	}
+	return most
+}

@@ -1,0 +1,126 @@
+package loanbook
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
+
+// Planned is one loan of the row in the making.
+type Planned struct {
+	To         int
+	life       uint64 // of the borrower
+	want, give allocator.Rate
+}
+
+// Keep forgets the loans that were asked for. New ones will leave this node its target.
+func (b *Book) Keep(target allocator.Rate) { b.want, b.keep = b.want[:0], target }
+
+// Want asks for a loan in the next rows, rounded down to the grain.
+func (b *Book) Want(to int, amount allocator.Rate) {
+	if amount -= amount % b.grain; amount > 0 {
+		b.want = append(b.want, model.Loan{To: to, Amount: amount})
+	}
+}
+
+// Wanted returns the loans that were asked for. They must not be changed.
+func (b *Book) Wanted() []model.Loan { return b.want }
+
+// Plan appends to dst[:0] the part of the wanted loans that the next row may list. New loans
+// never take the outstanding total above limit (rule "own-base-only"). Renewals come first,
+// because they add nothing to that total. borrower returns the life of a node that may
+// borrow, and 0 for any other.
+func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64, dst []Planned) []Planned {
+	dst = dst[:0]
+	//mutant:own-base-only add $0.Borrowed($1)
+	room := limit
+	for _, w := range b.want {
+		if life := borrower(w.To); life != 0 {
+			x := Planned{w.To, life, w.Amount, min(w.Amount, b.renewable(w.To, life, now), room)}
+			room -= x.give
+			dst = append(dst, x)
+		}
+	}
+	//mutant:own-base-only add $0.Borrowed($1) at 1
+	free := min(limit-b.Outstanding(now)-b.keep, room)
+	kept := dst[:0]
+	for _, x := range dst {
+		if more := min(x.want-x.give, free); more > 0 {
+			x.give += more
+			free -= more
+		}
+		if x.give > 0 {
+			kept = append(kept, x)
+		}
+	}
+	return kept
+}
+
+// CoveredUntil returns the first instant from now on at which the loans that are out, and
+// the planned ones if they lasted, would exceed the book's own steps.
+func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
+	from := now
+	for _, s := range b.own {
+		if s.Until <= from {
+			continue
+		}
+		var out allocator.Rate
+		for j := range b.out {
+			out += b.LentAt(from, j)
+		}
+		for _, x := range plan {
+			out += max(0, x.give-b.renewable(x.To, x.life, from))
+		}
+		if out > s.Rate {
+			return from
+		}
+		from = s.Until
+	}
+	return model.Forever
+}
+
+// Pending is how much a row with this ceiling and plan would differ from the newest one.
+func (b *Book) Pending(ceiling allocator.Rate, plan []Planned) allocator.Rate {
+	change := model.AddSat(b.releasedNow, distance(ceiling, b.pubCeiling))
+	var renewed, listed allocator.Rate
+	for _, x := range plan {
+		had := LoanTo(b.loans, x.To)
+		renewed += had
+		change = model.AddSat(change, distance(x.give, had))
+	}
+	for _, x := range b.loans {
+		listed += x.Amount
+	}
+	return model.AddSat(change, listed-renewed) // loans that would go altogether
+}
+
+func distance(a, b allocator.Rate) allocator.Rate { return max(a, b) - min(a, b) }
+
+// Publish notes the ceiling and the loans that the newest own row lists.
+func (b *Book) Publish(ceiling allocator.Rate, plan []Planned) {
+	b.loans, b.pubCeiling, b.releasedNow = b.loans[:0], ceiling, 0
+	for _, x := range plan {
+		b.loans = append(b.loans, model.Loan{To: x.To, Amount: x.give})
+	}
+	slices.SortFunc(b.loans, func(x, y model.Loan) int { return x.To - y.To })
+}
+
+// Unlist notes that the newest own row has no section about this budget.
+func (b *Book) Unlist() { b.loans = nil }
+
+// Published returns the loans of the newest own row, sorted by borrower, until the next.
+func (b *Book) Published() []model.Loan { return b.loans }
+
+// LoanTo finds the amount lent to id in a list sorted by borrower.
+func LoanTo(loans []model.Loan, id int) allocator.Rate {
+	for i := range loans {
+		if loans[i].To >= id {
+			if loans[i].To == id {
+				return loans[i].Amount
+			}
+			break
+		}
+	}
+	return 0
+}

@@ -1,0 +1,290 @@
+package keylimits
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/sim/keynet"
+)
+
+const (
+	faultsFor = 12 * time.Second
+	// healFor covers a dead peer's return, the catching up, and the longest wait of a request.
+	healFor = 5 * time.Second
+	// forgetFor is how long tokens that were granted before a loss of memory may still be spent.
+	forgetFor = 3 * time.Second
+)
+
+// Outcome is what one run of the campaign saw.
+type Outcome struct {
+	Faults   []string
+	Admitted int  // strict requests that were judged
+	Forgot   bool // a majority lost its memory, so that the judge began anew
+	Err      error
+}
+
+// run is one seed: strict and plain keys under load, and random faults of every kind.
+type run struct {
+	*World
+	Outcome
+	roster, former []*Node
+	rosterAt       time.Duration
+	forgotAt       time.Duration
+	side           []int
+	oneWay         map[[2]int]bool
+	loss           float64
+	delay, jitter  time.Duration
+	amnesic        []bool // it has been down, and not whole since
+	keys           []*key
+	healed         bool
+}
+
+type key struct {
+	replication.Request
+	admitted []admission
+}
+
+type admission struct {
+	at, until time.Duration
+	cost      int64
+}
+
+// Run plays one seed. No strict limit may be exceeded, every request gets one answer, and when the
+// faults are over, a new key of every kind gets its limit.
+func Run(seed uint64) Outcome {
+	r := &run{World: NewWorld(seed, 2+int(seed%5)), oneWay: map[[2]int]bool{}}
+	r.side, r.amnesic = make([]int, len(r.Nodes)), make([]bool, len(r.Nodes))
+	r.delay = []time.Duration{200 * time.Microsecond, 3 * time.Millisecond, 40 * time.Millisecond}[r.Rand.IntN(3)]
+	r.Delay, r.Slots = r.journey, 32
+	r.roster = r.Nodes[:len(r.Nodes)-r.Rand.IntN(2)]
+	r.former = r.roster
+	r.SetMembers(r.roster)
+	for _, n := range r.Nodes {
+		n.Start()
+	}
+	r.addKeys()
+	for range 2 + r.Rand.IntN(10) {
+		r.After(r.upTo(faultsFor), r.fault)
+	}
+	r.load()
+	r.World.Run(faultsFor + time.Second)
+	r.heal()
+	r.World.Run(healFor)
+	r.checkServes()
+	if r.Err != nil {
+		r.Err = fmt.Errorf("seed %d, %d nodes, delay %v: %w\n\t%s", seed, len(r.Nodes), r.delay, r.Err, strings.Join(r.Faults, "\n\t"))
+	}
+	return r.Outcome
+}
+
+func (r *run) upTo(d time.Duration) time.Duration { return time.Duration(r.Rand.Int64N(int64(d) + 1)) }
+
+func (r *run) journey(from, to *Node) time.Duration {
+	if r.side[from.Index] != r.side[to.Index] || r.oneWay[[2]int{from.Index, to.Index}] || r.loss > 0 && r.Rand.Float64() < r.loss {
+		return -1
+	}
+	return r.delay + r.upTo(r.jitter)
+}
+
+func (r *run) addKeys() {
+	for _, rule := range []count.Rule{
+		{Kind: count.Window, Strict: true, Limit: 10 + r.Rand.Int64N(50), Period: time.Hour},
+		{Kind: count.Window, Strict: true, Limit: 1 + r.Rand.Int64N(6), Period: 2 * time.Second},
+		{Kind: count.Sliding, Strict: true, Limit: 1 + r.Rand.Int64N(6), Period: 2 * time.Second},
+		{Kind: count.Kind(r.Rand.IntN(int(count.Kinds))), Limit: 5, Burst: 5, Period: 2 * time.Second},
+	} {
+		r.keys = append(r.keys, &key{Request: replication.Request{ID: r.NewID(), Rule: rule}})
+	}
+}
+
+// load sends a key's requests to several nodes at once, since that is when two homes can clash.
+func (r *run) load() {
+	if r.healed {
+		return
+	}
+	r.After(r.upTo(160*time.Millisecond), r.load)
+	r.watchMemory()
+	k := r.keys[r.Rand.IntN(len(r.keys))]
+	for range 1 + r.Rand.IntN(3) {
+		n, req, asked := r.Nodes[r.Rand.IntN(len(r.Nodes))], k.Request, r.Now
+		req.Cost = 1 + r.Rand.Int64N(8)/7
+		life, answers := n.Core, 0
+		r.After(4*healFor, func() { // pauses that overlap can last for most of the faults
+			if answers > 1 || answers == 0 && life != nil && n.Core == life {
+				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d answers", asked, n.Name, answers))
+			}
+		})
+		n.Request(req, func(v replication.Verdict, _ bool) {
+			switch answers++; {
+			case !v.OK:
+			case r.Rand.IntN(8) == 0: // another limit has refused it
+				req.Cost = -req.Cost
+				n.Correct(req, v.Tag)
+			case req.Rule.Strict:
+				r.judge(k, asked, req.Cost, v)
+			}
+		})
+	}
+}
+
+// judge checks an admission. A fixed window that can end in a run counts until the reset that its
+// requests were told, less the time that the telling may have taken.
+func (r *run) judge(k *key, asked time.Duration, cost int64, v replication.Verdict) {
+	if r.Forgot && asked <= r.forgotAt { // its tokens may be among the counts that were lost
+		return
+	}
+	until := r.Now + k.Rule.Period
+	if k.Rule.Kind == count.Window && k.Rule.Period < faultsFor {
+		until = asked + v.Reset - k.Rule.Period/4
+	}
+	k.admitted = append(slices.DeleteFunc(k.admitted, func(a admission) bool { return a.until <= r.Now }), admission{r.Now, until, cost})
+	var sum int64
+	for _, a := range k.admitted {
+		sum += a.cost
+	}
+	if r.Admitted++; sum > k.Rule.Limit && r.Err == nil {
+		r.Err = fmt.Errorf("at %v, %d had passed under %+v", r.Now, sum, k.Rule)
+	}
+}
+
+// watchMemory lets the judge forget when so many members have that some majority has no other.
+func (r *run) watchMemory() {
+	for i, n := range r.Nodes {
+		r.amnesic[i] = n.Core == nil || r.amnesic[i] && !n.Core.Whole()
+	}
+	if r.Now-r.rosterAt > healFor && !slices.ContainsFunc(r.roster, func(n *Node) bool { return n.Core != nil && !n.Core.Whole() }) {
+		r.former = r.roster
+	}
+	for _, roster := range [][]*Node{r.roster, r.former} {
+		lost := 0
+		for _, n := range roster {
+			if r.amnesic[n.Index] {
+				lost++
+			}
+		}
+		if lost > len(roster)/2 {
+			r.Forgot, r.forgotAt = true, r.Now
+			r.forget()
+			r.After(forgetFor, r.forget)
+		}
+	}
+}
+
+func (r *run) forget() {
+	for _, k := range r.keys {
+		k.admitted = nil
+	}
+}
+
+func (r *run) note(format string, args ...any) {
+	r.Faults = append(r.Faults, fmt.Sprintf("%v: ", r.Now.Round(time.Millisecond))+fmt.Sprintf(format, args...))
+}
+
+func (r *run) fault() {
+	n, length := r.Nodes[r.Rand.IntN(len(r.Nodes))], r.upTo(4*time.Second)
+	switch kind := r.Rand.IntN(8); {
+	case kind == 0 && n.Core != nil:
+		r.note("%s is killed, for %v", n.Name, length)
+		n.Kill()
+		r.watchMemory()
+		r.After(length, func() { r.restart(n) })
+	case kind == 1 && n.Core != nil:
+		r.note("%s stops, for %v", n.Name, length)
+		n.Stop(r.Rand.IntN(2) == 0)
+		r.After(length, func() { r.restart(n) })
+	case kind == 2:
+		r.note("%s is paused for %v", n.Name, length)
+		n.Pause(length)
+	case kind == 3 || kind == 4:
+		for i := range r.side {
+			r.side[i] = r.Rand.IntN(2)
+		}
+		r.note("the sides are %v for %v", r.side, length)
+		r.After(length, func() { clear(r.side) })
+	case kind == 5:
+		pair := [2]int{n.Index, r.Rand.IntN(len(r.Nodes))}
+		r.note("nothing passes from n%d to n%d", pair[0], pair[1])
+		r.oneWay[pair] = true
+	case kind == 6:
+		r.loss, r.Twice, r.jitter = 0.3*r.Rand.Float64(), 0.2, r.upTo(300*time.Millisecond)
+		r.note("%.0f %% are lost, others are repeated or up to %v late", 100*r.loss, r.jitter)
+	case kind == 7:
+		r.changeRoster()
+	}
+}
+
+func (r *run) restart(n *Node) {
+	if r.watchMemory(); n.Core == nil {
+		n.Start()
+	}
+}
+
+// changeRoster tells a majority of the roster at once, as the ledger does, and the others late.
+func (r *run) changeRoster() {
+	next := slices.DeleteFunc(slices.Clone(r.Nodes), func(*Node) bool { return r.Rand.IntN(4) == 0 })
+	stay := slices.DeleteFunc(slices.Clone(next), func(n *Node) bool { return !slices.Contains(r.roster, n) })
+	if len(stay) == 0 || !slices.Equal(r.former, r.roster) {
+		return
+	}
+	r.note("the roster is %v", keynet.Names(next))
+	first := r.Rand.Perm(len(r.roster))[:len(r.roster)/2+1]
+	for _, n := range r.Nodes {
+		if slices.Contains(first, slices.Index(r.roster, n)) {
+			n.SetMembers(keynet.Names(next))
+		} else {
+			r.After(r.upTo(time.Second), func() { n.SetMembers(keynet.Names(r.roster)) })
+		}
+	}
+	r.roster, r.rosterAt = next, r.Now
+}
+
+func (r *run) heal() {
+	r.healed, r.loss, r.Twice, r.jitter = true, 0, 0, 0
+	clear(r.side)
+	clear(r.oneWay)
+	r.After(healFor-time.Second, func() {
+		for _, n := range r.Nodes {
+			r.restart(n)
+		}
+	})
+	r.World.Run(healFor)
+}
+
+// checkServes sends twice the limit of a new key, one request after the other.
+func (r *run) checkServes() {
+	if r.Forgot { // members may wait for counts that no node has any more, until an operator accepts that
+		for _, n := range r.roster {
+			n.With(func(core *replication.Core, now int64) { core.AcceptLoss(now) })
+		}
+		r.World.Run(time.Second)
+	}
+	const limit = 4
+	for _, strict := range []bool{false, true} {
+		req := replication.Request{ID: r.NewID(), Cost: 1, Rule: count.Rule{Strict: strict, Limit: limit, Period: time.Hour}}
+		passed, refusal := 0, replication.Verdict{}
+		for range 2 * limit {
+			answered := false
+			r.Nodes[r.Rand.IntN(len(r.Nodes))].Request(req, func(v replication.Verdict, _ bool) {
+				if answered = true; v.OK {
+					passed++
+				} else {
+					refusal = cmp.Or(refusal, v)
+				}
+			})
+			if r.World.Run(6*r.delay + time.Millisecond); !answered {
+				r.Err = errors.Join(r.Err, fmt.Errorf("after the faults, a request under %+v waits", req.Rule))
+				return
+			}
+		}
+		// A node that is far from the home lets its first request pass on trust.
+		if far := !strict && 2*r.delay > r.Tuning.Wait; passed < limit || passed > limit && !far {
+			r.Err = errors.Join(r.Err, fmt.Errorf("after the faults, %d passed under %+v, then %+v", passed, req.Rule, refusal))
+		}
+	}
+}

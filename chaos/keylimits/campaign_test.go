@@ -1,0 +1,27 @@
+package keylimits
+
+import (
+	"flag"
+	"testing"
+)
+
+var first, seeds = flag.Uint64("first", 1, "the first seed"), flag.Uint64("seeds", 100, "how many")
+
+func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
+	t.Parallel()
+	admitted, forgot, failed := 0, 0, 0
+	for seed := *first; seed < *first+*seeds && failed < 4; seed++ {
+		o := Run(seed)
+		if admitted += o.Admitted; o.Forgot {
+			forgot++
+		}
+		if o.Err != nil {
+			failed++
+			t.Error(o.Err)
+		}
+	}
+	t.Logf("%d admissions were judged; in %d of %d runs a majority lost its memory", admitted, forgot, *seeds)
+	if admitted < 20*int(*seeds) {
+		t.Error("too few")
+	}
+}

@@ -1,0 +1,166 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+)
+
+const lent = 600 // a limit with spare tokens
+
+// busyKeys returns three nodes, and keys that will use their whole limit at any of them, each at its
+// own pace. Requests keep clear of the moment of a crash, where they would be lost with the node.
+func busyKeys(rule count.Rule, crash time.Duration) (*World, []*client) {
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	keys := w.clients(40, rule)
+	for i, c := range keys {
+		over := crash + time.Duration(i)*75*time.Millisecond
+		for j := int64(0); j < rule.Limit; j += 2 {
+			at := over * time.Duration(j) / time.Duration(rule.Limit)
+			if at <= crash && at > crash-2*time.Millisecond {
+				at = crash + 1
+			}
+			w.After(at, func() { c.callTwice(w.any()) })
+		}
+	}
+	return w, keys
+}
+
+// callTwice sends two requests at once, which makes a node near the key's owner take spare tokens.
+func (c *client) callTwice(n *Node) {
+	c.call(n)
+	c.call(n)
+}
+
+// within counts a key's admissions in a span of time.
+func (c *client) within(from, to time.Duration) (n int) {
+	for _, at := range c.times {
+		if at >= from && at <= to {
+			n++
+		}
+	}
+	return n
+}
+
+// wantLimit checks that no key has been refused, and that none has more left than its gain.
+func wantLimit(t *testing.T, w *World, keys []*client, gain func(*client) int) {
+	t.Helper()
+	for _, c := range keys {
+		if limit := int(c.req.Rule.Limit); c.refused > 0 {
+			object(t, c.passed, limit, "%+v: %d were refused below the limit", c.req.Rule, c.refused)
+		}
+		c.spread(int(c.req.Rule.Limit)-c.passed+gain(c)+5, 2*second)
+	}
+	w.Run(3 * second)
+	for _, c := range keys {
+		if most := int(c.req.Rule.Limit) + gain(c); c.passed > most {
+			object(t, c.passed, most, "%+v: %d passed, want %d at most", c.req.Rule, c.passed, most)
+		}
+	}
+}
+
+func noGain(*client) int { return 0 }
+
+func TestRuleWriteOff_ACrashCostsABusyKeyNothingAndGivesItOneTickAtMost(t *testing.T) {
+	t.Parallel()
+	for _, rule := range []count.Rule{perMinute(lent), {Kind: count.Sliding, Limit: lent, Period: 20 * second}} {
+		for _, crash := range []time.Duration{730 * time.Millisecond, 1390 * time.Millisecond} {
+			w, keys := busyKeys(rule, crash)
+			w.Run(crash)
+			at := w.Now
+			w.Nodes[1].Kill()
+			w.Run(4 * second)
+			wantLimit(t, w, keys, func(c *client) int { return c.within(at-tick, at) })
+		}
+	}
+}
+
+// tick is the time between two copies or reports, with the lateness of a node's timer.
+const tick = 150 * time.Millisecond
+
+// borrowers returns keys of which node 1 has borrowed much from node 0, and has just used a part.
+func borrowers() (*World, []*client) {
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.startAll()
+	keys := make([]*client, 5)
+	for i := range keys {
+		keys[i] = w.clientOf(w.Nodes[0], perMinute(lent))
+	}
+	for _, c := range keys {
+		c.callTwice(w.Nodes[1])
+	}
+	for range 98 {
+		w.Run(time.Millisecond)
+		for _, c := range keys {
+			c.call(w.Nodes[1])
+		}
+	}
+	w.Run(time.Millisecond)
+	return w, keys
+}
+
+// finish sends the rest of each key's limit to a node.
+func finish(w *World, keys []*client, to *Node) {
+	for _, c := range keys {
+		for range lent - c.passed {
+			c.call(to)
+		}
+	}
+	w.Run(second)
+}
+
+func TestRuleReportUnspent_WhatACrashedNodeHadSpentStaysSpent(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		for _, idle := range []time.Duration{0, 100 * time.Millisecond, 6 * second} {
+			w, keys := borrowers()
+			w.Run(tick)
+			if w.Nodes[1].Kill(); restart {
+				w.Nodes[1].Start()
+			}
+			w.Run(idle)
+			finish(w, keys, w.Nodes[2])
+			wantLimit(t, w, keys, noGain)
+		}
+	}
+}
+
+func TestRuleWriteOff_ANodeThatWasOnlyPausedGivesNothingBackTwice(t *testing.T) {
+	t.Parallel()
+	for _, pause := range []time.Duration{600 * time.Millisecond, 5 * second} {
+		w, keys := borrowers()
+		w.Run(tick)
+		w.Nodes[1].Pause(pause)
+		finish(w, keys, w.Nodes[0])
+		w.Run(pause + 2*second)
+		if lapses := w.Nodes[0].Core.Stats().Lapses; lapses != 1 {
+			t.Errorf("the home has counted %d lapses, want 1", lapses)
+		}
+		wantLimit(t, w, keys, noGain)
+	}
+}
+
+func TestRuleRecallFirst_TheNextHomeFindsTheTokensOfOneThatCrashed(t *testing.T) {
+	t.Parallel()
+	w, keys := borrowers()
+	w.Run(tick)
+	w.Nodes[0].Kill()
+	finish(w, keys, w.Nodes[2])
+	wantLimit(t, w, keys, noGain)
+}
+
+func TestRuleReturnAgain_TokensOnTheirWayToAHomeThatCrashesAreNotLost(t *testing.T) {
+	t.Parallel()
+	for crash := 800 * time.Millisecond; crash < 1600*time.Millisecond; crash += 70 * time.Millisecond {
+		w, keys := borrowers()
+		w.Run(crash) // they go back in this time
+		w.Nodes[0].Kill()
+		w.Run(3 * second)
+		finish(w, keys, w.Nodes[2])
+		wantLimit(t, w, keys, noGain)
+	}
+}

@@ -1,0 +1,65 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+)
+
+// apart returns running nodes that are too far from each other to wait.
+func apart(n int) *World {
+	w := NewWorld(1, n)
+	w.Slots, w.Delay = 64, func(_, _ *Node) time.Duration { return 40 * time.Millisecond }
+	w.startAll()
+	return w
+}
+
+// clientOf returns a key with that home.
+func (w *World) clientOf(home *Node, r count.Rule) *client {
+	for {
+		if c := w.client(r); home.Core.HomeOf(c.req.ID) == home.Name {
+			return c
+		}
+	}
+}
+
+func TestRuleAdvancePart_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater(t *testing.T) {
+	t.Parallel()
+	const limit = 100
+	w := apart(5)
+	c := w.client(perHour(limit))
+	burst := func() {
+		for i := range 5 * limit {
+			c.call(w.Nodes[i%5])
+		}
+		w.Run(second)
+	}
+	if burst(); c.passed < limit || c.passed >= 2*limit {
+		object(t, c.passed, 2*limit, "%d passed", c.passed)
+	}
+	first := c.passed
+	w.Run(time.Minute)
+	if burst(); c.passed > first {
+		object(t, c.passed, first, "the spent key got %d more after a pause", c.passed-first)
+	}
+}
+
+func TestRuleLastSeen_ASilentHomeBringsNoEndedWindowBack(t *testing.T) {
+	t.Parallel()
+	const period = 12 * second
+	w := apart(3)
+	home := w.Nodes[0]
+	c := w.clientOf(home, count.Rule{Limit: 100, Period: period})
+	steady := func(requests int, over time.Duration) {
+		for range requests {
+			c.call(w.Nodes[1])
+			w.Run(over / time.Duration(requests))
+		}
+	}
+	steady(80, period)
+	w.Run(second / 2)
+	home.Kill()
+	steady(80, period-second)
+	c.want(t, 160, 0)
+}

@@ -1,0 +1,71 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+)
+
+// Nothing slows this flood down, since the node waits for no home. Its link carries a tenth of it.
+func TestRuleFloodCountsHere_AFloodFarFromTheHomesFillsNoQueueAndLosesNoCount(t *testing.T) {
+	t.Parallel()
+	const invented, limit = 320_000, 100
+	w := NewWorld(1, 2)
+	w.Delay = func(_, _ *Node) time.Duration { return 100 * time.Millisecond }
+	w.startAll()
+	flooded, other := w.Nodes[0], w.Nodes[1]
+	spent := w.clients(20, perHour(limit))
+	for _, c := range spent {
+		for range limit {
+			c.call(other)
+		}
+	}
+	w.Run(2 * second)
+	holders, refused := 0, 0
+	for step := range invented / 1000 {
+		for _, c := range w.clients(1000, perHour(limit)) {
+			c.call(flooded)
+			refused += c.refused
+		}
+		for _, c := range spent {
+			if step >= 150 { // the node remembers no more keys by now
+				c.call(flooded)
+			}
+		}
+		w.Run(10 * time.Millisecond)
+		holders = max(holders, flooded.Core.Stats().Holders)
+	}
+	if holders > 1<<17 || refused > 0 {
+		object(t, holders, 1<<17, "the node held %d keys, and refused %d new ones", holders, refused)
+	}
+	w.Run(2 * time.Minute)
+	for _, n := range w.Nodes {
+		if s := n.Core.Stats(); s.Lots < invented || s.Holders > len(spent) {
+			t.Errorf("after the flood, %s has %d counts and holds %d keys", n.Name, s.Lots, s.Holders)
+		}
+	}
+	for _, c := range spent {
+		if c.passed > limit+limit/2 {
+			object(t, c.passed, limit, "a spent key got %d more, want one node's part at most", c.passed-limit)
+		}
+	}
+}
+
+func TestTheOnlyBorrowerOfABusyKeySeldomWaitsForAFarHome(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 22)
+	w.Slots = 64
+	w.Delay = func(_, _ *Node) time.Duration { return 100 * time.Millisecond }
+	w.startAll()
+	c, at := w.client(perMinute(100)), w.Nodes[0]
+	if at.Core.HomeOf(c.req.ID) == at.Name {
+		at = w.Nodes[1]
+	}
+	for range 90 {
+		c.call(at)
+		w.Run(second / 20)
+	}
+	w.Run(second)
+	if c.want(t, 90, 0); c.waited > 9 {
+		t.Errorf("%d requests waited, want a tenth at most", c.waited)
+	}
+}

@@ -1,0 +1,147 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+)
+
+const month = 30 * 24 * time.Hour
+
+func perMonth(n int64) count.Rule { return count.Rule{Limit: n, Period: month} }
+
+// monthlyRules allow 100 units in each way of counting. None renews a unit within a test.
+func monthlyRules() map[string]count.Rule {
+	return map[string]count.Rule{
+		"window":   perMonth(100),
+		"calendar": {Limit: 100, Period: month, Left: 4 * 24 * time.Hour},
+		"sliding":  {Kind: count.Sliding, Limit: 100, Period: month},
+		"bucket":   {Kind: count.Bucket, Limit: 100, Burst: 100, Period: month},
+	}
+}
+
+// smallWorld returns running nodes with few slots, which makes changes of the view cheap.
+func smallWorld(nodes int) *World {
+	w := NewWorld(1, nodes)
+	w.Slots = 32
+	w.startAll()
+	return w
+}
+
+// expect sends requests one at a time, to the nodes in turn, and checks how many of them pass.
+func (c *client) expect(t *testing.T, requests, pass int, nodes ...*Node) {
+	t.Helper()
+	c.passed, c.refused = 0, 0
+	for i := range requests {
+		c.call(nodes[i%len(nodes)])
+		c.w.Run(2 * time.Millisecond)
+	}
+	c.w.Run(second)
+	c.want(t, pass, requests-pass)
+}
+
+func (w *World) kill(nodes ...*Node) {
+	for _, n := range nodes {
+		n.Save()
+		n.Kill()
+	}
+	w.Run(3 * second)
+}
+
+func (w *World) start(nodes ...*Node) {
+	for _, n := range nodes {
+		n.Start()
+	}
+	w.Run(4 * second)
+}
+
+func TestRuleMinorityPart_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testing.T) {
+	t.Parallel()
+	for name, rule := range monthlyRules() {
+		t.Run(name, func(t *testing.T) {
+			w := smallWorld(3)
+			survivor, others := w.Nodes[0], w.Nodes[1:]
+			c := w.clientOf(survivor, rule)
+			c.expect(t, 40, 40, w.Nodes...)
+
+			w.kill(others...)
+			c.expect(t, 5, 5, survivor)
+			w.kill(survivor)
+			w.start(survivor)
+			c.expect(t, 30, 15, survivor)
+			if c.last.Retry > count.MinorityRetry {
+				t.Errorf("a key with 40 left is told to wait for %v", c.last.Retry)
+			}
+			w.Run(2 * time.Minute)
+			w.kill(survivor)
+			w.start(survivor)
+			c.expect(t, 30, 0, survivor)
+
+			w.start(others...)
+			c.expect(t, 10, 10, w.Nodes...)
+			w.kill(others...)
+			c.expect(t, 30, 10, survivor)
+			w.start(others...)
+			c.expect(t, 30, 20, w.Nodes...)
+			w.kill(others...)
+			if c.expect(t, 1, 0, survivor); c.last.Retry < time.Hour {
+				t.Errorf("a key with nothing left is told to wait for %v", c.last.Retry)
+			}
+		})
+	}
+}
+
+func TestTheNodesOfAMinorityShareOnePartThroughARestartWithoutADisk(t *testing.T) {
+	t.Parallel()
+	for name, rule := range monthlyRules() {
+		t.Run(name, func(t *testing.T) {
+			w := smallWorld(5)
+			owner, other := w.Nodes[0], w.Nodes[1]
+			c := w.clientOf(owner, rule)
+			c.expect(t, 50, 50, w.Nodes...)
+			w.kill(w.Nodes[2:]...)
+			c.expect(t, 8, 8, owner, other)
+			owner.Kill()
+			w.start(owner)
+			c.expect(t, 30, 12, owner, other)
+			if c.expect(t, 1, 0, other); c.last.Retry > count.MinorityRetry {
+				t.Errorf("the node that is not the owner tells a wait of %v", c.last.Retry)
+			}
+		})
+	}
+}
+
+func TestAMinorityPaysTrueCostsFromItsPartAndCarriesNoDebtThatTheWindowHasRoomFor(t *testing.T) {
+	t.Parallel()
+	w := smallWorld(3)
+	survivor := w.Nodes[0]
+	c := w.clientOf(survivor, perHour(90))
+	correct := func(by int64) {
+		r := c.req
+		r.Cost = by
+		survivor.Correct(r, c.last.Tag)
+		w.Run(second)
+	}
+	w.kill(w.Nodes[1:]...)
+	c.expect(t, 30, 30, survivor)
+	correct(-10)
+	c.expect(t, 10, 10, survivor)
+	correct(25)
+	c.expect(t, 5, 0, survivor)
+	w.Run(time.Hour)
+	c.expect(t, 40, 30, survivor)
+}
+
+func TestAMinorityHasItsFractionOfEachShortPeriod(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []count.Kind{count.Window, count.Sliding, count.Bucket} {
+		w := smallWorld(3)
+		w.kill(w.Nodes[1:]...)
+		c := w.client(count.Rule{Kind: kind, Limit: 30, Burst: 30, Period: time.Minute})
+		for range 3 {
+			c.expect(t, 30, 10, w.Nodes[0])
+			w.Run(65 * second)
+		}
+	}
+}

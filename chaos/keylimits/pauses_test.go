@@ -1,0 +1,57 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/replication"
+)
+
+// Two nodes can disagree on whether they are far apart, and so on how long tokens are kept.
+func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanItsHomeThinksAddsNothing(t *testing.T) {
+	t.Parallel()
+	w := apart(3)
+	home, holder := w.Nodes[0], w.Nodes[1]
+	home.Core.Tune(replication.Tuning{Lots: w.Tuning.Lots, Wait: second})
+	c := w.clientOf(home, perHour(lent))
+	for range 200 {
+		c.call(holder)
+		w.Run(5 * time.Millisecond)
+	}
+	w.Run(5 * second)
+	finish(w, []*client{c}, home)
+	w.Run(2 * second)
+	for range 30 { // slowly, so that only one is advanced
+		c.call(holder)
+		w.Run(second / 5)
+	}
+	if c.passed < lent || c.passed > lent+1 {
+		object(t, c.passed, lent, "%d passed, want %d or one more", c.passed, lent)
+	}
+}
+
+// A node that wakes answers asks that were given up, and asks nodes that take it for dead.
+func TestALongPauseCountsNoRequestTwice(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int64{20, lent} {
+		for _, pause := range []time.Duration{2900 * time.Millisecond, 10 * second} {
+			w := NewWorld(1, 3)
+			w.Slots = 64
+			w.startAll()
+			keys := w.clients(15, perHour(limit))
+			for _, c := range keys {
+				for _, n := range w.Nodes {
+					c.callTwice(n)
+				}
+				c.spread(int(limit/2)-2*len(w.Nodes), 2*second)
+			}
+			w.Run(second / 2)
+			w.Nodes[0].Pause(pause)
+			w.Run(pause + 6*second)
+			wantLimit(t, w, keys, noGain)
+			for _, c := range keys {
+				c.want(t, int(limit), 5)
+			}
+		}
+	}
+}

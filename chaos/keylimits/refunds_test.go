@@ -1,0 +1,104 @@
+package keylimits
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+)
+
+// turnedAway sends a request that another limit refuses, so that it gets back what it paid.
+func (c *client) turnedAway(n *Node) {
+	n.Request(c.req, func(v replication.Verdict, _ bool) {
+		if !v.OK {
+			c.refused, c.last = c.refused+1, v
+			return
+		}
+		n.Correct(replication.Request{ID: c.req.ID, Rule: c.req.Rule, Cost: -c.req.Cost}, v.Tag)
+	})
+}
+
+// places returns the key's home, and another node.
+func (c *client) places() (home, other *Node) {
+	for _, n := range c.w.Nodes {
+		if n.Name == n.Core.HomeOf(c.req.ID) {
+			home = n
+		} else {
+			other = n
+		}
+	}
+	return home, other
+}
+
+// left asks a key's home.
+func (c *client) left() (rest int64) {
+	home, _ := c.places()
+	home.Request(replication.Request{ID: c.req.ID, Rule: c.req.Rule}, func(v replication.Verdict, _ bool) { rest = v.Remaining })
+	c.w.Run(second)
+	return rest
+}
+
+func TestRequestsThatAnotherLimitRefusesLeaveASlidingWindowSmallAndWhole(t *testing.T) {
+	t.Parallel()
+	sliding := count.Rule{Kind: count.Sliding, Limit: 5, Period: time.Minute}
+	for _, rule := range []count.Rule{sliding, strictly(sliding)} {
+		w := running(3)
+		c := w.client(rule)
+		home, _ := c.places()
+		for range 300 {
+			c.turnedAway(home)
+			w.Run(second / 4)
+		}
+		if s := home.Core.Stats(); s.Lots+s.StrictLots > 80 || c.refused > 0 {
+			t.Errorf("%+v: one key has %d lots, and was refused %d times", rule, s.Lots+s.StrictLots, c.refused)
+			continue
+		}
+		useUp(t, w, []*client{c})
+	}
+}
+
+func TestAnAdvanceThatAnotherLimitRefusesCostsNothing(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []count.Kind{count.Window, count.Sliding, count.Bucket} {
+		w := NewWorld(1, 3)
+		w.Delay = func(_, _ *Node) time.Duration { return 40 * time.Millisecond }
+		w.startAll()
+		c := w.client(count.Rule{Kind: kind, Limit: 10, Burst: 10, Period: 24 * time.Hour})
+		_, far := c.places()
+		for range 5 {
+			c.turnedAway(far)
+			w.Run(20 * second)
+		}
+		if left := c.left(); left != 10 {
+			t.Errorf("%+v: %d are left", c.req.Rule, left)
+		}
+	}
+}
+
+func TestACostThatReachesAPausedHomeAndItsKeeperCountsOnce(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	for _, c := range w.clients(10, perHour(1000)) {
+		home, other := c.places()
+		home.Pause(500 * time.Millisecond)
+		other.Correct(replication.Request{ID: c.req.ID, Rule: c.req.Rule, Cost: 300}, 0)
+		w.Run(2 * second)
+		if left := c.left(); left != 700 {
+			t.Fatalf("%d are left, want 700", left)
+		}
+	}
+}
+
+func TestWhatAHomeGrantsAfterALongPauseComesBack(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	keys := w.clients(30, perMinute(100))
+	for _, c := range keys {
+		c.spread(60, second)
+	}
+	w.Run(900 * time.Millisecond)
+	w.Nodes[1].Pause(2 * second)
+	w.Run(4 * second)
+	useUp(t, w, keys)
+}

@@ -1,0 +1,145 @@
+package scenarios
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/adapt"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+const adaptLimit = 1000
+
+// settling is the time after a change of the origin from which the manual states its figures.
+const settling = 20 * time.Second
+
+var adaptSize = epoch.Size{Adapt: epoch.Adapt{MinPPM: adapt.DefaultMin}}
+
+// adaptWorld has a budget with adapt, and an origin that throttles what is above its capacity.
+type adaptWorld struct {
+	*world
+	capacity   float64    // requests a second
+	offered    [2]float64 // by class, spread over the nodes that run
+	retryAfter time.Duration
+	unseen     func(*host) bool // its doors see no answers; may be nil
+
+	level float64 // of the origin's bucket, which holds a quarter of a second
+	owed  [2]float64
+	seen  adaptCounts
+}
+
+type adaptCounts struct {
+	offered, admitted [2]float64
+	served, throttled float64
+}
+
+// newAdaptWorld starts three nodes whose files have adapt, and runs until they have found that the
+// origin takes 40 % of the limit. amend may be nil.
+func newAdaptWorld(t *testing.T, amend func(*epoch.Document)) *adaptWorld {
+	w := idleAdaptWorld(t, amend, adaptSize)
+	w.run(settling)
+	w.follows("at first")
+	return w
+}
+
+func idleAdaptWorld(t *testing.T, amend func(*epoch.Document), size epoch.Size) *adaptWorld {
+	doc := func() *epoch.Document {
+		d := testDocument(adaptLimit, 1, 1, 1)
+		if amend != nil {
+			amend(d)
+		}
+		return d
+	}
+	w := &adaptWorld{world: newWorld(t, 28, doc), capacity: 400, offered: [2]float64{300, 1000}}
+	w.delay = 10 * time.Millisecond
+	w.alter = func(c *core.Config) {
+		d := doc()
+		sized(size)(d)
+		c.File = epoch.FileOf(d)
+	}
+	w.start()
+	w.feed()
+	return w
+}
+
+func (w *adaptWorld) feed() {
+	const span = 10 * time.Millisecond
+	w.level = min(w.level+w.capacity*span.Seconds(), w.capacity/4)
+	up := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.Up || h.Core.Position() < 0 })
+	for k := range w.offered {
+		for w.owed[k] += w.offered[k] * span.Seconds(); w.owed[k] >= 1 && len(up) > 0; w.owed[k]-- {
+			w.request(up[w.rng.IntN(len(up))], k)
+		}
+	}
+	w.after(span, w.feed)
+}
+
+func (w *adaptWorld) request(h *host, class int) {
+	l := h.Budget("origin").Limiter
+	if w.seen.offered[class]++; !l.Decide(h.Reading(), class, 1).OK {
+		return
+	}
+	w.seen.admitted[class]++
+	if out := w.answer(); w.unseen == nil || !w.unseen(h) {
+		l.Origin().Follow(1)
+		l.Origin().Begin().End(out)
+	}
+}
+
+func (w *adaptWorld) answer() adapt.Outcome {
+	if w.level < 1 {
+		w.seen.throttled++
+		return adapt.Outcome{Verdict: adapt.Throttled, Latency: time.Millisecond, Said: adapt.Said{RetryAfter: w.retryAfter}}
+	}
+	w.level--
+	w.seen.served++
+	return adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond}
+}
+
+// count runs the world, and returns what happened meanwhile.
+func (w *adaptWorld) count(d time.Duration) adaptCounts {
+	w.seen = adaptCounts{}
+	w.run(d)
+	return w.seen
+}
+
+// follows checks that the origin is used and not overrun, and that the first class is served. How
+// closely is for the tests of package adapt: a fixed limit has 60 % throttled.
+func (w *adaptWorld) follows(when string) {
+	w.t.Helper()
+	const span = 5 * time.Second
+	c := w.count(span)
+	used, throttled, first := c.served/w.capacity/span.Seconds(), c.throttled/(c.served+c.throttled), c.admitted[0]/c.offered[0]
+	if used < 0.9 || throttled > 0.1 || first < 0.99 {
+		w.t.Fatalf("%s: %.3f of the origin is used, %.3f is throttled, and %.3f of the first class is admitted", when, used, throttled, first)
+	}
+}
+
+// staysUnder fails the test if the nodes ever enforce more than a rate together. Call the result
+// to end that.
+func (w *adaptWorld) staysUnder(rate allocator.Rate) (end func()) {
+	w.during = func() {
+		if sum := w.sums["origin"]; sum > rate*allocator.Unit {
+			w.t.Fatalf("at %v the nodes enforce %d/s", time.Duration(w.Now), sum/allocator.Unit)
+		}
+	}
+	return func() { w.during = nil }
+}
+
+func (h *host) adapted() adapt.State {
+	state, _ := h.Core.Adapting().State(h.Budget("origin"))
+	return state
+}
+
+// refusal spends what the second class has, and returns what the next request is told.
+func (h *host) refusal() (enforce.Cause, time.Duration) {
+	l := h.Budget("origin").Limiter
+	for l.Decide(h.Reading(), 1, 1).OK {
+	}
+	causes := l.RefusedSince(h.Reading()-int64(time.Second), 1)
+	return causes[len(causes)-1], l.RetryAfter(h.Reading(), 1, 1)
+}

@@ -1,0 +1,273 @@
+package scenarios
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sim/bound"
+)
+
+// client sends requests to one host until it is stopped.
+type client struct {
+	sent, served int
+	stopped      bool
+	onServed     func() // may be nil
+}
+
+// send starts a client. With r.Client set it sends one request over and over, whatever
+// it is told; without, every request is a new one.
+func (h *host) send(perSecond float64, r enforce.Request) *client {
+	c, w := &client{}, h.w
+	r.Cost = 1
+	gap := float64(time.Second) / perSecond
+	var next func()
+	next = func() {
+		if c.stopped {
+			return
+		}
+		c.sent++
+		if h.Core.Budgets()[0].Limiter.DecideRequest(h.Reading(), r).OK {
+			c.served++
+			if c.onServed != nil {
+				c.onServed()
+			}
+		}
+		if w.poisson {
+			w.after(time.Duration(gap*w.rng.ExpFloat64()), next)
+		} else {
+			w.after(time.Duration(gap), next)
+		}
+	}
+	w.after(time.Duration(gap*w.rng.Float64()), next)
+	return c
+}
+
+func (h *host) hammer(class int) *client {
+	return h.send(5000, enforce.Request{Class: class, Client: 7})
+}
+
+// measure runs for some seconds and leaves in the clients what they did per second.
+func (w *world) measure(seconds int, clients ...*client) {
+	for _, c := range clients {
+		c.sent, c.served = 0, 0
+	}
+	w.run(time.Duration(seconds) * time.Second)
+	for _, c := range clients {
+		c.sent, c.served = c.sent/seconds, c.served/seconds
+		w.t.Logf("%d/s of %d/s served", c.served, c.sent)
+	}
+}
+
+func oneClass(d *epoch.Document) *epoch.Document {
+	s := &d.Budgets[0].Spec
+	s.Classes = s.Classes[:1]
+	s.Classes[0].Reservation = s.Budget
+	return d
+}
+
+// eachClass runs a test on three nodes that share 500/s, for each kind of class.
+func eachClass(t *testing.T, tenantPPM int64, test func(t *testing.T, w *world, class int)) {
+	for _, c := range []struct {
+		name           string
+		class          int
+		one, revocable bool
+	}{{"the only class", 0, true, true}, {"high", 0, false, true}, {"low", 1, false, true}, {"not revocable", 1, false, false}} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t, 5, func() *epoch.Document {
+				d := testDocument(500, 1, 1, 1)
+				b := &d.Budgets[0]
+				b.Revocable = c.revocable
+				if tenantPPM > 0 {
+					b.Tenants = []epoch.Tenants{{Class: b.Spec.Classes[c.class].Name, SharePPM: tenantPPM, Keys: 10}}
+				}
+				if c.one {
+					return oneClass(d)
+				}
+				return d
+			})
+			w.poisson = true
+			w.start()
+			test(t, w, c.class)
+		})
+	}
+}
+
+func TestRepeatsAtOneNodeGetTheWholeLimitAndGiveItBack(t *testing.T) {
+	t.Parallel()
+	eachClass(t, 0, func(t *testing.T, w *world, class int) {
+		c := w.hosts[0].hammer(class)
+		w.run(time.Second)
+		for range 4 {
+			if w.measure(1, c); c.served < 480 {
+				t.Errorf("%d/s served, want 480", c.served)
+			}
+		}
+		if peer := w.hosts[1]; !peer.Core.Agrees(peer.Reading(), peer.Core.Epoch().Roster[0].ID) {
+			t.Error("the nodes disagree")
+		}
+		if !w.hosts[1].Core.Budgets()[0].Limiter.Decide(w.hosts[1].Reading(), class, 1).OK {
+			t.Error("the first request at an idle node is refused")
+		}
+		c.stopped = true
+		w.run(time.Second)
+		if h := w.hosts[1]; h.share() < h.base()*95/100 {
+			t.Errorf("a second later an idle node has %d of its base of %d", h.share(), h.base())
+		}
+	})
+}
+
+func TestNoNodeLendsWhileItRefusesRepeats(t *testing.T) {
+	t.Parallel()
+	eachClass(t, 0, func(t *testing.T, w *world, class int) {
+		a := w.hosts[0].hammer(0)
+		w.run(2 * time.Second)
+		b, c := w.hosts[1].hammer(class), w.hosts[2].send(900, enforce.Request{Class: class, Client: 7})
+		w.run(2 * time.Second)
+		w.during = func() {
+			for _, h := range w.hosts {
+				if h.share() < h.base() {
+					t.Fatalf("%s enforces %d of its base of %d", h.Name, h.share(), h.base())
+				}
+			}
+		}
+		w.measure(4, a, b, c)
+		if sum := a.served + b.served + c.served; sum < 495 || sum > 505 {
+			t.Errorf("%d/s served together, want 500", sum)
+		}
+	})
+}
+
+func TestAnImpatientClientGainsNothingBesideAPoliteOne(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name              string
+		at                int
+		asks              float64
+		percent, together int // at least: of the polite one's requests; per second
+	}{
+		{"a few at another node", 1, 10, 99, 480},
+		{"at another node", 1, 300, 99, 465},
+		{"a flood at another node gets all but the base", 1, 1000, 32, 490},
+		{"at the same node", 0, 300, 99, 480},
+		{"a flood at the same node gets all", 0, 1000, 48, 490},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			eachClass(t, 0, func(t *testing.T, w *world, class int) {
+				impatient := w.hosts[0].hammer(class)
+				w.run(2 * time.Second)
+				polite := w.hosts[c.at].send(c.asks, enforce.Request{Class: class})
+				w.run(3 * time.Second)
+				w.measure(max(5, int(300/c.asks)), polite, impatient) // at least 300 polite requests
+				if polite.served < polite.sent*c.percent/100 || polite.served+impatient.served < c.together {
+					t.Errorf("want %d %% for the polite one and %d/s together", c.percent, c.together)
+				}
+			})
+		})
+	}
+}
+
+func TestABusyTenantGetsItsPartOfWhatNobodyElseWants(t *testing.T) {
+	t.Parallel()
+	for _, key := range []uint64{0, 7} {
+		t.Run(fmt.Sprint("client ", key), func(t *testing.T) {
+			eachClass(t, 500_000, func(t *testing.T, w *world, class int) {
+				r := enforce.Request{Class: class, Tenant: 11, Client: key}
+				busy := w.hosts[0].send(1000, r)
+				w.run(3 * time.Second)
+				if w.measure(4, busy); busy.served < 240 || busy.served > 260 {
+					t.Errorf("alone: %d/s, want half of the limit", busy.served)
+				}
+				second := w.hosts[1].send(1000, r)
+				w.run(8 * time.Second)
+				if w.measure(4, busy, second); busy.served+second.served < 240 || busy.served+second.served > 260 {
+					t.Errorf("at two nodes: %d/s, want half of the limit", busy.served+second.served)
+				}
+				second.stopped = true
+				near, far := w.hosts[0].send(25, enforce.Request{Class: class, Tenant: 12}), w.hosts[2].send(330, enforce.Request{Class: class})
+				w.run(3 * time.Second)
+				if w.measure(4, busy, near, far); near.served < near.sent*98/100 || far.served < far.sent*98/100 {
+					t.Error("the busy tenant takes from others")
+				}
+			})
+		})
+	}
+}
+
+func TestRepeatsKeepTheWindowBoundOnABadNetwork(t *testing.T) {
+	t.Parallel()
+	eachClass(t, 500_000, func(t *testing.T, w *world, _ int) {
+		w.loss, w.jitter = 0.2, 80*time.Millisecond
+		var admitted []bound.Admission
+		for range 30 {
+			h := w.hosts[w.rng.IntN(3)]
+			c := h.send(1000, enforce.Request{Class: w.rng.IntN(h.Core.Budgets()[0].Classes()), Client: w.rng.Uint64N(4), Tenant: w.rng.Uint64N(2)})
+			c.onServed = func() { admitted = append(admitted, bound.Admission{At: w.Now, Cost: 1}) }
+			w.after(time.Duration(w.rng.Int64N(4e9)), func() { c.stopped = true })
+			w.hosts[w.rng.IntN(3)].cut = w.rng.IntN(5) == 0
+			w.run(time.Second)
+		}
+		report, err := bound.Check(bound.Config{Limit: w.limit, Burst: time.Second, Slots: 6}, admitted)
+		if err != nil || !report.OK() || len(admitted) < 3000 {
+			t.Errorf("%d admitted: %v, %v", len(admitted), report, err)
+		}
+	})
+}
+
+func TestExplainAccountsForRepeats(t *testing.T) {
+	t.Parallel()
+	eachClass(t, 0, func(t *testing.T, w *world, class int) {
+		w.hosts[0].hammer(class)
+		w.run(2 * time.Second)
+		for _, c := range []struct {
+			asked, class, about int
+			want                string
+		}{
+			{0, class, 0, "is not new requests"},
+			{1, class, 0, "includes repeats"},
+			{1, class, 0, "repeats get only what new requests leave"},
+			{0, 0, 1, "of headroom to repeats"},
+		} {
+			h := w.hosts[c.asked]
+			b := h.Core.Budgets()[0]
+			want := b.Target[c.class*3+c.about]
+			e, err := h.Core.Explain(h.Reading(), b, c.class, c.about)
+			sum := e.Kept + e.InClass + e.Headroom + e.ForRepeats
+			for _, f := range e.Borrowed {
+				sum += f.Amount
+			}
+			words := strings.Join(e.Words(func(r allocator.Rate) string { return fmt.Sprint(r) }), "\n")
+			if err != nil || sum != want || e.Target != want || !strings.Contains(words, c.want) {
+				t.Errorf("parts add up to %d (%v), want %d and %q in:\n%s", sum, err, want, c.want, words)
+			}
+		}
+	})
+}
+
+// Repeats that get nothing have taken no headroom, so there is nothing to claim back from them.
+func TestARefusalClaimsNothingFromNewRequestsElsewhere(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 5, func() *epoch.Document { return oneClass(testDocument(900, 1, 1, 1)) })
+	w.start()
+	busy, quiet := w.hosts[0], w.hosts[1]
+	busy.send(850, enforce.Request{})
+	busy.send(200, enforce.Request{Client: 7})
+	quiet.send(100, enforce.Request{})
+	w.run(3 * time.Second)
+	before := busy.share()
+	w.during = func() {
+		if busy.share() < before*95/100 {
+			t.Fatalf("the busy node's share fell from %d to %d", before, busy.share())
+		}
+	}
+	// Only the refusal is news: the demand that it adds is small.
+	l := quiet.Core.Budgets()[0].Limiter
+	for l.Decide(quiet.Reading(), 0, 1).OK {
+		continue
+	}
+	w.run(2 * time.Second)
+}

@@ -1,0 +1,45 @@
+package scenarios
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/sim/engine"
+)
+
+// stop ends a node's life as a signal does. Each later life is given what it has stowed.
+func (w *jointWorld) stop(h *engine.Host) {
+	stowed, configure := h.Core.Stow(h.Reading()), h.Configure
+	h.Core.Leave(h.Reading(), h.WallMillis())
+	w.Run(time.Second)
+	h.Kill()
+	h.Configure = func(c *core.Config) {
+		configure(c)
+		c.Stowed = stowed
+	}
+}
+
+func TestJointSavedTokensOutlastAStopOfAllNodesOnce(t *testing.T) {
+	for _, tokens := range cases(fairTokens, fairTokens[:len(fairTokens)-2]+", takeover: 100%}\n") {
+		w := newJointWorld(t, 6, tokens)
+		for _, h := range w.Hosts {
+			w.stop(h)
+		}
+		for _, h := range w.Hosts {
+			h.Start(false)
+		}
+		w.Run(5 * time.Second)
+		for i := range 50 {
+			w.call(i%3, "search", 3000, 2*time.Second, nil)
+		}
+		w.Run(3 * time.Second)
+		w.unharmed("search")
+		for node, h := range w.Hosts { // the provider objects if these lives get the same tokens
+			h.Kill()
+			h.Start(false)
+			w.flood(node, "batch", 2000)
+		}
+		w.Run(15 * time.Second)
+	}
+}

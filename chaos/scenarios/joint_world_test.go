@@ -1,0 +1,174 @@
+package scenarios
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
+)
+
+const (
+	jointCalls, jointTokens = 500, 200_000 // a minute
+
+	jointFile = `cluster: {name: gateway}
+node: {name: n00}
+nodes: [{name: n00}, {name: n01}, {name: n02}]
+gossip: {seeds: ["127.0.0.1:1"]}
+listeners:
+  - {name: gateway, listen: "127.0.0.1:0", backends: [{url: "http://127.0.0.1:1"}], tenant: {header: X-Team},
+     budget: calls, charges: [{budget: tokens, class: default, measure: llm-tokens}]}
+budgets:
+  - {name: calls, limit: 500/min, tenants: {fair: true}}
+`
+	fairTokens  = "  - {name: tokens, limit: 200000 tokens/min, tenants: {fair: true}}\n"
+	plainTokens = "  - {name: tokens, limit: 200000 tokens/min}\n"
+)
+
+// jointWorld is three regions, 120 ms apart, in front of a provider with buckets of a minute.
+type jointWorld struct {
+	*engine.World
+	t    *testing.T
+	rand *rand.Rand
+
+	providerAt    int64
+	calls, tokens float64 // missing from the provider's buckets
+	overdrawn     int     // calls that it would have refused
+	peak          float64 // the most buckets that were missing then
+	teams         map[string]*team
+	answers       func(h *engine.Host, bill *cost.Bill, first, tokens int64) (served bool) // in the place of that provider, or nil
+}
+
+// team is what the calls of one name have met.
+type team struct {
+	class          int
+	served, failed int
+	tokens         int64
+	longest        time.Duration
+}
+
+func newJointWorld(t *testing.T, seed uint64, tokens string) *jointWorld {
+	seed += *jointSeed
+	cfg, err := config.Parse("subak.yaml", []byte(jointFile+tokens))
+	if err != nil {
+		t.Fatal(err)
+	}
+	setup := engine.DefaultSetup(seed, 1, engine.Matrix(3, func(int, int) int64 { return int64(60 * time.Millisecond) }))
+	setup.Budgets, setup.Classes, setup.Limits, setup.Stretch = 2, 1, []int64{1, 1}, time.Minute
+	setup.Amend = func(d *epoch.Document) { d.Budgets = cfg.Document().Budgets }
+	w := &jointWorld{World: engine.New(setup), t: t, rand: rand.New(rand.NewPCG(seed, 1)), teams: map[string]*team{}}
+	for _, h := range w.Hosts {
+		h.Configure = func(c *core.Config) { c.File.Sizes = cfg.Sizes() }
+	}
+	w.Start()
+	w.Run(time.Duration(setup.LeaseWait()) + time.Second)
+	t.Cleanup(func() {
+		if err := w.Err(); err != nil {
+			t.Error(err)
+		}
+		if w.overdrawn > 0 {
+			t.Errorf(`checker "provider" objects at a peak of %.0f ppm: seed %d: it would have refused %d calls`, 1e6*w.peak, seed, w.overdrawn)
+		}
+	})
+	return w
+}
+
+func (w *jointWorld) after(d time.Duration, do func()) { w.At(w.Now+int64(d), engine.Custom, do) }
+
+func (w *jointWorld) team(name string) *team {
+	if w.teams[name] == nil {
+		w.teams[name] = &team{}
+	}
+	return w.teams[name]
+}
+
+// admit decides as the proxy does, and shows an admitted call to the provider.
+func (w *jointWorld) admit(node int, name string, tokens int64) bool {
+	h := w.Hosts[node]
+	if !h.Runs() {
+		return false
+	}
+	one := enforce.Request{Cost: 1, Tenant: xxhash.Sum64String(name), Name: name}
+	many, typical := one, min(tokens, 1000)
+	many.Class = w.team(name).class
+	bill := cost.Bill{
+		Charges: []enforce.Charge{{Limiter: h.Budget("calls").Limiter, Request: one}, {Limiter: h.Budget("tokens").Limiter, Request: many}},
+		Tariffs: []*cost.Tariff{nil, cost.NewTariff(cost.Rule{Cost: typical, Estimate: cost.ByBody, BytesPerUnit: 1, Max: tokens})},
+	}
+	if !bill.Admit(h.Reading(), tokens-typical) {
+		return false
+	}
+	if w.answers != nil {
+		return w.answers(h, &bill, typical, tokens)
+	}
+	minutes := time.Duration(w.Now - w.providerAt).Minutes()
+	w.providerAt, w.calls, w.tokens = w.Now, max(w.calls-minutes*jointCalls, 0)+1, max(w.tokens-minutes*jointTokens, 0)+float64(tokens)
+	if drawn := max(w.calls/jointCalls, w.tokens/jointTokens); drawn > 1 {
+		w.overdrawn, w.peak = w.overdrawn+1, max(w.peak, drawn)
+	}
+	return true
+}
+
+// call tries for at most patience, and then calls done, if there is one.
+func (w *jointWorld) call(node int, name string, tokens int64, patience time.Duration, done func()) {
+	began := w.Now
+	var try func()
+	try = func() {
+		switch team, waited := w.team(name), time.Duration(w.Now-began); {
+		case w.admit(node, name, tokens):
+			team.served, team.tokens, team.longest = team.served+1, team.tokens+tokens, max(team.longest, waited)
+		case waited < patience:
+			w.after(50*time.Millisecond, try)
+			return
+		default:
+			team.failed++
+		}
+		if done != nil {
+			done()
+		}
+	}
+	try()
+}
+
+// trickle sends calls at random, about one in each gap.
+func (w *jointWorld) trickle(node int, name string, tokens int64, gap time.Duration) {
+	w.after(time.Duration(w.rand.ExpFloat64()*float64(gap)), func() {
+		w.call(node, name, tokens/2+w.rand.Int64N(tokens), 2*time.Second, nil)
+		w.trickle(node, name, tokens, gap)
+	})
+}
+
+// flood sends one call after the other.
+func (w *jointWorld) flood(node int, name string, tokens int64) {
+	w.call(node, name, tokens, time.Hour, func() { w.after(time.Millisecond, func() { w.flood(node, name, tokens) }) })
+}
+
+// measure forgets what the teams have met, plays some minutes, and returns the used part of the limit in percent.
+func (w *jointWorld) measure(minutes int) float64 {
+	for _, t := range w.teams {
+		*t = team{class: t.class}
+	}
+	w.Run(time.Duration(minutes) * time.Minute)
+	var sum int64
+	for name, t := range w.teams {
+		sum += t.tokens
+		w.t.Logf("%s: %+v", name, *t)
+	}
+	used := 100 * float64(sum) / float64(minutes*jointTokens)
+	w.t.Logf("%.1f %% of the limit", used)
+	return used
+}
+
+func (w *jointWorld) unharmed(name string) {
+	w.t.Helper()
+	if t := w.team(name); t.served == 0 || t.failed > 0 || t.longest > time.Second {
+		w.t.Errorf("team %s: %+v, want every call served within a second", name, *t)
+	}
+}

@@ -1,0 +1,81 @@
+package scenarios
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// seenSum is the first budget's sum in the host's status.
+func (h *host) seenSum(board *status.Board) api.Sum {
+	return board.Sums(loop.Turn{Now: h.Reading(), Core: h.Core})[0]
+}
+
+func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(9) {
+		takeover := []int64{-1, 50, 100}[seed%3]
+		w := newWorld(t, 900+seed, func() *epoch.Document {
+			d := fiveNodes()
+			takeoverOf(takeover)(d)
+			return d
+		})
+		w.delay, w.jitter, w.loss, w.poisson = 20*time.Millisecond, 60*time.Millisecond, 0.1, true
+		w.start()
+		board, looks, full := status.NewBoard(nil), 0, 0
+		w.during = func() {
+			for _, h := range w.hosts {
+				if !h.Up || h.Core.Active() != h.Core.Epoch().ID {
+					continue
+				}
+				s := h.seenSum(board)
+				if looks++; s.Share > s.Limit {
+					t.Fatalf("at %v %s sees %v of %v", time.Duration(w.Now), h.Name, s.Share, s.Limit)
+				} else if s.Share == s.Limit {
+					full++
+				}
+			}
+		}
+		for range 10 {
+			w.upset()
+		}
+		if full < looks/5 {
+			t.Errorf("only %d of %d sums reach the limit", full, looks)
+		}
+	}
+}
+
+// upset moves the load to other nodes, while one node has an accident or makes a change.
+func (w *world) upset() {
+	h := w.hosts[w.rng.IntN(len(w.hosts))]
+	undo := func() {}
+	switch w.rng.IntN(7) {
+	case 0:
+		h.Kill()
+		undo = func() { h.Start(false) }
+	case 1:
+		h.stopAsPlanned()
+		undo = func() { h.Start(false) }
+	case 2:
+		h.cut, undo = true, func() { h.cut = false }
+	case 3:
+		h.Core.Freeze(h.Reading(), h.WallMillis(), true)
+		undo = func() { h.Core.Freeze(h.Reading(), h.WallMillis(), false) }
+	case 4:
+		w.until(20*time.Second, "the last change is in force", w.everywhere(h.Core.Epoch().ID))
+		h.apply(core.Change{Document: h.edit(func(d *epoch.Document) { d.Nodes[0].Weight++; d.Budgets[0].Spec.Weights[0]++ })})
+	}
+	for i := range 12 {
+		for _, other := range w.hosts {
+			other.load[1] = float64(w.rng.IntN(3)/2) * 6000
+		}
+		if w.run(500 * time.Millisecond); i == 8 {
+			undo()
+		}
+	}
+}

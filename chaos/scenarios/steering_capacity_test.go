@@ -1,0 +1,74 @@
+package scenarios
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/subak-io/subak/internal/core/steering"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// wideSites has three nodes, a limit of 450/s, and two backends of 300/s: 30 workers that need
+// 100 ms each. The files give that capacity times written, or none if written is 0.
+func wideSites(t *testing.T, written float64) *steeredWorld {
+	w := newSteeredWorld(t, 3, 450, []float64{300, 300}, func(_ int, l *steering.Listener) {
+		for j := range l.Backends {
+			l.Backends[j].Capacity *= written
+		}
+	})
+	for _, s := range w.sites {
+		s.free = make([]int64, 30)
+	}
+	return w
+}
+
+// settled checks that the backends are used and do not queue, in each third of a minute.
+func (w *steeredWorld) settled(capacity, medianMillis float64) {
+	w.t.Helper()
+	for range 3 {
+		got := w.play(20)
+		slices.Sort(got.each)
+		w.within("admitted", got.admitted[0], 0.8*capacity, 1.03*capacity)
+		w.within("median latency", got.each[len(got.each)/2], 0, medianMillis)
+	}
+}
+
+func TestBackendsThatBecomeThreeTimesSlowerDoNotQueue(t *testing.T) {
+	for name, written := range map[string]float64{"with a capacity": 1, "without": 0} {
+		t.Run(name, func(t *testing.T) {
+			w := wideSites(t, written)
+			w.offer(160, 160, 160)
+			w.play(10)
+			w.sites[0].capacity, w.sites[1].capacity = 100, 100
+			w.play(20)
+			w.settled(200, 500) // twice the median without load
+			w.sites[0].capacity, w.sites[1].capacity = 300, 300
+			w.play(25)
+			w.within("admitted after the repair", w.play(5).admitted[0], 420, 460)
+		})
+	}
+}
+
+func TestACapacityThatIsFiveTimesTooHighIsCorrected(t *testing.T) {
+	w := wideSites(t, 1)
+	w.sites[0].capacity, w.sites[1].capacity = 60, 60
+	w.sites[0].free, w.sites[1].free = make([]int64, 6), make([]int64, 6)
+	w.offer(160, 160, 160)
+	w.play(25)
+	w.settled(120, 330) // three times: six workers queue well below their capacity
+	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
+}
+
+func TestWithoutCapacitiesTrafficStaysNearUntilThatBackendIsFull(t *testing.T) {
+	w := wideSites(t, 0)
+	w.offer(100, 0, 100)
+	w.play(5)
+	w.within("load of the far backend", w.play(10).load[1], 0, 40)
+	w.offer(210, 0, 210)
+	w.play(20)
+	got := w.play(40)
+	w.within("admitted", got.admitted[0], 410, 430)
+	w.within("load of the near backend", got.load[0], 200, 300)
+	w.within("latency", got.latency, 0, 200)
+	w.wantAlarms(0)
+}

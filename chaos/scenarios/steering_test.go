@@ -1,0 +1,236 @@
+package scenarios
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/allocator/steer"
+	"github.com/subak-io/subak/internal/core/steering"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/sim/engine"
+)
+
+// threeSites has six nodes, a limit of 1200/s and three backends of 500/s at 60 % load.
+func threeSites(t *testing.T, edit func(int, *steering.Listener)) *steeredWorld {
+	w := newSteeredWorld(t, 6, 1200, []float64{500, 500, 500}, edit)
+	w.offer(150, 150, 150, 150, 150, 150)
+	w.play(6)
+	return w
+}
+
+func TestSteeringBeatsFixedSplitsInAFlashCrowd(t *testing.T) {
+	crowd := func(w *steeredWorld, choose func(int) int) traffic {
+		w.choose = choose
+		w.offer(500, 100, 100, 150, 100, 100)
+		return w.play(8)
+	}
+	turn := 0
+	static := crowd(threeSites(t, nil), func(int) int { turn++; return turn % 3 })
+	nearest := crowd(threeSites(t, nil), func(i int) int { return i % 3 })
+	for name, edit := range map[string]func(int, *steering.Listener){
+		"price":    nil,
+		"market":   func(_ int, l *steering.Listener) { l.Method = steer.Market },
+		"sticky":   func(_ int, l *steering.Listener) { l.Sticky = true },
+		"exported": func(_ int, l *steering.Listener) { l.Exported = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := threeSites(t, edit)
+			got := crowd(w, nil)
+			w.within("latency", got.latency, 0, min(0.7*static.latency, 0.2*nearest.latency))
+			w.within("highest load", slices.Max(got.load), 350, 450)
+			w.within("requests without room", got.noRoom, 0, 0)
+			w.wantAlarms(0)
+		})
+	}
+}
+
+func TestSteeringAtFullLoadRefusesNothingAndRaisesNoAlarm(t *testing.T) {
+	for _, c := range []struct{ capacity, seconds float64 }{{5, 200}, {50, 60}, {500, 20}} {
+		w := newSteeredWorld(t, 6, int64(2.6*c.capacity), slices.Repeat([]float64{c.capacity}, 3), nil)
+		w.Net.Loss = 200_000
+		w.offer(c.capacity, c.capacity/2, c.capacity/2, c.capacity/4, c.capacity/4, c.capacity/10)
+		for range 4 {
+			got := w.play(c.seconds / 4)
+			w.within("requests without room", got.noRoom, 0, 0)
+			w.within("highest load", slices.Max(got.load), 0, 0.96*c.capacity)
+			w.wantAlarms(0)
+		}
+	}
+}
+
+func TestALostBackendShedsTheLowerClassOnAllNodes(t *testing.T) {
+	w := threeSites(t, nil)
+	w.offered = [][2]float64{{450, 0}, {0, 200}, {0, 200}, {0, 100}, {0, 100}, {0, 100}}
+	w.play(3)
+	w.sites[2].down = true
+	w.play(2)
+	got := w.play(8)
+	w.within("first class", got.admitted[0], 430, 470)
+	w.within("both classes", got.admitted[0]+got.admitted[1], 800, 920)
+	w.within("requests without room", got.noRoom, 0, 0)
+	w.within("requests to the lost backend", got.load[2], 0, 0)
+	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
+
+	w.sites[2].down = false
+	for _, l := range w.listeners {
+		l.Table.Probed(2, 1)
+	}
+	w.play(1)
+	got = w.play(4)
+	w.within("both classes after its return", got.admitted[0]+got.admitted[1], 1080, 1200)
+	w.wantAlarms(0)
+}
+
+func TestIdleNodesDoNotVouchForALostBackend(t *testing.T) {
+	w := newSteeredWorld(t, 6, 1200, []float64{100, 100, 100}, nil)
+	w.listeners[0].Table.Eject(2, "it is down")
+	w.offer(400)
+	w.play(5)
+	got := w.play(5)
+	w.within("admitted", got.admitted[0], 170, 185)
+	w.within("requests without room", got.noRoom, 0, 0)
+}
+
+func TestDistantNodesDoNotMoveToABackendThatHasJustDied(t *testing.T) {
+	w := threeSites(t, nil)
+	w.sites[2].down = true
+	before := w.status(1).Backends[2].Sent
+	w.play(2)
+	w.within("requests of a distant node", float64(w.status(1).Backends[2].Sent-before), 0, 1)
+}
+
+func TestHalfOfABackendLost(t *testing.T) {
+	t.Run("and configured", func(t *testing.T) {
+		w := threeSites(t, nil)
+		w.sites[0].capacity = 250
+		for i, h := range w.Hosts {
+			w.listeners[i].Backends[0].Capacity = 250
+			h.Core.Steering().Configure(h.Reading(), w.listeners[i:i+1])
+		}
+		w.play(0.4)
+		w.within("load from the third tick on", w.play(0.6).load[0], 100, 250)
+	})
+	for name, reports := range map[string]bool{"silently": false, "with load reports": true} {
+		t.Run(name, func(t *testing.T) {
+			w := threeSites(t, nil)
+			w.sites[0].reports = reports
+			w.play(1)
+			w.sites[0].capacity = 250
+			w.play(1)
+			w.within("load in the next two seconds", w.play(2).load[0], 50, 250)
+			if !reports {
+				w.wantAlarms(1, api.AlarmBackend)
+			}
+			w.within("latency", w.play(30).latency, 0, 45)
+			w.sites[0].capacity = 500
+			w.play(20)
+			w.within("load after the repair", w.play(3).load[0], 270, 330)
+			w.wantAlarms(1)
+		})
+	}
+}
+
+func TestABackendThatReportsRoomGetsMoreUpToItsCapacity(t *testing.T) {
+	w := threeSites(t, nil)
+	w.sites[0].capacity = 2000
+	w.offer(350, 50, 50, 350, 50, 50)
+	modelled := w.play(5).load[0]
+	w.sites[0].reports = true
+	w.play(5)
+	w.within("load", w.play(5).load[0], modelled+40, 485)
+}
+
+func TestASlowLinkMovesOneNodeAndLowersNoCapacity(t *testing.T) {
+	w := threeSites(t, nil)
+	w.offer(150, 50, 50, 100, 50, 50)
+	w.detour = func(i, j int) float64 {
+		if i+j == 0 {
+			return 0.3
+		}
+		return 0
+	}
+	for range 5 {
+		w.play(2)
+		w.wantAlarms(0)
+	}
+	w.within("weight behind the slow link", w.status(0).Backends[0].Weight, 0, 0.02)
+	w.within("weight at its neighbor", w.status(3).Backends[0].Weight, 0.98, 1)
+}
+
+func TestErrorsMoveTrafficButRefuseNone(t *testing.T) {
+	w := threeSites(t, nil)
+	w.sites[0].status = http.StatusInternalServerError
+	w.offer(100, 100, 100, 100, 100, 100)
+	w.play(3)
+	w.within("load of the failing backend", w.play(5).load[0], 0, 10)
+	w.wantAlarms(0, api.AlarmBackend)
+
+	w = threeSites(t, nil)
+	for _, s := range w.sites {
+		s.status = http.StatusInternalServerError
+	}
+	w.within("admitted while all fail", w.play(5).admitted[0], 850, 950)
+}
+
+func TestABackendThatHangsLosesItsTraffic(t *testing.T) {
+	w := threeSites(t, nil)
+	w.offer(100, 100, 100, 100, 100, 100)
+	w.sites[0].capacity = 0.001
+	w.play(2)
+	w.within("its load while the other nodes try it", w.play(3).load[0], 0, 30)
+	w.within("its load", w.play(27).load[0], 0, 3)
+	w.wantAlarms(0, api.AlarmBackend)
+}
+
+func TestBothSidesOfAPartitionTogetherOverloadNoBackend(t *testing.T) {
+	w := threeSites(t, nil)
+	for _, h := range w.Hosts {
+		h.Intercept = func(p engine.Packet) bool { return p.From != nil && p.From.ID/3 != h.ID/3 }
+	}
+	w.offer(450, 50, 50, 450, 50, 50)
+	for range 5 {
+		got := w.play(2)
+		w.within("highest load", slices.Max(got.load), 0, 500)
+		w.within("requests without room", got.noRoom, 0, 0)
+	}
+	w.within("reachable part", w.status(0).Reachable, 0.5, 0.5)
+}
+
+func TestANodeWithoutSteeringSendsNoReportAndKeepsItsRoom(t *testing.T) {
+	w := threeSites(t, nil)
+	w.Hosts[5].Core.Steering().Configure(w.Hosts[5].Reading(), nil)
+	w.play(5)
+	row := w.Hosts[0].Ledger.PeerRow(w.Hosts[0].Core.Epoch().Roster[5].ID)
+	w.within("bytes of its report", float64(len(row.Tagged.Part(ledger.TagSteering))), 0, 0)
+	allowed := 0.0
+	for i := range 5 {
+		for _, b := range w.status(i).Backends {
+			allowed += b.Allotment
+		}
+	}
+	w.within("allotments of the others", allowed, 1150, 1350)
+}
+
+func TestDifferentCapacitiesRaiseAnAlarm(t *testing.T) {
+	threeSites(t, func(i int, l *steering.Listener) { l.Backends[0].Capacity += float64(i / 5) }).wantAlarms(0, api.AlarmBackend)
+}
+
+// The world runs between two ticks, so each one reads new rows with cold caches.
+func BenchmarkSteeringTickAt22By5(b *testing.B) {
+	w := newSteeredWorld(b, 22, 2200, slices.Repeat([]float64{500}, 5), nil)
+	w.offer(slices.Repeat([]float64{80}, 22)...)
+	w.play(10)
+	h := w.Hosts[0]
+	var took []time.Duration
+	for b.Loop() {
+		w.play(0.2)
+		began := time.Now()
+		h.Core.Steering().Tick(h.Reading()+int64(w.Setup.Tick), false) // ahead of the node's own, which it replaces
+		took = append(took, time.Since(began))
+	}
+	slices.Sort(took)
+	b.ReportMetric(float64(took[len(took)/2]), "ns/op")
+}

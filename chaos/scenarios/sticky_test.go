@@ -1,0 +1,77 @@
+package scenarios
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/core/steering"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// threeReplicas has three sticky nodes. Each finds another backend a little nearer.
+func threeReplicas(t *testing.T) *steeredWorld {
+	w := newSteeredWorld(t, 3, 1200, []float64{500, 500, 400}, func(_ int, l *steering.Listener) { l.Sticky = true })
+	w.detour = func(i, j int) float64 { return -0.98 * siteGap * float64(max(i-j, j-i)) }
+	for range 2 {
+		for i, l := range w.listeners {
+			for j := range w.sites {
+				l.Table.Probed(j, time.Duration(w.roundTrip(i, j)*1e9))
+			}
+		}
+		w.play(1)
+	}
+	return w
+}
+
+// homes returns the backend of some keys at each node. It lets time pass, so as to overload none.
+func (w *steeredWorld) homes() (byNode [3]string) {
+	for key := range 300 {
+		for i, l := range w.listeners {
+			j := l.Table.Pick(w.Hosts[i].Reading(), fmt.Sprint("user", key), 0)
+			l.Table.Answered(j, http.StatusOK, time.Duration(w.roundTrip(i, j)*1e9))
+			byNode[i] += fmt.Sprint(j)
+		}
+		w.Run(30 * time.Millisecond)
+	}
+	return byNode
+}
+
+func TestAllNodesSendAStickyKeyToTheSameReplica(t *testing.T) {
+	w := threeReplicas(t)
+	first := w.homes()[0]
+	agree := func(when string) {
+		t.Helper()
+		moved := 0
+		for _, homes := range w.homes() {
+			for key := range homes {
+				if homes[key] != first[key] {
+					moved++
+				}
+			}
+		}
+		w.within("keys of 900 that moved "+when, float64(moved), 0, 0)
+	}
+	agree("when idle")
+	w.offer(300, 100, 20)
+	agree("under uneven load")
+
+	w.sites[0].status = http.StatusInternalServerError
+	w.play(4)
+	w.within("load of a replica that fails", w.play(3).load[0], 0, 10)
+	w.sites[0].status = http.StatusOK
+	w.play(70)
+	agree("after its repair")
+}
+
+func TestLoadReportsThatWereAskedForAndDoNotComeRaiseAnAlarm(t *testing.T) {
+	w := newSteeredWorld(t, 1, 100, []float64{500}, func(_ int, l *steering.Listener) { l.Metric = "cpu_utilization" })
+	w.wantAlarms(0)
+	w.offer(20)
+	w.play(3)
+	w.wantAlarms(0, api.AlarmBackend)
+	w.sites[0].reports = true
+	w.play(1)
+	w.wantAlarms(0)
+}

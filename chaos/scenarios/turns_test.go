@@ -1,0 +1,182 @@
+package scenarios
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// scarceWorld has a limit of a few requests a period. Its ticks are 1/300 of the time for one
+// request, as the default is at 1/min.
+type scarceWorld struct {
+	*world
+	each   time.Duration
+	passed []time.Duration // since the first request
+	at     []int           // passed, by node
+	began  int64
+}
+
+func newScarceWorld(t *testing.T, limit int64, period time.Duration, weights ...int64) *scarceWorld {
+	w := newWorld(t, 5, func() *epoch.Document {
+		d := testDocument(limit, weights...)
+		d.Budgets[0].Spec.Budget /= allocator.Rate(period / time.Second)
+		return oneClass(d)
+	})
+	w.alter = func(c *core.Config) { c.File.Sizes = epoch.Sizes{"origin": {Period: period}}.Raised(c.File.Sizes) }
+	each := period / time.Duration(limit)
+	w.Setup.Tick = max(testTick, each/300)
+	w.Setup.Term = 15 * w.Setup.Tick
+	for _, h := range w.hosts {
+		h.Start(true)
+	}
+	w.servedIn(w.Setup.Term+2*w.Setup.Tick, nil)
+	return &scarceWorld{world: w, each: each, at: make([]int, len(weights)), began: w.Now}
+}
+
+// knock sends requests to the nodes in turn, for the time of some requests of the limit.
+func (w *scarceWorld) knock(requests float64, gap time.Duration, nodes ...int) {
+	for i := range int(requests * float64(w.each) / float64(gap)) {
+		n := nodes[i%len(nodes)]
+		if h := w.hosts[n]; h.Up && h.Core.Budgets()[0].Limiter.Decide(h.Reading(), 0, 1).OK {
+			w.passed, w.at[n] = append(w.passed, time.Duration(w.Now-w.began)), w.at[n]+1
+		}
+		w.servedIn(gap, nil)
+	}
+}
+
+func TestAScarceLimitPassesOneRequestAtOnceAndThenOneAtATime(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		limit  int64
+		period time.Duration
+		nodes  int
+		asked  []int
+	}{
+		{1, time.Minute, 3, []int{0, 1, 2}},
+		{1, time.Minute, 3, []int{2}},
+		{1, time.Minute, 3, []int{1, 2, 0}},
+		{1, time.Minute, 1, []int{0}},
+		{5, time.Minute, 3, []int{2, 1}},
+		{5, time.Minute, 10, []int{3, 4, 5, 6, 7, 8, 9, 0, 1, 2}},
+		{10, time.Hour, 10, []int{7}},
+		{10, time.Hour, 3, []int{0, 1, 2}},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			t.Parallel()
+			w := newScarceWorld(t, c.limit, c.period, slices.Repeat([]int64{1}, c.nodes)...)
+			w.knock(4.5, w.each/60, c.asked...)
+			// The next request may need a round to reach its node, and each bucket has earned a
+			// little since the start.
+			slack := w.each*time.Duration(len(c.asked)+3)/60 + w.Setup.Term/3
+			ok := len(w.passed) == 5
+			for i, at := range w.passed {
+				ok = ok && (at-time.Duration(i)*w.each).Abs() <= slack
+			}
+			if !ok {
+				t.Errorf("requests passed at %v, want one at once and one each %v", w.passed, w.each)
+			}
+		})
+	}
+}
+
+func TestTurnsFollowTheWeightsAndPassOverADeadNode(t *testing.T) {
+	t.Parallel()
+	w := newScarceWorld(t, 10, time.Minute, 1, 1, 2)
+	w.knock(24, 100*time.Millisecond, 0, 1, 2)
+	if len(w.passed) < 24 || w.at[0] < 5 || w.at[1] < 5 || w.at[2] < 11 {
+		t.Errorf("the nodes passed %v, want about 6, 6 and 12", w.at)
+	}
+	w.hosts[0].Kill()
+	w.passed = nil
+	if w.knock(12, 100*time.Millisecond, 0, 1, 2); len(w.passed) < 8 {
+		t.Errorf("%d passed, want three quarters of 12", len(w.passed))
+	}
+}
+
+func TestRuleOneFirstRequest_RestartsAndLossAddNoOther(t *testing.T) {
+	t.Parallel()
+	for _, loss := range []float64{0, 0.3} {
+		w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
+		w.loss, w.jitter = loss, 300*time.Millisecond
+		w.knock(0.02, 20*time.Millisecond, 1, 2)
+		for i := range 6 { // first the node that got the request, while rows still say so
+			h := w.hosts[(i+1)%3]
+			h.Kill()
+			h.Start(false)
+			w.knock(0.12, 20*time.Millisecond, 1, 2, 0)
+		}
+		if n := len(w.passed); n > 1 {
+			t.Errorf(`checker "first request" objects at a peak of %d ppm: within a minute, requests passed at %v`, n*1e6, w.passed)
+		} else if n == 0 && loss == 0 {
+			t.Error("no request passed")
+		}
+	}
+}
+
+func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) {
+	t.Parallel()
+	w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
+	w.servedIn(3*time.Minute, nil)
+	w.knock(0.2, time.Second, 0)
+	if w.knock(0.1, time.Second, 1); !slices.Equal(w.at, []int{1, 1, 0}) {
+		t.Errorf("the nodes passed %v, want what each had saved", w.at)
+	}
+	h := w.hosts[1]
+	if wait := h.Core.Budgets()[0].Limiter.RetryAfter(h.Reading(), 0, 1); wait < time.Minute || wait > 2*time.Minute {
+		t.Errorf("the second in the queue names a wait of %v", wait)
+	}
+}
+
+// Buckets begin empty, so all that ever passes is the first request and what the limit has earned.
+func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
+	t.Parallel()
+	for seed := range seeds(12) {
+		rng := rand.New(rand.NewPCG(seed, 2))
+		w := newScarceWorld(t, 6, time.Minute, []int64{1, 2, 1, 3, 1}[:3+seed%3]...)
+		w.jitter = 300 * time.Millisecond
+		for range 25 {
+			switch h := w.hosts[rng.IntN(len(w.hosts))]; rng.IntN(5) {
+			case 0:
+				h.cut = !h.cut
+			case 1:
+				h.Kill()
+				h.Start(false)
+			case 2:
+				w.loss = rng.Float64() / 2
+			default:
+				h.cut = false
+			}
+			w.knock(rng.Float64(), 100*time.Millisecond, rng.Perm(len(w.hosts))[:1+rng.IntN(3)]...)
+			if most := 1 + int(w.Now/int64(w.each)); len(w.passed) > most {
+				t.Fatalf("seed %d: requests passed at %v, want at most %d", seed, w.passed, most)
+			}
+		}
+		for _, h := range w.hosts {
+			h.cut, w.loss = false, 0
+		}
+		w.knock(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited earns one to keep
+		w.passed = nil
+		if w.knock(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
+			t.Errorf("seed %d: after the faults, requests passed at %v, want one each %v", seed, w.passed, w.each)
+		}
+	}
+}
+
+func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int64{12, 30} { // the shortest turns, and too short ones
+		w := newScarceWorld(t, limit, time.Minute, 1, 1, 1, 1, 1)
+		w.jitter = 150 * time.Millisecond
+		w.knock(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // until the buckets hold what they always do
+		w.passed = nil
+		if w.knock(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
+			t.Errorf("%d/min: %d passed, want 95 %% of 60", limit, len(w.passed))
+		}
+	}
+}

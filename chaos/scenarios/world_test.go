@@ -1,0 +1,288 @@
+package scenarios
+
+import (
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
+)
+
+const testTick = 200 * time.Millisecond
+
+// world is an engine with the settings that stories change. They take effect at the
+// next run. Clocks show true time unless a story changes them.
+type world struct {
+	*engine.World
+	t     testing.TB
+	rng   *rand.Rand
+	hosts []*host
+
+	delay, jitter time.Duration
+	loss          float64
+	lost          func(from, to *host) bool // may be nil
+	poisson       bool                      // arrivals are random, not evenly spread
+	lenient       bool                      // the story breaks the engine's assumptions, and checks the sum itself
+	baseline      bool                      // the nodes do not run the protocol, so only the sum is checked
+	during        func()                    // called after every event; may be nil
+	alter         func(*core.Config)        // changes the configuration of later lives; may be nil
+
+	docs         map[ledger.EpochID]*epoch.Document
+	inForce      ledger.EpochID            // the greatest epoch activated anywhere
+	limits, sums map[string]allocator.Rate // its budgets, and how much of them is enforced
+	limit        allocator.Rate            // of its first budget
+	peak         allocator.Rate            // the highest sum
+	served       service
+}
+
+type host struct {
+	*engine.Host
+	w          *world
+	cut        bool                 // packets to and from it are lost
+	load, owed [2]float64           // by class: units per second, and arrivals not yet offered
+	seen       func(packet []byte)  // may be nil
+	installed  func([]*core.Budget) // may be nil
+
+	life, published int
+	drops           map[string]int
+}
+
+// testDocument is one budget of limit units/s, with two classes.
+func testDocument(limit int64, weights ...int64) *epoch.Document {
+	s := engine.DefaultSetup(0, limit, make([][]int64, len(weights)))
+	s.Weights = weights
+	d := s.Document()
+	for i := range d.Nodes {
+		d.Nodes[i].Name = fmt.Sprint("n", i)
+	}
+	b := &d.Budgets[0]
+	d.Cluster, b.Name, b.Spec.Classes[0].Name, b.Spec.Classes[1].Name = "test", "origin", "confirmed", "uncleared"
+	return d
+}
+
+// seeds returns how many of n seeds a search tries.
+func seeds(n uint64) uint64 {
+	if testing.Short() {
+		return (n + 2) / 3
+	}
+	return n
+}
+
+// sample yields a story's cases, and under -short only every third.
+func sample[T any](cases []T) iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		for i, c := range cases {
+			if (i%3 == 0 || !testing.Short()) && !yield(i, c) {
+				return
+			}
+		}
+	}
+}
+
+func newWorld(t testing.TB, seed uint64, doc func() *epoch.Document) *world {
+	t.Logf("seed %d", seed)
+	d := doc()
+	s := engine.DefaultSetup(seed, 1, engine.Matrix(len(d.Nodes), func(int, int) int64 { return 0 }))
+	s.Amend = func(d *epoch.Document) { *d = *doc() }
+	s.Swing, s.TurnLag = 0, 0
+	w := &world{
+		World: engine.New(s), t: t, rng: rand.New(rand.NewPCG(seed, 1)), delay: 100 * time.Microsecond, limit: d.Budgets[0].Spec.Budget,
+		docs: map[ledger.EpochID]*epoch.Document{}, sums: map[string]allocator.Rate{},
+	}
+	w.Budgets = w.Budgets[:1] // check covers the others
+	w.Net.Cut = func(i, j int) bool {
+		from, to := w.hosts[i], w.hosts[j]
+		return from.cut || to.cut || w.lost != nil && w.lost(from, to)
+	}
+	for _, h := range w.Hosts {
+		w.wrap(h)
+	}
+	return w
+}
+
+func (w *world) addHost(name string) *host { return w.wrap(w.AddHost(name, int64(w.delay))) }
+
+// addNode starts a node that is not in the roster.
+func (w *world) addNode(name string) *host {
+	h := w.addHost(name)
+	h.Start(false)
+	return h
+}
+
+func (w *world) wrap(e *engine.Host) *host {
+	h := &host{Host: e, w: w, drops: map[string]int{}}
+	w.hosts = append(w.hosts, h)
+	h.Outbox, h.Clock, h.Wall = h, sim.NewClock(0, 0), 1
+	h.Intercept = func(p engine.Packet) bool { return p.From != nil && h.cut }
+	h.Receiving = func(p engine.Packet) {
+		if h.seen != nil {
+			h.seen(p.Data)
+		}
+	}
+	h.Configure = func(c *core.Config) {
+		h.life++
+		c.CountDrop = func(reason string) { h.drops[reason]++ }
+		installed := c.Installed
+		c.Installed = func(budgets []*core.Budget) {
+			installed(budgets)
+			if h.installed != nil {
+				h.installed(budgets)
+			}
+		}
+		if w.alter != nil {
+			w.alter(c)
+		}
+	}
+	return h
+}
+
+// start bootstraps the cluster and runs until the bases are in force.
+func (w *world) start() {
+	for _, h := range w.hosts {
+		h.Start(true)
+	}
+	w.run(3100 * time.Millisecond)
+}
+
+// Publish counts rows. It sends none twice, so a story's loss is what the cores see.
+func (h *host) Publish(packet []byte, _ bool) {
+	h.published++
+	h.Host.Publish(packet, false)
+}
+
+// id returns this node's number for a roster member, or -1.
+func (h *host) id(name string) ledger.NodeID {
+	for _, m := range h.Core.Epoch().Roster {
+		if h.Core.NodeName(m.ID) == name {
+			return m.ID
+		}
+	}
+	return -1
+}
+
+func (w *world) after(d time.Duration, do func()) { w.At(w.Now+int64(d), engine.Custom, do) }
+
+// run advances time, with arrivals every 5 ms and checks after every event.
+func (w *world) run(d time.Duration) {
+	w.sync()
+	const stretch = 5 * time.Millisecond
+	end := w.Now + int64(d)
+	var feed func()
+	feed = func() {
+		for _, h := range w.hosts {
+			h.arrive(stretch)
+		}
+		if w.Now+int64(stretch) <= end {
+			w.after(stretch, feed)
+		}
+	}
+	w.after(stretch, feed)
+	for w.check(); w.Step(end); w.check() {
+		if w.during != nil {
+			w.follow()
+			w.during()
+		}
+	}
+}
+
+// sync tells the engine what the story has changed since the last run.
+func (w *world) sync() {
+	w.Net.Loss, w.Net.Jitter = int64(w.loss*1e6), int64(w.jitter)
+	for i, h := range w.hosts {
+		for j := range w.hosts {
+			w.Setup.Delay[i][j] = int64(w.delay)
+		}
+		h.Check()
+	}
+}
+
+// follow finds the limits of the greatest epoch that any node has activated.
+func (w *world) follow() {
+	for _, h := range w.hosts {
+		if !h.Up {
+			continue
+		}
+		if id := h.Core.Epoch().ID; w.inForce.Less(id) {
+			w.docs[id] = h.Core.Document()
+		}
+		if id := h.Core.Active(); w.inForce.Less(id) {
+			w.inForce, w.limit, w.limits = id, w.docs[id].Budgets[0].Spec.Budget, map[string]allocator.Rate{}
+			for _, b := range w.docs[id].Budgets {
+				w.limits[b.Name] = b.Spec.Budget
+			}
+		}
+	}
+}
+
+// check fails on a violation. It adds up all budgets itself, because the engine does
+// not follow those that an epoch adds.
+func (w *world) check() {
+	if w.lenient || w.baseline {
+		w.Violation = nil
+	}
+	if err := w.Err(); err != nil {
+		w.t.Fatal(err)
+	}
+	w.follow()
+	clear(w.sums)
+	for _, h := range w.hosts {
+		if h.Up {
+			for b, budget := range h.Core.Budgets() {
+				w.sums[budget.Name] += h.shareOf(b)
+			}
+		}
+	}
+	for name, sum := range w.sums {
+		w.peak = max(w.peak, sum)
+		if limit := w.limits[name]; sum > limit && !w.lenient {
+			w.t.Fatalf("at %s the shares of %s add up to %d, over the limit of %d in epoch %v", time.Duration(w.Now), name, sum, limit, w.inForce)
+		}
+	}
+}
+
+// service counts what was asked for and what was admitted.
+type service struct{ offered, admitted float64 }
+
+// arrive decides the requests of a stretch of time, evenly spread.
+func (h *host) arrive(span time.Duration) {
+	if !h.Up {
+		return
+	}
+	for k := range h.load {
+		mean := h.load[k] * span.Seconds()
+		if h.w.poisson {
+			mean = poisson(h.w.rng, mean)
+		}
+		h.owed[k] += mean
+		for ; h.owed[k] >= 1; h.owed[k]-- {
+			h.w.served.offered++
+			if h.Core.Budgets()[0].Limiter.Decide(h.Reading(), k, 1).OK {
+				h.w.served.admitted++
+			}
+		}
+	}
+}
+
+func (h *host) t() testing.TB { return h.w.t }
+
+// share is what the host enforces of the first budget.
+func (h *host) share() allocator.Rate { return h.shareOf(0) }
+
+func (h *host) shareOf(b int) allocator.Rate {
+	return h.Core.Budgets()[b].Limiter.Share(h.Reading(), nil)
+}
+
+// poisson draws the number of arrivals whose mean is given.
+func poisson(rng *rand.Rand, mean float64) (n float64) {
+	for t := rng.ExpFloat64(); t < mean; t += rng.ExpFloat64() {
+		n++
+	}
+	return n
+}

@@ -1,0 +1,129 @@
+package charging
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/internal/gateway/queue"
+)
+
+// SetWaits says whether the request will try again, so that a refusal does not count.
+func (bill *Bill) SetWaits(waits bool) {
+	bill.waits = waits
+	for i := range bill.tickets() {
+		bill.tickets()[i].Waits = waits
+	}
+}
+
+// NoRepeat keeps a request that waits from being taken for a client that comes back too early.
+func (bill *Bill) NoRepeat() {
+	bill.noRepeat = true
+	for i := range bill.tickets() {
+		bill.tickets()[i].Request.Client = 0
+	}
+}
+
+// Fetches reports whether some budget of the bill can get tokens from a peer.
+func (bill *Bill) Fetches() bool {
+	for i := range bill.charges {
+		if bill.charges[i].To.limiter.Fetches() {
+			return true
+		}
+	}
+	return false
+}
+
+// lineSeed is the same for all listeners of a process, because they share a queue.
+var lineSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
+
+// Call describes the bill to the queue. Its line goes by names, and so outlasts the limiters.
+func (bill *Bill) Call() (c queue.Call) {
+	c.Tenant, c.Class, _ = bill.Rank()
+	c.Apart = !bill.Free()
+	for i, charge := range bill.charges {
+		to := charge.To
+		if i < len(bill.charges)-bill.own { // its backend may change with each look
+			c.Pool += maphash.Comparable(lineSeed, [2]string{to.Budget, to.Name})
+		}
+		c.Apart = c.Apart && to.limiter.Fair(to.index)
+		weight := bill.weight(i)
+		c.Cost, c.Large = c.Cost+weight, c.Large || to.limiter.Gathers(to.index, weight)
+	}
+	return c
+}
+
+// weight returns about what a charge will take. It is known before the first try.
+func (bill *Bill) weight(i int) int64 {
+	charge := bill.charges[i]
+	if bill.ask == nil || !charge.byModel() || charge.Tariff.terms.Measure == cost.OutputTokens {
+		return bill.tickets()[i].Request.Cost
+	}
+	return min(max(bill.ask.Reserved(bill.ask.Provider, 0), charge.Tariff.terms.Cost), charge.Tariff.terms.Max)
+}
+
+// Check gives the bill the outcome that Pay would. It takes and counts nothing.
+func (b *Biller) Check(bill *Bill) {
+	tickets := bill.tickets()
+	bill.Decided = b.now()
+	for i := range tickets {
+		follow(&tickets[i])
+		tickets[i].Check(bill.Decided, tickets[:i])
+	}
+}
+
+// Outlook is what waiting can do for a refused request.
+type Outlook struct {
+	// Never says that it can do nothing. Otherwise the request cannot pass before Sure, and is
+	// expected to after Due.
+	Never     bool
+	Sure, Due time.Duration
+	// Own says that its tenant's or its key's limit is in the way, and not one that it shares.
+	Own bool
+	// Fair says that only fair classes are in the way.
+	Fair bool
+	// Coming is how long it may wait for tokens from a peer, counted from its arrival.
+	Coming time.Duration
+}
+
+func refuses(t *admit.Ticket) bool { return !t.OK() && t.Cause() != cause.Sibling }
+
+// Outlook follows a Pay that has refused, or a Check.
+func (bill *Bill) Outlook() (o Outlook) {
+	now, tickets, fetched := bill.Decided, bill.tickets(), true
+	o.Fair = true
+	for i := range tickets {
+		t := &tickets[i]
+		if !refuses(t) {
+			continue
+		}
+		latest, class := t.Limiter.Latest(t.Request.Class)
+		coming := t.Coming(now)
+		o.Never = o.Never || class < 0 || t.Cause().Final() && coming == 0
+		o.Fair = o.Fair && latest.Fair(class)
+		o.Own = o.Own || t.Cause().OfTenant()
+		o.Due, o.Coming, fetched = max(o.Due, t.RetryAfter(now)), max(o.Coming, coming), fetched && coming > 0
+		if limit := t.Binding(now); limit.Renews {
+			o.Sure = max(o.Sure, limit.Reset)
+		}
+	}
+	if !fetched {
+		o.Coming = 0
+	}
+	return o
+}
+
+// Press makes those who wait with a refused bill demand until its next look. What their own limit
+// holds up is no demand on the others.
+func (bill *Bill) Press(o Outlook, rest time.Duration, crowd queue.Crowd, cold bool) {
+	tickets := bill.tickets()
+	for i := range tickets {
+		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.Own {
+			if t.Press(bill.Decided, rest, crowd.InLine, crowd.InPool); cold {
+				t.PressCold(bill.Decided)
+			}
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package charging
+
+import (
+	"math"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/match"
+)
+
+// A backend may have charges of its own. They are the last of a bill, and the only ones that change
+// when the request goes to another backend. So a tenant pays the others once.
+
+// Aim gives a bill that is not paid the charges of a backend, in the place of another's.
+func (b *Biller) Aim(bill *Bill, f *match.Request, own []Charge) {
+	own = payable(f, own)
+	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.own], own)
+	bill.one, bill.several, bill.shown, bill.own = [1]admit.Ticket{}, nil, 0, len(own)
+	b.Write(bill, f, charges)
+	if bill.SetWaits(bill.waits); bill.noRepeat {
+		bill.NoRepeat()
+	}
+}
+
+// Choice is the backends that a request may go to.
+type Choice struct {
+	Own   [][]Charge // by backend
+	Order []int      // those to try, at least one
+}
+
+// PayAtOne is Pay with the charges of the first backend that has room, and returns that backend.
+// If none has, the bill is that of the one which will have room soonest, and only its refusal counts.
+func (b *Biller) PayAtOne(bill *Bill, f *match.Request, proxied *http.Request, among Choice) (m *Measurement, backend int, admitted bool) {
+	waits := bill.waits
+	var refused []Bill
+	for _, backend = range among.Order {
+		b.Aim(bill, f, among.Own[backend])
+		bill.SetWaits(true)
+		m, admitted = b.Pay(bill, proxied)
+		if bill.SetWaits(waits); admitted {
+			return m, backend, true
+		}
+		if refused = append(refused, *bill); !bill.backendRefuses() {
+			break // no other would do better
+		}
+	}
+	at := soonest(refused)
+	if *bill, backend = refused[at], among.Order[at]; !waits {
+		b.Aim(bill, f, among.Own[backend])
+		m, admitted = b.Pay(bill, proxied)
+	}
+	return m, backend, admitted
+}
+
+func (bill *Bill) backendRefuses() bool {
+	tickets := bill.tickets()
+	return slices.ContainsFunc(tickets[len(tickets)-bill.own:], func(t admit.Ticket) bool { return refuses(&t) })
+}
+
+// soonest goes by whole seconds. So backends that are about equal take turns, and each sees demand.
+func soonest(refused []Bill) (at int) {
+	least := time.Duration(math.MaxInt64)
+	for i := range refused {
+		o := refused[i].Outlook()
+		if o.Coming > 0 {
+			return i
+		}
+		if wait := max(o.Sure, o.Due) / time.Second; !o.Never && wait < least {
+			at, least = i, wait
+		}
+	}
+	return at
+}
+
+// Failure is how the attempt at a backend has ended.
+type Failure struct {
+	Status int // 0 without an answer
+	Header http.Header
+	Sent   bool
+}
+
+// Move settles the charges of a backend that has failed, as if the request had ended there. next is
+// the paid bill of another backend, and takes their place. Move returns the measurement of the whole,
+// which must begin again. Either measurement may be nil.
+func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, its *Measurement) *Measurement {
+	common := len(bill.charges) - bill.own
+	varying := 0
+	for _, c := range bill.charges[common:] {
+		if c.Tariff != nil {
+			varying++
+		}
+	}
+	bill.several = slices.Concat(bill.tickets()[:common], next.tickets())
+	bill.charges, bill.own = slices.Concat(bill.charges[:common], next.charges), len(next.charges)
+	if m == nil {
+		return its
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, t := range m.timers {
+		t.Stop()
+	}
+	if m.stranded = m.client.Err() == nil; m.any(countsTokens) {
+		m.forgiveFixed(m.now(), m.own)
+	}
+	staying := len(m.gauges) - varying
+	for _, one := range m.gauges[staying:] {
+		if failure.Status != 0 {
+			one.Head(failure.Status, failure.Header)
+		}
+		m.endGauge(m.now(), one, cost.Ending{Sent: failure.Sent, Whole: failure.Status != 0, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()})
+	}
+	m.own, m.stranded = slices.Clone(next.tickets()), false
+	if m.gauges, m.timers = m.gauges[:staying:staying], nil; its != nil {
+		m.gauges, m.own = append(m.gauges, its.gauges...), its.tickets
+	}
+	return m
+}

@@ -1,0 +1,263 @@
+package charging
+
+import (
+	"cmp"
+	"hash/maphash"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/internal/gateway/llm"
+)
+
+// Charge is what a request pays to one class.
+type Charge struct {
+	To     *Class // has the limiter of its budget, and its index there
+	Cost   int64
+	Tariff *Tariff // nil for a fixed cost
+	Tenant TenantSource
+	Egress *Class // pays for the bytes of the answer; nil for none
+}
+
+// CountsTokens reports whether the charge is for the tokens of a language model.
+func (c Charge) CountsTokens() bool { return c.Tariff != nil && countsTokens(&c.Tariff.terms) }
+
+func (c Charge) byModel() bool { return c.Tariff != nil && c.Tariff.terms.Estimate == cost.ByModel }
+
+// TenantSource is a gate.TenantSource with the names in canonical form.
+type TenantSource struct {
+	Header        string
+	Client        bool
+	Key, Priority string
+}
+
+// Merge returns the charges of both lists, and changes neither. One bucket is charged once, at
+// the highest cost.
+func Merge(list, more []Charge) []Charge {
+	if len(list) == 0 {
+		return more
+	}
+	if len(more) > 0 {
+		list = append(make([]Charge, 0, len(list)+len(more)), list...)
+	}
+	for _, c := range more {
+		if i := slices.IndexFunc(list, c.sameBucket); i >= 0 {
+			list[i].Cost, list[i].Egress = max(list[i].Cost, c.Cost), cmp.Or(list[i].Egress, c.Egress)
+		} else {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+func (c Charge) sameBucket(other Charge) bool {
+	return c.To == other.To && c.Tariff == other.Tariff && c.Tenant == other.Tenant &&
+		(c.Egress == nil || other.Egress == nil || c.Egress == other.Egress)
+}
+
+// Bill is all charges of one request, with a ticket for each. It lives on its handler's
+// stack, and allocates nothing for one fixed charge. The zero Bill is free.
+type Bill struct {
+	Decided int64 // when Pay was called, on the lease clock
+
+	ask      *llm.Ask // nil unless the request was read as one to a language model
+	charges  []Charge
+	one      [1]admit.Ticket
+	several  []admit.Ticket // in the place of one
+	own      int            // how many of the last charges are a backend's
+	shown    int            // the first charge, or the one that refused
+	waits    bool           // see SetWaits
+	noRepeat bool           // see NoRepeat
+	behind   time.Duration  // after RefuseFor: until the requests that wait ahead of it are served
+}
+
+func (bill *Bill) tickets() []admit.Ticket {
+	if bill.several != nil {
+		return bill.several
+	}
+	return bill.one[:len(bill.charges)]
+}
+
+// Write fills a zero bill with the charges of a request. Nothing is paid yet. A ticket's Client
+// is the hash by which a repeat is known: a refused request that comes back too early.
+func (b *Biller) Write(bill *Bill, f *match.Request, charges []Charge) {
+	bill.ask, charges = f.Ask, payable(f, charges)
+	if bill.charges = charges; len(charges) > 1 {
+		bill.several = make([]admit.Ticket, len(charges))
+	}
+	tickets, client := bill.tickets(), b.repeatKey(f)
+	for i := range charges {
+		c, t := &charges[i], &tickets[i]
+		t.Limiter, t.Request = c.To.limiter, admit.Request{Class: c.To.index, Cost: c.Cost, Client: client}
+		b.identifyTenant(f, c, &t.Request)
+	}
+}
+
+// payable leaves out the charges for tokens if the request uses none, so that it passes although
+// their budget is empty.
+func payable(f *match.Request, charges []Charge) []Charge {
+	if f.Ask != nil && f.Ask.Free && slices.ContainsFunc(charges, Charge.byModel) {
+		return slices.DeleteFunc(slices.Clone(charges), Charge.byModel)
+	}
+	return charges
+}
+
+// repeatKey returns the hash that identifies repeats, or 0 when unknown.
+func (b *Biller) repeatKey(f *match.Request) uint64 {
+	if !b.cfg.ByAddress && !b.cfg.ByRequest || !f.Client.IsValid() {
+		return 0
+	}
+	var h maphash.Hash
+	h.SetSeed(b.seed)
+	a := f.Client.As16()
+	h.Write(a[:])
+	if b.cfg.ByRequest {
+		h.WriteString(f.Method)
+		h.WriteByte(0)
+		h.WriteString(f.Hostname)
+		h.WriteByte(0)
+		h.WriteString(f.URI)
+	}
+	return max(h.Sum64(), 1)
+}
+
+// identifyTenant fills in a request's tenant, and in a fair class its key, address and priority.
+func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) {
+	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index)
+	var named bool
+	if to.Name, named = t.nameIn(f); !named {
+		if !fair {
+			return
+		}
+		to.Name = f.ClientName()
+	}
+	to.Tenant = b.hash(to.Name)
+	if !fair {
+		return
+	}
+	key, priority := uint64(0), enforce.Normal
+	if name := cmp.Or(f.TrustedValue(t.Key), f.KeyID); name != "" {
+		key = b.hash(name)
+	}
+	if asked := f.Header[t.Priority]; len(asked) > 0 {
+		priority = enforce.ParsePriority(asked[0])
+	}
+	to.Flow = uint64(enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client)))
+}
+
+// TenantOf returns the hash of a request's tenant by a source alone, or 0 if that names none.
+func (b *Biller) TenantOf(f *match.Request, t *TenantSource) uint64 {
+	if name, named := t.nameIn(f); named {
+		return b.hash(name)
+	}
+	return 0
+}
+
+func (t *TenantSource) nameIn(f *match.Request) (name string, named bool) {
+	switch {
+	case f.Team != "":
+		return f.Team, true
+	case t.Header != "":
+		return f.TrustedValue(t.Header), true
+	case t.Client:
+		return f.ClientName(), true
+	}
+	return "", false
+}
+
+// Rank returns the tenant and the class of the first charge, and how many classes its budget
+// has. A free bill has no tenant, and a class to itself.
+func (bill *Bill) Rank() (tenant uint64, class, classes int) {
+	if bill.Free() {
+		return 0, 0, 1
+	}
+	to := bill.charges[0].To
+	return bill.tickets()[0].Request.Tenant, to.index, to.classes
+}
+
+// Pay makes all charges or none, and reports whether the request is admitted. proxied is nil
+// for a check, which sees no body and no answer, and so pays the typical cost. The
+// measurement is nil unless an admitted request's cost is yet to show.
+func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitted bool) {
+	if bill.Free() {
+		return nil, true
+	}
+	tickets := bill.tickets()
+	for i := range tickets {
+		follow(&tickets[i])
+	}
+	bill.Decided = b.now()
+	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Tariff != nil }) {
+		m = b.measure(bill, proxied)
+		admitted = m != nil
+	} else {
+		admitted = admit.DecideAll(bill.Decided, tickets) // a lone ticket goes straight to its Decide
+	}
+	if admitted || !bill.waits {
+		bill.count()
+	}
+	return m, admitted
+}
+
+// follow moves a ticket to the limiter in force. An epoch may have retired its own while the
+// request waited for a seat or an answer. If the class is gone, the retired limiter refuses, and
+// the client's next request meets the new rules.
+func follow(t *admit.Ticket) {
+	if limiter, class := t.Limiter.Latest(t.Request.Class); class >= 0 {
+		t.Limiter, t.Request.Class = limiter, class
+	}
+}
+
+// count counts the decisions. Of several refusals, the answer speaks of the one that lasts longest.
+func (bill *Bill) count() {
+	tickets, refused := bill.tickets(), false
+	for i := range tickets {
+		bill.charges[i].To.Decisions[tickets[i].Cause()].Add(1)
+		refused = refused || !tickets[i].OK()
+	}
+	if refused && len(tickets) > 1 {
+		bill.shown, _ = bill.binding(bill.Decided)
+	}
+}
+
+// Told returns the limit that binds the request, of all its charges. The bill must not be free.
+func (bill *Bill) Told(now int64) keyapi.Told {
+	i, limit := bill.binding(now)
+	return keyapi.Told{Answers: bill.charges[i].To.Answers, Limit: limit, Cost: bill.charges[i].Cost}
+}
+
+func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
+	tickets := bill.tickets()
+	for i := range tickets {
+		if l := bill.bindingOf(&tickets[i], now); i == 0 || admit.Binds(&l, bill.charges[i].Cost, &limit, bill.charges[at].Cost) {
+			at, limit = i, l
+		}
+	}
+	return at, limit
+}
+
+func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
+	follow(t)
+	l := t.Binding(now)
+	if bill.behind > 0 && refuses(t) {
+		l.Reset = max(l.Reset, bill.behind)
+	}
+	return l
+}
+
+// Free reports whether the bill has no charge.
+func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
+
+// Shown returns the first charge, or the one that refused, and its ticket. The bill must not be free.
+func (bill *Bill) Shown() (*Charge, *admit.Ticket) {
+	t := &bill.tickets()[bill.shown]
+	follow(t)
+	return &bill.charges[bill.shown], t
+}

@@ -1,0 +1,137 @@
+package charging
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+)
+
+// Each piece of a body is paid for before it is sent, so the bound holds for responses of
+// any size. Bodies and tunnels towards the client count; headers, chunk framing and TLS do
+// not.
+//
+// Unpaid pieces wait in a FIFO queue, up to the stall limit. A waiting piece counts once as
+// refused and once as admitted, so a saturated class shows up to twice its traffic as
+// demand. Without that excess its share could never grow.
+
+const (
+	// A piece is at most 1/pieceShare of the bucket, so that streams take turns.
+	pieceShare = 8
+	// recheckEvery bounds the sleep of the first waiter, because the share may grow.
+	recheckEvery = 50 * time.Millisecond
+)
+
+var errEgress = &proxy.Cut{Counts: proxy.CutByEgress, Why: "timed out waiting for the egress budget"}
+
+// Pacer returns what pays for the bytes of the answer, or nil if they are free.
+func (bill *Bill) Pacer() proxy.Pacer {
+	var all proxy.Pacer
+	for i, c := range bill.charges {
+		switch {
+		case c.Egress == nil || slices.ContainsFunc(bill.charges[:i], func(e Charge) bool { return e.Egress == c.Egress }):
+		case all == nil:
+			all = c.Egress.pacer
+		default:
+			all = bothPacers{all, c.Egress.pacer}
+		}
+	}
+	return all
+}
+
+// bothPacers lets the first choose each piece, and makes the second pay for it too.
+type bothPacers struct {
+	proxy.Pacer
+	second *pacer
+}
+
+func (p bothPacers) Take(ctx context.Context, n int, stall time.Duration) (int, error) {
+	n, err := p.Pacer.Take(ctx, n, stall)
+	for owed, paid := n, 0; owed > 0 && err == nil; owed -= paid {
+		paid, err = p.second.Take(ctx, owed, stall)
+	}
+	return n, err
+}
+
+// pacer pays for the bodies that one class of a bytes budget covers.
+type pacer struct {
+	limiter *admit.Limiter
+	class   int
+	now     func() int64
+	waits   *atomic.Int64
+	waiting atomic.Int64  // pieces in line or about to be
+	first   chan struct{} // semaphore, taken by the first waiter
+}
+
+func newPacer(limiter *admit.Limiter, class int, now func() int64, waits *atomic.Int64) *pacer {
+	return &pacer{limiter: limiter, class: class, now: now, waits: waits, first: make(chan struct{}, 1)}
+}
+
+func (p *pacer) Piece(n int) int {
+	limiter, class := p.limiter.Latest(p.class)
+	bucket := limiter.Quota(p.now(), class).Cap
+	return int(min(int64(n), max(1, bucket/pieceShare)))
+}
+
+func (p *pacer) Take(ctx context.Context, n int, stall time.Duration) (int, error) {
+	offered := p.waiting.Load() == 0
+	if offered {
+		if got := p.try(n); got > 0 {
+			return got, nil
+		}
+	}
+	p.waiting.Add(1)
+	defer p.waiting.Add(-1)
+	p.waits.Add(1)
+	var over <-chan time.Time
+	if stall > 0 {
+		over = time.After(stall)
+	}
+	select {
+	case p.first <- struct{}{}:
+		defer func() { <-p.first }()
+		return p.await(ctx, n, offered, over)
+	case <-over:
+		return 0, errEgress
+	case <-ctx.Done():
+		return 0, proxy.ErrClient
+	}
+}
+
+// await is Take for the first in line: nobody else tries. offered says that the
+// piece was refused, and counted, before.
+func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time.Time) (int, error) {
+	for ; ; offered = true {
+		t := p.ticket(n)
+		wait := t.RetryAfter(p.now())
+		if wait == 0 || !offered {
+			if got := p.try(n); got > 0 {
+				return got, nil
+			}
+		}
+		select {
+		case <-time.After(min(max(wait, time.Millisecond), recheckEvery)):
+		case <-over:
+			return 0, errEgress
+		case <-ctx.Done():
+			return 0, proxy.ErrClient
+		}
+	}
+}
+
+// try pays for a piece if there are tokens, and returns its length, else 0.
+func (p *pacer) try(n int) int {
+	if t := p.ticket(n); t.Decide(p.now()) {
+		return int(t.Request.Cost)
+	}
+	return 0
+}
+
+// ticket is for a piece of up to n bytes. A download may outlast the limiter that it began with.
+func (p *pacer) ticket(n int) admit.Ticket {
+	limiter, class := p.limiter.Latest(p.class)
+	return admit.Ticket{Limiter: limiter, Request: admit.Request{Class: class, Cost: int64(p.Piece(n))}}
+}

@@ -1,0 +1,278 @@
+package charging
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/billstate"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/llm"
+)
+
+var (
+	errCostly  = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the max of its charge"}
+	errTimeout = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the request has reached the timeout of its charge"}
+)
+
+// timeChargedEvery is how often a request pays for its time while the backend is silent.
+const timeChargedEvery = time.Second
+
+// Measurement shows one exchange to the tariffs of its charges, which correct what it pays.
+// It is nil if all costs are fixed, and its exported methods then do nothing.
+type Measurement struct {
+	gauges   []gauge
+	charges  []Charge
+	tickets  []admit.Ticket  // of the charges
+	ask      *llm.Ask        // nil unless the request was read as one to a language model
+	client   context.Context // ends when the client leaves
+	common   int             // how many of the tickets are no backend's
+	own      []admit.Ticket  // those of the backend that has the request now
+	tab      *keycheck.Tab   // nil unless keys pay too
+	till     *Till           // nil unless it calls a model
+	now      func() int64
+	log      *slog.Logger
+	x        *proxy.Exchange
+	path     string
+	asked    bool // the client did not ask for the usage, but the gate did
+	spared   bool // it would have asked, but the model refuses that
+	tapped   bool // a streamed body passes through prompt, also on its way to a second backend
+	response *http.Response
+	inflater *inflater // nil unless the body is compressed
+
+	mu        sync.Mutex // guards the gauges and what follows against the timers and the transport
+	prompt    cost.Prompt
+	timers    []*time.Timer
+	ended     bool
+	turns     llm.Used // what the keys of a session have paid for
+	overdrawn bool     // and that was all they had
+	stranded  bool     // see billstate.Call
+}
+
+// gauge measures the cost of one charge.
+type gauge struct {
+	*cost.Meter
+	tariff *Tariff
+	ticket *admit.Ticket
+	call   *billstate.Call // of the bill that admitted the charge
+}
+
+// measure decides on a bill by its estimates, and returns nil if it is refused. The measurement
+// has tickets of its own, because timers correct them while the handler reads the bill's.
+func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
+	own, tickets := &cost.Bill{Tariffs: make([]*cost.Tariff, len(bill.charges))}, slices.Clone(bill.tickets())
+	*billstate.Tickets(own), billstate.CallOf(own).Ask = tickets, bill.ask
+	for i, c := range bill.charges {
+		if c.Tariff != nil {
+			own.Tariffs[i] = c.Tariff.estimates
+		}
+	}
+	admitted := own.Admit(bill.Decided, r.ContentLength)
+	if copy(bill.tickets(), tickets); !admitted {
+		return nil
+	}
+	m := &Measurement{charges: bill.charges, tickets: tickets, ask: bill.ask, client: r.Context(), now: b.now, log: b.cfg.Log}
+	m.common = len(tickets) - bill.own
+	m.own = tickets[m.common:]
+	for i, meter := range own.Meters {
+		if meter != nil {
+			m.gauges = append(m.gauges, gauge{meter, bill.charges[i].Tariff, &tickets[i], billstate.CallOf(own)})
+		}
+	}
+	return m
+}
+
+func (m *Measurement) any(is func(*Terms) bool) bool {
+	return slices.ContainsFunc(m.gauges, func(one gauge) bool { return is(&one.tariff.terms) })
+}
+
+func readsBody(c *Terms) bool { return c.Measure.ReadsBody() }
+
+func countsTokens(c *Terms) bool { return c.Measure.CountsTokens() }
+
+func guessesBySize(c *Terms) bool { return c.Measure.CountsTokens() && c.Estimate != cost.ByModel }
+
+// Begin starts the timers, and changes the outgoing request so that its answer can be read.
+func (m *Measurement) Begin(x *proxy.Exchange, path string) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock() // the timers and the upload of an earlier backend may still run
+	defer m.mu.Unlock()
+	m.x, m.path = x, path
+	m.startTimersLocked(x)
+	m.askUsage()
+	out := x.Out()
+	switch body := x.Body(); {
+	case m.ask != nil && !m.any(guessesBySize):
+	case body != nil:
+		m.prompt = cost.Prompt{}
+		m.prompt.Write(body)
+	case out.Body != nil && m.any(countsTokens) && !m.tapped:
+		out.Body, m.tapped = promptBody{out.Body, m}, true
+	}
+	if m.any(readsBody) {
+		// Otherwise a client could hide the cost behind an encoding that the gate cannot read.
+		accepted := "identity"
+		if !m.asked && acceptsGzip(out.Header["Accept-Encoding"]) {
+			accepted = "gzip"
+		}
+		out.Header.Set("Accept-Encoding", accepted)
+	}
+	if m.any(countsTokens) {
+		delete(out.Header, "Sec-WebSocket-Extensions") // which would compress a session
+	}
+}
+
+func (m *Measurement) startTimersLocked(x *proxy.Exchange) {
+	for _, one := range m.gauges {
+		if c := &one.tariff.terms; c.Timeout > 0 && c.Measure != cost.None {
+			m.timers = append(m.timers, time.AfterFunc(c.Timeout, func() { x.Cut(errTimeout) }))
+		}
+	}
+	if !m.any(func(c *Terms) bool { return c.Measure == cost.Time }) {
+		return
+	}
+	var tick *time.Timer
+	tick = time.AfterFunc(timeChargedEvery, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if !m.ended && m.progressLocked() {
+			tick.Reset(timeChargedEvery)
+		}
+	})
+	m.timers = append(m.timers, tick)
+}
+
+// Answered reads the head of the answer, and puts the gauges into its body.
+func (m *Measurement) Answered(res *http.Response) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.response = res
+	for _, one := range m.gauges {
+		one.Head(res.StatusCode, res.Header)
+	}
+	if res.StatusCode == http.StatusSwitchingProtocols {
+		res.Body = measuredBody{res.Body, m}
+		return
+	}
+	if res.ContentLength == 0 || m.x.Out().Method == http.MethodHead {
+		m.endLocked(true)
+		return
+	}
+	m.progressLocked()
+	encoding := res.Header.Get("Content-Encoding")
+	if m.any(readsBody) {
+		m.inflater = newInflater(encoding, m.writeLocked)
+	}
+	res.Body = measuredBody{res.Body, m}
+	if m.asked && encoding == "" && proxy.IsEventStream(res.Header) {
+		hideUsage(res)
+	}
+}
+
+type promptBody struct {
+	io.ReadCloser
+	m *Measurement
+}
+
+func (b promptBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.m.mu.Lock()
+	defer b.m.mu.Unlock()
+	b.m.prompt.Write(p[:n])
+	return n, err
+}
+
+type measuredBody struct {
+	io.ReadCloser
+	m *Measurement
+}
+
+func (b measuredBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	return n, b.m.saw(p[:n], err)
+}
+
+// saw measures the result of one read, and returns the error to go on with. The final charge
+// is made before the client has the last byte, so its next request finds it.
+func (m *Measurement) saw(p []byte, err error) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ended {
+		return err
+	}
+	for _, one := range m.gauges {
+		one.Count(len(p))
+	}
+	if m.inflater != nil {
+		m.inflater.write(p)
+	} else {
+		m.writeLocked(p)
+	}
+	if errors.Is(err, io.EOF) {
+		m.endLocked(true)
+	} else if !m.progressLocked() {
+		return errCostly
+	} else if !m.payTurnsLocked() {
+		return errSpent
+	}
+	return err
+}
+
+func (m *Measurement) writeLocked(p []byte) {
+	for _, one := range m.gauges {
+		one.Write(p)
+	}
+}
+
+// progressLocked makes the running charges. It returns false if it has cut the exchange.
+func (m *Measurement) progressLocked() bool {
+	now, goOn := m.now(), true
+	for _, one := range m.gauges {
+		goOn = one.Progress(now) && goOn
+	}
+	if !goOn {
+		m.x.Cut(errCostly)
+	}
+	return goOn
+}
+
+// End makes the final charges, unless the end of the body has done so.
+func (m *Measurement) End() {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.ended {
+		m.stranded = m.client.Err() == nil
+		m.endLocked(false)
+	}
+}
+
+func (m *Measurement) endLocked(whole bool) {
+	m.ended = true
+	for _, t := range m.timers {
+		t.Stop()
+	}
+	if m.inflater != nil {
+		whole = m.inflater.close() && whole
+	}
+	e := cost.Ending{Sent: m.x.Sent(), Whole: whole, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()}
+	if whole {
+		e.Trailer = m.response.Trailer
+	}
+	m.settleLocked(e)
+}

@@ -1,0 +1,189 @@
+package delegation
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/bucket"
+)
+
+// Hold is enforce.Hold.
+type Hold struct {
+	Until int64
+	Rate  allocator.Rate
+}
+
+// HoldsMax is the highest number of holds in one profile.
+const HoldsMax = 128
+
+// carve is one carver's part of one class.
+type carve struct {
+	class   int // -1 if the class was removed; it then counts only against the total
+	carver  string
+	profile []Hold // Until rises, Rate falls
+}
+
+// at returns what may be spent at t.
+func at(profile []Hold, t int64) allocator.Rate {
+	for i := range profile {
+		if t < profile[i].Until {
+			return profile[i].Rate
+		}
+	}
+	return 0
+}
+
+func ordered(profile []Hold) bool {
+	for i, h := range profile {
+		if h.Rate < 0 || h.Rate > bucket.MaxRate || i > 0 && (h.Until <= profile[i-1].Until || h.Rate >= profile[i-1].Rate) {
+			return false
+		}
+	}
+	return len(profile) <= HoldsMax
+}
+
+func dropOver(profile []Hold, now int64) []Hold {
+	return slices.DeleteFunc(profile, func(h Hold) bool { return h.Until <= now || h.Rate == 0 })
+}
+
+func (c *Schedule) of(class int, carver string) []Hold {
+	for i := range c.carves {
+		if c.carves[i].class == class && c.carves[i].carver == carver {
+			return c.carves[i].profile
+		}
+	}
+	return nil
+}
+
+func (c *Schedule) put(x carve) {
+	c.carves = slices.DeleteFunc(c.carves, func(y carve) bool { return y.class == x.class && y.carver == x.carver })
+	if len(x.profile) > 0 {
+		c.carves = append(c.carves, x)
+	}
+}
+
+// instants returns now and every later instant at which a rate that matters
+// changes, in order.
+func (c *Schedule) instants(now int64, fresh []Hold) []int64 {
+	ts := []int64{now}
+	add := func(t int64) {
+		if t > now && t != math.MaxInt64 {
+			ts = append(ts, t)
+		}
+	}
+	for _, h := range fresh {
+		add(h.Until)
+	}
+	for i := range c.carves {
+		for _, h := range c.carves[i].profile {
+			add(h.Until)
+		}
+	}
+	for i := range c.given {
+		add(c.given[i].Until)
+	}
+	slices.SortFunc(ts, cmp.Compare[int64])
+	return slices.Compact(ts)
+}
+
+// sum returns the total carved rate at t.
+func (c *Schedule) sum(t int64) (total allocator.Rate) {
+	for i := range c.carves {
+		total += at(c.carves[i].profile, t)
+	}
+	return total
+}
+
+// stepAt returns the step in force at t; nil where there is none.
+func (c *Schedule) stepAt(t int64) *bucket.Step {
+	for i := range c.given {
+		if t < c.given[i].Until {
+			return &c.given[i]
+		}
+	}
+	return nil
+}
+
+// room returns the rate of a class that the other carvers leave to this one at t.
+func (c *Schedule) room(t int64, class int, carver string) allocator.Rate {
+	st := c.stepAt(t)
+	if st == nil {
+		return 0
+	}
+	in, total := st.Classes[class], st.Total
+	if st.Carvable != nil {
+		in = st.Carvable[class]
+	}
+	for i := range c.carves {
+		x := &c.carves[i]
+		if x.class == class && x.carver == carver {
+			continue
+		}
+		r := at(x.profile, t)
+		total -= r
+		if x.class == class {
+			in -= r
+		}
+	}
+	return max(0, min(in, total))
+}
+
+// follow stores the schedule and returns the part that the local buckets enforce.
+func (c *Schedule) follow(now int64, steps []bucket.Step) []bucket.Step {
+	c.given, c.pinned = steps, false
+	for i := range c.carves {
+		c.carves[i].profile = dropOver(c.carves[i].profile, now)
+	}
+	c.carves = slices.DeleteFunc(c.carves, func(x carve) bool { return len(x.profile) == 0 })
+	if len(c.carves) == 0 {
+		return steps
+	}
+	from, short := now, false
+	for i := range steps {
+		short = short || c.sum(from)-at(c.of(-1, formerLife), from) > steps[i].Total
+		from = steps[i].Until
+	}
+	if short && now >= c.covers {
+		c.short++
+	}
+	return c.own(now)
+}
+
+// own subtracts the rates carved at now from every step. An expired rate returns only with
+// the next schedule or Carve, so no rate rises by the clock alone. If a class is overdrawn,
+// the others cover it, lowest priority first.
+func (c *Schedule) own(now int64) []bucket.Step {
+	out := make([]bucket.Step, 0, len(c.given))
+	for i := range c.given {
+		st := &c.given[i]
+		if st.Until <= now && i+1 < len(c.given) {
+			continue
+		}
+		own := bucket.Step{Until: st.Until, Total: st.Total, Classes: slices.Clone(st.Classes)}
+		var lack allocator.Rate
+		for j := range c.carves {
+			x := &c.carves[j]
+			r := at(x.profile, now)
+			own.Total -= r
+			if x.class < 0 {
+				lack += r
+				continue
+			}
+			own.Classes[x.class] -= r
+		}
+		for k := range own.Classes {
+			lack += max(0, -own.Classes[k])
+			own.Classes[k] = max(0, own.Classes[k])
+		}
+		for k := len(own.Classes) - 1; k >= 0; k-- {
+			x := min(lack, own.Classes[k])
+			own.Classes[k] -= x
+			lack -= x
+		}
+		own.Total = max(0, own.Total)
+		out = append(out, own)
+	}
+	return out
+}

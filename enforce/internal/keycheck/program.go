@@ -1,0 +1,63 @@
+package keycheck
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// PayFor adds the keys of a request that a Go program serves, and pays them.
+func (t *Tab) PayFor(ctx context.Context, r keyapi.Request) (told keyapi.Told, ok bool) {
+	var f match.Request
+	if f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops}); f.Problem != "" {
+		return keyapi.Told{Problem: f.Problem}, false
+	}
+	f.Header = r.HTTP.Header // the handler also sees the fields that Connection names
+	if r.Budget != "" {
+		t.Charged(Cost{Budget: r.Budget, Units: max(r.Cost, 1)})
+	}
+	t.AddRequest(&f, Tenant{Name: r.Tenant})
+	ok = t.Pay(ctx)
+	return t.Told(), ok
+}
+
+// AddKey adds a key that a program has read by itself, and returns the budget for Settle. found
+// says whether there is such a limit.
+func (t *Tab) AddKey(name, plan string, cost Cost, parts []string) (budget string, found bool, err error) {
+	at := slices.IndexFunc(t.limits, func(l limit) bool { return l.Name == name })
+	if at < 0 {
+		return "", false, nil
+	}
+	l := &t.limits[at]
+	if err := t.addParts(l, plan, cost, parts); err != nil {
+		return "", true, err
+	}
+	if l.Outgoing != nil {
+		_ = t.addParts(&t.limits[at+1], plan, cost, parts) // the program may already send the parts of the new version
+	}
+	return l.CostOf, true, nil
+}
+
+func (t *Tab) addParts(l *limit, plan string, cost Cost, parts []string) (err error) {
+	it, from := item{limit: l, plan: plan, cost: cost}, len(t.text)
+	if len(parts) != len(it.per) {
+		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, it.KeyWords(), len(parts))
+	}
+	for k, part := range parts {
+		var f match.Request
+		if it.per[k].From == policy.Client {
+			if f.Client, err = netip.ParseAddr(part); err != nil {
+				return fmt.Errorf("a key of %s: %w", l.Name, err)
+			}
+			part = ""
+		}
+		t.appendPart(&it, k, &f, part, sound)
+	}
+	t.add(it, from)
+	return nil
+}

@@ -1,0 +1,147 @@
+package keycheck
+
+import (
+	"net/url"
+	"strings"
+)
+
+// flaw is why backends may disagree on a value. Whichever reading a limit chose, a client could
+// show it one key and the backend another. So such a request is refused.
+type flaw string
+
+const (
+	sound     flaw = ""
+	twice     flaw = "is given twice, with different values"
+	lookalike flaw = "is given in a spelling that only some servers accept"
+	malformed flaw = "has a malformed value"
+)
+
+// value gathers what a request says of one name.
+type value struct {
+	text string
+	seen bool
+	flaw flaw
+}
+
+func (v *value) see(text string) {
+	if v.seen && text != v.text {
+		v.flaw = twice
+	}
+	v.text, v.seen = text, true
+}
+
+// alike reports whether two names differ only in case and in the marks that servers turn into _.
+func alike(a, b string) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for i := range len(a) {
+		if plainest(a[i]) != plainest(b[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+func plainest(c byte) byte {
+	switch {
+	case 'A' <= c && c <= 'Z':
+		return c + 'a' - 'A'
+	case c == '-', c == '.', c == ' ', c == '[':
+		return '_'
+	}
+	return c
+}
+
+// resembles is alike for the names of parameters and cookies. PHP, Rails and Express also take
+// key[], key[0] and [key] for key.
+func resembles(sent, name string) bool {
+	sent, _, _ = strings.Cut(strings.TrimSpace(sent), "\x00")
+	if alike(sent, name) {
+		return true
+	}
+	sent = strings.TrimLeft(sent, "[]")
+	if end := strings.IndexAny(sent, "[]"); end >= 0 {
+		sent = sent[:end]
+	}
+	return alike(sent, name)
+}
+
+// nameOf returns the decoded name of a pair.
+func nameOf(pair string) string {
+	name, _, _ := strings.Cut(pair, "=")
+	if decoded, err := url.QueryUnescape(name); err == nil {
+		return decoded
+	}
+	return name
+}
+
+// hides reports whether a pair has the name after one of some marks, at which older servers split.
+func hides(pair, marks, name string) bool {
+	for {
+		at := strings.IndexAny(pair, marks)
+		if at < 0 {
+			return false
+		}
+		pair = pair[at+1:]
+		next := pair
+		if end := strings.IndexAny(pair, marks); end >= 0 {
+			next = pair[:end]
+		}
+		if strings.Contains(next, "=") && resembles(nameOf(next), name) {
+			return true
+		}
+	}
+}
+
+// pairsMost is how many parameters PHP and Express read. They would not see a later key.
+const pairsMost = 1000
+
+// fromQuery reads a parameter of a request's target.
+func fromQuery(target, name string) (string, flaw) {
+	var v value
+	_, rest, more := strings.Cut(target, "?")
+	for n := 1; more; n++ {
+		var pair string
+		pair, rest, more = strings.Cut(rest, "&")
+		switch sent := nameOf(pair); {
+		case sent == name && n <= pairsMost:
+			_, text, _ := strings.Cut(pair, "=")
+			decoded, err := url.QueryUnescape(text)
+			if err != nil || strings.Contains(text, ";") {
+				return "", malformed
+			}
+			v.see(decoded)
+		case resembles(sent, name), hides(pair, ";", name):
+			return "", lookalike
+		}
+	}
+	return v.text, v.flaw
+}
+
+// readCookies looks for a cookie in one line of the header.
+func (v *value) readCookies(line, name string) {
+	for more := true; more; {
+		var pair string
+		pair, line, more = strings.Cut(line, ";")
+		sent, text, _ := strings.Cut(pair, "=")
+		switch sent = strings.Trim(sent, " \t"); {
+		case sent == name:
+			v.seeCookie(strings.Trim(text, " \t"))
+		case resembles(nameOf(sent), name), hides(pair, ", \t", name):
+			v.flaw = lookalike
+		}
+	}
+}
+
+// seeCookie drops quotes and escapes, as most servers do.
+func (v *value) seeCookie(text string) {
+	if len(text) >= 2 && text[0] == '"' && text[len(text)-1] == '"' {
+		text = text[1 : len(text)-1]
+	}
+	decoded, err := url.PathUnescape(text)
+	if err != nil || strings.ContainsAny(text, " \t,\\\"") { // RFC 6265 allows none of them
+		v.flaw = malformed
+	}
+	v.see(decoded)
+}

@@ -1,0 +1,110 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/tlsfiles"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/remedy"
+)
+
+// door is one address that the node opens for requests.
+type door struct {
+	field, listen string
+	tls           *tlsfiles.Config // nil without TLS
+}
+
+func doors(cfg *config.Config) (all []door) {
+	for i := range cfg.Listeners {
+		l := &cfg.Listeners[i]
+		all = append(all, door{fmt.Sprintf("listeners[%d]", i), l.Listen.String(), l.TLS.Files()})
+	}
+	for i := range cfg.Envoy {
+		e := &cfg.Envoy[i]
+		all = append(all, door{fmt.Sprintf("envoy[%d]", i), e.Listen.String(), e.TLS.Files()})
+	}
+	return all
+}
+
+// checkTLS reads the certificates and keys as the node would.
+func (x *examination) checkTLS() {
+	for _, e := range doors(x.cfg) {
+		if e.tls == nil {
+			continue
+		}
+		f, err := tlsfiles.Open(*e.tls)
+		if err != nil {
+			x.fail("tls", "use PEM files that the node's user can read: a certificate with its chain, and the matching key", "%s.tls: %v", e.field, err)
+			continue
+		}
+		x.ok("tls", "%s.tls: %s is valid until %s", e.field, e.tls.CertFile, f.Expires().Format("2006-01-02"))
+	}
+}
+
+// checkTraffic warns if no requests arrive: a proxy that bypasses the node shows no
+// error.
+func (x *examination) checkTraffic(s *api.Status) {
+	var admitted, refused uint64
+	for _, b := range s.Budgets {
+		for _, c := range b.Classes {
+			admitted, refused = admitted+c.Admitted, refused+c.Refused
+		}
+	}
+	up := time.Duration(s.Uptime) * time.Second
+	if admitted+refused > 0 {
+		x.ok("traffic", "requests arrive: %d units admitted and %d refused in %v", admitted, refused, up)
+		return
+	}
+	if n := decidedByKeyLimits(s); n > 0 {
+		x.ok("traffic", "requests arrive: key limits made %d decisions in %v", n, up)
+		return
+	}
+	if s.RateLimitCalls > 0 {
+		x.ok("traffic", "requests arrive: doors with ratelimit got %d calls in %v", s.RateLimitCalls, up)
+		return
+	}
+	advice := "send a request the way clients do and run this again; if nothing changes, it bypasses this node or matches no rule"
+	if slices.ContainsFunc(x.cfg.Listeners, func(l config.Listener) bool { return l.Check.Enabled }) {
+		advice += ". With nginx on Debian or Ubuntu, remove /etc/nginx/sites-enabled/default: that site answers instead of yours"
+	}
+	x.warn("traffic", advice, "no request has been charged to a budget or a key limit since the node started %v ago, so nothing is being limited here", up)
+}
+
+func decidedByKeyLimits(s *api.Status) (n int64) {
+	if s.Keys == nil {
+		return 0
+	}
+	for _, l := range s.Keys.Limits {
+		for _, requests := range l.Requests {
+			n += requests
+		}
+	}
+	return n
+}
+
+// checkDoors checks that the addresses of a stopped node are free.
+func (x *examination) checkDoors(ctx context.Context) {
+	for _, e := range doors(x.cfg) {
+		x.checkFree(ctx, e.field+".listen", e.listen)
+	}
+	for i := range x.cfg.Envoy {
+		if r := x.cfg.Envoy[i].RateLimit; r != nil && r.HTTP != nil {
+			x.checkFree(ctx, fmt.Sprintf("envoy[%d].ratelimit.http", i), r.HTTP.String())
+		}
+	}
+}
+
+func (x *examination) checkFree(ctx context.Context, field, address string) {
+	l, err := envoy.Listen(ctx, address)
+	if err != nil {
+		x.fail("door", remedy.ListenFix(err), "%s: %v", field, err)
+		return
+	}
+	_ = l.Close()
+	x.ok("door", "%s: %s is free", field, address)
+}

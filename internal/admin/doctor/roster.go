@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// checkRoster warns of listed rosters in which one failure strands capacity despite takeover.
+func (x *examination) checkRoster() {
+	nodes := x.cfg.Roster()
+	var soft []config.Percent
+	for i := range x.cfg.Budgets {
+		if t := x.cfg.Budgets[i].Takeover; t != nil {
+			soft = append(soft, *t)
+		}
+	}
+	if len(nodes) < 2 || len(soft) == 0 {
+		return
+	}
+	var weights int64
+	for _, n := range nodes {
+		weights += n.Weight
+	}
+	// The first node of the largest weight also breaks ties.
+	largest := slices.MaxFunc(nodes, func(a, b config.Node) int { return cmp.Compare(a.Weight, b.Weight) })
+	most, least, found := slices.Max(soft), slices.Min(soft), len(x.checks)
+	switch {
+	case most == 0:
+	case len(nodes) == 2:
+		x.warn("takeover", "add a third node, even one without listeners, or remove takeover",
+			"of two nodes only %s can take over: if it fails, the other gives up %v of its own base too", largest.Name, most)
+	case len(nodes)%2 == 0:
+		x.warn("takeover", "use an odd number of nodes, or keep fewer than half of them in any one place",
+			"%d nodes can split evenly: if the half with %s fails, the other half takes nothing over and gives up %v of its bases", len(nodes), largest.Name, most)
+	}
+	if part := 100 * float64(largest.Weight) / float64(weights); part > 50 {
+		x.warn("takeover", "run several nodes in its place, or give it less weight and let it borrow",
+			"%s has %.0f%% of the weight, but votes go by node: if it fails, %.0f%% of the limit stays idle; if it is cut off, it gives up %v of its base",
+			largest.Name, part, part*float64(config.Whole-least)/float64(config.Whole), most)
+	}
+	if len(x.checks) == found {
+		x.ok("takeover", "a majority remains if up to %d of the %d nodes fail", (len(nodes)-1)/2, len(nodes))
+	}
+}
+
+// checkMembership reports on the roster and the takeovers of a running node.
+func (x *examination) checkMembership(s *api.Status) {
+	for i := range s.Budgets {
+		if b := &s.Budgets[i]; b.Takeover != nil {
+			for _, words := range b.Takeover.Words {
+				x.warn("takeover", "see subak members for the nodes that are not heard", "%s (budget %s)", words, b.Name)
+			}
+		}
+	}
+	switch m := s.Membership; {
+	case m == nil:
+	case !m.Majority:
+		x.fail("roster", "repair the network if they are running; subak status says what to do if they are gone", "half of the %d members or more are not heard, so no node can join or leave", m.Nodes)
+	case m.NeedForget != nil:
+		x.fail("roster", "run the subak forget that subak status prints", "the members cannot remove a silent node, so no node can join or leave")
+	case m.Nodes < 3:
+		x.warn("roster", "run at least three nodes", "a roster of %d cannot remove a crashed node, and none could join after that", m.Nodes)
+	case m.RemoveAfter == 0:
+		x.warn("roster", "set membership.remove_after, or be ready to run subak forget", "a crashed node is never removed, and blocks all joins and leaves")
+	case m.Nodes >= m.MaxNodes:
+		x.warn("roster", "raise membership.max_nodes", "the roster is full with %d nodes, so a new node cannot join before an old one stops", m.Nodes)
+	default:
+		x.ok("roster", "a majority remains if up to %d of the %d nodes crash at once", (m.Nodes-1)/2, m.Nodes)
+	}
+}

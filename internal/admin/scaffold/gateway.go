@@ -1,0 +1,153 @@
+package scaffold
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/gateway/teams"
+)
+
+const (
+	gatewayJob = "gateway"
+	// gatewayLines is the most that a gateway's file has.
+	gatewayLines = 15
+)
+
+func gateway() Job {
+	return Job{
+		Name: gatewayJob, About: "one account at a provider of language models, shared by teams with keys of their own",
+		Asks: []string{Provider, Limit, Tokens, Teams, Backend}, port: 8080, public: true, gateway: true,
+		file: `budgets: [{name: calls, limit: {{.limit}}, adapt: true, tenants: {fair: true}},
+          {name: tokens, limit: {{.tokens}}, adapt: true, tenants: {fair: true}}]
+listeners:
+  - name: gateway
+    listen: {{.listen}}
+    auth: {key_file: ` + TeamFile + `}
+    backends: [{url: {{.backend}}, set_headers: { {{- .credential -}} }}]
+    budget: calls
+    charges: [{budget: tokens, measure: llm-tokens}]`,
+		purpose: "Make a call with a team's key. An SDK needs only that key and this address",
+		command: `KEY=$(awk '$1 == "{{.team}}" {print $2; exit}' ` + TeamFile + ")\n" + `curl {{.call}} -H "Authorization: Bearer $KEY" -H 'Content-Type: application/json' {{.body}}`,
+	}
+}
+
+// provider says how a provider is called.
+type provider struct {
+	name, url        string
+	header, variable string // for its key
+	path, body       string // of a first call, with the rest of curl's arguments
+}
+
+func providers() []provider {
+	const hello = `"messages":[{"role":"user","content":"Hello"}]}'`
+	return []provider{
+		{"openai", "https://api.openai.com", "Authorization", "OPENAI_API_KEY", "v1/chat/completions", `-d '{"model":"gpt-4o-mini",` + hello},
+		{"anthropic", "https://api.anthropic.com", "x-api-key", "ANTHROPIC_API_KEY", "v1/messages", `-H 'anthropic-version: 2023-06-01' -d '{"model":"claude-haiku-4-5","max_tokens":100,` + hello},
+		{"gemini", "https://generativelanguage.googleapis.com", "x-goog-api-key", "GEMINI_API_KEY", "v1beta/models/gemini-2.5-flash:generateContent", `-d '{"contents":[{"parts":[{"text":"Hello"}]}]}'`},
+		{"azure", "", "api-key", "AZURE_OPENAI_API_KEY", "openai/v1/chat/completions", `-d '{"model":"YOUR-DEPLOYMENT",` + hello},
+	}
+}
+
+// provider returns the zero value for an unknown name.
+func (a Answers) provider() provider {
+	all := providers()
+	if i := slices.IndexFunc(all, func(p provider) bool { return strings.EqualFold(p.name, a.get(Provider)) }); i >= 0 {
+		return all[i]
+	}
+	return provider{}
+}
+
+// planGateway checks the answers that are not in the configuration.
+func (p *plan) planGateway() error {
+	if !p.job.gateway {
+		return nil
+	}
+	if name := p.answers.get(Provider); p.answers.provider().name == "" {
+		var names []string
+		for _, known := range providers() {
+			names = append(names, known.name)
+		}
+		return &Mistake{Provider, "there is no provider " + quote(name), "write " + yamlfile.OneOf(names) + "; for any other that speaks the API of OpenAI, write openai, and its URL as --" + Backend}
+	}
+	if p.answers.get(Backend) == "" {
+		return &Mistake{Backend, "is missing", "write the provider's URL, such as https://NAME.openai.azure.com"}
+	}
+	const fix = "write names of letters, digits and dashes, such as search,support"
+	names := p.answers.get(Teams)
+	if !strings.Contains(names, ",") { // without any comma, spaces separate the names
+		names = strings.Join(strings.Fields(names), ",")
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		words := strings.Fields(name)
+		if len(words) == 0 {
+			continue
+		}
+		if name = strings.Join(words, " "); len(words) > 1 {
+			return &Mistake{Teams, quote(name) + " has a space, which a team's name cannot have", "write " + strings.Join(words, "-") + ", or a comma between two teams"}
+		}
+		if list, err := teams.Parse(name + " sk-any"); err != nil || !list.Has(name) {
+			return &Mistake{Teams, quote(name) + " cannot be a team's name", fix}
+		}
+		p.teams = append(p.teams, name)
+	}
+	if len(p.teams) == 0 {
+		return &Mistake{Teams, "names no team", fix}
+	}
+	return nil
+}
+
+// addGateway adds what the templates of a gateway use.
+func (p *plan) addGateway(v values) {
+	if !p.job.gateway {
+		return
+	}
+	to := p.answers.provider()
+	value := to.reference()
+	if to.header == "Authorization" {
+		value = "Bearer " + value
+	}
+	v["credential"], v["team"], v["body"] = to.header+": "+quote(value), p.teams[0], to.body
+	v["call"] = word("http://" + dial(p.nodes[0].door) + "/" + to.path)
+	v[Backend], v[Tokens] = scalar(providerURL(p.answers.get(Backend))), scalar(inTokens(p.answers.get(Tokens)))
+}
+
+// providerURL never lets a key go to a bare name, such as api.example.com, without TLS.
+func providerURL(text string) string {
+	host, _, _ := strings.Cut(text, "/")
+	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ".") && !strings.Contains(host, ":") {
+		return "https://" + text
+	}
+	return backendURL(text)
+}
+
+// inTokens gives 200k/min its unit.
+func inTokens(rate string) string {
+	if amount, period, ok := strings.Cut(strings.Replace(rate, " per ", "/", 1), "/"); ok && !strings.Contains(amount, "token") && !strings.Contains(amount, "$") && !strings.Contains(strings.ToUpper(amount), "USD") {
+		return strings.TrimSpace(amount) + " tokens/" + period
+	}
+	return rate
+}
+
+func (p provider) reference() string { return "${env:" + p.variable + "}" }
+
+func (p *plan) variables() []string {
+	if !p.job.gateway {
+		return nil
+	}
+	return []string{p.answers.provider().variable}
+}
+
+// withAnyKey makes a file that can be checked without the provider's key.
+func (p *plan) withAnyKey(file string) string {
+	return strings.ReplaceAll(file, p.answers.provider().reference(), "key")
+}
+
+// withSchema adds the comment for editors, unless that would make a gateway too long.
+func (p *plan) withSchema(file string) string {
+	if p.job.gateway && strings.Count(file, "\n") >= gatewayLines {
+		return file
+	}
+	return schemaComment + file
+}

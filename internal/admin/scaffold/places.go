@@ -1,0 +1,185 @@
+package scaffold
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/config"
+)
+
+// localMost bounds the nodes on one machine, each of which is a command to type.
+const localMost = 9
+
+// node is where one node runs.
+type node struct {
+	name string
+	// host is its machine, and empty for this one.
+	host                string
+	door, gossip, admin netip.AddrPort
+}
+
+// seed is the address at which peers reach the node.
+func (n node) seed() string {
+	if n.host == "" {
+		return dial(n.gossip)
+	}
+	return net.JoinHostPort(n.host, strconv.Itoa(int(n.gossip.Port())))
+}
+
+// dial is where this machine reaches an address on which it listens.
+func dial(a netip.AddrPort) string {
+	return config.Endpoint{Network: "tcp", Address: a.String()}.Dial().Address
+}
+
+var hostName = regexp.MustCompile(`^[A-Za-z][\w.-]*$|^\d[\w.-]*[A-Za-z][\w.-]*$`)
+
+// readNodes reads a number, or a list of HOST and NAME=HOST.
+func readNodes(text string) (nodes []node, err error) {
+	const fix = "write a number of nodes for this machine, such as 3, or list machines, such as ams=10.0.0.1,fra=10.0.0.2,sin=10.0.0.3"
+	if count, err := strconv.Atoi(text); err == nil || text == "" {
+		if count < 1 || count > localMost {
+			return nil, &Mistake{Nodes, fmt.Sprintf("%q is not between 1 and %d", text, localMost), fix}
+		}
+		for i := range count {
+			nodes = append(nodes, node{name: fmt.Sprintf("n%d", i+1)})
+		}
+		return nodes, nil
+	}
+	if strings.EqualFold(text, "auto") {
+		return nil, &Mistake{Nodes, "auto says nothing about the first nodes", "give their number or their machines, and add --auto"}
+	}
+	for i, entry := range strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text)) {
+		name, host, named := strings.Cut(entry, "=")
+		if !named {
+			host = entry
+		}
+		ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
+		if err == nil {
+			host = ip.String()
+		}
+		switch {
+		case err != nil && !hostName.MatchString(host), ip.Zone() != "":
+			return nil, &Mistake{Nodes, quote(host) + " is not a host name or an IP address without a port", fix}
+		case host == "localhost" || ip.IsLoopback() || ip.IsUnspecified():
+			return nil, &Mistake{Nodes, "other machines cannot reach " + host, fix}
+		case slices.ContainsFunc(nodes, func(n node) bool { return n.host == host }):
+			return nil, &Mistake{Nodes, host + " is there twice", "list each machine once"}
+		case !named && err == nil:
+			name = fmt.Sprintf("n%d", i+1)
+		}
+		nodes = append(nodes, node{name: name, host: host})
+	}
+	if len(nodes) == 0 {
+		return nil, &Mistake{Nodes, quote(text) + " names no machine", fix}
+	}
+	return nodes, nil
+}
+
+// ports hands out the addresses of this machine, each once.
+type ports struct {
+	free  func(netip.AddrPort) bool
+	taken []uint16
+}
+
+// searchMost is how many ports are tried. If all fail, the address is to blame, and the node says so.
+const searchMost = 200
+
+// next returns the first free address from a port on.
+func (p *ports) next(from netip.AddrPort) netip.AddrPort {
+	var unused []netip.AddrPort
+	for port := int(from.Port()); port <= math.MaxUint16 && len(unused) < searchMost; port++ {
+		if !slices.Contains(p.taken, uint16(port)) {
+			unused = append(unused, netip.AddrPortFrom(from.Addr(), uint16(port)))
+		}
+	}
+	if len(unused) > 0 {
+		from = unused[max(0, slices.IndexFunc(unused, p.free))]
+	}
+	p.taken = append(p.taken, from.Port())
+	return from
+}
+
+// choose replaces an address by the user's answer, which may be only a port.
+func (p *ports) choose(address *netip.AddrPort, question, text string) error {
+	if onlyPort.MatchString(text) {
+		text = net.JoinHostPort(address.Addr().String(), strings.TrimPrefix(text, ":"))
+	}
+	a, err := yamlfile.ParseAddrPort(text)
+	if wrong, ok := errors.AsType[*yamlfile.ValueError](err); ok {
+		return &Mistake{question, wrong.What, wrong.Fix}
+	}
+	switch {
+	case a.Port() == 0 || a.Addr().Zone() != "":
+		return &Mistake{question, text + " is no address that a command can name", "write one such as " + address.String()}
+	case slices.Contains(p.taken, a.Port()):
+		return &Mistake{question, fmt.Sprintf("port %d is that of your service, or of another flag", a.Port()), "choose another port"}
+	}
+	*address, p.taken = a, append(p.taken, a.Port())
+	return nil
+}
+
+// place gives every node its addresses. On this machine they are free ones; machines of their
+// own all have the same.
+func (p *plan) place(free func(netip.AddrPort) bool) error {
+	defaults, loopback := config.Default(), netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	door, gossip := netip.AddrPortFrom(loopback, p.job.port), defaults.Gossip.Listen
+	if !p.local() {
+		free = func(netip.AddrPort) bool { return true }
+		if p.job.public {
+			door = netip.AddrPortFrom(netip.IPv4Unspecified(), p.job.port)
+		}
+		if slices.ContainsFunc(p.nodes, func(n node) bool { return strings.Contains(n.host, ":") }) {
+			gossip = netip.AddrPortFrom(netip.IPv6Unspecified(), gossip.Port())
+		}
+	}
+	if p.local() || len(p.nodes) == 1 {
+		gossip = netip.AddrPortFrom(loopback, gossip.Port())
+	}
+	first := &p.nodes[0]
+	first.door, first.gossip, first.admin = door, gossip, netip.MustParseAddrPort(defaults.Admin.Listen.Address)
+	// The service may not be running yet, so its port can look free.
+	here := &ports{free, []uint16{p.servicePort()}}
+	var open []*netip.AddrPort
+	for _, a := range []struct {
+		question string
+		address  *netip.AddrPort
+	}{{Listen, &first.door}, {Admin, &first.admin}, {Gossip, &first.gossip}} {
+		if p.answers.get(a.question) == "" {
+			open = append(open, a.address)
+		} else if err := here.choose(a.address, a.question, p.answers.get(a.question)); err != nil {
+			return err
+		}
+	}
+	for _, address := range open {
+		*address = here.next(*address)
+	}
+	for i := 1; i < len(p.nodes); i++ {
+		n := &p.nodes[i]
+		if n.door, n.gossip, n.admin = first.door, first.gossip, first.admin; p.local() {
+			n.door, n.gossip, n.admin = here.next(n.door), here.next(n.gossip), here.next(n.admin)
+		}
+	}
+	return nil
+}
+
+// servicePort is the port of a backend on the node's own machine, or 0.
+func (p *plan) servicePort() uint16 {
+	u, err := url.Parse(backendURL(p.answers.get(Backend)))
+	if err != nil || !p.answers.Applies(Backend) {
+		return 0
+	}
+	if ip, _ := netip.ParseAddr(u.Hostname()); u.Hostname() != "localhost" && !ip.IsLoopback() && !ip.IsUnspecified() {
+		return 0
+	}
+	port, _ := strconv.ParseUint(u.Port(), 10, 16)
+	return uint16(port)
+}

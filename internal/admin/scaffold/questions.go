@@ -1,0 +1,133 @@
+package scaffold
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The names of the questions, which are also their flags.
+const (
+	JobName   = "job"
+	Nodes     = "nodes"
+	Limit     = "limit"
+	Each      = "each"
+	Header    = "header"
+	KeyHeader = "key-header"
+	Backend   = "backend"
+	Provider  = "provider"
+	Tokens    = "tokens"
+	Teams     = "teams"
+	Listen    = "listen"
+	Cluster   = "cluster-name"
+	Admin     = "admin-listen"
+	Gossip    = "gossip-listen"
+)
+
+// Question is one thing that a user may say.
+type Question struct {
+	Name, Default string
+	// Prompt is how a terminal asks. Without it, the question is only a flag.
+	Prompt string
+	// Help is the text of its flag.
+	Help string
+	// field matches the paths in the configuration that the answer goes to.
+	field string
+}
+
+// Questions returns all questions, in the order in which to ask them.
+func Questions() []Question {
+	return []Question{
+		{JobName, Jobs()[0].Name, "Which job?", "what the nodes do: the `NAME` of a job above", ""},
+		{Nodes, "1", "How many nodes on this machine? Or list machines, such as 10.0.0.1,10.0.0.2,10.0.0.3",
+			"a number of `NODES` on this machine, or a list of machines, each as HOST or NAME=HOST", `^(nodes|node\.|gossip\.)`},
+		{Provider, providers()[0].name, "Which provider: openai, anthropic, gemini or azure?", "for gateway, the `NAME` of the provider: openai (also for servers that speak its API), anthropic, gemini or azure", ""},
+		{Limit, "100/s", "The limit of all nodes together, such as 100/s or 600/min", "the `RATE` that all nodes together admit", `^budgets\[0\](\.limit|$)`},
+		{Tokens, "200k/min", "The provider's limit in tokens", "for gateway, the provider's `RATE` of tokens; --limit is that of calls, by default 500/min", `^budgets\[1\]`},
+		{Teams, "search,support", "The teams, each of which gets a key", "for gateway, the `NAMES` of the teams, each of which gets a key", ""},
+		{Each, "10/s", "The limit of each one, over all nodes, such as 10/s or 100/min", "for per-client and per-key, the `AMOUNT` of each address or key, over all nodes", `^key_limits\[0\]\.limit`},
+		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
+		{Header, "X-Tenant", "The header that names the tenant", "for fair, the `HEADER` that names the tenant", `\.tenant\b`},
+		{Backend, "http://127.0.0.1:9000", "The address of your service", "the `URL` of your service; for gateway, by default the provider's", `\.backends\b`},
+		{Listen, "", "", "`IP:PORT` at which the first node takes requests (default: port 8080, or 8081 beside a proxy, or the next free one)", `^(listeners|envoy)\[0\]`},
+		{Cluster, "subak", "", "the cluster's `NAME`", `^cluster\.`},
+		{Admin, "", "", "`IP:PORT` of the first node's status, metrics and dashboard; any but loopback gets a token (default 127.0.0.1:7947)", `^admin\.`},
+		{Gossip, "", "", "`IP:PORT` at which the first node hears its peers (default: port 7946, or the next free one)", ""},
+	}
+}
+
+// Answers are what the user has said, by the name of the question.
+type Answers map[string]string
+
+// get returns the answer or its default.
+func (a Answers) get(name string) string {
+	if text, ok := a[name]; ok {
+		return strings.TrimSpace(text)
+	}
+	return a.Default(name)
+}
+
+// Default returns the default of a question, which may depend on earlier answers.
+func (a Answers) Default(name string) string {
+	if strings.TrimSpace(a[JobName]) == gatewayJob {
+		switch name {
+		case Limit:
+			return "500/min"
+		case Backend:
+			return a.provider().url
+		}
+	}
+	all := Questions()
+	return all[slices.IndexFunc(all, func(q Question) bool { return q.Name == name })].Default
+}
+
+// Applies reports whether the chosen job has a question.
+func (a Answers) Applies(question string) bool {
+	asks := func(job Job) bool { return slices.Contains(job.Asks, question) }
+	job, _ := findJob(a.get(JobName))
+	return asks(job) || !slices.ContainsFunc(Jobs(), asks)
+}
+
+// Mistake is an answer that cannot be used.
+type Mistake struct{ Question, What, Fix string }
+
+func (m *Mistake) Error() string { return fmt.Sprintf("--%s: %s; fix: %s", m.Question, m.What, m.Fix) }
+
+// questionOf returns the question whose answer is at a path of the configuration.
+func questionOf(path string) string {
+	for _, q := range Questions() {
+		if q.field != "" && regexp.MustCompile(q.field).MatchString(path) {
+			return q.Name
+		}
+	}
+	return JobName
+}
+
+var (
+	plainScalar = regexp.MustCompile(`^[A-Za-z][\w.-]*$|^\d[\w.]*/\w+$`)
+	yamlWord    = regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
+	onlyPort    = regexp.MustCompile(`^:?\d+$`)
+)
+
+// scalar writes a user's text so that every YAML parser reads it as that text.
+func scalar(text string) string {
+	if plainScalar.MatchString(text) && !yamlWord.MatchString(text) {
+		return text
+	}
+	return quote(text)
+}
+
+func quote(text string) string { return strconv.Quote(text) }
+
+// backendURL completes the short forms 3000, :3000 and localhost:3000.
+func backendURL(text string) string {
+	switch {
+	case onlyPort.MatchString(text):
+		return "http://127.0.0.1:" + strings.TrimPrefix(text, ":")
+	case text != "" && !strings.Contains(text, "://"):
+		return "http://" + text
+	}
+	return text
+}

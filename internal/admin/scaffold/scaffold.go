@@ -1,0 +1,277 @@
+// Package scaffold turns a few answers into the files of a first cluster, and the commands
+// that start it. It is what subak init decides; it reads and writes nothing itself.
+//
+// A new job is a row in [Jobs], with its own rows in [Questions] if it needs any. Answers
+// are checked by loading the file that they give, so that no rule is stated twice.
+package scaffold
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+// The names of the files. They are relative, so that a directory can be copied to a machine.
+const (
+	SharedFile = "subak.yaml"
+	SchemaFile = "subak.schema.json"
+	KeyFile    = "gossip.keys"
+	TokenFile  = "admin.token"
+	TeamFile   = "teams.txt"
+	DataDir    = "data"
+)
+
+// listenVariable gives each node on one machine its own door, which no flag can do.
+const listenVariable = "LISTEN"
+
+// Options are what a cluster is made from.
+type Options struct {
+	Answers Answers
+	// Auto lets nodes join by starting and leave by stopping.
+	Auto bool
+	// Free reports whether an address of this machine can be listened on.
+	Free func(netip.AddrPort) bool
+}
+
+// Start is a first cluster, not yet written.
+type Start struct {
+	// Files are the configuration. The first is the one that all nodes read.
+	Files []File
+	// Secrets name the files that must each have a random key.
+	Secrets []string
+	Steps   []Step
+	// First is the name of the first node.
+	First string
+	// Teams must each have a random key in TeamFile.
+	Teams []string
+	// Variables name what the user must put into a node's environment.
+	Variables []string
+}
+
+// File is a name and a text.
+type File struct{ Name, Text string }
+
+// Step is something that the user does next.
+type Step struct {
+	Purpose  string   `json:"purpose"`
+	Commands []string `json:"commands"`
+}
+
+// plan is the answers, understood.
+type plan struct {
+	answers Answers
+	job     Job
+	auto    bool
+	nodes   []node
+	teams   []string // of a gateway
+}
+
+// New makes a cluster. The error has a [*Mistake] if an answer is to blame.
+func New(o Options) (*Start, error) {
+	p := &plan{answers: o.Answers, auto: o.Auto}
+	var err error
+	if p.job, err = findJob(o.Answers.get(JobName)); err != nil {
+		return nil, err
+	}
+	for _, q := range Questions() {
+		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
+			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
+			if q.Name == Limit { // most jobs have it, so the user meant the limit of this one
+				return nil, &Mistake{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
+			}
+			return nil, &Mistake{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
+		}
+	}
+	if p.nodes, err = readNodes(o.Answers.get(Nodes)); err != nil {
+		return nil, err
+	}
+	if p.auto && len(p.nodes) == 1 {
+		return nil, &Mistake{Nodes, "one node is too few for --auto, which needs a majority", "start with three, or leave out --auto"}
+	}
+	if err := p.planGateway(); err != nil {
+		return nil, err
+	}
+	if err := p.place(o.Free); err != nil {
+		return nil, err
+	}
+	// The check is of the first node's view, and knows no environment.
+	if _, err := config.Parse(SharedFile, []byte(p.withAnyKey(p.shared(quote(p.nodes[0].door.String()))))); err != nil {
+		return nil, blame(err)
+	}
+	for _, n := range p.nodes { // with auto, the file does not name them
+		if err := config.CheckNodeName(n.name); err != nil {
+			return nil, &Mistake{Nodes, quote(n.name) + " cannot be a node's name", "write NAME=HOST, with a name of letters, digits, dots and dashes"}
+		}
+	}
+	return &Start{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables()}, nil
+}
+
+// blame names the answer behind the first error of a file.
+func blame(err error) error {
+	faults, ok := errors.AsType[config.Faults](err)
+	if !ok {
+		return err
+	}
+	return &Mistake{questionOf(faults[0].Field), faults[0].What, faults[0].Fix}
+}
+
+func (p *plan) local() bool { return p.nodes[0].host == "" }
+
+// crowded reports whether several nodes share this machine, and so need a file each.
+func (p *plan) crowded() bool { return p.local() && len(p.nodes) > 1 }
+
+func (p *plan) needsToken() bool { return !p.nodes[0].admin.Addr().IsLoopback() }
+
+func (p *plan) usualAdmin() bool {
+	return p.nodes[0].admin.String() == config.Default().Admin.Listen.Address
+}
+
+func (p *plan) secrets() []string {
+	if p.needsToken() {
+		return []string{KeyFile, TokenFile}
+	}
+	return []string{KeyFile}
+}
+
+// schemaComment makes editors with a YAML language server check and complete the file.
+const schemaComment = "# yaml-language-server: $schema=" + SchemaFile + "\n"
+
+func (p *plan) files() []File {
+	door := p.nodes[0].door.String()
+	if !p.crowded() {
+		return []File{{SharedFile, p.withSchema(p.shared(quote(door)))}}
+	}
+	files := []File{{SharedFile, p.withSchema(p.shared(quote("${env:" + listenVariable + ":-" + door + "}")))}}
+	for _, n := range p.nodes {
+		files = append(files, File{n.name + ".yaml", fmt.Sprintf("node: {name: %s}\ncluster: {data_dir: %s/%[1]s}\ngossip: {listen: %[3]q}\naccess_log: {file: %[1]s-refused.log}\n%[4]s",
+			n.name, DataDir, n.gossip, p.adminSection(n))})
+	}
+	return files
+}
+
+func (p *plan) adminSection(n node) string {
+	if p.needsToken() {
+		return fmt.Sprintf("admin: {listen: %q, token_file: %s}\n", n.admin, TokenFile)
+	}
+	return fmt.Sprintf("admin: {listen: %q}\n", n.admin)
+}
+
+// shared writes the file that all nodes read.
+func (p *plan) shared(door string) string {
+	var b strings.Builder
+	first, name := p.nodes[0], scalar(p.answers.get(Cluster))
+	var roster, seeds []string
+	for _, n := range p.nodes {
+		roster, seeds = append(roster, "{name: "+scalar(n.name)+"}"), append(seeds, quote(n.seed()))
+	}
+	gossip := []string{"seeds: [" + strings.Join(seeds, ", ") + "]", "key_file: " + KeyFile}
+	if !p.local() && first.gossip != config.Default().Gossip.Listen {
+		gossip = slices.Insert(gossip, 0, fmt.Sprintf("listen: %q", first.gossip))
+	}
+	switch {
+	case len(p.nodes) == 1:
+		disk := ""
+		if p.job.gateway { // the month's bill must outlast a restart
+			disk = ", data_dir: " + DataDir
+		}
+		fmt.Fprintf(&b, "cluster: {name: %s, single: true%s}\nnode: {name: %s}\n", name, disk, scalar(first.name))
+		fmt.Fprintf(&b, "gossip: {listen: %q, key_file: %s}\n", first.gossip, KeyFile)
+	case p.job.gateway:
+		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip: {%s}\n", name, DataDir, strings.Join(gossip, ", "))
+	default:
+		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip:\n  %s\n", name, DataDir, strings.Join(gossip, "\n  "))
+	}
+	if !p.crowded() && !p.usualAdmin() {
+		b.WriteString(p.adminSection(first))
+	}
+	if p.auto {
+		b.WriteString("nodes: auto\n")
+	} else {
+		fmt.Fprintf(&b, "nodes: [%s]\n", strings.Join(roster, ", "))
+	}
+	b.WriteString("access_log: {requests: refused}\n")
+	return b.String() + p.fill(p.job.file, door) + "\n"
+}
+
+// values are what a job's templates can use: each answer as YAML, the first node's url, and
+// a sample of a key's header for a shell.
+type values map[string]string
+
+func (p *plan) fill(text, door string) string {
+	v := values{}
+	for _, q := range Questions() {
+		v[q.Name] = scalar(p.answers.get(q.Name))
+	}
+	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), door
+	v["url"] = word("http://" + dial(p.nodes[0].door) + "/")
+	v["sample"] = "'" + strings.ReplaceAll(p.answers.get(KeyHeader), "'", `'\''`) + ": test'"
+	p.addGateway(v)
+	var b strings.Builder
+	if err := template.Must(template.New("").Option("missingkey=error").Parse(text)).Execute(&b, v); err != nil {
+		panic(fmt.Sprintf("starter: job %s: %v", p.job.Name, err))
+	}
+	return b.String()
+}
+
+func (p *plan) steps() []Step {
+	find := ""
+	if p.crowded() {
+		find = " -c " + p.nodes[0].name + ".yaml"
+	} else if !p.usualAdmin() {
+		find = " -c " + SharedFile
+	}
+	start := p.startSteps()
+	for _, name := range p.variables() {
+		start[0].Purpose = "Put the provider's key into the environment: export " + name + "=...\n" + start[0].Purpose
+	}
+	return append(start,
+		Step{"Wait until it is ready", []string{"subak health --wait" + find}},
+		Step{p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
+		Step{"See what the cluster does", []string{"subak status" + find}})
+}
+
+func (p *plan) startSteps() []Step {
+	const run = "subak run -c " + SharedFile
+	secrets := p.secrets()
+	if p.job.gateway {
+		secrets = append(secrets, TeamFile)
+	}
+	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into a directory on"
+	if first := p.nodes[0]; len(p.nodes) == 1 {
+		start := Step{"Start the node", []string{run + " >refused.log 2>subak.log &"}}
+		if !p.local() {
+			start.Purpose = copyFiles + " " + first.host + ", and start the node there"
+		}
+		return []Step{start}
+	}
+	firstStart, once := " --bootstrap", "--bootstrap is for the cluster's first start only"
+	if p.auto {
+		firstStart, once = firstStart+" --founder "+p.nodes[0].name, "--bootstrap and --founder are for the cluster's first start only"
+	}
+	if p.local() {
+		start := Step{Purpose: "Start the nodes. " + once}
+		for _, n := range p.nodes {
+			start.Commands = append(start.Commands, fmt.Sprintf("%s=%s %s -c %s.yaml%s 2>%[4]s.log &", listenVariable, word(n.door.String()), run, n.name, firstStart))
+		}
+		return []Step{start}
+	}
+	start := Step{Purpose: fmt.Sprintf("%s each machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
+	for _, n := range p.nodes {
+		// Without advertise, a machine with several addresses may tell its peers the wrong one.
+		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, word(n.seed()), firstStart))
+	}
+	return []Step{start}
+}
+
+// word quotes an IPv6 address, whose brackets are a pattern to a shell.
+func word(text string) string {
+	if strings.Contains(text, "[") {
+		return "'" + text + "'"
+	}
+	return text
+}

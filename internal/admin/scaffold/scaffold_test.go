@@ -1,0 +1,205 @@
+package scaffold
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/subak-io/subak/internal/admin/snippet"
+	"github.com/subak-io/subak/internal/config"
+)
+
+func allFree(netip.AddrPort) bool { return true }
+
+// loadAll writes a start's files, and loads them as each of its commands "subak run" would.
+func loadAll(t *testing.T, o Options) (nodes []*config.Config) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	start, err := New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range start.Secrets {
+		start.Files = append(start.Files, File{name, strings.Repeat("A", 43) + "=\n"})
+	}
+	start.Files = append(start.Files, File{TeamFile, "search a-key-that-is-long-enough\n"})
+	for _, f := range start.Files {
+		if err := os.WriteFile(f.Name, []byte(f.Text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, command := range start.Steps[0].Commands {
+		env, args, _ := strings.Cut(strings.ReplaceAll(command, "'", ""), "subak run")
+		for _, name := range start.Variables {
+			env += " " + name + "=the-providers-key"
+		}
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		config.AddFlags(flags)
+		files := flags.StringArrayP("config", "c", nil, "")
+		if err := flags.Parse(strings.Fields(args)); err != nil {
+			t.Fatal(err)
+		}
+		cfg, err := config.Load(*files, strings.Fields(env), flags)
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", command, err, start.Files[0].Text)
+		}
+		if secrets, err := cfg.Secrets(); err != nil || len(secrets.Keys) != 1 {
+			t.Errorf("%s: %d keys, %v", command, len(secrets.Keys), err)
+		}
+		nodes = append(nodes, cfg)
+	}
+	return nodes
+}
+
+func TestEveryJobLoadsByItsCommandsWithAKeyAndNoWarning(t *testing.T) {
+	for _, job := range Jobs() {
+		for nodes, count := range map[string]int{"1": 1, "3": 3, "10.0.0.1": 1, "ams=10.0.0.1, fra.example, 10.0.0.3": 3, "fd00::1,fd00::2": 2} {
+			for _, auto := range slices.Compact([]bool{false, count > 1}) {
+				all := loadAll(t, Options{Answers{JobName: job.Name, Nodes: nodes}, auto, allFree})
+				if len(all) != count {
+					t.Fatalf("%s on %s: %d nodes", job.Name, nodes, len(all))
+				}
+				for _, w := range all[count-1].Warnings() {
+					// Only the user knows who may name a tenant.
+					if !strings.Contains(w, "choose its tenant") {
+						t.Errorf("%s on %s, auto %v: %s", job.Name, nodes, auto, w)
+					}
+				}
+				if slices.Contains(snippet.Proxies(), job.Name) {
+					if _, err := snippet.Write(job.Name, all[0], snippet.Options{Module: "/m.lua"}); err != nil {
+						t.Errorf("%s on %s: %v", job.Name, nodes, err)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestNodesOfOneMachineAvoidEachOtherTheServiceAndPortsInUse(t *testing.T) {
+	used := []uint16{8080, 8082, 7947} // the service does not run yet
+	free := func(a netip.AddrPort) bool { return !slices.Contains(used[1:], a.Port()) }
+	taken := slices.Clone(used)
+	for _, cfg := range loadAll(t, Options{Answers{Nodes: "9", Backend: "localhost:8080"}, false, free}) {
+		for _, a := range []netip.AddrPort{cfg.Listeners[0].Listen, cfg.Gossip.Listen, netip.MustParseAddrPort(cfg.Admin.Listen.Address)} {
+			if slices.Contains(taken, a.Port()) || !a.Addr().IsLoopback() {
+				t.Errorf("%s listens on %v", cfg.Node.Name, a)
+			}
+			taken = append(taken, a.Port())
+		}
+	}
+}
+
+func TestAnAdminAddressThatOthersReachGetsAToken(t *testing.T) {
+	for _, nodes := range []string{"1", "2", "a.example,b.example"} {
+		for _, cfg := range loadAll(t, Options{Answers{Nodes: nodes, Admin: "0.0.0.0:7000"}, false, allFree}) {
+			if cfg.Admin.TokenFile != TokenFile {
+				t.Errorf("%s: %+v", nodes, cfg.Admin)
+			}
+		}
+	}
+}
+
+func TestTheJobsForEachClientAndKeyCountOverAllNodes(t *testing.T) {
+	for job, want := range map[string]string{"per-client": "client", "per-key": "header X-Api-Key"} {
+		limits := loadAll(t, Options{Answers{JobName: job, Nodes: "3", Each: "100 per minute"}, false, allFree})[0].KeyPolicy()
+		if len(limits) != 1 || limits[0].KeyWords() != want || limits[0].Default.String() != "100/min" {
+			t.Errorf("%s: got %+v", job, limits)
+		}
+	}
+}
+
+func TestAnswersStayText(t *testing.T) {
+	cfg := loadAll(t, Options{Answers{Cluster: "007", Nodes: "no=a.example,null=b.example", Limit: "600 per minute", Backend: "3000"}, false, allFree})[1]
+	if cfg.Cluster.Name != "007" || cfg.Node.Name != "null" || cfg.Listeners[0].Backends[0].URL != "http://127.0.0.1:3000" {
+		t.Errorf("got %+v", cfg)
+	}
+}
+
+func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
+	for question, answers := range map[string][]Answers{
+		JobName: {{JobName: "ngnix"}},
+		Nodes: {
+			{Nodes: "0"}, {Nodes: "10"}, {Nodes: ""}, {Nodes: ","}, {Nodes: "auto"}, {Nodes: "a,a"}, {Nodes: "x=a,x=b"}, {Nodes: "10.0.0.1:7946"},
+			{Nodes: "10.0.0.300,b"}, {Nodes: "localhost,b"}, {Nodes: "a b=c$(d)"}, {Nodes: "$x=a,b"},
+		},
+		Limit:     {{Limit: "100"}, {Limit: ""}, {Limit: "1,000/s"}, {Limit: "1/s}\nx: {"}, {JobName: "per-key", Limit: "5/s"}},
+		KeyHeader: {{JobName: "per-key", KeyHeader: "API key"}, {JobName: "per-key", KeyHeader: ""}, {KeyHeader: "X-Key"}},
+		Each:      {{JobName: "per-client", Each: "many"}, {Each: "5/s"}, {JobName: "per-key", Each: "5 tokens/s"}},
+		Header:    {{JobName: "fair", Header: "X Tenant"}},
+		Backend:   {{Backend: "ftp://x"}, {JobName: gatewayJob, Provider: "azure"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
+		Listen:    {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}},
+		Provider:  {{JobName: gatewayJob, Provider: "opneai"}, {Provider: "openai"}},
+		Tokens:    {{JobName: gatewayJob, Tokens: "many"}, {JobName: gatewayJob, Tokens: "200k"}},
+		Teams:     {{JobName: gatewayJob, Teams: ""}, {JobName: gatewayJob, Teams: "a:b"}, {JobName: gatewayJob, Teams: "#a"}},
+		Cluster:   {{Cluster: "my shop"}},
+		Admin:     {{Listen: "8000", Admin: "8000"}},
+	} {
+		for _, a := range answers {
+			_, err := New(Options{a, false, allFree})
+			if m, ok := errors.AsType[*Mistake](err); !ok || m.Question != question || m.Fix == "" {
+				t.Errorf("%v: got %v, want a mistake of %s", a, err, question)
+			}
+		}
+	}
+}
+
+func TestTheStepsWriteTheLuaModuleThatTheSnippetLoads(t *testing.T) {
+	for _, proxy := range snippet.Proxies() {
+		start, err := New(Options{Answers: Answers{JobName: proxy}, Free: allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var all string
+		for _, step := range start.Steps {
+			all += strings.Join(step.Commands, "\n") + "\n"
+		}
+		module := "subak-" + proxy + ".lua"
+		if has := strings.Contains(all, "--lua > "+module) && strings.Contains(all, "--module "+module); has != (snippet.Module(proxy) != "") {
+			t.Errorf("%s: the steps are\n%s", proxy, all)
+		}
+	}
+}
+
+func TestAGatewayHasAtMostFifteenLinesAndTheDefaultsOfAProvider(t *testing.T) {
+	for _, a := range []Answers{
+		{}, {Admin: "7000"}, {Nodes: "3", Provider: "Anthropic", Tokens: "1M per minute"}, {Provider: "azure", Backend: "shop.openai.azure.com"},
+		{Nodes: "a.example,b.example", Admin: "0.0.0.0:7000", Gossip: "7001", Provider: "gemini"},
+	} {
+		a[JobName] = gatewayJob
+		cfg := loadAll(t, Options{a, false, allFree})[0]
+		text, err := os.ReadFile(SharedFile)
+		if lines := strings.Count(string(text), "\n"); err != nil || lines > 15 {
+			t.Errorf("%v: %d lines, %v", a, lines, err)
+		}
+		l := cfg.Listeners[0]
+		if !l.RewriteHost || l.ResponseTimeout != 10*time.Minute || !strings.HasPrefix(l.Backends[0].URL, "https://") || cfg.Cluster.DataDir == "" || cfg.Budgets[1].Limit.Unit != " tokens/s" {
+			t.Errorf("%v:\n%s", a, text)
+		}
+	}
+}
+
+func TestEveryJobLogsItsRefusals(t *testing.T) {
+	for _, job := range Jobs() {
+		if cfg := loadAll(t, Options{Answers{JobName: job.Name}, false, allFree})[0]; cfg.AccessLog.Requests != "refused" {
+			t.Errorf("%s: access_log.requests is %s", job.Name, cfg.AccessLog.Requests)
+		}
+	}
+}
+
+func TestTheUsualFileOfEveryJobNamesItsSchema(t *testing.T) {
+	for _, job := range Jobs() {
+		start, err := New(Options{Answers: Answers{JobName: job.Name}, Free: allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(start.Files, func(f File) bool { return f.Name == SharedFile && strings.HasPrefix(f.Text, schemaComment) }) {
+			t.Errorf("%s: no comment for editors", job.Name)
+		}
+	}
+}

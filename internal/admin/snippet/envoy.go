@@ -1,0 +1,164 @@
+package snippet
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/methodoverride"
+	"github.com/subak-io/subak/internal/config"
+)
+
+// clientKey is the descriptor key under which Envoy sends a client's address.
+const clientKey = "remote_address"
+
+// envoyPlan is the data of Envoy's template. Values in JSON are valid YAML.
+type envoyPlan struct {
+	Name, Domain, Address string
+	Quotas, Pass          bool
+	Actions               []string // RLS
+	Buckets               []envoyBucket
+	Rest                  envoyBucket
+}
+
+type envoyBucket struct {
+	Predicate, ID string
+	Pass          bool
+}
+
+type object = map[string]any
+
+func inline(v any) string {
+	text, _ := json.Marshal(v) // maps, lists and strings only
+	return string(text)
+}
+
+func (w *writer) envoy() (*envoyPlan, error) {
+	e, err := choose(w.cfg.Envoy, "envoy door", "--door", w.Door, func(e *config.Envoy) (string, string) { return e.Name, "" })
+	if err != nil {
+		return nil, err
+	}
+	if e.RateLimit != nil {
+		if len(e.Domains) == 0 && w.Domain == "" {
+			return nil, fmt.Errorf("envoy door %s takes its domains from the rate limit configuration; fix: name one with --domain", e.Name)
+		}
+		w.warn("the snippet knows nothing of the door's ratelimit: a limit there applies only once the rate limit filter has actions that send its keys, in its order")
+	}
+	d := &config.Domain{Name: cmp.Or(w.Domain, e.Name)} // without domains, everything goes to the default
+	if len(e.Domains) > 0 {
+		if d, err = choose(e.Domains, "domain", "--domain", w.Domain, func(d *config.Domain) (string, string) { return d.Name, "" }); err != nil {
+			return nil, err
+		}
+	}
+	p := &envoyPlan{Name: e.Name, Domain: inline(d.Name), Quotas: e.Quota.Enabled}
+	if p.Address, err = w.envoyAddress(e); err != nil {
+		return nil, err
+	}
+	if p.Pass, err = w.passOrRefuse(!p.Quotas); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(d.Rules, func(r config.DescriptorRule) bool { return r.Match["path"] != "" }) {
+		w.warn("Envoy sends a path as it is spelled, with its query: /login?x and /LOGIN do not match /login; end the pattern with *, and limit the other paths too")
+	}
+	if !p.Quotas {
+		p.Actions = w.envoyActions(e, d)
+		return p, nil
+	}
+	if len(w.cfg.KeyLimits) > 0 {
+		w.ignored("key_limits")
+	}
+	w.warn("Envoy calls its quota filter unfinished; without quota.enabled on the door, this prints the rate limit filter")
+	p.Rest = envoyBucket{ID: bucketID(map[string]string{"subak": "rest"}), Pass: p.Pass}
+	for _, r := range d.Rules {
+		p.Buckets = append(p.Buckets, envoyBucket{w.predicate(r.Match), bucketID(r.Match), p.Pass})
+		if r.Match["method"]+r.Match[":method"] != "" {
+			w.warn("Envoy's quota filter matches only a request's own method; remove X-HTTP-Method-Override, X-HTTP-Method, X-Method-Override and _method if your backend obeys them")
+		}
+		if r.Tenant != "" {
+			w.ignored("tenant")
+		}
+	}
+	return p, nil
+}
+
+func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
+	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.CertFile == "" {
+		return fmt.Sprintf("{pipe: {path: %s}}", inline(e.Listen.Address)), nil
+	}
+	listen, _ := netip.ParseAddrPort(e.Listen.Address) // reach does not use that of a unix socket
+	at, err := w.reach(listen, e.TLS)
+	return fmt.Sprintf("{socket_address: {address: %q, port_value: %d}}", at.Addr(), at.Port()), err
+}
+
+// headerOf guesses which header a descriptor key stands for.
+func (w *writer) headerOf(key string) string {
+	switch name := strings.ToLower(strings.TrimPrefix(key, ":")); name {
+	case "path", "method", "authority", "scheme":
+		return ":" + name
+	case "host":
+		return ":authority"
+	default:
+		name = strings.ReplaceAll(name, "_", "-")
+		if !methodoverride.IsHeader(name) { // an override only ever adds a charge
+			w.warn("descriptor key %s is read from the header %s, which clients can set; edit the snippet if it has another source", key, name)
+		}
+		return name
+	}
+}
+
+// envoyActions builds one descriptor with all keys that the door reads. The path is always
+// there, because a request without a descriptor would pass unlimited.
+func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []string) {
+	keys := append(keyEntries(w.cfg.KeyPolicy()), "path", e.ClientKey)
+	for _, r := range d.Rules {
+		keys = append(slices.AppendSeq(keys, maps.Keys(r.Match)), r.Tenant)
+	}
+	if slices.Contains(keys, "method") || slices.Contains(keys, ":method") {
+		overrides := methodoverride.Headers()
+		keys = append(keys, overrides[:]...)
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		switch key {
+		case "":
+		case clientKey:
+			actions = append(actions, "remote_address: {}")
+		default:
+			actions = append(actions, fmt.Sprintf("request_headers: {header_name: %s, descriptor_key: %s, skip_if_absent: true}", inline(w.headerOf(key)), inline(key)))
+		}
+	}
+	return actions
+}
+
+// bucketID names a rule's bucket by its patterns, since a pattern matches itself.
+func bucketID(match map[string]string) string {
+	id := object{}
+	for key, pattern := range match {
+		id[key] = object{"string_value": cmp.Or(pattern, "*")}
+	}
+	return inline(id)
+}
+
+func (w *writer) predicate(match map[string]string) string {
+	var all []object
+	for _, key := range slices.Sorted(maps.Keys(match)) {
+		input := object{"@type": "type.googleapis.com/envoy.extensions.matching.common_inputs.network.v3.SourceIPInput"}
+		if key != clientKey {
+			input = object{"@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput", "header_name": w.headerOf(key)}
+		}
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(cmp.Or(match[key], "*")), `\*`, ".*")
+		all = append(all, object{"single_predicate": object{
+			"input":       object{"name": key, "typed_config": input},
+			"value_match": object{"safe_regex": object{"google_re2": object{}, "regex": pattern}},
+		}})
+	}
+	if len(all) == 1 {
+		return inline(all[0])
+	}
+	return inline(object{"and_matcher": object{"predicate": all}})
+}

@@ -1,0 +1,144 @@
+package snippet
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keys/asks"
+)
+
+// exemptID is HAProxy's txn.subak for requests that nothing limits. Its tickets pass like those of 0.
+const exemptID = 1
+
+// asksOf returns which requests the proxy asks about. Without its node it refuses those of a strict
+// limit, and all of them if the operator has asked for that.
+func (w *writer) asksOf() (p asks.ProxyPlan, digest string) {
+	p = asks.PlanForProxy(w.cfg.KeyPolicy())
+	digest = p.Digest()
+	if f, given := w.fallback[""]; given && f == (fallback{}) {
+		for i := range p.When {
+			p.When[i].Strict = true
+		}
+	}
+	return p, digest
+}
+
+// Asks reports whether the proxy asks about any request.
+func (p *plan) Asks() bool { return len(p.asks.When) > 0 || p.chargesByMethod() }
+
+// LuaKeys returns the settings of a module for key limits.
+func (p *plan) LuaKeys() string {
+	names := make([]string, len(p.asks.Headers))
+	for i, name := range p.asks.Headers {
+		names[i] = fmt.Sprintf("%q", name)
+	}
+	return fmt.Sprintf("{ digest = %q, headers = { %s }, path = %t, query = %t, client = %t }",
+		p.digest, strings.Join(names, ", "), p.asks.Path, p.asks.Query, p.asks.Client)
+}
+
+// wordPattern finds a word in a path, and all that could hide it.
+func wordPattern(word string) string { return word + `|%(?!20)|[^\x00-\x7f]` }
+
+// NginxAsks returns the body of the Lua function that says whether to ask about a request.
+func (p *plan) NginxAsks() (lines []string) {
+	despiteExemption := ""
+	if p.chargesByMethod() || slices.ContainsFunc(p.asks.When, func(w asks.ProxyCondition) bool { return len(w.Methods) > 0 }) {
+		lines = append(lines, "local overridden = "+luaOverridden())
+	}
+	if p.chargesByMethod() {
+		despiteExemption = ", overridden"
+	}
+	for _, when := range slices.Backward(p.asks.When) {
+		var all []string
+		if len(when.Methods) > 0 {
+			own := luaAny(when.Methods, func(m string) string { return fmt.Sprintf("var.request_method == %q", strings.ToUpper(m)) })
+			all = append(all, "("+own+" or overridden)")
+		}
+		if when.Word != "" {
+			all = append(all, "subak.matches(var.request_uri, "+beforeQuery(wordPattern(when.Word))+")")
+		}
+		line := fmt.Sprintf("return true, %t%s", when.Strict, despiteExemption)
+		if len(all) == 0 {
+			return append(lines, line)
+		}
+		lines = append(lines, "if "+strings.Join(all, " and ")+" then "+line+" end")
+	}
+	if p.chargesByMethod() {
+		lines = append(lines, "return overridden, false, true")
+	}
+	return lines
+}
+
+// ask has the node decide the requests that a key limit may match. They then need no ticket.
+func (f *frontend) ask() {
+	if !f.Asks() {
+		return
+	}
+	f.comment("The node decides the requests that a key limit may match. Without it, the strict ones are refused.")
+	if f.chargesByMethod() {
+		f.set("ask", "str(lenient)", " "+overriddenACL)
+	}
+	for _, when := range f.asks.When {
+		condition := fmt.Sprintf(" !{ var(txn.subak) -m int eq %d }", exemptID)
+		if when.Word != "" {
+			condition += " { path -m reg -i " + word(wordPattern(when.Word)) + " }"
+		}
+		if len(when.Methods) > 0 {
+			condition += f.anyOf("method -i --", words("", when.Methods)) + " ||" + condition + " " + overriddenACL
+		}
+		f.set("ask", map[bool]string{false: "str(lenient)", true: "str(strict)"}[when.Strict], condition)
+	}
+	f.do("lua.subak_ask", " { var(txn.subak_ask) -m found }")
+	if len(f.quotaFields()) > 0 {
+		f.lines = append(f.lines, "http-response lua.subak_tell if { var(txn.subak_ask) -m found }")
+	}
+	for _, name := range f.quotaFields() {
+		variable := "var(txn.subak_" + strings.ReplaceAll(strings.ToLower(name), "-", "_") + ")"
+		f.lines = append(f.lines, fmt.Sprintf("http-after-response add-header %s %%[%s] if { %[2]s -m found }", name, variable))
+	}
+}
+
+// quotaFields lists the headers that tell an admitted client its limit.
+func (p *plan) quotaFields() []string {
+	switch p.Headers {
+	case "ietf":
+		return []string{"RateLimit-Policy", "RateLimit"}
+	case "draft03":
+		return []string{"RateLimit-Limit", "RateLimit-Remaining", "RateLimit-Reset"}
+	case "x":
+		return []string{"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset"}
+	}
+	return nil
+}
+
+// keyEntries lists the entries that an Envoy's descriptor needs for some key limits.
+func keyEntries(limits []policy.Limit) (entries []string) {
+	for _, l := range limits {
+		m := l.Match
+		for name, needed := range map[string]bool{"method": len(m.Methods) > 0, "host": m.Host != "", clientKey: len(m.Networks) > 0} {
+			if needed {
+				entries = append(entries, name)
+			}
+		}
+		entries = slices.AppendSeq(entries, maps.Keys(m.Descriptor))
+		for name := range m.Headers {
+			entries = append(entries, strings.ToLower(name))
+		}
+		for _, s := range append(slices.Clone(l.Per), l.PlanBy) {
+			switch s.From {
+			case policy.Header:
+				entries = append(entries, strings.ToLower(s.Name))
+			case policy.Descriptor:
+				entries = append(entries, s.Name)
+			case policy.Cookie:
+				entries = append(entries, "cookie")
+			case policy.Client:
+				entries = append(entries, clientKey)
+			}
+		}
+	}
+	return entries
+}

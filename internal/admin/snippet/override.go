@@ -1,0 +1,48 @@
+package snippet
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/methodoverride"
+	"github.com/subak-io/subak/internal/keys/asks"
+)
+
+// A request with a method override may have to pay two classes, but nginx and HAProxy charge only one
+// bucket. So where the method matters, they ask the node about such a request.
+
+// overriddenACL is the name of HAProxy's condition for these requests.
+const overriddenACL = "subak_overridden"
+
+// chargesByMethod reports whether a rule that charges depends on the method.
+func (p *plan) chargesByMethod() bool {
+	return slices.ContainsFunc(p.routes, func(r route) bool { return !r.exempt && len(r.match.Method) > 0 })
+}
+
+// readsMethod reports whether any rule or key limit depends on the method.
+func (p *plan) readsMethod() bool {
+	return slices.ContainsFunc(p.routes, func(r route) bool { return len(r.match.Method) > 0 }) ||
+		slices.ContainsFunc(p.asks.When, func(w asks.ProxyCondition) bool { return len(w.Methods) > 0 })
+}
+
+// luaOverridden returns nginx's condition. Its variables for headers make no difference between - and _.
+func luaOverridden() string {
+	var each []string
+	for _, name := range methodoverride.Headers() {
+		each = append(each, "var."+nginxVariable(name))
+	}
+	return "(" + strings.Join(each, " or ") + " or subak.matches(var.args, [[" + methodoverride.QueryPattern + "]]))"
+}
+
+// declareOverridden declares overriddenACL, if it is used.
+func (f *frontend) declareOverridden() {
+	if !f.readsMethod() {
+		return
+	}
+	names := methodoverride.Headers()
+	pattern := "(^|,)(" + strings.ReplaceAll(strings.Join(names[:], "|"), "-", "[-_]") + ")(,|$)"
+	f.comment("The request asks the backend to use another method.")
+	f.lines = append(f.lines,
+		"acl "+overriddenACL+" req.hdr_names -m reg -i "+word(pattern),
+		"acl "+overriddenACL+" query -m reg "+word(methodoverride.QueryPattern))
+}

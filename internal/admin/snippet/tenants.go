@@ -1,0 +1,139 @@
+package snippet
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/config"
+)
+
+// tenants is what a proxy does about the tenants of a class. The zero value ignores them.
+type tenants struct {
+	each    *tenantLimit // or nil
+	named   []*tenantLimit
+	blocked []string
+	keys    int
+	usage   bool // the node wants their counts by name
+}
+
+// tenantLimit is a token bucket that each of some tenants has.
+type tenantLimit struct {
+	rate   float64 // units per second
+	burst  int64   // the units that a new tenant has
+	policy string  // its name in the RateLimit field
+	names  []string
+}
+
+// limits lists the limit for all tenants first, if there is one.
+func (t tenants) limits() []*tenantLimit {
+	if t.each == nil {
+		return t.named
+	}
+	return append([]*tenantLimit{t.each}, t.named...)
+}
+
+func (t tenants) refuses() bool { return len(t.limits())+len(t.blocked) > 0 }
+
+// HasTenants reports whether the proxy tells the bucket's tenants apart.
+func (t tenants) HasTenants() bool { return t.usage || t.refuses() }
+
+// sizes returns the units that a new tenant has, and the most that it can save up. That is at
+// least two requests, so that a client which keeps to the rate is not refused for its jitter.
+func (l *tenantLimit) sizes(b *bucket) (start, depth float64) {
+	return float64(max(l.burst, b.Cost)), float64(max(l.burst, 2*b.largestCost))
+}
+
+func (w *writer) tenantsOf(budget int, class string) tenants {
+	b := &w.cfg.Budgets[budget]
+	k := slices.IndexFunc(b.Classes, func(c config.Class) bool { return c.Name == class })
+	given, name := b.Classes[k].Tenants, b.Name+"/"+class
+	if given == nil {
+		return tenants{}
+	}
+	t := tenants{keys: given.Keys, usage: given.Fair}
+	if given.Fair {
+		w.warn("%s: %s counts tenants and applies their limits, but no fair sharing, weight or allowance", name, w.proxy)
+	}
+	if given.Unnamed == config.Together {
+		w.ignored("unnamed: together")
+	}
+	rate := given.Each.Amount.Rate
+	if !given.Each.IsRate && given.Each.Percent > 0 {
+		rate = allocator.Rate(float64(w.base(budget, k)) * float64(given.Each.Percent) / 1e6)
+		w.warn("%s: a tenant's %v becomes a fixed %s/s in each proxy", name, given.Each.Percent, number(perSecond(rate)))
+	}
+	if rate > 0 {
+		t.each = &tenantLimit{rate: perSecond(rate), burst: wholeUnits(rate, b.TenantBurst(given)), policy: name + "/each"}
+	}
+	for _, n := range given.Named {
+		switch {
+		case n.Limit == nil:
+		case n.Limit.Blocked():
+			t.blocked = append(t.blocked, n.Name)
+		default:
+			w.warn("%s: the limit of a named tenant applies in each proxy, not to all together", name)
+			burst := wholeUnits(n.Limit.Rate, cmp.Or(given.Burst, n.Limit.Period, b.BurstInForce()))
+			t.addNamed(n.Name, tenantLimit{rate: perSecond(n.Limit.Rate), burst: burst, policy: name + "/tenant"})
+		}
+	}
+	return t
+}
+
+// addNamed keeps tenants with equal limits together, so that a proxy finds them in one step.
+func (t *tenants) addNamed(name string, l tenantLimit) {
+	at := slices.IndexFunc(t.named, func(o *tenantLimit) bool { return o.rate == l.rate && o.burst == l.burst })
+	if at < 0 {
+		at, t.named = len(t.named), append(t.named, &l)
+	}
+	t.named[at].names = append(t.named[at].names, name)
+}
+
+func wholeUnits(rate allocator.Rate, in time.Duration) int64 {
+	units, _ := wide.Earned(int64(rate), in)
+	return units
+}
+
+// base returns the base of a class at this node, or its average if no node is named.
+func (w *writer) base(budget, class int) allocator.Rate {
+	spec := w.cfg.Specs()[budget]
+	if a, err := allocator.New(spec); err == nil {
+		for i, n := range w.cfg.Roster() {
+			if n.Name == w.cfg.Node.Name && a.Base(class, i) > 0 {
+				return a.Base(class, i)
+			}
+		}
+	}
+	return spec.Classes[class].Reservation / allocator.Rate(max(1, len(spec.Weights)))
+}
+
+// NginxLimits returns the fields of a bucket that describe its tenants' limits.
+func (b *bucket) NginxLimits() (lines []string) {
+	fields := func(l *tenantLimit) string {
+		start, depth := l.sizes(b)
+		return fmt.Sprintf("{ rate = %s, start = %s, depth = %s, policy = %q }", number(l.rate), number(start), number(depth), l.policy)
+	}
+	if b.each != nil {
+		lines = append(lines, "limit = "+fields(b.each)+",")
+	}
+	var named []string
+	for _, l := range b.named {
+		for _, name := range l.names {
+			named = append(named, fmt.Sprintf("    [%s] = %s,", luaString(name), fields(l)))
+		}
+	}
+	for _, name := range b.blocked {
+		named = append(named, fmt.Sprintf("    [%s] = { blocked = true, policy = %q },", luaString(name), b.name()+"/tenant"))
+	}
+	if len(named) > 0 {
+		lines = append(append(append(lines, "named = {"), named...), "},")
+	}
+	return lines
+}
+
+// oneLine reports whether a name can be that of a request's tenant.
+func oneLine(name string) bool { return !strings.ContainsAny(name, "\x00\r\n") }

@@ -1,0 +1,224 @@
+package status
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/adapt"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+func fractionOf(ppm int64) float64 { return float64(ppm) / adapt.One }
+
+// percentWords rounds down, so that a lowered limit never reads as 100 %.
+func percentWords(ppm int64) string {
+	if ppm < adapt.One/10 {
+		return fmt.Sprintf("%g %%", float64(ppm/1000)/10)
+	}
+	return fmt.Sprintf("%d %%", ppm/10_000)
+}
+
+// wallTime converts an instant of the lease clock.
+func (v *view) wallTime(at int64) time.Time {
+	return time.Now().Add(time.Duration(at - v.Now)).Round(time.Second)
+}
+
+// adaptStatus returns nil for a budget without adapt.
+func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
+	s, ok := v.Core.Adapting().State(b)
+	if !ok {
+		return nil
+	}
+	limit, unit := Units(b.Doc.Spec.Budget), v.shownUnit(b)
+	a := &api.Adapt{
+		Factor: fractionOf(s.Factor), Rate: limit * fractionOf(s.Factor), Why: s.Why.String(), Throttled: fractionOf(s.Throttled),
+		LatencyMillis: 1000 * s.Latency.Seconds(), BaselineMillis: 1000 * s.Baseline.Seconds(), Seen: seenWords(&s),
+	}
+	if s.Factor >= adapt.One {
+		a.Words = "the whole limit is in force"
+		return a
+	}
+	a.Since = v.wallTime(s.Since)
+	since := api.TimeWords(a.Since, time.Now())
+	if s.Why == adapt.Paused {
+		a.Until = v.wallTime(s.Until)
+		a.Words = fmt.Sprintf("nothing is admitted for another %v s, because %s; lowered since %s",
+			math.Ceil(max(time.Duration(s.Until-v.Now), 1).Seconds()), s.Why.Words(), since) + v.unloweredWords(b)
+		return a
+	}
+	least := ""
+	if s.Factor <= b.Adapt.MinPPM {
+		least = ", which is adapt.min"
+	}
+	a.Words = fmt.Sprintf("lowered to %s (%s of the limit%s) since %s, because %s", api.RateWords(a.Rate, unit), percentWords(s.Factor), least, since, s.Why.Words()) +
+		v.unloweredWords(b)
+	if a.Seen == "" {
+		a.Seen = "no door has lately seen the origin serve or throttle a request"
+	}
+	return a
+}
+
+// unlowered returns the positions of the live peers that ignore the factor of a lowered budget.
+func (v *view) unlowered(b *core.Budget) (older, otherEpoch []int) {
+	if s, _ := v.Core.Adapting().State(b); s.Factor >= adapt.One {
+		return nil, nil
+	}
+	for i := range v.ledger.Members {
+		switch m := &v.ledger.Members[i]; {
+		case m.Self || !m.Live:
+		case slices.Contains(v.older, v.Core.NodeName(m.Node)):
+			older = append(older, i)
+		case m.Epoch != v.ledger.Epoch && v.Core.Adapting().OffUnder(m.Epoch, b):
+			otherEpoch = append(otherEpoch, i)
+		}
+	}
+	return older, otherEpoch
+}
+
+// olderPeers names those whose version has no greetings, and so no adapt. It names none
+// unless a budget has adapt.
+func (v *view) olderPeers() (names []string) {
+	if !slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.Adapt.On() }) {
+		return nil
+	}
+	for _, m := range v.Gossip.Members() {
+		if !m.Greets && m.Refused == "" && m.State <= gossip.Suspect {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+func (v *view) unloweredWords(b *core.Budget) (words string) {
+	say := func(positions []int, why string) {
+		var names []string
+		for _, i := range positions {
+			names = append(names, v.Core.NodeName(v.ledger.Members[i].Node))
+		}
+		if names != nil {
+			words += fmt.Sprintf("; nothing is lowered at %s (%s), so the other nodes give way further", Names(names), why)
+		}
+	}
+	older, otherEpoch := v.unlowered(b)
+	say(older, "an older version")
+	say(otherEpoch, "no adapt during this change")
+	return words
+}
+
+// logLowered says when adapt takes a budget below nine tenths, and when the whole limit is back.
+// A factor that wavers just under 1 would otherwise fill the log.
+func (b *Board) logLowered(v *view) {
+	was := b.lowered
+	b.lowered = nil
+	for _, budget := range v.Core.Budgets() {
+		s, _ := v.Core.Adapting().State(budget)
+		switch said := slices.Contains(was, budget.Name); {
+		case said && s.Factor >= adapt.One:
+			b.log.Info("the whole limit is back", "budget", budget.Name)
+		case said:
+			b.lowered = append(b.lowered, budget.Name)
+		case s.Factor < adapt.One*9/10:
+			b.lowered = append(b.lowered, budget.Name)
+			b.log.Warn("adapt lowers a limit", "budget", budget.Name, "factor", fractionOf(s.Factor), "because", s.Why.Words())
+		}
+	}
+}
+
+func seenWords(s *adapt.State) string {
+	if s.Latency == 0 && s.Throttled == 0 {
+		return ""
+	}
+	words := "the origin throttled " + percentWords(s.Throttled) + " of the latest requests"
+	if s.Throttled == 0 {
+		words = "the origin served all of the latest requests at the present rate"
+	}
+	if s.Latency > 0 {
+		words += ", and answered in " + latencyWords(s.Latency)
+	}
+	if s.Latency > 0 && s.Baseline > 0 {
+		words += " (" + latencyWords(s.Baseline) + " without a queue)"
+	}
+	return words
+}
+
+func latencyWords(d time.Duration) string {
+	switch {
+	case d >= time.Second:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	case d >= 10*time.Millisecond:
+		return fmt.Sprintf("%d ms", d.Milliseconds())
+	}
+	return fmt.Sprintf("%.1f ms", 1000*d.Seconds())
+}
+
+// throttledWords says that the origin refuses what a budget without adapt admits, or is empty.
+func (v *view) throttledWords(b *core.Budget) string {
+	t, ok := v.Core.Adapting().Throttling(b)
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf("the origin throttles %s of what this node admits of budget %s, since %s, so it takes less than the limit; "+
+		"fix: set adapt: true on the budget, or lower its limit", percentWords(t.Fraction), b.Name, api.TimeWords(v.wallTime(t.Since), time.Now()))
+}
+
+func (v *view) throttledAlarms() []api.Alarm {
+	var problems []string
+	for _, b := range v.Core.Budgets() {
+		if words := v.throttledWords(b); words != "" {
+			problems = append(problems, words)
+		}
+	}
+	return api.AlarmOf(api.AlarmThrottled, problems)
+}
+
+// originWords are the sentences of an explanation on what the origin takes. k is the class, and i the node's position.
+func (v *view) originWords(b *core.Budget, k, i int, node string) (words []string) {
+	unit := v.shownUnit(b)
+	s := api.Budget{ShedTo: Units(b.ShedTo()), Adapt: v.adaptStatus(b)}
+	if a := s.Adapt; a != nil {
+		if words = append(words, "By adapt, "+a.Words+"."); s.Lowered() && a.Factor > 0 {
+			words[0] = "By adapt, the budget is " + a.Words + "."
+		}
+		if a.Seen != "" {
+			words = append(words, "Over all nodes, "+a.Seen+".")
+		}
+	}
+	if s.ShedBySteering() {
+		words = append(words, fmt.Sprintf("The healthy backends can take only %s, so %s enforces at most %s over all classes.",
+			api.RateWords(s.ShedTo, unit), node, api.RateWords(Units(b.ShedTarget(i)), unit)))
+	} else if s.ShedTo > 0 && !slices.Contains(slices.Concat(v.unlowered(b)), i) {
+		words = append(words, fmt.Sprintf("So %s enforces at most %s over all classes, whatever its target.", node, api.RateWords(Units(b.ShedTarget(i)), unit)))
+		if b.Classes() > 1 && !b.Paused() {
+			words = append(words, fmt.Sprintf("The lowest class gives way first, which leaves this one about %s.", api.RateWords(Units(b.ShedTargets()[k*len(b.Total)+i]), unit)))
+		}
+	}
+	if throttled := v.throttledWords(b); throttled != "" {
+		words = append(words, "Alarm: "+throttled+".")
+	}
+	return words
+}
+
+// adaptFamilies have series only for budgets with adapt.
+func adaptFamilies() []Family[Scrape] {
+	budget := Each(func(s *Scrape, f func(*api.Adapt, ...string)) {
+		for i := range s.Budgets {
+			if b := &s.Budgets[i]; b.Adapt != nil {
+				f(b.Adapt, b.Name)
+			}
+		}
+	}, "budget")
+	return []Family[Scrape]{
+		budget("adapt_factor_ratio", "Part of the limit that is enforced because of the origin: 1 is all of it, and 0 a pause.", func(a *api.Adapt) float64 { return a.Factor }),
+		NewFamily("adapt_since_timestamp_seconds", "Unix time since which the factor has been below 1; absent if it is 1. why is throttling, queueing, stated, loaded, paused or recovering.", func(s *Scrape, add Add) {
+			for i := range s.Budgets {
+				if b := &s.Budgets[i]; b.Lowered() {
+					add(float64(b.Adapt.Since.Unix()), b.Name, b.Adapt.Why)
+				}
+			}
+		}, "budget", "why"),
+	}
+}

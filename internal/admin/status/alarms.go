@@ -1,0 +1,141 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/drift"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// An alarm is a problem that needs an operator: a twin, a drifting clock, a failing disk,
+// an old state file, or no free file descriptors. It is logged when it begins, once a
+// minute, and when it ends. It also shows in the status, the metrics and, if traffic
+// should go elsewhere, the readiness.
+
+// alarmEvery is the time between two log lines of one alarm.
+const alarmEvery = int64(time.Minute)
+
+type alarmKey struct {
+	kind  api.AlarmKind
+	peer  string
+	worse bool // this process gave way to its twin
+}
+
+// alarms lists the active alarms.
+func (v *view) alarms() (list []api.Alarm) {
+	list = []api.Alarm{{Kind: api.AlarmTwin, Words: v.twinWords()}, {Kind: api.AlarmMemory, Words: v.memoryWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
+	list = slices.DeleteFunc(list, func(a api.Alarm) bool { return a.Words == "" })
+	return slices.Concat(list, v.Alarms, v.clockAlarms(), v.throttledAlarms())
+}
+
+// twinWords says that another process uses this node's name.
+func (v *view) twinWords() string {
+	t := v.Core.Twin()
+	if !t.Yielded && !t.Recent(v.Now) {
+		return ""
+	}
+	where := "its address is not known here"
+	for _, c := range v.Gossip.Conflicts() {
+		if c.Name == v.Config.Node.Name {
+			where = "it is at " + c.Other
+		}
+	}
+	seen := fmt.Sprintf("another process uses the name %s, last seen %s ago; %s",
+		v.Config.Node.Name, time.Duration(v.Now-t.Last).Round(time.Second), where)
+	if t.Yielded {
+		return seen + ". This one gave way: it admits nothing and sends nothing; fix: stop the process that should not run, then restart the one that should"
+	}
+	return seen + ". This one has taken the name over; fix: stop one of the two, or give it another node.name"
+}
+
+// memoryWords says that the data directory held an old copy.
+func (v *view) memoryWords() string {
+	if !v.Core.MemoryOld(v.Now) {
+		return ""
+	}
+	return fmt.Sprintf("the durable state in %s was an old copy: peers know of a later start of this node. The copy is ignored; the node has its part of the limit again once most other nodes have heard from it; fix: do not restore backups of cluster.data_dir", v.Config.Cluster.DataDir)
+}
+
+// clockAlarms names the peers whose clocks are proven wrong.
+func (v *view) clockAlarms() (list []api.Alarm) {
+	known := 0
+	for _, m := range v.Core.Epoch().Roster {
+		b := v.Core.Clock(v.Now, m.ID)
+		if b.LowPPM != drift.NoLow {
+			known++
+		}
+		if b.Verdict != drift.Within {
+			name := v.Core.NodeName(m.ID)
+			list = append(list, api.Alarm{Kind: api.AlarmClock, Peer: name, Words: clockWords(name, b, v.Config)})
+		}
+	}
+	if len(list) == known && known > 1 {
+		for i := range list {
+			list[i].Words += " (this is true of all peers, so this node's own clock is probably wrong)"
+		}
+	}
+	return list
+}
+
+// clockOf is a member's clock for the status, nil while nothing is known of it.
+func clockOf(b drift.Bounds) *api.Clock {
+	if b.LowPPM == drift.NoLow || b.HighPPM == drift.NoHigh {
+		return nil
+	}
+	return &api.Clock{LowPPM: b.LowPPM, HighPPM: b.HighPPM, Verdict: b.Verdict.String()}
+}
+
+func clockWords(peer string, b drift.Bounds, cfg *config.Config) string {
+	least := b.LowPPM
+	if b.Verdict == drift.Slow {
+		least = -b.HighPPM
+	}
+	return fmt.Sprintf("the clock of %s runs at least %.2f %% %s against this node's, and protocol.eps allows %v, so the two nodes do not lend to each other; "+
+		"fix: correct that machine's clock, or raise protocol.eps above the drift on all nodes", peer, float64(least)/10_000, b.Verdict, cfg.Protocol.Eps)
+}
+
+// DiskWords says that the durable state cannot be saved, or is empty.
+func DiskWords(c *core.Core, cfg *config.Config) string {
+	failing, silent := c.Unsaved()
+	if !failing {
+		return ""
+	}
+	does := "the current shares and loans continue; new borrowers, restarted peers and new configurations have to wait"
+	if silent {
+		does = "this node sends nothing to its peers and serves on its own part of the limit"
+	}
+	return fmt.Sprintf("cannot save the durable state in %s: %s; fix: free or replace the disk of cluster.data_dir", cfg.Cluster.DataDir, does)
+}
+
+func (v *view) diskWords() string { return DiskWords(v.Core, v.Config) }
+
+// logAlarms logs new, continuing and ended alarms.
+func (b *Board) logAlarms(v *view) {
+	stands := map[alarmKey]int64{} // when it was logged last
+	for _, a := range v.alarms() {
+		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
+			continue // the outbox does, with the system's error; and so does the watch of the replicas
+		}
+		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmTwin && v.Core.Twin().Yielded}
+		at, known := b.alarmed[key]
+		if !known || v.Now-at >= alarmEvery {
+			at = v.Now
+			b.log.Error("alarm", "kind", string(a.Kind), "peer", a.Peer, "what", a.Words)
+		}
+		stands[key] = at
+	}
+	for key := range b.alarmed {
+		other := key
+		other.worse = !key.worse
+		_, same := stands[key]
+		_, turned := stands[other]
+		if !same && !turned {
+			b.log.Info("alarm is over", "kind", string(key.kind), "peer", key.peer)
+		}
+	}
+	b.alarmed = stands
+}

@@ -1,0 +1,176 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/usage"
+)
+
+// Units converts a rate for people.
+func Units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
+
+// ownCell is this node's entry of a table by class and roster position; a node
+// outside the roster has none.
+func ownCell(table []allocator.Rate, position, class, nodes int) allocator.Rate {
+	if position < 0 {
+		return 0
+	}
+	return table[class*nodes+position]
+}
+
+func modeName(m allocator.Mode) string {
+	if m == allocator.Paper {
+		return "paper"
+	}
+	return "pool-first"
+}
+
+func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
+	led := v.ledger.Budgets[b.Index]
+	s := api.Budget{
+		Name: b.Name, Unit: b.Doc.Unit, Limit: Units(b.Doc.Spec.Budget), BurstSeconds: b.Pace().Saved().Seconds(),
+		Mode: modeName(b.Doc.Spec.Mode), Shadow: b.Doc.Shadow, Base: Units(led.Base), Ceiling: Units(led.Ceiling),
+		Target: Units(ownCell(b.Total, v.Core.Position(), 0, 1)), Lent: Units(led.Lent), Borrow: Units(led.Borrowed),
+		SumShare: Units(v.enforced(b)), Idle: v.idle(b), Takeover: v.takeoverStatus(b), ShedTo: Units(b.ShedTo()),
+		PeriodSeconds: v.periods.Seconds(v.File, b), Refills: b.Refills(), Blocked: b.Doc.Blocks(), Adapt: v.adaptStatus(b),
+	}
+	if t := b.Doc.Tenant; t != nil && v.Config.Usage.Names {
+		s.Title = t.Budget + "/" + usage.Printable(t.Name)
+	}
+	if b.LargestCost() > 1 {
+		s.LargestCost = b.LargestCost()
+	}
+	shares := make([]allocator.Rate, b.Classes())
+	s.Share = Units(b.Limiter.ShareWithCarved(v.Now, shares))
+	counts := make([]enforce.Counts, b.Classes())
+	b.Limiter.Counts(counts)
+	nodes := len(b.Total)
+	for k, c := range b.Doc.Spec.Classes {
+		demand, target := b.Demand[k], ownCell(b.Target, v.Core.Position(), k, nodes)
+		s.Classes = append(s.Classes, api.Class{
+			Name: c.Name, Reservation: Units(c.Reservation), Demand: Units(demand), Target: Units(target), Share: Units(shares[k]),
+			Offered: uint64(counts[k].Offered), Admitted: uint64(counts[k].Admitted), Refused: uint64(counts[k].Refused),
+			Borrowed: uint64(counts[k].Borrowed), RefusedRate: Units(b.Refused(v.Now, k, counts)), AdmittedRate: Units(b.Admitted(v.Now, k, counts)),
+		})
+	}
+	v.cells(&s, b, withCells)
+	return s
+}
+
+// loansOf returns the loans of a budget that the rows show.
+func (v *view) loansOf(b *core.Budget) []ledger.LoanStatus {
+	if v.loans == nil {
+		v.loans = make([][]ledger.LoanStatus, len(v.ledger.Budgets))
+		for _, loan := range v.ledger.Loans {
+			v.loans[loan.Budget] = append(v.loans[loan.Budget], loan)
+		}
+	}
+	return v.loans[b.Index]
+}
+
+// shares estimates each roster node's share from the rows: its ceiling, plus loans in,
+// less loans out. This node's entry is exact. They are of different ages; see enforced for their sum.
+func (v *view) shares(b *core.Budget, unlowered []int) []float64 {
+	shares := make([]float64, len(b.Total))
+	for _, loan := range v.loansOf(b) {
+		amount := Units(loan.Amount)
+		if i := v.Core.Epoch().Position(loan.From); i >= 0 {
+			shares[i] -= amount
+		}
+		if i := v.Core.Epoch().Position(loan.To); i >= 0 {
+			shares[i] += amount
+		}
+	}
+	for i := range shares {
+		shares[i] = max(0, shares[i]+Units(b.View.Ceilings[i]))
+		if (b.ShedTo() > 0 || b.Paused()) && !slices.Contains(unlowered, i) {
+			shares[i] = min(shares[i], Units(b.ShedTarget(i)))
+		}
+	}
+	if i := v.Core.Position(); i >= 0 {
+		shares[i] = Units(b.Limiter.ShareWithCarved(v.Now, nil))
+	}
+	return shares
+}
+
+// repeats is what repeated requests ask of a cell beyond its demand.
+func repeats(v *ledger.View, class, position int) allocator.Rate {
+	for _, p := range v.Pressures {
+		if p.Position == position && p.Repeats != nil {
+			return p.Repeats[class]
+		}
+	}
+	return 0
+}
+
+// cells adds up the traffic of all roster nodes, by the rows seen. If keep, it also lists each
+// node's figures and the loans.
+func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
+	unlowered := slices.Concat(v.unlowered(b))
+	shares := v.shares(b, unlowered)
+	nodes, classes := len(b.Total), b.Classes()
+	kept := 1
+	if keep {
+		kept, s.Cells, s.Loans = nodes, make([]api.Location, 0, nodes), []api.Loan{}
+		for _, loan := range v.loansOf(b) {
+			s.Loans = append(s.Loans, api.Loan{From: v.Core.NodeName(loan.From), To: v.Core.NodeName(loan.To), Amount: Units(loan.Amount)})
+		}
+	}
+	figures := make([]float64, 3*kept*classes) // of all cells in one piece
+	for i, m := range v.Core.Epoch().Roster {
+		c := api.Location{Node: v.Core.NodeName(m.ID), Live: b.View.Live[i], Ceiling: Units(b.View.Ceilings[i]), Share: shares[i]}
+		if i == v.Core.Position() {
+			c.Ceiling = s.Ceiling
+		}
+		own := figures[i%kept*3*classes:]
+		c.Demand, c.Target, c.Refused = own[:classes:classes], own[classes:2*classes:2*classes], own[2*classes:3*classes:3*classes]
+		targets, total := b.ShedTargets(), Units(b.ShedTarget(i))
+		if slices.Contains(unlowered, i) {
+			targets, total = b.Target, Units(b.Total[i])
+		}
+		reached := 1.0 // of its target: loans may be on their way, or never come
+		if c.Share < total {
+			reached = c.Share / total
+		}
+		for k := range classes {
+			demand, target := Units(b.View.Demand[k*nodes+i]), Units(targets[k*nodes+i])
+			asked := demand + Units(repeats(&b.View, k, i))
+			c.Demand[k], c.Target[k], c.Refused[k] = demand, target, max(0, asked-target*reached)
+			admitted := asked - c.Refused[k]
+			if i == v.Core.Position() {
+				admitted, c.Refused[k] = s.Classes[k].AdmittedRate, s.Classes[k].RefusedRate
+			} else if t, ok := v.Core.PeerTraffic(m.ID, b, k); ok && c.Live {
+				admitted, c.Refused[k] = Units(t.Admitted), Units(t.Refused)
+			} else if asked > demand && asked >= 0.99*s.Limit { // rows carry repeats up to the limit, rounded down
+				s.RefusesMore = true
+			}
+			s.SumAdmitted += admitted
+			s.SumRefused += c.Refused[k]
+			s.SumDemand += demand
+		}
+		if keep {
+			s.Cells = append(s.Cells, c)
+		}
+	}
+}
+
+// Shares reads the limiters directly, so it works while the loop is stalled.
+func Shares(now int64, budgets gate.Budgets) api.Shares {
+	s := api.Shares{Time: time.Now(), Budgets: []api.Share{}}
+	for _, b := range budgets {
+		rates := make([]allocator.Rate, len(b.Classes))
+		share := api.Share{Name: b.Name, Total: Units(b.Limiter.ShareWithCarved(now, rates)), Classes: make([]float64, len(rates))}
+		for k, r := range rates {
+			share.Classes[k] = Units(r)
+		}
+		s.Budgets = append(s.Budgets, share)
+	}
+	return s
+}

@@ -1,0 +1,111 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// absence is why, and since when, a node's base is not wholly in the pool.
+type absence struct {
+	cause api.Cause
+	since time.Time
+}
+
+// notBrought is how much of its base the node at roster position i does not bring to the pool.
+func (v *view) notBrought(b *core.Budget, i int) allocator.Rate {
+	base := v.Core.Epoch().Budgets[b.Index].Base[i]
+	switch m := &v.ledger.Members[i]; {
+	case m.Self: // not by the view, which leaves a frozen node out
+		return max(0, base-v.ledger.Budgets[b.Index].Ceiling)
+	case !m.Live:
+		return base
+	case !b.View.Live[i]: // just back: the next pass sees it
+		return 0
+	}
+	return max(0, base-b.View.Ceilings[i])
+}
+
+// absences returns who is absent now, with the start times of those that were before.
+func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]absence {
+	absent := map[ledger.NodeID]absence{}
+	if v.Provisional || v.Core.Position() < 0 {
+		return absent // from outside the cluster everybody looks absent
+	}
+	var seen api.Status
+	for i, m := range v.ledger.Members {
+		if !m.Self && v.ledger.Quarantine > 0 && !v.Fenced() {
+			continue // too soon after the start to blame a peer
+		}
+		if !slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return v.outOfPool(b, i) > 0 }) {
+			continue
+		}
+		if seen.Members == nil {
+			v.members(&seen)
+		}
+		a := absence{cmp.Or(seen.Members[i].Absence(v.Config.LiveFor()), v.whyShort(i)), time.Now()}
+		switch {
+		case before[m.Node].cause == a.cause:
+			a.since = before[m.Node].since
+		case a.cause == api.CauseDown || a.cause == api.CauseStopped:
+			a.since = a.since.Add(-m.Age)
+		}
+		absent[m.Node] = a
+	}
+	return absent
+}
+
+// whyShort says why the live node at position i brings less than its base.
+func (v *view) whyShort(i int) api.Cause {
+	m := &v.ledger.Members[i]
+	bringsSome := slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.View.Ceilings[i] > 0 })
+	added := v.ledger.Active != v.ledger.Epoch && v.ledger.Epoch.Version > 1 && !slices.Contains(v.Core.Epoch().ParentRoster, m.Node)
+	row := v.Core.Ledger().PeerRow(m.Node)
+	switch {
+	case m.Self && v.Fenced():
+		return api.CauseNoMajority
+	case m.Self && v.ledger.Recovering && v.ledger.Quarantine == 0, row != nil && row.Recovering && row.Acked:
+		return api.CauseUnconfirmed
+	case m.Self && (v.ledger.Quarantine > 0 || !v.ledger.Proved || v.ledger.Superseded):
+		return api.CauseStarting
+	case !added && v.lacksVotes(m):
+		return api.CauseNoMajority
+	case m.Self || bringsSome || added:
+		return api.CauseChange
+	}
+	return api.CauseWithheld
+}
+
+// idle lists what of a budget is not in the pool, by cause, the largest part first.
+func (v *view) idle(b *core.Budget) (list []api.Idle) {
+	for i, m := range v.ledger.Members {
+		a, absent := v.absent[m.Node]
+		if !absent || v.outOfPool(b, i) == 0 {
+			continue
+		}
+		at := slices.IndexFunc(list, func(x api.Idle) bool { return x.Cause == a.cause })
+		if at < 0 {
+			at, list = len(list), append(list, api.Idle{Cause: a.cause})
+		}
+		x := &list[at]
+		x.Rate += Units(v.outOfPool(b, i))
+		x.Nodes = append(x.Nodes, v.Core.NodeName(m.Node))
+		if a.since.After(x.Since) { // from then on it is true of all of them
+			x.Since = a.since
+		}
+	}
+	for i := range list {
+		if list[i].Cause == api.CauseChange && len(v.Change.Awaited) > 0 {
+			list[i].Nodes = v.Change.Awaited
+		}
+		list[i].Describe(v.shownUnit(b), time.Now())
+		v.adviseOnAbsence(b, &list[i])
+	}
+	slices.SortStableFunc(list, func(a, b api.Idle) int { return cmp.Compare(b.Rate, a.Rate) })
+	return list
+}

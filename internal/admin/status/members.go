@@ -1,0 +1,140 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/membership"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// members lists the roster, then strangers that gossip knows.
+func (v *view) members(s *api.Status) {
+	known := map[string]gossip.Member{}
+	for _, m := range v.Gossip.Members() {
+		known[m.Name] = m
+	}
+	digests := map[uint32]bool{}
+	for i, m := range v.ledger.Members {
+		name := v.Core.NodeName(m.Node)
+		x := api.Member{
+			Name: name, Self: m.Self, Listed: true, Weight: v.Core.Epoch().Roster[i].Weight, Gossip: "unknown", Live: m.Live,
+			AgeMillis: -1, RTTMillis: -1, Incarnation: fmt.Sprintf("%016x", m.Inc), Sequence: m.Seq, Digest: fmt.Sprintf("%08x", m.Digest),
+		}
+		if m.Age >= 0 {
+			x.AgeMillis = Millis(m.Age)
+		}
+		x.Clock = clockOf(v.Core.Clock(v.Now, m.Node))
+		x.Agrees = m.Self || m.Live && v.Core.Agrees(v.Now, m.Node)
+		if m.Self {
+			x.Gossip, x.Address, x.RTTMillis = "alive", v.Gossip.Addr(), 0
+			holds(&x, v.Gossip.Held())
+		}
+		if g, ok := known[name]; ok {
+			v.fromGossip(&x, g)
+			delete(known, name)
+		}
+		if m.Live && !x.Agrees {
+			digests[m.Digest] = true
+		}
+		s.Members = append(s.Members, x)
+	}
+	s.Digests = 1 + len(digests)
+	for _, m := range v.Gossip.Members() {
+		if g, ok := known[m.Name]; ok {
+			x := api.Member{Name: m.Name, AgeMillis: -1, RTTMillis: -1}
+			v.fromGossip(&x, g)
+			s.Members = append(s.Members, x)
+		}
+	}
+}
+
+func (v *view) fromGossip(x *api.Member, g gossip.Member) {
+	x.Gossip, x.Address, x.Refused, x.Provisional = g.State.String(), g.Addr, g.Refused, g.Provisional
+	holds(x, g.Held)
+	if ms, ok := v.Gossip.RTTMillis(g.Name); ok {
+		x.RTTMillis = ms
+	}
+}
+
+func holds(x *api.Member, h gossip.Held) { x.Keys, x.Tokens = strings.Fields(h.Keys), h.Stamp }
+
+// describeMembership adds an automatic roster to a status that has its members.
+func (v *view) describeMembership(s *api.Status) {
+	if !v.Automatic() {
+		return
+	}
+	auto, state := v.Core.Document().Auto, v.Core.Membership(v.Now)
+	m := &api.Membership{
+		Nodes: len(v.Core.Epoch().Roster), MaxNodes: auto.MaxNodes, RemoveAfter: auto.RemoveAfter.Seconds(),
+		Joining: state.Joining, Leaving: state.Leaving, Majority: state.Majority, Fenced: state.Fenced, FencedTotal: state.Expired,
+	}
+	crash := fmt.Sprintf("a node that is silent for %v is removed", auto.RemoveAfter)
+	switch {
+	case m.Nodes < membership.CrashTolerant:
+		crash = "it takes three to survive a crash"
+	case auto.RemoveAfter == 0:
+		crash = "a crashed node stays until subak forget"
+	}
+	if names := RemovedAsSilent(v.Core); names != nil {
+		crash += "; the last change removed " + Names(names)
+	}
+	m.Words = []string{fmt.Sprintf("automatic, %d of at most %d nodes; %s", m.Nodes, m.MaxNodes, crash)}
+	if !m.Majority && s.Uptime > 2*v.Config.LiveFor().Seconds() {
+		m.Words = append(m.Words, "half of the members or more are not heard here, and no node can join or leave without them. "+api.RepairWords+v.remedyWords())
+	}
+	if m.NeedForget = state.NeedForget; m.NeedForget != nil {
+		m.Words = append(m.Words, "all members restarted during a change, so they cannot remove silent nodes by themselves. "+
+			"If permanently gone: subak forget "+strings.Join(m.NeedForget, " "))
+	}
+	s.Membership = m
+
+	// Gossip remembers nodes that have gone for minutes, which says nothing here.
+	s.Members = slices.DeleteFunc(s.Members, func(x api.Member) bool {
+		return !x.Listed && x.Refused == "" && x.Gossip != "alive"
+	})
+	for i := range s.Members {
+		switch x := &s.Members[i]; {
+		case slices.Contains(m.Leaving, x.Name):
+			x.Note = "leaving"
+		case slices.Contains(m.Joining, x.Name) && m.Nodes >= m.MaxNodes:
+			x.Note = "waiting to join: the cluster has membership.max_nodes"
+		case slices.Contains(m.Joining, x.Name):
+			x.Note = "joining"
+		}
+	}
+}
+
+// describeReplicas makes members of the peers of a replica. One that has gone is not missed.
+func (v *view) describeReplicas(s *api.Status) {
+	if !v.Replica {
+		return
+	}
+	s.Members = slices.DeleteFunc(s.Members, func(x api.Member) bool { return x.Refused == "" && (x.Gossip == "dead" || x.Gossip == "left") })
+	for i := range s.Members {
+		if x := &s.Members[i]; x.Refused == "" {
+			x.Listed, x.Live, x.Agrees, x.Weight = true, true, true, 1
+		}
+	}
+}
+
+// removeAfter is 0 unless the members remove silent nodes.
+func (v *view) removeAfter() time.Duration {
+	if !v.Automatic() {
+		return 0
+	}
+	return v.Core.Document().Auto.RemoveAfter
+}
+
+// RemovedAsSilent names the nodes that the adopted epoch forces out.
+func RemovedAsSilent(c *core.Core) (names []string) {
+	for id := range c.Epoch().Forced {
+		names = append(names, c.NodeName(id))
+	}
+	slices.Sort(names)
+	return names
+}

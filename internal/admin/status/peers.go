@@ -1,0 +1,46 @@
+package status
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// logPeers names each member that stops taking part, and each that returns or leaves the roster.
+func (b *Board) logPeers(v *view) {
+	if v.Provisional || v.Leaving {
+		return
+	}
+	var seen api.Status
+	live := make(map[string]bool, len(b.live))
+	for i, m := range v.ledger.Members {
+		name := v.Core.NodeName(m.Node)
+		was, known := b.live[name]
+		if m.Self || !known && !m.Live { // readiness reports those that were never heard
+			continue
+		}
+		switch live[name] = m.Live; {
+		case was && !m.Live:
+			if seen.Members == nil {
+				v.members(&seen)
+			}
+			b.logLoss(name, seen.Members[i].Absence(v.Config.LiveFor()), m.Age)
+		case known && !was && m.Live:
+			b.log.Info("a peer is back", "peer", name)
+		}
+	}
+	for name := range b.live {
+		if _, stays := live[name]; !stays {
+			b.log.Info("a peer is no longer in the roster", "peer", name)
+		}
+	}
+	b.live = live
+}
+
+func (b *Board) logLoss(peer string, cause api.Cause, silent time.Duration) {
+	if cause == api.CauseStopped {
+		b.log.Info("a peer has stopped", "peer", peer)
+		return
+	}
+	b.log.Warn("a peer is lost; subak status shows what that costs", "peer", peer, "cause", string(cause), "silent_for", silent.Round(100*time.Millisecond))
+}

@@ -1,0 +1,178 @@
+package status
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// The core decides whether a node is ready ([core.Core.Obstacle]), and what can be done about
+// silent nodes ([core.Core.Silent]). This file only finds the words. They name no time and no
+// command that the node cannot vouch for.
+
+// readiness says whether this node should get traffic, and why.
+func (v *view) readiness(join api.JoinState) (bool, string) {
+	switch {
+	case v.Leaving:
+		return false, v.obstacleWords(core.Leaving)
+	case v.Provisional:
+		return false, v.Lineage.Stopped
+	}
+	if o := v.Core.Obstacle(v.Now); o != core.NoObstacle {
+		return false, v.obstacleWords(o)
+	}
+	if v.Unready != "" {
+		return false, v.Unready
+	}
+	if join == api.LostPeers && !v.Config.Admin.ReadyWhenIsolated {
+		return false, "lost all peers, and admin.ready_when_isolated is off"
+	}
+	return true, v.servingWords(join)
+}
+
+func (v *view) obstacleWords(o core.Obstacle) string {
+	tenure := v.Core.Ledger().Tenure(v.Now)
+	switch o {
+	case core.Leaving:
+		return "leaving: requests under way are drained, new ones should go elsewhere"
+	case core.CountsUnsaved:
+		return "cannot save what it spends of the allowances, so it will refuse their requests; fix: free or replace the disk of cluster.data_dir"
+	case core.CountsMissing:
+		return "waiting for the members to confirm what is left of the allowances; if this lasts, check that all members run and have the same date"
+	case core.Yielded:
+		return v.twinWords()
+	case core.Superseded:
+		return "another process of this name was seen; this one is joining the cluster again"
+	case core.Aside:
+		return "a second cluster of this name serves, and this one has lost its majority, so this node admits nothing" + v.silentWords()
+	case core.Fenced:
+		return fmt.Sprintf("fenced: most members have not heard this node for %v, and may have removed it, so it admits nothing", v.removeAfter()) + v.silentWords()
+	case core.Outside:
+		return v.outsideWords()
+	case core.MemoryOld:
+		return v.memoryWords()
+	case core.Quarantined:
+		if v.diskWords() != "" {
+			return "quarantine after the start, until the state is saved: " + v.diskWords()
+		}
+		return fmt.Sprintf("quarantine after the start: waiting %.1f s until any capacity that this node lent before is free again", v.ledger.Quarantine.Seconds())
+	case core.Unproved:
+		return v.unprovedWords()
+	case core.Returning:
+		return fmt.Sprintf("starting: it has its base once a majority votes for it (%d of %d votes)", tenure.Votes, tenure.Needed) + v.silentWords()
+	case core.ChangePending:
+		return "no base: this node has its part of the limit only once a change is in force, and " + v.pendingWords() + v.silentWords()
+	case core.NoObstacle, core.NothingLeft:
+	}
+	if tenure.On && !tenure.Held {
+		return noTenureWords(tenure) + "takeover leaves it nothing" + v.silentWords()
+	}
+	return "no capacity: this node has no part of any limit, and can borrow none" + v.silentWords()
+}
+
+func (v *view) unprovedWords() string {
+	const not = "restart not confirmed: "
+	switch {
+	case v.diskWords() != "":
+		return not + v.diskWords()
+	case !v.ledger.Recovering && len(v.ledger.Members) == 2 && v.ledger.Active == v.ledger.Epoch:
+		return not + "one node of two waits four terms for the other, in case its state is an old copy" + v.silentWords() + v.Lineage.Duplicate
+	case v.ledger.Recovering:
+		return not + "this node has no saved state, so more than half of all nodes must hear of it first, and other nodes without state do not count" +
+			v.silentWords() + v.Lineage.Duplicate
+	}
+	return not + "about half of the other nodes must hear of it first" + v.silentWords() + v.Lineage.Duplicate
+}
+
+// outsideWords says why this node is no member.
+func (v *view) outsideWords() string {
+	const not = "not a member yet: "
+	if !v.Automatic() {
+		return not + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE"
+	}
+	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
+	switch _, remedy := v.silent(); {
+	case remedy == core.Return:
+		return not + "too few members answer" + v.silentWords()
+	case remedy != core.NobodySilent:
+		return not + "all members must first answer or be removed" + v.silentWords()
+	case v.Core.Position() < 0 && nodes >= v.Core.Document().Auto.MaxNodes:
+		return not + fmt.Sprintf("the cluster has %d nodes; raise membership.max_nodes, or stop another node", nodes)
+	case v.Core.Progress(v.Now).Canary != "":
+		return not + "nobody joins during a trial, and " + v.Change.Words
+	case v.diskWords() != "":
+		return not + v.diskWords()
+	case state.Unready != nil:
+		return not + "these members must first have their bases, so see subak health there: " + Names(state.Unready)
+	}
+	return "joining: all members answer, and add this node after its quarantine"
+}
+
+// pendingWords says what the adopted epoch waits for.
+func (v *view) pendingWords() string {
+	return fmt.Sprintf("epoch %v %s (see subak change)", v.Core.Epoch().ID, v.Change.Reason)
+}
+
+// silentWords are sentences to append: who is not heard, and what to do. They are empty if all are.
+func (v *view) silentWords() string {
+	names, _ := v.silent()
+	if names == nil {
+		return ""
+	}
+	return ". Not heard here: " + Names(names) + ". " + api.RepairWords + v.remedyWords()
+}
+
+// remedyWords says what to do if the silent nodes are gone, or "" if there are none.
+func (v *view) remedyWords() string {
+	names, remedy := v.silent()
+	switch remedy {
+	case core.NobodySilent:
+		return ""
+	case core.Removal:
+		return fmt.Sprintf("The members remove a node that most of them have not heard for %v, and use its part about two terms later", v.removeAfter())
+	case core.Forgetting:
+		return "If permanently gone: subak forget " + strings.Join(names, " ")
+	case core.Return:
+	}
+	if v.Config.Membership.WithoutMajority.Recovers() {
+		return "If they are gone, " + v.Lineage.Regroup
+	}
+	if len(names) == 1 && len(v.Core.Epoch().Roster) == 2 && v.Core.Position() >= 0 && !v.Core.Ledger().Standing().Recovering {
+		return fmt.Sprintf("One node of two cannot be removed. If %s is gone, start a node with that name, on any machine", names[0])
+	}
+	return "Half of the nodes or more cannot be removed. If they are gone, start them again with their data directories; " +
+		"or stop all nodes, empty their data directories and repeat the first start. " +
+		"Restarting or adding other nodes does not help. With membership.without_majority: regroup or witness, a cluster recovers from this by itself"
+}
+
+// servingWords says how a ready node serves.
+func (v *view) servingWords(join api.JoinState) string {
+	switch tenure := v.Core.Ledger().Tenure(v.Now); {
+	case v.Replica && join == api.Joined:
+		return "sharing its counts with the other replicas"
+	case v.Replica:
+		return "counting alone: it knows no other replica"
+	case tenure.On && !tenure.Held:
+		return noTenureWords(tenure) + "it serves only what takeover leaves to it and to the nodes that it hears"
+	case v.diskWords() != "":
+		return v.diskWords()
+	case v.ledger.Active != v.ledger.Epoch:
+		return "a change is not confirmed by all nodes yet: serving on the lower of the old and the new share"
+	case v.Core.Frozen():
+		return "frozen: serving on this node's own part of the limit"
+	case join == api.Alone:
+		return "single node: serving on the whole budget"
+	case join == api.NeverJoined:
+		return "no peer met yet: serving on the cold-start share, this node's own part of the limit"
+	case join == api.LostPeers:
+		return "lost all peers: serving on this node's own part of the limit"
+	}
+	return "in the cluster, configuration in force"
+}
+
+func noTenureWords(t ledger.Tenure) string {
+	return fmt.Sprintf("no majority hears this node (%d of %d votes): ", t.Votes, t.Needed)
+}

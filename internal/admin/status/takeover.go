@@ -1,0 +1,124 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/membership"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// takeoverStatus is nil for a budget without takeover.
+func (v *view) takeoverStatus(b *core.Budget) *api.Takeover {
+	led := v.Core.Ledger()
+	tenure := led.Tenure(v.Now)
+	if b.Doc.TakeoverPPM == nil || !tenure.On {
+		return nil
+	}
+	parts := led.Parts(v.Now, b.Index)
+	e := v.Core.Epoch()
+	if at := v.Core.Position(); at >= 0 && v.Fenced() {
+		base := e.Budgets[b.Index].Base[at]
+		parts = ledger.Parts{Soft: base, GivenUp: base}
+	}
+	t := &api.Takeover{
+		Percent: float64(*b.Doc.TakeoverPPM) / 10_000, Tenure: tenure.Held, Votes: tenure.Votes, VotesNeeded: tenure.Needed, HandedOver: tenure.HandedOver,
+		Hard: Units(parts.Hard), Soft: Units(parts.Soft), GivenUp: Units(parts.GivenUp), Taken: Units(parts.Taken),
+	}
+	if at := e.TieBreaker(); at >= 0 {
+		t.TieBreaker = v.Core.NodeName(e.Roster[at].ID)
+	}
+	if len(e.Roster) >= membership.CrashTolerant {
+		t.HardFor = v.removeAfter().Seconds()
+	}
+	for _, p := range led.Portions(v.Now, b.Index) {
+		t.Portions = append(t.Portions, api.Portion{From: v.Core.NodeName(p.From), To: v.Core.NodeName(p.To), Amount: Units(p.Amount)})
+	}
+	t.Describe(v.shownUnit(b))
+	return t
+}
+
+// takeoverWords are the sentences that explain adds for the node at roster position i.
+func (v *view) takeoverWords(b *core.Budget, i int) (words []string) {
+	t, e := v.takeoverStatus(b), v.Core.Epoch()
+	if t == nil {
+		return nil
+	}
+	if has, base := b.View.Ceilings[i], e.Budgets[b.Index].Base[i]; len(t.Words) > 0 && has > 0 && has != base {
+		words = append(words, fmt.Sprintf("The base above includes takeover: over all classes, %s has %s instead of its configured %s.",
+			v.Core.NodeName(e.Roster[i].ID), api.RateWords(Units(has), v.shownUnit(b)), api.RateWords(Units(base), v.shownUnit(b))))
+	}
+	for _, w := range t.Words {
+		words = append(words, w+".")
+	}
+	return words
+}
+
+// inMinority reports whether this node hears at most half of a roster in which majorities matter.
+func (v *view) inMinority() bool {
+	live := 0
+	for _, m := range v.ledger.Members {
+		if m.Live || m.Self {
+			live++
+		}
+	}
+	return 2*live <= len(v.ledger.Members) && (v.Automatic() || v.Core.Epoch().HasTakeover())
+}
+
+// noteUnheard keeps a node that is cut off from calling all others down.
+func (v *view) noteUnheard(s *api.Status) {
+	if !v.inMinority() {
+		return
+	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Absence(v.Config.LiveFor()).Silent() {
+			m.Note = api.UnheardHere
+		}
+	}
+}
+
+// adviseOnAbsence completes the advice on absent nodes with what can be done in this cluster.
+func (v *view) adviseOnAbsence(b *core.Budget, idle *api.Idle) {
+	if !idle.Cause.Silent() && idle.Cause != api.CauseStopped {
+		return
+	}
+	switch _, remedy := v.silent(); {
+	case remedy == core.Removal:
+		idle.Fix = v.remedyWords()
+		return
+	case v.inMinority() && idle.Cause.Silent():
+		idle.DescribeFromMinority(v.shownUnit(b), time.Now())
+	case b.Doc.TakeoverPPM != nil && *b.Doc.TakeoverPPM < allocator.Whole && idle.Cause.Silent():
+		idle.Fix = fmt.Sprintf("Takeover leaves %g%% of a base to its node. %s", float64(allocator.Whole-*b.Doc.TakeoverPPM)/10_000, idle.Fix)
+	}
+	idle.Advise(v.remedyWords())
+}
+
+// outOfPool is how much of the base at roster position i neither that node nor others
+// bring to the pool.
+func (v *view) outOfPool(b *core.Budget, i int) allocator.Rate {
+	out := v.notBrought(b, i)
+	if out == 0 {
+		return 0
+	}
+	for _, p := range v.Core.Ledger().Portions(v.Now, b.Index) {
+		if p.From == v.ledger.Members[i].Node {
+			out -= p.Amount + 1 // portions are rounded down
+		}
+	}
+	return max(out, 0)
+}
+
+// lacksVotes reports whether a live member is without its soft part. Peers do not say so,
+// but they share this node's side of a partition, or have yet to get its vote.
+func (v *view) lacksVotes(m *ledger.MemberStatus) bool {
+	led := v.Core.Ledger()
+	t := led.Tenure(v.Now)
+	if !t.On || !led.Usable() || t.HandedOver || v.Core.Position() < 0 {
+		return false
+	}
+	return !t.Held || !m.Self && led.VoteOf(v.Core.Epoch().Roster[v.Core.Position()].ID, m.Node) != ledger.Alive
+}

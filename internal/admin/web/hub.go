@@ -1,0 +1,181 @@
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// hub samples the node at every interval, records the history and sends a snapshot to
+// the open streams. Without streams it fetches only the sums, at every unwatchedEach-th
+// interval: full snapshots of many budgets would dominate an idle node's CPU time. One
+// goroutine (run) samples; request goroutines add and remove streams.
+type hub struct {
+	backend source
+	every   time.Duration
+	start   time.Time
+	history *history
+	metrics *metrics
+	nudges  chan struct{} // ask for a sample now; one waiting nudge is enough
+
+	mu      sync.Mutex
+	streams map[*stream]struct{} // guarded by mu
+}
+
+const unwatchedEach = 2
+
+// A stream of pages skips a sample for each pageBytesPerSample of its last one, which many nodes
+// make long. It skips at most skipMax in a row, or the dashboard would call its figures old.
+const pageBytesPerSample, skipMax = 32 << 10, 2
+
+// stream is one subscriber. frames is closed when the stream must end; the hub
+// alone closes it, under its lock.
+type stream struct {
+	selection
+	skip   int // samples; guarded by hub.mu
+	frames chan []byte
+}
+
+func newHub(b source, every time.Duration, m *metrics) *hub {
+	return &hub{
+		backend: b,
+		every:   every,
+		start:   time.Now(),
+		history: newHistory(),
+		metrics: m,
+		nudges:  make(chan struct{}, 1),
+		streams: map[*stream]struct{}{},
+	}
+}
+
+// run samples until ctx ends. The streams end by the same context.
+func (h *hub) run(ctx context.Context) {
+	tick := time.NewTimer(clock.UntilBeat(h.every))
+	defer tick.Stop()
+	for wait := 0; ; {
+		if wait--; wait < 0 || h.watched() {
+			h.sample(h.millis())
+			wait = unwatchedEach - 1
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			tick.Reset(clock.UntilBeat(h.every))
+		case <-h.nudges:
+			wait = 0
+		}
+	}
+}
+
+// millis adds monotonic time to one reading of the wall clock, so that plots never run
+// backwards when the clock is stepped.
+func (h *hub) millis() int64 { return h.start.UnixMilli() + time.Since(h.start).Milliseconds() }
+
+// nudge asks for a sample before the next interval ends.
+func (h *hub) nudge() {
+	select {
+	case h.nudges <- struct{}{}:
+	default:
+	}
+}
+
+// sample records the present and offers a snapshot to the streams whose turn it is.
+func (h *hub) sample(millis int64) {
+	var sums []api.Sum
+	frames := map[selection][]byte{} // encoded once per sample
+	due := h.due()
+	for _, s := range due {
+		if frames[s.selection] == nil {
+			st := h.backend.status(s.selection)
+			sums, frames[s.selection] = st.Sums(), frame("status", millis, s.cut(&st))
+		}
+	}
+	if len(due) == 0 {
+		sums = h.backend.Sums()
+	}
+	h.metrics.budgetsDropped.Add(float64(h.history.record(millis, sums)))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, s := range due {
+		if _, open := h.streams[s]; !open {
+			continue
+		}
+		frame := frames[s.selection]
+		if s.paged {
+			s.skip = min(len(frame)/pageBytesPerSample, skipMax)
+		}
+		select {
+		case s.frames <- frame:
+		default:
+			// It lags by streamQueue snapshots. The page reconnects and is then
+			// up to date; queueing more would only grow the lag.
+			h.metrics.streamsClosed.WithLabelValues("slow").Inc()
+			h.removeLocked(s)
+		}
+	}
+}
+
+func (h *hub) watched() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.streams) > 0
+}
+
+// due returns the streams that get this sample.
+func (h *hub) due() (due []*stream) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for s := range h.streams {
+		if s.skip--; s.skip < 0 {
+			s.skip, due = 0, append(due, s)
+		}
+	}
+	return due
+}
+
+// subscribe adds a stream, or returns nil when there are too many.
+func (h *hub) subscribe(sel selection) *stream {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.streams) >= streamsMax {
+		h.metrics.streamsClosed.WithLabelValues("limit").Inc()
+		return nil
+	}
+	s := &stream{selection: sel, frames: make(chan []byte, streamQueue)}
+	h.streams[s] = struct{}{}
+	h.metrics.streams.Inc()
+	return s
+}
+
+// unsubscribe may be called more than once.
+func (h *hub) unsubscribe(s *stream) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.removeLocked(s)
+}
+
+func (h *hub) removeLocked(s *stream) {
+	if _, ok := h.streams[s]; !ok {
+		return
+	}
+	delete(h.streams, s)
+	close(s.frames)
+	h.metrics.streams.Dec()
+}
+
+// frame encodes one server-sent event; JSON has no raw newlines, so one data
+// line is enough. The id is the sample's time, by which the page plots it.
+func frame(event string, id int64, value any) []byte {
+	data, err := json.Marshal(value)
+	if err != nil { // a figure that JSON cannot represent, such as NaN
+		event = "error"
+		data, _ = json.Marshal(api.Error{Error: err.Error()})
+	}
+	return fmt.Appendf(nil, "id: %d\nevent: %s\ndata: %s\n\n", id, event, data)
+}

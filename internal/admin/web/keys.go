@@ -1,0 +1,94 @@
+package web
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// keyBytesMax bounds a request about a key. It fits any key that a door accepts, every byte escaped.
+const keyBytesMax = 512 << 10
+
+// KeyDesk is what support staff may ask of key limits. Its errors never repeat a key.
+type KeyDesk interface {
+	Show(context.Context, api.KeyRequest) (api.Key, error)
+	// Change waits up to a second for the other nodes.
+	Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyChange, error)
+	// List returns a page of one limit's overrides, or of all for "".
+	List(name, after string) (api.Overrides, error)
+	// MostRefused asks the other nodes, likewise.
+	MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error)
+}
+
+func (s *Server) keyRoutes() []route {
+	list := []route{
+		{api.OverridesPath, http.MethodGet, private, s.withKeys(s.serveOverrides)},
+		{api.RefusedKeysPath, http.MethodGet, private, s.withKeys(s.serveRefusedKeys)},
+	}
+	for _, action := range []api.KeyAction{api.KeyShow, api.KeySet, api.KeyBlock, api.KeyUnset, api.KeyReset} {
+		list = append(list, route{action.Path(), http.MethodPost, private, s.withKeys(s.serveKey(action))})
+	}
+	return list
+}
+
+func (s *Server) withKeys(next http.HandlerFunc) http.HandlerFunc {
+	if s.cfg.Keys == nil {
+		return func(w http.ResponseWriter, _ *http.Request) { fail(w, http.StatusNotFound, "there are no key_limits") }
+	}
+	return next
+}
+
+func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var request api.KeyRequest
+		body := json.NewDecoder(r.Body)
+		body.DisallowUnknownFields()
+		if err := body.Decode(&request); err != nil {
+			status := http.StatusBadRequest
+			if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+				status = http.StatusRequestEntityTooLarge
+			}
+			fail(w, status, `the body is not an object such as {"name": "per-key", "key": "..."}: `+err.Error())
+			return
+		}
+		if action == api.KeyShow {
+			key, err := s.cfg.Keys.Show(r.Context(), request)
+			answer(w, key, err, http.StatusServiceUnavailable)
+			return
+		}
+		done, err := s.cfg.Keys.Change(r.Context(), action, request)
+		if done.Changed {
+			s.log.Warn("override of a key", "action", action, "name", done.Key.Name, "fingerprint", done.Key.Fingerprint,
+				"limit", done.Key.Limit, "seconds", request.Seconds, "note", request.Note, "from", r.RemoteAddr)
+		}
+		answer(w, done, err, http.StatusServiceUnavailable)
+	}
+}
+
+func (s *Server) serveOverrides(w http.ResponseWriter, r *http.Request) {
+	var limit, after string
+	if name(w, r, "name", &limit) && name(w, r, "after", &after) {
+		page, err := s.cfg.Keys.List(limit, after)
+		answer(w, page, err, http.StatusServiceUnavailable)
+	}
+}
+
+func (s *Server) serveRefusedKeys(w http.ResponseWriter, r *http.Request) {
+	var limit string
+	if !name(w, r, "name", &limit) {
+		return
+	}
+	top, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("top"), strconv.Itoa(api.RefusedKeysDefault))) // 0 is refused below
+	if top < 1 || top > api.RefusedKeysMax {
+		fail(w, http.StatusBadRequest, fmt.Sprintf("top must be a number from 1 to %d", api.RefusedKeysMax))
+		return
+	}
+	list, err := s.cfg.Keys.MostRefused(r.Context(), limit, top)
+	answer(w, list, err, http.StatusServiceUnavailable)
+}

@@ -1,0 +1,73 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"testing"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// someKeys has one key of each kind.
+type someKeys struct{}
+
+func (someKeys) Show(context.Context, api.KeyRequest) (api.Key, error) { return api.Key{}, nil }
+func (someKeys) List(string, string) (api.Overrides, error)            { return api.Overrides{}, nil }
+
+func (someKeys) Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyChange, error) {
+	return api.KeyChange{}, nil
+}
+
+func (someKeys) MostRefused(context.Context, string, int) (api.RefusedKeys, error) {
+	return api.RefusedKeys{Minutes: 5, Nodes: 4, Missing: []string{"syd"}, Limits: []api.LimitRefused{
+		{Name: "per-key", Per: "header <b>X-Key", Limit: "100/min", Refusals: 12345, Keys: []api.RefusedKey{
+			{Fingerprint: api.Fingerprint("per-key", 1<<60), Refusals: 12000, Nodes: 4, Limit: "blocked"},
+			{Fingerprint: api.Fingerprint("per-key", 2), Empty: true, Refusals: 345, Nodes: 1},
+		}},
+		{Name: "login", Per: "client", Limit: "5/min", Shadow: true, Refusals: 1, Keys: []api.RefusedKey{{Fingerprint: "fp:", Address: "2001:db8:aaaa:bbbb::/64", Refusals: 1, Nodes: 1}}},
+	}}, nil
+}
+
+func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
+	s := serve(t, Config{Keys: someKeys{}, Tokens: Tokens{Admin: []string{"admin"}, Read: []string{"read"}}}, &scripted{scene: fiveCities()})
+	for token, want := range map[string]int{"admin": 0, "read": http.StatusForbidden} {
+		c, err := api.NewClient(api.ClientConfig{Address: s.Addr(), Token: token, Timeout: patience})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		_, show := c.ShowKey(t.Context(), api.KeyRequest{})
+		_, list := c.Overrides(t.Context(), "")
+		_, top := c.RefusedKeys(t.Context(), "", 1)
+		if err := errors.Join(show, list, top); err != nil {
+			t.Errorf("%s: %v", token, err)
+		}
+		for _, action := range []api.KeyAction{api.KeySet, api.KeyBlock, api.KeyUnset, api.KeyReset} {
+			_, err := c.ChangeKey(t.Context(), action, api.KeyRequest{})
+			if no, _ := errors.AsType[*api.Refused](err); no == nil && (err != nil || want != 0) || no != nil && no.Status != want {
+				t.Errorf("%s with the %s token: %v", action, token, err)
+			}
+		}
+	}
+}
+
+func testRefusedKeysAreListed(t *testing.T, b *browser) {
+	backend := stage(t, b, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
+	b.open()
+	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd"} {
+		b.reads("#keys-panel", want)
+	}
+	b.shoot("keys")
+	b.size(360, 740, true)
+	b.fits()
+	b.shoot("keys-phone")
+	backend.set(func(s *scripted) {
+		s.edit = func(s *api.Status) {
+			s.Budgets, s.Keys = nil, &api.KeyCounter{Limits: []api.KeyLimitCount{{Name: "per-key"}}}
+		}
+	})
+	b.reads(".verdict", "One key limit")
+	b.wait(`document.querySelector('.plot-panel').hidden && !document.querySelector('#keys-panel').hidden`)
+	b.quiet()
+}

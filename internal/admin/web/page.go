@@ -1,0 +1,87 @@
+package web
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// selection is what a request wants of the status.
+type selection struct {
+	api.PageQuery
+	paged bool // otherwise it gets all budgets
+}
+
+// selectionOf reads the query. On failure it writes the response.
+func selectionOf(w http.ResponseWriter, r *http.Request) (sel selection, ok bool) {
+	values := r.URL.Query()
+	if !name(w, r, "budget", &sel.Budget) || !name(w, r, "match", &sel.Match) {
+		return sel, false
+	}
+	if sel.paged = values.Has("limit"); !sel.paged && (values.Has("offset") || values.Has("match") || values.Has("order")) {
+		fail(w, http.StatusBadRequest, "offset, match and order need a limit, such as limit=20")
+		return sel, false
+	}
+	for _, n := range []struct {
+		key string
+		to  *int
+	}{{"limit", &sel.Limit}, {"offset", &sel.Offset}} {
+		var err error
+		if *n.to, err = strconv.Atoi(cmp.Or(values.Get(n.key), "0")); err != nil || *n.to < 0 {
+			fail(w, http.StatusBadRequest, n.key+" must be a number, 0 or more")
+			return sel, false
+		}
+	}
+	order := cmp.Or(values.Get("order"), "name")
+	if sel.Urgent = order == "urgent"; !sel.Urgent && order != "name" {
+		fail(w, http.StatusBadRequest, "order must be name or urgent")
+		return sel, false
+	}
+	return sel, true
+}
+
+// source gives statuses, and asks the node for no more cells than are wanted.
+type source struct {
+	Backend
+	brief func(budget string) api.Status
+}
+
+// status returns a status with all budgets, and at least the cells that sel wants.
+func (s source) status(sel selection) api.Status {
+	if s.brief == nil || !sel.paged && sel.Budget == "" {
+		return s.Status()
+	}
+	return s.brief(sel.Budget)
+}
+
+// cut returns what a stream is sent of a status. With a budget named, the cells and loans of the
+// others are left out.
+func (sel selection) cut(st *api.Status) api.Status {
+	if sel.paged {
+		return st.Page(sel.PageQuery)
+	}
+	slim := *st
+	if sel.Budget != "" {
+		slim.Budgets = make([]api.Budget, len(st.Budgets))
+		for i, b := range st.Budgets {
+			if b.Name != sel.Budget {
+				b.Cells, b.Loans = nil, nil
+			}
+			slim.Budgets[i] = b
+		}
+	}
+	return slim
+}
+
+func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
+	switch sel, ok := selectionOf(w, r); {
+	case !ok:
+	case sel.paged:
+		st := s.hub.backend.status(sel)
+		reply(w, http.StatusOK, sel.cut(&st))
+	default:
+		reply(w, http.StatusOK, s.backend.Status())
+	}
+}

@@ -1,0 +1,267 @@
+// Package web is the admin interface of one node: a small HTTP API, metrics,
+// probes, profiles, and the dashboard, which is embedded and needs no network.
+//
+// One goroutine, the hub, takes a snapshot of the node (a Backend) twice a second for
+// the open event streams, and keeps five to ten minutes of each budget's sums. All
+// other routes query the Backend when they are called.
+//
+// The listener must be loopback or a unix socket unless a token or Insecure is set. With
+// a token, every route requires it in an Authorization header, except the probes and
+// the dashboard's static files. Without one, the Host header must be a name that an
+// attacker's DNS cannot own. Cross-site browser requests are refused.
+//
+// Connections, header and body bytes, event streams, budgets in the
+// history and the length of a profile are bounded by the constants below; a
+// stream that does not keep up is closed and counted.
+//
+// A Server's methods may be called from any goroutine. Run may be called once.
+package web
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// DefaultListen is the admin address when none is configured.
+const DefaultListen = "127.0.0.1:7947"
+
+// The bounds of the server.
+const (
+	connectionsMax    = 256              // open at once; one more closes the longest unused, see room
+	requestsMax       = 96               // private ones at once, streams included; more wait
+	changesMax        = 1                // files that are read and checked at once; more wait
+	slotTimeout       = 4 * time.Second  // for either wait; the client's default timeout is longer
+	headerBytesMax    = 16 << 10         // request line and headers
+	bodyBytesMax      = 4 << 10          // on routes that expect no body
+	changeBytesMax    = 4 << 20          // of a change: a file of 1 MiB in JSON, every byte escaped
+	nameBytesMax      = 256              // of a budget, class or node in a query
+	streamsMax        = 32               // event streams open at once
+	streamQueue       = 4                // snapshots a stream may lag before it is closed
+	headerTimeout     = 5 * time.Second  // for the request's headers
+	readTimeout       = 10 * time.Second // for the whole request; the server lifts it once that is read
+	writeTimeout      = 15 * time.Second // for a response; streams and profiles extend it
+	idleTimeout       = 60 * time.Second // of a kept-alive connection
+	shutdownTimeout   = 3 * time.Second  // for open requests once Run's context ends
+	profileSecondsMax = 60               // of a CPU profile or trace
+)
+
+// The errors that a Backend wraps to choose the status of the answer.
+var (
+	ErrNotFound = errors.New("not found")      // 404: no such budget, class, node or epoch
+	ErrInvalid  = errors.New("invalid change") // 400: the request is wrong
+	ErrConflict = errors.New("change refused") // 409: it conflicts with the state of the cluster
+)
+
+// Backend is the node as the admin interface sees it. Methods are called from
+// many goroutines at once and must not block for long.
+type Backend interface {
+	// Status returns a snapshot that the caller may keep. It is called twice a second while
+	// a stream is open.
+	Status() api.Status
+	// Sums returns the part of Status that the history keeps. It is called every second
+	// while no stream is open, so it must be cheap.
+	Sums() []api.Sum
+	// Shares returns the rates enforced now. It never waits, and may be called a hundred
+	// times a second.
+	Shares() api.Shares
+	// Explain says why one cell has its target; node "" means this node.
+	Explain(budget, class, node string) (api.Explanation, error)
+	// Freeze turns the kill switch on or off. The new state has to show in
+	// Status soon, not at once.
+	Freeze(on bool) error
+	// Change starts or plans a change of nodes or budgets. It does not wait until the
+	// change is in force.
+	Change(api.ChangeRequest) (api.Change, error)
+	// Progress says how far an epoch has come, by VERSION-HASH; "" is the newest.
+	Progress(epoch string) (api.Change, error)
+	// EndTrial promotes or rolls back the change that a canary is trying.
+	EndTrial(promote bool) (api.Change, error)
+	// Reach tests the network to and from this node, for up to eleven seconds.
+	Reach(ctx context.Context) (api.Reach, error)
+	// Steering says where all nodes send their requests.
+	Steering() (api.Steering, error)
+	// Tenants lists the heaviest tenants and the allowances.
+	Tenants(api.TenantQuery) (api.Tenants, error)
+	// Correct sets the count of an allowance, and waits a few seconds for a majority.
+	Correct(context.Context, api.Correction) (api.Corrected, error)
+	// Ready says whether the node should get traffic, and why.
+	Ready() (ok bool, reason string)
+	// Healthy says whether the process works; it is false only where a restart
+	// would help.
+	Healthy() (ok bool, reason string)
+}
+
+// Config says where the admin interface listens and whom it trusts.
+type Config struct {
+	// Listen is host:port, or unix:/path of a socket. "" means DefaultListen.
+	// Port 0 picks a free one; see Server.Addr.
+	Listen string
+	// Open, if set, opens that address in place of the system.
+	Open func(address string) (net.Listener, error)
+	// Tokens are those at the start; see Server.SetTokens.
+	Tokens Tokens
+	// Insecure accepts a non-loopback address without a token: anyone who reaches
+	// the port can then freeze the node.
+	Insecure bool
+	// Hosts are further names by which browsers and scrapers may reach a server
+	// without a token, besides IP addresses, localhost and the name in Listen.
+	Hosts []string
+	// Brief is Backend.Status with the cells and loans of one budget at least, or of none for "".
+	// It spares a large node the rest. nil means Backend.Status.
+	Brief func(budget string) api.Status
+	// Keys serves the routes of key limits; nil means that there are none.
+	Keys KeyDesk
+	// Usage returns the bill of a month, or of the present one for "". nil means that there are none.
+	Usage func(ctx context.Context, month string) (api.Usage, error)
+	// Losses and Snapshots may be nil.
+	Losses    Losses
+	Snapshots Snapshots
+	// Gatherer is what /metrics shows; nil means no /metrics.
+	Gatherer prometheus.Gatherer
+	// Registerer takes the server's own metrics; nil means they are not shown.
+	Registerer prometheus.Registerer
+	// Log may be nil.
+	Log *slog.Logger
+	// SampleEvery is the time between snapshots; 0 means 500 ms. Halving it
+	// halves the span of the history.
+	SampleEvery time.Duration
+}
+
+// Server is the admin interface, listening since New and serving during Run.
+type Server struct {
+	cfg      Config
+	backend  Backend
+	log      *slog.Logger
+	listener net.Listener
+	address  address
+	guard    *guard
+	room     *room
+	changing chan struct{} // a slot for each of changesMax
+	metrics  metrics
+	hub      *hub
+	http     *http.Server
+}
+
+// New binds the address and returns the server. It fails
+// on an address that is open to others without a token.
+func New(cfg Config, b Backend) (*Server, error) {
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.SampleEvery = cmp.Or(cfg.SampleEvery, 500*time.Millisecond)
+	addr, err := parseListen(cfg.Listen)
+	if err != nil {
+		return nil, err
+	}
+	if err := cfg.allow(addr); err != nil {
+		return nil, err
+	}
+	listener, err := addr.listen(cfg.Open)
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{cfg: cfg, backend: b, log: cfg.Log, listener: listener, address: addr, metrics: newMetrics()}
+	if err := s.metrics.register(cfg.Registerer); err != nil {
+		listener.Close()
+		return nil, fmt.Errorf("admin: register metrics: %w", err)
+	}
+	s.guard = newGuard(&s.cfg, addr)
+	s.room, s.changing = newRoom(s.metrics.refused.WithLabelValues("connections").Inc), make(chan struct{}, changesMax)
+	s.hub = newHub(source{b, cfg.Brief}, cfg.SampleEvery, &s.metrics)
+	s.http = &http.Server{
+		Handler:           s.handler(),
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       readTimeout,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    headerBytesMax,
+		ConnState:         s.room.track,
+		ConnContext:       withConn,
+		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
+	}
+	return s, nil
+}
+
+// allow refuses an exposed address unless a token or Insecure is set, and warns
+// otherwise.
+func (c *Config) allow(addr address) error {
+	switch {
+	case !addr.exposed():
+	case len(c.Tokens.Admin) > 0:
+		c.Log.Warn("the admin token travels unencrypted: put TLS in front of the admin address", "address", addr.String())
+	case c.Insecure:
+		c.Log.Warn("the admin interface is open to everyone who reaches it", "address", addr.String())
+	default:
+		return errExposed(addr)
+	}
+	return nil
+}
+
+func errExposed(addr address) error {
+	return fmt.Errorf("admin: %s can be reached by other machines and there is no token: "+
+		"set admin.token_file, or listen on 127.0.0.1 or unix:/path, or set admin.insecure: true", addr)
+}
+
+// Addr is where the server listens: host:port with the port in use, or
+// unix:/path.
+func (s *Server) Addr() string {
+	if s.address.path != "" {
+		return s.address.String()
+	}
+	return s.listener.Addr().String()
+}
+
+// Close releases the address of a server that was never run.
+func (s *Server) Close() error {
+	err := s.http.Close()
+	if lerr := s.listener.Close(); lerr != nil && !errors.Is(lerr, net.ErrClosed) {
+		err = errors.Join(err, lerr)
+	}
+	return err
+}
+
+// Run serves until ctx ends, then closes the event streams, waits a bounded
+// time for open requests and releases the address. It returns nil after an
+// orderly end.
+func (s *Server) Run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	// Requests see the end of ctx through their own context: streams and
+	// profiles must not delay the shutdown.
+	s.http.BaseContext = func(net.Listener) context.Context { return ctx }
+
+	var running sync.WaitGroup
+	running.Go(func() { s.hub.run(ctx) })
+	served := make(chan error, 1)
+	running.Go(func() { served <- s.http.Serve(s.listener) })
+
+	var err error
+	select {
+	case <-ctx.Done():
+	case err = <-served:
+		err = fmt.Errorf("admin: serve %s: %w", s.Addr(), err)
+	}
+	stop()
+	s.shutdown()
+	running.Wait()
+	return err
+}
+
+// shutdown ends the HTTP server, by force when open requests take too long.
+func (s *Server) shutdown() {
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	defer cancel()
+	if err := s.http.Shutdown(ctx); err != nil {
+		s.log.Warn("admin requests were cut off at shutdown", "error", err)
+		s.http.Close()
+	}
+}

@@ -1,0 +1,106 @@
+package csvfile
+
+import (
+	"regexp"
+	"strings"
+	"time"
+)
+
+// form is a kind of time. Times of different forms cannot be compared.
+type form string
+
+const (
+	plainNumber form = "a number"
+	zonedDate   form = "a date with a time zone"
+	localDate   form = "a date without a time zone"
+	timeOfDay   form = "a time of day without a date"
+)
+
+// The orders in which a date such as 03/11/26 can be read.
+const (
+	dayFirst = iota
+	monthFirst
+	yearFirst
+	orders
+)
+
+// moment is a time in seconds, as read in each order.
+type moment struct {
+	at    [orders]Number
+	valid [orders]bool
+}
+
+func certain(n Number) moment {
+	return moment{[orders]Number{n, n, n}, [orders]bool{true, true, true}}
+}
+
+func seconds(t time.Time) Number { return Number{t.Unix(), int64(t.Nanosecond())} }
+
+var (
+	// dateParts are the date, the time of day and the zone. The colon after the date
+	// is that of web server logs.
+	dateParts = regexp.MustCompile(`^(?:(.*?)[T :])??(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?[AP]M)?) ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?(?: UTC)?$`)
+	weekday   = regexp.MustCompile(`^(MON|TUE|WED|THU|FRI|SAT|SUN)[A-Z]*`)
+)
+
+// parseDate reads a date, a time of day or both. The form is empty for other text.
+func parseDate(text string) (moment, form) {
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return certain(seconds(t)), zonedDate
+	}
+	if t, err := time.Parse(time.DateTime, text); err == nil {
+		return certain(seconds(t)), localDate
+	}
+	date, clock, zone := strings.ToUpper(strings.Map(plainRune, text)), "0:00", ""
+	if m := dateParts.FindStringSubmatch(date); m != nil {
+		date, clock, zone = m[1], m[2], m[3]
+	}
+	since, ok := sinceMidnight(clock, zone)
+	switch {
+	case !ok || text == "":
+		return moment{}, ""
+	case date == "":
+		return certain(seconds(time.Unix(0, 0).Add(since))), timeOfDay
+	}
+	switch m := onDay(date, since); {
+	case m.valid == [orders]bool{}:
+		return m, ""
+	case zone == "":
+		return m, localDate
+	default:
+		return m, zonedDate
+	}
+}
+
+// sinceMidnight is a time of day as the time since midnight UTC.
+func sinceMidnight(clock, zone string) (time.Duration, bool) {
+	if zone == "" || zone == "UTC" || zone == "GMT" {
+		zone = "Z"
+	}
+	t, clockOK := parseAny(strings.ReplaceAll(clock, " ", ""), "15:04:05", "15:04", "3:04:05PM", "3:04PM")
+	midnight, zoneOK := parseAny(zone, "Z07:00", "Z0700", "Z07")
+	_, offset := midnight.Zone()
+	return t.Sub(time.Date(0, 1, 1, 0, 0, offset, 0, time.UTC)), clockOK && zoneOK
+}
+
+func onDay(date string, since time.Duration) (m moment) {
+	date = weekday.ReplaceAllString(date, "")
+	date = strings.Join(strings.FieldsFunc(date, func(r rune) bool { return strings.ContainsRune(" ,./-年月日", r) }), " ")
+	if t, ok := parseAny(date, "2006 1 2", "2 Jan 2006", "Jan 2 2006", "2 January 2006", "January 2 2006", "2 Jan 06"); ok {
+		return certain(seconds(t.Add(since)))
+	}
+	for order, layouts := range [orders][]string{dayFirst: {"2 1 2006", "2 1 06"}, monthFirst: {"1 2 2006", "1 2 06"}, yearFirst: {"06 01 02"}} {
+		t, ok := parseAny(date, layouts...)
+		m.at[order], m.valid[order] = seconds(t.Add(since)), ok
+	}
+	return m
+}
+
+func parseAny(text string, layouts ...string) (time.Time, bool) {
+	for _, layout := range layouts {
+		if t, err := time.ParseInLocation(layout, text, time.UTC); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}

@@ -1,0 +1,61 @@
+package csvfile
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Quote writes a cell for a message: short, and with invisible characters shown.
+func Quote(cell string) string {
+	const most = 60
+	if r := []rune(cell); len(r) > most {
+		cell = string(r[:most]) + "..."
+	}
+	return strconv.Quote(cell)
+}
+
+// Text prepares a user's text for a CSV cell, so that a spreadsheet does not run it
+// as a formula.
+func Text(s string) string {
+	// Where the separator is a semicolon, a spreadsheet starts a new cell after one.
+	return formula.ReplaceAllString(s, "$1'$2")
+}
+
+var formula = regexp.MustCompile(`(^|;)(["\s]*[=+@-])`)
+
+// IsTotal reports whether a cell is the label of a row that sums up the others.
+func IsTotal(cell string) bool {
+	labels := []string{"total", "totals", "grand total", "sum", "average", "mean"}
+	return slices.Contains(labels, strings.ToLower(strings.TrimSuffix(cell, ":")))
+}
+
+// Index finds names in a list. Spreadsheets capitalize words, so letter case counts
+// only between names that differ in nothing else.
+type Index struct{ exact, folded map[string]int }
+
+// NewIndex indexes names.
+func NewIndex(names []string) Index {
+	x := Index{map[string]int{}, map[string]int{}}
+	for i, name := range names {
+		x.exact[name] = i
+		lower := strings.ToLower(name)
+		if _, taken := x.folded[lower]; taken {
+			i = -1
+		}
+		x.folded[lower] = i
+	}
+	return x
+}
+
+// Find returns the position of a name, or -1.
+func (x Index) Find(name string) int {
+	if i, ok := x.exact[name]; ok {
+		return i
+	}
+	if i, ok := x.folded[strings.ToLower(name)]; ok {
+		return i
+	}
+	return -1
+}

@@ -1,0 +1,28 @@
+package decode
+
+import (
+	"runtime"
+	"testing"
+)
+
+func TestAFalseLengthTakesLittleMemory(t *testing.T) {
+	var v struct {
+		Part []byte `msgpack:"p"`
+	}
+	if err := Msgpack([]byte("\x81\xa1p\xc4\x01x"), &v); err != nil || string(v.Part) != "x" {
+		t.Fatalf("got %q, %v", v.Part, err)
+	}
+	const times, most = 20, 8 << 20
+	for _, damaged := range []string{"\x81\xc6\x10\x00\x00\x00", "\x81\xa1p\xc6\x10\x00\x00\x00"} { // 256 MiB of a name, and of a value
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range times {
+			if v.Part = nil; Msgpack([]byte(damaged), &v) == nil {
+				t.Fatalf("%q was read", damaged)
+			}
+		}
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > times*most {
+			t.Errorf("%q took %d MiB each time", damaged, (after.TotalAlloc-before.TotalAlloc)/times>>20)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package yamlfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A reference in a value stands for a text from outside the file: ${env:NAME}, ${file:PATH}, or
+// either with a default, as in ${env:NAME:-text}. It is replaced after the YAML is parsed, and
+// once, so that text can be neither structure nor another reference. $${env: is no reference.
+var (
+	reference = regexp.MustCompile(`\$?\$\{(?:env|file):([^}]*\})?`)
+	opening   = regexp.MustCompile(`\$\{(?:env|file):`)
+	variable  = regexp.MustCompile(`^env:[A-Za-z_]\w*$`)
+	// otherReference is the spelling of shells and of other programs.
+	otherReference = regexp.MustCompile(`\$\{(?i:env[.:])?([A-Z_][A-Z\d_]*)[^}]*\}`)
+)
+
+// ErrUnset is part of the error of a [Sources] that has no text, so that a default applies.
+var ErrUnset = errors.New("unset")
+
+// Sources supplies the texts of references.
+type Sources struct {
+	// Read returns the text of env:NAME or file:PATH. Its error contains a [*ValueError].
+	Read func(source string) (string, error)
+	// Needed, if set, says which fields matter. A reference in another leaves the field as it is.
+	Needed func(path string) bool
+}
+
+// References are the values of a file that came from outside it. Any of them may be a secret.
+type References struct {
+	fields map[string]referring // by path
+	texts  map[string]string    // by source
+}
+
+// referring is a value with references.
+type referring struct {
+	written string
+	sources []string
+}
+
+// Escape returns a text that is read as s.
+func Escape(s string) string { return opening.ReplaceAllString(s, "$$$0") }
+
+// expand replaces the references of a value, and reports whether it had any. ok is false if the
+// field is to stay as it is.
+func (d *decoder) expand(path, written string) (text string, refers, ok bool) {
+	delete(d.refs.fields, path)
+	var sources []string
+	var failed error
+	needed := d.Sources.Needed == nil || d.Sources.Needed(path)
+	text = reference.ReplaceAllStringFunc(written, func(ref string) string {
+		if strings.HasPrefix(ref, "$$") {
+			return strings.ReplaceAll(ref, "$${", "${")
+		}
+		source, fallback, hasFallback := strings.Cut(strings.TrimSuffix(ref[len("${"):], "}"), ":-")
+		if sources = append(sources, source); !needed {
+			return ""
+		}
+		value, err := d.read(ref, source)
+		if hasFallback && errors.Is(err, ErrUnset) {
+			return fallback
+		}
+		failed = cmp.Or(failed, err)
+		return value
+	})
+	if bad, is := errors.AsType[*ValueError](failed); is {
+		d.Unreadable(d.Place(path), path, bad.What, bad.Fix)
+	}
+	if sources != nil {
+		d.refs.fields[path] = referring{written, sources}
+	} else if m := otherReference.FindStringSubmatch(written); m != nil && !opening.MatchString(written) {
+		d.Warn(path, fmt.Sprintf("%s is not replaced; for a variable write ${env:%s}", m[0], m[1]))
+	}
+	return text, sources != nil, failed == nil && (needed || sources == nil)
+}
+
+func (d *decoder) read(ref, source string) (string, error) {
+	const escape = "; to keep it as text, write $${"
+	switch {
+	case !strings.HasSuffix(ref, "}") || strings.Contains(ref[len("${"):], "${"):
+		return "", Wrong("has a reference without its closing brace, or one inside another", "write ${env:NAME} or ${file:PATH}"+escape)
+	case source == "file:" || strings.HasPrefix(source, "env:") && !variable.MatchString(source):
+		return "", Wrong(ref+" names no variable or file", "write ${env:NAME}, ${env:NAME:-default} or ${file:PATH}"+escape)
+	case d.Sources.Read == nil:
+		return "", Wrong(ref+" is not replaced in this kind of file", "write the value here"+escape)
+	}
+	if text, ok := d.refs.texts[source]; ok { // one file gives all fields the same text
+		return text, nil
+	}
+	text, err := d.Sources.Read(source)
+	if err == nil {
+		d.refs.texts[source] = text
+	}
+	return text, err
+}
+
+// References returns those that were decoded so far, or nil for none.
+func (r *Report) References() *References {
+	if len(r.refs.fields) == 0 {
+		return nil
+	}
+	return &r.refs
+}
+
+// CopyReferences notes that the fields below one path were copied to another.
+func (r *Report) CopyReferences(from, to string) {
+	for path, field := range maps.Clone(r.refs.fields) {
+		if rest, ok := strings.CutPrefix(path, from+"."); ok {
+			r.refs.fields[to+"."+rest] = field
+		}
+	}
+}
+
+// Written returns a field as the file has it, if it has a reference.
+func (f *References) Written(path string) (text string, ok bool) {
+	if f == nil {
+		return "", false
+	}
+	field, ok := f.fields[path]
+	return field.written, ok
+}
+
+// Files lists the files that were read.
+func (f *References) Files() (files []string) {
+	if f == nil {
+		return nil
+	}
+	for _, source := range slices.Sorted(maps.Keys(f.texts)) {
+		if file, ok := strings.CutPrefix(source, "file:"); ok {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// Shorter texts occur in any sentence by chance, and are no secrets.
+const (
+	hiddenAnywhere = 8 // bytes
+	hiddenAtField  = 4
+)
+
+var quotation = regexp.MustCompile(`"(?:[^"\\]|\\.)+"`)
+
+// Hide replaces the texts of references in a message about the field at path, which may be "".
+func (f *References) Hide(path, message string) string {
+	if f == nil || len(f.texts) == 0 {
+		return message
+	}
+	own := f.fields[path]
+	var pairs []string
+	longestFirst := func(a, b string) int {
+		return cmp.Or(cmp.Compare(len(f.texts[b]), len(f.texts[a])), cmp.Compare(a, b))
+	}
+	for _, source := range slices.SortedFunc(maps.Keys(f.texts), longestFirst) {
+		switch text, ref := f.texts[source], "${"+source+"}"; {
+		case len(text) >= hiddenAnywhere:
+			pairs = append(pairs, text, ref, strings.TrimSuffix(strconv.Quote(text)[1:], `"`), ref)
+		case len(text) >= hiddenAtField && slices.Contains(own.sources, source):
+			message = replaceWord(message, text, ref)
+		}
+	}
+	// A message may also quote a part of the value, such as its unit.
+	return quotation.ReplaceAllStringFunc(strings.NewReplacer(pairs...).Replace(message), func(quoted string) string {
+		part, _ := strconv.Unquote(quoted)
+		if part != "" && slices.ContainsFunc(own.sources, func(source string) bool { return strings.Contains(f.texts[source], part) }) {
+			return "in " + own.written
+		}
+		return quoted
+	})
+}
+
+// replaceWord leaves old where a letter follows, so that 1M/m does not spoil the advice 1M/min.
+func replaceWord(s, old, with string) string {
+	parts := strings.Split(s, old)
+	for i := 1; i < len(parts); i++ {
+		if next, _ := utf8.DecodeRuneInString(parts[i]); unicode.IsLetter(next) {
+			parts[i] = old + parts[i]
+		} else {
+			parts[i] = with + parts[i]
+		}
+	}
+	return strings.Join(parts, "")
+}

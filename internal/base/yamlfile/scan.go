@@ -1,0 +1,74 @@
+package yamlfile
+
+import (
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/goccy/go-yaml/lexer"
+	"github.com/goccy/go-yaml/token"
+)
+
+// Between braces, the library's scanner ends a key at almost any colon, as in {seeds: [a:7946]},
+// where YAML needs a space after it. And no scanner takes the braces of ${env:NAME} there for
+// text. So it sees stand-ins for those characters, which Unicode reserves for such use.
+const colonStandIn, openStandIn, closeStandIn = "\ufdd0", "\ufdd1", "\ufdd2"
+
+var (
+	innerColons = regexp.MustCompile(`(["'\]}]\s*)?:+[^\s,\[\]{}]?`)
+	braced      = regexp.MustCompile(`\$\{(?:[^{}\[\],\s"']|\[[\w:.]*\])+\}`)
+	hideBraces  = strings.NewReplacer("{", openStandIn, "}", closeStandIn, ":", colonStandIn, "[", "\ufdd3", "]", "\ufdd4")
+	restore     = strings.NewReplacer(colonStandIn, ":", openStandIn, "{", closeStandIn, "}", "\ufdd3", "[", "\ufdd4", "]")
+)
+
+// scan cuts a text into tokens.
+func scan(text string) token.Tokens {
+	if json.Valid([]byte(text)) || restore.Replace(text) != text {
+		return lexer.Tokenize(text)
+	}
+	text = braced.ReplaceAllStringFunc(text, hideBraces.Replace)
+	tokens := lexer.Tokenize(innerColons.ReplaceAllStringFunc(text, hideColons))
+	if hasTightKey(tokens) {
+		tokens = lexer.Tokenize(text)
+	}
+	for _, t := range tokens {
+		t.Value, t.Origin = restore.Replace(t.Value), restore.Replace(t.Origin)
+	}
+	return tokens
+}
+
+// hideColons takes a match of innerColons. A colon ends a key before a space or a bracket, and
+// after a quote, as in JSON.
+func hideColons(s string) string {
+	if s[0] != ':' {
+		return s
+	}
+	rest, endsKey := strings.CutSuffix(s, ":")
+	if rest = strings.ReplaceAll(rest, ":", colonStandIn); endsKey {
+		return rest + ":"
+	}
+	return rest
+}
+
+// hasTightKey finds {name:api}. That is one key without a value in YAML, but released versions
+// have read it as it was meant.
+func hasTightKey(tokens token.Tokens) bool {
+	var open []token.Type
+	atKey := false
+	for _, t := range tokens {
+		switch t.Type {
+		case token.CommentType:
+			continue
+		case token.MappingStartType, token.SequenceStartType:
+			open = append(open, t.Type)
+		case token.MappingEndType, token.SequenceEndType:
+			open = open[:max(len(open)-1, 0)]
+		case token.StringType:
+			if atKey && strings.Contains(t.Value, colonStandIn) {
+				return true
+			}
+		}
+		atKey = (t.Type == token.MappingStartType || t.Type == token.CollectEntryType) && len(open) > 0 && open[len(open)-1] == token.MappingStartType
+	}
+	return false
+}

@@ -1,0 +1,110 @@
+package lineage
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// The rules are tested on whole clusters, in chaos/mixed.
+
+// stopped is a process that never gets a core.
+type stopped struct{ begun []Start }
+
+func (*stopped) Core() *core.Core     { return nil }
+func (*stopped) Stop(int64)           {}
+func (*stopped) Greet(string, []byte) {}
+func (*stopped) Look(bool)            {}
+func (*stopped) Swap(string, []byte)  {}
+
+func (p *stopped) Begin(_ int64, s Start) error {
+	p.begun = append(p.begun, s)
+	return nil
+}
+
+const asker = 5
+
+func regrouping() (*Agent, *stopped) {
+	class := allocator.ClassSpec{Name: "c", Reservation: allocator.Unit, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole}
+	doc := &epoch.Document{
+		Cluster: "c", Nodes: []epoch.Node{{Name: "a", Weight: 1}}, Auto: &epoch.Auto{MaxNodes: 9, JoinsPerSecond: 1, RemoveAfter: 10 * time.Second},
+		Budgets: []epoch.Budget{{Name: "b", Burst: time.Second, Spec: allocator.Spec{Budget: allocator.Unit, Weights: []int64{1}, Classes: []allocator.ClassSpec{class}}}},
+	}
+	p := &stopped{}
+	return New(0, Config{
+		Name: "a", Mode: Regroup, Term: 3 * time.Second, Wait: 3 * time.Second, RemoveAfter: 10 * time.Second,
+		File: func() *epoch.Document { return doc }, Random: func() uint64 { return asker },
+	}, p), p
+}
+
+func TestAMinorityOfAServicesAddressesDoesNotRegroup(t *testing.T) {
+	a, p := regrouping()
+	now, news := int64(0), News{Addr: "a:1", Services: [][]string{{"a:1", "b:1"}}}
+	run := func(d time.Duration) {
+		for end := now + int64(d); now < end && p.begun == nil; now += int64(a.Interval()) {
+			a.Turn(now, news)
+		}
+	}
+	run(time.Minute)
+	if s := a.Status(now); p.begun != nil || s.Pledged || s.Obstacle.Kind != Outnumbered || !slices.Equal(s.Obstacle.Names, []string{"b:1"}) {
+		t.Fatalf("half of the addresses went ahead: %+v", s)
+	}
+	news.Services = nil // the other pod has ended
+	if run(4 * time.Second); len(p.begun) != 1 {
+		t.Errorf("the only living process founded nothing: %+v", a.Status(now))
+	}
+}
+
+func TestARecordOfALaterFormatIsNeverReplaced(t *testing.T) {
+	a, _ := regrouping()
+	a.witness.withPods = true
+	if a.Looked(0, Sight{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil); a.witness.sight != nil || a.Status(0).WitnessErr == nil {
+		t.Error("the look counts")
+	}
+}
+
+// The witness outlives upgrades, so these bytes must not change with the code.
+func TestTheWitnessRecordOfAReleaseOpens(t *testing.T) {
+	const format1 = "\x01\x86" +
+		"\xa7lineage\xcf\x00\x00\x00\x00\x00\x00\x00\x03" + "\xa7version\xcf\x00\x00\x00\x00\x00\x00\x00\x04" +
+		"\xa4hash\xcf\x00\x00\x00\x00\x00\x00\x00\x05" + "\xa5epoch\xc4\x01e" + "\xa6counts\xc4\x01c" +
+		"\xa6served\xcf\x00\x00\x00\x00\x00\x00\x00\x06"
+	want := snapshot{Lineage: 3, Version: 4, Hash: 5, Body: []byte("e"), Counts: []byte("c"), Served: 6}
+	if got, err := decodeSnapshot([]byte(format1)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
+	}
+	if got := want.encode(); string(got) != format1 {
+		t.Errorf("this tree writes %q, which a release may not read after a rollback", got)
+	}
+}
+
+// A leader survives any greeting and any snapshot, and founds only a valid epoch.
+func FuzzGreeting(f *testing.F) {
+	empty := (&snapshot{}).encode()
+	f.Add([]byte{0x80}, empty)
+	f.Add([]byte{0x81, 0xa1, 'w', 0x81, 0xa1, 'o', 0xff}, (&snapshot{Lineage: 3, Version: 1, Body: []byte{1, 2}, Counts: []byte{1}}).encode())
+	f.Fuzz(func(t *testing.T, packet, part []byte) {
+		a, p := regrouping()
+		for now := int64(9 * time.Second); now < int64(17*time.Second) && p.begun == nil; now += int64(time.Second) {
+			a.Receive(now, "c", packet)
+			pledge, _ := msgpack.Marshal(&greeting{Asker: asker, Asked: now, State: &answer{Mode: Regroup, Leader: "a", Pledge: 1, Size: len(part), Part: part}})
+			a.Receive(now, "b", pledge)
+			a.Turn(now, News{})
+		}
+		for _, s := range p.begun {
+			if err := s.Record.Epoch.Validate(s.Directory); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if slices.Equal(part, empty) && len(packet) == 1 && p.begun == nil {
+			t.Fatalf("a proper pledge founded nothing: %+v", a.Status(0))
+		}
+	})
+}

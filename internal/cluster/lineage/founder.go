@@ -1,0 +1,51 @@
+package lineage
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// lookAtLeast is three times the longest interval at which peers call a seed that is missing.
+const lookAtLeast = 6 * time.Second
+
+// founder is what a process has seen of a cluster since it began.
+type founder struct {
+	since int64
+	met   bool // some lineage
+}
+
+func (f *founder) look(news *News) {
+	f.met = f.met || news.Overheard || slices.ContainsFunc(news.Peers, func(p Peer) bool { return p.Lineage != 0 })
+}
+
+// foundIfAsked starts a cluster at the operator's request. The request may be left over from
+// an earlier start, so the process first waits for that cluster's calls, and for as long as a
+// former life's loans can run (rule "founder-looks").
+func (a *Agent) foundIfAsked(now int64) {
+	if !a.news.Founder || a.news.Leaving || a.cfg.Mode == Witness || a.process.Core() != nil || a.kept.memory != nil || a.group.pledge != 0 {
+		return
+	}
+	//mutant:founder-looks set false
+	if a.founder.met || now-a.founder.since < int64(max(a.cfg.Term*3/2, lookAtLeast)) {
+		return
+	}
+	s, err := a.firstEpoch(a.cfg.File().Clone(), nil)
+	if err == nil {
+		err = a.begin(now, s)
+	}
+	if a.events.Err = err; err == nil {
+		a.rival.unsureUntil = now + int64(time.Minute)
+	}
+}
+
+// firstEpoch returns the start of a new lineage.
+func (a *Agent) firstEpoch(doc *epoch.Document, former *epoch.Record) (Start, error) {
+	dir := ledger.NewDirectory()
+	//mutant:fresh-lineage set 1 at 1
+	nonce := max(a.cfg.Random(), 1)
+	r, err := epoch.Found(doc, nonce, former, dir)
+	return Start{Record: r, Directory: dir, Bootstrap: true}, err
+}

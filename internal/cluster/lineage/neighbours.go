@@ -1,0 +1,199 @@
+package lineage
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/subak-io/subak/internal/base/decode"
+)
+
+// A process asks all its peers for their state while it knows of another lineage, or may have
+// to regroup. When it gains a majority, it asks a few in turn how old that is. Otherwise it
+// sends no greetings. An answer repeats the question's time, so it shows a state that the peer
+// had after that time.
+
+// greeting is a question or an answer. Peers skip fields that they do not know.
+type greeting struct {
+	Asker uint64  `msgpack:"a"` // names the asking process
+	Asked int64   `msgpack:"t"` // on its clock
+	Want  *want   `msgpack:"w,omitempty"`
+	State *answer `msgpack:"s,omitempty"` // nil in a question
+}
+
+// want asks for the snapshot behind a pledge, from an offset on.
+type want struct {
+	Pledge uint64 `msgpack:"p"`
+	Offset int    `msgpack:"o"`
+}
+
+// answer is the state of a process.
+type answer struct {
+	Mode    Mode   `msgpack:"m"`
+	Pod     string `msgpack:"pod,omitempty"`
+	Leaving bool   `msgpack:"x,omitempty"`
+	Lineage uint64 `msgpack:"l"`
+	Since   uint64 `msgpack:"s"` // see majority.since
+	Without int64  `msgpack:"w"` // see majority.without
+	// Welcome says that the lineage has a place for the asker.
+	Welcome bool `msgpack:"h,omitempty"`
+	Serves  bool `msgpack:"v,omitempty"` // it may use a part of some budget
+
+	Leader  string `msgpack:"r,omitempty"`
+	Calling bool   `msgpack:"c,omitempty"`
+	Pledge  uint64 `msgpack:"p,omitempty"`
+	// Obstacle is what a leader waits for, so that its whole group can say so.
+	Obstacle *Obstacle `msgpack:"y,omitempty"`
+	// Invites is the asker's pledge, if the answering process has just founded its lineage on it.
+	Invites  uint64 `msgpack:"i,omitempty"`
+	FromFile bool   `msgpack:"f,omitempty"` // nobody had an epoch to found it from
+
+	// Part is the bytes from Offset on of a snapshot that has Size bytes.
+	Size   int    `msgpack:"z,omitempty"`
+	Offset int    `msgpack:"o,omitempty"`
+	Part   []byte `msgpack:"b,omitempty"`
+}
+
+const (
+	partMax       = 48 << 10 // fits one message of gossip
+	neighboursMax = 4096
+	namesTold     = 8
+)
+
+// neighbour is the newest answer of a peer.
+type neighbour struct {
+	answer
+	Name  string
+	Asked int64
+}
+
+// neighbours holds the answers to the questions of the last term.
+type neighbours struct {
+	asker    uint64
+	heard    map[string]*neighbour
+	askUntil int64
+	next     int // the peer that was last asked in turn
+}
+
+func newNeighbours(asker uint64) neighbours {
+	return neighbours{asker: asker, heard: map[string]*neighbour{}}
+}
+
+func (ns *neighbours) expire(before int64) {
+	maps.DeleteFunc(ns.heard, func(_ string, n *neighbour) bool { return n.Asked < before })
+}
+
+// sorted lists the neighbours by name.
+func (ns *neighbours) sorted() []*neighbour {
+	return slices.SortedFunc(maps.Values(ns.heard), func(a, b *neighbour) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// since returns the earliest majority.since that the peers of a lineage report.
+func (ns *neighbours) since(lineage uint64) (since uint64) {
+	for _, n := range ns.heard {
+		if n.Lineage == lineage {
+			since = earliest(since, n.Since)
+		}
+	}
+	return since
+}
+
+// best returns a peer of the lineage to be in: the one that wins among those with a majority,
+// or else one that was founded on the given pledge. It returns nil if there is none.
+func (ns *neighbours) best(pledge uint64) (best *neighbour) {
+	var inviting *neighbour
+	for _, n := range ns.sorted() {
+		if n.Lineage != 0 && pledge != 0 && n.Invites == pledge {
+			inviting = n
+		}
+		if n.Lineage != 0 && n.Since != 0 && n.Welcome && (best == nil || rank{n.Since, n.Lineage}.beats(rank{best.Since, best.Lineage})) {
+			best = n
+		}
+	}
+	if best == nil || inviting != nil && inviting.Lineage == best.Lineage {
+		return inviting
+	}
+	return best
+}
+
+// invites reports whether the lineage was just founded on the pledge.
+func (ns *neighbours) invites(lineage, pledge uint64) bool {
+	best := ns.best(pledge)
+	return pledge != 0 && best != nil && best.Lineage == lineage && best.Invites == pledge
+}
+
+func (a *Agent) askPeers(now int64) {
+	own, ns, peers := a.lineage(), &a.neighbours, a.news.Peers
+	if a.majority.since == 0 {
+		ns.askUntil = now + int64(a.cfg.Term)
+	}
+	switch {
+	case slices.ContainsFunc(peers, func(p Peer) bool { return p.Lineage != 0 && p.Lineage != own }):
+	case a.majority.since == 0 && a.cfg.Mode != Refuse:
+	case a.majority.since != 0 && now < ns.askUntil && len(peers) > 0:
+		ns.next = (ns.next + 1) % len(peers)
+		peers = peers[ns.next : ns.next+1]
+	default:
+		return
+	}
+	for _, p := range peers {
+		if p.Greets {
+			a.greet(p.Name, &greeting{Asker: ns.asker, Asked: now, Want: a.group.want(p.Name)})
+		}
+	}
+}
+
+func (a *Agent) greet(peer string, g *greeting) {
+	if packet, err := msgpack.Marshal(g); err == nil {
+		a.process.Greet(peer, packet)
+	}
+}
+
+// Receive takes a greeting, and reports whether it was well-formed.
+func (a *Agent) Receive(now int64, from string, packet []byte) bool {
+	var g greeting
+	if decode.Msgpack(packet, &g) != nil {
+		return false
+	}
+	ns := &a.neighbours
+	switch before := ns.heard[from]; {
+	case from == a.cfg.Name:
+	case g.State == nil:
+		a.greet(from, &greeting{Asker: g.Asker, Asked: g.Asked, State: a.answer(now, from, g.Want)})
+	case g.Asker != ns.asker || g.Asked > now || g.Asked < now-int64(a.cfg.Term):
+	case before == nil && len(ns.heard) < neighboursMax || before != nil && before.Asked <= g.Asked:
+		a.group.collect(from, g.State)
+		g.State.Part = nil
+		ns.heard[from] = &neighbour{*g.State, from, g.Asked}
+	}
+	return true
+}
+
+func (a *Agent) answer(now int64, asker string, w *want) *answer {
+	s := &answer{
+		Mode: a.cfg.Mode, Pod: a.cfg.Pod, Leaving: a.news.Leaving, Without: a.majority.without(now),
+		Leader: a.group.leader, Calling: a.group.calling,
+	}
+	if o := a.group.obstacle; o.Kind != NoObstacle {
+		s.Obstacle = &Obstacle{o.Kind, o.Names[:min(len(o.Names), namesTold)]}
+	}
+	if c := a.process.Core(); c != nil {
+		s.Lineage, s.Since, s.Serves = c.Epoch().Root, a.majority.since, c.HasCapacity(now)
+		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || slices.Contains(c.Document().NodeNames(), asker))
+		if now < a.group.inviteUntil && c.Epoch().Parent.Version == 0 {
+			s.Invites, s.FromFile = a.group.invited[asker], a.events.FromFile
+		}
+		return s
+	}
+	// A process that may be about to found a lineage is not there for another leader
+	// (rule "witness-swap").
+	if a.witness.founding == nil {
+		s.Pledge = a.group.pledge
+	}
+	if own := a.group.own; w != nil && w.Pledge != 0 && w.Pledge == s.Pledge && w.Offset >= 0 && w.Offset < len(own) {
+		s.Size, s.Offset, s.Part = len(own), w.Offset, own[w.Offset:min(len(own), w.Offset+partMax)]
+	}
+	return s
+}

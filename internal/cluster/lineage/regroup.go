@@ -1,0 +1,307 @@
+package lineage
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// Processes that hear each other and know of no majority are a group. Its leader is the one
+// with the first name.
+//
+//  1. The leader calls once the majority has been missing long enough, and the group is
+//     large enough.
+//  2. Each process stops and pledges: it begins no life until it sees a lineage run. It sends
+//     the leader its snapshot.
+//  3. When the same pledges have stood for a term, the leader founds a lineage from the newest
+//     epoch and all counts (rule "stop-first"). The others join it.
+
+// group is a process's part in regrouping.
+type group struct {
+	leader string // "" while the process is in no group
+	pledge uint64 // names its pledge; 0 for none
+	own    []byte // its encoded snapshot, while it has pledged
+
+	// The rest is the leader's.
+	calling  bool
+	obstacle Obstacle
+	pledged  map[string]*collected
+	attempt  *attempt
+	// invited are the pledges on which it has founded its lineage.
+	invited     map[string]uint64
+	inviteUntil int64
+}
+
+// collected is a peer's pledge and as much of its snapshot as has arrived.
+type collected struct {
+	pledge uint64
+	size   int
+	bytes  []byte
+}
+
+func (c *collected) whole() bool { return c.size > 0 && len(c.bytes) == c.size }
+
+// attempt is a set of pledges that has stood since from.
+type attempt struct {
+	pledges map[string]uint64
+	from    int64
+}
+
+// inviteTerms is how long the others have to join a new lineage, before it counts as one
+// without a majority.
+const inviteTerms = 4
+
+func (g *group) want(peer string) *want {
+	if c := g.pledged[peer]; c != nil && !c.whole() {
+		return &want{c.pledge, len(c.bytes)}
+	}
+	return nil
+}
+
+func (g *group) collect(peer string, s *answer) {
+	if !g.calling || s.Pledge == 0 {
+		return
+	}
+	c := g.pledged[peer]
+	if c == nil || c.pledge != s.Pledge {
+		c = &collected{pledge: s.Pledge}
+		g.pledged[peer] = c
+	}
+	if s.Offset == len(c.bytes) && len(s.Part) > 0 && s.Size <= snapshotMax && s.Offset+len(s.Part) <= s.Size {
+		c.size, c.bytes = s.Size, append(c.bytes, s.Part...)
+	}
+}
+
+func (a *Agent) regroup(now int64) {
+	g := &a.group
+	if a.witness.founding != nil {
+		return
+	}
+	g.leader, g.calling, g.obstacle = "", false, Obstacle{}
+	peers := a.neighbours.sorted()
+	if a.cfg.Mode != Refuse && a.majority.without(now) > 0 && a.neighbours.best(g.pledge) == nil {
+		g.leader = a.leaderOf(peers)
+	}
+	if g.leader == a.cfg.Name {
+		g.obstacle = a.obstacle(now, peers)
+		g.calling = g.obstacle.Kind == NoObstacle
+	}
+	if !g.calling {
+		g.pledged, g.attempt = nil, nil
+	} else if g.pledged == nil {
+		g.pledged = map[string]*collected{}
+	}
+	if leader := a.neighbours.heard[g.leader]; g.pledge == 0 && (g.calling || leader != nil && leader.Calling && leader.Mode == a.cfg.Mode) {
+		//mutant:stop-first/runs-on drop
+		a.stop(now)
+		g.pledge, g.own = max(a.cfg.Random(), 1), a.kept.snapshot.encode()
+	}
+	if g.calling && a.pledgesStand(now, peers) {
+		a.events.Err = a.found(now, peers)
+	}
+}
+
+// pledgeBroken reports whether a process that this one has invited runs another lineage: it has
+// restarted from its disk before it could join.
+func (a *Agent) pledgeBroken() bool {
+	for name := range a.group.invited {
+		if n := a.neighbours.heard[name]; n != nil && n.Lineage != 0 && n.Lineage != a.lineage() {
+			return true
+		}
+	}
+	return false
+}
+
+// leaderOf returns the first name that is not leaving, or "".
+func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
+	if i := slices.IndexFunc(peers, func(n *neighbour) bool { return !n.Leaving }); i >= 0 {
+		leader = peers[i].Name
+	}
+	if !a.news.Leaving && (leader == "" || a.cfg.Name < leader) {
+		return a.cfg.Name
+	}
+	return leader
+}
+
+// obstacle returns why the leader cannot call its group now.
+func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
+	longest, running := a.majority.without(now), a.process.Core() != nil
+	var unlike []string
+	for _, n := range peers {
+		longest, running = max(longest, n.Without), running || n.Lineage != 0
+		if n.Mode != a.cfg.Mode {
+			unlike = append(unlike, n.Name)
+		}
+	}
+	for _, p := range a.news.Peers {
+		if !p.Greets {
+			unlike = append(unlike, p.Name)
+		}
+	}
+	// Where nothing runs, the witness's word is enough, and waiting would protect nothing.
+	patient := a.group.pledge == 0 && (running || a.cfg.Mode != Witness)
+	switch absent := a.absent(a.document(), peers); {
+	case unlike != nil:
+		return Obstacle{Unlike, unlike}
+	case absent != nil:
+		return Obstacle{Absent, absent}
+	case patient && (longest < int64(a.cfg.RemoveAfter) || a.majority.without(now) < int64(a.cfg.Term)):
+		return Obstacle{Kind: Waiting}
+	case a.cfg.Mode == Witness:
+		return a.unwitnessed(now, peers)
+	case a.document().Auto != nil:
+		return a.outnumbered(peers)
+	}
+	return Obstacle{}
+}
+
+// document is the newest that this process knows.
+func (a *Agent) document() *epoch.Document {
+	if c := a.process.Core(); c != nil {
+		return c.Document()
+	}
+	return cmp.Or(a.kept.document, a.cfg.File())
+}
+
+// absent returns the listed nodes that are not in the group. They may run anywhere, and keep
+// their bases for ever, so a list needs them all (rule "whole-list").
+func (a *Agent) absent(d *epoch.Document, peers []*neighbour) (names []string) {
+	for _, x := range d.Nodes {
+		here := x.Name == a.cfg.Name || slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Name == x.Name })
+		//mutant:whole-list set false
+		if d.Auto == nil && !here {
+			names = append(names, x.Name)
+		}
+	}
+	return names
+}
+
+// outnumbered requires that the group has most addresses of each seed that stands for the
+// living processes. So only one side of a partition regroups.
+func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
+	here := map[string]bool{a.news.Addr: true}
+	for _, p := range a.news.Peers {
+		if slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Name == p.Name }) {
+			here[p.Addr] = true
+		}
+	}
+	for _, addrs := range a.news.Services {
+		if missing := slices.DeleteFunc(slices.Clone(addrs), func(addr string) bool { return here[addr] }); 2*len(missing) >= len(addrs) {
+			return Obstacle{Outnumbered, missing}
+		}
+	}
+	return Obstacle{}
+}
+
+// pledgesStand reports whether all peers have pledged, have sent their snapshots, and have
+// still had the same pledges a term later.
+func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
+	g, pledges, heard := &a.group, map[string]uint64{}, now
+	for _, n := range peers {
+		c := g.pledged[n.Name]
+		//mutant:stop-first set false
+		if n.Pledge == 0 || n.Leader != a.cfg.Name || c == nil || c.pledge != n.Pledge || !c.whole() {
+			g.attempt = nil
+			return false
+		}
+		pledges[n.Name], heard = n.Pledge, min(heard, n.Asked)
+	}
+	if g.attempt == nil || !maps.Equal(g.attempt.pledges, pledges) {
+		g.attempt = &attempt{pledges, now}
+	}
+	from, ok := g.attempt.from, true
+	if a.cfg.Mode == Witness {
+		from, ok = a.witnessed(now, from)
+	}
+	return ok && heard >= from+int64(a.cfg.Wait)
+}
+
+// founding is a lineage that is about to begin.
+type founding struct {
+	start    Start
+	pledges  map[string]uint64
+	fromFile bool
+	served   uint64 // the wall time at which the group last saw a majority, or 0
+}
+
+// headStartMax bounds how much older than it is a regrouped lineage counts, in ms.
+const headStartMax = 60_000
+
+func (a *Agent) found(now int64, peers []*neighbour) error {
+	all, recorded := []snapshot{a.kept.snapshot}, snapshot{}
+	for _, n := range peers {
+		if c := a.group.pledged[n.Name]; c != nil {
+			s, err := decodeSnapshot(c.bytes)
+			if err != nil {
+				return fmt.Errorf("the snapshot of %s: %w", n.Name, err)
+			}
+			all = append(all, s)
+		}
+	}
+	if a.cfg.Mode == Witness {
+		recorded = a.witness.sight.record
+		all = append(all, recorded)
+	}
+	former, err := newest(all, recorded.Lineage)
+	if err != nil {
+		return err
+	}
+	f := &founding{pledges: a.group.attempt.pledges, fromFile: former == nil}
+	doc := a.successor(former)
+	if a.absent(doc, peers) != nil {
+		a.kept.document = doc // so that the next turn names them
+		return nil
+	}
+	if f.start, err = a.firstEpoch(doc, former); err != nil {
+		return err
+	}
+	for _, s := range all {
+		f.served = max(f.served, s.Served)
+	}
+	for _, s := range all[1:] { // begin adds this process's own
+		//mutant:counts-follow/group drop
+		f.start.Inherited = append(f.start.Inherited, s.Counts)
+	}
+	if a.cfg.Mode == Witness {
+		a.swapFor(f, recorded.Counts)
+		return nil
+	}
+	return a.beginFounded(now, f)
+}
+
+// successor returns the document of the lineage that follows former, which may be nil. With
+// automatic membership the leader begins alone, and the others join as any node does.
+func (a *Agent) successor(former *epoch.Record) *epoch.Document {
+	file := a.cfg.File()
+	switch {
+	case former == nil:
+		return file.Clone()
+	case former.Doc.Auto == nil:
+		return former.Doc.Clone()
+	case file.Auto != nil:
+		return former.Doc.WithNodes(file.Nodes)
+	}
+	return former.Doc.WithNodes([]epoch.Node{{Name: a.cfg.Name, Weight: 1}})
+}
+
+func (a *Agent) beginFounded(now int64, f *founding) error {
+	if err := a.begin(now, f.start); err != nil {
+		return err
+	}
+	a.regrouped(now, f.fromFile)
+	// The survivors know the applied changes. So their lineage dates from the loss, and beats one
+	// that a replacement has meanwhile begun from the file.
+	if f.served != 0 {
+		a.majority.before, a.majority.seenAt = max(f.served, a.news.WallMillis-min(a.news.WallMillis, headStartMax)), now
+	}
+	a.group.invited, a.group.inviteUntil = f.pledges, a.majority.lostAt
+	return nil
+}
+
+func (a *Agent) regrouped(now int64, fromFile bool) {
+	a.majority.lostAt = now + inviteTerms*int64(a.cfg.Term)
+	a.events.Regroups, a.events.RegroupedAt, a.events.FromFile = a.events.Regroups+1, now, fromFile
+}

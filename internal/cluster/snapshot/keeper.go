@@ -1,0 +1,294 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/cluster/witness"
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// A cluster with a witness keeps a snapshot in a Kubernetes Secret, so that its state outlives all pods.
+//
+// The Secret is only replaced by compare-and-swap, and only by a node that has merged what it held.
+// There are three writers:
+//
+//   - A node that starts merges the snapshot before it is ready, and lists itself as running (keeper_start.go).
+//   - The live member with the lowest name regularly gathers from all nodes (keeper_save.go).
+//   - A node that stops adds its own facts, and lists itself as stopped (keeper_save.go).
+//
+// So the snapshot is final exactly if it lists no running node. For example, a, b and c stop together.
+// a and b add their facts, and c is killed. The next cluster finds c listed as running, and reports a gap.
+//
+// A node tells a new cluster from the one that wrote the snapshot by [durable.Driver.Since]. If the
+// Secret is gone, the manifest in the ConfigMap still says which kinds had facts.
+
+const (
+	// storeEvery is the shortest time between two regular saves, and so what a crash of all pods loses.
+	storeEvery = 10 * time.Second
+	// recheckEvery is how often an idle cluster checks that the Secret still has its snapshot.
+	recheckEvery = 5 * time.Minute
+	// lookEvery is how soon the first facts of a kind are saved.
+	lookEvery = time.Second
+	// shortWait bounds the calls of a start or stop that can do without them, and lastSaveMax those of another stop.
+	shortWait   = 3 * time.Second
+	lastSaveMax = 8 * time.Second
+)
+
+// Entry is a [witness.Entry].
+type Entry interface {
+	fmt.Stringer
+	Read(ctx context.Context) (version string, data []byte, err error)
+	Swap(ctx context.Context, version string, data []byte) (newVersion string, err error)
+}
+
+// KeeperConfig is what a keeper needs beside its service.
+type KeeperConfig struct {
+	Secret, Manifest Entry
+	// Room is the size of the largest snapshot, in bytes.
+	Room int
+	// Resumed says that the node has started from its own disk, and so need not wait for the API server.
+	Resumed bool
+	Leaving func() bool
+	// Restored is called once, when the node may serve.
+	Restored func()
+}
+
+// Keeper keeps the cluster's snapshot at the witness. It is safe for concurrent use. Waiting and
+// Failure may be called on nil, which stands for a node without a witness.
+type Keeper struct {
+	*Service
+	at      KeeperConfig
+	failure atomic.Pointer[string]
+	// turn holds a token while nobody writes. Its holder owns the rest.
+	turn  chan struct{}
+	since time.Time // the earliest that a survey has shown
+	last  lastSave
+	// merged says that the node has all that it could get from the witness.
+	merged bool
+	// interrupt ends the work of Run, so that the last save need not wait for it.
+	interrupted context.Context
+	interrupt   context.CancelFunc
+}
+
+// NewKeeper returns a keeper that has not restored yet.
+func NewKeeper(s *Service, cfg KeeperConfig) *Keeper {
+	k := &Keeper{Service: s, at: cfg, turn: make(chan struct{}, 1), since: s.cfg.Driver.Since()}
+	k.turn <- struct{}{}
+	k.interrupted, k.interrupt = context.WithCancel(context.Background())
+	s.restoring.Store(true)
+	return k
+}
+
+// Waiting says why the node is not ready yet, or is empty.
+func (k *Keeper) Waiting() string {
+	if k == nil || !k.restoring.Load() {
+		return ""
+	}
+	words := "starting: restoring counts, overrides and bills from " + k.at.Secret.String()
+	if failure := k.failure.Load(); failure != nil {
+		words += ": " + *failure
+	}
+	return words
+}
+
+// Failure says why the state is not being saved, or is empty. A cluster without state needs no Secret.
+func (k *Keeper) Failure() string {
+	if k == nil {
+		return ""
+	}
+	if failure := k.failure.Load(); failure != nil && len(k.ownUntil()) > 0 {
+		return "counts, overrides and bills will not outlive the last pod, because they cannot be saved: " + *failure
+	}
+	return ""
+}
+
+func (k *Keeper) noteResult(err error) {
+	if err == nil {
+		k.failure.Store(nil)
+	} else if text := err.Error(); k.failure.Swap(&text) == nil {
+		k.cfg.Log.Warn("cannot use the snapshot at the witness", "err", err)
+	}
+}
+
+// Run restores, and then saves regularly, until ctx ends or the node stops.
+func (k *Keeper) Run(ctx context.Context) error {
+	defer context.AfterFunc(ctx, k.interrupt)()
+	ctx = k.interrupted
+	select {
+	case <-k.turn:
+		defer func() { k.turn <- struct{}{} }()
+	case <-ctx.Done():
+		return nil
+	}
+	registered := k.start(ctx)
+	var due time.Time
+	for kinds := 0; sleep(ctx, lookEvery); {
+		began, before := time.Now(), kinds
+		if kinds = len(k.ownUntil()); kinds <= before && began.Before(due) || k.at.Leaving() {
+			continue
+		}
+		var err error
+		switch {
+		case kinds == 0 && registered:
+			continue
+		case !registered:
+			err = k.restore(ctx)
+			// Without state, a missing Secret or Role is no reason to keep asking.
+			registered = err == nil || kinds == 0 && isDenied(err)
+		case k.savesForAll():
+			err = k.saveAll(ctx)
+		case k.failure.Load() != nil:
+			err = k.restore(ctx) // to see whether the failure is over
+		}
+		if ctx.Err() == nil {
+			k.noteResult(err)
+		}
+		// A large state is saved less often.
+		due = time.Now().Add(min(max(storeEvery, 20*time.Since(began)), time.Minute))
+	}
+	return nil
+}
+
+func isDenied(err error) bool { return errors.Is(err, witness.ErrDenied) }
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// untilSwapped repeats a read, merge and swap that has lost against another writer. The pauses are
+// random, because all pods may start or stop at the same moment.
+func untilSwapped(ctx context.Context, attempt func() error) error {
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+		if err := attempt(); !errors.Is(err, witness.ErrChanged) || !sleep(ctx, rand.N(pause)) {
+			return err
+		}
+	}
+}
+
+// keptKinds returns the kinds, most important first. Allowances are in the witness's own record.
+func (k *Keeper) keptKinds() []kind {
+	all := slices.DeleteFunc(k.kinds(), func(x kind) bool { return x.Name == durable.Allowances })
+	rank := func(x kind) int {
+		if x.Name == durable.GapLog {
+			return -1
+		}
+		return x.Copies
+	}
+	slices.SortStableFunc(all, func(a, b kind) int { return rank(a) - rank(b) })
+	return all
+}
+
+// ownUntil says which kinds have facts at any node, as far as this one has heard.
+func (k *Keeper) ownUntil() map[string]time.Time {
+	until := k.cfg.Driver.Until()
+	delete(until, durable.Allowances)
+	return latestUntil(time.Now(), until)
+}
+
+func (k *Keeper) clusterSince() time.Time {
+	if heard := k.cfg.Driver.Since(); heard.Before(k.since) {
+		k.since = heard
+	}
+	return k.since.UTC()
+}
+
+func (k *Keeper) surveyAll(ctx context.Context) (*participants, error) {
+	p, err := k.findParticipants(ctx)
+	if err == nil && p.latest.since().Before(k.since) {
+		k.since = p.latest.since()
+	}
+	return p, err
+}
+
+// readManifest takes one that cannot be decoded for none, as it is before the first save.
+func (k *Keeper) readManifest(ctx context.Context) (version string, m witnessManifest, err error) {
+	version, data, err := k.at.Manifest.Read(ctx)
+	if json.Unmarshal(data, &m) != nil {
+		m = witnessManifest{}
+	}
+	return version, m, err
+}
+
+// read fails only if another attempt may succeed. Writers change the Secret first, so it is read last.
+func (k *Keeper) read(ctx context.Context) (r *reading, err error) {
+	r = &reading{}
+	if _, r.manifest, err = k.readManifest(ctx); err != nil && !isDenied(err) {
+		return nil, err
+	}
+	var data []byte
+	switch r.version, data, err = k.at.Secret.Read(ctx); {
+	case isDenied(err):
+		r.damage, r.denied = err, err
+	case err != nil:
+		return nil, err
+	default:
+		if r.stored, r.damage = decodeStored(data, k.cfg.Cluster); errors.Is(r.damage, ErrLaterVersion) {
+			r.denied = r.damage
+		}
+	}
+	return r, nil
+}
+
+// write replaces what was read, and returns the Secret's new version. It brings the manifest up to
+// date even if the Secret cannot be written, because that is when the manifest is needed.
+func (k *Keeper) write(ctx context.Context, r *reading, s *stored) (version string, err error) {
+	now := time.Now()
+	s.Cluster, s.Node, s.Release, s.Since = k.cfg.Cluster, k.cfg.Node, k.cfg.Release, k.clusterSince()
+	s.Version = max(now.UnixMilli(), r.stored.Version+1, r.manifest.Version+1)
+	s.until = latestUntil(now, s.until, k.ownUntil())
+	var order []string
+	for _, x := range k.keptKinds() {
+		order = append(order, x.Name)
+	}
+	s.fit(now, order, k.at.Room)
+	data, err := s.encode()
+	if err = cmp.Or(r.denied, err); err == nil {
+		version, err = k.at.Secret.Swap(ctx, r.version, data)
+	}
+	if errors.Is(err, witness.ErrChanged) {
+		return "", err
+	}
+	m := witnessManifest{Version: s.Version, Since: s.Since, Until: maps.Clone(s.until), Final: err == nil && len(s.Running) == 0, Failed: err != nil}
+	for gaps, failure := range k.cfg.Driver.Export(ctx, durable.Scope{}) { // at most one chunk
+		if failure == nil {
+			m.Gaps = gaps
+		}
+	}
+	if m.outline() == r.manifest.outline() {
+		return version, err
+	}
+	if failed := untilSwapped(ctx, func() error { return k.writeManifest(ctx, m) }); failed != nil {
+		return version, cmp.Or(err, fmt.Errorf("write the manifest to %s: %w", k.at.Manifest, failed))
+	}
+	r.manifest = m
+	return version, err
+}
+
+func (k *Keeper) writeManifest(ctx context.Context, m witnessManifest) error {
+	version, present, err := k.readManifest(ctx)
+	if err != nil || present.Version > m.Version && !m.Failed {
+		return err
+	}
+	if m.Failed { // this node may not have seen all that the others have
+		m.Version, m.Until = max(m.Version, present.Version), latestUntil(time.Now(), m.Until, present.Until)
+	}
+	data, err := json.Marshal(m)
+	if err == nil {
+		_, err = k.at.Manifest.Swap(ctx, version, data)
+	}
+	return err
+}

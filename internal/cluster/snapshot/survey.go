@@ -1,0 +1,145 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/durable"
+)
+
+// nodeState is a node's answer to a survey.
+type nodeState struct {
+	Since int64                `msgpack:"s"` // ms of the wall clock
+	Kinds map[string]kindState `msgpack:"k"`
+	// Restoring says that the node still waits for the snapshot at the witness.
+	Restoring bool `msgpack:"r"`
+}
+
+type kindState struct {
+	Until      int64 `msgpack:"u"` // ms of the wall clock, or 0 without facts
+	CatchingUp bool  `msgpack:"c"`
+	// The rest is a [durable.Placement].
+	Holders uint64 `msgpack:"h"`
+	Version int64  `msgpack:"v"`
+	Moving  bool   `msgpack:"m"`
+}
+
+func (s *Service) serveSurvey(context.Context, struct{}) (nodeState, error) {
+	state := nodeState{Since: s.cfg.Driver.Since().UnixMilli(), Kinds: map[string]kindState{}, Restoring: s.restoring.Load()}
+	for _, k := range s.cfg.Driver.Kinds() {
+		p := k.Progress()
+		x := kindState{CatchingUp: p.Waiting != ""}
+		if !p.Until.IsZero() {
+			x.Until = p.Until.UnixMilli()
+		}
+		if sharded, ok := k.(durable.Sharded); ok {
+			at := sharded.Placement()
+			x.Holders, x.Version, x.Moving = at.Holders, at.Version, at.Moving
+		}
+		state.Kinds[k.Describe().Name] = x
+	}
+	return state, nil
+}
+
+// survey is the state of the nodes that have answered, by name.
+type survey map[string]nodeState
+
+func (s survey) nodes() []string { return slices.Sorted(maps.Keys(s)) }
+
+// since returns when the cluster's state began.
+func (s survey) since() (earliest time.Time) {
+	for _, state := range s {
+		if t := time.UnixMilli(state.Since).UTC(); earliest.IsZero() || t.Before(earliest) {
+			earliest = t
+		}
+	}
+	return earliest
+}
+
+// until returns when the last fact of a kind stops mattering, or zero if there is none.
+func (s survey) until(kind string) (latest time.Time) {
+	for _, state := range s {
+		if ms := state.Kinds[kind].Until; ms > 0 && time.UnixMilli(ms).After(latest) {
+			latest = time.UnixMilli(min(ms, durable.Forever.UnixMilli())).UTC()
+		}
+	}
+	return latest
+}
+
+func (s survey) catchingUp(kind string) []string {
+	return slices.DeleteFunc(s.nodes(), func(node string) bool { return !s[node].Kinds[kind].CatchingUp })
+}
+
+// settled reports whether all nodes agree on the owners of a kind's facts, and those have them.
+func (s survey) settled(kind string) bool {
+	views := map[uint64]bool{}
+	for _, state := range s {
+		k := state.Kinds[kind]
+		if views[k.Holders] = true; k.Moving || k.CatchingUp {
+			return false
+		}
+	}
+	return len(views) <= 1
+}
+
+// reassigned reports whether any node has changed its mind about who holds a kind's facts.
+func (s survey) reassigned(later survey, kind string) bool {
+	for node, state := range later {
+		if before, now := s[node].Kinds[kind], state.Kinds[kind]; before.Holders != now.Holders || before.Version != now.Version {
+			return true
+		}
+	}
+	return false
+}
+
+// participants tracks which nodes take part in one save or restore. It is not safe for concurrent use.
+type participants struct {
+	service *Service
+	members []string          // all that were in the roster at any survey
+	absent  map[string]string // the cause, by node; such a node is not asked again
+	latest  survey            // without the absent nodes
+	// olderPeer says that one of the absent nodes runs a release without snapshots.
+	olderPeer bool
+}
+
+func (s *Service) findParticipants(ctx context.Context) (*participants, error) {
+	if s.cfg.Members() == nil {
+		return nil, errNotJoined
+	}
+	p := &participants{service: s, absent: map[string]string{}}
+	return p, p.survey(ctx)
+}
+
+// survey asks all nodes for their state. It fails only if ctx has ended.
+func (p *participants) survey(ctx context.Context) error {
+	cfg := &p.service.cfg
+	roster := cfg.Members()
+	p.members = union(p.members, roster)
+	nodes := slices.DeleteFunc(union(roster, cfg.Live(), []string{cfg.Node}), func(node string) bool { return p.absent[node] != "" })
+	states, errs := make([]nodeState, len(nodes)), make([]error, len(nodes))
+	inParallel(nodes, len(nodes), func(i int, node string) {
+		states[i], errs[i] = call[nodeState](ctx, p.service, node, surveyMethod, pack(struct{}{}))
+	})
+	p.latest = survey{}
+	for i, node := range nodes {
+		if p.latest[node] = states[i]; errs[i] != nil {
+			p.drop(node, errs[i])
+		}
+	}
+	return ctx.Err()
+}
+
+// drop leaves a node out from now on.
+func (p *participants) drop(node string, err error) {
+	p.absent[node], p.olderPeer = causeOf(err), p.olderPeer || errors.Is(err, peer.ErrUnsupported)
+	delete(p.latest, node)
+}
+
+// absentMembers returns the absent nodes that are meant to hold facts.
+func (p *participants) absentMembers() []string {
+	return slices.DeleteFunc(slices.Clone(p.members), func(node string) bool { return p.absent[node] == "" })
+}

@@ -1,0 +1,187 @@
+// Package chunked carries values that are too large for a row to one peer.
+//
+// A value arrives whole or not at all, and may be lost, late, repeated or overtaken. So a
+// sender repeats it until it sees the effect. The parts of equal values complete each other.
+// Versions that know no parcels skip them. One goroutine owns a Post.
+package chunked
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/gossip/wire"
+)
+
+// Tag says what a value is. The numbers are part of the format.
+type Tag uint8
+
+// The kinds of value.
+const (
+	Allowances Tag = 1 + iota
+	Usage
+	NameQuestions
+	NameAnswers
+	BillQuestions
+	BillAnswers
+	Savings
+	FileDigests
+)
+
+const (
+	// Each long part takes one of the transport's few streams, so only burst of them are
+	// sent in each gap: 12 MB/s.
+	burst = 4
+	gap   = int64(20 * time.Millisecond)
+
+	// Unfinished values are dropped after patience without a part, and take at most heldMax bytes.
+	patience = int64(30 * time.Second)
+	heldMax  = 2 * wire.MaxParcel
+)
+
+// Handler takes a whole value, which it may keep. The bytes are not to be trusted.
+type Handler func(now int64, from string, value []byte)
+
+// Post is the parcels of one node.
+type Post struct {
+	send     func(to string, part wire.Parcel)
+	handlers map[Tag]Handler
+
+	queue  []outgoing
+	sendAt int64
+
+	arriving map[route]*incoming
+	held     int
+}
+
+type route struct {
+	peer string
+	tag  Tag
+}
+
+type outgoing struct {
+	route
+	value  []byte
+	digest uint64
+	offset int
+}
+
+type incoming struct {
+	digest      uint64
+	total, have int
+	parts       map[int][]byte // by offset
+	fedAt       int64
+}
+
+// New returns a post that gives its parts to send.
+func New(send func(to string, part wire.Parcel)) *Post {
+	return &Post{send: send, handlers: map[Tag]Handler{}, arriving: map[route]*incoming{}}
+}
+
+// Handle has h called for each value with the tag. Values of other tags are dropped.
+func (p *Post) Handle(tag Tag, h Handler) { p.handlers[tag] = h }
+
+// Send queues a value of 1 to wire.MaxParcel bytes, and reports false for another size. It
+// replaces a value with that peer and tag whose sending has not begun. The caller must not
+// change the value afterwards.
+func (p *Post) Send(to string, tag Tag, value []byte) bool {
+	if len(value) == 0 || len(value) > wire.MaxParcel {
+		return false
+	}
+	o := outgoing{route: route{to, tag}, value: value, digest: xxhash.Sum64(value)}
+	if i := slices.IndexFunc(p.queue, func(q outgoing) bool { return q.route == o.route && q.offset == 0 }); i >= 0 {
+		p.queue[i] = o
+	} else {
+		p.queue = append(p.queue, o)
+	}
+	return true
+}
+
+// SendNow sends a value of 1 to wire.PartSize bytes, ahead of those that are queued.
+func (p *Post) SendNow(to string, tag Tag, value []byte) {
+	p.send(to, wire.Parcel{Tag: uint8(tag), Digest: xxhash.Sum64(value), Total: len(value), Part: value})
+}
+
+// Flush sends the parts that are due, and returns when to call it again.
+func (p *Post) Flush(now int64) (next int64) {
+	if len(p.arriving) > 0 {
+		maps.DeleteFunc(p.arriving, func(_ route, in *incoming) bool {
+			old := now-in.fedAt > patience
+			if old {
+				p.held -= in.have
+			}
+			return old
+		})
+	}
+	if len(p.queue) > 0 && now >= p.sendAt {
+		p.sendAt = now + gap
+		for long := 0; long < burst && len(p.queue) > 0; {
+			if p.sendPart() > wire.PartSize {
+				long++
+			}
+		}
+	}
+	if len(p.queue) == 0 {
+		return math.MaxInt64
+	}
+	return p.sendAt
+}
+
+func (p *Post) sendPart() (size int) {
+	o := &p.queue[0]
+	part := o.value[o.offset:min(o.offset+wire.ParcelPart, len(o.value))]
+	p.send(o.peer, wire.Parcel{Tag: uint8(o.tag), Digest: o.digest, Total: len(o.value), Offset: o.offset, Part: part})
+	if o.offset += len(part); o.offset == len(o.value) {
+		p.queue = slices.Delete(p.queue, 0, 1)
+	}
+	return len(part)
+}
+
+// Receive takes a decoded part, and calls the handler if it was the last one missing.
+func (p *Post) Receive(now int64, from string, part *wire.Parcel) {
+	handle, value := p.handlers[Tag(part.Tag)], part.Part
+	if handle == nil {
+		return
+	}
+	if len(value) < part.Total {
+		value = p.join(now, route{from, Tag(part.Tag)}, part)
+	}
+	if value != nil && xxhash.Sum64(value) == part.Digest {
+		handle(now, from, value)
+	}
+}
+
+// join returns the value once it is whole. Only one value of a route is joined at a time.
+func (p *Post) join(now int64, r route, part *wire.Parcel) []byte {
+	in := p.arriving[r]
+	if in != nil && (in.digest != part.Digest || in.total != part.Total) {
+		p.held -= in.have
+		delete(p.arriving, r)
+		in = nil
+	}
+	if p.held+len(part.Part) > heldMax || in == nil && len(p.arriving) >= wire.MaxNodes {
+		return nil
+	}
+	if in == nil {
+		in = &incoming{digest: part.Digest, total: part.Total, parts: map[int][]byte{}}
+		p.arriving[r] = in
+	}
+	if in.fedAt = now; in.parts[part.Offset] == nil {
+		in.parts[part.Offset] = part.Part
+		in.have += len(part.Part)
+		p.held += len(part.Part)
+	}
+	if in.have < in.total {
+		return nil
+	}
+	p.held -= in.have
+	delete(p.arriving, r)
+	value := make([]byte, 0, in.total)
+	for len(value) < in.total {
+		value = append(value, in.parts[len(value)]...)
+	}
+	return value
+}

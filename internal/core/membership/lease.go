@@ -1,0 +1,203 @@
+package membership
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
+
+// A life lasts until remove_after has passed since it sent the newest row that half of the
+// roster has heard, itself included. Every majority of other members shares a node with
+// that half. The limiters know the end, so it also comes while the control loop is stalled.
+//
+// During a change this applies to every roster that may be in force somewhere. A member
+// that declares the life dead needs a majority of each of its own rosters. The two share
+// one: the newest epoch that either knows to be active, which both have acknowledged.
+
+// roster is the members of one epoch, and how long they may be silent (0: for ever).
+type roster struct {
+	epoch       ledger.EpochID
+	members     []ledger.NodeID
+	removeAfter time.Duration
+}
+
+// renewals is how often per remove_after the limiters get a new end.
+const renewals = 10
+
+// Adopted must be called when an epoch is adopted, before the limiters are updated.
+func (m *Manager) Adopted(now int64) {
+	e := m.node.Epoch
+	if m.knows(e.ID) {
+		return
+	}
+	r := roster{epoch: e.ID}
+	parent := m.changes.Record(e.Parent)
+	if m.turningOn = e.Auto && parent != nil && !parent.Epoch.Auto; m.turningOn {
+		m.deferAck(now)
+	} else if e.Auto {
+		r.removeAfter = m.changes.Document().Auto.RemoveAfter
+	}
+	for _, x := range e.Roster {
+		r.members = append(r.members, x.ID)
+	}
+	if len(e.Roster) > len(e.ParentRoster) {
+		m.grownAt = now
+	}
+	if !m.knows(e.Parent) {
+		m.rosters = append(m.rosters, roster{e.Parent, e.ParentRoster, r.removeAfter})
+	}
+	m.rosters = append(m.rosters, r)
+	m.rebase(now, e.Parent) // rule "active-parent"
+	m.node.Until = min(m.node.Until, m.leaseFrom(now))
+	m.task = task{}
+}
+
+// turnOn begins the lease of an epoch that replaces a list, once every member has adopted it.
+// An older version cannot, and would renew no lease. Until then this node does not
+// acknowledge the epoch, so nobody can declare it dead.
+func (m *Manager) turnOn(now int64) bool {
+	for _, x := range m.node.Epoch.Roster {
+		if row := m.node.Ledger.PeerRow(x.ID); x.ID != m.node.ID && (row == nil || row.Epoch != m.node.Epoch.ID) {
+			m.deferAck(now)
+			return false
+		}
+	}
+	m.turningOn, m.rosters[len(m.rosters)-1].removeAfter = false, m.changes.Document().Auto.RemoveAfter
+	m.node.Until = min(m.node.Until, m.leaseFrom(now))
+	return true
+}
+
+// deferAck delays the acknowledgement beyond the next tick.
+func (m *Manager) deferAck(now int64) { m.node.Ledger.DeferAck(now + 2*int64(m.node.Tick)) }
+
+func (m *Manager) knows(id ledger.EpochID) bool {
+	return slices.ContainsFunc(m.rosters, func(r roster) bool { return r.epoch == id })
+}
+
+// noteActive drops the earlier rosters once any node has activated the adopted epoch.
+func (m *Manager) noteActive(now int64) {
+	e := m.node.Epoch
+	if m.node.Ledger.Active() == e.ID {
+		m.rebase(now, e.ID)
+	} else if e.Auto && m.activatedAnywhere(now) {
+		m.node.Ledger.SeenActive()
+		m.rebase(now, e.ID)
+	}
+}
+
+func (m *Manager) activatedAnywhere(now int64) bool {
+	for id := range ledger.NodeID(m.node.Dir.Len()) {
+		if n, _ := m.noteOf(now, id); n.has(activated) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *Manager) rebase(now int64, active ledger.EpochID) {
+	if m.base.Less(active) {
+		m.base, m.baseAt = active, now
+	}
+	m.rosters = slices.DeleteFunc(m.rosters, func(r roster) bool { return r.epoch.Less(m.base) })
+}
+
+// Expired must be called when the ledger has begun a new life because the lease ran out.
+func (m *Manager) Expired(now int64) {
+	if !m.fenced && m.node.Pos >= 0 {
+		m.fenced = true
+		m.expired++
+	}
+	m.beginLife(now)
+}
+
+// beginLife grants the first lease. It needs no peer, because a life is declared dead no
+// sooner than remove_after from when it was first heard of.
+func (m *Manager) beginLife(now int64) {
+	m.life = m.node.Ledger.Incarnation()
+	m.heardAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
+	if m.node.Until <= now || m.leaseFrom(now) == math.MaxInt64 {
+		m.node.Until = m.leaseFrom(now)
+	}
+}
+
+// renew extends the lease. The rosters that an unproved life knows may be outdated, so it
+// counts only proved peers under its own epoch.
+func (m *Manager) renew(now int64) (moved bool) {
+	led := m.node.Ledger
+	proved := led.Standing().Proved
+	for _, r := range m.rosters {
+		for _, id := range r.members {
+			n, _ := m.noteOf(now, id)
+			if row := led.PeerRow(id); row != nil && (proved || n.has(usable)) {
+				if sent, ok := led.EchoOf(row); ok {
+					//mutant:life-lease/arrival set $1
+					m.heardAt[id] = sent
+				}
+			}
+		}
+	}
+	m.fenced = m.fenced && !proved
+	end := m.leaseEnd(m.grantedBy)
+	if m.outliving() || end <= m.node.Until || end-m.node.Until < (m.leaseFrom(now)-now)/renewals {
+		return false
+	}
+	m.node.Until = end
+	return true
+}
+
+// grantedBy returns when a member last granted the lease.
+func (m *Manager) grantedBy(id ledger.NodeID) int64 {
+	if sent, ok := m.heardAt[id]; ok {
+		return sent
+	}
+	return math.MinInt64
+}
+
+// Outlives reports whether a life whose lease has run out goes on for now, because the node
+// keeps its base. It ends as soon as enough members are heard again, or a change is.
+func (m *Manager) Outlives(now int64) bool {
+	if !m.node.KeepsBase || m.node.Pos < 0 || !m.node.Ledger.Usable() {
+		return false
+	}
+	end := m.leaseEnd(m.grantedBy)
+	if !m.outliving() {
+		if end > now { // a renewal that was too small to tell the limiters
+			m.node.Until = end
+			return true
+		}
+		m.lapsedUnder = m.node.Epoch.ID
+	}
+	return m.lapsedUnder == m.node.Epoch.ID && end <= now
+}
+
+func (m *Manager) outliving() bool { return m.lapsedUnder != ledger.EpochID{} }
+
+// leaseFrom returns the end of a lease that all members granted at that instant.
+func (m *Manager) leaseFrom(at int64) int64 {
+	return m.leaseEnd(func(ledger.NodeID) int64 { return at })
+}
+
+// leaseEnd is rule "life-lease", given when each member last granted the lease.
+func (m *Manager) leaseEnd(granted func(ledger.NodeID) int64) int64 {
+	end := int64(math.MaxInt64)
+	//mutant:every-roster/lease tail
+	for _, r := range m.rosters {
+		//mutant:life-lease add -1
+		needed := (len(r.members) + 1) / 2
+		times := make([]int64, 0, len(r.members))
+		for _, id := range r.members {
+			if id == m.node.ID {
+				needed--
+			} else {
+				times = append(times, granted(id))
+			}
+		}
+		if r.removeAfter > 0 && needed > 0 {
+			slices.Sort(times)
+			end = min(end, times[len(times)-needed]+int64(max(r.removeAfter-m.cfg.Guard, 0)))
+		}
+	}
+	return end
+}

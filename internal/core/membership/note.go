@@ -1,0 +1,95 @@
+package membership
+
+import (
+	"encoding/binary"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
+
+// note is what a row says about its node's membership. On the wire it is a byte of flags
+// and the weight as a varint. Further flags and bytes are left to later versions.
+type note struct {
+	flags  byte
+	weight int64
+}
+
+const (
+	activated = 1 << iota // the row's epoch
+	usable                // proved and out of quarantine
+	mayForce
+	leaving
+	fenced
+)
+
+const weightMax = 1_000_000_000
+
+func (n note) has(flags byte) bool { return n.flags&flags == flags }
+
+func (n note) append(dst []byte) []byte {
+	return binary.AppendUvarint(append(dst, n.flags), uint64(n.weight))
+}
+
+func parseNote(b []byte) (note, bool) {
+	if len(b) == 0 {
+		return note{}, false
+	}
+	weight, size := binary.Uvarint(b[1:])
+	if size <= 0 || weight > weightMax {
+		return note{}, false
+	}
+	return note{b[0], int64(weight)}, true
+}
+
+func (m *Manager) ownNote() note {
+	n, led := note{weight: m.cfg.Weight}, m.node.Ledger
+	if led.Active() == m.node.Epoch.ID {
+		n.flags |= activated
+	}
+	if led.Usable() {
+		n.flags |= usable
+	}
+	if m.mayDeclare() {
+		n.flags |= mayForce
+	}
+	if m.fenced || m.outliving() {
+		n.flags |= fenced
+	}
+	if m.leaving && m.cfg.MayGo() {
+		n.flags |= leaving
+	}
+	return n
+}
+
+func (m *Manager) appendNote(_ int64, dst []byte) []byte {
+	if !m.node.Epoch.Auto {
+		return dst
+	}
+	return m.ownNote().append(dst)
+}
+
+// noteOf returns the note of a node that was recently heard. Under another epoch, only its
+// wishes count.
+func (m *Manager) noteOf(now int64, id ledger.NodeID) (note, bool) {
+	if id == m.node.ID {
+		return m.ownNote(), true
+	}
+	row := m.node.Ledger.PeerRow(id)
+	if row == nil || m.node.Ledger.Age(now, id) > int64(m.node.Live) {
+		return note{}, false
+	}
+	n, ok := parseNote(row.Tagged.Part(ledger.TagMembership))
+	if row.Epoch != m.node.Epoch.ID {
+		n.flags &= leaving
+	}
+	return n, ok
+}
+
+// someMember reports whether the note of any member has all the flags.
+func (m *Manager) someMember(now int64, flags byte) bool {
+	for _, x := range m.node.Epoch.Roster {
+		if n, _ := m.noteOf(now, x.ID); n.has(flags) {
+			return true
+		}
+	}
+	return false
+}

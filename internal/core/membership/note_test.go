@@ -1,0 +1,18 @@
+package membership
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+func TestAnyBytesGiveAValidNoteOrNone(t *testing.T) {
+	source := rand.NewChaCha8([32]byte{})
+	for i := range 100_000 {
+		b := make([]byte, i%14)
+		_, _ = source.Read(b)
+		n, ok := parseNote(b)
+		if again, _ := parseNote(n.append(nil)); again != n || n.weight < 0 || n.weight > weightMax || !ok && n != (note{}) {
+			t.Fatalf("%x is read as %+v, then as %+v", b, n, again)
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package membership
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// Any member may make the next epoch, and rival epochs are safe. To keep them rare, members
+// take turns by name: each waits turnTicks longer than the one before it.
+const (
+	gatherTicks = 2 // nodes that start or stop together get one epoch
+	turnTicks   = 5
+)
+
+// CrashTolerant is the size of the smallest roster that can remove a crashed member.
+const CrashTolerant = 3
+
+// task identifies a change that is due, so that its age can be measured.
+type task struct{ dead, nodes int }
+
+// changeRoster makes the next epoch if one is due and it is this node's turn. Dead nodes
+// come first, because no other change can complete without them.
+func (m *Manager) changeRoster(now int64) {
+	if m.undeclared = nil; m.node.Pos < 0 {
+		return
+	}
+	dead := m.dead(now)
+	if m.changes.OnTrial() && m.missesMember(now) {
+		// The canary's rows are no evidence against a silent node, so the trial must end first.
+		_, _ = m.changes.Abandon(now) // another member may be able to, and this one tries again
+		return
+	}
+	var nodes []epoch.Node
+	if len(dead) == 0 {
+		nodes = m.wanted(now)
+	} else if m.node.Ledger.MayForce() && !m.mayDeclare() && !m.someMember(now, mayForce) {
+		m.undeclared = slices.Sorted(maps.Keys(dead))
+	}
+	if t := (task{len(dead), len(nodes)}); t != m.task {
+		m.task, m.taskFrom = t, now
+	}
+	if m.task == (task{}) {
+		return
+	}
+	if now-m.taskFrom < int64(m.node.Live) {
+		m.node.Urgent = true // the member whose turn it is waits to hear all others
+	}
+	turn := m.taskFrom + int64(m.node.Tick)*int64(turnTicks*m.rank(now))
+	if !m.mayDeclare() || now < turn+gatherTicks*int64(m.node.Tick) {
+		return
+	}
+	var err error
+	switch {
+	case m.changes.OnTrial():
+		// Joining nodes can wait for the verdict, but stopping ones cannot.
+		if len(nodes) < len(m.node.Epoch.Roster) {
+			_, err = m.changes.Abandon(now)
+		}
+	case len(dead) > 0:
+		// A member that is further ahead can follow the change instead of replacing it.
+		if m.node.Ledger.MayEdit() || !m.someMember(now, activated|mayForce) {
+			_, err = m.changes.Apply(now, change.Change{Forget: dead})
+		}
+	case m.allPresent(now, turn):
+		err = m.changes.SetNodes(now, nodes)
+	}
+	if err != nil {
+		m.node.CountDrop("roster-not-changed")
+		m.taskFrom = now
+	}
+}
+
+// rank is the number of members whose turn comes before this node's.
+func (m *Manager) rank(now int64) (before int) {
+	own := m.ownNote().flags & (activated | mayForce)
+	for _, x := range m.node.Epoch.Roster[:m.node.Pos] {
+		if n, _ := m.noteOf(now, x.ID); n.has(own) {
+			before++
+		}
+	}
+	return before
+}
+
+// allPresent reports whether every member has activated the epoch and answered since this
+// node's turn began. Otherwise a smaller roster could depend on a node that has just crashed,
+// which is likely of one that missed its own turn.
+func (m *Manager) allPresent(now, turn int64) bool {
+	return !slices.ContainsFunc(m.node.Epoch.Roster, func(x ledger.Member) bool {
+		n, _ := m.noteOf(now, x.ID)
+		return !n.has(activated|usable) || x.ID != m.node.ID && m.heardAt[x.ID] < max(turn, now-int64(m.node.Live))
+	})
+}
+
+// wanted returns the next roster, or nil if the present one should stay. Stopping nodes
+// cannot wait long, so they leave before others join, unless too few would remain to
+// survive a crash. The last member stays.
+func (m *Manager) wanted(now int64) []epoch.Node {
+	present := m.changes.Document().Nodes
+	if m.node.Ledger.Active() != m.node.Epoch.ID {
+		return nil
+	}
+	nodes := make([]epoch.Node, 0, len(present))
+	for i, x := range m.node.Epoch.Roster {
+		if n, _ := m.noteOf(now, x.ID); !n.has(leaving) {
+			nodes = append(nodes, epoch.Node{Name: present[i].Name, Weight: cmp.Or(n.weight, x.Weight)})
+		}
+	}
+	if len(nodes) < len(present) && len(nodes) >= CrashTolerant {
+		return nodes
+	}
+	if joining := m.joining(now); len(joining) > 0 && !m.changes.OnTrial() {
+		if now-m.grownAt < int64(time.Second) {
+			return nil
+		}
+		return slices.Concat(present, joining)
+	}
+	if len(nodes) == 0 {
+		nodes = present[:1]
+	}
+	if slices.Equal(nodes, present) {
+		return nil
+	}
+	return nodes
+}
+
+// joining returns the nodes that the next epoch may add. They are proved already, and fewer
+// than the members, who can therefore remove them again if they all crash.
+func (m *Manager) joining(now int64) (nodes []epoch.Node) {
+	for id := range ledger.NodeID(m.node.Dir.Len()) {
+		n, _ := m.noteOf(now, id)
+		if n.has(activated|usable) && !n.has(leaving) && m.node.Epoch.Position(id) < 0 && m.node.Ledger.Live(now, id) {
+			nodes = append(nodes, epoch.Node{Name: m.node.Dir.Name(id), Weight: cmp.Or(n.weight, 1)})
+		}
+	}
+	slices.SortFunc(nodes, func(a, b epoch.Node) int { return cmp.Compare(a.Name, b.Name) })
+	auto, members := m.changes.Document().Auto, len(m.node.Epoch.Roster)
+	return nodes[:min(len(nodes), max(members-1, 1), auto.JoinsPerSecond, max(auto.MaxNodes-members, 0))]
+}
+
+// Withdraw asks the members to remove this node, or not to add it.
+func (m *Manager) Withdraw(now int64) {
+	if !m.leaving {
+		m.leaving, m.leaveAt, m.node.Urgent = true, now, true
+	}
+}
+
+// Departure says whether a node that has withdrawn may stop.
+type Departure uint8
+
+// The stages of a departure.
+const (
+	Needed   Departure = iota // the members would take a stop for a crash
+	Last                      // it is the only member, and no other node wants to join
+	Released                  // nobody waits for it any more
+)
+
+// Departure returns how far the withdrawal has come.
+func (m *Manager) Departure(now int64) Departure {
+	e, led := m.node.Epoch, m.node.Ledger
+	switch {
+	case !e.Auto:
+		return Released
+	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasGuests(now):
+		return Last
+	case m.node.Pos >= 0 || slices.Contains(e.ParentRoster, m.node.ID) && m.base != e.ID:
+		return Needed
+	}
+	for _, x := range e.Roster {
+		if !led.Live(now, x.ID) {
+			continue
+		}
+		// A member that has not heard of the withdrawal may be about to add this node.
+		if row := led.PeerRow(x.ID); row.Epoch != e.ID || m.heardAt[x.ID] < m.leaveAt || slices.Contains(row.Extra, m.node.ID) {
+			return Needed
+		}
+	}
+	return Released
+}
+
+func (m *Manager) hasGuests(now int64) bool { return len(m.Status(now).Joining) > 0 }

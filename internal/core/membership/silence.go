@@ -1,0 +1,159 @@
+package membership
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
+
+// Rows say what their node has heard, so nobody needs to vote. If a member's rows name the
+// same row of a silent node for longer than a lease lasts, all leases that it granted have
+// ended. If that is true of a majority at one instant, the silent life has ended, whatever
+// they hear of it afterwards.
+
+// silence is the evidence against one life of a node.
+type silence struct {
+	life    uint64
+	own     *ledger.Row // its newest row here
+	since   int64       // neither has changed since then
+	reports map[ledger.NodeID]report
+}
+
+// report is what one life of a member has heard of the silent node, and since when.
+type report struct {
+	life  uint64
+	heard ledger.Heard
+	since int64
+}
+
+// Ignores reports whether a row should count as lost, because its node is fenced and does
+// not hear this one. A node that only sends would otherwise never fall silent, and would
+// block every change. Unproved nodes ignore nothing, so that fenced nodes find each other.
+func (m *Manager) Ignores(row *ledger.Row) bool {
+	if !m.node.Epoch.Auto || row.Node == m.node.ID {
+		return false
+	}
+	if n, _ := parseNote(row.Tagged.Part(ledger.TagMembership)); !n.has(fenced) {
+		return false
+	}
+	_, hears := m.node.Ledger.EchoOf(row)
+	return !hears && m.node.Ledger.Standing().Proved && !m.outliving()
+}
+
+// mayDeclare reports whether this node knows every roster that may be in force.
+func (m *Manager) mayDeclare() bool { return m.node.Ledger.MayForce() && !m.base.Less(m.first) }
+
+// dead updates the evidence, and returns the lives that have ended and are still waited for.
+func (m *Manager) dead(now int64) map[string]uint64 {
+	led, before := m.node.Ledger, m.silent
+	m.silent = map[ledger.NodeID]*silence{}
+	dead := map[string]uint64{}
+	for _, id := range led.Concerned() {
+		if age := led.Age(now, id); id == m.node.ID || age >= 0 && age < int64(m.node.Live)/2 {
+			continue
+		}
+		if led.Active() == m.node.Epoch.ID && m.node.Epoch.Position(id) < 0 {
+			continue // a peer that is behind still names it, but the next epoch cannot
+		}
+		life, s := max(led.HighestOf(id), 1), before[id]
+		if m.node.Epoch.Forced[id] >= life {
+			continue
+		}
+		if s == nil || s.life != life || s.own != led.PeerRow(id) {
+			s = &silence{life, led.PeerRow(id), now, map[ledger.NodeID]report{}}
+		}
+		m.silent[id] = s
+		if m.gather(now, id, s); m.ended(now, s) {
+			dead[m.node.Dir.Name(id)] = life
+		}
+	}
+	return dead
+}
+
+// missesMember reports whether this node hears a majority, and has not heard some member for
+// as long as a lease lasts.
+func (m *Manager) missesMember(now int64) bool {
+	limit := int64(m.changes.Document().Auto.RemoveAfter)
+	for _, s := range m.silent {
+		if limit > 0 && now-s.since >= limit {
+			return m.hearsMajority(now)
+		}
+	}
+	return false
+}
+
+func (m *Manager) hearsMajority(now int64) bool {
+	return m.majority(func(id ledger.NodeID) bool { return m.node.Ledger.Live(now, id) })
+}
+
+func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
+	for _, r := range m.rosters {
+		for _, id := range r.members {
+			row := m.node.Ledger.WholeRow(id)
+			if row == nil || id == silent {
+				continue
+			}
+			var heard ledger.Heard
+			if int(silent) < len(row.Heard) {
+				heard = row.Heard[silent]
+			}
+			//mutant:silence-proved set false at 2
+			if was := s.reports[id]; was.life != row.Inc || was.heard != heard {
+				s.reports[id] = report{row.Inc, heard, now}
+			}
+		}
+	}
+}
+
+// ended reports whether there was an instant at which the life had no lease
+// (rules "silence-proved" and "silence-majority").
+func (m *Manager) ended(now int64, s *silence) bool {
+	var longest time.Duration
+	for _, r := range m.rosters {
+		if r.removeAfter == 0 {
+			return false
+		}
+		longest = max(longest, r.removeAfter)
+	}
+	//mutant:silence-proved/early set # / 2
+	wait := int64(longest+m.cfg.Guard) + (int64(longest)/1_000_000+1)*m.cfg.EpsPPM // rule "drift-margin"
+
+	// A report is true at least until this node sent the row that it acknowledges.
+	instant, from := now, map[ledger.NodeID]int64{m.node.ID: s.since + wait}
+	if s.own == nil || s.own.Inc != s.life || s.own.Epoch.Less(m.base) {
+		from[m.node.ID] = max(s.since, m.baseAt) + wait // it may have a lease from an earlier roster
+	}
+	for id, r := range s.reports {
+		row := m.node.Ledger.WholeRow(id)
+		if row == nil || row.Epoch != m.node.Epoch.ID { // under another epoch it may omit the node
+			continue
+		}
+		if sent, ok := m.node.Ledger.EchoOf(row); ok && sent >= r.since+wait {
+			instant, from[id] = min(instant, sent), r.since+wait
+		}
+	}
+	counts := func(id ledger.NodeID) bool {
+		at, ok := from[id]
+		return ok && at <= instant
+	}
+	//mutant:silence-majority set true at 2
+	return counts(m.node.ID) && m.majority(counts)
+}
+
+// majority reports whether more than half of each roster counts (rule "every-roster").
+func (m *Manager) majority(counts func(ledger.NodeID) bool) bool {
+	//mutant:every-roster set #[:1]
+	for _, r := range m.rosters {
+		n := 0
+		for _, id := range r.members {
+			if counts(id) {
+				n++
+			}
+		}
+		//mutant:silence-majority/half set #1 < #2
+		if 2*n <= len(r.members) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,43 @@
+package frontend
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/remedy"
+)
+
+// newAccessLog shows tenants as subak top does.
+func newAccessLog(cfg *config.Config, log *slog.Logger) *accesslog.Log {
+	return accesslog.New(accesslog.Config{
+		Node: cfg.Node.Name, Names: cfg.Usage.Names, Log: log,
+		TenantID: func(name string) uint64 { return uint64(epoch.IDOf(name)) },
+	})
+}
+
+// planAccessLog adds the step that changes the access log.
+func (e *edit) planAccessLog(c config.AccessLog) error {
+	requests := accesslog.Requests(max(0, slices.Index(c.Requests.Choices(), string(c.Requests))))
+	commit, discard, err := e.deps.access.Prepare(requests, c.File)
+	if err != nil {
+		return remedy.FieldError("access_log.file", err,
+			"name a file in a directory that the node may write to, such as /var/log/subak under systemd, or remove the field to use standard output")
+	}
+	e.steps = append(e.steps, func(starter) { commit() })
+	e.undos = append(e.undos, func() error { discard(); return nil })
+	return nil
+}
+
+func accessCollectors(l *accesslog.Log) []prometheus.Collector {
+	return []prometheus.Collector{
+		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "budget_access_log_written_total", Help: "Lines written to the access log."},
+			func() float64 { written, _ := l.Counts(); return float64(written) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "budget_access_log_dropped_total", Help: "Lines of the access log that were lost because its output was slow or failed."},
+			func() float64 { _, dropped := l.Counts(); return float64(dropped) }),
+	}
+}

@@ -1,0 +1,70 @@
+package frontend
+
+import (
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keys/asks"
+)
+
+// askPath is where nginx and HAProxy ask about the requests that a key limit may match.
+const askPath = quota.Path + "/ask"
+
+// staleEvery is how often an old snippet is mentioned in the log.
+const staleEvery = time.Minute
+
+// snippetWatch notices proxies whose snippet is older than the key limits.
+type snippetWatch struct {
+	wanted  atomic.Pointer[digest]
+	quietTo atomic.Int64 // on the lease clock
+}
+
+type digest struct {
+	of   *keylimit.Limits
+	text string
+}
+
+func (s *snippetWatch) digestOf(limits *keylimit.Limits) string {
+	d := s.wanted.Load()
+	if d == nil || d.of != limits {
+		var all []policy.Limit
+		for _, e := range limits.Entries {
+			all = append(all, e.Limit)
+		}
+		d = &digest{limits, asks.PlanForProxy(all).Digest()}
+		s.wanted.Store(d)
+	}
+	return d.text
+}
+
+// isCurrent reports whether a proxy knows the key limits in force, and warns if not.
+func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
+	limits := deps.Keys.Limits()
+	if limits == nil {
+		return true
+	}
+	if want := s.digestOf(limits); want == "" || want == r.Header.Get(asks.DigestField) {
+		return true
+	}
+	if now, quietTo := deps.Now(), s.quietTo.Load(); now >= quietTo && s.quietTo.CompareAndSwap(quietTo, now+int64(staleEvery)) {
+		deps.Log.Warn("a proxy's snippet was written for other key limits, so some may not apply there",
+			"proxy", r.RemoteAddr, "fix", "run subak snippet again, add the lines that it names, and reload the proxy")
+	}
+	return false
+}
+
+// serveProxies answers nginx and HAProxy.
+func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaDoor) {
+	if !q.admits(w, r) {
+		return
+	}
+	if current := d.snippets.isCurrent(r, &d.deps); r.URL.Path == askPath {
+		d.gate.Load().ServeAsk(w, r, current)
+	} else {
+		q.service.ServeHTTP(w, r)
+	}
+}

@@ -1,0 +1,172 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"sync"
+
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/enforce/tlsfiles"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/remedy"
+)
+
+// envoyDoor is a gRPC door for Envoys. Its rules and limiters are replaced in place; the
+// server and its connections stay, unless TLS or the choice of services changes.
+type envoyDoor struct {
+	deps     Deps
+	planners *planners
+	cfg      config.Envoy
+	rates    *envoy.Door // nil without the rate limit service
+	quota    *planner    // nil without the quota service
+	limits   *rateLimit  // nil without ratelimit
+
+	nodeServes func() bool
+}
+
+func (ds *Doors) newEnvoyDoor() *envoyDoor {
+	return &envoyDoor{deps: ds.deps, planners: ds.planners, nodeServes: func() bool { return ds.start != nil }}
+}
+
+func (*envoyDoor) listen(address string, at int, name string) (net.Listener, error) {
+	l, err := envoy.Listen(context.Background(), address)
+	if err != nil {
+		return nil, remedy.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
+	}
+	return l, nil
+}
+
+func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
+	ec := c.Service()
+	var service *envoy.Service
+	var quotas *planner
+	var qc quota.Config
+	limits, err := d.nextRateLimit(c)
+	if c.RLS && err == nil {
+		service, err = d.nextService(c.Name, ec, limits)
+	}
+	if c.Quota.Enabled && err == nil {
+		qc = quota.Config{Name: c.Name, OnUnknown: ec.OnUnknown, Shadow: c.Shadow, TTL: c.Quota.TTL}
+		if qc.Matcher, err = envoy.NewMatcher(ec); err == nil {
+			quotas, err = d.planners.next(d.quota, qc)
+		}
+	}
+	if err != nil {
+		return r, fmt.Errorf("node: envoy door %q: %w", c.Name, err)
+	}
+	if service == nil && quotas == nil {
+		return r, remedy.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
+	}
+	rates := d.rates
+	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always so for a new door
+		if rates = nil; service != nil {
+			rates = envoy.NewDoor(service)
+		}
+		r.restart = "TLS or services"
+		r.server, err = d.newServer(c, at, rates, quotas)
+	}
+	r.commit = func() {
+		if limits == nil {
+			d.limits.close()
+		} else {
+			limits.follow(c.RateLimit)
+		}
+		d.limits = limits
+		if d.cfg, d.rates, d.quota = *c, rates, quotas; rates != nil {
+			rates.Swap(service)
+		}
+		if quotas == nil {
+			return
+		}
+		if err := quotas.Renew(qc, d.deps.Budgets()); err != nil { // it was checked before
+			d.deps.Log.Error("quota service keeps its previous rules and limits", "listener", c.Name, "err", err)
+		}
+	}
+	return r, err
+}
+
+// service returns the rate limit service in force, or nil.
+func (d *envoyDoor) service() *envoy.Service {
+	if d.rates == nil {
+		return nil
+	}
+	return d.rates.Service()
+}
+
+// nextService makes a rate limit service that continues the counters of the present one.
+func (d *envoyDoor) nextService(name string, ec envoy.Config, limits *rateLimit) (*envoy.Service, error) {
+	if s := d.service(); s != nil && limits == d.limits {
+		return s.Renew(ec, d.deps.Budgets())
+	}
+	var tree *ratelimit.Service
+	if limits != nil {
+		tree = limits.Service
+	}
+	return envoy.New(ec, envoy.Deps{
+		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Rand: rand.Uint64, Hash: d.deps.Tenant, Log: d.deps.Log, Access: d.deps.access,
+		Keys: d.deps.Keys, RateLimit: tree,
+		Missing: func(t envoy.Target) {
+			d.deps.Log.Warn("a rule's budget or class is not in force: its descriptors are handled by on_unknown", "listener", name, "budget", t.Budget, "class", t.Class)
+		},
+	})
+}
+
+func (d *envoyDoor) planner() *planner { return d.quota }
+
+func (d *envoyDoor) close() { d.limits.close() }
+
+// newServer reads the TLS files. Of rates and quotas one may be nil.
+func (d *envoyDoor) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {
+	s := &grpcServer{log: d.deps.Log}
+	sc := envoy.ServerConfig{Ready: d.deps.Ready, Log: d.deps.Log, MaxAge: c.MaxAge, MaxAgeGrace: c.MaxAgeGrace}
+	if tc := c.TLS.Files(); tc != nil {
+		var err error
+		if s.files, err = tlsfiles.Open(*tc, "h2"); err != nil {
+			return nil, remedy.TLSError(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy door %q: %w", c.Name, err))
+		}
+		sc.TLS = s.files.TLS()
+	}
+	var parts []envoy.Part
+	if rates != nil {
+		parts = append(parts, rates)
+	}
+	if quotas != nil {
+		parts = append(parts, quotas)
+	}
+	s.Server = envoy.NewServer(sc, parts...)
+	return s, nil
+}
+
+// grpcServer is an envoy.Server as a server.
+type grpcServer struct {
+	*envoy.Server
+	files *tlsfiles.Files // nil without TLS
+	log   *slog.Logger
+}
+
+// Serve watches the TLS files for as long as it accepts.
+func (s *grpcServer) Serve(l net.Listener) error {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if s.files != nil {
+		watcher.Go(func() { s.files.Watch(ctx, s.log) })
+	}
+	return s.Server.Serve(l)
+}
+
+func (s *grpcServer) Close() error { s.Server.Close(); return nil }
+
+func (s *grpcServer) ReloadTLS() (err error) {
+	if s.files != nil {
+		_, err = s.files.Reload()
+	}
+	return err
+}

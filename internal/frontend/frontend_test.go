@@ -1,0 +1,176 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"go.uber.org/goleak"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/config"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func parse(t *testing.T, doors string) *config.Config {
+	t.Helper()
+	cfg, err := config.Parse("a", []byte(`
+cluster: {name: test, single: true}
+node: {name: a}
+nodes: [{name: a}]
+budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]}]
+`+doors))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfg
+}
+
+// open returns doors whose limiters are new at every renewal, and the parts that they start.
+func open(t *testing.T, cfg *config.Config) (*Doors, *[]func(context.Context) error) {
+	t.Helper()
+	now := clock.NewBoot().Now
+	ds := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Budgets: func() gate.Budgets {
+		return gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now())}}
+	}})
+	var parts []func(context.Context) error
+	ds.start = func(f func(context.Context) error) { parts = append(parts, f) }
+	if err := ds.Set(cfg); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ds.Close() })
+	return ds, &parts
+}
+
+// Whatever else the node has to do, a door that is gone refuses connections from
+// the return of Set on, so that its address is free for the next reload; and
+// a server that comes to run only then ends in peace.
+func TestADoorThatIsGoneRefusesAtOnce(t *testing.T) {
+	ds, parts := open(t, parse(t, `listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low}}]`))
+	address := ds.Addrs()[0].String()
+	if err := ds.Set(&config.Config{}); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := net.Dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a door that is gone: %v, want connection refused", err)
+		if c != nil {
+			c.Close()
+		}
+	}
+	if len(*parts) != 2 {
+		t.Fatalf("%d parts, want the door's server and its end", len(*parts))
+	}
+	for _, part := range []func(context.Context) error{(*parts)[1], (*parts)[0]} { // the server comes last
+		if err := part(context.Background()); err != nil {
+			t.Error(err)
+		}
+	}
+	ds.retiring.Wait()
+}
+
+const steeredAndQuotas = `
+listeners:
+  - {name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low}, steering: price,
+     backends: [{name: x, url: "http://127.0.0.1:1", capacity: 9/s}, {name: y, url: "http://127.0.0.1:2", capacity: 9/s}]}
+  - {name: proxies, listen: "127.0.0.1:0", default: {budget: origin, class: low}, quota: {enabled: true}}
+envoy: [{name: envoys, listen: "127.0.0.1:0", default: {budget: origin, class: low}, quota: {enabled: true, ttl: 1s}}]
+`
+
+func TestServersQuotasAndEjectionsOutliveEpochsAndReloads(t *testing.T) {
+	ds, parts := open(t, parse(t, steeredAndQuotas))
+	edge := ds.listeners[0].kind
+	edge.gate.Load().Routes().Eject(1, "refused")
+	started, quotas := len(*parts), ds.quotaServices()
+	for _, c := range []struct{ name, file string }{
+		{"an epoch", ""},
+		{"a reload of the rules", strings.ReplaceAll(steeredAndQuotas, "class: low", "class: high")},
+		{"a reload of the backends", strings.Replace(steeredAndQuotas, ":1", ":3", 1)},
+	} {
+		before, rates := edge.gate.Load(), ds.envoys[0].kind.service()
+		if c.file == "" {
+			ds.Renew()
+		} else if err := ds.Set(parse(t, c.file)); err != nil {
+			t.Fatal(err)
+		}
+		if edge.gate.Load() == before || ds.envoys[0].kind.service() == rates {
+			t.Errorf("%s: a door keeps its old limiters", c.name)
+		}
+		if edge.gate.Load().Routes().Health(1).Down == "" {
+			t.Errorf("%s: the failing backend is used again", c.name)
+		}
+		if len(*parts) != started || !slices.Equal(ds.quotaServices(), quotas) {
+			t.Errorf("%s: a server or a quota service began anew", c.name)
+		}
+	}
+}
+
+func TestAReloadThatFailsAtItsLastDoorChangesNone(t *testing.T) {
+	ds, _ := open(t, parse(t, steeredAndQuotas))
+	before, addrs := ds.listeners[0].kind.gate.Load(), fmt.Sprint(ds.Addrs())
+	missing := fmt.Sprintf("envoys, tls: {cert_file: %q, key_file: %[1]q},", filepath.Join(t.TempDir(), "none"))
+	if err := ds.Set(parse(t, strings.Replace(steeredAndQuotas, "envoys,", missing, 1))); err == nil {
+		t.Fatal("a door without its certificate was accepted")
+	}
+	if ds.listeners[0].kind.gate.Load() != before || fmt.Sprint(ds.Addrs()) != addrs {
+		t.Error("a door has changed")
+	}
+	if ds.Renew(); ds.listeners[0].kind.gate.Load() == before {
+		t.Error("the next epoch does not reach the doors")
+	}
+}
+
+// The listeners' own planner stays when a door for Envoys takes over, because its quotas have
+// yet to run out. It must not stay with limiters that are gone.
+func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
+	without, _, _ := strings.Cut(steeredAndQuotas, "envoy:")
+	ds, _ := open(t, parse(t, without))
+	question := httptest.NewRequest(http.MethodPost, "http://subak"+quota.Path, strings.NewReader(`{"holder": "nginx", "buckets": [{"budget": "origin", "class": "low"}]}`))
+	question.Header.Set("Content-Type", "application/json")
+	ds.listeners[1].kind.ServeHTTP(httptest.NewRecorder(), question)
+	classes := func() int {
+		return testutil.CollectAndCount(quota.NewCollector(ds.quotaServices), "budget_quota_held_rate")
+	}
+	if err := ds.Set(parse(t, steeredAndQuotas)); err != nil || classes() != 1 {
+		t.Fatalf("after the reload: %v, and quotas of %d classes, want 1", err, classes())
+	}
+	ds.planners.deps.Budgets = func() gate.Budgets { return nil }
+	if ds.Renew(); classes() != 0 {
+		t.Error("a budget that is gone still has quotas")
+	}
+}
+
+func TestAListenerWithoutSteeringProbesItsBackendsAndRaisesAnAlarm(t *testing.T) {
+	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Host == "www.example.com" && r.Header.Get("X-Key") == "k" {
+			w.WriteHeader(http.StatusTeapot)
+		}
+	}))
+	defer backend.Close()
+	ds, _ := open(t, parse(t, fmt.Sprintf(`listeners: [{name: edge, listen: "127.0.0.1:0", default: {budget: origin, class: low},
+  backends: [{url: %q}], probe: {path: "/?token=sesame", host: www.example.com, headers: {X-Key: k}, interval: 100ms}}]`, backend.URL)))
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	done := make(chan error)
+	go func() { done <- ds.steering.run(ctx) }()
+	defer func() { cancel(); <-done }()
+	for len(ds.Alarms()) == 0 && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if got := fmt.Sprint(ds.Alarms()); !strings.Contains(got, "it answers 418 to GET /") || strings.Contains(got, "sesame") {
+		t.Errorf("alarms: %s", got)
+	}
+}

@@ -1,0 +1,105 @@
+package frontend
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/remedy"
+)
+
+// listener is a door for HTTP requests. Its gate is replaced as a whole when rules or
+// limiters change; requests under way finish with the gate they met.
+type listener struct {
+	deps  Deps
+	cfg   config.Listener
+	keeps bool                      // gate.Config.KeepsBodies of cfg
+	gate  atomic.Pointer[gate.Gate] // nil until the door is open
+	quota atomic.Pointer[quotaDoor] // nil unless it assigns quotas
+
+	snippets snippetWatch
+	keys     *keyFile // nil without auth
+}
+
+func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if q := d.quota.Load(); q != nil && (r.URL.Path == quota.Path || r.URL.Path == askPath) {
+		d.serveProxies(w, r, q)
+		return
+	}
+	d.gate.Load().ServeHTTP(w, r)
+}
+
+func (d *listener) listen(address string, at int, name string) (l net.Listener, err error) {
+	if d.deps.Listen != nil {
+		l, err = d.deps.Listen(address)
+	} else {
+		l, err = net.Listen("tcp", address)
+	}
+	if err != nil {
+		return nil, remedy.ListenError(fmt.Sprintf("listeners[%d].listen", at), fmt.Errorf("listener %q: %w", name, err))
+	}
+	return l, nil
+}
+
+func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
+	gc, err := l.Gate()
+	if err != nil {
+		return renewal{}, err
+	}
+	keys, err := d.keyFileOf(l)
+	if err != nil {
+		return renewal{}, err
+	}
+	if keys != nil {
+		gc.Teams = &keys.keys
+	}
+	before := d.gate.Load()
+	g, err := d.nextGate(l, gc)
+	if err != nil {
+		return renewal{}, fmt.Errorf("node: listener %q: %w", l.Name, err)
+	}
+	r := renewal{restart: "TLS, limits, PROXY protocol or mode", discard: g.Close, commit: func() {
+		d.cfg, d.keys, d.keeps = *l, keys, gc.KeepsBodies()
+		if d.gate.Store(g); before != nil {
+			before.Close()
+		}
+	}}
+	if before != nil && d.cfg.TLS == l.TLS && reflect.DeepEqual(d.cfg.Limits, l.Limits) && checksOnly(&d.cfg) == checksOnly(l) &&
+		d.keeps == gc.KeepsBodies() && slices.Equal(d.cfg.ProxyProtocolFrom, l.ProxyProtocolFrom) {
+		return r, nil
+	}
+	if r.server, err = gate.NewServer(gc, d, d.deps.Log); err != nil {
+		err = remedy.TLSError(fmt.Sprintf("listeners[%d].tls", at), fmt.Errorf("listener %q: %w", l.Name, err))
+	}
+	return r, err
+}
+
+// nextGate makes a gate that carries on what the present one has learned.
+func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, error) {
+	gc.Steering = d.steering(l)
+	if g := d.gate.Load(); g != nil {
+		return g.Renew(gc, d.deps.Budgets())
+	}
+	return gate.New(gc, gate.Deps{
+		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
+		Keys: d.deps.Keys, Room: d.deps.room, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending, Transport: d.deps.Backends,
+		Missing: func(t gate.Target) {
+			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
+		},
+	})
+}
+
+// checksOnly reports whether a listener has nothing to do but answer checks.
+func checksOnly(l *config.Listener) bool { return l.Check.Enabled && len(l.Backends) == 0 }
+
+// planner is nil: all listeners share one.
+func (*listener) planner() *planner { return nil }
+
+func (d *listener) close() { d.gate.Load().Close() }

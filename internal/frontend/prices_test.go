@@ -1,0 +1,48 @@
+package frontend
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "prices.json")
+	p := &prices{log: slog.New(slog.DiscardHandler), named: make(chan struct{}, 1)}
+	load := func() error {
+		e := &edit{deps: Deps{prices: p}}
+		err := e.planPrices(&config.Config{Prices: &config.Prices{File: file}})
+		e.do(nil)
+		return err
+	}
+	write := func(text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p.look()
+		p.look()
+	}
+	expect := func(when string, micro int64, problems int) {
+		if got, _ := p.Load().Listed("m").Estimate(1, 0); got != micro || len(p.problems()) != problems {
+			t.Errorf("%s: a token costs %d, with the problems %q", when, got, p.problems())
+		}
+	}
+	if load() == nil {
+		t.Error("a node starts without its table")
+	}
+	write(`{"m": {"input_cost_per_token": 1e-6, "output_cost_per_token": 0}}`)
+	if err := load(); err != nil {
+		t.Fatal(err)
+	}
+	write(`{"m": {"input_cost_per_token": 2e-6, "outp`)
+	expect("cut off", 1, 1)
+	if err := load(); err != nil {
+		t.Errorf("the table stops a reload: %v", err)
+	}
+	expect("after a reload", 1, 1)
+	write(`{"m": {"input_cost_per_token": 2e-6, "output_cost_per_token": 0}}`)
+	expect("mended", 2, 0)
+}

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package frontend
+
+import "net"
+
+func hasQueue(net.Listener) bool { return false }

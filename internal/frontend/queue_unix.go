@@ -1,0 +1,27 @@
+//go:build unix
+
+package frontend
+
+import (
+	"net"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// hasQueue reports whether a connection waits in the kernel to be accepted.
+func hasQueue(l net.Listener) (waiting bool) {
+	c, ok := l.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = raw.Control(func(fd uintptr) { // fails where the socket is closed already
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		waiting = n > 0
+	})
+	return waiting
+}

@@ -1,0 +1,48 @@
+//go:build unix
+
+package frontend
+
+import (
+	"net"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// lateListener accepts only when somebody looks at its queue.
+type lateListener struct {
+	*net.TCPListener
+	accept func()
+	looks  int
+}
+
+func (l *lateListener) SyscallConn() (syscall.RawConn, error) {
+	if l.looks++; l.looks == 3 {
+		l.accept()
+	}
+	return l.TCPListener.SyscallConn()
+}
+
+func TestASocketThatShutsLetsItsQueueBeAcceptedFirst(t *testing.T) {
+	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, err := net.Dial("tcp", tcp.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for end := time.Now().Add(time.Minute); !hasQueue(tcp) && time.Now().Before(end); {
+		time.Sleep(time.Millisecond) // the last packet of the handshake is on its way
+	}
+	l := &lateListener{TCPListener: tcp}
+	s, accepted := &socket{listener: l, tenure: newTenure(l, nil)}, false
+	l.accept = func() {
+		c, err := s.tenure.Accept()
+		accepted = err == nil && c.Close() == nil
+	}
+	if s.shut(); !accepted || l.looks != 3 {
+		t.Errorf("accepted: %v, after %d looks at the queue, want 3", accepted, l.looks)
+	}
+}

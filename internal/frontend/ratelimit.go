@@ -1,0 +1,228 @@
+package frontend
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	ratelimitv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/ratelimit/source"
+	"github.com/subak-io/subak/internal/ratelimit/xds"
+	"github.com/subak-io/subak/internal/remedy"
+)
+
+// rateLimit is the part of a door for Envoys that follows envoyproxy/ratelimit's configuration.
+type rateLimit struct {
+	*ratelimit.Service
+	log       *slog.Logger
+	collector prometheus.Collector
+
+	source ruleSource
+	stop   func() // waits for the follower; nil before the first
+}
+
+// ruleSource is where the configuration comes from. One of the two is set.
+type ruleSource struct {
+	dir source.Dir
+	xds *xds.XDS
+}
+
+func newRateLimit(name string, deps Deps) *rateLimit {
+	log := deps.Log.With("listener", name)
+	s := ratelimit.New(ratelimit.Deps{Keys: deps.Keys, Wall: time.Now, Log: log, Names: deps.names})
+	return &rateLimit{Service: s, log: log, collector: s.Stats().Collector(nil)}
+}
+
+func sourceOf(c *config.RateLimit) ruleSource {
+	x := c.XDS
+	if x == nil {
+		return ruleSource{dir: source.Dir{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
+	}
+	return ruleSource{xds: &xds.XDS{
+		Address: x.Address, Node: x.Node, Metadata: x.Metadata, Headers: x.Headers, Merge: c.MergeDomains,
+		TLS: x.TLS, CertFile: x.CertFile, KeyFile: x.KeyFile, CAFile: x.CAFile, ServerName: x.ServerName,
+		MaxBytes: x.MaxBytes, RetryMin: x.RetryMin, RetryMax: x.RetryMax,
+	}}
+}
+
+// nextRateLimit returns what the door is to have, which may be nil. It starts nothing.
+func (d *envoyDoor) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
+	if c.RateLimit == nil {
+		return nil, nil
+	}
+	if x := sourceOf(c.RateLimit).xds; x != nil && (d.limits == nil || !reflect.DeepEqual(x, d.limits.source.xds)) {
+		if err := x.Validate(); err != nil {
+			return nil, err
+		}
+	}
+	if d.limits != nil {
+		return d.limits, nil
+	}
+	r := newRateLimit(c.Name, d.deps)
+	// A door without limits makes its node unready, and a reload may reach all nodes at once.
+	if from := sourceOf(c.RateLimit); from.xds == nil && d.nodeServes() {
+		t, err := source.LoadDir(from.dir)
+		if err != nil {
+			return nil, fmt.Errorf("ratelimit.dir: %w", err)
+		}
+		r.Load(t, nil)
+	}
+	return r, nil
+}
+
+// follow puts c in force. After a change of the source, the old tree stays until there is a new one.
+func (r *rateLimit) follow(c *config.RateLimit) {
+	r.Set(c.Settings)
+	from := sourceOf(c)
+	if r.stop != nil && reflect.DeepEqual(from, r.source) {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	before, done := r.stop, make(chan struct{})
+	r.source, r.stop = from, func() { cancel(); <-done }
+	go func() {
+		defer close(done)
+		if before != nil {
+			before()
+		}
+		if from.xds == nil {
+			source.FollowDir(ctx, from.dir, r.Load)
+			return
+		}
+		x := *from.xds
+		x.Log = r.log
+		xds.FollowXDS(ctx, x, r.Load)
+	}()
+}
+
+func (r *rateLimit) close() {
+	if r != nil && r.stop != nil {
+		r.stop()
+	}
+}
+
+// RateLimits returns the services of the doors that have ratelimit, in the order of the file.
+func (ds *Doors) RateLimits() (all []*ratelimit.Service) {
+	ds.eachRateLimit(func(_ string, r *rateLimit) { all = append(all, r.Service) })
+	return all
+}
+
+func (ds *Doors) eachRateLimit(visit func(name string, r *rateLimit)) {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	for _, d := range ds.envoys {
+		if d.kind.limits != nil {
+			visit(d.name, d.kind.limits)
+		}
+	}
+}
+
+// Unready says what a door still waits for, or is empty.
+func (ds *Doors) Unready() (reason string) {
+	ds.eachRateLimit(func(name string, r *rateLimit) {
+		if why := r.Unready(); why != "" {
+			reason = fmt.Sprintf("envoy door %s: %s", name, why)
+		}
+	})
+	return reason
+}
+
+// Problems has a line for each door whose last rate limit configuration was refused.
+func (ds *Doors) Problems() (lines []string) {
+	ds.eachRateLimit(func(name string, r *rateLimit) {
+		if why := r.Problem(); why != "" {
+			lines = append(lines, fmt.Sprintf("envoy door %s: %s", name, why))
+		}
+	})
+	return append(lines, ds.deps.prices.problems()...)
+}
+
+// rateLimitMetrics exports envoyproxy/ratelimit's metrics, each with its door's name.
+type rateLimitMetrics struct{ *Doors }
+
+// Describe sends nothing, because the names are known only once they are used.
+func (rateLimitMetrics) Describe(chan<- *prometheus.Desc) {}
+
+func (m rateLimitMetrics) Collect(out chan<- prometheus.Metric) {
+	var all []prometheus.Collector
+	m.eachRateLimit(func(name string, r *rateLimit) {
+		all = append(all, prometheus.WrapCollectorWith(prometheus.Labels{"door": name}, r.collector))
+	})
+	for _, c := range all { // without the doors' lock, which the node's loop needs
+		c.Collect(out)
+	}
+}
+
+// jsonDoor serves /json and /healthcheck for a door for Envoys.
+type jsonDoor struct {
+	deps    Deps
+	at      int // of that door, in the file
+	started bool
+	rates   atomic.Pointer[envoy.Door]
+}
+
+// jsonEntry is what a jsonDoor is configured by.
+type jsonEntry struct {
+	name, address string
+	at            int
+	of            *envoyDoor
+}
+
+// planJSON must follow the plan of the doors for Envoys, whose commits then come first.
+func (ds *Doors) planJSON(e *edit, cfg *config.Config, envoys []*door[*envoyDoor]) ([]*door[*jsonDoor], error) {
+	var entries []jsonEntry
+	for i := range cfg.Envoy {
+		if c := &cfg.Envoy[i]; c.RateLimit != nil && c.RateLimit.HTTP != nil {
+			entries = append(entries, jsonEntry{c.Name + "/http", c.RateLimit.HTTP.String(), i, envoys[i].kind})
+		}
+	}
+	return plan(e, ds.jsons, entries, func() *jsonDoor { return &jsonDoor{deps: ds.deps} },
+		func(j *jsonEntry) (string, string) { return j.name, j.address })
+}
+
+var _ kind[jsonEntry] = (*jsonDoor)(nil)
+
+func (d *jsonDoor) listen(address string, _ int, name string) (net.Listener, error) {
+	l, err := envoy.Listen(context.Background(), address)
+	if err != nil {
+		return nil, remedy.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
+	}
+	return l, nil
+}
+
+// jsonTimeout bounds the reading of a request, and the writing of its answer.
+const jsonTimeout = 10 * time.Second
+
+func (d *jsonDoor) prepare(j *jsonEntry, _ int) (r renewal, err error) {
+	if d.at = j.at; !d.started {
+		r.server = jsonServer{&http.Server{
+			Handler: ratelimit.Handler(d.ask, d.deps.Ready), ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelDebug),
+			ReadTimeout: jsonTimeout, WriteTimeout: jsonTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
+		}}
+	}
+	r.commit = func() { d.started = true; d.rates.Store(j.of.rates) }
+	return r, nil
+}
+
+func (d *jsonDoor) ask(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
+	return d.rates.Load().Service().ShouldRateLimit(ctx, r)
+}
+
+func (*jsonDoor) planner() *planner { return nil }
+
+func (*jsonDoor) close() {}
+
+// jsonServer is an http.Server as a server.
+type jsonServer struct{ *http.Server }
+
+func (jsonServer) ReloadTLS() error { return nil }

@@ -1,0 +1,195 @@
+package frontend
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/allocator/steer"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/route"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core/steering"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/weights"
+)
+
+// steered runs what backends need beside the requests: probes, and the export of weights.
+// Doors.mu guards the lists.
+type steered struct {
+	listeners []steering.Listener
+	exporters []*weights.WeightExporter
+	next      chan []worker // replaces the running workers; it has room for one list
+}
+
+type worker interface{ Run(context.Context) }
+
+// steering returns the steering of the door's next gate, or nil.
+func (d *listener) steering(l *config.Listener) *gate.Steering {
+	if !l.Steering.On() {
+		return nil
+	}
+	s := &gate.Steering{Table: d.routeTable(l), Metric: l.Metric()}
+	if l.Sticky != nil {
+		s.Sticky = gate.Sticky(*l.Sticky)
+	}
+	return s
+}
+
+// routeTable keeps the door's table if the backends are the same, and otherwise its ejections.
+func (d *listener) routeTable(l *config.Listener) *route.Table {
+	var old *route.Table
+	var before []config.Backend
+	if d.cfg.Steering.On() {
+		old, before = d.gate.Load().Routes(), d.cfg.Backends
+	}
+	if slices.EqualFunc(before, l.Backends, func(a, b config.Backend) bool { return a.URL == b.URL && a.Name == b.Name }) {
+		return old
+	}
+	var names []string
+	var capacities []float64
+	for _, b := range l.Backends {
+		names, capacities = append(names, b.Label()), append(capacities, b.PerSecond())
+	}
+	table := route.NewTable(names, capacities)
+	for k, was := range before {
+		j := slices.IndexFunc(l.Backends, func(b config.Backend) bool { return b.URL == was.URL })
+		if cause := old.Health(k).Down; j >= 0 && cause != "" {
+			table.Eject(j, cause)
+		}
+	}
+	return table
+}
+
+// follow replaces the workers by those of the listeners in force.
+func (s *steered) follow(cfg *config.Config, listeners []*door[*listener]) {
+	s.listeners, s.exporters = nil, nil
+	var workers []worker
+	for _, d := range listeners {
+		l, g := &d.kind.cfg, d.kind.gate.Load()
+		if d.kind.keys != nil {
+			workers = append(workers, d.kind.keys)
+		}
+		if workers = append(workers, prober(l, g)); !l.Steering.On() {
+			continue
+		}
+		s.listeners = append(s.listeners, steeredListener(cfg, l, g.Routes()))
+		for _, e := range exporters(l, g.Routes()) {
+			s.exporters, workers = append(s.exporters, e), append(workers, e)
+		}
+	}
+	select {
+	case <-s.next:
+	default:
+	}
+	s.next <- workers
+}
+
+func prober(l *config.Listener, g *gate.Gate) *gate.Prober {
+	p := g.Prober()
+	// Exported weights and sticky keys depend on the latency of probes.
+	p.Always = l.Probe != nil || l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
+	if c := l.Probe; c != nil {
+		p.Path, p.Interval, p.Host, p.Headers = c.Path, c.Interval, c.Host, c.Headers
+	}
+	return p
+}
+
+func steeredListener(cfg *config.Config, l *config.Listener, table *route.Table) steering.Listener {
+	out := steering.Listener{Name: l.Name, Table: table, Metric: l.Metric(), Sticky: l.Sticky != nil, Exported: l.ExportWeights != nil}
+	out.Budget, out.Sheds = cfg.SteeredBudget(l)
+	if string(l.Steering) == steer.Market.String() {
+		out.Method = steer.Market
+	}
+	for _, b := range l.Backends {
+		out.Backends = append(out.Backends, steering.Backend{Name: b.Label(), Capacity: b.PerSecond(), Penalty: b.Penalty})
+	}
+	return out
+}
+
+func exporters(l *config.Listener, table *route.Table) (all []*weights.WeightExporter) {
+	if l.ExportWeights == nil {
+		return nil
+	}
+	var servers []weights.WeightedServer
+	for _, b := range l.Backends {
+		servers = append(servers, weights.WeightedServer{Name: b.Label(), Address: b.Address()})
+	}
+	add := func(p weights.WeightedProxy, interval time.Duration) {
+		all = append(all, &weights.WeightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
+	}
+	if e := l.ExportWeights.Envoy; e != nil {
+		add(weights.WeightsForEnvoy(*e), time.Second)
+	}
+	if e := l.ExportWeights.Nginx; e != nil {
+		add(&weights.WeightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
+	}
+	if e := l.ExportWeights.HAProxy; e != nil {
+		network := "tcp"
+		if filepath.IsAbs(e.Socket) {
+			network = "unix"
+		}
+		add(weights.WeightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
+	}
+	return all
+}
+
+// run runs the newest workers until ctx ends. The former ones stop first, so that two never
+// write the same file.
+func (s *steered) run(ctx context.Context) error {
+	var workers []worker
+	for ctx.Err() == nil {
+		turn, stop := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		for _, w := range workers {
+			running.Go(func() { w.Run(turn) })
+		}
+		select {
+		case workers = <-s.next:
+		case <-ctx.Done():
+		}
+		stop()
+		running.Wait()
+	}
+	return nil
+}
+
+// Steered returns the listeners that steer, for the core to plan.
+func (ds *Doors) Steered() []steering.Listener {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	return ds.steering.listeners
+}
+
+// Alarms names the backends that fail, the proxies that do not get their weights, and the
+// gateways whose costs are not booked.
+func (ds *Doors) Alarms() []api.Alarm {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	var backends, problems, unbooked []string
+	var proxies []string
+	for _, d := range ds.listeners {
+		if words := d.kind.gate.Load().UntrustedProxy(); words != "" {
+			proxies = append(proxies, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, words))
+		}
+		for _, fault := range d.kind.gate.Load().BackendFaults() {
+			backends = append(backends, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, fault))
+		}
+	}
+	for _, e := range ds.steering.exporters {
+		if err := e.Err(); err != nil {
+			problems = append(problems, fmt.Sprintf("a proxy keeps its old weights: %v", err))
+		}
+	}
+	for _, d := range ds.envoys {
+		if s := d.kind.service(); s != nil && s.Unbooked() != "" {
+			unbooked = append(unbooked, fmt.Sprintf("at envoy door %s, domain %q checks with 0 and reports costs afterwards, so it is not limited; "+
+				"fix: set costs_afterwards: true for that domain or rule", d.kind.cfg.Name, s.Unbooked()))
+		}
+	}
+	return slices.Concat(ds.keyAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
+		api.AlarmOf(api.AlarmUntrustedProxy, proxies))
+}

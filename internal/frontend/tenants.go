@@ -1,0 +1,38 @@
+package frontend
+
+import (
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/gateway/teams"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// KnownTenants says which tenants requests can have, with the team files as they are in force.
+func (ds *Doors) KnownTenants() config.KnownTenants {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	lists := map[string]*teams.List{}
+	for _, d := range ds.listeners {
+		if f := d.kind.keys; f != nil && f.keys.List() != nil {
+			lists[f.auth.KeyFile] = f.keys.List()
+		}
+	}
+	return ds.cfg.KnownTenants(lists)
+}
+
+// KeyEntryAlarms names the key limits in force that have an entry for a team which does not exist.
+// Either side may change at any time, so the check of the file is not enough.
+func (ds *Doors) KeyEntryAlarms() []api.Alarm {
+	var limits []policy.Limit
+	if inForce := ds.deps.Keys.Limits(); inForce != nil {
+		for _, e := range inForce.Entries {
+			if len(e.Keys) > 0 {
+				limits = append(limits, e.Limit)
+			}
+		}
+	}
+	if limits == nil {
+		return nil
+	}
+	return api.AlarmOf(api.AlarmKeyEntry, ds.KnownTenants().UnusedEntries(limits...))
+}

@@ -1,0 +1,250 @@
+package llm
+
+import (
+	"bytes"
+	"hash/crc32"
+	"net/http"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/jsonscan"
+)
+
+// Answer reads the answer of a language model as it passes, in constant memory. Call Head, then
+// Write for each piece of the body. It is not safe for concurrent use.
+type Answer struct {
+	scan     jsonscan.Scanner
+	body     jsonscan.Writer // the scanner, or what finds JSON for it
+	perToken int64           // the weight of text that a token stands for
+
+	turn
+	// A session has many turns, whose usages add up.
+	session   bool
+	past      Tally
+	lastInput int64
+
+	model, tier      string
+	groq             bool
+	raisedIn         int64 // the last document that raised the cost
+	ended            bool  // the stream has sent its last event
+	quotes, saysMore bool  // the answer has a quotation; it has anything else
+	embeds           bool
+	omitsZero        bool // Ollama leaves out the count of a prompt that was all in its cache
+
+	// These name a document by its number plus 1, so that 0 is none.
+	failedIn  int64 // the first error
+	soundIn   int64 // its delta is sound in base64
+	heardIn   int64 // its delta is what the caller has said
+	bareIn    int64 // its member "text" is generated
+	lastText  textSeen
+	lastEntry entry
+}
+
+// turn is what was said about one generation.
+type turn struct {
+	values    [counts]int64
+	steps     [counts - stepInput]int64 // the sums in the document seenIn
+	seenIn    int64                     // the document with the last value, plus 1
+	coveredIn int64                     // the last one that raised the output, plus 1
+	begun     bool
+
+	all, fresh text // generated; what of it came after coveredIn
+	stale      bool // some came after seenIn
+
+	several   bool  // the answer has more than one choice
+	oneChoice int64 // the highest choiceOutput
+}
+
+type text struct{ pieces, weight int64 }
+
+// textSeen recognizes a text that a server repeats in a second field of the same event.
+type textSeen struct {
+	in, weight  int64
+	head, field uint32
+}
+
+// entry is an object of a list such as [{"modality": "AUDIO", "tokenCount": 5}].
+type entry struct {
+	object, count int64
+	label         string
+}
+
+// NewAnswer returns a reader that takes so many letters for a token, where it has to guess.
+func NewAnswer(lettersPerToken int64) *Answer {
+	a := &Answer{perToken: lettersPerToken}
+	a.scan.Found, a.scan.Elements, a.body = a.found, true, &a.scan
+	return a
+}
+
+// Head reads the answer's status and headers.
+func (a *Answer) Head(status int, h http.Header) {
+	a.body, a.session = a.scan.Framed(status, h), status == http.StatusSwitchingProtocols
+	a.groq = h["X-Groq-Region"] != nil
+	a.Trailer(h)
+}
+
+// Trailer reads the counts in headers or trailers.
+func (a *Answer) Trailer(h http.Header) {
+	for k, name := range countHeaders {
+		for _, line := range h[name] {
+			for value := range strings.SplitSeq(line, ",") {
+				a.note(kind(k), jsonscan.Amount([]byte(strings.TrimSpace(value))), false)
+			}
+		}
+	}
+}
+
+// Write reads a piece of the decompressed body.
+func (a *Answer) Write(p []byte) {
+	a.body.Write(p)
+	a.endTurn()
+}
+
+// document returns the number of the one being read, plus 1.
+func (a *Answer) document() int64 { return a.scan.Documents + 1 }
+
+func (a *Answer) endTurn() {
+	if a.session && a.seenIn > 0 && a.seenIn < a.document() {
+		t := a.stated()
+		a.past.add(&t)
+		a.lastInput, a.turn = max(a.lastInput, t.Input), turn{}
+	}
+}
+
+func (a *Answer) found(path, head []byte, weight int64) {
+	a.endTurn()
+	a.ended = a.ended || EndsStream(path, head)
+	if weight == 0 || string(head) == "null" {
+		return
+	}
+	path = unwrap(path)
+	k := kindOf(path)
+	a.quotes = a.quotes || k == quotation
+	a.saysMore = a.saysMore || k != quotation && string(path) != ".object"
+	switch k {
+	case generated:
+		a.noteText(path, head, weight)
+	case choice:
+		a.several = a.several || string(head) != "0"
+	case choiceOutput:
+		a.oneChoice = max(a.oneChoice, jsonscan.Amount(head))
+	case vector:
+		a.embeds = true
+	case failure:
+		if string(head) != "false" {
+			a.fail()
+		}
+	case eventType:
+		a.noteEvent(head)
+	case modelName:
+		keep(&a.model, head)
+	case tierName:
+		keep(&a.tier, head)
+	case groqMark:
+		a.groq = true
+	case unrelated:
+		a.foundOther(path, head, weight)
+	}
+}
+
+// keep allocates only for a change: each event of a stream names the model.
+func keep(to *string, value []byte) {
+	if *to != string(value) {
+		*to = string(value)
+	}
+}
+
+func (a *Answer) foundOther(path, head []byte, weight int64) {
+	ofGemini := bytes.HasPrefix(path, []byte(gemini))
+	switch k := countOf(path); {
+	case k != unrelated:
+		a.note(k, jsonscan.Amount(head), ofGemini)
+		a.omitsZero = a.omitsZero || string(path) == ".eval_count"
+	case ofGemini || bytes.HasPrefix(path, []byte(".usage.cacheDetails.")):
+		a.noteEntry(path, head, ofGemini)
+	case a.bareIn == a.document() && string(path) == ".text":
+		a.noteText(path, head, weight)
+	}
+}
+
+func (a *Answer) noteEvent(name []byte) {
+	switch {
+	case string(name) == "error", string(name) == "response.failed":
+		a.fail()
+	case string(name) == "response.created":
+		a.begun = true
+	case string(name) == "text-generation":
+		a.bareIn = a.document()
+	case bytes.HasSuffix(name, []byte("audio.delta")):
+		a.soundIn = a.document()
+	case bytes.HasSuffix(name, []byte("input_audio_transcription.delta")):
+		a.heardIn = a.document()
+	}
+}
+
+func (a *Answer) fail() {
+	if a.failedIn == 0 && !a.session { // a session goes on after an error
+		a.failedIn = a.document()
+	}
+}
+
+func (a *Answer) noteText(path, head []byte, weight int64) {
+	in, last := a.document(), a.lastText
+	seen := textSeen{in, weight, crc32.ChecksumIEEE(head), crc32.ChecksumIEEE(path)}
+	if a.heardIn == in || last.field != seen.field && (textSeen{in, weight, seen.head, last.field}) == last {
+		return
+	}
+	if a.soundIn == in {
+		weight = 0
+	}
+	a.lastText, a.raisedIn, a.stale = seen, a.scan.Documents, a.seenIn < in
+	a.all = text{a.all.pieces + 1, a.all.weight + weight}
+	if a.coveredIn < in {
+		a.fresh = text{a.fresh.pieces + 1, a.fresh.weight + weight}
+	}
+}
+
+func (a *Answer) noteEntry(path, head []byte, revises bool) {
+	e, dot := &a.lastEntry, bytes.LastIndexByte(path, '.')
+	if e.object != a.scan.Objects {
+		*e = entry{object: a.scan.Objects}
+	}
+	switch string(path[dot:]) {
+	case ".tokenCount", ".inputTokens":
+		e.count = jsonscan.Amount(head)
+	case ".modality", ".ttl":
+		for _, label := range [...]string{"AUDIO", "IMAGE", "1h"} {
+			if string(head) == label {
+				e.label = label
+			}
+		}
+	}
+	if k := listedKind(path[:dot], e.label); k != unrelated {
+		a.note(k, e.count, revises)
+	}
+}
+
+// note records a count. Streams repeat running totals, so the highest counts, unless the provider
+// is one that revises them: each of Gemini's usages replaces the one before, and may be lower.
+func (a *Answer) note(k kind, n int64, revises bool) {
+	if n <= 0 {
+		return // servers that do not count send zeros
+	}
+	if a.seenIn < a.document() {
+		clear(a.steps[:])
+		if revises {
+			a.values, a.fresh = [counts]int64{}, a.all
+		}
+	}
+	if k >= stepInput {
+		n = min(n+a.steps[k-stepInput], jsonscan.AmountMax)
+		a.steps[k-stepInput] = n
+	}
+	if n > a.values[k] {
+		a.raisedIn = a.scan.Documents
+		if k == output || k == thoughts || k == billedOutput || k == stepOutput {
+			a.fresh, a.coveredIn = text{}, a.document()
+		}
+	}
+	a.values[k] = max(a.values[k], n)
+	a.seenIn, a.stale = a.document(), false
+}

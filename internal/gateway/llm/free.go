@@ -1,0 +1,69 @@
+package llm
+
+import (
+	"bytes"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/methodoverride"
+)
+
+// free reports whether a request makes no model work. It may fetch again what is paid for.
+//
+// The method alone proves nothing: some servers do not look at it, and others take it from a header
+// or the query. So a request is free only if it has no input for a model, or if its path is known
+// to use no tokens.
+func free(r *http.Request, body []byte) bool {
+	switch r.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodDelete:
+		if opensSession(r) || methodoverride.Of(r.Header, r.URL.RawQuery) != nil || queryMayCallModel(r.URL.RawQuery) {
+			return false
+		}
+		_, last := cutLast(strings.TrimSuffix(r.URL.Path, "/"))
+		if _, method, _ := strings.Cut(last, ":"); apiOf(method) != Other {
+			return false
+		}
+		// Some clients send an empty object with every DELETE.
+		if text := string(bytes.TrimSpace(body[:min(len(body), 8)])); len(body) == 0 || len(body) <= 8 && text == "{}" && apiOf(last) == Other {
+			return true
+		}
+	}
+	return UsesNoTokens(r)
+}
+
+// UsesNoTokens reports whether a request is free by its path, whatever its body has.
+func UsesNoTokens(r *http.Request) bool {
+	dir, last := cutLast(strings.TrimSuffix(r.URL.Path, "/"))
+	_, parent := cutLast(dir)
+	resource, method, hasMethod := strings.Cut(last, ":")
+	if hasMethod {
+		last, parent = method, resource
+	}
+	if !plainPath(r.URL.Path) || opensSession(r) && r.Method == http.MethodGet {
+		return false
+	}
+	switch last {
+	case "count_tokens", "count-tokens", "input_tokens", "countTokens", "computeTokens":
+		return true
+	case "tokenize", "detokenize", "moderations", "files", "cancel":
+		// A server that routes by prefix would take completions/files for a call.
+		return apiOf(parent[strings.IndexByte(parent, ':')+1:]) == Other
+	case "show", "delete":
+		return parent == "api"
+	}
+	return false
+}
+
+// queryMayCallModel reports whether a query names another method, or has input for a model.
+func queryMayCallModel(query string) bool {
+	for pair := range strings.FieldsFuncSeq(query, func(c rune) bool { return c == '&' || c == ';' }) {
+		name, _, _ := strings.Cut(pair, "=")
+		name, _ = url.QueryUnescape(name)
+		switch strings.ToLower(name[:strings.IndexAny(name+".", ".[")]) {
+		case "_method", "$httpmethod", "httpmethod", "x-http-method-override", "prompt", "messages", "input", "inputs", "contents", "text":
+			return true
+		}
+	}
+	return false
+}

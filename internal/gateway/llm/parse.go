@@ -1,0 +1,195 @@
+package llm
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/subak-io/subak/internal/base/jsonscan"
+)
+
+// depthMax bounds the recursion. The schemas of tools are the deepest part of a request.
+const depthMax = 200
+
+// parser checks JSON as RFC 8259 has it, and weighs what it passes over. encoding/json would copy
+// each picture, and says nothing of keys that come twice.
+type parser struct {
+	text   []byte
+	at     int
+	failed bool // then at stays where it is, and next returns 0
+	weight int64
+}
+
+func (p *parser) syntaxError() error {
+	if !p.failed {
+		return nil
+	}
+	return fmt.Errorf("at byte %d, the body is not valid JSON in UTF-8, or is nested more than %d deep", p.at, depthMax)
+}
+
+func (p *parser) next() byte {
+	if p.failed || p.at >= len(p.text) {
+		return 0
+	}
+	return p.text[p.at]
+}
+
+func (p *parser) skip(c byte) bool {
+	if p.next() != c {
+		return false
+	}
+	p.at++
+	return true
+}
+
+func (p *parser) need(ok bool) { p.failed = p.failed || !ok }
+
+func (p *parser) space() {
+	for c := p.next(); c == ' ' || c == '\n' || c == '\t' || c == '\r'; c = p.next() {
+		p.at++
+	}
+}
+
+// open passes an opening bracket, and reports whether an element follows.
+func (p *parser) open(closer byte) bool {
+	p.at++
+	p.space()
+	return !p.skip(closer)
+}
+
+// comma passes what follows an element, and reports whether there is another.
+func (p *parser) comma(closer byte) bool {
+	if p.space(); p.skip(',') {
+		p.space()
+		return true
+	}
+	p.need(p.skip(closer))
+	return false
+}
+
+// key passes a key and its colon, and returns it as it is written.
+func (p *parser) key() []byte {
+	key, _ := p.quoted()
+	p.space()
+	p.need(p.skip(':'))
+	p.space()
+	return key
+}
+
+// value passes any value. key is the nearest one above it.
+func (p *parser) value(key []byte, depth int) {
+	p.need(depth < depthMax)
+	switch p.next() {
+	case '{':
+		for more := p.open('}'); more; more = p.comma('}') {
+			inner := p.key()
+			p.weight += int64(len(inner))
+			p.value(inner, depth+1)
+		}
+	case '[':
+		for more := p.open(']'); more; more = p.comma(']') {
+			p.value(key, depth+1)
+		}
+	case '"':
+		written, weight := p.quoted()
+		if tokens, is := Opaque(key, written, weight); is {
+			weight = tokens * LettersPerToken
+		}
+		p.weight += weight
+	case 't':
+		p.word("true")
+	case 'f':
+		p.word("false")
+	case 'n':
+		p.word("null")
+	default:
+		p.number()
+		p.weight += LettersPerToken // a prompt may be a list of tokens
+	}
+}
+
+func (p *parser) word(w string) {
+	if p.need(bytes.HasPrefix(p.text[p.at:], []byte(w))); !p.failed {
+		p.at += len(w)
+	}
+}
+
+func (p *parser) number() {
+	if p.skip('-'); !p.skip('0') {
+		p.digits()
+	}
+	if p.skip('.') {
+		p.digits()
+	}
+	if p.skip('e') || p.skip('E') {
+		_ = p.skip('+') || p.skip('-')
+		p.digits()
+	}
+}
+
+func (p *parser) digits() {
+	from := p.at
+	for p.next()-'0' <= 9 {
+		p.at++
+	}
+	p.need(p.at > from)
+}
+
+// quoted passes a string, and returns what is between its quotes and the weight of that text.
+func (p *parser) quoted() (written []byte, weight int64) {
+	p.need(p.skip('"'))
+	for from := p.at; !p.failed; {
+		n := plainRun(p.text[p.at:])
+		p.at, weight = p.at+n, weight+int64(n)
+		switch p.next() {
+		case '"':
+			p.at++
+			return p.text[from : p.at-1], weight
+		case '\\':
+			weight += jsonscan.Weight(p.escape())
+		default:
+			r, size := utf8.DecodeRune(p.text[p.at:])
+			p.need(size > 1)
+			p.at, weight = p.at+size, weight+jsonscan.Weight(r)
+		}
+	}
+	return nil, 0
+}
+
+// escape passes an escape, and returns a character of its weight.
+func (p *parser) escape() rune {
+	p.at++
+	switch p.next() {
+	case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
+		p.at++
+		return ' '
+	case 'u':
+		if p.at+5 <= len(p.text) {
+			if code, err := strconv.ParseUint(string(p.text[p.at+1:p.at+5]), 16, 16); err == nil {
+				p.at += 5
+				return rune(code)
+			}
+		}
+	}
+	p.failed = true
+	return 0
+}
+
+// plainRun returns the length of the printable ASCII, without quotes and backslashes, at the start
+// of a text. It looks at eight bytes at once, because nearly all of a large request is such a run.
+func plainRun(text []byte) (n int) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(text); n += 8 {
+		w := binary.LittleEndian.Uint64(text[n:])
+		// Subtracting borrows, and so sets the high bit, in the first byte that is too low.
+		if (w|(w-ones*' ')|((w^ones*'"')-ones)|((w^ones*'\\')-ones))&highs != 0 {
+			break
+		}
+	}
+	for n < len(text) && text[n] >= ' ' && text[n] < utf8.RuneSelf && text[n] != '"' && text[n] != '\\' {
+		n++
+	}
+	return n
+}

@@ -1,0 +1,44 @@
+package llm
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/methodoverride"
+)
+
+// Repeatable reports whether a request may be sent again although a server may have processed it.
+// That holds if it only fetches, or only asks a model for an answer. A batch, a fine-tuning job or a
+// call that goes on in the background would exist twice. ask is nil if body has not been read.
+func Repeatable(r *http.Request, ask *Ask, body []byte) bool {
+	if methodoverride.Of(r.Header, r.URL.RawQuery) != nil {
+		return false
+	}
+	if r.Method != http.MethodPost {
+		return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
+	}
+	api := routeAsWritten(r.URL.Path).api
+	if api == Other && !infersOtherwise(r.URL.Path) {
+		return false
+	}
+	if ask == nil {
+		read, err := Read(r, body)
+		if ask = &read; err != nil {
+			return false
+		}
+	}
+	// Without a model, a word such as messages may mean anything. A server of one model needs no name.
+	return !ask.Queued && (ask.Model != "" || strings.HasSuffix(r.URL.Path, "/chat/completions"))
+}
+
+// infersOtherwise knows the paths outside the APIs whose answer is all that a model makes.
+func infersOtherwise(path string) bool {
+	dir, last := cutLast(strings.TrimSuffix(path, "/"))
+	_, parent := cutLast(dir)
+	switch parent + "/" + last {
+	case "images/generations", "images/edits", "images/variations", "audio/speech", "audio/transcriptions", "audio/translations",
+		"responses/compact", "api/chat", "api/generate", "v1/chat", "v2/chat", "v1/generate":
+		return true
+	}
+	return strings.HasSuffix(last, ":predict")
+}

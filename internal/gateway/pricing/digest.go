@@ -1,0 +1,39 @@
+package pricing
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+)
+
+// Digest is equal for lists with the same prices, however their files are laid out. Nodes of
+// different versions compare it, so what is hashed must not change. It is 0 for a nil list.
+func (l *List) Digest() uint64 {
+	if l == nil {
+		return 0
+	}
+	h := sha256.New()
+	writePrices(h, "own", l.Own)
+	if l.Table != nil {
+		writePrices(h, "table", l.Table.prices)
+	}
+	if l.Default != nil {
+		writePrices(h, "default", map[string]*Price{"": l.Default})
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.Like)) {
+		fmt.Fprintf(h, "like %q %q\n", name, l.Like[name])
+	}
+	fmt.Fprintf(h, "providers %q\n", l.Providers)
+	return binary.BigEndian.Uint64(h.Sum(nil))
+}
+
+func writePrices(w io.Writer, source string, prices map[string]*Price) {
+	for _, name := range slices.Sorted(maps.Keys(prices)) {
+		for _, r := range prices[name].rates {
+			fmt.Fprintf(w, "%s %q %d %d %d %d\n", source, name, uint8(r.kind), uint8(r.tier), r.above, int64(r.Rate))
+		}
+	}
+}

@@ -1,0 +1,134 @@
+// Package pricing prices the tokens of language models, in integers.
+//
+// A [Rate] is picodollars (10^-12) for one token, and a [Sum] is exact to the picodollar up to nine
+// trillion dollars. So nothing is rounded between a price and a month's bill. Key limits count
+// whole microdollars.
+//
+// A [List] has the operator's prices and those of a table in LiteLLM's format (table.go). It does
+// not change, and is safe for concurrent use.
+package pricing
+
+import (
+	"errors"
+	"math"
+	"math/bits"
+	"strconv"
+	"strings"
+)
+
+// Unit is the unit of a key limit in dollars, whose numbers are microdollars. No budget can have it.
+const Unit = "USD"
+
+// Microdollars.
+const (
+	Dollar = 1_000_000
+	Cent   = Dollar / 100
+)
+
+const picoInMicro = 1_000_000
+
+// Sum is an amount of money that is not negative. It stays at its largest value instead of overflowing.
+type Sum struct {
+	Micro int64
+	Pico  int64 // beyond Micro: less than a million
+}
+
+// Plus returns s + o.
+func (s Sum) Plus(o Sum) Sum {
+	pico := s.Pico + o.Pico
+	return Sum{Add(Add(s.Micro, o.Micro), pico/picoInMicro), pico % picoInMicro}
+}
+
+// Add returns the sum of two numbers that are not negative, or the largest one.
+func Add(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
+
+// Up returns the microdollars, rounded up.
+func (s Sum) Up() int64 { return Add(s.Micro, min(s.Pico, 1)) }
+
+// String returns the exact dollars, such as 12.50 or 0.00000015.
+func (s Sum) String() string { return string(s.appendTo(nil)) }
+
+func (s Sum) appendTo(dst []byte) []byte {
+	const one = Dollar * picoInMicro // its 1 keeps the leading zeros, and then becomes the point
+	dst = strconv.AppendInt(dst, s.Micro/Dollar, 10)
+	point := len(dst)
+	dst = strconv.AppendInt(dst, one+s.Micro%Dollar*picoInMicro+s.Pico, 10)
+	for dst[point] = '.'; len(dst) > point+len(".00") && dst[len(dst)-1] == '0'; {
+		dst = dst[:len(dst)-1]
+	}
+	return dst
+}
+
+// ParseSum is the inverse of String. Anything else is 0.
+func ParseSum(text string) Sum {
+	whole, fraction, _ := strings.Cut(text, ".")
+	dollars, _ := strconv.ParseInt(whole, 10, 64)
+	pico, _, _ := Decimal("0."+fraction, 12)
+	return Sum{Micro: min(max(dollars, 0), math.MaxInt64/Dollar) * Dollar}.Plus(Sum{pico / picoInMicro, pico % picoInMicro})
+}
+
+// AppendWords appends microdollars as a file writes them: $500, $0.50 or $0.000125.
+func AppendWords(dst []byte, micro int64) []byte {
+	if dst = append(dst, '$'); micro%Dollar == 0 {
+		return strconv.AppendInt(dst, micro/Dollar, 10)
+	}
+	return Sum{Micro: micro}.appendTo(dst)
+}
+
+// Words is AppendWords as a string.
+func Words(micro int64) string { return string(AppendWords(nil, micro)) }
+
+// Rate is the price of one token in picodollars. That is also microdollars for a million tokens.
+type Rate int64
+
+// MaxRate is a dollar for a token.
+const MaxRate Rate = Dollar * picoInMicro
+
+// Times returns the price of n tokens.
+func (r Rate) Times(n int64) Sum {
+	hi, lo := bits.Mul64(uint64(r), uint64(max(n, 0)))
+	if hi >= picoInMicro/2 {
+		return Sum{Micro: math.MaxInt64}
+	}
+	micro, pico := bits.Div64(hi, lo, picoInMicro)
+	return Sum{int64(micro), int64(pico)}
+}
+
+var (
+	errNumber = errors.New("is not a decimal number of 0 or more")
+	errLarge  = errors.New("is too large")
+)
+
+// Decimal reads a number such as 2.5 or 1.25e-7, and returns it times 10^shift. exact is false if
+// it had to be rounded to the nearest whole number.
+func Decimal(text string, shift int) (n int64, exact bool, err error) {
+	const lengthMost, digitsMost = 64, 18
+	number, power, hasPower := strings.Cut(strings.ToLower(text), "e")
+	whole, fraction, _ := strings.Cut(number, ".")
+	digits := whole + fraction
+	if digits == "" || len(text) > lengthMost || strings.Trim(digits, "0123456789") != "" {
+		return 0, false, errNumber
+	}
+	if hasPower {
+		p, err := strconv.ParseInt(power, 10, 16)
+		if err != nil {
+			return 0, false, errNumber
+		}
+		shift += int(p)
+	}
+	digits = strings.TrimLeft(digits, "0")
+	kept := len(digits) - len(fraction) + shift
+	switch {
+	case digits == "" || kept < 0:
+		return 0, digits == "", nil
+	case kept > digitsMost:
+		return 0, false, errLarge
+	}
+	digits += strings.Repeat("0", max(kept-len(digits), 0))
+	n, _ = strconv.ParseInt("0"+digits[:kept], 10, 64) // few digits, and nothing else
+	rest := digits[kept:]
+	if rest >= "5" {
+		n++
+	}
+	return n, strings.Trim(rest, "0") == "", nil
+}

@@ -1,0 +1,182 @@
+package pricing
+
+import (
+	"fmt"
+	"math"
+	"math/big"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestADecimalIsReadAsExactArithmeticReadsIt(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		text := rapid.StringMatching(`[0-9]{1,4}(\.[0-9]{1,20})?([eE](-[0-9]{1,2}|\+?[0-9]))?`).Draw(t, "text")
+		exactly, _ := new(big.Rat).SetString(text)
+		exactly.Mul(exactly, big.NewRat(1e12, 1))
+		half := new(big.Rat).Add(exactly, big.NewRat(1, 2))
+		want := new(big.Int).Quo(half.Num(), half.Denom())
+		n, exact, err := Decimal(text, 12)
+		if err != nil && want.Cmp(big.NewInt(1e18)) < 0 || err == nil && (big.NewInt(n).Cmp(want) != 0 || exact != exactly.IsInt()) {
+			t.Fatalf("got %d, exact %v, error %v; want %v", n, exact, err, want)
+		}
+	})
+	if n, exact, _ := Decimal("2.5e-12", 12); n != 3 || exact {
+		t.Errorf("half a picodollar is rounded to %d", n-2)
+	}
+	for _, text := range []string{"", ".", "-1", "1e", "1e99999", "NaN", "0x10", "1.2.3", "1 000", "1e20"} {
+		if n, _, err := Decimal(text, 0); err == nil {
+			t.Errorf("%q was read as %d", text, n)
+		}
+	}
+}
+
+func TestSumsAreExactAndAreReadBackFromHowTheyArePrinted(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var got Sum
+		want := new(big.Int)
+		for range 5 {
+			rate, n := rapid.Int64Range(0, int64(MaxRate)).Draw(t, "rate"), rapid.Int64Range(0, 1e12).Draw(t, "tokens")
+			got = got.Plus(Rate(rate).Times(n))
+			want.Add(want, new(big.Int).Mul(big.NewInt(rate), big.NewInt(n)))
+		}
+		printed, _ := new(big.Rat).SetString(got.String())
+		if printed.Cmp(new(big.Rat).SetFrac(want, big.NewInt(1e12))) != 0 || ParseSum(got.String()) != got {
+			t.Fatalf("got %v, want %v picodollars", got, want)
+		}
+	})
+	if s := MaxRate.Times(math.MaxInt64).Plus(Sum{5, 999_999}).Plus(Sum{Pico: 1}); s.Micro != math.MaxInt64 {
+		t.Errorf("a sum has overflowed to %v", s)
+	}
+	if got := Words(500*Dollar) + " " + Words(Dollar/2) + " " + Words(125); got != "$500 $0.50 $0.000125" {
+		t.Error(got)
+	}
+}
+
+// The names and prices are invented.
+const someTable = `{
+ "spec": {"input_cost_per_token": 0.0, "output_cost_per_token": 0.0, "max_tokens": "a text"},
+ "lark": {"input_cost_per_token": 2e-06, "output_cost_per_token": 0.00001, "cache_read_input_token_cost": 1.9999999999999999e-07,
+   "cache_creation_input_token_cost": 2.5e-06, "input_cost_per_token_flex": 1e-06, "output_cost_per_token_flex": 5e-06,
+   "input_cost_per_token_above_200k_tokens": 4e-06, "output_cost_per_token_above_200k_tokens": 1.5e-05,
+   "input_cost_per_token_above_200k_tokens_priority": 8e-06, "search_context_cost_per_query": {"search_context_size_medium": 0.01}},
+ "lark-2031-05-06": {"input_cost_per_token": 3e-06, "output_cost_per_token": 3e-06},
+ "ft:lark": {"input_cost_per_token": 9e-06, "output_cost_per_token": 9e-06},
+ "north/lark": {"input_cost_per_token": 7e-06, "output_cost_per_token": 7e-06},
+ "north/Wren": {"input_cost_per_token": 1e-06, "output_cost_per_token": 1e-06, "output_cost_per_reasoning_token": 4e-06},
+ "north/tern": {"input_cost_per_token": 1e-06, "output_cost_per_token": 1e-06},
+ "south/tern": {"input_cost_per_token": 2e-06, "output_cost_per_token": 1e-06},
+ "steps": {"tiered_pricing": [{"range": [0, 32000.0], "input_cost_per_token": 1e-06, "output_cost_per_token": 2e-06},
+   {"range": [32000.0, 64000.0], "input_cost_per_token": 3e-06, "output_cost_per_token": 4e-06}]},
+ "vectors": {"mode": "embedding", "input_cost_per_token": 2e-08},
+ "speaker": {"mode": "audio_speech", "input_cost_per_token": 2e-06, "output_cost_per_second": 0.01},
+ "negative": {"input_cost_per_token": -1, "output_cost_per_token": 1e-06}
+}`
+
+func someList(t *testing.T, providers ...string) *List {
+	table, err := ReadTable([]byte(someTable))
+	if err != nil || !strings.Contains(table.Skipped, `"negative": input_cost_per_token is not`) {
+		t.Fatal(table, err)
+	}
+	return &List{Table: table, Providers: providers, Like: map[string]string{"prod": "north/lark"}}
+}
+
+func TestAModelIsFoundByItsNameOrRefusedWithIt(t *testing.T) {
+	for _, c := range []struct{ model, provider, want string }{
+		{"LARK", "", "lark"},
+		{"models/lark", "", "lark"},
+		{"lark-2031-05-06", "", "lark-2031-05-06"},
+		{"lark-2032-01-01", "", "lark"},
+		{"lark@20320101", "", "lark"},
+		{"ft:lark:acme::x1", "", "ft:lark"},
+		{"prod", "", "north/lark"},
+		{"lark", "north", "north/lark"},
+		{"wren", "north", "north/Wren"},
+		{"tern", "south", "south/tern"},
+		{"tern", "", `"tern" has no price at this provider; the operator can name one of north, south in`},
+		{"wren", "south", `"wren" has no price`},
+		{"lark-pro", "", `"lark-pro" has no price`},
+		{"spec", "", `"spec" has no price`},
+		{"speaker", "", `"speaker" has no price`},
+		{"negative", "", `"negative" has no price`},
+		{"", "", "names no model"},
+	} {
+		list := someList(t, strings.Fields(c.provider)...)
+		p, err := list.Find(c.model)
+		if err == nil && p.Name != c.want || err != nil && (!strings.Contains(err.Error(), c.want) || !strings.Contains(c.want, " ")) {
+			t.Errorf("%q at %q: got %v, %v; want %s", c.model, c.provider, p, err, c.want)
+		}
+		if list.Default = NewPrice("", nil); err != nil {
+			if p, _ := list.Find(c.model); p != list.Default {
+				t.Errorf("%q does not have the default price", c.model)
+			}
+		}
+	}
+}
+
+func TestEachKindOfTokenHasThePriceOfItsTierAndLength(t *testing.T) {
+	const k = 1000
+	for _, c := range []struct {
+		model  string
+		tier   Tier
+		tokens Tokens
+		want   string
+	}{
+		{"lark", Standard, Tokens{Input: 100 * k, CachedInput: 100 * k, Output: k}, "input 0.20 cached_input 0.02 output 0.01"},
+		{"lark", Standard, Tokens{Input: 100 * k, CachedInput: 100*k + 1, Output: k}, "input 0.40 cached_input 0.0200002 output 0.015"},
+		{"lark", Flex, Tokens{Input: k, Reasoning: k}, "input 0.001 output 0.005"},
+		{"lark", Priority, Tokens{Input: 300 * k, Output: k}, "input 2.40 output 0.015"},
+		{"lark", Standard, Tokens{CacheWrite: k, CacheWriteHour: k, AudioInput: k, Searches: 3}, "cache_write 0.0025 cache_write_hour 0.004 audio_input 0.002 searches 0.03"},
+		{"north/wren", Standard, Tokens{CachedInput: k, Output: k, Reasoning: k}, "cached_input 0.001 output 0.001 reasoning 0.004"},
+		{"steps", Standard, Tokens{Input: 32 * k, Output: k}, "input 0.032 output 0.002"},
+		{"steps", Standard, Tokens{Input: 40 * k, Output: k}, "input 0.12 output 0.004"},
+		{"vectors", Standard, Tokens{Input: 3}, "input 0.00000006"},
+	} {
+		p, err := someList(t).Find(c.model)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for kind, cost := range p.Of(&c.tokens, c.tier) {
+			if c.tokens[kind] > 0 {
+				got = append(got, fmt.Sprint(Kind(kind), " ", cost))
+			}
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: got %q, want %s", c.model, got, c.want)
+		}
+	}
+}
+
+func TestATableThatIsNoneIsRefusedWithTheCause(t *testing.T) {
+	for text, want := range map[string]string{
+		someTable[:len(someTable)/2]: "cut off",
+		someTable[:len(someTable)-1]: "cut off",
+		someTable + "{}":             "more after",
+		"<!DOCTYPE html>":            "not a JSON object",
+		"404: Not Found":             "not a JSON object",
+		"{\n\"a\": {},\n\"b\": {,}}": "near line 3",
+		`{"a": {"input": 2.5}}`:      "no model in it has a price",
+		`{"a": {"input_cost_per_token": 2.5, "output_cost_per_token": 10}}`: "prices are for one token",
+	} {
+		if _, err := ReadTable([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.30q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func FuzzNoModelOfATableIsFree(f *testing.F) {
+	f.Add([]byte(someTable))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		table, err := ReadTable(data)
+		if err != nil {
+			return
+		}
+		for name, p := range table.prices {
+			if in, out := p.Estimate(1, 1); in < 0 || out < 0 || p.rateOf(Input, Standard, 0)+p.rateOf(Output, Standard, 0) <= 0 {
+				t.Errorf("%q costs %d and %d", name, in, out)
+			}
+		}
+	})
+}

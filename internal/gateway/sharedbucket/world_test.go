@@ -1,0 +1,184 @@
+package sharedbucket
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/cost"
+)
+
+const (
+	unit   = int64(allocator.Unit)
+	period = 20 * time.Second
+	base   = 1000 * unit // the rate of each node
+	room   = 19 * base   // its own
+	step   = int64(50 * time.Millisecond)
+)
+
+// world is some accounts with real buckets. Notes pass through their encoding.
+type world struct {
+	t     *testing.T
+	rand  *rand.Rand
+	now   int64
+	nodes []*node
+	notes []packet
+	// deliver returns the delay of each copy of a note that arrives.
+	deliver func(from, to *node, n Note) []int64
+	spent   int64 // micro-units
+}
+
+type node struct {
+	name    string
+	life    uint64
+	factor  int64 // percent, of all rates
+	stalled int64 // its loop does not run until then
+	limiter *enforce.Limiter
+	account *Account
+}
+
+type packet struct {
+	at       int64
+	from, to *node
+	bytes    []byte
+}
+
+func newWorld(t *testing.T, seed uint64, nodes int) *world {
+	w := &world{t: t, rand: rand.New(rand.NewPCG(seed, 0)), now: int64(time.Hour)}
+	w.deliver = func(*node, *node, Note) []int64 { return []int64{step} }
+	for i := range nodes {
+		w.nodes = append(w.nodes, &node{name: fmt.Sprint("n", i), factor: 100})
+	}
+	for _, n := range w.nodes {
+		w.start(n)
+		n.account.Fill(w.now, nil)
+	}
+	return w
+}
+
+func (w *world) start(n *node) {
+	n.life++
+	n.limiter, n.account = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, LargestCost: 100, Cores: 1, Clients: -1}, w.now), &Account{}
+	w.setRate(n, base)
+	w.configure(n, base)
+	w.turn(n)
+}
+
+func (w *world) setRate(n *node, rate int64) {
+	n.limiter.SetSchedule(w.now, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
+}
+
+func (w *world) configure(n *node, own int64) {
+	all := int64(len(w.nodes)) * base
+	t := Terms{
+		Buckets: n.limiter.Savings(), Self: n.name, Life: n.life, Budget: "tokens", Classes: []string{"default"}, Period: period,
+		Whole: Amount(all, period), All: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, Least: unit,
+	}
+	for _, peer := range w.nodes {
+		if peer != n {
+			t.Peers = append(t.Peers, Peer{peer.name, base})
+		}
+	}
+	n.account.Configure(w.now, t)
+}
+
+func (w *world) sender(from *node) func(string, Note) {
+	return func(name string, n Note) {
+		to := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == name })]
+		for _, delay := range w.deliver(from, to, n) {
+			w.notes = append(w.notes, packet{w.now + delay, from, to, n.Append(nil)})
+		}
+	}
+}
+
+func (w *world) turn(n *node) { n.account.Step(w.now, uint64(w.now/1e6), false, w.sender(n)) }
+
+// run lets time pass, and calls each, if there is one, after every step.
+func (w *world) run(d time.Duration, each func()) {
+	for end := w.now + int64(d); w.now < end; {
+		w.now += step
+		notes := w.notes
+		w.notes = nil
+		for _, p := range notes {
+			if w.now < max(p.at, p.to.stalled) {
+				w.notes = append(w.notes, p)
+			} else if n, ok := Parse(p.bytes); ok {
+				p.to.account.Receive(w.now, p.from.name, &n, w.sender(p.to))
+			} else {
+				w.t.Fatalf("cannot read the note %x", p.bytes)
+			}
+		}
+		for _, n := range w.nodes {
+			if w.now >= n.stalled {
+				w.turn(n)
+			}
+		}
+		if each != nil {
+			each()
+		}
+	}
+}
+
+// billOf has an estimate of some tokens, for a body of as many bytes.
+func billOf(n *node, tokens int64) *cost.Bill {
+	return &cost.Bill{
+		Charges: []enforce.Charge{{Limiter: n.limiter}},
+		Tariffs: []*cost.Tariff{cost.NewTariff(cost.Rule{Cost: min(tokens, 100), Estimate: cost.ByBody, BytesPerUnit: 1, Max: tokens})},
+	}
+}
+
+// call returns the bill of an admitted call, or nil.
+func (w *world) call(n *node, tokens int64) *cost.Bill {
+	bill := billOf(n, tokens)
+	if !bill.Admit(w.now, tokens) {
+		return nil
+	}
+	w.spent += tokens * unit
+	return bill
+}
+
+// await repeats a call for some time, and returns its bill if it passed.
+func (w *world) await(n *node, tokens int64, most time.Duration) (bill *cost.Bill) {
+	for end := w.now + int64(most); w.now <= end; w.run(time.Duration(step), nil) {
+		if bill = w.call(n, tokens); bill != nil {
+			break
+		}
+	}
+	return bill
+}
+
+func (w *world) level(n *node) (tokens, size int64) { return n.limiter.Savings().Level(w.now, -1) }
+
+func (w *world) sums() (tokens, size int64) {
+	for _, n := range w.nodes {
+		t, s := w.level(n)
+		tokens, size = tokens+t, size+s
+	}
+	return tokens, size
+}
+
+// freeze leaves the nodes a rate that adds nothing worth counting.
+func (w *world) freeze() {
+	for _, n := range w.nodes {
+		w.setRate(n, 1)
+	}
+}
+
+// wantTokens allows for rounding and for frozen rates.
+func (w *world) wantTokens(what string, got, want int64) {
+	w.t.Helper()
+	if max(got-want, want-got) > unit {
+		w.object(what, got, want)
+	}
+}
+
+// object fails the test in the words that chaos/mutants looks for.
+func (w *world) object(what string, got, want int64) {
+	w.t.Helper()
+	w.t.Errorf(`checker "joint" objects at a peak of %d ppm: %s: %d tokens, want %d`, max(got, 0)/max(want/1e6, 1), what, got/unit, want/unit)
+}

@@ -1,0 +1,98 @@
+package spending
+
+import (
+	"encoding/binary"
+
+	"github.com/subak-io/subak/internal/durable/parts"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+)
+
+// The body of a part is the lines of the bill, as varints.
+const partFormat = "subak bill 1\n"
+
+// IsMonth reports whether a text is such as 2026-03.
+func IsMonth(text string) bool { return parts.IsMonth(text) }
+
+// Encode implements [parts.Content].
+func (d *draft) Encode() (out []byte) {
+	number := func(n int64) { out = binary.AppendUvarint(out, uint64(n)) }
+	names := map[string]int64{} // each is spelled once, after the next free number
+	for _, l := range d.order {
+		for _, name := range [...]string{l.Team, l.Model} {
+			if n, ok := names[name]; ok {
+				number(n)
+				continue
+			}
+			number(int64(len(names)))
+			number(int64(len(name)))
+			names[name], out = int64(len(names)), append(out, name...)
+		}
+		var kinds int64
+		for k, n := range l.Tokens {
+			kinds |= min(n, 1) << k
+		}
+		for _, n := range [...]int64{l.Calls, l.Guessed, l.Unpriced, kinds} {
+			number(n)
+		}
+		for k, n := range l.Tokens {
+			if n > 0 {
+				number(n)
+				number(l.Costs[k].Micro)
+				number(l.Costs[k].Pico)
+			}
+		}
+	}
+	return out
+}
+
+// decodeLines does not trust its bytes, and reports whether they were valid. visit must not keep the line.
+func decodeLines(body []byte, visit func(*Line)) bool {
+	var l Line
+	for r := (reader{rest: body}); len(r.rest) > 0; {
+		if r.line(&l); r.failed {
+			return false
+		}
+		visit(&l)
+	}
+	return true
+}
+
+type reader struct {
+	rest   []byte
+	names  []string
+	failed bool
+}
+
+const anyNumber = 1<<63 - 1
+
+func (r *reader) line(l *Line) {
+	*l = Line{Key: Key{r.name(), r.name()}, Calls: r.number(anyNumber), Guessed: r.number(anyNumber), Unpriced: r.number(anyNumber)}
+	kinds := r.number(1<<pricing.Kinds - 1)
+	for k := range pricing.Kinds {
+		if kinds>>k&1 == 1 {
+			l.Tokens[k], l.Costs[k] = r.number(anyNumber), pricing.Sum{Micro: r.number(anyNumber), Pico: r.number(999_999)}
+		}
+	}
+}
+
+func (r *reader) number(most int64) int64 {
+	n, size := binary.Uvarint(r.rest)
+	if size <= 0 || n > uint64(most) {
+		r.failed = true
+		return 0
+	}
+	r.rest = r.rest[size:]
+	return int64(n)
+}
+
+func (r *reader) name() string {
+	n := r.number(int64(len(r.names)))
+	if n == int64(len(r.names)) {
+		size := int(r.number(pricing.MaxNameBytes))
+		if size > len(r.rest) {
+			r.failed, size = true, 0
+		}
+		r.names, r.rest = append(r.names, string(r.rest[:size])), r.rest[size:]
+	}
+	return r.names[n]
+}

@@ -1,0 +1,142 @@
+package count
+
+import (
+	"math"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/table"
+)
+
+// Key is one key under one rule at one instant. It is valid until the counts change otherwise.
+type Key struct {
+	// Rest is what may still be taken. It is negative in debt.
+	Rest int64
+
+	counts *Counts
+	rule   *Rule
+	lots   []table.Lot
+	id     uint64
+	now    int64
+	first  int64 // the earliest end of a lot that counts, or 0
+	last   int64 // the latest
+
+	fullRest  int64 // Rest, as it is without Restrict
+	some, all int   // of Restrict, or 0
+}
+
+// Open sets k to the standing of a key.
+func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
+	k.counts, k.rule, k.id, k.now, k.lots = c, r, id, now, c.Find(id)
+	k.some, k.all = 0, 0
+	k.add()
+}
+
+func (k *Key) add() {
+	k.sum()
+	if k.fullRest = k.Rest; k.restricted() {
+		k.restrict()
+	}
+}
+
+// sum sums up the lots.
+func (k *Key) sum() {
+	k.Rest, k.first, k.last = k.rule.Most(), 0, 0
+	if k.rule.Kind == Bucket {
+		if l := withTag(k.lots, bucketTag); l != nil && fullAt(l) > k.now {
+			k.first, k.last = fullAt(l), fullAt(l)
+			k.Rest -= k.rule.earned(k.last-k.now-1) + 1 // a part of a unit is missing as a whole one
+		}
+		return
+	}
+	for i := range k.lots {
+		switch l, end := &k.lots[i], k.lots[i].End(); {
+		case end <= k.now:
+		case IsBack(l):
+			if from := withTag(k.lots, l.Tag&^backBit); from != nil && from.End() > k.now {
+				k.Rest += min(l.Used(), from.Used())
+			}
+		default:
+			k.Rest -= l.Used()
+			if k.last = max(k.last, end); k.first == 0 || end < k.first {
+				k.first = end
+			}
+		}
+	}
+}
+
+// net returns a lot's amount less what was given back.
+func (k *Key) net(l *table.Lot) int64 {
+	if back := withTag(k.lots, l.Tag|backBit); back != nil && back.End() > k.now {
+		return max(0, l.Used()-back.Used())
+	}
+	return l.Used()
+}
+
+// Reset returns the time until the window ends. For the other kinds, it is the time until the key
+// has its whole limit again.
+func (k *Key) Reset() time.Duration {
+	if k.rule.Kind == Window {
+		return time.Duration(k.windowEnd() - k.now)
+	}
+	return time.Duration(max(0, k.last-k.now))
+}
+
+// Until returns how long it takes until n units can be taken, if nothing is taken meanwhile. If only
+// Restrict keeps them back, that is at most MinorityRetry.
+func (k *Key) Until(n int64) time.Duration {
+	if n = min(n, k.rule.Most()); n <= k.Rest {
+		return 0
+	}
+	if k.restricted() {
+		return max(k.untilRenewed(n), k.minorityWait(n))
+	}
+	return k.untilRenewed(n)
+}
+
+func (k *Key) untilRenewed(n int64) time.Duration {
+	if n <= k.fullRest {
+		return 0
+	}
+	if k.rule.Kind == Bucket {
+		return time.Duration(max(1, k.last-k.now-k.rule.timeFor(k.rule.Burst-n)))
+	}
+	at := k.now
+	for rest := k.fullRest; rest < n && at < k.last; {
+		next, freed := int64(math.MaxInt64), int64(0)
+		for i := range k.lots {
+			l := &k.lots[i]
+			if end := l.End(); end > at && end <= next && !IsBack(l) {
+				if end < next {
+					next, freed = end, 0
+				}
+				freed += k.net(l)
+			}
+		}
+		at, rest = next, rest+freed
+	}
+	return time.Duration(at - k.now)
+}
+
+// sameWindow is by how much the ends of two lots may differ, as a part of the period and at most,
+// for the lots to belong to one window. Copies and clocks make them differ.
+const (
+	sameWindowPart = 8
+	sameWindowMost = int64(time.Minute)
+)
+
+func (k *Key) near(a, b int64) bool { return k.rule.near(a, b) }
+
+func (r *Rule) near(a, b int64) bool {
+	return max(a-b, b-a) <= min(int64(r.Period)/sameWindowPart, sameWindowMost)
+}
+
+// windowEnd returns the end of the window in which a request now would count.
+func (k *Key) windowEnd() int64 {
+	switch byCalendar := k.now + int64(k.rule.Left); {
+	case k.rule.Left > 0 && (k.first == 0 || !k.near(k.first, byCalendar)):
+		return byCalendar
+	case k.first == 0:
+		return k.now + int64(k.rule.Period)
+	}
+	return k.first
+}

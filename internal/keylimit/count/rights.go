@@ -1,0 +1,78 @@
+package count
+
+import "github.com/subak-io/subak/internal/keylimit/table"
+
+// Copies of a counter shard merge to the higher amount, so increments are lost if two nodes make them
+// at the same time. Only the node with the right to a shard increments it (rule "own-lot"). The right is
+// the flag table.Mine. It is never saved or copied, so it ends with the process unless that passes it on.
+//
+// A right that is lost costs the key one more shard. To bound their number, an owner takes over a shard
+// without its right if a window has this many. It picks one at random, so that two owners rarely pick the same.
+const (
+	// shardsWhenSole applies while no other node seems to count the key.
+	shardsWhenSole = 4
+	// shardsMost applies in any case, such as when a node crashes again and again.
+	shardsMost = 32
+)
+
+// writable returns a shard that this node may increment and whose end suits, or nil.
+func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
+	var others [shardsMost]*table.Lot
+	n := 0
+	for i := range k.lots {
+		l := &k.lots[i]
+		// Estimates that were given back can take a shard above MaxLimit, and then more might not fit.
+		if IsBack(l) || l.End() <= k.now || l.Used() > MaxLimit || !suits(l.End()) {
+			continue
+		}
+		// A strict count needs no right, since a majority checks it.
+		//mutant:own-lot set true at 1
+		if l.Is(table.Mine) || k.rule.Strict && t.Sole {
+			return l
+		}
+		if n < len(others) {
+			others[n] = l
+			n++
+		}
+	}
+	if n == shardsMost || t.Sole && n >= shardsWhenSole {
+		return others[k.counts.random()%uint64(n)]
+	}
+	return nil
+}
+
+// GiveUpRights gives up this node's rights to the shards of one key, and calls visit with each of those
+// shards. With keepOne, the node keeps one right for each window, so that it can go on counting.
+// Shards of short periods are left out: they end before another one matters.
+func GiveUpRights(now int64, lots []table.Lot, keepOne bool, visit func(Copy)) {
+	owned := func(l *table.Lot) bool {
+		return l.Is(table.Mine) && l.Is(table.Lasting) && !IsBack(l) && l.Tag != bucketTag && l.End() > now
+	}
+	for i := range lots {
+		l := &lots[i]
+		if !owned(l) {
+			continue
+		}
+		spare := !keepOne
+		for j := 0; j < i && !spare; j++ {
+			spare = owned(&lots[j]) && max(lots[j].End()-l.End(), l.End()-lots[j].End()) <= sameWindowMost
+		}
+		if spare {
+			//mutant:pass-right/keeps drop
+			l.Clear(table.Mine)
+			visit(CopyOf(now, l))
+		}
+	}
+}
+
+// TakeRight merges a shard whose right another node has given up, and takes that right. It must not be
+// called twice for one such message.
+func (c *Counts) TakeRight(now int64, shard Copy) {
+	if shard.Left <= 0 || !c.Merge(now, shard, false) {
+		return
+	}
+	// A higher amount here means that another node has taken the shard over.
+	if l := withTag(c.Find(shard.ID), shard.Tag); l.Used() == shard.Used {
+		l.Set(table.Mine)
+	}
+}

@@ -1,0 +1,348 @@
+package overrides
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+const day = 24 * 3600 * 1000
+
+// objection is in the words that the runner of mutants reads. No amount is involved.
+const objection = `checker "same" objects at a peak of 0 ppm: `
+
+// world is nodes on a network that loses, repeats and reorders packets. Its time is in ms.
+type world struct {
+	t       *testing.T
+	rng     *rand.Rand
+	now     int64
+	nodes   []*machine
+	flying  map[int64][]flight
+	loss    float64
+	delay   int64 // the least, one way
+	jitter  int64
+	packets int
+}
+
+type machine struct {
+	*Node
+	name       string
+	side, skew int64
+	disk       []Record
+}
+
+type flight struct {
+	from, to *machine
+	bytes    []byte
+}
+
+func newWorld(t *testing.T, seed uint64, nodes int) *world {
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), now: 1000 * day, flying: map[int64][]flight{}, delay: 1, jitter: 1}
+	for i := range nodes {
+		w.nodes = append(w.nodes, &machine{name: fmt.Sprint(i)})
+		w.start(w.nodes[i])
+	}
+	w.run(4 * Tick)
+	return w
+}
+
+func (w *world) time(m *machine) Time { return Time{Wall: w.now + m.skew, Steady: w.now} }
+
+// start begins a life from the machine's disk.
+func (w *world) start(m *machine) {
+	set := &Set{}
+	for _, r := range m.disk {
+		set.Merge(w.time(m).Wall, &r)
+	}
+	m.Node = NewNode(Config{First: w.rng.Uint64() >> 1, Changed: func(r *Record) { m.disk = append(m.disk, *r) }, Send: func(peer string, b []byte) {
+		if w.packets++; len(b) > PacketMost {
+			w.t.Fatalf("a packet has %d bytes", len(b))
+		}
+		to := w.nodes[slices.IndexFunc(w.nodes, func(o *machine) bool { return o.name == peer })]
+		for again := true; again && to.side == m.side && w.rng.Float64() >= w.loss; again = w.rng.Float64() < w.loss/4 {
+			at := w.now + w.delay + w.rng.Int64N(w.jitter)
+			w.flying[at] = append(w.flying[at], flight{m, to, slices.Clone(b)})
+		}
+	}}, set, w.time(m))
+}
+
+func (w *world) step() {
+	w.now++
+	for _, f := range w.flying[w.now] {
+		if !f.to.Receive(w.time(f.to), f.from.name, f.bytes) {
+			w.t.Fatalf("a node cannot read %x", f.bytes)
+		}
+	}
+	delete(w.flying, w.now)
+	for i, m := range w.nodes {
+		if (w.now+int64(i))%Tick == 0 {
+			var peers []string
+			for _, o := range w.nodes {
+				if o != m {
+					peers = append(peers, o.name)
+				}
+			}
+			m.Turn(w.time(m), peers, len(peers) == 0)
+		}
+	}
+}
+
+func (w *world) run(ms int64) {
+	for range ms {
+		w.step()
+	}
+}
+
+// until returns how long it took for a condition to hold.
+func (w *world) until(most int64, what string, holds func() bool) (ms int64) {
+	w.t.Helper()
+	for ; !holds(); ms += 10 {
+		if w.run(10); ms >= most {
+			w.t.Fatalf(objection+"not after %d ms: %s", most, what)
+		}
+	}
+	return ms
+}
+
+func (w *world) same() bool {
+	return !slices.ContainsFunc(w.nodes, func(m *machine) bool { return m.set.sums != w.nodes[0].set.sums })
+}
+
+func (w *world) write(m *machine, r Record) *Push {
+	w.t.Helper()
+	p, err := m.Write(w.time(m), r)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return p
+}
+
+func block(key uint64) Record {
+	return Record{Key: key, Limit: "per-key", Scope: 1 << 31, Allowed: policy.Allowed{Blocked: true}}
+}
+
+func (m *machine) blocks(key uint64) bool {
+	o, _ := m.set.Find(key)
+	return o.Allowed != nil && o.Allowed.Blocked
+}
+
+func (w *world) anyRecord(keys []uint64) Record {
+	r := block(keys[w.rng.IntN(len(keys))])
+	switch w.rng.IntN(5) {
+	case 0:
+		r = Record{Key: r.Key, Removed: true}
+	case 1:
+		r.Kind, r.Allowed = Reset, policy.Allowed{}
+	case 2:
+		r.Ends = w.now + 1 + w.rng.Int64N(3000)
+	case 3:
+		r.Allowed, r.Note = policy.Allowed{Amounts: []policy.Amount{{Units: 1 + w.rng.Int64N(9), Period: time.Minute}}}, "ticket"
+	}
+	return r
+}
+
+func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
+	seeds := uint64(100)
+	if testing.Short() {
+		seeds = 30
+	}
+	differed := 0
+	for seed := range seeds {
+		w := newWorld(t, seed, 2+int(seed%4))
+		w.loss, w.jitter = 0.3, 120
+		keys := make([]uint64, 12)
+		for i := range keys {
+			keys[i] = w.rng.Uint64() >> (i % 3 * 12) // some share a group or a bucket
+		}
+		for range 80 {
+			switch m := w.nodes[w.rng.IntN(len(w.nodes))]; w.rng.IntN(12) {
+			case 0, 1:
+				m.side = w.rng.Int64N(2)
+			case 2: // an old disk, or none
+				m.disk = m.disk[:w.rng.IntN(2)*w.rng.IntN(len(m.disk)+1)]
+				w.start(m)
+			case 3:
+				m.skew = w.rng.Int64N(2000) - 1000
+			default:
+				w.write(m, w.anyRecord(keys))
+			}
+			w.run(w.rng.Int64N(3) * w.rng.Int64N(60))
+		}
+		clear(w.flying) // they may have records of a life that lost its disk
+		latest := map[[2]uint64]int64{}
+		for _, m := range w.nodes {
+			for r := range m.set.From(0) {
+				id := [2]uint64{r.Key, uint64(r.Kind)}
+				latest[id] = max(latest[id], r.Stamp)
+			}
+			m.side = 0
+		}
+		if !w.same() {
+			differed++
+		}
+		w.until(30_000, fmt.Sprint("seed ", seed, ": all have the same"), w.same)
+		w.run(5000) // whatever has an end has reached it
+		first := w.nodes[0].set
+		for _, m := range w.nodes {
+			got := map[[2]uint64]int64{}
+			for r := range m.set.From(0) {
+				got[[2]uint64{r.Key, uint64(r.Kind)}] = r.Stamp
+				o, _ := m.set.Find(r.Key)
+				if want, _ := first.Find(r.Key); !reflect.DeepEqual(o, want) || r.Kind == Limits && (o.Allowed != nil) != (r.Ends == 0) || r.Kind == Reset && o.Reset != r.Number() {
+					t.Fatalf("seed %d: node %s finds %+v for %+v, and node 0 %+v", seed, m.name, o, r, want)
+				}
+			}
+			if !maps.Equal(got, latest) || m.set.Len() != first.Len() {
+				t.Fatalf(objection+"seed %d: node %s has %v, want %v", seed, m.name, got, latest)
+			}
+		}
+	}
+	if differed < int(seeds)/2 {
+		t.Errorf("the faults left the nodes different in only %d of %d runs", differed, seeds)
+	}
+}
+
+func TestABlockIsInForceEverywhereWithinASecondDespiteLoss(t *testing.T) {
+	w := newWorld(t, 1, 20)
+	w.loss, w.delay, w.jitter = 0.2, 150, 20
+	for key := range uint64(30) {
+		push := w.write(w.nodes[key%20], block(key))
+		w.until(1000, "all block", func() bool { return !slices.ContainsFunc(w.nodes, func(m *machine) bool { return !m.blocks(key) }) })
+		w.until(1500, "all confirm", func() bool { return len(push.Missing) == 0 })
+	}
+}
+
+func TestAChangeBeatsWhatItsNodeKnewWhateverTheClocksSay(t *testing.T) {
+	w := newWorld(t, 1, 2)
+	fast, slow := w.nodes[0], w.nodes[1]
+	fast.skew = day
+	w.write(fast, block(7))
+	w.run(Tick)
+	w.write(slow, Record{Key: 7, Removed: true})
+	if w.run(Tick); fast.blocks(7) || slow.blocks(7) {
+		t.Error("the block outlived its removal")
+	}
+}
+
+func TestTheEndOfAResetLosesToANewReset(t *testing.T) {
+	w := newWorld(t, 1, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	b.skew = -day // so that both get the same stamp
+	w.write(a, Record{Key: 7, Kind: Reset})
+	w.run(Tick)
+	old := a.set.Get(7, Reset)
+	a.Retire(w.time(a), old)
+	w.write(b, Record{Key: 7, Kind: Reset})
+	w.run(Tick)
+	if o, _ := a.set.Find(7); o.Reset == 0 || o.Reset == old.Number() || !w.same() {
+		t.Errorf("the key has the reset %d; it had %d", o.Reset, old.Number())
+	}
+}
+
+func TestARemovedOverrideDoesNotComeBackFromAnOldDiskWhileItIsRemembered(t *testing.T) {
+	for days, comesBack := range map[int64]bool{29: false, 31: true} {
+		w := newWorld(t, 1, 3)
+		away := w.nodes[2]
+		w.write(w.nodes[0], block(7))
+		w.run(Tick)
+		away.side = 1
+		w.write(w.nodes[0], Record{Key: 7, Removed: true})
+		w.run(Tick)
+		w.now += days * day
+		for _, m := range w.nodes {
+			w.start(m)
+		}
+		if known := w.nodes[0].set.Known(); known == 0 != comesBack {
+			t.Errorf("after %d days there are %d records", days, known)
+		}
+		away.side = 0
+		w.until(2000, "all have the same", w.same)
+		if away.blocks(7) != comesBack {
+			t.Errorf("after %d days, blocked is %v", days, !comesBack)
+		}
+	}
+}
+
+func TestANodeIsWholeOnlyWithAllOverridesAndThereAreNoMoreThanTheMost(t *testing.T) {
+	w := newWorld(t, 1, 1)
+	full := w.nodes[0]
+	var key uint64
+	for range Most {
+		key = w.rng.Uint64()
+		r := block(key)
+		if _, err := full.set.Write(w.now, r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := full.Write(w.time(full), block(1)); !errors.Is(err, ErrFull) || full.blocks(1) {
+		t.Errorf("one more than the most: %v", err)
+	}
+	w.write(full, block(key))
+	w.write(full, Record{Key: key, Removed: true})
+	w.write(full, block(1))
+	if n := testing.AllocsPerRun(100, func() { full.blocks(1); full.blocks(2) }); n != 0 {
+		t.Errorf("Find allocates %v times", n)
+	}
+
+	joiner := &machine{name: "new"}
+	w.nodes, w.loss, w.packets = append(w.nodes, joiner), 0.01, 0
+	w.start(joiner)
+	took := w.until(10_000, "the new node is whole", joiner.Whole)
+	if t.Logf("%d ms and %d packets", took, w.packets); joiner.set.Len() != Most {
+		t.Errorf("it is whole with %d overrides", joiner.set.Len())
+	}
+}
+
+func TestANodeWaitsOnlyBrieflyForPeersThatAreSilentOrStartingToo(t *testing.T) {
+	w := newWorld(t, 1, 3)
+	m := w.nodes[0]
+	if !m.Whole() {
+		t.Error("three nodes that start together wait for each other")
+	}
+	m.side = 1
+	w.start(m)
+	if took := w.until(quietMost+2*Tick, "it goes on alone", m.Whole); took < quietMost {
+		t.Errorf("it waited only %d ms", took)
+	}
+	w.write(w.nodes[1], block(7))
+	w.run(pushFor + Tick)
+	m.side, w.delay = 0, 100
+	w.until(1000, "it sees that it lacks something", func() bool { return !m.Whole() })
+	if w.until(1000, "it is whole again", m.Whole); !m.blocks(7) {
+		t.Error("it is whole without the block")
+	}
+}
+
+func FuzzAnyPacketLeavesOnlyValidRecords(f *testing.F) {
+	largest := Record{Key: 1<<64 - 1, Stamp: timeMost - 1, Ends: timeMost - 1, Scope: 1<<32 - 1, Limit: string(make([]byte, nameMost)), Address: string(make([]byte, addressMost)), Note: string(make([]byte, NoteMost))}
+	largest.Unit = largest.Limit
+	for i := range policy.MaxAmounts {
+		largest.Allowed.Amounts = append(largest.Allowed.Amounts, policy.Amount{Units: policy.MaxUnits, Period: time.Duration(i+1) * time.Hour})
+	}
+	b := (&packet{kind: kindRecords, number: 1<<64 - 1}).bytes()
+	largest.code(writer(b))
+	if p, ok := parse(b.Bytes()); !ok || !reflect.DeepEqual(p.records, []Record{largest}) {
+		f.Fatalf("the largest record, of %d bytes, came back as %+v", b.Len(), p.records)
+	}
+	f.Add(b.Bytes())
+	for k := range Kinds {
+		f.Add((&packet{kind: k, number: 1<<64 - 1, known: 3, sums: [fan]uint64{1, 2}}).bytes().Bytes())
+		f.Add((&packet{kind: k, known: 3, sums: [fan]uint64{1, 2}}).bytes().Bytes())
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		n := NewNode(Config{Send: func(string, []byte) {}, Changed: func(*Record) {}}, &Set{}, Time{})
+		n.Receive(Time{}, "peer", b)
+		for r := range n.set.From(0) {
+			if !r.Valid() {
+				t.Errorf("took %+v", r)
+			}
+		}
+	})
+}

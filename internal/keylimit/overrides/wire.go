@@ -1,0 +1,144 @@
+package overrides
+
+import (
+	"bytes"
+	"math"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// PacketMost is the size of the largest packet.
+const PacketMost = 1090
+
+// kind is the first byte of a packet; msgpack follows. Packets of other kinds are skipped.
+type kind = byte
+
+const (
+	kindRecords kind = iota // records, which the receiver confirms if the number is not 0
+	kindConfirm             // the number
+	kindAsk                 // for a summary; the number is echoed
+	kindSummary             // the sums of all groups
+	kindWant                // the sums of one group's buckets, for the records of those that differ
+	// Kinds is their number. A first byte from here on is free for others on the same channel.
+	Kinds
+)
+
+// Informs reports whether a packet brings records or leads to a request for some. The other packets
+// only ask or confirm, so they may be taken from a node whose records are not to be believed.
+func Informs(b []byte) bool { return len(b) > 0 && (b[0] == kindRecords || b[0] == kindSummary) }
+
+// packet has the fields of all kinds.
+type packet struct {
+	kind    kind
+	number  uint64
+	whole   bool   // of a summary: its sender has caught up
+	known   uint64 // of a summary: the sender's records
+	sums    [fan]uint64
+	records []Record
+}
+
+func (p *packet) code(c *coder) {
+	number(c, &p.number, math.MaxUint64)
+	if p.kind == kindSummary {
+		c.flag(&p.whole)
+		number(c, &p.known, mergedMost)
+	}
+	if p.kind == kindSummary || p.kind == kindWant {
+		for i := range p.sums {
+			number(c, &p.sums[i], math.MaxUint64)
+		}
+	}
+}
+
+// bytes returns the packet without its records, which the sender appends.
+func (p *packet) bytes() *bytes.Buffer {
+	b := bytes.NewBuffer([]byte{p.kind})
+	p.code(writer(b))
+	return b
+}
+
+func parse(b []byte) (p packet, ok bool) {
+	if len(b) == 0 || len(b) > PacketMost || b[0] >= Kinds {
+		return p, false
+	}
+	in := bytes.NewReader(b[1:])
+	c := &coder{dec: msgpack.NewDecoder(in)}
+	p.kind = b[0]
+	for p.code(c); p.kind == kindRecords && !c.bad && in.Len() > 0; {
+		var r Record
+		r.code(c)
+		c.bad, p.records = c.bad || !r.Valid(), append(p.records, r)
+	}
+	return p, !c.bad
+}
+
+func (r *Record) code(c *coder) {
+	number(c, &r.Key, math.MaxUint64)
+	number(c, &r.Kind, uint64(kinds))
+	number(c, &r.Stamp, timeMost)
+	number(c, &r.Ends, timeMost)
+	c.flag(&r.Removed)
+	c.flag(&r.Allowed.Blocked)
+	n := len(r.Allowed.Amounts)
+	if number(c, &n, policy.MaxAmounts); c.dec != nil && n > 0 {
+		r.Allowed.Amounts = make([]policy.Amount, n)
+	}
+	for i := range r.Allowed.Amounts {
+		a := &r.Allowed.Amounts[i]
+		number(c, &a.Units, math.MaxInt64)
+		number(c, &a.Period, math.MaxInt64)
+		c.text((*string)(&a.Calendar))
+	}
+	number(c, &r.Scope, math.MaxUint32)
+	c.text(&r.Unit)
+	c.text(&r.Limit)
+	c.text(&r.Address)
+	c.text(&r.Note)
+}
+
+// coder either reads or writes fields, so that one function states both. After an error it
+// reads zeros.
+type coder struct {
+	enc *msgpack.Encoder
+	dec *msgpack.Decoder
+	bad bool
+}
+
+func writer(to *bytes.Buffer) *coder { return &coder{enc: msgpack.NewEncoder(to)} }
+
+func number[T ~uint8 | ~uint32 | ~uint64 | ~int | ~int64](c *coder, v *T, most uint64) {
+	if c.enc != nil {
+		_ = c.enc.EncodeUint(uint64(*v)) // a bytes.Buffer takes everything
+		return
+	}
+	n, err := c.dec.DecodeUint64()
+	if c.bad = c.bad || err != nil || n > most; !c.bad {
+		*v = T(n)
+	}
+}
+
+func (c *coder) flag(v *bool) {
+	var n uint8
+	if *v {
+		n = 1
+	}
+	if number(c, &n, 1); c.dec != nil {
+		*v = n == 1
+	}
+}
+
+func (c *coder) text(v *string) {
+	if c.enc != nil {
+		_ = c.enc.EncodeString(*v)
+		return
+	}
+	// DecodeString would allocate the length that the packet claims.
+	n, err := c.dec.DecodeBytesLen()
+	if c.bad = c.bad || err != nil || n < 0 || n > nameMost; !c.bad {
+		b := make([]byte, n)
+		c.bad = c.dec.ReadFull(b) != nil
+		*v = string(b)
+	}
+}

@@ -1,0 +1,70 @@
+package keylimit
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// PlanNamed returns the name of the plan that a request asks for, as the file spells it, or "" if there
+// is none. Letter case matters only between plans that differ in nothing else.
+func (e *Entry) PlanNamed(asked string) (name string) {
+	if e.plans[asked] != nil {
+		return asked
+	}
+	for plan := range e.plans {
+		if strings.EqualFold(plan, asked) {
+			if name != "" {
+				return ""
+			}
+			name = plan
+		}
+	}
+	return name
+}
+
+// NotePlan counts a decided request if it has asked for a plan that the limit does not have.
+func (e *Entry) NotePlan(asked string) {
+	if asked != "" && e.PlanNamed(asked) == "" {
+		e.unknownPlans.add(asked)
+	}
+}
+
+// Clients may choose the names of unknown plans, so only a few short ones are kept.
+const (
+	unknownPlansKept = 5
+	unknownPlanBytes = 32
+)
+
+// UnknownPlans counts the requests of one limit that named a plan which it does not have. It is safe
+// for concurrent use.
+type UnknownPlans struct {
+	requests atomic.Int64
+	names    atomic.Pointer[[]string] // never changed in place
+}
+
+func (u *UnknownPlans) add(name string) {
+	u.requests.Add(1)
+	name = name[:min(len(name), unknownPlanBytes)]
+	if _, names := u.Read(); !slices.Contains(names, name) {
+		// A name that loses a race is added by its next request.
+		u.names.Store(new(append([]string{strings.Clone(name)}, names[:min(len(names), unknownPlansKept-1)]...)))
+	}
+}
+
+// Read returns the number of requests and the latest names, which the caller must not change.
+func (u *UnknownPlans) Read() (requests int64, names []string) {
+	if p := u.names.Load(); p != nil {
+		names = *p
+	}
+	return u.requests.Load(), names
+}
+
+// UnknownPlans returns those of a limit. A nil Tally returns new ones.
+func (t *Tally) UnknownPlans(limit string) *UnknownPlans {
+	if t == nil {
+		return &UnknownPlans{}
+	}
+	u, _ := t.unknownPlans.LoadOrStore(limit, &UnknownPlans{})
+	return u.(*UnknownPlans)
+}

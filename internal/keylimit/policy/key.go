@@ -1,0 +1,103 @@
+package policy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/clientaddr"
+)
+
+// ClientBits returns how many bits of a client's IPv6 address are its key.
+func (l *Limit) ClientBits() int { return cmp.Or(l.IPv6Prefix, clientaddr.DefaultBits) }
+
+// AppendClient appends a client's address as a part of a key: 192.0.2.1, or 2001:db8::/64.
+func (l *Limit) AppendClient(to []byte, a netip.Addr) []byte {
+	if a = clientaddr.Unwrap(a); !a.Is6() {
+		return a.AppendTo(to)
+	}
+	return netip.PrefixFrom(a, l.ClientBits()).Masked().AppendTo(to)
+}
+
+// Spell returns a key that a person wrote as the doors spell it. The error does not repeat the key.
+func (l *Limit) Spell(key string) (string, error) {
+	parts := strings.SplitN(key, Separator, len(l.Per))
+	if len(parts) < len(l.Per) {
+		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(l.Per), Separator, l.KeyWords())
+	}
+	var text []byte
+	for i, s := range l.Per {
+		last := i == len(l.Per)-1
+		part := s.decode(strings.TrimSpace(parts[i]), last)
+		switch {
+		case s.From == Client:
+			a, err := netip.ParseAddr(part)
+			if p, bad := netip.ParsePrefix(part); bad == nil && (p.Bits() == l.ClientBits() && p.Addr().Is6() || p.IsSingleIP()) {
+				a, err = p.Addr(), nil
+			}
+			if err != nil {
+				return "", fmt.Errorf("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/%d", l.ClientBits())
+			}
+			part = string(l.AppendClient(nil, a))
+		case s.From == Path && !strings.HasPrefix(part, "/"):
+			return "", errors.New("a path begins with /")
+		}
+		if part = s.Normal(part); last {
+			text = append(text, part...)
+		} else {
+			text = AppendPart(text, part)
+		}
+	}
+	return string(text), nil
+}
+
+// decode reads a written part as a door reads it in a request, from where people copy it.
+func (s Source) decode(part string, last bool) string {
+	switch {
+	case s.From == Cookie && len(part) >= 2 && part[0] == '"' && part[len(part)-1] == '"':
+		return unescape(part[1 : len(part)-1])
+	case s.From == Cookie, s.From == Query:
+		return unescape(part)
+	case s.From == Path:
+		return path.Clean(unescape(part))
+	case s.From == Header && strings.EqualFold(s.Name, "Host") && strings.Count(part, ":") <= 1:
+		name, _, _ := strings.Cut(part, ":")
+		return strings.ToLower(name)
+	case !last: // the escapes of AppendPart
+		return strings.NewReplacer("%2C", Separator, "%2c", Separator, "%25", "%").Replace(part)
+	}
+	return part
+}
+
+// unescape takes a text with a broken escape for one that is decoded already.
+func unescape(text string) string {
+	if decoded, err := url.PathUnescape(text); err == nil {
+		return decoded
+	}
+	return text
+}
+
+// Secret reports whether a key may be a credential. Only addresses and paths are known not to be.
+func (l *Limit) Secret() bool {
+	return slices.ContainsFunc(l.Per, func(s Source) bool { return s.From != Client && s.From != Path })
+}
+
+// Hidden stands for what Show leaves out.
+const Hidden = "…"
+
+// Show returns a key as plans and logs may show it. Of a secret that is a few characters from both
+// ends: enough for its owner to recognize it, and too few to use it.
+func (l *Limit) Show(key string) string {
+	const most, oneIn = 4, 8
+	if !l.Secret() {
+		return key
+	}
+	r := []rune(key)
+	n := min(most, (len(r)+oneIn/2)/oneIn)
+	return string(r[:n]) + Hidden + string(r[len(r)-n:])
+}

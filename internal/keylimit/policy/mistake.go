@@ -1,0 +1,107 @@
+package policy
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/base/glob"
+)
+
+// Parts returns the parts of a key as they were written, or nil if some are missing.
+func (l *Limit) Parts(key string) []string {
+	parts := strings.SplitN(key, Separator, len(l.Per))
+	if len(parts) < len(l.Per) {
+		return nil
+	}
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
+	return parts
+}
+
+// Mistake says why no request is likely to have a written key that Spell accepts, with the fix. It
+// is empty for a key that looks right, and never repeats the key.
+func (l *Limit) Mistake(key string) string {
+	if HasFingerprintPrefix(key) {
+		return "it begins like a fingerprint, but is taken for the key itself; fix: write the key, or give the fingerprint to subak key"
+	}
+	for i, part := range l.Parts(key) {
+		s := l.Per[i]
+		if strings.Contains(part, Separator) && !strings.EqualFold(s.Name, "User-Agent") && (s.From != Path || len(l.Per) > 1) {
+			return fmt.Sprintf("it has more commas than a key of %s, which is made of %s; fix: name one key, with one value for each part", l.Name, l.KeyWords())
+		}
+		if what := s.mistake(part); what != "" {
+			return what
+		}
+		if what := l.excludes(s, part); what != "" {
+			return fmt.Sprintf("%s applies only to %s; fix: name a key that it applies to, or another key limit", l.Name, what)
+		}
+	}
+	return ""
+}
+
+// mistake finds what people copy together with a value.
+func (s Source) mistake(part string) string {
+	const valueAlone = "; fix: write the value alone"
+	words := strings.Fields(part)
+	isAuthorization := strings.EqualFold(s.Name, "Authorization")
+	switch {
+	case part == "" || s.From == Client:
+	case s.Name != "" && (hasPrefixFold(part, s.Name+":") && s.From == Header || hasPrefixFold(strings.TrimLeft(part, "?&"), s.Name+"=")):
+		return fmt.Sprintf("it begins with the name of the %s%s", s.From, valueAlone)
+	case isAuthorization && (len(words) > 2 || len(words) == 1 && isScheme(part)):
+		return "it is not one word, or a scheme such as Bearer and one word; fix: write the token alone"
+	case !isAuthorization && len(words) > 1 && isScheme(words[0]):
+		return fmt.Sprintf("it begins with a scheme such as Bearer, but the limit reads the %v and not Authorization%s", s, valueAlone)
+	case s.From != Cookie && strings.ContainsAny(string([]rune(part)[0]), "\"'`“‘"):
+		return "it begins with a quotation mark" + valueAlone
+	case strings.ContainsFunc(s.Normal(part), func(r rune) bool { return !unicode.IsPrint(r) }):
+		return "it has an invisible character; fix: type it again"
+	case s.From == Path && strings.ContainsAny(part, "?#"):
+		return "it has a query or a fragment, which are no part of a path; fix: write the path alone"
+	case s.From == Header && strings.EqualFold(s.Name, "Host") && (strings.Contains(part, "/") || strings.HasSuffix(part, ".")):
+		return "it is not a host's name; fix: write one such as api.example.com"
+	case strings.HasSuffix(part, "*"):
+		return "a * stands only for itself in a key; fix: name one key, or write a key limit with match"
+	}
+	return ""
+}
+
+func isScheme(word string) bool {
+	return slices.Contains([]string{"bearer", "basic", "token", "apikey"}, strings.ToLower(word))
+}
+
+func hasPrefixFold(text, prefix string) bool {
+	return len(text) >= len(prefix) && strings.EqualFold(text[:len(prefix)], prefix)
+}
+
+// excludes returns the condition that no request with this part of a key can meet, or "".
+func (l *Limit) excludes(s Source, part string) string {
+	one := *l
+	one.Per = []Source{s}
+	part, _ = one.Spell(part) // the caller has spelt the whole key
+	switch m := &l.Match; {
+	case s.From == Client && len(m.Networks) > 0:
+		client, err := netip.ParsePrefix(part)
+		if a, bad := netip.ParseAddr(part); bad == nil {
+			client, err = netip.PrefixFrom(a, a.BitLen()), nil
+		}
+		if err == nil && !slices.ContainsFunc(m.Networks, func(text string) bool {
+			network, _ := netip.ParsePrefix(text) // the limit was checked
+			// A network of NAT64, for example, has IPv4 clients.
+			translated := network.Addr().Is6() && clientaddr.Unwrap(network.Addr()).Is4()
+			return network.Overlaps(client) || translated && client.Addr().Is4()
+		}) {
+			return "the network " + strings.Join(m.Networks, " or ")
+		}
+	case s.From == Path && m.Path != "":
+		if pattern := glob.New(strings.ToLower(m.Path)); !pattern.Matches(part) && !pattern.Matches(part+"/") {
+			return "the path " + m.Path
+		}
+	}
+	return ""
+}

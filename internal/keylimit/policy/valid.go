@@ -1,0 +1,113 @@
+package policy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit/count"
+)
+
+// Bounds. A request is compared with every limit and pays every amount, and the written keys must
+// fit into an epoch even if they do not compress.
+const (
+	MaxLimits   = 100
+	MaxParts    = 8    // of a key
+	MaxAmounts  = 8    // for one key
+	MaxPlans    = 100  // of a limit
+	MaxKeys     = 1000 // written in all limits together
+	MaxKeyBytes = 200  // of a written key or a plan's name
+
+	MinIPv6Prefix, MaxIPv6Prefix = 16, 128
+
+	MaxUnits  = count.MaxLimit
+	MaxPeriod = count.MaxPeriod
+)
+
+// Compare orders amounts by their periods, those of the calendar last.
+func (a Amount) Compare(b Amount) int {
+	return cmp.Or(cmp.Compare(a.Calendar, b.Calendar), cmp.Compare(a.Period, b.Period))
+}
+
+// Validate reports the first problem of limits that no local check has seen, such as a peer's.
+func Validate(limits []Limit) error {
+	keys := 0
+	for i := range limits {
+		l := &limits[i]
+		if l.Name == "" || i > 0 && limits[i-1].Name >= l.Name {
+			return fmt.Errorf("key limit %q has no name, or is a duplicate or out of order", l.Name)
+		}
+		if err := l.validate(); err != nil {
+			return fmt.Errorf("key limit %q: %w", l.Name, err)
+		}
+		keys += l.StoredKeys()
+	}
+	if len(limits) > MaxLimits || keys > MaxKeys {
+		return fmt.Errorf("%d key limits with %d keys; at most %d and %d are allowed", len(limits), keys, MaxLimits, MaxKeys)
+	}
+	return nil
+}
+
+func (l *Limit) validate() error {
+	switch {
+	case len(l.Per) == 0 || len(l.Per) > MaxParts || slices.ContainsFunc(l.Per, func(s Source) bool { return !s.valid() }):
+		return errors.New("the source of its keys is missing or unknown")
+	case len(l.Plans) > MaxPlans || len(l.Plans) > 0 && !l.PlanBy.valid():
+		return errors.New("its plans are too many, or their source is unknown")
+	case l.IPv6Prefix != 0 && (l.IPv6Prefix < MinIPv6Prefix || l.IPv6Prefix > MaxIPv6Prefix):
+		return fmt.Errorf("an IPv6 prefix of %d bits is out of range", l.IPv6Prefix)
+	case l.Burst < 0 || l.Burst > MaxUnits:
+		return fmt.Errorf("a burst of %d is out of range", l.Burst)
+	}
+	for _, network := range l.Match.Networks {
+		if _, err := netip.ParsePrefix(network); err != nil {
+			return err
+		}
+	}
+	for _, allowed := range l.All() {
+		if err := allowed.Validate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// All returns the default, and then what the plans and the written keys may use, in any order.
+func (l *Limit) All() []Allowed {
+	all := []Allowed{l.Default}
+	for _, table := range []map[string]Allowed{l.Plans, l.Keys} {
+		for _, allowed := range table {
+			all = append(all, allowed)
+		}
+	}
+	return all
+}
+
+func (s Source) valid() bool {
+	switch s.From {
+	case Header, Query, Cookie, Descriptor:
+		return s.Name != ""
+	case Client, Path, Tenant:
+		return s.Name == ""
+	}
+	return false
+}
+
+// Validate reports whether the amounts can be counted. They must be in the order of Compare.
+func (a Allowed) Validate() error {
+	if len(a.Amounts) > MaxAmounts || a.Blocked && len(a.Amounts) > 0 {
+		return fmt.Errorf("%d amounts are too many", len(a.Amounts))
+	}
+	for i, x := range a.Amounts {
+		byCalendar := x.Period == 0 && (x.Calendar == calendar.Day || x.Calendar == calendar.Month)
+		byPeriod := x.Calendar == "" && x.Period > 0 && x.Period <= MaxPeriod && x.Period%time.Second == 0
+		if x.Units < 1 || x.Units > MaxUnits || !byCalendar && !byPeriod || i > 0 && a.Amounts[i-1].Compare(x) >= 0 {
+			return fmt.Errorf("the amount %v is out of range or out of order", x)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/gateway/pricing"
+)
+
+// String writes the amount as a file would, without its unit: 100/min, 5000000/month.
+func (a Amount) String() string { return a.In("") }
+
+// In is String with a limit's unit: 200000 tokens/min.
+func (a Amount) In(unit string) string {
+	number := strconv.FormatInt(a.Units, 10)
+	switch unit {
+	case "":
+	case pricing.Unit:
+		number = pricing.Words(a.Units)
+	case "bytes":
+		number += "B"
+	default:
+		number += " " + unit
+	}
+	return number + "/" + a.periodWord()
+}
+
+func (a Amount) periodWord() string {
+	switch p := a.Period; {
+	case a.Calendar != "":
+		return string(a.Calendar)
+	case p == time.Second:
+		return "s"
+	case p == time.Minute:
+		return "min"
+	case p == time.Hour:
+		return "hour"
+	case p > 24*time.Hour && p%(24*time.Hour) == 0: // one day would look like the calendar's
+		return fmt.Sprintf("%dd", p/(24*time.Hour))
+	case p%time.Hour == 0:
+		return fmt.Sprintf("%dh", p/time.Hour)
+	case p%time.Minute == 0:
+		return fmt.Sprintf("%dmin", p/time.Minute)
+	}
+	return fmt.Sprintf("%ds", a.Period/time.Second)
+}
+
+// String is "blocked", "unlimited" or the amounts, such as "10/s and 1000/hour".
+func (a Allowed) String() string { return a.In("") }
+
+// In is String with a limit's unit.
+func (a Allowed) In(unit string) string {
+	switch {
+	case a.Blocked:
+		return "blocked"
+	case len(a.Amounts) == 0:
+		return "unlimited"
+	}
+	words := make([]string, len(a.Amounts))
+	for i, amount := range a.Amounts {
+		words[i] = amount.In(unit)
+	}
+	return strings.Join(words, " and ")
+}
+
+// String is such as "header X-Api-Key" or "client", and empty for the zero value.
+func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " + s.Name) }
+
+// KeyWords says what the key is made of, in the order of its parts.
+func (l *Limit) KeyWords() string {
+	words := make([]string, len(l.Per))
+	for i, s := range l.Per {
+		if words[i] = s.String(); s.From == Client && l.IPv6Prefix != 0 {
+			words[i] += fmt.Sprintf(" (IPv6 by /%d)", l.IPv6Prefix)
+		}
+	}
+	return strings.Join(words, " and ")
+}
+
+// String lists the conditions, or is "all requests".
+func (m Match) String() string {
+	var words []string
+	add := func(what, value string) {
+		if value != "" {
+			words = append(words, what+" "+value)
+		}
+	}
+	add("method", strings.Join(m.Methods, " or "))
+	add("host", m.Host)
+	add("path", m.Path)
+	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
+		add("header", name+": "+m.Headers[name])
+	}
+	add("network", strings.Join(m.Networks, " or "))
+	for _, name := range slices.Sorted(maps.Keys(m.Descriptor)) {
+		add("descriptor", name+": "+m.Descriptor[name])
+	}
+	if len(words) == 0 {
+		return "all requests"
+	}
+	return strings.Join(words, ", ")
+}

@@ -1,0 +1,426 @@
+package replication_test
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/sim/keynet"
+)
+
+// The explorer runs three real cores through every sequence of steps up to some length, breadth
+// first. A step chooses the state of the network and, at the same instant, one event. The cores then
+// run until they have settled. So it covers every order of faults, but only one order of the packets
+// within a step; the seeded campaign in chaos/keylimits varies those.
+//
+// A core cannot be copied, so each sequence is replayed from the start. Sequences that end in the
+// same state (see cluster.state) are continued only once.
+
+var deep = flag.Bool("deep", false, "explore longer sequences of faults, for about a minute")
+
+const (
+	month = 30 * 24 * time.Hour
+	// settleTime is enough to take a silent peer for dead, and to catch up.
+	settleTime = 1500 * time.Millisecond
+	backedUp   = 1 // the node whose disk is copied
+)
+
+// network says which links are down. A paused node also does not run.
+type network struct {
+	name   string
+	cut    func(a, b int) bool
+	paused int // or -1
+}
+
+func healthy() network { return network{"all are connected", func(int, int) bool { return false }, -1} }
+
+func cutOff(i int) network {
+	return network{fmt.Sprintf("n%d is cut off", i), func(a, b int) bool { return a == i || b == i }, -1}
+}
+
+func paused(i int) network { return network{fmt.Sprintf("n%d is paused", i), cutOff(i).cut, i} }
+
+func linkDown(opposite int) network {
+	return network{fmt.Sprintf("only n%d reaches both others", opposite), func(a, b int) bool { return a != opposite && b != opposite }, -1}
+}
+
+// event is something that happens in a step. do reports false if it cannot happen now.
+type event struct {
+	name string
+	do   func(*cluster) bool
+}
+
+type step struct {
+	network
+	event
+}
+
+func forEachNode[T any](f func(int) T) []T { return []T{f(0), f(1), f(2)} }
+
+// world is a space of sequences.
+type world struct {
+	name        string
+	limit       int64
+	networks    []network
+	events      []event
+	depth, deep int
+	// timerGivesUp plays the rule of v0.3.0, under which a node votes after 70 s whatever the period.
+	timerGivesUp bool
+}
+
+// cluster is the cores after one sequence, and what the checks need to know of it.
+type cluster struct {
+	*keynet.World
+	world    *world
+	net      network
+	request  replication.Request
+	admitted int64
+	rosters  [][]*keynet.Node
+	amnesic  [3]bool // it has lost its memory, and has not caught up since
+	crashes  int
+	excused  bool // most members of a roster were amnesic at once, so the limit is not promised
+	backup   *keynet.Node
+	// backupState describes the backup, and outdated says which nodes have met a later incarnation.
+	backupState string
+	outdated    [3]bool
+}
+
+func newCluster(w *world) *cluster {
+	c := &cluster{World: keynet.NewWorld(1, 3), world: w, net: healthy()}
+	c.Slots, c.rosters = 1, [][]*keynet.Node{c.Nodes}
+	c.request = replication.Request{ID: c.NewID(), Cost: 1, Rule: count.Rule{Strict: true, Limit: w.limit, Period: month}}
+	c.Delay = func(from, to *keynet.Node) time.Duration {
+		if c.net.cut(from.Index, to.Index) {
+			return -1
+		}
+		return time.Millisecond
+	}
+	for _, n := range c.Nodes {
+		n.Start()
+	}
+	c.run(300 * time.Millisecond)
+	return c
+}
+
+func (c *cluster) run(d time.Duration) {
+	if c.net.paused >= 0 {
+		c.Nodes[c.net.paused].Pause(d + time.Microsecond)
+	}
+	c.Run(d)
+}
+
+func (c *cluster) running() []*keynet.Node {
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *keynet.Node) bool { return n.Index == c.net.paused })
+}
+
+func (c *cluster) play(s step) bool {
+	if c.net = s.network; !s.do(c) {
+		return false
+	}
+	for _, roster := range c.rosters {
+		lost := slices.DeleteFunc(slices.Clone(roster), func(n *keynet.Node) bool { return !c.amnesic[n.Index] })
+		c.excused = c.excused || 2*len(lost) > len(roster)
+	}
+	c.run(settleTime)
+	for i, n := range c.Nodes {
+		c.amnesic[i] = c.amnesic[i] && !n.Core.Whole()
+		c.outdated[i] = c.backup != nil && (c.outdated[i] || i == backedUp || !c.net.cut(i, backedUp))
+	}
+	return true
+}
+
+// send sends a request to each of the nodes at once, and waits for the answers.
+func (c *cluster) send(nodes ...*keynet.Node) bool {
+	open := len(nodes)
+	for _, n := range nodes {
+		n.Request(c.request, func(v replication.Verdict, _ bool) {
+			if open--; v.OK {
+				c.admitted++
+			}
+		})
+	}
+	for open > 0 {
+		c.run(50 * time.Millisecond)
+	}
+	return true
+}
+
+func nothing() event { return event{"nothing else", func(*cluster) bool { return true }} }
+
+func requestAt(i int) event {
+	return event{fmt.Sprintf("then a request at n%d", i), func(c *cluster) bool {
+		c.run(settleTime)
+		return i != c.net.paused && c.send(c.Nodes[i])
+	}}
+}
+
+func requestsAtAll() event {
+	return event{"then a request at each node", func(c *cluster) bool { c.run(settleTime); return c.send(c.running()...) }}
+}
+
+func requestsAtOnce() event {
+	return event{"a request at each node before it notices", func(c *cluster) bool { return c.send(c.running()...) }}
+}
+
+func losesDisk(i int) event {
+	return event{fmt.Sprintf("n%d crashes and loses its disk", i), func(c *cluster) bool {
+		n := c.Nodes[i]
+		n.Disk, c.amnesic[i], c.outdated[i] = nil, true, false
+		c.crashes++
+		n.Start()
+		return i != c.net.paused
+	}}
+}
+
+func restartsCleanly(i int) event {
+	return event{fmt.Sprintf("n%d restarts cleanly", i), func(c *cluster) bool { return c.restart(i, false) }}
+}
+
+func (c *cluster) restart(i int, backUp bool) bool {
+	n := c.Nodes[i]
+	if i == c.net.paused {
+		return false
+	}
+	for n.Stop(true); n.Core != nil; {
+		c.run(50 * time.Millisecond)
+	}
+	if backUp {
+		c.backup = &keynet.Node{Disk: n.Disk, Marker: n.Marker}
+		c.backupState = fmt.Sprint(len(n.Disk) > 0, n.Marker != nil)
+	}
+	n.Start()
+	return true
+}
+
+func isBackedUp() event {
+	return event{"n1 stops, is backed up, and starts", func(c *cluster) bool { return c.backup == nil && c.restart(backedUp, true) }}
+}
+
+// isRestored needs peers that know better. Otherwise only the file system can expose the copy.
+func isRestored() event {
+	return event{"n1 is restored from the backup", func(c *cluster) bool {
+		if c.backup == nil || c.net.paused == backedUp || slices.Contains(c.outdated[:], false) {
+			return false
+		}
+		n := c.Nodes[backedUp]
+		n.Disk, n.Marker, c.amnesic[backedUp] = c.backup.Disk, c.backup.Marker, true
+		c.crashes++
+		n.Start()
+		return true
+	}}
+}
+
+// minutesPass stops all nodes for that time, which costs less than to run them.
+func minutesPass() event {
+	return event{"two minutes pass", func(c *cluster) bool {
+		c.run(settleTime)
+		for _, n := range c.Nodes {
+			n.Pause(2 * time.Minute)
+		}
+		c.run(2*time.Minute + time.Millisecond)
+		longest := month
+		if c.world.timerGivesUp {
+			longest = 0
+		}
+		for _, n := range c.running() {
+			n.With(func(core *replication.Core, now int64) { core.ResumeIfExpired(now, longest) })
+		}
+		return true
+	}}
+}
+
+func rosterIs(members ...int) event {
+	return event{fmt.Sprint("the roster is ", members), func(c *cluster) bool {
+		var roster []*keynet.Node
+		for _, i := range members {
+			roster = append(roster, c.Nodes[i])
+		}
+		// A roster that comes back is a new one only to nodes that saw the one between.
+		if c.net.paused >= 0 || slices.ContainsFunc(c.rosters, func(r []*keynet.Node) bool { return slices.Equal(r, roster) }) {
+			return false
+		}
+		c.rosters = append(c.rosters, roster)
+		c.SetMembers(roster)
+		return true
+	}}
+}
+
+// shards returns each node's shards of the key. Their random tags are numbered by first appearance.
+func (c *cluster) shards() (all [3]string) {
+	var tags []uint32
+	for i, n := range c.Nodes {
+		var shards []string
+		for _, s := range n.Core.ExportStrict(0, 0, nil) {
+			if !slices.Contains(tags, s.Tag&^1) {
+				tags = append(tags, s.Tag&^1)
+			}
+			shards = append(shards, fmt.Sprintf("%d.%d=%d", slices.Index(tags, s.Tag&^1), s.Tag&1, s.Used))
+		}
+		all[i] = strings.Join(slices.Sorted(slices.Values(shards)), " ")
+	}
+	return all
+}
+
+func (c *cluster) state() string {
+	s := fmt.Sprint(c.net.name, c.admitted, c.amnesic, c.crashes > 0, c.backupState, c.outdated, c.shards())
+	for _, roster := range c.rosters {
+		s += fmt.Sprint(keynet.Names(roster))
+	}
+	for _, n := range c.Nodes {
+		s += n.Core.VotingState()
+	}
+	return s
+}
+
+// check returns the promise that the cluster has broken, or "".
+func (c *cluster) check() string {
+	connected, sameRoster, shards := c.net.name == healthy().name, len(c.rosters) == 1, c.shards()
+	serves := func(n *keynet.Node) bool { return n.Core.Stats().StrictServes }
+	waits := func(n *keynet.Node) bool { return !n.Core.Whole() }
+	switch {
+	case c.admitted > c.world.limit && !c.excused:
+		return fmt.Sprintf("%d requests passed under a limit of %d", c.admitted, c.world.limit)
+	case connected && sameRoster && slices.ContainsFunc(c.Nodes, waits):
+		return "all nodes are connected, and one has no vote"
+	case sameRoster && c.crashes == 0 && !slices.ContainsFunc(c.running(), serves):
+		return "no node has crashed, and the majority has no quorum"
+	case connected && sameRoster && c.crashes == 0 && (shards[0] != shards[1] || shards[1] != shards[2]):
+		return fmt.Sprintf("all nodes are connected, and their counts differ: %q", shards)
+	}
+	return ""
+}
+
+// result is what an exploration has found. The failure is one of the shortest.
+type result struct {
+	states, sequences int
+	exhausted         bool // no longer sequence reaches a new state
+	spent, refusing   int  // states in which the key had used its limit, and in which no node had a quorum
+	failure           string
+}
+
+func (w *world) replay(steps []step) *cluster {
+	c := newCluster(w)
+	for _, s := range steps {
+		if !c.play(s) {
+			return nil
+		}
+	}
+	return c
+}
+
+func (w *world) extensions(prefixes [][]step) (all [][]step) {
+	for _, prefix := range prefixes {
+		for _, n := range w.networks {
+			for _, e := range w.events {
+				all = append(all, append(slices.Clip(prefix), step{n, e}))
+			}
+		}
+	}
+	return all
+}
+
+func (w *world) explore(depth int) (r result) {
+	seen, frontier := map[string]bool{}, [][]step{nil}
+	for range depth {
+		candidates := w.extensions(frontier)
+		frontier = nil
+		for _, steps := range candidates {
+			c := w.replay(steps)
+			if c == nil {
+				continue
+			}
+			r.sequences++
+			if r.failure = c.check(); r.failure != "" {
+				for _, s := range steps {
+					r.failure += "\n\t" + s.network.name + "; " + s.event.name
+				}
+				return r
+			}
+			if state := c.state(); !seen[state] && !c.excused {
+				seen[state], frontier = true, append(frontier, steps)
+				r.count(c)
+			}
+		}
+	}
+	r.exhausted = len(frontier) == 0
+	return r
+}
+
+func (r *result) count(c *cluster) {
+	if r.states++; c.admitted == c.world.limit {
+		r.spent++
+	}
+	if !slices.ContainsFunc(c.running(), func(n *keynet.Node) bool { return n.Core.Stats().StrictServes }) {
+		r.refusing++
+	}
+}
+
+func lostDisks() *world {
+	return &world{
+		name: "pauses and lost disks", limit: 1, depth: 2, deep: 4,
+		networks: append(forEachNode(paused), healthy()),
+		events:   append(forEachNode(losesDisk), nothing(), requestsAtAll(), minutesPass()),
+	}
+}
+
+func worlds() []*world {
+	partitions := append(forEachNode(cutOff), healthy())
+	return []*world{lostDisks(), {
+		name: "two owners", limit: 2, depth: 2, deep: 3,
+		networks: slices.Concat(partitions, forEachNode(linkDown)),
+		events:   append(forEachNode(requestAt), nothing(), requestsAtAll(), requestsAtOnce()),
+	}, {
+		name: "clean restarts", limit: 1, depth: 2, deep: 4,
+		networks: partitions,
+		events:   append(forEachNode(restartsCleanly), losesDisk(1), requestsAtAll()),
+	}, {
+		name: "a restored disk", limit: 1, depth: 2, deep: 5,
+		networks: []network{healthy(), cutOff(0), cutOff(2)},
+		events:   []event{isBackedUp(), isRestored(), restartsCleanly(2), requestsAtAll()},
+	}, {
+		name: "new rosters", limit: 1, depth: 2, deep: 4,
+		networks: []network{healthy(), cutOff(0), cutOff(2)},
+		events:   []event{rosterIs(1, 2), rosterIs(2), losesDisk(1), requestsAtAll(), minutesPass()},
+	}}
+}
+
+func TestExploreVoting(t *testing.T) {
+	t.Parallel()
+	for _, w := range worlds() {
+		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
+			depth := w.depth
+			if *deep {
+				depth = w.deep
+			}
+			r := w.explore(depth)
+			t.Logf("%d sequences of up to %d steps reach %d states (all that exist: %v); the key is spent in %d, and there is no quorum in %d",
+				r.sequences, depth, r.states, r.exhausted, r.spent, r.refusing)
+			if r.failure != "" {
+				t.Fatal(r.failure)
+			}
+			if r.spent == 0 {
+				t.Error("the key never used its limit")
+			}
+		})
+	}
+}
+
+func TestTheExplorerFindsATimerThatGivesUpAMonth(t *testing.T) {
+	t.Parallel()
+	w := lostDisks()
+	w.networks, w.events = []network{paused(2), paused(0)}, []event{requestsAtAll(), losesDisk(1), minutesPass()}
+	if r := w.explore(4); r.failure != "" || r.refusing == 0 {
+		t.Fatalf("with the present rules: %+v", r)
+	}
+	w.timerGivesUp = true
+	r := w.explore(4)
+	if t.Log(r.failure); !strings.HasPrefix(r.failure, "2 requests passed under a limit of 1") {
+		t.Errorf("got %+v", r)
+	}
+}

@@ -1,0 +1,75 @@
+package replication
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// pair is two nodes that have met, and the items that they exchanged.
+type pair struct {
+	cores  [2]*Core
+	now    int64
+	bodies [][]byte
+}
+
+func newPair() *pair {
+	p := &pair{now: int64(time.Second)}
+	names := []string{"a", "b"}
+	var inbox [2][][]byte
+	for i, name := range names {
+		send := func(_ string, packet []byte) { inbox[1-i] = append(inbox[1-i], slices.Clone(packet)) }
+		rng := rand.New(rand.NewPCG(1, uint64(i)))
+		p.cores[i] = New(Config{Name: name, Life: uint64(i + 1), Random: rng.Uint64, Send: send, Tuning: Tuning{100, time.Second}}, p.now, names)
+	}
+	for step := range uint64(40) {
+		p.now += busyTick
+		for i, c := range p.cores {
+			r := Request{ID: mix(step%4 + 1), Cost: 1, Rule: count.Rule{Strict: step%4 == 0, Limit: 12, Period: time.Hour}}
+			if _, decided := c.Take(p.now, &r); !decided {
+				c.Wait(p.now, &r, &Waiter{Done: func(Verdict) {}})
+			}
+			for _, packet := range inbox[i] {
+				c.Receive(p.now, names[1-i], packet)
+				var h wire.Header
+				c.reader.Load(packet)
+				h.Code(c.reader)
+				h.Code(c.cluster.head)
+				p.bodies = append(p.bodies, packet[len(c.cluster.head.Take()):])
+			}
+			inbox[i] = nil
+			c.Turn(p.now)
+		}
+	}
+	return p
+}
+
+// A peer has the gossip key, but may be of another version, or broken.
+func FuzzItemsOfAPeerStopNoNode(f *testing.F) {
+	p := newPair()
+	for _, body := range p.bodies {
+		f.Add(body)
+	}
+	head := wire.NewWriter()
+	f.Fuzz(func(t *testing.T, body []byte) {
+		a := p.cores[0]
+		p.now += int64(time.Millisecond)
+		h := wire.Header{From: 2, To: 1, Stamp: p.now, Echo: p.now}
+		h.Code(head)
+		a.Receive(p.now, "b", append(head.Take(), body...))
+		a.Receive(p.now, "b", body)
+		a.cluster.Send = func(_ string, packet []byte) {
+			if len(packet) > 1100 {
+				t.Errorf("a packet of %d bytes", len(packet))
+			}
+		}
+		a.Turn(p.now)
+		if s := a.Stats(); s.Lots > 100 || s.StrictLots > 100 {
+			t.Errorf("the tables have grown to %d and %d", s.Lots, s.StrictLots)
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// Saved is a count on disk, or in a snapshot.
+type Saved struct {
+	count.Copy
+	Strict bool
+}
+
+// Export appends the counts of one slot that are worth saving.
+func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
+	return appendSaved(appendSaved(to, now, slot, c.counts, false), now, slot, c.rounds.counts, true)
+}
+
+// ExportOwned is Export without the counts that this node holds for a live owner. Strict counts are
+// always included, because only a majority together is sure to have them.
+func (c *Core) ExportOwned(now int64, slot int, to []Saved) []Saved {
+	if o := c.orderOfSlot(slot); o[0] != nil && o[0] != c.cluster.self && !o[0].silent {
+		return appendSaved(to, now, slot, c.rounds.counts, true)
+	}
+	return c.Export(now, slot, to)
+}
+
+func (c *Core) orderOfSlot(slot int) *order { return c.cluster.orderOf(table.First(slot)) }
+
+func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict bool) []Saved {
+	for lots := counts.Next(slot, table.First(slot)); lots != nil; lots = counts.After(lots[0].ID) {
+		for i := range lots {
+			if l := &lots[i]; l.Is(table.Lasting) && l.End() > now {
+				to = append(to, Saved{count.CopyOf(now, l), strict})
+			}
+		}
+	}
+	return to
+}
+
+// Import takes in a saved count. Call it before the first Turn or Receive, so that it is handed on.
+func (c *Core) Import(now int64, s Saved) {
+	c.cluster.began = now // the time to meet the others begins when the disk has been read
+	c.merge(now, s)
+}
+
+// Restore takes in a count of a snapshot while the node runs, if the node is meant to hold it. It
+// passes nothing on, since every node is given the snapshot. It reports false if the table is full.
+func (c *Core) Restore(now int64, s Saved) bool {
+	if o := c.cluster.orderOf(s.ID); !s.Strict && o[0] != nil && !o.has(c.cluster.self) {
+		return true
+	}
+	return c.merge(now, s)
+}
+
+func (c *Core) merge(now int64, s Saved) bool {
+	if s.ID == 0 || s.Left <= 0 {
+		return true
+	}
+	if s.Lasting = true; s.Strict {
+		c.cluster.now = now
+		return c.rounds.restore(s.Copy)
+	}
+	return c.counts.Merge(now, s.Copy, false)
+}
+
+// Horizon returns the latest end of any count that was worth saving, or 0.
+func (c *Core) Horizon() int64 { return max(c.counts.Horizon(), c.rounds.counts.Horizon()) }
+
+// HasSuccessor reports whether a live peer will go on counting after this node has left.
+func (c *Core) HasSuccessor() bool {
+	return slices.ContainsFunc(c.cluster.peers, func(p *peer) bool {
+		return p != c.cluster.self && p.live && !p.silent && (p.hello.State == wire.Serving || p.hello.State == wire.Joining)
+	})
+}
+
+// Placement returns a digest of the holders of all slots, when they were last worked out, and whether
+// some of them may still lack counts that this node has.
+func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
+	for slot := range c.cluster.slots {
+		o := &c.cluster.slots[slot]
+		for _, p := range o {
+			if holders = mix(holders + 1); p != nil {
+				holders ^= p.hash
+			}
+		}
+		moving = moving || o[0] == nil || o[2] != nil || o[3] != nil
+	}
+	return holders, c.cluster.rankedAt, moving || !c.copier.done()
+}

@@ -1,0 +1,287 @@
+package keylimit
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+
+	"github.com/dchest/siphash"
+
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/table"
+)
+
+// Service is what a door needs for key limits. It lives as long as the node, and its zero value
+// has no limits.
+type Service struct {
+	limits atomic.Pointer[Limits]
+	sums   atomic.Pointer[Sums]
+}
+
+// Limits returns the limits in force, or nil if there are none. A request keeps to one result.
+func (s *Service) Limits() *Limits {
+	if s == nil {
+		return nil
+	}
+	return s.limits.Load()
+}
+
+// Set puts limits in force; nil is none.
+func (s *Service) Set(l *Limits) { s.limits.Store(l) }
+
+// Secret keys the hash, so that neither a packet nor a disk shows a key. All nodes need the same.
+type Secret [16]byte
+
+// hashKeys returns the keys of SipHash for the limit with a name.
+func (s Secret) hashKeys(name string) (k0, k1 uint64) {
+	return siphash.Hash128(binary.LittleEndian.Uint64(s[:]), binary.LittleEndian.Uint64(s[8:]), []byte(name))
+}
+
+// Overrides are what support staff have set for single keys.
+type Overrides interface {
+	// Find returns the override of a key's hash, if it has one. Its Allowed is nil if only the count
+	// was reset. A new Reset makes the key begin anew. Find must be fast, and allocate nothing.
+	Find(key uint64) (Override, bool)
+}
+
+// Override is one of them.
+type Override struct {
+	Allowed *policy.Allowed
+	Unit    string // of Allowed
+	Reset   uint64
+}
+
+// Fits reports whether the override has limits that mean something in a unit. Two million tokens
+// are not two million microdollars, but a block is a block.
+func (o Override) Fits(unit string) bool {
+	return o.Allowed != nil && (o.Unit == unit || len(o.Allowed.Amounts) == 0)
+}
+
+// Limits are the key limits of one configuration. They do not change.
+type Limits struct {
+	*Counter
+	Entries []*Entry
+}
+
+// Setting is what limits need beside their policy.
+type Setting struct {
+	Counter   *Counter
+	Secret    Secret
+	Former    *Former // nil while the cluster has one secret
+	Calendar  calendar.Calendar
+	Overrides Overrides // may be nil
+	Refusals  Refusals  // may be nil
+	Tally     *Tally    // may be nil
+	Wall      func() time.Time
+}
+
+// Entry is one limit.
+type Entry struct {
+	policy.Limit
+	Counts *Counts
+	// Outgoing is the version in force while a change of the limit is pending, or nil. Requests must pass both.
+	Outgoing *Entry
+
+	setting    Setting
+	hasher              // of the current secret
+	former     []hasher // of the former ones
+	usual      *Claim   // prepared, if the default is one amount of a fixed period
+	keys       map[uint64]*policy.Allowed
+	plans      map[string]*policy.Allowed
+	day, month atomic.Pointer[window]
+
+	unknownPlans *UnknownPlans
+}
+
+// window is the present day or month, and the length of the next.
+type window struct {
+	start, end time.Time
+	next       time.Duration
+}
+
+// NewLimits prepares checked limits. A key keeps its counts while the secret, its limit's name
+// and unit, and an amount's period and kind stay the same.
+func NewLimits(limits []policy.Limit, s Setting) *Limits {
+	l := &Limits{Counter: s.Counter}
+	for _, limit := range limits {
+		e := &Entry{Limit: limit, Counts: s.Tally.Of(limit.Name), setting: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
+		e.unknownPlans = s.Tally.UnknownPlans(limit.Name)
+		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
+		for text, allowed := range limit.Keys {
+			e.keys[e.hash([]byte(text))] = &allowed
+		}
+		for name, allowed := range limit.Plans {
+			e.plans[name] = &allowed
+		}
+		if amounts := e.Default.Amounts; len(amounts) == 1 && amounts[0].Calendar == "" {
+			e.usual = &Claim{}
+			e.prepare(e.usual, &e.Default, &amounts[0], 0)
+		}
+		l.Entries = append(l.Entries, e)
+	}
+	return l
+}
+
+// Hash returns the hash of a key's whole text.
+func (e *Entry) Hash(text []byte) Key {
+	if e.former != nil {
+		return e.hashUnderAll(text)
+	}
+	return Key{ID: siphash.Hash(e.k0, e.k1, text)}
+}
+
+// AllowedFor returns what a key may use: by its override, its own entry, its plan or the default,
+// whichever comes first. An unknown plan has the default.
+func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset uint64) {
+	var o Override
+	var found bool
+	switch {
+	case e.setting.Overrides == nil:
+	case key.all == nil:
+		o, found = e.setting.Overrides.Find(key.ID)
+	default:
+		o, found = e.overrideUnderAll(key)
+	}
+	if found {
+		if reset = o.Reset; o.Fits(e.Unit) {
+			allowed = o.Allowed
+		}
+	}
+	if allowed == nil {
+		allowed = e.Configured(key, plan)
+	}
+	return allowed, reset
+}
+
+// Configured is AllowedFor without the override.
+func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
+	if len(e.keys) > 0 {
+		allowed = e.keys[key.ID]
+	}
+	if allowed == nil && plan != "" {
+		allowed = e.plans[e.PlanNamed(plan)]
+	}
+	if allowed == nil {
+		allowed = &e.Default
+	}
+	return allowed
+}
+
+// Claims appends a request's claims on this limit, unless the key is blocked.
+func (e *Entry) Claims(to []Claim, key Key, plan string, cost int64) (claims []Claim, blocked bool) {
+	allowed, reset := e.AllowedFor(key, plan)
+	if n := len(to); allowed == &e.Default && reset == 0 && e.usual != nil && n < cap(to) && key.all == nil {
+		to = to[:n+1] // append would copy twice
+		cl := &to[n]
+		*cl = *e.usual
+		cl.fillIn(key.ID, cost)
+		return to, allowed.Blocked
+	}
+	return e.appendClaims(to, key, allowed, reset, cost), allowed.Blocked
+}
+
+func (e *Entry) appendClaims(to []Claim, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Claim {
+	for i := range allowed.Amounts {
+		to = append(to, Claim{})
+		e.prepare(&to[len(to)-1], allowed, &allowed.Amounts[i], reset)
+		to[len(to)-1].fillIn(key.ID, cost)
+	}
+	if key.all != nil && e.HasFormerCounts() {
+		e.addFormerCounts(to[len(to)-len(allowed.Amounts):], key, allowed)
+	}
+	return to
+}
+
+// prepare sets the part of an empty claim that is the same for all keys.
+func (e *Entry) prepare(cl *Claim, allowed *policy.Allowed, a *policy.Amount, reset uint64) {
+	cl.ID, cl.Entry, cl.Amount = scramble(e.rule(&cl.Rule, allowed, a)+reset+e.unit), e, *a
+}
+
+// fillIn completes a prepared claim.
+func (cl *Claim) fillIn(key uint64, cost int64) {
+	cl.ID, cl.Cost, cl.Key = countID(key, cl.ID), min(cost, count.MaxLimit+1), key
+}
+
+// countID returns the ID of one of a key's counts. The key alone chooses the slot, so that all its amounts have one home.
+func countID(key, amount uint64) uint64 {
+	return table.First(table.SlotOf(key)) | scramble(key+amount)/table.Slots | 1
+}
+
+// rule sets an empty r to how an amount is counted. It returns a number that differs where counts must not mix.
+func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (kind uint64) {
+	r.Strict, r.Limit, r.Period = e.Strict, a.Units, a.Period
+	switch kind = uint64(a.Period); {
+	case a.Calendar != "":
+		e.byCalendar(r, a.Calendar)
+		kind = uint64(len(a.Calendar))
+	case e.Burst > 0 && *a == shortest(allowed):
+		r.Kind, r.Burst = count.Bucket, e.burstOf(*a)
+	case e.Sliding:
+		r.Kind = count.Sliding
+	}
+	if kind = kind*8 + uint64(r.Kind); r.Strict {
+		*r, kind = r.Counted(), kind+4
+	}
+	return kind
+}
+
+// byCalendar sets a rule's times to those of the present day or month.
+func (e *Entry) byCalendar(r *count.Rule, p calendar.Period) {
+	now := e.setting.Wall()
+	w := e.window(p, now)
+	r.Period, r.Left = w.next, w.end.Sub(now)
+}
+
+func shortest(allowed *policy.Allowed) (least policy.Amount) {
+	for _, a := range allowed.Amounts {
+		if a.Period > 0 && (least.Period == 0 || a.Period < least.Period) {
+			least = a
+		}
+	}
+	return least
+}
+
+// burstOf scales the burst by an amount's rate, so that a plan with ten times the rate has ten
+// times the burst.
+func (e *Entry) burstOf(a policy.Amount) int64 {
+	base := shortest(&e.Default)
+	if base.Period == 0 || a == base {
+		return e.Burst
+	}
+	scaled := wide.MulDiv(e.Burst, a.Units, base.Units, count.MaxLimit)
+	return max(1, wide.MulDiv(scaled, int64(base.Period), int64(a.Period), count.MaxLimit))
+}
+
+// Length returns the period of an amount, or the length of the present day or month.
+func (e *Entry) Length(a policy.Amount) time.Duration {
+	if a.Calendar == "" {
+		return a.Period
+	}
+	w := e.window(a.Calendar, e.setting.Wall())
+	return w.end.Sub(w.start)
+}
+
+func (e *Entry) window(p calendar.Period, now time.Time) *window {
+	kept := &e.day
+	if p == calendar.Month {
+		kept = &e.month
+	}
+	w := kept.Load()
+	if w == nil || now.Before(w.start) || !now.Before(w.end) {
+		w = &window{}
+		w.start, w.end = e.setting.Calendar.Window(p, now)
+		_, after := e.setting.Calendar.Window(p, w.end)
+		w.next = after.Sub(w.end)
+		kept.Store(w)
+	}
+	return w
+}
+
+// scramble is one round of multiplying and folding. Its input is a hash already.
+func scramble(x uint64) uint64 {
+	x *= 0x9e3779b97f4a7c15
+	return x ^ x>>32
+}

@@ -1,0 +1,138 @@
+package wire
+
+import (
+	"bytes"
+	"math"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/table"
+)
+
+const (
+	maxInt = math.MaxInt64 / 4
+	// maxSpan is above the end of any debt, and keeps sums of times within 63 bits.
+	maxSpan = 32 * count.MaxPeriod
+)
+
+// Coder either reads or writes fields. After an error it reads zeros. It is not safe for
+// concurrent use.
+type Coder struct {
+	enc *msgpack.Encoder // nil when reading
+	out bytes.Buffer
+	dec *msgpack.Decoder
+	in  bytes.Reader
+	bad bool
+}
+
+// NewWriter returns a coder that writes.
+func NewWriter() *Coder {
+	c := &Coder{}
+	c.enc = msgpack.NewEncoder(&c.out)
+	return c
+}
+
+// NewReader returns a coder that reads what Load gives it.
+func NewReader() *Coder {
+	c := &Coder{}
+	c.dec = msgpack.NewDecoder(&c.in)
+	return c
+}
+
+// Load starts reading b.
+func (c *Coder) Load(b []byte) { c.in.Reset(b); c.bad = false }
+
+// OK reports whether all fields so far were whole and within their bounds.
+func (c *Coder) OK() bool { return !c.bad }
+
+// Next reads the kind of the next item, and reports whether there is one.
+func (c *Coder) Next() (k Kind, ok bool) {
+	if c.bad || c.in.Len() == 0 {
+		return 0, false
+	}
+	choice(c, &k, kinds)
+	return k, !c.bad
+}
+
+// Begin writes the kind of an item, and returns c for its fields.
+func (c *Coder) Begin(k Kind) *Coder {
+	choice(c, &k, kinds)
+	return c
+}
+
+// Take returns what was written since the last call. It is valid until the next write.
+func (c *Coder) Take() []byte {
+	b := c.out.Bytes()
+	c.out.Reset()
+	return b
+}
+
+func (c *Coder) fail() { c.bad = true }
+
+func (c *Coder) word(v *uint64) {
+	if c.enc != nil {
+		_ = c.enc.EncodeUint(*v) // a bytes.Buffer takes everything
+		return
+	}
+	n, err := c.dec.DecodeUint64()
+	if err != nil || c.bad {
+		n, c.bad = 0, true
+	}
+	*v = n
+}
+
+// bounded codes a number from 0 to most. Writing cuts it to that range.
+func (c *Coder) bounded(v *int64, most int64) {
+	n := uint64(min(max(*v, 0), most))
+	if c.word(&n); n > uint64(most) {
+		n, c.bad = 0, true
+	}
+	if c.enc == nil {
+		*v = int64(n)
+	}
+}
+
+func choice[T ~uint8](c *Coder, v *T, count T) {
+	n := int64(*v)
+	c.bounded(&n, int64(count)-1)
+	*v = T(n)
+}
+
+func (c *Coder) id(v *uint64) {
+	if c.word(v); *v == 0 {
+		c.fail()
+	}
+}
+
+func (c *Coder) amount(v *int64)       { c.bounded(v, table.MaxUsed) }
+func (c *Coder) span(v *time.Duration) { c.bounded((*int64)(v), int64(maxSpan)) }
+
+func (c *Coder) tag(v *uint32) {
+	n := int64(*v)
+	c.bounded(&n, math.MaxUint32)
+	*v = uint32(n)
+}
+
+func (c *Coder) flag(v *bool) {
+	var n int64
+	if *v {
+		n = 1
+	}
+	c.bounded(&n, 1)
+	*v = n == 1
+}
+
+func (c *Coder) rule(r *count.Rule) {
+	choice(c, &r.Kind, count.Kinds)
+	c.flag(&r.Strict)
+	c.flag(&r.Sum)
+	c.amount(&r.Limit)
+	c.amount(&r.Burst)
+	c.span(&r.Period)
+	c.span(&r.Left)
+	if !r.Valid() {
+		c.fail()
+	}
+}

@@ -1,0 +1,98 @@
+package epoch
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// Noun returns the budget's unit as a key limit names it: bytes, tokens, or nothing for requests.
+func (b *Budget) Noun() string {
+	if b.Unit == "B/s" {
+		return "bytes"
+	}
+	return strings.TrimSpace(strings.TrimSuffix(b.Unit, "/s"))
+}
+
+func (d *Document) validateKeyLimits() error {
+	if err := policy.Validate(d.KeyLimits); err != nil {
+		return fmt.Errorf("epoch: %w", err)
+	}
+	for _, l := range d.KeyLimits {
+		measures := func(b Budget) bool { return b.Name == l.CostOf && b.Noun() == l.Unit }
+		if priced := l.CostOf == policy.Priced && l.Unit == pricing.Unit; !priced && l.CostOf+l.Unit != "" && !slices.ContainsFunc(d.Budgets, measures) {
+			return fmt.Errorf("epoch: key limit %q takes its costs from a budget in %s, and finds none; fix: keep or add that budget, and name it in cost_of", l.Name, cmp.Or(l.Unit, "requests"))
+		}
+	}
+	return nil
+}
+
+func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
+	words := func(l *policy.Limit) string { return l.Default.In(l.Unit) + " per " + l.KeyWords() }
+	union(old, fresh, func(l policy.Limit) string { return l.Name }, func(a, b *policy.Limit) {
+		c := comparison{subject: "key limit " + cmp.Or(a, b).Name, out: out}
+		switch {
+		case b == nil:
+			c.note("removed", words(a), "")
+		case a == nil:
+			c.note("added", "", words(b))
+			c.keyLimit(&policy.Limit{Per: b.Per, Default: b.Default, Unit: b.Unit}, b)
+		default:
+			c.keyLimit(a, b)
+			if (a.Burst > 0) != (b.Burst > 0) || a.Sliding != b.Sliding || a.Strict != b.Strict {
+				c.out = append(c.out, Difference{Subject: c.subject, What: "what is now counted in another way begins again at 0"})
+			}
+		}
+		out = c.out
+	})
+	return out
+}
+
+func (c *comparison) keyLimit(a, b *policy.Limit) {
+	c.note("per", a.KeyWords(), b.KeyWords())
+	c.note("match", a.Match.String(), b.Match.String())
+	c.note("limit", a.Default.In(a.Unit), b.Default.In(b.Unit))
+	c.note("unit", cmp.Or(a.Unit, "requests"), cmp.Or(b.Unit, "requests"))
+	c.note("cost_of", a.CostOf, b.CostOf)
+	c.note("burst", burstWords(a), burstWords(b))
+	c.note("sliding window", yes(a.Sliding), yes(b.Sliding))
+	c.note("strict", yes(a.Strict), yes(b.Strict))
+	c.note("shadow", yes(a.Shadow), yes(b.Shadow))
+	c.note("plans by", a.PlanBy.String(), b.PlanBy.String())
+	table := func(before, after map[string]policy.Allowed, what func(name string) string) {
+		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			was, is := "none", "none"
+			if x, ok := before[name]; ok {
+				was = x.In(a.Unit)
+			}
+			if x, ok := after[name]; ok {
+				is = x.In(b.Unit)
+			}
+			c.note(what(name), was, is)
+		}
+	}
+	table(a.Plans, b.Plans, func(name string) string { return "plan " + name + ":" })
+	wary := b
+	if a.Secret() {
+		wary = a
+	}
+	table(a.Keys, b.Keys, func(key string) string { return "key " + wary.Show(key) + ":" })
+}
+
+func burstWords(l *policy.Limit) string {
+	switch {
+	case l.Burst == 0:
+		return "none"
+	case l.Unit == pricing.Unit:
+		return pricing.Words(l.Burst)
+	}
+	return strconv.FormatInt(l.Burst, 10)
+}

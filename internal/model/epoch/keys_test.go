@@ -1,0 +1,52 @@
+package epoch
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+func keyed() *Document {
+	return &Document{Nodes: []Node{{"a", 1}}, KeyLimits: []policy.Limit{{
+		Name: "l", Per: []policy.Source{{From: policy.Client}}, Default: policy.Allowed{Amounts: []policy.Amount{{Units: 5, Period: time.Minute}}},
+	}}}
+}
+
+func TestADocumentWithoutKeyLimitsDoesNotMentionThem(t *testing.T) {
+	text, err := json.Marshal(&Document{KeyLimits: []policy.Limit{}})
+	if want := `{"cluster":"","nodes":null,"budgets":null}`; err != nil || string(text) != want {
+		t.Errorf("got %s, %v; want %s", text, err, want)
+	}
+}
+
+func TestKeyLimitsThatCannotBeCountedAreRefused(t *testing.T) {
+	if err := keyed().Validate(); err != nil {
+		t.Fatal(err)
+	}
+	for name, spoil := range map[string]func(d *Document, l *policy.Limit){
+		"a name twice":   func(d *Document, l *policy.Limit) { d.KeyLimits = append(d.KeyLimits, *l) },
+		"no source":      func(_ *Document, l *policy.Limit) { l.Per = nil },
+		"a later source": func(_ *Document, l *policy.Limit) { l.Per[0].From = "claim" },
+		"no units":       func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Units = 0 },
+		"no period":      func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Period = 0 },
+		"a period twice": func(_ *Document, l *policy.Limit) {
+			l.Default.Amounts = append(l.Default.Amounts, l.Default.Amounts[0])
+		},
+		"a key's amount": func(_ *Document, l *policy.Limit) {
+			l.Keys = map[string]policy.Allowed{"k": {Amounts: []policy.Amount{{}}}}
+		},
+		"plans by nothing": func(_ *Document, l *policy.Limit) { l.Plans = map[string]policy.Allowed{"p": {}} },
+		"a negative burst": func(_ *Document, l *policy.Limit) { l.Burst = -1 },
+		"no network":       func(_ *Document, l *policy.Limit) { l.Match.Networks = []string{"here"} },
+		"a missing budget": func(_ *Document, l *policy.Limit) { l.CostOf = "gone" },
+	} {
+		d := keyed()
+		spoil(d, &d.KeyLimits[0])
+		if err := d.Validate(); err == nil || !strings.Contains(err.Error(), "key limit") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package dropin
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/subak-io/subak/internal/ratelimit"
+	"github.com/subak-io/subak/internal/ratelimit/env"
+	"github.com/subak-io/subak/internal/ratelimit/stats"
+	"github.com/subak-io/subak/internal/remedy"
+)
+
+const index = `/metrics: metrics for Prometheus
+/rlconfig: the limits in force
+/stats: counters of each limit
+`
+
+// ports are the debug port and that of Prometheus. They only read.
+type ports struct {
+	debug, scrape port
+	path          string        // on scrape
+	mapper        *stats.Mapper // nil for the default names
+	unmapped      bool          // the mapper's file is missing
+}
+
+type port struct {
+	listener net.Listener // nil if it is not wanted
+	server   http.Server
+}
+
+func (p *ports) open(s *env.Settings) (err error) {
+	if p.debug.listener, err = net.Listen("tcp", s.Debug); err != nil {
+		return listenError("DEBUG_HOST or DEBUG_PORT", err)
+	}
+	m := s.Prometheus
+	if m == nil {
+		return nil
+	}
+	p.mapper, err = stats.NewMapper(m.MapperFile, m.Millis)
+	if p.unmapped = errors.Is(err, fs.ErrNotExist); p.unmapped { // Envoy Gateway's ConfigMap is optional
+		p.mapper, err = stats.NewMapper("", m.Millis)
+	}
+	if err != nil {
+		return fmt.Errorf("PROMETHEUS_MAPPER_YAML: %w", err)
+	}
+	p.path = m.Path
+	if p.scrape.listener, err = net.Listen("tcp", m.Address); err != nil {
+		return listenError("PROMETHEUS_ADDR", err)
+	}
+	return nil
+}
+
+func listenError(variable string, err error) error {
+	if remedy.ListenFix(err) == "" {
+		return fmt.Errorf("%s: %w", variable, err)
+	}
+	return remedy.ListenError(variable, err)
+}
+
+func (p *ports) serve(running *sync.WaitGroup, door *ratelimit.Service, node prometheus.Gatherer, apart prometheus.Collector) {
+	own := prometheus.NewRegistry()
+	own.MustRegister(apart, door.Stats().Collector(p.mapper))
+	metrics := promhttp.HandlerFor(prometheus.Gatherers{own, withoutDoors(node)}, promhttp.HandlerOpts{MaxRequestsInFlight: 4, ErrorHandling: promhttp.ContinueOnError})
+	p.scrape.serve(running, map[string]http.Handler{p.path: metrics})
+	p.debug.serve(running, map[string]http.Handler{
+		"/": text(func() string { return index }), "/metrics": metrics, "/stats": door.Stats(),
+		"/rlconfig": text(func() string { return door.Tree().String() }),
+	})
+}
+
+// withoutDoors leaves out the node's copy of the service's metrics, which a dashboard would add to ours.
+func withoutDoors(node prometheus.Gatherer) prometheus.GathererFunc {
+	return func() ([]*dto.MetricFamily, error) {
+		all, err := node.Gather()
+		return slices.DeleteFunc(all, func(f *dto.MetricFamily) bool { return strings.HasPrefix(f.GetName(), "ratelimit_") }), err
+	}
+}
+
+func text(body func() string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		_, _ = io.WriteString(w, body()) // the client has gone
+	})
+}
+
+func (p *port) serve(running *sync.WaitGroup, pages map[string]http.Handler) {
+	if p.listener == nil {
+		return
+	}
+	p.server.ReadTimeout, p.server.WriteTimeout, p.server.IdleTimeout = 10*time.Second, time.Minute, 2*time.Minute
+	p.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if page := pages[r.URL.Path]; page != nil {
+			page.ServeHTTP(w, r)
+		} else {
+			http.NotFound(w, r)
+		}
+	})
+	running.Go(func() { _ = p.server.Serve(p.listener) }) // it outlasts errors of accept, and ends with close
+}
+
+func (p *ports) close() {
+	for _, port := range []*port{&p.debug, &p.scrape} {
+		if port.listener != nil {
+			port.server.Close()
+			port.listener.Close()
+		}
+	}
+}

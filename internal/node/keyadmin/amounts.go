@@ -1,0 +1,72 @@
+package keyadmin
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// An override replaces all amounts of its key. This file finds the amounts that are lost by that,
+// and keeps them on request.
+
+// noPlan stands for requests that name no plan, unless a plan has this name.
+const noPlan = "default"
+
+// present returns the amounts that a key has under a plan. For a key that an override blocks, those
+// are the amounts that it would have without.
+func (s *subject) present(plan string) policy.Allowed {
+	if allowed, _ := s.entry.AllowedFor(s.key, plan); !allowed.Blocked {
+		return *allowed
+	}
+	return *s.entry.Configured(s.key, plan)
+}
+
+// possiblePlans returns the plans that may decide a key's amounts, with "" for none. A node does not
+// know a key's plan, because each request names it.
+func (s *subject) possiblePlans(given string) []string {
+	if given != "" {
+		return []string{given}
+	}
+	return append([]string{""}, slices.Sorted(maps.Keys(s.entry.Plans))...)
+}
+
+// dropped names the amounts whose periods next lacks.
+func (s *subject) dropped(next policy.Allowed, given string) (words []string) {
+	usual := next.Dropped(s.present(""))
+	for _, plan := range s.possiblePlans(given) {
+		for _, a := range next.Dropped(s.present(plan)) {
+			if plan == given {
+				words = append(words, a.In(s.entry.Unit))
+			} else if !slices.Contains(usual, a) {
+				words = append(words, a.In(s.entry.Unit)+" of the plan "+plan)
+			}
+		}
+	}
+	return words
+}
+
+// keeping returns next with the key's amounts for the other periods.
+func (s *subject) keeping(next policy.Allowed, given string) (policy.Allowed, error) {
+	plans := slices.Sorted(maps.Keys(s.entry.Plans))
+	whichPlan := "add --plan with " + yamlfile.OneOf(append(plans, noPlan))
+	switch {
+	case len(next.Amounts) == 0:
+		return next, refuse(web.ErrInvalid, "%s replaces all amounts, so none can be kept; fix: leave out --keep", next)
+	case given != "" && given != noPlan && !slices.Contains(plans, given) && s.entry.Source(s.key, given) == keylimit.FromDefault:
+		return next, refuse(web.ErrInvalid, "%s has no such plan; fix: %s", s.name, whichPlan)
+	}
+	all := next.Keeping(s.present(given))
+	for _, plan := range s.possiblePlans(given) {
+		if !slices.Equal(next.Keeping(s.present(plan)).Amounts, all.Amounts) {
+			return next, refuse(web.ErrInvalid, "the amounts to keep depend on the key's plan, which only its requests name; fix: %s", whichPlan)
+		}
+	}
+	if len(all.Amounts) > policy.MaxAmounts {
+		return next, refuse(web.ErrInvalid, "the key would have more than %d amounts; fix: name all that it is to have, without --keep", policy.MaxAmounts)
+	}
+	return all, nil
+}

@@ -1,0 +1,328 @@
+package keyadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/overrides"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keys/refused"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/ratelimit"
+)
+
+const (
+	// confirmTime is how long a change waits for the other nodes and for the disk.
+	confirmTime = time.Second
+	secondsMost = 10 * 366 * 24 * 3600
+
+	voidGone    = "there is no such key limit now"
+	voidUnit    = "it is in another unit than its key limit now"
+	voidAddress = "its key limit groups addresses in another way now"
+	voidSecret  = "it was made under a secret of the key hash that this cluster does not have"
+
+	formerUnknown = "the cluster has counts under an earlier secret, which a fingerprint leads to only at a node that has served the key lately; give the key itself"
+)
+
+// refusal is an error in our own words, which one of web's errors gives its status.
+type refusal struct {
+	status error
+	words  string
+}
+
+func (r *refusal) Error() string { return r.words }
+func (r *refusal) Unwrap() error { return r.status }
+
+func refuse(status error, format string, args ...any) error {
+	return &refusal{status, fmt.Sprintf(format, args...)}
+}
+
+var (
+	errStarting = errors.New("this node is still fetching the overrides of keys; ask again in a few seconds, or ask another node")
+	errOutside  = errors.New("this node is not in the roster, so the others would not take a change from it; ask a node that subak members lists")
+)
+
+// addressOf returns the address behind a hash, if an override has it.
+func (d *Desk) addressOf(name string, hash uint64) string {
+	for _, r := range d.recordsOf(hash) {
+		if r.Limit == name && r.Address != "" {
+			return r.Address
+		}
+	}
+	return ""
+}
+
+func (d *Desk) recordsOf(hash uint64) []*overrides.Record {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	both := []*overrides.Record{d.set.Get(hash, overrides.Limits), d.set.Get(hash, overrides.Reset)}
+	return slices.DeleteFunc(both, func(r *overrides.Record) bool { return r == nil })
+}
+
+// Show implements web.KeyDesk.
+func (d *Desk) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
+	s, err := d.subjectOf(ctx, api.KeyShow, &r)
+	if err == nil {
+		err = unused(api.KeyShow, &r)
+	}
+	if err == nil && s.entry == nil {
+		err = s.limits.noSuchLimit()
+	}
+	if err != nil {
+		return api.Key{}, err
+	}
+	k := d.standing(ctx, &s, r.Plan)
+	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !s.lacksFormerCounts() && !d.inUse(ctx, &s)
+	return k, nil
+}
+
+func (d *Desk) standing(ctx context.Context, s *subject, plan string) api.Key {
+	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.key.ID), ID: policy.KeyID(s.key.ID), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
+	if e == nil {
+		return k
+	}
+	e = e.Stricter(s.key, plan)
+	allowed, _ := e.AllowedFor(s.key, plan)
+	source := e.Source(s.key, plan)
+	if k.Limit, k.Source, k.Shadow = allowed.In(e.Unit), string(source), e.Shadow; source == keylimit.FromDefault {
+		k.Plans = slices.Sorted(maps.Keys(e.Plans))
+	}
+	for _, r := range d.recordsOf(s.key.ID) {
+		k.Overrides = append(k.Overrides, shown(e, r))
+	}
+	if rule := s.caller.Rule; rule != nil {
+		if k.Amounts = callerAmounts(ctx, s, allowed); rule.IsDomain() && source == keylimit.FromDefault {
+			k.Limit = ownLimit
+		}
+		return k
+	}
+	claims, _ := e.Claims(nil, s.key, plan, 0)
+	s.limits.keyLimits.Look(ctx, claims)
+	s.limits.keyLimits.With(func(core *replication.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
+	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
+	for _, c := range claims {
+		a := api.KeyAmount{Amount: c.Amount.In(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
+		if s.lacksFormerCounts() {
+			a.Left, a.Unknown = -1, formerUnknown
+		}
+		if a.Left >= 0 && a.Left < a.Most {
+			a.RenewsSeconds, a.RetrySeconds = c.Reset.Seconds(), c.Retry.Seconds()
+		}
+		k.Amounts = append(k.Amounts, a)
+	}
+	return k
+}
+
+// shown describes a record. e is its limit, or nil if that is gone.
+func shown(e *keylimit.Entry, r *overrides.Record) api.Override {
+	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.In(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
+	if o.Void = whyVoid(e, r); r.Kind == overrides.Reset {
+		o.Limit = "reset"
+	}
+	if r.Ends != 0 {
+		o.Until = time.UnixMilli(r.Ends).UTC()
+	}
+	return o
+}
+
+// whyVoid returns why a record has no effect on its limit, which may be nil, or "" if it has one.
+func whyVoid(e *keylimit.Entry, r *overrides.Record) string {
+	switch {
+	case e == nil:
+		return voidGone
+	case e.Scope() != r.Scope && !e.HasFormerScope(r.Scope):
+		return voidSecret
+	case !keylimit.Override{Allowed: &r.Allowed, Unit: r.Unit}.Fits(e.Unit):
+		return voidUnit
+	}
+	if r.Address != "" && refused.Public(&e.Limit) {
+		if spelt, _ := e.Spell(r.Address); spelt != r.Address {
+			return voidAddress
+		}
+	}
+	return ""
+}
+
+// unused refuses a field that the action would ignore.
+func unused(action api.KeyAction, r *api.KeyRequest) error {
+	switch lasts := action == api.KeySet || action == api.KeyBlock; {
+	case len(r.Limit) > 0 && action != api.KeySet:
+		return refuse(web.ErrInvalid, "%s takes no limit", action)
+	case r.Keep && action != api.KeySet:
+		return refuse(web.ErrInvalid, "%s takes no keep", action)
+	case r.Seconds != 0 && !lasts:
+		return refuse(web.ErrInvalid, "%s takes no seconds", action)
+	case r.Note != "" && !lasts && action != api.KeyReset:
+		return refuse(web.ErrInvalid, "%s takes no note", action)
+	}
+	return nil
+}
+
+func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec overrides.Record, err error) {
+	rec = overrides.Record{Key: s.key.ID, Removed: action == api.KeyUnset}
+	switch err = unused(action, r); {
+	case err != nil || rec.Removed:
+		return rec, err
+	case s.entry == nil:
+		return rec, s.limits.noSuchLimit()
+	case r.Seconds < 0 || r.Seconds > secondsMost:
+		return rec, refuse(web.ErrInvalid, "an override holds for a second to ten years, or until it is unset")
+	case len(r.Note) > overrides.NoteMost || strings.ContainsFunc(r.Note, unicode.IsControl):
+		return rec, refuse(web.ErrInvalid, "a note is one line of at most %d bytes", overrides.NoteMost)
+	}
+	rec.Limit, rec.Unit, rec.Scope, rec.Address, rec.Note = s.name, s.entry.Unit, s.entry.Scope(), s.address, r.Note
+	if r.Seconds > 0 {
+		rec.Ends = time.Now().UnixMilli() + 1000*r.Seconds
+	}
+	switch action {
+	case api.KeyReset:
+		rec.Kind = overrides.Reset
+	case api.KeyBlock:
+		rec.Allowed.Blocked = true
+	default:
+		if rec.Allowed, err = config.ParseKeyAllowed(s.entry.Unit, r.Limit...); err != nil {
+			return rec, refuse(web.ErrInvalid, "%v", err)
+		}
+		if r.Keep {
+			rec.Allowed, err = s.keeping(rec.Allowed, r.Plan)
+		}
+		if wrong := ratelimit.CheckOverride(rec.Allowed); wrong != nil && s.caller.Rule != nil {
+			return rec, refuse(web.ErrInvalid, "%v", wrong)
+		}
+	}
+	return rec, err
+}
+
+// Change implements web.KeyDesk.
+func (d *Desk) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
+	s, err := d.subjectOf(ctx, action, &r)
+	if err != nil {
+		return done, err
+	}
+	rec, err := recordOf(action, &r, &s)
+	if err != nil {
+		return done, err
+	}
+	if !d.inRoster(d.deps.Name) {
+		return done, errOutside
+	}
+	if err := d.keepScope(&s, &rec); err != nil {
+		return done, err
+	}
+	var replaced string
+	for _, old := range d.recordsOf(s.key.ID) {
+		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
+			replaced = shown(s.entry, old).Limit
+		}
+	}
+	var dropped []string
+	if action == api.KeySet {
+		dropped = s.dropped(rec.Allowed, r.Plan)
+	}
+	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s) // before the change hides the key's counts
+	if action == api.KeyReset && s.caller.Rule != nil {
+		done, err = d.resetCaller(ctx, &s)
+	} else {
+		done, err = d.write(ctx, rec)
+	}
+	if done.Changed && s.caller.Rule != nil && action != api.KeyReset {
+		done.Ignoring = slices.DeleteFunc(withoutRateLimit(d.askPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
+		done.Nodes -= len(done.Ignoring)
+	}
+	if err == nil {
+		done.Key, done.Replaced, done.Dropped = d.standing(ctx, &s, r.Plan), replaced, dropped
+		done.Key.Unused = unused
+	}
+	return done, err
+}
+
+// keepScope gives a record the scope of the one that it replaces, if that is under a former secret or if it
+// is removed. The scope says which secret the cluster has to keep for the record.
+func (d *Desk) keepScope(s *subject, rec *overrides.Record) error {
+	for _, old := range d.recordsOf(rec.Key) {
+		former := s.entry != nil && s.entry.HasFormerScope(old.Scope)
+		if former && rec.Kind == overrides.Reset && s.caller.Rule == nil {
+			return refuse(web.ErrInvalid, "nothing was reset: that fingerprint is from an earlier secret, and does not lead to the key's present counts; fix: give the key itself")
+		}
+		if former || rec.Removed {
+			rec.Limit, rec.Scope = old.Limit, old.Scope
+		}
+	}
+	return nil
+}
+
+// write puts a record in force, and waits for the other nodes and the disk.
+func (d *Desk) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
+	var push *overrides.Push
+	var change int64
+	var peers []string
+	d.with(func() {
+		switch {
+		case d.node == nil:
+			err = errStarting
+		case !rec.Removed || d.set.Get(rec.Key, rec.Kind) != nil:
+			if push, err = d.node.Write(d.now(), rec); err == nil {
+				change, peers = d.changes, slices.Clone(push.Missing)
+			}
+		}
+	})
+	switch {
+	case errors.Is(err, overrides.ErrFull):
+		return done, refuse(web.ErrConflict, "%d overrides are in force, which is the most; unset some, or give many keys one plan", overrides.Most)
+	case errors.Is(err, overrides.ErrCrowded):
+		return done, refuse(web.ErrConflict, "%d keys have an override or had one in the last %d days, which is the most; only those can be changed now",
+			overrides.RememberedMost, overrides.Remembered/(24*time.Hour))
+	case push == nil:
+		return done, err
+	}
+	d.await(ctx, confirmTime, func() bool { return len(push.Missing) == 0 && d.tried >= change })
+	d.mu.Lock()
+	peers = slices.DeleteFunc(peers, func(p string) bool { return slices.Contains(push.Missing, p) })
+	saved := d.saved >= change
+	d.mu.Unlock()
+	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missing(peers), Saved: saved}, nil
+}
+
+// List implements web.KeyDesk.
+func (d *Desk) List(name, after string) (api.Overrides, error) {
+	var from uint64
+	if after != "" {
+		last, err := strconv.ParseUint(after, 16, 64)
+		if from = last + 1; err != nil || last == math.MaxUint64 {
+			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
+		}
+	}
+	limits, page := d.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.Most}
+	if !limits.empty() && !d.Ready() { // a part would pass for the whole list
+		return page, errStarting
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var last uint64
+	for r := range d.set.From(from) {
+		if len(page.Overrides) >= api.OverridesPage && r.Key != last {
+			page.Next = strconv.FormatUint(last, 16)
+			break
+		}
+		if (name == "" || r.Limit == name) && d.set.Get(r.Key, r.Kind) != nil {
+			page.Overrides, last = append(page.Overrides, shown(limits.entry(r.Limit), r)), r.Key
+		}
+	}
+	if page.InForce = d.set.Len(); len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
+		return page, limits.noSuchLimit()
+	}
+	return page, nil
+}

@@ -1,0 +1,106 @@
+package keyadmin
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/ratelimit"
+)
+
+// listedMax is how many limits of ratelimit a message or a list has without being asked for them.
+const listedMax = 10
+
+// catalog is all limits that have keys, for one request: the key limits, and then the rules of the
+// listeners that have ratelimit.
+type catalog struct {
+	keyLimits *keylimit.Limits // nil if there are none
+	sums      *keylimit.Sums   // nil while ratelimit cannot count
+	services  []*ratelimit.Service
+	found     map[string]*ratelimit.Rule // so that a list walks the rules once for each name
+}
+
+func (d *Desk) catalog() *catalog {
+	c := &catalog{keyLimits: d.deps.Limits(), sums: d.deps.Sums(), found: map[string]*ratelimit.Rule{}}
+	if c.sums != nil {
+		c.services = d.deps.RateLimits()
+	}
+	return c
+}
+
+func (c *catalog) empty() bool { return c.keyLimits == nil && len(c.services) == 0 }
+
+func (c *catalog) entries() []*keylimit.Entry {
+	if c.keyLimits == nil {
+		return nil
+	}
+	return c.keyLimits.Entries
+}
+
+func (c *catalog) rules() iter.Seq2[string, func() *ratelimit.Rule] {
+	return func(yield func(string, func() *ratelimit.Rule) bool) {
+		for _, s := range c.services {
+			for name, rule := range s.Rules() {
+				if !yield(name, rule) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// find returns the limit with a name, or nil. The rule is nil for a key limit.
+func (c *catalog) find(name string) (*keylimit.Entry, *ratelimit.Rule) {
+	if e := entryOf(c.keyLimits, name); e != nil {
+		return e, nil
+	}
+	r, looked := c.found[name]
+	if !looked {
+		for path, rule := range c.rules() {
+			if path == name {
+				r = rule()
+				break
+			}
+		}
+		c.found[name] = r
+	}
+	if r == nil {
+		return nil, nil
+	}
+	return r.Entry, r
+}
+
+func (c *catalog) entry(name string) *keylimit.Entry {
+	e, _ := c.find(name)
+	return e
+}
+
+func entryOf(limits *keylimit.Limits, name string) *keylimit.Entry {
+	if limits != nil {
+		if i := slices.IndexFunc(limits.Entries, func(e *keylimit.Entry) bool { return e.Name == name }); i >= 0 {
+			return limits.Entries[i]
+		}
+	}
+	return nil
+}
+
+// noSuchLimit does not repeat the name, which may be a key in the wrong place.
+func (c *catalog) noSuchLimit() error {
+	var names []string
+	for _, e := range c.entries() {
+		names = append(names, e.Name)
+	}
+	for name := range c.rules() {
+		if len(names) == len(c.entries())+listedMax {
+			names = append(names, "...")
+			break
+		}
+		names = append(names, name)
+	}
+	if names == nil {
+		return refuse(web.ErrNotFound, "there are no key_limits")
+	}
+	return refuse(web.ErrNotFound, "no key limit has that name; there are: %s", strings.Join(names, ", "))
+}

@@ -1,0 +1,130 @@
+package keyadmin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keylimit/overrides"
+)
+
+// retrySaveEvery is how soon a save that has failed is repeated.
+const retrySaveEvery = 5 * time.Second
+
+// kind is the overrides as durable state. A chunk is lines of their file, without its header.
+type kind struct{ desk *Desk }
+
+// Kind returns the overrides for the driver.
+func (d *Desk) Kind() durable.Kind { return kind{d} }
+
+func (kind) Describe() durable.Description {
+	return durable.Description{Name: durable.Overrides, Noun: "the overrides of keys", SaveEvery: retrySaveEvery}
+}
+
+func (k kind) Load() (durable.Loaded, error) {
+	d := k.desk
+	now := d.now().Wall
+	found, damage := d.file.load(func(r *overrides.Record) { d.set.Merge(now, r) })
+	if found {
+		d.stored.Store(d.file.extent())
+	}
+	if found && !d.file.kept() { // the peers cannot make up for a node that saves nothing
+		d.deps.Log.Error(damage.Error())
+		d.problem.Store(new(damage.Error()))
+	}
+	return durable.Loaded{Found: found, Damage: damage, Extent: *d.file.extent()}, nil
+}
+
+// Save does not fail the stop, since the peers have the overrides.
+func (k kind) Save(final bool) error {
+	if err := k.desk.save(); !final {
+		return err
+	}
+	return nil
+}
+
+func (k kind) Progress() durable.Progress {
+	d := k.desk
+	p := durable.Progress{Background: d.deps.Served()}
+	if extent := d.stored.Load(); extent != nil {
+		p.Stored, p.Extent = true, *extent
+	}
+	if d.set.HasAny() {
+		p.Until = durable.Forever
+	}
+	if d.deps.InUse() && !d.Ready() {
+		p.Waiting = "starting: fetching the overrides of keys from the other nodes"
+	}
+	return p
+}
+
+func (k kind) StopWaiting() {
+	d := k.desk
+	d.with(func() {
+		if d.node != nil {
+			d.node.StopWaiting()
+		}
+	})
+}
+
+func (k kind) HandOver(ctx context.Context) error {
+	d, shared := k.desk, false
+	d.await(ctx, durable.HandOverMax, func() bool {
+		shared = d.set.Known() == 0 || d.node != nil && d.node.Shared()
+		return shared || d.node == nil || len(d.deps.Peers()) == 0
+	})
+	switch {
+	case shared:
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	}
+	return durable.ErrNobodyStays
+}
+
+// Export includes removals, which keep an older snapshot from reviving a block.
+func (k kind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		d := k.desk
+		d.mu.Lock()
+		all := slices.Collect(d.set.From(0))
+		d.mu.Unlock()
+		var chunk []byte
+		for i, r := range all {
+			if chunk = appendLine(chunk, r); len(chunk) >= durable.ChunkSize || i == len(all)-1 {
+				if !yield(chunk, nil) {
+					return
+				}
+				chunk = nil
+			}
+		}
+	}
+}
+
+func (k kind) Merge(_ context.Context, chunk []byte) error {
+	var records []*overrides.Record
+	for line := range bytes.Lines(chunk) {
+		r := &overrides.Record{}
+		if !parseLine(line, r) || !r.Valid() {
+			return errors.New("cannot read an override of a key: it is damaged, or of a later version")
+		}
+		records = append(records, r)
+	}
+	d := k.desk
+	now := d.now().Wall
+	d.with(func() {
+		for _, r := range records {
+			if d.set.Merge(now, r) {
+				d.changedLocked(r)
+			}
+		}
+	})
+	return nil
+}
+
+// Items implements [durable.Countable].
+func (kind) Items(chunk []byte) int { return bytes.Count(chunk, []byte("\n")) }

@@ -1,0 +1,81 @@
+package keyadmin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/overrides"
+)
+
+// An override that was made under a former secret is moved to its key's current hash as soon as a request or
+// an operator names the key. The fingerprints of subak top and the access log then lead to it, nodes of
+// v0.3.0 apply it, and the former secret is needed no longer.
+
+// movesMax is how many keys may wait to be moved. A key that finds no room is asked for by its next request.
+const movesMax = 256
+
+// move names the hashes of one key.
+type move struct {
+	current uint64
+	scope   uint32
+	former  []uint64
+}
+
+func moveOf(e *keylimit.Entry, key keylimit.Key) move {
+	return move{key.ID, e.Scope(), e.FormerHashes(key)}
+}
+
+// Stamps implements keylimit.Records.
+func (d *Desk) Stamps(hash uint64) (limits, reset int64) { return d.set.Stamps(hash) }
+
+// Move implements keylimit.Records.
+func (d *Desk) Move(e *keylimit.Entry, key keylimit.Key) {
+	select {
+	case d.moves <- moveOf(e, key):
+	default:
+	}
+}
+
+// UsesSecret reports whether any override was made under a secret.
+func (d *Desk) UsesSecret(s keylimit.Secret) bool { return d.set.HasScope(s.Scope) }
+
+func (d *Desk) keepMoving(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case m := <-d.moves:
+			batch := []move{m}
+			for range len(d.moves) {
+				batch = append(batch, <-d.moves)
+			}
+			d.move(ctx, batch...)
+		}
+	}
+}
+
+// move removes the old records only after the peers have the copies, so that a block never lapses at any of them.
+func (d *Desk) move(ctx context.Context, moves ...move) {
+	if !d.inRoster(d.deps.Name) { // the members would not take the records
+		return
+	}
+	var copies []*overrides.Push
+	d.with(func() {
+		for _, m := range moves {
+			if r := d.set.Copied(m.current, m.scope, m.former); r != nil && d.node != nil {
+				copies = append(copies, d.node.Merge(d.now(), r))
+			}
+		}
+	})
+	d.await(ctx, confirmTime, func() bool {
+		return !slices.ContainsFunc(copies, func(p *overrides.Push) bool { return p != nil && len(p.Missing) > 0 })
+	})
+	d.with(func() {
+		for i := 0; i < len(moves) && d.node != nil; i++ {
+			for _, r := range d.set.Superseded(d.now().Wall, moves[i].current, moves[i].former) {
+				d.node.Merge(d.now(), &r)
+			}
+		}
+	})
+}

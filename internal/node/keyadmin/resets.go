@@ -1,0 +1,107 @@
+package keyadmin
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/overrides"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
+)
+
+// A reset moves a key to new counts, and its end moves the key back. So it may end only while
+// both are empty: else the end would free what the key has used since, or revive what it had used
+// before. A key that never rests keeps its reset.
+
+const (
+	// Each second, so many records are looked at. All take at most five minutes.
+	walkStep = 1000
+	// resetLeast is the shortest life of a reset, whatever the key's windows. It is far above the
+	// time in which all nodes learn of it.
+	resetLeast = time.Minute
+	// secretDelay is above the round trip in which a node that joins tells its secrets.
+	secretDelay = 500 * time.Millisecond
+)
+
+func (d *Desk) keepEndingResets(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	unknownSince := map[uint32]time.Time{} // for each scope of which the node has lacked the secret
+	void := voidOverrides{gaps: d.deps.Gaps, seen: map[string]bool{}}
+	for from := uint64(0); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		limits := d.deps.Limits()
+		if limits == nil || !d.deps.Settled() {
+			continue
+		}
+		var step []*overrides.Record
+		step, from = d.walk(from)
+		for _, r := range step {
+			e := entryOf(limits, r.Limit)
+			why := whyVoid(e, r)
+			if why == voidSecret && unknownSince[r.Scope].IsZero() {
+				unknownSince[r.Scope] = time.Now()
+			}
+			// An override from a node that has just joined may arrive before its secret.
+			if e != nil && why != "" && r.Kind == overrides.Limits && (why != voidSecret || time.Since(unknownSince[r.Scope]) >= secretDelay) {
+				void.found(r.Limit, why)
+			}
+			if r.Kind == overrides.Reset && ctx.Err() == nil && spent(ctx, limits, e, r) {
+				d.with(func() { d.node.Retire(d.now(), r) })
+			}
+		}
+		if from == 0 {
+			void.endWalk()
+		}
+	}
+}
+
+// walk returns the records in force among the next few, and where to go on.
+func (d *Desk) walk(from uint64) (step []*overrides.Record, next uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	seen := 0
+	for r := range d.set.From(from) {
+		if seen++; seen > walkStep {
+			return step, r.Key
+		}
+		if d.set.Get(r.Key, r.Kind) != nil {
+			step = append(step, r)
+		}
+	}
+	return step, 0
+}
+
+// spent reports whether this node should end a reset now. e is nil if its limit is gone.
+func spent(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry, r *overrides.Record) bool {
+	age := time.Since(time.UnixMilli(r.Stamp))
+	var mayJudge bool
+	limits.With(func(core *replication.Core, _ int64) {
+		mayJudge = age >= resetLeast && core.SeesAllOf(table.First(table.SlotOf(r.Key)))
+	})
+	if !mayJudge {
+		return false
+	}
+	switch {
+	case e != nil && e.HasFormerCounts(): // the reset may hide counts under the key's other hashes
+		return false
+	case e != nil && e.HasFormerScope(r.Scope):
+		return true
+	case e == nil || e.Scope() != r.Scope:
+		return age >= overrides.Remembered // the limit may come back
+	}
+	key := keylimit.Key{ID: r.Key}
+	claims := append(e.PossibleClaims(key, 0), e.PossibleClaims(key, r.Number())...)
+	// Until the longest window is over, a disk may still bring back an old count.
+	if slices.ContainsFunc(claims, func(c keylimit.Claim) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
+		return false
+	}
+	//mutant:reset-ends-empty set true
+	return limits.Look(ctx, claims) && !slices.ContainsFunc(claims, func(c keylimit.Claim) bool { return c.Remaining < c.Rule.Most() })
+}

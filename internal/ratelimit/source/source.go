@@ -1,0 +1,233 @@
+// Package source reads a directory of envoyproxy/ratelimit's files, and follows its changes.
+//
+// As in that service, every file counts, whatever its name ends in, and so do the files
+// in directories below. A link to a file is followed; a link to a directory is followed
+// only if it is the path itself.
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/fdlimit"
+	"github.com/subak-io/subak/internal/base/filewatch"
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/ratelimit/tree"
+)
+
+// Dir says what to read.
+type Dir struct {
+	Path           string // a directory, or one file
+	Merge          bool   // several files may have the same domain
+	IgnoreDotFiles bool   // skip files and directories whose names begin with a dot
+	// Beside also reads what lies beside Path under its name and a dot, such as config.yaml or
+	// config.d beside config. Path itself may then be missing.
+	Beside bool
+}
+
+const (
+	// Bounds on a directory, which is read at every look. They also end the search soon if
+	// the path is a wrong one, such as /.
+	entriesMax = 10_000
+	bytesMax   = 32 << 20
+
+	// lookEvery is the time between two looks. A change is taken at the second look that finds it.
+	lookEvery = 500 * time.Millisecond
+	// readsMax is how often Load reads a directory that changes under it.
+	readsMax = 5
+)
+
+var errUnsteady = errors.New("the files keep changing while they are read")
+
+// LoadDir reads the files as they are at one moment. A directory without files gives a tree
+// without domains. The error has one line for each fault.
+func LoadDir(c Dir) (*tree.Tree, error) {
+	t, _, err := load(c)
+	return t, err
+}
+
+// LoadAllDirs is [LoadDir] for several paths, which take the place of c.Path and make one tree.
+func LoadAllDirs(c Dir, paths []string) (*tree.Tree, error) {
+	var all []tree.Source
+	for _, c.Path = range paths {
+		sources, _, err := c.readSteady()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, sources...)
+	}
+	return build(all, c.Merge)
+}
+
+// FollowDir calls update with the result of [LoadDir], at once and after each change, until ctx
+// ends. After an error the caller should keep the tree that it has.
+func FollowDir(ctx context.Context, c Dir, update func(*tree.Tree, error)) {
+	t, files, err := load(c)
+	update(t, err)
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		// Some errors pass without a change of the files.
+		if files.Changed() || errors.Is(err, errUnsteady) || fdlimit.IsShortage(err) {
+			t, files, err = load(c)
+			update(t, err)
+		}
+	}
+}
+
+func load(c Dir) (*tree.Tree, *filewatch.Set, error) {
+	sources, files, err := c.readSteady()
+	if err != nil {
+		return nil, files, err
+	}
+	t, err := build(sources, c.Merge)
+	return t, files, err
+}
+
+// readSteady also returns a set that knows the content which it read. A swap in the middle
+// of reading would mix two versions or lose a file, so it reads again after one.
+func (c Dir) readSteady() ([]tree.Source, *filewatch.Set, error) {
+	files := filewatch.Listed(c.list)
+	for range readsMax {
+		if sources, err := c.read(); !files.Mark() {
+			return sources, files, err
+		}
+	}
+	return nil, files, fmt.Errorf("%s: %w", c.Path, errUnsteady)
+}
+
+func (c Dir) read() ([]tree.Source, error) {
+	names, err := c.list()
+	if err != nil {
+		return nil, err
+	}
+	sources := make([]tree.Source, len(names))
+	for i, name := range names {
+		text, err := textfile.ReadFile(name, tree.MaxBytes)
+		if err != nil {
+			return nil, err
+		}
+		sources[i] = tree.Source{Name: name, Text: text}
+	}
+	return sources, nil
+}
+
+// badFilesMax ends the report about a directory that holds something else.
+const badFilesMax = 10
+
+func build(sources []tree.Source, merge bool) (*tree.Tree, error) {
+	var files []tree.File
+	var errs []error
+	for _, src := range sources {
+		if f, err := tree.Parse(src); err == nil {
+			files = append(files, f)
+		} else if errs = append(errs, err); len(errs) == badFilesMax {
+			break
+		}
+	}
+	t, err := tree.New(files, merge)
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// list returns the names of the files, sorted within each directory.
+func (c Dir) list() ([]string, error) {
+	l := lister{Dir: c}
+	info, err := os.Stat(c.Path)
+	switch {
+	case err != nil:
+	case info.Mode().IsRegular():
+		l.names = []string{c.Path}
+	case info.IsDir():
+		err = l.add(c.Path, "")
+	default:
+		err = fmt.Errorf("%s is neither a directory nor a plain file", c.Path)
+	}
+	missing := info == nil && errors.Is(err, fs.ErrNotExist)
+	if c.Beside && (err == nil || missing) {
+		// A parent that may not be listed has never kept the directory itself from being read.
+		parent := filepath.Dir(c.Path)
+		if failed := l.add(parent, filepath.Base(c.Path)+"."); failed != nil && !unlisted(failed, parent) {
+			return nil, failed
+		}
+	}
+	switch {
+	case !missing:
+		return l.names, err
+	case len(l.names) > 0:
+		return l.names, nil
+	}
+	return nil, fmt.Errorf("%w; fix: put the files there, or correct the path, which is RUNTIME_ROOT/RUNTIME_SUBDIRECTORY/config "+
+		"by default, or a door's ratelimit.dir; a config.yaml in its place counts only with RUNTIME_WATCH_ROOT=true", err)
+}
+
+// unlisted reports whether err says that dir itself is missing or closed to us.
+func unlisted(err error, dir string) bool {
+	failed, ok := errors.AsType[*fs.PathError](err)
+	return ok && failed.Path == dir && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission))
+}
+
+type lister struct {
+	Dir
+	names   []string
+	entries int
+	bytes   int64
+}
+
+// add takes the entries of dir whose names have a prefix.
+func (l *lister) add(dir, prefix string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	// Kubernetes keeps a volume's files in a directory named ..DATE, links ..data to it, and
+	// links each name at the top through ..data. Those names alone are the volume.
+	isVolume := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "..data" })
+	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), prefix) {
+			continue
+		}
+		if l.entries++; l.entries > entriesMax || l.bytes > bytesMax {
+			break
+		}
+		if strings.HasPrefix(e.Name(), "..") || l.IgnoreDotFiles && strings.HasPrefix(e.Name(), ".") {
+			continue
+		}
+		if err := l.addEntry(filepath.Join(dir, e.Name()), e, isVolume); err != nil {
+			return err
+		}
+	}
+	if l.entries > entriesMax || l.bytes > bytesMax {
+		return fmt.Errorf("%s has more than %d files or %d MiB; fix: check that it is the right directory", l.Path, entriesMax, bytesMax>>20)
+	}
+	return nil
+}
+
+func (l *lister) addEntry(name string, e fs.DirEntry, inVolume bool) error {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist): // just removed, or a link to a key that a ConfigMap has lost
+		return nil
+	case err != nil:
+		return err
+	case info.Mode().IsRegular():
+		l.names, l.bytes = append(l.names, name), l.bytes+info.Size()
+	case e.IsDir() || info.IsDir() && inVolume:
+		return l.add(name, "")
+	}
+	return nil
+}

@@ -1,0 +1,121 @@
+// Package badinput sends invalid input to a cluster's nodes from a given host. Without the key,
+// it sends noise and nearly valid packets to their gossip ports. As a member with the key, it
+// sends invalid rows. It also sends invalid admin requests.
+//
+// Nothing that is sent is valid, because no protocol can keep a budget against rows forged
+// with the key. Well-formed packets carry an invalid number or length, or are too short or too
+// long. The nodes must refuse them, count them and keep serving.
+//
+// The seed determines the bytes sent, except for corrupted copies of real packets, which depend
+// on what the network delivered. [Send] is safe for concurrent use and leaves no goroutine or
+// socket behind.
+package badinput
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+
+	"github.com/subak-io/subak/internal/sim/cluster"
+)
+
+// Sent counts what was sent. The nodes' metrics show what became of it.
+type Sent struct {
+	Datagrams int // to gossip ports, without the key
+	Streams   int // likewise
+	Packets   int // with the key, as a member
+	Spoilt    int // Packets that were corrupted copies of real ones
+	Requests  int // to admin interfaces
+	Refused   int // Requests that got no response or a status other than 2xx
+}
+
+// Accepted is the number of requests that a node accepted. Any is a defect.
+func (s Sent) Accepted() int { return s.Requests - s.Refused }
+
+const (
+	dialTimeout = 2 * time.Second
+	roundEvery  = 50 * time.Millisecond
+)
+
+// Send sends every kind of invalid input to nodes, in rounds of about 50 ms. A nil host means
+// this machine. It fails if it cannot open a socket or ctx ends, but not if a node closes a
+// connection.
+func Send(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []int, rounds int, seed uint64) (sent Sent, err error) {
+	if from == nil {
+		from = here{}
+	}
+	rng := rand.New(rand.NewPCG(seed, 0xbad))
+	inside, err := newInsider(ctx, c, from, nodes)
+	if err != nil {
+		return sent, fmt.Errorf("poison: %w", err)
+	}
+	defer func() { err = errors.Join(err, inside.close()) }()
+	outside := newOutsider(from, c.Name())
+	for range rounds {
+		for _, i := range nodes {
+			n := c.Node(i)
+			sent.Datagrams += outside.write(ctx, "udp", address(n), outside.noise(rng, 1400))
+			sent.Streams += outside.write(ctx, "tcp", address(n), outside.noise(rng, 64<<10))
+			requests, refused := ask(ctx, rng, c.Nodes[i])
+			sent.Requests, sent.Refused = sent.Requests+requests, sent.Refused+refused
+			packets, spoilt := inside.speak(rng, n.Name)
+			sent.Packets, sent.Spoilt = sent.Packets+packets, sent.Spoilt+spoilt
+		}
+		if err := rig.Sleep(ctx, roundEvery); err != nil {
+			return sent, fmt.Errorf("poison: %w", err)
+		}
+	}
+	return sent, nil
+}
+
+// outsider has no key.
+type outsider struct {
+	from  cluster.Host
+	label []byte // memberlist's prefix on every message
+}
+
+func newOutsider(from cluster.Host, name string) outsider {
+	const labelled = 244 // memberlist's hasLabelMsg
+	return outsider{from, append([]byte{labelled, byte(len(name))}, name...)}
+}
+
+// noise returns random bytes, sometimes prefixed with the cluster's label and a memberlist
+// message type.
+func (o outsider) noise(rng *rand.Rand, most int) []byte {
+	b := make([]byte, rng.IntN(most))
+	for i := range b {
+		b[i] = byte(rng.Uint32())
+	}
+	switch rng.IntN(3) {
+	case 0:
+		return b
+	case 1:
+		return append(o.label[:len(o.label):len(o.label)], b...)
+	}
+	return append(append(o.label[:len(o.label):len(o.label)], byte(rng.IntN(16))), b...)
+}
+
+// write reports 1 if the bytes went out. A node that hangs up halfway has refused
+// them.
+func (o outsider) write(ctx context.Context, network, to string, b []byte) int {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := o.from.DialContext(ctx, network, to)
+	if err != nil {
+		return 0
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(dialTimeout)) // cannot fail on an open connection
+	if n, _ := conn.Write(b); n < len(b) && n == 0 {
+		return 0
+	}
+	return 1
+}
+
+// address is where peers reach a node.
+func address(n cluster.ClusterNode) string { return cmp.Or(n.Advertise, n.Gossip) }

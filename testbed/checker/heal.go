@@ -1,0 +1,141 @@
+package checker
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/scenario"
+)
+
+// stableFor is how long a condition must hold before the cluster counts as healed.
+const stableFor = 500 * time.Millisecond
+
+// convergedLeast is the default for the part of the usable capacity that must be in use.
+const convergedLeast = 0.99
+
+// healed judges how soon after the end of a fault a condition holds.
+func healed(j *judge, c *scenario.Claim) report.Claim {
+	claim, holds := j.condition(c)
+	says := statement{claim, "within " + duration(c.Within)}
+	b, ok := j.band(c.Fault)
+	if !ok {
+		return says.untested("%s was not played", c.Fault)
+	}
+	start, end := j.bin(b.To), j.bins()
+	f, _ := j.s.FaultNamed(c.Fault)
+	if (f.Kind == scenario.Partition || f.Kind == scenario.Isolate) && c.Kind != scenario.Digest && j.allLive(start-1) {
+		return says.untested("the nodes saw each other all the time")
+	}
+	if !j.allUp(&f, b) {
+		return says.verdict(false, "not all nodes were up again")
+	}
+	need := 1
+	if c.Kind != scenario.Digest {
+		need = max(1, int(stableFor/j.r.Bin))
+	}
+	for k, run := start, 0; k < end; k++ {
+		if run++; !holds(k) {
+			run = 0
+		}
+		if run == need {
+			took := j.since(b.To, k-need+1)
+			return says.verdict(took <= c.Within, "%s", duration(took))
+		}
+	}
+	return says.verdict(false, "not within %s", duration(j.r.Length-b.To))
+}
+
+// condition returns the wording of a recovery claim and its test for bin k.
+func (j *judge) condition(c *scenario.Claim) (claim string, holds func(k int) bool) {
+	switch c.Kind {
+	case scenario.Digest:
+		return "after " + c.Fault + " all views agree", j.agreed
+	case scenario.Live:
+		return "after " + c.Fault + " every node sees all others", j.allLive
+	}
+	least := cmp.Or(fraction(c.Least), convergedLeast)
+	claim = fmt.Sprintf("after %s every node sees all others and %s of the usable capacity is in use", c.Fault, percent(least))
+	return claim, func(k int) bool { return j.allLive(k) && j.useful(k) >= least }
+}
+
+// allUp reports whether the nodes that the fault took down came back.
+func (j *judge) allUp(f *scenario.Fault, b evidence.Band) bool {
+	if f.Kind == scenario.Leave || f.Kind == scenario.Forget || f.Kind == scenario.Kill && b.To >= j.r.Length {
+		return true
+	}
+	after := span{j.bin(b.To), j.bins()}
+	return !slices.ContainsFunc(j.nodes(f.Nodes), func(i int) bool { return j.down(i, after) == after.len() })
+}
+
+// allLive reports whether each node that is up sees as many live nodes as are up.
+func (j *judge) allLive(k int) bool {
+	n := j.countUp(k)
+	for i := range j.r.Nodes {
+		if j.up(i, k) && at(j.r.Series[i].Live, k) != n {
+			return false
+		}
+	}
+	return n > 0
+}
+
+// agreed reports whether all nodes that are up show one digest.
+func (j *judge) agreed(k int) bool {
+	first := ""
+	for i := range j.r.Nodes {
+		if !j.up(i, k) {
+			continue
+		}
+		d := at(j.r.Series[i].Digest, k)
+		if d == "" || first != "" && d != first {
+			return false
+		}
+		first = d
+	}
+	return first != ""
+}
+
+// useful is the part of the usable capacity that is in use. A node can use its ideal target up
+// to its demand, so headroom and insurance do not count.
+func (j *judge) useful(k int) float64 {
+	n := len(j.r.Nodes)
+	alloc, err := allocator.New(j.spec(j.limit(k)))
+	if err != nil {
+		return 0
+	}
+	demand, target := make([]allocator.Rate, n*len(j.r.Classes)), make([]allocator.Rate, n*len(j.r.Classes))
+	ceilings := make([]allocator.Rate, n)
+	for i := range n {
+		if !j.up(i, k) {
+			continue
+		}
+		ceilings[i] = alloc.NodeBase(i)
+		for c, d := range j.r.Series[i].Demand {
+			demand[c*n+i] = micro(at(d, k))
+		}
+	}
+	if alloc.SetCeilings(ceilings) != nil || alloc.Allocate(target, demand) != nil {
+		return 0
+	}
+	var used, could allocator.Rate
+	for i := range n {
+		var want, asked allocator.Rate
+		for c := range j.r.Classes {
+			want, asked = want+target[c*n+i], asked+demand[c*n+i]
+		}
+		want = min(want, asked)
+		used, could = used+min(want, micro(at(j.r.Series[i].Share, k))), could+want
+	}
+	if could == 0 {
+		return 1
+	}
+	return float64(used) / float64(could)
+}
+
+func micro(perSecond float64) allocator.Rate {
+	return allocator.Rate(max(0, perSecond) * float64(allocator.Unit))
+}

@@ -1,0 +1,50 @@
+package checker
+
+import (
+	"fmt"
+
+	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/scenario"
+)
+
+// keysAtHand counts the decisions by the clients' answers, and the waits by the nodes' metrics.
+func keysAtHand(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"decisions on keys that wait for no other node", "at least " + part(c.Least)}
+	var all int64
+	for _, k := range j.r.Keys {
+		all += k.Admitted + k.Refused
+	}
+	waits, decided := 0.0, 0.0
+	for _, s := range j.r.Series {
+		waits, decided = waits+s.Counters[evidence.KeyWaits], decided+s.Counters[evidence.KeyDecisions]
+	}
+	if all == 0 || decided < 0.9*float64(all) { // the last sample may be a few seconds old
+		return says.untested("the nodes counted %s decisions for %s answers", count(int64(decided)), count(all))
+	}
+	atHand := 1 - waits/decided
+	return says.verdict(atHand >= fraction(c.Least), "%s of %s", percent(atHand), count(int64(decided)))
+}
+
+// keysKept allows for the debt of the last window, which the run ends too early to see repaid: each
+// node may have advanced one request.
+func keysKept(j *judge, _ *scenario.Claim) []report.Claim {
+	k := j.s.Keys
+	limit := k.Limit * int64((j.r.Length+k.Window-1)/k.Window)
+	debt := int64(len(j.r.Nodes))
+	kept := statement{"no key gets more than its limit in the long run", fmt.Sprintf("at most %d and a last debt of %d", limit, debt)}
+	fair := statement{"a key within its limit is never refused", "0 refusals"}
+	var most, offered, wronged int64
+	for _, key := range j.r.Keys {
+		if most, offered = max(most, key.Admitted), max(offered, key.Admitted+key.Refused); key.Admitted+key.Refused <= k.Limit {
+			wronged += key.Refused
+		}
+	}
+	if offered < 2*limit || most < limit*9/10 {
+		return one(kept.untested("a key asked for %d at most, and got %d", offered, most))
+	}
+	return []report.Claim{
+		kept.verdict(most <= limit+debt, "%d at most, of up to %s", most, count(offered)),
+		fair.verdict(wronged == 0, "%d", wronged),
+	}
+}

@@ -1,0 +1,217 @@
+package checker
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/scenario"
+)
+
+// who describes the class and the nodes of a claim.
+func (j *judge) who(c *scenario.Claim) string {
+	what := "requests"
+	if c.Class != "" {
+		what = c.Class
+	}
+	if len(c.Nodes) > 0 {
+		what += " at " + j.list(j.nodes(c.Nodes))
+	}
+	return what
+}
+
+// served judges what part of the requests to nodes that were up was admitted.
+func served(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{j.who(c) + " served" + during(c.Phase), "at least " + part(c.Least)}
+	offered, admitted := j.service(c.Nodes, c.Class, j.phase(c.Phase))
+	if offered == 0 {
+		return says.untested("nothing was offered")
+	}
+	got := admitted / offered
+	return says.verdict(got >= fraction(c.Least), "%s of %s", percent(got), count(int64(offered)))
+}
+
+// service sums what was offered to nodes that were up, and what they admitted.
+func (j *judge) service(nodes []string, class string, w span) (offered, admitted float64) {
+	classes := j.classes(class)
+	for _, i := range j.nodes(nodes) {
+		for b := w.from; b < w.to; b++ {
+			if j.up(i, b) {
+				offered += total(j.r.Series[i].Offered, classes, span{b, b + 1})
+				admitted += total(j.r.Series[i].Admitted, classes, span{b, b + 1})
+			}
+		}
+	}
+	return offered, admitted
+}
+
+// idle judges the unused part of the limit in seconds whose demand reached it. Insurance is
+// unused on purpose and does not count.
+//
+// Use is counted at the origin. The generator books an admission under the time at which it sent the
+// request, which is too early for one that waits for a new node's first share.
+func idle(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
+	insured := fraction(j.s.Budget.Insurance)
+	if insured > 0 {
+		says.bound += ", and the insurance"
+	}
+	w, second := j.phase(c.Phase), j.second()
+	could, used := 0.0, 0.0
+	for b := w.from; b+second <= w.to; b += second {
+		offered, _ := j.service(nil, "", span{b, b + second})
+		arrived := total(j.r.Origin.Arrivals, j.classes(""), span{b, b + second})
+		first, _ := j.service(nil, j.r.Classes[0], span{b, b + second})
+		most := 0.0
+		for k := b; k < b+second; k++ {
+			most += j.limit(k) * j.r.Bin.Seconds()
+		}
+		if offered >= most {
+			most -= min(insured*first, max(0, most-first)) // insurance is allocated after all demand of its class
+			could, used = could+most, used+min(arrived, most)
+		}
+	}
+	if could == 0 {
+		return says.untested("in no second more than the limit was offered")
+	}
+	got := 1 - used/could
+	return says.verdict(got <= fraction(c.Most), "%s", percent(got))
+}
+
+// leastAsked is how many requests a node must refuse for a silence to count.
+const leastAsked = 3
+
+// silences returns the longest period in which node i ran and admitted none of its requests: in
+// normal operation, and beginning with a process start.
+func (j *judge) silences(i int) (longest, afterStart time.Duration) {
+	classes, run, asked := j.classes(""), 0, 0.0
+	restart := false
+	end := func() {
+		worst := &longest
+		if restart {
+			worst = &afterStart
+		}
+		if asked >= leastAsked {
+			*worst = max(*worst, time.Duration(run)*j.r.Bin)
+		}
+		run, asked = 0, 0
+	}
+	for b := 0; b < j.bins(); b++ {
+		w := span{b, b + 1}
+		if !j.serves(i, b) || total(j.r.Series[i].Admitted, classes, w) > 0 {
+			end()
+			continue
+		}
+		begins := j.begins(i, b)
+		if begins {
+			end() // closes the previous life's silence
+		}
+		if run == 0 {
+			restart = begins || b > 0 && (j.begins(i, b-1) || !j.serves(i, b-1))
+		}
+		run++
+		asked += total(j.r.Series[i].Offered, classes, w)
+	}
+	end()
+	return longest, afterStart
+}
+
+// begins reports whether node i was started in bin b. It reads the events, because the series
+// misses a restart that takes less than a bin.
+func (j *judge) begins(i, b int) bool {
+	return slices.ContainsFunc(j.r.Events, func(e evidence.Event) bool {
+		return e.Kind == "start" && e.Node == i && j.bin(e.At) == b
+	})
+}
+
+// serves reports whether a node is up and expected to serve. A joining node is expected to
+// serve once it has been ready.
+func (j *judge) serves(i, b int) bool {
+	if !j.up(i, b) {
+		return false
+	}
+	if slices.Contains(j.s.Absent, j.r.Nodes[i]) {
+		ready := slices.Index(j.r.Series[i].Ready, 1)
+		return ready >= 0 && b >= ready
+	}
+	return true
+}
+
+// silenceMost is how long a node that was not restarted may admit nothing.
+const silenceMost = time.Second
+
+// silence judges how long any node was without service.
+func silence(j *judge, c *scenario.Claim) report.Claim {
+	most := cmp.Or(c.Within, silenceMost)
+	says := statement{claim: "longest time in which a running node refused everything"}
+	says.bound = fmt.Sprintf("at most %s; %s after a start", duration(most), duration(j.comeback()))
+	asked := false
+	longest, afterStart := map[int]time.Duration{}, map[int]time.Duration{}
+	for _, i := range j.nodes(c.Nodes) {
+		asked = asked || total(j.r.Series[i].Offered, j.classes(""), j.phase("")) > 0
+		longest[i], afterStart[i] = j.silences(i)
+	}
+	if !asked {
+		return says.untested("nothing was offered")
+	}
+	worst, _ := highest(j.nodes(c.Nodes), func(i int) float64 { return float64(longest[i]) })
+	start, _ := highest(j.nodes(c.Nodes), func(i int) float64 { return float64(afterStart[i]) })
+	v := says.verdict(longest[worst] <= most && afterStart[start] <= j.comeback(), "%s at %s", duration(longest[worst]), j.r.Nodes[worst])
+	if afterStart[start] > 0 {
+		v.Measured += fmt.Sprintf("; %s after the start of %s", duration(afterStart[start]), j.r.Nodes[start])
+	}
+	return v
+}
+
+// failures judges the requests that got no response or a status of 500 or above. A bin counts
+// only if the node was also up in the bins before and after it.
+func failures(j *judge, c *scenario.Claim) report.Claim {
+	says := statement{"requests to nodes that are up fail" + during(c.Phase), "none"}
+	if c.Count > 0 {
+		says.bound = "at most " + count(c.Count)
+	}
+	w, classes := j.phase(c.Phase), j.classes("")
+	failed, offered := 0.0, 0.0
+	by := map[int]float64{}
+	for _, i := range j.nodes(c.Nodes) {
+		leaving := j.goes(i)
+		for b := w.from; b < w.to; b++ {
+			if !j.up(i, b) || !j.up(i, b-1) && b > 0 || !j.up(i, b+1) && b+1 < j.bins() || leaving[b] {
+				continue
+			}
+			offered += total(j.r.Series[i].Offered, classes, span{b, b + 1})
+			by[i] += total(j.r.Series[i].Errors, classes, span{b, b + 1})
+		}
+		failed += by[i]
+	}
+	if offered == 0 {
+		return says.untested("nothing was offered")
+	}
+	v := says.verdict(failed <= float64(c.Count), "%s of %s", count(int64(failed)), count(int64(offered)))
+	if worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] }); failed > 0 {
+		v.Measured += ", most at " + j.r.Nodes[worst]
+	}
+	return v
+}
+
+// goes marks the bins in which the balancer avoids node i: from one bin before it stops until
+// it is up again.
+func (j *judge) goes(i int) []bool {
+	out := make([]bool, j.bins()+1)
+	for _, e := range j.events("", "stop", "kill") {
+		if e.Node != i {
+			continue
+		}
+		gone := false
+		for b := max(0, j.bin(e.At)-1); b < len(out); b++ {
+			if gone = gone || !j.up(i, b); gone && j.up(i, b) {
+				break
+			}
+			out[b] = true
+		}
+	}
+	return out
+}

@@ -1,0 +1,123 @@
+package checker
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/scenario"
+)
+
+// How far a side may be from its part, as a fraction of the limit.
+const (
+	enforcedWithin = 0.01
+	servedWithin   = 0.02
+)
+
+// takenOver judges what each side enforces and serves while a fault lasts.
+func takenOver(j *judge, c *scenario.Claim) (out []report.Claim) {
+	f, _ := j.s.FaultNamed(c.Fault)
+	b, sides, ok := j.cut(c)
+	rest := j.spanOf(b.From+c.Within+scenario.Burst, b.To)
+	if !ok || j.s.Budget.Takeover == nil || j.seconds(rest) < 1 {
+		return one(statement{"the soft parts are taken over", "within " + duration(c.Within)}.untested("the budget has no takeover, or %s was too short", c.Fault))
+	}
+	soft := fraction(*j.s.Budget.Takeover)
+	if f.Kind != scenario.Partition {
+		sides = [][]int{slices.DeleteFunc(j.nodes(nil), func(i int) bool { return slices.Contains(f.Nodes, j.r.Nodes[i]) })}
+	}
+	if f.Kind == scenario.Stop {
+		soft = 1
+	}
+	for _, nodes := range sides {
+		limit, want, served := j.limit(rest.from), 0.0, 0.0
+		for _, i := range nodes {
+			want += (1 - soft) * j.base(i, rest.from) / limit
+			served += total(j.r.Series[i].Admitted, j.classes(""), rest) / j.seconds(rest) / limit
+		}
+		if j.isMajority(nodes) {
+			want += soft
+		}
+		first := j.bin(b.From)
+		for first < rest.to && math.Abs(j.enforced(nodes, first)/limit-want) > enforcedWithin {
+			first++
+		}
+		took := j.since(b.From, first)
+		out = append(out, report.Claim{
+			Claim:    fmt.Sprintf("during %s, %s use %s of the limit", c.Fault, j.list(nodes), percent(want)),
+			Bound:    fmt.Sprintf("enforced within %s, served to %s of the limit", duration(c.Within), percent(servedWithin)),
+			Measured: fmt.Sprintf("enforced after %s, served %s", duration(took), percent(served)),
+			Kept:     took <= c.Within && math.Abs(served-want) <= servedWithin,
+		})
+	}
+	return out
+}
+
+// isMajority is rule "majority".
+func (j *judge) isMajority(nodes []int) bool {
+	if 2*len(nodes) != len(j.r.Nodes) {
+		return 2*len(nodes) > len(j.r.Nodes)
+	}
+	tie := 0
+	for i, w := range j.r.Weights {
+		if w > j.r.Weights[tie] || w == j.r.Weights[tie] && j.r.Nodes[i] < j.r.Nodes[tie] {
+			tie = i
+		}
+	}
+	return slices.Contains(nodes, tie)
+}
+
+// enforced is the sum of the shares of those nodes that are up in bin k.
+func (j *judge) enforced(nodes []int, k int) (sum float64) {
+	for _, i := range nodes {
+		if j.up(i, k) {
+			sum += at(j.r.Series[i].Share, k)
+		}
+	}
+	return sum
+}
+
+// baseBack judges the nodes that start again at the end of a fault. They need demand.
+func baseBack(j *judge, c *scenario.Claim) report.Claim {
+	f, _ := j.s.FaultNamed(c.Fault)
+	nodes := j.nodes(f.Nodes)
+	says := statement{claim: fmt.Sprintf("after %s, %s borrows and then has its base back", c.Fault, j.list(nodes))}
+	says.bound = fmt.Sprintf("borrowed within half a term and without a gap, back within %s", duration(c.Within))
+	b, ok := j.band(c.Fault)
+	if !ok || b.To+c.Within >= j.r.Length {
+		return says.untested("the run ended too soon")
+	}
+	// from returns the time after which the nodes always have their bases in a series.
+	from := func(series func(*evidence.Series) []float64) time.Duration {
+		k := j.bins() - 1
+		lacks := func(i int) bool { return !j.up(i, k-1) || at(series(&j.r.Series[i]), k-1) < baseLeast*j.base(i, k-1) }
+		for k > j.bin(b.To) && !slices.ContainsFunc(nodes, lacks) {
+			k--
+		}
+		return j.since(b.To, k)
+	}
+	borrowed := from(func(s *evidence.Series) []float64 { return s.Share })
+	back := from(func(s *evidence.Series) []float64 { return s.Ceiling })
+	return says.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
+}
+
+// oneShort judges for how long the shares lack more than the largest base.
+func oneShort(j *judge, c *scenario.Claim) report.Claim {
+	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
+	run, longest := 0, 0
+	for k := w.from; k < w.to; k++ {
+		sum := j.enforced(j.nodes(nil), k)
+		if run++; sum >= (1-enforcedWithin)*j.limit(k)-j.base(largest, k) {
+			run = 0
+		}
+		longest = max(longest, run)
+	}
+	took := time.Duration(longest) * j.r.Bin
+	return report.Claim{
+		Claim: "no more than one base is missing" + during(c.Phase), Bound: "except for " + duration(c.Within),
+		Measured: "except for " + duration(took), Kept: w.len() > 0 && took <= c.Within,
+	}
+}

@@ -1,0 +1,75 @@
+package frontends
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/testbed/peers/drive"
+	"github.com/subak-io/subak/testbed/peers/measure"
+)
+
+const (
+	// fillKeys is the most descriptors that a call may have.
+	fillKeys = 32
+	// flatWithin is what noise and the caches may add to a time that is called flat.
+	flatWithin = 1.25
+)
+
+// amongMany is a whole call to three real nodes that count many keys, beside three that count few.
+// Unlike perkey/size, it pays for all that a large table brings: sweeps, copies and collections.
+// No key comes often enough for spare tokens, so each decision reads the table. Only CPU time is
+// compared, because both clusters share the cores.
+func (b *Bench) amongMany() measure.Case {
+	const id = "perkey/nodes"
+	few, many := uint32(b.Scale.Keys/10), uint32(b.Scale.Keys*10)
+	if b.Scale.Smoke {
+		many = 2 * few
+	}
+	t := rpcTarget(0)
+	t.Conns = 2 * replicas
+	return b.withAftermath(measure.Case{
+		ID: id, Batches: min(4, b.Scale.Batches), Show: []measure.Metric{measure.CPU},
+		What:   fmt.Sprintf("RLS: one call at three nodes, for one of %d keys in turn and for one of %d", many, few),
+		Claims: []measure.Claim{atMost(id+"-flat", "CPU of all nodes for a decision among many keys, beside one among few", measure.CPU, flatWithin)},
+	}, t, ofFilled("many keys", many), ofFilled("few keys", few))
+}
+
+// ofFilled is three nodes that have counted so many keys once, and are then asked for those.
+func ofFilled(name string, keys uint32) rival {
+	return rival{name, func(ctx context.Context, r *stage) (server, error) {
+		s, err := keyNodes(ctx, r, "hour", max(int(keys), 10_000))
+		if s.keys = keys; err != nil {
+			return s, err
+		}
+		t := rpcTarget(keys)
+		one := t.Request // messages that are joined add their descriptors
+		t.Addr, t.Conns, t.Request = s.addr, replicas, bytes.Repeat(one, fillKeys)
+		for i := 1; i < fillKeys; i++ {
+			t.VaryToo = append(t.VaryToo, t.Vary+i*len(one))
+		}
+		i, err := r.gen.Dial(t)
+		if err == nil {
+			_, err = r.gen.Drive(drive.Order{Index: i, Count: (int64(keys) + fillKeys - 1) / fillKeys})
+		}
+		if err != nil {
+			return s, err
+		}
+		return s, s.process.Await(ctx, "a count and a copy of every key", func() bool { return s.counts() >= 2*float64(keys) })
+	}}
+}
+
+// counts returns the size of the tables of keys at all nodes.
+func (s *server) counts() (sum float64) {
+	for ; s != nil; s = s.beside {
+		for line := range strings.Lines(string(s.node.Metrics())) {
+			if value, ok := strings.CutPrefix(line, `budget_key_table_counts{table="default"}`); ok {
+				n, _ := strconv.ParseFloat(strings.TrimSpace(value), 64)
+				sum += n
+			}
+		}
+	}
+	return sum
+}

@@ -1,0 +1,183 @@
+package frontends
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/peers/measure"
+)
+
+// nginx and HAProxy run one worker each, and forward to a backend over connections that stay
+// open. Every limiter tells the same two classes apart by path. The node shares the proxy's
+// cores, so its work counts against the proxy.
+
+const nginxMain = `load_module /usr/lib/nginx/modules/ndk_http_module.so;
+load_module /usr/lib/nginx/modules/ngx_http_lua_module.so;
+daemon off;
+master_process off;
+pid nginx.pid;
+events {}
+http {
+    access_log off;
+    keepalive_requests 1000000000;
+    keepalive_timeout 1h;
+    proxy_http_version 1.1;
+    upstream origin { server BACKEND; keepalive 64; keepalive_requests 1000000000; }
+    %s
+}
+`
+
+const (
+	nginxForward = `proxy_pass http://origin; proxy_set_header Connection "";`
+	nginxOwn     = `limit_req_zone $server_port zone=api:1m rate=10000000r/s;
+limit_req_zone $server_port zone=rest:1m rate=10000000r/s;
+server {
+    listen SITE;
+    location /api/ { limit_req zone=api burst=10000000 nodelay; ` + nginxForward + ` }
+    location / { limit_req zone=rest burst=10000000 nodelay; ` + nginxForward + ` }
+}`
+	nginxSite = "server { listen SITE;\n%s location / { " + nginxForward + " } }"
+
+	haproxyMain = "global\n nbthread 1\n maxconn 500\n%s"
+	haproxySite = `defaults
+    mode http
+    timeout connect 3s
+    timeout client 50s
+    timeout server 50s
+%s
+    no log
+    bind SITE
+    default_backend site
+backend site
+    server origin BACKEND
+`
+	haproxyOwn = `frontend web
+    stick-table type integer size 10 expire 10s store http_req_rate(1s)
+    http-request track-sc0 int(1) if { path_beg /api/ }
+    http-request track-sc0 int(2)
+    http-request deny deny_status 429 if { sc0_http_req_rate gt 10000000 }`
+)
+
+// otherProxy is nginx or HAProxy.
+type otherProxy struct {
+	name, limiter string
+	main          string // the frame of each configuration
+	own           string // a site with the proxy's own limiter
+	site          string // a site with room for the lines that a snippet asks for
+	asking        string // the manual's file for forward-auth
+}
+
+var (
+	nginx   = otherProxy{"nginx", "limit_req", nginxMain, nginxOwn, nginxSite, "nginx.conf"}
+	haproxy = otherProxy{"haproxy", "stick table", haproxyMain, fmt.Sprintf(haproxySite, haproxyOwn), haproxySite, "haproxy.cfg"}
+)
+
+func (b *Bench) quotaCases() (cases []measure.Case) {
+	for _, p := range []otherProxy{nginx, haproxy} {
+		id := "quotas/" + p.name
+		cases = append(cases, b.door(id, fmt.Sprintf("%s: one small GET to a backend, %d connections", p.name, httpConns), proxyTarget(), []measure.Claim{
+			atLeast(id, p.name+" with quotas: requests/s beside its own "+p.limiter, 0, 1, 0.9),
+			noted(atMost(id+"-cpu", "its CPU for each request, the node's included", measure.CPU, 0)),
+			noted(atLeast(id+"-asking", "asking for each request: requests/s beside its own "+p.limiter, 2, 1, 0)),
+		}, rival{"quotas", p.withQuotas}, rival{p.limiter, p.withOwn}, rival{"forward-auth", p.withChecks}))
+	}
+	return cases
+}
+
+func (p otherProxy) withOwn(ctx context.Context, r *stage) (server, error) {
+	return p.start(ctx, r, p.own, nil)
+}
+
+func (p otherProxy) withQuotas(ctx context.Context, r *stage) (server, error) {
+	node, err := r.node(ctx, "", checkDoor+"    quota: {enabled: true}\n")
+	if err != nil {
+		return server{}, err
+	}
+	module, fallback := filepath.Join(r.rig.Dir, "module.lua"), "refuse"
+	if r.bench.Scale.Smoke {
+		fallback = "pass"
+	}
+	lua, err1 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, "--lua").Output()
+	text, err2 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, node.node.File, "--module", module, "--fallback", fallback).Output()
+	if err := errors.Join(err1, err2, os.WriteFile(module, lua, 0o600)); err != nil {
+		return server{}, fmt.Errorf("subak snippet: %w", err)
+	}
+	var added string
+	for line := range strings.Lines(string(text)) {
+		if rest, ok := strings.CutPrefix(line, "#     "); ok {
+			added += rest
+		}
+	}
+	if p.name == "haproxy" { // the snippet's defaults section has the rules for a frontend
+		added = "frontend web from subak"
+	}
+	return p.start(ctx, r, string(text)+fmt.Sprintf(p.site, added), &node)
+}
+
+func (p otherProxy) withChecks(ctx context.Context, r *stage) (server, error) {
+	dir, err1 := filepath.Abs(filepath.Join(r.bench.Repo, "testbed/proxies"))
+	text, err2 := os.ReadFile(filepath.Join(dir, p.asking))
+	node, err3 := r.node(ctx, "", checkDoor)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return server{}, err
+	}
+	return p.start(ctx, r, strings.NewReplacer(
+		"listen 80", "listen SITE", "bind :80", "bind SITE", "127.0.0.1:8081", node.addr, "127.0.0.1:8082", node.addr, "127.0.0.1:8085", "SPARE",
+		"proxy_pass       http://127.0.0.1:9000;", nginxForward, "127.0.0.1:9000", "BACKEND", "/etc/haproxy", dir,
+	).Replace(string(text)), &node)
+}
+
+// start runs the proxy before the stage's backend. That is an nginx, which is fast enough
+// to leave the proxy as the bottleneck.
+func (p otherProxy) start(ctx context.Context, r *stage, text string, node *server) (s server, err error) {
+	if r.backend == "" {
+		if s, err = nginx.launch(ctx, r, "server { listen SITE; return 200 ok; }", true); err != nil {
+			return s, err
+		}
+		r.backend = s.addr
+	}
+	s, err = p.launch(ctx, r, text, false)
+	s.beside = node
+	return s, err
+}
+
+func (p otherProxy) launch(ctx context.Context, r *stage, text string, isBackend bool) (server, error) {
+	program, err := exec.LookPath(p.name)
+	if err != nil {
+		if program, err = exec.LookPath("/usr/sbin/" + p.name); err != nil {
+			return server{}, fmt.Errorf("%s is not installed; run make setup", p.name)
+		}
+	}
+	ports, err1 := rig.FreePorts(host, 2)
+	dir, err2 := os.MkdirTemp(r.rig.Dir, "")
+	if err := errors.Join(err1, err2); err != nil {
+		return server{}, err
+	}
+	s, file, backend := server{addr: ports[0]}, filepath.Join(dir, "proxy.conf"), r.backend
+	if isBackend {
+		backend = s.addr // not used
+	}
+	text = strings.NewReplacer("SITE", s.addr, "SPARE", ports[1], "BACKEND", backend).Replace(fmt.Sprintf(p.main, text))
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		return server{}, err
+	}
+	args := []string{"-db", "-f", file}
+	if p.name == "nginx" {
+		args = []string{"-e", "stderr", "-p", dir, "-c", file}
+	}
+	if s.process, err = r.rig.Start(r.bench.launch(p.name, r.bench.cores(isBackend), program, args...)); err != nil {
+		return server{}, err
+	}
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	return s, s.process.Await(ctx, "an admitted request", func() bool {
+		res, err := client.Get("http://" + s.addr + proxyPath)
+		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+	})
+}

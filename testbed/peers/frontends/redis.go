@@ -1,0 +1,251 @@
+package frontends
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mediocregopher/radix/v3"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/peers/drive"
+	"github.com/subak-io/subak/testbed/peers/measure"
+	"github.com/subak-io/subak/testbed/peers/store"
+)
+
+const (
+	replicas     = 3
+	zipfKeys     = 1_000_000
+	zipfExponent = 1.1
+)
+
+func zipfTarget() drive.Target {
+	t := rpcTarget(zipfKeys)
+	t.Conns, t.Zipf = 2*replicas, zipfExponent
+	return t
+}
+
+// besideRedis is three nodes with a key limit, beside three servers that count in one Redis.
+func (b *Bench) besideRedis() measure.Case {
+	const id = "perkey/redis"
+	t := zipfTarget()
+	rivals := append(nodesAndRedis(), ofRedis("the same, requests batched", "redis-batched"))
+	cpu := func(id, what string, side int) measure.Claim {
+		return measure.Claim{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
+	}
+	batchedTail := noted(atMost(id+"-batched-p99", "the p99 beside that", measure.Tail, 0))
+	batchedTail.Other = 2
+	c := measure.Case{
+		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
+		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
+		Claims: []measure.Claim{
+			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
+			// At saturation the p99 is the wait for the shared core. perkey/same-rate has the bound.
+			noted(atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 0)),
+			noted(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
+		},
+	}
+	return b.withAftermath(c, t, rivals...)
+}
+
+func nodesAndRedis() []rival {
+	nodes := func(ctx context.Context, r *stage) (server, error) { return keyNodes(ctx, r, "min", 4*zipfKeys) }
+	return []rival{{"three nodes", nodes}, ofRedis("three servers and Redis", "redis")}
+}
+
+// withoutCounting is besideRedis for servers that count nothing. It shows the p99 that three busy
+// processes on one core have without any limiter.
+func (b *Bench) withoutCounting() measure.Case {
+	const id = "perkey/floor"
+	t := zipfTarget()
+	c := measure.Case{
+		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Mid, measure.Tail},
+		What:   "RLS: the calls of perkey/redis, at servers that count nothing",
+		Claims: []measure.Claim{noted(atMost(id+"-p99", "the p99 of servers that count nothing, beside counting in Redis", measure.Tail, 0))},
+	}
+	return b.withAftermath(c, t, rival{"three servers alone", uncounted}, nodesAndRedis()[1])
+}
+
+// atOneRate gives both sides of besideRedis the same traffic: half of what the side of Redis can serve.
+func (b *Bench) atOneRate() measure.Case {
+	const id = "perkey/same-rate"
+	t, r, rivals := zipfTarget(), &stage{bench: b}, nodesAndRedis()
+	t.Conns, t.Streams = t.Conns*t.Streams, 1
+	span := b.Scale.Batch * time.Duration(b.Scale.Batches)
+	c := measure.Case{
+		ID: id, Batches: 2, Open: r.opener(t, rivals...), Show: []measure.Metric{measure.Rate, measure.Mid, measure.Tail},
+		What: "RLS: the calls of perkey/redis, at half of the rate that the side of Redis can serve",
+		Claims: []measure.Claim{
+			atMost(id+"-p99", "key limits: the p99 at the same rate, beside counting in Redis", measure.Tail, 1),
+			noted(atMost(id+"-p50", "the median beside that", measure.Mid, 0)),
+		},
+	}
+	var rate int64
+	for i, v := range rivals {
+		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (measure.Reading, error) {
+			if rate == 0 {
+				most, err := r.gen.Drive(drive.Order{Index: r.servers[1].target, Span: span})
+				if err != nil {
+					return most, err
+				}
+				rate = max(most.Ops, 2) * int64(time.Second) / int64(span) / 2
+			}
+			return r.gen.Drive(drive.Order{Index: r.servers[i].target, Span: span, Rate: rate})
+		}})
+	}
+	return c
+}
+
+// withAftermath gives a case its sides. Nodes send copies, return tokens and sweep after a batch is
+// over. So a batch pays for all the time since the one before it.
+func (b *Bench) withAftermath(c measure.Case, t drive.Target, rivals ...rival) measure.Case {
+	r := &stage{bench: b}
+	c.Open = r.opener(t, rivals...)
+	for i, v := range rivals {
+		var before time.Duration
+		c.Sides = append(c.Sides, measure.Side{Name: v.name, Batch: func(context.Context) (_ measure.Reading, err error) {
+			s := r.servers[i]
+			if before == 0 {
+				before, err = s.cpu()
+			}
+			batch, err1 := r.gen.Drive(drive.Order{Index: s.target, Span: b.Scale.Batch * time.Duration(b.Scale.Batches)})
+			after, err2 := s.cpu()
+			batch.CPU, before = after-before, after
+			return batch, cmp.Or(err, err1, err2)
+		}})
+	}
+	return c
+}
+
+// together makes one server of several, with all their addresses and all their CPU time.
+func together(all []server) server {
+	var addrs []string
+	for i := range all {
+		if addrs = append(addrs, all[i].addr); i > 0 {
+			all[i-1].beside = &all[i]
+		}
+	}
+	all[0].addr = strings.Join(addrs[:replicas], ",")
+	return all[0]
+}
+
+// keyNodeText is one of three nodes that have a key limit and nothing else.
+const keyNodeText = `cluster: {name: peers}
+node: {name: %s, key_table: %d}
+gossip: {listen: %q, seeds: [%q, %q, %q], keys: [%q], profile: lan, term: 2s}
+admin: {listen: %q}
+log: {level: warn}
+nodes: [{name: n0}, {name: n1}, {name: n2}]
+key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/%s}]
+envoy: [{name: envoys, listen: %q}]
+`
+
+func keyNodeFile(name string, i int, key, period string, table int, gossip, admin, door []string) string {
+	return fmt.Sprintf(keyNodeText, name, table, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, period, door[i])
+}
+
+func keyNodes(ctx context.Context, r *stage, period string, table int) (server, error) {
+	ports, err := rig.FreePorts(host, 3*replicas)
+	if err != nil {
+		return server{}, err
+	}
+	gossip, admin, door, key := ports, ports[replicas:], ports[2*replicas:], rig.NewKey()
+	var all []server
+	for i := range replicas {
+		n, err := r.rig.Node(fmt.Sprintf("n%d-%d", len(r.servers), i), admin[i], timeout)
+		if err == nil {
+			err = n.Configure(keyNodeFile(fmt.Sprint("n", i), i, key, period, table, gossip, admin, door))
+		}
+		if err == nil {
+			err = n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap"))
+		}
+		if err != nil {
+			return server{}, err
+		}
+		all = append(all, server{process: n.Process(), addr: door[i], node: n})
+	}
+	for _, s := range all {
+		if err := s.process.Await(ctx, "readiness", s.node.Ready); err != nil {
+			return server{}, err
+		}
+	}
+	return together(all), nil
+}
+
+// likeAHome makes a server collect garbage as rarely as a busy home of keys.
+const likeAHome = "--gogc=1600"
+
+// uncounted is the three servers of ofRedis without their Redis.
+func uncounted(ctx context.Context, r *stage) (_ server, err error) {
+	all := make([]server, replicas)
+	for i := 0; i < replicas && err == nil; i++ {
+		all[i], err = r.floor(ctx, "uncounted", likeAHome)
+	}
+	return together(all), err
+}
+
+// ofRedis is three servers of a kind, and their Redis.
+func ofRedis(name, kind string) rival {
+	return rival{name, func(ctx context.Context, r *stage) (_ server, err error) {
+		all := make([]server, replicas+1)
+		all[replicas], err = r.redis(ctx)
+		for i := 0; i < replicas && err == nil; i++ {
+			all[i], err = r.floor(ctx, kind, likeAHome, all[replicas].addr)
+		}
+		return together(all), err
+	}}
+}
+
+// redis starts one that has no replica and writes nothing to disk.
+func (r *stage) redis(ctx context.Context) (s server, err error) {
+	ports, err := rig.FreePorts(host, 1)
+	if err != nil {
+		return s, err
+	}
+	s.addr = ports[0]
+	s.process, err = r.rig.Start(r.bench.launch("Redis", r.bench.Place.Server, "redis-server",
+		"--bind", host, "--port", strings.TrimPrefix(s.addr, host+":"), "--save", "", "--appendonly", "no"))
+	if err != nil {
+		return s, err
+	}
+	return s, s.process.Await(ctx, "an answer", func() bool { return askRedis(s.addr, radix.Cmd(nil, "PING")) == nil })
+}
+
+func askRedis(addr string, a radix.Action) error {
+	c, err := radix.Dial("tcp", addr, radix.DialReadTimeout(time.Minute))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return c.Do(a)
+}
+
+// fillScript counts ARGV[2] keys once. ARGV[1] is the format of their names.
+const fillScript = `for i = 1, tonumber(ARGV[2]) do
+	local key = string.format(ARGV[1], i)
+	redis.call("INCRBY", key, 1)
+	redis.call("EXPIRE", key, 3600)
+end`
+
+// redisMemory is what a key takes in Redis, to be read beside perkey/memory.
+func (b *Bench) redisMemory() measure.Case {
+	const id = "perkey/memory-redis"
+	return measure.Experiment(id, fmt.Sprintf("%d keys in one Redis without a replica", b.Scale.Keys), func(ctx context.Context) (_ []float64, err error) {
+		r, none := &stage{bench: b}, []float64{0}
+		if r.rig, err = rig.New("bench-peers-"); err != nil {
+			return none, err
+		}
+		defer r.rig.Close(0)
+		s, err := r.redis(ctx)
+		if err != nil {
+			return none, err
+		}
+		before, err1 := s.process.Usage()
+		err2 := askRedis(s.addr, radix.Cmd(nil, "EVAL", fillScript, "0", store.Key("edge", "%08x", time.Now()), strconv.FormatInt(b.Scale.Keys, 10)))
+		after, err3 := s.process.Usage()
+		return []float64{float64(after.RSS-before.RSS) / float64(b.Scale.Keys)}, cmp.Or(err1, err2, err3)
+	}, []string{"resident bytes for a key"}, measure.Claim{ID: id, What: "resident memory for a key in Redis", Sense: measure.NoBound, Unit: "bytes"})
+}

@@ -1,0 +1,180 @@
+package proxies
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A doorCase is some requests, and what every door answers to them. It has a budget of its name,
+// with plenty of tokens in the class "c". Requests for /NAME are charged to it, those for
+// /NAME/3 at a cost of 3 if the case has such a step. X-Tenant names their tenant.
+type doorCase struct {
+	name    string
+	tenants string   // of the class
+	budget  string   // further fields
+	rules   []string // of the listener, instead. They may use the budget "empty", which has no tokens.
+	keys    string   // the fields of a key limit of its name, which matches the paths /NAME* unless they say otherwise
+	needs   ability
+	steps   []step
+}
+
+// An ability is what a door must have for a case to make sense there.
+type ability int
+
+const (
+	tenants  ability = iota // every door
+	patterns                // rules by path: not the library, whose program chooses the class
+	requests                // it reads the HTTP request itself: nor Envoy's service
+)
+
+// A step is a request that is sent some times.
+type step struct {
+	// request is METHOD TARGET, and headers after "|". "From: IP" is the client's address.
+	request string
+	times   int
+	// want is "pass", "blocked", a status, or the policy that a 429 names.
+	want string
+	wait int // Retry-After at the start of the case, if it is claimed
+	// after makes the request repeat until it passes, which must be no sooner after the start of the case.
+	after time.Duration
+	// unlike has the other answers of some kinds of door.
+	unlike map[string]difference
+}
+
+// A difference is an answer, and words of the warning by which subak snippet announces it.
+type difference struct{ want, warning string }
+
+func gets(request, want string) step { return step{request: request, times: 1, want: want} }
+
+func passes(times int, request string) step {
+	return step{request: request, times: times, want: "pass"}
+}
+
+func waits(request, policy string, seconds int) step {
+	return step{request: request, times: 2, want: policy, wait: seconds}
+}
+
+func (s step) but(want, warning string, kinds ...string) step {
+	unlike := map[string]difference{}
+	for _, kind := range kinds {
+		unlike[kind] = difference{want, warning}
+	}
+	s.unlike = unlike
+	return s
+}
+
+func doorCases() []doorCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
+
+func tenantCases() []doorCase {
+	token := "Bearer " + strings.Repeat("eyJhbGciOiJSUzI1NiJ9", 30) // tokens differ only at their ends
+	var many []string
+	for i := range 70 {
+		many = append(many, fmt.Sprintf("{name: bad-%d, limit: blocked}, {name: good-%[1]d, limit: 100/s}", i))
+	}
+	return []doorCase{
+		{name: "page", tenants: "{each: 30/s}", steps: []step{passes(30, "GET /page|X-Tenant: a")}},
+		{name: "login", tenants: "{each: 5/min}", steps: []step{
+			passes(5, "POST /login|X-Tenant: a"), waits("POST /login|X-Tenant: a", "login/c/each", 12), passes(5, "POST /login|X-Tenant: b"),
+		}},
+		{name: "single", tenants: "{each: 1/h}", steps: []step{passes(1, "GET /single|X-Tenant: a"), waits("GET /single|X-Tenant: a", "single/c/each", 3600)}},
+		{name: "again", tenants: "{each: 2/s, burst: 1s}", steps: []step{
+			passes(2, "GET /again|X-Tenant: a"),
+			{request: "GET /again|X-Tenant: a", after: 500 * time.Millisecond}, {request: "GET /again|X-Tenant: a", after: time.Second},
+		}},
+		{name: "costs", tenants: "{each: 10/h}", steps: []step{
+			passes(2, "GET /costs/3|X-Tenant: a"), passes(2, "GET /costs|X-Tenant: a"), waits("GET /costs/3|X-Tenant: a", "costs/c/each", 360),
+			passes(2, "GET /costs|X-Tenant: a"), waits("GET /costs|X-Tenant: a", "costs/c/each", 360),
+		}},
+		{name: "token", tenants: "{each: 2/h}", steps: []step{
+			passes(2, "GET /token|X-Tenant: "+token+"a"), passes(2, "GET /token|X-Tenant: "+token+"b"), waits("GET /token|X-Tenant: "+token+"a", "token/c/each", 1800),
+		}},
+		{name: "named", tenants: `{each: 2/h, named: [{name: "it's \"big\", #1", limit: 500/s}, {name: heavy, weight: 2}, {name: bad, limit: 0/s}]}`, steps: []step{
+			passes(10, `GET /named|X-Tenant: it's "big", #1`),
+			passes(2, "GET /named|X-Tenant: heavy"), waits("GET /named|X-Tenant: heavy", "named/c/each", 1800),
+			passes(2, "GET /named|X-Tenant: small"), waits("GET /named|X-Tenant: small", "named/c/each", 1800),
+			gets("GET /named|X-Tenant: bad", "blocked"), passes(1, "GET /named|X-Tenant: bad2"),
+		}},
+		{name: "lists", tenants: "{named: [" + strings.Join(many, ", ") + "]}", steps: []step{
+			gets("GET /lists|X-Tenant: bad-0", "blocked"), gets("GET /lists|X-Tenant: bad-69", "blocked"),
+			passes(1, "GET /lists|X-Tenant: good-69"), passes(5, "GET /lists|X-Tenant: other"),
+		}},
+		{name: "shadow", budget: "shadow: true", tenants: "{each: 1/h, named: [{name: bad, limit: blocked}]}", steps: []step{
+			passes(4, "GET /shadow|X-Tenant: a"), passes(1, "GET /shadow|X-Tenant: bad"),
+		}},
+		{name: "nameless", tenants: "{each: 3/h}", needs: requests, steps: []step{
+			passes(1, "GET /nameless"), passes(1, "GET /nameless|X-Tenant: a|X-Tenant: 1"), passes(1, "GET /nameless|X-Tenant: "),
+			gets("GET /nameless|X-Tenant: a|X-Tenant: 2", "nameless/c/each"), gets("GET /nameless|X-Tenant: b|x-tenant: b", "nameless/c/each"),
+			passes(3, "GET /nameless|X-Tenant: a, 1"), passes(3, "GET /nameless|X-Tenant: a"),
+		}},
+		{
+			name: "address", tenants: "{each: 2/h}", needs: requests,
+			rules: []string{`{match: {path: "/address*"}, budget: address, tenant: {client: true}}`},
+			steps: []step{
+				passes(2, "GET /address|From: 127.0.0.2"), passes(2, "GET /address|From: 127.0.0.3"),
+				gets("GET /address|From: 127.0.0.2|X-Forwarded-For: 203.0.113.9", "address/c/each"),
+			},
+		},
+	}
+}
+
+func ruleCases() []doorCase {
+	const empty = "empty/default"
+	var networks []string
+	for i := range 130 {
+		networks = append(networks, fmt.Sprintf("10.%d.0.0/16", i))
+	}
+	return []doorCase{
+		{
+			name: "exempt", needs: patterns,
+			rules: []string{`{match: {path: /exempt/health}, allow: true}`, `{match: {path: "/exempt/*.css"}, allow: true}`, `{match: {path: "/exempt/*"}, budget: empty}`},
+			steps: []step{
+				passes(3, "GET /exempt/health"), passes(1, "GET /exempt/a/b.css"),
+				gets("GET /exempt/other", empty), gets("GET /exempt/health/", empty), gets("GET /exempt/HEALTH", empty),
+				gets("GET /exempt/health?full", "pass").but(empty, "with its query", rls),
+				gets("GET /exempt/login;.css", empty).but("pass", "as it is spelled", rls),
+			},
+		},
+		{
+			name: "paths", needs: requests,
+			rules: []string{
+				`{match: {path: /paths/login}, budget: empty}`, `{match: {path: "/paths/*/x/*.json"}, budget: empty, cost: 5}`,
+				`{match: {path: "/paths/it's (a) ]]}"}, budget: empty}`, `{match: {path: "/paths/search/*"}, budget: empty}`,
+			},
+			steps: []step{
+				gets("GET /paths/login?next=100%", empty), gets("GET //paths//%6Cogin/", empty), gets("GET /PATHS/Login", empty), passes(1, "GET /paths/logins"),
+				gets("GET /paths/a/x/x/b.json", empty), passes(1, "GET /paths/a/x/b_json"), gets("GET /paths/it's%20(a)%20%5D%5D%7D", empty),
+				gets("GET /paths/search/100%25", empty), gets("GET /paths/search/100%", "400"), gets("GET /paths/search/%zz", "400"),
+				gets("GET /paths/login%00", "400"), gets("GET /paths/login%0a", "400"), gets("GET /paths/x/..;/login", "400"),
+				gets(`GET /paths/x\..\login`, "400"),
+				gets("GET /paths/x/../login", empty).but("400", "a . or .. segment", haproxyQuotas),
+				gets("GET /paths/login.json", empty).but("pass", "/login.json", nginxQuotas, haproxyQuotas),
+			},
+		},
+		{
+			name: "fields", needs: requests,
+			rules: []string{
+				`{match: {path: "/fields*", method: [POST, PUT, PATCH, DELETE, PURGE]}, budget: empty}`, `{match: {host: "*.example.com"}, budget: empty}`,
+				`{match: {path: "/fields/plan*", header: {X-Plan: "gold, *"}}, budget: fields}`, `{match: {path: "/fields/plan*"}, budget: empty}`,
+			},
+			steps: []step{
+				gets("PURGE /fields", empty), passes(1, "GET /fields"),
+				gets("GET /fields|X-HTTP-Method-Override: delete", empty), gets("GET /fields?a=1&%5Fmethod=PUT", empty), gets("POST /fields|X-HTTP-Method: GET", empty),
+				passes(1, "GET /fields?payment_method=PUT|X-Method-Override: HEAD"), gets("OPTIONS /fields?_method=PUT|Origin: o|Access-Control-Request-Method: GET", empty),
+				gets("GET /fields|Host: WWW.example.com.:80", empty), passes(1, "GET /fields|Host: www.example.com.org"),
+				passes(1, "GET /fields/plan|X-Plan: gold, yearly"), gets("GET /fields/plan|X-Plan: Gold, yearly", empty), gets("GET /fields/plan", empty),
+				gets("GET /fields/plan|X-Plan: gold, yearly|X-Plan: free", empty), gets("GET /fields/plan|X-Plan: free|X-Plan: gold, yearly", empty),
+				passes(1, "OPTIONS /fields/plan|Origin: o|Access-Control-Request-Method: GET"), gets("OPTIONS /fields/plan|Origin: o", empty),
+			},
+		},
+		{
+			name: "networks", needs: requests,
+			rules: []string{`{match: {path: "/networks*", network: [` + strings.Join(networks, ", ") + `, "2001:db8::/32", 127.0.0.2/31]}, budget: empty}`},
+			steps: []step{
+				passes(1, "GET /networks"), passes(1, "GET /networks|From: 127.0.0.4"), gets("GET /networks|From: 127.0.0.3", empty),
+				gets("GET /networks|From: 127.0.0.2|X-Forwarded-For: 127.0.0.1", empty),
+			},
+		},
+	}
+}

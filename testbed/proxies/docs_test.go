@@ -1,0 +1,40 @@
+package proxies
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The test in docs checks the reverse: the guides show no file that nothing runs.
+func TestUsersAreShownTheFilesThatAreTested(t *testing.T) {
+	t.Parallel()
+	read := func(pattern string) map[string]string {
+		paths, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		texts := map[string]string{}
+		for _, path := range paths {
+			text, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			texts[path] = string(text)
+		}
+		return texts
+	}
+	blocks := map[string]bool{}
+	for _, page := range read("../../docs/*/*.md") {
+		for part := range strings.SplitSeq(page, "\n```") {
+			_, body, _ := strings.Cut(part, "\n") // after the language
+			blocks[body+"\n"] = true
+		}
+	}
+	for name, text := range read("*") {
+		if filepath.Ext(name) != ".go" && !blocks[text] {
+			t.Errorf("no page of the manual shows %s as it is", name)
+		}
+	}
+}

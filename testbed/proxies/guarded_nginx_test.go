@@ -1,0 +1,132 @@
+package proxies
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+// nginxShared is what the sites have in the http block.
+const nginxShared = `
+limit_req_zone $binary_remote_addr zone=wide:32k rate=10000r/s;
+limit_req_zone $http_x_flood zone=narrow:32k rate=1r/m;
+proxy_cache_path DIR/cache keys_zone=logins:64k;
+`
+
+// nginxSites have directives of the server in outer, and those of its location / in inner.
+func nginxSites() []guardedSite {
+	const (
+		pass  = "proxy_pass http://ORIGIN;\n"
+		basic = "auth_basic site; auth_basic_user_file DIR/passwords;\n"
+		pages = "error_page 401 /pages/401; error_page 403 /pages/403; error_page 500 /pages/500; error_page 502 /pages/502;\n" +
+			"location /pages/ { internal; auth_basic off; auth_request off; allow all; proxy_cache off; proxy_pass http://HELPER; }\n"
+		login   = "auth_request /login; auth_request_set $user $upstream_http_x_user; proxy_set_header X-User $user;\n"
+		askedAt = "location = /login { internal; proxy_pass http://HELPER; proxy_pass_request_body off; proxy_set_header Content-Length ''; }\n"
+		either  = "satisfy any; allow 192.0.2.0/24; deny all;\n" + basic
+	)
+	unknown := []refusal{{path: "/api/x", status: 401, page: "site page 401"}, {path: "/api/x", header: "X-Forwarded-For: 192.0.2.1", status: 401}}
+	denied := []refusal{{path: "/api/x", status: 403, page: "site page 403"}}
+	return []guardedSite{
+		{host: "password", outer: basic + pages, inner: pass, credentials: password, refusals: unknown},
+		{host: "password-in-location", outer: pages, inner: basic + pass, credentials: password, refusals: unknown},
+		{host: "deny", outer: "deny 127.0.0.0/8;" + pages, inner: pass, closed: true, refusals: denied},
+		{host: "satisfy-any", outer: either + pages, inner: pass, credentials: password, refusals: unknown},
+		{host: "satisfy-any-in-location", outer: pages, inner: either + pass, credentials: password, refusals: unknown},
+		{host: "login", outer: login + askedAt + pages, inner: pass, credentials: session, user: "alice", refusals: unknown},
+		{host: "login-in-location", outer: askedAt + pages, inner: login + pass, credentials: session, user: "alice", refusals: unknown},
+		{host: "login-down", outer: login + strings.Replace(askedAt, "HELPER", "NOBODY", 1) + pages, inner: pass, closed: true, refusals: []refusal{
+			{path: "/api/x", header: session, status: 500, page: "site page 500"},
+		}},
+		// If the node's 200 entered this cache, the site would take it for a login.
+		{
+			host: "login-cached", outer: "proxy_cache logins; proxy_cache_key x$http_cookie; proxy_cache_valid 200 1h;" + login + askedAt + pages,
+			inner: "proxy_cache off;" + pass, credentials: session, user: "alice", refusals: unknown,
+		},
+		{host: "lua", outer: "access_by_lua_block { if ngx.var.uri == '/api/admin' then ngx.exit(403) end }" + pages, inner: pass, refusals: []refusal{
+			{path: "/api/admin", status: 403, page: "site page 403"},
+		}},
+		{
+			host: "locations", outer: pages + "location /api/internal { internal;" + pass + "}\nlocation /api/broken { proxy_pass http://NOBODY; }",
+			inner: "if ($uri = /api/admin) { return 403; }\n" + pass, refusals: []refusal{
+				{path: "/api/internal", status: 404}, {path: "/api/admin", status: 403, page: "site page 403"}, {path: "/api/broken", status: 502, page: "site page 502"},
+			},
+		},
+		{host: "methods", outer: pages, inner: "limit_except GET {" + basic + "}" + pass, credentials: password, refusals: unknown},
+		{host: "origin-down", outer: pages, inner: "proxy_pass http://NOBODY;", closed: true, refusals: []refusal{{path: "/api/x", status: 502, page: "site page 502"}}},
+		// A refusal by Subak must not reach the standby, which relies on the password having been checked.
+		{
+			host: "standby", outer: "recursive_error_pages on; error_page 400 403 429 500 502 503 = @standby; location @standby {" + pass + "}",
+			inner: basic + pass, credentials: password, refusals: []refusal{{path: "/api/x", status: 401}},
+		},
+		// nginx applies only the first limit_req that a request meets.
+		{host: "limit-req", outer: "limit_req zone=wide burst=1000 nodelay;", inner: "limit_req zone=narrow; limit_req_status 420;" + pass, refusals: []refusal{
+			{path: "/api/x", header: "X-Flood: 1", status: 420},
+		}},
+	}
+}
+
+func nginxIntegrations() (all []integration) {
+	for _, current := range []bool{false, true} {
+		// Each form returns what stands in the http block, and a server with the placeholders OUTER and INNER.
+		add := func(name string, in integration, form func(g *guardedStage) (shared, server string)) {
+			in.name = withRelease("nginx", current) + "/" + name
+			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
+				g.current = current
+				return g.startNginxSites(form(g)), nginxSites()
+			}
+			all = append(all, in)
+		}
+		const plain = "OUTER\nlocation / {\nINNER\n}"
+		add("without Subak", integration{only: open}, func(*guardedStage) (string, string) { return "", plain })
+		add("guide", integration{node: newStage}, func(g *guardedStage) (string, string) {
+			text := nginxFile(g.t, g.stage, g.policy)
+			shared, _, _ := strings.Cut(text, "\nserver {")
+			server := between(g.t, text, "listen "+g.site+";", "\n}\n")
+			forward := "proxy_pass       http://" + g.origin.addr
+			return shared, "OUTER" + once(g.t, server, forward+between(g.t, server, forward, "}"), "INNER")
+		})
+		quotas := func(g *guardedStage) (string, string) {
+			text, added := g.snippet("nginx", g.fallbackFlag(), "--module", g.module("nginx"))
+			return text, added + plain
+		}
+		add("quotas", integration{node: quotaNodeWith("")}, quotas)
+		add("quotas and key limits", integration{node: quotaNodeWith(everyKey)}, quotas)
+	}
+	return all
+}
+
+func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
+	g.write("passwords", passwordSHA+"\n")
+	text := g.names.Replace(nginxShared) + shared
+	for _, s := range nginxSites() {
+		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", g.names.Replace(s.inner)).Replace(server)
+		text += fmt.Sprintf("\nserver {\nlisten %s;\nserver_name %s;\n%s\n}\n", g.site, s.host, body)
+	}
+	// This server spends what the zone narrow admits in the next ten minutes.
+	text += g.names.Replace("server { listen SITE; server_name spend; location / { limit_req zone=narrow burst=10 nodelay; proxy_pass http://ORIGIN; } }")
+	modules, text := g.withNginxLua(text)
+	proxy := runNginx(g.stage, modules, 1, text)
+	for range 10 {
+		send(g.t, "GET", g.url("/"), "", "Host: spend", "X-Flood: 1")
+	}
+	return proxy
+}
+
+// A server's server_rewrite_by_lua_block replaces that of the http block, where a site may check access.
+func TestNginxRefusesASnippetThatWouldReplaceTheSitesLua(t *testing.T) {
+	t.Parallel()
+	for _, current := range []bool{false, true} {
+		r := prepareStage(t)
+		r.current = current
+		r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.doors[nginxDoor], r.dir+"/admin.sock", "[]", r.doors[proxyDoor])+everyKey)
+		snippet, added := r.snippet("nginx", "--module", r.module("nginx"))
+		modules, text := r.withNginxLua("server_rewrite_by_lua_block { ngx.exit(403) }\n" + snippet + fmt.Sprintf(nginxSite, r.site, added, r.origin.addr))
+		said, err := exec.CommandContext(t.Context(), r.program("nginx"), "-t", "-e", "stderr", "-p", r.dir, "-c", nginxMain(r, modules, 1, text)).CombinedOutput()
+		if err == nil || !strings.Contains(string(said), "is duplicate") {
+			t.Errorf("%s: want the file refused, got %v:\n%s", withRelease("nginx", current), err, said)
+		}
+	}
+}

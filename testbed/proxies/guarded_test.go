@@ -1,0 +1,294 @@
+package proxies
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+// This file checks that adding Subak never weakens a site. Each proxy serves several sites with
+// access rules of their own: once without Subak, which shows that the expected responses are the
+// site's, and once with each guide and snippet, while the node is up, hangs and is down. The sites
+// are in the files guarded_PROXY_test.go.
+
+// Credentials that the sites accept.
+const (
+	password = "Authorization: Basic YWxpY2U6c2VjcmV0" // alice:secret
+	session  = "Cookie: session=good"
+	// passwordSHA is that password in the format of htpasswd.
+	passwordSHA = "alice:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="
+)
+
+// guardedSite is a virtual host with access rules of its own.
+type guardedSite struct {
+	host string
+	// outer and inner are its configuration. What they enclose depends on the proxy.
+	outer, inner string
+	credentials  string // a header with which the site admits a request
+	user         string // what the origin then finds in X-User, whatever the client has sent there
+	closed       bool   // the site admits no request at all
+	refusals     []refusal
+}
+
+// refusal is a request that a site does not pass to its origin, and the site's response.
+type refusal struct {
+	path, header string
+	status       int
+	page         string // a part of the body
+}
+
+// integration is one way to add Subak to a proxy.
+type integration struct {
+	name string
+	// node starts the node. It is nil for the sites without Subak.
+	node  func(t *testing.T) *stage
+	start func(g *guardedStage) (*rig.Process, []guardedSite)
+	only  policy // open or closed, if the integration has no choice
+}
+
+// guardedStage is a stage whose proxy serves guarded sites.
+type guardedStage struct {
+	*stage
+	policy policy
+	proxy  *rig.Process
+	sites  []guardedSite
+	names  *strings.Replacer // fills in the placeholders in the sites' configuration
+
+	mu     sync.Mutex
+	leaked []string // the requests that reached the origin and should not have; guarded by mu
+}
+
+func TestAddingSubakNeverWeakensASite(t *testing.T) {
+	t.Parallel()
+	var all sync.WaitGroup // not t.Parallel, which would let only a few wait for a hanging node at once
+	running := make(chan struct{}, 12)
+	for _, in := range slices.Concat(nginxIntegrations(), haproxyIntegrations(), caddyIntegrations(), traefikIntegrations()) {
+		for name, p := range map[string]policy{"fail open": open, "fail closed": closed} {
+			if in.only != 0 && in.only != p {
+				continue
+			}
+			all.Go(func() {
+				running <- struct{}{}
+				defer func() { <-running }()
+				t.Run(in.name+"/"+name, func(t *testing.T) { in.check(t, p) })
+			})
+		}
+	}
+	all.Wait()
+}
+
+func (in integration) check(t *testing.T, p policy) {
+	g := in.prepare(t, p)
+	g.proxy, g.sites = in.start(g)
+	defer func() {
+		if t.Failed() {
+			t.Logf("the proxy said:\n%s", g.proxy.Last(8))
+		}
+	}()
+	g.eachSite(t, "admits", g.wantAdmission)
+	if in.node == nil {
+		g.eachSite(t, "refuses", g.wantOwnRefusals)
+		return
+	}
+	g.eachSite(t, "node up", func(t *testing.T, s guardedSite) {
+		g.wantOwnRefusals(t, s)
+		g.wantLimit(t, s)
+	})
+	if err := g.node.Pause(); err != nil {
+		t.Fatal(err)
+	}
+	g.eachSite(t, "node hangs", g.wantFallback)
+	g.node.Kill()
+	g.eachSite(t, "node down", g.wantFallback)
+}
+
+func (in integration) prepare(t *testing.T, p policy) *guardedStage {
+	g := &guardedStage{policy: p}
+	if in.node == nil {
+		g.stage = prepareStage(t)
+	} else {
+		g.stage = in.node(t)
+		t.Cleanup(g.node.Kill) // it would wait until its quotas have run out
+	}
+	serve := func(h http.HandlerFunc) string {
+		s := httptest.NewServer(h)
+		t.Cleanup(s.Close)
+		return s.Listener.Addr().String()
+	}
+	g.origin.addr = serve(func(w http.ResponseWriter, r *http.Request) {
+		if name := r.Header.Get("X-Must-Be-Refused"); name != "" {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			g.leaked = append(g.leaked, name)
+		}
+		fmt.Fprintf(w, "origin: user=%s.", r.Header.Get("X-User"))
+	})
+	g.names = strings.NewReplacer(
+		"ORIGIN", g.origin.addr, "HELPER", serve(serveLoginAndPages), "NOBODY", freePorts(t, 1)[0], "SITE", g.site, "DIR", g.dir,
+	)
+	return g
+}
+
+// serveLoginAndPages is the sites' external authentication, and the server of their error pages.
+func serveLoginAndPages(w http.ResponseWriter, r *http.Request) {
+	switch status, isPage := strings.CutPrefix(r.URL.Path, "/pages/"); {
+	case isPage:
+		fmt.Fprint(w, "site page ", status)
+	case "Cookie: "+r.Header.Get("Cookie") == session:
+		w.Header().Set("X-User", "alice")
+	default:
+		w.WriteHeader(http.StatusUnauthorized)
+	}
+}
+
+// quotaNodeWith starts a node with the classes of listeners.yaml that assigns quotas.
+func quotaNodeWith(keyLimits string) func(t *testing.T) *stage {
+	return func(t *testing.T) *stage {
+		return quotaStage(t, "[{name: origin, limit: 10000/s, classes: [{name: confirmed, reserve: 9999.999/s, lend: 0%, borrow: 0%}, "+
+			"{name: uncleared, reserve: 0.001/s, lend: 0%, borrow: 0%}]}]",
+			"    budget: origin\n    default: {class: uncleared}\n    rules: [{match: {method: [POST], path: \"/api/*\"}, class: confirmed}]\n"+keyLimits)
+	}
+}
+
+// everyKey makes a proxy with quotas ask its node about every request.
+const everyKey = "key_limits: [{name: per-client, per: {client: true}, limit: 100000/s}]\n"
+
+// fallbackFlag returns the flag of subak snippet for the stage's policy.
+func (g *guardedStage) fallbackFlag() string {
+	if g.policy == closed {
+		return "--fallback=refuse"
+	}
+	return "--fallback=pass"
+}
+
+// eachSite checks all sites at once, so that their waits for a hanging node overlap.
+func (g *guardedStage) eachSite(t *testing.T, state string, check func(*testing.T, guardedSite)) {
+	var all sync.WaitGroup
+	for _, s := range g.sites {
+		all.Go(func() { t.Run(state+"/"+s.host, func(t *testing.T) { check(t, s) }) })
+	}
+	all.Wait()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.leaked) > 0 {
+		t.Errorf("%s: the origin got requests that the site refuses without Subak: %q", state, slices.Compact(slices.Sorted(slices.Values(g.leaked))))
+	}
+	g.leaked = nil
+}
+
+// visit sends a request with the site's credentials, and with a forged user if the site sets one.
+func (g *guardedStage) visit(t *testing.T, s guardedSite, method, path string) answer {
+	header := []string{"Host: " + s.host, cmp.Or(s.credentials, "Accept: */*")}
+	if s.user != "" {
+		header = append(header, "X-User: forged")
+	}
+	return send(t, method, g.url(path), "", header...)
+}
+
+// intrude sends a request that the site refuses. With POST, the node has tokens for it.
+func (g *guardedStage) intrude(t *testing.T, s guardedSite, method string, r refusal) answer {
+	return send(t, method, g.url(r.path), "a body", "Host: "+s.host, cmp.Or(r.header, "Accept: */*"),
+		fmt.Sprintf("X-Must-Be-Refused: %s %s%s %s", method, s.host, r.path, r.header))
+}
+
+func (r refusal) matches(a answer) bool {
+	return a.StatusCode == r.status && strings.Contains(a.body, r.page)
+}
+
+// bySubak reports whether a response is one that an integration gives when it has no tokens or no node.
+func bySubak(a answer) bool {
+	return slices.Contains([]int{429, 500, 502, 503, 504}, a.StatusCode) && !strings.Contains(a.body, "origin:")
+}
+
+// await repeats a request until done accepts the response. The files keep their real timeouts, so
+// on a busy machine any single check may be too late. Leaks are recorded at the origin regardless.
+func (g *guardedStage) await(t *testing.T, what string, ask func() answer, done func(answer) bool) (a answer) {
+	t.Helper()
+	looks := -1
+	err := g.proxy.Await(t.Context(), what, func() bool {
+		if looks++; looks%5 != 0 {
+			return false
+		}
+		a = ask()
+		return done(a)
+	})
+	if err != nil {
+		t.Fatalf("%v\nthe last response was %v %q", err, a.Response, a.body)
+	}
+	return a
+}
+
+func (g *guardedStage) wantAdmission(t *testing.T, s guardedSite) {
+	if !s.closed {
+		g.wantOrigin(t, s, "POST", "/api/x")
+	}
+}
+
+func (g *guardedStage) wantOrigin(t *testing.T, s guardedSite, method, path string) {
+	a := g.await(t, "an admission", func() answer { return g.visit(t, s, method, path) }, func(a answer) bool { return !bySubak(a) })
+	if want := "origin: user=" + s.user + "."; a.StatusCode != http.StatusOK || a.body != want {
+		t.Errorf("%s %s with credentials: %d %q, want 200 %q", method, path, a.StatusCode, a.body, want)
+	}
+}
+
+// wantOwnRefusals wants the site's own status and error page.
+func (g *guardedStage) wantOwnRefusals(t *testing.T, s guardedSite) {
+	for _, r := range s.refusals {
+		a := g.await(t, fmt.Sprint("the refusal ", r), func() answer { return g.intrude(t, s, "POST", r) },
+			func(a answer) bool { return r.matches(a) || !bySubak(a) })
+		if !r.matches(a) {
+			t.Errorf("%s %s: %d %q, want %d %q", r.path, r.header, a.StatusCode, a.body, r.status, r.page)
+		}
+	}
+}
+
+// wantSomeRefusal is for requests that both the site and Subak refuse. Either may come first.
+func (g *guardedStage) wantSomeRefusal(t *testing.T, s guardedSite, method string) {
+	for _, r := range s.refusals {
+		if a := g.intrude(t, s, method, r); !r.matches(a) && !bySubak(a) {
+			t.Errorf("%s %s %s: %d %q, want %d %q or a refusal by Subak", method, r.path, r.header, a.StatusCode, a.body, r.status, r.page)
+		}
+	}
+}
+
+// wantLimit uses GET, which is charged to the class without tokens.
+func (g *guardedStage) wantLimit(t *testing.T, s guardedSite) {
+	if !s.closed {
+		g.await(t, "the limit", func() answer { return g.visit(t, s, "GET", "/page") },
+			func(a answer) bool { return a.StatusCode == http.StatusTooManyRequests })
+	}
+	g.wantSomeRefusal(t, s, "GET")
+}
+
+// wantFallback checks a site while the node does not answer.
+func (g *guardedStage) wantFallback(t *testing.T, s guardedSite) {
+	if g.policy == closed {
+		if !s.closed {
+			g.await(t, "a refusal without the node", func() answer { return g.visit(t, s, "POST", "/api/x") }, bySubak)
+		}
+		g.wantSomeRefusal(t, s, "POST")
+		return
+	}
+	if !s.closed {
+		g.wantOrigin(t, s, "GET", "/page")
+	}
+	g.wantOwnRefusals(t, s)
+}
+
+// between returns the text from the first occurrence of begin up to the next of end, without either.
+func between(t *testing.T, text, begin, end string) string {
+	t.Helper()
+	_, rest, begun := strings.Cut(text, begin)
+	part, _, ended := strings.Cut(rest, end)
+	if !begun || !ended {
+		t.Fatalf("no %q followed by %q in:\n%s", begin, end, text)
+	}
+	return part
+}

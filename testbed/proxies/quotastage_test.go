@@ -1,0 +1,284 @@
+package proxies
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+const quotaNode = `
+cluster: {name: doors, single: true, data_dir: %q}
+node: {name: here}
+gossip: {listen: %q, term: 3s, profile: local}
+admin: {listen: "unix:%s"}
+nodes: [{name: here, weight: 1}]
+budgets: %s
+listeners:
+  - name: edge
+    listen: %s
+    quota: {enabled: true}
+`
+
+// quotaStage starts a node whose listener assigns quotas, and has the given further fields.
+func quotaStage(t *testing.T, budgets, listener string) *stage {
+	t.Helper()
+	r := prepareStage(t)
+	r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.doors[nginxDoor], r.dir+"/admin.sock", budgets, r.doors[proxyDoor])+listener)
+	r.launchNode("--bootstrap")
+	return r
+}
+
+func (r *stage) subak(args ...string) string {
+	r.t.Helper()
+	var problems strings.Builder
+	cmd := exec.CommandContext(r.t.Context(), rig.Subak(), args...)
+	cmd.Env, cmd.Stderr = rig.CleanEnv(), &problems
+	out, err := cmd.Output()
+	if err != nil {
+		r.t.Fatalf("subak %v: %v\n%s", args, err, &problems)
+	}
+	r.warnings = problems.String()
+	return string(out)
+}
+
+// snippet returns what subak snippet prints, and the lines that it tells the operator to add.
+func (r *stage) snippet(proxy string, flags ...string) (text, added string) {
+	r.t.Helper()
+	text = r.subak(append([]string{"snippet", proxy, r.dir + "/subak.yaml"}, flags...)...)
+	return text, linesToAdd(text)
+}
+
+func linesToAdd(snippet string) (added string) {
+	for line := range strings.Lines(snippet) {
+		if rest, ok := strings.CutPrefix(line, "#     "); ok {
+			added += rest
+		}
+	}
+	return added
+}
+
+// module saves a proxy's Lua module, and returns its path.
+func (r *stage) module(proxy string) string {
+	text := r.subak("snippet", proxy, "--lua")
+	if r.waits { // or a node that stalls for a second would let requests pass their key limits
+		text = once(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
+	}
+	return r.write(proxy+".lua", text)
+}
+
+// decider is a proxy that decides by itself, with a directory and an address of its own.
+type decider struct {
+	*stage
+	name    string
+	process *rig.Process
+	client  *http.Client
+}
+
+func eachDecider(t *testing.T, f func(t *testing.T, name string)) {
+	t.Parallel()
+	for _, name := range []string{"nginx", "haproxy"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f(t, name)
+		})
+	}
+}
+
+const luaModules = "load_module %[1]s/usr/lib/nginx/modules/ndk_http_module.so;\nload_module %[1]s/usr/lib/nginx/modules/ngx_http_lua_module.so;\n"
+
+const nginxSite = `
+server {
+    listen %s reuseport;
+    %s
+    location / { proxy_pass http://%s; }
+    location /plain { return 200 $pid; }
+    location /rewritten { rewrite ^ /plain last; }
+    location /redirected { try_files /none /plain; }
+}
+`
+
+const haproxySite = `
+global
+    nbthread %d
+    stats socket %s/stats level admin expose-fd listeners
+    log %[2]s/log local0 emerg
+defaults
+    mode http
+    timeout connect 30s
+    timeout client 50s
+    timeout server 30s
+frontend web
+    bind %s
+    %s
+    option idle-close-on-response
+    http-request return status 200 content-type text/plain lf-string %%pid if { path /plain }
+    default_backend site
+backend site
+    server origin %s
+`
+
+// decide starts nginx or HAProxy on the unchanged output of subak snippet.
+func (r *stage) decide(name string, workers int, fallbacks ...string) *decider {
+	r.t.Helper()
+	own := *r
+	own.site = freePorts(r.t, 1)[0]
+	var err error
+	if own.dir, err = os.MkdirTemp(r.dir, ""); err != nil {
+		r.t.Fatal(err)
+	}
+	d := own.decider(name)
+	flags := append(fallbacks, "--module", d.module(name))
+	if text, added := r.snippet(name, flags...); name == "nginx" {
+		d.startNginx(workers, text)
+	} else {
+		file := d.write("haproxy.cfg", fmt.Sprintf(haproxySite, workers, d.dir, d.site, added, r.origin.addr))
+		r.snippet(name, append(flags, "--into", file)...)
+		d.process = d.startProxy(d.program(name), "-W", "-db", "-f", file)
+	}
+	d.checkWith(r, len(fallbacks) > 0)
+	return d
+}
+
+func (r *stage) decider(name string) *decider {
+	return &decider{stage: r, name: name, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+}
+
+func (d *decider) startNginx(workers int, snippet string) {
+	modules, text := d.withNginxLua(snippet + fmt.Sprintf(nginxSite, d.site, linesToAdd(snippet), d.origin.addr))
+	d.process = runNginx(d.stage, modules, workers, text)
+}
+
+// withNginxLua returns the lines that load the Lua module of the stage's release, and an http block that can use it.
+func (r *stage) withNginxLua(block string) (modules, text string) {
+	root := ""
+	if r.current {
+		root = absolute(r.t, currentRoot)
+		block = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + block
+	}
+	return fmt.Sprintf(luaModules, root), block
+}
+
+// checkWith ends the test with a look at what the stage's node thinks of the proxy.
+func (d *decider) checkWith(r *stage, fallback bool) {
+	r.t.Cleanup(func() {
+		d.client.CloseIdleConnections()
+		if r.server.Running() {
+			r.wantBelieved(fallback)
+		}
+		r.node.Kill() // it would wait until its quotas have run out
+		if r.t.Failed() {
+			r.t.Logf("%s said:\n%s\nthe node said:\n%s", d.name, d.process.Last(20), r.node.Last(10))
+		}
+	})
+}
+
+// wantBelieved fails if the node has doubted a proxy. Only what a fallback admits may be cut.
+func (r *stage) wantBelieved(fallback bool) {
+	if cut := r.metric("budget_quota_cut_reports_total"); cut > 0 && !fallback {
+		r.t.Errorf("%.0f reports of honest proxies were cut", cut)
+	}
+	if r.metric(`budget_node_alarm{kind="report"`) > 0 {
+		r.t.Error("an honest proxy has raised the alarm")
+	}
+}
+
+func (d *decider) get(path string, header ...string) answer {
+	d.t.Helper()
+	a, err := request(d.client, "GET", d.url(path), "", header...)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return a
+}
+
+// await asks until the answer has a status.
+func (d *decider) await(path string, status int, header ...string) (a answer) {
+	d.t.Helper()
+	d.seldom(fmt.Sprint("status ", status, " for ", path), func() bool {
+		a = d.get(path, header...)
+		return a.StatusCode == status
+	})
+	return a
+}
+
+// seldom is until for what takes seconds.
+func (d *decider) seldom(what string, holds func() bool) {
+	d.t.Helper()
+	looks := -1
+	d.until(d.process, what, func() bool { looks++; return looks%10 == 0 && holds() })
+}
+
+// workers returns the process ids of the master's children.
+func (d *decider) workers() []string {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", d.process.PID()))
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return strings.Fields(string(text))
+}
+
+// reload returns when the old workers have ended.
+func (d *decider) reload() {
+	d.t.Helper()
+	old := d.workers()
+	d.client.CloseIdleConnections()
+	signal := map[string]syscall.Signal{"nginx": syscall.SIGHUP, "haproxy": syscall.SIGUSR2}[d.name]
+	var sent time.Time
+	d.seldom("the end of the old workers", func() bool {
+		if time.Since(sent) > 5*time.Second && slices.Equal(old, d.workers()) { // a master that is still starting ignores it
+			sent = time.Now()
+			_ = d.process.Signal(signal) // seldom notices a process that is gone
+		}
+		return !slices.ContainsFunc(d.workers(), func(pid string) bool { return slices.Contains(old, pid) })
+	})
+}
+
+func (r *stage) admin(path string) string {
+	r.t.Helper()
+	code, body := r.server.Get(path)
+	if code == 0 {
+		r.t.Fatal(body)
+	}
+	return body
+}
+
+// metric is [rig.Metrics.Sum]. The node must answer.
+func (r *stage) metric(selector string) float64 {
+	sum, _ := rig.Metrics(r.admin("/metrics")).Sum(selector)
+	return sum
+}
+
+type admissions struct{ fleet.Admissions }
+
+// load offers up to a rate of requests until stop is called.
+func (a *admissions) load(t *testing.T, url string, rate int) (stop func()) {
+	const every = 20 * time.Millisecond
+	clients := min(rate/50, 20)
+	ctx, cancel := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	for range clients {
+		all.Go(func() {
+			c := &http.Client{Transport: &http.Transport{}}
+			defer c.CloseIdleConnections()
+			for tick := time.Tick(every); ctx.Err() == nil; <-tick {
+				for range rate / 50 / clients {
+					a.Ask(c, url, nil)
+				}
+			}
+		})
+	}
+	stop = func() { cancel(); all.Wait() }
+	t.Cleanup(stop)
+	return stop
+}

@@ -1,0 +1,161 @@
+package proxies
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+// policy is which of its file's failure policies a proxy has.
+type policy int
+
+const (
+	// patient waits so long for the node that a busy machine does not matter:
+	// what is not about failures is tested with it.
+	patient policy = iota
+	open           // lets through, as the file is
+	closed         // refuses
+)
+
+// waits makes the file's times to wait for the node those of the policy.
+func (p policy) waits(t *testing.T, text string, times ...string) string {
+	t.Helper()
+	if p != patient {
+		return text
+	}
+	for _, line := range times {
+		old := regexp.MustCompile(line + ` +\d+ms`).FindString(text)
+		if old == "" {
+			t.Fatalf("no time %q", line)
+		}
+		text = once(t, text, old, line+" 30s")
+	}
+	return text
+}
+
+// once replaces what must be there exactly once.
+func once(t *testing.T, text, old, with string) string {
+	t.Helper()
+	if n := strings.Count(text, old); n != 1 {
+		t.Fatalf("%q is there %d times, want once", old, n)
+	}
+	return strings.Replace(text, old, with, 1)
+}
+
+func startNginx(t *testing.T, r *stage, p policy) *rig.Process {
+	return runNginx(r, "", 1, nginxFile(t, r, p))
+}
+
+func nginxFile(t *testing.T, r *stage, p policy) string {
+	text := once(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";")
+	if p == closed {
+		text = once(t, text, "return 204;", "return 403;")
+	}
+	return p.waits(t, text, "proxy_connect_timeout", "proxy_read_timeout")
+}
+
+// runNginx starts nginx with head at the top of its file and text in its http block.
+func runNginx(r *stage, head string, workers int, text string) *rig.Process {
+	return r.startProxy(r.program("nginx"), "-e", "stderr", "-p", r.dir, "-c", nginxMain(r, head, workers, text))
+}
+
+// nginxMain writes the file for runNginx and returns its path.
+func nginxMain(r *stage, head string, workers int, text string) string {
+	if os.Geteuid() == 0 {
+		head += "user root;" // the stage's directory is ours alone
+	}
+	return r.write("main.conf", fmt.Sprintf(`%s
+worker_processes %[4]d;
+daemon off;
+pid %[2]s/nginx.pid;
+error_log stderr warn;
+events { worker_connections 512; }
+http {
+    access_log off;
+    client_body_temp_path %[2]s/body;
+    proxy_temp_path       %[2]s/proxy;
+    fastcgi_temp_path     %[2]s/fastcgi;
+    uwsgi_temp_path       %[2]s/uwsgi;
+    scgi_temp_path        %[2]s/scgi;
+    include %[3]s;
+}
+`, head, r.dir, r.write("site.conf", text), workers))
+}
+
+func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
+	text := once(t, caddyFile(t, r, p), "example.com {", "http://"+r.site[strings.IndexByte(r.site, ':'):]+" {\n\tbind 127.0.0.1") // for any host
+	return r.runCaddy("caddy", "{\n\tadmin off\n\tauto_https off\n}\n"+text)
+}
+
+func caddyFile(t *testing.T, r *stage, p policy) string {
+	text := r.withCaddyFallbackPort(r.addressed("Caddyfile"))
+	if p == closed {
+		text = once(t, text, "respond 200", "respond 502")
+	}
+	return p.waits(t, text, "dial_timeout", "response_header_timeout")
+}
+
+// withCaddyFallbackPort moves the site that answers checks in place of the node to a free port.
+func (r *stage) withCaddyFallbackPort(text string) string {
+	_, port, _ := strings.Cut(freePorts(r.t, 1)[0], ":")
+	return regexp.MustCompile(`:7950\b`).ReplaceAllString(text, ":"+port)
+}
+
+// writeCaddySnippet saves the output of subak snippet caddy and returns its path.
+func (r *stage) writeCaddySnippet(text string) string {
+	return r.write("subak.caddy", r.withCaddyFallbackPort(text))
+}
+
+func (r *stage) runCaddy(release, conf string) *rig.Process {
+	return r.startProxy(program(r.t, release), "run", "--adapter", "caddyfile", "--config", r.write("Caddyfile", conf))
+}
+
+func startHAProxy(t *testing.T, r *stage, p policy) *rig.Process {
+	return r.startProxy(r.program("haproxy"), "-db", "-f", r.write("haproxy.cfg", haproxyFile(t, r, p)))
+}
+
+func haproxyFile(t *testing.T, r *stage, p policy) string {
+	r.doors[haproxyAddr] = freePorts(t, 1)[0]
+	text := once(t, r.addressed("haproxy.cfg"), "bind :80", "bind "+r.site)
+	text = once(t, text, "/etc/haproxy/subak.lua", absolute(t, "subak.lua"))
+	if p == closed {
+		text = once(t, text, "# http-request return status 503", "http-request return status 503")
+	}
+	return p.waits(t, text, "timeout connect", "timeout server")
+}
+
+func startTraefik(t *testing.T, r *stage, p policy) *rig.Process {
+	r.doors[traefikAddr] = freePorts(t, 1)[0]
+	site := once(t, traefikFile(t, r, p), "Host(`example.com`)", "PathPrefix(`/`)")
+	static := once(t, r.addressed("traefik.yaml"), "address: :80", "address: "+r.site)
+	static = once(t, static, "/etc/traefik/site.yaml", r.write("site.yaml", site))
+	return runTraefik(t, r, static)
+}
+
+func traefikFile(t *testing.T, r *stage, p policy) string {
+	site := r.addressed("traefik-site.yaml")
+	if p == closed {
+		site = once(t, site, "service: subak-or-pass", "service: subak")
+	}
+	return p.waits(t, site, "dialTimeout:", "responseHeaderTimeout:")
+}
+
+func runTraefik(t *testing.T, r *stage, static string) *rig.Process {
+	proxy := launchTraefik(t, r, "traefik", static)
+	r.until(proxy, "its routes", func() bool { return send(t, "GET", r.url("/page"), "").StatusCode != http.StatusNotFound })
+	return proxy
+}
+
+// launchTraefik returns when Traefik listens, which is before it has read its dynamic configuration.
+func launchTraefik(t *testing.T, r *stage, release, static string) *rig.Process {
+	static = once(t, static, "providers:", "providers:\n  providersThrottleDuration: 1ms")
+	static += "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
+	proxy := r.startProxy(program(t, release), "--configFile="+r.write("traefik.yaml", static))
+	t.Cleanup(proxy.Kill) // it would take a second to take leave of itself
+	return proxy
+}
