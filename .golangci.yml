@@ -46,7 +46,7 @@ linters:
           list-mode: strict
         enforce:
           files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,carve,cause,meter,repeat,tenant}/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/gateway/queue, github.com/subak-io/subak/internal/savings]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/gateway/queue, github.com/subak-io/subak/internal/gateway/sharedbucket]
           list-mode: strict
         leaves:
           files: ["**/internal/base/glob/*.go", "**/internal/base/paged/*.go", "**/enforce/keyed/*.go", "**/internal/base/wide/*.go", "**/internal/base/textfile/*.go", "!$test"]
@@ -62,12 +62,12 @@ linters:
           list-mode: strict
         limit:
           files: ["**/enforce/limit/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/feedback]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/adapt]
           list-mode: strict
         doors:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/feedback, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/base/methodoverride, github.com/subak-io/subak/internal/gateway/pricing, github.com/subak-io/subak/internal/base/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/savings, github.com/subak-io/subak/internal/base/promseries, github.com/subak-io/subak/internal/base/socket, github.com/subak-io/subak/internal/gateway/teams, github.com/subak-io/subak/internal/gateway/queue]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/base/methodoverride, github.com/subak-io/subak/internal/gateway/pricing, github.com/subak-io/subak/internal/base/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/gateway/sharedbucket, github.com/subak-io/subak/internal/base/promseries, github.com/subak-io/subak/internal/base/socket, github.com/subak-io/subak/internal/gateway/teams, github.com/subak-io/subak/internal/gateway/queue]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

@@ -181,7 +181,7 @@ adapt: ## a limit that follows its origin beside the rules of others, at 1, 5 an
 	@$(GO) run ./chaos/adapt -seeds 6
 
 adapt-claims: ## every claim about adapt at 1, 5 and 50 simulated nodes: some minutes
-	@scripts/check.sh $@ $(GO) test ./internal/sim/adapting -count=1 -timeout 0 -seeds 2
+	@scripts/check.sh $@ $(GO) test ./chaos/adapt -count=1 -timeout 0 -seeds 2
 
 figures: ## reaction, use and healing over 22 cities, simulated with whole nodes
 	@$(GO) run ./chaos/figures

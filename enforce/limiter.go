@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
-	"github.com/subak-io/subak/internal/feedback"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/adapt"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // Limiter enforces one budget on one node. The zero value is unusable.
@@ -167,7 +167,7 @@ func (l *Limiter) Transfer(now int64, class int, units int64) bool {
 }
 
 // Savings is for the node, which moves the saved tokens of a joint budget between its peers.
-func (l *Limiter) Savings() savings.Buckets { return l.way.Savings() }
+func (l *Limiter) Savings() sharedbucket.Buckets { return l.way.Savings() }
 
 // Share returns the total rate enforced at now and puts the class rates in dst.
 func (l *Limiter) Share(now int64, dst []allocator.Rate) allocator.Rate {
@@ -176,7 +176,7 @@ func (l *Limiter) Share(now int64, dst []allocator.Rate) allocator.Rate {
 
 // Origin is for the node: it connects the doors that see the origin's answers with the owner
 // of the schedule.
-func (l *Limiter) Origin() *feedback.Origin { return l.way.Origin() }
+func (l *Limiter) Origin() *adapt.Origin { return l.way.Origin() }
 
 // Classes returns the number of classes.
 func (l *Limiter) Classes() int { return l.buckets.Classes() }

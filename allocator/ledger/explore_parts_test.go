@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
 	"github.com/subak-io/subak/allocator/ledger/internal/entitlement"
 	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
+	"github.com/subak-io/subak/allocator/ledger/internal/lending"
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
-	"github.com/subak-io/subak/allocator/ledger/internal/market"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 	"github.com/subak-io/subak/allocator/ledger/internal/persist"
@@ -175,7 +175,7 @@ type voterTwin struct {
 type deskTwin struct {
 	lowerParts
 	tenure  *entitlement.Tenure
-	market  market.Market
+	market  lending.Market
 	plan    []loanbook.Planned
 	loans   []model.Loan
 	lenders []int
@@ -288,7 +288,7 @@ func own[S ~[]E, E any](list ...*S) {
 func dropScratch(l *Ledger) {
 	in := inside(l)
 	l.steps, in.chain.scratch, in.tenure.sorted, in.tenure.steps = nil, nil, nil, nil
-	in.desk.market, in.desk.plan, in.desk.loans, in.desk.lenders = market.Market{}, nil, nil, nil
+	in.desk.market, in.desk.plan, in.desk.loans, in.desk.lenders = lending.Market{}, nil, nil, nil
 }
 
 func cloneBook(b *bookTwin) *bookTwin {

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/sim/adapting"
 )
 
 func main() {
@@ -41,14 +40,14 @@ func fail(message string) {
 // printComparison prints means over the seeds, for 1, 5 and 50 nodes.
 func printComparison(seeds int) {
 	fmt.Println("| The origin | Rule | Used, % | Refused, % | Median latency / unloaded | Back after, s |\n| --- | --- | --- | --- | --- | --- |")
-	for _, s := range adapting.Compared() {
+	for _, s := range Compared() {
 		name := s.Name
-		for _, rule := range []adapting.Rule{adapting.Subak, adapting.Optimum, adapting.Fixed, adapting.AIMD, adapting.Envoy, adapting.AWS} {
+		for _, rule := range []Rule{Subak, Optimum, Fixed, AIMD, Envoy, AWS} {
 			var cells [4][]string
 			for _, nodes := range []int{1, 5, 50} {
 				var sums [4]float64
 				for seed := range seeds {
-					r := adapting.Run(s, rule, nodes, uint64(seed+1))
+					r := Run(s, rule, nodes, uint64(seed+1))
 					for i, x := range [...]float64{100 * r.Used, 100 * r.Refused, r.Latency, r.Back} {
 						sums[i] += x
 					}
@@ -79,13 +78,13 @@ func figure(x float64) string {
 
 func printWorst(only string, nodes, seeds int) {
 	fmt.Printf("%-46s %7s %9s %8s %8s %6s %7s %6s\n", "worst of the seeds", "used %", "refused %", "latency", "cut %", "back", "apart %", "bytes")
-	for _, s := range adapting.All() {
+	for _, s := range All() {
 		if !strings.Contains(s.Name, only) {
 			continue
 		}
-		w, cut := adapting.Result{Used: math.Inf(1)}, 0.0
+		w, cut := Result{Used: math.Inf(1)}, 0.0
 		for seed := range uint64(seeds) {
-			r := adapting.Run(s, adapting.Subak, nodes, seed+1)
+			r := Run(s, Subak, nodes, seed+1)
 			w.Used, w.Refused, w.Latency, w.Back = min(w.Used, r.Used), max(w.Refused, r.Refused), max(w.Latency, r.Latency), max(w.Back, r.Back)
 			w.Apart, w.ReportBytes = max(w.Apart, r.Apart), max(w.ReportBytes, r.ReportBytes)
 			cut = max(cut, r.Lowered)
@@ -95,11 +94,11 @@ func printWorst(only string, nodes, seeds int) {
 }
 
 func printTrace(name string, nodes, seed int) {
-	for _, s := range adapting.All() {
+	for _, s := range All() {
 		if s.Name != name {
 			continue
 		}
-		for t, x := range adapting.Run(s, adapting.Subak, nodes, uint64(seed)).Seconds {
+		for t, x := range Run(s, Subak, nodes, uint64(seed)).Seconds {
 			fmt.Printf("%4d sent %5.0f served %5.0f factor %5.1f %-10s latency %6d ms baseline %5d ms\n", t, x.Sent, x.Served,
 				100*float64(x.State.Factor)/adapt.One, x.State.Why, x.State.Latency.Milliseconds(), x.State.Baseline.Milliseconds())
 		}

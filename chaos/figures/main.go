@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/contention"
-	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/topology"
@@ -50,7 +49,7 @@ func main() {
 
 // contests plays the contention scenarios as the testbed does on real processes.
 func contests(places topology.Topology, limit int64) (claims []report.Claim) {
-	c := contest.DefaultContest()
+	c := contention.DefaultContest()
 	c.Topology, c.Limit = places, limit
 	t := report.Table{{places.Name + ", served in %, subak | static", "high class", "legitimate", "all", "idle"}}
 	pair := func(a, b float64) string { return fmt.Sprintf("%5.1f |%5.1f", a, b) }

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // One node of three, with a full bucket of 60,000 tokens a minute, and an ample budget of calls that is not fair.
@@ -24,8 +24,8 @@ func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *test
 			l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 		}
 		s := tokens.Savings()
-		s.SetRoom(0, &savings.Room{Own: room, Parts: []int64{room}})
-		s.Advise(0, savings.Advice{Whole: 3 * room, Period: time.Minute, Most: room, Rate: int64(rate), All: 3 * int64(rate), Dry: true})
+		s.SetRoom(0, &sharedbucket.Room{Own: room, Parts: []int64{room}})
+		s.Advise(0, sharedbucket.Advice{Whole: 3 * room, Period: time.Minute, Most: room, Rate: int64(rate), All: 3 * int64(rate), Dry: true})
 		s.Deposit(0, 0, room)
 		p.cfg.Charges = []gate.Charge{{Budget: "tokens", Class: "all", Rule: cost.Rule{Cost: each}}}
 		both, err := p.Renew(p.cfg, append(p.budgets(), gate.Budgets{{Name: "tokens", Classes: []string{"all"}, Limiter: tokens}}...))
@@ -44,7 +44,7 @@ func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *test
 			}
 		}
 		p.clients.Wait()
-		if left, _ := s.Level(p.now(), 0); left > savings.ReserveRequests*1000*int64(allocator.Unit) {
+		if left, _ := s.Level(p.now(), 0); left > sharedbucket.ReserveRequests*1000*int64(allocator.Unit) {
 			t.Errorf("the batch has waited with %d micro-units in the bucket", left)
 		}
 	})

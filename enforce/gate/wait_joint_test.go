@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // newModelPatient also charges the tokens of a model's calls.
@@ -27,8 +27,8 @@ func newModelPatient(t *testing.T, limiter enforce.LimiterConfig) *patient {
 func (p *patient) join(tokens int64) {
 	const rate, room = 10 * int64(allocator.Unit), 600 * int64(allocator.Unit)
 	s := p.limiter.Savings()
-	s.SetRoom(p.now(), &savings.Room{Own: room, Parts: []int64{room}})
-	s.Advise(0, savings.Advice{Whole: room, Period: time.Minute, Most: room, Rate: rate, All: rate})
+	s.SetRoom(p.now(), &sharedbucket.Room{Own: room, Parts: []int64{room}})
+	s.Advise(0, sharedbucket.Advice{Whole: room, Period: time.Minute, Most: room, Rate: rate, All: rate})
 	s.Deposit(p.now(), 0, tokens*int64(allocator.Unit))
 }
 

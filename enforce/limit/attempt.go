@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback"
 )
 
 // Attempt is an admitted call on its way to the origin. A budget with adapt finds its rate from
 // how attempts end.
 type Attempt struct {
-	call  feedback.Call
+	call  adapt.Call
 	class *Class // nil unless the budget adapts
 	began int64
 	cost  int64

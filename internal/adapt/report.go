@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // Report is what a node tells its peers about one origin. Its counts are totals since the node
@@ -90,7 +90,7 @@ func mostAt(i int) int64 {
 func Parse(data []byte) (r Report, rest []byte, ok bool) {
 	var counts [counters]int64
 	fields := r.fields(&counts, make([]*int64, 0, reportFields))
-	in := varint.VarintReader{Rest: data}
+	in := decode.VarintReader{Rest: data}
 	var marks uint64
 	for i := range int(in.Uint(reportFields)) {
 		if i%7 == 0 {

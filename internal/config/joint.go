@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // What a charge for the tokens of a language model need not say.
@@ -26,7 +26,7 @@ func (c Charge) sizesItself() bool { return c.Cost == 0 && c.countsTokens() }
 // saved returns how much time's worth of a budget's limit all nodes together can store.
 func (c *Config) saved(b *Budget) time.Duration {
 	if b.mayBeJoint() && c.doorCosts()[b.Name].Joint {
-		return savings.Depth(b.Limit.Period)
+		return sharedbucket.Depth(b.Limit.Period)
 	}
 	return b.BurstInForce()
 }

@@ -31,15 +31,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/core/adapting"
-	"github.com/subak-io/subak/internal/core/agree"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/core/drift"
-	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/membership"
-	"github.com/subak-io/subak/internal/core/quota"
 	"github.com/subak-io/subak/internal/core/rows"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
@@ -54,8 +50,6 @@ type (
 	Change = change.Change
 	// Plan says what a change does.
 	Plan = change.Plan
-	// Former is the quotas that a former life had assigned of a budget.
-	Former = quota.Former
 	// Stowed is the saved tokens that a life leaves to the next one.
 	Stowed = share.Stowed
 	// EachOutbox is an Outbox that can send each peer a different packet.
@@ -120,14 +114,14 @@ type Core struct {
 	cfg       Config
 	node      *local.Node
 	shares    *share.Set
-	quotas    *quota.QuotaGuard
-	agreement *agree.AgreementTracker
+	quotas    *QuotaGuard
+	agreement *AgreementTracker
 	steering  *steering.Set
-	adapting  *adapting.AdaptiveBudgets
+	adapting  *AdaptiveBudgets
 	rows      *rows.Exchange
 	parcels   *chunked.Post
-	disk      *life.Disk
-	identity  *life.Identity
+	disk      *local.Disk
+	identity  *local.Identity
 	lineage   *change.Lineage
 	changes   *change.Tracker
 	members   *membership.Manager
@@ -166,19 +160,19 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	}
 
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clocks{node, drift.New(cfg.EpsPPM)}}
-	c.quotas = quota.NewQuotaGuard(node, source, now+cfg.CarvedBefore.Nanoseconds())
+	c.quotas = NewQuotaGuard(node, source, now+cfg.CarvedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
-	c.agreement = agree.NewAgreementTracker(node, c.shares)
+	c.agreement = NewAgreementTracker(node, c.shares)
 	c.steering = steering.New(node, c.shares)
-	c.adapting = adapting.NewAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
+	c.adapting = NewAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
 	c.rows = rows.New(node, out, c.lineage)
 	c.parcels = chunked.New(c.rows.SendParcel)
 	c.shares.SendNote = func(to string, note []byte) { c.parcels.SendNow(to, chunked.Savings, note) }
 	c.parcels.Handle(chunked.Savings, c.shares.ReceiveNote)
 	c.accounts = newAccounts(&c.cfg, node, c.shares, c.parcels)
 	c.timing = timing{node: node, shares: c.shares, rows: c.rows, gapMin: cfg.GapMin, tickDue: cfg.FirstTick}
-	c.disk = life.NewDisk(node, out.Save)
-	c.identity = life.NewIdentity(node, cfg.NewLife)
+	c.disk = local.NewDisk(node, out.Save)
+	c.identity = local.NewIdentity(node, cfg.NewLife)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
 	c.members = membership.New(now, node, c.changes, membership.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayGo: c.accounts.allowances.MayBeRemoved})
 

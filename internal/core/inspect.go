@@ -2,11 +2,10 @@ package core
 
 import (
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/core/adapting"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/drift"
-	"github.com/subak-io/subak/internal/core/life"
+	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -45,7 +44,7 @@ func (c *Core) Accounts() *Accounts { return c.accounts }
 func (c *Core) Steering() *steering.Set { return c.steering }
 
 // Adapting returns what is known of the budgets' origins.
-func (c *Core) Adapting() *adapting.AdaptiveBudgets { return c.adapting }
+func (c *Core) Adapting() *AdaptiveBudgets { return c.adapting }
 
 // Frozen reports whether the kill switch is on.
 func (c *Core) Frozen() bool { return c.quotas.Frozen() }
@@ -56,12 +55,12 @@ func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds {
 }
 
 // Twin returns what is known of another process of this name.
-func (c *Core) Twin() life.Twin { return c.identity.Twin() }
+func (c *Core) Twin() local.Twin { return c.identity.Twin() }
 
 // Record returns an epoch that is remembered here, in force or not, or else nil.
 func (c *Core) Record(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) }
 
-// MemoryOld is [life.Identity.MemoryOld].
+// MemoryOld is [local.Identity.MemoryOld].
 func (c *Core) MemoryOld(now int64) bool { return c.identity.MemoryOld(now) }
 
 // Unsaved reports whether saving fails, and whether that keeps rows from being sent.

@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/chunked"
-	"github.com/subak-io/subak/internal/core/credits"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/tenants"
@@ -39,7 +38,7 @@ type Usage struct {
 type Accounts struct {
 	node       *local.Node
 	shares     *share.Set
-	credits    *credits.ClassCredits
+	credits    *ClassCredits
 	tenants    *tenants.Tracker
 	allowances *allowance.Book
 
@@ -66,7 +65,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *chun
 			a.node.CountDrop("allowances-malformed")
 		}
 	})
-	a.credits = credits.NewClassCredits(a.node, a.shares)
+	a.credits = NewClassCredits(a.node, a.shares)
 	a.node.Attach(ledger.TagCredits, a.credits.AppendPart)
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)

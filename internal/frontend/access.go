@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // newAccessLog shows tenants as subak top does.
@@ -25,7 +24,7 @@ func (e *edit) planAccessLog(c config.AccessLog) error {
 	requests := accesslog.Requests(max(0, slices.Index(c.Requests.Choices(), string(c.Requests))))
 	commit, discard, err := e.deps.access.Prepare(requests, c.File)
 	if err != nil {
-		return remedy.FieldError("access_log.file", err,
+		return config.FieldError("access_log.file", err,
 			"name a file in a directory that the node may write to, such as /var/log/subak under systemd, or remove the field to use standard output")
 	}
 	e.steps = append(e.steps, func(starter) { commit() })

@@ -8,7 +8,6 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
-	"github.com/subak-io/subak/internal/keys/asks"
 )
 
 // askPath is where nginx and HAProxy ask about the requests that a key limit may match.
@@ -35,7 +34,7 @@ func (s *snippetWatch) digestOf(limits *keylimit.Limits) string {
 		for _, e := range limits.Entries {
 			all = append(all, e.Limit)
 		}
-		d = &digest{limits, asks.PlanForProxy(all).Digest()}
+		d = &digest{limits, policy.PlanForProxy(all).Digest()}
 		s.wanted.Store(d)
 	}
 	return d.text
@@ -47,7 +46,7 @@ func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 	if limits == nil {
 		return true
 	}
-	if want := s.digestOf(limits); want == "" || want == r.Header.Get(asks.DigestField) {
+	if want := s.digestOf(limits); want == "" || want == r.Header.Get(policy.DigestField) {
 		return true
 	}
 	if now, quietTo := deps.Now(), s.quietTo.Load(); now >= quietTo && s.quietTo.CompareAndSwap(quietTo, now+int64(staleEvery)) {

@@ -14,7 +14,6 @@ import (
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/ratelimit"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // envoyDoor is a gRPC door for Envoys. Its rules and limiters are replaced in place; the
@@ -37,7 +36,7 @@ func (ds *Doors) newEnvoyDoor() *envoyDoor {
 func (*envoyDoor) listen(address string, at int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
-		return nil, remedy.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
+		return nil, config.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy door %q: %w", name, err))
 	}
 	return l, nil
 }
@@ -61,7 +60,7 @@ func (d *envoyDoor) prepare(c *config.Envoy, at int) (r renewal, err error) {
 		return r, fmt.Errorf("node: envoy door %q: %w", c.Name, err)
 	}
 	if service == nil && quotas == nil {
-		return r, remedy.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
+		return r, config.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the door")
 	}
 	rates := d.rates
 	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always so for a new door
@@ -128,7 +127,7 @@ func (d *envoyDoor) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas
 	if tc := c.TLS.Files(); tc != nil {
 		var err error
 		if s.files, err = tlsfiles.Open(*tc, "h2"); err != nil {
-			return nil, remedy.TLSError(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy door %q: %w", c.Name, err))
+			return nil, config.TLSError(fmt.Sprintf("envoy[%d].tls", at), fmt.Errorf("envoy door %q: %w", c.Name, err))
 		}
 		sc.TLS = s.files.TLS()
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // listener is a door for HTTP requests. Its gate is replaced as a whole when rules or
@@ -43,7 +42,7 @@ func (d *listener) listen(address string, at int, name string) (l net.Listener, 
 		l, err = net.Listen("tcp", address)
 	}
 	if err != nil {
-		return nil, remedy.ListenError(fmt.Sprintf("listeners[%d].listen", at), fmt.Errorf("listener %q: %w", name, err))
+		return nil, config.ListenError(fmt.Sprintf("listeners[%d].listen", at), fmt.Errorf("listener %q: %w", name, err))
 	}
 	return l, nil
 }
@@ -76,7 +75,7 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 		return r, nil
 	}
 	if r.server, err = gate.NewServer(gc, d, d.deps.Log); err != nil {
-		err = remedy.TLSError(fmt.Sprintf("listeners[%d].tls", at), fmt.Errorf("listener %q: %w", l.Name, err))
+		err = config.TLSError(fmt.Sprintf("listeners[%d].tls", at), fmt.Errorf("listener %q: %w", l.Name, err))
 	}
 	return r, err
 }

@@ -17,8 +17,6 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/ratelimit"
 	"github.com/subak-io/subak/internal/ratelimit/source"
-	"github.com/subak-io/subak/internal/ratelimit/xds"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // rateLimit is the part of a door for Envoys that follows envoyproxy/ratelimit's configuration.
@@ -34,7 +32,7 @@ type rateLimit struct {
 // ruleSource is where the configuration comes from. One of the two is set.
 type ruleSource struct {
 	dir source.Dir
-	xds *xds.XDS
+	xds *source.XDS
 }
 
 func newRateLimit(name string, deps Deps) *rateLimit {
@@ -48,7 +46,7 @@ func sourceOf(c *config.RateLimit) ruleSource {
 	if x == nil {
 		return ruleSource{dir: source.Dir{Path: c.Dir, Merge: c.MergeDomains, IgnoreDotFiles: c.IgnoreDotFiles, Beside: c.WatchRoot}}
 	}
-	return ruleSource{xds: &xds.XDS{
+	return ruleSource{xds: &source.XDS{
 		Address: x.Address, Node: x.Node, Metadata: x.Metadata, Headers: x.Headers, Merge: c.MergeDomains,
 		TLS: x.TLS, CertFile: x.CertFile, KeyFile: x.KeyFile, CAFile: x.CAFile, ServerName: x.ServerName,
 		MaxBytes: x.MaxBytes, RetryMin: x.RetryMin, RetryMax: x.RetryMax,
@@ -101,7 +99,7 @@ func (r *rateLimit) follow(c *config.RateLimit) {
 		}
 		x := *from.xds
 		x.Log = r.log
-		xds.FollowXDS(ctx, x, r.Load)
+		source.FollowXDS(ctx, x, r.Load)
 	}()
 }
 
@@ -195,7 +193,7 @@ var _ kind[jsonEntry] = (*jsonDoor)(nil)
 func (d *jsonDoor) listen(address string, _ int, name string) (net.Listener, error) {
 	l, err := envoy.Listen(context.Background(), address)
 	if err != nil {
-		return nil, remedy.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
+		return nil, config.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy door %q: %w", name, err))
 	}
 	return l, nil
 }

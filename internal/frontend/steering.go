@@ -14,14 +14,13 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/steering"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/weights"
 )
 
 // steered runs what backends need beside the requests: probes, and the export of weights.
 // Doors.mu guards the lists.
 type steered struct {
 	listeners []steering.Listener
-	exporters []*weights.WeightExporter
+	exporters []*WeightExporter
 	next      chan []worker // replaces the running workers; it has room for one list
 }
 
@@ -110,29 +109,29 @@ func steeredListener(cfg *config.Config, l *config.Listener, table *route.Table)
 	return out
 }
 
-func exporters(l *config.Listener, table *route.Table) (all []*weights.WeightExporter) {
+func exporters(l *config.Listener, table *route.Table) (all []*WeightExporter) {
 	if l.ExportWeights == nil {
 		return nil
 	}
-	var servers []weights.WeightedServer
+	var servers []WeightedServer
 	for _, b := range l.Backends {
-		servers = append(servers, weights.WeightedServer{Name: b.Label(), Address: b.Address()})
+		servers = append(servers, WeightedServer{Name: b.Label(), Address: b.Address()})
 	}
-	add := func(p weights.WeightedProxy, interval time.Duration) {
-		all = append(all, &weights.WeightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
+	add := func(p WeightedProxy, interval time.Duration) {
+		all = append(all, &WeightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
 	}
 	if e := l.ExportWeights.Envoy; e != nil {
-		add(weights.WeightsForEnvoy(*e), time.Second)
+		add(WeightsForEnvoy(*e), time.Second)
 	}
 	if e := l.ExportWeights.Nginx; e != nil {
-		add(&weights.WeightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
+		add(&WeightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
 	}
 	if e := l.ExportWeights.HAProxy; e != nil {
 		network := "tcp"
 		if filepath.IsAbs(e.Socket) {
 			network = "unix"
 		}
-		add(weights.WeightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
+		add(WeightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
 	}
 	return all
 }

@@ -67,11 +67,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/internal/node/accounts"
-	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/joining"
 	"github.com/subak-io/subak/internal/node/keylimits"
-	"github.com/subak-io/subak/internal/node/reload"
 )
 
 // Options are what a node is given beside its configuration.
@@ -127,8 +125,8 @@ type Node struct {
 	resumed  bool             // the node has found its own state on the disk
 	joining  *joining.Shell
 	changes  *changes.Desk
-	file     *reload.Reloader
-	bills    *bills.Bills
+	file     *changes.Reloader
+	bills    *accounts.Bills
 	digests  fileDigests
 	accounts *accounts.Accounts
 	keys     *keylimits.Keys

@@ -24,11 +24,8 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/node/accounts"
-	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/joining"
-	"github.com/subak-io/subak/internal/node/reload"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // open acquires all resources, and releases them again if it fails.
@@ -56,7 +53,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.keys = n.newKeys(secrets)
 	n.wireStaff()
 	n.digests.comparison.grace = fileGrace
-	n.bills = bills.NewBills(bills.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
+	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
 	n.accounts = accounts.New(accounts.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
 		File: func() *config.Config { return n.costs }, Core: func() *core.Core { return n.core },
@@ -72,7 +69,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Config: cfg, Log: n.log, Calls: n.calls, Strays: n.doors.Strays, Peers: func() []gossip.Member { return n.gossip.Members() },
 		HasRateLimit: func() bool { return len(n.RateLimits()) > 0 },
 	})
-	n.file = reload.NewReloader(reload.ReloadDeps{
+	n.file = changes.NewReloader(changes.ReloadDeps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
 		Changes: n.changes, ReloadTLS: n.doors.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.snapshot,
 	})
@@ -110,7 +107,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.brief, Keys: n.staff.Desk, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
-			return remedy.ListenError("admin.listen", err)
+			return config.ListenError("admin.listen", err)
 		}
 		n.web = server
 	}
@@ -148,7 +145,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 		n.outbox.muted.Store(true)
 	}
 	if n.gossip, err = gossip.New(gc, n.log, n.reg); err != nil {
-		return remedy.ListenError("gossip.listen", err)
+		return config.ListenError("gossip.listen", err)
 	}
 	n.outbox.gossip = n.gossip
 	n.mux.Connect(n.gossip)

@@ -79,7 +79,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 	}
 	dir, err := state.Open(n.cfg.Cluster.DataDir, n.cfg.Cluster.Name, n.cfg.Node.Name)
 	if err != nil {
-		return nil, false, remedy.DataDirError(err)
+		return nil, false, config.DataDirError(err)
 	}
 	n.state, n.outbox.state = dir, dir
 	stored = &ledger.Stored{}
@@ -90,7 +90,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 			"fix: check that peers are running; only if every node lost its memory, empty all data directories and start all with --bootstrap", "err", err)
 		return nil, true, nil
 	case err != nil:
-		return nil, false, remedy.DataDirError(err)
+		return nil, false, config.DataDirError(err)
 	case !found:
 		return nil, false, nil
 	}

@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -101,7 +100,7 @@ func play(t *testing.T, scenes []*scene) {
 	must(t, c.Crashed())
 }
 
-func start(t *testing.T, scenes []*scene) *cluster.Cluster {
+func start(t *testing.T, scenes []*scene) *rig.Cluster {
 	r, err := rig.New("adapt")
 	must(t, err)
 	t.Cleanup(func() { r.Close(time.Second) })
@@ -120,9 +119,9 @@ func start(t *testing.T, scenes []*scene) *cluster.Cluster {
 			listeners[i] += fmt.Sprintf("  - {name: %s, listen: %q, backends: [{url: %q}], response_timeout: 2m, %s}\n", s.name, s.doors[i], server.URL, s.door)
 		}
 	}
-	c, err := cluster.NewCluster(r, cluster.ClusterConfig{
-		Binary: rig.Subak(), Nodes: []cluster.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n cluster.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
+	c, err := rig.NewCluster(r, rig.ClusterConfig{
+		Binary: rig.Subak(), Nodes: []rig.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
+		Policy: func(n rig.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
 	})
 	must(t, err)
 	for i := range nodes {
@@ -139,7 +138,7 @@ func must(t *testing.T, err error) {
 }
 
 // look notes what part of each limit the first node enforces.
-func look(ctx context.Context, c *cluster.Cluster, scenes []*scene) {
+func look(ctx context.Context, c *rig.Cluster, scenes []*scene) {
 	status, _ := c.Client(0).Status(ctx) // a busy node may miss a look
 	for _, b := range status.Budgets {
 		part := 1.0

@@ -20,8 +20,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
-
-	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // Sent counts what was sent. The nodes' metrics show what became of it.
@@ -45,7 +43,7 @@ const (
 // Send sends every kind of invalid input to nodes, in rounds of about 50 ms. A nil host means
 // this machine. It fails if it cannot open a socket or ctx ends, but not if a node closes a
 // connection.
-func Send(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []int, rounds int, seed uint64) (sent Sent, err error) {
+func Send(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int, rounds int, seed uint64) (sent Sent, err error) {
 	if from == nil {
 		from = here{}
 	}
@@ -75,11 +73,11 @@ func Send(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []in
 
 // outsider has no key.
 type outsider struct {
-	from  cluster.Host
+	from  rig.Host
 	label []byte // memberlist's prefix on every message
 }
 
-func newOutsider(from cluster.Host, name string) outsider {
+func newOutsider(from rig.Host, name string) outsider {
 	const labelled = 244 // memberlist's hasLabelMsg
 	return outsider{from, append([]byte{labelled, byte(len(name))}, name...)}
 }
@@ -118,4 +116,4 @@ func (o outsider) write(ctx context.Context, network, to string, b []byte) int {
 }
 
 // address is where peers reach a node.
-func address(n cluster.ClusterNode) string { return cmp.Or(n.Advertise, n.Gossip) }
+func address(n rig.ClusterNode) string { return cmp.Or(n.Advertise, n.Gossip) }

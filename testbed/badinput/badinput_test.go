@@ -14,7 +14,6 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -30,22 +29,22 @@ func must(t *testing.T, err error) {
 }
 
 // three is a cluster of three nodes that is up.
-func three(t *testing.T, ctx context.Context) *cluster.Cluster {
+func three(t *testing.T, ctx context.Context) *rig.Cluster {
 	t.Helper()
 	r, err := rig.New("sbk")
 	must(t, err)
 	t.Cleanup(func() { r.Close(0) })
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
-	cfg := cluster.ClusterConfig{
+	cfg := rig.ClusterConfig{
 		Binary: rig.Subak(), Origin: origin.Listener.Addr().String(), Limit: 1000,
-		Classes: []cluster.Class{{Name: "confirmed", Reserve: 600_000}, {Name: "uncleared", Reserve: 400_000}},
+		Classes: []rig.Class{{Name: "confirmed", Reserve: 600_000}, {Name: "uncleared", Reserve: 400_000}},
 		Tick:    50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local",
 	}
 	for i := range 3 {
-		cfg.Nodes = append(cfg.Nodes, cluster.ClusterNode{Name: fmt.Sprintf("n%d", i), Weight: 1})
+		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: fmt.Sprintf("n%d", i), Weight: 1})
 	}
-	c, err := cluster.NewCluster(r, cfg)
+	c, err := rig.NewCluster(r, cfg)
 	must(t, err)
 	for i := range 3 {
 		must(t, c.Start(i))

@@ -19,7 +19,6 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/sim/cluster"
 )
 
 // memberName is the insider's name in gossip.
@@ -41,7 +40,7 @@ type insider struct {
 	real [][]byte
 }
 
-func newInsider(ctx context.Context, c *cluster.Cluster, from cluster.Host, nodes []int) (*insider, error) {
+func newInsider(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int) (*insider, error) {
 	if len(nodes) == 0 {
 		return nil, errors.New("no nodes to poison")
 	}
@@ -144,10 +143,10 @@ func (in *insider) close() error {
 // transport is memberlist's transport with its sockets on a given host.
 type transport struct {
 	*memberlist.NetTransport
-	from cluster.Host
+	from rig.Host
 }
 
-func newTransport(ctx context.Context, from cluster.Host, toward string) (*transport, error) {
+func newTransport(ctx context.Context, from rig.Host, toward string) (*transport, error) {
 	conn, err := from.DialContext(ctx, "udp", toward) // finds the local address for that route
 	if err != nil {
 		return nil, err

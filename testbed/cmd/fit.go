@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/machine"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -17,7 +17,7 @@ const measureFor = 700 * time.Millisecond
 // fit measures the machine and chooses one size for all variants of sc. It runs before each
 // scenario, because the speed of shared cores changes within minutes.
 func (o *options) fit(ctx context.Context, s *screen, sc *scenario.Scenario) (evidence.Machine, error) {
-	carries, err := machine.MeasureMachine(ctx, measureFor)
+	carries, err := rig.MeasureMachine(ctx, measureFor)
 	m := evidence.Machine{Rate: carries.Rate, Cost: carries.Cost}
 	if err != nil {
 		return m, err
@@ -56,7 +56,7 @@ func need(s scenario.Scenario) int64 {
 	if err != nil || noNet != nil {
 		return 0 // the run reports it
 	}
-	return machine.MachineWork{
+	return rig.MachineWork{
 		Offered: int64(peak), Admitted: int64(min(peak, s.Limit())), Nodes: len(top.Places), Tick: s.Cluster.Tick,
 	}.Need()
 }

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/sim/contest"
-	"github.com/subak-io/subak/internal/sim/machine"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/checker"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/run"
@@ -90,7 +90,7 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return err
 	}
-	defer machine.RaisePriority()()
+	defer rig.RaisePriority()()
 	started := time.Now()
 	outcomes, err := o.playAll(ctx, out, picked, b.names(picked))
 	if len(outcomes) > 0 {
@@ -207,8 +207,8 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 }
 
 // contest gives the simulator the same budget, trace and seed as the real run.
-func (o *options) contest(s scenario.Scenario) (c contest.Contest, err error) {
-	c = contest.DefaultContest()
+func (o *options) contest(s scenario.Scenario) (c contention.Contest, err error) {
+	c = contention.DefaultContest()
 	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, scenario.Seed)
 	c.Cycle, c.Cycles, c.First, c.Hasten = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)
 	c.InsurancePPM = int64(s.Budget.Insurance)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
-	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/report"
 )
@@ -193,7 +193,7 @@ type Outcome struct {
 	Run      Run            `json:"run"`
 	Verdicts []report.Claim `json:"verdicts"`
 	// Simulated is what the simulator gives on the same trace, if the run offered one.
-	Simulated *contest.Score `json:"simulated,omitempty"`
+	Simulated *contention.Score `json:"simulated,omitempty"`
 }
 
 // Kept reports whether every claim was kept.

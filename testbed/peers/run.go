@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/internal/sim/machine"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/peers/counters"
 	"github.com/subak-io/subak/testbed/peers/frontends"
 	"github.com/subak-io/subak/testbed/peers/library"
@@ -93,7 +93,7 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 	var kept strings.Builder
 	r := &run{options: o, screen: io.MultiWriter(screen, &kept), progress: screen}
 	r.report = show.Report{Started: time.Now().UTC().Truncate(time.Second), Rounds: o.rounds, Smoke: o.smoke, Machine: hardware(where)}
-	defer machine.RaisePriority()()
+	defer rig.RaisePriority()()
 	ok := r.all(ctx, chosen)
 	if err := ctx.Err(); err != nil {
 		return exitShort, err

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -78,7 +78,7 @@ func pair(real, simulated float64) string {
 }
 
 // scoreOf returns how well a run served its demand. What it does not tell is negative.
-func scoreOf(r *evidence.Run) contest.Score {
+func scoreOf(r *evidence.Run) contention.Score {
 	part := func(admitted, offered float64) float64 {
 		if offered <= 0 {
 			return -1
@@ -87,7 +87,7 @@ func scoreOf(r *evidence.Run) contest.Score {
 	}
 	served := func(c load.Cell) float64 { return part(float64(c.Admitted), float64(c.Offered-c.Away)) }
 	class := func(k int) float64 { return served(r.Load.Sum(k*len(r.Nodes), (k+1)*len(r.Nodes), load.AllPhases)) }
-	score := contest.Score{
+	score := contention.Score{
 		High: class(0), Low: class(len(r.Classes) - 1), Legit: part(r.LegitAdmitted, r.LegitOffered), Total: served(r.Load.Total()), Idle: idle(r),
 	}
 	for _, b := range r.Origin.Bound.Results {

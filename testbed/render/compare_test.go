@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/testbed/evidence"
 )
@@ -32,7 +32,7 @@ func TestAScoreCountsWhatSomebodyCouldServe(t *testing.T) {
 		}},
 	}
 	got := scoreOf(&r)
-	want := contest.Score{High: 75, Legit: -1, Low: 25, Total: 50, Idle: got.Idle, Over: 0}
+	want := contention.Score{High: 75, Legit: -1, Low: 25, Total: 50, Idle: got.Idle, Over: 0}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
-	"github.com/subak-io/subak/internal/sim/contest"
+	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -187,7 +187,7 @@ func campaign(n int, length time.Duration) []evidence.Outcome {
 func simulated(topology string) evidence.Outcome {
 	o := outcome(synthetic("contention-"+topology+"-s2", evidence.Static, 2, 12*time.Second))
 	o.Run.Title, o.Run.Topology = "uniform <flood>", topology
-	o.Simulated = &contest.Score{High: 91.5, Legit: 21, Low: 15.5, Total: 46, Idle: 0.1}
+	o.Simulated = &contention.Score{High: 91.5, Legit: 21, Low: 15.5, Total: 46, Idle: 0.1}
 	return o
 }
 

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/sample"
 	"github.com/subak-io/subak/testbed/scenario"
@@ -105,7 +105,7 @@ func (r *session) classNames() (names []string) {
 
 func (r *session) newCluster() error {
 	s := &r.story
-	cfg := cluster.ClusterConfig{
+	cfg := rig.ClusterConfig{
 		Binary: r.opt.Binaries.Subak, Origin: r.at(r.nodes, originPort),
 		Limit: int64(math.Round(s.Limit())), Burst: scenario.Burst, Insurance: ppm(s.Budget.Insurance), Extra: s.Budget.Extra,
 		Tick: s.Cluster.Tick, Term: s.Cluster.Term, Profile: string(s.Cluster.Profile), KeyLimits: keyLimits(s.Keys),
@@ -120,10 +120,10 @@ func (r *session) newCluster() error {
 		cfg.Takeover = t.String()
 	}
 	for _, c := range s.Budget.Classes {
-		cfg.Classes = append(cfg.Classes, cluster.Class{Name: c.Name, Reserve: ppm(c.Reserve)})
+		cfg.Classes = append(cfg.Classes, rig.Class{Name: c.Name, Reserve: ppm(c.Reserve)})
 	}
 	for i, p := range r.top.Places {
-		n := cluster.ClusterNode{
+		n := rig.ClusterNode{
 			Name: p.Name, Weight: p.Weight, Host: r.host(i), Gossip: r.at(i, gossipPort), Proxy: r.at(i, proxyPort),
 			Absent: slices.Contains(s.Absent, p.Name), Routing: r.routing(i),
 		}
@@ -136,7 +136,7 @@ func (r *session) newCluster() error {
 		cfg.Nodes = append(cfg.Nodes, n)
 	}
 	var err error
-	if r.cluster, err = cluster.NewCluster(r.rig, cfg); err != nil {
+	if r.cluster, err = rig.NewCluster(r.rig, cfg); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
 	var counters []string

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -102,10 +101,10 @@ func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	case scenario.Leave:
 		return d.leave(ctx, band)
 	case scenario.Forget:
-		return d.change(ctx, cluster.Edit{Forget: d.nodes})
+		return d.change(ctx, rig.Edit{Forget: d.nodes})
 	case scenario.Apply:
 		// A scenario may restore an earlier configuration, which nodes refuse without Revert.
-		return d.change(ctx, cluster.Edit{Limit: int64(d.Edit.Limit.Rate) / 1_000_000, Reserve: reserves(d.Edit.Classes), Revert: true})
+		return d.change(ctx, rig.Edit{Limit: int64(d.Edit.Limit.Rate) / 1_000_000, Reserve: reserves(d.Edit.Classes), Revert: true})
 	case scenario.Rotate:
 		return d.rotate(ctx, band)
 	case scenario.PoisonKind:

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/cpulimit"
 	"github.com/subak-io/subak/testbed/evidence"
@@ -189,14 +188,14 @@ func (d *activeFault) join(ctx context.Context, band *evidence.Band) error {
 	}
 	up := make(chan error, 1)
 	go func() { up <- each(d.nodes, func(_, i int) error { return d.awaitUp(ctx, i) }) }()
-	err = d.change(ctx, cluster.Edit{Roster: append(d.cluster.Roster(), d.nodes...)})
+	err = d.change(ctx, rig.Edit{Roster: append(d.cluster.Roster(), d.nodes...)})
 	band.To = d.record.now()
 	return errors.Join(err, <-up)
 }
 
 // leave takes nodes out of the roster and then stops them.
 func (d *activeFault) leave(ctx context.Context, band *evidence.Band) error {
-	if err := d.change(ctx, cluster.Edit{Roster: d.without()}); err != nil {
+	if err := d.change(ctx, rig.Edit{Roster: d.without()}); err != nil {
 		return err
 	}
 	err := each(d.nodes, func(_, i int) error { d.end(i, scenario.SIGTERM); return nil })

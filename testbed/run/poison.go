@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/badinput"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -22,7 +22,7 @@ func (d *activeFault) poison(ctx context.Context) error {
 		case scenario.BrokenFile:
 			err = d.sendFile(ctx, p, "broken.yaml", broken)
 		case scenario.OldFile: // the initial configuration, without Revert
-			_, err = d.cluster.Apply(ctx, d.ask, cluster.Edit{Limit: int64(d.story.Limit()), Reserve: reserves(d.story.Budget.Classes)})
+			_, err = d.cluster.Apply(ctx, d.ask, rig.Edit{Limit: int64(d.story.Limit()), Reserve: reserves(d.story.Budget.Classes)})
 			err = d.verdict(d.ask, p, err)
 		case scenario.Conflict:
 			err = d.conflict(ctx)
@@ -101,7 +101,7 @@ func (d *activeFault) conflict(ctx context.Context) error {
 	made := make([]api.Change, 2)
 	err := each(asked, func(k, i int) error {
 		var err error
-		made[k], err = d.cluster.Apply(ctx, i, cluster.Edit{Reserve: d.tilted(int64(k + 1))})
+		made[k], err = d.cluster.Apply(ctx, i, rig.Edit{Reserve: d.tilted(int64(k + 1))})
 		if _, refused := errors.AsType[*api.Refused](err); refused {
 			return d.verdict(i, scenario.Conflict, err)
 		}

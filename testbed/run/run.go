@@ -31,7 +31,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -104,7 +103,7 @@ type session struct {
 	fabric   *fabric
 	origin   *origin.Origin
 	backends []*origin.Queue
-	cluster  *cluster.Cluster
+	cluster  *rig.Cluster
 	sampler  *sample.Sampler
 	gen      *load.Generator
 	record   *recorder

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -64,7 +64,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		// seems faster than it was.
 		s, _ := client.Shares(ctx) // no budgets without an answer
 		for _, b := range s.Budgets {
-			if b.Name == cluster.BudgetName {
+			if b.Name == rig.BudgetName {
 				all = append(all, reading{r.record.now(), b.Total})
 			}
 		}
@@ -75,7 +75,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		}
 	}
 	status, _ := client.Status(ctx) // without an answer the target is 0, which is never reached
-	s := stepOf(i, from, cluster.Budget(&status).Target, all)
+	s := stepOf(i, from, rig.Budget(&status).Target, all)
 	r.record.eventAt(from, "step", i, "step", "%s", rise(s, all))
 	return s, nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -35,13 +34,13 @@ func until(t *testing.T, what string, holds func() bool) {
 }
 
 // watched samples two nodes that run and one that does not, until stop is called.
-func watched(t *testing.T) (c *cluster.Cluster, s *Sampler, stop func()) {
+func watched(t *testing.T) (c *rig.Cluster, s *Sampler, stop func()) {
 	r, err := rig.New("sbk")
 	must(t, err)
 	t.Cleanup(func() { r.Close(0) })
-	c, err = cluster.NewCluster(r, cluster.ClusterConfig{
-		Binary: rig.Subak(), Origin: "127.0.0.1:1", Limit: 1000, Classes: []cluster.Class{{Name: "a", Reserve: 600_000}, {Name: "b", Reserve: 400_000}},
-		Tick: 50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local", Nodes: []cluster.ClusterNode{{Name: "n0"}, {Name: "n1"}, {Name: "n2", Absent: true}},
+	c, err = rig.NewCluster(r, rig.ClusterConfig{
+		Binary: rig.Subak(), Origin: "127.0.0.1:1", Limit: 1000, Classes: []rig.Class{{Name: "a", Reserve: 600_000}, {Name: "b", Reserve: 400_000}},
+		Tick: 50 * time.Millisecond, Term: 400 * time.Millisecond, Profile: "local", Nodes: []rig.ClusterNode{{Name: "n0"}, {Name: "n1"}, {Name: "n2", Absent: true}},
 	})
 	must(t, err)
 	must(t, errors.Join(c.Start(0), c.Start(1)))

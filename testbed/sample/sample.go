@@ -13,7 +13,6 @@ import (
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -148,7 +147,7 @@ func (n *node) take(s *api.Status, got time.Time) {
 	if s.Epoch.Active {
 		p.Epoch = s.Epoch.Version
 	}
-	k := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == cluster.BudgetName })
+	k := slices.IndexFunc(s.Budgets, func(b api.Budget) bool { return b.Name == rig.BudgetName })
 	switch {
 	case k >= 0:
 		b := &s.Budgets[k]

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -54,7 +53,7 @@ func TestAnAnswerIsOfTheInstantItNamesUnlessThatCannotBe(t *testing.T) {
 		return &api.Status{
 			Time: at, Ready: true, Epoch: api.Epoch{Version: 4, Active: true},
 			Members: []api.Member{{Name: "a", Self: true, Digest: "d"}, {Name: "b", Live: true}, {Name: "c"}, {Name: "d", Live: true, Gossip: "left"}},
-			Budgets: []api.Budget{{Name: "idle-001", Share: 99}, {Name: cluster.BudgetName, Share: 10, Target: 11, Classes: []api.Class{{Demand: 5}, {Demand: 6}}}},
+			Budgets: []api.Budget{{Name: "idle-001", Share: 99}, {Name: rig.BudgetName, Share: 10, Target: 11, Classes: []api.Class{{Demand: 5}, {Demand: 6}}}},
 		}
 	}
 	n := &node{}

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -180,9 +179,9 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 				"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, a.doors[i], server.URL)
 		}
 	}
-	c, err := cluster.NewCluster(r, cluster.ClusterConfig{
-		Binary: rig.Subak(), Nodes: []cluster.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n cluster.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
+	c, err := rig.NewCluster(r, rig.ClusterConfig{
+		Binary: rig.Subak(), Nodes: []rig.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
+		Policy: func(n rig.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
 	})
 	must(t, err)
 	for i := range nodes {

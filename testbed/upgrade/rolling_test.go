@@ -12,7 +12,7 @@ import (
 
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -26,7 +26,7 @@ const (
 
 // trio is a cluster whose nodes run the released binary unless they are given another.
 type trio struct {
-	*cluster.Cluster
+	*rig.Cluster
 	t    *testing.T
 	load *load
 }
@@ -34,15 +34,15 @@ type trio struct {
 func newRig(t *testing.T, old release) *trio {
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(origin.Close)
-	cfg := cluster.ClusterConfig{
+	cfg := rig.ClusterConfig{
 		Binary: old.binary, Origin: origin.Listener.Addr().String(),
 		Limit: limit, Burst: burst, Term: term, Tick: term / 10, Profile: "local",
-		Classes: []cluster.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
+		Classes: []rig.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
 	}
 	for _, name := range [nodes]string{"ams", "fra", "sin"} {
-		cfg.Nodes = append(cfg.Nodes, cluster.ClusterNode{Name: name})
+		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: name})
 	}
-	c, err := cluster.NewCluster(fleet.Rig(t), cfg)
+	c, err := rig.NewCluster(fleet.Rig(t), cfg)
 	must(t, err)
 	return &trio{Cluster: c, t: t}
 }
@@ -131,7 +131,7 @@ func (r *trio) change(node int) {
 	r.t.Helper()
 	version := r.await(node, "its base", hasBase).Epoch.Version
 	high := int64(version) * 100_000
-	_, err := r.Apply(r.t.Context(), node, cluster.Edit{Reserve: []int64{high, 1_000_000 - high}})
+	_, err := r.Apply(r.t.Context(), node, rig.Edit{Reserve: []int64{high, 1_000_000 - high}})
 	must(r.t, err)
 	for i := range nodes {
 		r.await(i, "the change", func(s api.Status) bool { return s.Epoch.Version > version && hasBase(s) })

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -54,7 +54,7 @@ func passesSizesOn(t *testing.T, old release) {
 	check(restart(1, present), 60, 3) // from a state file that the release wrote
 	allActive(2)
 
-	_, err = r.Apply(t.Context(), 0, cluster.Edit{Reserve: []int64{500_000, 500_000}})
+	_, err = r.Apply(t.Context(), 0, rig.Edit{Reserve: []int64{500_000, 500_000}})
 	must(t, err)
 	allActive(3)
 	check(r.await(1, "its base", hasBase), 0, 0) // the release made an epoch without sizes

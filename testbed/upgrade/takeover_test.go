@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -52,7 +51,7 @@ func TestUpgradeThenTakeoverAndBack(t *testing.T) {
 		restart(node, present)
 		r.await(node, "its base", hasBase)
 	}
-	_, err := r.Apply(t.Context(), 0, cluster.Edit{Takeover: "100%"})
+	_, err := r.Apply(t.Context(), 0, rig.Edit{Takeover: "100%"})
 	must(t, err)
 	termsLater(0, 4)
 	for i := range nodes {
@@ -68,7 +67,7 @@ func TestUpgradeThenTakeoverAndBack(t *testing.T) {
 	must(t, r.Start(0))
 	allActive(2)
 
-	_, err = r.Apply(t.Context(), 0, cluster.Edit{Takeover: cluster.NoTakeover, Revert: true})
+	_, err = r.Apply(t.Context(), 0, rig.Edit{Takeover: rig.NoTakeover, Revert: true})
 	must(t, err)
 	allActive(3)
 	termsLater(0, 2)

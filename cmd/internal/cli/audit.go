@@ -9,14 +9,13 @@ import (
 
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/audit"
-	"github.com/subak-io/subak/internal/sim/audit/textbook"
 )
 
 // auditResult is what subak audit prints.
 type auditResult struct {
 	*audit.Report
-	Baselines []textbook.TextbookResult `json:"baselines"`
-	Surveys   []textbook.Survey         `json:"surveys"`
+	Baselines []audit.TextbookResult `json:"baselines"`
+	Surveys   []audit.Survey         `json:"surveys"`
 }
 
 func (p *program) auditCommand() *cobra.Command {
@@ -53,7 +52,7 @@ or touched.`,
 			if err != nil {
 				return err
 			}
-			r := auditResult{report, textbook.RunTextbook(o.Seed), textbook.Surveys(o.Seed)}
+			r := auditResult{report, audit.RunTextbook(o.Seed), audit.Surveys(o.Seed)}
 			return judged(p.show(r, r.page()), r.Over == 0)
 		},
 	}

@@ -14,12 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/sim/contention"
-	"github.com/subak-io/subak/internal/sim/contest"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
-	"github.com/subak-io/subak/internal/sim/evaluation/through"
 	"github.com/subak-io/subak/internal/sim/report"
-	"github.com/subak-io/subak/internal/sim/simulate"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
 
@@ -96,14 +92,14 @@ type simRun struct {
 	topology                  string
 	trace, budget, budgetName string
 	against                   string
-	change                    simulate.WhatIfChange
+	change                    evaluation.WhatIfChange
 	csv, markdown, quiet      bool
 	protocol                  bool
 	report                    string // file
 	decimal                   string
 	tables                    bool
-	places                    topology.Topology      // of the scenarios, once they are read
-	own                       *simulate.WhatIfBudget // the budget of a trace, once it is read
+	places                    topology.Topology        // of the scenarios, once they are read
+	own                       *evaluation.WhatIfBudget // the budget of a trace, once it is read
 }
 
 func (p *program) simRunCommand() *cobra.Command {
@@ -217,7 +213,7 @@ func claimsKept(broken, all int) error {
 }
 
 // fromNoon is S7 with its day begun at noon, by the paper's rule at lag 1.
-func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*outcome.Line, error) {
+func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*evaluation.Line, error) {
 	one, err := contention.Find("S7")
 	if err != nil {
 		return nil, err
@@ -232,7 +228,7 @@ func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*outcome.
 	if err != nil {
 		return nil, err
 	}
-	return outcome.NewReport(noon, rows).Find("S7", "paper", 1), nil
+	return evaluation.NewReport(noon, rows).Find("S7", "paper", 1), nil
 }
 
 // vertexEvery is how many cycles apart the two-class LP is solved by the simplex: it
@@ -241,7 +237,7 @@ const vertexEvery = 60
 
 // vertices adds what the simplex's vertex of the two-class LP serves, where that LP
 // is played with two classes and few enough cells.
-func (s *simRun) vertices(r *outcome.Report, plan *evaluation.Plan) error {
+func (s *simRun) vertices(r *evaluation.Report, plan *evaluation.Plan) error {
 	if !slices.ContainsFunc(plan.Methods, func(m evaluation.Method) bool { return m.Name == "lp2" }) {
 		return nil
 	}
@@ -257,7 +253,7 @@ func (s *simRun) vertices(r *outcome.Report, plan *evaluation.Plan) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.Name, err)
 		}
-		r.Vertices = append(r.Vertices, outcome.Vertex{Case: c.Name, Percent: percent, Cycles: cycles})
+		r.Vertices = append(r.Vertices, evaluation.Vertex{Case: c.Name, Percent: percent, Cycles: cycles})
 	}
 	return nil
 }
@@ -273,12 +269,12 @@ func (s *simRun) budgetWords() string {
 // the testbed.
 const protocolLimit = 1100
 
-func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]through.ProtocolRow, error) {
-	c := contest.DefaultContest()
+func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]evaluation.ProtocolRow, error) {
+	c := contention.DefaultContest()
 	c.Topology, c.Limit = s.places, protocolLimit
 	tell, stop := s.progress("through the protocol", s.quiet)
 	defer stop()
-	return through.RunProtocol(ctx, &through.ProtocolPlan{Contest: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
+	return evaluation.RunProtocol(ctx, &evaluation.ProtocolPlan{Contest: c, Scenarios: contention.Names(), Seeds: plan.Seeds, Workers: plan.Workers, Progress: tell})
 }
 
 func usage(format string, args ...any) error {
@@ -387,7 +383,7 @@ func (s *simRun) readScenario(arg string, top topology.Topology) (contention.Sce
 	return one, nil
 }
 
-func (s *simRun) print(r *outcome.Report) error {
+func (s *simRun) print(r *evaluation.Report) error {
 	if s.report != "" {
 		if err := atomicfile.Publish(s.report, r.HTML); err != nil {
 			return err

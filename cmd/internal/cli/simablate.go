@@ -8,7 +8,6 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/sim/evaluation/outcome"
 )
 
 func (p *program) simAblateCommand() *cobra.Command {
@@ -31,7 +30,7 @@ borrowing adds, depending on how far the low class's demand drops between floods
 	return s.withFlags(cmd)
 }
 
-func (s *simRun) ablate(ctx context.Context) (*outcome.Ablation, error) {
+func (s *simRun) ablate(ctx context.Context) (*evaluation.Ablation, error) {
 	plan, _, err := s.plan([]string{"all"})
 	if err != nil {
 		return nil, err
@@ -52,7 +51,7 @@ func (s *simRun) ablate(ctx context.Context) (*outcome.Ablation, error) {
 		return nil, err
 	}
 	scenarios.About.Budget = s.budgetWords()
-	return outcome.NewAblation(scenarios, troughs), nil
+	return evaluation.NewAblation(scenarios, troughs), nil
 }
 
 // troughs are S6 with ever deeper troughs of the flood.
@@ -70,7 +69,7 @@ func (s *simRun) troughs() (cases []evaluation.Case, err error) {
 }
 
 // play plays a plan with progress.
-func (s *simRun) play(ctx context.Context, plan *evaluation.Plan, what string) (*outcome.Report, error) {
+func (s *simRun) play(ctx context.Context, plan *evaluation.Plan, what string) (*evaluation.Report, error) {
 	var stop func()
 	plan.Progress, stop = s.progress(what, s.quiet)
 	rows, err := evaluation.Run(ctx, plan)
@@ -78,5 +77,5 @@ func (s *simRun) play(ctx context.Context, plan *evaluation.Plan, what string) (
 	if err != nil {
 		return nil, err
 	}
-	return outcome.NewReport(plan, rows), nil
+	return evaluation.NewReport(plan, rows), nil
 }

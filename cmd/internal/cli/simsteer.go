@@ -12,8 +12,6 @@ import (
 	"github.com/subak-io/subak/internal/base/atomicfile"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/sim/routing"
-	"github.com/subak-io/subak/internal/sim/routing/findings"
-	"github.com/subak-io/subak/internal/sim/routing/network"
 )
 
 // The claims are made for these values of --stale and --ticks.
@@ -22,8 +20,8 @@ const steerStale, steerTicks = 2, 300
 // simSteer is one `subak sim steer`.
 type simSteer struct {
 	*program
-	input               network.Input
-	change              network.Change
+	input               routing.Input
+	change              routing.Change
 	methods             []string
 	stale, ticks, seeds int
 	report              string // file
@@ -87,13 +85,13 @@ func steerUsage(format string, args ...any) error {
 	return &failure{exitUsage, fmt.Errorf(format, args...), "see subak sim steer --help"}
 }
 
-func (s *simSteer) builtIn() bool { return s.input == network.Input{} && s.change.Words() == "" }
+func (s *simSteer) builtIn() bool { return s.input == routing.Input{} && s.change.Words() == "" }
 
 func (s *simSteer) run(ctx context.Context, args []string) error {
 	if err := s.checkFlags(); err != nil {
 		return err
 	}
-	r := &findings.Report{Stale: s.stale, WhatIf: s.change.Words(), Methods: routing.Methods()}
+	r := &routing.Report{Stale: s.stale, WhatIf: s.change.Words(), Methods: routing.Methods()}
 	if len(s.methods) > 0 {
 		r.Methods = slices.DeleteFunc(r.Methods, func(m routing.Method) bool { return !slices.Contains(s.methods, m.Name) })
 	}
@@ -163,7 +161,7 @@ func (s *simSteer) chosen(args []string) ([]string, error) {
 	return []string{"placement", "steady", "flash", "half-lost"}, nil
 }
 
-func (s *simSteer) simulate(ctx context.Context, r *findings.Report, args []string) error {
+func (s *simSteer) simulate(ctx context.Context, r *routing.Report, args []string) error {
 	given, warnings, err := s.input.Load()
 	if err != nil {
 		return err
@@ -194,7 +192,7 @@ func (s *simSteer) simulate(ctx context.Context, r *findings.Report, args []stri
 }
 
 // compare runs the methods in the named scenarios.
-func (s *simSteer) compare(ctx context.Context, r *findings.Report, names []string, n *network.Network) error {
+func (s *simSteer) compare(ctx context.Context, r *routing.Report, names []string, n *routing.Network) error {
 	var cases []routing.Case
 	for _, one := range routing.Scenarios() {
 		if slices.Contains(names, one.Name) {

@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/sim/evaluation"
-	"github.com/subak-io/subak/internal/sim/simulate"
 )
 
 // warn tells how a file was read. --quiet does not hide it: the figures depend on it.
@@ -35,12 +34,12 @@ func (s *simRun) findBudget() error {
 	return nil
 }
 
-func (s *simRun) readBudget(name string) (*simulate.WhatIfBudget, error) {
+func (s *simRun) readBudget(name string) (*evaluation.WhatIfBudget, error) {
 	text, err := textfile.ReadFile(name, yamlfile.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	b, err := simulate.ReadBudget(name, text, s.budgetName)
+	b, err := evaluation.ReadBudget(name, text, s.budgetName)
 	if err == nil {
 		s.warn(b.Warnings()...)
 	}
@@ -86,7 +85,7 @@ func (s *simRun) recorded() (cases []evaluation.Case, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if cases, err = simulate.WhatIfCases(trace, s.own, &s.change); err != nil {
+	if cases, err = evaluation.WhatIfCases(trace, s.own, &s.change); err != nil {
 		return nil, err
 	}
 	if w := yamlfile.NumberWarning(s.change.Limit); w != "" {

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak"
-	"github.com/subak-io/subak/internal/ratelimit/peers"
+	"github.com/subak-io/subak/internal/node/dropin"
 )
 
 const aboutMetrics = `The admin listener serves these at ` + "`/metrics`" + `, beside the usual ones of Go and the process.
@@ -70,7 +70,7 @@ func descriptors() (all []string, err error) {
 	found := make(chan *prometheus.Desc)
 	go func() {
 		registry.Describe(found)
-		new(peers.PeerWatch).Collector().Describe(found) // only subak ratelimit has one
+		new(dropin.PeerWatch).Collector().Describe(found) // only subak ratelimit has one
 		close(found)
 	}()
 	for d := range found {

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // The buckets of a joint budget must contain a call's whole estimate, as the origin's bucket must.
@@ -34,7 +34,7 @@ const (
 // want is what one class of a joint budget lacks. Its fields are not updated together: they
 // decide who waits, and never how much is admitted.
 type want struct {
-	advice            atomic.Pointer[savings.Advice]
+	advice            atomic.Pointer[sharedbucket.Advice]
 	short, shortUntil atomic.Int64
 	claim, claimUntil atomic.Int64 // the call's micro-units
 	claims            atomic.Int64
@@ -59,36 +59,36 @@ func (w *want) note(now, micro int64) {
 // Savings is the buckets of a limiter as the core sees them.
 type Savings Limiter
 
-// Savings returns the limiter's savings.Buckets.
-func (l *Limiter) Savings() savings.Buckets { return (*Savings)(l) }
+// Savings returns the limiter's sharedbucket.Buckets.
+func (l *Limiter) Savings() sharedbucket.Buckets { return (*Savings)(l) }
 
-// SetRoom implements savings.Buckets.
-func (s *Savings) SetRoom(now int64, r *savings.Room) { s.buckets.SetRoom(now, r) }
+// SetRoom implements sharedbucket.Buckets.
+func (s *Savings) SetRoom(now int64, r *sharedbucket.Room) { s.buckets.SetRoom(now, r) }
 
-// Rate implements savings.Buckets.
+// Rate implements sharedbucket.Buckets.
 func (s *Savings) Rate(now int64, class int) int64 { return int64(s.buckets.At(now).Rate(class)) }
 
-// Withdraw implements savings.Buckets.
+// Withdraw implements sharedbucket.Buckets.
 func (s *Savings) Withdraw(now int64, class int, most, floor int64) int64 {
 	return s.buckets.At(now).Withdraw(class, most, floor)
 }
 
-// Deposit implements savings.Buckets.
+// Deposit implements sharedbucket.Buckets.
 func (s *Savings) Deposit(now int64, class int, tokens int64) {
 	s.buckets.At(now).Deposit(class, tokens)
 }
 
-// Spilled implements savings.Buckets.
+// Spilled implements sharedbucket.Buckets.
 func (s *Savings) Spilled(class int) int64 { return s.buckets.Spilled(class) }
 
-// Level implements savings.Buckets.
+// Level implements sharedbucket.Buckets.
 func (s *Savings) Level(now int64, class int) (tokens, size int64) {
 	v := s.buckets.At(now)
 	return min(v.Tokens(class), v.Tokens(bucket.Budget)), v.Size(class)
 }
 
-// Want implements savings.Buckets.
-func (s *Savings) Want(now int64, class int) (out savings.Want) {
+// Want implements sharedbucket.Buckets.
+func (s *Savings) Want(now int64, class int) (out sharedbucket.Want) {
 	w := &s.wants[class]
 	if now < w.shortUntil.Load() {
 		out.Short = roomFor(w.short.Load())
@@ -99,8 +99,8 @@ func (s *Savings) Want(now int64, class int) (out savings.Want) {
 
 func roomFor(micro int64) int64 { return micro + micro/roomParts }
 
-// Advise implements savings.Buckets.
-func (s *Savings) Advise(class int, a savings.Advice) {
+// Advise implements sharedbucket.Buckets.
+func (s *Savings) Advise(class int, a sharedbucket.Advice) {
 	if was := s.wants[class].advice.Load(); was == nil || *was != a {
 		s.wants[class].advice.Store(new(a))
 	}
@@ -121,7 +121,7 @@ func (l *Limiter) Gathers(class int, units int64) bool {
 
 // need is what a valid ticket asks of a joint bucket, in micro-units.
 type need struct {
-	*savings.Advice
+	*sharedbucket.Advice
 	cost, ahead int64 // taken
 	left        int64 // what must stay besides
 }
@@ -133,7 +133,7 @@ func (t *Ticket) need(now int64) need {
 	w := &t.Limiter.wants[t.Request.Class]
 	n := need{Advice: w.advice.Load(), cost: t.Request.Cost * bucket.Unit}
 	if n.Advice == nil {
-		n.Advice = &savings.Advice{Whole: bucket.MaxCost * bucket.Unit}
+		n.Advice = &sharedbucket.Advice{Whole: bucket.MaxCost * bucket.Unit}
 	}
 	// What no bucket here could hold becomes a debt.
 	most := n.Most / (roomParts + 1) * roomParts

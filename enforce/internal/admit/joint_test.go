@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/tenant"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 func TestACallWaitsBrieflyOnlyIfJointTokensCanCome(t *testing.T) {
@@ -31,8 +31,8 @@ func TestACallWaitsBrieflyOnlyIfJointTokensCanCome(t *testing.T) {
 		g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1000}, now)
 		g.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
 		l := New(g, make([]*tenant.Table, 1), nil, false)
-		l.Savings().SetRoom(now, &savings.Room{Own: 57 * rate, Parts: []int64{57 * rate}})
-		l.Savings().Advise(0, savings.Advice{
+		l.Savings().SetRoom(now, &sharedbucket.Room{Own: 57 * rate, Parts: []int64{57 * rate}})
+		l.Savings().Advise(0, sharedbucket.Advice{
 			Whole: 180 * rate, Period: time.Minute, Most: 140 * rate, Rate: rate, All: 3 * rate, Dry: c.dry, Lasting: c.lasting,
 		})
 		ticket := Ticket{Limiter: l, Request: Request{Cost: 1000}, Extra: c.tokens - 1000}

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
-	"github.com/subak-io/subak/internal/feedback"
+	"github.com/subak-io/subak/internal/adapt"
 )
 
 // Limiter is all that the requests of one budget must pass at this node.
@@ -17,7 +17,7 @@ type Limiter struct {
 	shadow  bool
 	coarse  bool          // as the buckets' own, so that Prepaid fails without a call
 	repeats *repeat.Table // nil when off
-	origin  *feedback.Origin
+	origin  *adapt.Origin
 
 	rests     []rest         // by class
 	lately    []lately       // by class
@@ -41,7 +41,7 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 	l := &Limiter{
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
 		rests: make([]rest, len(tenants)), lately: make([]lately, len(tenants)), waited: make([]waited, len(tenants)),
-		booked: make([]atomic.Int64, len(tenants)), wants: make([]want, len(tenants)), origin: &feedback.Origin{},
+		booked: make([]atomic.Int64, len(tenants)), wants: make([]want, len(tenants)), origin: &adapt.Origin{},
 	}
 	l.origin.CountBy(l.admitted)
 	for k, table := range tenants {

@@ -2,11 +2,11 @@ package admit
 
 import (
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/feedback"
+	"github.com/subak-io/subak/internal/adapt"
 )
 
 // Origin returns what is known of the budget's origin. Successors have the same.
-func (l *Limiter) Origin() *feedback.Origin { return l.origin }
+func (l *Limiter) Origin() *adapt.Origin { return l.origin }
 
 // Admitted returns the cost with which the ticket was decided, before any correction.
 func (t *Ticket) Admitted() int64 { return t.counted }

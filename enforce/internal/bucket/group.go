@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // Config is the part of a valid enforce.LimiterConfig that concerns buckets, with the defaults
@@ -43,7 +43,7 @@ type Group struct {
 	expected       atomic.Int64 // enforce.Leeway.Wait
 	successor      atomic.Pointer[succession]
 	written        atomic.Pointer[Written]
-	room           atomic.Pointer[savings.Room] // nil unless the budget is joint
+	room           atomic.Pointer[sharedbucket.Room] // nil unless the budget is joint
 
 	_       [64]byte
 	changes atomic.Uint64 // incremented to invalidate cached refusals; see dry.go

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // The buckets of a joint budget are sized by a room instead of their rate. Package
@@ -14,8 +14,8 @@ import (
 // Joint reports whether the group has a room.
 func (g *Group) Joint() bool { return g.room.Load() != nil }
 
-// SetRoom is that of savings.Buckets.
-func (g *Group) SetRoom(now int64, r *savings.Room) {
+// SetRoom is that of sharedbucket.Buckets.
+func (g *Group) SetRoom(now int64, r *sharedbucket.Room) {
 	g.setting.Lock()
 	defer g.setting.Unlock()
 	g.room.Store(r)
@@ -23,7 +23,7 @@ func (g *Group) SetRoom(now int64, r *savings.Room) {
 }
 
 // renumberedRoom returns r for classes that had the numbers in from.
-func renumberedRoom(r *savings.Room, from []int) *savings.Room {
+func renumberedRoom(r *sharedbucket.Room, from []int) *sharedbucket.Room {
 	next := *r
 	next.Parts = make([]int64, len(from))
 	for k, old := range from {
@@ -35,7 +35,7 @@ func renumberedRoom(r *savings.Room, from []int) *savings.Room {
 }
 
 // splitAtLeases returns steps that also end where borrowed room does.
-func splitAtLeases(steps []Step, r *savings.Room, t0 int64) []Step {
+func splitAtLeases(steps []Step, r *sharedbucket.Room, t0 int64) []Step {
 	if r == nil {
 		return steps
 	}
@@ -51,7 +51,7 @@ func splitAtLeases(steps []Step, r *savings.Room, t0 int64) []Step {
 }
 
 // sizeByRoom sizes the buckets of a new segment. A node without a rate keeps nothing.
-func (s *segment) sizeByRoom(r *savings.Room) {
+func (s *segment) sizeByRoom(r *sharedbucket.Room) {
 	if r == nil || s.lines[0].rate <= 0 {
 		return
 	}
@@ -79,7 +79,7 @@ func (s *segment) sizeByRoom(r *savings.Room) {
 // Cap returns the most that class k, or [Budget], can hold.
 func (v View) Cap(k int) int64 { return int64(v.s.lines[1+k].cap) }
 
-// Withdraw is that of savings.Buckets. What the class lacks comes from those that would lend to it.
+// Withdraw is that of sharedbucket.Buckets. What the class lacks comes from those that would lend to it.
 func (v View) Withdraw(class int, most, floor int64) (taken int64) {
 	draw := func(k int, kept int64) bool {
 		if n := min(most-taken, v.Tokens(k)-kept, v.Tokens(Budget)-floor); n > 0 && v.draw(k, n, kept, floor) {
@@ -106,7 +106,7 @@ func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 	return true
 }
 
-// Deposit is that of savings.Buckets.
+// Deposit is that of sharedbucket.Buckets.
 func (v View) Deposit(class int, micro int64) {
 	g := v.g
 	fits := min(micro, max(v.Cap(Budget)-v.Tokens(Budget), 0))
@@ -144,7 +144,7 @@ func (g *Group) spill(class int, over int64) {
 	}
 }
 
-// Spilled is that of savings.Buckets.
+// Spilled is that of sharedbucket.Buckets.
 func (g *Group) Spilled(class int) int64 { return g.corrections[class].spilled.Swap(0) }
 
 // Covers reports whether the allowance has a cost.

@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback"
 )
 
 // The budgets of a backend hear how it has answered. Those of the whole request hear the last
@@ -29,11 +28,11 @@ type Watch struct {
 
 // watched is a charge to a budget with adapt.
 type watched struct {
-	origin *feedback.Origin
+	origin *adapt.Origin
 	tariff *Tariff
 	paid   int64
-	own    bool          // of the backend
-	call   feedback.Call // zero once it has ended
+	own    bool       // of the backend
+	call   adapt.Call // zero once it has ended
 }
 
 // Watch begins to watch an admitted bill, before its exchange is sent. If the bill has moved to
@@ -125,7 +124,7 @@ func (w *Watch) answered(res *http.Response, own bool) {
 			}
 		}
 		c.call.End(out)
-		c.call = feedback.Call{}
+		c.call = adapt.Call{}
 	}
 	if !served { // a backend that has failed may be replaced
 		w.charges = slices.DeleteFunc(w.charges, func(c watched) bool { return c.own == own })
@@ -143,7 +142,7 @@ func (w *Watch) End(m *Measurement) {
 	}
 	for _, c := range w.charges {
 		if out.Cost = c.paid; c.tariff != nil && out.Verdict == adapt.Served {
-			if out.Cost = m.paidBy(c.tariff); c.call == (feedback.Call{}) {
+			if out.Cost = m.paidBy(c.tariff); c.call == (adapt.Call{}) {
 				c.origin.NoteCost(out.Cost)
 			}
 		}
@@ -163,7 +162,7 @@ func (m *Measurement) paidBy(t *Tariff) int64 {
 
 // Probed shows the outcome of a probe to the budgets of all classes in use.
 func (b *Biller) Probed(out adapt.Outcome) {
-	told := map[*feedback.Origin]bool{}
+	told := map[*adapt.Origin]bool{}
 	for _, c := range b.classes {
 		if origin := c.limiter.Origin(); !told[origin] {
 			told[origin] = true

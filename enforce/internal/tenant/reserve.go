@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // A fair class has no queue. Instead, a tenant that has had more must leave more tokens in the
@@ -66,7 +66,7 @@ func (f *Fair) usualMark(size, need int64) (usual, least int64) {
 // required returns the micro-units that a bucket must contain for a request to pass.
 func (f *Fair) required(st *standing, now, size, need int64) int64 {
 	if f.buckets.Joint() {
-		size = min(size, need+max(size/jointParts, savings.ReserveRequests*f.largest*bucket.Unit))
+		size = min(size, need+max(size/jointParts, sharedbucket.ReserveRequests*f.largest*bucket.Unit))
 	}
 	return need + max(f.reserve(st, size, need), f.front.hold.against(st, now))
 }

@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/feedback"
 )
 
 // Adapt gives an origin adapt, as the core does. judge returns the state after one step over all
 // that was reported since; call it once.
-func Adapt(o *feedback.Origin) (judge func() adapt.State) {
+func Adapt(o *adapt.Origin) (judge func() adapt.State) {
 	observer := adapt.NewObserver(false)
 	o.Observe(observer)
 	f := adapt.NewFollower(0, 1, observer)
@@ -22,7 +21,7 @@ func Near(got, d time.Duration) bool { return (got - d).Abs() <= d/10 }
 
 // Follow gives an origin adapt, under a limit of so many requests a second. Each call of second
 // lets a second pass, and returns the state then.
-func Follow(o *feedback.Origin, limit int64) (second func() adapt.State) {
+func Follow(o *adapt.Origin, limit int64) (second func() adapt.State) {
 	observer := adapt.NewObserver(false)
 	o.Observe(observer)
 	f, now := adapt.NewFollower(0, 1, observer), time.Duration(0)

@@ -10,7 +10,6 @@ import (
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // door is one address that the node opens for requests.
@@ -102,7 +101,7 @@ func (x *examination) checkDoors(ctx context.Context) {
 func (x *examination) checkFree(ctx context.Context, field, address string) {
 	l, err := envoy.Listen(ctx, address)
 	if err != nil {
-		x.fail("door", remedy.ListenFix(err), "%s: %v", field, err)
+		x.fail("door", config.ListenFix(err), "%s: %v", field, err)
 		return
 	}
 	_ = l.Close()

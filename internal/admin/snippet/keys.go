@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/keylimit/policy"
-	"github.com/subak-io/subak/internal/keys/asks"
 )
 
 // exemptID is HAProxy's txn.subak for requests that nothing limits. Its tickets pass like those of 0.
@@ -15,8 +14,8 @@ const exemptID = 1
 
 // asksOf returns which requests the proxy asks about. Without its node it refuses those of a strict
 // limit, and all of them if the operator has asked for that.
-func (w *writer) asksOf() (p asks.ProxyPlan, digest string) {
-	p = asks.PlanForProxy(w.cfg.KeyPolicy())
+func (w *writer) asksOf() (p policy.ProxyPlan, digest string) {
+	p = policy.PlanForProxy(w.cfg.KeyPolicy())
 	digest = p.Digest()
 	if f, given := w.fallback[""]; given && f == (fallback{}) {
 		for i := range p.When {
@@ -45,7 +44,7 @@ func wordPattern(word string) string { return word + `|%(?!20)|[^\x00-\x7f]` }
 // NginxAsks returns the body of the Lua function that says whether to ask about a request.
 func (p *plan) NginxAsks() (lines []string) {
 	despiteExemption := ""
-	if p.chargesByMethod() || slices.ContainsFunc(p.asks.When, func(w asks.ProxyCondition) bool { return len(w.Methods) > 0 }) {
+	if p.chargesByMethod() || slices.ContainsFunc(p.asks.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 }) {
 		lines = append(lines, "local overridden = "+luaOverridden())
 	}
 	if p.chargesByMethod() {

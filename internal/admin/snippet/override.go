@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/base/methodoverride"
-	"github.com/subak-io/subak/internal/keys/asks"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // A request with a method override may have to pay two classes, but nginx and HAProxy charge only one
@@ -22,7 +22,7 @@ func (p *plan) chargesByMethod() bool {
 // readsMethod reports whether any rule or key limit depends on the method.
 func (p *plan) readsMethod() bool {
 	return slices.ContainsFunc(p.routes, func(r route) bool { return len(r.match.Method) > 0 }) ||
-		slices.ContainsFunc(p.asks.When, func(w asks.ProxyCondition) bool { return len(w.Methods) > 0 })
+		slices.ContainsFunc(p.asks.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 })
 }
 
 // luaOverridden returns nginx's condition. Its variables for headers make no difference between - and _.

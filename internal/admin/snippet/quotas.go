@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/keys/asks"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // plan is a listener as nginx and HAProxy enforce it.
@@ -20,7 +20,7 @@ type plan struct {
 	Buckets []*bucket
 	node    netip.AddrPort
 	routes  []route // the first that matches decides; the last matches everything
-	asks    asks.ProxyPlan
+	asks    policy.ProxyPlan
 	digest  string // of asks
 
 	counters counters // of HAProxy

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/subak-io/subak/internal/base/decode"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/varint"
 )
 
 // Claim is the most that one node spends in a window. Of two claims of a node, the one
@@ -63,7 +63,7 @@ func (c Claim) appendWhole(dst []byte) []byte {
 }
 
 // readClaims reads a number and that many claims into the room of claims.
-func readClaims(r *varint.VarintReader, claims []Claim, whole bool) []Claim {
+func readClaims(r *decode.VarintReader, claims []Claim, whole bool) []Claim {
 	claims = claims[:0]
 	for n := r.Uint(claimsMax); n > 0 && !r.Failed; n-- {
 		c := Claim{Node: r.Fixed(8), Version: r.Uint(1<<62 - 1), Units: int64(r.Uint(unitsMax))}

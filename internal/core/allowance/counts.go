@@ -9,7 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/internal/base/calendar"
-	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // Counts carry the tables from one lineage to another. A claim stays that of the lineage
@@ -81,7 +81,7 @@ func (s *StoredTable) appendWindow(p []byte) []byte {
 	return binary.AppendUvarint(p, uint64(s.End.Unix()-s.Start.Unix()))
 }
 
-func readWindow(r *varint.VarintReader) (t StoredTable, ok bool) {
+func readWindow(r *decode.VarintReader) (t StoredTable, ok bool) {
 	kind := r.Uint(kindMonth | kindWithEnd)
 	t = StoredTable{Per: [...]calendar.Period{calendar.Day, calendar.Month}[kind&kindMonth], Start: time.Unix(int64(r.Uint(1<<37)), 0).UTC()}
 	if kind&kindWithEnd == 0 {
@@ -106,7 +106,7 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 	if end < 0 || end > countsMax || xxhash.Sum64(counts[:end]) != binary.BigEndian.Uint64(counts[end:]) {
 		return s, false
 	}
-	r := varint.VarintReader{Rest: counts[:end]}
+	r := decode.VarintReader{Rest: counts[:end]}
 	format := r.Fixed(1)
 	for s.Root = r.Fixed(8); len(r.Rest) > 0; {
 		t, valid := readWindow(&r)

@@ -3,7 +3,7 @@ package allowance
 import (
 	"encoding/binary"
 
-	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // A row's part is a list of tables:
@@ -39,7 +39,7 @@ func (e entry) appendHead(dst []byte) []byte {
 }
 
 // read replaces e by the next entry, and reports whether there was one.
-func (e *entry) read(r *varint.VarintReader, whole bool) bool {
+func (e *entry) read(r *decode.VarintReader, whole bool) bool {
 	if len(r.Rest) == 0 {
 		return false
 	}
@@ -129,7 +129,7 @@ func (b *Book) Read(now int64, name string, inc uint64, live bool, part []byte) 
 	}
 	node, p := b.hear(now, name, inc)
 	p.older = true
-	r := varint.VarintReader{Rest: part}
+	r := decode.VarintReader{Rest: part}
 	for e := &b.scratch; e.read(&r, false); {
 		if e.key != summaryKey {
 			b.take(now, node, live, e)

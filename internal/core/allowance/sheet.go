@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // A sheet is all open tables, for one peer:
@@ -79,7 +79,7 @@ func (b *Book) sheetFor(p *peer) []byte {
 // Sheets may come late and in any order. One is a vote only between the present lives of
 // the two nodes (rule "sheet-names-lives").
 func (b *Book) ReadSheet(now int64, name string, sheet []byte) bool {
-	r := varint.VarintReader{Rest: sheet}
+	r := decode.VarintReader{Rest: sheet}
 	if r.Fixed(1) != sheetFormat {
 		return false
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
-	"github.com/subak-io/subak/internal/core/life"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -14,7 +13,7 @@ import (
 type Tracker struct {
 	node    *local.Node
 	lineage *Lineage
-	disk    *life.Disk
+	disk    *local.Disk
 	peers   Peers
 	prepare Prepare
 	lag     map[ledger.NodeID]lag // neighbours under an older epoch
@@ -35,7 +34,7 @@ type Peers interface {
 type Prepare func(now int64, r *epoch.Record) (install func(), err error)
 
 // New returns the tracker of a node.
-func New(node *local.Node, lineage *Lineage, disk *life.Disk, peers Peers, prepare Prepare) *Tracker {
+func New(node *local.Node, lineage *Lineage, disk *local.Disk, peers Peers, prepare Prepare) *Tracker {
 	c := &Tracker{node: node, lineage: lineage, disk: disk, peers: peers, prepare: prepare, lag: map[ledger.NodeID]lag{}}
 	node.Attach(ledger.TagTrial, c.appendRole)
 	return c

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/savings"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 // Where calls are rare and large, their mean rate is a poor demand. A node that gets only
@@ -35,7 +35,7 @@ func (p Pace) Joined() Pace {
 // Saved returns how much time's worth of the limit all buckets together can store.
 func (p Pace) Saved() time.Duration {
 	if p.Joint {
-		return savings.Depth(p.Period)
+		return sharedbucket.Depth(p.Period)
 	}
 	return p.Burst
 }

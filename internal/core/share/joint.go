@@ -8,7 +8,6 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/savings"
 )
 
 // jointState connects a joint budget to its account.
@@ -87,7 +86,7 @@ func (s *Set) sizeJoint(now int64, b *Budget) {
 		Least: j.least * int64(allocator.Unit), Peers: s.jointPeers(now, b),
 	}
 	if len(b.Divisions) > 0 {
-		t.Reserve = savings.ReserveRequests * b.LargestCost() * int64(allocator.Unit)
+		t.Reserve = sharedbucket.ReserveRequests * b.LargestCost() * int64(allocator.Unit)
 	}
 	rates := make([]allocator.Rate, b.Classes())
 	hasBase := false

@@ -5,8 +5,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/decode"
 	"github.com/subak-io/subak/internal/core/demand"
-	"github.com/subak-io/subak/internal/varint"
 )
 
 // Operators see a peer's traffic as an estimate from its demand. That fails where demand
@@ -48,7 +48,7 @@ func (s *Set) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffi
 }
 
 func findTraffic(part []byte, place uint64) (demand.Traffic, bool) {
-	r := varint.VarintReader{Rest: part}
+	r := decode.VarintReader{Rest: part}
 	number := func() uint64 { return r.Uint(uint64(ledger.MaxRate)) }
 	for len(r.Rest) > 0 {
 		at, t := number(), demand.Traffic{Admitted: allocator.Rate(number()), Refused: allocator.Rate(number())}

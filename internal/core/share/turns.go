@@ -7,8 +7,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/decode"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/varint"
 )
 
 // A limit of 1/min, divided over three nodes, would admit nothing for three minutes and then three
@@ -125,7 +125,7 @@ func (s *Set) hearTurns(now int64) {
 		if part == nil || pos == s.node.Pos || row.Epoch != s.node.Epoch.ID || !s.node.Ledger.Live(now, m.ID) {
 			continue
 		}
-		for r := (varint.VarintReader{Rest: part}); len(r.Rest) > 0; {
+		for r := (decode.VarintReader{Rest: part}); len(r.Rest) > 0; {
 			index, ticket := r.Uint(uint64(len(s.budgets)-1)), r.Uint(ticketMax)
 			to := life{int(r.Uint(uint64(len(s.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
 			if r.Failed || len(s.budgets) == 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // Package adapt finds what a backend takes. While one seems to queue, rows have a part with four
@@ -99,7 +99,7 @@ func (s *Set) appendTracked(now int64, dst []byte) []byte {
 // hearTracked takes in a peer's reports about this listener's backends.
 func (p *pool) hearTracked(now int64, x *peer, part []byte) {
 	for len(part) > 0 {
-		r := varint.VarintReader{Rest: part}
+		r := decode.VarintReader{Rest: part}
 		listener, backend := uint32(r.Fixed(4)), r.Fixed(3)
 		report, rest, ok := adapt.Parse(r.Rest)
 		if !ok {

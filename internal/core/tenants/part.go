@@ -8,9 +8,9 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/decode"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/varint"
 )
 
 // A row's part is a list of classes:
@@ -138,7 +138,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 	if len(t.classes) == 0 || row.Epoch != t.node.Epoch.ID {
 		return
 	}
-	r := varint.VarintReader{Rest: row.Tagged.Part(ledger.TagTenants)}
+	r := decode.VarintReader{Rest: row.Tagged.Part(ledger.TagTenants)}
 	movedHere := false
 	for len(r.Rest) > 0 {
 		c := t.classes[r.Uint(uint64(len(t.classes)-1))]
@@ -157,7 +157,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 }
 
 // read reports whether a tenant of this node has just left the peer.
-func (c *class) read(r *varint.VarintReader, from ledger.NodeID, until int64) (movedHere bool) {
+func (c *class) read(r *decode.VarintReader, from ledger.NodeID, until int64) (movedHere bool) {
 	number := func() int64 { return expand(uint16(r.Fixed(2))) }
 	rate := func() float64 { return units(allocator.Rate(number())) }
 	curve := make(share.Curve, r.Uint(groupsMax))

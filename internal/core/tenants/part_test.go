@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/subak-io/subak/internal/base/decode"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/varint"
 )
 
 // A node allocates from its own curve as its peers read it, so rounding must be idempotent.
@@ -25,7 +25,7 @@ func TestDamagedPartsLeaveABoundedValidState(t *testing.T) {
 	for range 50_000 {
 		part := appendClass(nil, share.Curve{{Demand: 5, Weight: 7}}, []*tenant{{id: epoch.TenantID(r.Uint64())}})
 		part[r.IntN(len(part))] = byte(r.Uint32())
-		c.read(&varint.VarintReader{Rest: part[:len(part)-r.IntN(2)]}, 1, 1)
+		c.read(&decode.VarintReader{Rest: part[:len(part)-r.IntN(2)]}, 1, 1)
 		for _, g := range c.curves[1].curve {
 			if g.Demand < 0 || g.Weight < 0 {
 				t.Fatalf("%x gave %v", part, g)

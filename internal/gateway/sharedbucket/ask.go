@@ -3,8 +3,6 @@ package sharedbucket
 import (
 	"slices"
 	"time"
-
-	"github.com/subak-io/subak/internal/savings"
 )
 
 const (
@@ -28,7 +26,7 @@ type dealer struct {
 	asking           bool
 	ask              Note
 	repeatAt, due    int64
-	held             savings.Held
+	held             Held
 	owes             bool // the peer withholds room for the last gift, until it hears another ask
 	silent, offered  bool
 	offeredClass     int
@@ -189,7 +187,7 @@ func (a *Account) accept(now int64, from string, class int, gift *Note) {
 	}
 	ask := &d.ask
 	d.asking, d.silent, d.owes = false, false, gift.Tokens > 0 || gift.Room > ask.Holds
-	d.held = savings.Held{Room: min(gift.Room, ask.Holds+ask.Room), Until: ask.ID.At + Term}
+	d.held = Held{Room: min(gift.Room, ask.Holds+ask.Room), Until: ask.ID.At + Term}
 	a.resize(now)
 	a.Buckets.Deposit(now, class, min(gift.Tokens, ask.Tokens+ask.Room))
 	if ask.Mood != Spare && gift.Tokens < ask.Tokens+ask.Room {

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/subak-io/subak/internal/varint"
+	"github.com/subak-io/subak/internal/base/decode"
 )
 
 // Kind is what a note does. The numbers are part of the format.
@@ -73,7 +73,7 @@ func (n *Note) Append(dst []byte) []byte {
 
 // Parse decodes untrusted bytes. It skips what follows, so that a later version can add fields.
 func Parse(b []byte) (n Note, ok bool) {
-	r := varint.VarintReader{Rest: b}
+	r := decode.VarintReader{Rest: b}
 	amount := func() int64 { return int64(r.Uint(amountMax)) }
 	n.Kind, n.ID = Kind(r.Uint(math.MaxUint8)), ID{r.Uint(math.MaxUint64), int64(r.Uint(math.MaxUint64))}
 	n.Tokens, n.Room, n.Mood = amount(), amount(), Mood(r.Uint(uint64(Spare)))

@@ -25,7 +25,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/savings"
 )
 
 const (
@@ -53,7 +52,7 @@ func Amount(rate int64, d time.Duration) int64 {
 
 // Terms are what the rest of the core says about a budget.
 type Terms struct {
-	Buckets savings.Buckets
+	Buckets Buckets
 	Self    string
 	Life    uint64
 	Budget  string
@@ -63,7 +62,7 @@ type Terms struct {
 	Whole int64   // the limit of a period, as written
 	All   int64   // the rate of all nodes together
 	Rates []int64 // by class: this node's own rate, which decides its room
-	Least int64   // see savings.Room
+	Least int64   // see Room
 	// Reserve is what fair tenants may have to leave in a bucket.
 	Reserve int64
 	Peers   []Peer // the live ones that may give and take
@@ -82,8 +81,8 @@ type Account struct {
 	filled  int64 // of own; see Fill
 	stowed  bool  // see Stow
 	parts   []int64
-	room    *savings.Room   // in force
-	roomOf  savings.Buckets // that were told it
+	room    *Room   // in force
+	roomOf  Buckets // that were told it
 	dealers []*dealer
 	classes []class
 	pocket  pocket
@@ -99,7 +98,7 @@ type Account struct {
 
 // class is what one class lacks.
 type class struct {
-	savings.Want
+	Want
 	earmark int64
 }
 
@@ -114,7 +113,7 @@ func (a *Account) Configure(now int64, t Terms) {
 	a.Terms, a.own, a.parts = t, 0, make([]int64, len(t.Rates))
 	for k, rate := range t.Rates {
 		if !a.stowed {
-			a.parts[k] = Amount(rate, savings.Depth(t.Period))
+			a.parts[k] = Amount(rate, Depth(t.Period))
 		}
 		a.own += a.parts[k]
 	}
@@ -197,7 +196,7 @@ func (a *Account) size(now int64) int64 {
 
 // resize tells the buckets their room.
 func (a *Account) resize(now int64) {
-	r := savings.Room{Own: a.own - a.withheld(now), Parts: a.parts, Least: a.Least}
+	r := Room{Own: a.own - a.withheld(now), Parts: a.parts, Least: a.Least}
 	for _, d := range a.dealers {
 		if d.holds(now) > 0 {
 			r.Held = append(r.Held, d.held)
@@ -277,7 +276,7 @@ func (a *Account) lacks(now int64, k int) bool {
 
 // small reports whether a call needs no more than an average node keeps.
 func (a *Account) small(goal int64) bool {
-	return goal <= max(Amount(a.All, savings.Depth(a.Period))/int64(1+len(a.Peers))/keptParts, a.Least*2)
+	return goal <= max(Amount(a.All, Depth(a.Period))/int64(1+len(a.Peers))/keptParts, a.Least*2)
 }
 
 // keep returns the tokens that stay for the node's own calls.
@@ -289,13 +288,13 @@ func (a *Account) advise(now int64) {
 	for _, p := range a.Peers {
 		d := a.find(p.Name)
 		if d == nil || !d.silent {
-			room := Amount(p.Rate, savings.Depth(a.Period))
+			room := Amount(p.Rate, Depth(a.Period))
 			most = min(most+room-room/keptRoomParts, amountMax)
 			dry = dry && d != nil && now < d.dryUntil
 		}
 	}
 	for k := range a.classes {
-		a.Buckets.Advise(k, savings.Advice{
+		a.Buckets.Advise(k, Advice{
 			Whole: a.Whole, Period: a.Period, Most: most, Rate: a.Rates[k], All: a.All,
 			Earmark: a.classes[k].earmark, Dry: dry, Lasting: a.smallStrain.lasting(),
 		})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
-	"github.com/subak-io/subak/internal/keys/link"
 )
 
 const (
@@ -32,7 +31,7 @@ const (
 type peer struct {
 	name   string
 	hash   uint64
-	link   *link.Link
+	link   *Link
 	emit   func(wire.Header, []byte)
 	member bool
 
@@ -102,7 +101,7 @@ func hashOf(names ...string) uint64 {
 func (c *cluster) named(name string) *peer {
 	p := c.byName[name]
 	if p == nil && len(c.peers) < peersMost {
-		p = &peer{name: name, hash: hashOf(name), link: link.NewLink(c.Life, c.now), liveAt: c.now}
+		p = &peer{name: name, hash: hashOf(name), link: NewLink(c.Life, c.now), liveAt: c.now}
 		p.emit = func(h wire.Header, body []byte) { c.emit(p, h, body) }
 		c.byName[name], c.peers = p, append(c.peers, p)
 	}

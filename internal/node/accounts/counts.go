@@ -20,7 +20,6 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/model/state"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // counts keeps the allowances' counts on disk. The loop owns it.
@@ -58,7 +57,7 @@ func (c *counts) load(log *slog.Logger) (found durable.Loaded, err error) {
 	if errors.Is(err, state.ErrTorn) {
 		c.stored = nil
 	} else if err != nil {
-		return found, remedy.DataDirError(err)
+		return found, config.DataDirError(err)
 	}
 	if s := (&allowance.Stored{Outdated: true}); c.stored == nil && c.dir.LoadAside(outdatedFile, s) {
 		c.stored = s
@@ -101,7 +100,7 @@ func (c *counts) setAside() error {
 
 func (c *counts) close() (err error) {
 	if c.saveErr != nil {
-		err = remedy.DataDirError(fmt.Errorf("the allowances were not saved, so a restart loses as much as after a crash: %w", c.saveErr))
+		err = config.DataDirError(fmt.Errorf("the allowances were not saved, so a restart loses as much as after a crash: %w", c.saveErr))
 	}
 	if c.dir == nil {
 		return err

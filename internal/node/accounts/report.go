@@ -11,7 +11,6 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/node/bills"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -43,7 +42,7 @@ func (a *Accounts) Usage(ctx context.Context, month string) (*api.TenantUsage, e
 	}
 	all := &api.TenantUsage{
 		Months: append([]string{}, k.parts.Counted()...), Lines: []api.TenantUsageLine{},
-		Nodes: bills.NodesOf(&report), Complete: len(report.Gaps) == 0, Gaps: report.Gaps,
+		Nodes: NodesOf(&report), Complete: len(report.Gaps) == 0, Gaps: report.Gaps,
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(sum.Classes), usage.Class.Compare) {
 		for _, id := range append(sum.Classes[c].Heaviest(), usage.Other) {

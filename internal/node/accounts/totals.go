@@ -12,8 +12,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/remedy"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -91,7 +91,7 @@ func (t *totals) close() error {
 		t.log(level, why, t.store.Detach(month, t.fleeting()))
 	}
 	if err != nil {
-		return remedy.DataDirError(fmt.Errorf("cannot save the tenants' usage; the counts of %d requests went to other nodes, and those of %d to the log: %w",
+		return config.DataDirError(fmt.Errorf("cannot save the tenants' usage; the counts of %d requests went to other nodes, and those of %d to the log: %w",
 			t.given.Load(), t.logged.Load(), err))
 	}
 	return nil

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/remedy"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -119,7 +119,7 @@ func (k *usageKind) addImport(x usage.Import) error {
 func (k *usageKind) Load() (durable.Loaded, error) {
 	found, err := k.Replicator.Load()
 	if err != nil {
-		return found, remedy.DataDirError(err)
+		return found, config.DataDirError(err)
 	}
 	if a := k.accounts; a.deps.hasDisk() {
 		if err := a.totals.store.ImportFiles(); err != nil {
@@ -140,7 +140,7 @@ func (k *usageKind) Save(final bool) error {
 		if err := a.totals.close(); err != nil || partsErr == nil {
 			return err
 		}
-		return remedy.DataDirError(fmt.Errorf("cannot save the tenants' usage: %w", partsErr))
+		return config.DataDirError(fmt.Errorf("cannot save the tenants' usage: %w", partsErr))
 	}
 	err := k.Replicator.Save(false)
 	if !a.InUse() && !k.InUse() && a.totals.failure() == nil {

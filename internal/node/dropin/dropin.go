@@ -23,8 +23,6 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/internal/node"
-	"github.com/subak-io/subak/internal/ratelimit/env"
-	"github.com/subak-io/subak/internal/ratelimit/peers"
 )
 
 // Replica is one process.
@@ -32,8 +30,8 @@ type Replica struct {
 	Config  *config.Config
 	Options node.Options
 
-	settings *env.Settings
-	watch    *peers.PeerWatch
+	settings *Settings
+	watch    *PeerWatch
 	ports    ports
 	diskLock *state.Dir // nil without a disk
 	diskErr  error
@@ -43,7 +41,7 @@ type Replica struct {
 
 // Open reads the environment, and takes the ports that are not the node's.
 func Open(ctx context.Context, environ []string, getenv func(string) string) (*Replica, error) {
-	s, err := env.ReadSettings(environ, thisHost(ctx))
+	s, err := ReadSettings(environ, thisHost(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -51,13 +49,13 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 	if err := name(ctx, s.Config); err != nil {
 		return nil, err
 	}
-	r.watch = peers.NewPeerWatch(r.finder(getenv))
+	r.watch = NewPeerWatch(r.finder(getenv))
 	r.watch.OutOfService = outOfService(getenv)
 	r.Options.Replica.Unready, r.Options.Replica.Apart = r.watch.Unready, r.watch.Apart
 	if err := r.followKey(); err != nil {
 		return nil, err
 	}
-	if s.Peers == env.DiscoveryKubernetes {
+	if s.Peers == DiscoveryKubernetes {
 		r.Options.Replica.Lookup = r.watch.Lookup
 		_, _ = r.watch.Look(ctx) // so that the node's first call finds them; Run reports failures
 	}
@@ -72,7 +70,7 @@ func Open(ctx context.Context, environ []string, getenv func(string) string) (*R
 // searched finds the namespace in a pod's resolv.conf, which it has even without a service account.
 var searched = regexp.MustCompile(`(?m)^search\s+([a-z0-9-]+)\.svc\.`)
 
-func thisHost(ctx context.Context) (h env.Host) {
+func thisHost(ctx context.Context) (h Host) {
 	text, _ := os.ReadFile("/etc/resolv.conf") // without it, this is no pod
 	if m := searched.FindSubmatch(text); m != nil {
 		h.Namespace = string(m[1])
@@ -95,17 +93,17 @@ func name(ctx context.Context, c *config.Config) error {
 	return nil
 }
 
-func (r *Replica) finder(getenv func(string) string) peers.FindPeers {
+func (r *Replica) finder(getenv func(string) string) FindPeers {
 	const remedy = "set SUBAK_PEERS to a name that resolves to all replicas, such as a headless Service, or to none if this is the only one"
-	cannot := func(err error) peers.FindPeers {
-		return func(context.Context) ([]netip.AddrPort, error) { return nil, peers.Lasting{Err: err} }
+	cannot := func(err error) FindPeers {
+		return func(context.Context) ([]netip.AddrPort, error) { return nil, Lasting{Err: err} }
 	}
 	switch r.settings.Peers {
-	case env.DiscoveryUnknown:
+	case DiscoveryUnknown:
 		return cannot(errors.New("SUBAK_PEERS is not set; fix: " + remedy))
-	case env.DiscoveryNone, env.DiscoveryDNS:
-		return peers.PeersInDNS(r.Config.Gossip.Seeds)
-	case env.DiscoveryKubernetes:
+	case DiscoveryNone, DiscoveryDNS:
+		return PeersInDNS(r.Config.Gossip.Seeds)
+	case DiscoveryKubernetes:
 	}
 	api, err := witness.OpenPod(getenv)
 	if err != nil {
@@ -122,7 +120,7 @@ func (r *Replica) finder(getenv func(string) string) peers.FindPeers {
 		}
 		if len(lookalikes) > 0 {
 			ip := slices.MinFunc(slices.Collect(maps.Keys(lookalikes)), netip.Addr.Compare)
-			return found, peers.Lookalike{Workload: lookalikes[ip], At: netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port())}
+			return found, Lookalike{Workload: lookalikes[ip], At: netip.AddrPortFrom(ip, r.Config.Gossip.Listen.Port())}
 		}
 		return found, nil
 	}
@@ -154,7 +152,7 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 		log.Warn("the file of PROMETHEUS_MAPPER_YAML does not exist, so metrics have their default names")
 	}
 	switch {
-	case s.Peers == env.DiscoveryUnknown || s.Peers == env.DiscoveryNone:
+	case s.Peers == DiscoveryUnknown || s.Peers == DiscoveryNone:
 	case s.KeyFrom != "":
 		log.Info("the gossip key is derived from GRPC_SERVER_TLS_KEY, so all replicas need the same file, or else SUBAK_GOSSIP_KEYS")
 	case len(g.Keys) == 0 && g.KeyFile == "":

@@ -12,7 +12,6 @@ import (
 
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // keysKept is how many derived keys a replica holds. The kubelet renews the file at another moment
@@ -35,7 +34,7 @@ func (r *Replica) followKey() error {
 		}
 		key, err := derive(from)
 		if err != nil {
-			return nil, remedy.TLSError("GRPC_SERVER_TLS_KEY", err)
+			return nil, config.TLSError("GRPC_SERVER_TLS_KEY", err)
 		}
 		if len(keys) == 0 || keys[0] != key {
 			keys = slices.Concat([]string{key}, keys[:min(len(keys), keysKept-1)])

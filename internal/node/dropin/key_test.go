@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/ratelimit/env"
 )
 
 func TestARenewedTLSKeyLeavesOldAndNewReplicasAGossipKeyInCommon(t *testing.T) {
@@ -20,7 +19,7 @@ func TestARenewedTLSKeyLeavesOldAndNewReplicasAGossipKeyInCommon(t *testing.T) {
 	}
 	start := func(key string) *Replica {
 		write("EC PRIVATE KEY", key)
-		r := &Replica{Config: config.Default(), settings: &env.Settings{KeyFrom: file}}
+		r := &Replica{Config: config.Default(), settings: &Settings{KeyFrom: file}}
 		if err := r.followKey(); err != nil {
 			t.Fatal(err)
 		}

@@ -16,10 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/ratelimit"
-	"github.com/subak-io/subak/internal/ratelimit/env"
 	"github.com/subak-io/subak/internal/ratelimit/stats"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 const index = `/metrics: metrics for Prometheus
@@ -40,7 +39,7 @@ type port struct {
 	server   http.Server
 }
 
-func (p *ports) open(s *env.Settings) (err error) {
+func (p *ports) open(s *Settings) (err error) {
 	if p.debug.listener, err = net.Listen("tcp", s.Debug); err != nil {
 		return listenError("DEBUG_HOST or DEBUG_PORT", err)
 	}
@@ -63,10 +62,10 @@ func (p *ports) open(s *env.Settings) (err error) {
 }
 
 func listenError(variable string, err error) error {
-	if remedy.ListenFix(err) == "" {
+	if config.ListenFix(err) == "" {
 		return fmt.Errorf("%s: %w", variable, err)
 	}
-	return remedy.ListenError(variable, err)
+	return config.ListenError(variable, err)
 }
 
 func (p *ports) serve(running *sync.WaitGroup, door *ratelimit.Service, node prometheus.Gatherer, apart prometheus.Collector) {

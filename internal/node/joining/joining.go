@@ -22,7 +22,6 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/remedy"
 )
 
 // Deps is what the shell needs of its node. The functions are called on the loop.
@@ -83,7 +82,7 @@ func (l *Shell) Start(stored *ledger.Stored, torn bool) error {
 		case err == nil:
 			return l.deps.Begin(lineage.Start{Record: r, Directory: dir, Stored: stored}, false)
 		case errors.Is(err, epoch.ErrNewer):
-			return remedy.FieldError("cluster.data_dir", err, "start the version that wrote it, or a later one")
+			return config.FieldError("cluster.data_dir", err, "start the version that wrote it, or a later one")
 		}
 		l.hadMemory = true
 		l.deps.Log.Error("starting without memory: the stored epoch cannot be read", "err", err)

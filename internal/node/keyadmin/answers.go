@@ -19,7 +19,6 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/replication"
-	"github.com/subak-io/subak/internal/keys/refused"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
@@ -148,7 +147,7 @@ func whyVoid(e *keylimit.Entry, r *overrides.Record) string {
 	case !keylimit.Override{Allowed: &r.Allowed, Unit: r.Unit}.Fits(e.Unit):
 		return voidUnit
 	}
-	if r.Address != "" && refused.Public(&e.Limit) {
+	if r.Address != "" && Public(&e.Limit) {
 		if spelt, _ := e.Spell(r.Address); spelt != r.Address {
 			return voidAddress
 		}

@@ -24,7 +24,6 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
-	"github.com/subak-io/subak/internal/keys/refused"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
@@ -58,7 +57,7 @@ type Deps struct {
 
 // Desk has the overrides and the refusals of one node.
 type Desk struct {
-	refused.RefusalTracker
+	RefusalTracker
 	deps    Deps
 	began   time.Time
 	inbox   chan inbound

@@ -11,7 +11,6 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
-	"github.com/subak-io/subak/internal/keys/refused"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
@@ -123,7 +122,7 @@ func (d *Desk) withKey(ctx context.Context, action api.KeyAction, s subject, tex
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
 		s.entry, s.name, s.key = s.caller.Rule.Entry, s.caller.Rule.Name, s.caller.Key
-		if len(s.caller.Text) <= refused.AddressMost && strings.ToValidUTF8(s.caller.Text, "") == s.caller.Text {
+		if len(s.caller.Text) <= AddressMost && strings.ToValidUTF8(s.caller.Text, "") == s.caller.Text {
 			s.address = s.caller.Text
 		}
 		if s.caller.Rule.IsDomain() {
@@ -134,7 +133,7 @@ func (d *Desk) withKey(ctx context.Context, action api.KeyAction, s subject, tex
 		if err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
-		if s.key = s.entry.Hash([]byte(spelt)); refused.Public(&s.entry.Limit) {
+		if s.key = s.entry.Hash([]byte(spelt)); Public(&s.entry.Limit) {
 			s.address = spelt
 		}
 		mistake = cmp.Or(d.deps.Tenants().Mistake(&s.entry.Limit, text), s.entry.Mistake(text))

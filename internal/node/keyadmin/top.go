@@ -15,7 +15,6 @@ import (
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
-	"github.com/subak-io/subak/internal/keys/refused"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
@@ -52,7 +51,7 @@ type part struct {
 	Index, Parts uint16
 	Scope        uint32 // of the limit
 	Refusals     int64  // of all its keys; in its first part only
-	keys         []refused.RefusedKey
+	keys         []RefusedKey
 }
 
 // coversRateLimit is a part that says that its sender applies overrides to the limits of ratelimit.
@@ -135,7 +134,7 @@ func decodePart(encoded []byte) (p part, ok bool) {
 	dec := msgpack.NewDecoder(in)
 	err := dec.Decode(&p)
 	for err == nil && in.Len() > 0 && len(p.keys) < keysInPart {
-		var k refused.RefusedKey
+		var k RefusedKey
 		err = dec.DecodeMulti(&k.Hash, &k.Refusals, &k.Address)
 		p.keys = append(p.keys, k)
 	}
@@ -211,7 +210,7 @@ func (d *Desk) askPeers(ctx context.Context) map[string][]part {
 
 // MostRefused implements web.KeyDesk.
 func (d *Desk) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
-	limits, out := d.catalog(), api.RefusedKeys{Minutes: refused.RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
+	limits, out := d.catalog(), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
 	if name != "" && limits.entry(name) == nil {
 		return out, limits.noSuchLimit()
 	}
@@ -263,7 +262,7 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 // sumUp adds the parts of all nodes that are about one limit.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 	l := api.LimitRefused{Name: e.Name, Per: e.KeyWords(), Limit: e.Default.In(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
-	sums, nodes, scope := map[uint64]refused.RefusedKey{}, map[uint64]int{}, e.Scope()
+	sums, nodes, scope := map[uint64]RefusedKey{}, map[uint64]int{}, e.Scope()
 	for _, p := range parts {
 		if p.Scope != scope {
 			continue
@@ -275,7 +274,7 @@ func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 			nodes[k.Hash]++
 		}
 	}
-	for _, k := range refused.MostRefused(slices.Collect(maps.Values(sums)), top) {
+	for _, k := range MostRefused(slices.Collect(maps.Values(sums)), top) {
 		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: k.Address, Empty: k.Hash == e.Hash(nil).ID, Refusals: k.Refusals, Nodes: nodes[k.Hash]}
 		if allowed, _ := e.AllowedFor(e.ByID(k.Hash), ""); allowed != &e.Default {
 			row.Limit = allowed.In(e.Unit)

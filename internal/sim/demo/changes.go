@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/report"
@@ -21,7 +20,7 @@ type step struct {
 	length      time.Duration
 	nodes       []int // nodes that get load, by index in the plan
 	ask         int   // the node that receives the change
-	edit        *nodes.Edit
+	edit        *rig.Edit
 	start       []int // nodes to start first
 	kill        []int // nodes to kill -9 first
 	limit       int64 // in force afterwards, requests/s
@@ -56,12 +55,12 @@ func (p *plan) changesScript(scale float64) []step {
 	split := func(first int64) []int64 { return []int64{10_000 * first, 1_000_000 - 10_000*first} }
 	return []step{
 		{name: "steady", title: "nothing changes", length: seconds(4), nodes: five, limit: limit},
-		{name: "cut", title: "budget cut by half, at fra", length: seconds(5), nodes: five, ask: 1, edit: &nodes.Edit{Limit: half}, limit: half},
-		{name: "restore", title: "budget restored, at iad", length: seconds(5), nodes: five, ask: 2, edit: &nodes.Edit{Limit: limit, Revert: true}, limit: limit},
-		{name: "re-split", title: "classes 60/40 to 30/70, at ams", length: seconds(5), nodes: five, edit: &nodes.Edit{Reserve: split(30)}, limit: limit},
-		{name: "join", title: "jnb starts and is added", length: seconds(7), nodes: five, edit: &nodes.Edit{Roster: six}, start: []int{5}, limit: limit},
-		{name: "remove", title: "gru is removed, at jnb", length: seconds(5), nodes: joined, ask: 5, edit: &nodes.Edit{Roster: joined}, limit: limit},
-		{name: "forget", title: "kill -9 of sin; it is forgotten", length: seconds(9), nodes: joined, ask: 2, edit: &nodes.Edit{Forget: []int{4}}, kill: []int{4}, limit: limit},
+		{name: "cut", title: "budget cut by half, at fra", length: seconds(5), nodes: five, ask: 1, edit: &rig.Edit{Limit: half}, limit: half},
+		{name: "restore", title: "budget restored, at iad", length: seconds(5), nodes: five, ask: 2, edit: &rig.Edit{Limit: limit, Revert: true}, limit: limit},
+		{name: "re-split", title: "classes 60/40 to 30/70, at ams", length: seconds(5), nodes: five, edit: &rig.Edit{Reserve: split(30)}, limit: limit},
+		{name: "join", title: "jnb starts and is added", length: seconds(7), nodes: five, edit: &rig.Edit{Roster: six}, start: []int{5}, limit: limit},
+		{name: "remove", title: "gru is removed, at jnb", length: seconds(5), nodes: joined, ask: 5, edit: &rig.Edit{Roster: joined}, limit: limit},
+		{name: "forget", title: "kill -9 of sin; it is forgotten", length: seconds(9), nodes: joined, ask: 2, edit: &rig.Edit{Forget: []int{4}}, kill: []int{4}, limit: limit},
 		{name: "rest", title: "nothing changes", length: seconds(4), nodes: rest, limit: limit},
 	}
 }

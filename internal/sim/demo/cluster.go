@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -21,7 +20,7 @@ type cluster struct {
 	plan   plan
 	ui     *report.Screen
 	rig    *rig.Rig
-	nodes  *nodes.Cluster // nil until the origin has reported its address
+	nodes  *rig.Cluster // nil until the origin has reported its address
 	origin *origin.Client
 	source *rig.Process
 }
@@ -60,9 +59,9 @@ func (c *cluster) up(ctx context.Context) error {
 }
 
 // startNodes starts the first roster.
-func (c *cluster) startNodes(cfg nodes.ClusterConfig) (err error) {
+func (c *cluster) startNodes(cfg rig.ClusterConfig) (err error) {
 	cfg.Binary = c.opt.Exe
-	c.nodes, err = nodes.NewCluster(c.rig, cfg)
+	c.nodes, err = rig.NewCluster(c.rig, cfg)
 	for i := 0; i < c.plan.founders() && err == nil; i++ {
 		err = c.nodes.Start(i)
 	}
@@ -85,8 +84,8 @@ func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 }
 
 // setup returns the plan's cluster configuration, without the binary.
-func (p *plan) setup(origin string) nodes.ClusterConfig {
-	cfg := nodes.ClusterConfig{
+func (p *plan) setup(origin string) rig.ClusterConfig {
+	cfg := rig.ClusterConfig{
 		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst, Insurance: 10_000 * p.insurance,
 		Tick: p.tick, Term: p.term, Profile: "local",
 	}
@@ -94,10 +93,10 @@ func (p *plan) setup(origin string) nodes.ClusterConfig {
 		cfg.Adapt = adaptSetting
 	}
 	for _, k := range p.classes {
-		cfg.Classes = append(cfg.Classes, nodes.Class{Name: k.name, Reserve: 10_000 * k.percent})
+		cfg.Classes = append(cfg.Classes, rig.Class{Name: k.name, Reserve: 10_000 * k.percent})
 	}
 	for i, n := range p.nodes {
-		cfg.Nodes = append(cfg.Nodes, nodes.ClusterNode{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.founders()})
+		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: n.name, Weight: n.weight, Loopback: n.host, Absent: i >= p.founders()})
 	}
 	return cfg
 }

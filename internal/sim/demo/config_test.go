@@ -8,7 +8,6 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -23,7 +22,7 @@ func parse(t *testing.T, i int) *config.Config {
 		t.Fatal(err)
 	}
 	defer r.Close(0)
-	c, err := nodes.NewCluster(r, cfg)
+	c, err := rig.NewCluster(r, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

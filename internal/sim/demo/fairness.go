@@ -8,10 +8,9 @@ import (
 	"sync"
 	"time"
 
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/report"
-	"github.com/subak-io/subak/internal/sim/tokens"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // The times of the scene with a greedy team. Options.Scale shortens only its length: the buckets
@@ -19,13 +18,13 @@ import (
 const sceneWarmup, sceneLength = 30 * time.Second, 90 * time.Second
 
 // compare plays a scene on two new clusters at once: with its greedy team, and without.
-func compare(ctx context.Context, opt Options, scene tokens.Scene) (c tokens.Comparison, err error) {
+func compare(ctx context.Context, opt Options, scene Scene) (c Comparison, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	alone := scene
 	alone.GreedyRegions = 0
 	var both sync.WaitGroup
-	for result, scene := range map[*tokens.GatewayResult]tokens.Scene{&c.With: scene, &c.Without: alone} {
+	for result, scene := range map[*GatewayResult]Scene{&c.With: scene, &c.Without: alone} {
 		var g gateways
 		defer g.close()
 		if err := g.startForScene(opt); err != nil {
@@ -48,20 +47,20 @@ func (g *gateways) startForScene(opt Options) error {
 	if err := g.prepare(opt, report.NewScreen(io.Discard, true)); err != nil {
 		return err
 	}
-	account := provider.New(provider.Limits{Requests: tokens.RequestsPerMinute, Tokens: tokens.TokensPerMinute})
-	account.PerToken = tokens.PerToken
+	account := provider.New(provider.Limits{Requests: RequestsPerMinute, Tokens: TokensPerMinute})
+	account.PerToken = PerToken
 	address, err := g.deploy(0, account)
 	if err != nil {
 		return err
 	}
-	return g.startWith(address, func(n nodes.ClusterNode) string { return tokens.ScenePolicy(n.Proxy, address) })
+	return g.startWith(address, func(n rig.ClusterNode) string { return ScenePolicy(n.Proxy, address) })
 }
 
-func (g *gateways) perform(ctx context.Context, scene tokens.Scene) (r tokens.GatewayResult, err error) {
+func (g *gateways) perform(ctx context.Context, scene Scene) (r GatewayResult, err error) {
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()
 	if err = g.awaitReady(ctx); err == nil {
-		r, err = scene.Perform(ctx, tokens.Stage{Gateways: g.proxies(), Account: g.accounts[0], Transport: transport})
+		r, err = scene.Perform(ctx, Stage{Gateways: g.proxies(), Account: g.accounts[0], Transport: transport})
 	}
 	return r, cmp.Or(g.nodes.Crashed(), err)
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -140,7 +139,7 @@ func (w *watcher) scene(phase int, end time.Duration) scene {
 	}
 	var total api.ShareTotal
 	for i, n := range w.nodes {
-		b := nodes.Budget(&n.status)
+		b := rig.Budget(&n.status)
 		ns := nodeScene{name: w.plan.nodes[i].name, share: b.Share, admitted: n.rate()}
 		for _, class := range b.Classes {
 			ns.demand += class.Demand

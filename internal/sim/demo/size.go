@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/machine"
 	"github.com/subak-io/subak/internal/sim/report"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // The limits that the demo chooses from, in requests/s. Below limitLeast, chance decides how
@@ -31,7 +31,7 @@ const (
 // a second can play p, or limitLeast.
 func fittingLimit(p *plan, carries int64) int64 {
 	for limit := int64(limitMost); limit > limitLeast; limit -= limitStep {
-		work := machine.MachineWork{Offered: limit * offeredMost / 100, Admitted: limit, Nodes: len(p.nodes), Tick: p.tick}
+		work := rig.MachineWork{Offered: limit * offeredMost / 100, Admitted: limit, Nodes: len(p.nodes), Tick: p.tick}
 		if work.Need() <= carries*usable/100 {
 			return limit
 		}
@@ -47,7 +47,7 @@ func playSized(ctx context.Context, opt Options, ui *report.Screen, planFor func
 ) (*cluster, error) {
 	plays := 1
 	if opt.Limit == 0 {
-		m, err := machine.MeasureMachine(ctx, measureFor)
+		m, err := rig.MeasureMachine(ctx, measureFor)
 		if err != nil {
 			return nil, fmt.Errorf("demo: %w", err)
 		}

@@ -12,11 +12,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/rig"
-	"github.com/subak-io/subak/internal/sim/tokens"
 )
 
 // TokensResult is the outcome of [RunTokens].
@@ -26,10 +24,10 @@ type TokensResult struct {
 	Bill api.Usage `json:"bill"`
 	// Real is the scene with a greedy team, measured on processes. Simulated is an hour of it in
 	// virtual time, in which the tokens saved at the start hardly count.
-	Real      tokens.Comparison `json:"real"`
-	Simulated tokens.Comparison `json:"simulated"`
-	Claims    []report.Claim    `json:"claims"`
-	OK        bool              `json:"ok"`
+	Real      Comparison     `json:"real"`
+	Simulated Comparison     `json:"simulated"`
+	Claims    []report.Claim `json:"claims"`
+	OK        bool           `json:"ok"`
 }
 
 const (
@@ -45,19 +43,19 @@ func RunTokens(ctx context.Context, opt Options) (r TokensResult, err error) {
 		return r, err
 	}
 	ui := report.NewScreen(opt.progress(), true)
-	ui.Say("subak demo: %d regions share two deployments of %s tokens a minute (seed %d)", tokens.Regions, comma(tokens.TokensPerMinute), opt.Seed)
+	ui.Say("subak demo: %d regions share two deployments of %s tokens a minute (seed %d)", Regions, comma(TokensPerMinute), opt.Seed)
 	var g gateways
 	defer g.close()
 	if err := g.start(ctx, opt, ui); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
 	}
-	tour := tokens.Tour{Gateways: g.proxies(), Deployments: g.accounts, Bill: g.bill, Say: ui.Say, Rand: rand.New(rand.NewPCG(opt.Seed, 0))}
+	tour := Tour{Gateways: g.proxies(), Deployments: g.accounts, Bill: g.bill, Say: ui.Say, Rand: rand.New(rand.NewPCG(opt.Seed, 0))}
 	r.Bill, r.Claims, err = tour.Play(ctx)
 	if err = cmp.Or(g.nodes.Crashed(), err); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
 	}
-	scene := tokens.Scene{Seed: opt.Seed, Warmup: sceneWarmup, Length: time.Duration(opt.Scale * float64(sceneLength)).Round(time.Second), GreedyRegions: 2}
-	ui.Say("7. In a new cluster, team %s has no dollar limit and calls without pause. A second cluster runs without that team.", tokens.GreedyTeam)
+	scene := Scene{Seed: opt.Seed, Warmup: sceneWarmup, Length: time.Duration(opt.Scale * float64(sceneLength)).Round(time.Second), GreedyRegions: 2}
+	ui.Say("7. In a new cluster, team %s has no dollar limit and calls without pause. A second cluster runs without that team.", GreedyTeam)
 	ui.Say("   The buckets fill for %.0f s, and the calls take %.0f s.", scene.Warmup.Seconds(), scene.Length.Seconds())
 	if r.Real, err = compare(ctx, opt, scene); err != nil {
 		return r, fmt.Errorf("demo: %w", err)
@@ -106,12 +104,12 @@ type gateways struct {
 
 func (g *gateways) prepare(opt Options, ui *report.Screen) (err error) {
 	p := script(limitMost, 1) // for its nodes and timing; the policy replaces its budget
-	p.nodes = p.nodes[:tokens.Regions]
+	p.nodes = p.nodes[:Regions]
 	g.cluster, err = newCluster(opt, ui, p)
 	return err
 }
 
-func (g *gateways) startWith(origin string, policy func(nodes.ClusterNode) string) error {
+func (g *gateways) startWith(origin string, policy func(rig.ClusterNode) string) error {
 	cfg := g.plan.setup(origin)
 	cfg.Policy = policy
 	for i := range cfg.Nodes {
@@ -127,13 +125,13 @@ func (g *gateways) start(ctx context.Context, opt Options, ui *report.Screen) (e
 	key := rig.NewKey()
 	var addresses [2]string
 	for i := range addresses {
-		account := provider.New(provider.Limits{Tokens: tokens.TokensPerMinute})
+		account := provider.New(provider.Limits{Tokens: TokensPerMinute})
 		account.Key, account.PerToken = key, 200*time.Microsecond
 		if addresses[i], err = g.deploy(i, account); err != nil {
 			return err
 		}
 	}
-	teamKeys, err := g.rig.Write("teams.txt", tokens.TeamKeys())
+	teamKeys, err := g.rig.Write("teams.txt", TeamKeys())
 	if err != nil {
 		return err
 	}
@@ -141,10 +139,10 @@ func (g *gateways) start(ctx context.Context, opt Options, ui *report.Screen) (e
 	if err != nil {
 		return err
 	}
-	if err := g.startWith(addresses[0], func(n nodes.ClusterNode) string { return tokens.Gateway(n.Proxy, teamKeys, providerKey, addresses) }); err != nil {
+	if err := g.startWith(addresses[0], func(n rig.ClusterNode) string { return Gateway(n.Proxy, teamKeys, providerKey, addresses) }); err != nil {
 		return err
 	}
-	ui.Say("\n%s", tokens.Gateway(g.nodes.Node(0).Proxy, "teams.txt", "provider.key", addresses))
+	ui.Say("\n%s", Gateway(g.nodes.Node(0).Proxy, "teams.txt", "provider.key", addresses))
 	return g.awaitReady(ctx)
 }
 

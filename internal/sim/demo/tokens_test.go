@@ -8,13 +8,12 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/report"
-	"github.com/subak-io/subak/internal/sim/tokens"
 )
 
 func TestTheJSONOfTheGatewayHasAllThatItWasReleasedWith(t *testing.T) {
-	scene := func(used int64) tokens.Comparison {
-		r := tokens.GatewayResult{Seconds: 60, Teams: map[string]tokens.Team{"batch": {Calls: 1, Tokens: used, Refusals: 2, WaitSeconds: 3}}}
-		return tokens.Comparison{With: r, Without: r}
+	scene := func(used int64) Comparison {
+		r := GatewayResult{Seconds: 60, Teams: map[string]Team{"batch": {Calls: 1, Tokens: used, Refusals: 2, WaitSeconds: 3}}}
+		return Comparison{With: r, Without: r}
 	}
 	var out bytes.Buffer
 	r := TokensResult{Real: scene(50_000), Simulated: scene(99_000), Claims: []report.Claim{report.AtMost("of the tour", 0, 0)}}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
 	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // asker is the part of [api.Client] that a watcher needs.
@@ -115,7 +115,7 @@ func (w *watcher) take(begin, end time.Duration, answers []*api.Status) {
 			taken := w.taken(s, begin, end)
 			w.answeredLocked(n, s, taken, end)
 			p.begin = min(p.begin, taken)
-			total.Add(nodes.Budget(s))
+			total.Add(rig.Budget(s))
 		} else if !n.down {
 			p.complete = false
 		}
@@ -139,7 +139,7 @@ func (w *watcher) taken(s *api.Status, begin, end time.Duration) time.Duration {
 
 // answeredLocked records a snapshot, given when it was taken and when it was received.
 func (w *watcher) answeredLocked(n *nodeWatch, s *api.Status, taken, at time.Duration) {
-	b := nodes.Budget(s)
+	b := rig.Budget(s)
 	var admitted uint64
 	for _, c := range b.Classes {
 		admitted += c.Admitted

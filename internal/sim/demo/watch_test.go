@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
-	nodes "github.com/subak-io/subak/internal/sim/cluster"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // answer is a status with the figures a watcher reads.
 func answer(uptime, share float64, admitted uint64) *api.Status {
 	return &api.Status{Ready: true, Uptime: uptime, Budgets: []api.Budget{
 		{Name: "other", Share: 1e9},
-		{Name: nodes.BudgetName, Base: 100, Ceiling: 100, Share: share, Classes: []api.Class{{Admitted: admitted}, {Admitted: 1}}},
+		{Name: rig.BudgetName, Base: 100, Ceiling: 100, Share: share, Classes: []api.Class{{Admitted: admitted}, {Admitted: 1}}},
 	}}
 }
 

@@ -6,7 +6,6 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/subak-io/subak/allocator/steer"
-	"github.com/subak-io/subak/internal/sim/routing/network"
 )
 
 // Placement is where the optimum sends a network's mean demand.
@@ -36,7 +35,7 @@ type LocationSplit struct {
 }
 
 // Place sheds the demand that the backends cannot carry, and solves for the rest.
-func Place(n *network.Network) (*Placement, error) {
+func Place(n *Network) (*Placement, error) {
 	p := n.Problem()
 	out := &Placement{Demand: n.Demand(), Admitted: min(n.Demand(), steer.Admissible(p.Backends))}
 	floats.Scale(out.Admitted/out.Demand, p.Rate)

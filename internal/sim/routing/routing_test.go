@@ -11,7 +11,6 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/subak-io/subak/allocator/steer"
-	"github.com/subak-io/subak/internal/sim/routing/network"
 )
 
 func scenario(name string) Scenario {
@@ -35,7 +34,7 @@ func TestNodesStayNearTheOptimumInEveryScenario(t *testing.T) {
 		scenarios = scenarios[:1]
 	}
 	for _, s := range scenarios {
-		for _, r := range run(t, Case{s, network.Cities(), 200, 1}, ours()).Results {
+		for _, r := range run(t, Case{s, Cities(), 200, 1}, ours()).Results {
 			if r.Ratio < 1 || r.Ratio > 1.10 || r.Overload > 3 || r.Refused > 0.001 {
 				t.Errorf("%s, %s: ratio %.3f, %d ticks of overload, refused %g", s.Name, r.Method, r.Ratio, r.Overload, r.Refused)
 			}
@@ -44,7 +43,7 @@ func TestNodesStayNearTheOptimumInEveryScenario(t *testing.T) {
 }
 
 func TestOverloadEndsWhenRowsArriveThoughTheBudgetIsAlwaysFull(t *testing.T) {
-	n, _, err := network.Input{Demand: "150%"}.Load()
+	n, _, err := Input{Demand: "150%"}.Load()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +55,7 @@ func TestOverloadEndsWhenRowsArriveThoughTheBudgetIsAlwaysFull(t *testing.T) {
 }
 
 func TestRunsRepeatAndNoMethodBeatsTheOptimumOrLosesTraffic(t *testing.T) {
-	c := Case{scenario("loss"), network.Cities(), 20, 1}
+	c := Case{scenario("loss"), Cities(), 20, 1}
 	c.Network.Locations[0].RTT[slices.Index(c.Network.Places, "fra")] = math.Inf(1)
 	c.Network.Locations[1].Demand = 0
 	first := run(t, c, Methods())
@@ -115,13 +114,13 @@ func TestTheLargeNetworkHasAnOptimum(t *testing.T) {
 func TestARunCanBeInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Run(ctx, Case{scenario("steady"), network.Cities(), 20, 1}, ours(), 2); !errors.Is(err, context.Canceled) {
+	if _, err := Run(ctx, Case{scenario("steady"), Cities(), 20, 1}, ours(), 2); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
 }
 
-func sixtyLocations() *network.Network {
-	n := network.LargeNetwork()
+func sixtyLocations() *Network {
+	n := LargeNetwork()
 	n.Locations, n.Backends = n.Locations[:60], n.Backends[:4]
 	for i := range n.Locations {
 		n.Locations[i].Demand = n.Capacity() * 0.7 / 60
@@ -148,7 +147,7 @@ func TestNodesThatShareASolutionRouteAsNodesThatEachFindIt(t *testing.T) {
 // A node's step reads the rows of all locations, so the steps of a tick must not grow with them.
 func TestALargeNetworkTakesAFixedNumberOfStepsEachTick(t *testing.T) {
 	for name, want := range map[string]int{"flash": 1, "loss": lossyViews} {
-		w := newWorld(Case{scenario(name), network.LargeNetwork(), 20, 1}, 2, 1)
+		w := newWorld(Case{scenario(name), LargeNetwork(), 20, 1}, 2, 1)
 		if r, _ := newNodes(steer.Market)(w).(*nodes); len(r.nodes) != want {
 			t.Errorf("%s: %d steps, want %d", name, len(r.nodes), want)
 		}

@@ -16,7 +16,6 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/subak-io/subak/allocator/steer"
-	"github.com/subak-io/subak/internal/sim/routing/network"
 )
 
 // Tick is the length of a tick in seconds, as in a node by default.
@@ -25,14 +24,14 @@ const Tick = 0.2
 // Case is a scenario on a network, run with the seeds from 1 to Seeds.
 type Case struct {
 	Scenario
-	Network *network.Network `json:"-"`
-	Ticks   int              `json:"ticks"`
-	Seeds   int              `json:"seeds"`
+	Network *Network `json:"-"`
+	Ticks   int      `json:"ticks"`
+	Seeds   int      `json:"seeds"`
 }
 
 // LargeCase returns the flash crowds on 330 locations and 20 backends.
 func LargeCase() Case {
-	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, network.LargeNetwork(), 100, 1}
+	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, LargeNetwork(), 100, 1}
 }
 
 // Result is how one method did in one case.

@@ -9,7 +9,6 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/subak-io/subak/allocator/steer"
-	"github.com/subak-io/subak/internal/sim/routing/network"
 )
 
 // Scenario is something that happens to a network.
@@ -17,7 +16,7 @@ type Scenario struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
 	// event changes the network as it is at a part of the run, from 0 to 1.
-	event func(p *steer.Problem, n *network.Network, at float64)
+	event func(p *steer.Problem, n *Network, at float64)
 	// noise is the relative error of a measured latency, and loss the part of the rows that is lost.
 	noise, loss float64
 }
@@ -37,14 +36,14 @@ func Scenarios() []Scenario {
 
 func during(at float64) bool { return at >= 1.0/3 && at < 2.0/3 }
 
-func day(p *steer.Problem, n *network.Network, at float64) {
+func day(p *steer.Problem, n *Network, at float64) {
 	for i, l := range n.Locations {
 		p.Rate[i] *= 1 + 0.4*math.Sin(2*math.Pi*(at+l.UTC/24))
 	}
 }
 
 // crowds raises the demand around the largest backend, and later around the smallest.
-func crowds(p *steer.Problem, _ *network.Network, at float64) {
+func crowds(p *steer.Problem, _ *Network, at float64) {
 	var center int
 	switch int(5 * at) {
 	case 1:
@@ -60,13 +59,13 @@ func crowds(p *steer.Problem, _ *network.Network, at float64) {
 	}
 }
 
-func halfLost(p *steer.Problem, _ *network.Network, at float64) {
+func halfLost(p *steer.Problem, _ *Network, at float64) {
 	if during(at) {
 		p.Backends[floats.MaxIdx(capacities(p))].Capacity /= 2
 	}
 }
 
-func slowLink(p *steer.Problem, _ *network.Network, at float64) {
+func slowLink(p *steer.Problem, _ *Network, at float64) {
 	if during(at) {
 		largest := floats.MaxIdx(capacities(p))
 		for _, routes := range p.Delay {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/subak-io/subak/internal/sim/machine"
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Find looks at the cores that this process may use.
@@ -43,7 +43,7 @@ func Pin(cores, path string, args []string) error {
 	if err := unix.SchedSetaffinity(0, &set); err != nil {
 		return fmt.Errorf("bind to cores %s: %w", cores, err)
 	}
-	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, machine.Priority) // best effort
+	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, rig.Priority) // best effort
 	if path, err = exec.LookPath(path); err != nil {
 		return err
 	}

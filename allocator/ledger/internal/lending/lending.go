@@ -12,7 +12,6 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/entitlement"
 	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
-	"github.com/subak-io/subak/allocator/ledger/internal/market"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 	"github.com/subak-io/subak/allocator/ledger/internal/persist"
@@ -30,7 +29,7 @@ type Desk struct {
 	tenure *entitlement.Tenure
 
 	// Scratch.
-	market  market.Market
+	market  Market
 	plan    []loanbook.Planned
 	loans   []model.Loan
 	lenders []int // roster positions

@@ -1,0 +1,130 @@
+package lending
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/model"
+)
+
+// This part turns the targets of one budget into loans, changing as few of the present
+// ones as it can (rule "deterministic"). Nodes are roster positions here. Its results only
+// advise: no loan that it asks for can break the budget. A Market has one owner.
+
+// Market is the scratch of one settlement. Call Reset, then Join for every live node, Add
+// for every loan between them, then EndNeedless and Match.
+type Market struct {
+	live     []bool
+	surplus  []allocator.Rate // what a node has above its target
+	need     []allocator.Rate // what a node lacks to its target
+	in, lent []allocator.Rate
+	loans    [][]model.Loan // by lender, sorted by borrower
+}
+
+// Reset empties the market for a roster of n.
+func (m *Market) Reset(n int) {
+	m.live = model.Sized(m.live, n)
+	m.surplus = model.Sized(m.surplus, n)
+	m.need = model.Sized(m.need, n)
+	m.in = model.Sized(m.in, n)
+	m.lent = model.Sized(m.lent, n)
+	for len(m.loans) < n {
+		m.loans = append(m.loans, nil)
+	}
+	for i := range m.loans {
+		m.loans[i] = m.loans[i][:0]
+	}
+}
+
+// Join enters the live node i.
+func (m *Market) Join(i int, ceiling, target allocator.Rate) {
+	m.live[i], m.surplus[i], m.need[i] = true, max(0, ceiling-target), max(0, target-ceiling)
+}
+
+// Live reports whether i has joined.
+func (m *Market) Live(i int) bool { return m.live[i] }
+
+// Need returns what i lacks to its target.
+func (m *Market) Need(i int) allocator.Rate { return m.need[i] }
+
+// Loans returns the loans of lender i, sorted by borrower. Some may be of nothing.
+func (m *Market) Loans(i int) []model.Loan { return m.loans[i] }
+
+// Add enters amount from lender i to borrower j.
+func (m *Market) Add(i, j int, amount allocator.Rate) {
+	m.in[j] = model.AddSat(m.in[j], amount)
+	m.lent[i] = model.AddSat(m.lent[i], amount)
+	list := m.loans[i]
+	x := len(list)
+	for x > 0 && list[x-1].To >= j {
+		x--
+	}
+	if x < len(list) && list[x].To == j {
+		list[x].Amount = model.AddSat(list[x].Amount, amount)
+		return
+	}
+	m.loans[i] = slices.Insert(list, x, model.Loan{To: j, Amount: amount})
+}
+
+// EndNeedless ends the loans that the borrower does not need or the lender cannot spare.
+func (m *Market) EndNeedless() {
+	m.takeBack()
+	m.recall()
+}
+
+// reduce takes amount off the x-th loan of lender i.
+func (m *Market) reduce(i, x int, amount allocator.Rate) {
+	p := &m.loans[i][x]
+	p.Amount -= amount
+	m.in[p.To] -= amount
+	m.lent[i] -= amount
+}
+
+// takeBack ends loans to borrowers that have more than they need: first for
+// lenders that lent more than their surplus, then for all.
+func (m *Market) takeBack() {
+	for _, onlyOver := range [...]bool{true, false} {
+		//mutant:deterministic shuffle
+		for i := range m.lent {
+			for x := range m.loans[i] {
+				p := m.loans[i][x]
+				take := min(m.in[p.To]-m.need[p.To], p.Amount)
+				if onlyOver {
+					take = min(take, m.lent[i]-m.surplus[i])
+				}
+				if take > 0 {
+					m.reduce(i, x, take)
+				}
+			}
+		}
+	}
+}
+
+// recall ends loans of lenders that need the capacity themselves, the last
+// borrower first.
+func (m *Market) recall() {
+	for i := range m.lent {
+		for x := len(m.loans[i]) - 1; x >= 0; x-- {
+			if take := min(m.lent[i]-m.surplus[i], m.loans[i][x].Amount); take > 0 {
+				m.reduce(i, x, take)
+			}
+		}
+	}
+}
+
+// Match pairs what surplus is left with what need is left, in roster order (the
+// north-west corner), as far as the lender self.
+func (m *Market) Match(self int) {
+	j := 0
+	for i := 0; i <= self; i++ {
+		for left := m.surplus[i] - m.lent[i]; left > 0 && j < len(m.need); {
+			t := min(left, m.need[j]-m.in[j])
+			if t <= 0 {
+				j++
+				continue
+			}
+			m.Add(i, j, t)
+			left -= t
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/adapt"
+)
+
+var seeds = flag.Uint64("seeds", 0, "play every scenario with so many seeds at 1, 5 and 50 nodes, and not only some once at 5")
+
+// quick names the scenarios that are played without -seeds.
+var quick = []string{
+	"throttles at 40 %", "throttles at 40 %, with headers", "loses two thirds of its workers", "three times slower",
+	"300 ms farther, no queue", "healthy", "throttles ten tenants alike", "refuses everything for a while", "a model with headers at 60 calls a minute",
+	"overloaded for ten minutes", "twelve workers, slower", "from 50 ms to 60 s", "from 50 ms to 60 s, at 60 calls a minute",
+	"a heavy tail", "under a millisecond, the machine stalls", "a third of the requests become slow by nature",
+	"one tenant of five is refused", "throttles at 8/s, after a quiet time",
+	"states one window to ten tenants", "throttles a heavy tenant and a light one alike",
+}
+
+// claim bounds a result. A bound of 0 is not checked.
+type claim struct {
+	used, refused, latency, back, lowered float64
+	fifty                                 *claim // what holds instead at 50 nodes
+}
+
+func (c claim) check(t *testing.T, s Scenario) {
+	sizes := []int{5}
+	if *seeds > 0 && s.RestartEvery == 0 && s.Blind == 0 {
+		sizes = []int{1, 5, 50}
+	}
+	for _, nodes := range sizes {
+		if nodes == 50 && c.fifty != nil {
+			c = *c.fifty
+		}
+		for seed := range max(*seeds, 1) {
+			r := Run(s, Subak, nodes, seed+1)
+			above := func(got, most float64) bool { return most > 0 && got > most }
+			if r.Used < c.used || above(r.Refused, c.refused) || above(r.Latency, c.latency) || above(r.Lowered, c.lowered) ||
+				s.End > s.Recovery && above(r.Back, c.back) || r.Highest > 1 {
+				t.Errorf("%s, %d nodes, seed %d: %s; want %+v", s.Name, nodes, seed+1, r.words(), c)
+			}
+		}
+	}
+}
+
+func (r Result) words() string {
+	return fmt.Sprintf("used %.3f, refused %.4f, latency %.2f, back %g, lowered %.4f", r.Used, r.Refused, r.Latency, r.Back, r.Lowered)
+}
+
+func named(name string) Scenario {
+	all := All()
+	return all[slices.IndexFunc(all, func(s Scenario) bool { return s.Name == name })]
+}
+
+// checkAll holds the scenarios to a claim, except those that have their own.
+func checkAll(t *testing.T, scenarios []Scenario, usual claim, own map[string]claim) {
+	t.Parallel()
+	for _, s := range scenarios {
+		if *seeds == 0 && !slices.Contains(quick, s.Name) {
+			continue
+		}
+		if c, ok := own[s.Name]; ok {
+			c.check(t, s)
+		} else {
+			usual.check(t, s)
+		}
+	}
+}
+
+// Real processes must reach 95 % used with 3 % or 0.5 % refused, 90 % used at twice the latency,
+// and 15 s. These claims leave them a margin.
+func TestTheComparedScenariosLeaveAMargin(t *testing.T) {
+	checkAll(t, Compared(), claim{used: 0.94, latency: 1.8, back: 13}, map[string]claim{
+		"throttles at 40 %":               {used: 0.98, refused: 0.015, back: 13},
+		"throttles at 40 %, with headers": {used: 0.98, refused: 0.002, back: 13},
+		"300 ms farther, no queue":        {lowered: 0.01},
+		"healthy":                         {lowered: 1e-9}, // nothing is probed, so no client fails for it
+	})
+}
+
+func TestThrottlingIsFollowed(t *testing.T) {
+	thin := claim{used: 0.95, refused: 0.03, back: 15, fifty: &claim{used: 0.95, refused: 0.04, back: 16}} // 2/s at each of fifty
+	checkAll(t, Throttling(), claim{used: 0.95, refused: 0.03, back: 15}, map[string]claim{
+		// These fall short, as the reference says.
+		"throttles at 80/s, traffic is uneven":         thin,
+		"throttles, a fifth of the limit is asked for": thin,
+		"a short queue, then 503":                      {used: 0.92, refused: 0.03, back: 15},
+		"throttles at 8/s, after a quiet time":         {used: 0.8, refused: 0.1, back: 35, fifty: &claim{used: 0.6, refused: 0.22}},
+		"refuses everything for a while":               {back: 15},
+		"a model at 600 calls a minute":                {used: 0.95, refused: 0.08},
+		"throttles, in a partition":                    {used: 0.95, refused: 0.05, back: 15},
+	})
+}
+
+func TestHeadersSpareTheRefusals(t *testing.T) {
+	checkAll(t, Stating(), claim{used: 0.95, refused: 0.005, back: 15}, nil)
+}
+
+func TestQueuesAreKeptShortAndTheBaselineDoesNotCreep(t *testing.T) {
+	checkAll(t, Queueing(), claim{used: 0.9, latency: 2, back: 15}, map[string]claim{
+		"four of twelve workers are left": {used: 0.9, latency: 2, back: 15, fifty: &claim{used: 0.9, latency: 2.4, back: 15}}, // as the reference says
+	})
+}
+
+func TestAHealthyOriginLosesUnderOnePercent(t *testing.T) {
+	checkAll(t, Healthy(), claim{lowered: 0.01}, map[string]claim{
+		"one tenant of five is refused":            {lowered: 0.001},
+		"one request in 20 is refused at any rate": {lowered: 0.03}, // until that is found out
+	})
+}
+
+func TestAQuotaForEachCallerLowersNothing(t *testing.T) {
+	t.Parallel()
+	for _, s := range PerCaller() {
+		claim{lowered: 0.01}.check(t, s)
+	}
+}
+
+func TestFiftyNodesDoAsOneAndBetterThanIndependentRules(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"throttles at 40 %", "loses two thirds of its workers"} {
+		s := named(name)
+		s.Event, s.Recovery, s.End = 5, 45, 45
+		one, fifty := Run(s, Subak, 1, 1), Run(s, Subak, 50, 1)
+		if math.Abs(one.Used-fifty.Used) > 0.05 || math.Abs(one.Refused-fifty.Refused) > 0.01 || fifty.Apart > 0.03 {
+			t.Errorf("%s: one node %s; fifty %s, %.3f apart", name, one.words(), fifty.words(), fifty.Apart)
+		}
+		for _, rule := range []Rule{Fixed, AIMD, Envoy, AWS} {
+			// Each of them is clearly worse in something.
+			if r := Run(s, rule, 50, 1); r.Used > fifty.Used-0.03 && r.Refused < fifty.Refused+0.02 && r.Latency < 1.25*fifty.Latency {
+				t.Errorf("%s: %s has %s, and Subak %s", name, rule, r.words(), fifty.words())
+			}
+		}
+	}
+}
+
+// One run has only a few probes, which move its median by more than the number of nodes does.
+func TestFiftyNodesKeepTheLatencyOfOne(t *testing.T) {
+	t.Parallel()
+	runs := max(*seeds*3, 2)
+	for _, name := range []string{"loses two thirds of its workers", "three times slower"} {
+		var one, fifty float64
+		for seed := range runs {
+			one, fifty = one+Run(named(name), Subak, 1, seed+1).Latency, fifty+Run(named(name), Subak, 50, seed+1).Latency
+		}
+		if math.Abs(fifty/one-1) > 0.05 {
+			t.Errorf("%s: %.2f times the unloaded latency at one node, and %.2f at fifty", name, one/float64(runs), fifty/float64(runs))
+		}
+	}
+}
+
+func TestALatencySettingFindsAQueueThatWasThereFromTheStart(t *testing.T) {
+	s := usual("a standing queue", func(s *Scenario, o *Origin) { o.Workers, o.Backlog, s.Event = 40, 100, 0 })
+	s.Latency = 200 * time.Millisecond
+	claim{used: 0.9, latency: 2}.check(t, s)
+}
+
+func TestALyingOriginIsBelievedOnlyWithinBounds(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for name, said := range map[string]adapt.Said{
+		"refuses all, for a year": {RetryAfter: year},
+		"has nothing left":        {Requests: adapt.Quota{Known: true, Limit: 10, Reset: year, Fixed: true}},
+		"has an empty bucket":     {Requests: adapt.Quota{Known: true, Limit: math.MaxInt64}},
+		"has more than all":       {Requests: adapt.Quota{Known: true, Limit: 1, Remaining: math.MaxInt64, Reset: 1, Fixed: true}},
+		"is loaded beyond all":    {Utilization: math.MaxInt64},
+	} {
+		s := usual(name, func(s *Scenario, o *Origin) {
+			o.Says, s.Limit, s.Recovery, s.End = &said, 100, 300, 420
+			o.Refuses = func(int, *rand.Rand) bool { return strings.HasPrefix(name, "refuses") }
+		})
+		r := Run(s, Subak, 3, 1)
+		paused := 0
+		for _, second := range r.Seconds[:300] {
+			if second.State.Why == adapt.Paused {
+				paused++
+			}
+		}
+		if r.Highest > 1 || r.LongestUnder > adapt.MaxPause.Seconds()+1 || paused > 180 || r.Back > 100 {
+			t.Errorf("%s: highest factor %g, %.1f s under the minimum at once, %d s of 300 in all, back after %g s", name, r.Highest, r.LongestUnder, paused, r.Back)
+		}
+	}
+}

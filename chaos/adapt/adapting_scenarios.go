@@ -1,0 +1,172 @@
+package main
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+)
+
+// usual returns a limit of 1,000/s before an origin that takes 1,200/s, until change is applied
+// to it for 80 s. Clients ask for half as much again as the limit.
+func usual(name string, change func(*Scenario, *Origin)) Scenario {
+	well := Origin{Workers: 120, Service: 0.1, Network: 0.02, Spread: logNormal(0.5)}
+	s := Scenario{Name: name, Before: well, During: well, Event: 10, Settle: 20, Recovery: 90, End: 115, Limit: 1000, Demand: 1.5}
+	change(&s, &s.During)
+	return s
+}
+
+// steady returns an origin without limits that never changes, judged from the start.
+func steady(name string, limit, length float64, o Origin) Scenario {
+	return Scenario{Name: name, Before: o, During: o, Recovery: length, End: length, Limit: limit, Demand: 1.5}
+}
+
+func throttle(o *Origin) { o.Accepts, o.Depth, o.RetryAfter = 400, 1, true }
+
+// model returns a provider of a language model whose limit on tokens is 70 % of the written one.
+func model(name string, calls float64, headers bool) Scenario {
+	const cost = 2000
+	o := Origin{Service: 8, Network: 0.1, Spread: logNormal(1), Accepts: 0.7 * calls * cost, Depth: 60, Headers: headers, RetryAfter: true}
+	return Scenario{Name: name, Before: o, During: o, Settle: 300, Recovery: 1500, End: 1500, Limit: calls * cost, Demand: 1.5, Cost: cost}
+}
+
+// Compared returns the scenarios in which the rules are compared.
+func Compared() []Scenario {
+	return []Scenario{
+		usual("throttles at 40 %", func(_ *Scenario, o *Origin) { throttle(o) }),
+		usual("throttles at 40 %, with headers", func(_ *Scenario, o *Origin) { throttle(o); o.Headers = true }),
+		usual("loses two thirds of its workers", func(_ *Scenario, o *Origin) { o.Workers /= 3 }),
+		usual("three times slower", func(_ *Scenario, o *Origin) { o.Service *= 3 }),
+		usual("300 ms farther, no queue", func(s *Scenario, o *Origin) { o.Network += 0.3; s.Settle = 0 }),
+		usual("healthy", func(s *Scenario, _ *Origin) { s.Settle = 0 }),
+	}
+}
+
+// Throttling returns more origins that refuse what they cannot take.
+func Throttling() []Scenario {
+	return []Scenario{
+		usual("throttles at 10 %", func(_ *Scenario, o *Origin) { throttle(o); o.Accepts = 100 }),
+		usual("throttles at 80/s, traffic is uneven", func(s *Scenario, o *Origin) { throttle(o); s.Limit, s.Demand, o.Accepts = 200, 0.45, 80 }),
+		usual("a shallow bucket", func(_ *Scenario, o *Origin) { throttle(o); o.Depth = 0.1 }),
+		usual("a window of a second", func(_ *Scenario, o *Origin) { throttle(o); o.Fixed = true }),
+		usual("a short queue, then 503", func(_ *Scenario, o *Origin) { o.Workers, o.Backlog = 40, 10 }),
+		usual("throttles ten tenants alike", func(s *Scenario, o *Origin) { throttle(o); s.Tenants = 10 }),
+		usual("throttles a heavy tenant and a light one alike", func(s *Scenario, o *Origin) { throttle(o); s.Tenants, s.Heavy = 2, 0.9 }),
+		usual("a window of a second for 100 tenants together", func(s *Scenario, o *Origin) { throttle(o); o.Fixed, s.Tenants = true, 100 }),
+		usual("throttles, rows mostly lost", func(s *Scenario, o *Origin) { throttle(o); s.RowLoss = 0.6 }),
+		usual("throttles, nodes restart", func(s *Scenario, o *Origin) { throttle(o); s.RestartEvery = 7 }),
+		usual("throttles, in a partition", func(s *Scenario, o *Origin) { throttle(o); s.Split = true }),
+		usual("throttles, three nodes see no answers", func(s *Scenario, o *Origin) { throttle(o); s.Blind = 3 }),
+		usual("throttles, the machine stalls", func(s *Scenario, o *Origin) { throttle(o); s.StallEvery, s.Stall = 11, 0.4 }),
+		usual("throttles at 8/s, after a quiet time", func(s *Scenario, o *Origin) {
+			s.Limit, s.Quiet, o.Accepts, o.Depth, s.Recovery, s.End = 20, 17, 8, 0.4, 190, 230
+		}),
+		usual("throttles, a fifth of the limit is asked for", func(s *Scenario, o *Origin) { throttle(o); o.Accepts, s.Demand = 100, 0.2 }),
+		usual("refuses everything for a while", func(s *Scenario, o *Origin) { throttle(o); o.Accepts, o.RetryAfter = 1, false }),
+		model("a model at 600 calls a minute", 10, false),
+	}
+}
+
+// Stating returns more origins that say what they have left.
+func Stating() []Scenario {
+	stating := func(name string, change func(*Scenario, *Origin)) Scenario {
+		return usual(name, func(s *Scenario, o *Origin) { throttle(o); o.Headers = true; change(s, o) })
+	}
+	return []Scenario{
+		stating("states a bucket of ten seconds", func(_ *Scenario, o *Origin) { o.Depth = 10 }),
+		stating("states a window of a second", func(_ *Scenario, o *Origin) { o.Fixed = true }),
+		stating("states a window of ten seconds", func(_ *Scenario, o *Origin) { o.Fixed, o.Depth = true, 10 }),
+		stating("states a bucket that others use too", func(_ *Scenario, o *Origin) { o.Accepts, o.Others = 800, 0.5 }),
+		stating("states a bucket, the machine stalls", func(s *Scenario, _ *Origin) { s.StallEvery, s.Stall = 11, 0.4 }),
+		stating("states one bucket to ten tenants", func(s *Scenario, o *Origin) { o.Depth, s.Tenants = 10, 10 }),
+		stating("states one window to ten tenants", func(s *Scenario, o *Origin) { o.Fixed, o.Depth, s.Tenants = true, 10, 10 }),
+		model("a model with headers at 600 calls a minute", 10, true),
+		model("a model with headers at 60 calls a minute", 1, true),
+	}
+}
+
+// Queueing returns more origins that queue what they cannot take.
+func Queueing() []Scenario {
+	small := func(s *Scenario, workers int, service float64, spread func(*rand.Rand) float64) {
+		s.Before = Origin{Workers: workers, Service: service, Network: 0.001, Spread: spread}
+		s.During, s.Limit = s.Before, float64(workers)/service/1.2
+	}
+	return []Scenario{
+		usual("loses workers, exponential times", func(s *Scenario, o *Origin) { small(s, 120, 0.1, nil); o.Workers = 40 }),
+		usual("slower, exponential times", func(s *Scenario, o *Origin) { small(s, 120, 0.1, nil); o.Service *= 3 }),
+		usual("four of twelve workers are left", func(s *Scenario, o *Origin) { small(s, 12, 0.05, logNormal(0.1)); o.Workers = 4 }),
+		usual("twelve workers, slower", func(s *Scenario, o *Origin) { small(s, 12, 0.05, logNormal(0.1)); o.Service *= 3 }),
+		usual("a tenth too few workers", func(_ *Scenario, o *Origin) { o.Workers = 90 }),
+		usual("a queue of a second, then 503", func(_ *Scenario, o *Origin) { o.Workers, o.Backlog = 40, 400 }),
+		usual("overloaded from the start", func(s *Scenario, o *Origin) { o.Workers, s.Event = 40, 0 }),
+		usual("overloaded for ten minutes", func(s *Scenario, o *Origin) {
+			small(s, 36, 0.1, logNormal(0.5))
+			o.Workers, s.Settle, s.Recovery, s.End = 12, 480, 610, 635
+		}),
+		usual("loses workers, with load reports", func(s *Scenario, o *Origin) { o.Workers, o.Reports, s.Before.Reports = 40, true, true }),
+		usual("loses workers, the machine stalls", func(s *Scenario, o *Origin) { o.Workers, s.StallEvery, s.Stall = 40, 11, 0.3 }),
+		usual("loses workers, nodes restart", func(s *Scenario, o *Origin) { o.Workers, s.RestartEvery = 40, 7 }),
+	}
+}
+
+// Healthy returns origins that take all that the limit admits, however they look.
+func Healthy() []Scenario {
+	wide := func(r *rand.Rand) float64 { return math.Pow(1200, r.Float64()) } // times 50 ms: up to 60 s
+	pareto := func(r *rand.Rand) float64 { return math.Pow(1-r.Float64(), -1/1.1) }
+	stalling := steady("under a millisecond, the machine stalls", 500, 120, Origin{Workers: 8, Service: 0.0003, Spread: logNormal(1.5)})
+	stalling.StallEvery, stalling.Stall = 7, 2
+	shift := func(name string, change func(*Scenario, *Origin)) Scenario {
+		return usual(name, func(s *Scenario, o *Origin) {
+			s.Before.Workers, o.Workers, s.Limit, s.Settle, s.Recovery, s.End = 0, 0, 200, 0, 190, 190
+			change(s, o)
+		})
+	}
+	return []Scenario{
+		steady("from 50 ms to 60 s", 100, 300, Origin{Service: 0.05, Spread: wide}),
+		steady("from 50 ms to 60 s, at 60 calls a minute", 1, 3600, Origin{Service: 0.05, Spread: wide}),
+		steady("about 60 s", 50, 600, Origin{Service: 60, Spread: logNormal(0.3)}),
+		steady("about 10 s, at 60 calls a minute", 1, 3600, Origin{Service: 10, Spread: logNormal(1)}),
+		steady("a heavy tail", 200, 120, Origin{Service: 0.05, Spread: pareto}),
+		steady("nine tenths busy", 360, 120, Origin{Workers: 40, Service: 0.1}),
+		steady("headers with room", 200, 120, Origin{Service: 0.1, Accepts: 210, Depth: 60, Headers: true}),
+		steady("a window with room", 200, 120, Origin{Service: 0.1, Accepts: 220, Depth: 10, Fixed: true, Headers: true}),
+		stalling,
+		shift("a third of the requests become slow by nature", func(_ *Scenario, o *Origin) {
+			o.Spread = func(r *rand.Rand) float64 { return logNormal(0.5)(r) * [...]float64{1, 1, 200}[r.IntN(3)] }
+		}),
+		shift("all requests become slow by nature", func(_ *Scenario, o *Origin) { o.Service = 2 }),
+		shift("one tenant of five is refused", func(s *Scenario, o *Origin) {
+			s.Tenants, o.Refuses = 5, func(tenant int, _ *rand.Rand) bool { return tenant == 0 }
+		}),
+		shift("one request in 300 is refused at any rate", func(_ *Scenario, o *Origin) {
+			o.Refuses = func(_ int, r *rand.Rand) bool { return r.IntN(300) == 0 }
+		}),
+		shift("one request in 20 is refused at any rate", func(_ *Scenario, o *Origin) {
+			o.Refuses = func(_ int, r *rand.Rand) bool { return r.IntN(20) == 0 }
+		}),
+	}
+}
+
+// PerCaller returns healthy origins that have a quota for each tenant.
+func PerCaller() []Scenario {
+	each := func(name string, tenants int, heavy float64, o Origin) Scenario {
+		o.Service, o.Network, o.PerTenant, o.RetryAfter = 0.05, 0.01, true, true
+		s := steady(name, 100, 90, o)
+		s.Tenants, s.Heavy = tenants, heavy
+		return s
+	}
+	tokens := each("a bucket of tokens for each of three models", 3, 0.7, Origin{Service: 2, Accepts: 40_000, Depth: 60, Headers: true})
+	tokens.Cost, tokens.Limit, tokens.Recovery, tokens.End = 1000, 100_000, 150, 150
+	return []Scenario{
+		each("a window for each of 200 users", 200, 0, Origin{Accepts: 1, Depth: 60, Fixed: true, Headers: true}),
+		each("a window of a second for each of 20 users", 20, 0, Origin{Accepts: 10, Depth: 1, Fixed: true, Headers: true}),
+		each("a window for each user, and one is heavy", 20, 0.9, Origin{Accepts: 2, Depth: 60, Fixed: true, Headers: true}),
+		each("a bucket for each user, and one is heavy", 20, 0.8, Origin{Accepts: 5, Depth: 10, Headers: true}),
+		each("a heavy user is told to retry much later", 2, 0.9, Origin{Accepts: 8, Depth: 30, Fixed: true}),
+		tokens,
+	}
+}
+
+// All returns every scenario.
+func All() []Scenario {
+	return slices.Concat(Compared(), Throttling(), Stating(), Queueing(), Healthy(), PerCaller())
+}

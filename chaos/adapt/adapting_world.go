@@ -1,0 +1,317 @@
+package main
+
+import (
+	"container/heap"
+	"math"
+	"math/rand/v2"
+	"time"
+
+	"github.com/subak-io/subak/internal/adapt"
+)
+
+// This part plays a fleet before an origin that changes, in virtual time. The nodes run
+// the product's [adapt.Follower], or a rule that others use. A seed decides everything.
+//
+// Each node has an equal share of the limit, in a token bucket. Requests arrive at random and are
+// not repeated. Times are seconds.
+
+// Scenario is an origin that is Before, then During from Event on, and Before again from Recovery on.
+type Scenario struct {
+	Name                 string
+	Before, During       Origin
+	Event, Recovery, End float64
+	// Settle is how long after Event the judging begins. It ends at Recovery.
+	Settle float64
+
+	// Limit is in units per second, and Demand a multiple of it.
+	Limit, Demand float64
+	// Quiet is the time before the first request.
+	Quiet float64
+	// Cost is the mean of the requests' tokens. With 0, each costs 1.
+	Cost    float64
+	Tenants int
+	// Heavy is the part of all requests that the first tenant sends beyond its even part.
+	Heavy   float64
+	Min     int64
+	Latency time.Duration
+
+	// Every StallEvery, the whole machine stops for Stall.
+	StallEvery, Stall float64
+	// Every RestartEvery, a node restarts.
+	RestartEvery float64
+	// Split cuts the nodes in two halves during the event, from Settle on, until half of it is over.
+	Split   bool
+	RowLoss float64
+	// Blind nodes see no answers.
+	Blind int
+}
+
+// Result is about the judged time, unless it says otherwise.
+type Result struct {
+	// Served is in units per second, and Used is that over the most that origin, limit and demand allow.
+	Served, Used float64
+	// Refused is the fraction of admitted requests that the origin refused.
+	Refused float64
+	// Latency is the median, over the median without load.
+	Latency float64
+	// Back is the time from Recovery to the end of the first second in which 95 % of what a fixed
+	// limit admits was served. It is infinite if there is none.
+	Back float64
+	// Apart is the mean difference between the highest and the lowest node's factor.
+	Apart float64
+	// Lowered is the mean of what the first node's factor lacks of 1.
+	Lowered float64
+	// Highest is the highest factor ever, and LongestUnder the longest time under the minimum.
+	Highest, LongestUnder float64
+	ReportBytes           int
+	// Seconds has the whole run.
+	Seconds []Second
+}
+
+// Second is what happened to the requests that were sent in one second. Sent and Served are units.
+type Second struct {
+	Sent, Served float64
+	State        adapt.State // of the first node, at the end
+}
+
+const (
+	tick = 0.2
+	// A share's bucket holds burst seconds' worth, and at least burstRequests.
+	burst, burstRequests = 0.25, 8
+)
+
+type request struct {
+	rule       rule
+	sent, cost float64
+	tenant     int
+	refused    bool
+	said       adapt.Said
+	began      adapt.Mark
+}
+
+type node struct {
+	rule                      rule
+	factor, tokens, at, under float64
+}
+
+type world struct {
+	Scenario
+	kind                     Rule
+	arrivals, origin, gossip *rand.Rand
+	now                      float64
+	events                   events
+	nodes                    []*node
+
+	limiter  limiter
+	ofTenant map[int]*limiter
+	waiting  []*request
+	working  int
+	busy     float64 // the workers' utilization, averaged over about a second
+
+	result                   Result
+	sent, refused, judgments float64
+	latencies                []float64
+}
+
+// Run plays a scenario.
+func Run(s Scenario, kind Rule, nodes int, seed uint64) Result {
+	source := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
+	w := &world{Scenario: s, kind: kind, arrivals: source(1), origin: source(2), gossip: source(3), limiter: limiter{left: math.Inf(1)}}
+	w.ofTenant = map[int]*limiter{}
+	w.result.Seconds = make([]Second, int(s.End))
+	for i := range nodes {
+		w.nodes = append(w.nodes, &node{rule: w.newRule(i), factor: 1})
+		w.every(tick*w.gossip.Float64(), tick, func() { w.tick(i) })
+	}
+	if s.RestartEvery > 0 {
+		w.every(s.RestartEvery, s.RestartEvery, func() {
+			i := w.gossip.IntN(nodes)
+			w.nodes[i].rule = w.newRule(i)
+		})
+	}
+	w.at(s.Quiet, func() { w.arrive(s.Quiet) })
+	for {
+		e := heap.Pop(&w.events).(event)
+		if w.now = max(w.now, w.afterStall(e.at)); w.now >= s.End {
+			return w.judge()
+		}
+		e.do()
+	}
+}
+
+func (w *world) newRule(id int) rule {
+	switch w.kind {
+	case Subak:
+		return newFollower(w, id)
+	case AIMD:
+		return &aimd{}
+	case Envoy:
+		return &gradient{jitter: w.gossip.Float64}
+	case AWS:
+		return &cubic{}
+	case Optimum:
+		return clairvoyant{w: w}
+	}
+	return passive{}
+}
+
+func (w *world) afterStall(t float64) float64 {
+	if w.Stall == 0 {
+		return t
+	}
+	if end := (math.Floor(t/w.StallEvery) + 1) * w.StallEvery; t > end-w.Stall {
+		return end
+	}
+	return t
+}
+
+func (w *world) originAt(t float64) *Origin {
+	if t >= w.Event && t < w.Recovery {
+		return &w.During
+	}
+	return &w.Before
+}
+
+func (w *world) judged(t float64) bool { return t >= w.Event+w.Settle && t < w.Recovery }
+func (w *world) meanCost() float64     { return max(w.Cost, 1) }
+
+func (w *world) reaches(a, b int) bool {
+	return !w.Split || !w.judged(w.now) || w.now > (w.Event+w.Recovery)/2 || a%2 == b%2
+}
+
+func (w *world) tick(i int) {
+	n := w.nodes[i]
+	w.fill(n)
+	n.factor = n.rule.factor(w.now)
+	w.result.Highest = max(w.result.Highest, n.factor)
+	if n.factor*adapt.One >= float64(max(w.Min, adapt.DefaultMin))-1 {
+		n.under = w.now
+	}
+	w.result.LongestUnder = max(w.result.LongestUnder, w.now-n.under)
+	if i > 0 {
+		return
+	}
+	w.busy += tick * (float64(w.working)/float64(max(w.originAt(w.now).Workers, 1)) - w.busy)
+	if f, ok := n.rule.(*follower); ok {
+		w.result.Seconds[int(w.now)].State = f.state
+	}
+	if low, high := 1.0, 0.0; w.judged(w.now) {
+		for _, n := range w.nodes {
+			low, high = min(low, n.factor), max(high, n.factor)
+		}
+		w.result.Lowered += 1 - n.factor
+		w.result.Apart, w.judgments = w.result.Apart+high-low, w.judgments+1
+	}
+}
+
+func (w *world) fill(n *node) {
+	rate := n.factor * w.Limit / float64(len(w.nodes))
+	n.tokens, n.at = min(n.tokens+(w.now-n.at)*rate, max(burst*rate, burstRequests*w.meanCost()*n.factor, 1)), w.now
+}
+
+// arrive handles the request that is due at t, and draws the next.
+func (w *world) arrive(t float64) {
+	next := t + w.arrivals.ExpFloat64()*w.meanCost()/(w.Demand*w.Limit)
+	w.at(next, func() { w.arrive(next) })
+	n, cost, tenant := w.nodes[w.arrivals.IntN(len(w.nodes))], 1.0, w.arrivals.IntN(max(w.Tenants, 1))
+	if w.Heavy > 0 && w.arrivals.Float64() < w.Heavy {
+		tenant = 0
+	}
+	if w.Cost > 0 {
+		cost = math.Ceil(w.Cost * logNormal(1)(w.arrivals))
+	}
+	// A request may leave a debt, so that large ones are not starved.
+	if w.fill(n); n.tokens <= 0 || n.factor == 0 || !n.rule.admit(w.now) {
+		return
+	}
+	n.tokens -= cost
+	r := &request{rule: n.rule, sent: w.now, cost: cost, tenant: tenant}
+	if f, ok := n.rule.(*follower); ok {
+		r.began = f.began
+	}
+	w.receive(r)
+}
+
+// receive is the origin's front door.
+func (w *world) receive(r *request) {
+	o := w.originAt(w.now)
+	ok, quota, retry := false, adapt.Quota{}, time.Duration(0)
+	if (o.Refuses == nil || !o.Refuses(r.tenant, w.origin)) && (o.Backlog == 0 || len(w.waiting) < o.Backlog) {
+		ok, quota, retry = w.limiterOf(o, r.tenant).take(o, w.now, r.cost)
+	}
+	if r.refused, r.said.RetryAfter = !ok, retry; w.Cost > 0 {
+		r.said.Tokens = quota
+	} else {
+		r.said.Requests = quota
+	}
+	if o.Reports {
+		r.said.Utilization = int64(w.busy * adapt.One)
+	}
+	if o.Says != nil {
+		r.said = *o.Says
+	}
+	w.count(r)
+	if !ok {
+		w.at(w.now+o.Network, func() { r.rule.answer(w.now, r) })
+		return
+	}
+	w.waiting = append(w.waiting, r)
+	w.work()
+}
+
+func (w *world) limiterOf(o *Origin, tenant int) *limiter {
+	if !o.PerTenant {
+		return &w.limiter
+	}
+	if w.ofTenant[tenant] == nil {
+		w.ofTenant[tenant] = &limiter{left: math.Inf(1)}
+	}
+	return w.ofTenant[tenant]
+}
+
+func (w *world) work() {
+	for o := w.originAt(w.now); len(w.waiting) > 0 && (o.Workers == 0 || w.working < o.Workers); w.waiting = w.waiting[1:] {
+		r := w.waiting[0]
+		w.working++
+		w.at(w.now+o.draw(w.origin), func() {
+			w.working--
+			w.at(w.now+o.Network, func() { w.answer(r) })
+			w.work()
+		})
+	}
+}
+
+func (w *world) count(r *request) {
+	if w.result.Seconds[int(w.now)].Sent += r.cost; w.judged(w.now) {
+		if w.sent++; r.refused {
+			w.refused++
+		}
+	}
+}
+
+func (w *world) answer(r *request) {
+	r.rule.answer(w.now, r)
+	if w.result.Seconds[int(r.sent)].Served += r.cost; w.judged(w.now) {
+		w.result.Served += r.cost
+		w.latencies = append(w.latencies, w.now-r.sent)
+	}
+}
+
+func (w *world) judge() Result {
+	r, most := w.result, w.Limit*min(w.Demand, 1)
+	r.Served /= w.Recovery - w.Event - w.Settle
+	r.Used = r.Served / min(most, w.During.capacity(w.meanCost()))
+	r.Refused, r.Apart = w.refused/max(w.sent, 1), r.Apart/max(w.judgments, 1)
+	r.Lowered /= max(w.judgments, 1)
+	unloaded := make([]float64, 5000)
+	for i := range unloaded {
+		unloaded[i] = w.During.draw(w.origin) + w.During.Network
+	}
+	r.Latency, r.Back = median(w.latencies)/median(unloaded), math.Inf(1)
+	for t := len(r.Seconds) - 1; t >= int(w.Recovery); t-- {
+		if r.Seconds[t].Served >= 0.95*most {
+			r.Back = float64(t+1) - w.Recovery
+		}
+	}
+	return r
+}

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestLinesArriveInOrderAndCloseWaitsForThem(t *testing.T) {
+	var got, want bytes.Buffer
+	l := NewAsyncLogWriter(&got, nil)
+	for i := range 1000 {
+		fmt.Fprintf(l, "line %d\n", i)
+		fmt.Fprintf(&want, "line %d\n", i)
+	}
+	l.Close(time.Minute)
+	if got.String() != want.String() {
+		t.Errorf("got %d bytes, want %d, the same", got.Len(), want.Len())
+	}
+	if n, err := l.Write([]byte("late\n")); n != 5 || err != nil || strings.Contains(got.String(), "late") {
+		t.Errorf("a write after the end: %d, %v", n, err)
+	}
+}
+
+func TestAReaderThatStandsStillHoldsNobodyUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, w := io.Pipe() // takes a byte only when somebody reads
+		l := NewAsyncLogWriter(w, func(int) {})
+		for range 2 * queued {
+			fmt.Fprintln(l, "a line")
+		}
+		synctest.Wait()
+		began := time.Now()
+		l.Close(time.Second)
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("Close took %v, want what it was given", took)
+		}
+		_ = r.Close()
+	})
+}
+
+func TestWhatWasLostIsSaid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, w := io.Pipe()
+		lost := 0
+		l := NewAsyncLogWriter(w, func(n int) { lost += n })
+		fmt.Fprintln(l, "first")
+		synctest.Wait() // it waits for the reader, with an empty queue
+		for range queued + 7 {
+			fmt.Fprintln(l, "a line")
+		}
+		all := make(chan string)
+		go func() { b, _ := io.ReadAll(r); all <- string(b) }()
+		l.Close(time.Minute)
+		_ = w.Close()
+		got := <-all
+		if lost != 7 || !strings.HasPrefix(got, "first\na line\n") || strings.Count(got, "a line\n") != queued {
+			t.Errorf("%d lost, %d lines, beginning %.40q", lost, strings.Count(got, "\n"), got)
+		}
+	})
+}
+
+type gone struct{ tries int }
+
+func (g *gone) Write([]byte) (int, error) { g.tries++; return 0, errors.New("broken pipe") }
+
+func TestAReaderThatIsGoneCostsLinesOnly(t *testing.T) {
+	g := &gone{}
+	l := NewAsyncLogWriter(g, nil)
+	fmt.Fprintln(l, "one")
+	fmt.Fprintln(l, "two")
+	l.Close(time.Minute)
+	if g.tries != 2 {
+		t.Errorf("%d tries, want one for each line", g.tries)
+	}
+}

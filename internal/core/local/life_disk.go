@@ -1,0 +1,64 @@
+package local
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+)
+
+// This part connects a process with the other lives of its node: it saves the state
+// for the next life ([Disk]) and reacts when peers know a later one ([Identity]).
+
+// Disk saves the ledger's state.
+//
+// A row must not be sent before the state behind it is saved (rule "save-first"), but
+// a full disk should not silence the node and leave its base idle. So the disk is probed
+// before the ledger takes on anything new, and while it fails the ledger does without.
+type Disk struct {
+	node    *Node
+	write   func(ledger.Stored) error
+	saved   uint64 // the version on disk
+	failing bool
+	probed  int64
+}
+
+// probeFor is how long the result of a probe is trusted.
+const probeFor = int64(time.Second)
+
+// NewDisk returns a disk that saves through write.
+func NewDisk(node *Node, write func(ledger.Stored) error) *Disk {
+	return &Disk{node: node, write: write}
+}
+
+// Save writes the state, and tells the ledger and the caller whether that worked.
+func (d *Disk) Save() bool {
+	ok := d.write(d.node.Ledger.Stored()) == nil
+	if ok {
+		d.saved = d.node.Ledger.StoredVersion()
+		d.node.Ledger.Saved()
+	}
+	d.failing = !ok
+	d.node.Ledger.Hold(!ok)
+	return ok
+}
+
+// Probe saves, unless it has just done so.
+func (d *Disk) Probe(now int64) {
+	if d.probed == 0 || now-d.probed >= probeFor {
+		d.probed = now
+		d.Save()
+	}
+}
+
+// Retry probes a disk that is failing.
+func (d *Disk) Retry(now int64) {
+	if d.failing {
+		d.Probe(now)
+	}
+}
+
+// Failing reports whether the last save failed.
+func (d *Disk) Failing() bool { return d.failing }
+
+// Behind reports whether the ledger has state that is not on disk.
+func (d *Disk) Behind() bool { return d.node.Ledger.StoredVersion() != d.saved }

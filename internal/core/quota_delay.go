@@ -1,0 +1,135 @@
+package core
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/share"
+)
+
+type delayedRow struct {
+	row    *ledger.Row
+	packet []byte
+}
+
+// Delay reports whether a row must not be merged yet, because it recalls carved
+// capacity. The newest such row of each peer is kept for Advance.
+func (g *QuotaGuard) Delay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
+	if before := g.node.Ledger.PeerRow(row.Node); before == nil || !newer(row, before) {
+		return false // it recalls nothing
+	}
+	if x, ok := g.delayed[row.Node]; ok && !newer(row, x.row) {
+		return true
+	}
+	delete(g.delayed, row.Node)
+	for i, b := range g.budgets {
+		if b.Limiter.Carving() && g.takesCarved(now, b, row) {
+			g.delayed[row.Node] = delayedRow{row, slices.Clone(packet)}
+			set.Mark(i)
+			return true
+		}
+	}
+	return false
+}
+
+func newer(a, b *ledger.Row) bool { return a.Inc > b.Inc || a.Inc == b.Inc && a.Seq > b.Seq }
+
+// Freeze sets the kill switch. Turning it on reaches the ledger through Advance.
+func (g *QuotaGuard) Freeze(on bool) {
+	g.frozen, g.freezing = on, on
+	if !on {
+		g.node.Ledger.Freeze(false)
+	}
+}
+
+// Frozen reports whether the kill switch is on.
+func (g *QuotaGuard) Frozen() bool { return g.frozen }
+
+// Advance retries the delayed rows and the kill switch. It also marks the budgets
+// that have quotas, because those change without any row.
+func (g *QuotaGuard) Advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
+	if len(g.delayed) > 0 { // sorting allocates
+		for _, id := range slices.Sorted(maps.Keys(g.delayed)) {
+			merge(now, g.delayed[id].row, g.delayed[id].packet)
+		}
+	}
+	if g.freezing && !g.needsLoans(now) {
+		g.freezing, g.node.Urgent = false, true
+		g.node.Ledger.Freeze(true)
+		set.MarkAll()
+	}
+	for i, b := range g.budgets {
+		if b.Limiter.Carving() {
+			set.Mark(i)
+			g.awaitQuotas(now, b)
+			if b.Doc.TakeoverPPM != nil && b.Limiter.Carved(now, nil) > 0 {
+				g.node.Ledger.RenewOften(now)
+			}
+		}
+	}
+}
+
+func (g *QuotaGuard) needsLoans(now int64) bool {
+	return g.node.Pos >= 0 && slices.ContainsFunc(g.budgets, func(b *share.Budget) bool {
+		if g.hasVotes(now, b) {
+			return g.exceedsFrozenShare(now, b)
+		}
+		return b.Limiter.Carving() && g.own(now, b) < b.Limiter.Pin(now)
+	})
+}
+
+// takesCarved reports whether merging row would leave less than is carved.
+func (g *QuotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bool {
+	before, after := g.node.Ledger.Foresee(b.Index, row)
+	if before.Amount == 0 || now >= before.End {
+		return false
+	}
+	if after.Amount < before.Amount || after.End < before.End {
+		b.Limiter.Pin(now) // its schedule has the loan until the next turn, so no quota may grow meanwhile
+	}
+	profile := b.Limiter.CarvedProfile(now)
+	if len(profile) == 0 {
+		return false
+	}
+	steps := g.allowed(now, b)
+	check := func(t int64) bool {
+		for _, s := range steps {
+			if t < s.Until {
+				return s.Rate-lessAt(t, before, after) < carvedAt(profile, t)
+			}
+		}
+		return false
+	}
+	// The share falls only where a loan ends, so those instants are enough to check.
+	if check(now) || after.End > now && check(after.End) {
+		return true
+	}
+	for _, s := range steps {
+		if s.Until < profile[len(profile)-1].Until && check(s.Until) {
+			return true
+		}
+	}
+	return false
+}
+
+// recalled returns how much the delayed rows will take away.
+func (g *QuotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
+	for _, x := range g.delayed {
+		before, after := g.node.Ledger.Foresee(b.Index, x.row)
+		sum += lessAt(now, before, after)
+	}
+	return sum
+}
+
+// lessAt returns by how much a loan has shrunk at t.
+func lessAt(t int64, before, after ledger.Leased) allocator.Rate {
+	at := func(x ledger.Leased) allocator.Rate {
+		if t < x.End {
+			return x.Amount
+		}
+		return 0
+	}
+	return max(0, at(before)-at(after))
+}

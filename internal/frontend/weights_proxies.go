@@ -1,0 +1,124 @@
+package frontend
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"time"
+)
+
+// WeightsForEnvoy gets a file for its endpoint discovery service (EDS).
+type WeightsForEnvoy struct{ File, Cluster string }
+
+// Apply implements [WeightedProxy]. It omits servers that are down: if most were marked unhealthy,
+// Envoy's panic mode would use them again.
+func (e WeightsForEnvoy) Apply(_ context.Context, servers []WeightedServer) error {
+	type object = map[string]any
+	var endpoints []object
+	for _, s := range servers {
+		at, err := netip.ParseAddrPort(s.Address)
+		if err != nil {
+			return fmt.Errorf("backend %s: %w", s.Name, err)
+		}
+		if s.Weight > 0 {
+			socket := object{"address": at.Addr(), "port_value": at.Port()}
+			endpoints = append(endpoints, object{"endpoint": object{"address": object{"socket_address": socket}}, "load_balancing_weight": s.scaled(1000)})
+		}
+	}
+	text, err := json.MarshalIndent(object{"resources": []object{{
+		"@type":        "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
+		"cluster_name": e.Cluster,
+		"endpoints":    []object{{"lb_endpoints": endpoints}},
+	}}}, "", "  ")
+	if err == nil {
+		_, err = replace(e.File, append(text, '\n'))
+	}
+	return err
+}
+
+// WeightsForNginx gets a file of server lines to include in an upstream block.
+type WeightsForNginx struct {
+	File string
+	// Reload is a command and its arguments. It may be empty.
+	Reload []string
+
+	loaded bool // nginx has read the file as it is
+}
+
+// Apply implements [WeightedProxy].
+func (n *WeightsForNginx) Apply(ctx context.Context, servers []WeightedServer) error {
+	text := []byte("# Written by Subak. Changes are overwritten.\n")
+	for _, s := range servers {
+		state := "down"
+		if s.Weight > 0 {
+			state = fmt.Sprintf("weight=%d", s.scaled(1000))
+		}
+		text = fmt.Appendf(text, "server %s %s; # %s\n", s.Address, state, s.Name)
+	}
+	changed, err := replace(n.File, text)
+	if err != nil || len(n.Reload) == 0 || n.loaded && !changed {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, n.Reload[0], n.Reload[1:]...)
+	cmd.WaitDelay = time.Second
+	output, err := cmd.CombinedOutput()
+	if n.loaded = err == nil; err != nil {
+		return fmt.Errorf("%s: %w: %.200q; fix: make that command work for the node's user", strings.Join(n.Reload, " "), err, bytes.TrimSpace(output))
+	}
+	return nil
+}
+
+// WeightsForHAProxy gets commands at its runtime socket. Its servers must have the backends' names.
+type WeightsForHAProxy struct{ Network, Address, Backend string }
+
+// Apply implements [WeightedProxy]. It reads the weights each time, because a reload resets them.
+func (h WeightsForHAProxy) Apply(ctx context.Context, servers []WeightedServer) error {
+	var raise, lower []string
+	for _, s := range servers {
+		name, have, want := h.Backend+"/"+s.Name, 0, s.scaled(256)
+		reply, err := h.ask(ctx, "get weight "+name)
+		if err != nil {
+			return err
+		}
+		if _, err := fmt.Sscan(reply, &have); err != nil {
+			return fmt.Errorf("HAProxy answers %.100q for %s; fix: use the same backend and server names in both files", reply, name)
+		}
+		if command := fmt.Sprintf("set weight %s %d", name, want); want > have {
+			raise = append(raise, command)
+		} else if want < have {
+			lower = append(lower, command)
+		}
+	}
+	for _, command := range append(raise, lower...) { // in this order, some server always has weight
+		reply, err := h.ask(ctx, command)
+		if err != nil {
+			return err
+		}
+		if reply != "" {
+			return fmt.Errorf("HAProxy answers %.100q to %q; fix: give its stats socket level admin, and use balance roundrobin", reply, command)
+		}
+	}
+	return nil
+}
+
+func (h WeightsForHAProxy) ask(ctx context.Context, command string) (string, error) {
+	var reply []byte
+	conn, err := new(net.Dialer).DialContext(ctx, h.Network, h.Address)
+	if err == nil {
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
+		if _, err = fmt.Fprintln(conn, command); err == nil {
+			reply, err = io.ReadAll(io.LimitReader(conn, 4<<10))
+		}
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w; fix: start HAProxy with a stats socket there that the node's user may open", err)
+	}
+	return string(bytes.TrimSpace(reply)), nil
+}

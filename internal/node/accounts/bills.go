@@ -1,0 +1,131 @@
+package accounts
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/durable/parts"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// This part is the shell around the months' bills. Package spending counts the calls, and package
+// parts stores and replicates them. This one connects both to the node, and answers `subak usage`. It
+// does nothing unless this node or a peer measures the tokens of calls.
+//
+// Follow runs on the loop. The other methods are safe for concurrent use, and must not run there.
+
+// BillsDeps is what the bills need of their node.
+type BillsDeps struct {
+	Config *config.Config // as at the start
+	Log    *slog.Logger
+	Calls  loop.Calls
+	Drops  *status.Drops
+	RPC    *peer.RPC
+	Gaps   durable.Gaps
+	// Cluster needs no Ask.
+	Cluster parts.Cluster
+}
+
+// Bills is a node's side of the bills, and their [durable.Kind].
+type Bills struct {
+	*parts.Replicator
+	Book *spending.Book
+
+	deps   BillsDeps
+	post   *post
+	roster atomic.Pointer[[]string]
+}
+
+// NewBills returns the bills, with an empty book.
+func NewBills(deps BillsDeps) *Bills {
+	cfg := spending.Config{Node: deps.Config.Node.Name, Tenants: deps.Config.Usage.Tenants, Random: rand.Uint64}
+	if cfg.Shown = func(tenant string) string { return epoch.IDOf(tenant).String() }; deps.Config.Usage.Names {
+		cfg.Shown = func(tenant string) string { return tenant }
+	}
+	if dir := deps.Config.Cluster.DataDir; dir != "" {
+		cfg.Dir = filepath.Join(dir, "bills")
+	}
+	b := &Bills{Book: spending.New(cfg), deps: deps}
+	b.post = newPost(deps, func(q *parts.Question) *parts.Answer { return b.Answer(q) })
+	deps.Cluster.Ask = b.post.ask
+	b.Replicator = parts.NewReplicator(b.Book.Store, parts.Kind{Name: durable.Bill, Noun: "the bills", Gaps: deps.Gaps}, deps.Cluster)
+	return b
+}
+
+// Load implements [durable.Kind].
+func (b *Bills) Load() (durable.Loaded, error) {
+	found, err := b.Replicator.Load()
+	if err != nil {
+		return found, config.DataDirError(err)
+	}
+	return found, nil
+}
+
+// Follow takes note of a new core, or of its new epoch.
+func (b *Bills) Follow(t loop.Turn) {
+	b.post.listen(t.Core.Parcels())
+	var names []string
+	for _, n := range t.Core.Document().Nodes {
+		names = append(names, n.Name)
+	}
+	b.roster.Store(&names)
+	if !t.Provisional && b.deps.Config.MeasuresTokens() && !b.deps.Cluster.Leaving() {
+		b.Book.Expect()
+	}
+}
+
+// Run answers the peers, and keeps the neighbours' copies.
+func (b *Bills) Run(ctx context.Context) error {
+	var answering sync.WaitGroup
+	defer answering.Wait()
+	answering.Go(func() { b.post.answer(ctx) })
+	return b.Replicator.Run(ctx)
+}
+
+// Save implements [durable.Kind]. If the bills would end with the process, they go to the log.
+func (b *Bills) Save(final bool) error {
+	cfg, err := b.deps.Config, b.Replicator.Save(final)
+	if fleeting := err != nil || cfg.Cluster.DataDir == "" || cfg.Usage.HandOver; final && fleeting && !b.HandedOver() {
+		b.log()
+	}
+	if err != nil {
+		return config.DataDirError(fmt.Errorf("cannot save the bills: %w", err))
+	}
+	return nil
+}
+
+// log writes the two newest bills, with many lines of their CSV in each line of the log.
+func (b *Bills) log() {
+	const loggedEach = 50
+	months := b.Book.Counted()
+	for _, month := range months[:min(len(months), 2)] {
+		sum, _ := b.Book.Sum(month) // what can be read is better than nothing
+		bill := usageOf(month, sum.Lines)
+		for rows := range slices.Chunk(bill.CSV()[1:], loggedEach) {
+			b.deps.Log.Warn("no node that stays has confirmed this bill; it is that of all nodes, so keep one node's and add no other to it", "csv", strings.Join(rows, " "))
+		}
+	}
+}
+
+// Alarms reports a disk that takes no bills. It may run on the loop.
+func (b *Bills) Alarms() []api.Alarm {
+	err := b.SaveError()
+	if err == nil {
+		return nil
+	}
+	return []api.Alarm{{Kind: api.AlarmUsage, Words: fmt.Sprintf("cannot save the bills (%v): they are in memory and at other nodes; fix: free or replace the disk of cluster.data_dir", err)}}
+}

@@ -1,0 +1,65 @@
+package accounts
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable/parts"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/usage"
+)
+
+// Usage asks all nodes for their parts of a month, or of the present one for "", and adds them up.
+func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
+	q := parts.Query{Month: cmp.Or(month, b.Book.Month(time.Now())), Items: "calls", Escape: usage.Field}
+	if roster := b.roster.Load(); roster != nil {
+		q.Roster = *roster
+	}
+	var sum spending.Total
+	report, err := b.Gather(ctx, q, sum.AddPart)
+	if err != nil {
+		return api.Usage{}, err
+	}
+	bill := usageOf(q.Month, sum.Lines())
+	bill.Months = append(bill.Months, b.Book.Counted()...)
+	bill.Since, bill.Nodes, bill.Gaps, bill.Complete = report.Since, NodesOf(&report), report.Gaps, len(report.Gaps) == 0
+	return bill, nil
+}
+
+// NodesOf returns the nodes of a report for the admin API.
+func NodesOf(r *parts.Report) (nodes []api.UsageNode) {
+	for _, n := range r.Nodes {
+		nodes = append(nodes, api.UsageNode{Name: n.Name, State: api.UsageState(n.State), Until: n.Until})
+	}
+	return nodes
+}
+
+func usageOf(month string, lines []*spending.Line) api.Usage {
+	bill := api.Usage{Month: month, Months: []string{}, Lines: make([]api.UsageLine, 0, len(lines))}
+	var total pricing.Sum
+	for _, l := range lines {
+		line := api.UsageLine{
+			Team: shown(l.Team), Model: shown(l.Model), Calls: l.Calls, Guessed: l.Guessed, Unpriced: l.Unpriced,
+			USD: l.Cost().String(), Kinds: []api.UsageKind{},
+		}
+		for k := range pricing.Kinds {
+			if l.Tokens[k] > 0 {
+				line.Kinds = append(line.Kinds, api.UsageKind{Kind: k.String(), Tokens: l.Tokens[k], USD: l.Costs[k].String()})
+			}
+		}
+		bill.Lines, total = append(bill.Lines, line), total.Plus(l.Cost())
+	}
+	bill.USD = total.String()
+	return bill
+}
+
+// shown escapes a name, so that it needs no quotes in a CSV, and acts on no spreadsheet or terminal.
+func shown(name string) string {
+	if name == spending.Other || name == spending.None {
+		return name
+	}
+	return usage.Field(name)
+}

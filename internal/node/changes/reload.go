@@ -1,0 +1,318 @@
+package changes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/filewatch"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// This part reads a node's configuration again, on a signal or when a watched file
+// changes, and puts it in force: listeners at this node, nodes and budgets in the whole
+// cluster. It remembers what was refused, tries again where that can help, and says how the
+// file differs from what is in force.
+//
+// Run reads the files beside the loop. All other methods of [Reloader] belong to the loop.
+
+// lookEvery is the polling interval for watched files. A change counts once two polls have
+// seen it.
+const lookEvery = 500 * time.Millisecond
+
+// ReloadDeps is what a reload needs of its node.
+type ReloadDeps struct {
+	Config  *config.Config // as at the start
+	Secrets config.Secrets // likewise
+	Log     *slog.Logger
+	Level   *slog.LevelVar // of Log, or nil
+	Calls   loop.Calls
+	// Load, if set, reads Files again when Signals receives a value, or when they change.
+	Load      func() (*config.Config, error)
+	Files     []string
+	Signals   <-chan os.Signal
+	Changes   *Desk
+	ReloadTLS func()
+	// SetSecrets puts keys and tokens in force. It is called beside the loop.
+	SetSecrets func(config.Secrets) error
+	// Swap calls changeBudgets, and then puts the file's listeners in force. It returns why
+	// those stay as they are.
+	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func()) error
+	// Done is called after each reload, whatever came of it.
+	Done func(loop.Turn)
+}
+
+// Reloader is a node's configuration file, and how much of it is in force.
+type Reloader struct {
+	deps     ReloadDeps
+	reader   *reader
+	doc      *epoch.Document
+	compared compared
+	outcome  api.Reload // but for Problems, which are made of the errors
+	// Why the whole file, its keys and tokens, its listeners, and its nodes and budgets are not
+	// in force.
+	file, secrets, doors, shared error
+	// pending is a change that the node could not make yet, and over is what was in
+	// force then (nil if that was not known).
+	pending *core.Change
+	over    *epoch.Document
+}
+
+// errAtStart: a node begins with what the cluster has in force, not with its file.
+var errAtStart = errors.New("the cluster had a different configuration when this node started")
+
+// NewReloader returns the file as it was at the start.
+func NewReloader(deps ReloadDeps) *Reloader {
+	r := &Reloader{deps: deps, reader: newReader(deps), doc: canonical(deps.Config)}
+	if r.watching() { // a watched file is expected to be in force
+		r.shared = errAtStart
+	}
+	return r
+}
+
+func canonical(cfg *config.Config) *epoch.Document {
+	doc := cfg.Document()
+	doc.Canonical()
+	return doc
+}
+
+// Document returns the file's nodes and budgets, which must not be changed.
+func (r *Reloader) Document() *epoch.Document { return r.doc }
+
+// Run reads the configuration again when it is told to or a watched file has
+// changed, until ctx ends.
+func (r *Reloader) Run(ctx context.Context) error {
+	files, secretFiles := filewatch.New(), []string(nil)
+	follow := func(cfg *config.Config) {
+		if r.watching() && cfg != nil && !slices.Equal(secretFiles, cfg.SecretFiles()) {
+			secretFiles = cfg.SecretFiles()
+			files = filewatch.New(slices.Concat(secretFiles, r.deps.Files)...)
+		}
+	}
+	follow(r.deps.Config)
+	if r.watching() && r.changedSinceStart() {
+		follow(r.reloadOnce(ctx))
+	}
+	for {
+		var looks <-chan time.Time
+		if r.watching() {
+			looks = time.After(clock.UntilBeat(lookEvery))
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.deps.Signals:
+			files.Mark()
+			follow(r.reloadOnce(ctx))
+		case <-looks:
+			if values := r.reader.values.Changed(); files.Changed() || values {
+				follow(r.reloadOnce(ctx))
+			}
+		}
+	}
+}
+
+// changedSinceStart reports whether a file changed before it was watched.
+func (r *Reloader) changedSinceStart() bool {
+	cfg, err := r.deps.Load()
+	if err != nil || !reflect.DeepEqual(cfg, r.deps.Config) {
+		return true
+	}
+	secrets, err := cfg.Secrets()
+	return err != nil || !reflect.DeepEqual(secrets, r.deps.Secrets)
+}
+
+func (r *Reloader) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
+
+// reloadOnce reads the TLS files and the configuration, and hands that to the loop.
+// It waits for a loop that is busy: a watched change comes only once. It returns the
+// configuration, or nil if that has errors.
+func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
+	r.deps.ReloadTLS()
+	if r.deps.Load == nil {
+		return nil
+	}
+	cfg, err := r.reader.read()
+	var restart []string
+	var secrets error
+	if err != nil {
+		cfg = nil
+	} else {
+		restart, secrets = r.deps.Config.NeedRestart(cfg), r.takeSecrets(cfg)
+		slices.Sort(restart)
+		if r.deps.Level != nil {
+			r.deps.Level.Set(cfg.Log.Level.Level())
+		}
+	}
+	r.deps.Calls.Send(ctx, func(t loop.Turn) {
+		r.outcome.Time, r.file, r.secrets = time.Now(), err, secrets
+		if err != nil {
+			r.deps.Log.Error("reload: the configuration has errors; nothing is changed", "err", err)
+		} else {
+			r.take(t, cfg, restart)
+		}
+		if errors.Join(r.file, r.secrets, r.doors, r.shared) == nil {
+			r.outcome.Succeeded++
+		} else {
+			r.outcome.Failed++
+		}
+		r.deps.Done(t)
+	})
+	return cfg
+}
+
+// takeSecrets reads the keys and tokens, and puts them in force.
+func (r *Reloader) takeSecrets(cfg *config.Config) error {
+	s, err := cfg.Secrets()
+	if err == nil {
+		err = r.deps.SetSecrets(s)
+	}
+	if err != nil {
+		r.deps.Log.Error("reload: keys or tokens stay as they are", "err", err)
+	} else if len(s.Keys)+len(s.Tokens) > 0 {
+		r.deps.Log.Info("reload: keys and tokens are as in the files", "keys", len(s.Keys), "tokens", len(s.Tokens), "read_tokens", len(s.ReadTokens))
+	}
+	return err
+}
+
+// take puts a checked configuration in force: listeners here, nodes and budgets in
+// the cluster. Either may fail without the other. It is one turn of the loop, so
+// that no request meets the rules of one file with the budgets of another.
+func (r *Reloader) take(t loop.Turn, cfg *config.Config, restart []string) {
+	if r.outcome.NeedRestart = restart; len(restart) > 0 {
+		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
+	}
+	// A file that said what is in force, and now says something older, was restored
+	// on purpose. One that already differed may only lag behind the cluster.
+	inStep := !t.Provisional && len(r.Differs(t)) == 0
+	doc, former := canonical(cfg), r.doc.Sizes
+	r.doc = doc.Clone()
+	doc.Sizes = doc.Sizes.Reloaded(former, t.Core.Document().Sizes)
+
+	r.doors = r.deps.Swap(t, cfg, func() {
+		if r.applyFile(t, core.Change{Document: doc, Revert: inStep}); r.shared != nil {
+			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", r.sharedProblem())
+		}
+	})
+	if r.doors != nil {
+		r.deps.Log.Error("reload: listeners stay as they are", "err", r.doors)
+		return
+	}
+	r.deps.Log.Info("reload: listeners are as in the file", "listeners", len(cfg.Listeners), "envoy", len(cfg.Envoy))
+}
+
+// applyFile tries to put the file's nodes and budgets in force.
+func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
+	c, err := r.deps.Changes.Apply(t, ch, 0)
+	r.shared, r.pending, r.over = err, nil, nil
+	switch {
+	case err == nil && c.State == api.ChangeNone:
+		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)
+	case err == nil:
+		r.deps.Log.Info("reload: nodes and budgets change", "epoch", c.Epoch, "plan", strings.Join(c.Plan, "; "))
+	case UnderWay(err) && t.Automatic(), r.watching() && (UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)):
+		r.pending = &ch
+		if !t.Provisional {
+			r.over = t.Core.Document()
+		}
+	}
+}
+
+// FollowUp drops a refusal once the cluster has the file's content after all,
+// and tries a pending change again.
+func (r *Reloader) FollowUp(t loop.Turn) {
+	switch {
+	case r.shared == nil || t.Provisional:
+	case len(r.Differs(t)) == 0:
+		r.shared, r.pending = nil, nil
+	case r.pending == nil:
+	case r.over != nil && len(epoch.Diff(r.over.Over(t.Core.Document()), t.Core.Document())) > 0: // such as a forget, which the file would undo
+		r.shared, r.pending = errors.New("somebody made another change while this one waited"), nil
+	default:
+		r.applyFile(t, *r.pending)
+	}
+}
+
+// Status says what came of the reloads.
+func (r *Reloader) Status(t loop.Turn) api.Reload {
+	s := r.outcome
+	s.Watching = r.watching()
+	if r.file != nil {
+		s.Problems = append(s.Problems, fmt.Sprintf("the reload at %s failed; the last good configuration stays in force", api.TimeWords(r.outcome.Time, time.Now())))
+		s.Problems = append(s.Problems, api.Few(strings.Split(r.file.Error(), "\n"), 5)...)
+	}
+	if r.secrets != nil {
+		s.Problems = append(s.Problems, "the files' keys or tokens are not in force, the last good ones stay: "+strings.ReplaceAll(r.secrets.Error(), "\n", "; "))
+	}
+	if r.doors != nil {
+		s.Problems = append(s.Problems, "the file's listeners are not in force, the last good ones stay: "+r.doors.Error())
+	}
+	if r.shared != nil && len(r.Differs(t)) > 0 {
+		s.Problems = append(s.Problems, "the file's nodes and budgets are not in force: "+r.sharedProblem())
+	}
+	return s
+}
+
+// sharedProblem says why the file's nodes and budgets were refused, and what to type.
+func (r *Reloader) sharedProblem() string {
+	command := "subak apply -f FILE --revert"
+	if len(r.deps.Files) == 1 {
+		command = "subak apply -f " + r.deps.Files[0] + " --revert"
+	}
+	err := r.shared
+	if UnderWay(err) {
+		command += " --replace"
+	}
+	switch {
+	case errors.Is(err, change.ErrOlder):
+		return "they are older than what the cluster has. Update the file, or go back to it: " + command
+	case errors.Is(err, change.ErrForeign):
+		return fmt.Sprintf("%v. Correct cluster.name in the file", err)
+	case r.pending != nil:
+		return fmt.Sprintf("%v. This node keeps trying; or, at a node that is ready: %s", err, command)
+	}
+	return fmt.Sprintf("%v. Update the file, or put it in force at a node that is ready: %s", err, command)
+}
+
+// Differs says in words how the file differs from the epoch that this
+// node works under. Lower costs are no change: other nodes may have more expensive rules.
+func (r *Reloader) Differs(t loop.Turn) []string {
+	if t.Provisional {
+		return nil // unknown yet
+	}
+	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
+		r.compared = compared{inForce: d, file: r.doc}
+		for _, x := range epoch.Diff(d, r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
+			r.compared.words = append(r.compared.words, x.BesideFile())
+		}
+	}
+	return r.compared.words
+}
+
+// compared caches the difference between two immutable documents.
+type compared struct {
+	inForce, file *epoch.Document
+	words         []string // read only
+}
+
+// WarnIfDiffers says that the file is not what is in force.
+func (r *Reloader) WarnIfDiffers(t loop.Turn) {
+	words := api.Few(r.Differs(t), 5)
+	if len(words) == 0 {
+		return
+	}
+	r.deps.Log.Warn("the file differs from the epoch in force and is not applied; update the file and reload, or apply it: `subak apply -f FILE` (an older one needs --revert)",
+		"epoch", t.Core.Epoch().ID.String(), "differs", strings.Join(words, "; "))
+}

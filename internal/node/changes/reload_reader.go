@@ -1,0 +1,41 @@
+package changes
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/subak-io/subak/internal/base/filewatch"
+	"github.com/subak-io/subak/internal/config"
+)
+
+// reader loads the configuration, and follows what depends on its last content: the files that
+// its values refer to, and the warnings that were given. It belongs to Run.
+type reader struct {
+	load   func() (*config.Config, error)
+	log    *slog.Logger
+	last   *config.Config
+	values *filewatch.Set
+}
+
+func newReader(deps ReloadDeps) *reader {
+	return &reader{deps.Load, deps.Log, deps.Config, filewatch.New(deps.Config.ReferencedFiles()...)}
+}
+
+func (r *reader) read() (*config.Config, error) {
+	r.values.Mark()
+	cfg, err := r.load()
+	if err == nil && !slices.Equal(cfg.ReferencedFiles(), r.last.ReferencedFiles()) {
+		r.values = filewatch.New(cfg.ReferencedFiles()...)
+		cfg, err = r.load() // one of them may have changed before it was watched
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, w := range cfg.Warnings() {
+		if !slices.Contains(r.last.Warnings(), w) {
+			r.log.Warn("reload: " + w)
+		}
+	}
+	r.last = cfg
+	return cfg, nil
+}

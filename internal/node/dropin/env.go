@@ -1,0 +1,165 @@
+package dropin
+
+import (
+	"cmp"
+	"math"
+	"path/filepath"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/ratelimit"
+)
+
+// This part turns the environment of envoyproxy/ratelimit into the configuration of a node that
+// takes its place. Variables that begin with SUBAK_ apply over the result, as they do over a file.
+//
+// The package is pure: it is told the environment, and what it needs of the machine.
+
+// ownName is that of the only door, and stands in for the node's.
+const ownName = "ratelimit"
+
+// Host is what the environment does not say about the machine.
+type Host struct {
+	Namespace string // of its pod, or ""
+	IPv6Only  bool
+}
+
+// Settings is all that a replica starts from.
+type Settings struct {
+	// Config has a stand-in for the node's name, which comes from its address.
+	Config *config.Config
+	Peers  Discovery
+	// KeyFrom is a secret file that all replicas are taken to share, if they have no gossip key.
+	KeyFrom string
+	// DataDir is for the counts and overrides of keys. Replicas may share it, so it is not in Config.
+	DataDir string
+	Debug   string // HOST:PORT
+	MetricsSettings
+	Ignored []string // names of variables
+}
+
+// ReadSettings returns the settings, or a [config.Faults] that names every bad variable.
+func ReadSettings(environ []string, host Host) (*Settings, error) {
+	v := newVariables(environ)
+	c := config.Default()
+	c.Envoy, c.Log = []config.Envoy{v.door()}, v.log()
+	s := &Settings{Config: c, Peers: v.peers(), Debug: v.endpoint("DEBUG_HOST", "DEBUG_PORT", 6070).Address, MetricsSettings: v.metrics(), Ignored: v.ignored()}
+	s.DataDir = v.values[dataDirName]
+	v.cluster(c, s.Peers, host)
+	if len(v.faults) > 0 {
+		return nil, v.faults
+	}
+	if err := config.Complete(c, v.ours()); err != nil {
+		return nil, err
+	}
+	if v.seeds(c, s.Peers); len(v.faults) > 0 {
+		return nil, v.faults
+	}
+	if len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == "" {
+		s.KeyFrom = c.Envoy[0].TLS.KeyFile
+	}
+	return s, nil
+}
+
+func (v *variables) log() config.Log {
+	level := v.choice("LOG_LEVEL", "warn", "trace", "debug", "info", "warn", "warning", "error", "fatal", "panic")
+	level = cmp.Or(map[string]string{"trace": "debug", "warning": "warn", "fatal": "error", "panic": "error"}[level], level)
+	log := config.Log{Level: config.Level(level), Format: "text"}
+	if strings.EqualFold(v.values["LOG_FORMAT"], "json") {
+		log.Format = "json"
+	}
+	return log
+}
+
+func (v *variables) door() (e config.Envoy) {
+	yamlfile.SetDefaults(reflect.ValueOf(&e).Elem())
+	e.Name, e.Listen = ownName, v.endpoint("GRPC_HOST", "GRPC_PORT", 8081)
+	if path := v.values["GRPC_UDS"]; path != "" {
+		e.Listen = config.Endpoint{Network: "unix", Address: path}
+	}
+	e.MaxAge, e.MaxAgeGrace = v.duration("GRPC_MAX_CONNECTION_AGE", 24*time.Hour), v.duration("GRPC_MAX_CONNECTION_AGE_GRACE", time.Hour)
+	if v.flag("GRPC_SERVER_USE_TLS", false) {
+		const why = "name a PEM file, since GRPC_SERVER_USE_TLS is true"
+		e.TLS.CertFile, e.TLS.KeyFile = v.required("GRPC_SERVER_TLS_CERT", why), v.required("GRPC_SERVER_TLS_KEY", why)
+		e.TLS.ClientCAFile, e.TLS.ClientName = v.values["GRPC_CLIENT_TLS_CACERT"], v.values["GRPC_CLIENT_TLS_SAN"]
+		if e.TLS.ClientName != "" {
+			v.required("GRPC_CLIENT_TLS_CACERT", "name the clients' authority, or remove GRPC_CLIENT_TLS_SAN, which checks nothing without one")
+		}
+	}
+	e.RateLimit = &config.RateLimit{
+		HTTP: new(v.endpoint("HOST", "PORT", 8080)), MergeDomains: v.flag("MERGE_DOMAIN_CONFIG", false), Settings: v.answers(),
+	}
+	if v.choice("CONFIG_TYPE", "FILE", "FILE", "GRPC_XDS_SOTW") != "FILE" {
+		e.RateLimit.XDS = v.xds()
+		return e
+	}
+	// Changes are followed with either value. It only decides whether config.yaml counts beside config.
+	app := v.text("RUNTIME_APPDIRECTORY", "config")
+	e.RateLimit.WatchRoot = v.flag("RUNTIME_WATCH_ROOT", true) && filepath.Base(app) == app && app != "."
+	e.RateLimit.Dir = filepath.Join(cmp.Or(v.values["RUNTIME_ROOT"], "/srv/runtime_data/current"), v.values["RUNTIME_SUBDIRECTORY"], app)
+	e.RateLimit.IgnoreDotFiles = v.flag("RUNTIME_IGNOREDOTFILES", false)
+	return e
+}
+
+func (v *variables) answers() ratelimit.Settings {
+	s := ratelimit.Settings{
+		Shadow:        v.flag("SHADOW_MODE", false),
+		Quota:         v.flag("QUOTA_MODE", false),
+		StopIncrement: v.flag("STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT", false),
+		Metadata:      v.flag("RESPONSE_DYNAMIC_METADATA", false),
+		Prefix:        v.values["CACHE_KEY_PREFIX"],
+		NeedsDomain:   v.flag("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
+		StartsBare:    v.flag("FORCE_START_WITHOUT_INITIAL_CONFIG", false),
+		NearLimit: parsed(v, "NEAR_LIMIT_RATIO", 0, "a number from 0 to 1", "0.8", func(s string) (float32, bool) {
+			f, err := strconv.ParseFloat(s, 32)
+			return max(float32(f), math.SmallestNonzeroFloat32), err == nil && f >= 0 && f <= 1 // 0 would mean the default
+		}),
+	}
+	s.CalendarMonth, s.UnitHeaders = v.flag("USE_CALENDAR_MONTH_RATE_LIMIT", false), v.flag("LIMIT_PER_UNIT_HEADERS_ENABLED", false)
+	s.Headers = v.headers("LIMIT_RESPONSE_HEADERS_ENABLED", "LIMIT_")
+	s.RequestHeaders = v.headers("LIMIT_REQUEST_HEADERS_ENABLED", "LIMIT_REQUEST_")
+	return s
+}
+
+// headers reads the names from the variables that begin with prefix.
+func (v *variables) headers(enabled, prefix string) ratelimit.Headers {
+	if !v.flag(enabled, false) {
+		return ratelimit.Headers{}
+	}
+	return ratelimit.Headers{
+		Limit:     cmp.Or(v.values[prefix+"LIMIT_HEADER"], "RateLimit-Limit"),
+		Remaining: cmp.Or(v.values[prefix+"REMAINING_HEADER"], "RateLimit-Remaining"),
+		Reset:     cmp.Or(v.values[prefix+"RESET_HEADER"], "RateLimit-Reset"),
+	}
+}
+
+func (v *variables) xds() *config.RateLimitXDS {
+	x := &config.RateLimitXDS{
+		Address:  cmp.Or(v.values["CONFIG_GRPC_XDS_SERVER_URL"], "localhost:18000"),
+		Node:     cmp.Or(v.values["CONFIG_GRPC_XDS_NODE_ID"], "default"),
+		Headers:  v.pairs("CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS"),
+		Metadata: map[string]string{},
+		MaxBytes: v.number("XDS_CLIENT_MAX_MSG_SIZE_IN_BYTES", 0, math.MaxInt32),
+		RetryMin: v.duration("XDS_CLIENT_BACKOFF_INITIAL_INTERVAL", 0),
+		RetryMax: v.duration("XDS_CLIENT_BACKOFF_MAX_INTERVAL", 0),
+		TLS:      v.flag("CONFIG_GRPC_XDS_SERVER_USE_TLS", false),
+	}
+	for pair := range strings.SplitSeq(v.values["CONFIG_GRPC_XDS_NODE_METADATA"], ",") {
+		if key, value, ok := strings.Cut(pair, "="); ok {
+			x.Metadata[key] = value
+		}
+	}
+	if !x.TLS {
+		return x
+	}
+	x.CAFile, x.ServerName = v.values["CONFIG_GRPC_XDS_SERVER_TLS_CACERT"], v.values["CONFIG_GRPC_XDS_SERVER_TLS_SAN"]
+	if cert, key := "CONFIG_GRPC_XDS_CLIENT_TLS_CERT", "CONFIG_GRPC_XDS_CLIENT_TLS_KEY"; v.values[cert]+v.values[key] != "" {
+		const why = "name both the client's certificate and its key, or neither"
+		x.CertFile, x.KeyFile = v.required(cert, why), v.required(key, why)
+	}
+	return x
+}

@@ -1,0 +1,96 @@
+package dropin
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+const (
+	peersName   = "SUBAK_PEERS"
+	dataDirName = "SUBAK_CLUSTER_DATA_DIR"
+	apiServer   = "KUBERNETES_SERVICE_HOST"
+)
+
+// Discovery says how a replica finds the others.
+type Discovery uint8
+
+// The ways.
+const (
+	DiscoveryUnknown    Discovery = iota // it was told nothing, and is in no pod
+	DiscoveryNone                        // it was told that it is the only one
+	DiscoveryDNS                         // by gossip.seeds
+	DiscoveryKubernetes                  // by the API; gossip.seeds has one name that stands for the pods
+)
+
+func (v *variables) peers() Discovery {
+	switch {
+	case strings.EqualFold(strings.TrimSpace(v.values[peersName]), "none"):
+		return DiscoveryNone
+	case len(v.list(peersName))+len(v.list("SUBAK_GOSSIP_SEEDS")) > 0:
+		return DiscoveryDNS
+	case v.values[apiServer] != "":
+		return DiscoveryKubernetes
+	}
+	return DiscoveryUnknown
+}
+
+// cluster makes c a single node. Its name keeps two services apart when one gets an address that
+// the other has had.
+func (v *variables) cluster(c *config.Config, peers Discovery, host Host) {
+	c.Cluster.Name, c.Cluster.Single = "ratelimit", true
+	if scope := host.Namespace + "/" + v.values["CACHE_KEY_PREFIX"]; scope != "/" {
+		c.Cluster.Name += fmt.Sprintf("-%.4x", sha256.Sum256([]byte(scope)))
+	}
+	c.Node.Name, c.Nodes, c.Gossip.Profile = ownName, config.NodeList{{Name: ownName, Weight: 1}}, config.LAN
+	switch {
+	case peers == DiscoveryUnknown || peers == DiscoveryNone: // nobody should call
+		c.Gossip.Listen = netip.MustParseAddrPort("127.0.0.1:0")
+	case host.IPv6Only:
+		c.Gossip.Listen = netip.AddrPortFrom(netip.IPv6Unspecified(), c.Gossip.Listen.Port())
+	}
+}
+
+// ours returns the variables that set fields.
+func (v *variables) ours() (environ []string) {
+	for _, name := range slices.Sorted(maps.Keys(v.values)) {
+		if strings.HasPrefix(name, config.EnvPrefix) && !slices.Contains([]string{peersName, "SUBAK_NODE", dataDirName}, name) {
+			environ = append(environ, name+"="+v.values[name])
+		}
+	}
+	return environ
+}
+
+var hostName = regexp.MustCompile(`^[\w.-]+$`)
+
+// seeds gives names without a port that of this replica.
+func (v *variables) seeds(c *config.Config, peers Discovery) {
+	names := v.list(peersName)
+	switch peers {
+	case DiscoveryUnknown, DiscoveryNone:
+		return
+	case DiscoveryKubernetes:
+		names = []string{"pods"}
+	case DiscoveryDNS:
+	}
+	for _, name := range names {
+		host, port, err := net.SplitHostPort(name)
+		if err != nil {
+			host, port = strings.Trim(name, "[]"), strconv.Itoa(int(c.Gossip.Listen.Port()))
+		}
+		_, notIP := netip.ParseAddr(host)
+		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || notIP != nil && !hostName.MatchString(host) {
+			v.fault(peersName, "is not a list of HOST or HOST:PORT", "write the name of a headless Service, such as ratelimit-peers, or none")
+			return
+		}
+		c.Gossip.Seeds = append(c.Gossip.Seeds, net.JoinHostPort(host, port))
+	}
+}

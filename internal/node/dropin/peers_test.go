@@ -1,0 +1,149 @@
+package dropin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func at(hosts ...string) (addrs []netip.AddrPort) {
+	for _, host := range hosts {
+		addrs = append(addrs, netip.AddrPortFrom(netip.MustParseAddr(host), 7946))
+	}
+	return addrs
+}
+
+func TestReplicasCountApartUnlessAllThatAreFoundAnswer(t *testing.T) {
+	const me, b, c = "10.0.0.1", "10.0.0.2", "10.0.0.3"
+	for _, row := range []struct {
+		name       string
+		found, met []netip.AddrPort
+		err        error
+		live       int
+		want       string
+	}{
+		{"the only one", at(me), nil, nil, 1, "<nil>"},
+		{"all met", at(me, b, c, b), at(b, c), nil, 3, "<nil>"},
+		{"two addresses each", at(me, b, "fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
+		{"met, and found by their other addresses", at("fd00::1", "fd00::2"), at(b), nil, 2, "<nil>"},
+		{"cut off, and found by their other addresses", at("fd00::1", "fd00::2"), nil, nil, 1, "1 of 2 replicas are met"},
+		{"met through a load balancer", at("10.96.0.9"), at(b), nil, 2, "<nil>"},
+		{"DNS fails after they met", nil, at(b), errors.New("timeout"), 2, "<nil>"},
+		{"DNS fails", nil, nil, errors.New("timeout"), 1, "cannot look for others: timeout"},
+		{"one is cut off", at(b, c), at(b), nil, 2, "2 of 3 replicas are met, and not [10.0.0.3:7946]"},
+		{"another workload looks alike", at(me, b), at(b), Lookalike{"green", at(c)[0]}, 2, `10.0.0.3 belongs to "green"`},
+		{"and has joined", at(me), at(c), Lookalike{"green", at(c)[0]}, 2, "<nil>"},
+		{"only TCP passes", at(me, b), at(b), nil, 1, "only 1 of 2 replicas answer by UDP"},
+	} {
+		if got := fmt.Sprint(judge(row.found, row.err, Sharing{at(me)[0], row.met, row.live})); !strings.Contains(got, row.want) {
+			t.Errorf("%s: got %s, want %s", row.name, got, row.want)
+		}
+	}
+}
+
+func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T) {
+	self := at("10.0.0.1")
+	for _, row := range []struct {
+		name    string
+		found   []netip.AddrPort
+		err     error
+		members int
+		waits   bool
+	}{
+		{"the only one", self, nil, 1, false},
+		{"another is not met", at("10.0.0.1", "10.0.0.2"), nil, 1, true},
+		{"another is met after the look", at("10.0.0.1", "10.0.0.2"), nil, 2, false},
+		{"the look fails", nil, errors.New("timeout"), 1, true},
+		{"it has no way to look", nil, Lasting{errors.New("no token")}, 1, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
+			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing { return Sharing{Self: self[0], Live: 1} })
+			time.Sleep(holdFor - time.Second)
+			if now, alone := w.Unready(row.members), w.Unready(1); (now != "") != row.waits || alone != now {
+				t.Errorf("%s: got %q, and %q once it is alone", row.name, now, alone)
+			}
+			if time.Sleep(time.Second); w.Unready(1) != "" {
+				t.Errorf("%s: it waits for too long", row.name)
+			}
+		})
+	}
+}
+
+type lines struct{ atomic.Int64 }
+
+func (l *lines) Write(line []byte) (int, error) { l.Add(1); return len(line), nil }
+
+func TestTroubleIsToldEveryMinuteOnceItLasts(t *testing.T) {
+	for _, row := range []struct {
+		err    error
+		atOnce int64
+	}{{errors.New("no such host"), 0}, {Lasting{errors.New("no token")}, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			var mended atomic.Bool
+			var log lines
+			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) {
+				if mended.Load() {
+					return nil, nil
+				}
+				return nil, row.err
+			})
+			go w.Run(t.Context(), slog.New(slog.NewTextHandler(&log, nil)), func() Sharing { return Sharing{Live: 1} })
+			after := func(d time.Duration, apart bool, lines int64) {
+				t.Helper()
+				time.Sleep(d)
+				if strings.HasSuffix(w.Apart(), row.err.Error()) != apart || log.Load() != lines {
+					t.Errorf("%v: apart %q after %d lines, want %v after %d", row.err, w.Apart(), log.Load(), apart, lines)
+				}
+			}
+			after(11*time.Second, row.atOnce == 1, row.atOnce)
+			after(10*time.Second, true, 1)
+			after(time.Minute, true, 2)
+			mended.Store(true)
+			after(lookEvery, false, 3)
+		})
+	}
+}
+
+func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
+	const never = time.Hour
+	for _, row := range []struct {
+		name            string
+		lost, out, want time.Duration // when it stops answering, when Kubernetes knows why, and the alarm
+	}{
+		{"it was terminating before this one started", 0, 0, never},
+		{"its machine is lost", time.Minute, time.Minute + 55*time.Second, never},
+		{"it is ready, and was never met", 0, never, patience},
+		{"it is ready, and cut off", time.Minute, never, time.Minute + lostPatience},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			both, began := at("10.0.0.1", "10.0.0.2"), time.Now()
+			w := NewPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return both, nil })
+			w.OutOfService = func(_ context.Context, addrs []netip.Addr) []netip.Addr {
+				if time.Since(began) < row.out {
+					return nil
+				}
+				return addrs
+			}
+			go w.Run(t.Context(), slog.New(slog.DiscardHandler), func() Sharing {
+				if time.Since(began) < row.lost {
+					return Sharing{both[0], both[1:], 2}
+				}
+				return Sharing{Self: both[0], Live: 1}
+			})
+			for synctest.Wait(); w.Apart() == "" && time.Since(began) < never; synctest.Wait() {
+				time.Sleep(lookEvery)
+			}
+			if got := time.Since(began); got != row.want {
+				t.Errorf("%s: after %v the alarm is %q, want it after %v", row.name, got, w.Apart(), row.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,209 @@
+package keyadmin
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// This part finds the keys that each limit has refused most at this node, in fixed memory.
+//
+// A limit has a small table. A key that finds no place wears down the weakest of the keys that it
+// competes with, and takes the place once that has no strength left. So a flood of keys that are
+// refused once each cannot push out a key that is refused often. A key is counted from when it got
+// its place, so a count is never too high.
+//
+// A Tracker is safe for concurrent use.
+
+const (
+	// RefusalMinutes is how far the counts go back. The present minute is one of them.
+	RefusalMinutes = 5
+
+	// A key may have any of the places in one row. A table takes 50 kB.
+	rows, places = 64, 8
+	// AddressMost is the length of the longest address, with its prefix length.
+	AddressMost = 43
+	// tablesMax bounds the memory, since ratelimit may have any number of limits.
+	tablesMax = 3 * policy.MaxLimits
+)
+
+// RefusalTracker counts refusals. The zero value is ready.
+type RefusalTracker struct {
+	mu     sync.Mutex                               // for replacing tables
+	tables atomic.Pointer[map[string]*refusalTable] // by limit
+}
+
+type refusalTable struct {
+	mu     sync.Mutex
+	minute int
+	all    counts
+	rows   [rows][places]place
+}
+
+type counts [RefusalMinutes]uint32
+
+func (c *counts) sum() (sum int64) {
+	for _, n := range c {
+		sum += int64(n)
+	}
+	return sum
+}
+
+type place struct {
+	key      uint64
+	strength uint32 // 0 if the place is free
+	counts   counts
+	length   uint8
+	address  [AddressMost]byte
+}
+
+// RefusedKey is a key and its refusals.
+type RefusedKey struct {
+	Hash     uint64
+	Refusals int64
+	Address  string // "" if the key may be a secret
+}
+
+// Public reports whether the keys of a limit may be shown. Only an address is known to be no secret.
+func Public(l *policy.Limit) bool { return len(l.Per) == 1 && l.Per[0].From == policy.Client }
+
+// Refused implements keylimit.Refusals.
+func (t *RefusalTracker) Refused(e *keylimit.Entry, key uint64, text []byte, public bool) {
+	tb := t.find(e.Name)
+	if all := t.tables.Load(); tb == nil && all != nil && len(*all) >= tablesMax {
+		return
+	} else if tb == nil {
+		tb = t.add(e)
+	}
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	tb.all[tb.minute]++
+	row := &tb.rows[key%rows]
+	p := &row[0]
+	for i := range row {
+		if row[i].key == key {
+			p = &row[i]
+			break
+		} else if row[i].strength < p.strength {
+			p = &row[i]
+		}
+	}
+	if p.key != key {
+		if p.strength > 1 {
+			p.strength--
+			return
+		}
+		if *p = (place{key: key}); (public || Public(&e.Limit)) && len(text) <= AddressMost {
+			p.length = uint8(copy(p.address[:], text))
+		}
+	}
+	p.strength++
+	p.counts[tb.minute]++
+}
+
+func (t *RefusalTracker) find(limit string) *refusalTable {
+	if all := t.tables.Load(); all != nil {
+		return (*all)[limit]
+	}
+	return nil
+}
+
+// change replaces the map of tables by an edited copy.
+func (t *RefusalTracker) change(edit func(map[string]*refusalTable)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next := map[string]*refusalTable{}
+	if all := t.tables.Load(); all != nil {
+		maps.Copy(next, *all)
+	}
+	edit(next)
+	t.tables.Store(&next)
+}
+
+func (t *RefusalTracker) add(e *keylimit.Entry) (tb *refusalTable) {
+	t.change(func(all map[string]*refusalTable) {
+		if tb = all[e.Name]; tb == nil {
+			tb = &refusalTable{}
+			all[e.Name] = tb
+		}
+	})
+	return tb
+}
+
+// NextMinute forgets the oldest minute, and the tables that have nothing left.
+func (t *RefusalTracker) NextMinute() {
+	t.change(func(all map[string]*refusalTable) {
+		maps.DeleteFunc(all, func(_ string, tb *refusalTable) bool { return !tb.nextMinute() })
+	})
+}
+
+func (tb *refusalTable) nextMinute() (inUse bool) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	tb.minute = (tb.minute + 1) % RefusalMinutes
+	tb.all[tb.minute] = 0
+	for r := range tb.rows {
+		for i := range tb.rows[r] {
+			p := &tb.rows[r][i]
+			p.counts[tb.minute] = 0
+			p.strength = uint32(min(int64(p.strength+1)/2, p.counts.sum()))
+		}
+	}
+	return tb.all.sum() > 0
+}
+
+// Limits returns the names of the limits that have refusals, sorted.
+func (t *RefusalTracker) Limits() []string {
+	if all := t.tables.Load(); all != nil {
+		return slices.Sorted(maps.Keys(*all))
+	}
+	return nil
+}
+
+// LimitOf returns the limit that has refused a key lately, or "". A key's hash depends on its limit.
+func (t *RefusalTracker) LimitOf(key uint64) string {
+	for _, name := range t.Limits() {
+		if tb := t.find(name); tb != nil && tb.has(key) {
+			return name
+		}
+	}
+	return ""
+}
+
+func (tb *refusalTable) has(key uint64) bool {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	return slices.ContainsFunc(tb.rows[key%rows][:], func(p place) bool { return p.key == key && p.counts.sum() > 0 })
+}
+
+// Top returns all refusals of a limit, and up to n of the keys with the most.
+func (t *RefusalTracker) Top(limit string, n int) (all int64, top []RefusedKey) {
+	tb := t.find(limit)
+	if tb == nil {
+		return 0, nil
+	}
+	tb.mu.Lock()
+	rows, all := tb.rows, tb.all.sum() // a copy, so that requests do not wait for the sorting
+	tb.mu.Unlock()
+	for r := range rows {
+		for i := range rows[r] {
+			if p := &rows[r][i]; p.counts.sum() > 0 {
+				top = append(top, RefusedKey{p.key, p.counts.sum(), string(p.address[:p.length])})
+			}
+		}
+	}
+	return all, MostRefused(top, n)
+}
+
+// MostRefused sorts keys by their refusals, and returns the first n.
+func MostRefused(list []RefusedKey, n int) []RefusedKey {
+	slices.SortFunc(list, func(a, b RefusedKey) int {
+		return cmp.Or(cmp.Compare(b.Refusals, a.Refusals), cmp.Compare(a.Hash, b.Hash))
+	})
+	return list[:min(n, len(list))]
+}

@@ -1,0 +1,104 @@
+package audit
+
+import (
+	"math"
+	"math/rand/v2"
+)
+
+// Survey says how often a false cost pays under one form of dominant resource fairness.
+type Survey struct {
+	Scheme     string `json:"scheme"`
+	Cases      int    `json:"cases"`      // random sets of tenants
+	Lies       int    `json:"lies"`       // tried in each case
+	Profitable int    `json:"profitable"` // cases in which some lie gains
+}
+
+// task is what one task needs of two resources, of which there are `supply` each.
+type task [2]int64
+
+const supply = 1_000_000
+
+func (t task) dominant() int64 { return max(t[0], t[1]) }
+
+// rule returns the number of tasks that the first tenant is given. A survey asks a million
+// times, which is too often for the exact fractions of package drf; a test compares the two.
+type rule func([]task) float64
+
+// fluid gives all tenants the same dominant share, which is right if all need both resources.
+func fluid(tasks []task) float64 {
+	var use [2]float64
+	for _, t := range tasks {
+		for r := range use {
+			use[r] += float64(t[r]) / float64(t.dominant())
+		}
+	}
+	return supply / max(use[0], use[1]) / float64(tasks[0].dominant())
+}
+
+// whole gives each task to the tenant with the lowest dominant share, `ahead` tasks from now.
+func whole(ahead int64) rule {
+	return func(tasks []task) float64 {
+		var got [textbookTenants]int64
+		for left := (task{supply, supply}); ; {
+			next, lowest := -1, int64(math.MaxInt64)
+			for i, t := range tasks {
+				if share := (got[i] + ahead) * t.dominant(); share < lowest && t[0] <= left[0] && t[1] <= left[1] {
+					next, lowest = i, share
+				}
+			}
+			if next < 0 {
+				return float64(got[0])
+			}
+			got[next]++
+			left = task{left[0] - tasks[next][0], left[1] - tasks[next][1]}
+		}
+	}
+}
+
+// percentOf returns a task that needs between low and high percent of each of t's resources.
+func percentOf(r *rand.Rand, t task, low, high int64) task {
+	for i := range t {
+		t[i] = (low*t[i] + r.Int64N((high-low)*t[i])) / 100
+	}
+	return t
+}
+
+func randomCase(r *rand.Rand) []task {
+	tasks := make([]task, 2+r.IntN(3))
+	for i := range tasks {
+		tasks[i] = percentOf(r, task{supply, supply}, 5, 35)
+	}
+	return tasks
+}
+
+// Surveys lets one of two to four tenants declare 40 to 200 % of its true costs.
+func Surveys(seed uint64) (all []Survey) {
+	const cases, rounding = 2000, 1e-9
+	for _, form := range []struct {
+		name      string
+		give      rule
+		lies      int
+		leastGain float64 // in true tasks
+	}{
+		{"DRF, divisible", fluid, 60, rounding},
+		{"DRF, whole tasks", whole(0), 200, 1 - rounding},
+		{"SequentialMinMax", whole(1), 200, 1 - rounding},
+	} {
+		r, s := rand.New(rand.NewPCG(seed, 0)), Survey{Scheme: form.name, Cases: cases, Lies: form.lies}
+		for range cases {
+			tasks := randomCase(r)
+			truth, honest := tasks[0], form.give(tasks)
+			for range form.lies {
+				lie := percentOf(r, truth, 40, 200)
+				tasks[0] = lie
+				worth := min(float64(lie[0])/float64(truth[0]), float64(lie[1])/float64(truth[1]))
+				if form.give(tasks)*worth >= honest+form.leastGain {
+					s.Profitable++
+					break
+				}
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}

@@ -1,0 +1,96 @@
+//go:build !race
+
+package audit
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/subak-io/subak/enforce/drf"
+)
+
+func TestEverySchemeHasItsKnownGain(t *testing.T) {
+	known := map[string]float64{
+		"fixed window: many-keys":                10,
+		"fixed window: window-edges":             2,
+		"sliding counter: many-keys":             10,
+		"sliding counter: window-edges":          1.95,
+		"sliding log: many-keys":                 10,
+		"sliding log: window-edges":              1,
+		"token bucket: many-keys":                10,
+		"token bucket: saved-burst":              1.95, // 1 + b/(rW), less the token at the window's end
+		"concurrency cap: many-keys":             4,
+		"fair queueing by key: many-keys":        50.0 / 14,
+		"concave quota: many-keys":               3,
+		"fair queueing by tenant: many-keys":     1,
+		"shuffle sharding: many-keys":            3.2,
+		"self-declared priority: false-priority": 2,
+		"self-declared priority: all-lie":        280.0 / 460,
+		"operator's priority: false-priority":    1,
+		"DRF, divisible: padded-cost":            1,
+		"DRF, divisible: many-keys":              1.475,
+		"DRF, whole tasks: padded-cost":          2,
+		"posted price: many-keys":                1,
+		"posted price, free tier: many-keys":     1.82,
+		"VCG auction: many-keys":                 2,
+	}
+	// Backoff has no closed form. Another simulation gave 10.2 and 55.4, and seeds differ by 5 %.
+	ranges := map[string][2]float64{
+		"shared window, 1 rival: impatient-repeats":  {9.7, 10.7},
+		"shared window, 9 rivals: impatient-repeats": {52.6, 58.2},
+	}
+	for name, gain := range known {
+		ranges[name] = [2]float64{0.99 * gain, 1.01 * gain}
+	}
+	for _, r := range RunTextbook(1) {
+		name := r.Scheme + ": " + r.Strategy
+		if want := ranges[name]; r.Gain < want[0] || r.Gain > want[1] || math.IsNaN(r.Gain) {
+			t.Errorf("%s gains %.3f, want %.3f", name, r.Gain, want)
+		}
+		delete(ranges, name)
+	}
+	if len(ranges) > 0 {
+		t.Errorf("not played: %v", ranges)
+	}
+}
+
+func TestLiesPayOnlyWithWholeTasks(t *testing.T) {
+	all := Surveys(1)
+	for i, part := range []float64{0, 0.13, 0.17} {
+		s := all[i]
+		want := part * float64(s.Cases)
+		if deviation := math.Sqrt(want * (1 - part)); math.Abs(float64(s.Profitable)-want) > 2*deviation || s.Cases*s.Lies < 120_000 {
+			t.Errorf("got %+v, want about %.0f", s, want)
+		}
+	}
+}
+
+func TestTheSurveyedRulesAreThoseOfPackageDRF(t *testing.T) {
+	r, capacity := rand.New(rand.NewPCG(1, 0)), []int64{supply, supply}
+	for range 500 {
+		var all []drf.Tenant
+		tasks, largest := randomCase(r), int64(0)
+		for _, one := range tasks {
+			all, largest = append(all, drf.Tenant{Cost: one[:]}), max(largest, one.dominant())
+		}
+		fractions, _ := drf.Divisible(capacity, all)
+		greedy, _ := drf.Whole(capacity, all)
+		minMax, _ := drf.WholeMinMax(capacity, all)
+		exact, _ := fractions[0].Float64()
+		if math.Abs(fluid(tasks)-exact) > 1e-9 || whole(0)(tasks) != float64(greedy[0]) || whole(1)(tasks) != float64(minMax[0]) {
+			t.Fatalf("%v: want %v, %d and %d", tasks, exact, greedy[0], minMax[0])
+		}
+		if short := exact - float64(min(greedy[0], minMax[0])); short*float64(tasks[0].dominant()) > float64(largest) {
+			t.Errorf("%v: whole tasks fall short by more than the largest task", tasks)
+		}
+	}
+}
+
+func TestFalseNamesPayTenInsteadOfTwelve(t *testing.T) {
+	for want, bids := range map[int][]bid{12: {trueBid}, 10: falseNames} {
+		if goods, price := vcg(bids...); goods != bothGoods || price != want {
+			t.Errorf("%v wins %b for %d, want both goods for %d", bids, goods, price, want)
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package contention
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/topology"
+)
+
+// This part plays a contention scenario on whole nodes in virtual time.
+
+// Contest is a contention scenario played over whole cores in virtual time.
+//
+// Requests cost one unit and arrive evenly, in a group every 10 ms, the high class first.
+// Refused requests are not repeated. A node cannot tell legitimate requests of the low class
+// from the flood, so both get the same fraction.
+//
+// The network is the topology's, with a tenth of each delay as jitter, and loses
+// nothing. All nodes start together. For the first 8 s, the warm-up, the demand
+// is that of the first cycle and nothing is measured.
+type Contest struct {
+	Scenario string // S1 to S8
+	Topology topology.Topology
+	Limit    int64         // requests/s
+	Cycle    time.Duration // at least 10 ms
+	First    int           // cycle of the trace to begin with
+	Cycles   int           // at least 1
+	Hasten   int           // speed-up of the trace's slow patterns; 1 for none
+	Seed     uint64
+	// Static cuts all links after the start, so that every node has only its base.
+	Static bool
+
+	InsurancePPM      int64 // of the high class's demand
+	Burst, Tick, Term time.Duration
+}
+
+// DefaultContest returns the settings of a node's configuration and of the
+// testbed: insurance 10 %, burst 500 ms, tick 200 ms, term 3 s.
+func DefaultContest() Contest {
+	return Contest{
+		Cycle: 2 * time.Second, Cycles: 30, Hasten: 5, Seed: 1,
+		InsurancePPM: 100_000, Burst: 500 * time.Millisecond, Tick: 200 * time.Millisecond, Term: 3 * time.Second,
+	}
+}
+
+// Result is the outcome of a contest, in requests after the warm-up.
+type Result struct {
+	High, Legit, Low Served // Low includes Legit
+	// Contended sums the budget over the cycles in which demand reached it, and Used counts the
+	// requests admitted in them. Tokens saved earlier can make Used exceed Contended.
+	Contended, Used float64
+	// PeakPPM is the highest sum of enforced rates, in ppm of the limit.
+	PeakPPM int64
+	// Objection describes the first failed check of the engine, if any.
+	Objection string
+}
+
+// Served counts offered and admitted requests.
+type Served struct{ Offered, Admitted float64 }
+
+func (s *Served) add(offered, admitted float64) {
+	s.Offered += offered
+	s.Admitted += admitted
+}
+
+// Percent is the admitted part of the offered requests, or 100 if there were none.
+func (s Served) Percent() float64 {
+	if s.Offered == 0 {
+		return 100
+	}
+	return 100 * s.Admitted / s.Offered
+}
+
+// warmUp covers the first start, its quarantine and one more term.
+const warmUp = int64(8 * time.Second)
+
+// Play runs the contest. It fails only on invalid settings.
+func (c Contest) Play() (Result, error) {
+	p, err := c.begin()
+	if err != nil {
+		return Result{}, err
+	}
+	for n := range c.Cycles {
+		p.offer(c.First + n)
+		p.RunUntil(warmUp + int64(n+1)*int64(c.Cycle))
+		p.account()
+	}
+	return p.end(), nil
+}
+
+// Trace validates the contest, and returns its demand.
+func (c Contest) Trace() (*Trace, error) {
+	trace, err := New(c.Scenario, c.Topology, c.Limit, c.Seed)
+	if err != nil {
+		return nil, err
+	}
+	return trace, errors.Join(trace.Hasten(c.Hasten), c.validate())
+}
+
+// begin validates the contest, starts its nodes and runs the warm-up.
+func (c Contest) begin() (*play, error) {
+	trace, err := c.Trace()
+	if err != nil {
+		return nil, err
+	}
+	p := newPlay(c, trace)
+	p.Start()
+	p.offer(c.First)
+	p.RunUntil(warmUp / 2)
+	if c.Static {
+		p.Net.Cut = func(int, int) bool { return true }
+	}
+	p.RunUntil(warmUp)
+	p.count()
+	return p, nil
+}
+
+func (p *play) end() Result {
+	p.CheckAdmissions()
+	p.result.PeakPPM = p.Budgets[0].Peak
+	if err := p.Err(); err != nil {
+		p.result.Objection = err.Error()
+	}
+	return p.result
+}
+
+func (c Contest) validate() error {
+	switch {
+	case c.Cycle < stretch || c.Cycle > time.Hour:
+		return fmt.Errorf("cycle %s: use %s to 1h", c.Cycle, stretch)
+	case c.Cycles < 1 || c.First < 0:
+		return fmt.Errorf("%d cycles from cycle %d: play at least 1, from cycle 0 or later", c.Cycles, c.First)
+	case c.InsurancePPM < 0 || c.InsurancePPM > 1_000_000:
+		return fmt.Errorf("insurance above 1000000 or below 0 ppm: %d", c.InsurancePPM)
+	case c.Limit > 1_000_000:
+		return fmt.Errorf("limit %d: use at most 1000000/s, because every request is simulated", c.Limit)
+	}
+	return nil
+}
+
+// stretch is the time between two groups of requests.
+const stretch = 10 * time.Millisecond
+
+// play is the state of a running contest.
+type play struct {
+	*engine.World
+	trace         *Trace
+	demand, legit []allocator.Rate
+	counts        []enforce.Counts
+	offered       []int64 // by class and node, since the start, as of the last count
+	admitted      []int64
+	result        Result
+	cycle         time.Duration
+}
+
+func newPlay(c Contest, trace *Trace) *play {
+	n := len(c.Topology.Places)
+	s := engine.DefaultSetup(c.Seed, c.Limit, engine.Matrix(n, func(i, j int) int64 { return int64(c.Topology.OneWay[i][j]) }))
+	s.Weights, s.InsurancePPM, s.Stretch = c.Topology.Weights(), c.InsurancePPM, stretch
+	s.Burst, s.Tick, s.Term = c.Burst, c.Tick, c.Term
+	return &play{
+		World: engine.New(s), trace: trace, cycle: c.Cycle,
+		demand: make([]allocator.Rate, Classes*n), legit: make([]allocator.Rate, n),
+		counts:  make([]enforce.Counts, Classes),
+		offered: make([]int64, Classes*n), admitted: make([]int64, Classes*n),
+	}
+}
+
+// offer sets the load of every host to the demand of a cycle.
+func (p *play) offer(cycle int) {
+	p.trace.Cycle(cycle, p.demand)
+	p.trace.Legit(cycle, p.legit)
+	for i, h := range p.Hosts {
+		h.Feed()
+		for k := range Classes {
+			h.Load[0][k] = int64(p.demand[k*len(p.Hosts)+i]) / 1000
+		}
+	}
+}
+
+// count returns what the limiters counted since the last call.
+func (p *play) count() (offered, admitted []int64) {
+	n := len(p.Hosts)
+	offered, admitted = make([]int64, Classes*n), make([]int64, Classes*n)
+	for i, h := range p.Hosts {
+		h.Feed()
+		h.Budget(p.Budgets[0].Name).Limiter.Counts(p.counts)
+		for k, c := range p.counts {
+			cell := k*n + i
+			offered[cell], admitted[cell] = c.Offered-p.offered[cell], c.Admitted-p.admitted[cell]
+			p.offered[cell], p.admitted[cell] = c.Offered, c.Admitted
+		}
+	}
+	return offered, admitted
+}
+
+// account adds the finished cycle to the result.
+func (p *play) account() {
+	r, n := &p.result, len(p.Hosts)
+	offered, admitted := p.count()
+	var demand allocator.Rate
+	used := 0.0
+	for cell, d := range p.demand {
+		demand += d
+		o, a := float64(offered[cell]), float64(admitted[cell])
+		used += a
+		if cell < n {
+			r.High.add(o, a)
+			continue
+		}
+		r.Low.add(o, a)
+		if d > 0 {
+			part := float64(p.legit[cell-n]) / float64(d)
+			r.Legit.add(o*part, a*part)
+		}
+	}
+	if limit := p.Budgets[0].Limit; demand >= limit {
+		r.Contended += float64(limit) / float64(allocator.Unit) * p.cycle.Seconds()
+		r.Used += used
+	}
+}

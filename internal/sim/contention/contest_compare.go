@@ -1,0 +1,86 @@
+package contention
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/report"
+)
+
+// idleMost is the percentage of the budget that may be idle under full demand, on top of the
+// insurance. It allows for the time that nodes take to learn that demand has moved.
+//
+// Two claims need a cycle of at least claimedFrom and insurance of at least claimedInsured: this
+// limit, and that sharing serves the high class no worse. Without insurance, capacity that the
+// high class briefly leaves unused is lent to a flood and is missing when needed.
+const (
+	idleMost       = 3.0
+	claimedFrom    = 2 * time.Second
+	claimedInsured = 100_000 // ppm
+)
+
+// Row is the result of one scenario.
+type Row struct {
+	Scenario string `json:"scenario"`
+	Title    string `json:"title"`
+	Subak    Score  `json:"subak"`
+	Static   Score  `json:"static"`
+}
+
+// Score is the result for one variant of a scenario, in percent.
+type Score struct {
+	High  float64 `json:"high_percent"`  // demand of the high class served
+	Legit float64 `json:"legit_percent"` // legitimate demand of the low class served
+	Low   float64 `json:"low_percent"`   // demand of the low class served, flood included
+	Total float64 `json:"total_percent"` // total demand served
+	// Idle is the part of the budget left unused while demand reached the budget. Tokens saved
+	// earlier can make it negative.
+	Idle float64 `json:"idle_percent"`
+	// Insured is the largest part of the budget that the insurance may reserve.
+	Insured float64 `json:"insured_percent"`
+	// Over is the peak excess of the sum of enforced rates over the budget.
+	Over      float64 `json:"over_percent"`
+	Objection string  `json:"objection,omitempty"` // the first failed check
+}
+
+// Compare plays a contest with and without sharing. It fails only on invalid settings.
+func (c Contest) Compare() (Row, error) {
+	c.Static = false
+	shared, err := c.Play()
+	if err != nil {
+		return Row{}, err
+	}
+	c.Static = true
+	static, err := c.Play()
+	return Row{c.Scenario, Title(c.Scenario), scoreOf(c, shared), scoreOf(c, static)}, err
+}
+
+func scoreOf(c Contest, r Result) Score {
+	all := Served{Offered: r.High.Offered + r.Low.Offered, Admitted: r.High.Admitted + r.Low.Admitted}
+	f := Score{
+		High: r.High.Percent(), Legit: r.Legit.Percent(), Low: r.Low.Percent(), Total: all.Percent(),
+		Over: max(0, float64(r.PeakPPM-1_000_000)/10_000), Objection: r.Objection,
+	}
+	if r.Contended > 0 {
+		f.Idle = 100 * (1 - r.Used/r.Contended)
+	}
+	budget := float64(c.Limit) * c.Cycle.Seconds() * float64(c.Cycles)
+	f.Insured = float64(c.InsurancePPM) / 10_000 * r.High.Offered / budget
+	return f
+}
+
+// Claims judges the row of a contest.
+func (r Row) Claims(c Contest) []report.Claim {
+	about := c.Topology.Name + ", " + r.Scenario + ": "
+	objection := cmp.Or(r.Subak.Objection, r.Static.Objection)
+	claims := []report.Claim{
+		report.AtMost(about+"enforced above the budget, %", max(r.Subak.Over, r.Static.Over), 0),
+		{Claim: about + "no checker objects", Measured: objection, Kept: objection == ""},
+	}
+	if c.Cycle < claimedFrom || c.InsurancePPM < claimedInsured {
+		return claims
+	}
+	return append(claims,
+		report.AtLeast(about+"high class served beyond static shares, points", r.Subak.High-r.Static.High, 0),
+		report.AtMost(about+"idle beyond the insurance, % of the budget", r.Subak.Idle-r.Subak.Insured, idleMost))
+}

@@ -1,0 +1,82 @@
+package contention
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/topology"
+)
+
+func twoCycles() Contest {
+	c := DefaultContest()
+	c.Topology, c.Scenario, c.Limit, c.Cycle, c.Cycles = topology.Five(), "S1", 2000, 500*time.Millisecond, 2
+	return c
+}
+
+func broken(r Row, c Contest) (words string) {
+	for _, claim := range r.Claims(c) {
+		if !claim.Kept {
+			words += claim.Claim + "\n"
+		}
+	}
+	return words
+}
+
+func TestAScenarioIsPlayedSharedAndStatic(t *testing.T) {
+	for _, scenario := range []string{"S1", "S2", "S4"} {
+		c := twoCycles()
+		c.Scenario, c.InsurancePPM = scenario, 0
+		r, err := c.Compare()
+		if err != nil || broken(r, c) != "" || r.Title == "" || r.Subak.High < 50 || r.Static.Total > 60 || scenario != "S1" && r.Subak.Total <= r.Static.Total { // S1 is uniform: nothing to share
+			t.Errorf("%+v, %v", r, err)
+		}
+	}
+}
+
+func TestAContestThatCannotRunIsRefused(t *testing.T) {
+	for want, spoil := range map[string]func(*Contest){
+		"one of S1":         func(c *Contest) { c.Scenario = "S9" },
+		"cycle 1ms":         func(c *Contest) { c.Cycle = time.Millisecond },
+		"0 cycles":          func(c *Contest) { c.Cycles = 0 },
+		"at most 1000000/s": func(c *Contest) { c.Limit = 5_000_000 },
+		"insurance above":   func(c *Contest) { c.InsurancePPM = 10_000_000 },
+	} {
+		c := twoCycles()
+		spoil(&c)
+		if _, err := c.Compare(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestEachFaultBreaksAClaim(t *testing.T) {
+	fine := Row{Scenario: "S1", Subak: Score{High: 90, Idle: 8, Insured: 6}, Static: Score{High: 80, Idle: 30}}
+	full := Contest{Cycle: claimedFrom, InsurancePPM: claimedInsured}
+	if got := broken(fine, full); got != "" {
+		t.Errorf("nothing wrong: %s", got)
+	}
+	for _, c := range []struct {
+		want  string
+		least bool // claimed whatever the settings
+		spoil func(r *Row)
+	}{
+		{"above the budget", true, func(r *Row) { r.Subak.Over = 0.1 }},
+		{"above the budget", true, func(r *Row) { r.Static.Over = 0.1 }},
+		{"no checker objects", true, func(r *Row) { r.Subak.Objection = "budget at 1s" }},
+		{"no checker objects", true, func(r *Row) { r.Static.Objection = "budget at 1s" }},
+		{"high class served", false, func(r *Row) { r.Subak.High = 79.9 }},
+		{"idle beyond", false, func(r *Row) { r.Subak.Idle = 9.1 }},
+	} {
+		bad := fine
+		c.spoil(&bad)
+		if got := broken(bad, full); !strings.Contains(got, c.want) {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+		for _, less := range []Contest{{Cycle: claimedFrom - 1, InsurancePPM: claimedInsured}, {Cycle: claimedFrom}} {
+			if got := broken(bad, less); (got != "") != c.least {
+				t.Errorf("%q with settings of which less is claimed: %q", c.want, got)
+			}
+		}
+	}
+}

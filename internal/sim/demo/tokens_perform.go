@@ -1,0 +1,99 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/provider"
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+var errOver = errors.New("the scene is over")
+
+// Stage is real gateways with [ScenePolicy], and the account behind them.
+type Stage struct {
+	Gateways  []string // host:port, by region
+	Account   *provider.Account
+	Transport http.RoundTripper
+}
+
+// Perform plays the scene in real time, without its Quiet.
+func (s Scene) Perform(ctx context.Context, on Stage) (GatewayResult, error) {
+	if err := rig.Sleep(ctx, s.Warmup); err != nil {
+		return GatewayResult{}, err
+	}
+	ctx, end := context.WithTimeoutCause(ctx, s.Length, errOver)
+	defer end()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	s.Quiet = 0
+	p := performance{Stage: on, result: s.newResult()}
+	var callers sync.WaitGroup
+	for _, c := range s.callers() {
+		callers.Go(func() {
+			if err := p.run(ctx, c); err != nil {
+				fail(fmt.Errorf("team %s: %w", c.team, err))
+			}
+		})
+	}
+	<-ctx.Done()
+	callers.Wait()
+	if err := context.Cause(ctx); !errors.Is(err, errOver) {
+		return GatewayResult{}, err
+	}
+	p.result.ProviderRefusals = int(on.Account.Totals().Refused)
+	return p.result, nil
+}
+
+type performance struct {
+	Stage
+
+	mu     sync.Mutex
+	result GatewayResult // guarded by mu
+}
+
+func (p *performance) run(ctx context.Context, c *caller) (err error) {
+	for next, pause := c.next(), c.start; rig.Sleep(ctx, pause) == nil; {
+		if pause, err = p.try(ctx, c, next); err != nil || pause == 0 && !c.greedy() {
+			return err
+		}
+		if pause == 0 {
+			next = c.next()
+		}
+	}
+	return nil
+}
+
+// try returns 0 if the call was served, or else the pause before the next attempt.
+func (p *performance) try(ctx context.Context, c *caller, next call) (pause time.Duration, err error) {
+	req, err := next.request(ctx, p.Gateways[c.region])
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set("X-Team", c.team)
+	res, err := p.Transport.RoundTrip(req)
+	if err != nil {
+		return 0, err
+	}
+	defer res.Body.Close()
+	p.mu.Lock()
+	switch res.StatusCode {
+	case http.StatusOK:
+		p.result.served(c.team, next)
+	case http.StatusTooManyRequests:
+		seconds, _ := strconv.Atoi(res.Header.Get("Retry-After"))
+		pause = c.pause(time.Duration(max(seconds, 1)) * time.Second)
+		p.result.refused(c.team, pause)
+	default:
+		err = fmt.Errorf("the gateway answered %s", res.Status)
+	}
+	p.mu.Unlock()
+	_, cut := io.Copy(io.Discard, res.Body)
+	return pause, errors.Join(err, cut)
+}

@@ -1,0 +1,144 @@
+package evaluation
+
+import (
+	"math"
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+)
+
+// This part writes the results of an evaluation and judges its claims.
+//
+// Percentages become floating point only at this stage. They are printed, and compared with the
+// claims, to a tenth of a point.
+
+// Report is a whole evaluation.
+type Report struct {
+	About About  `json:"about"`
+	Cases []Name `json:"cases"`
+	Ways  []Name `json:"methods"`
+	Lines []Line `json:"results"`
+	// Protocol has the results of running the same demand through the protocol, if that was
+	// done.
+	Protocol []ProtocolRow `json:"protocol,omitempty"`
+	Claims   []Claim       `json:"claims,omitempty"`
+	// Vertices are the solutions of the two-class LP that gonum's simplex found.
+	Vertices []Vertex `json:"lp2_vertices,omitempty"`
+}
+
+// Vertex is the percentage of the first class that gonum's simplex serves by the two-class LP,
+// over some cycles of the first seed.
+type Vertex struct {
+	Case    string  `json:"case"`
+	Percent float64 `json:"percent"`
+	Cycles  int     `json:"cycles"`
+}
+
+// About has the settings of the evaluation.
+type About struct {
+	// WhatIf describes how the second case differs from the first. It is empty unless the cases
+	// are one budget before and after a change.
+	WhatIf string   `json:"what_if,omitempty"`
+	Nodes  int      `json:"nodes"`
+	Budget string   `json:"budget"`
+	Cycles int      `json:"cycles"` // without the initial, uncounted cycles
+	Seeds  []uint64 `json:"seeds"`
+	Lags   []int    `json:"lags"`
+	// Classes are the names of the classes of a user's budget; empty for scenarios.
+	Classes []string `json:"classes,omitempty"`
+}
+
+// Name is the command-line name and the title of a case or a method.
+type Name struct {
+	Name  string `json:"name"`
+	Title string `json:"title"`
+}
+
+// Line is the result for one case, method and lag. Figures are percentages, summarized over the
+// seeds.
+type Line struct {
+	Case    string    `json:"case"`
+	Method  string    `json:"method"`
+	Lag     int       `json:"lag"`
+	Classes []Figures `json:"classes"` // demand served, by class
+	Legit   Figures   `json:"legit"`   // legitimate demand of the last class served
+	All     Figures   `json:"all"`     // total demand served
+	Idle    Figures   `json:"idle"`    // budget left unused while demand reached it
+	// Unplaced is the part of the budget assigned to no target although the known demand reached
+	// the budget.
+	Unplaced Figures `json:"unplaced"`
+	// Worst is the part of the first class's demand served in its worst cycle.
+	Worst Figures `json:"worst"`
+	// Over is the most by which targets exceeded the budget, in units per second.
+	Over float64 `json:"over"`
+	// Least and Most are the range of the two-class LP's optima for the first class.
+	Least Figures `json:"lp2_least"`
+	Most  Figures `json:"lp2_most"`
+}
+
+// High is the first class's figure.
+func (l *Line) High() Figures { return l.Classes[0] }
+
+// NewReport builds a report from a plan and its results.
+func NewReport(p *Plan, rows []Row) *Report {
+	r := &Report{About: About{Seeds: p.Seeds, Lags: p.Lags}}
+	for i := range p.Cases {
+		r.Cases = append(r.Cases, Name{p.Cases[i].Name, p.Cases[i].Title})
+	}
+	r.About.Nodes = len(p.Cases[0].Spec.Weights)
+	for i := range p.Methods {
+		r.Ways = append(r.Ways, Name{p.Methods[i].Name, p.Methods[i].Title})
+	}
+	for i := range rows {
+		r.Lines = append(r.Lines, lineOf(&rows[i]))
+		r.About.Cycles = max(r.About.Cycles, rows[i].Results[0].Cycles)
+	}
+	return r
+}
+
+func lineOf(row *Row) Line {
+	l := Line{
+		Case: row.Case, Method: row.Method, Lag: row.Lag,
+		Legit: row.Figures(Legit), All: row.Figures(Whole), Idle: row.Figures(Idle),
+		Unplaced: row.Figures(Unplaced), Worst: row.Figures(Worst),
+		Least: row.Figures(func(r *Result) float64 { least, _ := r.LP.Percent(); return least }),
+		Most:  row.Figures(func(r *Result) float64 { _, most := r.LP.Percent(); return most }),
+	}
+	for k := range row.Results[0].Classes {
+		l.Classes = append(l.Classes, row.Figures(func(r *Result) float64 { return r.Classes[k].Percent() }))
+	}
+	for i := range row.Results {
+		l.Over = max(l.Over, float64(row.Results[i].Over)/float64(allocator.Unit))
+	}
+	return l
+}
+
+// Find returns the line of a case, a method and a lag; nil if it was not played.
+func (r *Report) Find(name, method string, lag int) *Line {
+	i := slices.IndexFunc(r.Lines, func(l Line) bool { return l.Case == name && l.Method == method && l.Lag == lag })
+	if i < 0 {
+		return nil
+	}
+	return &r.Lines[i]
+}
+
+// figure returns a figure of a case, a method and a lag; NaN if it was not played.
+func (r *Report) figure(name, method string, lag int, of func(*Line) float64) float64 {
+	if l := r.Find(name, method, lag); l != nil {
+		return of(l)
+	}
+	return math.NaN()
+}
+
+// mean returns a figure's mean over all cases; NaN if one was not played.
+func (r *Report) mean(method string, lag int, of func(*Line) float64) (mean float64) {
+	for _, c := range r.Cases {
+		mean += r.figure(c.Name, method, lag, of) / float64(len(r.Cases))
+	}
+	return mean
+}
+
+func high(l *Line) float64  { return l.High().Mean }
+func legit(l *Line) float64 { return l.Legit.Mean }
+func idle(l *Line) float64  { return l.Idle.Mean }
+func all(l *Line) float64   { return l.All.Mean }

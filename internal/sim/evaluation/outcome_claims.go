@@ -1,0 +1,143 @@
+package evaluation
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+)
+
+// Claim is a statement about figures of a report.
+type Claim struct {
+	Words  string `json:"claim"`
+	Figure string `json:"figure"`
+	Kept   bool   `json:"kept"`
+	// Note explains a claim that is not kept, or a figure that differs from what was
+	// published.
+	Note string `json:"note,omitempty"`
+}
+
+// Broken is the number of claims that are not kept.
+func (r *Report) Broken() (n int) {
+	for _, c := range r.Claims {
+		if !c.Kept {
+			n++
+		}
+	}
+	return n
+}
+
+// reference is the percentage of the first class that an earlier prototype served by the
+// paper's rule at lag 1, with other random numbers.
+func reference() map[string]float64 {
+	return map[string]float64{"S1": 89.8, "S2": 86.1, "S3": 80.9, "S4": 93.2, "S5": 66.8, "S6": 77.2, "S7": 85.0, "S8": 68.4}
+}
+
+// The best figures of the earlier prototype (see reference).
+const (
+	referenceKept      = 85.8 // reservations untouched
+	referencePreempted = 94.3 // with preemption, the legitimate part falling by seven points
+)
+
+// judge makes claims. A figure that was not played is NaN, and a claim about it is left out.
+type judge struct{ *Report }
+
+func (j judge) claim(words string, kept bool, format string, figures ...any) {
+	if !slices.ContainsFunc(figures, func(x any) bool { f, _ := x.(float64); return math.IsNaN(f) }) {
+		j.Claims = append(j.Claims, Claim{Words: words, Figure: fmt.Sprintf(format, figures...), Kept: kept})
+	}
+}
+
+// high returns the first class's figure in a scenario, at lag 1.
+func (j judge) high(name, method string) float64 { return j.figure(name, method, 1, high) }
+
+// Judge adds the claims for which the report has figures. shifted, which may be nil, is S7
+// started at noon. 600 cycles are two and a half days, so the start changes S7's result.
+func (r *Report) Judge(shifted *Line) {
+	j, unplaced := judge{r}, 0.0
+	for _, c := range r.Cases {
+		unplaced = max(unplaced, r.figure(c.Name, "paper", 0, func(l *Line) float64 { return l.Unplaced.Most }))
+	}
+	j.claim("never over-committed, by any method", r.over() == 0, "at most %g/s over", r.over())
+	j.claim("paper, lag 0: nothing idle while demand reaches the budget", unplaced == 0, "%.2f %%", unplaced)
+	j.paper(shifted)
+	j.borrowing()
+	j.product()
+	if len(r.Protocol) > 0 {
+		j.protocol()
+	}
+}
+
+// paper compares the paper's rule with what was published, and with the LPs.
+func (j judge) paper(shifted *Line) {
+	least, most, better := math.Inf(1), 0.0, 0.0
+	apart, where, note := 0.0, "", ""
+	for _, name := range slices.Sorted(maps.Keys(reference())) {
+		got, want := j.high(name, "paper"), reference()[name]
+		least, most = min(least, got), max(most, got)
+		if centre := j.high(name, "lp2"); got > centre {
+			better++
+		} else if math.IsNaN(got + centre) {
+			better = math.NaN()
+		}
+		d := math.Abs(got - want)
+		if name == "S7" && d > 1 && shifted != nil {
+			note = fmt.Sprintf("S7: %.1f, reference %.1f. 600 cycles are two and a half days. A start at noon repeats the other half day and gives %.1f", got, want, high(shifted))
+			d = math.Abs(high(shifted) - want)
+		}
+		if d > apart {
+			apart, where = d, fmt.Sprintf(", at %s (%.1f, reference %.1f)", name, got, want)
+		}
+	}
+	if !math.IsNaN(least) {
+		j.claim("paper, lag 1: serves 66 to 93 % of the first class over the scenarios", least >= 65.5 && most <= 93.5, "%.1f to %.1f %%", least, most)
+		j.claim("paper, lag 1: within a point of the reference in every scenario, or explained", apart <= 1, "at most %.1f points apart%s", apart, where)
+		j.Claims[len(j.Claims)-1].Note = note
+	}
+	paper, lp := j.mean("paper", 1, high), j.mean("lp1", 1, high)
+	j.claim("paper, lag 1: like a single-class LP optimum, within a point", math.Abs(paper-lp) <= 1, "%.1f against %.1f %%", paper, lp)
+	j.claim("the two-class LP's centre serves less of the first class in most scenarios", better > 4, "in %g of 8", better)
+}
+
+// borrowing judges the first class's gain from borrowing, in percentage points.
+func (j judge) borrowing() {
+	gain := func(name string) float64 { return j.high(name, "paper") - j.high(name, "no-borrowing") }
+	j.claim("borrowing is worth about 1.5 points under bursts (S6)", gain("S6") >= 1 && gain("S6") <= 2.5, "%+.1f points", gain("S6"))
+	worst := 0.0
+	for _, name := range []string{"S1", "S2", "S3", "S4", "S8"} {
+		if g := gain(name); math.Abs(g) > math.Abs(worst) || math.IsNaN(g) {
+			worst = g
+		}
+	}
+	j.claim("borrowing adds nothing where the demand is stationary (S1 to S4, S8)", math.Abs(worst) < 0.25, "%+.1f points at most", worst)
+}
+
+// product judges what Subak adds to the paper's rule.
+func (j judge) product() {
+	paper, pool := j.mean("paper", 1, high), j.mean("pool-first", 1, high)
+	j.claim("pool-first serves the first class better than the paper's rule", pool > paper, "%.1f against %.1f %%", pool, paper)
+
+	best, kept, plain := j.mean("revocable", 1, high), j.mean("revocable", 1, legit), j.mean("insurance10", 1, legit)
+	j.claim(fmt.Sprintf("reservations untouched, lag 1: over %.1f %% of the first class, legitimate part no worse", referenceKept),
+		best > referenceKept && kept > plain-0.5, "%.1f %% (bound %.1f), legitimate %.1f against %.1f %%", best, j.mean("pool-first", 0, high), kept, plain)
+
+	best, kept, plain = j.mean("protect50", 1, high), j.mean("protect50", 1, legit), j.mean("pool-first", 1, legit)
+	j.claim(fmt.Sprintf("with preemption, lag 1: over %.1f %%, costing the legitimate part at most seven points", referencePreempted),
+		best > referencePreempted && plain-kept <= 7, "%.1f %%, legitimate %.1f down to %.1f %%", best, plain, kept)
+}
+
+func (j judge) protocol() {
+	var high, ideal float64
+	var peak int64
+	objection := ""
+	for _, row := range j.Protocol {
+		high += row.High.Mean / float64(len(j.Protocol))
+		ideal += row.Ideal.Mean / float64(len(j.Protocol))
+		if peak = max(peak, row.PeakPPM); row.Objection != "" {
+			objection = row.Case + ": " + row.Objection
+		}
+	}
+	j.claim("through the protocol: within two points of the lag-1 ideal of the same rule", math.Abs(high-ideal) <= 2, "%.1f against %.1f %%", high, ideal)
+	j.claim("through the protocol: never over-committed, at any event", objection == "" && peak <= 1_000_000, "at most %.4f %% of the budget", float64(peak)/10_000)
+	j.Claims[len(j.Claims)-1].Note = objection
+}

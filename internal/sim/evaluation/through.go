@@ -1,0 +1,94 @@
+package evaluation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/contention"
+)
+
+// This part runs the contention scenarios through the protocol (package contest) and
+// compares each with its ideal: the same allocation, computed centrally at lag 1 and 0.
+
+// ProtocolRow is the result of one scenario. Figures are percentages, summarized over the seeds.
+type ProtocolRow struct {
+	Case  string  `json:"case"`
+	Title string  `json:"title"`
+	High  Figures `json:"high"`  // admitted requests of the high class
+	Ideal Figures `json:"ideal"` // the same for the ideal at lag 1
+	Ahead Figures `json:"ahead"` // the same for the ideal at lag 0
+	Legit Figures `json:"legit"` // admitted legitimate requests
+	// PeakPPM is the highest sum of enforced rates, in ppm of the budget.
+	PeakPPM int64 `json:"peak_ppm"`
+	// Objection describes the first failed check, if any.
+	Objection string `json:"objection,omitempty"`
+}
+
+// ProtocolPlan lists the scenarios and seeds to play.
+type ProtocolPlan struct {
+	Contest   contention.Contest // Scenario and Seed are set for each run
+	Scenarios []string
+	Seeds     []uint64
+	Workers   int
+	Progress  func(done, all int)
+}
+
+// RunProtocol plays a plan.
+func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
+	type play struct {
+		contested  contention.Result
+		lag1, lag0 Result
+	}
+	plays := make([]play, len(p.Scenarios)*len(p.Seeds))
+	err := sim.Parallel(ctx, p.Workers, len(plays), p.Progress, func(at int) (err error) {
+		c := p.Contest
+		c.Scenario, c.Seed = p.Scenarios[at/len(p.Seeds)], p.Seeds[at%len(p.Seeds)]
+		x := &plays[at]
+		if x.contested, err = c.Play(); err == nil {
+			if x.lag1, err = ideal(&c, 1); err == nil {
+				x.lag0, err = ideal(&c, 0)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s through the protocol, seed %d: %w", c.Scenario, c.Seed, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var rows []ProtocolRow
+	for i, name := range p.Scenarios {
+		r := ProtocolRow{Case: name, Title: contention.Title(name)}
+		of := plays[i*len(p.Seeds) : (i+1)*len(p.Seeds)]
+		figures := func(f func(*play) float64) Figures {
+			return Spread(len(of), func(n int) float64 { return f(&of[n]) })
+		}
+		r.High = figures(func(x *play) float64 { return x.contested.High.Percent() })
+		r.Legit = figures(func(x *play) float64 { return x.contested.Legit.Percent() })
+		r.Ideal = figures(func(x *play) float64 { return High(&x.lag1) })
+		r.Ahead = figures(func(x *play) float64 { return High(&x.lag0) })
+		for n := range of {
+			r.PeakPPM = max(r.PeakPPM, of[n].contested.PeakPPM)
+			r.Objection = cmp.Or(r.Objection, of[n].contested.Objection)
+		}
+		rows = append(rows, r)
+	}
+	return rows, nil
+}
+
+// ideal shares the contest's demand by the product's rule, after two uncounted cycles.
+func ideal(c *contention.Contest, lag int) (Result, error) {
+	trace, err := c.Trace()
+	if err != nil {
+		return Result{}, err
+	}
+	ms, err := Find([]string{Product})
+	if err != nil {
+		return Result{}, err
+	}
+	spec := ContendedSpec(c.Topology, c.Limit)
+	return Play(Cycles(trace, max(0, c.First-Uncounted), c.Cycles+min(c.First, Uncounted)), &ms[0], spec, lag)
+}

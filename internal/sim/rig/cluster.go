@@ -1,0 +1,226 @@
+package rig
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// This part configures and starts the nodes of one Subak cluster on a [rig.Rig], waits
+// until they agree, and changes their roster and budget as an operator would.
+//
+// Nodes are identified by their index in [ClusterConfig.Nodes]. Those that are not Absent form the
+// initial roster. By default a node's admin interface is a unix socket, so it still answers
+// during a partition.
+//
+// Rates are whole requests/s, and parts are millionths (ppm). All methods are safe for concurrent
+// use, but not two that start the same node. Closing the rig ends the cluster.
+
+// Host is where a node runs, such as a host of an emulated network.
+type Host interface {
+	// Start starts a process on the host.
+	Start(cmd *exec.Cmd) error
+	// Do runs f on a thread of the host, so that the sockets f opens belong to the host.
+	Do(f func() error) error
+	// DialContext opens a connection from the host.
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// ClusterNode is one node of a cluster.
+type ClusterNode struct {
+	Name   string
+	Weight int64
+	// Gossip is the IP:port on which it listens for peers, and Proxy the one where it takes
+	// requests. Without them it gets free ports on Loopback (default 127.0.0.1), and one for Admin.
+	Gossip, Proxy, Loopback string
+	// Advertise is the address that peers dial (default Gossip).
+	Advertise string
+	// Admin is host:port or unix:/path (default: a socket in the rig's directory).
+	Admin string
+	// Host is where the node runs; nil means directly on this machine.
+	Host Host
+	// Binary is the node's executable (default [ClusterConfig.Binary]).
+	Binary string
+	// Absent nodes are not in the initial roster. They join through an [Edit].
+	Absent bool
+	// Routing, if not empty, are the lines of its listener that replace the backend Origin.
+	Routing []string
+}
+
+// Class is one class of the budget. Its requests are those whose path begins with
+// its name.
+type Class struct {
+	Name    string
+	Reserve int64 // ppm of the limit
+}
+
+// ClusterConfig describes a cluster. Zero values select the defaults.
+type ClusterConfig struct {
+	// Name of the cluster (default "testbed").
+	Name string
+	// Binary is the subak executable. Required, unless every node names its own.
+	Binary string
+	// Args are added to "run --config FILE" of every node.
+	Args  []string
+	Nodes []ClusterNode
+	// Origin is the host:port where admitted requests go.
+	Origin string
+
+	Limit     int64         // requests/s over all nodes
+	Burst     time.Duration // default 1 s
+	Insurance int64         // ppm
+	Takeover  string        // such as "50%"; empty for none
+	Adapt     string        // the value of adapt; empty for none
+	Classes   []Class       // by priority, two at least
+	// Extra is the number of additional idle budgets, which have the same classes.
+	Extra int
+	// KeyLimits, unless empty, is the value of key_limits.
+	KeyLimits string
+	// Policy, if set, returns a node's budgets and listeners in place of those described above.
+	Policy func(ClusterNode) string
+
+	Tick    time.Duration // default 200 ms
+	Term    time.Duration // default 3 s
+	Profile string        // of gossip: wan (default), lan or local
+}
+
+// Cluster is a set of nodes. Create it with [NewCluster].
+type Cluster struct {
+	// Nodes can be asked, signalled and killed. [Cluster.Start] starts them.
+	Nodes []*Node
+
+	cfg ClusterConfig
+
+	mu       sync.Mutex // guards what follows
+	keys     []string
+	binaries []string
+	now      content
+}
+
+// content is the configuration that all nodes share, except for the class names.
+type content struct {
+	takeover string // replaces Config.Takeover, if set
+	roster   []int  // node indexes
+	limit    int64
+	reserve  []int64 // ppm, by class
+}
+
+// NewCluster prepares the nodes and starts none.
+func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
+	cfg.Name, cfg.Profile, cfg.Burst = cmp.Or(cfg.Name, "testbed"), cmp.Or(cfg.Profile, "wan"), cmp.Or(cfg.Burst, time.Second)
+	cfg.Tick, cfg.Term = cmp.Or(cfg.Tick, 200*time.Millisecond), cmp.Or(cfg.Term, 3*time.Second)
+	cfg.Nodes = slices.Clone(cfg.Nodes)
+	c := &Cluster{cfg: cfg, keys: []string{NewKey()}, now: content{limit: cfg.Limit}}
+	for _, k := range cfg.Classes {
+		c.now.reserve = append(c.now.reserve, k.Reserve)
+	}
+	for i := range cfg.Nodes {
+		n := &cfg.Nodes[i]
+		if n.Gossip == "" {
+			ports, err := FreePorts(cmp.Or(n.Loopback, "127.0.0.1"), 3)
+			if err != nil {
+				return nil, err
+			}
+			n.Gossip, n.Proxy, n.Admin = ports[0], ports[1], ports[2]
+		}
+		node, err := r.Node(n.Name, n.Admin, askTimeout)
+		if err != nil {
+			return nil, err
+		}
+		if path, ok := strings.CutPrefix(node.AdminAddress, "unix:"); ok && len(path) > socketMax {
+			return nil, fmt.Errorf("cluster: socket %s is longer than the %d bytes that the kernel allows: use a shorter directory", path, socketMax)
+		}
+		n.Admin, n.Weight = node.AdminAddress, cmp.Or(n.Weight, 1)
+		c.Nodes, c.binaries = append(c.Nodes, node), append(c.binaries, cmp.Or(n.Binary, cfg.Binary))
+		if !n.Absent {
+			c.now.roster = append(c.now.roster, i)
+		}
+	}
+	return c, nil
+}
+
+const (
+	askTimeout = 2 * time.Second // for one request to a node
+	pollEvery  = 50 * time.Millisecond
+	grace      = 15 * time.Second // for a node to stop before it is killed
+)
+
+// socketMax is the longest path of a unix socket, in bytes.
+const socketMax = 107
+
+// Keys returns the current gossip keys. The first one encrypts.
+func (c *Cluster) Keys() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.keys)
+}
+
+// SetKeys sets the gossip keys for future starts of all nodes. The first one encrypts. Rotating
+// the key of a running cluster takes three rounds of restarts: append the new key, move it to
+// the front, then drop the old one.
+func (c *Cluster) SetKeys(keys []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.keys = slices.Clone(keys)
+}
+
+// Node is node i as configured, with the defaults filled in.
+func (c *Cluster) Node(i int) ClusterNode { return c.cfg.Nodes[i] }
+
+// Name returns the cluster's name.
+func (c *Cluster) Name() string { return c.cfg.Name }
+
+// Client talks to the admin interface of node i.
+func (c *Cluster) Client(i int) *api.Client { return c.Nodes[i].Admin }
+
+// Start writes the current configuration of node i and starts it. The cluster state is "new"
+// for the first start of a node in the initial roster, and "existing" otherwise.
+func (c *Cluster) Start(i int) error {
+	n, state := c.Nodes[i], "existing"
+	if n.Process() == nil && !c.Node(i).Absent {
+		state = "new"
+	}
+	if err := errors.Join(os.MkdirAll(n.DataDir, 0o700), n.Configure(c.File(i, state))); err != nil {
+		return fmt.Errorf("start node %s: %w", n.Name, err)
+	}
+	c.mu.Lock()
+	l := Launch{Path: c.binaries[i], Args: append([]string{"run", "--config", n.File}, c.cfg.Args...)}
+	c.mu.Unlock()
+	if host := c.Node(i).Host; host != nil {
+		l.Start = host.Start
+	}
+	return n.Launch(l)
+}
+
+// Kill sends SIGKILL to node i and waits for it to exit.
+func (c *Cluster) Kill(i int) { c.Nodes[i].Kill() }
+
+// Stop sends SIGTERM to node i and waits for it to exit. It reports whether the node had to be
+// killed after the grace period.
+func (c *Cluster) Stop(i int) (killed bool) {
+	return c.Nodes[i].Running() && c.Nodes[i].Process().Stop(grace)
+}
+
+// Use sets the binary for future starts of node i.
+func (c *Cluster) Use(i int, binary string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.binaries[i] = binary
+}
+
+// Roster returns the indexes of the nodes in the current roster.
+func (c *Cluster) Roster() []int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.now.roster)
+}

@@ -1,0 +1,96 @@
+package rig
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// Edit is a change to the shared configuration. Zero values change nothing.
+type Edit struct {
+	Limit   int64   // requests/s
+	Reserve []int64 // ppm, by class
+	Roster  []int   // node indexes
+	// Takeover is a percentage such as "50%", or NoTakeover.
+	Takeover string
+	// Forget declares nodes dead. It cannot be combined with other changes.
+	Forget []int
+	// Revert allows content that was in force before.
+	Revert bool
+}
+
+// NoTakeover turns takeover off in an [Edit].
+const NoTakeover = "off"
+
+// Apply submits a change to node ask, like subak apply or subak forget, and returns once it is
+// accepted; see [Cluster.AwaitChange]. A node refuses to forget a peer that it still hears, so
+// Apply retries a refused Forget until ctx ends.
+func (c *Cluster) Apply(ctx context.Context, ask int, e Edit) (api.Change, error) {
+	r, next := c.request(e)
+	made, err := c.Client(ask).Change(ctx, r)
+	for err != nil && len(e.Forget) > 0 {
+		if _, refused := errors.AsType[*api.Refused](err); !refused {
+			break
+		}
+		if Sleep(ctx, 2*pollEvery) != nil {
+			break // the refusal says more than the context's error
+		}
+		made, err = c.Client(ask).Change(ctx, r)
+	}
+	if err != nil {
+		return made, fmt.Errorf("cluster: %w", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.now = next
+	return made, nil
+}
+
+// request returns the request for an edit and the content after it.
+func (c *Cluster) request(e Edit) (api.ChangeRequest, content) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := c.now.edited(e)
+	r := api.ChangeRequest{Revert: e.Revert}
+	for _, i := range e.Forget {
+		r.Forget = append(r.Forget, c.cfg.Nodes[i].Name)
+	}
+	if len(e.Forget) == 0 {
+		r.Name, r.File = "edit.yaml", c.cfg.edit(next, e)
+	}
+	return r, next
+}
+
+func (now content) edited(e Edit) content {
+	now.takeover, now.limit = cmp.Or(e.Takeover, now.takeover), cmp.Or(e.Limit, now.limit)
+	if len(e.Reserve) > 0 {
+		now.reserve = e.Reserve
+	}
+	if len(e.Roster) > 0 {
+		now.roster = slices.Clone(e.Roster)
+	}
+	if len(e.Forget) > 0 {
+		now.roster = slices.DeleteFunc(slices.Clone(now.roster), func(i int) bool { return slices.Contains(e.Forget, i) })
+	}
+	return now
+}
+
+// AwaitChange waits until a change is in force at every node, as node ask sees it.
+func (c *Cluster) AwaitChange(ctx context.Context, ask int, epoch string) (api.Change, error) {
+	for {
+		now, err := c.Client(ask).Progress(ctx, epoch)
+		switch {
+		case err == nil && now.State == api.ChangeInForce:
+			return now, nil
+		case err == nil && now.State.Done():
+			return now, fmt.Errorf("cluster: epoch %s is %s: %s", epoch, now.State, now.Reason)
+		}
+		if cause := Sleep(ctx, pollEvery/2); cause != nil {
+			return now, fmt.Errorf("cluster: epoch %s is not in force, but %s: %s: %w", epoch, now.State, now.Reason, errors.Join(cause, err))
+		}
+	}
+}

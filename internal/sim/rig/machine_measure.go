@@ -1,0 +1,78 @@
+package rig
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// MachineCapacity is what the machine carries, in bare requests.
+type MachineCapacity struct {
+	Rate int64         // per second, on all cores
+	Cost time.Duration // CPU time per request
+}
+
+// MeasureMachine keeps all cores busy for the given time with requests to a bare HTTP server
+// on loopback. No code of the product takes part, so that a product that has become
+// slower does not make its own test easier.
+func MeasureMachine(ctx context.Context, length time.Duration) (MachineCapacity, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return MachineCapacity{}, fmt.Errorf("measure the machine: %w", err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	go func() { _ = server.Serve(listener) }() // until it is closed
+	defer server.Close()
+	var (
+		clients sync.WaitGroup
+		done    atomic.Int64
+		errs    = make([]error, 8*runtime.GOMAXPROCS(0))
+	)
+	start, before := time.Now(), cpuUsed()
+	for i := range errs {
+		clients.Go(func() {
+			var n int64
+			n, errs[i] = askUntil(ctx, "http://"+listener.Addr().String(), start.Add(length))
+			done.Add(n)
+		})
+	}
+	clients.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return MachineCapacity{}, fmt.Errorf("measure the machine: %w", err)
+	}
+	return MachineCapacity{
+		Rate: done.Load() * int64(time.Second) / int64(time.Since(start)),
+		Cost: (cpuUsed() - before) / time.Duration(done.Load()),
+	}, nil
+}
+
+// askUntil sends requests over one connection, at least one, and counts them.
+func askUntil(ctx context.Context, url string, end time.Time) (n int64, err error) {
+	transport := &http.Transport{}
+	defer transport.CloseIdleConnections()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return 0, err
+	}
+	for ; n == 0 || time.Now().Before(end); n++ {
+		answer, err := transport.RoundTrip(request)
+		if err != nil {
+			return n, err
+		}
+		answer.Body.Close()
+	}
+	return n, nil
+}
+
+func cpuUsed() time.Duration {
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // fails only for a wrong argument
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+}

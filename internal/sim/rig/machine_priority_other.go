@@ -1,0 +1,6 @@
+//go:build !linux
+
+package rig
+
+// Favour does nothing here.
+func RaisePriority() (restore func()) { return func() {} }

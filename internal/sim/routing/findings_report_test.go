@@ -1,0 +1,36 @@
+package routing
+
+import (
+	"testing"
+)
+
+func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
+	paper, err := RunPaper()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, claims := &Report{Paper: paper, Methods: Methods()}, 3
+	for _, s := range Scenarios() {
+		if !testing.Short() && (s.Name == "flash" || s.Name == "half-lost") {
+			o, err := Run(t.Context(), Case{Scenario: s, Network: Cities(), Ticks: 300, Seeds: 1}, r.Methods, 2)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Outcomes, claims = append(r.Outcomes, o), 11
+		}
+	}
+	if r.Judge() > 0 || len(r.Claims) != claims || paper.Step >= paper.SafeStep {
+		t.Fatalf("safe step %g, claims %+v", paper.SafeStep, r.Claims)
+	}
+
+	paper.Distributed = paper.Course[0]
+	paper.Distributed.Margin = -0.01
+	for _, o := range r.Outcomes {
+		for k := range o.Results {
+			o.Results[k] = o.Results[0] // every method does as badly as nearest
+		}
+	}
+	if got := r.Judge(); got != claims {
+		t.Errorf("%d of %d claims broke", got, claims)
+	}
+}
