@@ -26,8 +26,8 @@ import (
 // alarmsEvery is how often the budgets without adapt are looked at.
 const alarmsEvery = int64(time.Second)
 
-// AdaptiveBudgets is the origins of a node's budgets.
-type AdaptiveBudgets struct {
+// adaptiveBudgets is the origins of a node's budgets.
+type adaptiveBudgets struct {
 	node    *local.Node
 	shares  *share.Set
 	record  func(ledger.EpochID) *epoch.Record // nil if the epoch is not known
@@ -50,16 +50,16 @@ type origin struct {
 	alone bool
 }
 
-// NewAdaptiveBudgets returns a set without budgets.
-func NewAdaptiveBudgets(node *local.Node, shares *share.Set, record func(ledger.EpochID) *epoch.Record) *AdaptiveBudgets {
-	s := &AdaptiveBudgets{node: node, shares: shares, record: record, throttled: map[string]Throttling{}}
+// newAdaptiveBudgets returns a set without budgets.
+func newAdaptiveBudgets(node *local.Node, shares *share.Set, record func(ledger.EpochID) *epoch.Record) *adaptiveBudgets {
+	s := &adaptiveBudgets{node: node, shares: shares, record: record, throttled: map[string]Throttling{}}
 	node.Attach(ledger.TagAdapt, s.appendPart)
 	return s
 }
 
 // Replace puts drafted budgets in force by calling install. They have their factors before that,
 // so that no epoch lets the whole limit through for a moment.
-func (s *AdaptiveBudgets) Replace(now int64, rec *epoch.Record, budgets []*share.Budget, install func()) {
+func (s *adaptiveBudgets) Replace(now int64, rec *epoch.Record, budgets []*share.Budget, install func()) {
 	before := s.origins
 	s.origins = nil
 	for _, b := range budgets {
@@ -90,13 +90,13 @@ func (s *AdaptiveBudgets) Replace(now int64, rec *epoch.Record, budgets []*share
 }
 
 // OffUnder reports whether an epoch is known to have a budget without adapt.
-func (s *AdaptiveBudgets) OffUnder(id ledger.EpochID, b *share.Budget) bool {
+func (s *adaptiveBudgets) OffUnder(id ledger.EpochID, b *share.Budget) bool {
 	r := s.record(id)
 	return r != nil && slices.ContainsFunc(r.Doc.Budgets, func(x epoch.Budget) bool { return x.Name == b.Name }) &&
 		!s.node.File.SizeOf(r.Doc, b.Doc).Adapt.On()
 }
 
-func (s *AdaptiveBudgets) newOrigin(now int64, b *share.Budget) *origin {
+func (s *adaptiveBudgets) newOrigin(now int64, b *share.Budget) *origin {
 	o := &origin{
 		budget: b, id: uint32(xxhash.Sum64String(b.Name + "\x00" + b.Doc.Unit)),
 		observer: adapt.NewObserver(b.Doc.Noun() == "tokens"), state: adapt.State{Factor: adapt.One},
@@ -107,7 +107,7 @@ func (s *AdaptiveBudgets) newOrigin(now int64, b *share.Budget) *origin {
 }
 
 // Tick follows the origins. It must precede [share.Set.Settle].
-func (s *AdaptiveBudgets) Tick(now int64) {
+func (s *adaptiveBudgets) Tick(now int64) {
 	for _, o := range s.origins {
 		o.budget.Limiter.Origin().Tally(now)
 		s.enforce(o, o.follower.Tick(now, o.settings()))
@@ -132,13 +132,13 @@ func (o *origin) settings() adapt.Settings {
 	return adapt.Settings{Limit: int64(live), Written: int64(b.Doc.Spec.Budget), Min: b.Adapt.MinPPM, Latency: b.Adapt.Latency}
 }
 
-func (s *AdaptiveBudgets) enforce(o *origin, state adapt.State) {
+func (s *adaptiveBudgets) enforce(o *origin, state adapt.State) {
 	o.state = state
 	s.shares.Adapt(o.budget, max(state.Factor, o.budget.Adapt.MinPPM), state.Until)
 }
 
 // Busy reports whether all peers need a row every tick.
-func (s *AdaptiveBudgets) Busy() bool {
+func (s *adaptiveBudgets) Busy() bool {
 	return slices.ContainsFunc(s.origins, (*origin).busy)
 }
 
@@ -146,7 +146,7 @@ func (o *origin) busy() bool { return !o.alone && o.follower.Busy() }
 
 // State returns what the node enforces of a budget with adapt, and why. Its instants are of the
 // lease clock. ok is false for any other budget.
-func (s *AdaptiveBudgets) State(b *share.Budget) (state adapt.State, ok bool) {
+func (s *adaptiveBudgets) State(b *share.Budget) (state adapt.State, ok bool) {
 	for _, o := range s.origins {
 		if o.budget.Name == b.Name {
 			return o.state, true
@@ -162,12 +162,12 @@ type Throttling struct {
 }
 
 // Throttling reports whether a budget without adapt has lately been throttled by its origin.
-func (s *AdaptiveBudgets) Throttling(b *share.Budget) (t Throttling, ok bool) {
+func (s *adaptiveBudgets) Throttling(b *share.Budget) (t Throttling, ok bool) {
 	t, ok = s.throttled[b.Name]
 	return t, ok
 }
 
-func (s *AdaptiveBudgets) watch(now int64) {
+func (s *adaptiveBudgets) watch(now int64) {
 	clear(s.throttled)
 	for _, b := range s.shares.Budgets() {
 		if b.Adapt.On() {

@@ -16,7 +16,7 @@ import (
 const partMax = 512
 
 // appendPart writes the reports of the busy budgets. That of an idle one would tell nobody anything.
-func (s *AdaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
+func (s *adaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
 	end := len(dst) + partMax
 	for range s.origins {
 		if len(dst) >= end {
@@ -31,7 +31,7 @@ func (s *AdaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
 }
 
 // Merged takes in the reports of a peer's row.
-func (s *AdaptiveBudgets) Merged(now int64, row *ledger.Row) {
+func (s *adaptiveBudgets) Merged(now int64, row *ledger.Row) {
 	if len(s.origins) == 0 {
 		return
 	}

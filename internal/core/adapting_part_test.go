@@ -13,8 +13,8 @@ import (
 var settings = adapt.Settings{Limit: 100 * adapt.One}
 
 // newSet returns origins that have each had so many requests throttled.
-func newSet(life uint64, origins, throttled int) *AdaptiveBudgets {
-	s := &AdaptiveBudgets{node: &local.Node{CountDrop: func(string) {}}}
+func newSet(life uint64, origins, throttled int) *adaptiveBudgets {
+	s := &adaptiveBudgets{node: &local.Node{CountDrop: func(string) {}}}
 	for id := range origins {
 		o := &origin{id: uint32(id), observer: adapt.NewObserver(false)}
 		o.follower = adapt.NewFollower(0, life, o.observer)

@@ -17,8 +17,8 @@ import (
 // rarely have the same rows at the same moment, but each row lists the rows that its
 // publisher had heard. The receiver adds up the hashes of exactly those and compares.
 
-// AgreementTracker compares the digests of peers with this node's.
-type AgreementTracker struct {
+// agreementTracker compares the digests of peers with this node's.
+type agreementTracker struct {
 	node     *local.Node
 	shares   *share.Set
 	trails   []trail          // by NodeID
@@ -27,13 +27,13 @@ type AgreementTracker struct {
 	digestAt uint64 // shares.ViewChanges when digest was computed
 }
 
-// NewAgreementTracker returns a tracker that has seen no row.
-func NewAgreementTracker(node *local.Node, shares *share.Set) *AgreementTracker {
-	return &AgreementTracker{node: node, shares: shares}
+// newAgreementTracker returns a tracker that has seen no row.
+func newAgreementTracker(node *local.Node, shares *share.Set) *agreementTracker {
+	return &agreementTracker{node: node, shares: shares}
 }
 
 // Digest returns the digest of the present view, including this node's next row.
-func (a *AgreementTracker) Digest() uint32 {
+func (a *agreementTracker) Digest() uint32 {
 	if at := a.shares.ViewChanges(); at != a.digestAt {
 		a.digest, a.digestAt = a.sumViews(), at
 	}
@@ -41,7 +41,7 @@ func (a *AgreementTracker) Digest() uint32 {
 }
 
 // Published records this node's row and reports whether its content has changed.
-func (a *AgreementTracker) Published(r *ledger.Row) (changed bool) {
+func (a *agreementTracker) Published(r *ledger.Row) (changed bool) {
 	t := a.trailOf(r.Node)
 	before := t.hash
 	t.note(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, a.rowHash(r))
@@ -50,7 +50,7 @@ func (a *AgreementTracker) Published(r *ledger.Row) (changed bool) {
 
 // Merged checks the digest of a peer's row. If some rows that it lists have not
 // arrived, the check is repeated with that peer's next row.
-func (a *AgreementTracker) Merged(now int64, r *ledger.Row) {
+func (a *agreementTracker) Merged(now int64, r *ledger.Row) {
 	t := a.trailOf(r.Node)
 	own := a.rowHash(r)
 	t.note(ledger.Heard{Inc: r.Inc, Seq: r.Seq}, own)
@@ -64,7 +64,7 @@ func (a *AgreementTracker) Merged(now int64, r *ledger.Row) {
 }
 
 // Agrees reports whether a peer's rows matched within the last term.
-func (a *AgreementTracker) Agrees(now int64, id ledger.NodeID) bool {
+func (a *agreementTracker) Agrees(now int64, id ledger.NodeID) bool {
 	at := a.trailOf(id).agreed
 	return at != 0 && now-at <= a.node.Term.Nanoseconds()
 }
@@ -77,7 +77,7 @@ type undecided struct {
 
 // judge compares a row's digest with this node's copies of the rows that it lists.
 // It returns false if one is missing.
-func (a *AgreementTracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
+func (a *agreementTracker) judge(now int64, r *ledger.Row, sum uint32) (decided bool) {
 	if len(a.shares.Budgets()) == 0 { // a cluster with only key limits allocates nothing
 		a.trailOf(r.Node).agreed = now
 		return true
@@ -99,7 +99,7 @@ func (a *AgreementTracker) judge(now int64, r *ledger.Row, sum uint32) (decided 
 	return true
 }
 
-func (a *AgreementTracker) sumViews() (sum uint32) {
+func (a *agreementTracker) sumViews() (sum uint32) {
 	for i, m := range a.node.Epoch.Roster {
 		a.content = a.content[:0]
 		live := false
@@ -118,7 +118,7 @@ func (a *AgreementTracker) sumViews() (sum uint32) {
 }
 
 // rowHash is the hash of a published row's content.
-func (a *AgreementTracker) rowHash(r *ledger.Row) uint32 {
+func (a *agreementTracker) rowHash(r *ledger.Row) uint32 {
 	t := a.trailOf(r.Node)
 	if t.sections != nil && share.SameMemory(t.sections, r.Sections) {
 		return t.hash
@@ -127,7 +127,7 @@ func (a *AgreementTracker) rowHash(r *ledger.Row) uint32 {
 	return t.hash
 }
 
-func (a *AgreementTracker) hashOf(r *ledger.Row) uint32 {
+func (a *agreementTracker) hashOf(r *ledger.Row) uint32 {
 	a.content = a.content[:0]
 	for i := range r.Sections {
 		a.content = append(a.content, r.Sections[i].Ceiling)
@@ -168,7 +168,7 @@ type sighting struct {
 }
 
 // trailOf returns the memory of a node's rows.
-func (a *AgreementTracker) trailOf(id ledger.NodeID) *trail {
+func (a *agreementTracker) trailOf(id ledger.NodeID) *trail {
 	for int(id) >= len(a.trails) {
 		a.trails = append(a.trails, trail{})
 	}

@@ -78,7 +78,7 @@ func (c *Core) SetFile(now int64, file epoch.File) error {
 	return nil
 }
 
-// ReserveKnown is [QuotaGuard.ReserveKnown]. Call it before the first Turn.
+// ReserveKnown is [quotaGuard.ReserveKnown]. Call it before the first Turn.
 func (c *Core) ReserveKnown(now int64, former map[string]Former, ttl time.Duration) map[string]allocator.Rate {
 	return c.quotas.ReserveKnown(now, former, ttl)
 }

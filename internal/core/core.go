@@ -114,10 +114,10 @@ type Core struct {
 	cfg       Config
 	node      *local.Node
 	shares    *share.Set
-	quotas    *QuotaGuard
-	agreement *AgreementTracker
+	quotas    *quotaGuard
+	agreement *agreementTracker
 	steering  *steering.Set
-	adapting  *AdaptiveBudgets
+	adapting  *adaptiveBudgets
 	rows      *rows.Exchange
 	parcels   *chunked.Post
 	disk      *local.Disk
@@ -160,11 +160,11 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	}
 
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clocks{node, drift.New(cfg.EpsPPM)}}
-	c.quotas = NewQuotaGuard(node, source, now+cfg.CarvedBefore.Nanoseconds())
+	c.quotas = newQuotaGuard(node, source, now+cfg.CarvedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
-	c.agreement = NewAgreementTracker(node, c.shares)
+	c.agreement = newAgreementTracker(node, c.shares)
 	c.steering = steering.New(node, c.shares)
-	c.adapting = NewAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
+	c.adapting = newAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
 	c.rows = rows.New(node, out, c.lineage)
 	c.parcels = chunked.New(c.rows.SendParcel)
 	c.shares.SendNote = func(to string, note []byte) { c.parcels.SendNow(to, chunked.Savings, note) }

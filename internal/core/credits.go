@@ -34,8 +34,8 @@ const (
 	repayTicks = 16
 )
 
-// ClassCredits is the balances at one node.
-type ClassCredits struct {
+// classCredits is the balances at one node.
+type classCredits struct {
 	node      *local.Node
 	shares    *share.Set
 	accounts  []account
@@ -50,13 +50,13 @@ type account struct {
 	balances []time.Duration // by class; positive for a lender
 }
 
-// NewClassCredits returns a book without budgets.
-func NewClassCredits(node *local.Node, shares *share.Set) *ClassCredits {
-	return &ClassCredits{node: node, shares: shares}
+// newClassCredits returns a book without budgets.
+func newClassCredits(node *local.Node, shares *share.Set) *classCredits {
+	return &classCredits{node: node, shares: shares}
 }
 
 // Replace follows a replacement of the budgets. Classes keep their balances by name.
-func (b *ClassCredits) Replace(now int64, budgets []*share.Budget) {
+func (b *classCredits) Replace(now int64, budgets []*share.Budget) {
 	kept := map[[2]string]time.Duration{}
 	for _, a := range b.accounts {
 		for k, class := range a.budget.Doc.Spec.Classes {
@@ -77,7 +77,7 @@ func (b *ClassCredits) Replace(now int64, budgets []*share.Budget) {
 }
 
 // Tick counts what was lent since the last tick, unless a peer does that.
-func (b *ClassCredits) Tick(now int64) {
+func (b *classCredits) Tick(now int64) {
 	if len(b.accounts) == 0 {
 		return
 	}
@@ -102,7 +102,7 @@ func (b *ClassCredits) Tick(now int64) {
 }
 
 // source returns the row to copy from, or nil.
-func (b *ClassCredits) source(now int64) *ledger.Row {
+func (b *classCredits) source(now int64) *ledger.Row {
 	for _, m := range b.node.Epoch.Roster {
 		if m.ID == b.node.ID {
 			if b.informed {
@@ -116,7 +116,7 @@ func (b *ClassCredits) source(now int64) *ledger.Row {
 }
 
 // Merged copies the balances of a peer's row, if this node follows that peer.
-func (b *ClassCredits) Merged(now int64, row *ledger.Row) {
+func (b *classCredits) Merged(now int64, row *ledger.Row) {
 	if len(b.accounts) == 0 {
 		return
 	}
@@ -132,7 +132,7 @@ func (b *ClassCredits) Merged(now int64, row *ledger.Row) {
 }
 
 // read takes all balances from a part, or none.
-func (b *ClassCredits) read(part []byte) bool {
+func (b *classCredits) read(part []byte) bool {
 	r, accounts := decode.VarintReader{Rest: part}, slices.Clone(b.accounts)
 	for i := range accounts {
 		a := &accounts[i]
@@ -149,7 +149,7 @@ func (b *ClassCredits) read(part []byte) bool {
 }
 
 // AppendPart appends the balances to a row's part.
-func (b *ClassCredits) AppendPart(_ int64, dst []byte) []byte {
+func (b *classCredits) AppendPart(_ int64, dst []byte) []byte {
 	if b.informed {
 		for _, a := range b.accounts {
 			for _, balance := range a.balances {
@@ -161,7 +161,7 @@ func (b *ClassCredits) AppendPart(_ int64, dst []byte) []byte {
 }
 
 // apply gives the allocators the balances, rounded as peers read them.
-func (b *ClassCredits) apply() {
+func (b *classCredits) apply() {
 	for _, a := range b.accounts {
 		rates := make([]allocator.Rate, len(a.balances))
 		for k, balance := range a.balances {

@@ -8,8 +8,8 @@ import (
 
 func FuzzAPartIsReadWholeOrNotAtAll(f *testing.F) {
 	first := []time.Duration{24 * time.Hour, -24 * time.Hour, -grain}
-	book := func() *ClassCredits {
-		return &ClassCredits{informed: true, accounts: []account{{balances: slices.Clone(first)}}}
+	book := func() *classCredits {
+		return &classCredits{informed: true, accounts: []account{{balances: slices.Clone(first)}}}
 	}
 	f.Add(book().AppendPart(0, nil))
 	f.Add([]byte{1, 2, 3})

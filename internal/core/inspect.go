@@ -44,7 +44,7 @@ func (c *Core) Accounts() *Accounts { return c.accounts }
 func (c *Core) Steering() *steering.Set { return c.steering }
 
 // Adapting returns what is known of the budgets' origins.
-func (c *Core) Adapting() *AdaptiveBudgets { return c.adapting }
+func (c *Core) Adapting() *adaptiveBudgets { return c.adapting }
 
 // Frozen reports whether the kill switch is on.
 func (c *Core) Frozen() bool { return c.quotas.Frozen() }
@@ -71,7 +71,7 @@ func (c *Core) Unsaved() (failing, silent bool) {
 // State is [rows.Exchange.State].
 func (c *Core) State() []byte { return c.rows.State() }
 
-// Agrees is [agree.AgreementTracker.Agrees].
+// Agrees is [agree.agreementTracker.Agrees].
 func (c *Core) Agrees(now int64, id ledger.NodeID) bool { return c.agreement.Agrees(now, id) }
 
 // Progress is [change.Tracker.Progress].

@@ -16,21 +16,21 @@ import (
 // A quota is carved out of a limiter. An Envoy enforces it until it expires and cannot
 // be stopped sooner, so everything that would lower the share below it waits:
 //
-//   - The node neither lends nor releases carved capacity ([QuotaGuard.Floor]).
-//   - A row that recalls it is merged later, as if the network were slow ([QuotaGuard.Delay]).
+//   - The node neither lends nor releases carved capacity ([quotaGuard.Floor]).
+//   - A row that recalls it is merged later, as if the network were slow ([quotaGuard.Delay]).
 //     The loan still ends with its term, and no quota outlasts that.
 //   - An epoch that lowers the base or drops the budget is adopted at once, but
-//     acknowledged only when the quotas have expired ([QuotaGuard.Replace]).
-//   - The kill switch returns loans once no quota needs them ([QuotaGuard.Freeze]).
+//     acknowledged only when the quotas have expired ([quotaGuard.Replace]).
+//   - The kill switch returns loans once no quota needs them ([quotaGuard.Freeze]).
 //   - A new life does not use its base until the former life's quotas have expired,
-//     unless it knows what they were ([QuotaGuard.ReserveKnown]).
+//     unless it knows what they were ([quotaGuard.ReserveKnown]).
 //
-// Meanwhile [QuotaGuard.Entitle] limits renewals, so no wait is longer than a quota's time
+// Meanwhile [quotaGuard.Entitle] limits renewals, so no wait is longer than a quota's time
 // to live. Capacity can still vanish at once, when the node meets a twin or finds a
 // lender's clock wrong. Limiter.CarveShort counts those cases.
 
-// QuotaGuard implements [share.Quotas] for one node.
-type QuotaGuard struct {
+// quotaGuard implements [share.Quotas] for one node.
+type quotaGuard struct {
 	node    *local.Node
 	source  share.Source
 	budgets []*share.Budget
@@ -43,19 +43,19 @@ type QuotaGuard struct {
 	resumed   resumed
 }
 
-// NewQuotaGuard returns the guard of a node whose former life's quotas last until formerEnd.
-func NewQuotaGuard(node *local.Node, source share.Source, formerEnd int64) *QuotaGuard {
+// newQuotaGuard returns the guard of a node whose former life's quotas last until formerEnd.
+func newQuotaGuard(node *local.Node, source share.Source, formerEnd int64) *quotaGuard {
 	node.Ledger.DeferPortions(formerEnd) // the reserve for those quotas covers only the base
-	return &QuotaGuard{node: node, source: source, formerEnd: formerEnd, delayed: map[ledger.NodeID]delayedRow{}}
+	return &quotaGuard{node: node, source: source, formerEnd: formerEnd, delayed: map[ledger.NodeID]delayedRow{}}
 }
 
-func (g *QuotaGuard) allowed(now int64, b *share.Budget) []ledger.Step {
+func (g *quotaGuard) allowed(now int64, b *share.Budget) []ledger.Step {
 	g.steps = g.source.Allowed(now, b, g.steps)
 	return g.steps
 }
 
 // own returns the part of the share that remains when all loans in have ended.
-func (g *QuotaGuard) own(now int64, b *share.Budget) allocator.Rate {
+func (g *quotaGuard) own(now int64, b *share.Budget) allocator.Rate {
 	if g.node.Pos < 0 {
 		return 0
 	}
@@ -64,7 +64,7 @@ func (g *QuotaGuard) own(now int64, b *share.Budget) allocator.Rate {
 }
 
 // Floor implements [share.Quotas].
-func (g *QuotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
+func (g *quotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
 	keep := b.Limiter.Pin(now)
 	if keep == 0 || g.node.Pos < 0 {
 		return 0
@@ -105,7 +105,7 @@ func carvedAt(profile []enforce.Hold, t int64) allocator.Rate {
 }
 
 // Entitle implements [share.Quotas].
-func (g *QuotaGuard) Entitle(now int64, b *share.Budget, plan []enforce.Step) {
+func (g *quotaGuard) Entitle(now int64, b *share.Budget, plan []enforce.Step) {
 	if !b.Limiter.Carving() {
 		for i := range plan {
 			plan[i].Carvable = nil
@@ -137,7 +137,7 @@ func (g *QuotaGuard) Entitle(now int64, b *share.Budget, plan []enforce.Step) {
 }
 
 // Replace implements [share.Quotas].
-func (g *QuotaGuard) Replace(now int64, old, budgets []*share.Budget) {
+func (g *quotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 	g.budgets = budgets
 	for _, b := range old {
 		if share.Named(budgets, b.Name) == nil {
@@ -157,7 +157,7 @@ func (g *QuotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 
 // deferAck delays acknowledging the epoch until the quotas fit into rate
 // (rule "recall-before-ack").
-func (g *QuotaGuard) deferAck(now int64, l *enforce.Limiter, rate allocator.Rate) {
+func (g *quotaGuard) deferAck(now int64, l *enforce.Limiter, rate allocator.Rate) {
 	for _, carved := range slices.Backward(l.CarvedProfile(now)) {
 		if carved.Rate > rate {
 			g.node.Ledger.DeferAck(carved.Until)

@@ -16,7 +16,7 @@ type delayedRow struct {
 
 // Delay reports whether a row must not be merged yet, because it recalls carved
 // capacity. The newest such row of each peer is kept for Advance.
-func (g *QuotaGuard) Delay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
+func (g *quotaGuard) Delay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
 	if before := g.node.Ledger.PeerRow(row.Node); before == nil || !newer(row, before) {
 		return false // it recalls nothing
 	}
@@ -37,7 +37,7 @@ func (g *QuotaGuard) Delay(now int64, row *ledger.Row, packet []byte, set *share
 func newer(a, b *ledger.Row) bool { return a.Inc > b.Inc || a.Inc == b.Inc && a.Seq > b.Seq }
 
 // Freeze sets the kill switch. Turning it on reaches the ledger through Advance.
-func (g *QuotaGuard) Freeze(on bool) {
+func (g *quotaGuard) Freeze(on bool) {
 	g.frozen, g.freezing = on, on
 	if !on {
 		g.node.Ledger.Freeze(false)
@@ -45,11 +45,11 @@ func (g *QuotaGuard) Freeze(on bool) {
 }
 
 // Frozen reports whether the kill switch is on.
-func (g *QuotaGuard) Frozen() bool { return g.frozen }
+func (g *quotaGuard) Frozen() bool { return g.frozen }
 
 // Advance retries the delayed rows and the kill switch. It also marks the budgets
 // that have quotas, because those change without any row.
-func (g *QuotaGuard) Advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
+func (g *quotaGuard) Advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
 	if len(g.delayed) > 0 { // sorting allocates
 		for _, id := range slices.Sorted(maps.Keys(g.delayed)) {
 			merge(now, g.delayed[id].row, g.delayed[id].packet)
@@ -71,7 +71,7 @@ func (g *QuotaGuard) Advance(now int64, set *share.Set, merge func(now int64, ro
 	}
 }
 
-func (g *QuotaGuard) needsLoans(now int64) bool {
+func (g *quotaGuard) needsLoans(now int64) bool {
 	return g.node.Pos >= 0 && slices.ContainsFunc(g.budgets, func(b *share.Budget) bool {
 		if g.hasVotes(now, b) {
 			return g.exceedsFrozenShare(now, b)
@@ -81,7 +81,7 @@ func (g *QuotaGuard) needsLoans(now int64) bool {
 }
 
 // takesCarved reports whether merging row would leave less than is carved.
-func (g *QuotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bool {
+func (g *quotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bool {
 	before, after := g.node.Ledger.Foresee(b.Index, row)
 	if before.Amount == 0 || now >= before.End {
 		return false
@@ -115,7 +115,7 @@ func (g *QuotaGuard) takesCarved(now int64, b *share.Budget, row *ledger.Row) bo
 }
 
 // recalled returns how much the delayed rows will take away.
-func (g *QuotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
+func (g *quotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
 	for _, x := range g.delayed {
 		before, after := g.node.Ledger.Foresee(b.Index, x.row)
 		sum += lessAt(now, before, after)

@@ -34,7 +34,7 @@ type resumed struct {
 
 // ReserveKnown reserves the former life's quotas for ttl, instead of the whole base.
 // It returns how much of each budget the Envoys may take over.
-func (g *QuotaGuard) ReserveKnown(now int64, former map[string]Former, ttl time.Duration) map[string]allocator.Rate {
+func (g *quotaGuard) ReserveKnown(now int64, former map[string]Former, ttl time.Duration) map[string]allocator.Rate {
 	own := map[string]allocator.Rate{}
 	if g.node.Pos < 0 {
 		return own
@@ -56,7 +56,7 @@ func (g *QuotaGuard) ReserveKnown(now int64, former map[string]Former, ttl time.
 // lasts, the steps include all of it, because the limiter subtracts it again.
 // With takeover, the former life may have lent its hard part and assigned its soft part,
 // so nothing is added.
-func (g *QuotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []ledger.Step {
+func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []ledger.Step {
 	r := &g.resumed
 	f := r.former[b.Name]
 	if f.Own == 0 || b.Doc.TakeoverPPM != nil || g.node.Ledger.Incarnation() != r.inc || g.node.Epoch.ID != r.epoch || g.node.Ledger.Active() != r.epoch {

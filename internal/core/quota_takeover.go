@@ -13,14 +13,14 @@ import (
 // outlasts them. This file covers the ways in which they could end sooner.
 
 // hasVotes reports whether the node's own part of b depends on votes.
-func (g *QuotaGuard) hasVotes(now int64, b *share.Budget) bool {
+func (g *quotaGuard) hasVotes(now int64, b *share.Budget) bool {
 	return g.node.Ledger.Parts(now, b.Index) != ledger.Parts{}
 }
 
 // awaitQuotas delays the ledger's two steps that take effect at once and lower the share:
 // the acknowledgement that follows a new roster, and the handover. The limiter stays
 // pinned until this pass has installed their result.
-func (g *QuotaGuard) awaitQuotas(now int64, b *share.Budget) {
+func (g *quotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	led := g.node.Ledger
 	if led.AwaitsVotes() {
 		b.Limiter.Pin(now)
@@ -34,13 +34,13 @@ func (g *QuotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	}
 }
 
-func (g *QuotaGuard) handsOver(now int64, b *share.Budget) bool {
+func (g *quotaGuard) handsOver(now int64, b *share.Budget) bool {
 	return b.Doc.TakeoverPPM != nil && g.node.Ledger.Tenure(now).Leaving
 }
 
 // floorWithVotes is Floor. A new loan lowers all steps, and a quota may reach into a late
 // one that has only the hard part.
-func (g *QuotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
+func (g *quotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
 	steps, profile := g.allowed(now, b), b.Limiter.CarvedProfile(now)
 	ceiling, keep := g.node.Ledger.Own(now, b.Index)
 	if borrowed := steps[0].Rate - keep; borrowed > 0 {
@@ -51,13 +51,13 @@ func (g *QuotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
 }
 
 // frozenShare is what the node could enforce at the given time without loans and portions.
-func (g *QuotaGuard) frozenShare(now, at int64, b *share.Budget) allocator.Rate {
+func (g *quotaGuard) frozenShare(now, at int64, b *share.Budget) allocator.Rate {
 	ceiling, unlent := g.node.Ledger.Own(now, b.Index)
 	p := g.node.Ledger.Parts(at, b.Index)
 	return max(0, p.Hard+p.Soft-p.GivenUp-(ceiling-unlent))
 }
 
-func (g *QuotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
+func (g *quotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
 	b.Limiter.Pin(now)
 	return slices.ContainsFunc(b.Limiter.CarvedProfile(now), func(h enforce.Hold) bool {
 		return h.Rate > g.frozenShare(now, h.Until-1, b)
@@ -66,7 +66,7 @@ func (g *QuotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
 
 // carvableWithVotes is how much of a step may go to quotas, of at most most. Each step
 // leaves room for what the node should still lend, or long quotas would block that forever.
-func (g *QuotaGuard) carvableWithVotes(now int64, b *share.Budget, st *enforce.Step, most allocator.Rate) allocator.Rate {
+func (g *quotaGuard) carvableWithVotes(now int64, b *share.Budget, st *enforce.Step, most allocator.Rate) allocator.Rate {
 	switch {
 	case g.handsOver(now, b):
 		return 0

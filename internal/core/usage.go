@@ -38,7 +38,7 @@ type Usage struct {
 type Accounts struct {
 	node       *local.Node
 	shares     *share.Set
-	credits    *ClassCredits
+	credits    *classCredits
 	tenants    *tenants.Tracker
 	allowances *allowance.Book
 
@@ -65,7 +65,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, parcels *chun
 			a.node.CountDrop("allowances-malformed")
 		}
 	})
-	a.credits = NewClassCredits(a.node, a.shares)
+	a.credits = newClassCredits(a.node, a.shares)
 	a.node.Attach(ledger.TagCredits, a.credits.AppendPart)
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)

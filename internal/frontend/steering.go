@@ -20,7 +20,7 @@ import (
 // Doors.mu guards the lists.
 type steered struct {
 	listeners []steering.Listener
-	exporters []*WeightExporter
+	exporters []*weightExporter
 	next      chan []worker // replaces the running workers; it has room for one list
 }
 
@@ -109,29 +109,29 @@ func steeredListener(cfg *config.Config, l *config.Listener, table *route.Table)
 	return out
 }
 
-func exporters(l *config.Listener, table *route.Table) (all []*WeightExporter) {
+func exporters(l *config.Listener, table *route.Table) (all []*weightExporter) {
 	if l.ExportWeights == nil {
 		return nil
 	}
-	var servers []WeightedServer
+	var servers []weightedServer
 	for _, b := range l.Backends {
-		servers = append(servers, WeightedServer{Name: b.Label(), Address: b.Address()})
+		servers = append(servers, weightedServer{Name: b.Label(), Address: b.Address()})
 	}
-	add := func(p WeightedProxy, interval time.Duration) {
-		all = append(all, &WeightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
+	add := func(p weightedProxy, interval time.Duration) {
+		all = append(all, &weightExporter{Proxy: p, Servers: servers, Weights: table.Weights, Interval: interval})
 	}
 	if e := l.ExportWeights.Envoy; e != nil {
-		add(WeightsForEnvoy(*e), time.Second)
+		add(weightsForEnvoy(*e), time.Second)
 	}
 	if e := l.ExportWeights.Nginx; e != nil {
-		add(&WeightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
+		add(&weightsForNginx{File: e.File, Reload: e.Reload}, e.Interval)
 	}
 	if e := l.ExportWeights.HAProxy; e != nil {
 		network := "tcp"
 		if filepath.IsAbs(e.Socket) {
 			network = "unix"
 		}
-		add(WeightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
+		add(weightsForHAProxy{Network: network, Address: e.Socket, Backend: e.Backend}, time.Second)
 	}
 	return all
 }

@@ -21,31 +21,31 @@ const (
 	applyTimeout = 10 * time.Second
 )
 
-// WeightedServer is a backend with its fraction of the requests, which is 0 only if it is down.
-type WeightedServer struct {
+// weightedServer is a backend with its fraction of the requests, which is 0 only if it is down.
+type weightedServer struct {
 	Name, Address string
 	Weight        float64
 }
 
 // scaled returns an integer weight. A server that is up gets at least 1, so that the proxy can
 // fail over to it without the node.
-func (s WeightedServer) scaled(whole float64) int {
+func (s weightedServer) scaled(whole float64) int {
 	if s.Weight == 0 {
 		return 0
 	}
 	return max(1, int(math.Round(s.Weight*whole)))
 }
 
-// WeightedProxy is a receiver of weights.
-type WeightedProxy interface {
+// weightedProxy is a receiver of weights.
+type weightedProxy interface {
 	// Apply changes nothing if the proxy has these weights already.
-	Apply(context.Context, []WeightedServer) error
+	Apply(context.Context, []weightedServer) error
 }
 
-// WeightExporter keeps one proxy's weights up to date.
-type WeightExporter struct {
-	Proxy   WeightedProxy
-	Servers []WeightedServer
+// weightExporter keeps one proxy's weights up to date.
+type weightExporter struct {
+	Proxy   weightedProxy
+	Servers []weightedServer
 	// Weights returns the present weights in the order of Servers, or none if they are unknown.
 	Weights func() []float64
 	// Interval is the time between two updates. The loss of a server does not wait for it.
@@ -56,7 +56,7 @@ type WeightExporter struct {
 
 // Run exports until ctx ends. The proxy then keeps its last weights, as it does while all
 // servers seem to be down.
-func (e *WeightExporter) Run(ctx context.Context) {
+func (e *weightExporter) Run(ctx context.Context) {
 	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()
 	servers := slices.Clone(e.Servers)
@@ -85,7 +85,7 @@ func (e *WeightExporter) Run(ctx context.Context) {
 }
 
 // Err returns the error of the last update. Any goroutine may call it.
-func (e *WeightExporter) Err() error {
+func (e *weightExporter) Err() error {
 	if err := e.err.Load(); err != nil {
 		return *err
 	}

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// WeightsForEnvoy gets a file for its endpoint discovery service (EDS).
-type WeightsForEnvoy struct{ File, Cluster string }
+// weightsForEnvoy gets a file for its endpoint discovery service (EDS).
+type weightsForEnvoy struct{ File, Cluster string }
 
-// Apply implements [WeightedProxy]. It omits servers that are down: if most were marked unhealthy,
+// Apply implements [weightedProxy]. It omits servers that are down: if most were marked unhealthy,
 // Envoy's panic mode would use them again.
-func (e WeightsForEnvoy) Apply(_ context.Context, servers []WeightedServer) error {
+func (e weightsForEnvoy) Apply(_ context.Context, servers []weightedServer) error {
 	type object = map[string]any
 	var endpoints []object
 	for _, s := range servers {
@@ -42,8 +42,8 @@ func (e WeightsForEnvoy) Apply(_ context.Context, servers []WeightedServer) erro
 	return err
 }
 
-// WeightsForNginx gets a file of server lines to include in an upstream block.
-type WeightsForNginx struct {
+// weightsForNginx gets a file of server lines to include in an upstream block.
+type weightsForNginx struct {
 	File string
 	// Reload is a command and its arguments. It may be empty.
 	Reload []string
@@ -51,8 +51,8 @@ type WeightsForNginx struct {
 	loaded bool // nginx has read the file as it is
 }
 
-// Apply implements [WeightedProxy].
-func (n *WeightsForNginx) Apply(ctx context.Context, servers []WeightedServer) error {
+// Apply implements [weightedProxy].
+func (n *weightsForNginx) Apply(ctx context.Context, servers []weightedServer) error {
 	text := []byte("# Written by Subak. Changes are overwritten.\n")
 	for _, s := range servers {
 		state := "down"
@@ -74,11 +74,11 @@ func (n *WeightsForNginx) Apply(ctx context.Context, servers []WeightedServer) e
 	return nil
 }
 
-// WeightsForHAProxy gets commands at its runtime socket. Its servers must have the backends' names.
-type WeightsForHAProxy struct{ Network, Address, Backend string }
+// weightsForHAProxy gets commands at its runtime socket. Its servers must have the backends' names.
+type weightsForHAProxy struct{ Network, Address, Backend string }
 
-// Apply implements [WeightedProxy]. It reads the weights each time, because a reload resets them.
-func (h WeightsForHAProxy) Apply(ctx context.Context, servers []WeightedServer) error {
+// Apply implements [weightedProxy]. It reads the weights each time, because a reload resets them.
+func (h weightsForHAProxy) Apply(ctx context.Context, servers []weightedServer) error {
 	var raise, lower []string
 	for _, s := range servers {
 		name, have, want := h.Backend+"/"+s.Name, 0, s.scaled(256)
@@ -107,7 +107,7 @@ func (h WeightsForHAProxy) Apply(ctx context.Context, servers []WeightedServer) 
 	return nil
 }
 
-func (h WeightsForHAProxy) ask(ctx context.Context, command string) (string, error) {
+func (h weightsForHAProxy) ask(ctx context.Context, command string) (string, error) {
 	var reply []byte
 	conn, err := new(net.Dialer).DialContext(ctx, h.Network, h.Address)
 	if err == nil {

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 )
 
-var servers = []WeightedServer{{"a", "127.0.0.1:80", 0.9999}, {"b", "[::1]:443", 0.0001}, {"c", "127.0.0.3:80", 0}}
+var servers = []weightedServer{{"a", "127.0.0.1:80", 0.9999}, {"b", "[::1]:443", 0.0001}, {"c", "127.0.0.3:80", 0}}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestEnvoysOwnTypesAcceptTheFile(t *testing.T) {
-	e := WeightsForEnvoy{File: filepath.Join(t.TempDir(), "site.json"), Cluster: "site"}
+	e := weightsForEnvoy{File: filepath.Join(t.TempDir(), "site.json"), Cluster: "site"}
 	must(t, e.Apply(t.Context(), servers))
 	text, _ := os.ReadFile(e.File)
 	var response discoverypb.DiscoveryResponse
@@ -51,7 +51,7 @@ func TestEnvoysOwnTypesAcceptTheFile(t *testing.T) {
 func TestNginxIsReloadedUntilThatWorksAndThenOnlyForChanges(t *testing.T) {
 	dir := t.TempDir()
 	token := filepath.Join(dir, "token")
-	n := &WeightsForNginx{File: filepath.Join(dir, "site.conf"), Reload: []string{"rmdir", token}}
+	n := &weightsForNginx{File: filepath.Join(dir, "site.conf"), Reload: []string{"rmdir", token}}
 	if err := n.Apply(t.Context(), servers); err == nil || !strings.Contains(err.Error(), "fix:") {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ type recorder struct {
 	calls []string
 }
 
-func (r *recorder) Apply(_ context.Context, s []WeightedServer) error {
+func (r *recorder) Apply(_ context.Context, s []weightedServer) error {
 	r.calls = append(r.calls, fmt.Sprint(time.Since(r.began).Round(time.Second), " ", s[0].Weight))
 	return nil
 }
@@ -76,7 +76,7 @@ func (r *recorder) Apply(_ context.Context, s []WeightedServer) error {
 func TestOnlyALostServerCutsTheIntervalShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, script := &recorder{began: time.Now()}, [][]float64{nil, {0.5, 0.5}, {0.7, 0.3}, {1, 0}, {0, 0}, {0.6, 0.4}}
-		e := &WeightExporter{Proxy: r, Servers: make([]WeightedServer, 2), Interval: 10 * time.Second, Weights: func() []float64 {
+		e := &weightExporter{Proxy: r, Servers: make([]weightedServer, 2), Interval: 10 * time.Second, Weights: func() []float64 {
 			return script[min(int(time.Since(r.began)/time.Second), len(script)-1)]
 		}}
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)

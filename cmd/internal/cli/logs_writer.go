@@ -15,9 +15,9 @@ import (
 // hundred bytes.
 const queued = 4096
 
-// AsyncLogWriter is an [io.Writer] for whole lines that never blocks and never fails. It
-// may be used from several goroutines. Make it with [NewAsyncLogWriter].
-type AsyncLogWriter struct {
+// asyncLogWriter is an [io.Writer] for whole lines that never blocks and never fails. It
+// may be used from several goroutines. Make it with [newAsyncLogWriter].
+type asyncLogWriter struct {
 	to     io.Writer
 	report func(lost int)
 	lines  chan []byte
@@ -28,17 +28,17 @@ type AsyncLogWriter struct {
 	lost   int
 }
 
-// NewAsyncLogWriter returns a writer to w and starts the goroutine that serves it. It ends with
+// newAsyncLogWriter returns a writer to w and starts the goroutine that serves it. It ends with
 // Close, or with the process if w never takes another byte. When the reader resumes
 // after lines were lost, report gets their number; it may log.
-func NewAsyncLogWriter(w io.Writer, report func(lost int)) *AsyncLogWriter {
-	l := &AsyncLogWriter{to: w, report: report, lines: make(chan []byte, queued), done: make(chan struct{})}
+func newAsyncLogWriter(w io.Writer, report func(lost int)) *asyncLogWriter {
+	l := &asyncLogWriter{to: w, report: report, lines: make(chan []byte, queued), done: make(chan struct{})}
 	go l.serve()
 	return l
 }
 
 // Write takes a copy of one or more whole lines, or counts them as lost.
-func (l *AsyncLogWriter) Write(p []byte) (int, error) {
+func (l *asyncLogWriter) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -52,7 +52,7 @@ func (l *AsyncLogWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (l *AsyncLogWriter) serve() {
+func (l *asyncLogWriter) serve() {
 	defer close(l.done)
 	for line := range l.lines {
 		// An error means that there is no reader at the moment; the next line tries again.
@@ -63,7 +63,7 @@ func (l *AsyncLogWriter) serve() {
 	}
 }
 
-func (l *AsyncLogWriter) takeLost() int {
+func (l *asyncLogWriter) takeLost() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := l.lost
@@ -73,7 +73,7 @@ func (l *AsyncLogWriter) takeLost() int {
 
 // Close ends the writer and waits for what is queued, at most for the given time.
 // What is written later is dropped.
-func (l *AsyncLogWriter) Close(within time.Duration) {
+func (l *asyncLogWriter) Close(within time.Duration) {
 	l.mu.Lock()
 	if !l.closed {
 		l.closed = true

@@ -13,7 +13,7 @@ import (
 
 func TestLinesArriveInOrderAndCloseWaitsForThem(t *testing.T) {
 	var got, want bytes.Buffer
-	l := NewAsyncLogWriter(&got, nil)
+	l := newAsyncLogWriter(&got, nil)
 	for i := range 1000 {
 		fmt.Fprintf(l, "line %d\n", i)
 		fmt.Fprintf(&want, "line %d\n", i)
@@ -30,7 +30,7 @@ func TestLinesArriveInOrderAndCloseWaitsForThem(t *testing.T) {
 func TestAReaderThatStandsStillHoldsNobodyUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe() // takes a byte only when somebody reads
-		l := NewAsyncLogWriter(w, func(int) {})
+		l := newAsyncLogWriter(w, func(int) {})
 		for range 2 * queued {
 			fmt.Fprintln(l, "a line")
 		}
@@ -48,7 +48,7 @@ func TestWhatWasLostIsSaid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
 		lost := 0
-		l := NewAsyncLogWriter(w, func(n int) { lost += n })
+		l := newAsyncLogWriter(w, func(n int) { lost += n })
 		fmt.Fprintln(l, "first")
 		synctest.Wait() // it waits for the reader, with an empty queue
 		for range queued + 7 {
@@ -71,7 +71,7 @@ func (g *gone) Write([]byte) (int, error) { g.tries++; return 0, errors.New("bro
 
 func TestAReaderThatIsGoneCostsLinesOnly(t *testing.T) {
 	g := &gone{}
-	l := NewAsyncLogWriter(g, nil)
+	l := newAsyncLogWriter(g, nil)
 	fmt.Fprintln(l, "one")
 	fmt.Fprintln(l, "two")
 	l.Close(time.Minute)

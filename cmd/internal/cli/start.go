@@ -22,7 +22,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	defer signal.Stop(hangup)
 	signal.Ignore(syscall.SIGPIPE) // a closed log pipe must not kill the node
 	var log *slog.Logger
-	lines := NewAsyncLogWriter(p.err, func(lost int) {
+	lines := newAsyncLogWriter(p.err, func(lost int) {
 		log.Warn("log lines were lost: the reader of the log did not keep up", "lines", lost)
 	})
 	defer lines.Close(time.Second)
