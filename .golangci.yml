@@ -33,7 +33,7 @@ linters:
         - (*net.UnixListener).Close
         - (*os.File).Close
         - (*net/http.Server).Close
-    # scripts/layers.txt orders the packages. These rules forbid more than that order does.
+    # scripts/layers.txt orders the folders. These rules forbid more than that order does.
     depguard:
       rules:
         allocator:
@@ -45,8 +45,8 @@ linters:
           allow: [$gostd, github.com/subak-io/subak/allocator]
           list-mode: strict
         enforce:
-          files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,carve,cause,meter,repeat,tenant}/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/gateway/queue, github.com/subak-io/subak/internal/gateway/sharedbucket]
+          files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,delegation,cause,meter,repeat,tenant}/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/gateway/queue, github.com/subak-io/subak/internal/gateway/sharedbucket]
           list-mode: strict
         leaves:
           files: ["**/internal/base/glob/*.go", "**/internal/base/paged/*.go", "**/enforce/keyed/*.go", "**/internal/base/wide/*.go", "**/internal/base/textfile/*.go", "!$test"]
@@ -62,16 +62,16 @@ linters:
           list-mode: strict
         limit:
           files: ["**/enforce/limit/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/adapt]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce, github.com/subak-io/subak/internal/adapt]
           list-mode: strict
-        doors:
+        frontends:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/base/methodoverride, github.com/subak-io/subak/internal/gateway/pricing, github.com/subak-io/subak/internal/base/prefetch, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/gateway/sharedbucket, github.com/subak-io/subak/internal/base/promseries, github.com/subak-io/subak/internal/base/socket, github.com/subak-io/subak/internal/gateway/teams, github.com/subak-io/subak/internal/gateway/queue]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base, github.com/subak-io/subak/internal/gateway, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/ratelimit]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
-            - {pkg: github.com/subak-io/subak/allocator/ledger, desc: "a door knows limits, not loans"}
+            - {pkg: github.com/subak-io/subak/allocator/ledger, desc: "a frontend knows limits, not loans"}
         gossip:
           files: ["**/gossip/*.go", "**/gossip/wire/*.go"]
           deny:
@@ -83,19 +83,19 @@ linters:
             - {pkg: github.com/subak-io/subak/enforce, desc: "the checker must not share code with what it checks"}
             - {pkg: github.com/subak-io/subak/allocator/ledger, desc: "the checker must not share code with what it checks"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
-    # The pure packages are told the time and the randomness; they start nothing.
+    # Pure packages get time and randomness as arguments.
     forbidigo:
       analyze-types: true
       forbid:
-        - {pattern: '^time\.(Now|Since|Until|After|AfterFunc|NewTimer|NewTicker|Tick|Sleep)$', msg: "a pure package is told the time"}
-        - {pattern: '^rand\.', pkg: '^math/rand(/v2)?$', msg: "a pure package is told the randomness"}
+        - {pattern: '^time\.(Now|Since|Until|After|AfterFunc|NewTimer|NewTicker|Tick|Sleep)$', msg: "a pure package takes the time as an argument"}
+        - {pattern: '^rand\.', pkg: '^math/rand(/v2)?$', msg: "a pure package takes its randomness as an argument"}
         - {pattern: '^(print|println|panic\(err\))$'}
   exclusions:
     rules:
-      - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|contest|engine)|gossip/wire|internal/(core|drift|epoch|lineage|keys/(count|homes|link|overrides|refused|table|wire)))/'
+      - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|engine)|gossip/wire|internal/(base/(glob|jsonscan|paged|wide)|cluster/lineage|core|gateway/(llm|sharedbucket)|model/epoch|keylimit/(count|overrides|replication|table|wire)))/'
         linters: [forbidigo]
-      # The doors are shells: they read clocks and wait.
-      - path: 'enforce/(answer|envoy|gate|internal/(billing|httpserver|proxy)|limit|seats|tlsfiles)/'
+      # The frontends read clocks and wait.
+      - path: 'enforce/(answer|envoy|gate|internal/(charging|httpserver|proxy)|limit|seats|tlsfiles)/'
         linters: [forbidigo]
       - path: '_test\.go$'
         linters: [forbidigo, errcheck, bodyclose, unparam]

@@ -80,10 +80,11 @@ test-long: setup ## the random searches, at full length
 # nothing to race; their tests are the longest, ten times so under the detector. The one
 # exception is the ledger's explorer, whose workers each have ledgers of their own.
 PURE  = allocator allocator/ledger(/.*)? allocator/steer gossip/wire enforce/(drf|glob|wide)
-PURE += chaos chaos/(churn|figures|keyed|mixed|nodes/history|schedule|stories|timed) testbed/(judge|present|scenario)
-PURE += internal/sim/(adapting|bound|contest|engine|evaluation/(contention|outcome)|routing/(findings|network)|topology)
-PURE += internal/(calendar|drift|epoch|keys/(count|homes|link|table|wire)|lineage|ratelimit/tree|series|snippet|starter|strict|table|textfile)
-PURE += internal/core internal/core/(adapting|agree|allowance|change|credits|life|local|member|parcel|quota|rows|share|steering|tenants)
+PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios|schedule|timed) testbed/(checker|render|scenario)
+PURE += internal/sim/(bound|contention|engine|topology) internal/admin/(scaffold|snippet) internal/cluster/lineage
+PURE += internal/base/(calendar|csvfile|glob|promseries|textfile|wide|yamlfile) internal/model/epoch
+PURE += internal/keylimit/(count|replication|table|wire) internal/ratelimit/tree
+PURE += internal/core internal/core/(allowance|change|chunked|drift|local|membership|rows|share|steering|tenants)
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(subst $() ,|,$(PURE)))$$'
 
 # By default the detector makes each package wait a second before it exits.

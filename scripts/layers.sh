@@ -10,6 +10,8 @@ module=$("$go" list -m)
     "$go" list -f 'links {{.ImportPath}} {{join .Deps " "}}' ./cmd/subak
 } | awk -v module="$module" '
     function ours(path) { return path == module ? "." : index(path, module "/") == 1 ? substr(path, length(module) + 2) : "" }
+    # folder returns the longest prefix of path that scripts/layers.txt names.
+    function folder(path) { while (!(path in layer) && sub(/\/[^\/]*$/, "", path)); return path in layer ? path : "" }
     function fail(text) { print "layers: " text; failed = 1 }
     NR == FNR {
         for (i = 1; i <= NF && $1 != "#"; i++) {
@@ -18,13 +20,13 @@ module=$("$go" list -m)
         }
         next
     }
-    !((from = ours($2)) in layer) { fail("add " from " to scripts/layers.txt"); next }
+    (from = folder(ours($2))) == "" { fail("add the folder of " ours($2) " to scripts/layers.txt"); next }
     {
         for (i = 3; i <= NF; i++) {
-            if (!((to = ours($i)) in layer)) continue
-            if ($1 == "imports" && layer[to] >= layer[from]) fail(from " may not import " to)
-            if (from ~ /^internal/ && to ~ /^(chaos|testbed)/ || from ~ /^chaos/ && to ~ /^testbed/) fail("neither " from " nor its tests may import " to)
-            if ($1 == "links" && (to in unshipped || to ~ /^(chaos|testbed)/)) fail("the binary may not link " to)
+            if ((to = folder(ours($i))) == "") continue
+            if ($1 == "imports" && to != from && layer[to] >= layer[from]) fail(ours($2) " may not import " ours($i))
+            if (from ~ /^internal/ && to ~ /^(chaos|testbed)/ || from ~ /^chaos/ && to ~ /^testbed/) fail("neither " ours($2) " nor its tests may import " ours($i))
+            if ($1 == "links" && to in unshipped) fail("the binary may not link " ours($i))
         }
     }
     END { print failed ? "layers: FAILED, see scripts/layers.txt" : "layers: ok"; exit failed }
