@@ -29,7 +29,7 @@ const (
 )
 
 // ServeAsk decides a request for a proxy that otherwise decides by itself, keys and budgets alike.
-// r describes it as docs/reference/keys-at-doors.md says, and must come from a trusted peer. mayKeep says
+// r describes it as docs/reference/keys-at-frontends.md says, and must come from a trusted peer. mayKeep says
 // that the proxy knows what a refusal depends on.
 func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	if r.Method != http.MethodPost || r.Header.Get("Content-Type") != askType {

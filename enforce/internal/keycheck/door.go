@@ -2,7 +2,7 @@
 //
 // A door opens a [Tab], adds what it knows of the request, and has the tab paid before the
 // budgets. So a request that its key refuses is no demand on them. If a budget then refuses, the
-// door refunds the tab. docs/reference/keys-at-doors.md says how keys are read, and why.
+// door refunds the tab. docs/reference/keys-at-frontends.md says how keys are read, and why.
 //
 // A [Door] is safe for concurrent use, and a Tab belongs to one request. With tokens at hand,
 // nothing here allocates for a request in its usual spelling.
