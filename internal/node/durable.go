@@ -10,11 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/durable/snapshot"
-	"github.com/subak-io/subak/internal/node/keystaff"
-	"github.com/subak-io/subak/internal/peer"
-	"github.com/subak-io/subak/internal/web"
-	"github.com/subak-io/subak/internal/witness"
+	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 
 // kinds lists all durable state, in the order in which it is loaded and restored.
@@ -88,7 +84,7 @@ func (n *Node) lossAlarms() []api.Alarm {
 			fix = "start the nodes with their data directories; if those are gone, " + fix
 		case g.Kind == durable.Configuration:
 			fix = "check subak status, apply the configuration again, and run subak loss accept " + g.ID
-		case keystaff.IsVoidGap(g.ID):
+		case keyadmin.IsVoidGap(g.ID):
 			fix = "see subak key list, set them again by their keys, and unset the old ones; or run subak loss accept " + g.ID
 		}
 		words = append(words, g.Cause+"; fix: "+fix)

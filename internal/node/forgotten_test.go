@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func tearState(t *testing.T, dir string) {

@@ -11,12 +11,10 @@ import (
 	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/doors"
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/epoch"
-	"github.com/subak-io/subak/internal/lineage"
-	"github.com/subak-io/subak/internal/node/loop"
-	"github.com/subak-io/subak/internal/remedy"
+	"github.com/subak-io/subak/internal/frontend"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // gapMin is the shortest time between two rows of a node.

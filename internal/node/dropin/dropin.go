@@ -19,8 +19,8 @@ import (
 	"sync"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/internal/node"
 )

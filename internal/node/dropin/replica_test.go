@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/api"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestAReplicaBehindARelayIsMet(t *testing.T) {

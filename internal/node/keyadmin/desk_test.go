@@ -21,12 +21,11 @@ import (
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/keys"
-	"github.com/subak-io/subak/internal/keys/homes"
-	"github.com/subak-io/subak/internal/keys/overrides"
-	"github.com/subak-io/subak/internal/keys/policy"
-	"github.com/subak-io/subak/internal/peer"
-	"github.com/subak-io/subak/internal/web"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/overrides"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func perMinute(units int64) policy.Allowed {
@@ -58,7 +57,7 @@ type cluster struct {
 type node struct {
 	*Desk
 	gaps   *durable.Driver
-	limits *keys.Limits
+	limits *keylimit.Limits
 	stop   func()
 	rpc    peer.RPC
 	serve  func(from string, stream io.ReadWriteCloser)
@@ -123,8 +122,8 @@ func (c *cluster) reach(from, to string) (n *node) {
 func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 	n, began := &node{}, time.Now()
 	n.gaps = durable.New(durable.Config{Node: name, Log: slog.New(slog.DiscardHandler), View: func() durable.View { return durable.View{} }})
-	counter := keys.NewCounter(keys.Config{
-		Name: name, Members: c.names, Tuning: homes.Tuning{Lots: 10_000, Wait: 10 * time.Millisecond}, Now: func() int64 { return int64(time.Since(began) + time.Hour) },
+	counter := keylimit.NewCounter(keylimit.Config{
+		Name: name, Members: c.names, Tuning: replication.Tuning{Lots: 10_000, Wait: 10 * time.Millisecond}, Now: func() int64 { return int64(time.Since(began) + time.Hour) },
 		Send: func(peer string, b []byte) {
 			if to := c.reach(name, peer); to != nil {
 				to.limits.Receive(name, b)
@@ -133,8 +132,8 @@ func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 	})
 	n.Desk = New(Deps{
 		Cluster: "test", Name: name, DataDir: dir, Log: slog.New(slog.DiscardHandler), Gaps: n.gaps,
-		Limits: func() *keys.Limits { return n.limits }, Settled: func() bool { return true }, Members: func() []string { return c.names },
-		Sums: func() *keys.Sums { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
+		Limits: func() *keylimit.Limits { return n.limits }, Settled: func() bool { return true }, Members: func() []string { return c.names },
+		Sums: func() *keylimit.Sums { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
 		Peers: func() []string {
 			return slices.DeleteFunc(slices.Clone(c.names), func(s string) bool { return s == name })
 		},
@@ -357,7 +356,7 @@ func TestTheLossOfVoidOverridesCanBeAcceptedAndEndsWithThem(t *testing.T) {
 	dir := t.TempDir()
 	inCluster(t, []string{dir}, func(c *cluster, a, _ *node) {
 		fingerprint := c.change(a, api.KeyBlock, api.KeyRequest{Name: "api", Key: "k"}).Key.Fingerprint
-		n := c.restartAll(dir, keys.Secret{1})
+		n := c.restartAll(dir, keylimit.Secret{1})
 		c.want(len(n.gaps.Accept(nil)), 1)
 		time.Sleep(time.Minute)
 		c.want(len(n.gaps.Accept(nil)), 0) // it was not opened again

@@ -1,4 +1,4 @@
-package keystaff
+package keyadmin
 
 import (
 	"fmt"
