@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 

@@ -17,7 +17,7 @@ type staff struct {
 
 func (n *Node) wireStaff() {
 	k := n.keys
-	n.staff.Desk = keystaff.New(keystaff.Deps{
+	n.staff.Desk = keyadmin.New(keyadmin.Deps{
 		Cluster: n.overridesOwner(), Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Gaps: n.durable,
 		Limits: k.Service().Limits, Members: k.Members, InUse: k.InUse, Served: k.Served, Peers: n.staff.peers,
 		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.doors.KnownTenants() },

@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/model/state"
 )
 
 // gapMin is the shortest time between two rows of a node.

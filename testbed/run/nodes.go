@@ -152,7 +152,7 @@ func (d *activeFault) asked() int {
 
 // change applies an edit and waits until it is in force at every node. For a new limit, it
 // records both times.
-func (d *activeFault) change(ctx context.Context, e cluster.Edit) error {
+func (d *activeFault) change(ctx context.Context, e rig.Edit) error {
 	// Nodes refuse a change while another is under way, which on a slow machine may still be so.
 	d.changing.Lock()
 	defer d.changing.Unlock()

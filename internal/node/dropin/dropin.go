@@ -19,6 +19,7 @@ import (
 	"sync"
 
 	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/state"
@@ -162,7 +163,7 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
 	r.running.Go(func() {
-		r.watch.Run(ctx, log, func() peers.Sharing { return sharing(n.GossipAddr(), n.GossipMembers(), n.Status().Keys) })
+		r.watch.Run(ctx, log, func() Sharing { return sharing(n.GossipAddr(), n.GossipMembers(), n.Status().Keys) })
 	})
 	door := n.RateLimits()[0]
 	if s.Statsd != nil {
@@ -172,7 +173,7 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 }
 
 // sharing takes a replica for met if its packets are relayed, although it does not answer pings.
-func sharing(self string, members []gossip.Member, keys *api.KeyCounter) (s peers.Sharing) {
+func sharing(self string, members []gossip.Member, keys *api.KeyCounter) (s Sharing) {
 	s.Self, _ = netip.ParseAddrPort(self)
 	for _, m := range members {
 		if at, err := netip.ParseAddrPort(m.Addr); err == nil && node.SharesCounts(&m) {

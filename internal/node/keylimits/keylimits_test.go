@@ -233,10 +233,10 @@ type lateStaff struct {
 func (s *lateStaff) Run(context.Context)                       {}
 func (s *lateStaff) EachOverride(string, func(policy.Allowed)) {}
 
-func (s *lateStaff) DiskProblem() string         { return "" }
-func (s *lateStaff) HasOverrides() bool          { return false }
-func (s *lateStaff) UsesSecret(keys.Secret) bool { return false }
-func (s *lateStaff) Ready() bool                 { return s.ready.Load() }
+func (s *lateStaff) DiskProblem() string             { return "" }
+func (s *lateStaff) HasOverrides() bool              { return false }
+func (s *lateStaff) UsesSecret(keylimit.Secret) bool { return false }
+func (s *lateStaff) Ready() bool                     { return s.ready.Load() }
 
 func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -49,7 +49,7 @@ func (n noLosses) Report(g durable.Gap) { n.t.Errorf(objection+"a node reports: 
 
 func (w *world) startFull(deps Deps) fullNode {
 	n := w.add(deps)
-	desk := keystaff.New(keystaff.Deps{
+	desk := keyadmin.New(keyadmin.Deps{
 		Cluster: "c", Name: deps.Name, DataDir: deps.DataDir, Log: n.deps.Log, Gaps: noLosses{n.deps.Gaps, w.t},
 		Limits: n.Service().Limits, Sums: n.Service().Sums, Members: n.Members, InUse: n.InUse, Served: n.Served,
 		RateLimits: func() []*ratelimit.Service { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
