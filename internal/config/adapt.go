@@ -27,7 +27,7 @@ func (k *checker) adapt(path string, a *Adapt) {
 
 // adapting warns of a budget whose origin nothing in the file can watch. It is no error: other
 // nodes may have other doors, and a Go program reports outcomes itself.
-func (d *idler) adapting() {
+func (d *linter) adapting() {
 	c := d.c
 	if len(c.Listeners)+len(c.Envoy) == 0 {
 		return
@@ -35,7 +35,7 @@ func (d *idler) adapting() {
 	for i, b := range c.Budgets {
 		watches := func(l Listener) bool { return l.watches(b.Name) }
 		if b.Adapt != nil && !slices.ContainsFunc(c.Listeners, watches) {
-			d.say(fmt.Sprintf("budgets[%d].adapt", i), "no door in this file sees the origin's answers, so the whole limit stays in force unless another node or a Go program reports them; "+
+			d.warnf(fmt.Sprintf("budgets[%d].adapt", i), "no door in this file sees the origin's answers, so the whole limit stays in force unless another node or a Go program reports them; "+
 				"give a listener of this budget backends, and a probe.path if no requests pass through it")
 		}
 	}

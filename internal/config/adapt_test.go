@@ -40,10 +40,10 @@ func TestMistakesInAdaptAreNamed(t *testing.T) {
 	}
 }
 
-func TestAdaptWithoutADoorThatSeesAnswersIsNamed(t *testing.T) {
-	const door = "listeners: [{name: l, listen: '127.0.0.1:0', budget: api, "
+func TestAdaptWarnsIfNoFrontendSeesResponses(t *testing.T) {
+	const frontend = "listeners: [{name: l, listen: '127.0.0.1:0', budget: api, "
 	for rest, warns := range map[string]bool{
-		door + "check: {enabled: true}}]": true, door + "backends: [{url: 'http://b'}]}]": false,
+		frontend + "check: {enabled: true}}]": true, frontend + "backends: [{url: 'http://b'}]}]": false,
 		"": false, // the file of a Go program
 	} {
 		c, err := withAdapt("true", rest)

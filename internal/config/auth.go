@@ -55,7 +55,7 @@ func (c *Config) CheckKeyFiles() error {
 
 // gateway checks what a listener has in order to stand between teams and a provider, and fills
 // in the defaults that follow from that.
-func (k doorChecker) gateway(path string, l *Listener) {
+func (k frontendChecker) gateway(path string, l *Listener) {
 	k.auth(path, l)
 	if c := k.c; !k.Given("usage.names") && c.standalone && len(c.Envoy) == 0 && every(c.Listeners, func(l Listener) bool { return l.Auth != nil }) {
 		c.Usage.Names = c.anyClass(func(*Tenants) bool { return true })
@@ -88,7 +88,7 @@ func isSecret(name, value string) bool {
 		strings.HasSuffix(name, "-Authorization") || strings.HasPrefix(value, "sk-") || strings.HasPrefix(value, "Bearer ") && !strings.HasSuffix(name, "-Authenticate")
 }
 
-func (k doorChecker) auth(path string, l *Listener) {
+func (k frontendChecker) auth(path string, l *Listener) {
 	if l.Auth == nil {
 		return
 	}
@@ -110,12 +110,12 @@ func (k doorChecker) auth(path string, l *Listener) {
 	if l.Sticky != nil && teams.IsKeyHeader(l.Sticky.Header) {
 		k.Fault(path+".sticky.header", gone, "name another header")
 	}
-	onlyDoor := len(k.c.Listeners)+len(k.c.Envoy) == 1
+	onlyFrontend := len(k.c.Listeners)+len(k.c.Envoy) == 1
 	for i, limit := range k.c.KeyLimits {
 		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && teams.IsKeyHeader(s.Name) }) {
 			continue
 		}
-		if at := fmt.Sprintf("key_limits[%d].per", i); onlyDoor {
+		if at := fmt.Sprintf("key_limits[%d].per", i); onlyFrontend {
 			k.Fault(at, gone, "write per: {tenant: true}, which is the team")
 		} else {
 			k.Warn(at, fmt.Sprintf("%s; so all teams are one key at listener %s; per: {tenant: true} is the team", gone, l.Name))
@@ -124,7 +124,7 @@ func (k doorChecker) auth(path string, l *Listener) {
 }
 
 // tenantOfTeam checks a tenant field at a listener whose tenants are its teams.
-func (k doorChecker) tenantOfTeam(path string, t *TenantSource) {
+func (k frontendChecker) tenantOfTeam(path string, t *TenantSource) {
 	switch {
 	case t == nil:
 	case t.Header != "" || t.Client:
@@ -136,7 +136,7 @@ func (k doorChecker) tenantOfTeam(path string, t *TenantSource) {
 
 // setHeaders checks the headers of a backend, and reports whether one is a provider's key. No
 // message repeats a value.
-func (k doorChecker) setHeaders(path string, b *Backend) (hasKey bool) {
+func (k frontendChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 	for _, name := range slices.Sorted(maps.Keys(b.SetHeaders)) {
 		b.SetHeaders[name] = k.providerKey(yamlfile.Join(path+".set_headers", name), b, name, b.SetHeaders[name])
 	}
@@ -162,7 +162,7 @@ func (k doorChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 }
 
 // backendPath checks what a backend's URL has beyond scheme, host and port.
-func (k doorChecker) backendPath(path string, u *url.URL) {
+func (k frontendChecker) backendPath(path string, u *url.URL) {
 	switch {
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
 		k.Fault(path, "has more than scheme, host, port and path", fmt.Sprintf("write %s://%s%s; a key belongs in set_headers, and clients send the query", u.Scheme, u.Host, strings.TrimSuffix(u.EscapedPath(), "/")))
@@ -172,40 +172,40 @@ func (k doorChecker) backendPath(path string, u *url.URL) {
 }
 
 // warnGateway finds what is unwise about the keys of a listener.
-func (c *Config) warnGateway(l *Listener, say func(string, ...any)) {
+func (c *Config) warnGateway(l *Listener, warnf func(string, ...any)) {
 	open := !l.Listen.Addr().Unmap().IsLoopback()
 	for _, b := range l.eachBackend("") {
 		if u, err := url.Parse(b.URL); err == nil && u.Scheme == "http" && strings.HasPrefix(u.Host, "api.") && u.Port() == "" && len(b.SetHeaders) > 0 {
-			say("listener %s sends the set_headers of %s without TLS, where others can read them: write https://", l.Name, u.Host)
+			warnf("listener %s sends the set_headers of %s without TLS, where others can read them: write https://", l.Name, u.Host)
 		}
 	}
 	if l.Auth == nil {
 		for _, b := range l.eachBackend("") {
 			if open && l.TLS.ClientCAFile == "" && slices.ContainsFunc(slices.Collect(maps.Keys(b.SetHeaders)), teams.IsKeyHeader) {
-				say("listener %s: anyone who reaches %v can use the key in set_headers: add auth: {key_file: teams.txt}", l.Name, l.Listen)
+				warnf("listener %s: anyone who reaches %v can use the key in set_headers: add auth: {key_file: teams.txt}", l.Name, l.Listen)
 				break
 			}
 		}
 		return
 	}
 	if _, err := os.Stat(l.Auth.KeyFile); err != nil {
-		say("%s is not there yet; a node needs it to run", l.Auth.KeyFile)
+		warnf("%s is not there yet; a node needs it to run", l.Auth.KeyFile)
 		return
 	}
 	list, err := l.Auth.Read()
 	switch {
 	case list == nil:
-		say("%v; a node does not start with this file, and one that runs keeps its last good keys", err)
+		warnf("%v; a node does not start with this file, and one that runs keeps its last good keys", err)
 		return
 	case err != nil:
-		say("%s has no keys and has malformed lines: a node does not start with it, and one that runs answers every request with 401", l.Auth.KeyFile)
+		warnf("%s has no keys and has malformed lines: a node does not start with it, and one that runs answers every request with 401", l.Auth.KeyFile)
 	default:
 		if _, keys := list.Count(); keys == 0 {
-			say("%s has no keys, so every request to listener %s gets 401", l.Auth.KeyFile, l.Name)
+			warnf("%s has no keys, so every request to listener %s gets 401", l.Auth.KeyFile, l.Name)
 		}
 	}
 	for _, problem := range list.Problems(l.Auth.KeyFile) {
-		say("%s", problem)
+		warnf("%s", problem)
 	}
 }
 

@@ -19,18 +19,18 @@ func (b Backend) fixesModel() bool {
 	return err == nil && (strings.Contains(u.Path+"/", "/openai/deployments/") || strings.Contains(u.Path+"/", "/model/"))
 }
 
-// pays lists the budgets and classes that the backend's requests pay.
-func (b *Backend) pays() []Charge {
+// ownCharges lists the budgets and classes that the backend's requests pay.
+func (b *Backend) ownCharges() []Charge {
 	if b.Budget == "" {
 		return b.Charges
 	}
 	return append([]Charge{{Budget: b.Budget, Class: b.Class}}, b.Charges...)
 }
 
-// withOwn returns charges, and all that some backends charge by themselves.
-func withOwn(charges []Charge, backends []Backend) []Charge {
+// withBackendCharges returns charges, and all that some backends charge by themselves.
+func withBackendCharges(charges []Charge, backends []Backend) []Charge {
 	for _, b := range backends {
-		charges = slices.Concat(charges, b.pays())
+		charges = slices.Concat(charges, b.ownCharges())
 	}
 	return charges
 }
@@ -65,13 +65,13 @@ func (l *Listener) eachBackend(path string) iter.Seq2[string, *Backend] {
 // BackendCharges lists what the backends of a listener and of its rules charge by themselves.
 func (l *Listener) BackendCharges() (all []Charge) {
 	for _, b := range l.eachBackend("") {
-		all = append(all, b.pays()...)
+		all = append(all, b.ownCharges()...)
 	}
 	return all
 }
 
-// charging is a rule, or the default, with the listener's settings filled in.
-type charging struct {
+// resolvedRule is a rule, or the default, with the listener's settings filled in.
+type resolvedRule struct {
 	path     string
 	model    string // the pattern that it matches, if any
 	budget   string
@@ -79,13 +79,13 @@ type charging struct {
 	backends []Backend
 }
 
-// chargings lists them all. It also reads a listener that has not been checked.
-func (l *Listener) chargings(path string) (all []charging) {
+// resolvedRules lists them all. It also reads a listener that has not been checked.
+func (l *Listener) resolvedRules(path string) (all []resolvedRule) {
 	if l.OnUnknown == ToDefault || l.OnUnknown == "" {
-		all = append(all, charging{path, "", cmp.Or(l.Default.Budget, l.Budget), l.Charges, l.Backends})
+		all = append(all, resolvedRule{path, "", cmp.Or(l.Default.Budget, l.Budget), l.Charges, l.Backends})
 	}
 	for i, r := range l.Rules {
-		c := charging{fmt.Sprintf("%s.rules[%d]", path, i), r.Match.Model, cmp.Or(r.Budget, l.Budget), r.Charges, l.backendsOf(&r)}
+		c := resolvedRule{fmt.Sprintf("%s.rules[%d]", path, i), r.Match.Model, cmp.Or(r.Budget, l.Budget), r.Charges, l.backendsOf(&r)}
 		if len(c.charges) == 0 {
 			c.charges = l.Charges
 		}
@@ -98,7 +98,7 @@ func (l *Listener) chargings(path string) (all []charging) {
 
 // backendCosts shows charge the budgets of each backend, together with those that are paid with them.
 func (l *Listener) backendCosts(charge func(own string, charges []Charge)) {
-	for _, c := range l.chargings("") {
+	for _, c := range l.resolvedRules("") {
 		for _, b := range c.backends {
 			if both := slices.Concat(c.charges, b.Charges); b.hasBudgets() {
 				charge(c.budget, both)
@@ -123,7 +123,7 @@ func gateBackends(list []Backend) (out []gate.Backend, err error) {
 }
 
 // routing checks rules on models, the backends of rules, and the budgets of backends.
-func (k doorChecker) routing(path string, l *Listener) {
+func (k frontendChecker) routing(path string, l *Listener) {
 	for i := range l.Rules {
 		k.ruleRouting(fmt.Sprintf("%s.rules[%d]", path, i), l, &l.Rules[i])
 	}
@@ -133,22 +133,22 @@ func (k doorChecker) routing(path string, l *Listener) {
 			k.target(at, b.Budget, b.Class)
 		}
 		if k.charges(at+".charges", l, b.Charges); b.Budget != "" {
-			k.chosenByUs(at+".budget", l)
+			k.requireOwnBackendChoice(at+".budget", l)
 		} else if b.hasBudgets() {
-			k.chosenByUs(at+".charges", l)
+			k.requireOwnBackendChoice(at+".charges", l)
 		}
 	}
-	for _, c := range l.chargings(path) {
-		k.paidOnce(c)
+	for _, c := range l.resolvedRules(path) {
+		k.chargedOnce(c)
 	}
-	if l.Egress != nil && slices.ContainsFunc(l.chargings(path), func(c charging) bool { return c.budget == "" && allHaveBudgets(c.backends) }) {
+	if l.Egress != nil && slices.ContainsFunc(l.resolvedRules(path), func(c resolvedRule) bool { return c.budget == "" && allHaveBudgets(c.backends) }) {
 		k.Fault(path+".egress", needsBudget, "add a budget to the listener")
 	}
 }
 
 const needsBudget = "needs a budget besides those of the backends"
 
-func (k doorChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
+func (k frontendChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
 	switch at := path + ".match.model"; {
 	case r.Match.Model == "":
 	case len(l.Backends) == 0:
@@ -170,7 +170,7 @@ func (k doorChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
 		k.Fault(path+".backends", "needs a listener that has backends of its own", "list there those that get what no rule matches; with on_unknown: deny they get nothing else")
 		return
 	}
-	k.chosenByUs(path+".backends", l)
+	k.requireOwnBackendChoice(path+".backends", l)
 	for j := range r.Backends {
 		at := fmt.Sprintf("%s.backends[%d]", path, j)
 		k.backend(at, &r.Backends[j])
@@ -185,8 +185,8 @@ func (k doorChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
 	}
 }
 
-// chosenByUs refuses a field that chooses backends, where something else does or none is chosen.
-func (k doorChecker) chosenByUs(path string, l *Listener) {
+// requireOwnBackendChoice refuses a field that chooses backends, where something else does or none is chosen.
+func (k frontendChecker) requireOwnBackendChoice(path string, l *Listener) {
 	switch {
 	case l.Steering.On():
 		k.Fault(path, "cannot work with steering, which chooses the backend by itself", "remove one of the two")
@@ -197,10 +197,10 @@ func (k doorChecker) chosenByUs(path string, l *Listener) {
 	}
 }
 
-// paidOnce refuses a budget that a request would pay by its rule and again by its backend.
-func (k doorChecker) paidOnce(c charging) {
+// chargedOnce refuses a budget that a request would pay by its rule and again by its backend.
+func (k frontendChecker) chargedOnce(c resolvedRule) {
 	for _, b := range c.backends {
-		for _, own := range b.pays() {
+		for _, own := range b.ownCharges() {
 			if own.Budget != "" && (own.Budget == c.budget || slices.ContainsFunc(c.charges, func(o Charge) bool { return o.Budget == own.Budget })) {
 				k.Fault(c.path, fmt.Sprintf("charges budget %s, and so does its backend %s", own.Budget, b.Address()), "charge it in one of the two places")
 				return
@@ -209,8 +209,8 @@ func (k doorChecker) paidOnce(c charging) {
 	}
 }
 
-// ofBackend reports whether some backend has a budget as its own.
-func (c *Config) ofBackend(budget string) bool {
+// isBackendBudget reports whether some backend has a budget as its own.
+func (c *Config) isBackendBudget(budget string) bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool {
 		return slices.ContainsFunc(l.BackendCharges(), func(own Charge) bool { return own.Budget == budget })
 	})

@@ -32,7 +32,7 @@ func TestBackendsWithBudgetsNeedNoOther(t *testing.T) {
 		t.Errorf("%v: %+v", g.Validate(), g)
 	}
 	for _, budget := range []string{"calls-a", "tokens-a", "calls-b", "tokens-b"} {
-		if !c.Sizes()[budget].Joint {
+		if !c.Sizes()[budget].SharedBucket {
 			t.Errorf("%s is not sized for a model's calls: %+v", budget, c.Sizes()[budget])
 		}
 	}

@@ -37,7 +37,7 @@ func (k *checker) change(roster []Node) {
 			}
 		}
 	}
-	k.c.droppedCosts, k.c.droppedRateLimit = k.c.doorCosts(), k.c.HasRateLimit()
+	k.c.droppedCosts, k.c.droppedRateLimit = k.c.frontendCosts(), k.c.HasRateLimit()
 	k.c.Listeners, k.c.Envoy = nil, nil // each node's own
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
@@ -68,6 +68,6 @@ func (k *checker) change(roster []Node) {
 	}
 	if k.OK() {
 		k.warnCalendar()
-		k.idle((*idler).budgets, (*idler).keyLimits)
+		k.lint((*linter).budgets, (*linter).keyLimits)
 	}
 }

@@ -26,32 +26,32 @@ const (
 var jsonKey = regexp.MustCompile(`^[\pL_@][\pL\d_@-]*$`)
 
 func isJSONPath(path string) bool {
-	const keysMost, lettersMost = 16, 64
-	keys := strings.SplitN(path, ".", keysMost+1)
-	return len(keys) <= keysMost && !slices.ContainsFunc(keys, func(key string) bool {
-		return utf8.RuneCountInString(key) > lettersMost || !jsonKey.MatchString(key)
+	const maxPathKeys, maxLetters = 16, 64
+	keys := strings.SplitN(path, ".", maxPathKeys+1)
+	return len(keys) <= maxPathKeys && !slices.ContainsFunc(keys, func(key string) bool {
+		return utf8.RuneCountInString(key) > maxLetters || !jsonKey.MatchString(key)
 	})
 }
 
 // Rule returns how the charge is estimated and measured.
 func (c *Charge) Rule() cost.Rule {
 	return cost.Rule{
-		Cost: c.typical(), Max: c.most(), Unreported: c.Unreported, BytesPerUnit: c.BytesPerUnit, Fields: c.Fields,
+		Cost: c.effectiveCost(), Max: c.effectiveMax(), Unreported: c.Unreported, BytesPerUnit: c.BytesPerUnit, Fields: c.Fields,
 		Estimate: c.estimate(),
-		Measure:  numbered[cost.Measure](c.Measure),
+		Measure:  enumValue[cost.Measure](c.Measure),
 	}
 }
 
 func (c *Charge) estimate() cost.Estimate {
-	if c.Estimate == "" && c.sizesItself() {
+	if c.Estimate == "" && c.usesSharedBucket() {
 		return cost.ByModel
 	}
-	return numbered[cost.Estimate](c.Estimate)
+	return enumValue[cost.Estimate](c.Estimate)
 }
 
 func (c *Charge) asksUsage() bool {
 	if c.AskUsage == nil {
-		return c.sizesItself()
+		return c.usesSharedBucket()
 	}
 	return *c.AskUsage
 }
@@ -83,7 +83,7 @@ func checkTypicalCosts(r *yamlfile.Report, budgets []Budget) {
 	}
 }
 
-func (k doorChecker) costs(path string, l *Listener) {
+func (k frontendChecker) costs(path string, l *Listener) {
 	k.charges(path+".charges", l, l.Charges)
 	for i, r := range l.Rules {
 		at := fmt.Sprintf("%s.rules[%d].charges", path, i)
@@ -94,7 +94,7 @@ func (k doorChecker) costs(path string, l *Listener) {
 	}
 }
 
-func (k doorChecker) charges(path string, l *Listener, list []Charge) {
+func (k frontendChecker) charges(path string, l *Listener, list []Charge) {
 	for i := range list {
 		at, c := fmt.Sprintf("%s[%d]", path, i), &list[i]
 		c.Class = k.c.classOrOnly(c.Budget, c.Class)
@@ -112,7 +112,7 @@ func (k doorChecker) charges(path string, l *Listener, list []Charge) {
 	}
 }
 
-func (k doorChecker) chargeAmounts(path string, c *Charge) {
+func (k frontendChecker) chargeAmounts(path string, c *Charge) {
 	if !k.Given(path+".cost") && !c.countsTokens() {
 		c.Cost = 1
 	}
@@ -139,7 +139,7 @@ func (k doorChecker) chargeAmounts(path string, c *Charge) {
 	}
 }
 
-func (k doorChecker) chargeMeasure(path string, c *Charge) {
+func (k frontendChecker) chargeMeasure(path string, c *Charge) {
 	r := c.Rule()
 	switch b := k.c.budget(c.Budget); {
 	case r.Measure.NeedsFields() && len(c.Fields) == 0:
@@ -165,8 +165,8 @@ func (k doorChecker) chargeMeasure(path string, c *Charge) {
 	}
 }
 
-// crowd checks a listener's concurrency and shed.
-func (k doorChecker) crowd(path string, l *Listener) {
+// concurrencyAndShed checks a listener's concurrency and shed.
+func (k frontendChecker) concurrencyAndShed(path string, l *Listener) {
 	const noBackends = "applies to forwarded requests, and this listener has no backends"
 	switch c, at := l.Concurrency, path+".concurrency"; {
 	case c == nil:

@@ -37,8 +37,8 @@ type checker struct {
 	self bool // node.name is required
 }
 
-// doorChecker validates the listeners and the doors for Envoys, once the budgets are checked.
-type doorChecker struct{ *checker }
+// frontendChecker validates the listeners and the doors for Envoys, once the budgets are checked.
+type frontendChecker struct{ *checker }
 
 // between reports a value outside a range.
 func between[T int | int64 | time.Duration | Percent](r *yamlfile.Report, path string, value, least, most T, fix string) {
@@ -68,8 +68,8 @@ func check(r *yamlfile.Report, c *Config, self bool) {
 	k.budgets()
 	k.keyTuning()
 	keyChecker{k}.limits()
-	doorChecker{k}.listeners()
-	doorChecker{k}.envoys()
+	frontendChecker{k}.listeners()
+	frontendChecker{k}.envoys()
 	k.ports()
 	k.prices()
 	if r.OK() {
@@ -263,7 +263,7 @@ func decodeKey(text string) ([]byte, error) {
 func (k *checker) protocol() {
 	p, g := &k.c.Protocol, &k.c.Gossip
 	between(k.Report, "protocol.drift", p.Drift, 0, Whole/10, "write 0.1%")
-	least := leastEps(p.Drift)
+	least := minEps(p.Drift)
 	switch {
 	case k.Bad("protocol.drift"):
 	case p.Eps < least:
@@ -283,8 +283,8 @@ func (k *checker) protocol() {
 	}
 }
 
-// leastEps is the smallest eps with 1+eps >= (1+drift)/(1-drift), rounded up.
-func leastEps(drift Percent) Percent {
+// minEps is the smallest eps with 1+eps >= (1+drift)/(1-drift), rounded up.
+func minEps(drift Percent) Percent {
 	rest := int64(Whole - drift)
 	return Percent((2*int64(drift)*int64(Whole) + rest - 1) / rest)
 }

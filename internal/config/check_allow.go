@@ -2,7 +2,7 @@ package config
 
 // allowsOnly refuses the fields that say what a request pays, on a rule that lets it pass for
 // nothing. The default cost may stand there, because config print writes it.
-func (k doorChecker) allowsOnly(path string, cost int64, fields ...string) {
+func (k frontendChecker) allowsOnly(path string, cost int64, fields ...string) {
 	if cost != 1 {
 		fields = append(fields, "cost")
 	}

@@ -25,7 +25,7 @@ func (k *checker) budgets() {
 		k.Fault("budgets", "lists no budget", "write at least one with a name and a limit, or key_limits; see subak config example")
 	case len(budgets) > maxBudgets:
 		k.Fault("budgets", fmt.Sprintf("lists more than %d budgets", maxBudgets), "list fewer")
-		k.skipDoors()
+		k.skipFrontends()
 		return
 	}
 	k.unique("budgets", len(budgets), func(i int) string { return budgets[i].Name })
@@ -35,9 +35,9 @@ func (k *checker) budgets() {
 	k.countLimits()
 }
 
-// skipDoors leaves the rules unchecked when a list that they refer to is too long.
+// skipFrontends leaves the rules unchecked when a list that they refer to is too long.
 // The file is refused anyway, and searching that list for each rule takes seconds.
-func (k *checker) skipDoors() { k.c.Listeners, k.c.Envoy = nil, nil }
+func (k *checker) skipFrontends() { k.c.Listeners, k.c.Envoy = nil, nil }
 
 func (k *checker) budget(path string, b *Budget) {
 	limit := path + ".limit"
@@ -67,7 +67,7 @@ func (k *checker) classes(path string, b *Budget) {
 	if n := len(b.Classes); n > maxClasses {
 		k.Fault(list, fmt.Sprintf("lists %d classes; a budget can have at most %d", n, maxClasses), "merge classes, or use tenants to limit each customer within a class")
 		b.Cells = nil
-		k.skipDoors()
+		k.skipFrontends()
 		return
 	}
 	k.singleClass(list, b)
@@ -145,14 +145,14 @@ func (k *checker) reservations(path string, b *Budget) {
 	switch {
 	case !readable:
 	case !b.Classes[0].Reserve.IsRate && percents != Whole:
-		k.Fault(path+".classes", fmt.Sprintf("the reservations add up to %v", percents), fmt.Sprintf("change them by %s so that they add up to 100%%", off(int64(percents), int64(Whole), 4, "%")))
+		k.Fault(path+".classes", fmt.Sprintf("the reservations add up to %v", percents), fmt.Sprintf("change them by %s so that they add up to 100%%", signedDifference(int64(percents), int64(Whole), 4, "%")))
 	case b.Classes[0].Reserve.IsRate && rates != b.Limit.Rate && limited:
 		k.Fault(path+".classes", fmt.Sprintf("the reservations add up to %v", Amount{rates, b.Limit.Unit}), fmt.Sprintf("make them add up to the limit, %v", b.Limit))
 	}
 }
 
-// off writes the signed difference between want and got.
-func off(got, want int64, digits int, unit string) string {
+// signedDifference writes the signed difference between want and got.
+func signedDifference(got, want int64, digits int, unit string) string {
 	if got > want {
 		return "-" + decimal(got-want, digits) + unit
 	}

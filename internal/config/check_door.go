@@ -20,7 +20,7 @@ const (
 )
 
 // tls checks the fields without reading the files.
-func (k doorChecker) tls(path string, t *TLS) {
+func (k frontendChecker) tls(path string, t *TLS) {
 	switch {
 	case t.CertFile == "" && (t.KeyFile != "" || t.ClientCAFile != ""):
 		k.Fault(path+".cert_file", "is missing", "name the PEM file of the certificate, or remove tls")
@@ -29,7 +29,7 @@ func (k doorChecker) tls(path string, t *TLS) {
 	}
 }
 
-func (k doorChecker) limits(path string, l *Limits) {
+func (k frontendChecker) limits(path string, l *Limits) {
 	if l.HeaderBytes < minHeaderBytes || l.HeaderBytes > maxHeaderBytes {
 		k.Fault(path+".header_bytes", fmt.Sprintf("%v is not between 1KiB and 16MiB", l.HeaderBytes), "write 64KiB")
 	}
@@ -50,7 +50,7 @@ func (k doorChecker) limits(path string, l *Limits) {
 	between(k.Report, path+".idle_timeout", l.IdleTimeout, minIdle, maxStall, "write 2m")
 }
 
-func (k doorChecker) tenant(path string, t *TenantSource, byKey bool) {
+func (k frontendChecker) tenant(path string, t *TenantSource, byKey bool) {
 	const fix = "write {header: X-Api-Key} or {client: true}"
 	switch {
 	case t == nil:
@@ -68,7 +68,7 @@ func (k doorChecker) tenant(path string, t *TenantSource, byKey bool) {
 }
 
 // egress checks the budget that paces response bodies.
-func (k doorChecker) egress(path string, t *Target) {
+func (k frontendChecker) egress(path string, t *Target) {
 	if t == nil {
 		return
 	}

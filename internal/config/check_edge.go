@@ -21,19 +21,19 @@ func (k *checker) drain() {
 }
 
 // warnEdge finds settings of the access log and the PROXY protocol that do not do what they seem to.
-func (c *Config) warnEdge(say func(string, ...any)) {
+func (c *Config) warnEdge(warnf func(string, ...any)) {
 	if c.AccessLog.File != "" && c.AccessLog.Requests == "none" {
-		say("access_log.file stays empty: set access_log.requests to refused or all")
+		warnf("access_log.file stays empty: set access_log.requests to refused or all")
 	}
 	for i := range c.Listeners {
 		l := &c.Listeners[i]
 		for _, network := range l.ProxyProtocolFrom {
 			if network.Bits() == 0 {
-				say("listener %s: anyone who reaches it can name any address as the client's: replace %v in proxy_protocol_from by the network of your load balancer", l.Name, network)
+				warnf("listener %s: anyone who reaches it can name any address as the client's: replace %v in proxy_protocol_from by the network of your load balancer", l.Name, network)
 			}
 		}
 		if len(l.ProxyProtocolFrom) > 0 && l.TrustedHops > 0 && len(l.TrustedPeers) == 0 {
-			say("listener %s: a TCP load balancer passes on the X-Forwarded-For that a client forges: remove trusted_hops, or name your HTTP proxies in trusted_peers", l.Name)
+			warnf("listener %s: a TCP load balancer passes on the X-Forwarded-For that a client forges: remove trusted_hops, or name your HTTP proxies in trusted_peers", l.Name)
 		}
 	}
 }

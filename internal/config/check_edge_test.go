@@ -11,16 +11,16 @@ cluster: {name: test, single: true}
 nodes: [{name: a}]
 budgets: [{name: origin, limit: 10/s}]
 `
-	door := func(fields string) string {
+	frontend := func(fields string) string {
 		return `listeners: [{name: edge, listen: "127.0.0.1:80", budget: origin, ` + fields + "}]\n"
 	}
 	for text, want := range map[string]string{
 		"node: {drain: 0s}": "node.drain: 0s is not between 1s and 24h",
-		"node: {drain: 2s}\n" + door("quota: {enabled: true}"):     "may end before the quotas",
-		"access_log: {file: /var/log/subak/access.log}":            "set access_log.requests",
-		door("proxy_protocol_from: [0.0.0.0/0]"):                   "can name any address",
-		door("proxy_protocol_from: [10.0.0.0/8], trusted_hops: 1"): "that a client forges",
-		door("proxy_protocol: true"):                               "proxy_protocol_from",
+		"node: {drain: 2s}\n" + frontend("quota: {enabled: true}"):     "may end before the quotas",
+		"access_log: {file: /var/log/subak/access.log}":                "set access_log.requests",
+		frontend("proxy_protocol_from: [0.0.0.0/0]"):                   "can name any address",
+		frontend("proxy_protocol_from: [10.0.0.0/8], trusted_hops: 1"): "that a client forges",
+		frontend("proxy_protocol: true"):                               "proxy_protocol_from",
 	} {
 		c, err := Parse("a.yaml", []byte(start+text))
 		said := ""

@@ -15,7 +15,7 @@ const (
 	maxTTL       = quota.TTLMax
 )
 
-func (k doorChecker) envoys() {
+func (k frontendChecker) envoys() {
 	es := k.c.Envoy
 	k.unique("envoy", len(es), func(i int) string { return es[i].Name })
 	listeners := map[string]int{}
@@ -31,7 +31,7 @@ func (k doorChecker) envoys() {
 	}
 }
 
-func (k doorChecker) envoy(path string, e *Envoy) {
+func (k frontendChecker) envoy(path string, e *Envoy) {
 	if !k.Given(path + ".listen") {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 127.0.0.1:8081, or unix:/run/subak/envoy.sock")
 	}
@@ -56,7 +56,7 @@ func (k doorChecker) envoy(path string, e *Envoy) {
 	k.domains(path+".domains", e.Domains)
 }
 
-func (k doorChecker) domains(path string, ds []Domain) {
+func (k frontendChecker) domains(path string, ds []Domain) {
 	if len(ds) > maxDomains {
 		k.Fault(path, fmt.Sprintf("lists more than %d domains", maxDomains), "list fewer")
 		return
@@ -73,7 +73,7 @@ func (k doorChecker) domains(path string, ds []Domain) {
 	}
 }
 
-func (k doorChecker) domain(path string, d *Domain) {
+func (k frontendChecker) domain(path string, d *Domain) {
 	d.Class = k.c.classOrOnly(d.Budget, d.Class)
 	switch {
 	case d.Class != "":
@@ -86,7 +86,7 @@ func (k doorChecker) domain(path string, d *Domain) {
 	}
 }
 
-func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
+func (k frontendChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 	if len(r.Match) == 0 {
 		k.Fault(path+".match", "matches every descriptor", "write keys and patterns; use the domain's class for the rest")
 	}
@@ -117,14 +117,14 @@ func (k doorChecker) descriptorRule(path string, d *Domain, r *DescriptorRule) {
 }
 
 // descriptorKey checks a key that may be left out.
-func (k doorChecker) descriptorKey(path, key, example string) {
+func (k frontendChecker) descriptorKey(path, key, example string) {
 	if key != "" {
 		k.text(path, key, "write a key of the descriptors, such as "+example)
 	}
 }
 
 // text checks a name from Envoy's configuration, which may have any characters.
-func (k doorChecker) text(path, s, fix string) bool {
+func (k frontendChecker) text(path, s, fix string) bool {
 	switch {
 	case s == "":
 		k.Fault(path, "is missing", fix)

@@ -64,7 +64,7 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 	k.match(path+".match", l.Match)
 	k.amounts(path+".limit", l.Limit, p.Unit)
 	k.plans(path+".plans", l.Plans, p.Unit)
-	if len(k.Faults()) == before && !slices.ContainsFunc(l.Limit, KeyAmount.unread) {
+	if len(k.Faults()) == before && !slices.ContainsFunc(l.Limit, KeyAmount.invalid) {
 		k.kind(path, &p)
 		k.cost(path, &p)
 	}
@@ -101,7 +101,7 @@ func (k keyChecker) per(path string, sources KeySources) {
 
 func (k keyChecker) source(path string, s KeySource, fix string) {
 	switch {
-	case s == KeySource{} && k.readWell(path):
+	case s == KeySource{} && k.noErrorsBelow(path):
 		k.Fault(path, "names no part of a request", fix)
 	case s.Header != "" && !httpguts.ValidHeaderFieldName(s.Header):
 		k.Fault(path+".header", fmt.Sprintf("%q is not a header name", s.Header), "write a name such as X-Api-Key")
@@ -119,8 +119,8 @@ func (k keyChecker) source(path string, s KeySource, fix string) {
 	}
 }
 
-// readWell reports whether no field below path has a mistake, such as an unknown name.
-func (k keyChecker) readWell(path string) bool {
+// noErrorsBelow reports whether no field below path has a mistake, such as an unknown name.
+func (k keyChecker) noErrorsBelow(path string) bool {
 	return !slices.ContainsFunc(k.Faults(), func(f Fault) bool { return strings.HasPrefix(f.Field, path+".") })
 }
 
@@ -128,13 +128,13 @@ func (k keyChecker) match(path string, m *KeyMatch) {
 	if m == nil {
 		return
 	}
-	if r := m.request(); describes(r) || len(r.Header) > 0 {
-		doorChecker(k).match(path, &r)
+	if r := m.request(); usesRequestLine(r) || len(r.Header) > 0 {
+		frontendChecker(k).match(path, &r)
 		m.Method = r.Method // now in upper case
 	}
 	for key, pattern := range m.Descriptor {
 		at := path + ".descriptor"
-		if doorChecker(k).text(at, key, "write keys of the descriptors, such as generic_key") && len(pattern) > maxTextBytes {
+		if frontendChecker(k).text(at, key, "write keys of the descriptors, such as generic_key") && len(pattern) > maxTextBytes {
 			k.Fault(at, fmt.Sprintf("the pattern of %s is longer than %d bytes", key, maxTextBytes), "write a shorter one")
 		}
 	}
@@ -222,7 +222,7 @@ func (k keyChecker) cost(path string, p *policy.Limit) {
 	switch at := path + ".cost_of"; {
 	case p.Unit == pricing.Unit: // see checker.dollars
 	case k.c.keepsBudgets || slices.ContainsFunc(k.c.Budgets, func(b Budget) bool { return b.Limit.Unit == "" }):
-	case p.CostOf != "" && k.c.ofBackend(p.CostOf):
+	case p.CostOf != "" && k.c.isBackendBudget(p.CostOf):
 		k.Fault(at, fmt.Sprintf("%s is a backend's own budget, and a call that goes to another backend would escape this limit", p.CostOf),
 			fmt.Sprintf("add a budget in %s, which may be as high as you like, to the listener's charges, and name that", unit))
 	case p.CostOf != "":

@@ -24,7 +24,7 @@ const (
 	jitterFix = "write 0s for none, or a few seconds"
 )
 
-func (k doorChecker) listeners() {
+func (k frontendChecker) listeners() {
 	checkTypicalCosts(k.Report, k.c.Budgets)
 	ls := k.c.Listeners
 	k.unique("listeners", len(ls), func(i int) string { return ls[i].Name })
@@ -34,7 +34,7 @@ func (k doorChecker) listeners() {
 	k.steering()
 }
 
-func (k doorChecker) listener(path string, l *Listener) {
+func (k frontendChecker) listener(path string, l *Listener) {
 	if !k.Given(path + ".listen") {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 0.0.0.0:8080")
 	}
@@ -48,7 +48,7 @@ func (k doorChecker) listener(path string, l *Listener) {
 	between(k.Report, path+".response_timeout", l.ResponseTimeout, 1, maxResponse, "write 60s")
 	k.headers(path+".add_headers", l.AddHeaders)
 	k.addable(path+".add_headers", l.AddHeaders)
-	k.checkDoor(path, l)
+	k.forwardAuth(path, l)
 	k.listenerQuota(path, l)
 	if k.listenerBudget(path, l) && (l.Default != Target{} || !allHaveBudgets(l.Backends)) {
 		k.onUnknown(path, &l.OnUnknown, &l.Default)
@@ -64,14 +64,14 @@ func (k doorChecker) listener(path string, l *Listener) {
 	}
 	k.costs(path, l)
 	k.routing(path, l)
-	k.crowd(path, l)
+	k.concurrencyAndShed(path, l)
 	k.waits(path, l)
 	k.gateway(path, l)
 }
 
 // listenerBudget gives the listener's budget to its default and to the rules that
 // name none. It reports false after an error that makes checking the default pointless.
-func (k doorChecker) listenerBudget(path string, l *Listener) bool {
+func (k frontendChecker) listenerBudget(path string, l *Listener) bool {
 	if l.Budget == "" {
 		return true
 	}
@@ -105,7 +105,7 @@ func (c *Config) classOrOnly(budget, class string) string {
 	return class
 }
 
-func (k doorChecker) backend(path string, b *Backend) {
+func (k frontendChecker) backend(path string, b *Backend) {
 	u, err := url.Parse(b.URL)
 	switch {
 	case b.URL == "":
@@ -118,8 +118,8 @@ func (k doorChecker) backend(path string, b *Backend) {
 	between(k.Report, path+".weight", b.Weight, 1, maxBackendWeight, "write a whole number from 1; remove a backend that should get nothing")
 }
 
-// checkDoor validates the forward-auth check, which is on by default without backends.
-func (k doorChecker) checkDoor(path string, l *Listener) {
+// forwardAuth validates the forward-auth check, which is on by default without backends.
+func (k frontendChecker) forwardAuth(path string, l *Listener) {
 	if len(l.Backends) == 0 && !k.Given(path+".check.enabled") {
 		l.Check.Enabled = true
 	}
@@ -133,7 +133,7 @@ func (k doorChecker) checkDoor(path string, l *Listener) {
 }
 
 // onUnknown checks where a door sends what none of its rules matches.
-func (k doorChecker) onUnknown(path string, choice *OnUnknown, t *Target) {
+func (k frontendChecker) onUnknown(path string, choice *OnUnknown, t *Target) {
 	given := *t != Target{} || k.Given(path+".default")
 	switch {
 	case given:
@@ -150,13 +150,13 @@ func (k doorChecker) onUnknown(path string, choice *OnUnknown, t *Target) {
 }
 
 // target checks a reference to a class.
-func (k doorChecker) target(path, budget, class string) {
+func (k frontendChecker) target(path, budget, class string) {
 	if k.known(path+".budget", "budget", budget, namesOf(k.c.Budgets)) {
 		k.known(path+".class", "class", class, namesOf(k.c.budget(budget).Classes))
 	}
 }
 
-func (k doorChecker) rule(path string, l *Listener, r *ClassRule) {
+func (k frontendChecker) rule(path string, l *Listener, r *ClassRule) {
 	if r.Allow {
 		k.match(path+".match", &r.Match)
 		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "charges", "egress", "wait", "backends")
@@ -171,7 +171,7 @@ func (k doorChecker) rule(path string, l *Listener, r *ClassRule) {
 	k.egress(path+".egress", r.Egress)
 }
 
-func (k doorChecker) match(path string, m *Match) {
+func (k frontendChecker) match(path string, m *Match) {
 	if len(m.Method)+len(m.Path)+len(m.Host)+len(m.Header)+len(m.Network)+len(m.Model) == 0 {
 		k.Fault(path, "matches every request", "write method, path, host, header or network; use the listener's default for the rest")
 	}
@@ -191,7 +191,7 @@ func (k doorChecker) match(path string, m *Match) {
 }
 
 // masked refuses a network with host bits set: either the address or the length is a typo.
-func (k doorChecker) masked(path string, networks []netip.Prefix) {
+func (k frontendChecker) masked(path string, networks []netip.Prefix) {
 	for i, p := range networks {
 		if p.IsValid() && p != p.Masked() {
 			k.Fault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%v has bits set beyond its prefix length", p), fmt.Sprintf("write %v", p.Masked()))
@@ -200,7 +200,7 @@ func (k doorChecker) masked(path string, networks []netip.Prefix) {
 }
 
 // addable refuses headers that frame a response or that the node sets itself.
-func (k doorChecker) addable(path string, header map[string]string) {
+func (k frontendChecker) addable(path string, header map[string]string) {
 	for name := range header {
 		switch http.CanonicalHeaderKey(name) {
 		case "Connection", "Content-Length", "Content-Type", "Date", "Retry-After", "Trailer", "Transfer-Encoding", "Upgrade":
@@ -209,7 +209,7 @@ func (k doorChecker) addable(path string, header map[string]string) {
 	}
 }
 
-func (k doorChecker) headers(path string, header map[string]string) {
+func (k frontendChecker) headers(path string, header map[string]string) {
 	first := map[string]string{}
 	for name, value := range header {
 		canonical := http.CanonicalHeaderKey(name)

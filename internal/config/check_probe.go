@@ -11,7 +11,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-func (k doorChecker) probe(path string, l *Listener) {
+func (k frontendChecker) probe(path string, l *Listener) {
 	p := l.Probe
 	if p == nil {
 		return

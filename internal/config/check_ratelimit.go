@@ -11,9 +11,9 @@ func (c *Config) HasRateLimit() bool {
 	return c.droppedRateLimit || slices.ContainsFunc(c.Envoy, func(e Envoy) bool { return e.RateLimit != nil })
 }
 
-func (k doorChecker) rateLimit(door string, e *Envoy) {
-	path, r := door+".ratelimit", e.RateLimit
-	if e.OnUnknown == ToDefault && e.Default == (Target{}) && !k.Given(door+".default") {
+func (k frontendChecker) rateLimit(frontend string, e *Envoy) {
+	path, r := frontend+".ratelimit", e.RateLimit
+	if e.OnUnknown == ToDefault && e.Default == (Target{}) && !k.Given(frontend+".default") {
 		e.OnUnknown = Allow // the files limit what no budget does
 	}
 	if prefix, ok := map[Headers]string{"draft03": "RateLimit-", "x": "X-RateLimit-"}[e.Headers]; ok {
@@ -33,7 +33,7 @@ func (k doorChecker) rateLimit(door string, e *Envoy) {
 	}
 }
 
-func (k doorChecker) xds(path string, x *RateLimitXDS) {
+func (k frontendChecker) xds(path string, x *RateLimitXDS) {
 	if x.Address == "" {
 		k.Fault(path+".address", "is missing", "write the management server's host and port, such as envoy-gateway:18001")
 	}

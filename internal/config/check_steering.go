@@ -25,7 +25,7 @@ const (
 )
 
 // steering checks all listeners, after their budgets have been filled in.
-func (k doorChecker) steering() {
+func (k frontendChecker) steering() {
 	total := 0
 	for i := range k.c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i]
@@ -60,7 +60,7 @@ func (k doorChecker) steering() {
 
 // unsteered refuses fields that would do nothing. With an explicit steering: off they may stay,
 // so that one line turns steering off.
-func (k doorChecker) unsteered(path string, l *Listener) {
+func (k frontendChecker) unsteered(path string, l *Listener) {
 	if l.Steering != "" || k.Bad(path+".steering") {
 		return
 	}
@@ -73,7 +73,7 @@ func (k doorChecker) unsteered(path string, l *Listener) {
 	}
 }
 
-func (k doorChecker) steeredBackend(path string, l *Listener, j int) {
+func (k frontendChecker) steeredBackend(path string, l *Listener, j int) {
 	const fix = "write the rate at which this backend saturates, such as 800/s"
 	b := l.Backends[j]
 	switch {
@@ -96,14 +96,14 @@ func (k doorChecker) steeredBackend(path string, l *Listener, j int) {
 	} else if first := slices.IndexFunc(l.Backends, func(o Backend) bool { return o.Label() == b.Label() }); first < j {
 		k.Fault(path+".name", fmt.Sprintf("%q is the name of backends[%d] too", b.Name, first), "give each its own name")
 	}
-	if way := k.c.wayBack(b, l, map[*Listener]bool{}); way != "" {
+	if way := k.c.findLoop(b, l, map[*Listener]bool{}); way != "" {
 		k.Fault(path+".url", "makes a loop of listeners: "+l.Name+way, "write the address of a server that answers the requests")
 	}
 }
 
-// wayBack names the listeners through which a backend leads to start, or returns "". Loops
+// findLoop names the listeners through which a backend leads to start, or returns "". Loops
 // through DNS or other machines show only when the node runs.
-func (c *Config) wayBack(b Backend, start *Listener, seen map[*Listener]bool) string {
+func (c *Config) findLoop(b Backend, start *Listener, seen map[*Listener]bool) string {
 	to, err := netip.ParseAddrPort(strings.Replace(b.Address(), "localhost:", "127.0.0.1:", 1))
 	if err != nil {
 		return ""
@@ -118,7 +118,7 @@ func (c *Config) wayBack(b Backend, start *Listener, seen map[*Listener]bool) st
 			return " -> " + l.Name
 		}
 		for _, next := range l.Backends {
-			if way := c.wayBack(next, start, seen); way != "" {
+			if way := c.findLoop(next, start, seen); way != "" {
 				return " -> " + l.Name + way
 			}
 		}
@@ -126,7 +126,7 @@ func (c *Config) wayBack(b Backend, start *Listener, seen map[*Listener]bool) st
 	return ""
 }
 
-func (k doorChecker) sticky(path string, s *Sticky) {
+func (k frontendChecker) sticky(path string, s *Sticky) {
 	if s == nil || *s == (Sticky{Client: true}) {
 		return
 	}
@@ -135,11 +135,11 @@ func (k doorChecker) sticky(path string, s *Sticky) {
 	}
 }
 
-func (k doorChecker) interval(path string, d, most time.Duration) {
+func (k frontendChecker) interval(path string, d, most time.Duration) {
 	between(k.Report, path, d, minInterval, most, "remove it to get the default")
 }
 
-func (k doorChecker) exportWeights(listener string, l *Listener) {
+func (k frontendChecker) exportWeights(listener string, l *Listener) {
 	path, e := listener+".export_weights", l.ExportWeights
 	if e == nil {
 		return
@@ -187,7 +187,7 @@ func (k doorChecker) exportWeights(listener string, l *Listener) {
 	}
 }
 
-func (c *Config) warnSteering(l *Listener, say func(string, ...any)) {
+func (c *Config) warnSteering(l *Listener, warnf func(string, ...any)) {
 	if !l.Steering.On() {
 		return
 	}
@@ -196,7 +196,7 @@ func (c *Config) warnSteering(l *Listener, say func(string, ...any)) {
 		capacity += cmp.Or(b.PerSecond(), math.Inf(1))
 		for i := range c.Listeners {
 			if o := &c.Listeners[i]; o != l && b.Capacity != nil && slices.ContainsFunc(o.Backends, func(x Backend) bool { return x.Address() == b.Address() }) {
-				say("listener %s does not count the requests that listener %s sends to backend %s: give it only its part of the capacity", l.Name, o.Name, b.Label())
+				warnf("listener %s does not count the requests that listener %s sends to backend %s: give it only its part of the capacity", l.Name, o.Name, b.Label())
 			}
 		}
 	}
@@ -206,10 +206,10 @@ func (c *Config) warnSteering(l *Listener, say func(string, ...any)) {
 		}
 	}
 	if most := steer.MaxUtilization * capacity; most < limit {
-		say("listener %s: its backends can take %.7g/s (%g%% of their capacity), less than the limit of %.7g/s, and the rest is refused: add capacity or lower the limit",
+		warnf("listener %s: its backends can take %.7g/s (%g%% of their capacity), less than the limit of %.7g/s, and the rest is refused: add capacity or lower the limit",
 			l.Name, most, 100*steer.MaxUtilization, limit)
 	}
 	if slices.ContainsFunc(l.Backends, func(b Backend) bool { return b.Weight != 1 }) {
-		say("listener %s ignores the weights of its backends while it steers", l.Name)
+		warnf("listener %s ignores the weights of its backends while it steers", l.Name)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestEachSteeringMistakeGetsASentence(t *testing.T) {
+func TestSteeringErrorsAreReported(t *testing.T) {
 	const file = `
 cluster: {name: edge, single: true}
 node: {name: ams}

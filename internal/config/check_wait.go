@@ -8,7 +8,7 @@ import (
 const maxWait = time.Hour
 
 // waits checks the wait of a listener and of its rules.
-func (k doorChecker) waits(path string, l *Listener) {
+func (k frontendChecker) waits(path string, l *Listener) {
 	check := func(path string, wait time.Duration) {
 		between(k.Report, path, wait, 0, maxWait, "write 2m, or 0s to refuse at once")
 		if wait > 0 && l.Check.Enabled {

@@ -43,7 +43,7 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 		d = present.WithNodes(d.Nodes)
 	}
 	if d.KeyLimits = present.KeyLimits; !c.keepsKeyLimits {
-		d.KeyLimits = c.keyPolicyBeside(d.Budgets)
+		d.KeyLimits = c.keyPolicyWithBudgets(d.Budgets)
 	}
 	d.Auto, d.Calendar = auto, c.calendarOver(present.Calendar)
 	return d

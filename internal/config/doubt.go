@@ -17,8 +17,8 @@ var (
 	muchPerM = regexp.MustCompile(`^(\d{5,}|[\d.]+ ?[kKMGT])[^/]*/\s*m$`)
 )
 
-// doubt returns a warning about the spelling of a rate or an allowance, or "".
-func doubt(text string) string {
+// ambiguousRateWarning returns a warning about the spelling of a rate or an allowance, or "".
+func ambiguousRateWarning(text string) string {
 	text = strings.TrimSpace(text)
 	amount, per, _ := cutRate(text)
 	amount, per = strings.TrimSpace(amount), strings.TrimSpace(per)
@@ -31,26 +31,26 @@ func doubt(text string) string {
 	return ""
 }
 
-// Doubt implements [yamlfile.Doubter].
-func (Amount) Doubt(text string) string { return doubt(text) }
+// Warning implements [yamlfile.Warner].
+func (Amount) Warning(text string) string { return ambiguousRateWarning(text) }
 
-// Doubt implements [yamlfile.Doubter].
-func (Portion) Doubt(text string) string { return doubt(text) }
+// Warning implements [yamlfile.Warner].
+func (Portion) Warning(text string) string { return ambiguousRateWarning(text) }
 
-// Doubt implements [yamlfile.Doubter]. A key's limit takes a month as it takes a minute.
-func (a KeyAmount) Doubt(text string) string {
+// Warning implements [yamlfile.Warner]. A key's limit takes a month as it takes a minute.
+func (a KeyAmount) Warning(text string) string {
 	if a.Unit == pricing.Unit {
-		return a.doubtDollars()
+		return a.dollarsWarning()
 	}
-	return strings.NewReplacer("allowances: [", "", "/month]", "/month").Replace(doubt(text))
+	return strings.NewReplacer("allowances: [", "", "/month]", "/month").Replace(ambiguousRateWarning(text))
 }
 
-// Doubt implements [yamlfile.Doubter].
-func (Allowance) Doubt(text string) string { return doubt(text) }
+// Warning implements [yamlfile.Warner].
+func (Allowance) Warning(text string) string { return ambiguousRateWarning(text) }
 
-// doubtDollars returns a warning about an amount of money that was probably meant differently, or "".
+// dollarsWarning returns a warning about an amount of money that was probably meant differently, or "".
 // Money is nearly always limited by the month, so an m is doubted at any size.
-func (a KeyAmount) doubtDollars() string {
+func (a KeyAmount) dollarsWarning() string {
 	const (
 		month          = 30 * day
 		monthlyDollars = 100e6 // more than a limit of a whole month can have
@@ -78,14 +78,14 @@ func (a KeyAmount) doubtDollars() string {
 	return ""
 }
 
-// DoubtKeyAmounts returns the warnings that a file would get for these amounts of a key.
-func DoubtKeyAmounts(texts []string) (warnings []string) {
+// KeyAmountWarnings returns the warnings that a file would get for these amounts of a key.
+func KeyAmountWarnings(texts []string) (warnings []string) {
 	for _, text := range texts {
 		var a KeyAmount
 		if a.UnmarshalText([]byte(text)) != nil { // the node reports that
 			continue
 		}
-		for _, w := range []string{yamlfile.NumberWarning(text), a.Doubt(text)} {
+		for _, w := range []string{yamlfile.NumberWarning(text), a.Warning(text)} {
 			if w != "" {
 				warnings = append(warnings, w)
 			}

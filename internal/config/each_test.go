@@ -49,11 +49,11 @@ func TestARuleThatAllowsTakesNoFieldThatCharges(t *testing.T) {
 		listener = "listeners: [{name: l, listen: 127.0.0.1:1, budget: api, rules: [{match: {path: /health}, allow: true%s}]}]"
 		envoy    = "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, domains: [{name: d, budget: api, rules: [{match: {path: /health}, allow: true%s}]}]}]"
 	)
-	for door, fields := range map[string][]string{
+	for frontend, fields := range map[string][]string{
 		listener: {"budget: api", "class: default", "cost: 2", "tenant: {client: true}", "charges: [{budget: api}]", "egress: {budget: api}"},
 		envoy:    {"budget: api", "class: default", "cost: 2", "tenant: a", "tenant_key: a", "tenant_priority: a"},
 	} {
-		c, err := parseShop("burst: 1s", fmt.Sprintf(door, ""))
+		c, err := parseShop("burst: 1s", fmt.Sprintf(frontend, ""))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestARuleThatAllowsTakesNoFieldThatCharges(t *testing.T) {
 		}
 		for _, field := range fields {
 			name, _, _ := strings.Cut(field, ":")
-			if _, err := parseShop("burst: 1s", fmt.Sprintf(door, ", "+field)); err == nil || !strings.Contains(err.Error(), "rules[0]."+name+": has no effect") {
+			if _, err := parseShop("burst: 1s", fmt.Sprintf(frontend, ", "+field)); err == nil || !strings.Contains(err.Error(), "rules[0]."+name+": has no effect") {
 				t.Errorf("%s: %v", field, err)
 			}
 		}

@@ -9,8 +9,8 @@ import (
 // of its quota service.
 func (e *Envoy) Service() envoy.Config {
 	c := envoy.Config{
-		Name: e.Name, Shadow: e.Shadow, OnUnknown: numbered[gate.Unknown](e.OnUnknown), Client: e.ClientKey,
-		Headers: numbered[gate.HeaderMode](e.Headers), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
+		Name: e.Name, Shadow: e.Shadow, OnUnknown: enumValue[gate.Unknown](e.OnUnknown), Client: e.ClientKey,
+		Headers: enumValue[gate.HeaderMode](e.Headers), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
 		Default: envoy.Target{Budget: e.Default.Budget, Class: e.Default.Class},
 	}
 	for _, d := range e.Domains {

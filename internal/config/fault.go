@@ -11,7 +11,7 @@ type Faults = yamlfile.Faults
 // newReport begins a report about the file main.
 func newReport(main string) *yamlfile.Report {
 	r := yamlfile.New(main, "start from the output of subak config example")
-	r.Public, r.Instead = withoutKey, "; for many keys, use plans or subak key set"
+	r.RedactPath, r.TooLargeHint = withoutKey, "; for many keys, use plans or subak key set"
 	r.Misplaced = misplaced
 	return r
 }

@@ -14,8 +14,8 @@ import (
 // Gate returns what the gate of a listener needs.
 func (l *Listener) Gate() (gate.Config, error) {
 	g := gate.Config{
-		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: numbered[gate.HeaderMode](l.Headers), OnUnknown: numbered[gate.Unknown](l.OnUnknown),
-		TrustedPeers: l.TrustedPeers, RetryBy: numbered[gate.RetryBy](l.RetryBy), RetryJitter: l.RetryJitter,
+		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: enumValue[gate.HeaderMode](l.Headers), OnUnknown: enumValue[gate.Unknown](l.OnUnknown),
+		TrustedPeers: l.TrustedPeers, RetryBy: enumValue[gate.RetryBy](l.RetryBy), RetryJitter: l.RetryJitter,
 		ResponseTimeout: l.ResponseTimeout, Debug: l.Debug, AddHeaders: l.AddHeaders, FreePreflights: l.FreePreflights,
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
 		Tenant: l.Tenant.source(), Egress: l.Egress.target(),
@@ -103,11 +103,13 @@ func (t *Target) target() gate.Target {
 }
 
 // A word is a field with a fixed set of values.
-type word interface {
+type enum interface {
 	~string
 	yamlfile.Chooser
 }
 
-// numbered returns the constant that a word stands for. Its Choices must be in the order of
+// enumValue returns the constant that a word stands for. Its Choices must be in the order of
 // those constants. A word that is not set is the first.
-func numbered[N ~uint8 | ~int, W word](w W) N { return N(max(0, slices.Index(w.Choices(), string(w)))) }
+func enumValue[N ~uint8 | ~int, W enum](w W) N {
+	return N(max(0, slices.Index(w.Choices(), string(w))))
+}

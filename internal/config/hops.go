@@ -41,7 +41,7 @@ func (h Hops) MarshalYAML() (any, error) {
 	return int(h), nil
 }
 
-func (k doorChecker) hops(path string, l *Listener) {
+func (k frontendChecker) hops(path string, l *Listener) {
 	if l.TrustedHops != AutoHops {
 		between(k.Report, path+".trusted_hops", int(l.TrustedHops), 0, maxHops, hopsFix)
 	} else if l.trustsAnyPeer() && !k.Bad(path+".trusted_peers") {

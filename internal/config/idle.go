@@ -9,36 +9,36 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// idler warns of settings that have no effect, in a configuration without errors. Files that
+// linter warns of settings that have no effect, in a configuration without errors. Files that
 // released versions ran must still run, so none of this is an error.
-type idler struct {
+type linter struct {
 	*checker
-	said map[string]int    // by kind
-	last map[string]string // the last path that was said, by kind
+	counts map[string]int    // by kind
+	last   map[string]string // the last path that was said, by kind
 }
 
-// sameMost is how often one warning is given, so that a thousand budgets do not bury the others.
-const sameMost = 3
+// maxSameWarnings is how often one warning is given, so that a thousand budgets do not bury the others.
+const maxSameWarnings = 3
 
-// idle runs checks, and sums up what they have left unsaid.
-func (k *checker) idle(checks ...func(*idler)) {
-	d := &idler{k, map[string]int{}, map[string]string{}}
+// lint runs checks, and sums up what they have left unsaid.
+func (k *checker) lint(checks ...func(*linter)) {
+	d := &linter{k, map[string]int{}, map[string]string{}}
 	for _, check := range checks {
 		check(d)
 	}
-	for _, kind := range slices.Sorted(maps.Keys(d.said)) {
-		if more := d.said[kind] - sameMost; more > 0 {
+	for _, kind := range slices.Sorted(maps.Keys(d.counts)) {
+		if more := d.counts[kind] - maxSameWarnings; more > 0 {
 			k.Warn(d.last[kind], fmt.Sprintf("the same warning applies to %d more", more))
 		}
 	}
 }
 
-func (d *idler) say(path, format string, args ...any) {
-	d.sayAs(format, path, fmt.Sprintf(format, args...))
+func (d *linter) warnf(path, format string, args ...any) {
+	d.warnAs(format, path, fmt.Sprintf(format, args...))
 }
 
-func (d *idler) sayAs(kind, path, what string) {
-	if d.said[kind]++; d.said[kind] <= sameMost {
+func (d *linter) warnAs(kind, path, what string) {
+	if d.counts[kind]++; d.counts[kind] <= maxSameWarnings {
 		d.last[kind] = path
 		d.Warn(path, what)
 	}
@@ -46,7 +46,7 @@ func (d *idler) sayAs(kind, path, what string) {
 
 // unused names those fields of the section at path that are not at their default. A default is
 // no request for anything, and subak config print writes them all.
-func (d *idler) unused(path string, section any, why string, fields ...string) {
+func (d *linter) unused(path string, section any, why string, fields ...string) {
 	set := reflect.Indirect(reflect.ValueOf(section))
 	unset := reflect.New(set.Type()).Elem()
 	yamlfile.SetDefaults(unset)
@@ -56,13 +56,13 @@ func (d *idler) unused(path string, section any, why string, fields ...string) {
 			continue
 		}
 		if !reflect.DeepEqual(value.Interface(), unset.FieldByIndex(f.Index).Interface()) {
-			d.sayAs(name+why, yamlfile.Join(path, name), "has no effect "+why)
+			d.warnAs(name+why, yamlfile.Join(path, name), "has no effect "+why)
 		}
 	}
 }
 
 // node is about the settings outside of lists.
-func (d *idler) node() {
+func (d *linter) node() {
 	c := d.c
 	if c.standalone {
 		d.unused("node", c.Node, "in the subak command, only in a Go program that embeds the node", "coarse_clock")

@@ -12,8 +12,8 @@ import (
 
 const day = 24 * time.Hour
 
-// longest returns how long a day or a month can be, with daylight saving.
-func longest(per calendar.Period) time.Duration {
+// maxPeriodLength returns how long a day or a month can be, with daylight saving.
+func maxPeriodLength(per calendar.Period) time.Duration {
 	if per == calendar.Month {
 		return 31*day + time.Hour
 	}
@@ -21,7 +21,7 @@ func longest(per calendar.Period) time.Duration {
 }
 
 // budgets is about what a change can contain too.
-func (d *idler) budgets() {
+func (d *linter) budgets() {
 	for i := range d.c.Budgets {
 		path, b := fmt.Sprintf("budgets[%d]", i), &d.c.Budgets[i]
 		d.sharing(path, b)
@@ -31,11 +31,11 @@ func (d *idler) budgets() {
 		}
 		for j, cell := range b.Cells {
 			if cell.Cap != nil && cell.Cap.Rate >= b.Limit.Rate {
-				d.say(fmt.Sprintf("%s.cells[%d].cap", path, j), "has no effect: it is not below the limit, %v", b.Limit)
+				d.warnf(fmt.Sprintf("%s.cells[%d].cap", path, j), "has no effect: it is not below the limit, %v", b.Limit)
 			}
 		}
 		if d.Given(path+".tenants") && !slices.ContainsFunc(d.tenantSections(i), func(s tenantSection) bool { return s.path == path+".tenants" }) {
-			d.say(path+".tenants", "has no effect: every class has its own tenants, which replace these whole")
+			d.warnf(path+".tenants", "has no effect: every class has its own tenants, which replace these whole")
 		}
 		for _, s := range d.tenantSections(i) {
 			d.tenantBounds(s, b)
@@ -47,7 +47,7 @@ func (d *idler) budgets() {
 }
 
 // windows is for files without fair classes, whose usage is counted by the month.
-func (d *idler) windows() {
+func (d *linter) windows() {
 	var all []Allowance
 	for _, b := range d.c.Budgets {
 		all = append(all, b.Allowances...)
@@ -65,7 +65,7 @@ func (d *idler) windows() {
 }
 
 // sharing is about how classes and nodes share a budget.
-func (d *idler) sharing(path string, b *Budget) {
+func (d *linter) sharing(path string, b *Budget) {
 	if d.c.Cluster.Single {
 		d.unused(path, b, "with cluster.single: it is about several nodes", "headroom", "takeover")
 	}
@@ -86,7 +86,7 @@ func (d *idler) sharing(path string, b *Budget) {
 		if class.Reserve.Percent == 0 && class.Reserve.Amount.Rate == 0 {
 			d.unused(at, class, "in a class that reserves nothing", "lend", "protect")
 			if class.Borrow != Unlimited {
-				d.say(at+".borrow", "is a percentage of a reserve of 0, so the class never gets anything; remove it, or bound the class by cells")
+				d.warnf(at+".borrow", "is a percentage of a reserve of 0, so the class never gets anything; remove it, or bound the class by cells")
 			}
 		} else if b.Credits == 0 && !slices.ContainsFunc(b.Classes[:i], func(c Class) bool { return c.Preempts }) {
 			d.unused(at, class, "without the budget's credits, or a higher class with preempts: true", "protect")
@@ -95,7 +95,7 @@ func (d *idler) sharing(path string, b *Budget) {
 }
 
 // reachable finds allowances that can never be spent, because a limit or another one comes first.
-func (d *idler) reachable(path string, own []Allowance, limit Limit, burst time.Duration, outer []Allowance) {
+func (d *linter) reachable(path string, own []Allowance, limit Limit, burst time.Duration, outer []Allowance) {
 	for i, a := range own {
 		at := fmt.Sprintf("%s.allowances[%d]", path, i)
 		tighter := func(o Allowance) bool {
@@ -106,16 +106,16 @@ func (d *idler) reachable(path string, own []Allowance, limit Limit, burst time.
 		}
 		all := slices.Concat(own, outer)
 		if j := slices.IndexFunc(all, tighter); j >= 0 {
-			d.say(at, "%s is never reached: the allowance %s ends sooner", a.Written, all[j].Written)
-		} else if most := over(limit.Rate, longest(a.Per)+burst); limit.Rate > 0 && most < a.Amount {
-			d.say(at, "%s is never reached: the limit %v admits at most %s in a %s", a.Written, limit, amountWords(float64(most), a.Unit), a.Per)
+			d.warnf(at, "%s is never reached: the allowance %s ends sooner", a.Written, all[j].Written)
+		} else if most := unitsIn(limit.Rate, maxPeriodLength(a.Per)+burst); limit.Rate > 0 && most < a.Amount {
+			d.warnf(at, "%s is never reached: the limit %v admits at most %s in a %s", a.Written, limit, amountWords(float64(most), a.Unit), a.Per)
 		}
 	}
 }
 
 // spread is for a limit that was probably meant as an allowance.
-func (d *idler) spread(path string, l Limit) {
-	d.say(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour, 1))
+func (d *linter) spread(path string, l Limit) {
+	d.warnf(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour, 1))
 }
 
 // tenantSection is a tenants field of the file, and the classes that it applies to.
@@ -143,18 +143,18 @@ func (k *checker) tenantSections(budget int) (list []tenantSection) {
 	return list
 }
 
-func (d *idler) tenantBounds(s tenantSection, b *Budget) {
+func (d *linter) tenantBounds(s tenantSection, b *Budget) {
 	if s.Each.IsRate && s.Each.Amount.Rate > b.Limit.Rate {
-		d.say(s.path+".each", "is more than the whole budget, %v, so it has no lasting effect", b.Limit)
+		d.warnf(s.path+".each", "is more than the whole budget, %v, so it has no lasting effect", b.Limit)
 	}
 	for i, n := range s.Named {
 		at, limit := fmt.Sprintf("%s.named[%d]", s.path, i), b.Limit
 		switch l := n.Limit; {
 		case l == nil:
 		case l.Blocked() && len(n.Allowances) > 0:
-			d.say(at+".allowances", "has no effect while the tenant is blocked")
+			d.warnf(at+".allowances", "has no effect while the tenant is blocked")
 		case l.Rate > b.Limit.Rate:
-			d.say(at+".limit", "%v is %s, %.3g times the whole budget of %v, so it is never reached", l, l.words(), float64(l.Rate)/float64(b.Limit.Rate), b.Limit)
+			d.warnf(at+".limit", "%v is %s, %.3g times the whole budget of %v, so it is never reached", l, l.words(), float64(l.Rate)/float64(b.Limit.Rate), b.Limit)
 		case l.Rate > 0:
 			if limit = *l; l.Period >= day {
 				d.spread(at+".limit", limit)
@@ -162,7 +162,7 @@ func (d *idler) tenantBounds(s tenantSection, b *Budget) {
 		}
 		d.reachable(at, n.Allowances, limit, time.Hour, b.Allowances)
 		if _, ok := d.References().Written(at + ".name"); ok {
-			d.say(at+".name", "stays no secret: all nodes store it, and the plans of changes show it")
+			d.warnf(at+".name", "stays no secret: all nodes store it, and the plans of changes show it")
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/base/glob"
 )
 
-func (d *idler) listeners() {
+func (d *linter) listeners() {
 	for i := range d.c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &d.c.Listeners[i]
 		if len(l.Backends) == 0 {
@@ -24,7 +24,7 @@ func (d *idler) listeners() {
 		if !l.Check.Enabled {
 			d.unused(path+".check", l.Check, "until check.enabled is true", "path", "refusal_status")
 		}
-		d.door(path, l.TLS, l.OnUnknown)
+		d.frontend(path, l.TLS, l.OnUnknown)
 		d.withoutBudgets(path, l)
 		if c := l.Concurrency; c != nil && c.Queue == 0 {
 			d.unused(path+".concurrency", c, "without a queue", "queue_timeout")
@@ -41,27 +41,27 @@ func (d *idler) listeners() {
 }
 
 // withoutBudgets is about a listener in a file that has only key limits.
-func (d *idler) withoutBudgets(path string, l *Listener) {
+func (d *linter) withoutBudgets(path string, l *Listener) {
 	if len(d.c.Budgets) > 0 {
 		return
 	}
 	d.unused(path, l, "without budgets: key limits treat a repeat like any other request", "retry_by")
 	if l.OnUnknown == Deny {
-		d.say(path+".on_unknown", "is deny, and without budgets rules can only exempt, so no key limit ever applies: all other requests get 403; write allow")
+		d.warnf(path+".on_unknown", "is deny, and without budgets rules can only exempt, so no key limit ever applies: all other requests get 403; write allow")
 	}
 }
 
-// door is about what listeners and doors for Envoy have in common.
-func (d *idler) door(path string, tls TLS, unknown OnUnknown) {
+// frontend is about what listeners and doors for Envoy have in common.
+func (d *linter) frontend(path string, tls TLS, unknown OnUnknown) {
 	if tls.CertFile == "" {
 		d.unused(path+".tls", tls, "without cert_file: this door speaks no TLS", "min_version")
 	}
 	if unknown != ToDefault && d.Given(path+".default") {
-		d.say(path+".default", "has no effect with on_unknown: %s", unknown)
+		d.warnf(path+".default", "has no effect with on_unknown: %s", unknown)
 	}
 }
 
-func (d *idler) charges(path string, list []Charge) {
+func (d *linter) charges(path string, list []Charge) {
 	for i, c := range list {
 		at, r := fmt.Sprintf("%s.charges[%d]", path, i), c.Rule()
 		if r.Measure == cost.None {
@@ -73,21 +73,21 @@ func (d *idler) charges(path string, list []Charge) {
 	}
 }
 
-// comparedMost bounds the earlier rules that a rule is compared with, which is quadratic work.
-const comparedMost = 200
+// maxComparedRules bounds the earlier rules that a rule is compared with, which is quadratic work.
+const maxComparedRules = 200
 
-func (d *idler) rules(path string, l *Listener) {
+func (d *linter) rules(path string, l *Listener) {
 	for i, r := range l.Rules {
 		at := fmt.Sprintf("%s.rules[%d]", path, i)
 		d.charges(at, r.Charges)
 		if len(l.Backends) == 0 {
 			d.unused(at, r, "on a listener without backends, which only answers checks", "egress")
 		}
-		if j := slices.IndexFunc(l.Rules[:min(i, comparedMost)], func(o ClassRule) bool { return o.Match.covers(&r.Match) }); j >= 0 {
-			d.say(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
+		if j := slices.IndexFunc(l.Rules[:min(i, maxComparedRules)], func(o ClassRule) bool { return o.Match.covers(&r.Match) }); j >= 0 {
+			d.warnf(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
 		}
 		if strings.Contains(r.Match.Path, "?") {
-			d.say(at+".match.path", "has a ?, but the query is no part of the path")
+			d.warnf(at+".match.path", "has a ?, but the query is no part of the path")
 		}
 		d.pattern(at+".match.path", r.Match.Path)
 		d.pattern(at+".match.host", r.Match.Host)
@@ -96,9 +96,9 @@ func (d *idler) rules(path string, l *Listener) {
 }
 
 // pattern finds the syntax of routers and of regular expressions, which would match only itself.
-func (d *idler) pattern(path, p string) {
+func (d *linter) pattern(path, p string) {
 	if strings.Contains(p, "/:") || strings.Contains(p, "/.*") && !strings.HasSuffix(p, "*/.*") || strings.ContainsAny(p, `{}[]|^\`) || strings.HasSuffix(p, "$") {
-		d.say(path, "is matched letter by letter, and only * stands for other text, as in /users/*")
+		d.warnf(path, "is matched letter by letter, and only * stands for other text, as in /users/*")
 	}
 }
 
@@ -107,14 +107,14 @@ func (m *Match) covers(o *Match) bool {
 	inNetwork := func(p netip.Prefix) bool {
 		return slices.ContainsFunc(m.Network, func(n netip.Prefix) bool { return n.Bits() <= p.Bits() && n.Contains(p.Addr()) })
 	}
-	return (m.Model == "" || o.Model != "" && wider(strings.ToLower(m.Model), strings.ToLower(o.Model))) &&
-		wider(m.Path, o.Path) && wider(m.Host, o.Host) && allWider(m.Header, o.Header) &&
+	return (m.Model == "" || o.Model != "" && patternCovers(strings.ToLower(m.Model), strings.ToLower(o.Model))) &&
+		patternCovers(m.Path, o.Path) && patternCovers(m.Host, o.Host) && allPatternsCover(m.Header, o.Header) &&
 		(len(m.Method) == 0 || len(o.Method) > 0 && every(o.Method, func(method string) bool { return slices.Contains(m.Method, method) })) &&
 		(len(m.Network) == 0 || len(o.Network) > 0 && every(o.Network, inNetwork))
 }
 
-// wider reports whether pattern p matches all that pattern q does: only a star of p can match one of q.
-func wider(p, q string) bool {
+// patternCovers reports whether pattern p matches all that pattern q does: only a star of p can match one of q.
+func patternCovers(p, q string) bool {
 	if q == "" {
 		q = "*"
 	}
@@ -122,18 +122,18 @@ func wider(p, q string) bool {
 	return g.Matches(q)
 }
 
-func allWider(p, q map[string]string) bool {
-	return every(slices.Collect(maps.Keys(p)), func(key string) bool { _, ok := q[key]; return ok && wider(p[key], q[key]) })
+func allPatternsCover(p, q map[string]string) bool {
+	return every(slices.Collect(maps.Keys(p)), func(key string) bool { _, ok := q[key]; return ok && patternCovers(p[key], q[key]) })
 }
 
 func every[T any](list []T, holds func(T) bool) bool {
 	return !slices.ContainsFunc(list, func(x T) bool { return !holds(x) })
 }
 
-func (d *idler) envoys() {
+func (d *linter) envoys() {
 	for i := range d.c.Envoy {
 		path, e := fmt.Sprintf("envoy[%d]", i), &d.c.Envoy[i]
-		d.door(path, e.TLS, e.OnUnknown)
+		d.frontend(path, e.TLS, e.OnUnknown)
 		if !e.Quota.Enabled {
 			d.unused(path+".quota", e.Quota, "until quota.enabled is true", "ttl")
 		}
@@ -142,11 +142,11 @@ func (d *idler) envoys() {
 		}
 		for j, domain := range e.Domains {
 			if !e.RLS && (domain.CostsAfterwards || slices.ContainsFunc(domain.Rules, func(r DescriptorRule) bool { return r.CostsAfterwards })) {
-				d.say(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; remove costs_afterwards")
+				d.warnf(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; remove costs_afterwards")
 			}
 			for k, r := range domain.Rules {
-				if first := slices.IndexFunc(domain.Rules[:min(k, comparedMost)], func(o DescriptorRule) bool { return allWider(o.Match, r.Match) }); first >= 0 {
-					d.say(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; put the narrower rule first", first)
+				if first := slices.IndexFunc(domain.Rules[:min(k, maxComparedRules)], func(o DescriptorRule) bool { return allPatternsCover(o.Match, r.Match) }); first >= 0 {
+					d.warnf(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; put the narrower rule first", first)
 				}
 			}
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // keyLimits is about the limits themselves, so it applies to a change too.
-func (d *idler) keyLimits() {
+func (d *linter) keyLimits() {
 	d.keyEntries()
 	for i := range d.c.KeyLimits {
 		path, l := fmt.Sprintf("key_limits[%d]", i), &d.c.KeyLimits[i]
@@ -29,37 +29,37 @@ func (d *idler) keyLimits() {
 			d.droppedAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 		}
 		if strings.Contains(p.Match.Path, "?") {
-			d.say(path+".match.path", "has a ?, but the query is no part of the path")
+			d.warnf(path+".match.path", "has a ?, but the query is no part of the path")
 		}
 		d.pattern(path+".match.path", p.Match.Path)
 		d.pattern(path+".match.host", p.Match.Host)
 		for _, s := range p.Per {
 			if s.From == policy.Header && slices.Contains([]string{"X-Forwarded-For", "Forwarded"}, s.Name) {
-				d.say(path+".per", "a client can put anything into %s, and so have a new key for each request; write {client: true}, and trusted_hops in the listener", s.Name)
+				d.warnf(path+".per", "a client can put anything into %s, and so have a new key for each request; write {client: true}, and trusted_hops in the listener", s.Name)
 			}
 		}
 		if p.Shadow {
-			d.say(path+".shadow", "%s is in shadow mode: it refuses nothing", p.Name)
+			d.warnf(path+".shadow", "%s is in shadow mode: it refuses nothing", p.Name)
 		}
 		if p.Strict && !p.Shadow && d.c.Membership.WithoutMajority == Regroup {
-			d.say(path+".strict", "does not hold with membership.without_majority: regroup. Nodes that have lost the majority go on without the others' counts, "+
+			d.warnf(path+".strict", "does not hold with membership.without_majority: regroup. Nodes that have lost the majority go on without the others' counts, "+
 				"so a key can get all of %s on each side of a partition; choose refuse, or witness in Kubernetes", p.Name)
 		}
 		if p.Strict && len(d.c.Nodes) == 2 {
-			d.say(path+".strict", "needs a majority, so with two nodes %s refuses every key while one is down, also in a deploy; run three", p.Name)
+			d.warnf(path+".strict", "needs a majority, so with two nodes %s refuses every key while one is down, also in a deploy; run three", p.Name)
 		}
 	}
 }
 
 // keyAmounts finds the amounts of one key that do less than they seem to.
-func (d *idler) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit) {
+func (d *linter) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit) {
 	for i, a := range allowed.Amounts {
 		if a.Calendar != "" && p.Sliding {
-			d.say(path, "%s follows the calendar and does not slide; write 24h or 30d for a period that does", a.In(p.Unit))
+			d.warnf(path, "%s follows the calendar and does not slide; write 24h or 30d for a period that does", a.In(p.Unit))
 		}
 		// A longer window can end within a shorter one, which then sees twice its amount.
 		if j := slices.IndexFunc(allowed.Amounts, func(o policy.Amount) bool { return lengthOf(o) > lengthOf(a) && 2*o.Units <= a.Units }); j >= 0 && (i > 0 || p.Burst == 0) {
-			d.say(path, "%s is never reached: %s applies too", a.In(p.Unit), allowed.Amounts[j].In(p.Unit))
+			d.warnf(path, "%s is never reached: %s applies too", a.In(p.Unit), allowed.Amounts[j].In(p.Unit))
 		}
 	}
 }
@@ -82,8 +82,8 @@ func (c *Config) anyKeyAmount(is func(policy.Amount) bool) bool {
 	})
 }
 
-// keyDoors compares what the key limits read with what this node's doors can know of a request.
-func (d *idler) keyDoors() {
+// keyLimitsAtFrontends compares what the key limits read with what this node's doors can know of a request.
+func (d *linter) keyLimitsAtFrontends() {
 	if len(d.c.KeyLimits) == 0 {
 		if !d.c.HasRateLimit() {
 			d.unused("node", d.c.Node, "without key_limits", "key_table", "key_wait")
@@ -91,14 +91,14 @@ func (d *idler) keyDoors() {
 		return
 	}
 	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.LastingPeriod }) {
-		d.say("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
+		d.warnf("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
 	}
 	for i := range d.c.Envoy {
 		if d.c.Envoy[i].Quota.Enabled {
-			d.say(fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; give those Envoy's rate limit filter too")
+			d.warnf(fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; give those Envoy's rate limit filter too")
 		}
 	}
-	ways, limits := d.c.ways(), d.c.KeyPolicy()
+	ways, limits := d.c.chargePaths(), d.c.KeyPolicy()
 	for i, written := range d.c.KeyLimits {
 		path := fmt.Sprintf("key_limits[%d]", i)
 		p := limits[slices.IndexFunc(limits, func(l policy.Limit) bool { return l.Name == written.Name })]
@@ -106,20 +106,20 @@ func (d *idler) keyDoors() {
 		switch {
 		case len(d.c.Envoy) > 0 || !d.c.standalone:
 		case forEnvoy:
-			d.say(path, "limits nothing at this node: it reads descriptors, and there is no door for Envoy")
+			d.warnf(path, "limits nothing at this node: it reads descriptors, and there is no door for Envoy")
 		case p.PlanBy.From == policy.Descriptor:
-			d.say(path+".plans.descriptor", "has no effect at this node: there is no door for Envoy")
+			d.warnf(path+".plans.descriptor", "has no effect at this node: there is no door for Envoy")
 		}
 		for j := range d.c.Listeners {
 			if !forEnvoy {
 				d.keyListener(path, &p, &d.c.Listeners[j])
 			}
 		}
-		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(ways, func(w way) bool { return w.source != "" }) {
-			d.say(path+".per", "no door of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
+		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.source != "" }) {
+			d.warnf(path+".per", "no door of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
 		}
-		if p.CostOf != "" && p.CostOf != policy.Priced && d.c.standalone && !slices.ContainsFunc(ways, func(w way) bool { return w.Budget == p.CostOf && !w.egress }) {
-			d.say(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; add it to a listener's charges", p.CostOf)
+		if p.CostOf != "" && p.CostOf != policy.Priced && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.Budget == p.CostOf && !w.egress }) {
+			d.warnf(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; add it to a listener's charges", p.CostOf)
 		}
 	}
 }
@@ -128,17 +128,17 @@ func reads(p *policy.Limit, from policy.From) bool {
 	return slices.ContainsFunc(p.Per, func(s policy.Source) bool { return s.From == from })
 }
 
-func (d *idler) keyListener(path string, p *policy.Limit, l *Listener) {
+func (d *linter) keyListener(path string, p *policy.Limit, l *Listener) {
 	open := l.trustsAnyPeer()
 	if open && p.PlanBy.From == policy.Header {
-		d.say(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
+		d.warnf(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
 	}
 	if open && len(p.Match.Headers) > 0 {
-		d.say(path+".match.header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
+		d.warnf(path+".match.header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
 	}
 	original := reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query) ||
 		len(p.Match.Methods)+len(p.Match.Networks) > 0 || p.Match.Path+p.Match.Host != ""
 	if original && l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 {
-		d.say(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops", l.Name)
+		d.warnf(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops", l.Name)
 	}
 }

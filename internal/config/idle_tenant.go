@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// way is one way in which a door charges a class.
-type way struct {
+// chargePath is one way in which a door charges a class.
+type chargePath struct {
 	Target
 	naming naming
 	// source is the path of the field that identifies the tenant, or "".
@@ -33,12 +33,12 @@ const (
 	anyName
 )
 
-// ways lists all ways of all doors.
-func (c *Config) ways() (all []way) {
+// chargePaths lists all ways of all doors.
+func (c *Config) chargePaths() (all []chargePath) {
 	for i := range c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &c.Listeners[i]
 		add := func(to Target, source string, t *TenantSource, charges []Charge, egress *Target) {
-			w := t.way(source)
+			w := t.chargePath(source)
 			if l.Auth != nil {
 				w.naming, w.source = anyName, path+".auth"
 			}
@@ -47,11 +47,11 @@ func (c *Config) ways() (all []way) {
 				all = append(all, w)
 			}
 			if egress != nil {
-				all = append(all, way{Target: *egress, egress: true})
+				all = append(all, chargePath{Target: *egress, egress: true})
 			}
 		}
 		if l.OnUnknown == ToDefault {
-			add(l.Default, path+".tenant", l.Tenant, withOwn(l.Charges, l.Backends), l.Egress)
+			add(l.Default, path+".tenant", l.Tenant, withBackendCharges(l.Charges, l.Backends), l.Egress)
 		} else if l.OnUnknown == Allow && len(c.KeyLimits) > 0 {
 			add(Target{}, path+".tenant", l.Tenant, nil, nil)
 		}
@@ -64,39 +64,39 @@ func (c *Config) ways() (all []way) {
 				charges = r.Charges
 			}
 			if !r.Allow {
-				add(Target{r.Budget, r.Class}, source, cmp.Or(r.Tenant, l.Tenant), withOwn(charges, l.backendsOf(&r)), cmp.Or(r.Egress, l.Egress))
+				add(Target{r.Budget, r.Class}, source, cmp.Or(r.Tenant, l.Tenant), withBackendCharges(charges, l.backendsOf(&r)), cmp.Or(r.Egress, l.Egress))
 			}
 		}
 	}
 	for i := range c.Envoy {
-		all = append(all, c.Envoy[i].ways(fmt.Sprintf("envoy[%d]", i))...)
+		all = append(all, c.Envoy[i].chargePaths(fmt.Sprintf("envoy[%d]", i))...)
 	}
 	return all
 }
 
-func (t *TenantSource) way(path string) way {
+func (t *TenantSource) chargePath(path string) chargePath {
 	if t == nil {
-		return way{naming: addressIfFair}
+		return chargePath{naming: addressIfFair}
 	}
-	w := way{naming: anyName, source: path, fairOnly: written(path+".key", t.Key, path+".priority", t.Priority)}
+	w := chargePath{naming: anyName, source: path, fairOnly: nonEmptyPaths(path+".key", t.Key, path+".priority", t.Priority)}
 	if t.Client {
 		w.naming = address
 	}
 	return w
 }
 
-func (e *Envoy) ways(path string) (all []way) {
+func (e *Envoy) chargePaths(path string) (all []chargePath) {
 	if e.OnUnknown == ToDefault {
-		all = append(all, way{Target: e.Default})
+		all = append(all, chargePath{Target: e.Default})
 	}
 	for i, d := range e.Domains {
-		all = append(all, way{Target: Target{d.Budget, d.Class}})
+		all = append(all, chargePath{Target: Target{d.Budget, d.Class}})
 		for j, r := range d.Rules {
 			if r.Allow {
 				continue
 			}
 			at := fmt.Sprintf("%s.domains[%d].rules[%d]", path, i, j)
-			w := way{Target: Target{cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)}, fairOnly: written(at+".tenant_key", r.TenantKey, at+".tenant_priority", r.TenantPriority)}
+			w := chargePath{Target: Target{cmp.Or(r.Budget, d.Budget), cmp.Or(r.Class, d.Class)}, fairOnly: nonEmptyPaths(at+".tenant_key", r.TenantKey, at+".tenant_priority", r.TenantPriority)}
 			if r.Tenant != "" {
 				w.naming, w.source = anyName, at+".tenant"
 			}
@@ -106,8 +106,8 @@ func (e *Envoy) ways(path string) (all []way) {
 	return all
 }
 
-// written takes paths and values in turn, and returns the paths whose value is not empty.
-func written(pairs ...string) (paths []string) {
+// nonEmptyPaths takes paths and values in turn, and returns the paths whose value is not empty.
+func nonEmptyPaths(pairs ...string) (paths []string) {
 	for pair := range slices.Chunk(pairs, 2) {
 		if pair[1] != "" {
 			paths = append(paths, pair[0])
@@ -116,9 +116,9 @@ func written(pairs ...string) (paths []string) {
 	return paths
 }
 
-// wiring compares what the budgets say about tenants with what the doors know of them.
-func (d *idler) wiring() {
-	ways, tenants, named := d.c.ways(), map[Target]*Tenants{}, map[Target]naming{}
+// tenantWiring compares what the budgets say about tenants with what the doors know of them.
+func (d *linter) tenantWiring() {
+	ways, tenants, named := d.c.chargePaths(), map[Target]*Tenants{}, map[Target]naming{}
 	for _, w := range ways {
 		named[w.Target] = max(named[w.Target], w.naming)
 	}
@@ -131,7 +131,7 @@ func (d *idler) wiring() {
 				if len(b.Classes) > 1 {
 					path += fmt.Sprintf(".classes[%d]", j)
 				}
-				d.say(path, "limits nothing at this node: no listener, rule or door for Envoy charges it")
+				d.warnf(path, "limits nothing at this node: no listener, rule or door for Envoy charges it")
 			}
 		}
 		for _, s := range d.tenantSections(i) {
@@ -139,7 +139,7 @@ func (d *idler) wiring() {
 			for _, j := range s.classes {
 				n, ok := named[Target{b.Name, b.Classes[j].Name}]
 				if !s.Fair && n <= addressIfFair && (ok || !d.c.standalone) || ok && n == noName {
-					d.say(s.path, "budget %s, class %s bounds its tenants, but no door of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy door", b.Name, b.Classes[j].Name)
+					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no door of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy door", b.Name, b.Classes[j].Name)
 				}
 				best, charged = max(best, n), charged || ok
 			}
@@ -153,26 +153,26 @@ func (d *idler) wiring() {
 }
 
 // names finds the named tenants that no request can be.
-func (d *idler) names(s tenantSection, best naming) {
+func (d *linter) names(s tenantSection, best naming) {
 	for i, n := range s.Named {
 		at := fmt.Sprintf("%s.named[%d].name", s.path, i)
 		ip, notIP := netip.ParseAddr(n.Name)
 		_, notNetwork := netip.ParsePrefix(n.Name)
 		switch {
 		case strings.Contains(n.Name, "*") || notNetwork == nil:
-			d.say(at, "%q is one name, not a pattern or a network; list each tenant, or send such requests to a class of their own by a rule", n.Name)
+			d.warnf(at, "%q is one name, not a pattern or a network; list each tenant, or send such requests to a class of their own by a rule", n.Name)
 		case best != anyName && notIP != nil:
-			d.say(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; add tenant: {header: X-Tenant} to the listener", n.Name)
+			d.warnf(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; add tenant: {header: X-Tenant} to the listener", n.Name)
 		case best != anyName && clientaddr.TenantName(ip) != n.Name:
-			d.say(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientaddr.TenantName(ip))
+			d.warnf(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientaddr.TenantName(ip))
 		case strings.TrimSpace(n.Name) != n.Name:
-			d.say(at, "no request can be tenant %q: a header has no space at either end", n.Name)
+			d.warnf(at, "no request can be tenant %q: a header has no space at either end", n.Name)
 		}
 	}
 }
 
 // sources finds the fields that identify tenants for classes that do not ask.
-func (d *idler) sources(ways []way, tenants map[Target]*Tenants) {
+func (d *linter) sources(ways []chargePath, tenants map[Target]*Tenants) {
 	read, readIfFair := map[string]bool{}, map[string]bool{}
 	byKeyLimit := slices.ContainsFunc(d.c.KeyPolicy(), func(l policy.Limit) bool { return reads(&l, policy.Tenant) })
 	for _, w := range ways {
@@ -189,12 +189,12 @@ func (d *idler) sources(ways []way, tenants map[Target]*Tenants) {
 	}
 	for _, path := range slices.Sorted(maps.Keys(read)) {
 		if strings.HasSuffix(path, ".tenant") && !read[path] && d.c.AccessLog.Requests == "none" { // the log shows tenants too
-			d.say(path, "limits no tenant: no class that these requests pay has a tenants field; add tenants: {fair: true} to the budget, or a key limit with per: {tenant: true}")
+			d.warnf(path, "limits no tenant: no class that these requests pay has a tenants field; add tenants: {fair: true} to the budget, or a key limit with per: {tenant: true}")
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(readIfFair)) {
 		if !readIfFair[path] {
-			d.say(path, "has no effect: no class that these requests pay is fair; add fair: true to its tenants")
+			d.warnf(path, "has no effect: no class that these requests pay is fair; add fair: true to its tenants")
 		}
 	}
 }

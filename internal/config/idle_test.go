@@ -72,7 +72,7 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 		{limit, "debug: false}]\nadmin: {insecure: true}\nx-: [{", "admin.insecure: has no effect"},
 		{limit, "debug: false}]\nenvoy: [{name: e, listen: '127.0.0.1:81', on_unknown: deny, quota: {ttl: 1s}", "ttl: has no effect"},
 	} {
-		cfg, err := loadDoor(t, c.budget, c.listener)
+		cfg, err := loadListener(t, c.budget, c.listener)
 		if err != nil {
 			t.Errorf("%s; %s: %v", c.budget, c.listener, err)
 		} else if got := strings.Join(cfg.Warnings(), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
@@ -94,14 +94,14 @@ func TestAChangeGetsTheWarningsOfItsBudgets(t *testing.T) {
 }
 
 func TestAVariableForAFieldThatHasNoneIsNamed(t *testing.T) {
-	c, err := loadDoor(t, "limit: 5/s", "debug: false", "SUBAK_LISTENERS_0_LISTEN=:80", "SUBAK_ADMIN_SERVICE_HOST=10.0.0.1", "SUBAK_GOSSIP_PORT_7946_UDP=x")
+	c, err := loadListener(t, "limit: 5/s", "debug: false", "SUBAK_LISTENERS_0_LISTEN=:80", "SUBAK_ADMIN_SERVICE_HOST=10.0.0.1", "SUBAK_GOSSIP_PORT_7946_UDP=x")
 	if err != nil || len(c.Warnings()) != 1 || !strings.Contains(c.Warnings()[0], "SUBAK_LISTENERS_0_LISTEN is ignored") {
 		t.Errorf("got %q, %v", c.Warnings(), err)
 	}
 }
 
 func TestTheSummarySaysHowTenantsAllowancesAndChargesWereRead(t *testing.T) {
-	c, err := loadDoor(t, "limit: 50/s, allowances: [2M/month], tenants: {each: 5/min, named: [{name: a, limit: 100/m, allowances: [1/day]}]}",
+	c, err := loadListener(t, "limit: 50/s, allowances: [2M/month], tenants: {each: 5/min, named: [{name: a, limit: 100/m, allowances: [1/day]}]}",
 		"tenant: {header: X-Tenant}, charges: [{budget: api, cost: 3}]")
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 )
 
 // KeyPolicy returns the key limits in the order of their names; nil if there are none.
-func (c *Config) KeyPolicy() []policy.Limit { return c.keyPolicyBeside(c.budgetUnits()) }
+func (c *Config) KeyPolicy() []policy.Limit { return c.keyPolicyWithBudgets(c.budgetUnits()) }
 
 // budgetUnits returns the file's budgets with only their names and units.
 func (c *Config) budgetUnits() (budgets []epoch.Budget) {
@@ -25,8 +25,8 @@ func (c *Config) budgetUnits() (budgets []epoch.Budget) {
 	return budgets
 }
 
-// keyPolicyBeside is KeyPolicy in a cluster with these budgets, which a change need not repeat.
-func (c *Config) keyPolicyBeside(budgets []epoch.Budget) (limits []policy.Limit) {
+// keyPolicyWithBudgets is KeyPolicy in a cluster with these budgets, which a change need not repeat.
+func (c *Config) keyPolicyWithBudgets(budgets []epoch.Budget) (limits []policy.Limit) {
 	for i := range c.KeyLimits {
 		l := c.KeyLimits[i].policy()
 		if meansRequests(l.Unit, budgets) { // the check of a change without budgets could not know

@@ -109,7 +109,7 @@ func (a KeyAmounts) problem(unit string) (what, fix string) {
 	}
 	for i, x := range a {
 		switch {
-		case x.unread():
+		case x.invalid():
 		case x.Amount.Units == 0 && len(a) > 1:
 			return fmt.Sprintf("has %s beside other amounts", x.Written), "write it alone, or remove it"
 		case x.Amount.Units == 0:
@@ -145,7 +145,7 @@ func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
 	return amounts.allowed(), nil
 }
 
-// unread reports whether the text was wrong, which the decoder has reported.
-func (a KeyAmount) unread() bool {
+// invalid reports whether the text was wrong, which the decoder has reported.
+func (a KeyAmount) invalid() bool {
 	return a.Amount.Units == 0 && !a.Blocked && !strings.EqualFold(a.Written, "unlimited")
 }

@@ -24,7 +24,7 @@ type KnownTenants struct {
 // KnownTenants takes the lists that were read from the listeners' key files, by file.
 func (c *Config) KnownTenants(lists map[string]*teams.List) KnownTenants {
 	t := KnownTenants{teams: lists, anyName: !c.standalone}
-	for _, w := range c.ways() {
+	for _, w := range c.chargePaths() {
 		t.addresses = t.addresses || w.naming == address
 		t.anyName = t.anyName || w.naming == anyName && !strings.HasSuffix(w.source, ".auth")
 	}
@@ -54,8 +54,8 @@ func (t KnownTenants) TeamKey(key string) string {
 	return ""
 }
 
-// Mistake says why no request at this node has the tenant in a written key, with the fix, or is empty.
-func (t KnownTenants) Mistake(l *policy.Limit, key string) string {
+// Mismatch says why no request at this node has the tenant in a written key, with the fix, or is empty.
+func (t KnownTenants) Mismatch(l *policy.Limit, key string) string {
 	parts, i := l.Parts(key), slices.Index(l.Per, policy.Source{From: policy.Tenant})
 	if parts == nil || i < 0 || t.isTeam(parts[i]) {
 		return ""
@@ -108,7 +108,7 @@ func (t KnownTenants) UnusedEntries(limits ...policy.Limit) (lines []string) {
 	for i := 0; i < len(limits) && (len(t.teams) > 0 || t.addresses); i++ {
 		l := &limits[i]
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
-			if why := t.entryMistake(l, key); why != "" {
+			if why := t.entryMismatch(l, key); why != "" {
 				lines = append(lines, fmt.Sprintf("an entry in the keys of the key limit %s has no effect: %s", l.Name, why))
 				break
 			}
@@ -117,15 +117,15 @@ func (t KnownTenants) UnusedEntries(limits ...policy.Limit) (lines []string) {
 	return lines
 }
 
-func (t KnownTenants) entryMistake(l *policy.Limit, key string) string {
+func (t KnownTenants) entryMismatch(l *policy.Limit, key string) string {
 	if why := t.TeamKey(key); why != "" && (reads(l, policy.Tenant) || !t.anyName) {
 		return why
 	}
-	return t.Mistake(l, key)
+	return t.Mismatch(l, key)
 }
 
 // keyEntries warns of the entries in keys that no request will have.
-func (d *idler) keyEntries() {
+func (d *linter) keyEntries() {
 	lists := map[string]*teams.List{}
 	for _, l := range d.c.Listeners {
 		if l.Auth != nil && slices.ContainsFunc(d.c.KeyLimits, func(l KeyLimit) bool { return len(l.Keys) > 0 }) {
@@ -139,12 +139,12 @@ func (d *idler) keyEntries() {
 		l := &d.c.KeyLimits[i]
 		p := l.policy()
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
-			why := tenants.entryMistake(&p, key)
+			why := tenants.entryMismatch(&p, key)
 			if why == "" && !strings.Contains(key, "*") { // the check of labels warns of that
 				why = p.Mistake(key)
 			}
 			if why != "" {
-				d.say(yamlfile.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
+				d.warnf(yamlfile.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func (d *idler) keyEntries() {
 // droppedAmounts warns of a plan or a key that replaces the whole limit, where its writer may have
 // meant to change one period. Other periods in the same number are a limit of another shape, unless
 // they end the quota of a day or month.
-func (d *idler) droppedAmounts(path string, own policy.Allowed, p *policy.Limit) {
+func (d *linter) droppedAmounts(path string, own policy.Allowed, p *policy.Limit) {
 	dropped := own.Dropped(p.Default)
 	endsQuota := slices.ContainsFunc(dropped, func(a policy.Amount) bool {
 		return a.Calendar != "" && !slices.ContainsFunc(own.Amounts, func(o policy.Amount) bool { return lengthOf(o) >= day })
@@ -163,7 +163,7 @@ func (d *idler) droppedAmounts(path string, own policy.Allowed, p *policy.Limit)
 		for _, a := range own.Keeping(p.Default).Amounts {
 			kept = append(kept, a.In(p.Unit))
 		}
-		d.say(path, "%s replaces the whole limit, so %s does not apply there; to keep that, write [%s], and to lift it, write a high amount for its period",
+		d.warnf(path, "%s replaces the whole limit, so %s does not apply there; to keep that, write [%s], and to lift it, write a high amount for its period",
 			own.In(p.Unit), policy.Allowed{Amounts: dropped}.In(p.Unit), strings.Join(kept, ", "))
 	}
 }

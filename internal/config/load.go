@@ -199,5 +199,5 @@ func assign(r *yamlfile.Report, s setting, c *Config, text string, from yamlfile
 	if bad, ok := errors.AsType[*yamlfile.ValueError](s.set(c, text)); ok {
 		r.Unreadable(from, s.path, bad.What, bad.Fix)
 	}
-	r.DoubtNumber(s.path, text)
+	r.WarnAmbiguousNumber(s.path, text)
 }

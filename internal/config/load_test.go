@@ -110,7 +110,7 @@ func TestTheNodesNameMayBeMissingFromASharedFileOnly(t *testing.T) {
 	}
 }
 
-func TestOneNodeMustSaySo(t *testing.T) {
+func TestOneNodeRequiresClusterSingle(t *testing.T) {
 	one := strings.Replace(small, ", {name: fra, weight: 2}", "", 1)
 	if _, err := Parse("x", []byte(one)); err == nil || !strings.Contains(err.Error(), "cluster.single: true") {
 		t.Errorf("got %v", err)
@@ -310,14 +310,14 @@ func TestAnEndpointForAllIsDialledByLoopback(t *testing.T) {
 	}
 }
 
-func TestDoorsThatSurpriseAreWarnedAbout(t *testing.T) {
+func TestRiskyFrontendSettingsGetWarnings(t *testing.T) {
 	base := strings.Replace(small, "{name: hi, reserve: 33.3333%}", "{name: hi, reserve: 33.3333%, tenants: {each: 10%}}", 1)
-	door := "listeners: [{name: l, listen: 0.0.0.0:1, on_unknown: deny, backends: [{url: http://h}], rules: [{match: {path: /a}, budget: origin, class: hi%s}]}]\n"
+	frontend := "listeners: [{name: l, listen: 0.0.0.0:1, on_unknown: deny, backends: [{url: http://h}], rules: [{match: {path: /a}, budget: origin, class: hi%s}]}]\n"
 	broken := write(t, "no certificate")
 	for _, tc := range []struct{ name, text, want string }{
 		{"tenants nobody tells apart", base, "class hi bounds its tenants, but no door"},
-		{"a door without a tenant", base + fmt.Sprintf(door, ""), "class hi bounds its tenants, but no door"},
-		{"a tenant of the client's choosing", base + fmt.Sprintf(door, ", tenant: {header: X-Key}"), "with the header X-Key: add trusted_peers"},
+		{"a door without a tenant", base + fmt.Sprintf(frontend, ""), "class hi bounds its tenants, but no door"},
+		{"a tenant of the client's choosing", base + fmt.Sprintf(frontend, ", tenant: {header: X-Key}"), "with the header X-Key: add trusted_peers"},
 		{"an open door for Envoys", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow, shadow: true}]", "anyone who reaches 0.0.0.0:2 can spend"},
 		{"everything allowed", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow}]", "lets descriptors that no rule matches pass"},
 		{"shadow", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, shadow: true}]", "envoy door e is in shadow mode"},
@@ -335,7 +335,7 @@ func TestDoorsThatSurpriseAreWarnedAbout(t *testing.T) {
 		})
 	}
 	for _, tenant := range []string{"{client: true}", "{header: X-Key}"} {
-		text := strings.Replace(base+fmt.Sprintf(door, ", tenant: "+tenant), "0.0.0.0:1,", "0.0.0.0:1, trusted_peers: [10.0.0.0/8],", 1)
+		text := strings.Replace(base+fmt.Sprintf(frontend, ", tenant: "+tenant), "0.0.0.0:1,", "0.0.0.0:1, trusted_peers: [10.0.0.0/8],", 1)
 		c, err := Parse("x", []byte(text))
 		if err != nil {
 			t.Fatal(err)

@@ -105,7 +105,7 @@ func (k *checker) prices() {
 	if p == nil {
 		return
 	}
-	if p.File == "" && len(p.Models) == 0 && p.Default == nil && (keyChecker{k}).readWell("prices") {
+	if p.File == "" && len(p.Models) == 0 && p.Default == nil && (keyChecker{k}).noErrorsBelow("prices") {
 		k.Fault("prices", "has no price, so every call would be refused", "write file: model_prices.json, or models: {gpt-4o: {input: 2.50, output: 10}}")
 	}
 	table, err := p.ReadTable()
@@ -151,7 +151,7 @@ func (k *checker) prices() {
 // price checks one entry. list is nil if the table cannot be read.
 func (k *checker) price(path string, p *Price, list *pricing.List) {
 	switch {
-	case !(keyChecker{k}).readWell(path):
+	case !(keyChecker{k}).noErrorsBelow(path):
 	case p.Like != "" && len(p.rates()) > 0:
 		k.Fault(path+".like", "stands beside prices", "keep one of the two")
 	case p.Like != "" && list != nil:
@@ -166,14 +166,14 @@ func (k *checker) price(path string, p *Price, list *pricing.List) {
 	case p.Output == nil:
 		k.Fault(path+".output", "is missing", "write the dollars for a million tokens, such as 10, or 0 for embeddings")
 	default:
-		if doubt := p.doubt(); doubt != "" {
+		if doubt := p.plausibilityWarning(); doubt != "" {
 			k.Warn(path, doubt)
 		}
 	}
 }
 
-// doubt returns a warning about prices that do not fit each other, or "". Input and Output are set.
-func (p *Price) doubt() string {
+// plausibilityWarning returns a warning about prices that do not fit each other, or "". Input and Output are set.
+func (p *Price) plausibilityWarning() string {
 	switch in, out := p.Input.Rate, p.Output.Rate; {
 	case in >= pricing.LeastUsualRate && in < pricing.Cent && out > 0: // only embeddings are that cheap
 		return "looks like the prices of a thousand tokens, but is read as those of a million"
@@ -234,8 +234,8 @@ func countTokens(charges []Charge) bool {
 
 // unmeasured finds the calls to models that would be free although the listener has prices.
 func (k *checker) unmeasured(path string, l *Listener) {
-	for _, c := range l.chargings(path) {
-		measures := func(b Backend) bool { return countTokens(b.pays()) }
+	for _, c := range l.resolvedRules(path) {
+		measures := func(b Backend) bool { return countTokens(b.ownCharges()) }
 		switch some := slices.ContainsFunc(c.backends, measures); {
 		case countTokens(c.charges):
 		case some && slices.ContainsFunc(c.backends, func(b Backend) bool { return !measures(b) }):

@@ -79,17 +79,17 @@ func TestTheDomainOfABackendNamesItsProvider(t *testing.T) {
 
 func TestAURLThatFixesTheModelNeedsARuleForItsPrice(t *testing.T) {
 	const fixed = "http://127.0.0.1:1/openai/deployments/big"
-	for door, want := range map[string]bool{
+	for frontend, want := range map[string]bool{
 		strings.Replace(pricedDoor, "http://127.0.0.1:1", fixed, 1):                                                                    true,
 		strings.Replace(pricedDoor, "127.0.0.1:1", "127.0.0.1:1/openai", 1):                                                            false,
 		strings.Replace(pricedDoor, "budget: calls", "budget: calls, rules: [{match: {model: m}, backends: [{url: '"+fixed+"'}]}]", 1): false,
 	} {
-		c, err := Parse("f", []byte(pricedBase+pricedModels+door))
+		c, err := Parse("f", []byte(pricedBase+pricedModels+frontend))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Join(c.Warnings(), "\n"); strings.Contains(got, "a cheaper model") != want {
-			t.Errorf("%s has the warnings %q", door, got)
+			t.Errorf("%s has the warnings %q", frontend, got)
 		}
 	}
 }

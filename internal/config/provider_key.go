@@ -33,7 +33,7 @@ func bareKey(text string) string {
 
 // providerKey returns the value of a header as the provider expects it, and warns if the provider
 // will still refuse it. No message repeats the value.
-func (k doorChecker) providerKey(path string, b *Backend, header, value string) string {
+func (k frontendChecker) providerKey(path string, b *Backend, header, value string) string {
 	scheme, written, ok := cutBearer(header, value)
 	if !ok || value == "" || strings.HasPrefix(value, redacted) {
 		return value

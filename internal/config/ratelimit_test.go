@@ -5,14 +5,14 @@ import (
 	"testing"
 )
 
-func rateLimitFile(door string) []byte {
+func rateLimitFile(frontend string) []byte {
 	return []byte(`
 cluster: {name: c, single: true}
 nodes: [{name: a, weight: 1}]
-envoy: [{name: e, listen: "127.0.0.1:8081", ` + door + `}]`)
+envoy: [{name: e, listen: "127.0.0.1:8081", ` + frontend + `}]`)
 }
 
-func TestADoorWithRateLimitNeedsNoOtherLimit(t *testing.T) {
+func TestAFrontendWithRateLimitNeedsNoOtherLimit(t *testing.T) {
 	file := rateLimitFile("ratelimit: {xds: {address: 'eg:18001', server_name: eg}}, headers: x")
 	c, err := Parse("f", file)
 	if err != nil {
@@ -33,7 +33,7 @@ func TestADoorWithRateLimitNeedsNoOtherLimit(t *testing.T) {
 }
 
 func TestFaultsOfRateLimitNameTheirField(t *testing.T) {
-	for door, want := range map[string]string{
+	for frontend, want := range map[string]string{
 		"ratelimit: {}": "ratelimit.dir: is missing",
 		"ratelimit: {dir: d, xds: {address: 'a:1'}}":                  "ratelimit.xds: is given together with dir",
 		"ratelimit: {xds: {node: n}}":                                 "xds.address: is missing",
@@ -44,8 +44,8 @@ func TestFaultsOfRateLimitNameTheirField(t *testing.T) {
 		"ratelimit: {dir: d, settings: {shadow: true}}":               "settings",
 		"ratelimit: {dir: d}, domains: [{name: d, budget: nowhere}] ": "there is no budget",
 	} {
-		if _, err := Parse("f", rateLimitFile(door)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %q", door, err, want)
+		if _, err := Parse("f", rateLimitFile(frontend)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", frontend, err, want)
 		}
 	}
 }

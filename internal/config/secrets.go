@@ -112,7 +112,7 @@ func (c *Config) missingFiles() []string {
 		return regular
 	}
 	there(c.SecretFiles()...)
-	door := func(path string, t TLS) {
+	frontend := func(path string, t TLS) {
 		files := t.Files()
 		if files == nil || !there(t.CertFile, t.KeyFile, t.ClientCAFile) {
 			return
@@ -122,10 +122,10 @@ func (c *Config) missingFiles() []string {
 		}
 	}
 	for i := range c.Listeners {
-		door(fmt.Sprintf("listeners[%d].tls", i), c.Listeners[i].TLS)
+		frontend(fmt.Sprintf("listeners[%d].tls", i), c.Listeners[i].TLS)
 	}
 	for i := range c.Envoy {
-		door(fmt.Sprintf("envoy[%d].tls", i), c.Envoy[i].TLS)
+		frontend(fmt.Sprintf("envoy[%d].tls", i), c.Envoy[i].TLS)
 	}
 	return out
 }

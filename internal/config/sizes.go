@@ -12,33 +12,33 @@ import (
 // Sizes returns each budget's period and adapt, and the costs that the file names for it.
 func (c *Config) Sizes() epoch.Sizes {
 	sizes := epoch.Sizes{}
-	maps.Copy(sizes, c.doorCosts())
+	maps.Copy(sizes, c.frontendCosts())
 	for _, b := range c.Budgets {
 		size := epoch.Size{Typical: b.TypicalCost, Adapt: b.Adapt.inEpoch()}
 		if b.Burst != enforce.DefaultBurst { // a budget that asks for a burst of one second is one per second
 			size.Period = b.Limit.Period
 		}
 		size = size.Raised(sizes[b.Name])
-		size.Joint = size.Joint && b.mayBeJoint()
+		size.SharedBucket = size.SharedBucket && b.canShareBucket()
 		sizes[b.Name] = size
 		b.addTenantSizes(sizes)
 	}
 	return sizes
 }
 
-// doorCosts returns the costs that rules and charges name, or nil for a file without doors.
+// frontendCosts returns the costs that rules and charges name, or nil for a file without doors.
 // It also reads listeners that have not been checked.
-func (c *Config) doorCosts() epoch.Sizes {
+func (c *Config) frontendCosts() epoch.Sizes {
 	if len(c.Listeners)+len(c.Envoy) == 0 {
 		return c.droppedCosts
 	}
 	costs := epoch.Sizes{}
 	note := func(budget string, least epoch.Size) { costs[budget] = costs[budget].Raised(least) }
 	charge := func(own string, charges []Charge) {
-		joint := slices.ContainsFunc(charges, Charge.sizesItself)
+		joint := slices.ContainsFunc(charges, Charge.usesSharedBucket)
 		for _, x := range charges {
-			note(own, epoch.Size{Typical: 1, Joint: joint})
-			note(x.Budget, epoch.Size{Typical: x.typical(), Joint: x.sizesItself() || joint && x.Measure == "none"})
+			note(own, epoch.Size{Typical: 1, SharedBucket: joint})
+			note(x.Budget, epoch.Size{Typical: x.effectiveCost(), SharedBucket: x.usesSharedBucket() || joint && x.Measure == "none"})
 		}
 	}
 	for _, l := range c.Listeners {
@@ -66,11 +66,11 @@ func (c *Config) doorCosts() epoch.Sizes {
 // their rules cost, so the present costs stay unless it writes a typical_cost.
 func (c *Config) sizesOver(present epoch.Sizes) epoch.Sizes {
 	sizes := c.Sizes()
-	if c.doorCosts() == nil {
+	if c.frontendCosts() == nil {
 		for name, s := range sizes {
 			s.Typical, s.Largest = cmp.Or(s.Typical, present[name].Typical), present[name].Largest
-			if b := c.budget(name); b != nil && b.mayBeJoint() {
-				s.Joint = present[name].Joint
+			if b := c.budget(name); b != nil && b.canShareBucket() {
+				s.SharedBucket = present[name].SharedBucket
 			}
 			sizes[name] = s
 		}

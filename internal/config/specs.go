@@ -27,7 +27,7 @@ func (c *Config) Specs() []allocator.Spec {
 func (b *Budget) spec(roster []Node) allocator.Spec {
 	s := allocator.Spec{
 		Budget: b.Limit.Rate, Weights: make([]int64, len(roster)),
-		Mode: numbered[allocator.Mode](b.Mode), Headroom: numbered[allocator.Headroom](b.Headroom), InsurancePPM: int64(b.Insurance),
+		Mode: enumValue[allocator.Mode](b.Mode), Headroom: enumValue[allocator.Headroom](b.Headroom), InsurancePPM: int64(b.Insurance),
 	}
 	for i := range roster {
 		s.Weights[i] = roster[i].Weight
@@ -38,7 +38,7 @@ func (b *Budget) spec(roster []Node) allocator.Spec {
 		s.Classes = append(s.Classes, allocator.ClassSpec{
 			Name: c.Name, Reservation: reservations[k],
 			Lend: int64(c.Lend), Borrow: int64(c.Borrow), Protect: int64(c.Protect),
-			Preempts: c.Preempts, Rule: numbered[allocator.Rule](c.Level1),
+			Preempts: c.Preempts, Rule: enumValue[allocator.Rule](c.Level1),
 		})
 	}
 	b.bound(&s, roster)

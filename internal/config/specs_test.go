@@ -115,7 +115,7 @@ func TestSecretsAreReadFromTheirFilesAndNeverRepeated(t *testing.T) {
 	}
 }
 
-func TestAListenerReachesItsGateWhole(t *testing.T) {
+func TestEveryListenerFieldReachesItsGate(t *testing.T) {
 	text := strings.Replace(small, "budgets: [", "budgets: [{name: out, limit: 5MB/s, classes: [{name: hi, reserve: 50%}, {name: lo, reserve: 50%}]}, ", 1) + `
 listeners:
   - name: l
@@ -179,7 +179,7 @@ listeners:
 	}
 }
 
-func TestAnEnvoyDoorReachesItsServicesWhole(t *testing.T) {
+func TestEveryEnvoyFieldReachesItsService(t *testing.T) {
 	text := small + `
 envoy:
   - name: e
@@ -223,7 +223,7 @@ envoy:
 	}
 }
 
-func TestTenantsReachTheLimiterWhole(t *testing.T) {
+func TestEveryTenantFieldReachesTheLimiter(t *testing.T) {
 	text := strings.Replace(small, "{name: hi, reserve: 33.3333%}", "{name: hi, reserve: 33.3333%, tenants: {each: 12.5%, burst: 3s}}, {name: mid, reserve: 0%}", 1)
 	text = strings.Replace(text, "{name: lo, reserve: 66.6667%}", "{name: lo, reserve: 66.6667%, tenants: {each: 50/min, keys: 7}}", 1)
 	c, err := Parse("x", []byte(text))
@@ -255,11 +255,11 @@ func TestEveryChoiceHasItsOwnMeaning(t *testing.T) {
 	means(t, map[Rule]allocator.Rule{Proportional: allocator.Proportional, MaxMin: allocator.MaxMin})
 }
 
-func means[N ~uint8 | ~int, W word](t *testing.T, want map[W]N) {
+func means[N ~uint8 | ~int, W enum](t *testing.T, want map[W]N) {
 	t.Helper()
 	for _, c := range W("").Choices() {
-		if n, ok := want[W(c)]; !ok || numbered[N](W(c)) != n {
-			t.Errorf("%s stands for %v, want %v (known: %v)", c, numbered[N](W(c)), n, ok)
+		if n, ok := want[W(c)]; !ok || enumValue[N](W(c)) != n {
+			t.Errorf("%s stands for %v, want %v (known: %v)", c, enumValue[N](W(c)), n, ok)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func (c *Config) Summary() *Summary {
 	}
 	for i, spec := range c.Specs() {
 		s.Budgets = append(s.Budgets, c.Budgets[i].summary(&spec))
-		s.Budgets[i].BurstSeconds, s.Budgets[i].Details = c.saved(&c.Budgets[i]).Seconds(), c.budgetDetails(i)
+		s.Budgets[i].BurstSeconds, s.Budgets[i].Details = c.storedDuration(&c.Budgets[i]).Seconds(), c.budgetDetails(i)
 	}
 	s.KeyLimits, s.Prices = c.keySummaries(), c.priceWords()
 	if c.countAllowances() > 0 || c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" }) || c.anyClass(func(t *Tenants) bool { return t.Fair }) {
@@ -88,8 +88,8 @@ func (c *Config) Summary() *Summary {
 	for i := range c.Envoy {
 		s.Listeners = append(s.Listeners, c.Envoy[i].summary())
 	}
-	for i, door := range s.Listeners {
-		if door.Unknown == string(Allow) && len(c.KeyLimits) > 0 {
+	for i, frontend := range s.Listeners {
+		if frontend.Unknown == string(Allow) && len(c.KeyLimits) > 0 {
 			s.Listeners[i].Unknown = "only the key limits apply"
 		}
 	}

@@ -30,10 +30,10 @@ func (c *Config) keySummaries() (all []KeyLimitSummary) {
 			s.Details = append(s.Details, fmt.Sprintf("plan %q in %v: %s", name, l.PlanBy, allowedWords(l.Plans[name], l.Unit)))
 		}
 		keys := slices.Sorted(maps.Keys(l.Keys))
-		for _, key := range keys[:min(len(keys), listedMost)] {
+		for _, key := range keys[:min(len(keys), maxListed)] {
 			s.Details = append(s.Details, fmt.Sprintf("key %q: %s", l.Show(key), allowedWords(l.Keys[key], l.Unit)))
 		}
-		if more := len(keys) - listedMost; more > 0 {
+		if more := len(keys) - maxListed; more > 0 {
 			s.Details = append(s.Details, fmt.Sprintf("and %d more keys", more))
 		}
 		all = append(all, s)

@@ -15,8 +15,8 @@ import (
 // This file says how tenants, allowances and charges were read, in words that have one meaning
 // and are not the file's own.
 
-// listedMost is how many named tenants of a class a summary shows.
-const listedMost = 20
+// maxListed is how many named tenants of a class a summary shows.
+const maxListed = 20
 
 func amountWords(n float64, unit Unit) string {
 	noun := unit.noun()
@@ -67,11 +67,11 @@ func (c *Config) budgetDetails(i int) (lines []string) {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("tenants of %s: %s", class.Name, c.tenantsWords(t)))
-		for n, named := range t.Named[:min(len(t.Named), listedMost)] {
+		for n, named := range t.Named[:min(len(t.Named), maxListed)] {
 			name, _ := c.references.Written(fmt.Sprintf("budgets[%d].classes[%d].tenants.named[%d].name", i, j, n))
 			lines = append(lines, fmt.Sprintf("  %q: %s", cmp.Or(name, named.Name), named.words()))
 		}
-		if more := len(t.Named) - listedMost; more > 0 {
+		if more := len(t.Named) - maxListed; more > 0 {
 			lines = append(lines, fmt.Sprintf("  and %d more", more))
 		}
 	}
@@ -149,7 +149,7 @@ func (t *TenantSource) words() string {
 }
 
 func (c *Charge) words(unit Unit) string {
-	s := fmt.Sprintf("%s to class %s of budget %s", amountWords(float64(c.typical()), unit), c.Class, c.Budget)
+	s := fmt.Sprintf("%s to class %s of budget %s", amountWords(float64(c.effectiveCost()), unit), c.Class, c.Budget)
 	switch r := c.Rule(); r.Estimate {
 	case cost.ByBody:
 		s += fmt.Sprintf(", plus 1 for every %d bytes of the body", c.BytesPerUnit)

@@ -78,7 +78,7 @@ func TestBrokenYAMLGivesLineAndColumn(t *testing.T) {
 }
 
 // Long lists of short mappings are no excess.
-func TestTheBoundsLeaveRoomForALargeCluster(t *testing.T) {
+func TestFileLimitsAllowALargeCluster(t *testing.T) {
 	var text strings.Builder
 	text.WriteString(strings.Replace(small, "nodes: [{name: ams}, {name: fra, weight: 2}]", "", 1))
 	text.WriteString("nodes:\n  - {name: ams}\n")

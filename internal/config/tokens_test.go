@@ -44,7 +44,7 @@ func TestAPlaceholderIsNoAdminToken(t *testing.T) {
 	}
 }
 
-func TestACommentOpensNothing(t *testing.T) {
+func TestACommentIsNotAcceptedAsAToken(t *testing.T) {
 	const token = "0123456789abcdef"
 	for _, tc := range []struct{ text, want string }{
 		{"#retired-" + token + "\n" + token, token},

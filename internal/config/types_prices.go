@@ -69,8 +69,8 @@ func (d *Dollars) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Doubt implements [yamlfile.Doubter]. The cheapest models cost about a cent.
-func (d Dollars) Doubt(text string) string {
+// Warning implements [yamlfile.Warner]. The cheapest models cost about a cent.
+func (d Dollars) Warning(text string) string {
 	switch {
 	case d.Rate > 0 && d.Rate < pricing.LeastUsualRate:
 		return fmt.Sprintf("%s looks like the price of one token, but is read as that of a million", text)

@@ -24,7 +24,7 @@ func (c *Config) ProxyTTL() (time.Duration, error) {
 	return 0, fmt.Errorf("an assignment lasts longer than gossip.term, %v", c.Gossip.Term)
 }
 
-func (k doorChecker) listenerQuota(path string, l *Listener) {
+func (k frontendChecker) listenerQuota(path string, l *Listener) {
 	if !l.Quota.Enabled {
 		return
 	}

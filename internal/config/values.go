@@ -84,7 +84,7 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 		return nil, nil
 	}
 	values, local, r := Values{}, localSources(env), newReport(name)
-	r.Sources = yamlfile.Sources{Needed: shared, Read: func(source string) (_ string, err error) {
+	r.Sources = yamlfile.Sources{Needed: isClusterWide, Read: func(source string) (_ string, err error) {
 		values[source], err = local.Read(source)
 		return values[source], err
 	}}
@@ -94,8 +94,8 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	return values, nil
 }
 
-// HasDoors reports whether a file has listeners or Envoy doors, which a change leaves as they are.
-func HasDoors(data []byte) bool {
+// HasFrontends reports whether a file has listeners or Envoy doors, which a change leaves as they are.
+func HasFrontends(data []byte) bool {
 	c, r := Default(), newReport("")
 	r.Sources = yamlfile.Sources{Needed: func(string) bool { return false }}
 	r.Decode("", data, c)
@@ -103,7 +103,7 @@ func HasDoors(data []byte) bool {
 }
 
 func (v Values) sources() yamlfile.Sources {
-	return yamlfile.Sources{Needed: shared, Read: func(source string) (string, error) {
+	return yamlfile.Sources{Needed: isClusterWide, Read: func(source string) (string, error) {
 		text, ok := v[source]
 		if !ok {
 			return "", yamlfile.Wrong(fmt.Sprintf("${%s} came without its value, and a node never reads its own for a change", source),
@@ -113,12 +113,12 @@ func (v Values) sources() yamlfile.Sources {
 	}}
 }
 
-// shared reports whether a change uses the field.
-func shared(path string) bool {
+// isClusterWide reports whether a change uses the field.
+func isClusterWide(path string) bool {
 	switch section := path[:strings.IndexAny(path+".", ".[")]; section {
 	case "nodes", "budgets", "key_limits":
 		return true
-	case "listeners", "envoy": // see doorCosts
+	case "listeners", "envoy": // see frontendCosts
 		return (strings.HasSuffix(path, ".budget") || strings.HasSuffix(path, ".cost")) && !strings.Contains(path, ".match.")
 	case "membership":
 		return path != "membership.founder" && path != "membership.wait_for_successor"

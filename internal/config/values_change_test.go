@@ -9,7 +9,7 @@ import (
 )
 
 func TestTheSenderOfAChangeReadsOnlyWhatTheClusterShares(t *testing.T) {
-	file := []byte(fmt.Sprintf(withDoor, "limit: ${env:LIMIT}, burst: ${env:BURST:-2s}", "trusted_hops: ${env:HOPS}, add_headers: {A: ${env:SECRET}}"))
+	file := []byte(fmt.Sprintf(withListener, "limit: ${env:LIMIT}, burst: ${env:BURST:-2s}", "trusted_hops: ${env:HOPS}, add_headers: {A: ${env:SECRET}}"))
 	values, err := ValuesOf("f", file, []string{"LIMIT=7/s", "SECRET=x"})
 	if want := (Values{"env:LIMIT": "7/s", "env:BURST": ""}); err != nil || !maps.Equal(values, want) {
 		t.Fatalf("got %v, %v; want %v", values, err, want)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// withDoor is a whole file, in which the first %s adds to the budget and the second to the listener.
-const withDoor = `cluster: {name: t, single: true, data_dir: d}
+// withListener is a whole file, in which the first %s adds to the budget and the second to the listener.
+const withListener = `cluster: {name: t, single: true, data_dir: d}
 node: {name: a}
 nodes: [{name: a}]
 gossip: {listen: "127.0.0.1:7946"}
@@ -16,15 +16,15 @@ budgets: [{name: api, %s}]
 listeners: [{name: w, listen: "127.0.0.1:8080", budget: api, %s}]
 `
 
-func loadDoor(t *testing.T, budget, listener string, env ...string) (*Config, error) {
+func loadListener(t *testing.T, budget, listener string, env ...string) (*Config, error) {
 	t.Helper()
-	return Load([]string{write(t, fmt.Sprintf(withDoor, budget, listener))}, env, flagsOf(t))
+	return Load([]string{write(t, fmt.Sprintf(withListener, budget, listener))}, env, flagsOf(t))
 }
 
 func TestAReferenceIsOneValueOfAnyType(t *testing.T) {
 	const tricky = `a: [b, {c}] # "d" ${env:HOME}`
 	saved := write(t, "\ufeff 30/min\r\n")
-	c, err := loadDoor(t, "limit: ${file:"+saved+"}, shadow: ${env:UNSET:-yes}",
+	c, err := loadListener(t, "limit: ${file:"+saved+"}, shadow: ${env:UNSET:-yes}",
 		`trusted_hops: "${env:HOPS}", trusted_peers: [${env:NET}/8], backends: [{url: http://${env:HOST:-[::1]}:${env:PORT}}], add_headers: {A: ${env:TEXT}, B: $${env:TEXT}, C: $$5}`,
 		"HOPS=2", "NET=10.0.0.0", "PORT=9000", "TEXT="+tricky, "HOME=/root")
 	if err != nil {
@@ -48,7 +48,7 @@ func TestAReferenceWithoutAValueNamesItsLineAndItsSource(t *testing.T) {
 		"${env:A-B}":                           "names no variable",
 		"${LIMIT}":                             "write ${env:LIMIT}",
 	} {
-		_, err := loadDoor(t, "limit: "+value, "debug: false", "EMPTY=", "LIMIT=5/s")
+		_, err := loadListener(t, "limit: "+value, "debug: false", "EMPTY=", "LIMIT=5/s")
 		if got := fmt.Sprint(err); !strings.Contains(got, "c.yaml:5: budgets[0].limit: ") || !strings.Contains(got, want) || strings.Contains(got, "\n") {
 			t.Errorf("%s: got %v, want only %q", value, err, want)
 		}
@@ -65,11 +65,11 @@ func TestNoMessageAndNoPrintShowsWhatAReferenceHasRead(t *testing.T) {
 		{"limit: 5/s", "backends: [{url: ftp://user:${env:KEY}@host}]"},
 		{"limit: 5/s, tenants: {named: [{name: ${env:KEY}}, {name: ${env:KEY}}]}", "debug: false"},
 	} {
-		if _, err := loadDoor(t, c[0], c[1], env...); err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), "${env:") {
+		if _, err := loadListener(t, c[0], c[1], env...); err == nil || strings.Contains(err.Error(), secret) || !strings.Contains(err.Error(), "${env:") {
 			t.Errorf("%v: got %v", c, err)
 		}
 	}
-	c, err := loadDoor(t, "limit: 5/s, tenants: {named: [{name: ${env:SHORT}}]}",
+	c, err := loadListener(t, "limit: 5/s, tenants: {named: [{name: ${env:SHORT}}]}",
 		"trusted_hops: ${env:HOPS}, add_headers: {A.b: x ${env:KEY}, C: $${file:/x}}, rules: [{match: {header: {X-Key: ${env:KEY}}}}]", env...)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestNoMessageAndNoPrintShowsWhatAReferenceHasRead(t *testing.T) {
 
 func TestEachLoadReadsAReferencedFileAgain(t *testing.T) {
 	value := write(t, "")
-	file := write(t, fmt.Sprintf(withDoor, `limit: "${file:`+value+`}"`, "debug: false"))
+	file := write(t, fmt.Sprintf(withListener, `limit: "${file:`+value+`}"`, "debug: false"))
 	for _, want := range []string{"5/s", "7/s"} {
 		if err := os.WriteFile(value, []byte(want), 0o600); err != nil {
 			t.Fatal(err)

@@ -18,47 +18,47 @@ const manyNodes = 100
 // warn notes what is allowed but will surprise somebody.
 func (k *checker) warn() {
 	c := k.c
-	say := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
+	warnf := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
 	k.warnCalendar()
-	k.idle((*idler).node, (*idler).budgets, (*idler).adapting, (*idler).listeners, (*idler).envoys, (*idler).wiring, (*idler).keyLimits, (*idler).keyDoors)
+	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).keyLimits, (*linter).keyLimitsAtFrontends)
 	c.warnings = append(c.warnings, k.Warnings()...)
 	if c.Node.Name == "" {
-		say("node.name is not set: give it by --node or SUBAK_NODE when running")
+		warnf("node.name is not set: give it by --node or SUBAK_NODE when running")
 	}
 	if keyless := len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == ""; keyless && c.Nodes.Auto() {
-		say("nodes: auto has no gossip key: any process that reaches %v can join, take nearly all of every limit from the others, and change the limits; add gossip.key_file (subak keygen)", c.Gossip.Listen)
+		warnf("nodes: auto has no gossip key: any process that reaches %v can join, take nearly all of every limit from the others, and change the limits; add gossip.key_file (subak keygen)", c.Gossip.Listen)
 	} else if keyless && !c.Gossip.Listen.Addr().Unmap().IsLoopback() {
-		say("gossip on %v is not encrypted: anyone who reaches the port can read and forge it; add gossip.keys (subak keygen)", c.Gossip.Listen)
+		warnf("gossip on %v is not encrypted: anyone who reaches the port can read and forge it; add gossip.keys (subak keygen)", c.Gossip.Listen)
 	}
 	for i := range c.Gossip.Keys {
 		k.noteSecret(fmt.Sprintf("gossip.keys[%d]", i), "a gossip key")
 	}
 	if slices.ContainsFunc(c.Gossip.Keys, func(key string) bool { return strings.Contains(example, key) }) {
-		say("gossip.keys has the key of the example, which everybody knows: make one with subak keygen")
+		warnf("gossip.keys has the key of the example, which everybody knows: make one with subak keygen")
 	}
 	if c.Cluster.DataDir == "" && len(c.Nodes) > 1 && !c.Membership.WithoutMajority.Recovers() {
-		say("cluster.data_dir is not set: a restarted node has no base until a peer vouches for it, and if all restart at once they need --bootstrap")
+		warnf("cluster.data_dir is not set: a restarted node has no base until a peer vouches for it, and if all restart at once they need --bootstrap")
 	}
 	if c.Cluster.DataDir == "" && c.countAllowances() > 0 && c.Membership.WithoutMajority != Witness {
-		say("allowances without cluster.data_dir start again from 0 if all nodes restart at once")
+		warnf("allowances without cluster.data_dir start again from 0 if all nodes restart at once")
 	}
 	if c.Cluster.State == New && !strings.HasPrefix(k.Place("cluster.state").File, "flag ") {
-		say("cluster.state is new: remove it after the first start of the cluster, or use --bootstrap once instead")
+		warnf("cluster.state is new: remove it after the first start of the cluster, or use --bootstrap once instead")
 	}
 	if a := c.Admin; !a.Listen.Loopback() && a.TokenFile == "" {
-		say("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node", a.Listen)
+		warnf("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node", a.Listen)
 	}
-	c.warnEdge(say)
+	c.warnEdge(warnf)
 	if len(c.Nodes) > manyNodes {
-		say("%d nodes: each sends its row to all others each tick; above about 300 this is too much", len(c.Nodes))
+		warnf("%d nodes: each sends its row to all others each tick; above about 300 this is too much", len(c.Nodes))
 	}
-	c.warnSize(say)
+	c.warnSize(warnf)
 	if len(c.Listeners)+len(c.Envoy) == 0 {
-		say("there are no listeners and no doors for Envoy: this node decides nothing and lends all it has")
+		warnf("there are no listeners and no doors for Envoy: this node decides nothing and lends all it has")
 	}
 	sizes := c.Sizes()
 	for i := range c.Budgets {
-		c.warnBudget(&c.Budgets[i], sizes[c.Budgets[i].Name], say)
+		c.warnBudget(&c.Budgets[i], sizes[c.Budgets[i].Name], warnf)
 	}
 	roster := c.Roster()
 	for i := range c.Budgets {
@@ -67,41 +67,41 @@ func (k *checker) warn() {
 		}
 		spec := c.Budgets[i].spec(roster)
 		if b := c.Budgets[i].summary(&spec); b.Unused > 0 {
-			say("budget %s: its caps leave %g%s unused whatever the demand", b.Name, b.Unused, b.Unit)
+			warnf("budget %s: its caps leave %g%s unused whatever the demand", b.Name, b.Unused, b.Unit)
 		}
 	}
 	c.warnings = append(c.warnings, c.missingFiles()...)
 	for i := range c.Listeners {
-		c.warnListener(&c.Listeners[i], say)
-		c.warnSteering(&c.Listeners[i], say)
+		c.warnListener(&c.Listeners[i], warnf)
+		c.warnSteering(&c.Listeners[i], warnf)
 	}
 	for i := range c.Envoy {
-		c.warnEnvoy(&c.Envoy[i], say)
+		c.warnEnvoy(&c.Envoy[i], warnf)
 	}
 }
 
-func (c *Config) warnEnvoy(e *Envoy, say func(string, ...any)) {
+func (c *Config) warnEnvoy(e *Envoy, warnf func(string, ...any)) {
 	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 && e.RateLimit == nil {
-		say("envoy door %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
+		warnf("envoy door %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
 	if e.RateLimit != nil && e.Quota.Enabled {
-		say("envoy door %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; give those Envoy's rate limit filter as well", e.Name, e.OnUnknown)
+		warnf("envoy door %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; give those Envoy's rate limit filter as well", e.Name, e.OnUnknown)
 	}
 	if e.Shadow {
-		say("envoy door %s is in shadow mode: nothing is refused there", e.Name)
+		warnf("envoy door %s is in shadow mode: nothing is refused there", e.Name)
 	}
 	if !e.Listen.Loopback() && e.TLS.ClientCAFile == "" {
-		say("envoy door %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
+		warnf("envoy door %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
 	}
 	if r := e.RateLimit; r != nil && r.HTTP != nil && !r.HTTP.Loopback() && e.TLS.ClientCAFile != "" {
-		say("envoy door %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)
+		warnf("envoy door %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)
 	}
 }
 
-func (c *Config) warnListener(l *Listener, say func(string, ...any)) {
-	c.warnGateway(l, say)
+func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
+	c.warnGateway(l, warnf)
 	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 {
-		say("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
+		warnf("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
 	// A loopback address does not help: a proxy on this machine passes on the headers of its clients.
 	open := l.trustsAnyPeer()
@@ -113,31 +113,31 @@ func (c *Config) warnListener(l *Listener, say func(string, ...any)) {
 			if r.Allow {
 				choice = "exempt themselves from all limits"
 			}
-			say("listener %s, rule %d trusts headers from any client: add trusted_peers, unless clients may %s", l.Name, i, choice)
+			warnf("listener %s, rule %d trusts headers from any client: add trusted_peers, unless clients may %s", l.Name, i, choice)
 		}
 		if r.Cost > 1 {
-			if b := c.budget(r.Budget); b != nil && r.Cost > over(b.Limit.Rate, b.BurstInForce()) {
-				say("listener %s, rule %d: cost %d is more than limit * burst of budget %s; every bucket must have room for one such request, so that much more may pass at once", l.Name, i, r.Cost, b.Name)
+			if b := c.budget(r.Budget); b != nil && r.Cost > unitsIn(b.Limit.Rate, b.BurstInForce()) {
+				warnf("listener %s, rule %d: cost %d is more than limit * burst of budget %s; every bucket must have room for one such request, so that much more may pass at once", l.Name, i, r.Cost, b.Name)
 			}
 		}
 	}
 	for _, t := range l.tenantSources() {
 		if t.Header != "" && exposed {
-			say("listener %s lets any client choose its tenant with the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Header)
+			warnf("listener %s lets any client choose its tenant with the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Header)
 			break
 		}
 	}
 	for _, t := range l.tenantSources() {
 		if t.Key != "" && t.Header == "" && exposed {
-			say("listener %s lets any client take more of its tenant's part by inventing values of the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Key)
+			warnf("listener %s lets any client take more of its tenant's part by inventing values of the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Key)
 			break
 		}
 	}
-	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return describes(r.Match) }) {
-		say("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops", l.Name)
+	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return usesRequestLine(r.Match) }) {
+		warnf("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops", l.Name)
 	}
 	if l.TrustedHops > 0 && exposed {
-		say("listener %s trusts forwarding headers from any peer: anyone who reaches %v directly can forge its address; add trusted_peers", l.Name, l.Listen)
+		warnf("listener %s trusts forwarding headers from any peer: anyone who reaches %v directly can forge its address; add trusted_peers", l.Name, l.Listen)
 	}
 }
 
@@ -154,31 +154,31 @@ func (l *Listener) tenantSources() (all []*TenantSource) {
 	return all
 }
 
-// describes reports whether, in a check, the match depends on forwarding headers.
-func describes(m Match) bool {
+// usesRequestLine reports whether, in a check, the match depends on forwarding headers.
+func usesRequestLine(m Match) bool {
 	return len(m.Method)+len(m.Network) > 0 || m.Path != "" || m.Host != ""
 }
 
-func (c *Config) warnBudget(b *Budget, size epoch.Size, say func(string, ...any)) {
+func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...any)) {
 	if b.Shadow {
-		say("budget %s is in shadow mode: nothing is refused and the origin is not protected", b.Name)
+		warnf("budget %s is in shadow mode: nothing is refused and the origin is not protected", b.Name)
 	}
-	if size.Joint || c.warnSavedUp(b, size.Typical, say) {
+	if size.SharedBucket || c.warnStoredTokens(b, size.Typical, warnf) {
 		return
 	}
 	mean := Amount{b.Limit.Rate / allocator.Rate(len(c.Nodes)), b.Limit.Unit}
-	if len(c.Nodes) > 1 && b.Limit.Unit == Requests && over(mean.Rate, c.Gossip.Tick) < 1 {
+	if len(c.Nodes) > 1 && b.Limit.Unit == Requests && unitsIn(mean.Rate, c.Gossip.Tick) < 1 {
 		if b.Burst == 0 {
-			say("budget %s: %v over %d nodes is %v each; while nodes refuse requests, each may save up %d of them, which can be more than its burst; write a burst to rule that out", b.Name, b.Limit, len(c.Nodes), mean, enforce.DeepRequests)
+			warnf("budget %s: %v over %d nodes is %v each; while nodes refuse requests, each may save up %d of them, which can be more than its burst; write a burst to rule that out", b.Name, b.Limit, len(c.Nodes), mean, enforce.DeepRequests)
 			return
 		}
-		say("budget %s: %v over %d nodes is %v each, under one request per tick of %v; busy nodes work on loans, and each bucket may admit one request more than its share", b.Name, b.Limit, len(c.Nodes), mean, c.Gossip.Tick)
+		warnf("budget %s: %v over %d nodes is %v each, under one request per tick of %v; busy nodes work on loans, and each bucket may admit one request more than its share", b.Name, b.Limit, len(c.Nodes), mean, c.Gossip.Tick)
 	}
 }
 
-// warnSavedUp says when the buckets of a budget with charges together hold more than a whole
+// warnStoredTokens says when the buckets of a budget with charges together hold more than a whole
 // period allows. A provider refuses such a burst.
-func (c *Config) warnSavedUp(b *Budget, typicalCost int64, say func(string, ...any)) bool {
+func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(string, ...any)) bool {
 	if typicalCost == 0 || b.Limit.Period == 0 || b.Burst != 0 {
 		return false
 	}
@@ -186,17 +186,17 @@ func (c *Config) warnSavedUp(b *Budget, typicalCost int64, say func(string, ...a
 	if c.Nodes.Auto() {
 		nodes = c.Membership.MaxNodes
 	}
-	fit := (over(b.Limit.Rate, b.Limit.Period) + 1) / each // the rate was rounded down
+	fit := (unitsIn(b.Limit.Rate, b.Limit.Period) + 1) / each // the rate was rounded down
 	if int64(nodes) <= fit {
 		return false
 	}
-	say("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; lower the cost, write a burst, or run fewer nodes",
+	warnf("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; lower the cost, write a burst, or run fewer nodes",
 		b.Name, enforce.DeepRequests, typicalCost, fit+1, b.Limit)
 	return true
 }
 
-// over is the count of whole units that rate gives in d.
-func over(rate allocator.Rate, d time.Duration) int64 {
+// unitsIn is the count of whole units that rate gives in d.
+func unitsIn(rate allocator.Rate, d time.Duration) int64 {
 	n := new(big.Int).Mul(big.NewInt(int64(rate)), big.NewInt(int64(d)))
 	return n.Div(n, big.NewInt(int64(allocator.Unit)*int64(time.Second))).Int64()
 }

@@ -10,7 +10,7 @@ const (
 )
 
 // warnSize finds a cluster that is too large as a whole, though each of its numbers is allowed.
-func (c *Config) warnSize(say func(string, ...any)) {
+func (c *Config) warnSize(warnf func(string, ...any)) {
 	nodes, fix := len(c.Nodes), "divide the budgets among several clusters"
 	of := fmt.Sprintf("%d nodes", nodes)
 	if c.Nodes.Auto() {
@@ -30,7 +30,7 @@ func (c *Config) warnSize(say func(string, ...any)) {
 		what += " (tenants with a limit count too)"
 	}
 	if nodes*n > most {
-		say("%s times %d %s is %d, and a cluster is made for at most %d: each node needs more memory and CPU, and shares move later; %s",
+		warnf("%s times %d %s is %d, and a cluster is made for at most %d: each node needs more memory and CPU, and shares move later; %s",
 			of, n, what, nodes*n, most, fix)
 	}
 }

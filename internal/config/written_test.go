@@ -21,7 +21,7 @@ func TestAColonBetweenBracesIsTextUnlessASpaceFollows(t *testing.T) {
 			t.Errorf("%s: got %s", gossip, got)
 		}
 	}
-	c, err := loadDoor(t, "limit: 5/s", "trusted_peers: [fd00::/8, ::1/128, 2001:db8:0:1::/64], rules: [{match: {path: /v1/a:b}}]")
+	c, err := loadListener(t, "limit: 5/s", "trusted_peers: [fd00::/8, ::1/128, 2001:db8:0:1::/64], rules: [{match: {path: /v1/a:b}}]")
 	if err != nil || fmt.Sprint(c.Listeners[0].TrustedPeers, c.Listeners[0].Rules[0].Match.Path) != "[fd00::/8 ::1/128 2001:db8:0:1::/64]/v1/a:b" {
 		t.Errorf("got %+v, %v", c, err)
 	}
@@ -30,27 +30,27 @@ func TestAColonBetweenBracesIsTextUnlessASpaceFollows(t *testing.T) {
 func TestEveryWordThatYAMLOnceTookForABooleanMeansTheSame(t *testing.T) {
 	const backends = "backends: [{url: 'http://b', capacity: 9/s}]"
 	for word := range strings.FieldsSeq("false False FALSE off Off OFF no No NO n N") {
-		c, err := loadDoor(t, "limit: 5/s, revocable: "+word, strings.ReplaceAll("steering: W, headers: W, retry_by: W", "W", word))
+		c, err := loadListener(t, "limit: 5/s, revocable: "+word, strings.ReplaceAll("steering: W, headers: W, retry_by: W", "W", word))
 		if err != nil || c.Budgets[0].Revocable || fmt.Sprint(c.Listeners[0].Steering, c.Listeners[0].Headers, c.Listeners[0].RetryBy) != "offoffoff" {
 			t.Errorf("%s: %v", word, err)
 		}
-		if c, err = loadDoor(t, "limit: 5/s", backends+", steering: price, load_metric: "+word); err != nil || c.Listeners[0].LoadMetric != "off" {
+		if c, err = loadListener(t, "limit: 5/s", backends+", steering: price, load_metric: "+word); err != nil || c.Listeners[0].LoadMetric != "off" {
 			t.Errorf("load_metric: %s: %v", word, err)
 		}
 	}
 	for word := range strings.FieldsSeq("true True on On ON yes Yes YES y Y") {
-		if c, err := loadDoor(t, "limit: 5/s", "debug: "+word); err != nil || !c.Listeners[0].Debug {
+		if c, err := loadListener(t, "limit: 5/s", "debug: "+word); err != nil || !c.Listeners[0].Debug {
 			t.Errorf("%s: %v", word, err)
 		}
 	}
-	if c, err := loadDoor(t, "limit: 5/s", "limits: {connections: 1.5e+06}"); err != nil || c.Listeners[0].Limits.Connections != 1_500_000 {
+	if c, err := loadListener(t, "limit: 5/s", "limits: {connections: 1.5e+06}"); err != nil || c.Listeners[0].Limits.Connections != 1_500_000 {
 		t.Errorf("a number as Helm writes it: %v", err)
 	}
 }
 
 func TestACommaInsideANumberOfAListIsNamed(t *testing.T) {
 	for list, whole := range map[string]string{"2,500/day": "2,500/day", "9/day, 1,000,000/month": "1,000,000/month", "1,5M/month": "1,5M/month"} {
-		_, err := loadDoor(t, "limit: 50/s, allowances: ["+list+"]", "debug: false")
+		_, err := loadListener(t, "limit: 50/s, allowances: ["+list+"]", "debug: false")
 		if got := fmt.Sprint(err); !strings.Contains(got, "the comma in "+whole+" ") || strings.Contains(got, "\n") {
 			t.Errorf("%s: got %v", list, err)
 		}
@@ -58,7 +58,7 @@ func TestACommaInsideANumberOfAListIsNamed(t *testing.T) {
 }
 
 func TestALaterFileThatReplacesAListIsWarnedOf(t *testing.T) {
-	first := write(t, fmt.Sprintf(withDoor, "limit: 5/s", "backends: [{url: 'http://b'}]"))
+	first := write(t, fmt.Sprintf(withListener, "limit: 5/s", "backends: [{url: 'http://b'}]"))
 	c, err := Load([]string{first, write(t, "listeners: [{name: w, listen: '127.0.0.1:81', budget: api}]")}, nil, nil)
 	if err != nil || len(c.Warnings()) != 1 || !strings.Contains(c.Warnings()[0], "c.yaml:1: listeners: replaces the whole list of "+first) {
 		t.Errorf("got %q, %v", c.Warnings(), err)

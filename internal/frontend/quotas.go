@@ -144,9 +144,9 @@ func (d *quotaDoor) admits(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	switch { // a browser may run on a trusted peer
-	case !d.site.Knows(r.Host):
+	case !d.site.AllowsHost(r.Host):
 		http.Error(w, fmt.Sprintf("no quotas under the host %.255q: add the name to admin.hosts and restart the node, or use its IP address", r.Host), http.StatusMisdirectedRequest)
-	case d.site.Foreign(r):
+	case d.site.IsCrossOrigin(r):
 		http.Error(w, "requests made by another web site are refused", http.StatusForbidden)
 	default:
 		return true

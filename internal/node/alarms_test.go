@@ -60,12 +60,12 @@ func TestOfTwoProcessesOfOneNameOneGivesWayAndBothSaySo(t *testing.T) {
 		return !ready && strings.Contains(reason, "another process uses the name c") && strings.Contains(reason, "fix: stop the process")
 	})
 	eventually(t, "the log says so", func() bool { return strings.Contains(gone.logged.String(), "msg=alarm kind=twin") })
-	eventually(t, "the other one knows too", func() bool { return strings.Contains(stays.alarmed(api.AlarmTwin), "has taken the name over") })
+	eventually(t, "the other one knows too", func() bool { return strings.Contains(stays.alarmed(api.AlarmDuplicateNode), "has taken the name over") })
 	eventually(t, "the other one has the base again", func() bool { return stays.status().Ready && !stays.node.yielded() })
 	if got := gone.status().Budgets[0].Share; got != 0 {
 		t.Errorf("the one that gave way enforces %v", got)
 	}
-	t.Logf("%s\n%s", gone.alarmed(api.AlarmTwin), stays.alarmed(api.AlarmTwin))
+	t.Logf("%s\n%s", gone.alarmed(api.AlarmDuplicateNode), stays.alarmed(api.AlarmDuplicateNode))
 }
 
 // yielded asks the loop.
@@ -130,7 +130,7 @@ func TestAnOldCopyOfTheMemoryIsToldAndNotUsed(t *testing.T) {
 		s := later.status()
 		return s.Ready && s.Uptime > 2.5 && later.liveMembers() == 3
 	})
-	if words := later.alarmed(api.AlarmMemory); words != "" {
+	if words := later.alarmed(api.AlarmStaleState); words != "" {
 		t.Errorf("alarm over a memory that is current: %s", words)
 	}
 	later.end()
@@ -139,7 +139,7 @@ func TestAnOldCopyOfTheMemoryIsToldAndNotUsed(t *testing.T) {
 	eventually(t, "the log says that the memory was an old copy", func() bool {
 		return strings.Contains(c.logged.String(), "msg=alarm kind=memory") && strings.Contains(c.logged.String(), "was an old copy")
 	})
-	eventually(t, "c has its base again, and the alarm still tells", func() bool { return c.status().Ready && c.alarmed(api.AlarmMemory) != "" })
+	eventually(t, "c has its base again, and the alarm still tells", func() bool { return c.status().Ready && c.alarmed(api.AlarmStaleState) != "" })
 }
 
 func TestPeersClocksAreBoundedInStatusAndMetrics(t *testing.T) {

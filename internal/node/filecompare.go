@@ -106,7 +106,7 @@ func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, runni
 }
 
 func differenceWords(listener string, peers []string) string {
-	names := strings.Join(api.Few(peers, 5), ", ")
+	names := strings.Join(api.Abbreviate(peers, 5), ", ")
 	if listener == "" {
 		return fmt.Sprintf("the prices differ from those at %s, so a call's cost depends on its node; fix: give all nodes the same prices and the same prices.file", names)
 	}

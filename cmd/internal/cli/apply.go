@@ -199,7 +199,7 @@ func (c *changer) change(ctx context.Context, r api.ChangeRequest) (err error) {
 			return refusedChange(err)
 		}
 		plan := planPage(&made)
-		if r.File != "" && config.HasDoors([]byte(r.File)) {
+		if r.File != "" && config.HasFrontends([]byte(r.File)) {
 			plan.line("note: apply leaves doors and their rules as they are; if you changed those, reload each node with SIGHUP")
 		}
 		if err := c.print(plan); err != nil {

@@ -86,7 +86,7 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 		},
 		RunE: a.asking(func(ctx context.Context, c *api.Client, args []string) error {
 			r.Name, r.Limit, r.Seconds = args[0], args[2:], int64(lasts/time.Second)
-			p.warn(config.DoubtKeyAmounts(r.Limit)...)
+			p.warn(config.KeyAmountWarnings(r.Limit)...)
 			if err := p.readKey(&r, args[1]); err != nil {
 				return err
 			}

@@ -48,7 +48,7 @@ func whoHas(what string, members []api.Member, secret func(*api.Member) string) 
 	}
 	lines := []string{what + ": NOT the same at all nodes"}
 	for _, has := range kinds {
-		lines = append(lines, fmt.Sprintf("  %s: %s", strings.Join(api.Few(groups[has], 8), ", "), has))
+		lines = append(lines, fmt.Sprintf("  %s: %s", strings.Join(api.Abbreviate(groups[has], 8), ", "), has))
 	}
 	return lines
 }

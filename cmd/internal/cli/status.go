@@ -230,7 +230,7 @@ func viewWords(s *api.Status) []string {
 	if s.Digests > 1 {
 		head = fmt.Sprintf("DIFFER: %d views of the demand, normal for a moment; %d of %d nodes live", s.Digests, live, listed)
 	}
-	return append([]string{head, labelled("nodes with a different view", differ)}, api.Few(notes, 8)...)
+	return append([]string{head, labelled("nodes with a different view", differ)}, api.Abbreviate(notes, 8)...)
 }
 
 // idleWords lists idle capacity. A dead node affects every budget, so each fix is
@@ -249,7 +249,7 @@ func idleWords(s *api.Status) []string {
 	if sum := summaryOf(s); sum.Listed < sum.Budgets && sum.Idle.Count > 1 {
 		words = append(words[:min(len(words), 1)], "part of the limit is idle in "+count(sum.Idle.Count, "budget", "budgets"))
 	}
-	return append(api.Few(words, 8), fixes...)
+	return append(api.Abbreviate(words, 8), fixes...)
 }
 
 // labelled is empty without names.
@@ -266,7 +266,7 @@ func configWords(s *api.Status) []string {
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
-	words = append(words, "this node's file differs from the cluster's configuration: "+strings.Join(api.Few(s.FileDiffers, 5), "; "))
+	words = append(words, "this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
 	if len(s.Reload.Problems) == 0 { // the problems include their own fix
 		words = append(words, "update the file and reload, or apply it: subak apply -f FILE (an older one needs --revert)")
 	}

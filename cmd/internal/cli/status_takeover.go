@@ -15,7 +15,7 @@ func takeoverWords(s *api.Status) (words []string) {
 			}
 		}
 	}
-	return api.Few(words, 8)
+	return api.Abbreviate(words, 8)
 }
 
 func takeoverPart(p *page, b *api.Budget) {

@@ -30,7 +30,7 @@ func main() {
 // generate returns the pages by their paths, for the repository at root.
 func generate(root string) (map[string]string, error) {
 	pages := map[string]string{}
-	var faults []error
+	var errs []error
 	for name, p := range map[string]*page{
 		"docs/reference/configuration.md":          configuration(filepath.Join(root, "internal/config")),
 		"docs/reference/commands.md":               commands(),
@@ -39,15 +39,15 @@ func generate(root string) (map[string]string, error) {
 		"internal/admin/schemas/openapi.json":      openAPI(filepath.Join(root, "internal/model/api")),
 	} {
 		pages[filepath.Join(root, name)] = p.text.String()
-		faults = append(faults, p.faults...)
+		errs = append(errs, p.errs...)
 	}
-	return pages, errors.Join(faults...)
+	return pages, errors.Join(errs...)
 }
 
 // page is a file in the making, and what went wrong with it.
 type page struct {
-	text   strings.Builder
-	faults []error
+	text strings.Builder
+	errs []error
 }
 
 func newPage(title, source, introduction string) *page {
@@ -62,7 +62,7 @@ func (p *page) printf(format string, args ...any) { fmt.Fprintf(&p.text, format,
 func (p *page) describe(what, description string) string {
 	words := strings.Fields(description)
 	if len(words) == 0 {
-		p.faults = append(p.faults, fmt.Errorf("%s has no description", what))
+		p.errs = append(p.errs, fmt.Errorf("%s has no description", what))
 	}
 	return strings.NewReplacer("*", `\*`, "|", `\|`, "<", `\<`).Replace(strings.Join(words, " "))
 }

@@ -40,7 +40,7 @@ func TestWhatLacksADescriptionIsNamed(t *testing.T) {
 	p := configuration(t.TempDir())
 	p.command(cmd)
 	named := map[string]bool{}
-	for _, err := range p.faults {
+	for _, err := range p.errs {
 		named[strings.TrimSuffix(err.Error(), " has no description")] = true
 	}
 	for _, want := range []string{"field budgets[].limit", "bare", "bare --quiet"} {

@@ -30,7 +30,7 @@ func metrics() *page {
 	p := newPage("Metrics", "the metrics' help in the code", aboutMetrics)
 	all, err := descriptors()
 	if err != nil {
-		p.faults = append(p.faults, err)
+		p.errs = append(p.errs, err)
 	}
 	var rows []string
 	for _, d := range all {
@@ -39,7 +39,7 @@ func metrics() *page {
 		}
 		m := descriptor.FindStringSubmatch(d)
 		if m == nil {
-			p.faults = append(p.faults, fmt.Errorf("cannot read %s", d))
+			p.errs = append(p.errs, fmt.Errorf("cannot read %s", d))
 			continue
 		}
 		help, _ := strconv.Unquote(m[2]) // describe reports an empty one

@@ -18,7 +18,7 @@ a client must ignore fields that it does not know. The token is needed if the no
 type apiSchema struct {
 	comments
 	schemas object
-	faults  []error
+	errs    []error
 }
 
 func openAPI(dir string) *page {
@@ -37,7 +37,7 @@ func openAPI(dir string) *page {
 			"schemas":         s.schemas,
 			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"}},
 		},
-	}, s.faults...)
+	}, s.errs...)
 }
 
 func (s *apiSchema) operation(op web.Operation) object {
@@ -102,7 +102,7 @@ func (s *apiSchema) value(t reflect.Type) object {
 	case zero.CanFloat():
 		return object{"type": "number", "format": "double"}
 	case kind != reflect.Struct || t.Name() == "":
-		s.faults = append(s.faults, fmt.Errorf("the type %v has no form in OpenAPI", t))
+		s.errs = append(s.errs, fmt.Errorf("the type %v has no form in OpenAPI", t))
 		return object{}
 	}
 	if s.schemas[t.Name()] == nil {

@@ -53,13 +53,13 @@ listeners:
 	patience, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	must(t, rig.Await(patience, 50*time.Millisecond, func() bool {
-		return answers("http://"+at[1]+"/readyz", "") && answers("http://"+at[4]+"/readyz", "") && answers("http://"+at[2], "") &&
-			answers("http://"+at[1]+"/v1/history?budget=api", "") && answers("http://"+at[1]+"/v1/tenants", `"refused`)
+		return responds("http://"+at[1]+"/readyz", "") && responds("http://"+at[4]+"/readyz", "") && responds("http://"+at[2], "") &&
+			responds("http://"+at[1]+"/v1/history?budget=api", "") && responds("http://"+at[1]+"/v1/tenants", `"refused`)
 	}))
 	return "http://" + at[1]
 }
 
-func answers(url, with string) bool {
+func responds(url, with string) bool {
 	r, _ := http.NewRequest(http.MethodGet, url, nil)
 	r.Header.Set("X-Tenant", "acme")
 	answer, err := http.DefaultClient.Do(r)
@@ -71,7 +71,7 @@ func answers(url, with string) bool {
 	return answer.StatusCode == http.StatusOK && strings.Contains(string(body), with)
 }
 
-func TestARealNodeAnswersAsTheOpenAPIDescriptionSays(t *testing.T) {
+func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 	p := openAPI(root + "/internal/model/api")
 	doc, err := openapi3.NewLoader().LoadFromData([]byte(p.text.String()))
 	must(t, err)

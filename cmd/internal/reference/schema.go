@@ -17,12 +17,12 @@ import (
 type object = map[string]any
 
 // jsonPage writes a value as a file. Keys are sorted, so the same source gives the same bytes.
-func jsonPage(value object, faults ...error) *page {
+func jsonPage(value object, errs ...error) *page {
 	p := &page{}
 	out := json.NewEncoder(&p.text)
 	out.SetEscapeHTML(false)
 	out.SetIndent("", " ")
-	p.faults = append(faults, out.Encode(value))
+	p.errs = append(errs, out.Encode(value))
 	return p
 }
 

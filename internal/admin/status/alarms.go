@@ -27,7 +27,7 @@ type alarmKey struct {
 
 // alarms lists the active alarms.
 func (v *view) alarms() (list []api.Alarm) {
-	list = []api.Alarm{{Kind: api.AlarmTwin, Words: v.twinWords()}, {Kind: api.AlarmMemory, Words: v.memoryWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
+	list = []api.Alarm{{Kind: api.AlarmDuplicateNode, Words: v.twinWords()}, {Kind: api.AlarmStaleState, Words: v.memoryWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
 	list = slices.DeleteFunc(list, func(a api.Alarm) bool { return a.Words == "" })
 	return slices.Concat(list, v.Alarms, v.clockAlarms(), v.throttledAlarms())
 }
@@ -120,7 +120,7 @@ func (b *Board) logAlarms(v *view) {
 		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
 			continue // the outbox does, with the system's error; and so does the watch of the replicas
 		}
-		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmTwin && v.Core.Twin().Yielded}
+		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Twin().Yielded}
 		at, known := b.alarmed[key]
 		if !known || v.Now-at >= alarmEvery {
 			at = v.Now

@@ -68,7 +68,7 @@ func nodeFamilies() []Family[Scrape] {
 func readAlarms(s *Scrape, add Add) {
 	kinds := []api.AlarmKind{
 		api.AlarmSplit, api.AlarmRegrouped, api.AlarmWitness,
-		api.AlarmTwin, api.AlarmClock, api.AlarmDisk, api.AlarmMemory, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
+		api.AlarmDuplicateNode, api.AlarmClock, api.AlarmDisk, api.AlarmStaleState, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
 		api.AlarmThrottled, api.AlarmUntrustedProxy, api.AlarmUnbooked, api.AlarmTeamKeys, api.AlarmFilesDiffer,
 	}
 	if len(s.Steering) > 0 {

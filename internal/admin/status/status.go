@@ -173,7 +173,7 @@ func Millis(d time.Duration) float64 { return float64(d) / float64(time.Millisec
 func Seconds(ns int64) string { return time.Duration(max(ns, 0)).Round(time.Second).String() }
 
 // Names lists the first few of them.
-func Names(names []string) string { return strings.Join(api.Few(names, 8), ", ") }
+func Names(names []string) string { return strings.Join(api.Abbreviate(names, 8), ", ") }
 
 // ReachOf puts what gossip found into the form of the admin interface.
 func ReachOf(r gossip.Reach) api.Reach {

@@ -56,14 +56,14 @@ func (g *guard) check(r *http.Request, s scope) *refusal {
 		return nil
 	}
 	tokens := g.tokens.Load()
-	if tokens.open() && !g.socket && !g.site.Knows(r.Host) {
+	if tokens.open() && !g.socket && !g.site.AllowsHost(r.Host) {
 		return &refusal{http.StatusMisdirectedRequest, "host",
 			fmt.Sprintf("this node does not answer to the host %.255q: add the name to admin.hosts and restart the node, or use its IP address or localhost", r.Host)}
 	}
 	if s == public {
 		return nil
 	}
-	if g.site.Foreign(r) {
+	if g.site.IsCrossOrigin(r) {
 		return &refusal{http.StatusForbidden, "origin", "requests made by another web site are refused; a proxy in front must pass the Host header on unchanged (nginx: proxy_set_header Host $http_host)"}
 	}
 	return tokens.authorize(r, s)

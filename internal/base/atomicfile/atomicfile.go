@@ -30,7 +30,7 @@ func Replace(files ...File) error {
 	var writers sync.WaitGroup
 	for i, f := range files {
 		writers.Go(func() {
-			written[i], errs[i] = writeBeside(f.Path+".*", 0o600, Bytes(f.Data))
+			written[i], errs[i] = writeTemp(f.Path+".*", 0o600, Bytes(f.Data))
 		})
 	}
 	writers.Wait()
@@ -64,7 +64,7 @@ func Stream(path string, write func(io.Writer) error) error {
 // StreamTo is [Stream] for a file whose name depends on its content. write returns the path to
 // replace, which must be in the same directory as the given one.
 func StreamTo(path string, write func(io.Writer) (string, error)) error {
-	written, err := writeBeside(path+".*", 0o600, func(w io.Writer) (err error) {
+	written, err := writeTemp(path+".*", 0o600, func(w io.Writer) (err error) {
 		path, err = write(w)
 		return err
 	})
@@ -93,7 +93,7 @@ func SyncDir(path string) error {
 // program that reads the whole directory skips it. After a crash of the machine the file may
 // have its old content.
 func Publish(path string, write func(io.Writer) error) error {
-	written, err := writeBeside(filepath.Join(filepath.Dir(path), ".subak-*"), 0o644, write)
+	written, err := writeTemp(filepath.Join(filepath.Dir(path), ".subak-*"), 0o644, write)
 	if err == nil {
 		err = os.Rename(written, path)
 	}
@@ -126,9 +126,9 @@ func Bytes(data []byte) func(io.Writer) error {
 	}
 }
 
-// writeBeside writes and syncs a temporary file. It returns the path even after an error,
+// writeTemp writes and syncs a temporary file. It returns the path even after an error,
 // unless no file was made.
-func writeBeside(pattern string, mode os.FileMode, write func(io.Writer) error) (path string, err error) {
+func writeTemp(pattern string, mode os.FileMode, write func(io.Writer) error) (path string, err error) {
 	out, err := os.CreateTemp(filepath.Dir(pattern), filepath.Base(pattern))
 	if err != nil {
 		return "", err

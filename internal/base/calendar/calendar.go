@@ -97,8 +97,8 @@ func (c Calendar) Window(p Period, t time.Time) (start, end time.Time) {
 	return start, end
 }
 
-// farthest is more than any zone is from UTC, in seconds.
-const farthest = 16 * 60 * 60
+// maxZoneOffset is more than any zone is from UTC, in seconds.
+const maxZoneOffset = 16 * 60 * 60
 
 // midnight returns the instant at which a date begins. time.Date does not say which instant it
 // returns where daylight saving skips midnight or repeats it.
@@ -107,8 +107,8 @@ func (c Calendar) midnight(year int, month time.Month, day int) time.Time {
 	if c.zone == nil {
 		return date
 	}
-	from := date.Unix() - farthest
-	later := sort.Search(2*farthest, func(i int) bool {
+	from := date.Unix() - maxZoneOffset
+	later := sort.Search(2*maxZoneOffset, func(i int) bool {
 		_, ahead := time.Unix(from+int64(i), 0).In(c.zone).Zone()
 		return from+int64(i+ahead) >= date.Unix()
 	})

@@ -61,7 +61,7 @@ func (b *Boot) renew() int64 {
 		if !old.counts {
 			return b.full()
 		}
-		before, t, after := b.beside(old.rate)
+		before, t, after := b.bracketedRead(old.rate)
 		n := old.follow(before, after, t)
 		if b.anchor.CompareAndSwap(old, n) {
 			// If counting starts now, it starts above t.
@@ -75,9 +75,9 @@ func (b *Boot) renew() int64 {
 	}
 }
 
-// beside makes a full reading between two values of the counter, and again where
+// bracketedRead makes a full reading between two values of the counter, and again where
 // it was preempted in between.
-func (b *Boot) beside(rate uint64) (before uint64, t int64, after uint64) {
+func (b *Boot) bracketedRead(rate uint64) (before uint64, t int64, after uint64) {
 	for range measureTries {
 		before = b.ticksInOrder()
 		t = b.full()

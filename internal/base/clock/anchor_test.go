@@ -183,7 +183,7 @@ func (m *machine) fast() *Boot {
 	return b
 }
 
-func TestBootCountsOn(t *testing.T) {
+func TestBootExtrapolatesFromTheCounter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m machine
 		b := m.fast()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestChoresThatBeginApartFallOnOneInstantAndNeverTwiceOnIt(t *testing.T) {
+func TestPeriodicTasksAlignAndNeverRunTwicePerPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for range 3000 {
 			wait := UntilBeat(time.Second)

@@ -24,14 +24,14 @@ const (
 	orders
 )
 
-// moment is a time in seconds, as read in each order.
-type moment struct {
+// parsedTime is a time in seconds, as read in each order.
+type parsedTime struct {
 	at    [orders]Number
 	valid [orders]bool
 }
 
-func certain(n Number) moment {
-	return moment{[orders]Number{n, n, n}, [orders]bool{true, true, true}}
+func unambiguous(n Number) parsedTime {
+	return parsedTime{[orders]Number{n, n, n}, [orders]bool{true, true, true}}
 }
 
 func seconds(t time.Time) Number { return Number{t.Unix(), int64(t.Nanosecond())} }
@@ -44,12 +44,12 @@ var (
 )
 
 // parseDate reads a date, a time of day or both. The form is empty for other text.
-func parseDate(text string) (moment, form) {
+func parseDate(text string) (parsedTime, form) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return certain(seconds(t)), zonedDate
+		return unambiguous(seconds(t)), zonedDate
 	}
 	if t, err := time.Parse(time.DateTime, text); err == nil {
-		return certain(seconds(t)), localDate
+		return unambiguous(seconds(t)), localDate
 	}
 	date, clock, zone := strings.ToUpper(strings.Map(plainRune, text)), "0:00", ""
 	if m := dateParts.FindStringSubmatch(date); m != nil {
@@ -58,9 +58,9 @@ func parseDate(text string) (moment, form) {
 	since, ok := sinceMidnight(clock, zone)
 	switch {
 	case !ok || text == "":
-		return moment{}, ""
+		return parsedTime{}, ""
 	case date == "":
-		return certain(seconds(time.Unix(0, 0).Add(since))), timeOfDay
+		return unambiguous(seconds(time.Unix(0, 0).Add(since))), timeOfDay
 	}
 	switch m := onDay(date, since); {
 	case m.valid == [orders]bool{}:
@@ -83,11 +83,11 @@ func sinceMidnight(clock, zone string) (time.Duration, bool) {
 	return t.Sub(time.Date(0, 1, 1, 0, 0, offset, 0, time.UTC)), clockOK && zoneOK
 }
 
-func onDay(date string, since time.Duration) (m moment) {
+func onDay(date string, since time.Duration) (m parsedTime) {
 	date = weekday.ReplaceAllString(date, "")
 	date = strings.Join(strings.FieldsFunc(date, func(r rune) bool { return strings.ContainsRune(" ,./-年月日", r) }), " ")
 	if t, ok := parseAny(date, "2006 1 2", "2 Jan 2006", "Jan 2 2006", "2 January 2006", "January 2 2006", "2 Jan 06"); ok {
-		return certain(seconds(t.Add(since)))
+		return unambiguous(seconds(t.Add(since)))
 	}
 	for order, layouts := range [orders][]string{dayFirst: {"2 1 2006", "2 1 06"}, monthFirst: {"1 2 2006", "1 2 06"}, yearFirst: {"06 01 02"}} {
 		t, ok := parseAny(date, layouts...)

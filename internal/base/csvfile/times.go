@@ -40,7 +40,7 @@ func (t *Times) Add(row Row) (id int, err error) {
 		return id, nil
 	}
 	n, err := t.numbers.Read(row, t.column)
-	m, f := certain(n), plainNumber
+	m, f := unambiguous(n), plainNumber
 	if errors.Is(err, ErrNoNumber) {
 		m, f = parseDate(text)
 	} else if err != nil {
@@ -56,7 +56,7 @@ func (t *Times) Add(row Row) (id int, err error) {
 }
 
 // admit narrows down how the column can be read, or says why a time does not fit.
-func (t *Times) admit(m moment, f form) (what, fix string) {
+func (t *Times) admit(m parsedTime, f form) (what, fix string) {
 	t.form = cmp.Or(t.form, f)
 	for order := range t.valid {
 		t.valid[order] = t.valid[order] && m.valid[order]

@@ -9,9 +9,9 @@ import (
 
 // Quote writes a cell for a message: short, and with invisible characters shown.
 func Quote(cell string) string {
-	const most = 60
-	if r := []rune(cell); len(r) > most {
-		cell = string(r[:most]) + "..."
+	const maxRunes = 60
+	if r := []rune(cell); len(r) > maxRunes {
+		cell = string(r[:maxRunes]) + "..."
 	}
 	return strconv.Quote(cell)
 }

@@ -21,8 +21,8 @@ import (
 // How many reserves a connection must leave free. Clients leave more, so that those
 // that are connected can still reach a backend.
 const (
-	ofBackend = 1
-	ofClient  = 2
+	backendReserves = 1
+	clientReserves  = 2
 )
 
 // Accept returns the next connection of l for which there is room. It closes the
@@ -30,7 +30,7 @@ const (
 func Accept(l net.Listener) (net.Conn, error) {
 	for {
 		c, err := l.Accept()
-		if s, ok := c.(syscall.Conn); !ok || roomForClient(s) {
+		if s, ok := c.(syscall.Conn); !ok || canAcceptClient(s) {
 			return c, err
 		}
 		_ = c.Close()
@@ -40,7 +40,7 @@ func Accept(l net.Listener) (net.Conn, error) {
 // DialControl is a [net.Dialer]'s Control: it fails a connection for which there is
 // no room, as the system would a little later.
 func DialControl(_, _ string, raw syscall.RawConn) error {
-	if !leaves(raw, ofBackend) {
+	if !leavesReserves(raw, backendReserves) {
 		return syscall.EMFILE
 	}
 	return nil
@@ -53,7 +53,7 @@ func Exhausted() bool {
 		return IsShortage(err)
 	}
 	defer f.Close()
-	return !roomForClient(f)
+	return !canAcceptClient(f)
 }
 
 // IsShortage reports whether err says that the process or the system has no
@@ -62,13 +62,13 @@ func IsShortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-func roomForClient(c syscall.Conn) bool {
+func canAcceptClient(c syscall.Conn) bool {
 	raw, err := c.SyscallConn()
-	return err != nil || leaves(raw, ofClient)
+	return err != nil || leavesReserves(raw, clientReserves)
 }
 
-// leaves reports whether a descriptor is below so many reserves.
-func leaves(raw syscall.RawConn, reserves uint64) bool {
+// leavesReserves reports whether a descriptor is below so many reserves.
+func leavesReserves(raw syscall.RawConn, reserves uint64) bool {
 	limit, ok := Limit(), true
 	_ = raw.Control(func(fd uintptr) { // fails only if it is closed
 		ok = uint64(fd) < limit-reserves*min(limit/8, 64)

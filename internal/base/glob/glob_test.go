@@ -8,20 +8,20 @@ import (
 	"github.com/subak-io/subak/internal/base/glob"
 )
 
-// slowly is what a pattern means, by trying every length for every star.
-func slowly(pattern, s string) bool {
+// matchByBruteForce is what a pattern means, by trying every length for every star.
+func matchByBruteForce(pattern, s string) bool {
 	switch {
 	case pattern == "":
 		return s == ""
 	case pattern[0] == '*':
 		for i := range len(s) + 1 {
-			if slowly(pattern[1:], s[i:]) {
+			if matchByBruteForce(pattern[1:], s[i:]) {
 				return true
 			}
 		}
 		return false
 	}
-	return s != "" && s[0] == pattern[0] && slowly(pattern[1:], s[1:])
+	return s != "" && s[0] == pattern[0] && matchByBruteForce(pattern[1:], s[1:])
 }
 
 func TestAPatternMatchesWhatTryingEveryLengthFinds(t *testing.T) {
@@ -29,7 +29,7 @@ func TestAPatternMatchesWhatTryingEveryLengthFinds(t *testing.T) {
 		pattern := rapid.StringMatching(`[ab/*]{1,8}`).Draw(t, "pattern")
 		s := rapid.StringMatching(`[ab/]{0,10}`).Draw(t, "string")
 		g := glob.New(pattern)
-		if got, want := g.Matches(s), slowly(pattern, s); got != want {
+		if got, want := g.Matches(s), matchByBruteForce(pattern, s); got != want {
 			t.Fatalf("%q matches %q: %v, want %v", pattern, s, got, want)
 		}
 	})

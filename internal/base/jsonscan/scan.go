@@ -185,7 +185,7 @@ type Writer interface{ Write(p []byte) }
 func (s *Scanner) Framed(status int, h http.Header) Writer {
 	switch {
 	case status == http.StatusSwitchingProtocols:
-		return &messages{to: s, lost: !strings.EqualFold(h.Get("Upgrade"), "websocket")}
+		return &messages{to: s, unsupported: !strings.EqualFold(h.Get("Upgrade"), "websocket")}
 	case hasType(h, eventsType):
 		return &events{to: s}
 	case hasType(h, framesType):

@@ -3,12 +3,12 @@ package jsonscan
 // messages passes those that the server of a WebSocket sends to a scanner (RFC 6455, 5.2). Binary
 // ones count too, because Gemini sends its JSON in those.
 type messages struct {
-	to     *Scanner
-	lost   bool // it is no WebSocket, or its frames are masked or compressed
-	inHead int  // bytes of the frame's head that were read
-	first  byte // of the head
-	longer int  // bytes of the length that are still to come
-	left   uint64
+	to          *Scanner
+	unsupported bool // it is no WebSocket, or its frames are masked or compressed
+	inHead      int  // bytes of the frame's head that were read
+	first       byte // of the head
+	longer      int  // bytes of the length that are still to come
+	left        uint64
 }
 
 const (
@@ -17,7 +17,7 @@ const (
 )
 
 func (m *messages) Write(p []byte) {
-	for len(p) > 0 && !m.lost {
+	for len(p) > 0 && !m.unsupported {
 		n := 1
 		if m.inHead < 2 || m.longer > 0 {
 			m.head(p[0])
@@ -38,11 +38,11 @@ func (m *messages) Write(p []byte) {
 func (m *messages) head(c byte) {
 	switch m.inHead++; {
 	case m.inHead == 1:
-		m.first, m.lost = c, c&reservedBits != 0
+		m.first, m.unsupported = c, c&reservedBits != 0
 	case m.inHead > 2:
 		m.left, m.longer = m.left<<8|uint64(c), m.longer-1
 	case c&maskBit != 0:
-		m.lost = true
+		m.unsupported = true
 	case c == 126:
 		m.longer = 2
 	case c == 127:

@@ -29,9 +29,9 @@ func New(hosts []string, dotless bool) *Guard {
 	return g
 }
 
-// Foreign reports whether a browser made the request for a page of another origin.
+// IsCrossOrigin reports whether a browser made the request for a page of another origin.
 // Following a link does not count.
-func (g *Guard) Foreign(r *http.Request) bool {
+func (g *Guard) IsCrossOrigin(r *http.Request) bool {
 	if g.origin.Check(r) != nil {
 		return true
 	}
@@ -42,9 +42,9 @@ func (g *Guard) Foreign(r *http.Request) bool {
 	return false
 }
 
-// Knows reports whether a Host header names this server. A page that rebinds its name to our
+// AllowsHost reports whether a Host header names this server. A page that rebinds its name to our
 // address sends that name.
-func (g *Guard) Knows(host string) bool {
+func (g *Guard) AllowsHost(host string) bool {
 	name := host
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		name = h

@@ -9,13 +9,13 @@ import (
 
 // MulDiv returns a*b/c rounded down, or most if that is less or c is 0. No argument may be
 // negative.
-func MulDiv(a, b, c, most int64) int64 {
+func MulDiv(a, b, c, limit int64) int64 {
 	hi, lo := bits.Mul64(uint64(a), uint64(b))
 	if hi >= uint64(c) {
-		return most
+		return limit
 	}
 	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, uint64(most)))
+	return int64(min(q, uint64(limit)))
 }
 
 // Earned returns the whole units that a rate, in micro-units a second, earns in some time. A rate

@@ -59,7 +59,7 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 		d.leaf(path, n, v)
 	case v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct:
 		v.Set(reflect.New(v.Type().Elem()))
-		if SetDefaults(v.Elem()); !d.switched(path, n, v) {
+		if SetDefaults(v.Elem()); !d.decodeSwitch(path, n, v) {
 			d.structure(path, n, v.Elem())
 		}
 	case v.Kind() == reflect.Struct:
@@ -73,9 +73,9 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 	}
 }
 
-// switched reads a section that is written as one word, and reports whether it is. v points to
+// decodeSwitch reads a section that is written as one word, and reports whether it is. v points to
 // its defaults.
-func (d *decoder) switched(path string, n ast.Node, v reflect.Value) bool {
+func (d *decoder) decodeSwitch(path string, n ast.Node, v reflect.Value) bool {
 	if _, ok := v.Interface().(OrSwitch); !ok {
 		return false
 	}
@@ -251,9 +251,9 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 		}
 		d.Unreadable(d.Place(path), path, bad.What, fix)
 	} else if v.Kind() != reflect.String {
-		d.doubtValue(path, text, v)
+		d.warnAmbiguousValue(path, text, v)
 	} else if !quoted {
-		d.doubtText(path, text)
+		d.warnDamagedText(path, text)
 	}
 }
 

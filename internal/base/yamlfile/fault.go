@@ -79,31 +79,31 @@ func (o Origin) Fault(field, what, fix string) Fault {
 type Report struct {
 	// Sources replaces references. Set it before Decode; without it they are refused.
 	Sources Sources
-	// Public, if set, returns a path as messages may show it, for maps whose keys are secrets.
-	Public func(path string) string
+	// RedactPath, if set, returns a path as messages may show it, for maps whose keys are secrets.
+	RedactPath func(path string) string
 	// Misplaced, if set, may return the fix for an unknown field below path.
 	Misplaced func(path, key string) (fix string)
-	// Instead is added to the fix of a file that is too large.
-	Instead string
+	// TooLargeHint is added to the fix of a file that is too large.
+	TooLargeHint string
 
-	refs     References
-	main     Origin            // stands in for fields that were written nowhere
-	origins  map[string]Origin // by field path
-	bad      map[string]bool   // fields with a mistake
-	broken   map[string]bool   // fields whose value could not be read at all
-	misspelt map[string]bool   // fields that an unknown one was probably meant to be
-	faults   Faults
-	warnings []string
-	start    string // fix of an empty file
+	refs         References
+	main         Origin            // stands in for fields that were written nowhere
+	origins      map[string]Origin // by field path
+	bad          map[string]bool   // fields with a mistake
+	broken       map[string]bool   // fields whose value could not be read at all
+	misspelt     map[string]bool   // fields that an unknown one was probably meant to be
+	faults       Faults
+	warnings     []string
+	emptyFileFix string // fix of an empty file
 }
 
 // New begins a report about the file main, which stands in for fields that were
 // written nowhere. start is the fix of an empty file.
 func New(main, start string) *Report {
 	return &Report{
-		main: Origin{File: main, Line: 1}, start: start, origins: map[string]Origin{},
+		main: Origin{File: main, Line: 1}, emptyFileFix: start, origins: map[string]Origin{},
 		bad: map[string]bool{}, broken: map[string]bool{}, misspelt: map[string]bool{},
-		refs: References{map[string]referring{}, map[string]string{}},
+		refs: References{map[string]referencedValue{}, map[string]string{}},
 	}
 }
 
@@ -132,29 +132,29 @@ func (r *Report) Written() []string { return slices.Sorted(maps.Keys(r.origins))
 // Override notes that the value of path comes from another place than before.
 func (r *Report) Override(path string, from Origin) {
 	r.origins[path] = from
-	maps.DeleteFunc(r.refs.fields, func(at string, _ referring) bool { return at == path || strings.HasPrefix(at, path+"[") })
+	maps.DeleteFunc(r.refs.fields, func(at string, _ referencedValue) bool { return at == path || strings.HasPrefix(at, path+"[") })
 }
 
 // forget drops the fields below prefix, which a later file has replaced.
 func (r *Report) forget(prefix string) {
 	maps.DeleteFunc(r.origins, func(path string, _ Origin) bool { return strings.HasPrefix(path, prefix) })
-	maps.DeleteFunc(r.refs.fields, func(path string, _ referring) bool { return strings.HasPrefix(path, prefix) })
+	maps.DeleteFunc(r.refs.fields, func(path string, _ referencedValue) bool { return strings.HasPrefix(path, prefix) })
 }
 
 // parent cuts the last part off a path: a.b[1] gives a.b, that gives a.
 func parent(path string) string { return path[:max(0, strings.LastIndexAny(path, ".["))] }
 
-func (r *Report) public(path string) string {
-	if r.Public == nil {
+func (r *Report) redactPath(path string) string {
+	if r.RedactPath == nil {
 		return path
 	}
-	return r.Public(path)
+	return r.RedactPath(path)
 }
 
 // Unreadable reports a value that could not be read. Later checks of it and of
 // what belongs inside it stay silent: one mistake gives one message.
 func (r *Report) Unreadable(at Origin, path, what, fix string) {
-	r.faults = append(r.faults, at.Fault(r.public(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
+	r.faults = append(r.faults, at.Fault(r.redactPath(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 	r.bad[path] = true
 	r.broken[path] = true
 }
@@ -168,13 +168,13 @@ func (r *Report) Fault(path, what, fix string) {
 		}
 	}
 	if !r.bad[path] {
-		r.faults = append(r.faults, r.Place(path).Fault(r.public(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
+		r.faults = append(r.faults, r.Place(path).Fault(r.redactPath(path), r.refs.Hide(path, what), r.refs.Hide(path, fix)))
 		r.bad[path] = true
 	}
 }
 
-// DoubtNumber records the [NumberWarning] of a value, if it has one.
-func (r *Report) DoubtNumber(path, text string) {
+// WarnAmbiguousNumber records the [NumberWarning] of a value, if it has one.
+func (r *Report) WarnAmbiguousNumber(path, text string) {
 	if w := NumberWarning(text); w != "" {
 		r.Warn(path, w)
 	}
@@ -182,7 +182,7 @@ func (r *Report) DoubtNumber(path, text string) {
 
 // Warn reports a value that is valid, but may not do what its writer meant.
 func (r *Report) Warn(path, what string) {
-	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, r.public(path), r.refs.Hide(path, what)))
+	r.warnings = append(r.warnings, fmt.Sprintf("%s: %s: %s", r.Place(path).Fault(path, "", "").Place, r.redactPath(path), r.refs.Hide(path, what)))
 }
 
 // Warnings are about values that were read, but may not be what the writer meant.

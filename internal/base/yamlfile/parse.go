@@ -40,7 +40,7 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 	if bad, ok := errors.AsType[*textfile.Error](err); ok {
 		return nil, refuse(top, bad.What, bad.Fix)
 	}
-	if at, why := tooMuch(data); why != "" {
+	if at, why := checkLineLimits(data); why != "" {
 		return nil, refuse(Origin{File: d.file, Line: at}, why, "split or shorten it")
 	}
 	defer func() { // a file that makes the library panic must not stop a running node
@@ -49,8 +49,8 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 		}
 	}()
 	tokens := scan(plainSpaces(string(data)))
-	if at, why := tooBig(tokens); why != "" {
-		return nil, refuse(d.origin(at), why, "write it flatter and shorter"+d.Instead)
+	if at, why := checkStructureLimits(tokens); why != "" {
+		return nil, refuse(d.origin(at), why, "write it flatter and shorter"+d.TooLargeHint)
 	}
 	if at := tooManyEmpty(tokens); at != nil {
 		return nil, refuse(d.origin(at), fmt.Sprintf("this field and more than %d others have no value", maxEmpty), "write their values or remove them")
@@ -68,10 +68,10 @@ func (d *decoder) parse(data []byte) (root ast.Node, ok bool) {
 		return nil, refuse(top, "several YAML documents in one file", "remove the --- lines and what belongs to other files")
 	}
 	if len(file.Docs) == 0 && slices.ContainsFunc(tokens, isComment) {
-		return nil, refuse(top, "the file has only comments", "uncomment and edit the settings that you need, or "+d.start)
+		return nil, refuse(top, "the file has only comments", "uncomment and edit the settings that you need, or "+d.emptyFileFix)
 	}
 	if len(file.Docs) == 0 {
-		return nil, refuse(top, "the file is empty", d.start)
+		return nil, refuse(top, "the file is empty", d.emptyFileFix)
 	}
 	return file.Docs[0].Body, true
 }
@@ -99,8 +99,8 @@ func (d *decoder) syntax(err error, data []byte) {
 	d.bad[""] = true
 }
 
-// tooMuch says why data is beyond the bounds, and on which line.
-func tooMuch(data []byte) (line int, why string) {
+// checkLineLimits says why data is beyond the bounds, and on which line.
+func checkLineLimits(data []byte) (line int, why string) {
 	isJSON := json.Valid(data) // programs write it on one line
 	for text := range strings.Lines(string(data)) {
 		switch line++; {
@@ -113,10 +113,10 @@ func tooMuch(data []byte) (line int, why string) {
 	return 0, ""
 }
 
-// tooBig finds what only an attack or an accident produces, before the parser
+// checkStructureLimits finds what only an attack or an accident produces, before the parser
 // sees it: deep nesting, which it follows by recursion, and mappings of
 // thousands of keys, on which it spends quadratic time.
-func tooBig(tokens token.Tokens) (at *token.Token, why string) {
+func checkStructureLimits(tokens token.Tokens) (at *token.Token, why string) {
 	var open [maxNesting + 2]int // keys so far of the mapping at each depth of brackets
 	// nested has every block around a token, and blocks only the mappings. (The scanner's own
 	// level of indentation grows with every return over two levels.)

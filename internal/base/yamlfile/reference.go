@@ -37,12 +37,12 @@ type Sources struct {
 
 // References are the values of a file that came from outside it. Any of them may be a secret.
 type References struct {
-	fields map[string]referring // by path
-	texts  map[string]string    // by source
+	fields map[string]referencedValue // by path
+	texts  map[string]string          // by source
 }
 
-// referring is a value with references.
-type referring struct {
+// referencedValue is a value with references.
+type referencedValue struct {
 	written string
 	sources []string
 }
@@ -76,7 +76,7 @@ func (d *decoder) expand(path, written string) (text string, refers, ok bool) {
 		d.Unreadable(d.Place(path), path, bad.What, bad.Fix)
 	}
 	if sources != nil {
-		d.refs.fields[path] = referring{written, sources}
+		d.refs.fields[path] = referencedValue{written, sources}
 	} else if m := otherReference.FindStringSubmatch(written); m != nil && !opening.MatchString(written) {
 		d.Warn(path, fmt.Sprintf("%s is not replaced; for a variable write ${env:%s}", m[0], m[1]))
 	}

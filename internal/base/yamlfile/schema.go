@@ -25,9 +25,9 @@ type OneOrList interface{ OneOrList() }
 // none. Its field is a pointer.
 type OrSwitch interface{ OrSwitch() }
 
-// Doubter is a value that people may write with another meaning in mind. Doubt returns a
+// Warner is a value that people may write with another meaning in mind. Doubt returns a
 // warning about the text that it was read from, or "".
-type Doubter interface{ Doubt(text string) string }
+type Warner interface{ Warning(text string) string }
 
 // IsLeaf reports whether values of t are written as one text.
 func IsLeaf(t reflect.Type) bool {

@@ -50,8 +50,8 @@ func unknownField(key string, names []string) (what, fix string) {
 	return "unknown field", Suggestion(key, names)
 }
 
-// doubtText warns about an unquoted text that was probably damaged by copying.
-func (r *Report) doubtText(path, text string) {
+// warnDamagedText warns about an unquoted text that was probably damaged by copying.
+func (r *Report) warnDamagedText(path, text string) {
 	if first, _ := utf8.DecodeRuneInString(text); strings.ContainsRune("“„‘", first) {
 		r.Warn(path, fmt.Sprintf(`the curly quotes of %s count as part of the value; use straight quotes (")`, text))
 	} else if c, ok := invisible(text); ok {
@@ -61,11 +61,11 @@ func (r *Report) doubtText(path, text string) {
 	}
 }
 
-// doubtValue warns about a value that may have been meant differently.
-func (r *Report) doubtValue(path, text string, v reflect.Value) {
-	r.DoubtNumber(path, text)
-	if d, ok := v.Interface().(Doubter); ok && d.Doubt(text) != "" {
-		r.Warn(path, d.Doubt(text))
+// warnAmbiguousValue warns about a value that may have been meant differently.
+func (r *Report) warnAmbiguousValue(path, text string, v reflect.Value) {
+	r.WarnAmbiguousNumber(path, text)
+	if d, ok := v.Interface().(Warner); ok && d.Warning(text) != "" {
+		r.Warn(path, d.Warning(text))
 	}
 }
 

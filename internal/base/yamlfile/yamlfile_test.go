@@ -18,7 +18,7 @@ func TestDurationsNeedAUnit(t *testing.T) {
 	}
 }
 
-func TestNearestNamesAreSlipsOfTheFingerOnly(t *testing.T) {
+func TestNearestMatchesOnlyTypos(t *testing.T) {
 	known := []string{"cluster", "nodes", "budgets", "mode"}
 	for word, want := range map[string]string{"clutser": "cluster", "Nodes": "nodes", "node": "nodes", "budget": "budgets", "elephant": "", "": ""} {
 		if got := Nearest(word, known); got != want {

@@ -54,7 +54,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		return p, ErrNothingToChange
 	}
 	present := content == c.lineage.cur.Content || content == top.Content
-	if ch.Document != nil && !ch.Revert && !present && (top.Was(content) || c.lineage.cur.Was(content)) {
+	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content)) {
 		return p, ErrOlder
 	}
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary}

@@ -84,7 +84,7 @@ func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace
 		pace = pace.Refilling()
 	}
 	// Tokens that move would pass the cap of a class at one node.
-	if size.Joint && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
+	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
 		pace = pace.Joined()
 	}
 	return largestCost, pace

@@ -119,7 +119,7 @@ func (s *Set) Alarms(now int64) []api.Alarm {
 		}
 		if names := p.differing(); len(names) > 0 {
 			backends = append(backends, fmt.Sprintf("listener %s has other backends or capacities on %s; fix: give them the same names and capacities in every node's file",
-				p.Name, strings.Join(api.Few(names, 4), ", ")))
+				p.Name, strings.Join(api.Abbreviate(names, 4), ", ")))
 		}
 		if p.refusing.active(now) || p.shedding() {
 			capacity = append(capacity, fmt.Sprintf("listener %s refuses requests because its healthy backends can take only %s; fix: repair or add backends, or lower the limit",

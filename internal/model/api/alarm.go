@@ -14,10 +14,10 @@ type AlarmKind string
 
 // The kinds of alarm.
 const (
-	AlarmTwin   AlarmKind = "twin"   // another process uses this node's name
-	AlarmClock  AlarmKind = "clock"  // a peer's clock drifts by more than protocol.eps
-	AlarmDisk   AlarmKind = "disk"   // the durable state cannot be saved
-	AlarmMemory AlarmKind = "memory" // the durable state was an old copy
+	AlarmDuplicateNode AlarmKind = "twin"   // another process uses this node's name
+	AlarmClock         AlarmKind = "clock"  // a peer's clock drifts by more than protocol.eps
+	AlarmDisk          AlarmKind = "disk"   // the durable state cannot be saved
+	AlarmStaleState    AlarmKind = "memory" // the durable state was an old copy
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 

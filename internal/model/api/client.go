@@ -271,10 +271,10 @@ func message(body io.Reader) string {
 
 // paragraph applies printable to each line: a file's errors come one per line.
 func paragraph(s string) string {
-	const most = 50
+	const limit = 50
 	lines := strings.Split(s, "\n")
-	if len(lines) > most {
-		lines = append(lines[:most], fmt.Sprintf("... and %d more lines", len(lines)-most))
+	if len(lines) > limit {
+		lines = append(lines[:limit], fmt.Sprintf("... and %d more lines", len(lines)-limit))
 	}
 	for i := range lines {
 		lines[i] = printable(lines[i])
@@ -284,15 +284,15 @@ func paragraph(s string) string {
 
 // printable shortens untrusted text and strips terminal control characters.
 func printable(s string) string {
-	const most = 1000 // a reason for not being ready ends with its remedy
+	const limit = 1000 // a reason for not being ready ends with its remedy
 	clean := strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return -1
 		}
 		return r
 	}, strings.ToValidUTF8(s, "?"))
-	if len(clean) > most {
-		clean = strings.ToValidUTF8(clean[:most], "") + "..."
+	if len(clean) > limit {
+		clean = strings.ToValidUTF8(clean[:limit], "") + "..."
 	}
 	return clean
 }

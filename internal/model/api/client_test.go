@@ -92,7 +92,7 @@ func TestAUnixSocketWorksLikeAPort(t *testing.T) {
 	}
 }
 
-func TestARefusalCarriesStatusAndTheNodesWords(t *testing.T) {
+func TestARefusalCarriesStatusAndMessage(t *testing.T) {
 	cases := []struct{ name, body, want string }{
 		{"json", `{"error":"token missing"}`, "token missing"},
 		{"text", "go away\nnow", "go away"},
@@ -114,7 +114,7 @@ func TestARefusalCarriesStatusAndTheNodesWords(t *testing.T) {
 	}
 }
 
-func TestNoAnswerIsUnreachable(t *testing.T) {
+func TestNoResponseIsUnreachable(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestAWrongServerIsGarbledAndARedirectIsNotFollowed(t *testing.T) {
 	}
 }
 
-func TestAnEndlessAnswerIsCutOff(t *testing.T) {
+func TestAnEndlessResponseIsCutOff(t *testing.T) {
 	c := dial(t, "", func(w http.ResponseWriter, _ *http.Request) {
 		block := []byte(`"` + strings.Repeat("x", 1<<20))
 		for {

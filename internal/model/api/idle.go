@@ -87,7 +87,7 @@ func (i *Idle) Describe(unit string, now time.Time) {
 }
 
 func (i *Idle) describe(what, state, fix, unit string, now time.Time) {
-	verb, who := "is", strings.Join(Few(i.Nodes, 8), ", ")
+	verb, who := "is", strings.Join(Abbreviate(i.Nodes, 8), ", ")
 	if len(i.Nodes) > 1 {
 		verb = "are"
 	}

@@ -128,7 +128,7 @@ func (b *Budget) shorten(advised bool) {
 	b.Classes = nil
 	if b.Takeover != nil {
 		t := *b.Takeover
-		t.Portions, t.Words, b.Takeover = nil, Few(t.Words, 3), &t
+		t.Portions, t.Words, b.Takeover = nil, Abbreviate(t.Words, 3), &t
 	}
 	if advised {
 		b.Idle = slices.Clone(b.Idle)

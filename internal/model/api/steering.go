@@ -17,7 +17,7 @@ func AlarmOf(kind AlarmKind, problems []string) []Alarm {
 	if len(problems) == 0 {
 		return nil
 	}
-	return []Alarm{{Kind: kind, Words: strings.Join(Few(problems, 5), ". Also, ")}}
+	return []Alarm{{Kind: kind, Words: strings.Join(Abbreviate(problems, 5), ". Also, ")}}
 }
 
 // Steering is one node's view of where all nodes send their requests.

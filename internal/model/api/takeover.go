@@ -52,7 +52,7 @@ func (t *Takeover) Describe(unit string) {
 	for i, p := range t.Portions {
 		users, sum = append(users, p.To+" "+RateWords(p.Amount, unit)), sum+p.Amount
 		if i+1 == len(t.Portions) || t.Portions[i+1].From != p.From {
-			t.Words = append(t.Words, fmt.Sprintf("%s of the base of %s is taken over: %s", RateWords(sum, unit), p.From, strings.Join(Few(users, 5), ", ")))
+			t.Words = append(t.Words, fmt.Sprintf("%s of the base of %s is taken over: %s", RateWords(sum, unit), p.From, strings.Join(Abbreviate(users, 5), ", ")))
 			users, sum = nil, 0
 		}
 	}
@@ -90,6 +90,6 @@ func (s *Status) NoteTakeover() {
 		if m.Note == "" {
 			lead = "back, but still"
 		}
-		m.Note = lead + " taken over by " + strings.Join(Few(m.TakenOverBy, 3), ", ")
+		m.Note = lead + " taken over by " + strings.Join(Abbreviate(m.TakenOverBy, 3), ", ")
 	}
 }

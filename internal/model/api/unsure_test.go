@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAChangeWithoutAnAnswerIsNotSaidToHaveFailed(t *testing.T) {
+func TestAChangeWithoutAResponseIsNotReportedAsFailed(t *testing.T) {
 	c := dial(t, "", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	_, changed := c.Change(t.Context(), ChangeRequest{})
 	_, asked := c.Status(t.Context())

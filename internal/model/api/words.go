@@ -72,10 +72,10 @@ func TimeWords(t, now time.Time) string {
 	return t.UTC().Format("15:04 MST")
 }
 
-// Few returns the first items of a list, and then how many more there are.
-func Few(items []string, most int) []string {
-	if len(items) <= most {
+// Abbreviate returns the first items of a list, and then how many more there are.
+func Abbreviate(items []string, limit int) []string {
+	if len(items) <= limit {
 		return items
 	}
-	return append(items[:most:most], fmt.Sprintf("and %d more", len(items)-most))
+	return append(items[:limit:limit], fmt.Sprintf("and %d more", len(items)-limit))
 }

@@ -15,7 +15,7 @@ import (
 // The hash of the annex is the last entry of the record's history, where they take it for the
 // content of an ancestor. So the id covers the annex too. The first epoch of a list has no
 // history, and so no annex: its id is the same in every version.
-type annex struct {
+type extension struct {
 	Sizes Sizes `json:"sizes"`
 }
 
@@ -24,16 +24,16 @@ func (c *content) seal() (plain []byte, err error) {
 	if c.Document.Sizes == nil {
 		return nil, nil
 	}
-	if plain, err = json.Marshal(annex{c.Document.Sizes}); err != nil {
+	if plain, err = json.Marshal(extension{c.Document.Sizes}); err != nil {
 		return nil, fmt.Errorf("epoch: encode: %w", err)
 	}
 	c.History, c.sealed = append(slices.Clip(c.History[:min(len(c.History), HistoryMax-1)]), hashOf(plain)), true
 	return plain, nil
 }
 
-// readAnnex reads what follows the record in a body. It skips unknown fields, so that a later
+// readExtension reads what follows the record in a body. It skips unknown fields, so that a later
 // version can add some.
-func (c *content) readAnnex(rest *bytes.Reader) error {
+func (c *content) readExtension(rest *bytes.Reader) error {
 	if rest.Len() == 0 {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (c *content) readAnnex(rest *bytes.Reader) error {
 	if len(c.History) < 2 || c.History[len(c.History)-1] != hashOf(plain) {
 		return errors.New("epoch: the annex is not the one that the record names")
 	}
-	var a annex
+	var a extension
 	if err := json.Unmarshal(plain, &a); err != nil {
 		return fmt.Errorf("epoch: decode the annex: %w", err)
 	}

@@ -16,7 +16,7 @@ func sizedThree(s Size) *Document {
 }
 
 // split returns the part of a body that released versions read, and the annex.
-func split(t *testing.T, body []byte) (record, annex []byte) {
+func split(t *testing.T, body []byte) (record, extension []byte) {
 	rest := bytes.NewReader(body[1:])
 	if _, err := inflate(rest); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestSizesComeBackFromTheBodyAndArePartOfTheIDOnly(t *testing.T) {
 	}
 }
 
-func TestAFullHistoryHasRoomForTheHashOfTheAnnex(t *testing.T) {
+func TestAFullHistoryKeepsTheExtensionHash(t *testing.T) {
 	dir := ledger.NewDirectory()
 	r := rootRecord(t, three(), dir)
 	for i := range int64(HistoryMax + 2) {
@@ -66,16 +66,16 @@ func TestAFullHistoryHasRoomForTheHashOfTheAnnex(t *testing.T) {
 	}
 }
 
-func TestAnAnnexThatTheRecordDoesNotNameIsRefused(t *testing.T) {
+func TestAnExtensionWithTheWrongHashIsRefused(t *testing.T) {
 	dir := ledger.NewDirectory()
 	root := rootRecord(t, three(), dir)
 	minute := child(t, root, Edit{Document: sizedThree(Size{Period: time.Minute})}, dir)
 	_, other := split(t, child(t, root, Edit{Document: sizedThree(Size{Period: time.Hour})}, dir).Epoch.Body)
 	for _, r := range []*Record{root, minute} {
 		record, _ := split(t, r.Epoch.Body)
-		for _, annex := range [][]byte{other, other[:len(other)/2], {0xff}} {
-			if _, err := Decode(r.Epoch.ID, append(record, annex...), dir); err == nil {
-				t.Errorf("%v was read with the annex %x", r.Epoch.ID, annex)
+		for _, extension := range [][]byte{other, other[:len(other)/2], {0xff}} {
+			if _, err := Decode(r.Epoch.ID, append(record, extension...), dir); err == nil {
+				t.Errorf("%v was read with the annex %x", r.Epoch.ID, extension)
 			}
 		}
 	}

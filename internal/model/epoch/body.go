@@ -56,7 +56,7 @@ type forced struct {
 
 // pack turns a record into its body and its hash.
 func (c *content) pack() (body []byte, hash uint64, err error) {
-	annex, err := c.seal()
+	extension, err := c.seal()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -69,8 +69,8 @@ func (c *content) pack() (body []byte, hash uint64, err error) {
 	}
 	var b bytes.Buffer
 	b.WriteByte(format)
-	if err = deflate(&b, plain); err == nil && annex != nil {
-		err = deflate(&b, annex)
+	if err = deflate(&b, plain); err == nil && extension != nil {
+		err = deflate(&b, extension)
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("epoch: encode: %w", err)
@@ -124,7 +124,7 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	if c.Version != id.Version {
 		return nil, fmt.Errorf("epoch: version %d in a body named %v", c.Version, id)
 	}
-	return c, c.readAnnex(rest)
+	return c, c.readExtension(rest)
 }
 
 // newerOr is ErrNewer if plain says that it is of a later format, else err.

@@ -36,9 +36,9 @@ func (d Difference) String() string {
 	return d.Subject + ": " + d.What + " " + d.Before + " -> " + d.After
 }
 
-// BesideFile words a difference from the epoch in force to a file that is not applied. Nothing has
+// DescribeAgainstFile words a difference from the epoch in force to a file that is not applied. Nothing has
 // been added or removed then, so it says where each thing is.
-func (d Difference) BesideFile() string {
+func (d Difference) DescribeAgainstFile() string {
 	whole := d.Subject + ": " + d.What
 	// What is a verb, or a part of the subject and a verb, as in "class low removed".
 	removed, wasRemoved := strings.CutSuffix(whole, " removed")

@@ -153,7 +153,7 @@ func decodeAny(plain []byte) (*Record, error) {
 	return Decode(ledger.EpochID{Version: head.Version, Hash: hashOf(plain)}, b.Bytes(), ledger.NewDirectory())
 }
 
-func TestDocumentsThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidDocumentsAreRefused(t *testing.T) {
 	for what, change := range map[string]func(*Document){
 		"no nodes":            func(d *Document) { d.Nodes = nil },
 		"nameless node":       func(d *Document) { d.Nodes[0].Name = "" },

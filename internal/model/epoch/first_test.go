@@ -18,7 +18,7 @@ func TestAFoundedLineageHasItsNonceAndItsPredecessorsHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := Decode(made.Epoch.ID, made.Epoch.Body, ledger.NewDirectory())
-	if err != nil || r.Epoch.Root != 7 || !r.IsRoot() || r.Epoch.ID.Version != 1 || !r.Was(first.Content) {
+	if err != nil || r.Epoch.Root != 7 || !r.IsRoot() || r.Epoch.ID.Version != 1 || !r.HadContent(first.Content) {
 		t.Fatalf("got %+v, %v", r, err)
 	}
 	if other, _ := Found(scaled(2001), 8, former, dir); other.Epoch.ID == r.Epoch.ID {

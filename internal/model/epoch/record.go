@@ -41,8 +41,8 @@ func (r *Record) Same(o *Record) bool {
 	return r.Content == o.Content && maps.Equal(r.Doc.Sizes, o.Doc.Sizes)
 }
 
-// Was reports whether an ancestor of the epoch had this content.
-func (r *Record) Was(content uint64) bool { return slices.Contains(r.History, content) }
+// HadContent reports whether an ancestor of the epoch had this content.
+func (r *Record) HadContent(content uint64) bool { return slices.Contains(r.History, content) }
 
 // ContentOf returns the hash of a document's content; it sorts d canonically.
 func ContentOf(d *Document) (uint64, error) {
@@ -149,7 +149,7 @@ func Decode(id ledger.EpochID, body []byte, dir *ledger.Directory) (*Record, err
 	if err != nil {
 		return nil, err
 	}
-	if err := c.bound(dir); err != nil {
+	if err := c.checkNameLimits(dir); err != nil {
 		return nil, err
 	}
 	return build(c, id, body, dir)
@@ -164,8 +164,8 @@ func Load(s *ledger.Stored, dir *ledger.Directory) (*Record, error) {
 	return r, nil
 }
 
-// bound refuses a body that would make the directory grow without end.
-func (c *content) bound(dir *ledger.Directory) error {
+// checkNameLimits refuses a body that would make the directory grow without end.
+func (c *content) checkNameLimits(dir *ledger.Directory) error {
 	if len(c.Document.Nodes) > NodesMax || len(c.ParentRoster) > NodesMax || len(c.Forced) > NodesMax {
 		return fmt.Errorf("epoch: more than %d nodes", NodesMax)
 	}
@@ -262,12 +262,12 @@ func build(c *content, id ledger.EpochID, body []byte, dir *ledger.Directory) (*
 			e.Budgets[i].Takeover, e.Budgets[i].SoftPPM = true, *b.TakeoverPPM
 		}
 	}
-	c.number(e, dir)
+	c.internNames(e, dir)
 	return &Record{Epoch: e, Doc: d, Content: hash, History: c.ancestors(), Canary: c.Canary, encoded: c}, nil
 }
 
-// number adds the record's names to the directory. It runs last, as that cannot be undone.
-func (c *content) number(e *ledger.Epoch, dir *ledger.Directory) {
+// internNames adds the record's names to the directory. It runs last, as that cannot be undone.
+func (c *content) internNames(e *ledger.Epoch, dir *ledger.Directory) {
 	for _, n := range c.Document.Nodes {
 		e.Roster = append(e.Roster, ledger.Member{ID: dir.Intern(n.Name), Weight: n.Weight})
 	}

@@ -78,7 +78,7 @@ func TestAChildComesBackFromItsBodyAlone(t *testing.T) {
 	if !slices.Equal(names, []string{"ams", "fra", "sin"}) || !slices.Equal(got.ParentRoster(), names) {
 		t.Errorf("parent's roster %v", names)
 	}
-	if got.Content != c.Content || !got.Was(r.Content) || got.Was(got.Content) {
+	if got.Content != c.Content || !got.HadContent(r.Content) || got.HadContent(got.Content) {
 		t.Errorf("content %x, history %x", got.Content, got.History)
 	}
 	if err := e.Validate(other); err != nil {
@@ -125,7 +125,7 @@ func TestTheSameEditMakesTheSameEpochAnywhere(t *testing.T) {
 	})
 }
 
-func TestEverythingInARecordIsPartOfItsName(t *testing.T) {
+func TestEveryFieldOfARecordAffectsItsID(t *testing.T) {
 	dir := ledger.NewDirectory()
 	r := rootRecord(t, three(), dir)
 	seen := map[ledger.EpochID]string{}
@@ -160,7 +160,7 @@ func TestASiblingIsWhatTheParentWouldMakeAboveIt(t *testing.T) {
 	if want := child(t, r, Edit{Document: scaled(80), Above: 2}, dir); again.Epoch.ID != want.Epoch.ID {
 		t.Errorf("%v, want %v", again.Epoch.ID, want.Epoch.ID)
 	}
-	if !lost.Epoch.ID.Less(again.Epoch.ID) || again.Was(lost.Content) {
+	if !lost.Epoch.ID.Less(again.Epoch.ID) || again.HadContent(lost.Content) {
 		t.Error("it does not win, or takes the lost content for an ancestor's")
 	}
 	if _, err := r.Sibling(Edit{Document: scaled(80)}, dir); err == nil {
@@ -177,13 +177,13 @@ func TestTheHistoryIsBounded(t *testing.T) {
 		if want := min(i+1, HistoryMax); len(r.History) != want {
 			t.Fatalf("%d contents after %d changes", len(r.History), i+1)
 		}
-		if was := r.Was(first.Content); was != (i < HistoryMax) {
+		if was := r.HadContent(first.Content); was != (i < HistoryMax) {
 			t.Fatalf("after %d changes the first content is remembered: %v", i+1, was)
 		}
 	}
 }
 
-func TestRecordsThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidRecordsAreRefused(t *testing.T) {
 	dir := ledger.NewDirectory()
 	r := rootRecord(t, three(), dir)
 	good := child(t, r, Edit{Document: scaled(70).Without(func(n string) bool { return n == "sin" }), Forced: map[string]uint64{"sin": 3}, Canary: "fra"}, dir)
@@ -351,7 +351,7 @@ func TestDifferencesAreToldInWords(t *testing.T) {
 		11: "budget origin: class low (40.000002/s) is in the cluster but not in the file",
 		13: "budget zulu (70/s) is in the file but not in the cluster",
 	} {
-		if got := Diff(old, fresh)[i].BesideFile(); got != want {
+		if got := Diff(old, fresh)[i].DescribeAgainstFile(); got != want {
 			t.Errorf("beside a file: got %q, want %q", got, want)
 		}
 	}

@@ -23,9 +23,9 @@ type Size struct {
 	// Written marks a tenant's limit that was written as high as its budget's. A tenant that has
 	// only allowances has the same record.
 	Written bool `json:"written,omitempty"`
-	// Joint marks a budget whose buckets together store about a period, and pass tokens to each
+	// SharedBucket marks a budget whose buckets together store about a period, and pass tokens to each
 	// other. It counts only with a Period and the default burst.
-	Joint bool `json:"joint,omitempty"`
+	SharedBucket bool `json:"joint,omitempty"`
 	// Adapt lowers the rate, and with it the depth, to what the origin takes.
 	Adapt Adapt `json:"adapt,omitzero"`
 }
@@ -33,7 +33,7 @@ type Size struct {
 // Raised returns s with costs that are at least those of least.
 func (s Size) Raised(least Size) Size {
 	s.Typical, s.Largest = max(s.Typical, least.Typical), max(s.Largest, least.Largest)
-	s.Joint = s.Joint || least.Joint
+	s.SharedBucket = s.SharedBucket || least.SharedBucket
 	return s
 }
 
@@ -64,7 +64,7 @@ func (s Sizes) Reloaded(former, inForce Sizes) Sizes {
 		if size.Largest == former[name].Largest {
 			size.Largest = 0
 		}
-		size.Joint = size.Joint && !former[name].Joint
+		size.SharedBucket = size.SharedBucket && !former[name].SharedBucket
 		others[name] = size
 	}
 	return s.Raised(others)
@@ -163,7 +163,7 @@ func (c *comparison) size(a, b Size, defaultBurst bool) {
 		c.note("default burst", enforce.DefaultBurstFor(a.Period).String(), enforce.DefaultBurstFor(b.Period).String())
 	}
 	c.note("adapt", a.Adapt.String(), b.Adapt.String())
-	c.note("joint bucket", yes(a.Joint), yes(b.Joint))
+	c.note("joint bucket", yes(a.SharedBucket), yes(b.SharedBucket))
 	c.cost("typical cost", a.Typical, b.Typical)
 	c.cost("largest cost", cmp.Or(a.Largest, 1), cmp.Or(b.Largest, 1))
 }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func reopen(t rapid.TB, d *Dir) (again *Dir, got memory, found bool, err error) {
+func reopen(t rapid.TB, d *Dir) (again *Dir, got testState, found bool, err error) {
 	t.Helper()
 	_ = d.Close()
 	if again, err = Open(d.path, d.cluster, d.node); err != nil {
@@ -35,7 +35,7 @@ func TestRuleSaveFirst_TheSpareIsNeverOlderThanWhatWasPromised(t *testing.T) {
 		must(err)
 		defer func() { _ = d.Close() }()
 		var promised, last uint64
-		save := func() { last++; must(d.Save(memory{Epoch: last})) }
+		save := func() { last++; must(d.Save(testState{Epoch: last})) }
 		save()
 		promised = last
 		for range 6 {
@@ -62,7 +62,7 @@ func TestRuleSaveFirst_TheSpareIsNeverOlderThanWhatWasPromised(t *testing.T) {
 				}
 				must(os.Remove(swept[0]))
 			}
-			var got memory
+			var got testState
 			if d, got, _, err = reopen(t, d); err != nil || got.Epoch < promised || d.Fault().Lost {
 				t.Fatalf("found %d, %v, %+v after promising %d", got.Epoch, err, d.Fault(), promised)
 			}
@@ -71,7 +71,7 @@ func TestRuleSaveFirst_TheSpareIsNeverOlderThanWhatWasPromised(t *testing.T) {
 	})
 }
 
-func TestALossIsToldFromAFirstStart(t *testing.T) {
+func TestALossIsDistinguishedFromAFirstStart(t *testing.T) {
 	tear := func(path string) error { return os.Truncate(path, 0) }
 	keep := func(string) error { return nil }
 	for name, c := range map[string]struct {
@@ -89,7 +89,7 @@ func TestALossIsToldFromAFirstStart(t *testing.T) {
 		if d.Fault() != (Fault{}) {
 			t.Errorf("a first start has the fault %v", d.Fault())
 		}
-		if err := errors.Join(d.Save(memory{Epoch: 7}), c.file(d.file(fileName)), c.spare(d.file(spareName))); err != nil {
+		if err := errors.Join(d.Save(testState{Epoch: 7}), c.file(d.file(fileName)), c.spare(d.file(spareName))); err != nil {
 			t.Fatal(err)
 		}
 		d, _, found, err := reopen(t, d)
@@ -107,7 +107,7 @@ func BenchmarkSave(b *testing.B) {
 	}
 	defer d.Close()
 	for b.Loop() {
-		if err := d.Save(memory{Lent: make([]string, 1000)}); err != nil {
+		if err := d.Save(testState{Lent: make([]string, 1000)}); err != nil {
 			b.Fatal(err)
 		}
 	}

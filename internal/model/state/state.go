@@ -134,7 +134,7 @@ func (d *Dir) Load(v any) (bool, error) {
 		d.fault = Fault{Err: err}
 		good, other = other, good
 		if raw, err = d.read(good); damaged(err) {
-			return false, d.lose(d.fault.Err, err)
+			return false, d.recordLoss(d.fault.Err, err)
 		}
 	}
 	if err != nil {
@@ -142,11 +142,11 @@ func (d *Dir) Load(v any) (bool, error) {
 	}
 	_, payload, _ := bytes.Cut(raw, []byte("\n"))
 	if err := json.Unmarshal(payload, v); err != nil {
-		return false, d.lose(fmt.Errorf("state: %s: %w: %w", d.file(good), ErrTorn, err))
+		return false, d.recordLoss(fmt.Errorf("state: %s: %w: %w", d.file(good), ErrTorn, err))
 	}
 	d.found = true
-	d.noteUse()
-	return true, d.match(other, raw)
+	d.markUsed()
+	return true, d.overwrite(other, raw)
 }
 
 // SetAside renames the state, so that Load finds none, even after a crash of the machine.
@@ -178,8 +178,8 @@ func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
 
 func damaged(err error) bool { return errors.Is(err, ErrTorn) || errors.Is(err, fs.ErrNotExist) }
 
-// lose notes that no state is left, and returns the first error that is about a torn file.
-func (d *Dir) lose(errs ...error) error {
+// recordLoss notes that no state is left, and returns the first error that is about a torn file.
+func (d *Dir) recordLoss(errs ...error) error {
 	for _, err := range errs {
 		if errors.Is(err, ErrTorn) {
 			d.fault = Fault{Err: err, Lost: true}
@@ -192,16 +192,16 @@ func (d *Dir) lose(errs ...error) error {
 	return nil
 }
 
-// noteUse lets a later start tell a deleted state from none. Only an alarm depends on it.
-func (d *Dir) noteUse() {
+// markUsed lets a later start tell a deleted state from none. Only an alarm depends on it.
+func (d *Dir) markUsed() {
 	if !d.used {
 		_, err := d.lock.WriteAt([]byte("used\n"), 0)
 		d.used = err == nil
 	}
 }
 
-// match gives a file this content. If the disk is full, it removes the file instead.
-func (d *Dir) match(name string, data []byte) error {
+// overwrite gives a file this content. If the disk is full, it removes the file instead.
+func (d *Dir) overwrite(name string, data []byte) error {
 	if has, _ := d.read(name); bytes.Equal(has, data) || atomicfile.Replace(atomicfile.File{Path: d.file(name), Data: data}) == nil {
 		return nil
 	}
@@ -256,7 +256,7 @@ func (d *Dir) Save(v any) error {
 	if err := atomicfile.Replace(atomicfile.File{Path: d.file(fileName), Data: data}, atomicfile.File{Path: d.file(spareName), Data: data}); err != nil {
 		return fmt.Errorf("state: save: %w", err)
 	}
-	d.noteUse()
+	d.markUsed()
 	return nil
 }
 

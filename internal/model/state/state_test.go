@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-type memory struct {
+type testState struct {
 	Epoch uint64
 	Lent  []string
 }
@@ -28,12 +28,12 @@ func open(t *testing.T, path, cluster, node string) *Dir {
 func TestSavedStateComesBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "dir")
 	d := open(t, path, "edge", "ams")
-	var got memory
+	var got testState
 	if found, err := d.Load(&got); found || err != nil {
 		t.Fatalf("empty directory: found %v, err %v", found, err)
 	}
 	for i := range uint64(3) {
-		if err := d.Save(memory{Epoch: i, Lent: []string{"fra"}}); err != nil {
+		if err := d.Save(testState{Epoch: i, Lent: []string{"fra"}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestSavedStateComesBack(t *testing.T) {
 func TestEveryTornFileIsRecognised(t *testing.T) {
 	path := t.TempDir()
 	d := open(t, path, "edge", "ams")
-	if err := d.Save(memory{Epoch: 7, Lent: []string{"fra", "lhr"}}); err != nil {
+	if err := d.Save(testState{Epoch: 7, Lent: []string{"fra", "lhr"}}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(path, fileName)
@@ -65,7 +65,7 @@ func TestEveryTornFileIsRecognised(t *testing.T) {
 		if err := os.WriteFile(file, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if found, err := d.Load(new(memory)); found || !errors.Is(err, ErrTorn) {
+		if found, err := d.Load(new(testState)); found || !errors.Is(err, ErrTorn) {
 			t.Fatalf("%s: found %v, err %v, want torn", what, found, err)
 		}
 	}
@@ -92,7 +92,7 @@ func FuzzLoadOfAnyBytesGivesAFaultAndNothingElse(f *testing.F) {
 		if err := os.WriteFile(filepath.Join(path, fileName), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if found, err := d.Load(new(memory)); found || err == nil {
+		if found, err := d.Load(new(testState)); found || err == nil {
 			t.Errorf("found %v, err %v", found, err)
 		}
 	})
@@ -107,28 +107,28 @@ func TestAFileOfALaterVersionIsNotTakenForTorn(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(path, fileName), append(append(h.line(), '\n'), payload...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := d.Load(new(memory)); found || !errors.Is(err, ErrFormat) {
+	if found, err := d.Load(new(testState)); found || !errors.Is(err, ErrFormat) {
 		t.Errorf("found %v, err %v", found, err)
 	}
 }
 
-func TestUnknownFieldsOfTheMemoryAreIgnored(t *testing.T) {
+func TestUnknownFieldsOfTheStateAreIgnored(t *testing.T) {
 	d := open(t, t.TempDir(), "edge", "ams")
 	if err := d.Save(map[string]any{"Epoch": 7, "later": []int{1}}); err != nil {
 		t.Fatal(err)
 	}
-	var got memory
+	var got testState
 	if found, err := d.Load(&got); !found || err != nil || got.Epoch != 7 {
 		t.Errorf("got %+v, found %v, err %v", got, found, err)
 	}
 }
 
-func TestAMemoryOfAnotherShapeIsTorn(t *testing.T) {
+func TestAStateOfAnotherShapeIsTorn(t *testing.T) {
 	d := open(t, t.TempDir(), "edge", "ams")
 	if err := d.Save([]string{"not", "a", "memory"}); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := d.Load(new(memory)); found || !errors.Is(err, ErrTorn) {
+	if found, err := d.Load(new(testState)); found || !errors.Is(err, ErrTorn) {
 		t.Errorf("found %v, err %v", found, err)
 	}
 }
@@ -136,7 +136,7 @@ func TestAMemoryOfAnotherShapeIsTorn(t *testing.T) {
 func TestWhatACrashedSaveLeftIsRemovedAtTheNextStart(t *testing.T) {
 	path := t.TempDir()
 	d := open(t, path, "edge", "ams")
-	if err := d.Save(memory{Epoch: 7}); err != nil {
+	if err := d.Save(testState{Epoch: 7}); err != nil {
 		t.Fatal(err)
 	}
 	_ = d.Close()
@@ -145,7 +145,7 @@ func TestWhatACrashedSaveLeftIsRemovedAtTheNextStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var got memory
+	var got testState
 	d = open(t, path, "edge", "ams")
 	left, _ := filepath.Glob(filepath.Join(path, "*"))
 	if found, err := d.Load(&got); !found || err != nil || len(left) != 3 {
@@ -153,15 +153,15 @@ func TestWhatACrashedSaveLeftIsRemovedAtTheNextStart(t *testing.T) {
 	}
 }
 
-func TestAMemoryThatCouldNotBeLoadedIsNotSaved(t *testing.T) {
+func TestAStateTooLargeToLoadIsNotSaved(t *testing.T) {
 	d := open(t, t.TempDir(), "edge", "ams")
-	if err := d.Save(memory{Epoch: 7}); err != nil {
+	if err := d.Save(testState{Epoch: 7}); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Save(memory{Lent: []string{strings.Repeat("x", sizeMax)}}); !errors.Is(err, ErrTooLarge) {
+	if err := d.Save(testState{Lent: []string{strings.Repeat("x", sizeMax)}}); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("err %v", err)
 	}
-	var got memory
+	var got testState
 	if found, err := d.Load(&got); !found || err != nil || got.Epoch != 7 {
 		t.Errorf("found %v, err %v, got %+v", found, err, got)
 	}
@@ -170,12 +170,12 @@ func TestAMemoryThatCouldNotBeLoadedIsNotSaved(t *testing.T) {
 func TestAStateFileOfAnotherNodeIsForeign(t *testing.T) {
 	path := t.TempDir()
 	d := open(t, path, "edge", "ams")
-	if err := d.Save(memory{Epoch: 7}); err != nil {
+	if err := d.Save(testState{Epoch: 7}); err != nil {
 		t.Fatal(err)
 	}
 	_ = d.Close()
 	other := open(t, path, "edge", "fra")
-	if found, err := other.Load(new(memory)); found || !errors.Is(err, ErrForeign) {
+	if found, err := other.Load(new(testState)); found || !errors.Is(err, ErrForeign) {
 		t.Fatalf("found %v, err %v", found, err)
 	}
 }
@@ -193,7 +193,7 @@ func TestASecondProcessIsKeptOut(t *testing.T) {
 func TestAFailedSaveKeepsTheOldFile(t *testing.T) {
 	path := t.TempDir()
 	d := open(t, path, "edge", "ams")
-	if err := d.Save(memory{Epoch: 7}); err != nil {
+	if err := d.Save(testState{Epoch: 7}); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.Save(func() {}); err == nil {
@@ -201,10 +201,10 @@ func TestAFailedSaveKeepsTheOldFile(t *testing.T) {
 	}
 	gone := *d
 	gone.path = filepath.Join(path, "missing")
-	if err := gone.Save(memory{Epoch: 8}); err == nil {
+	if err := gone.Save(testState{Epoch: 8}); err == nil {
 		t.Fatal("saving into a missing directory gave no error")
 	}
-	var got memory
+	var got testState
 	if found, err := d.Load(&got); !found || err != nil || got.Epoch != 7 {
 		t.Fatalf("found %v, err %v, got %+v", found, err, got)
 	}

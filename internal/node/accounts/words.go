@@ -25,7 +25,7 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 	if len(places) == 0 {
 		say("No node reports recent requests of it.")
 	} else {
-		say("It asks for %s and gets %s: %s.", rate(t.Rate+t.RefusedRate), rate(t.Rate), strings.Join(api.Few(places, 10), ", "))
+		say("It asks for %s and gets %s: %s.", rate(t.Rate+t.RefusedRate), rate(t.Rate), strings.Join(api.Abbreviate(places, 10), ", "))
 	}
 	if x.Credits >= 1 {
 		say("It has credits of %s.", api.AmountWords(int64(x.Credits), c.Unit))
@@ -51,7 +51,7 @@ func tenantWords(all *api.Tenants, c *api.TenantClass, x tenants.Tenant) (words 
 		}
 	}
 	if len(elsewhere) > 0 {
-		say("It is refused at %s; ask there for the cause.", strings.Join(api.Few(elsewhere, 10), ", "))
+		say("It is refused at %s; ask there for the cause.", strings.Join(api.Abbreviate(elsewhere, 10), ", "))
 	}
 	say("In %s, %s admitted %s of its requests at a cost of %s, and refused %s.", all.Month, all.Node,
 		api.AmountWords(t.Total.Requests, ""), api.AmountWords(t.Total.Used, c.Unit), api.AmountWords(t.Total.Refusals, ""))

@@ -251,7 +251,7 @@ func (r *Reloader) Status(t loop.Turn) api.Reload {
 	s.Watching = r.watching()
 	if r.file != nil {
 		s.Problems = append(s.Problems, fmt.Sprintf("the reload at %s failed; the last good configuration stays in force", api.TimeWords(r.outcome.Time, time.Now())))
-		s.Problems = append(s.Problems, api.Few(strings.Split(r.file.Error(), "\n"), 5)...)
+		s.Problems = append(s.Problems, api.Abbreviate(strings.Split(r.file.Error(), "\n"), 5)...)
 	}
 	if r.secrets != nil {
 		s.Problems = append(s.Problems, "the files' keys or tokens are not in force, the last good ones stay: "+strings.ReplaceAll(r.secrets.Error(), "\n", "; "))
@@ -295,7 +295,7 @@ func (r *Reloader) Differs(t loop.Turn) []string {
 	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
 		r.compared = compared{inForce: d, file: r.doc}
 		for _, x := range epoch.Diff(d, r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
-			r.compared.words = append(r.compared.words, x.BesideFile())
+			r.compared.words = append(r.compared.words, x.DescribeAgainstFile())
 		}
 	}
 	return r.compared.words
@@ -309,7 +309,7 @@ type compared struct {
 
 // WarnIfDiffers says that the file is not what is in force.
 func (r *Reloader) WarnIfDiffers(t loop.Turn) {
-	words := api.Few(r.Differs(t), 5)
+	words := api.Abbreviate(r.Differs(t), 5)
 	if len(words) == 0 {
 		return
 	}

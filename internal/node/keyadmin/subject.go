@@ -136,7 +136,7 @@ func (d *Desk) withKey(ctx context.Context, action api.KeyAction, s subject, tex
 		if s.key = s.entry.Hash([]byte(spelt)); Public(&s.entry.Limit) {
 			s.address = spelt
 		}
-		mistake = cmp.Or(d.deps.Tenants().Mistake(&s.entry.Limit, text), s.entry.Mistake(text))
+		mistake = cmp.Or(d.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.Mistake(text))
 	}
 	onlyLooks := action == api.KeyShow || action == api.KeyUnset
 	if mistake == "" || onlyLooks && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
