@@ -165,11 +165,11 @@ func (c Config) load() (*config.Config, error) {
 // withoutLines drops the line numbers, which refer to generated YAML that the user never
 // sees.
 func withoutLines(faults config.Faults) error {
-	var words []string
+	var lines []string
 	for _, f := range faults {
-		words = append(words, strings.TrimPrefix(f.Error(), f.Place+": "))
+		lines = append(lines, strings.TrimPrefix(f.Error(), f.Place+": "))
 	}
-	return errors.New(strings.Join(words, "\n"))
+	return errors.New(strings.Join(lines, "\n"))
 }
 
 // file returns the configuration in the shape of a file, omitting empty fields.

@@ -79,7 +79,7 @@ type Options struct {
 type Node struct {
 	node   *node.Node
 	keys   *keylimit.Limits
-	leave  context.CancelFunc
+	stop   context.CancelFunc
 	done   chan struct{} // closed when everything has stopped
 	err    error         // set before done is closed
 	reload chan os.Signal
@@ -108,8 +108,8 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	for _, w := range cfg.Warnings() {
 		o.Log.Warn(w)
 	}
-	life, leave := context.WithCancel(context.WithoutCancel(ctx))
-	n := &Node{leave: leave, done: make(chan struct{}), reload: make(chan os.Signal, 1)}
+	runCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
+	n := &Node{stop: leave, done: make(chan struct{}), reload: make(chan os.Signal, 1)}
 	up := make(chan *node.Node, 1)
 	opts := node.Options{
 		Log: o.Log, Version: cmp.Or(o.Version, buildinfo.Read().Version), DrainMax: o.Drain,
@@ -121,7 +121,7 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	}
 	go func() {
 		defer close(n.done)
-		n.err = node.Run(life, cfg, opts)
+		n.err = node.Run(runCtx, cfg, opts)
 	}()
 	select {
 	case n.node = <-up:
@@ -224,7 +224,7 @@ func (n *Node) Done() <-chan struct{} { return n.done }
 // With automatic membership, Close also waits until the members have removed this node.
 // A program that exits before then counts as crashed.
 func (n *Node) Close(ctx context.Context) error {
-	n.leave()
+	n.stop()
 	select {
 	case <-n.done:
 		return n.err

@@ -27,28 +27,28 @@ type Allocator struct {
 	confPark []Rate // by class
 
 	// In force: as configured, or scaled to the ceilings.
-	base          []Rate
-	park          []Rate
-	floors        []Rate // nil if no cell has one
-	limits        []Rate // caps, the largest rate for none; nil if no cell has one
-	ceilings      []Rate // nil when the configured bases are in force
-	confFloors    []Rate
-	classes       []class
-	classIndex    []int  // user-visible class to its place in classes
-	insured       bool   // classes[1] is the insurance of class 0
-	insurance     []Rate // by location: its demand, then its allocation
-	clamped       []Rate // demand within floors and caps; nil without them
-	maxSafe       uint64 // demands below this cannot overflow a sum
-	parked        Rate
-	credits       []Rate // by class; empty for none
-	repaid        bool
-	s             *scratch
-	spare         *spareRound // nil until ShareSpare is called
-	moves         *moves      // loans between classes; recorded for Explain only
-	roomScratch   []Rate      // by location, scratch of addWithinCaps
-	ask           [5][]Rate   // by class, scratch of lendInProportion
-	column        [3][]Rate   // by class, scratch of Split and SetCeilings
-	reservedRates []Rate      // configured reservations, the fallback proportions
+	base            []Rate
+	park            []Rate
+	floors          []Rate // nil if no cell has one
+	limits          []Rate // caps, the largest rate for none; nil if no cell has one
+	ceilings        []Rate // nil when the configured bases are in force
+	confFloors      []Rate
+	classes         []class
+	classIndex      []int  // user-visible class to its place in classes
+	insured         bool   // classes[1] is the insurance of class 0
+	insurance       []Rate // by location: its demand, then its allocation
+	clamped         []Rate // demand within floors and caps; nil without them
+	maxSafe         uint64 // demands below this cannot overflow a sum
+	parked          Rate
+	credits         []Rate // by class; empty for none
+	repaid          bool
+	s               *scratch
+	spare           *spareRound // nil until ShareSpare is called
+	moves           *moves      // loans between classes; recorded for Explain only
+	capacityScratch []Rate      // by location, scratch of addWithinCaps
+	lendScratch     [5][]Rate   // by class, scratch of lendInProportion
+	column          [3][]Rate   // by class, scratch of Split and SetCeilings
+	reservedRates   []Rate      // configured reservations, the fallback proportions
 }
 
 // class is one class of the class level: its limits, fixed between changes of
@@ -66,10 +66,10 @@ type class struct {
 	protect   Rate // what preemption must leave
 	floor     Rate // sum of floors in force
 
-	met   Rate // M: sum of min(demand, base)
-	unmet Rate // D: sum of (demand - base)+
-	spare Rate // E = R - M
-	room  Rate // what cells can take beyond their met demand; only with caps
+	met          Rate // M: sum of min(demand, base)
+	unmet        Rate // D: sum of (demand - base)+
+	spare        Rate // E = R - M
+	capacityLeft Rate // what cells can take beyond their met demand; only with caps
 
 	want           Rate // what it asks of other classes
 	lent, borrowed Rate
@@ -139,7 +139,7 @@ func (a *Allocator) layOutCells(s *Spec) {
 // layOutClasses lists the classes of the class level: the configured ones, with
 // the insurance right below class 0.
 func (a *Allocator) layOutClasses() {
-	a.classIndex, a.roomScratch = make([]int, a.k), make([]Rate, a.n)
+	a.classIndex, a.capacityScratch = make([]int, a.k), make([]Rate, a.n)
 	a.reservedRates = make([]Rate, a.k)
 	for j := range a.column {
 		a.column[j] = make([]Rate, a.k)
@@ -154,8 +154,8 @@ func (a *Allocator) layOutClasses() {
 			a.insurance = make([]Rate, a.n)
 		}
 	}
-	for j := range a.ask {
-		a.ask[j] = make([]Rate, len(a.classes))
+	for j := range a.lendScratch {
+		a.lendScratch[j] = make([]Rate, len(a.classes))
 	}
 }
 
@@ -206,7 +206,7 @@ func (a *Allocator) Allocate(target, demand []Rate) error {
 	if err := a.measure(demand); err != nil {
 		return err
 	}
-	a.entitle()
+	a.setQuotas()
 	if a.clamped != nil {
 		demand = a.clamped
 	}
@@ -238,7 +238,7 @@ func (a *Allocator) measure(demand []Rate) error {
 		c.spare = c.reserve - c.met
 		all |= seen
 		if a.limits != nil && a.spec.Mode == Paper {
-			c.room = a.roomFor(k, d)
+			c.capacityLeft = a.headroomCapacity(k, d)
 		}
 	}
 	if a.insured {

@@ -15,8 +15,8 @@ func newMoves(classes int) *moves {
 	}
 }
 
-// entitle sets the quota of every class.
-func (a *Allocator) entitle() {
+// setQuotas sets the quota of every class.
+func (a *Allocator) setQuotas() {
 	for k := range a.classes {
 		c := &a.classes[k]
 		c.lent, c.borrowed, c.quota = 0, 0, c.reserve
@@ -91,7 +91,7 @@ func (a *Allocator) lendByPriority() {
 // lender could take goes first, or the allocation would not be a fixed point
 // (law 5).
 func (a *Allocator) lendInProportion() {
-	can, stuck, want, out, in := a.ask[0], a.ask[1], a.ask[2], a.ask[3], a.ask[4]
+	can, stuck, want, out, in := a.lendScratch[0], a.lendScratch[1], a.lendScratch[2], a.lendScratch[3], a.lendScratch[4]
 	var cans, stucks, wants Rate
 	for k := range a.classes {
 		a.useOwn(k)
@@ -104,7 +104,7 @@ func (a *Allocator) lendInProportion() {
 		cans += can[k]
 		stuck[k] = 0
 		if a.limits != nil {
-			stuck[k] = min(can[k], max(0, c.spare-c.room))
+			stuck[k] = min(can[k], max(0, c.spare-c.capacityLeft))
 			stucks += stuck[k]
 		}
 	}
@@ -152,12 +152,12 @@ func (a *Allocator) preempt() {
 		if !c.preempts {
 			continue
 		}
-		asked, room := uint64(c.met)+uint64(c.unmet), uint64(c.reserve)+uint64(c.borrowMax)-uint64(c.quota)
+		asked, capacity := uint64(c.met)+uint64(c.unmet), uint64(c.reserve)+uint64(c.borrowMax)-uint64(c.quota)
 		if asked <= uint64(c.quota) {
 			continue
 		}
-		room -= min(room, uint64(a.insuranceOf(k)))
-		need := min(asked-uint64(c.quota), room)
+		capacity -= min(capacity, uint64(a.insuranceOf(k)))
+		need := min(asked-uint64(c.quota), capacity)
 		for v := len(a.classes) - 1; v > k && need > 0; v-- {
 			from := &a.classes[v]
 			spare := from.quota - max(from.protect, from.floor)

@@ -34,7 +34,7 @@ func TestCreditsKeepTheSumAndEveryLimitAndIdleNothing(t *testing.T) {
 			t.Fatalf("sum %d, want %d", total(got), total(plain))
 		}
 		for c, x := range got {
-			if x < a.asked(c, 0) || x > max(plain[c], a.asked(c, sc.demand[c])) {
+			if x < a.clampedDemand(c, 0) || x > max(plain[c], a.clampedDemand(c, sc.demand[c])) {
 				t.Fatalf("cell %d goes from %d to %d", c, plain[c], x)
 			}
 		}

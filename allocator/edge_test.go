@@ -165,7 +165,7 @@ func TestWithoutPreemptionAClassKeepsWhatItMayNotLend(t *testing.T) {
 			c := &a.classes[a.classIndex[k]]
 			var asked uint64
 			for i, d := range a.row(sc.demand, k) {
-				asked += uint64(a.asked(k*a.n+i, d))
+				asked += uint64(a.clampedDemand(k*a.n+i, d))
 			}
 			keeps := c.reserve - c.lendMax
 			if sc.spec.Mode == Paper {
@@ -178,7 +178,7 @@ func TestWithoutPreemptionAClassKeepsWhatItMayNotLend(t *testing.T) {
 	})
 }
 
-func TestAQuietClassThatWakesHasItsReservationInOneCycle(t *testing.T) {
+func TestAnIdleClassRegainsItsReservationInOneCycle(t *testing.T) {
 	a := (&scenario{spec: twoClasses()}).build(t)
 	run(t, a, []Rate{0, 0, 500, 500})
 	if got := run(t, a, []Rate{45, 15, 500, 500}); got[0] != 45 || got[1] != 15 {

@@ -63,7 +63,7 @@ func explained(t *testing.T, change func(*Spec), demand ...Rate) Explanation {
 	return e
 }
 
-func TestExplainNamesWhatStandsInTheWay(t *testing.T) {
+func TestExplainNamesTheLimitingConstraint(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*Spec)
@@ -101,7 +101,7 @@ func TestExplainNamesWhatStandsInTheWay(t *testing.T) {
 	}
 }
 
-func TestExplainTellsAVictimWhatWasTaken(t *testing.T) {
+func TestExplainReportsPreemptedCapacity(t *testing.T) {
 	s := Spec{Budget: 100, Weights: []int64{1}, Classes: []ClassSpec{
 		{Reservation: 60, Borrow: Unlimited, Preempts: true}, {Reservation: 40, Protect: 250_000},
 	}}

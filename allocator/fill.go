@@ -37,7 +37,7 @@ func (s *scratch) addDeficits(out, demand, base, weight []Rate, total Rate) {
 		sum += w & some
 		m -= int(some)
 	}
-	s.rise(out, list[:m], uint64(total), uint64(sum))
+	s.lowerToLevel(out, list[:m], uint64(total), uint64(sum))
 }
 
 // addFill adds to out the water-filled share of total over v, weighted by
@@ -56,17 +56,17 @@ func (s *scratch) addFill(out, v, weight []Rate, total Rate) Rate {
 		out[i] += x
 	}
 	if fits == total {
-		s.rise(out, s.filling[:m], uint64(total), uint64(sum))
+		s.lowerToLevel(out, s.filling[:m], uint64(total), uint64(sum))
 	}
 	return total - fits
 }
 
-// rise lowers the listed cells, which stand at full want in out, to the level
+// lowerToLevel lowers the listed cells, which stand at full want in out, to the level
 // that uses total exactly. sum is the sum of their weights; total is at most the
 // sum of their wants. Both kinds of round drop the cells that the level
 // satisfies; roundLevel also finishes if there is none, so it is tried as soon as
 // few dropped out.
-func (s *scratch) rise(out []Rate, list []fillCell, total, sum uint64) {
+func (s *scratch) lowerToLevel(out []Rate, list []fillCell, total, sum uint64) {
 	for few := false; len(list) > 0; {
 		s.passes++
 		var kept int
@@ -120,8 +120,8 @@ func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (ke
 	whole, part := level(total, sum)
 	round := s.newRounding(part, sum)
 	level := s.level[:len(list)]
-	given, late := round.levels(level, list)
-	round.correct(level, given, late)
+	given, overflow := round.levels(level, list)
+	round.correct(level, given, overflow)
 	if addWhole(level, list, Rate(whole)) {
 		round.finish(level)
 		for j, c := range list {
@@ -143,7 +143,7 @@ func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (ke
 
 // levels sets level[j] to the fraction of the level times the weight of a cell,
 // rounded down. Pass the results to correct.
-func (p *rounding) levels(level []Rate, list []fillCell) (given, late uint64) {
+func (p *rounding) levels(level []Rate, list []fillCell) (given, overflow uint64) {
 	level, rem := level[:len(list)], p.s.rem[:len(list)]
 	num, den, r := p.num, p.den, p.r
 	for j := range list {
@@ -153,9 +153,9 @@ func (p *rounding) levels(level []Rate, list []fillCell) (given, late uint64) {
 		rem[j] = rest
 		level[j] = Rate(q)
 		given += q
-		late |= den + ^rest
+		overflow |= den + ^rest
 	}
-	return given, late
+	return given, overflow
 }
 
 // addWhole adds the whole part of the level and reports whether all cells want

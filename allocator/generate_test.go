@@ -30,9 +30,9 @@ func everything(nodes, classes int) shape {
 }
 
 // magnitude draws a rate below most, small, middling or huge.
-func magnitude(t *rapid.T, most Rate, label string) Rate {
+func magnitude(t *rapid.T, maximum Rate, label string) Rate {
 	bits := rapid.IntRange(0, 62).Draw(t, label+" bits")
-	return Rate(rapid.Int64Range(0, int64(min(most, 1<<bits))).Draw(t, label))
+	return Rate(rapid.Int64Range(0, int64(min(maximum, 1<<bits))).Draw(t, label))
 }
 
 func (sh shape) draw(t *rapid.T) scenario {
@@ -43,7 +43,7 @@ func (sh shape) draw(t *rapid.T) scenario {
 
 // drawSized draws a scenario of exactly n locations and k classes.
 func (sh shape) drawSized(t *rapid.T, n, k int) scenario {
-	most := Rate(1) << rapid.IntRange(2, 61).Draw(t, "scale")
+	maximum := Rate(1) << rapid.IntRange(2, 61).Draw(t, "scale")
 	s := Spec{
 		Mode:     rapid.SampledFrom(sh.modes).Draw(t, "mode"),
 		Headroom: rapid.SampledFrom(sh.headrooms).Draw(t, "headroom"),
@@ -60,7 +60,7 @@ func (sh shape) drawSized(t *rapid.T, n, k int) scenario {
 		s.InsurancePPM = rapid.Int64Range(0, Whole).Draw(t, "insurance")
 	}
 	for c := range s.Classes {
-		s.Classes[c] = sh.class(t, most/Rate(k))
+		s.Classes[c] = sh.class(t, maximum/Rate(k))
 		s.Budget += s.Classes[c].Reservation
 	}
 	if s.Budget == 0 {
@@ -75,18 +75,18 @@ func (sh shape) drawSized(t *rapid.T, n, k int) scenario {
 		s.drawCells(t)
 	}
 	sc := scenario{spec: s}
-	sc.demand = drawDemand(t, &s, most)
+	sc.demand = drawDemand(t, &s, maximum)
 	if sh.ceilings && rapid.Bool().Draw(t, "ceilings") {
 		sc.ceilings = drawCeilings(t, &s)
 	}
 	return sc
 }
 
-func (sh shape) class(t *rapid.T, most Rate) ClassSpec {
-	c := ClassSpec{Reservation: magnitude(t, most, "reserve"), Lend: Unlimited, Borrow: Unlimited, Protect: Whole,
+func (sh shape) class(t *rapid.T, maximum Rate) ClassSpec {
+	c := ClassSpec{Reservation: magnitude(t, maximum, "reserve"), Lend: Unlimited, Borrow: Unlimited, Protect: Whole,
 		Rule: rapid.SampledFrom(sh.rules).Draw(t, "rule")}
 	if rapid.Bool().Draw(t, "full reservation") {
-		c.Reservation = most
+		c.Reservation = maximum
 	}
 	if sh.limits && rapid.Bool().Draw(t, "limits") {
 		c.Lend = rapid.Int64Range(Unlimited, Whole).Draw(t, "lend")
@@ -120,7 +120,7 @@ func (s *Spec) drawCells(t *rapid.T) {
 }
 
 // drawDemand draws demand around the fair base, zero, or of any size.
-func drawDemand(t *rapid.T, s *Spec, most Rate) []Rate {
+func drawDemand(t *rapid.T, s *Spec, maximum Rate) []Rate {
 	n := len(s.Weights)
 	out := make([]Rate, n*len(s.Classes))
 	scale := rapid.Int64Range(0, 30).Draw(t, "demand scale")
@@ -134,7 +134,7 @@ func drawDemand(t *rapid.T, s *Spec, most Rate) []Rate {
 			case 1:
 				d = base
 			case 2:
-				d = magnitude(t, most, "demand")
+				d = magnitude(t, maximum, "demand")
 			default:
 				d = Rate(rapid.Int64Range(0, int64(base)).Draw(t, "demand")) / 10 * Rate(scale)
 			}

@@ -5,7 +5,7 @@ import (
 )
 
 // draw makes a valid scenario from the generator.
-func (m *mixer) draw(n, k int, most int64, ceilings bool) scenario {
+func (m *mixer) draw(n, k int, maximum int64, ceilings bool) scenario {
 	s := Spec{
 		Mode: Mode(m.below(2)), Headroom: Headroom(m.below(3)), InsurancePPM: max(0, m.below(2_000_000)-1_500_000),
 		Weights: make([]int64, n), Classes: make([]ClassSpec, k),
@@ -15,7 +15,7 @@ func (m *mixer) draw(n, k int, most int64, ceilings bool) scenario {
 	}
 	for c := range s.Classes {
 		s.Classes[c] = ClassSpec{
-			Reservation: 1 + Rate(m.below(most/int64(k))), Lend: m.below(2*Whole) - Whole, Borrow: m.below(3*Whole) - Whole,
+			Reservation: 1 + Rate(m.below(maximum/int64(k))), Lend: m.below(2*Whole) - Whole, Borrow: m.below(3*Whole) - Whole,
 			Protect: m.below(Whole + 1), Preempts: m.below(4) == 0, Rule: Rule(m.below(2)),
 		}
 		s.Classes[c].Lend = max(Unlimited, s.Classes[c].Lend)
@@ -62,7 +62,7 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 		name         string
 		runs         int
 		nodes, class int64
-		most         int64
+		maximum      int64
 		ceilings     bool
 		want         uint32
 	}{
@@ -76,7 +76,7 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 			m := mixer(len(c.name))
 			hash := uint32(0)
 			for range c.runs {
-				sc := m.draw(int(1+m.below(c.nodes)), int(1+m.below(c.class)), c.most, c.ceilings)
+				sc := m.draw(int(1+m.below(c.nodes)), int(1+m.below(c.class)), c.maximum, c.ceilings)
 				a := sc.build(t)
 				out := run(t, a, sc.demand)
 				split := make([]Rate, a.Classes())

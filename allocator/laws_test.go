@@ -150,8 +150,8 @@ func TestSharesOfLargeBudgetsAddUpExactly(t *testing.T) {
 	})
 }
 
-// asked is a cell's demand within floor and cap in force.
-func (a *Allocator) asked(c int, d Rate) Rate {
+// clampedDemand is a cell's demand within floor and cap in force.
+func (a *Allocator) clampedDemand(c int, d Rate) Rate {
 	if a.floors != nil {
 		d = max(d, a.floors[c])
 	}
@@ -168,7 +168,7 @@ func TestLaw2NoCellGetsLessThanItNeedsOfItsOwnBase(t *testing.T) {
 		sc := sh.draw(t)
 		a := sc.build(t)
 		for c, x := range run(t, a, sc.demand) {
-			if d := a.asked(c, sc.demand[c]); x < min(d, a.base[c]) {
+			if d := a.clampedDemand(c, sc.demand[c]); x < min(d, a.base[c]) {
 				t.Fatalf("cell %d: target %d, demand %d, base %d", c, x, d, a.base[c])
 			}
 		}
@@ -182,7 +182,7 @@ func TestLaw2BetweennessWhereOwnersKeepTheirHeadroom(t *testing.T) {
 		sc := sh.draw(t)
 		a := sc.build(t)
 		for c, x := range run(t, a, sc.demand) {
-			if d := a.asked(c, sc.demand[c]); x > max(d, a.base[c]) {
+			if d := a.clampedDemand(c, sc.demand[c]); x > max(d, a.base[c]) {
 				t.Fatalf("cell %d: target %d, demand %d, base %d", c, x, d, a.base[c])
 			}
 		}
@@ -249,7 +249,7 @@ func TestLaw5AllocationFedBackAsDemandIsUnchanged(t *testing.T) {
 	})
 }
 
-func TestLaw5AllocationHasNoMemoryOfEarlierCycles(t *testing.T) {
+func TestLaw5AllocationIsIndependentOfEarlierCycles(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sc := everything(8, 5).draw(t)
 		a := sc.build(t)

@@ -40,7 +40,7 @@ func TestLaw10AllocateAllocatesNothing(t *testing.T) {
 // in one bucket at every digit.
 func TestLaw10SelectionPassesAreBoundedByTheWordWidth(t *testing.T) {
 	const n = 1000
-	most := 1 + 2*((64+wideBits-1)/wideBits)
+	maximum := 1 + 2*((64+wideBits-1)/wideBits)
 	for _, c := range []struct {
 		name string
 		rem  func(i int) uint64
@@ -61,8 +61,8 @@ func TestLaw10SelectionPassesAreBoundedByTheWordWidth(t *testing.T) {
 				}
 				p.left = uint64(count)
 				p.finish(out)
-				if s.passes > most {
-					t.Errorf("%d passes to choose %d, want at most %d", s.passes, count, most)
+				if s.passes > maximum {
+					t.Errorf("%d passes to choose %d, want at most %d", s.passes, count, maximum)
 				}
 				if got := total(out); got != Rate(count) {
 					t.Errorf("chose %d, want %d", got, count)
@@ -100,8 +100,8 @@ func TestLaw10WaterFillingRoundsStayWithinTheirBound(t *testing.T) {
 		if hi > 0 {
 			width = 64 + bits.Len64(hi)
 		}
-		if most := 2 + width/2 + 1 + 2*7; s.passes > most {
-			t.Errorf("%d passes, want at most %d", s.passes, most)
+		if maximum := 2 + width/2 + 1 + 2*7; s.passes > maximum {
+			t.Errorf("%d passes, want at most %d", s.passes, maximum)
 		}
 	}
 	ones := make([]Rate, n)

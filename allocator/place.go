@@ -41,8 +41,8 @@ func (a *Allocator) shareDeficits(c *class, out, demand, base []Rate, got Rate) 
 		return
 	}
 	round := a.s.newRounding(uint64(got), uint64(c.unmet))
-	given, late := round.deficitFloors(out, demand, base)
-	round.correct(out, given, late)
+	given, overflow := round.deficitFloors(out, demand, base)
+	round.correct(out, given, overflow)
 	round.finish(out)
 }
 
@@ -121,27 +121,27 @@ func (a *Allocator) addHeadroom(c *class, k int, out, demand []Rate, spare Rate)
 // to its cap, and returns what is left. Where owners keep their headroom a cell
 // gets no more of it than its own unused base.
 func (a *Allocator) addWithinCaps(k int, out, weight []Rate, total Rate) Rate {
-	room := a.roomScratch
+	capacity := a.capacityScratch
 	for i, x := range out {
-		room[i] = a.limits[k*a.n+i] - x
+		capacity[i] = a.limits[k*a.n+i] - x
 		if a.spec.Headroom == HeadroomOwnerKeeps {
-			room[i] = min(room[i], weight[i])
+			capacity[i] = min(capacity[i], weight[i])
 		}
 	}
-	return a.s.addFill(out, room, weight, total)
+	return a.s.addFill(out, capacity, weight, total)
 }
 
-// roomFor sums the headroom that the cells of class k can take above demand, at
+// headroomCapacity sums the headroom that the cells of class k can take above demand, at
 // most math.MaxInt64.
-func (a *Allocator) roomFor(k int, demand []Rate) (sum Rate) {
+func (a *Allocator) headroomCapacity(k int, demand []Rate) (sum Rate) {
 	for i, d := range demand {
 		b := a.base[k*a.n+i]
-		room := a.limits[k*a.n+i] - d
+		capacity := a.limits[k*a.n+i] - d
 		if a.spec.Headroom == HeadroomOwnerKeeps {
-			room = min(room, max(b-d, 0))
+			capacity = min(capacity, max(b-d, 0))
 		}
 		if b > 0 || d > 0 && a.spec.Headroom == HeadroomByDemand {
-			sum = addSaturating(sum, room)
+			sum = addSaturating(sum, capacity)
 		}
 	}
 	return sum

@@ -51,7 +51,7 @@ func refAllocate(s Spec, ceilings, demand []Rate) (target []Rate, parked Rate) {
 		r.weights = append(r.weights, big.NewInt(w))
 	}
 	r.setUp()
-	r.ask(demand)
+	r.clampDemand(demand)
 	if s.Mode == Paper {
 		r.paper()
 	} else {
@@ -127,8 +127,8 @@ func (r *reference) scale() {
 	}
 }
 
-// ask brings demand within floors and caps and inserts the insurance.
-func (r *reference) ask(demand []Rate) {
+// clampDemand brings demand within floors and caps and inserts the insurance.
+func (r *reference) clampDemand(demand []Rate) {
 	n := len(r.weights)
 	for k, c := range r.classes {
 		for i := range n {
@@ -215,7 +215,7 @@ func (r *reference) paper() {
 		can = append(can, lend)
 		unplaced := new(big.Int)
 		if capped {
-			unplaced = bigMin(lend, positive(sub(spare[k], r.room(c))))
+			unplaced = bigMin(lend, positive(sub(spare[k], r.headroomCapacity(c))))
 		}
 		stuck = append(stuck, unplaced)
 	}
@@ -231,16 +231,16 @@ func (r *reference) paper() {
 	}
 }
 
-// room is the headroom the cells of a class can hold.
-func (r *reference) room(c *refClass) *big.Int {
+// headroomCapacity is the headroom the cells of a class can hold.
+func (r *reference) headroomCapacity(c *refClass) *big.Int {
 	sum := new(big.Int)
 	for i := range c.asked {
-		room := sub(c.limit[i], c.asked[i])
+		capacity := sub(c.limit[i], c.asked[i])
 		if r.spec.Headroom == HeadroomOwnerKeeps {
-			room = bigMin(room, positive(sub(c.base[i], c.asked[i])))
+			capacity = bigMin(capacity, positive(sub(c.base[i], c.asked[i])))
 		}
 		if c.base[i].Sign() > 0 || r.spec.Headroom == HeadroomByDemand && c.asked[i].Sign() > 0 {
-			sum = plus(sum, room)
+			sum = plus(sum, capacity)
 		}
 	}
 	return sum
@@ -251,11 +251,11 @@ func (r *reference) preempt() {
 		if !c.preempts {
 			continue
 		}
-		room := sub(plus(c.reserve, c.borrowMax), c.quota)
+		capacity := sub(plus(c.reserve, c.borrowMax), c.quota)
 		if k == 0 && r.spec.InsurancePPM > 0 {
-			room = positive(sub(room, r.classes[1].quota))
+			capacity = positive(sub(capacity, r.classes[1].quota))
 		}
-		need := bigMin(positive(sub(bigSum(c.asked), c.quota)), room)
+		need := bigMin(positive(sub(bigSum(c.asked), c.quota)), capacity)
 		for v := len(r.classes) - 1; v > k; v-- {
 			w := r.classes[v]
 			x := bigMin(need, positive(sub(w.quota, bigMax(w.protect, bigSum(w.floor)))))
@@ -338,18 +338,18 @@ func (r *reference) headroom(c *refClass, out []*big.Int, spare *big.Int) *big.I
 		weights = [][]*big.Int{c.asked, c.base}
 	}
 	for _, w := range weights {
-		room := make([]*big.Int, len(out))
+		capacity := make([]*big.Int, len(out))
 		for i := range out {
-			room[i] = sub(c.limit[i], out[i])
+			capacity[i] = sub(c.limit[i], out[i])
 			if c.limit[i].IsInt64() && c.limit[i].Int64() == math.MaxInt64 {
-				room[i] = spare // no cap
+				capacity[i] = spare // no cap
 			}
 			if r.spec.Headroom == HeadroomOwnerKeeps {
-				room[i] = bigMin(room[i], owner[i])
+				capacity[i] = bigMin(capacity[i], owner[i])
 			}
 		}
 		var add []*big.Int
-		add, spare = refFill(spare, room, w)
+		add, spare = refFill(spare, capacity, w)
 		for i := range out {
 			out[i] = plus(out[i], add[i])
 		}

@@ -16,22 +16,22 @@ const (
 // returns least and cut such that exactly those at least as large as least are
 // chosen before index cut, and those larger than least from cut on. All of rem
 // must be below 2^63; count must be at least 1 and below len(rem).
-func (s *scratch) selectLargest(rem []uint64, count uint64) (least uint64, cut int) {
+func (s *scratch) selectLargest(rem []uint64, count uint64) (threshold uint64, cut int) {
 	const shift = 63 - wideBits
 	digit, count, all := s.wideDigit(rem, shift, count)
-	least = digit << shift
+	threshold = digit << shift
 	if all {
-		return least, len(rem)
+		return threshold, len(rem)
 	}
 	pick := s.keepDigit(s.pick, rem, shift, digit)
-	least, take, ties := s.nthLargest(pick, shift, count)
+	threshold, take, ties := s.nthLargest(pick, shift, count)
 	if take == ties {
-		return least, len(rem)
+		return threshold, len(rem)
 	}
 	for i, r := range rem {
-		if r == least {
+		if r == threshold {
 			if take--; take == 0 {
-				return least, i + 1
+				return threshold, i + 1
 			}
 		}
 	}

@@ -52,25 +52,25 @@ func selectFew(rem []uint64, n int, count uint64) (chosen uint64) {
 	s := halving{open: ^uint64(0), count: int64(count)}
 	s = s.by(p6).by(p5).by(p4).by(p3).by(p2).by(p1).by(p0)
 	if int64(bits.OnesCount64(s.open)) == s.count {
-		return transpose(s.sure | s.open)
+		return transpose(s.chosen | s.open)
 	}
 
 	cells := uint64(1)<<n - 1 // places from n on count as digit 0
-	return transpose(s.sure) | largestOf(rem, transpose(s.open)&cells, int(s.count))
+	return transpose(s.chosen) | largestOf(rem, transpose(s.open)&cells, int(s.count))
 }
 
 // halving is a selection under way: the cells chosen for sure, those still in
 // question, and how many of these are to be chosen.
 type halving struct {
-	sure, open uint64
-	count      int64
+	chosen, open uint64
+	count        int64
 }
 
 // by decides between the open cells in plane, which are larger, and the others.
 // The three conditions are one, written so that each is a conditional move.
 func (s halving) by(plane uint64) halving {
 	high := s.open & plane
-	next := halving{s.sure | high, s.open &^ plane, s.count - int64(bits.OnesCount64(high))}
+	next := halving{s.chosen | high, s.open &^ plane, s.count - int64(bits.OnesCount64(high))}
 	enough := next.count <= 0
 	if enough {
 		next.count = s.count
@@ -79,7 +79,7 @@ func (s halving) by(plane uint64) halving {
 		next.open = high
 	}
 	if enough {
-		next.sure = s.sure
+		next.chosen = s.chosen
 	}
 	return next
 }

@@ -80,8 +80,8 @@ func (s *scratch) addShare(out, v []Rate, total, sum Rate) {
 		}
 	}
 	round := s.newRounding(t, uint64(sum))
-	given, late := round.floors(out, v)
-	round.correct(out[:len(v)], given, late)
+	given, overflow := round.floors(out, v)
+	round.correct(out[:len(v)], given, overflow)
 	round.finish(out[:len(v)])
 }
 
@@ -116,7 +116,7 @@ func (s *scratch) newRounding(total, sum uint64) *rounding {
 
 // floors adds the rounded-down share of v[i] to every out[i]. Pass the results
 // to correct.
-func (p *rounding) floors(out, v []Rate) (given, late uint64) {
+func (p *rounding) floors(out, v []Rate) (given, overflow uint64) {
 	out, rem := out[:len(v)], p.s.rem[:len(v)]
 	num, den, r := p.num, p.den, p.r
 	for i, x := range v {
@@ -125,14 +125,14 @@ func (p *rounding) floors(out, v []Rate) (given, late uint64) {
 		out[i] += Rate(q)
 		rem[i] = rest
 		given += q
-		late |= den + ^rest // the top bit is set if rest >= den
+		overflow |= den + ^rest // the top bit is set if rest >= den
 	}
-	return given, late
+	return given, overflow
 }
 
 // deficitFloors sets every out[i] to min(demand, base) and the rounded-down
 // share of (demand-base)+. Pass the results to correct.
-func (p *rounding) deficitFloors(out, demand, base []Rate) (given, late uint64) {
+func (p *rounding) deficitFloors(out, demand, base []Rate) (given, overflow uint64) {
 	n := len(demand)
 	out, base, rem := out[:n], base[:n], p.s.rem[:n]
 	num, den, r := p.num, p.den, p.r
@@ -144,16 +144,16 @@ func (p *rounding) deficitFloors(out, demand, base []Rate) (given, late uint64) 
 		rest := over*num - q*den
 		rem[i] = rest
 		given += q
-		late |= den + ^rest
+		overflow |= den + ^rest
 	}
-	return given, late
+	return given, overflow
 }
 
 // correct accounts for the units given out and repairs quotients that are one
 // short, if late says that there are any.
-func (p *rounding) correct(out []Rate, given, late uint64) {
+func (p *rounding) correct(out []Rate, given, overflow uint64) {
 	p.left -= given
-	if late>>63 == 0 {
+	if overflow>>63 == 0 {
 		return
 	}
 	for i, rest := range p.s.rem[:len(out)] {
@@ -175,20 +175,20 @@ func (p *rounding) finish(out []Rate) {
 		return
 	}
 	rem := p.s.rem[:len(out)]
-	least, cut := p.s.selectLargest(rem, p.left)
-	bumpFrom(out[:cut], rem[:cut], least)
+	threshold, cut := p.s.selectLargest(rem, p.left)
+	bumpFrom(out[:cut], rem[:cut], threshold)
 	if cut < len(out) {
-		bumpFrom(out[cut:], rem[cut:], least+1)
+		bumpFrom(out[cut:], rem[cut:], threshold+1)
 	}
 }
 
 // bumpFrom adds one to every cell whose remainder is at least least.
 //
 //go:noinline
-func bumpFrom(out []Rate, rem []uint64, least uint64) {
+func bumpFrom(out []Rate, rem []uint64, threshold uint64) {
 	rem = rem[:len(out)]
 	for i := range out {
-		_, below := bits.Sub64(rem[i], least, 0)
+		_, below := bits.Sub64(rem[i], threshold, 0)
 		out[i] += Rate(1 - below)
 	}
 }

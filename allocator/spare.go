@@ -57,7 +57,7 @@ func (a *Allocator) ShareSpare(target, demand, second []Rate) {
 // freeHeadroom takes the headroom above the margin out of the targets of location
 // i, and notes what its cells then lack.
 func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
-	room, kept := a.column[0], a.column[1]
+	capacity, kept := a.column[0], a.column[1]
 	var all, margin Rate
 	for k := range a.k {
 		c := k*a.n + i
@@ -65,21 +65,21 @@ func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 		if a.clamped != nil {
 			asked = a.clamped[c]
 		}
-		room[k] = max(0, target[c]-asked)
+		capacity[k] = max(0, target[c]-asked)
 		if k == 0 && a.insured {
-			room[k] = max(0, room[k]-a.insurance[i])
+			capacity[k] = max(0, capacity[k]-a.insurance[i])
 		}
-		all += room[k]
+		all += capacity[k]
 		if second[c] <= 0 {
 			margin += asked/marginOfDemand + a.base[c]/marginOfBase
 		}
 	}
 	clear(kept)
-	a.s.addShare(kept, room, min(margin, all), all)
+	a.s.addShare(kept, capacity, min(margin, all), all)
 	r := a.spare
 	for k := range a.k {
 		c, class := k*a.n+i, &r.classes[k]
-		r.free[c], r.want[c] = room[k]-kept[k], 0
+		r.free[c], r.want[c] = capacity[k]-kept[k], 0
 		target[c] -= r.free[c]
 		if second[c] > 0 {
 			both := addSaturating(demand[c], second[c])

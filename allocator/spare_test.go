@@ -28,9 +28,9 @@ func TestSecondDemandKeepsTheSumAndEveryLimitAndTakesNothingFromTheFirst(t *test
 			t.Fatalf("sum %d, want %d", total(got), total(first))
 		}
 		for c, x := range got {
-			least, most := min(first[c], a.asked(c, sc.demand[c])), max(first[c], a.asked(c, addSaturating(sc.demand[c], max(second[c], 0))))
-			if x < least || x > most || second[c] <= 0 && x > first[c] {
-				t.Fatalf("cell %d: %d after %d, want %d to %d", c, x, first[c], least, most)
+			least, maximum := min(first[c], a.clampedDemand(c, sc.demand[c])), max(first[c], a.clampedDemand(c, addSaturating(sc.demand[c], max(second[c], 0))))
+			if x < least || x > maximum || second[c] <= 0 && x > first[c] {
+				t.Fatalf("cell %d: %d after %d, want %d to %d", c, x, first[c], least, maximum)
 			}
 		}
 		for k, j := range a.classIndex {

@@ -265,14 +265,14 @@ func (s *Spec) limit(k, i int) Rate {
 }
 
 // partOf is floor(r * share / Whole), limited to most.
-func partOf(r Rate, share PPM, most Rate) Rate {
+func partOf(r Rate, share PPM, maximum Rate) Rate {
 	if share == Unlimited {
-		return most
+		return maximum
 	}
 	hi, lo := bits.Mul64(uint64(r), uint64(share))
 	if hi >= uint64(Whole) {
-		return most
+		return maximum
 	}
 	q, _ := bits.Div64(hi, lo, uint64(Whole))
-	return Rate(min(q, uint64(most)))
+	return Rate(min(q, uint64(maximum)))
 }

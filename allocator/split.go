@@ -57,7 +57,7 @@ func (a *Allocator) split(dst []Rate, share Rate, node int, target []Rate, keepB
 
 // splitLeftover adds share to dst in proportion to base, within caps.
 func (a *Allocator) splitLeftover(dst []Rate, share Rate, node int) {
-	weight, room := a.column[0], a.column[1]
+	weight, capacity := a.column[0], a.column[1]
 	var sum Rate
 	for k := range weight {
 		weight[k] = a.base[k*a.n+node]
@@ -66,11 +66,11 @@ func (a *Allocator) splitLeftover(dst []Rate, share Rate, node int) {
 	if sum == 0 {
 		a.configured(weight, node)
 	}
-	for k := range room {
-		room[k] = math.MaxInt64
+	for k := range capacity {
+		capacity[k] = math.MaxInt64
 		if a.limits != nil {
-			room[k] = max(0, a.limits[k*a.n+node]-dst[k])
+			capacity[k] = max(0, a.limits[k*a.n+node]-dst[k])
 		}
 	}
-	a.s.addFill(dst, room, weight, share)
+	a.s.addFill(dst, capacity, weight, share)
 }

@@ -14,7 +14,7 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 	if perSecond == nil {
 		perSecond = plainPerSecond
 	}
-	lines := []string{e.wordsAsked(perSecond)}
+	lines := []string{e.demandSentence(perSecond)}
 	if e.Taken > 0 {
 		lines = append(lines, fmt.Sprintf("It kept %s of its own base of %s; preemption by a higher class took %s that it needed.",
 			perSecond(e.Kept), perSecond(e.Base), perSecond(e.Taken)))
@@ -29,8 +29,8 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 	if e.InClass >= Unit/1000 { // less is the rounding of demand
 		say(e.InClass, "It got %s of the unused base of other locations in its class.")
 	}
-	lines = append(lines, wordsFlows(perSecond, e.Borrowed, "It borrowed %s from class %s.")...)
-	lines = append(lines, wordsFlows(perSecond, e.Seized, "It took %s from class %s by preemption.")...)
+	lines = append(lines, flowSentences(perSecond, e.Borrowed, "It borrowed %s from class %s.")...)
+	lines = append(lines, flowSentences(perSecond, e.Seized, "It took %s from class %s by preemption.")...)
 	say(e.Insurance, "Insurance added %s above its demand.")
 	say(e.Headroom, "Headroom that nobody asked for added %s.")
 	say(e.Credits, "Credits added %s, because its class has lent more, or borrowed less, than others.")
@@ -40,14 +40,14 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 		if f.Class == e.Class { // its insurance is a class of its own, counted as this one
 			lines = append(lines, fmt.Sprintf("Of its unused base, %s went to the insurance of its class.", perSecond(f.Amount)))
 		} else {
-			lines = append(lines, wordsFlows(perSecond, []Flow{f}, "Of its unused base, %s was lent to class %s.")...)
+			lines = append(lines, flowSentences(perSecond, []Flow{f}, "Of its unused base, %s was lent to class %s.")...)
 		}
 	}
 	say(e.Idle, "Of its unused base, %s went to the headroom of the class.")
 	return append(lines, fmt.Sprintf("Its target is %s: %s", perSecond(e.Target), e.Reason.Words()))
 }
 
-func (e Explanation) wordsAsked(perSecond func(Rate) string) string {
+func (e Explanation) demandSentence(perSecond func(Rate) string) string {
 	asked := "It asked for " + perSecond(e.Demand)
 	switch {
 	case e.Asked > e.Demand:
@@ -59,7 +59,7 @@ func (e Explanation) wordsAsked(perSecond func(Rate) string) string {
 	}
 }
 
-func wordsFlows(perSecond func(Rate) string, flows []Flow, format string) (lines []string) {
+func flowSentences(perSecond func(Rate) string, flows []Flow, format string) (lines []string) {
 	for _, f := range flows {
 		lines = append(lines, fmt.Sprintf(format, perSecond(f.Amount), cmp.Or(f.Name, strconv.Itoa(f.Class))))
 	}

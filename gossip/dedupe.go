@@ -15,13 +15,13 @@ const (
 	seenFor = 5 * time.Second
 )
 
-type verdict uint8
+type dedupeResult uint8
 
 const (
-	verdictFresh     verdict = iota // newer than all seen
-	verdictRevived                  // not newer, but the newest is old: deliver, do not relay further
-	verdictDuplicate                // seen, or older than seen
-	verdictRefused                  // the inbox had no room: not recorded
+	verdictFresh     dedupeResult = iota // newer than all seen
+	verdictRevived                       // not newer, but the newest is old: deliver, do not relay further
+	verdictDuplicate                     // seen, or older than seen
+	verdictRefused                       // the inbox had no room: not recorded
 )
 
 // seenTable remembers the newest order per key.
@@ -45,7 +45,7 @@ func newSeenTable(max int) *seenTable {
 // admit calls deliver, which must not block, unless the packet is a duplicate. It
 // records only delivered packets, so that one lost to a full inbox can arrive again by
 // another path.
-func (t *seenTable) admit(key string, order [2]uint64, now time.Time, deliver func() bool) verdict {
+func (t *seenTable) admit(key string, order [2]uint64, now time.Time, deliver func() bool) dedupeResult {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	v := verdictFresh

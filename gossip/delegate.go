@@ -56,7 +56,7 @@ func (g *Gossip) takeRow(f *frame) {
 	if f.kind == kindRow {
 		via = Direct
 		if f.from != g.cfg.Name && g.peers.rowArrived(f.from, f.counter, f.copied, now) {
-			g.caller.askPoke(f.from)
+			g.joiner.requestReconnect(f.from)
 		}
 	}
 	key, order, ok := g.cfg.Key(f.packet)
@@ -69,15 +69,15 @@ func (g *Gossip) takeRow(f *frame) {
 		g.metrics.duplicates.WithLabelValues(via.String()).Inc()
 	case verdictRevived:
 		if via != Relay { // relaying it again could loop forever
-			g.passOn(key, f)
+			g.queueRelay(key, f)
 		}
 	case verdictFresh:
-		g.passOn(key, f)
+		g.queueRelay(key, f)
 	}
 }
 
-// passOn queues a row of another node for relay.
-func (g *Gossip) passOn(key string, f *frame) {
+// queueRelay queues a row of another node for relay.
+func (g *Gossip) queueRelay(key string, f *frame) {
 	r := frame{kind: kindRelay, fingerprint: f.fingerprint, counter: f.counter, from: f.from, packet: f.packet}
 	g.relay.add(key, r.encode())
 }
@@ -271,7 +271,7 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	g.metrics.conflicts.Inc()
 	c := Conflict{Name: existing.Name, Addr: existing.Address(), Other: other.Address(), Last: time.Now()}
 	g.conflicts.note(c)
-	g.caller.disputed(existing, other)
+	g.joiner.queueConflict(existing, other)
 	level := slog.LevelWarn
 	if c.Name == g.cfg.Name {
 		level = slog.LevelError

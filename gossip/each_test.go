@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestEachPeerGetsItsOwnFormAndASparedOneIsNotLossy(t *testing.T) {
+func TestEachPeerGetsItsOwnEncodingAndASkippedPeerIsNotLossy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		c.startAll(4)

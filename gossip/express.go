@@ -59,7 +59,7 @@ type express struct {
 	checks  chan *pathCheck // to checkLoop
 
 	sendMu sync.Mutex // guards the next four
-	sealer lock
+	sealer sealKey
 	salt   salt
 	number uint32
 	out    []byte
@@ -69,7 +69,7 @@ type express struct {
 	fromPeers, fromOthers chan []byte
 
 	receiveMu sync.Mutex // guards the rest, and is held while the handler runs
-	openers   map[salt]*lock
+	openers   map[salt]*sealKey
 	sessions  map[sessionID]*session
 	in        []byte
 }
@@ -77,26 +77,26 @@ type express struct {
 func newExpress(s *station) *express {
 	e := &express{
 		station: s, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
-		openers: map[salt]*lock{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
+		openers: map[salt]*sealKey{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
 	}
 	_, _ = rand.Read(e.salt[:sessionBytes]) // it never fails
 	return e
 }
 
-// lock is the cipher of one salt. It has none if gossip is not encrypted.
-type lock struct {
+// sealKey is the cipher of one salt. It has none if gossip is not encrypted.
+type sealKey struct {
 	from  []byte // the gossip key
 	aead  cipher.AEAD
 	nonce [12]byte
 }
 
-func newLock(key []byte, s salt, cluster string) lock {
-	return deriveLock(key, s[:], "subak express "+cluster)
+func newExpressKey(key []byte, s salt, cluster string) sealKey {
+	return deriveKey(key, s[:], "subak express "+cluster)
 }
 
-func deriveLock(key, salt []byte, purpose string) lock {
+func deriveKey(key, salt []byte, purpose string) sealKey {
 	if key == nil {
-		return lock{}
+		return sealKey{}
 	}
 	derived, _ := hkdf.Key(sha256.New, key, salt, purpose, keyBytes) // it fails only for a wrong length
 	return *newCipher(derived, key)
@@ -138,7 +138,7 @@ func (e *express) sealLocked(kind expressKind, packet []byte) []byte {
 	if e.number%packetsPerSalt == 0 || !bytes.Equal(key, e.sealer.from) {
 		generation := e.salt[sessionBytes:]
 		binary.BigEndian.PutUint32(generation, binary.BigEndian.Uint32(generation)+1)
-		e.sealer, e.number = newLock(key, e.salt, e.cfg.Cluster), 0
+		e.sealer, e.number = newExpressKey(key, e.salt, e.cfg.Cluster), 0
 	}
 	e.number++
 	number := uint32(kind)<<kindShift | e.number

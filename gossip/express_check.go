@@ -24,8 +24,8 @@ import (
 const probeBytes = 1 + 8
 
 const (
-	// directPatience and one round trip are the length of the first round.
-	directPatience = 30 * time.Millisecond
+	// directTimeout and one round trip are the length of the first round.
+	directTimeout = 30 * time.Millisecond
 	// The rounds of a search take searchEvery for fastRounds, and then double up to searchEveryMax.
 	searchEvery    = 100 * time.Millisecond
 	fastRounds     = 6
@@ -40,19 +40,19 @@ const (
 	healedAfter = 3
 	// A check ends when no data has been sent to the peer for checkIdle.
 	checkIdle = 10 * time.Second
-	// maxSightings is how many events may wait for a check.
-	maxSightings = 16
+	// maxProbeEvents is how many events may wait for a check.
+	maxProbeEvents = 16
 )
 
 // pathCheck is the part of a running check that other goroutines use.
 type pathCheck struct {
-	target    target
-	used      atomic.Bool // data was sent since the last round
-	sightings chan sighting
+	target target
+	used   atomic.Bool // data was sent since the last round
+	events chan probeEvent
 }
 
-// sighting is a reply to a probe, or a probe of the peer that has come through a relay.
-type sighting struct {
+// probeEvent is a reply to a probe, or a probe of the peer that has come through a relay.
+type probeEvent struct {
 	relay string // "" for the direct path
 	reply bool
 	rtt   time.Duration // of a reply
@@ -63,7 +63,7 @@ func (g *Gossip) startCheck(t target) {
 	if t.route.check.Load() != nil || !t.relays() {
 		return
 	}
-	c := &pathCheck{target: t, sightings: make(chan sighting, maxSightings)}
+	c := &pathCheck{target: t, events: make(chan probeEvent, maxProbeEvents)}
 	if !t.route.check.CompareAndSwap(nil, c) {
 		return
 	}
@@ -74,27 +74,27 @@ func (g *Gossip) startCheck(t target) {
 	}
 }
 
-func (r *route) report(s sighting) {
+func (r *route) report(s probeEvent) {
 	if c := r.check.Load(); c != nil {
 		select {
-		case c.sightings <- s:
+		case c.events <- s:
 		default: // as if the packet had been lost
 		}
 	}
 }
 
-func (g *Gossip) answerProbe(from target, relay string, probe []byte) {
+func (g *Gossip) replyToProbe(from target, relay string, probe []byte) {
 	g.sendVia(relay, from, expressProbeReply, probe)
 	if silent := probe[0] != 0; silent && relay != "" {
 		//mutant:relay-around-cut/one-way drop
 		g.startCheck(from)
-		from.route.report(sighting{relay: relay})
+		from.route.report(probeEvent{relay: relay})
 	}
 }
 
 func (g *Gossip) takeProbeReply(from target, relay string, reply []byte) {
 	if rtt := g.express.now() - time.Duration(binary.BigEndian.Uint64(reply[1:])); rtt >= 0 && rtt <= maxRTT {
-		from.route.report(sighting{relay: relay, reply: true, rtt: rtt})
+		from.route.report(probeEvent{relay: relay, reply: true, rtt: rtt})
 	}
 }
 
@@ -132,8 +132,8 @@ func (g *Gossip) runCheck(c *pathCheck) {
 		select {
 		case <-g.ctx.Done():
 			return
-		case seen := <-c.sightings:
-			s.see(g.express.now(), seen)
+		case seen := <-c.events:
+			s.observe(g.express.now(), seen)
 		case <-round.C:
 			t, live := findTarget(*g.peers.targets.Load(), name)
 			if !live || !t.relays() || t.route != r {
@@ -200,10 +200,10 @@ func (s *pathSearch) round(now time.Duration, used bool) (paths []string, next t
 		s.relay, s.likely, s.rounds, s.ranked = "", s.relay, 1, nil
 	}
 	if s.relay != "" {
-		return []string{"", s.relay}, min(keepEvery, max(s.relayDue-now, directPatience))
+		return []string{"", s.relay}, min(keepEvery, max(s.relayDue-now, directTimeout))
 	}
 	if s.rounds++; s.rounds == 1 {
-		return []string{""}, s.directRTT + directPatience
+		return []string{""}, s.directRTT + directTimeout
 	}
 	slowdown := min(max(s.rounds-fastRounds, 0), 8)
 	return append([]string{""}, s.candidates()...), min(searchEvery<<slowdown, searchEveryMax)
@@ -228,7 +228,7 @@ func (s *pathSearch) candidates() (relays []string) {
 	return slices.Compact(relays)
 }
 
-func (s *pathSearch) see(now time.Duration, seen sighting) {
+func (s *pathSearch) observe(now time.Duration, seen probeEvent) {
 	switch {
 	case !seen.reply:
 		s.likely = seen.relay

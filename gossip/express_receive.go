@@ -101,7 +101,7 @@ func (g *Gossip) deriveLoop() {
 func (e *express) derive(b []byte) bool {
 	s := salt(b[1:])
 	for _, key := range e.keys.orPlaintext() {
-		l := newLock(key, s, e.cfg.Cluster)
+		l := newExpressKey(key, s, e.cfg.Cluster)
 		if _, ok := l.unseal(nil, b); !ok {
 			continue
 		}
@@ -118,7 +118,7 @@ func (e *express) derive(b []byte) bool {
 
 // unseal appends the content of a datagram to a buffer. It does not work in place, because a failure
 // wipes the output.
-func (l *lock) unseal(to, b []byte) (plain []byte, ok bool) {
+func (l *sealKey) unseal(to, b []byte) (plain []byte, ok bool) {
 	if l.aead == nil {
 		return append(to, b[expressHeader:]...), true
 	}

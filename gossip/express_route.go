@@ -23,10 +23,10 @@ const relayHeader = 8 + 1
 
 const (
 	// The direct path is checked when suspectAfterPackets packets in a row, the first of them longer than
-	// suspectPatience and two round trips ago, were followed by nothing from the peer. Counting packets
+	// suspectDelay and two round trips ago, were followed by nothing from the peer. Counting packets
 	// adapts to their rate: peers that only exchange heartbeats, however slowly, never get that far.
 	suspectAfterPackets = 3
-	suspectPatience     = 50 * time.Millisecond
+	suspectDelay        = 50 * time.Millisecond
 )
 
 // nodeID stands for a name in a relayed packet, which has no room for a long one.
@@ -67,7 +67,7 @@ func (g *Gossip) sendData(t target, packet []byte) bool {
 	switch n := r.unanswered.Add(1); {
 	case n == 1:
 		r.firstSent.Store(int64(g.express.now()))
-	case n >= suspectAfterPackets && g.express.now() > time.Duration(r.firstSent.Load()+2*r.rtt.Load())+suspectPatience:
+	case n >= suspectAfterPackets && g.express.now() > time.Duration(r.firstSent.Load()+2*r.rtt.Load())+suspectDelay:
 		g.startCheck(t)
 	}
 	check := r.check.Load()
@@ -133,7 +133,7 @@ func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, pac
 	case kind == expressData:
 		g.express.deliver(from.name, packet)
 	case kind == expressProbe && len(packet) >= probeBytes:
-		g.answerProbe(from, relay, packet)
+		g.replyToProbe(from, relay, packet)
 	case kind == expressProbeReply && len(packet) >= probeBytes:
 		g.takeProbeReply(from, relay, packet)
 	default:

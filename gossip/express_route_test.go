@@ -100,7 +100,7 @@ func (m *mesh) cut(directions ...[2]int) {
 func bothWays(a, b int) [][2]int { return [][2]int{{a, b}, {b, a}} }
 
 // expectFlow checks the longest silence between nodes 0 and 1 since the last call.
-func (m *mesh) expectFlow(most time.Duration) {
+func (m *mesh) expectFlow(maximum time.Duration) {
 	m.t.Helper()
 	var longest time.Duration
 	m.locked(func() {
@@ -109,8 +109,8 @@ func (m *mesh) expectFlow(most time.Duration) {
 		}
 		clear(m.gaps)
 	})
-	if longest > most {
-		m.t.Fatalf(`checker "silence" objects at a peak of %d ppm: no packet passed for %v, want at most %v`, 1e6*longest/most, longest, most)
+	if longest > maximum {
+		m.t.Fatalf(`checker "silence" objects at a peak of %d ppm: no packet passed for %v, want at most %v`, 1e6*longest/maximum, longest, maximum)
 	}
 }
 

@@ -76,7 +76,7 @@ func TestExpressPacketsOfAnEarlierProcessOrOfAStrangerAreNotDelivered(t *testing
 	r.expect("last")
 }
 
-func TestAReleaseWithoutProofsIsHeardOnce(t *testing.T) {
+func TestPacketsOfAReleaseWithoutProofsAreDeliveredOnce(t *testing.T) {
 	a, b := expressPair(t)
 	r, released := recordAt(t, b), expressNode(t, "released", "k", 1)
 	known, _ := b.peers.nodeOf(a.cfg.Name)

@@ -31,11 +31,11 @@ const (
 	// resendAfter is the delay of the second copy of a changed row.
 	resendAfter = 25 * time.Millisecond
 	maxResends  = 64
-	// pokeEvery is how often a peer believed dead that sends rows is contacted.
-	pokeEvery = 2 * time.Second
-	// pokeAgain is the time after a contact that failed.
-	pokeAgain = 200 * time.Millisecond
-	maxPokes  = 32
+	// reconnectEvery is how often a peer believed dead that sends rows is contacted.
+	reconnectEvery = 2 * time.Second
+	// reconnectRetry is the time after a contact that failed.
+	reconnectRetry = 200 * time.Millisecond
+	maxReconnects  = 32
 	// maxStreams bounds SendReliable calls in flight.
 	maxStreams   = 64
 	defaultLeave = 2 * time.Second
@@ -70,7 +70,7 @@ type Message struct {
 // call Run; or Close it.
 type Gossip struct {
 	*station
-	caller   *caller
+	joiner   *joiner
 	reach    *reach
 	express  *express
 	shortcut *shortcut
@@ -118,21 +118,21 @@ type station struct {
 	self    atomic.Pointer[string]                // the advertised address
 	leaving atomic.Bool
 
-	ctx    context.Context // ends in Close
-	cancel context.CancelFunc
-	life   sync.RWMutex // read-held while memberlist must not be shut down
-	closed bool         // guarded by life
-	wg     sync.WaitGroup
-	pingWG sync.WaitGroup // pingLoop, which ends before the network does
+	ctx        context.Context // ends in Close
+	cancel     context.CancelFunc
+	shutdownMu sync.RWMutex // read-held while memberlist must not be shut down
+	closed     bool         // guarded by life
+	wg         sync.WaitGroup
+	pingWG     sync.WaitGroup // pingLoop, which ends before the network does
 }
 
-// caller contacts the nodes that memberlist would not: seeds, lost members, and the holders of
+// joiner contacts the nodes that memberlist would not: seeds, lost members, and the holders of
 // a disputed name.
-type caller struct {
+type joiner struct {
 	*station
-	seeds  seedTable
-	pokes  chan string
-	claims chan claim
+	seeds      seedTable
+	reconnects chan string
+	conflicts  chan nameConflict
 }
 
 // New validates cfg, opens the sockets and starts listening. It contacts no peer before
@@ -156,9 +156,9 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
 		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
 	}
-	k := &caller{station: s, pokes: make(chan string, maxPokes), claims: make(chan claim, maxClaims)}
+	k := &joiner{station: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
 	g := &Gossip{
-		station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
+		station: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
 		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
 	}
 	g.express, g.shortcut = newExpress(s), newShortcut(s)
@@ -247,16 +247,16 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if !g.running.CompareAndSwap(false, true) {
 		return ErrRunning
 	}
-	g.life.RLock()
+	g.shutdownMu.RLock()
 	if g.closed {
-		g.life.RUnlock()
+		g.shutdownMu.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.caller.rejoinLoop, g.caller.callLoop, g.caller.pokeLoop, g.caller.claimLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop, g.deriveLoop, g.checkLoop} {
+	for _, loop := range []func(){g.joiner.rejoinLoop, g.joiner.callLoop, g.joiner.reconnectLoop, g.joiner.conflictLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop, g.deriveLoop, g.checkLoop} {
 		g.wg.Go(loop)
 	}
 	g.pingWG.Go(g.pingLoop)
-	g.life.RUnlock()
+	g.shutdownMu.RUnlock()
 	select {
 	case <-ctx.Done():
 	case <-g.ctx.Done():
@@ -267,14 +267,14 @@ func (g *Gossip) Run(ctx context.Context) error {
 // Close stops everything without announcing a leave. Run calls it; it may be
 // called again. The inbox stays open and keeps its messages.
 func (g *Gossip) Close() error {
-	g.life.Lock()
+	g.shutdownMu.Lock()
 	if g.closed {
-		g.life.Unlock()
+		g.shutdownMu.Unlock()
 		g.wg.Wait()
 		return nil
 	}
 	g.closed = true
-	g.life.Unlock()
+	g.shutdownMu.Unlock()
 	g.cancel()
 	g.pingWG.Wait() // healthy peers answer soon, the others cost pingGrace
 	err := g.ml.Load().Shutdown()
@@ -299,8 +299,8 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	if timeout <= 0 {
 		timeout = defaultLeave
 	}
-	g.life.RLock() // memberlist panics on a leave after its shutdown
-	defer g.life.RUnlock()
+	g.shutdownMu.RLock() // memberlist panics on a leave after its shutdown
+	defer g.shutdownMu.RUnlock()
 	if g.closed || g.offline.Load() {
 		return ErrClosed
 	}
@@ -312,7 +312,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 		peers = append(peers, t.node)
 	}
 	start := time.Now()
-	if timeout > pingGrace && !g.answers(pingGrace, 1, peers...) {
+	if timeout > pingGrace && !g.anyResponds(pingGrace, 1, peers...) {
 		_ = g.ml.Load().Leave(announceWait) // the timeout is expected: no peer is listening
 		return nil
 	}

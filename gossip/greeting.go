@@ -30,7 +30,7 @@ func (g *Gossip) Overheard() bool { return g.overheard.Load() }
 // changed its lineage, a push/pull mends that.
 func (g *Gossip) takeGreeting(f *frame) {
 	if f.from != g.cfg.Name && g.peers.greeted(f.from, f.fingerprint, time.Now()) {
-		g.caller.askPoke(f.from)
+		g.joiner.requestReconnect(f.from)
 	}
 	g.enqueue(f, Greeting)
 }
@@ -38,14 +38,14 @@ func (g *Gossip) takeGreeting(f *frame) {
 func (t *peerTable) greetable(name string) *memberlist.Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p := t.byName[name]; p != nil && p.at() != nil && metaGreets(p.at().Meta) {
-		return p.at()
+	if p := t.byName[name]; p != nil && p.endpoint() != nil && metaGreets(p.endpoint().Meta) {
+		return p.endpoint()
 	}
 	return nil
 }
 
 // greeted notes a greeting, and reports whether the entry of its sender is out of date.
-func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (poke bool) {
+func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (reconnect bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
@@ -58,8 +58,8 @@ func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (pok
 	case p.member && p.refused == "" && p.fingerprint != fingerprint && announces(p.node, fingerprint):
 		p.fingerprint = fingerprint // a late row had passed for its present lineage
 		t.publishLocked()
-	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.poked) >= pokeEvery:
-		p.poked = now
+	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.reconnectedAt) >= reconnectEvery:
+		p.reconnectedAt = now
 		return true
 	}
 	return false

@@ -43,7 +43,7 @@ func tableWith(fingerprint uint64, now time.Time) *peerTable {
 	return table
 }
 
-func TestAGreetingUndoesWhatALateRowSaidOfALineage(t *testing.T) {
+func TestAGreetingCorrectsTheLineageSetByALateRow(t *testing.T) {
 	now := time.Now()
 	table := tableWith(0, now)
 	table.rowArrived("b", 1, false, now)
@@ -54,13 +54,13 @@ func TestAGreetingUndoesWhatALateRowSaidOfALineage(t *testing.T) {
 	}
 }
 
-func TestAFailedPokeDoesNotKeepTheNextLifeWaiting(t *testing.T) {
+func TestAFailedReconnectDoesNotDelayTheNextIncarnation(t *testing.T) {
 	now := time.Now()
 	table := tableWith(7, now)
 	table.gone("b", now)
 	table.rowArrived("b", 1, false, now)
-	table.pokeFailed("b", now)
-	if table.rowArrived("b", 2, false, now.Add(pokeAgain/2)) || !table.rowArrived("b", 1, false, now.Add(pokeAgain)) {
-		t.Errorf("want the next poke after %v", pokeAgain)
+	table.reconnectFailed("b", now)
+	if table.rowArrived("b", 2, false, now.Add(reconnectRetry/2)) || !table.rowArrived("b", 1, false, now.Add(reconnectRetry)) {
+		t.Errorf("want the next poke after %v", reconnectRetry)
 	}
 }

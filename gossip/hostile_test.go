@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 )
 
-// quietGossip is a Gossip without memberlist, for feeding its delegate.
-func quietGossip(t testing.TB) *Gossip {
+// offlineGossip is a Gossip without memberlist, for feeding its delegate.
+func offlineGossip(t testing.TB) *Gossip {
 	t.Helper()
 	coords, err := coordinate.NewClient(coordinate.DefaultConfig())
 	if err != nil {
@@ -23,8 +23,8 @@ func quietGossip(t testing.TB) *Gossip {
 		rng:    rand.New(rand.NewPCG(1, 1)),
 		closed: true, // nothing is sent
 	}
-	k := &caller{station: s, pokes: make(chan string, 1)}
-	g := &Gossip{station: s, caller: k, reach: newReach(s, k), seen: newSeenTable(64), inbox: make(chan Message, 16)}
+	k := &joiner{station: s, reconnects: make(chan string, 1)}
+	g := &Gossip{station: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(64), inbox: make(chan Message, 16)}
 	g.relay = newRelayQueue(4, func() int { return 3 }, m)
 	return g
 }
@@ -64,13 +64,13 @@ func FuzzMessage(f *testing.F) {
 		fr.fingerprint, fr.packet = 0, row("k", 1, 3) // of a provisional node
 		f.Add(fr.encode())
 	}
-	for op := reachAsk; op <= reachNoTCP; op++ {
-		fr := frame{kind: kindReach, fingerprint: 42, from: "peer", packet: reachNote{op, 1, "why"}.encode()}
+	for op := reachRequest; op <= reachNoTCP; op++ {
+		fr := frame{kind: kindReach, fingerprint: 42, from: "peer", packet: reachMessage{op, 1, "why"}.encode()}
 		f.Add(fr.encode())
 	}
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g := quietGossip(t)
+		g := offlineGossip(t)
 		d := delegate{g}
 		g.peers.joined(&memberlist.Node{Name: "peer"}, 42, time.Now())
 		for own := range uint64(3) { // of another lineage, provisional, of the peer's
@@ -95,7 +95,7 @@ func FuzzNodeMeta(f *testing.F) {
 	f.Add("self", []byte{})
 	f.Add("\n", []byte{1})
 	f.Fuzz(func(t *testing.T, name string, meta []byte) {
-		g := quietGossip(t)
+		g := offlineGossip(t)
 		d := delegate{g}
 		n := &memberlist.Node{Name: name, Addr: []byte{1, 2, 3}, Meta: meta}
 		err := d.NotifyAlive(n)
@@ -123,7 +123,7 @@ func FuzzPingPayload(f *testing.F) {
 	f.Add([]byte{}, int64(-1))
 	f.Add(make([]byte, 4000), int64(1)<<62)
 	f.Fuzz(func(t *testing.T, payload []byte, rtt int64) {
-		g := quietGossip(t)
+		g := offlineGossip(t)
 		d := delegate{g}
 		n := &memberlist.Node{Name: "peer", Meta: encodeMeta(42)}
 		d.NotifyJoin(n)

@@ -42,13 +42,13 @@ type Held struct {
 	Stamp string
 }
 
-// held is the end of a node's metadata: stamp(3) count(1) IDs(3 each). A stamp of zeros is none.
-type held struct {
+// keyMeta is the end of a node's metadata: stamp(3) count(1) IDs(3 each). A stamp of zeros is none.
+type keyMeta struct {
 	stamp keyID
 	keys  []keyID
 }
 
-func (h *held) appendTo(meta []byte) []byte {
+func (h *keyMeta) appendTo(meta []byte) []byte {
 	meta[metaBytes] |= flagHeld
 	meta = append(append(meta, h.stamp[:]...), byte(len(h.keys)))
 	for _, id := range h.keys {
@@ -57,8 +57,8 @@ func (h *held) appendTo(meta []byte) []byte {
 	return meta
 }
 
-// heldIn reads untrusted metadata.
-func heldIn(meta []byte) (h held) {
+// parseKeyMeta reads untrusted metadata.
+func parseKeyMeta(meta []byte) (h keyMeta) {
 	const stampAt, countAt = metaBytes + 1, metaBytes + 1 + idBytes
 	if len(meta) <= countAt || meta[metaBytes]&flagHeld == 0 {
 		return h
@@ -70,7 +70,7 @@ func heldIn(meta []byte) (h held) {
 	return h
 }
 
-func (h held) words() (w Held) {
+func (h keyMeta) export() (w Held) {
 	if h.stamp != (keyID{}) {
 		w.Stamp = h.stamp.String()
 	}
@@ -85,7 +85,7 @@ func (h held) words() (w Held) {
 // keyring is a node's keys. It outlives memberlist, which is replaced when the node moves.
 type keyring struct {
 	ring      *memberlist.Keyring // nil without encryption
-	announced atomic.Pointer[held]
+	announced atomic.Pointer[keyMeta]
 	review    chan struct{} // capacity 1: the peers or the keys have changed
 
 	mu    sync.Mutex // guards the fields below, and changes of ring
@@ -100,7 +100,7 @@ func (k *keyring) open(keys [][]byte) (err error) {
 			return fmt.Errorf("gossip keys: %w", err)
 		}
 	}
-	k.announced.Store(k.heldLocked())
+	k.announced.Store(k.metaLocked())
 	return nil
 }
 
@@ -124,8 +124,8 @@ func (k *keyring) has(key []byte) bool {
 	return slices.ContainsFunc(k.inUse(), func(other []byte) bool { return bytes.Equal(other, key) })
 }
 
-func (k *keyring) heldLocked() *held {
-	h := &held{stamp: k.stamp}
+func (k *keyring) metaLocked() *keyMeta {
+	h := &keyMeta{stamp: k.stamp}
 	for _, key := range k.inUse() {
 		h.keys = append(h.keys, idOf(key))
 	}
@@ -166,7 +166,7 @@ func (k *keyring) chooseLocked(peers []target) {
 	}
 	has := map[keyID]int{}
 	for _, p := range peers {
-		for _, id := range heldIn(p.node.Meta).keys {
+		for _, id := range parseKeyMeta(p.node.Meta).keys {
 			has[id]++
 		}
 	}
@@ -178,8 +178,8 @@ func (k *keyring) update(peers []target) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.chooseLocked(peers)
-	now := k.heldLocked()
-	return k.announced.Swap(now).words() != now.words()
+	now := k.metaLocked()
+	return k.announced.Swap(now).export() != now.export()
 }
 
 // tryOthers calls try with each key but the one in use, until it succeeds. A node without
@@ -211,17 +211,17 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	if len(keys) > 0 {
 		g.keys.replace(slices.Clone(keys), *g.peers.reach.Load())
 		g.keys.changed()
-		g.warnOfStrangers()
+		g.warnOfPeersWithoutKey()
 	}
 	return nil
 }
 
-// warnOfStrangers names the live peers that cannot read this node any more.
-func (g *Gossip) warnOfStrangers() {
+// warnOfPeersWithoutKey names the live peers that cannot read this node any more.
+func (g *Gossip) warnOfPeersWithoutKey() {
 	var names []string
 	sealing := idOf(g.Keys()[0])
 	for _, p := range *g.peers.reach.Load() {
-		if theirs := heldIn(p.node.Meta).keys; theirs != nil && !slices.Contains(theirs, sealing) {
+		if theirs := parseKeyMeta(p.node.Meta).keys; theirs != nil && !slices.Contains(theirs, sealing) {
 			names = append(names, p.name)
 		}
 	}
@@ -243,7 +243,7 @@ func (g *Gossip) SetStamp(secret []byte) {
 }
 
 // Held returns what this node announces.
-func (g *Gossip) Held() Held { return g.keys.announced.Load().words() }
+func (g *Gossip) Held() Held { return g.keys.announced.Load().export() }
 
 // keysLoop keeps the choice of the key and its announcement up to date.
 func (g *Gossip) keysLoop() {

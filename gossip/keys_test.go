@@ -104,13 +104,13 @@ func TestKeysThatCannotWorkAreRefusedOrNamed(t *testing.T) {
 }
 
 func TestAnnouncedSecretsSurviveAnyLengthOfMetadata(t *testing.T) {
-	h := held{stamp: idOf([]byte("t")), keys: []keyID{idOf([]byte("a")), idOf([]byte("b"))}}
+	h := keyMeta{stamp: idOf([]byte("t")), keys: []keyID{idOf([]byte("a")), idOf([]byte("b"))}}
 	meta := h.appendTo(encodeMeta(7))
-	if got := heldIn(append(slices.Clone(meta), "later"...)); got.words() != h.words() || !metaGreets(meta) {
+	if got := parseKeyMeta(append(slices.Clone(meta), "later"...)); got.export() != h.export() || !metaGreets(meta) {
 		t.Errorf("got %v, want %v", got, h)
 	}
 	for n := range meta {
-		if got := heldIn(meta[:n]); len(got.keys) > 1 {
+		if got := parseKeyMeta(meta[:n]); len(got.keys) > 1 {
 			t.Errorf("%d bytes have %v", n, got)
 		}
 	}

@@ -45,16 +45,16 @@ func (g *Gossip) Fingerprint() uint64 { return g.peers.own.Load() }
 // SetFingerprint sets and announces the node's lineage. Members of another lineage,
 // which a provisional node had to accept, are refused from then on.
 func (g *Gossip) SetFingerprint(fp uint64) {
-	strangers, changed := g.peers.setOwn(fp)
+	foreignPeers, changed := g.peers.setOwn(fp)
 	if !changed {
 		return
 	}
-	g.metrics.refused.WithLabelValues(reasonFingerprint).Add(float64(len(strangers)))
-	if len(strangers) > 0 {
-		g.log.Warn("members refused: they were bootstrapped with a different configuration", "peers", strings.Join(strangers, ","), "ours", fmt.Sprintf("%016x", fp))
+	g.metrics.refused.WithLabelValues(reasonFingerprint).Add(float64(len(foreignPeers)))
+	if len(foreignPeers) > 0 {
+		g.log.Warn("members refused: they were bootstrapped with a different configuration", "peers", strings.Join(foreignPeers, ","), "ours", fmt.Sprintf("%016x", fp))
 	}
-	g.life.RLock()
-	defer g.life.RUnlock()
+	g.shutdownMu.RLock()
+	defer g.shutdownMu.RUnlock()
 	if !g.closed && !g.offline.Load() {
 		g.announce()
 	}

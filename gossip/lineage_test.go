@@ -107,7 +107,7 @@ func TestRowsFlowBothWaysOnceTheFingerprintIsSet(t *testing.T) {
 
 // The metadata may be lost on the way; the first row is proof enough.
 func TestARowIsAheadOfTheMetadata(t *testing.T) {
-	g := quietGossip(t)
+	g := offlineGossip(t)
 	d := delegate{g}
 	n := alive("peer", 0)
 	if err := d.NotifyAlive(n); err != nil {

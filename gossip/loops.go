@@ -58,7 +58,7 @@ func (s *station) pause(d time.Duration) bool {
 // rejoinLoop keeps contacting one random seed and one lost member. It does so even when
 // no peer seems to be missing, because an island may never have heard of the other
 // nodes.
-func (k *caller) rejoinLoop() {
+func (k *joiner) rejoinLoop() {
 	wait := k.random(firstDelayMax)
 	for try := 1; k.pause(wait); try++ {
 		if !k.leaving.Load() {
@@ -74,7 +74,7 @@ func (k *caller) rejoinLoop() {
 
 // rejoinSeed contacts one random seed. A node without peers tries the next seed at once
 // if that fails, so that a dead seed does not delay its start.
-func (k *caller) rejoinSeed() {
+func (k *joiner) rejoinSeed() {
 	for _, i := range k.shuffled(len(k.cfg.Seeds)) {
 		seed := k.cfg.Seeds[i]
 		addrs, err := k.resolveSeed(seed)
@@ -94,7 +94,7 @@ func (k *caller) rejoinSeed() {
 
 // contactSeed is like contact, but a node without peers waits only seedTimeout: a
 // machine that is gone does not refuse connections, and would cost a whole TCP timeout.
-func (k *caller) contactSeed(seed string, addrs []string) bool {
+func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	if len(*k.peers.reach.Load()) > 0 {
 		return k.contact(seed, addrs)
 	}
@@ -117,7 +117,7 @@ func (k *caller) contactSeed(seed string, addrs []string) bool {
 }
 
 // resolveSeed gives memberlist's form of the seed's addresses, without our own.
-func (k *caller) resolveSeed(seed string) ([]string, error) {
+func (k *joiner) resolveSeed(seed string) ([]string, error) {
 	host, port, err := splitHostPort(seed, -1)
 	if err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func (k *caller) resolveSeed(seed string) ([]string, error) {
 	return out, nil
 }
 
-func (k *caller) rejoinLost() {
+func (k *joiner) rejoinLost() {
 	names, addrs := k.peers.lostAddresses()
 	if len(addrs) == 0 {
 		return
@@ -153,7 +153,7 @@ func (k *caller) rejoinLost() {
 }
 
 // contact does a push/pull with the given addresses and says whether it worked.
-func (k *caller) contact(who string, addrs []string) bool {
+func (k *joiner) contact(who string, addrs []string) bool {
 	_, err := k.ml.Load().Join(addrs)
 	if err != nil && len(*k.peers.reach.Load()) == 0 && strings.Contains(err.Error(), "o installed keys could decrypt") {
 		k.keys.tryOthers(func() bool {
@@ -172,7 +172,7 @@ func (k *caller) contact(who string, addrs []string) bool {
 	return false
 }
 
-func (k *caller) logRejoin(who string, err error) {
+func (k *joiner) logRejoin(who string, err error) {
 	k.logEvery("rejoin "+who, isolatedEvery, slog.LevelWarn, "cannot join", "node", who, "error", joinFailure(err), "hint", joinHint(err.Error()))
 }
 
@@ -199,24 +199,24 @@ func joinHint(text string) string {
 	return "the node keeps trying"
 }
 
-// askPoke schedules a contact with a peer that is believed dead but sends rows.
-func (k *caller) askPoke(name string) {
+// requestReconnect schedules a contact with a peer that is believed dead but sends rows.
+func (k *joiner) requestReconnect(name string) {
 	select {
-	case k.pokes <- name:
+	case k.reconnects <- name:
 	default: // the next row asks again
 	}
 }
 
-// pokeLoop contacts such peers. The push/pull tells them that they were declared dead,
+// reconnectLoop contacts such peers. The push/pull tells them that they were declared dead,
 // which they refute with a higher memberlist incarnation.
-func (k *caller) pokeLoop() {
+func (k *joiner) reconnectLoop() {
 	for {
 		select {
 		case <-k.ctx.Done():
 			return
-		case name := <-k.pokes:
+		case name := <-k.reconnects:
 			if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contact(name, []string{addr}) {
-				k.peers.pokeFailed(name, time.Now())
+				k.peers.reconnectFailed(name, time.Now())
 			}
 		}
 	}
@@ -298,7 +298,7 @@ func (g *Gossip) moveLoop() {
 	}
 	for g.pause(g.jitter(moveEvery)) {
 		if g.follow() {
-			g.caller.rejoinSeed()
+			g.joiner.rejoinSeed()
 		}
 	}
 }
@@ -326,8 +326,8 @@ func isLiteral(hostport string) bool {
 // move restarts memberlist with the address adv. If that fails the node is
 // offline until the next try.
 func (g *Gossip) move(adv netip.AddrPort) bool {
-	g.life.RLock() // Close waits until memberlist has restarted
-	defer g.life.RUnlock()
+	g.shutdownMu.RLock() // Close waits until memberlist has restarted
+	defer g.shutdownMu.RUnlock()
 	if g.closed || g.leaving.Load() {
 		return false
 	}

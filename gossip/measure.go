@@ -9,7 +9,7 @@ import (
 
 // rowArrived updates the loss estimate for a row of our lineage. It returns true, at
 // most once per every, if the sender is believed dead and should be contacted.
-func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now time.Time) (poke bool) {
+func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now time.Time) (reconnect bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
@@ -22,22 +22,22 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	}
 	if !copied {
 		p.rows.add(counter)
-		t.judgeLocked(p)
+		t.updateLossLocked(p)
 	}
-	if p.member || p.node == nil || now.Sub(p.poked) < pokeEvery {
+	if p.member || p.node == nil || now.Sub(p.reconnectedAt) < reconnectEvery {
 		return false
 	}
-	p.poked = now
+	p.reconnectedAt = now
 	return true
 }
 
-// pokeFailed lets the next poke come soon. The last row of a node that stops causes a poke
+// reconnectFailed lets the next poke come soon. The last row of a node that stops causes a poke
 // that fails, which must not keep its next life waiting.
-func (t *peerTable) pokeFailed(name string, now time.Time) {
+func (t *peerTable) reconnectFailed(name string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.byName[name]; p != nil {
-		p.poked = now.Add(pokeAgain - pokeEvery)
+		p.reconnectedAt = now.Add(reconnectRetry - reconnectEvery)
 	}
 }
 
@@ -50,7 +50,7 @@ func (t *peerTable) pinged(name string, rtt time.Duration, ok bool) {
 		return
 	}
 	p.pings.add(ok)
-	t.judgeLocked(p)
+	t.updateLossLocked(p)
 	if ok && rtt >= 0 && rtt <= maxRTT {
 		p.rtts[p.rttCount%rttSamples] = rtt
 		p.rttCount++
@@ -58,7 +58,7 @@ func (t *peerTable) pinged(name string, rtt time.Duration, ok bool) {
 	}
 }
 
-func (t *peerTable) judgeLocked(p *peer) {
+func (t *peerTable) updateLossLocked(p *peer) {
 	was := p.isLossy
 	p.lossPPM, p.isLossy = lossy(was, &p.rows, &p.pings)
 	if was != p.isLossy {

@@ -77,18 +77,18 @@ type peer struct {
 	refusedFP   uint64 // the fingerprint it was refused for
 	member      bool   // memberlist lists it as alive
 
-	rtts     [rttSamples]time.Duration
-	rttCount int
-	pings    pingLoss
-	rows     rowLoss
-	lossPPM  int
-	nextPing time.Time
-	poked    time.Time
-	leftAt   time.Time // when its leave message arrived
-	coord    *coordinate.Coordinate
-	isLossy  bool
-	sent     atomic.Uint32 // rows sent to it; not guarded
-	route    route         // not guarded
+	rtts          [rttSamples]time.Duration
+	rttCount      int
+	pings         pingLoss
+	rows          rowLoss
+	lossPPM       int
+	nextPing      time.Time
+	reconnectedAt time.Time
+	leftAt        time.Time // when its leave message arrived
+	coord         *coordinate.Coordinate
+	isLossy       bool
+	sent          atomic.Uint32 // rows sent to it; not guarded
+	route         route         // not guarded
 }
 
 // target is where a row is sent; immutable except for rows and route.
@@ -122,7 +122,7 @@ func newPeerTable(own uint64) *peerTable {
 
 // setOwn changes this node's fingerprint. It names the members that are foreign
 // by the new one, and says whether there was a change.
-func (t *peerTable) setOwn(fp uint64) (strangers []string, changed bool) {
+func (t *peerTable) setOwn(fp uint64) (foreignPeers []string, changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.own.Swap(fp) == fp {
@@ -134,11 +134,11 @@ func (t *peerTable) setOwn(fp uint64) (strangers []string, changed bool) {
 			p.refused, p.fingerprint = "", p.refusedFP
 		}
 		if p.member && p.refused == "" && relate(fp, p.fingerprint) == foreign {
-			strangers = append(strangers, name)
+			foreignPeers = append(foreignPeers, name)
 		}
 	}
 	t.publishLocked()
-	return strangers, true
+	return foreignPeers, true
 }
 
 // refusedLocked returns the reason why a peer is refused, or "".
@@ -216,19 +216,19 @@ func (t *peerTable) allGone(now time.Time) {
 	t.publishLocked()
 }
 
-// finding is the result of refuse.
-type finding uint8
+// refusalResult is the result of refuse.
+type refusalResult uint8
 
 const (
-	refusedKnown finding = iota
-	refusedFirst         // the first refusal of this peer
-	refusedClash         // another node uses a live member's name: the member stays
+	refusedKnown refusalResult = iota
+	refusedFirst               // the first refusal of this peer
+	refusedClash               // another node uses a live member's name: the member stays
 )
 
 // refuse marks a node as refused. n may be nil if only the name is known. A live member
 // is refused only if n has its address: another node with the same name, say in a test
 // copy of the cluster, must not cut it off.
-func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, reason string, now time.Time) finding {
+func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, reason string, now time.Time) refusalResult {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.entryLocked(name)
@@ -329,7 +329,7 @@ func (t *peerTable) publishLocked() {
 		if t.refusedLocked(p) != "" {
 			continue
 		}
-		to := target{name: name, node: p.at(), lossy: p.isLossy, rows: &p.sent, id: nodeIDOf(name), route: &p.route}
+		to := target{name: name, node: p.endpoint(), lossy: p.isLossy, rows: &p.sent, id: nodeIDOf(name), route: &p.route}
 		reach = append(reach, to)
 		if relate(t.own.Load(), p.fingerprint) == sameLineage {
 			targets = append(targets, to)
@@ -364,7 +364,7 @@ func (t *peerTable) lostAddresses() (names, addrs []string) {
 	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
 		if p := t.byName[name]; !p.member && p.state == Dead && p.refused == "" && p.node != nil {
 			names = append(names, name)
-			addrs = append(addrs, p.at().Address())
+			addrs = append(addrs, p.endpoint().Address())
 		}
 	}
 	return names, addrs
@@ -374,7 +374,7 @@ func (t *peerTable) address(name string) (string, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.byName[name]; p != nil && p.node != nil {
-		return p.at().Address(), true
+		return p.endpoint().Address(), true
 	}
 	return "", false
 }
@@ -384,7 +384,7 @@ func (t *peerTable) nodeOf(name string) (*memberlist.Node, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.byName[name]; p != nil && p.node != nil && t.refusedLocked(p) == "" {
-		return p.at(), true
+		return p.endpoint(), true
 	}
 	return nil, false
 }
@@ -401,7 +401,7 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy, Relay: p.route.relayName(),
 		}
 		if p.node != nil {
-			m.Addr, m.Greets, m.Held = p.at().Address(), metaGreets(p.at().Meta), heldIn(p.at().Meta).words()
+			m.Addr, m.Greets, m.Held = p.endpoint().Address(), metaGreets(p.endpoint().Meta), parseKeyMeta(p.endpoint().Meta).export()
 		}
 		if p.successor != nil {
 			m.State = Alive

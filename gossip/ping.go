@@ -40,9 +40,9 @@ func (s *station) pingAt(ctx context.Context, name string, addr net.Addr) (time.
 	}
 }
 
-// answers pings each node the given number of times, and reports whether any answers in
+// anyResponds pings each node the given number of times, and reports whether any answers in
 // time.
-func (s *station) answers(within time.Duration, times int, nodes ...*memberlist.Node) bool {
+func (s *station) anyResponds(within time.Duration, times int, nodes ...*memberlist.Node) bool {
 	ctx, cancel := context.WithTimeout(s.ctx, within)
 	defer cancel()
 	got := make(chan bool, times*len(nodes))

@@ -70,40 +70,40 @@ type PeerReach struct {
 type reachOp uint8
 
 const (
-	reachAsk   reachOp = iota + 1
-	reachByUDP         // sent in a datagram
-	reachByTCP         // sent in a stream
-	reachNoTCP         // the stream could not be opened; the text says why
+	reachRequest reachOp = iota + 1
+	reachByUDP           // sent in a datagram
+	reachByTCP           // sent in a stream
+	reachNoTCP           // the stream could not be opened; the text says why
 )
 
-type reachNote struct {
+type reachMessage struct {
 	op    reachOp
 	nonce uint64
 	text  string
 }
 
-func (n reachNote) encode() []byte {
+func (n reachMessage) encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{byte(n.op)}, n.nonce)
 	return append(b, n.text[:min(len(n.text), maxReachText)]...)
 }
 
-func parseReach(b []byte) (n reachNote, ok bool) {
-	if len(b) < 9 || b[0] < byte(reachAsk) || b[0] > byte(reachNoTCP) {
+func parseReach(b []byte) (n reachMessage, ok bool) {
+	if len(b) < 9 || b[0] < byte(reachRequest) || b[0] > byte(reachNoTCP) {
 		return n, false
 	}
 	text := b[9:min(len(b), 9+maxReachText)]
-	return reachNote{reachOp(b[0]), binary.BigEndian.Uint64(b[1:]), strings.ToValidUTF8(string(text), "?")}, true
+	return reachMessage{reachOp(b[0]), binary.BigEndian.Uint64(b[1:]), strings.ToValidUTF8(string(text), "?")}, true
 }
 
 // reach tracks this node's network test and those of its peers.
 type reach struct {
 	*station
-	caller *caller
+	joiner *joiner
 
-	asking sync.Mutex // held while this node asks
+	testMu sync.Mutex // held while this node asks
 
 	mu      sync.Mutex
-	waiting map[uint64]chan reachNote // questions of this node, by nonce
+	waiting map[uint64]chan reachMessage // questions of this node, by nonce
 
 	pace   *rate.Limiter
 	slots  chan struct{}
@@ -111,9 +111,9 @@ type reach struct {
 	next   int
 }
 
-func newReach(s *station, k *caller) *reach {
+func newReach(s *station, k *joiner) *reach {
 	return &reach{
-		station: s, caller: k, waiting: map[uint64]chan reachNote{}, slots: make(chan struct{}, maxDialBacks),
+		station: s, joiner: k, waiting: map[uint64]chan reachMessage{}, slots: make(chan struct{}, maxDialBacks),
 		pace: rate.NewLimiter(rate.Every(dialBackEvery), maxDialBacks),
 	}
 }
@@ -142,10 +142,10 @@ func (x *reach) admit(nonce uint64) (fresh, ok bool) {
 // Reach pings and joins the seeds, and asks up to three peers to connect back. It takes
 // up to 11 s, and returns ErrBusy while another call is in progress.
 func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
-	if !g.reach.asking.TryLock() {
+	if !g.reach.testMu.TryLock() {
 		return Reach{}, ErrBusy
 	}
-	defer g.reach.asking.Unlock()
+	defer g.reach.testMu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(g.ctx, cancel)()
@@ -156,10 +156,10 @@ func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
 
 // background runs f on a goroutine that Close waits for; false once closed.
 func (s *station) background(group *sync.WaitGroup, f func()) bool {
-	if !s.life.TryRLock() { // callbacks of memberlist must not wait
+	if !s.shutdownMu.TryRLock() { // callbacks of memberlist must not wait
 		return false
 	}
-	defer s.life.RUnlock()
+	defer s.shutdownMu.RUnlock()
 	if s.closed {
 		return false
 	}
@@ -182,7 +182,7 @@ func (x *reach) reachSeeds(ctx context.Context) []SeedReach {
 
 func (x *reach) reachSeed(ctx context.Context, seed string) SeedReach {
 	s := SeedReach{Seed: seed}
-	addrs, err := x.caller.resolveSeed(seed)
+	addrs, err := x.joiner.resolveSeed(seed)
 	if err != nil {
 		s.Resolve = err.Error()
 		return s
@@ -275,9 +275,9 @@ func (x *reach) reachPeers(ctx context.Context) []PeerReach {
 // waits for both answers or the end of ctx.
 func (x *reach) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach {
 	p := PeerReach{Peer: peer.Name, Addr: peer.Address()}
-	nonce, answers := x.expectAnswers()
-	defer x.expectNoMore(nonce)
-	ask := x.reachFrame(reachNote{op: reachAsk, nonce: nonce})
+	nonce, answers := x.registerRequest()
+	defer x.unregisterRequest(nonce)
+	ask := x.reachFrame(reachMessage{op: reachRequest, nonce: nonce})
 	x.background(&x.wg, func() { _ = x.ml.Load().SendReliable(peer, ask) })
 	again := time.NewTicker(reachAgain)
 	defer again.Stop()
@@ -304,8 +304,8 @@ func (x *reach) reachPeer(ctx context.Context, peer *memberlist.Node) PeerReach 
 	}
 }
 
-func (x *reach) expectAnswers() (nonce uint64, answers <-chan reachNote) {
-	c := make(chan reachNote, 8)
+func (x *reach) registerRequest() (nonce uint64, answers <-chan reachMessage) {
+	c := make(chan reachMessage, 8)
 	x.rngMu.Lock()
 	nonce = x.rng.Uint64()
 	x.rngMu.Unlock()
@@ -315,13 +315,13 @@ func (x *reach) expectAnswers() (nonce uint64, answers <-chan reachNote) {
 	return nonce, c
 }
 
-func (x *reach) expectNoMore(nonce uint64) {
+func (x *reach) unregisterRequest(nonce uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.waiting, nonce)
 }
 
-func (x *reach) reachFrame(n reachNote) []byte {
+func (x *reach) reachFrame(n reachMessage) []byte {
 	f := frame{kind: kindReach, fingerprint: x.peers.own.Load(), from: x.cfg.Name, packet: n.encode()}
 	return f.encode()
 }
@@ -332,7 +332,7 @@ func (x *reach) takeReach(f *frame) {
 	switch {
 	case !ok:
 		x.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
-	case n.op == reachAsk:
+	case n.op == reachRequest:
 		x.dialBack(f.from, n.nonce)
 	default:
 		x.mu.Lock()
@@ -361,9 +361,9 @@ func (x *reach) dialBack(name string, nonce uint64) {
 	started := x.background(&x.wg, func() {
 		defer func() { <-x.slots }()
 		ml := x.ml.Load()
-		_ = ml.SendBestEffort(node, x.reachFrame(reachNote{op: reachByUDP, nonce: nonce}))
-		if err := ml.SendReliable(node, x.reachFrame(reachNote{op: reachByTCP, nonce: nonce})); err != nil {
-			_ = ml.SendBestEffort(node, x.reachFrame(reachNote{reachNoTCP, nonce, err.Error()}))
+		_ = ml.SendBestEffort(node, x.reachFrame(reachMessage{op: reachByUDP, nonce: nonce}))
+		if err := ml.SendReliable(node, x.reachFrame(reachMessage{op: reachByTCP, nonce: nonce})); err != nil {
+			_ = ml.SendBestEffort(node, x.reachFrame(reachMessage{reachNoTCP, nonce, err.Error()}))
 		}
 	})
 	if !started {

@@ -22,7 +22,7 @@ func reached(t *testing.T, shut func(dst string) (packets, streams bool)) (c *cl
 	return c, r
 }
 
-func TestAReachableNodeHearsSoFromItsPeers(t *testing.T) {
+func TestPeersConfirmAReachableNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, r := reached(t, nil)
 		defer c.stop()
@@ -107,7 +107,7 @@ func TestASeedThatIsNotThereOrHasAnotherKeyIsNamed(t *testing.T) {
 	})
 }
 
-func TestReachIsAskedOneAtATimeAndEndsWithTheNode(t *testing.T) {
+func TestReachRunsOneAtATimeAndEndsWithTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 14)
 		c.start(0, nil)
@@ -140,7 +140,7 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 		g := c.nodes[0].Gossip
 		dropped := func(reason string) float64 { return counter(g.metrics.dropped.WithLabelValues(reason)) }
 		ask := func(from string, nonce uint64) {
-			f := frame{kind: kindReach, fingerprint: 42, from: from, packet: reachNote{op: reachAsk, nonce: nonce}.encode()}
+			f := frame{kind: kindReach, fingerprint: 42, from: from, packet: reachMessage{op: reachRequest, nonce: nonce}.encode()}
 			delegate{g}.NotifyMsg(f.encode())
 		}
 		ask("stranger", 1)
@@ -154,8 +154,8 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 		}
 		// 4 at once, and 4 in the second that this took; the copies of those are no
 		// new questions.
-		if got, most := 200-dropped(reasonBusy), 2.0*(maxDialBacks+4); got > most || got < maxDialBacks {
-			t.Errorf("%v of 200 questions were heard, want at most %v", got, most)
+		if got, maximum := 200-dropped(reasonBusy), 2.0*(maxDialBacks+4); got > maximum || got < maxDialBacks {
+			t.Errorf("%v of 200 questions were heard, want at most %v", got, maximum)
 		}
 		time.Sleep(time.Second)
 		ask("n02", 1000)

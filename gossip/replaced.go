@@ -29,24 +29,24 @@ const (
 	holderWait  = 1500 * time.Millisecond
 	// mergeWait lets memberlist take in the rest of the list in which it found our name.
 	mergeWait = 200 * time.Millisecond
-	// claimEvery is the least time between two looks at the same name, and between
+	// conflictCheckEvery is the least time between two looks at the same name, and between
 	// two rounds in which a newcomer makes itself known.
-	claimEvery = 5 * time.Second
-	// maxClaims is how many claims wait to be looked at, and maxIntroductions how many
+	conflictCheckEvery = 5 * time.Second
+	// maxQueuedConflicts is how many claims wait to be looked at, and maxIntroductions how many
 	// members a newcomer speaks to at a time.
-	maxClaims, maxIntroductions = 32, 8
+	maxQueuedConflicts, maxIntroductions = 32, 8
 )
 
-// claim is a name that memberlist holds for one node while another bears it too.
-type claim struct{ holder, other *memberlist.Node }
+// nameConflict is a name that memberlist holds for one node while another bears it too.
+type nameConflict struct{ holder, other *memberlist.Node }
 
-// disputed notes a claim for claimLoop. memberlist's lock may be held.
-func (k *caller) disputed(holder, other *memberlist.Node) {
-	if ok, _ := k.limit.allow("claim "+holder.Name+" "+other.Address(), claimEvery); !ok {
+// queueConflict notes a claim for conflictLoop. memberlist's lock may be held.
+func (k *joiner) queueConflict(holder, other *memberlist.Node) {
+	if ok, _ := k.limit.allow("claim "+holder.Name+" "+other.Address(), conflictCheckEvery); !ok {
 		return
 	}
 	select {
-	case k.claims <- claim{copyNode(holder), copyNode(other)}:
+	case k.conflicts <- nameConflict{copyNode(holder), copyNode(other)}:
 	default: // the newcomer comes again
 	}
 }
@@ -58,31 +58,31 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	self := d.g.self.Load()
 	for _, n := range nodes {
 		if self != nil && n.Name == d.g.cfg.Name && n.Address() != *self && n.State != memberlist.StateLeft {
-			d.g.caller.disputed(n, n)
+			d.g.joiner.queueConflict(n, n)
 		}
 	}
 	return nil
 }
 
-func (k *caller) claimLoop() {
+func (k *joiner) conflictLoop() {
 	var looks sync.WaitGroup
 	defer looks.Wait()
 	for {
 		select {
 		case <-k.ctx.Done():
 			return
-		case c := <-k.claims:
+		case c := <-k.conflicts:
 			if c.holder.Name == k.cfg.Name {
 				looks.Go(k.introduce)
 				continue
 			}
-			looks.Go(func() { k.resolveClaim(c) })
+			looks.Go(func() { k.resolveConflict(c) })
 		}
 	}
 }
 
 // introduce makes this node known to every member.
-func (k *caller) introduce() {
+func (k *joiner) introduce() {
 	if !k.pause(mergeWait) {
 		return
 	}
@@ -104,12 +104,12 @@ func (k *caller) introduce() {
 	}
 }
 
-// resolveClaim finds out who of the two answers, and sends rows there.
-func (k *caller) resolveClaim(c claim) {
+// resolveConflict finds out who of the two answers, and sends rows there.
+func (k *joiner) resolveConflict(c nameConflict) {
 	if to, ok := k.peers.find(c.holder.Name); ok {
 		c.holder = to.node // a successor is the holder, though memberlist does not know yet
 	}
-	if k.answers(holderWait, holderPings, c.holder) || !k.answers(holderWait, holderPings, c.other) || k.ctx.Err() != nil {
+	if k.anyResponds(holderWait, holderPings, c.holder) || !k.anyResponds(holderWait, holderPings, c.other) || k.ctx.Err() != nil {
 		return
 	}
 	if k.peers.replace(c.other, time.Now()) {
@@ -120,22 +120,22 @@ func (k *caller) resolveClaim(c claim) {
 
 // replace makes another node of the same name the one that is meant by it, until
 // memberlist knows that one itself, or it stops answering.
-func (t *peerTable) replace(n *memberlist.Node, now time.Time) (news bool) {
+func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[n.Name]
 	if p == nil || p.member && p.successor == nil && p.node.Address() == n.Address() { // memberlist was faster
 		return false
 	}
-	if news = p.successor == nil || p.successor.Address() != n.Address(); news {
+	if changed = p.successor == nil || p.successor.Address() != n.Address(); changed {
 		p.rows, p.pings, p.rttCount, p.nextPing, p.since = rowLoss{}, pingLoss{}, 0, time.Time{}, now
 	}
 	p.successor = copyNode(n)
 	t.publishLocked()
-	return news
+	return changed
 }
 
-// at is where a peer is spoken to; nil if that is not known.
-func (p *peer) at() *memberlist.Node {
+// endpoint is where a peer is spoken to; nil if that is not known.
+func (p *peer) endpoint() *memberlist.Node {
 	return cmp.Or(p.successor, p.node)
 }

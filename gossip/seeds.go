@@ -18,9 +18,9 @@ const maxCalls = 8
 type seedTable struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.AddrPort
-	// resting are the addresses that are being called, or that have answered and are no
+	// skipped are the addresses that are being called, or that have answered and are no
 	// member's, such as a load balancer's. The regular contacts are enough for those.
-	resting map[netip.AddrPort]bool
+	skipped map[netip.AddrPort]bool
 	calls   int
 }
 
@@ -28,10 +28,10 @@ func (t *seedTable) resolved(seed string, addrs []netip.AddrPort) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.addrs == nil {
-		t.addrs, t.resting = map[string][]netip.AddrPort{}, map[netip.AddrPort]bool{}
+		t.addrs, t.skipped = map[string][]netip.AddrPort{}, map[netip.AddrPort]bool{}
 	}
 	t.addrs[seed] = addrs
-	maps.DeleteFunc(t.resting, func(a netip.AddrPort, _ bool) bool {
+	maps.DeleteFunc(t.skipped, func(a netip.AddrPort, _ bool) bool {
 		for _, known := range t.addrs {
 			if slices.Contains(known, a) {
 				return false
@@ -47,8 +47,8 @@ func (t *seedTable) missing(seed string, live map[string]bool) (addrs []netip.Ad
 	defer t.mu.Unlock()
 	for _, a := range t.addrs[seed] {
 		if live[a.String()] {
-			delete(t.resting, a)
-		} else if !t.resting[a] {
+			delete(t.skipped, a)
+		} else if !t.skipped[a] {
 			addrs = append(addrs, a)
 		}
 	}
@@ -61,7 +61,7 @@ func (t *seedTable) beginCall(a netip.AddrPort) bool {
 	if t.calls == maxCalls {
 		return false
 	}
-	t.calls, t.resting[a] = t.calls+1, true
+	t.calls, t.skipped[a] = t.calls+1, true
 	return true
 }
 
@@ -69,7 +69,7 @@ func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.calls--; !answered {
-		delete(t.resting, a)
+		delete(t.skipped, a)
 	}
 }
 
@@ -77,11 +77,11 @@ func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
 // included. Addresses of the other IP version are left out.
 func (g *Gossip) SeedAddrs() (all [][]string) {
 	self, _ := netip.ParseAddrPort(g.Addr())
-	g.caller.seeds.mu.Lock()
-	defer g.caller.seeds.mu.Unlock()
+	g.joiner.seeds.mu.Lock()
+	defer g.joiner.seeds.mu.Unlock()
 	for _, seed := range g.cfg.Seeds {
 		var addrs []string
-		for _, a := range g.caller.seeds.addrs[seed] {
+		for _, a := range g.joiner.seeds.addrs[seed] {
 			if a.Addr().Is4() == self.Addr().Is4() {
 				addrs = append(addrs, a.String())
 			}
@@ -91,7 +91,7 @@ func (g *Gossip) SeedAddrs() (all [][]string) {
 	return all
 }
 
-func (k *caller) callLoop() {
+func (k *joiner) callLoop() {
 	for k.pause(k.jitter(eagerEvery)) && !k.leaving.Load() {
 		live := map[string]bool{*k.self.Load(): true}
 		for _, m := range k.peers.list(k.distance) {
@@ -107,7 +107,7 @@ func (k *caller) callLoop() {
 	}
 }
 
-func (k *caller) callMissing(seed string, live map[string]bool) {
+func (k *joiner) callMissing(seed string, live map[string]bool) {
 	if _, err := k.resolveSeed(seed); err != nil { // it may have moved
 		return
 	}

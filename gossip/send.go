@@ -50,7 +50,7 @@ func (g *Gossip) Publish(packet []byte, changed bool) {
 	targets := *g.peers.targets.Load()
 	g.sendRow(f.encode(), targets)
 	if keyed {
-		g.passOn(key, &f)
+		g.queueRelay(key, &f)
 	}
 	if changed {
 		g.queueResend(&f, targets)
@@ -172,8 +172,8 @@ func (g *Gossip) SendReliable(name string, packet []byte) {
 
 // stream sends a frame over TCP, in the background.
 func (g *Gossip) stream(t target, f []byte) {
-	g.life.RLock()
-	defer g.life.RUnlock()
+	g.shutdownMu.RLock()
+	defer g.shutdownMu.RUnlock()
 	if g.closed {
 		g.metrics.sendFailed.WithLabelValues(reasonClosed).Inc()
 		return

@@ -31,7 +31,7 @@ type shortcut struct {
 	*station
 	head   []byte // all before the nonce
 	label  []byte
-	cipher atomic.Pointer[lock]
+	cipher atomic.Pointer[sealKey]
 
 	mu  sync.Mutex // guards out
 	out []byte
@@ -58,10 +58,10 @@ func (s *shortcut) aead() cipher.AEAD {
 }
 
 // newCipher returns the lock of a key that comes from a gossip key. Both have a valid length.
-func newCipher(key, from []byte) *lock {
+func newCipher(key, from []byte) *sealKey {
 	block, _ := aes.NewCipher(key)
 	aead, _ := cipher.NewGCM(block)
-	return &lock{from: from, aead: aead}
+	return &sealKey{from: from, aead: aead}
 }
 
 // send is memberlist's SendBestEffort.

@@ -47,7 +47,7 @@ func TestDatagramsArriveWholeAndInMemoryOfTheirOwn(t *testing.T) {
 	}
 }
 
-func TestSocketsCloseWithNewsThatNobodyTook(t *testing.T) {
+func TestSocketsCloseWithUnreadPackets(t *testing.T) {
 	s := opened(t, "127.0.0.1:0")
 	addr := s.tcp.Addr().String()
 	c, err := s.DialTimeout(addr, 0)

@@ -207,14 +207,14 @@ type secureStream struct {
 
 // direction is the cipher state of one half of a stream.
 type direction struct {
-	lock
+	sealKey
 	records uint64
 	buffer  []byte
 }
 
 func (s *station) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs salt) *secureStream {
 	keyOf := func(sender, receiver salt) direction {
-		return direction{lock: deriveLock(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
+		return direction{sealKey: deriveKey(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
 	}
 	return &secureStream{conn: conn, station: s, fingerprint: s.peers.own.Load(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
 }

@@ -83,7 +83,7 @@ func TestMetaOfALaterVersionStillGivesTheFingerprint(t *testing.T) {
 	}
 }
 
-func TestSeenTableGivesWayToWhatAPublisherKeepsSaying(t *testing.T) {
+func TestAStaleSeenEntryYieldsToThePublishersNextPacket(t *testing.T) {
 	s := newSeenTable(8)
 	now := time.Unix(0, 0)
 	yes := func() bool { return true }
@@ -91,7 +91,7 @@ func TestSeenTableGivesWayToWhatAPublisherKeepsSaying(t *testing.T) {
 		name  string
 		after time.Duration
 		order [2]uint64
-		want  verdict
+		want  dedupeResult
 	}{
 		{"first", 0, [2]uint64{1, 5}, verdictFresh},
 		{"same again", 0, [2]uint64{1, 5}, verdictDuplicate},
@@ -260,7 +260,7 @@ func TestRefusalOfAMemberRunsOut(t *testing.T) {
 	}
 }
 
-func TestConfigReportsAllFaultsAtOnce(t *testing.T) {
+func TestConfigReportsAllErrorsAtOnce(t *testing.T) {
 	c := Config{
 		Cluster: strings.Repeat("x", 65), Name: "a b", Listen: "nowhere", Advertise: "h:99999", Seeds: []string{"host"},
 		Keys: [][]byte{make([]byte, 16), make([]byte, 16)}, Profile: 9, RejoinInterval: time.Hour, QueueLen: -1,
@@ -473,7 +473,7 @@ func TestLogLimitIsBounded(t *testing.T) {
 }
 
 func TestPacketsOverTheLimitAreRefused(t *testing.T) {
-	g := quietGossip(t)
+	g := offlineGossip(t)
 	big := make([]byte, MaxPacket+1)
 	g.Publish(big, true)
 	g.SendReliable("x", make([]byte, MaxLong+1))
@@ -498,7 +498,7 @@ func TestPacketsOverTheLimitAreRefused(t *testing.T) {
 }
 
 func TestPanicInTheKeyFunctionIsContained(t *testing.T) {
-	g := quietGossip(t)
+	g := offlineGossip(t)
 	g.cfg.Key = func([]byte) (string, [2]uint64, bool) { panic("defect") }
 	f := frame{kind: kindRow, fingerprint: 42, from: "p", packet: []byte("x")}
 	delegate{g}.NotifyMsg(f.encode())
@@ -585,7 +585,7 @@ func BenchmarkPublish(b *testing.B) {
 }
 
 func BenchmarkReceive(b *testing.B) {
-	g := quietGossip(b)
+	g := offlineGossip(b)
 	d := delegate{g}
 	g.peers.joined(&memberlist.Node{Name: "peer"}, 42, time.Now())
 	f := frame{kind: kindRow, fingerprint: 42, from: "peer"}

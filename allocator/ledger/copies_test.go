@@ -63,7 +63,7 @@ func TestACopyForAnotherPeerIsRefusedAndEndsNoLoan(t *testing.T) {
 	f.wantEnforced(13)
 }
 
-func TestACopyThatHeardALaterLifeOfThisNameStopsThisLife(t *testing.T) {
+func TestACopyThatHeardALaterIncarnationOfThisNameStopsThisIncarnation(t *testing.T) {
 	f := three(t)
 	f.meet()
 	r := onlyFor(f.row(b, incB, 2, 1, f.epoch), a)
@@ -75,7 +75,7 @@ func TestACopyThatHeardALaterLifeOfThisNameStopsThisLife(t *testing.T) {
 }
 
 func TestACopyIsNoWitness(t *testing.T) {
-	f := newFixture(t, memoryless, five)
+	f := newFixture(t, withoutState, five)
 	f.now = leaseWait(f.l, term)
 	seq := f.publish().Seq
 	vouch := func(id NodeID, n uint64, inc uint64) *Row {
@@ -89,15 +89,15 @@ func TestACopyIsNoWitness(t *testing.T) {
 		f.merge(f.row(id, inc, 2, 0, f.epoch)) // full, and has not heard this life
 		f.merge(onlyFor(vouch(id, 3, inc), a))
 	}
-	if f.l.life.Proved() {
+	if f.l.incarnation.Proved() {
 		t.Fatal("proved by copies, which lack the floors")
 	}
 	f.merge(vouch(b, 4, 2000))
 	f.merge(vouch(c, 4, 3000))
 	f.merge(onlyFor(vouch(c, 5, 3000), a)) // the row before it still vouches
 	f.merge(vouch(d, 4, 4000))
-	if !f.l.life.Proved() || f.l.peers.Floor(int(e)) != 9000 {
-		t.Errorf("proved %v, floor of e %d", f.l.life.Proved(), f.l.peers.Floor(int(e)))
+	if !f.l.incarnation.Proved() || f.l.peers.Floor(int(e)) != 9000 {
+		t.Errorf("proved %v, floor of e %d", f.l.incarnation.Proved(), f.l.peers.Floor(int(e)))
 	}
 }
 
@@ -156,12 +156,12 @@ func TestACopyEndsTheQuarantineEarly(t *testing.T) {
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
 	g.confirm(c, incC, 8, g.epoch)
 	seq := g.publish().Seq
-	if !g.l.life.Quarantined() {
+	if !g.l.incarnation.Quarantined() {
 		t.Fatal("no quarantine: the test does not test")
 	}
 	g.merge(onlyFor(g.row(b, incB, 9, seq, g.epoch), a))
 	g.merge(onlyFor(g.row(c, incC, 9, seq, g.epoch), a))
-	if g.l.life.Quarantined() {
+	if g.l.incarnation.Quarantined() {
 		t.Error("every possible borrower has heard the new life")
 	}
 }

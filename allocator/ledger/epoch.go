@@ -173,8 +173,8 @@ func (e *Epoch) model() *model.Epoch {
 	for i, member := range e.Roster {
 		m.Roster[i] = int(member.ID)
 	}
-	for k, life := range e.Forced {
-		m.Forced[int(k)] = life
+	for k, inc := range e.Forced {
+		m.Forced[int(k)] = inc
 	}
 	for _, b := range e.Budgets {
 		m.Budgets = append(m.Budgets, model.Budget(b))

@@ -36,16 +36,16 @@ func (l *Ledger) Adopt(now int64, e *Epoch) error {
 		l.learn(e)
 		return fmt.Errorf("adopt epoch %v over %v: %w", e.ID, l.epoch.ID, ErrNotGreater)
 	}
-	if l.disk.Held() {
+	if l.disk.SavesFailing() {
 		l.learn(e)
 		return fmt.Errorf("adopt epoch %v: %w", e.ID, ErrHeld)
 	}
 	before, next := l.chain.Epoch(), e.model()
-	if l.chain.CatchUp(next, l.life.Proved()) {
+	if l.chain.CatchUp(next, l.incarnation.Proved()) {
 		l.tenure.Activate()
 	}
 	l.enter(now, e, next)
-	l.life.Unconfirm()
+	l.incarnation.Unconfirm()
 	l.voter.Adopt(now, before)
 	l.disk.Changed()
 	return nil
@@ -55,9 +55,9 @@ func (l *Ledger) Adopt(now int64, e *Epoch) error {
 func (l *Ledger) enter(now int64, e *Epoch, m *model.Epoch) {
 	l.epoch = e
 	l.chain.Adopt(now, m)
-	l.books.Enter(m, l.chain.Position(), l.life.Proved())
+	l.books.Adopt(m, l.chain.Position(), l.incarnation.Proved())
 	if !l.Knows(e.ID) {
-		l.books.Learn(m, l.needs)
+		l.books.AddLayout(m, l.layoutInUse)
 	}
 }
 
@@ -87,13 +87,13 @@ func (l *Ledger) check(e *Epoch) error {
 // learn registers e, which is valid, so that rows under it can be read.
 func (l *Ledger) learn(e *Epoch) {
 	if !l.Knows(e.ID) {
-		l.books.Learn(e.model(), l.needs)
+		l.books.AddLayout(e.model(), l.layoutInUse)
 	}
 }
 
-// needs reports whether y must not be forgotten.
-func (l *Ledger) needs(y *loanbook.Layout) bool {
-	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.Reads(y)
+// layoutInUse reports whether y must not be forgotten.
+func (l *Ledger) layoutInUse(y *loanbook.Layout) bool {
+	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.UsesLayout(y)
 }
 
 // Knows reports whether rows under epoch id can be read.
@@ -109,7 +109,7 @@ func (l *Ledger) Active() EpochID { return EpochID(l.chain.Active()) }
 // MayEdit reports whether an operator may edit the epoch here now (rule "active-parent").
 func (l *Ledger) MayEdit() bool {
 	//mutant:active-parent set true at 2
-	return l.life.Usable() && l.chain.IsActive()
+	return l.incarnation.Usable() && l.chain.IsActive()
 }
 
 // MayForce reports whether this node may declare nodes dead in a child of its active
@@ -121,7 +121,7 @@ func (l *Ledger) MayEdit() bool {
 // in one of the children is in its wait set.
 func (l *Ledger) MayForce() bool {
 	//mutant:force-by-member set true at 2
-	return l.life.Usable() && !l.chain.Strayed()
+	return l.incarnation.Usable() && !l.chain.Strayed()
 }
 
 // DeferAck delays acknowledgements of epochs until the given time, when other data planes
@@ -137,7 +137,7 @@ func (l *Ledger) SeenActive() { l.chain.SeenActive() }
 // active that is its roster.
 func (l *Ledger) Concerned() []NodeID {
 	var ids []NodeID
-	for k, in := range l.chain.Closure() {
+	for k, in := range l.chain.WaitClosure() {
 		if in {
 			ids = append(ids, NodeID(k))
 		}
@@ -153,20 +153,20 @@ func (l *Ledger) Concurs(now int64, k NodeID) bool {
 	if k == l.cfg.Self {
 		return l.chain.Acked()
 	}
-	return l.chain.Concurs(now, int(k))
+	return l.chain.HasAcked(now, int(k))
 }
 
 // LivesClosed reports whether rules "stale-ack" and "rival-change" allow activation.
-func (l *Ledger) LivesClosed() bool { return l.chain.LivesClosed(l.chain.Closure()) }
+func (l *Ledger) LivesClosed() bool { return l.chain.NoRestartMissed(l.chain.WaitClosure()) }
 
 // LostWitness reports whether the adopted epoch waits for k by the rule "lost-witness",
 // or because k is this node and has lost its memory.
 func (l *Ledger) LostWitness(k NodeID) bool {
 	if k == l.cfg.Self {
-		return l.life.Recovering()
+		return l.incarnation.Recovering()
 	}
 	r := l.PeerRow(k)
-	return r != nil && r.Recovering && !l.chain.IsActive() && l.chain.MayHideRestart(int(k), l.chain.Closure())
+	return r != nil && r.Recovering && !l.chain.IsActive() && l.chain.MayHideRestart(int(k), l.chain.WaitClosure())
 }
 
 // ForceWait returns how long after now the statement that k is dead takes

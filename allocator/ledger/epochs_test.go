@@ -94,7 +94,7 @@ func TestRuleRecallBeforeAck_NoAckInQuarantine(t *testing.T) {
 	}
 }
 
-func TestRuleStaleAck_AnAckOfALifeThatIsOverDoesNotCount(t *testing.T) {
+func TestRuleStaleAck_AnAckOfAIncarnationThatIsOverDoesNotCount(t *testing.T) {
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 16, b: 10, c: 4})
 	f.adopt(e2)
@@ -107,7 +107,7 @@ func TestRuleStaleAck_AnAckOfALifeThatIsOverDoesNotCount(t *testing.T) {
 	f.wantEnforced(16)
 }
 
-func TestRuleStaleAck_ARestartedNodePassesOnTheLivesItKnows(t *testing.T) {
+func TestRuleStaleAck_ARestartedNodePassesOnTheIncarnationsItKnows(t *testing.T) {
 	f := three(t)
 	f.merge(f.row(c, incC, 7, 0, f.epoch))
 	s := store(t, f.l)
@@ -164,13 +164,13 @@ func TestRuleExactEpoch_OnlyTheExactEpochCounts(t *testing.T) {
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 16, b: 10, c: 4})
 	e3 := epochOf(3, f.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
-	twin := epochOf(2, f.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
-	twin.ID.Hash++
+	mirror := epochOf(2, f.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
+	mirror.ID.Hash++
 	f.adopt(e2)
 	f.l.learn(e3)
-	f.l.learn(twin)
+	f.l.learn(mirror)
 	f.ackedBy(e2, b)
-	f.ackedBy(twin, c)
+	f.ackedBy(mirror, c)
 	f.wantEnforced(10)
 	f.publish()
 	f.ackedBy(e3, c)
@@ -190,7 +190,7 @@ func TestRuleNoCarryOver_AnUnprovedNodeCarriesNothingOverAnEpoch(t *testing.T) {
 		r.Acked = false
 		g.merge(r)
 	}
-	if !g.l.life.Proved() {
+	if !g.l.incarnation.Proved() {
 		t.Fatal("not proved")
 	}
 	g.wantEnforced(0)
@@ -236,7 +236,7 @@ func TestRuleForceWaits_TheWaitIsForTheLongestTermOfAnyBorrower(t *testing.T) {
 	f.wantEnforced(20)
 }
 
-func TestRuleForceOneLife_ForceCoversOnlyTheLifeThatTheOperatorSaw(t *testing.T) {
+func TestRuleForceOneLife_ForceCoversOnlyTheIncarnationThatTheOperatorSaw(t *testing.T) {
 	for name, heard := range map[string]func(f *fixture, e2 *Epoch){
 		"a row of the later life": func(f *fixture, e2 *Epoch) { f.merge(f.row(c, incC+1, 1, 0, f.epoch)) },
 		"a peer heard the later life": func(f *fixture, e2 *Epoch) {
@@ -277,7 +277,7 @@ func TestHalfOfTheRosterCannotBeForced(t *testing.T) {
 func TestRuleRaiseLast_AJoinerGetsItsBaseByActivationOnly(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{b: 15, c: 15})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
-	f := startFixture(t, memoryless, directory(), e2)
+	f := startFixture(t, withoutState, directory(), e2)
 	f.witnessed(e2, 2) // rows that acknowledge, too
 	f.wantEnforced(0)
 	f.now = leaseWait(f.l, term)
@@ -304,7 +304,7 @@ func TestALeavingNodeTakesPartAndKeepsNothing(t *testing.T) {
 	}
 }
 
-func TestAdoptRefusesWhatItMustNotTakeUp(t *testing.T) {
+func TestAdoptRejectsUnacceptableEpochs(t *testing.T) {
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 4, b: 10, c: 16})
 	f.adopt(e2)

@@ -12,13 +12,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// treatment says what the explorer does with each field of the state: "" means
+// fieldTreatment says what the explorer does with each field of the state: "" means
 // that the canonical form tells values apart; else why it need not.
 //
-// A new field makes TestExplorerCopiesAndTellsApartEveryField fail until it is
+// A new field makes TestExplorerClonesAndEncodesEveryField fail until it is
 // listed here, copied in cloneLedger if it holds a pointer, slice or map, and
 // written by the encoder if a rule reads it.
-func treatment() map[string]map[string]string {
+func fieldTreatment() map[string]map[string]string {
 	const (
 		constant   = "the same for the whole exploration"
 		scratch    = "set before each use"
@@ -109,14 +109,14 @@ func treatment() map[string]map[string]string {
 func immutable(t reflect.Type) bool {
 	switch t {
 	case reflect.TypeFor[*Row](), reflect.TypeFor[*Epoch](), reflect.TypeFor[*Directory](), reflect.TypeFor[*Stored](),
-		reflect.TypeFor[*model.Epoch](), reflect.TypeFor[*restart.Memory](), reflect.TypeFor[peers.Lists](), reflect.TypeFor[ballot.Ballot]():
+		reflect.TypeFor[*model.Epoch](), reflect.TypeFor[*restart.Persisted](), reflect.TypeFor[peers.Lists](), reflect.TypeFor[ballot.Ballot]():
 		return true
 	}
 	return false
 }
 
-// within makes an unexported field readable and writable.
-func within(v reflect.Value, i int) reflect.Value {
+// accessibleField makes an unexported field readable and writable.
+func accessibleField(v reflect.Value, i int) reflect.Value {
 	f := v.Field(i)
 	return reflect.NewAt(f.Type(), unsafe.Pointer(f.UnsafeAddr())).Elem()
 }
@@ -145,7 +145,7 @@ func sharedMemory(path string, x, y reflect.Value, seen map[uintptr]bool) (list 
 		}
 	case reflect.Struct:
 		for i := range x.NumField() {
-			list = append(list, sharedMemory(path+"."+x.Type().Field(i).Name, within(x, i), within(y, i), seen)...)
+			list = append(list, sharedMemory(path+"."+x.Type().Field(i).Name, accessibleField(x, i), accessibleField(y, i), seen)...)
 		}
 	case reflect.Map, reflect.Func, reflect.Chan, reflect.Interface, reflect.UnsafePointer:
 		return []string{path + " is of a kind that this test does not know how to compare"}
@@ -156,11 +156,11 @@ func sharedMemory(path string, x, y reflect.Value, seen map[uintptr]bool) (list 
 // prober changes one value of a state after the other and notes whether the
 // canonical form changes with it.
 type prober struct {
-	w     *smallWorld
-	s     *instant
-	enc   encoder
-	plain []byte
-	told  map[string]bool // by type and field
+	w             *smallWorld
+	s             *worldState
+	enc           encoder
+	plain         []byte
+	distinguished map[string]bool // by type and field
 	// fields is treatment().
 	fields map[string]map[string]string
 }
@@ -182,7 +182,7 @@ func (p *prober) probe(v reflect.Value, names []string) {
 		p.probe(v.Elem(), names)
 	case reflect.Interface:
 		if !v.IsNil() {
-			p.probe(reflect.ValueOf((*Row)(v.Interface().(*lists))), names)
+			p.probe(reflect.ValueOf((*Row)(v.Interface().(*rowLists))), names)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
@@ -196,7 +196,7 @@ func (p *prober) probe(v reflect.Value, names []string) {
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
 			if why, listed := fields[name]; listed && why == "" {
-				p.probe(within(v, i), append(names[:len(names):len(names)], v.Type().String()+"."+name))
+				p.probe(accessibleField(v, i), append(names[:len(names):len(names)], v.Type().String()+"."+name))
 			}
 		}
 	case reflect.Bool:
@@ -219,7 +219,7 @@ func (p *prober) probe(v reflect.Value, names []string) {
 func (p *prober) try(v, x reflect.Value, names []string) {
 	known := true
 	for _, n := range names {
-		known = known && p.told[n]
+		known = known && p.distinguished[n]
 	}
 	if known {
 		return
@@ -233,12 +233,12 @@ func (p *prober) try(v, x reflect.Value, names []string) {
 	p.enc.encode(p.w, p.s)
 	if !bytes.Equal(p.enc.buf, p.plain) {
 		for _, n := range names {
-			p.told[n] = true
+			p.distinguished[n] = true
 		}
 	}
 }
 
-func (p *prober) state(w *smallWorld, s *instant) {
+func (p *prober) state(w *smallWorld, s *worldState) {
 	p.w, p.s = w, s
 	p.enc.encode(w, s)
 	p.plain = bytes.Clone(p.enc.buf)
@@ -255,13 +255,13 @@ func (p *prober) state(w *smallWorld, s *instant) {
 
 // The exploration is worth nothing if a clone shares memory with its original, or
 // if states that behave differently count as one.
-func TestExplorerCopiesAndTellsApartEveryField(t *testing.T) {
-	p := prober{told: map[string]bool{}, fields: treatment()}
+func TestExplorerClonesAndEncodesEveryField(t *testing.T) {
+	p := prober{distinguished: map[string]bool{}, fields: fieldTreatment()}
 	handedOver := worldOfAHandover()
 	handedOver.meet(3, a)
 	for _, w := range []*smallWorld{worldOfTerms(), worldOfCrashes(), worldOfTrio(), worldOfAnEdit(), worldOfJoining(), worldOfForce(), worldOfVotes(), handedOver} {
 		count := 0
-		x := &explorer{w: w, workers: 1, most: 1 << 30, each: func(s *instant) {
+		x := &explorer{w: w, workers: 1, maxStates: 1 << 30, each: func(s *worldState) {
 			if count++; count%10 != 0 {
 				return
 			}
@@ -294,7 +294,7 @@ func (p *prober) checkFields(t *testing.T, typ reflect.Type) {
 		case !listed:
 			t.Errorf("%s is new: copy it, encode it and list it in treatment()", name)
 		case why != "":
-		case !p.told[name] && typ.Name() != "EpochID":
+		case !p.distinguished[name] && typ.Name() != "EpochID":
 			t.Errorf("%s may differ between states that count as one", name)
 		default:
 			p.checkFields(t, f.Type)

@@ -8,7 +8,7 @@ import (
 )
 
 // enforced is what the data plane of node i admits now, by its own clock.
-func (w *smallWorld) enforced(s *instant, i int) allocator.Rate {
+func (w *smallWorld) enforced(s *worldState, i int) allocator.Rate {
 	p := s.actors[i]
 	if p == nil {
 		return 0
@@ -22,7 +22,7 @@ func (w *smallWorld) enforced(s *instant, i int) allocator.Rate {
 	return 0
 }
 
-func (w *smallWorld) sum(s *instant) (total allocator.Rate) {
+func (w *smallWorld) sum(s *worldState) (total allocator.Rate) {
 	for i := range w.nodes {
 		total += w.enforced(s, i)
 	}
@@ -30,10 +30,10 @@ func (w *smallWorld) sum(s *instant) (total allocator.Rate) {
 }
 
 // limit is the budget in force: that of the greatest activated epoch.
-func (w *smallWorld) limit(s *instant) allocator.Rate { return limitOf(w.epochs[s.greatest], 0) }
+func (w *smallWorld) limit(s *worldState) allocator.Rate { return limitOf(w.epochs[s.greatest], 0) }
 
 // laws returns the law that s breaks, empty if none.
-func (w *smallWorld) laws(s *instant) string {
+func (w *smallWorld) laws(s *worldState) string {
 	if sum, limit := w.sum(s), w.limit(s); sum > limit {
 		return fmt.Sprintf("the sum enforced is %s, the budget %s", amount(sum), amount(limit))
 	}
@@ -51,20 +51,20 @@ func (w *smallWorld) laws(s *instant) string {
 
 // lawOfLoan: a borrower never uses more of a lender's base than
 // the lender counts as lent.
-func (w *smallWorld) lawOfLoan(s *instant, lender, borrower *Ledger) string {
+func (w *smallWorld) lawOfLoan(s *worldState, lender, borrower *Ledger) string {
 	i, j := lender.cfg.Self, borrower.cfg.Self
 	r := borrower.PeerRow(i)
-	if r == nil || r.Inc != lender.Incarnation() || lender.life.Quarantined() {
+	if r == nil || r.Inc != lender.Incarnation() || lender.incarnation.Quarantined() {
 		return "" // a loan of a life that is over; the sum is the law for it
 	}
-	for _, b := range inside(borrower).books {
+	for _, b := range mirrorsOf(borrower).books {
 		in := b.in[i]
 		if in.amount == 0 || w.clock(int(j), s.t) >= in.end {
 			continue
 		}
-		if out := outTo(as[bookTwin](lender.books.Named(b.name)), j, w.clock(int(i), s.t)); in.amount > out {
+		if out := outTo(as[bookMirror](lender.books.Named(b.name)), j, w.clock(int(i), s.t)); in.amount > out {
 			return fmt.Sprintf("%s uses %s of %s's base, %s counts only %s as lent to it",
-				w.call(j), amount(in.amount), w.call(i), w.call(i), amount(out))
+				w.nodeName(j), amount(in.amount), w.nodeName(i), w.nodeName(i), amount(out))
 		}
 	}
 	return ""
@@ -72,34 +72,34 @@ func (w *smallWorld) lawOfLoan(s *instant, lender, borrower *Ledger) string {
 
 // outTo is rule "count-in-flight" once more, without the ledger's shortcuts: over the borrower's
 // lives, the sum of the largest amount of any row that has not run out.
-func outTo(b *bookTwin, j NodeID, now int64) (total allocator.Rate) {
+func outTo(b *bookMirror, j NodeID, now int64) (total allocator.Rate) {
 	if b == nil {
 		return 0
 	}
-	var most [mostLives]allocator.Rate
+	var maximum [maxIncarnations]allocator.Rate
 	for _, e := range b.out[j] {
 		if now < e.end {
-			most[e.hInc] = max(most[e.hInc], e.amount)
+			maximum[e.borrowerInc] = max(maximum[e.borrowerInc], e.amount)
 		}
 	}
-	for _, x := range most {
+	for _, x := range maximum {
 		total += x
 	}
 	return total
 }
 
 // kept: what a process may use or has lent of its base.
-func (w *smallWorld) kept(s *instant, i int) (k allocator.Rate) {
+func (w *smallWorld) kept(s *worldState, i int) (k allocator.Rate) {
 	p := s.actors[i]
-	if p == nil || p.l.life.Superseded() {
+	if p == nil || p.l.incarnation.Superseded() {
 		return 0
 	}
 	for _, b := range p.l.books.All() {
 		var out allocator.Rate
 		for j := range w.nodes {
-			out += outTo(as[bookTwin](b), NodeID(j), w.clock(i, s.t))
+			out += outTo(as[bookMirror](b), NodeID(j), w.clock(i, s.t))
 		}
-		if p.l.life.Proved() {
+		if p.l.incarnation.Proved() {
 			out = max(out, b.OwnAt(w.clock(i, s.t)))
 		}
 		k += out
@@ -109,7 +109,7 @@ func (w *smallWorld) kept(s *instant, i int) (k allocator.Rate) {
 
 // lawOfCeilings: the bases that are kept fit the greatest activated
 // epoch. It breaks before the sum does.
-func (w *smallWorld) lawOfCeilings(s *instant) string {
+func (w *smallWorld) lawOfCeilings(s *worldState) string {
 	var total allocator.Rate
 	for i := range w.nodes {
 		total += w.kept(s, i)
@@ -122,11 +122,11 @@ func (w *smallWorld) lawOfCeilings(s *instant) string {
 
 // activated is looked at when p activates an epoch: every node that runs and is concerned
 // must have acknowledged it, that is, keep no more than its new base.
-func (w *smallWorld) activated(s *instant, p *actor) string {
+func (w *smallWorld) activated(s *worldState, p *actor) string {
 	e := p.l.Epoch()
 	for i := range w.nodes {
 		q := s.actors[i]
-		if q == nil || q == p || e.ID.Less(q.l.Active()) || !q.l.life.Proved() {
+		if q == nil || q == p || e.ID.Less(q.l.Active()) || !q.l.incarnation.Proved() {
 			continue
 		}
 		var base allocator.Rate
@@ -135,7 +135,7 @@ func (w *smallWorld) activated(s *instant, p *actor) string {
 		}
 		if kept := w.kept(s, i); kept > base && !e.HasTakeover() { // portions come on top
 			return fmt.Sprintf("%s activates epoch %s while %s keeps %s, its new base is %s",
-				w.call(p.l.cfg.Self), w.epochName(e.ID), w.call(NodeID(i)), amount(kept), amount(base))
+				w.nodeName(p.l.cfg.Self), w.epochName(e.ID), w.nodeName(NodeID(i)), amount(kept), amount(base))
 		}
 	}
 	return ""
@@ -144,7 +144,7 @@ func (w *smallWorld) activated(s *instant, p *actor) string {
 // heals lets every fault end in s: the dead start again, the newest epoch is told
 // to all, everybody hears everybody. It returns what is wrong if the whole budget
 // is not in use after that.
-func (w *smallWorld) heals(s instant) string {
+func (w *smallWorld) heals(s worldState) string {
 	s.crashes = 0
 	newest := uint8(0)
 	for i := range w.nodes {
@@ -154,7 +154,7 @@ func (w *smallWorld) heals(s instant) string {
 		newest = max(newest, w.index(s.actors[i].l.Epoch().ID))
 	}
 	do := func(m move) {
-		if n, possible, broken := w.play(&s, m, nil); possible && broken == "" {
+		if n, possible, broken := w.applyMove(&s, m, nil); possible && broken == "" {
 			s = n
 		}
 	}
@@ -182,5 +182,5 @@ func (w *smallWorld) heals(s instant) string {
 	return ""
 }
 
-// untilForGood tells the last step of a plane.
-func untilForGood(st Step) bool { return st.Until == math.MaxInt64 }
+// isLastStep tells the last step of a plane.
+func isLastStep(st Step) bool { return st.Until == math.MaxInt64 }

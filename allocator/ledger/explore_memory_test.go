@@ -2,31 +2,31 @@ package ledger
 
 import "github.com/subak-io/subak/allocator/ledger/internal/peers"
 
-// memory remembers what processes did, so that the same process, asked the same
+// moveCache remembers what processes did, so that the same process, asked the same
 // at the same time, answers at once and with the same actor: most states differ
 // from others only in what somebody else did meanwhile. It holds what was asked in
 // this layer and the last.
-type memory struct{ now, last map[question]reply }
+type moveCache struct{ now, last map[cacheKey]cachedResult }
 
-// question is all that a process's turn depends on.
-type question struct {
+// cacheKey is all that a process's turn depends on.
+type cacheKey struct {
 	p   *actor
 	t   int64
 	m   move // without the mail position
 	row *Row
 }
 
-// reply is all that it changes.
-type reply struct {
+// cachedResult is all that it changes.
+type cachedResult struct {
 	p        *actor
 	disk     *Stored // nil: as before
 	sent     *Row    // nil: nothing
 	possible bool
 }
 
-func (k *memory) recall(q question) (reply, bool) {
+func (k *moveCache) lookup(q cacheKey) (cachedResult, bool) {
 	if k == nil {
-		return reply{}, false
+		return cachedResult{}, false
 	}
 	r, ok := k.now[q]
 	if !ok {
@@ -37,16 +37,16 @@ func (k *memory) recall(q question) (reply, bool) {
 	return r, ok
 }
 
-func (k *memory) note(q question, r reply) {
+func (k *moveCache) store(q cacheKey, r cachedResult) {
 	if k != nil {
 		k.now[q] = r
 	}
 }
 
-// turnPage begins a layer.
-func (k *memory) turnPage() { k.now, k.last = map[question]reply{}, k.now }
+// nextLayer begins a layer.
+func (k *moveCache) nextLayer() { k.now, k.last = map[cacheKey]cachedResult{}, k.now }
 
-func (r *reply) apply(w *smallWorld, n *instant, who NodeID, m move) {
+func (r *cachedResult) apply(w *smallWorld, n *worldState, who NodeID, m move) {
 	if !r.possible {
 		return
 	}
@@ -61,7 +61,7 @@ func (r *reply) apply(w *smallWorld, n *instant, who NodeID, m move) {
 
 // send puts r on its way to everybody. Where no room is left the oldest row that
 // waits is lost, or with newer the newest of them.
-func (w *smallWorld) send(n *instant, r *Row, newer bool) {
+func (w *smallWorld) send(n *worldState, r *Row, newer bool) {
 	for j := range w.nodes {
 		if NodeID(j) == r.Node {
 			continue
@@ -84,7 +84,7 @@ func (w *smallWorld) send(n *instant, r *Row, newer bool) {
 // dropDeadMail removes rows that cannot have any effect any more: not newer than
 // what their receiver merged, which will not lose its memory. It leaves room for
 // rows that can, so it takes no behaviour away.
-func (w *smallWorld) dropDeadMail(n *instant) {
+func (w *smallWorld) dropDeadMail(n *worldState) {
 	if n.crashes > 0 || w.replays {
 		return
 	}

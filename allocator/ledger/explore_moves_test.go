@@ -37,7 +37,7 @@ const newestMail = 255
 
 // moves appends every move that may be possible in s. Impossible ones among them
 // are refused by play.
-func (w *smallWorld) moves(s *instant, dst []move) []move {
+func (w *smallWorld) moves(s *worldState, dst []move) []move {
 	dst = append(dst, move{kind: tick})
 	for i := range NodeID(w.nodes) {
 		dst = w.movesOf(s, i, dst)
@@ -50,11 +50,11 @@ func (w *smallWorld) moves(s *instant, dst []move) []move {
 	return dst
 }
 
-func (w *smallWorld) movesOf(s *instant, i NodeID, dst []move) []move {
+func (w *smallWorld) movesOf(s *worldState, i NodeID, dst []move) []move {
 	p := s.actors[i]
 	if p == nil {
 		for e := range w.epochs {
-			if w.about(s, e) && (s.disk[i] == nil || e == 0) {
+			if w.epochExists(s, e) && (s.disk[i] == nil || e == 0) {
 				dst = append(dst, move{kind: reboot, node: i, arg: uint8(e)})
 			}
 		}
@@ -89,7 +89,7 @@ func (w *smallWorld) movesOf(s *instant, i NodeID, dst []move) []move {
 		}
 	}
 	for e := range w.epochs {
-		if w.about(s, e) && p.l.Epoch().ID.Less(w.epochs[e].ID) {
+		if w.epochExists(s, e) && p.l.Epoch().ID.Less(w.epochs[e].ID) {
 			dst = append(dst, move{kind: learn, node: i, arg: uint8(e)})
 		}
 	}
@@ -99,8 +99,8 @@ func (w *smallWorld) movesOf(s *instant, i NodeID, dst []move) []move {
 	return dst
 }
 
-// about reports whether epoch e exists yet.
-func (w *smallWorld) about(s *instant, e int) bool {
+// epochExists reports whether epoch e exists yet.
+func (w *smallWorld) epochExists(s *worldState, e int) bool {
 	if e == 0 {
 		return true
 	}
@@ -114,7 +114,7 @@ func (w *smallWorld) about(s *instant, e int) bool {
 
 // mayCrash keeps the assumption that every roster in force keeps another member that
 // is proved or remembers.
-func (w *smallWorld) mayCrash(s *instant, p *actor) bool {
+func (w *smallWorld) mayCrash(s *worldState, p *actor) bool {
 	rosters := []*Epoch{p.l.Epoch(), w.epochs[s.greatest]}
 	if k := w.index(p.l.Active()); k != 255 {
 		rosters = append(rosters, w.epochs[k])
@@ -123,7 +123,7 @@ func (w *smallWorld) mayCrash(s *instant, p *actor) bool {
 		ok := false
 		for _, m := range e.Roster {
 			d, q := s.disk[m.ID], s.actors[m.ID]
-			ok = ok || d != nil && !d.Recovering || q != nil && q != p && q.l.life.Proved() && !q.l.life.Superseded()
+			ok = ok || d != nil && !d.Recovering || q != nil && q != p && q.l.incarnation.Proved() && !q.l.incarnation.Superseded()
 		}
 		if !ok {
 			return false
@@ -132,9 +132,9 @@ func (w *smallWorld) mayCrash(s *instant, p *actor) bool {
 	return true
 }
 
-// play makes the move m in a copy of s. It returns false if m is not possible
+// applyMove makes the move m in a copy of s. It returns false if m is not possible
 // there. broken names a law that the move itself broke. known may be nil.
-func (w *smallWorld) play(s *instant, m move, known *memory) (n instant, possible bool, broken string) {
+func (w *smallWorld) applyMove(s *worldState, m move, known *moveCache) (n worldState, possible bool, broken string) {
 	n = *s
 	switch m.kind {
 	case tick:
@@ -164,43 +164,43 @@ func (w *smallWorld) play(s *instant, m move, known *memory) (n instant, possibl
 }
 
 // turn is the part of a move in which the process of name who acts.
-func (w *smallWorld) turn(n *instant, who NodeID, m move, known *memory) (possible bool, broken string) {
+func (w *smallWorld) turn(n *worldState, who NodeID, m move, known *moveCache) (possible bool, broken string) {
 	before := n.actors[who]
-	q := question{before, n.t, m, nil}
+	q := cacheKey{before, n.t, m, nil}
 	if m.kind >= hear && m.kind <= hearTrial {
-		q.row = n.letter(m)
+		q.row = n.deliveredRow(m)
 		q.m.arg = 0
 	}
-	if r, ok := known.recall(q); ok {
+	if r, ok := known.lookup(q); ok {
 		r.apply(w, n, who, m)
 		return r.possible, ""
 	}
-	disk, lives := n.disk[who], n.lives[who]
+	disk, lives := n.disk[who], n.incarnations[who]
 	p := before.clone()
 	n.actors[who] = p
 	possible = w.act(n, p, m)
 	if p.l.Active() != before.l.Active() && possible {
 		return true, w.activated(n, p)
 	}
-	if m.kind != operate && n.lives[who] == lives {
-		r := reply{possible: possible, p: p}
+	if m.kind != operate && n.incarnations[who] == lives {
+		r := cachedResult{possible: possible, p: p}
 		if n.disk[who] != disk {
 			r.disk = n.disk[who]
 		}
 		if m.kind == publish || m.kind == replace {
 			r.sent = p.l.last
 		}
-		known.note(q, r)
+		known.store(q, r)
 	}
 	return possible, ""
 }
 
 // act lets process p of the move's node do its part.
-func (w *smallWorld) act(n *instant, p *actor, m move) bool {
+func (w *smallWorld) act(n *worldState, p *actor, m move) bool {
 	now := w.clock(int(p.l.cfg.Self), n.t)
 	switch m.kind {
 	case publish, replace, settle:
-		if p.l.life.Superseded() {
+		if p.l.incarnation.Superseded() {
 			return false
 		}
 		w.settlePass(p, now, w.wants[m.node][m.arg])
@@ -217,7 +217,7 @@ func (w *smallWorld) act(n *instant, p *actor, m move) bool {
 		w.send(n, r, m.kind == replace)
 		return true
 	case hear, hearRaw, hearCopy, hearTrial:
-		return w.receive(n, p, now, n.letter(m), m.kind)
+		return w.receive(n, p, now, n.deliveredRow(m), m.kind)
 	case learn:
 		if p.l.Adopt(now, w.epochs[m.arg]) != nil {
 			return false
@@ -233,8 +233,8 @@ func (w *smallWorld) act(n *instant, p *actor, m move) bool {
 	panic(fmt.Sprintf("unknown kind of move %d", m.kind))
 }
 
-// letter is the row that m delivers, nil if there is none.
-func (s *instant) letter(m move) *Row {
+// deliveredRow is the row that m delivers, nil if there is none.
+func (s *worldState) deliveredRow(m move) *Row {
 	box := &s.mail[m.node][m.to]
 	if m.arg != newestMail {
 		return box[m.arg]
@@ -264,7 +264,7 @@ func (w *smallWorld) settlePass(p *actor, now int64, want allocator.Rate) {
 }
 
 // receive delivers a row, with the body of its epoch.
-func (w *smallWorld) receive(n *instant, p *actor, now int64, r *Row, as kind) bool {
+func (w *smallWorld) receive(n *worldState, p *actor, now int64, r *Row, as kind) bool {
 	if r == nil {
 		return false
 	}
@@ -279,8 +279,8 @@ func (w *smallWorld) receive(n *instant, p *actor, now int64, r *Row, as kind) b
 	}
 	got, pass := p.l.Merge(now, r), as != hearRaw
 	if got == OwnNameHigher {
-		n.lives[p.l.cfg.Self]++
-		if err := p.l.Restart(now, uint64(n.lives[p.l.cfg.Self])); err != nil {
+		n.incarnations[p.l.cfg.Self]++
+		if err := p.l.Restart(now, uint64(n.incarnations[p.l.cfg.Self])); err != nil {
 			panic(err)
 		}
 		w.persist(n, p)
@@ -294,13 +294,13 @@ func (w *smallWorld) receive(n *instant, p *actor, now int64, r *Row, as kind) b
 
 // operate makes an edit where the product would allow it. A forced removal is
 // made only where its statement is true.
-func (w *smallWorld) operate(n *instant, p *actor, now int64, k int) bool {
+func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 	e := w.epochs[w.edits[k].epoch]
 	if !p.l.MayEdit() || p.l.Epoch().ID != e.Parent || len(e.Forced) > 0 && !p.l.MayForce() {
 		return false
 	}
 	for id, inc := range e.Forced {
-		if q := n.actors[id]; q != nil && q.l.Incarnation() <= inc || uint64(n.lives[id]) < inc {
+		if q := n.actors[id]; q != nil && q.l.Incarnation() <= inc || uint64(n.incarnations[id]) < inc {
 			return false
 		}
 	}
@@ -314,14 +314,14 @@ func (w *smallWorld) operate(n *instant, p *actor, now int64, k int) bool {
 }
 
 // pass does what time and news allow and lets the data plane follow.
-func (w *smallWorld) pass(n *instant, p *actor, now int64) {
+func (w *smallWorld) pass(n *worldState, p *actor, now int64) {
 	p.l.Control(now)
 	w.install(n, p, now)
 }
 
 // install lets the data plane follow the ledger. An epoch counts as activated
 // once its activator's data plane follows it and it is on disk.
-func (w *smallWorld) install(n *instant, p *actor, now int64) {
+func (w *smallWorld) install(n *worldState, p *actor, now int64) {
 	p.plane = p.l.Steps(now, 0, nil)
 	if k := w.index(p.l.Active()); k != 255 && w.epochs[n.greatest].ID.Less(p.l.Active()) {
 		w.persist(n, p)
@@ -329,7 +329,7 @@ func (w *smallWorld) install(n *instant, p *actor, now int64) {
 	}
 }
 
-func (w *smallWorld) persist(n *instant, p *actor) {
+func (w *smallWorld) persist(n *worldState, p *actor) {
 	if i := p.l.cfg.Self; w.disks[i] && p.written != p.l.StoredVersion() {
 		s := p.l.Stored()
 		n.disk[i], p.written = &s, p.l.StoredVersion()
@@ -338,15 +338,15 @@ func (w *smallWorld) persist(n *instant, p *actor) {
 }
 
 // begin starts a process of name i, on what its disk holds or under epoch e.
-func (w *smallWorld) begin(n *instant, i NodeID, e *Epoch, first bool) {
+func (w *smallWorld) begin(n *worldState, i NodeID, e *Epoch, first bool) {
 	cfg := w.config(i)
 	cfg.Bootstrap = first
 	if d := n.disk[i]; d != nil {
 		cfg.Stored, e = d, w.epochs[w.index(d.Epoch)]
 	}
-	n.lives[i]++
-	cfg.Inc = uint64(n.lives[i])
-	if cfg.Inc >= mostLives {
+	n.incarnations[i]++
+	cfg.Inc = uint64(n.incarnations[i])
+	if cfg.Inc >= maxIncarnations {
 		panic("more lives than the explorer's masks hold")
 	}
 	now := w.clock(int(i), n.t)
@@ -365,13 +365,13 @@ func (w *smallWorld) begin(n *instant, i NodeID, e *Epoch, first bool) {
 // root is the state in which the exploration begins: the members of the first
 // epoch are bootstrapped, the others start without memory, and the world's opening
 // moves are played.
-func (w *smallWorld) root() instant {
-	s := instant{crashes: w.crashes}
+func (w *smallWorld) root() worldState {
+	s := worldState{crashes: w.crashes}
 	for i := range NodeID(w.nodes) {
 		w.begin(&s, i, w.epochs[0], w.epochs[0].Position(i) >= 0)
 	}
 	for _, m := range w.start {
-		n, possible, broken := w.play(&s, m, nil)
+		n, possible, broken := w.applyMove(&s, m, nil)
 		if broken != "" || !possible {
 			panic(fmt.Sprintf("world %s: opening move %v: possible %v, %s", w.name, m, possible, broken))
 		}

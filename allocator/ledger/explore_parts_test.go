@@ -22,38 +22,38 @@ import (
 )
 
 // The explorer copies and encodes whole ledgers, so it must see inside the parts. It looks at
-// each through a twin with the same fields. TestTheTwinsMatchTheParts keeps them alike.
+// each through a twin with the same fields. TestMirrorTypesMatchTheComponents keeps them alike.
 
-type shelfTwin struct {
-	books         []*bookTwin
+type booksMirror struct {
+	books         []*bookMirror
 	listed, nodes int
-	layouts       []*layoutTwin
+	layouts       []*layoutMirror
 	frozen        bool
 }
 
-type layoutTwin struct {
+type layoutMirror struct {
 	epoch *model.Epoch
-	books []*bookTwin
+	books []*bookMirror
 }
 
-type bookTwin struct {
+type bookMirror struct {
 	Demand        []allocator.Rate
 	Pressure      loanbook.Pressure
 	name          string
-	grain         allocator.Rate
+	granularity   allocator.Rate
 	index         int
 	base, ceiling allocator.Rate
 	own           []loanbook.Step
-	ownTold       loanbook.Step
+	ownReported   loanbook.Step
 	in            []struct {
 		amount allocator.Rate
 		end    int64
 	}
 	caps []model.Release
 	out  [][]struct {
-		seq, hInc, hSeq uint64
-		amount          allocator.Rate
-		end             int64
+		seq, borrowerInc, borrowerSeq uint64
+		amount                        allocator.Rate
+		end                           int64
 	}
 	outTotal          allocator.Rate
 	outUntil          int64
@@ -62,10 +62,10 @@ type bookTwin struct {
 	pubCeiling        allocator.Rate
 	want              []model.Loan
 	keep, releasedNow allocator.Rate
-	moved             bool
+	changed           bool
 }
 
-type tableTwin struct {
+type tableMirror struct {
 	cfg      model.Config
 	inc, seq uint64
 	log      struct {
@@ -75,7 +75,7 @@ type tableTwin struct {
 		}
 	}
 	peers []struct {
-		row, whole   peers.Row
+		row, full    peers.Row
 		at           int64
 		floor        uint64
 		refusedUntil int64
@@ -83,12 +83,12 @@ type tableTwin struct {
 	distrusted model.Set
 }
 
-type chainTwin struct {
+type chainMirror struct {
 	cfg                model.Config
 	peers              *peers.Table
 	cur                *model.Epoch
 	position           int
-	act                model.EpochID
+	active             model.EpochID
 	strayed, acked     bool
 	adoptedAt, ackFrom int64
 	wait               model.Set
@@ -98,23 +98,23 @@ type chainTwin struct {
 	scratch            []int
 }
 
-type lifeTwin struct {
+type incarnationMirror struct {
 	cfg                            model.Config
 	durable                        bool
 	peers                          *peers.Table
 	chain                          *epochchain.Chain
 	highest                        uint64
 	superseded, proved, recovering bool
-	former                         *restart.Memory
-	memoryOld, quarantine          bool
+	former                         *restart.Persisted
+	stateOutdated, quarantine      bool
 	startedAt                      int64
-	quarTerm                       time.Duration
-	shortcut                       bool
+	quarantineTerm                 time.Duration
+	shortQuarantine                bool
 }
 
-type diskTwin struct {
-	life        *restart.Life
-	books       *loanbook.Shelf
+type diskMirror struct {
+	incarnation *restart.Incarnation
+	books       *loanbook.Books
 	version     uint64
 	held        bool
 	lent, saved model.Set
@@ -122,15 +122,15 @@ type diskTwin struct {
 
 // lowerParts is how the three upper parts begin.
 type lowerParts struct {
-	cfg   model.Config
-	peers *peers.Table
-	chain *epochchain.Chain
-	life  *restart.Life
-	books *loanbook.Shelf
-	disk  *persist.State
+	cfg         model.Config
+	peers       *peers.Table
+	chain       *epochchain.Chain
+	incarnation *restart.Incarnation
+	books       *loanbook.Books
+	disk        *persist.State
 }
 
-type tenureTwin struct {
+type tenureMirror struct {
 	lowerParts
 	leaving                    bool
 	handOverFrom, portionsFrom int64
@@ -154,7 +154,7 @@ type tenureTwin struct {
 	steps                                  []loanbook.Step
 }
 
-type voterTwin struct {
+type voterMirror struct {
 	lowerParts
 	tenure *entitlement.Tenure
 	nodes  []struct {
@@ -162,17 +162,17 @@ type voterTwin struct {
 		echo, goneFrom, aliveFrom int64
 		gone, unsaved, left       bool
 	}
-	formerEnd             int64
-	formerTerm            time.Duration
-	forgotten             bool
-	votesEnd              int64
-	unsaved               bool
-	flags                 byte
-	busyUntil, oftenUntil int64
-	answer                bool
+	formerEnd                  int64
+	formerTerm                 time.Duration
+	votesUnknown               bool
+	votesEnd                   int64
+	unsaved                    bool
+	flags                      byte
+	busyUntil, renewOftenUntil int64
+	rowDue                     bool
 }
 
-type deskTwin struct {
+type managerMirror struct {
 	lowerParts
 	tenure  *entitlement.Tenure
 	market  lending.Market
@@ -181,24 +181,24 @@ type deskTwin struct {
 	lenders []int
 }
 
-// insides are the twins of one ledger's parts.
-type insides struct {
-	*shelfTwin
-	table  *tableTwin
-	chain  *chainTwin
-	life   *lifeTwin
-	disk   *diskTwin
-	tenure *tenureTwin
-	voter  *voterTwin
-	desk   *deskTwin
+// mirrors are the twins of one ledger's parts.
+type mirrors struct {
+	*booksMirror
+	table       *tableMirror
+	chain       *chainMirror
+	incarnation *incarnationMirror
+	disk        *diskMirror
+	tenure      *tenureMirror
+	voter       *voterMirror
+	lending     *managerMirror
 }
 
 func as[To, From any](p *From) *To { return (*To)(unsafe.Pointer(p)) }
 
-func inside(l *Ledger) insides {
-	return insides{
-		as[shelfTwin](l.books), as[tableTwin](l.peers), as[chainTwin](l.chain), as[lifeTwin](l.life),
-		as[diskTwin](l.disk), as[tenureTwin](l.tenure), as[voterTwin](l.voter), as[deskTwin](l.desk),
+func mirrorsOf(l *Ledger) mirrors {
+	return mirrors{
+		as[booksMirror](l.books), as[tableMirror](l.peers), as[chainMirror](l.chain), as[incarnationMirror](l.incarnation),
+		as[diskMirror](l.disk), as[tenureMirror](l.tenure), as[voterMirror](l.voter), as[managerMirror](l.lending),
 	}
 }
 
@@ -220,87 +220,87 @@ func shape(t reflect.Type, offset uintptr) (list []string) {
 	}
 }
 
-func TestTheTwinsMatchTheParts(t *testing.T) {
+func TestMirrorTypesMatchTheComponents(t *testing.T) {
 	l := three(t).l
-	in := inside(l)
-	for part, twin := range map[any]any{
-		l.books: in.shelfTwin, l.peers: in.table, l.chain: in.chain, l.life: in.life,
-		l.disk: in.disk, l.tenure: in.tenure, l.voter: in.voter, l.desk: in.desk,
+	in := mirrorsOf(l)
+	for part, mirror := range map[any]any{
+		l.books: in.booksMirror, l.peers: in.table, l.chain: in.chain, l.incarnation: in.incarnation,
+		l.disk: in.disk, l.tenure: in.tenure, l.voter: in.voter, l.lending: in.lending,
 	} {
-		if got, want := shape(reflect.TypeOf(twin), 0), shape(reflect.TypeOf(part), 0); !slices.Equal(got, want) {
-			t.Errorf("give %T the fields of %T:\n got %q\nwant %q", twin, part, got, want)
+		if got, want := shape(reflect.TypeOf(mirror), 0), shape(reflect.TypeOf(part), 0); !slices.Equal(got, want) {
+			t.Errorf("give %T the fields of %T:\n got %q\nwant %q", mirror, part, got, want)
 		}
 	}
 }
 
 // cloneLedger copies all that may change in l. Rows, epochs and the directory are
 // immutable and shared. What it must cover is checked by
-// TestExplorerCopiesAndTellsApartEveryField.
+// TestExplorerClonesAndEncodesEveryField.
 func cloneLedger(l *Ledger) *Ledger {
 	c := *l
-	c.books, c.peers, c.chain, c.life = new(*l.books), new(*l.peers), new(*l.chain), new(*l.life)
-	c.disk, c.tenure, c.voter, c.desk = new(*l.disk), new(*l.tenure), new(*l.voter), new(*l.desk)
+	c.books, c.peers, c.chain, c.incarnation = new(*l.books), new(*l.peers), new(*l.chain), new(*l.incarnation)
+	c.disk, c.tenure, c.voter, c.lending = new(*l.disk), new(*l.tenure), new(*l.voter), new(*l.lending)
 	dropScratch(&c)
-	from, to := inside(l), inside(&c)
-	lower := lowerParts{to.table.cfg, c.peers, c.chain, c.life, c.books, c.disk}
-	to.tenure.lowerParts, to.voter.lowerParts, to.desk.lowerParts = lower, lower, lower
-	to.chain.peers, to.life.peers, to.life.chain = c.peers, c.peers, c.chain
-	to.disk.life, to.disk.books, to.voter.tenure, to.desk.tenure = c.life, c.books, c.tenure, c.tenure
+	from, to := mirrorsOf(l), mirrorsOf(&c)
+	lower := lowerParts{to.table.cfg, c.peers, c.chain, c.incarnation, c.books, c.disk}
+	to.tenure.lowerParts, to.voter.lowerParts, to.lending.lowerParts = lower, lower, lower
+	to.chain.peers, to.incarnation.peers, to.incarnation.chain = c.peers, c.peers, c.chain
+	to.disk.incarnation, to.disk.books, to.voter.tenure, to.lending.tenure = c.incarnation, c.books, c.tenure, c.tenure
 
-	own(&to.books)
+	cloneSlices(&to.books)
 	for i, b := range from.books {
 		to.books[i] = cloneBook(b)
 	}
-	own(&to.layouts)
+	cloneSlices(&to.layouts)
 	for i, y := range from.layouts {
-		to.layouts[i] = &layoutTwin{y.epoch, make([]*bookTwin, len(y.books))}
+		to.layouts[i] = &layoutMirror{y.epoch, make([]*bookMirror, len(y.books))}
 		for j, b := range y.books {
 			if b != nil {
 				to.layouts[i].books[j] = to.books[slices.Index(from.books, b)]
 			}
 		}
 	}
-	own(&to.table.peers)
+	cloneSlices(&to.table.peers)
 	for k := range to.table.peers {
 		if r := &to.table.peers[k].row; r.Layout != nil {
-			r.Layout = as[loanbook.Layout](to.layouts[slices.Index(from.layouts, as[layoutTwin](r.Layout))])
+			r.Layout = as[loanbook.Layout](to.layouts[slices.Index(from.layouts, as[layoutMirror](r.Layout))])
 		}
 	}
-	own(&to.table.log.entries)
-	own(&to.table.distrusted, &to.chain.wait, &to.chain.departed, &to.disk.lent, &to.disk.saved)
-	own(&to.voter.nodes)
-	own(&to.tenure.rosters)
-	own(&to.tenure.ends)
-	own(&to.tenure.nodes)
+	cloneSlices(&to.table.log.entries)
+	cloneSlices(&to.table.distrusted, &to.chain.wait, &to.chain.departed, &to.disk.lent, &to.disk.saved)
+	cloneSlices(&to.voter.nodes)
+	cloneSlices(&to.tenure.rosters)
+	cloneSlices(&to.tenure.ends)
+	cloneSlices(&to.tenure.nodes)
 	for k := range to.tenure.nodes {
-		own(&to.tenure.nodes[k].goneVotes, &to.tenure.nodes[k].leftVotes)
+		cloneSlices(&to.tenure.nodes[k].goneVotes, &to.tenure.nodes[k].leftVotes)
 	}
 	return &c
 }
 
-// own replaces slices by copies.
-func own[S ~[]E, E any](list ...*S) {
+// cloneSlices replaces slices by copies.
+func cloneSlices[S ~[]E, E any](list ...*S) {
 	for _, s := range list {
 		*s = slices.Clone(*s)
 	}
 }
 
 func dropScratch(l *Ledger) {
-	in := inside(l)
+	in := mirrorsOf(l)
 	l.steps, in.chain.scratch, in.tenure.sorted, in.tenure.steps = nil, nil, nil, nil
-	in.desk.market, in.desk.plan, in.desk.loans, in.desk.lenders = lending.Market{}, nil, nil, nil
+	in.lending.market, in.lending.plan, in.lending.loans, in.lending.lenders = lending.Market{}, nil, nil, nil
 }
 
-func cloneBook(b *bookTwin) *bookTwin {
+func cloneBook(b *bookMirror) *bookMirror {
 	c := *b
-	own(&c.Demand)
-	own(&c.own)
-	own(&c.in)
-	own(&c.caps)
-	own(&c.want, &c.loans)
-	own(&c.out)
+	cloneSlices(&c.Demand)
+	cloneSlices(&c.own)
+	cloneSlices(&c.in)
+	cloneSlices(&c.caps)
+	cloneSlices(&c.want, &c.loans)
+	cloneSlices(&c.out)
 	for j := range c.out {
-		own(&c.out[j])
+		cloneSlices(&c.out[j])
 	}
 	return &c
 }

@@ -15,7 +15,7 @@ func amount(r allocator.Rate) string {
 	return fmt.Sprintf("%.3f", float64(r)/float64(DemandGrain))
 }
 
-func (w *smallWorld) call(i NodeID) string { return w.dir.Name(i) }
+func (w *smallWorld) nodeName(i NodeID) string { return w.dir.Name(i) }
 
 func (w *smallWorld) epochName(id EpochID) string {
 	if id == (EpochID{}) {
@@ -26,7 +26,7 @@ func (w *smallWorld) epochName(id EpochID) string {
 
 // rowName is node, incarnation and seq: a1.4 is the fourth row of a's first life.
 func (w *smallWorld) rowName(i NodeID, h Heard) string {
-	return fmt.Sprintf("%s%d.%d", w.call(i), h.Inc, h.Seq)
+	return fmt.Sprintf("%s%d.%d", w.nodeName(i), h.Inc, h.Seq)
 }
 
 // rowText shows all of a row that a rule reads.
@@ -43,11 +43,11 @@ func (w *smallWorld) rowText(r *Row) string {
 		s := &r.Sections[i]
 		fmt.Fprintf(&t, "; ceiling %s, demand %s", amount(s.Ceiling), amount(s.Demand[0]))
 		for _, o := range s.Loans {
-			fmt.Fprintf(&t, "; lends %s %s", w.call(o.To), amount(o.Amount))
+			fmt.Fprintf(&t, "; lends %s %s", w.nodeName(o.To), amount(o.Amount))
 		}
 		for _, c := range s.Caps {
 			fmt.Fprintf(&t, "; uses at most %s of rows of %s that had not heard %s", amount(c.Amount),
-				w.call(c.Lender), w.rowName(r.Node, Heard{r.Inc, c.Seq}))
+				w.nodeName(c.Lender), w.rowName(r.Node, Heard{r.Inc, c.Seq}))
 		}
 	}
 	if len(r.Tagged) > 0 {
@@ -62,7 +62,7 @@ func (w *smallWorld) rowText(r *Row) string {
 			t.WriteString("; heard")
 		}
 		if h.Seq == 0 {
-			fmt.Fprintf(&t, " of life %s%d", w.call(NodeID(k)), h.Inc)
+			fmt.Fprintf(&t, " of life %s%d", w.nodeName(NodeID(k)), h.Inc)
 		} else {
 			fmt.Fprintf(&t, " %s", w.rowName(NodeID(k), h))
 		}
@@ -71,8 +71,8 @@ func (w *smallWorld) rowText(r *Row) string {
 }
 
 // moveText says what m does in s, which is the state before it, and n the one after.
-func (w *smallWorld) moveText(s, n *instant, m move) string {
-	node := w.call(m.node)
+func (w *smallWorld) moveText(s, n *worldState, m move) string {
+	node := w.nodeName(m.node)
 	switch m.kind {
 	case tick:
 		return "one step of time passes"
@@ -85,8 +85,8 @@ func (w *smallWorld) moveText(s, n *instant, m move) string {
 	case settle:
 		return fmt.Sprintf("%s, which wants %s, settles without publishing", node, amount(w.wants[m.node][m.arg]))
 	case hear, hearRaw, hearCopy, hearTrial:
-		r := s.letter(m)
-		text := fmt.Sprintf("%s gets row %s", w.call(m.to), w.rowName(r.Node, Heard{r.Inc, r.Seq}))
+		r := s.deliveredRow(m)
+		text := fmt.Sprintf("%s gets row %s", w.nodeName(m.to), w.rowName(r.Node, Heard{r.Inc, r.Seq}))
 		switch m.kind {
 		case hearRaw:
 			text += " and stops before acting on it"
@@ -112,27 +112,27 @@ func (w *smallWorld) moveText(s, n *instant, m move) string {
 }
 
 // nodeText shows one process: what it enforces and why.
-func (w *smallWorld) nodeText(s *instant, i int) string {
+func (w *smallWorld) nodeText(s *worldState, i int) string {
 	p := s.actors[i]
 	if p == nil {
-		return w.call(NodeID(i)) + " is down"
+		return w.nodeName(NodeID(i)) + " is down"
 	}
 	l, now := p.l, w.clock(i, s.t)
 	var t strings.Builder
-	fmt.Fprintf(&t, "%s%d enforces %s", w.call(NodeID(i)), l.Incarnation(), amount(w.enforced(s, i)))
+	fmt.Fprintf(&t, "%s%d enforces %s", w.nodeName(NodeID(i)), l.Incarnation(), amount(w.enforced(s, i)))
 	for _, st := range p.plane {
-		if now < st.Until && !untilForGood(st) {
+		if now < st.Until && !isLastStep(st) {
 			fmt.Fprintf(&t, " (%s for %d more)", amount(st.Rate), st.Until-now)
 		}
 	}
-	for _, b := range inside(l).books {
+	for _, b := range mirrorsOf(l).books {
 		fmt.Fprintf(&t, ", ceiling %s", amount(b.ceiling))
 		for j := range w.nodes {
 			if out := outTo(b, NodeID(j), now); out > 0 {
-				fmt.Fprintf(&t, ", lent %s at most %s", w.call(NodeID(j)), amount(out))
+				fmt.Fprintf(&t, ", lent %s at most %s", w.nodeName(NodeID(j)), amount(out))
 			}
 			if in := b.in[j]; in.amount > 0 && now < in.end {
-				fmt.Fprintf(&t, ", uses %s of %s for %d more", amount(in.amount), w.call(NodeID(j)), in.end-now)
+				fmt.Fprintf(&t, ", uses %s of %s for %d more", amount(in.amount), w.nodeName(NodeID(j)), in.end-now)
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func (w *smallWorld) nodeText(s *instant, i int) string {
 	for _, f := range []struct {
 		on   bool
 		name string
-	}{{l.life.Quarantined(), "in quarantine"}, {!l.life.Proved(), "not proved"}, {l.life.Recovering(), "recovering"}} {
+	}{{l.incarnation.Quarantined(), "in quarantine"}, {!l.incarnation.Proved(), "not proved"}, {l.incarnation.Recovering(), "recovering"}} {
 		if f.on {
 			t.WriteString(", " + f.name)
 		}
@@ -154,25 +154,25 @@ func (w *smallWorld) nodeText(s *instant, i int) string {
 	return t.String()
 }
 
-// story replays moves from the start of the world and tells them one by one. It
+// trace replays moves from the start of the world and tells them one by one. It
 // ends where a law is broken.
-func (w *smallWorld) story(path []move) string {
+func (w *smallWorld) trace(path []move) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "world %q: %s\n", w.name, w.shows)
 	fmt.Fprintf(&t, "amounts in thousands of micro-units; a1.4 is the fourth row of a's first life\n")
 	for _, e := range w.epochs {
 		fmt.Fprintf(&t, "epoch %s:", w.epochName(e.ID))
 		for k, m := range e.Roster {
-			fmt.Fprintf(&t, " %s has %s;", w.call(m.ID), amount(e.Budgets[0].Base[k]))
+			fmt.Fprintf(&t, " %s has %s;", w.nodeName(m.ID), amount(e.Budgets[0].Base[k]))
 		}
 		fmt.Fprintln(&t)
 	}
 	s := w.root()
-	w.tellState(&t, "at the start", &s)
+	w.printState(&t, "at the start", &s)
 	for k, m := range path {
-		n, _, broken := w.play(&s, m, nil)
+		n, _, broken := w.applyMove(&s, m, nil)
 		fmt.Fprintf(&t, "%2d. %s\n", k+1, w.moveText(&s, &n, m))
-		w.tellChanges(&t, &s, &n)
+		w.printChanges(&t, &s, &n)
 		s = n
 		if broken == "" {
 			broken = w.laws(&s)
@@ -181,11 +181,11 @@ func (w *smallWorld) story(path []move) string {
 			fmt.Fprintf(&t, "    BROKEN: %s\n", broken)
 		}
 	}
-	w.tellState(&t, "at the end", &s)
+	w.printState(&t, "at the end", &s)
 	return t.String()
 }
 
-func (w *smallWorld) tellState(t *strings.Builder, when string, s *instant) {
+func (w *smallWorld) printState(t *strings.Builder, when string, s *worldState) {
 	fmt.Fprintf(t, "%s, %s of %s is enforced:\n", when, amount(w.sum(s)), amount(w.limit(s)))
 	for i := range w.nodes {
 		fmt.Fprintf(t, "    %s\n", w.nodeText(s, i))
@@ -194,14 +194,14 @@ func (w *smallWorld) tellState(t *strings.Builder, when string, s *instant) {
 		for j := range w.nodes {
 			for _, r := range s.mail[i][j] {
 				if r != nil {
-					fmt.Fprintf(t, "    on its way to %s: %s\n", w.call(NodeID(j)), w.rowText(r))
+					fmt.Fprintf(t, "    on its way to %s: %s\n", w.nodeName(NodeID(j)), w.rowText(r))
 				}
 			}
 		}
 	}
 }
 
-func (w *smallWorld) tellChanges(t *strings.Builder, s, n *instant) {
+func (w *smallWorld) printChanges(t *strings.Builder, s, n *worldState) {
 	for i := range w.nodes {
 		if before, after := w.nodeText(s, i), w.nodeText(n, i); before != after {
 			fmt.Fprintf(t, "    %s\n", after)

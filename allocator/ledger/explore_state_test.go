@@ -13,10 +13,10 @@ import (
 
 // Bounds of a small world. They size arrays, so that a state is one flat value.
 const (
-	mostNodes  = 3
-	mostLives  = 8  // incarnations of one name are 1 to mostLives-1
-	mailKept   = 2  // rows on their way from one node to another
-	maxPathSeq = 62 // sequence numbers fit a 64-bit mask with the next one
+	maxNodes        = 3
+	maxIncarnations = 8  // incarnations of one name are 1 to maxIncarnations-1
+	mailKept        = 2  // rows on their way from one node to another
+	maxPathSeq      = 62 // sequence numbers fit a 64-bit mask with the next one
 )
 
 // actor is one live process: the ledger and what its shell holds. An actor that
@@ -28,21 +28,21 @@ type actor struct {
 	written uint64 // StoredVersion of what is on disk
 }
 
-// instant is one state of a small world: every process, every row that may still
+// worldState is one state of a small world: every process, every row that may still
 // arrive, every disk.
-type instant struct {
+type worldState struct {
 	t      int64 // real time in steps
-	actors [mostNodes]*actor
+	actors [maxNodes]*actor
 	// mail[i][j] are the rows from i that j may yet get, oldest first. Delivery
 	// does not remove a row (it may come twice); a row that is never delivered is
 	// lost.
-	mail [mostNodes][mostNodes][mailKept]*Row
-	disk [mostNodes]*Stored
-	// lives is how many incarnations each name has used.
-	lives    [mostNodes]uint8
-	crashes  int8  // still allowed
-	edited   uint8 // set of the edits made
-	greatest uint8 // index of the greatest epoch activated so far
+	mail [maxNodes][maxNodes][mailKept]*Row
+	disk [maxNodes]*Stored
+	// incarnations is how many incarnations each name has used.
+	incarnations [maxNodes]uint8
+	crashes      int8  // still allowed
+	edited       uint8 // set of the edits made
+	greatest     uint8 // index of the greatest epoch activated so far
 }
 
 func (p *actor) clone() *actor {
@@ -61,29 +61,29 @@ func (p *actor) clone() *actor {
 //   - Scratch, caches, and what every publication computes before use.
 type encoder struct {
 	w   *smallWorld
-	s   *instant
+	s   *worldState
 	buf []byte
 	// used[i][inc] has bit q set if row q of that life is named somewhere, heard
 	// if somebody else names it as heard (or may come to).
-	used, heard [mostNodes][mostLives]uint64
+	used, heard [maxNodes][maxIncarnations]uint64
 }
 
 // key is the hash by which states are told apart.
 type key [16]byte
 
-func (x *encoder) key(w *smallWorld, s *instant) key {
+func (x *encoder) key(w *smallWorld, s *worldState) key {
 	x.encode(w, s)
 	sum := sha256.Sum256(x.buf)
 	return key(sum[:16])
 }
 
-func (x *encoder) encode(w *smallWorld, s *instant) {
+func (x *encoder) encode(w *smallWorld, s *worldState) {
 	x.w, x.s, x.buf = w, s, x.buf[:0]
-	x.used, x.heard = [mostNodes][mostLives]uint64{}, [mostNodes][mostLives]uint64{}
+	x.used, x.heard = [maxNodes][maxIncarnations]uint64{}, [maxNodes][maxIncarnations]uint64{}
 	x.markAll()
 	x.byte(uint8(s.crashes), s.edited, s.greatest)
 	for i := range w.nodes {
-		x.byte(s.lives[i])
+		x.byte(s.incarnations[i])
 		p := s.actors[i]
 		x.flag(p != nil)
 		if p != nil {
@@ -113,7 +113,7 @@ func (x *encoder) markAll() {
 		if p == nil {
 			continue
 		}
-		l, in := p.l, inside(p.l)
+		l, in := p.l, mirrorsOf(p.l)
 		x.mark(l.cfg.Self, in.table.inc, in.table.seq)
 		x.mark(l.cfg.Self, in.table.inc, in.table.seq+1)
 		x.markRow(l.last)
@@ -128,7 +128,7 @@ func (x *encoder) markAll() {
 			for j := range b.out {
 				for _, e := range b.out[j] {
 					x.mark(l.cfg.Self, in.table.inc, e.seq)
-					x.mark(NodeID(j), e.hInc, e.hSeq)
+					x.mark(NodeID(j), e.borrowerInc, e.borrowerSeq)
 				}
 			}
 		}
@@ -185,7 +185,7 @@ func (x *encoder) seq(node NodeID, inc, seq uint64) {
 }
 
 // age writes how long ago a reading was, up to most.
-func (x *encoder) age(now, at, most int64) { x.num(uint64(min(now-at, most))) }
+func (x *encoder) age(now, at, maximum int64) { x.num(uint64(min(now-at, maximum))) }
 
 // left writes how long something still lasts, 0 if it is over.
 func (x *encoder) left(now, end int64) {
@@ -215,13 +215,13 @@ func (x *encoder) ids(list []NodeID) {
 }
 
 func (x *encoder) actor(i int, p *actor) {
-	l, in, now := p.l, inside(p.l), x.w.clock(i, x.s.t)
-	x.byte(byte(in.table.inc), byte(in.life.highest))
+	l, in, now := p.l, mirrorsOf(p.l), x.w.clock(i, x.s.t)
+	x.byte(byte(in.table.inc), byte(in.incarnation.highest))
 	x.seq(l.cfg.Self, in.table.inc, in.table.seq)
-	x.flag(in.life.superseded)
-	x.flag(in.life.former != nil)
-	if in.life.former != nil {
-		x.byte(byte(in.life.former.Incarnation))
+	x.flag(in.incarnation.superseded)
+	x.flag(in.incarnation.former != nil)
+	if in.incarnation.former != nil {
+		x.byte(byte(in.incarnation.former.Incarnation))
 	}
 	for k := range in.table.peers {
 		q, row, whole := &in.table.peers[k], l.PeerRow(NodeID(k)), l.WholeRow(NodeID(k))
@@ -265,7 +265,7 @@ func (x *encoder) actor(i int, p *actor) {
 
 // standing is the part of the state that is about epochs and the own life.
 func (x *encoder) standing(now int64, l *Ledger) {
-	in := inside(l)
+	in := mirrorsOf(l)
 	x.byte(byte(len(in.books)), byte(in.listed))
 	x.epoch(EpochID(in.chain.cur.ID))
 	x.epoch(l.Active())
@@ -276,16 +276,16 @@ func (x *encoder) standing(now int64, l *Ledger) {
 		x.age(now, in.chain.adoptedAt, x.w.longest)
 	}
 	x.set(in.chain.wait)
-	x.flag(in.life.proved)
-	x.flag(in.life.recovering)
-	x.flag(in.life.quarantine)
-	x.num(uint64(in.life.quarTerm))
-	if in.life.quarantine {
-		x.age(now, in.life.startedAt, x.w.longest)
-		if m := in.life.former; m != nil {
+	x.flag(in.incarnation.proved)
+	x.flag(in.incarnation.recovering)
+	x.flag(in.incarnation.quarantine)
+	x.num(uint64(in.incarnation.quarantineTerm))
+	if in.incarnation.quarantine {
+		x.age(now, in.incarnation.startedAt, x.w.longest)
+		if m := in.incarnation.former; m != nil {
 			x.set(m.LentTo)
 		}
-		x.flag(in.life.shortcut)
+		x.flag(in.incarnation.shortQuarantine)
 		x.flag(l.Unconfirmed())
 	}
 	x.set(in.disk.lent)
@@ -295,7 +295,7 @@ func (x *encoder) standing(now int64, l *Ledger) {
 	x.flag(in.disk.held)
 }
 
-func (x *encoder) book(now int64, l *Ledger, b *bookTwin) {
+func (x *encoder) book(now int64, l *Ledger, b *bookMirror) {
 	inc := l.Incarnation()
 	x.byte(byte(b.index + 1))
 	x.rate(b.ceiling)
@@ -317,8 +317,8 @@ func (x *encoder) book(now int64, l *Ledger, b *bookTwin) {
 				continue
 			}
 			x.seq(l.cfg.Self, inc, e.seq)
-			x.byte(byte(e.hInc))
-			x.seq(NodeID(j), e.hInc, e.hSeq)
+			x.byte(byte(e.borrowerInc))
+			x.seq(NodeID(j), e.borrowerInc, e.borrowerSeq)
 			x.rate(e.amount)
 			x.left(now, e.end)
 		}

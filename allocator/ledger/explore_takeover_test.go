@@ -23,7 +23,7 @@ func votingTrio(name, shows string, ppm int64) *smallWorld {
 	w := newSmallWorld(name, 3, shows)
 	w.epoch(1, 1, -1, 1, 1, 1)
 	w.withTakeover(ppm)
-	w.disks = [mostNodes]bool{true, true, true}
+	w.disks = [maxNodes]bool{true, true, true}
 	w.steady(a)
 	w.meet(4, a)
 	return w
@@ -64,11 +64,11 @@ func worldOfNewVoters() *smallWorld {
 }
 
 func (x *encoder) takeover(now int64, l *Ledger) {
-	v, t := inside(l).voter, inside(l).tenure
+	v, t := mirrorsOf(l).voter, mirrorsOf(l).tenure
 	if x.flag(v.nodes != nil); v.nodes == nil {
 		return
 	}
-	for _, is := range []bool{t.leaving, v.forgotten, t.returning, t.handedOver} {
+	for _, is := range []bool{t.leaving, v.votesUnknown, t.returning, t.handedOver} {
 		x.flag(is)
 	}
 	x.left(now, v.formerEnd)

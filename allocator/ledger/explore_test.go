@@ -14,15 +14,15 @@ import (
 type explorer struct {
 	w       *smallWorld
 	workers int
-	// most bounds the states visited; the layer that reaches it is the last.
-	most int
+	// maxStates bounds the states visited; the layer that reaches it is the last.
+	maxStates int
 	// sample is of how many new states one is tried for healing; 0 is none.
 	sample int
-	each   func(*instant) // looks at every new state; nil is nobody
+	each   func(*worldState) // looks at every new state; nil is nobody
 
 	seen  [64]seenPart
-	known []memory    // by worker
-	trail []footprint // by state number, of states that were expanded
+	known []moveCache  // by worker
+	trail []parentLink // by state number, of states that were expanded
 	worst *violation
 	tally
 }
@@ -44,22 +44,22 @@ type tally struct {
 	activations, proofs int64
 }
 
-// footprint says how a state was reached.
-type footprint struct {
+// parentLink says how a state was reached.
+type parentLink struct {
 	from int32 // state number, -1 for the root
 	by   move
 }
 
-// waiting is a state to be expanded.
-type waiting struct {
-	s      instant
+// queuedState is a state to be expanded.
+type queuedState struct {
+	s      worldState
 	number int32
 }
 
-// fresh is a new state of the next layer.
-type fresh struct {
-	s   instant
-	how footprint
+// newState is a new state of the next layer.
+type newState struct {
+	s   worldState
+	how parentLink
 }
 
 type violation struct {
@@ -79,19 +79,19 @@ func (x *explorer) run(depth int) (complete bool) {
 	var enc encoder
 	x.add(enc.key(x.w, &root))
 	x.states = 1
-	x.trail = append(x.trail[:0], footprint{from: -1})
-	layer := []waiting{{root, 0}}
-	x.known = make([]memory, x.workers)
+	x.trail = append(x.trail[:0], parentLink{from: -1})
+	layer := []queuedState{{root, 0}}
+	x.known = make([]moveCache, x.workers)
 	for x.depth = 0; x.depth < depth && len(layer) > 0; x.depth++ {
 		found := x.expand(layer, x.depth+1 < depth)
-		if x.worst != nil || x.states > int64(x.most) {
+		if x.worst != nil || x.states > int64(x.maxStates) {
 			x.depth++
 			return false
 		}
 		layer = layer[:0]
 		for k, list := range found {
 			for i := range list {
-				layer = append(layer, waiting{list[i].s, int32(len(x.trail))})
+				layer = append(layer, queuedState{list[i].s, int32(len(x.trail))})
 				x.trail = append(x.trail, list[i].how)
 			}
 			found[k] = nil
@@ -113,17 +113,17 @@ func (x *explorer) add(k key) bool {
 
 // expand plays every move in every state of a layer and returns the new states,
 // by worker.
-func (x *explorer) expand(layer []waiting, keep bool) [][]fresh {
-	found := make([][]fresh, x.workers)
+func (x *explorer) expand(layer []queuedState, keep bool) [][]newState {
+	found := make([][]newState, x.workers)
 	tallies := make([]tally, x.workers)
 	worst := make([]*violation, x.workers)
-	room := (int64(x.most) - x.states) / int64(x.workers)
+	room := (int64(x.maxStates) - x.states) / int64(x.workers)
 	var all sync.WaitGroup
 	for k := range x.workers {
 		all.Go(func() {
 			part := layer[len(layer)*k/x.workers : len(layer)*(k+1)/x.workers]
-			h := hand{x: x, keep: keep, known: &x.known[k]}
-			h.known.turnPage()
+			h := worker{x: x, keep: keep, known: &x.known[k]}
+			h.known.nextLayer()
 			for i := range part {
 				if h.worst != nil || h.states > room {
 					break
@@ -153,23 +153,23 @@ func (t *tally) add(o tally) {
 	t.proofs += o.proofs
 }
 
-// hand is one worker's part of expanding a layer.
-type hand struct {
+// worker is one worker's part of expanding a layer.
+type worker struct {
 	x     *explorer
 	keep  bool
 	enc   encoder
-	known *memory
+	known *moveCache
 	moves []move
-	found []fresh
+	found []newState
 	worst *violation
 	tally
 }
 
-func (h *hand) expand(at *waiting) {
+func (h *worker) expand(at *queuedState) {
 	w := h.x.w
 	h.moves = w.moves(&at.s, h.moves[:0])
 	for _, m := range h.moves {
-		n, possible, broken := w.play(&at.s, m, h.known)
+		n, possible, broken := w.applyMove(&at.s, m, h.known)
 		if !possible {
 			continue
 		}
@@ -197,13 +197,13 @@ func (h *hand) expand(at *waiting) {
 			}
 		}
 		if h.keep {
-			h.found = append(h.found, fresh{n, footprint{at.number, m}})
+			h.found = append(h.found, newState{n, parentLink{at.number, m}})
 		}
 	}
 }
 
 // note counts what shows that the world does what it is for.
-func (h *hand) note(s, n *instant, m move) {
+func (h *worker) note(s, n *worldState, m move) {
 	w := h.x.w
 	sum := w.sum(n)
 	if sum == w.limit(n) {
@@ -216,7 +216,7 @@ func (h *hand) note(s, n *instant, m move) {
 		h.activations++
 	}
 	for i := range w.nodes {
-		if p, q := s.actors[i], n.actors[i]; p != nil && q != nil && !p.l.life.Proved() && q.l.life.Proved() {
+		if p, q := s.actors[i], n.actors[i]; p != nil && q != nil && !p.l.incarnation.Proved() && q.l.incarnation.Proved() {
 			h.proofs++
 		}
 	}
@@ -252,7 +252,7 @@ func explore(t *testing.T, w *smallWorld, depth int, x *explorer) {
 		w.name, x.depth, x.states, x.transitions, x.transitions-x.states+1, took, float64(x.states)/took,
 		x.healed, x.full, x.lapsed, x.activations, x.proofs, verdict)
 	if x.worst != nil {
-		t.Errorf("%s after %d states\n%s", x.worst.law, x.states, w.story(x.path()))
+		t.Errorf("%s after %d states\n%s", x.worst.law, x.states, w.trace(x.path()))
 	}
 }
 
@@ -261,7 +261,7 @@ func explore(t *testing.T, w *smallWorld, depth int, x *explorer) {
 // the race detector or -short it is two moves shorter, and shared by two workers.
 func TestExploreSmallWorlds(t *testing.T) {
 	for _, w := range smallWorlds() {
-		x := &explorer{workers: 1, most: 1 << 30, sample: 200}
+		x := &explorer{workers: 1, maxStates: 1 << 30, sample: 200}
 		shallow := underRace || testing.Short()
 		if shallow {
 			x.workers, w.slice = 2, w.slice-2
@@ -300,7 +300,7 @@ func TestExploreLong(t *testing.T) {
 	if name == "" {
 		name = "loans" // without being asked, a token run of the same code on two workers
 	}
-	most := envNumber(t, "EXPLORE_STATES", 2_000_000)
+	maximum := envNumber(t, "EXPLORE_STATES", 2_000_000)
 	found := false
 	for _, w := range smallWorlds() {
 		if name != w.name && name != "all" {
@@ -311,7 +311,7 @@ func TestExploreLong(t *testing.T) {
 		if os.Getenv("EXPLORE_WORLD") == "" {
 			depth = w.slice - 2
 		}
-		explore(t, w, depth, &explorer{workers: envNumber(t, "EXPLORE_WORKERS", 2), most: most, sample: 1000})
+		explore(t, w, depth, &explorer{workers: envNumber(t, "EXPLORE_WORKERS", 2), maxStates: maximum, sample: 1000})
 	}
 	if !found {
 		t.Errorf("EXPLORE_WORLD=%s is no small world", name)

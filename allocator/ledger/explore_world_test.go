@@ -13,13 +13,13 @@ type smallWorld struct {
 	name  string
 	shows string // what can happen here
 	nodes int
-	disks [mostNodes]bool
-	terms [mostNodes]time.Duration
+	disks [maxNodes]bool
+	terms [maxNodes]time.Duration
 	// rates is what each lease clock adds per step of real time.
-	rates  [mostNodes]int64
+	rates  [maxNodes]int64
 	epsPPM int64
 	// wants are the demands that a node may have.
-	wants [mostNodes][]allocator.Rate
+	wants [maxNodes][]allocator.Rate
 	// mail is how many rows may be on their way from one node to another, 1 or 2.
 	mail int
 	// epochs[0] is in force at the start; the others come by edits, by learning
@@ -73,11 +73,11 @@ func newSmallWorld(name string, nodes int, shows string) *smallWorld {
 
 // steady fixes who wants everything, and lets only one row be on its way between
 // two nodes: for worlds whose point lies deeper.
-func (w *smallWorld) steady(hungry NodeID) {
+func (w *smallWorld) steady(busy NodeID) {
 	w.mail = 1
 	for i := range NodeID(w.nodes) {
 		w.wants[i] = w.wants[i][:1]
-		if i == hungry {
+		if i == busy {
 			w.wants[i] = []allocator.Rate{allocator.Rate(w.nodes) * share}
 		}
 	}
@@ -140,11 +140,11 @@ func (w *smallWorld) index(id EpochID) byte {
 
 // meet is a start in which everybody hears everybody, and node hungry wants all,
 // round after round; after two rounds the others lend to it.
-func (w *smallWorld) meet(rounds int, hungry NodeID) {
+func (w *smallWorld) meet(rounds int, busy NodeID) {
 	for range rounds {
 		for i := range NodeID(w.nodes) {
 			want := uint8(0)
-			if i == hungry {
+			if i == busy {
 				want = uint8(len(w.wants[i]) - 1) // everything
 			}
 			w.start = append(w.start, move{kind: publish, node: i, arg: want})
@@ -194,8 +194,8 @@ func worldOfPauses() *smallWorld {
 func worldOfDrift() *smallWorld {
 	w := newSmallWorld("drift", 2, "a's lease clock runs half as fast again as b's, as much as eps allows for")
 	w.epoch(1, 1, -1, 1, 1)
-	w.rates = [mostNodes]int64{3, 2}
-	w.terms = [mostNodes]time.Duration{6, 6} // two of a's steps, three of b's
+	w.rates = [maxNodes]int64{3, 2}
+	w.terms = [maxNodes]time.Duration{6, 6} // two of a's steps, three of b's
 	w.epsPPM = 500_000
 	w.meet(2, b)
 	return w.depths(6, 20)
@@ -204,7 +204,7 @@ func worldOfDrift() *smallWorld {
 func worldOfTerms() *smallWorld {
 	w := newSmallWorld("terms", 2, "a lends for two steps, b for four")
 	w.epoch(1, 1, -1, 1, 1)
-	w.terms = [mostNodes]time.Duration{2, 4}
+	w.terms = [maxNodes]time.Duration{2, 4}
 	w.meet(2, b)
 	return w.depths(6, 20)
 }
@@ -220,7 +220,7 @@ func worldOfThree() *smallWorld {
 func worldOfCrashes() *smallWorld {
 	w := newSmallWorld("crashes", 2, "two nodes with disks, two crashes")
 	w.epoch(1, 1, -1, 1, 1)
-	w.disks = [mostNodes]bool{true, true}
+	w.disks = [maxNodes]bool{true, true}
 	w.crashes = 2
 	w.meet(2, a)
 	return w.depths(5, 16)
@@ -232,7 +232,7 @@ func worldOfTrio() *smallWorld {
 	w.epoch(2, 7, 0, 2, 0, 1)
 	w.edit(a)
 	w.copies = true
-	w.disks = [mostNodes]bool{true, true, true}
+	w.disks = [maxNodes]bool{true, true, true}
 	w.crashes = 1
 	w.steady(c)
 	w.meet(2, c)
@@ -257,7 +257,7 @@ func worldOfAnEdit() *smallWorld {
 	w.edit(b)
 	w.epoch(3, 7, 1, 0, 2)
 	w.edit(a)
-	w.disks = [mostNodes]bool{true, true}
+	w.disks = [maxNodes]bool{true, true}
 	w.crashes = 1
 	w.activates = true
 	w.meet(2, b)
@@ -285,7 +285,7 @@ func worldOfJoining() *smallWorld {
 	w.epoch(1, 1, -1, 1, 1, -1)
 	w.epoch(2, 7, 0, 1, -1, 1)
 	w.edit(a)
-	w.disks = [mostNodes]bool{true, true, true}
+	w.disks = [maxNodes]bool{true, true, true}
 	w.crashes = 1
 	w.steady(a)
 	w.meet(2, a)
@@ -297,7 +297,7 @@ func worldOfForce() *smallWorld {
 	w.epoch(1, 1, -1, 1, 1, 1)
 	w.epoch(2, 7, 0, 2, 1, 0).Forced = map[NodeID]uint64{c: 1}
 	w.edit(a)
-	w.disks = [mostNodes]bool{true, true, true}
+	w.disks = [maxNodes]bool{true, true, true}
 	w.steady(b)
 	w.crashes = 1
 	w.activates = true

@@ -86,7 +86,7 @@ func startFixture(t *testing.T, mod func(*Config), dir *Directory, ep *Epoch) *f
 }
 
 func bootstrapped(cfg *Config) { cfg.Bootstrap = true }
-func memoryless(*Config)       {}
+func withoutState(*Config)     {}
 
 // three members with 10 units each, a bootstrapped.
 func three(t *testing.T) *fixture {
@@ -157,7 +157,7 @@ func (f *fixture) publish() *Row {
 // seq is that of a's newest row.
 func (f *fixture) seq() uint64 { return f.l.peers.Own().Seq }
 
-func leaseWait(l *Ledger, term time.Duration) int64 { return inside(l).table.cfg.LeaseWait(term) }
+func leaseWait(l *Ledger, term time.Duration) int64 { return mirrorsOf(l).table.cfg.LeaseWait(term) }
 
 // enforced is what may be enforced now, in micro-units.
 func (f *fixture) enforced() allocator.Rate { return f.l.Steps(f.now, 0, nil)[0].Rate }

@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-func TestForeseeSaysWhatMergingWouldLeaveOfALoan(t *testing.T) {
+func TestForeseePredictsTheLoanAfterAMerge(t *testing.T) {
 	cases := map[string]func(f *fixture) *Row{
 		"less": func(f *fixture) *Row { return f.row(b, incB, 3, 1, f.epoch, Loan{a, 2 * unit}) },
 		"more": func(f *fixture) *Row { return f.row(b, incB, 3, 1, f.epoch, Loan{a, 9 * unit}) },
@@ -40,7 +40,7 @@ func TestForeseeSaysWhatMergingWouldLeaveOfALoan(t *testing.T) {
 			f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 5 * unit}))
 			r := make(f)
 			lease := func() Leased {
-				x := inside(f.l).books[0].in[b]
+				x := mirrorsOf(f.l).books[0].in[b]
 				return Leased{x.amount, x.end}
 			}
 			was := lease()
@@ -60,7 +60,7 @@ func TestRuleRecallBeforeAck_AnAcknowledgementThatWasPutOffComesAtItsTime(t *tes
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 4, b: 10, c: 16})
 	f.adopt(e2)
-	inside(f.l).chain.acked = false
+	mirrorsOf(f.l).chain.acked = false
 	f.l.DeferAck(f.now + int64(time.Second))
 	f.l.DeferAck(f.now) // the latest counts
 	f.l.Control(f.now + int64(time.Second) - 1)

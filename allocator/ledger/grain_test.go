@@ -9,7 +9,7 @@ import (
 func TestLoansAreMultiplesOfAMillionthOfTheBudgetAlsoAfterARestart(t *testing.T) {
 	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 100_000, b: 100_000, c: 100_000})
 	f.meet()
-	grain := inside(f.l).books[0].grain
+	grain := mirrorsOf(f.l).books[0].granularity
 	if grain <= 1 || grain > 300_000*unit/1_000_000 {
 		t.Fatalf("grain of %d for a budget of %d", grain, 300_000*unit)
 	}
@@ -25,7 +25,7 @@ func TestLoansAreMultiplesOfAMillionthOfTheBudgetAlsoAfterARestart(t *testing.T)
 	if err := f.l.Restart(f.now, incA+1); err != nil {
 		t.Fatal(err)
 	}
-	if got := inside(f.l).books[0].grain; got != grain {
+	if got := mirrorsOf(f.l).books[0].granularity; got != grain {
 		t.Errorf("grain %d after a restart", got)
 	}
 }

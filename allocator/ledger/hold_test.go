@@ -43,7 +43,7 @@ func TestOnHoldOnlyNamesOnDiskGetLoans(t *testing.T) {
 	}
 }
 
-func TestWhatIsRememberedAheadIsInStored(t *testing.T) {
+func TestRememberAddsTheNextBorrowersToStored(t *testing.T) {
 	f := fullDisk(t)
 	f.settle(4, 13, 13)
 	f.l.Remember(f.now)
@@ -52,7 +52,7 @@ func TestWhatIsRememberedAheadIsInStored(t *testing.T) {
 	}
 }
 
-func TestOnHoldANewLifeOfAPeerCountsAsLost(t *testing.T) {
+func TestOnHoldANewIncarnationOfAPeerCountsAsLost(t *testing.T) {
 	f := fullDisk(t)
 	version := f.l.StoredVersion()
 	r := f.row(b, incB+1, 1, f.seq(), f.epoch)
@@ -93,7 +93,7 @@ func TestOnHoldARestartedNodeStaysInQuarantineAndUnproved(t *testing.T) {
 	}, f.dir, f.epoch)
 	g.l.Hold(true)
 	g.witnessed(f.epoch, 2)
-	g.now = g.l.life.QuarantineEnd() + 1
+	g.now = g.l.incarnation.QuarantineEnd() + 1
 	g.l.Control(g.now)
 	g.wantEnforced(0)
 	g.l.Hold(false)

@@ -48,7 +48,7 @@ func TestALearnedEpochMustBeOfTheLineageAndSound(t *testing.T) {
 	}
 }
 
-func TestWhoTheActivationWaitsForIsTold(t *testing.T) {
+func TestLedgerReportsTheNodesThatActivationWaitsFor(t *testing.T) {
 	f := three(t)
 	f.ackedBy(f.epoch, b, c)
 	f.publish() // later rows of the others get higher seqs
@@ -73,7 +73,7 @@ func TestWhoTheActivationWaitsForIsTold(t *testing.T) {
 	f.wantEnforced(16)
 }
 
-func TestTheHighestKnownLifeCountsWhatOthersHeard(t *testing.T) {
+func TestTheHighestKnownIncarnationCountsWhatOthersHeard(t *testing.T) {
 	f := three(t)
 	r := f.row(b, incB, 1, 0, f.epoch)
 	r.Heard[c] = Heard{incC + 5, 0}

@@ -25,14 +25,14 @@ type Ledger struct {
 	steps  []loanbook.Step // scratch
 
 	// The parts. Each knows only those above it.
-	books  *loanbook.Shelf
-	peers  *peers.Table
-	chain  *epochchain.Chain
-	life   *restart.Life
-	disk   *persist.State
-	tenure *entitlement.Tenure
-	voter  *takeover.Voter
-	desk   *lending.Desk
+	books       *loanbook.Books
+	peers       *peers.Table
+	chain       *epochchain.Chain
+	incarnation *restart.Incarnation
+	disk        *persist.State
+	tenure      *entitlement.Tenure
+	voter       *takeover.Voter
+	lending     *lending.Manager
 }
 
 // New starts a life of this node under epoch e at lease-clock reading now. With
@@ -60,16 +60,16 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 		return l, nil
 	//mutant:proof/no-memory set true
 	case cfg.Bootstrap:
-		l.life.Bootstrap(now)
+		l.incarnation.Bootstrap(now)
 		l.chain.Acknowledge()
 		l.activate()
 		//mutant:proof/no-memory set true
 		if cfg.Doubt {
-			l.life.BeginQuarantine(now)
+			l.incarnation.BeginQuarantine(now)
 		}
 	default:
-		l.chain.Forget(now)
-		l.life.Forget(now)
+		l.chain.StartWithoutState(now)
+		l.incarnation.StartWithoutState(now)
 	}
 	l.voter.Start(now, nil)
 	return l, nil
@@ -77,15 +77,15 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 
 func assemble(cfg Config) *Ledger {
 	c := model.Config{Self: int(cfg.Self), Term: cfg.Term, Live: cfg.Live, Guard: cfg.Guard, EpsPPM: cfg.EpsPPM}
-	l := &Ledger{cfg: cfg, books: new(loanbook.Shelf)}
+	l := &Ledger{cfg: cfg, books: new(loanbook.Books)}
 	//mutant:unique-life set 1 at 2
 	l.peers = peers.New(c, cfg.Inc)
 	l.chain = epochchain.New(c, l.peers)
-	l.life = restart.New(c, cfg.Durable, l.peers, l.chain)
-	l.disk = persist.New(l.life, l.books)
-	l.tenure = entitlement.New(c, l.peers, l.chain, l.life, l.books, l.disk)
-	l.voter = takeover.New(c, l.peers, l.chain, l.life, l.books, l.disk, l.tenure)
-	l.desk = lending.New(c, l.peers, l.chain, l.life, l.books, l.disk, l.tenure)
+	l.incarnation = restart.New(c, cfg.Durable, l.peers, l.chain)
+	l.disk = persist.New(l.incarnation, l.books)
+	l.tenure = entitlement.New(c, l.peers, l.chain, l.incarnation, l.books, l.disk)
+	l.voter = takeover.New(c, l.peers, l.chain, l.incarnation, l.books, l.disk, l.tenure)
+	l.lending = lending.New(c, l.peers, l.chain, l.incarnation, l.books, l.disk, l.tenure)
 	return l
 }
 
@@ -102,23 +102,23 @@ func (l *Ledger) grow() {
 // acknowledgement, activation. Call it after merging and at [Ledger.NextEvent]. Only
 // Control raises the usable ceiling.
 func (l *Ledger) Control(now int64) {
-	if l.life.Superseded() {
+	if l.incarnation.Superseded() {
 		return
 	}
-	canSave := !l.disk.Held()
-	if canSave && !l.life.Proved() {
+	canSave := !l.disk.SavesFailing()
+	if canSave && !l.incarnation.Proved() {
 		l.tryProve(now)
 	}
-	if canSave && l.life.TryEndQuarantine(now) {
+	if canSave && l.incarnation.TryEndQuarantine(now) {
 		l.disk.Changed()
 	}
 	l.voter.Control(now)
 	// In quarantine the amount lent is unknown (rule "recall-before-ack").
 	//mutant:recall-before-ack/quarantine set true at 2
-	if l.chain.AckDue(now) && !l.life.Quarantined() && !l.tenure.Unbound() && l.books.Recalled(now) {
+	if l.chain.AckDue(now) && !l.incarnation.Quarantined() && !l.tenure.Unbound() && l.books.Recalled(now) {
 		l.chain.Acknowledge()
 	}
-	if canSave && l.life.Proved() && l.chain.MayActivate(now) {
+	if canSave && l.incarnation.Proved() && l.chain.MayActivate(now) {
 		l.activate()
 	}
 	if canSave && l.chain.TryDropFormerRoster() {
@@ -128,7 +128,7 @@ func (l *Ledger) Control(now int64) {
 
 // tryProve proves this life if it can, and learns from its witnesses which lives have ended.
 func (l *Ledger) tryProve(now int64) {
-	witnesses, proved := l.life.TryProve(now)
+	witnesses, proved := l.incarnation.TryProve(now)
 	if !proved {
 		return
 	}
@@ -157,10 +157,10 @@ func (l *Ledger) activate() {
 // rise) or of the wait for a forced member; math.MaxInt64 if nothing is due.
 // The result is after now.
 func (l *Ledger) NextEvent(now int64) int64 {
-	if l.life.Superseded() {
+	if l.incarnation.Superseded() {
 		return math.MaxInt64
 	}
-	return min(l.life.NextEvent(now), l.chain.NextEvent(now), l.books.NextEvent(now), l.voter.NextEvent(now))
+	return min(l.incarnation.NextEvent(now), l.chain.NextEvent(now), l.books.NextEvent(now), l.voter.NextEvent(now))
 }
 
 // ErrIncarnation says that Restart was given an incarnation that is not above
@@ -177,8 +177,8 @@ func (l *Ledger) Restart(now int64, inc uint64) error {
 	l.last = nil
 	l.peers.Restart(inc)
 	l.books.Restart()
-	l.chain.Forget(now)
-	l.life.Forget(now)
+	l.chain.StartWithoutState(now)
+	l.incarnation.StartWithoutState(now)
 	l.voter.Start(now, nil)
 	l.disk.Changed()
 	return nil
@@ -200,16 +200,16 @@ func (l *Ledger) Incarnation() uint64 { return l.peers.Own().Inc }
 
 // HighestOwn returns the highest incarnation of this node's name that this node has
 // learned of, its own included. A restart must choose one above it.
-func (l *Ledger) HighestOwn() uint64 { return l.life.Highest() }
+func (l *Ledger) HighestOwn() uint64 { return l.incarnation.Highest() }
 
 // Usable reports whether this node is proved and out of quarantine, so that it
 // knows what is in force and may use its base.
-func (l *Ledger) Usable() bool { return l.life.Usable() }
+func (l *Ledger) Usable() bool { return l.incarnation.Usable() }
 
 // Unconfirmed reports whether a row of a peer that has not heard of this life yet
 // would cut the quarantine short. A node that speaks first will get none.
-func (l *Ledger) Unconfirmed() bool { return l.life.Unconfirmed() }
+func (l *Ledger) Unconfirmed() bool { return l.incarnation.Unconfirmed() }
 
 // MemoryOld reports whether the memory that this process started from was found
 // to be an old copy, and the node is not proved since.
-func (l *Ledger) MemoryOld() bool { return l.life.MemoryOld() }
+func (l *Ledger) MemoryOld() bool { return l.incarnation.StateOutdated() }

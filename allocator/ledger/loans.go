@@ -31,7 +31,7 @@ type Step struct {
 // Until is math.MaxInt64 (rule "self-expiry"). Apply the steps to the data plane before
 // sending the newest row (rule "lower-first").
 func (l *Ledger) Steps(now int64, b int, dst []Step) []Step {
-	l.steps, dst = l.book(b).Steps(now, l.life.Usable(), l.steps), dst[:0]
+	l.steps, dst = l.book(b).Steps(now, l.incarnation.Usable(), l.steps), dst[:0]
 	for _, s := range l.steps {
 		dst = append(dst, Step(s))
 	}
@@ -48,12 +48,12 @@ func (l *Ledger) Settle(now int64, b int, targets []allocator.Rate) (change, rel
 	if len(targets) != len(l.epoch.Roster) {
 		panic(fmt.Sprintf("ledger: %d targets for %d members", len(targets), len(l.epoch.Roster)))
 	}
-	return l.desk.Settle(now, l.book(b), targets, (*lists)(l.last))
+	return l.lending.Settle(now, l.book(b), targets, (*rowLists)(l.last))
 }
 
 // News reports whether rows merged since the last call affect the loans or releases of
 // budget b. Steps and Settle may then give different results.
-func (l *Ledger) News(b int) bool { return l.book(b).News() }
+func (l *Ledger) News(b int) bool { return l.book(b).TakeChanged() }
 
 // Fallback returns the whole ceiling of budget b, and the time by which all loans from it
 // have ended. From then on a watchdog may enforce the ceiling while the ledger's owner is
@@ -64,7 +64,7 @@ func (l *Ledger) Fallback(b int) (ceiling allocator.Rate, from int64) {
 }
 
 // Ceiling returns what this node may use or lend of budget b at now, loans aside.
-func (l *Ledger) Ceiling(now int64, b int) allocator.Rate { return l.desk.Ceiling(now, l.book(b)) }
+func (l *Ledger) Ceiling(now int64, b int) allocator.Rate { return l.lending.Ceiling(now, l.book(b)) }
 
 // Own returns the ceiling of budget b that is in force at now, and the part of it that is
 // not lent.
@@ -106,14 +106,14 @@ func (l *Ledger) Borrowed(now int64, b int, k NodeID) allocator.Rate {
 }
 
 // HeldFrom returns how much is borrowed from k over all budgets, expired or not.
-func (l *Ledger) HeldFrom(k NodeID) (total allocator.Rate) { return l.books.HeldFrom(int(k)) }
+func (l *Ledger) HeldFrom(k NodeID) (total allocator.Rate) { return l.books.BorrowedFrom(int(k)) }
 
 // Dealing reports whether a loan or a release is open between k and this node, in either
 // direction. The two then need each other's rows.
-func (l *Ledger) Dealing(k NodeID) bool { return l.books.Dealing(int(k), int(k)+1) }
+func (l *Ledger) Dealing(k NodeID) bool { return l.books.HasOpenLoans(int(k), int(k)+1) }
 
 // Quiet reports whether this node is dealing with nobody, and nobody needs its votes often.
-func (l *Ledger) Quiet() bool { return !l.voter.Busy() && !l.books.Dealing(0, l.peers.Len()) }
+func (l *Ledger) Quiet() bool { return !l.voter.Busy() && !l.books.HasOpenLoans(0, l.peers.Len()) }
 
 // Leased is a loan in use: what may be enforced of it until an instant.
 type Leased struct {
@@ -132,8 +132,8 @@ func (l *Ledger) Foresee(b int, r *Row) (before, after Leased) {
 	}
 	before.Amount, before.End = l.book(b).From(k)
 	if y := l.books.Layout(model.EpochID(r.Epoch)); y != nil && len(r.Sections) == len(y.Epoch().Budgets) {
-		row := r.read(l.cfg.Self, y)
-		after.Amount, after.End = l.desk.Foresee(l.book(b), k, &row)
+		row := r.toPeerRow(l.cfg.Self, y)
+		after.Amount, after.End = l.lending.Preview(l.book(b), k, &row)
 	}
 	return before, after
 }
@@ -158,7 +158,7 @@ func (l *Ledger) Distrust(k NodeID, on bool) {
 		return
 	}
 	if l.peers.Distrust(int(k), on); on {
-		l.books.GiveBack(int(k), l.peers.Own().Seq+1)
+		l.books.Release(int(k), l.peers.Own().Seq+1)
 	}
 }
 

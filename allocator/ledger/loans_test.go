@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-func TestRuleSameLife_LoanByALenderThatHeardAFormerLifeIsNotUsed(t *testing.T) {
+func TestRuleSameLife_LoanByALenderThatHeardAFormerIncarnationIsNotUsed(t *testing.T) {
 	f := three(t)
 	f.publish() // this life has a row 1, as the former had
 	r := f.row(b, incB, 1, 0, f.epoch, Loan{a, 5 * unit})
@@ -26,7 +26,7 @@ func TestRuleSameLife_LoanRestingOnARowThatIsNotInThePublishLogIsNotUsed(t *test
 	f.wantEnforced(10)
 }
 
-func TestRuleUniqueLife_OwnNameSeenHigherStopsThisLife(t *testing.T) {
+func TestRuleUniqueLife_OwnNameSeenHigherStopsThisIncarnation(t *testing.T) {
 	cases := map[string]func(f *fixture) *Row{
 		"a row of a later life":           func(f *fixture) *Row { return f.row(a, incA+5, 1, 0, f.epoch) },
 		"a later row of this incarnation": func(f *fixture) *Row { return f.row(a, incA, 99, 0, f.epoch) },
@@ -273,7 +273,7 @@ func TestRuleQuarantine_ARestartedNodeNeitherUsesNorLendsItsBaseInQuarantine(t *
 	for i, id := range []NodeID{c, d, e} { // all but b, which may be using the loan
 		g.merge(g.row(id, incC+uint64(i), 1, seq, g.epoch))
 	}
-	if !g.l.life.Proved() {
+	if !g.l.incarnation.Proved() {
 		t.Fatal("three of five do not prove")
 	}
 	g.wantEnforced(0)
@@ -287,7 +287,7 @@ func TestRuleQuarantine_ARestartedNodeNeitherUsesNorLendsItsBaseInQuarantine(t *
 }
 
 func TestRuleQuarantine_ARestartedNodeMayBorrowAtOnce(t *testing.T) {
-	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
+	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	f.publish()
 	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit}))
 	f.wantEnforced(5)
@@ -297,7 +297,7 @@ func TestRuleOwnBaseOnly_BorrowedCapacityIsNeverLent(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 10 * unit}))
-	f.l.book(0).Want(int(c), 15*unit) // whatever the settlement may ask
+	f.l.book(0).RequestLoan(int(c), 15*unit) // whatever the settlement may ask
 	r := f.publish()
 	if got := loanTo(r.Sections[0].Loans, c); got != 10*unit {
 		t.Errorf("lends %d of a base of 10 units", got)
@@ -305,7 +305,7 @@ func TestRuleOwnBaseOnly_BorrowedCapacityIsNeverLent(t *testing.T) {
 	f.wantEnforced(10) // what b lent
 }
 
-func TestRuleCountEachLife_ANewLifeDoesNotAcknowledgeForTheOld(t *testing.T) {
+func TestRuleCountEachLife_ANewIncarnationDoesNotAcknowledgeForTheOld(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
@@ -319,7 +319,7 @@ func TestRuleCountEachLife_ANewLifeDoesNotAcknowledgeForTheOld(t *testing.T) {
 	f.wantOut(0)
 }
 
-func TestRuleCountEachLife_LoansToTwoLivesOfABorrowerAddUp(t *testing.T) {
+func TestRuleCountEachLife_LoansToTwoIncarnationsOfABorrowerAddUp(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
@@ -338,8 +338,8 @@ func TestOnlyFreshMembersGetLoans(t *testing.T) {
 	f.meet()
 	f.publish()
 	f.merge(f.row(d, 4000, 1, 1, f.epoch)) // no member
-	f.l.book(0).Want(int(b), 3*unit)
-	f.l.book(0).Want(int(d), 3*unit)
+	f.l.book(0).RequestLoan(int(b), 3*unit)
+	f.l.book(0).RequestLoan(int(d), 3*unit)
 	if got := f.publish().Sections[0].Loans; len(got) != 1 || got[0].To != b {
 		t.Errorf("loans %v", got)
 	}
@@ -357,10 +357,10 @@ func TestSteadyLoansAreKeptInOneEntryEach(t *testing.T) {
 		f.merge(f.row(b, incB, uint64(f.now), f.seq(), f.epoch))
 		f.lendToB(6)
 	}
-	if n := len(inside(f.l).books[0].out[b]); n != 1 {
+	if n := len(mirrorsOf(f.l).books[0].out[b]); n != 1 {
 		t.Errorf("%d entries", n)
 	}
-	if n := len(inside(f.l).table.log.entries); n > 200 {
+	if n := len(mirrorsOf(f.l).table.log.entries); n > 200 {
 		t.Errorf("%d publish times kept", n)
 	}
 }

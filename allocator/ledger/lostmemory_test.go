@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// ackedWithoutMemory merges b's acknowledgement of ep, given before b is proved.
-func (f *fixture) ackedWithoutMemory(ep *Epoch) {
+// ackedWithoutState merges b's acknowledgement of ep, given before b is proved.
+func (f *fixture) ackedWithoutState(ep *Epoch) {
 	f.Helper()
 	r := f.row(b, incB, 1, 0, ep)
 	r.Recovering = true
@@ -20,7 +20,7 @@ func TestRuleLostWitness_DelaysAForcedRemovalUntilItIsProved(t *testing.T) {
 	e2.Forced = map[NodeID]uint64{c: incC}
 	f.adopt(e2)
 	f.now = leaseWait(f.l, term)
-	f.ackedWithoutMemory(e2)
+	f.ackedWithoutState(e2)
 	f.wantEnforced(10)
 	if !f.l.LostWitness(b) {
 		t.Error("b is not named as the reason")
@@ -29,11 +29,11 @@ func TestRuleLostWitness_DelaysAForcedRemovalUntilItIsProved(t *testing.T) {
 	f.wantEnforced(20)
 }
 
-func TestRuleLostWitness_CountsOnceAllOthersHaveHeardOfItsLife(t *testing.T) {
+func TestRuleLostWitness_CountsOnceAllOthersHaveHeardOfItsIncarnation(t *testing.T) {
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 20, b: 5, c: 5})
 	f.adopt(e2)
-	f.ackedWithoutMemory(e2)
+	f.ackedWithoutState(e2)
 	for i, step := range []struct {
 		heard uint64
 		want  allocator.Rate
@@ -45,7 +45,7 @@ func TestRuleLostWitness_CountsOnceAllOthersHaveHeardOfItsLife(t *testing.T) {
 	}
 }
 
-func TestRuleReplacedWitness_DoesNotCountUntilItsNewLifeVouches(t *testing.T) {
+func TestRuleReplacedWitness_DoesNotCountUntilItsNewIncarnationVouches(t *testing.T) {
 	f := newFixture(t, bootstrapped, five).restarted()
 	seq := f.publish().Seq
 	f.merge(f.row(b, incB, 1, seq, f.epoch))

@@ -43,7 +43,7 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 	l.grow()
 	self, n := l.cfg.Self, l.peers.Len()
 	switch {
-	case l.life.Superseded():
+	case l.incarnation.Superseded():
 		return OwnNameHigher
 	case r == nil || !r.wellFormed(n) || !r.isFor(self):
 		return Malformed
@@ -61,30 +61,30 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 		return Stale
 	case l.supersede(peers.Heard(r.heardOf(self))):
 		return OwnNameHigher
-	case l.disk.Held() && l.NewLife(r):
+	case l.disk.SavesFailing() && l.NewLife(r):
 		return Unsaved
 	}
 	y := l.books.Layout(model.EpochID(r.Epoch))
 	if y == nil {
 		return UnknownEpoch
 	}
-	row := r.read(self, y)
+	row := r.toPeerRow(self, y)
 	if !r.fits(y.Epoch(), n) || !row.Ballot.WellFormed(y.Epoch()) {
 		return Malformed
 	}
-	l.life.Confirm(row.Echo.Inc)
+	l.incarnation.Confirm(row.Echo.Inc)
 	l.peers.Put(now, k, &row, r.Heard != nil)
 	l.raiseFloor(k, r.Inc)
 	l.voter.Merge(now, k, &row)
-	l.desk.Apply(k, &row)
-	l.life.LengthenQuarantine(r.Term)
+	l.lending.Apply(k, &row)
+	l.incarnation.LengthenQuarantine(r.Term)
 	return Applied
 }
 
 // supersede stops this life, and reports so, if h shows that another has taken its place.
 // It then has no own part, no loans and no rows.
 func (l *Ledger) supersede(h peers.Heard) bool {
-	if !l.life.Supersede(h) {
+	if !l.incarnation.Supersede(h) {
 		return false
 	}
 	l.books.DropBorrowed()
@@ -96,18 +96,18 @@ func (l *Ledger) supersede(h peers.Heard) bool {
 func (l *Ledger) raiseFloor(k int, inc uint64) {
 	if inc > l.peers.Floor(k) {
 		l.peers.SetFloor(k, inc)
-		l.voter.NewLife(k)
+		l.voter.NewIncarnation(k)
 		l.disk.Changed()
 	}
 }
 
 // PeerRow returns the newest merged row of k, nil if none in this life. It must
 // not be changed.
-func (l *Ledger) PeerRow(k NodeID) *Row { return original(l.peers.Row(int(k))) }
+func (l *Ledger) PeerRow(k NodeID) *Row { return unwrapRow(l.peers.Row(int(k))) }
 
 // WholeRow returns the newest merged row of k that carries Heard, or nil. It must not be
 // changed.
-func (l *Ledger) WholeRow(k NodeID) *Row { return original(l.peers.Whole(int(k))) }
+func (l *Ledger) WholeRow(k NodeID) *Row { return unwrapRow(l.peers.FullRow(int(k))) }
 
 // Age returns how long ago at now the newest row of k was merged, -1 if none was
 // in this life.
@@ -115,7 +115,7 @@ func (l *Ledger) Age(now int64, k NodeID) int64 {
 	if l.peers.Row(int(k)) == nil {
 		return -1
 	}
-	return now - l.peers.At(int(k))
+	return now - l.peers.MergedAt(int(k))
 }
 
 // Live reports whether k takes part in the allocation: its newest row was merged
@@ -130,7 +130,7 @@ func (l *Ledger) Live(now int64, k NodeID) bool {
 // none.
 func (l *Ledger) HighestOf(k NodeID) uint64 {
 	if k == l.cfg.Self {
-		return l.life.Highest()
+		return l.incarnation.Highest()
 	}
 	return l.peers.Highest(int(k))
 }

@@ -23,7 +23,7 @@ func knowsLater(r *Row) *Row {
 	return r
 }
 
-func TestAMemoryThatALaterLifeOutdatesIsNotUsed(t *testing.T) {
+func TestStateOutdatedByALaterIncarnationIsNotUsed(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		row  func(f *fixture) *Row
@@ -41,8 +41,8 @@ func TestAMemoryThatALaterLifeOutdatesIsNotUsed(t *testing.T) {
 			}
 			var s Status
 			f.l.Status(f.now, &s)
-			if !s.MemoryOld || !s.Recovering || inside(f.l).life.shortcut || !f.l.Stored().Recovering {
-				t.Errorf("status %+v, shortcut %v: want a start without memory", s, inside(f.l).life.shortcut)
+			if !s.MemoryOld || !s.Recovering || mirrorsOf(f.l).incarnation.shortQuarantine || !f.l.Stored().Recovering {
+				t.Errorf("status %+v, shortcut %v: want a start without memory", s, mirrorsOf(f.l).incarnation.shortQuarantine)
 			}
 			// It is known now: the same news again is no reason to begin again.
 			if got := f.l.Merge(f.now, knowsLater(f.row(b, incB, 6, 0, f.epoch))); got != Applied {
@@ -57,7 +57,7 @@ func TestAMemoryThatALaterLifeOutdatesIsNotUsed(t *testing.T) {
 	}
 }
 
-func TestTheLifeThatTheMemoryIsOfIsNoLaterOne(t *testing.T) {
+func TestTheStoredIncarnationDoesNotOutdateTheState(t *testing.T) {
 	f := oldCopy(t)
 	r := f.row(b, incB, 5, 0, f.epoch)
 	r.Heard[a] = Heard{incA, 50}
@@ -79,7 +79,7 @@ func (f *fixture) confirm(from NodeID, inc, seq uint64, ep *Epoch) {
 }
 
 // An old copy may lack names that a later life lent to.
-func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterLife(t *testing.T) {
+func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterIncarnation(t *testing.T) {
 	for name, confirmed := range map[string]bool{"confirmed": true, "nobody tells of former lives": false} {
 		t.Run(name, func(t *testing.T) {
 			f := oldCopy(t)
@@ -89,8 +89,8 @@ func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterLife(t *testing.T) {
 			seq := f.publish().Seq
 			f.merge(f.row(b, incB, 5, seq, f.epoch))
 			f.merge(f.row(c, incC, 5, seq, f.epoch))
-			if f.l.life.Quarantined() == confirmed {
-				t.Errorf("in quarantine: %v", f.l.life.Quarantined())
+			if f.l.incarnation.Quarantined() == confirmed {
+				t.Errorf("in quarantine: %v", f.l.incarnation.Quarantined())
 			}
 			if got := f.l.Stored().LentUnknown; got == confirmed {
 				t.Errorf("a restart now would know of every loan: %v", !got)
@@ -99,7 +99,7 @@ func TestTheQuarantineIsNotCutShortBeforeAPeerKnewOfNoLaterLife(t *testing.T) {
 	}
 }
 
-func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheMemoryDoesNotKnow(t *testing.T) {
+func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheStateDoesNotKnow(t *testing.T) {
 	for name, adopts := range map[string]bool{"a later epoch is learned": true, "no epoch is": false} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, durable, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
@@ -113,13 +113,13 @@ func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheMemoryDoesNotKnow(t *testi
 				ep = epochOf(2, f.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 5, d: 5})
 				f.adopt(ep)
 			}
-			if !f.l.life.Quarantined() {
+			if !f.l.incarnation.Quarantined() {
 				t.Fatal("over before b has heard of this life")
 			}
 			f.merge(f.row(b, incB, 5, f.publish().Seq, ep))
 			// d may hold a loan of a life that had adopted the later epoch.
-			if f.l.life.Quarantined() != adopts {
-				t.Errorf("in quarantine: %v", f.l.life.Quarantined())
+			if f.l.incarnation.Quarantined() != adopts {
+				t.Errorf("in quarantine: %v", f.l.incarnation.Quarantined())
 			}
 		})
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-func TestRulePairAlone_OnlyOneOfTwoWithMemoryDoesWithoutAWitness(t *testing.T) {
+func TestRulePairAlone_OnlyOneOfTwoWithStateDoesWithoutAWitness(t *testing.T) {
 	for name, c := range map[string]struct {
 		bases  map[NodeID]allocator.Rate
 		memory bool

@@ -21,7 +21,7 @@ func TestBootstrapUsesTheBaseAtOnceAndNeverMore(t *testing.T) {
 	f.wantEnforced(10)
 }
 
-func TestBootstrapIsIgnoredWithMemoryOnDisk(t *testing.T) {
+func TestBootstrapIsIgnoredWithStateOnDisk(t *testing.T) {
 	f := three(t)
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Bootstrap = incA+1, s, true }, f.dir, f.epoch)
@@ -29,7 +29,7 @@ func TestBootstrapIsIgnoredWithMemoryOnDisk(t *testing.T) {
 }
 
 func TestRuleProof_WithoutDiskTheConfiguredBaseIsNotUsed(t *testing.T) {
-	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
+	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	f.now = leaseWait(f.l, term)
 	f.l.Control(f.now)
 	f.wantEnforced(0)
@@ -62,8 +62,8 @@ func TestOfThreeNodesOneBringsAnotherBackWhileTheThirdIsDead(t *testing.T) {
 	g.wantEnforced(10)
 }
 
-func TestRuleWitnessRemembers_MemorylessNodesDoNotVouchForOneAnother(t *testing.T) {
-	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
+func TestRuleWitnessRemembers_StatelessNodesDoNotVouchForOneAnother(t *testing.T) {
+	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	f.now = leaseWait(f.l, term)
 	seq := f.publish().Seq
 	if !f.l.last.Recovering {
@@ -75,17 +75,17 @@ func TestRuleWitnessRemembers_MemorylessNodesDoNotVouchForOneAnother(t *testing.
 		f.merge(r)
 	}
 	f.wantEnforced(0)
-	if f.l.life.Proved() {
+	if f.l.incarnation.Proved() {
 		t.Error("proved by nodes without memory")
 	}
 }
 
-func TestRuleWitnessRemembers_LostMemoryStaysLostOverARestart(t *testing.T) {
-	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
+func TestRuleWitnessRemembers_LostStateStaysLostOverARestart(t *testing.T) {
+	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	s := store(t, f.l) // written by a life that never was proved
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
 	g.l.Control(0)
-	if !g.publish().Recovering || !g.l.life.Quarantined() {
+	if !g.publish().Recovering || !g.l.incarnation.Quarantined() {
 		t.Errorf("counts as remembering: %+v", g.l.last)
 	}
 }
@@ -101,18 +101,18 @@ func TestASingleNodeWithDiskNeedsNoWitness(t *testing.T) {
 
 // A single node takes two others in at once and is restarted before it could
 // activate that: nobody else is of the parent, so the joiners' word is enough.
-func TestTheOnlyMemberOfTheParentComesBackByAJoinersWord(t *testing.T) {
+func TestAJoiningNodeCanWitnessTheOnlyMemberOfTheParent(t *testing.T) {
 	former := newFixture(t, func(c *Config) { c.Bootstrap, c.Durable = true, true }, map[NodeID]allocator.Rate{a: 30})
 	wider := epochOf(2, former.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	former.adopt(wider)
 	f := startFixture(t, func(cfg *Config) {
 		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, store(t, former.l)
 	}, former.dir, wider)
-	f.now = f.l.life.QuarantineEnd()
+	f.now = f.l.incarnation.QuarantineEnd()
 	f.l.Control(f.now)
 	f.wantEnforced(0)
 	f.witnessed(wider, 1)
-	if !f.l.life.Proved() {
+	if !f.l.incarnation.Proved() {
 		t.Error("not proved by a joiner's word")
 	}
 	f.witnessed(wider, 2)
@@ -122,21 +122,21 @@ func TestTheOnlyMemberOfTheParentComesBackByAJoinersWord(t *testing.T) {
 // An epoch that the former life did not activate may have a lesser sibling that
 // forces that life out and gives its base away: the witnesses acknowledged it,
 // moved on to this one, and somebody activates it by their older rows.
-func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewLife(t *testing.T) {
+func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewIncarnation(t *testing.T) {
 	former := newFixture(t, func(c *Config) { c.Bootstrap, c.Durable = true, true }, five)
 	next := epochOf(2, former.epoch, five)
 	former.adopt(next)
 	f := startFixture(t, func(cfg *Config) {
 		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, store(t, former.l)
 	}, former.dir, next)
-	f.now = f.l.life.QuarantineEnd()
+	f.now = f.l.incarnation.QuarantineEnd()
 	seq := f.publish().Seq
 	for i := range 4 { // all know the new life, and none acknowledged
 		r := f.row(b+NodeID(i), incB+uint64(i)*1000, 900+seq, seq, next)
 		r.Acked = false
 		f.merge(r)
 	}
-	if !f.l.life.Proved() {
+	if !f.l.incarnation.Proved() {
 		t.Fatal("not proved by four witnesses")
 	}
 	f.wantEnforced(0)
@@ -144,8 +144,8 @@ func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewLife(t *t
 	f.wantEnforced(10)
 }
 
-func TestRuleWitnessRemembers_ASingleNodeWithoutMemoryIsNeverProved(t *testing.T) {
-	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10})
+func TestRuleWitnessRemembers_ASingleNodeWithoutStateIsNeverProved(t *testing.T) {
+	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10})
 	f.now = 10 * leaseWait(f.l, term)
 	f.l.Control(f.now)
 	f.wantEnforced(0)
@@ -166,11 +166,11 @@ func TestRuleWitnessQuorum_AWitnessMustHaveHadASayInWhatCouldReplaceTheEpoch(t *
 		r.Extra = []NodeID{a, b, c, d, e} // not active there yet
 		g.merge(r)
 	}
-	if g.l.life.Proved() {
+	if g.l.incarnation.Proved() {
 		t.Error("proved by joiners")
 	}
 	g.merge(g.row(b, incB, 1, seq, e2)) // of both rosters
-	if !g.l.life.Proved() {
+	if !g.l.incarnation.Proved() {
 		t.Error("not proved by a member of both rosters")
 	}
 }
@@ -180,7 +180,7 @@ func TestRuleWitnessQuorum_AWitnessMustHaveHadASayInWhatCouldReplaceTheEpoch(t *
 func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 20, b: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, c: 20})
-	g := startFixture(t, memoryless, directory(), e2)
+	g := startFixture(t, withoutState, directory(), e2)
 	g.now = leaseWait(g.l, term)
 	seq := g.publish().Seq
 	vouch := func(id NodeID, inc uint64) {
@@ -189,11 +189,11 @@ func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t
 		g.merge(r)
 	}
 	vouch(b, incB)
-	if g.l.life.Proved() {
+	if g.l.incarnation.Proved() {
 		t.Error("proved by one that left")
 	}
 	vouch(c, incC)
-	if !g.l.life.Proved() {
+	if !g.l.incarnation.Proved() {
 		t.Error("not proved by all others of both rosters")
 	}
 }
@@ -204,7 +204,7 @@ func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, d: 10, e: 10})
 	for _, active := range []bool{false, true} {
-		g := startFixture(t, memoryless, directory(), e2)
+		g := startFixture(t, withoutState, directory(), e2)
 		g.now = leaseWait(g.l, term)
 		seq := g.publish().Seq
 		for i, id := range []NodeID{d, e} {
@@ -214,8 +214,8 @@ func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 			}
 			g.merge(r)
 		}
-		if g.l.life.Proved() != active {
-			t.Errorf("active elsewhere %v: proved %v", active, g.l.life.Proved())
+		if g.l.incarnation.Proved() != active {
+			t.Errorf("active elsewhere %v: proved %v", active, g.l.incarnation.Proved())
 		}
 	}
 }
@@ -261,13 +261,13 @@ func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 	}
 }
 
-func TestProofTakesOverTheWitnessesKnowledgeOfLives(t *testing.T) {
-	f := newFixture(t, memoryless, map[NodeID]allocator.Rate{a: 10, b: 10})
+func TestProofTakesOverTheWitnessesKnowledgeOfIncarnations(t *testing.T) {
+	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10})
 	seq := f.publish().Seq
 	r := f.row(b, incB, 1, seq, f.epoch)
 	r.Heard[c] = Heard{incC, 9}
 	f.merge(r)
-	if !f.l.life.Proved() {
+	if !f.l.incarnation.Proved() {
 		t.Fatal("of two, the other is enough")
 	}
 	if got := f.l.Merge(0, f.row(c, incC-1, 5, 0, f.epoch)); got != BelowFloor {
@@ -291,7 +291,7 @@ func TestRuleShortQuarantine_TheShortQuarantineWaitsForTheNamesLentTo(t *testing
 	g.confirm(c, incC, 4, e2)
 	seq := g.publish().Seq
 	g.merge(g.row(c, incC, 5, seq, e2)) // the whole roster
-	if !g.l.life.Proved() {
+	if !g.l.incarnation.Proved() {
 		t.Fatal("not proved")
 	}
 	g.wantEnforced(0)
@@ -321,18 +321,18 @@ func TestRuleQuarantine_LastsForTheLongestTermOfAFormerLoan(t *testing.T) {
 	s := store(t, f.l)
 	shorter := func(c *Config) { c.Inc, c.Stored, c.Term = incA+1, s, term/2 }
 	g := startFixture(t, shorter, f.dir, f.epoch)
-	if got := g.l.life.QuarantineEnd(); got != leaseWait(g.l, term) {
+	if got := g.l.incarnation.QuarantineEnd(); got != leaseWait(g.l, term) {
 		t.Errorf("ends at %d with the longer term on disk", got)
 	}
 	r := g.row(b, incB, 1, 0, g.epoch)
 	r.Term = 5 * time.Second
 	g.merge(r)
-	if got := g.l.life.QuarantineEnd(); got != leaseWait(g.l, 5*time.Second) {
+	if got := g.l.incarnation.QuarantineEnd(); got != leaseWait(g.l, 5*time.Second) {
 		t.Errorf("ends at %d with a borrower of a longer term", got)
 	}
 }
 
-func TestRuleSaveFirst_StoredSaysWhatTheNextLifeNeeds(t *testing.T) {
+func TestRuleSaveFirst_StoredSaysWhatTheNextIncarnationNeeds(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)

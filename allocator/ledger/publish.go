@@ -24,7 +24,7 @@ const guestBytes = 448
 // and only then send. A row that is never sent is harmless. Publish returns nil after
 // [OwnNameHigher].
 func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
-	if l.life.Superseded() {
+	if l.incarnation.Superseded() {
 		return nil
 	}
 	l.grow()
@@ -35,19 +35,19 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 	own, listed := l.peers.Own(), l.books.Listed()
 	r := &Row{
 		Node: l.cfg.Self, Inc: own.Inc, Seq: own.Seq, Term: l.cfg.Term,
-		Epoch: l.epoch.ID, Acked: l.chain.Acked(), Recovering: l.life.Recovering(),
+		Epoch: l.epoch.ID, Acked: l.chain.Acked(), Recovering: l.incarnation.Recovering(),
 		Digest: l.digest, Clock: rowClock(now), Pressures: l.pressures(),
 		Heard: l.heardVector(now), Extra: epochchain.Announced[NodeID](l.chain), Sections: make([]Section, len(listed)),
 	}
 	term := l.cfg.Term
 	if l.voter.Voting() {
 		flags, votes := l.voter.Cast(now)
-		n := l.desk.LoanTerm(now)
+		n := l.lending.LoanTerm(now)
 		term = ballot.PartOfTerm(term, n)
 		r.Tagged = r.Tagged.With(TagTakeover, ballot.New(flags, n, votes))
 	}
 	for i, b := range listed {
-		l.desk.Lend(now, b, term)
+		l.lending.Lend(now, b, term)
 		l.fillSection(now, b, r, &r.Sections[i])
 	}
 	for _, b := range l.books.All()[len(listed):] {
@@ -71,7 +71,7 @@ func rowClock(now int64) uint32 {
 
 // fillSection writes what b has just published into s, a section of r.
 func (l *Ledger) fillSection(now int64, b *loanbook.Book, r *Row, s *Section) {
-	s.Ceiling, s.Demand = l.desk.Offered(now, b), make([]allocator.Rate, len(b.Demand))
+	s.Ceiling, s.Demand = l.lending.Offered(now, b), make([]allocator.Rate, len(b.Demand))
 	if !l.books.Frozen() {
 		copy(s.Demand, b.Demand)
 	}
@@ -105,7 +105,7 @@ func (l *Ledger) heardVector(now int64) []Heard {
 	for k := range heard {
 		heard[k] = Heard(l.peers.HeardOf(k))
 	}
-	guests, gone := l.chain.Outsiders(now, l.life.StartedAt())
+	guests, gone := l.chain.Outsiders(now, l.incarnation.StartedAt())
 	for _, k := range gone {
 		heard[k] = Heard{}
 	}

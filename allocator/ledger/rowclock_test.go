@@ -2,7 +2,7 @@ package ledger
 
 import "testing"
 
-func TestARowTellsItsPublishersClock(t *testing.T) {
+func TestARowCarriesItsPublishersClock(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		now  int64

@@ -9,42 +9,42 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// lists is a Row as [peers.Lists].
-type lists Row
+// rowLists is a Row as [peers.Lists].
+type rowLists Row
 
-// read returns r as the parts read it. y is the layout of its epoch.
-func (r *Row) read(self NodeID, y *loanbook.Layout) peers.Row {
+// toPeerRow returns r as the parts read it. y is the layout of its epoch.
+func (r *Row) toPeerRow(self NodeID, y *loanbook.Layout) peers.Row {
 	return peers.Row{
 		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: model.EpochID(r.Epoch), Acked: r.Acked, Recovering: r.Recovering,
-		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Layout: y, Lists: (*lists)(r),
+		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Layout: y, Lists: (*rowLists)(r),
 	}
 }
 
-// original is the reverse of read.
-func original(r *peers.Row) *Row {
+// unwrapRow is the reverse of read.
+func unwrapRow(r *peers.Row) *Row {
 	if r == nil {
 		return nil
 	}
-	return (*Row)(r.Lists.(*lists))
+	return (*Row)(r.Lists.(*rowLists))
 }
 
-func (r *lists) HeardOf(k int) peers.Heard { return peers.Heard((*Row)(r).heardOf(NodeID(k))) }
+func (r *rowLists) HeardOf(k int) peers.Heard { return peers.Heard((*Row)(r).heardOf(NodeID(k))) }
 
-func (r *lists) AppendWait(dst []int) []int { return appendInts(dst, r.Extra) }
+func (r *rowLists) AppendWait(dst []int) []int { return appendInts(dst, r.Extra) }
 
-func (r *lists) Offer(section int) (ceiling allocator.Rate, lends bool) {
+func (r *rowLists) Offer(section int) (ceiling allocator.Rate, lends bool) {
 	s := &r.Sections[section]
 	return s.Ceiling, len(s.Loans) > 0
 }
 
-func (r *lists) AppendLoans(section int, dst []model.Loan) []model.Loan {
+func (r *rowLists) AppendLoans(section int, dst []model.Loan) []model.Loan {
 	for _, x := range r.Sections[section].Loans {
 		dst = append(dst, model.Loan{To: int(x.To), Amount: x.Amount})
 	}
 	return dst
 }
 
-func (r *lists) Between(section, k int) (allocator.Rate, model.Release) {
+func (r *rowLists) Between(section, k int) (allocator.Rate, model.Release) {
 	s := &r.Sections[section]
 	return loanTo(s.Loans, NodeID(k)), capOn(s.Caps, NodeID(k))
 }

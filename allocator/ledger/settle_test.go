@@ -97,7 +97,7 @@ func TestReleaseTakesTheLoanThatTheSettlementTakes(t *testing.T) {
 	f.wantEnforced(15)
 }
 
-func TestViewTellsSilenceFromZeroDemand(t *testing.T) {
+func TestViewDistinguishesNoReportFromZeroDemand(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.l.SetDemand(0, []allocator.Rate{1})
@@ -175,7 +175,7 @@ func TestMergeRefusesWhatIsMalformed(t *testing.T) {
 	f.merge(f.row(b, incB, 2, 1, f.epoch)) // its real row still prevails
 }
 
-func TestMergeTellsApartWhyARowIsNotForUs(t *testing.T) {
+func TestMergeReportsWhyARowIsNotApplied(t *testing.T) {
 	f := three(t)
 	f.publish()
 	e2 := f.child(map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
@@ -216,7 +216,7 @@ func TestConfigNamesAllItsErrors(t *testing.T) {
 	}
 }
 
-func TestStatusTellsTheStateOfNodesAndLoans(t *testing.T) {
+func TestStatusReportsNodesAndLoans(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)

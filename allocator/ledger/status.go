@@ -21,11 +21,11 @@ type Standing struct {
 // Standing returns where this life stands.
 func (l *Ledger) Standing() Standing {
 	s := Standing{
-		Proved: l.life.Proved(), Recovering: l.life.Recovering(), Acked: l.chain.Acked(),
-		Frozen: l.books.Frozen(), Superseded: l.life.Superseded(), Quarantine: l.life.Quarantined(),
+		Proved: l.incarnation.Proved(), Recovering: l.incarnation.Recovering(), Acked: l.chain.Acked(),
+		Frozen: l.books.Frozen(), Superseded: l.incarnation.Superseded(), Quarantine: l.incarnation.Quarantined(),
 	}
 	if s.Quarantine {
-		s.QuarantineEnd = l.life.QuarantineEnd()
+		s.QuarantineEnd = l.incarnation.QuarantineEnd()
 	}
 	return s
 }
@@ -90,7 +90,7 @@ func (l *Ledger) Status(now int64, s *Status) {
 		s.Quarantine = time.Duration(max(0, is.QuarantineEnd-now))
 	}
 	for i, b := range l.books.Listed() {
-		s.Budgets = append(s.Budgets, BudgetStatus{b.Name(), b.Base(), l.desk.Ceiling(now, b), b.Outstanding(now), b.Borrowed(now)})
+		s.Budgets = append(s.Budgets, BudgetStatus{b.Name(), b.Base(), l.lending.Ceiling(now, b), b.Outstanding(now), b.Borrowed(now)})
 		for _, x := range b.Published() {
 			s.Loans = append(s.Loans, LoanStatus{i, l.cfg.Self, NodeID(x.To), x.Amount})
 		}

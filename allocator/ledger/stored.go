@@ -103,16 +103,16 @@ func (l *Ledger) StoredVersion() uint64 { return l.disk.Version() }
 
 // Stored returns what must be remembered now. The lists are sorted by name.
 func (l *Ledger) Stored() Stored {
-	d, c := l.cfg.Directory, l.chain.Memory()
+	d, c := l.cfg.Directory, l.chain.Persisted()
 	s := Stored{
-		Incarnation: l.life.Highest(), Term: l.cfg.Term, Epoch: l.epoch.ID, Body: l.epoch.Body,
-		Active: EpochID(c.Active), Strayed: c.Strayed, Replaceable: c.Replaceable, Recovering: l.life.Recovering(),
-		Wait: d.sortedNames(c.Wait), LentTo: d.sortedNames(l.disk.Borrowers()), LentUnknown: l.life.LentUnknown(),
+		Incarnation: l.incarnation.Highest(), Term: l.cfg.Term, Epoch: l.epoch.ID, Body: l.epoch.Body,
+		Active: EpochID(c.Active), Strayed: c.Strayed, Replaceable: c.Replaceable, Recovering: l.incarnation.Recovering(),
+		Wait: d.sortedNames(c.Wait), LentTo: d.sortedNames(l.disk.Borrowers()), LentUnknown: l.incarnation.LentUnknown(),
 	}
-	if l.life.Quarantined() {
-		s.Term = l.life.FormerTerm() // the former life's loans may still be out
+	if l.incarnation.Quarantined() {
+		s.Term = l.incarnation.FormerTerm() // the former life's loans may still be out
 	}
-	if v := l.voter.Memory(); v != nil {
+	if v := l.voter.Persisted(); v != nil {
 		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning}
 	}
 	for _, b := range l.books.All() {
@@ -137,17 +137,17 @@ func (l *Ledger) resume(now int64, s *Stored) {
 		l.grow()
 		l.peers.SetFloor(int(k), f.Incarnation)
 	}
-	var votes *takeover.Memory
+	var votes *takeover.Persisted
 	if v := s.Votes; v != nil {
-		votes = &takeover.Memory{
+		votes = &takeover.Persisted{
 			Term: v.Term, Gone: d.internAll(v.Gone), Left: d.internAll(v.Left),
 			Forgotten: v.Forgotten, InForce: v.InForce, Returning: v.Returning,
 		}
 	}
 	l.grow()
-	l.chain.Resume(epochchain.Memory{Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, Wait: wait})
+	l.chain.Resume(epochchain.Persisted{Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, Wait: wait})
 	l.disk.Resume(lent)
-	if l.life.Resume(now, &restart.Memory{
+	if l.incarnation.Resume(now, &restart.Persisted{
 		Incarnation: s.Incarnation, Term: s.Term, Epoch: model.EpochID(s.Epoch),
 		Recovering: s.Recovering, LentUnknown: s.LentUnknown, LentTo: lent,
 	}) {
@@ -166,7 +166,7 @@ var ErrHeld = errors.New("the memory cannot be saved")
 // refuses rows of new lives with [Unsaved], Adopt returns [ErrHeld], loans go
 // only to names that are on disk already, and Control neither proves this node
 // nor ends its quarantine nor activates an epoch.
-func (l *Ledger) Hold(on bool) { l.disk.Hold(on) }
+func (l *Ledger) Hold(on bool) { l.disk.SetSavesFailing(on) }
 
 // NewLife reports whether merging r would add a life to Stored.
 func (l *Ledger) NewLife(r *Row) bool {
@@ -177,7 +177,7 @@ func (l *Ledger) NewLife(r *Row) bool {
 // is not on disk yet. If so, save, call [Ledger.Saved] or [Ledger.Hold], then publish.
 // Without Remember, StoredVersion changes in Publish.
 func (l *Ledger) Remember(now int64) (save bool) {
-	votes, borrowers := l.voter.Remember(now), l.desk.Remember(now)
+	votes, borrowers := l.voter.RecordVotes(now), l.lending.RecordBorrowers(now)
 	return votes || borrowers
 }
 

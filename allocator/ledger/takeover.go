@@ -93,7 +93,7 @@ type Parts struct {
 // the base is not usable.
 func (l *Ledger) Parts(now int64, b int) Parts {
 	bk := l.book(b)
-	if !bk.Governed() || !l.life.Usable() {
+	if !bk.HasTakeover() || !l.incarnation.Usable() {
 		return Parts{}
 	}
 	hard, _ := l.tenure.HardPart(bk)

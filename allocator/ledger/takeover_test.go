@@ -15,18 +15,18 @@ import (
 // voters are real ledgers with bases of 12 units, on one clock.
 type voters struct {
 	*testing.T
-	all    []*Ledger // nil while stopped
-	epoch  *Epoch
-	dir    *Directory
-	now    int64
-	hears  func(from, to NodeID) bool // nil for all
-	hungry NodeID                     // wants everything; -1 for none
+	all   []*Ledger // nil while stopped
+	epoch *Epoch
+	dir   *Directory
+	now   int64
+	hears func(from, to NodeID) bool // nil for all
+	busy  NodeID                     // wants everything; -1 for none
 }
 
 const (
 	round = 100 * time.Millisecond
-	// outwait is a term with its margins, and some rounds for the news.
-	outwait = term + 5*round
+	// termAndMargin is a term with its margins, and some rounds for the news.
+	termAndMargin = term + 5*round
 )
 
 func softEpoch(version uint64, parent *Epoch, percent int64, members ...NodeID) *Epoch {
@@ -41,7 +41,7 @@ func softEpoch(version uint64, parent *Epoch, percent int64, members ...NodeID) 
 
 // newVoters starts n members. A negative percentage means no takeover.
 func newVoters(t *testing.T, n int, percent int64) *voters {
-	v := &voters{T: t, all: make([]*Ledger, 5), dir: directory(), hungry: -1, epoch: softEpoch(1, nil, percent, []NodeID{a, b, c, d, e}[:n]...)}
+	v := &voters{T: t, all: make([]*Ledger, 5), dir: directory(), busy: -1, epoch: softEpoch(1, nil, percent, []NodeID{a, b, c, d, e}[:n]...)}
 	for id := range NodeID(n) {
 		v.start(id, bootstrapped)
 	}
@@ -97,7 +97,7 @@ func (v *voters) publish(from NodeID, l *Ledger) {
 	v.Helper()
 	l.Control(v.now)
 	demand := 1000 * unit
-	if v.hungry >= 0 && from != v.hungry {
+	if v.busy >= 0 && from != v.busy {
 		demand = 0
 	}
 	l.SetDemand(0, []allocator.Rate{demand})
@@ -146,7 +146,7 @@ func (v *voters) wantVote(voter, about NodeID, want Vote) {
 func TestRuleSoftPartExpires_TheScheduleFallsToTheHardPartByItself(t *testing.T) {
 	v := newVoters(t, 3, 50)
 	v.stop(c)
-	v.run(outwait)
+	v.run(termAndMargin)
 	want := []Step{{v.now + int64(term-guard), 15 * unit}, {model.Forever, 6 * unit}}
 	if got := v.all[a].Steps(v.now, 0, nil); !slices.Equal(got, want) {
 		t.Errorf("steps %v, want %v", got, want)
@@ -158,15 +158,15 @@ func TestRuleSoftPartExpires_TheScheduleFallsToTheHardPartByItself(t *testing.T)
 
 func TestRuleLoanWithinTenure_ALoanInAMinorityEndsWithTheLendersTenure(t *testing.T) {
 	v := newVoters(t, 5, 100)
-	v.hungry = e
+	v.busy = e
 	v.run(5 * round)
 	v.want(0, 0, 0, 0, 60)
 	v.split(d, e)
 	v.run(term / 2)
-	if end, tenure := inside(v.all[e]).books[0].in[d].end, v.all[d].Tenure(v.now).Until; end <= v.now || end > tenure {
+	if end, tenure := mirrorsOf(v.all[e]).books[0].in[d].end, v.all[d].Tenure(v.now).Until; end <= v.now || end > tenure {
 		t.Errorf("the loan ends at %d, want after %d and by %d", end, v.now, tenure)
 	}
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.want(20, 20, 20, 0, 0)
 }
 
@@ -175,7 +175,7 @@ func TestRuleVoteGap_ATermLiesBetweenAliveAndGoneEachWay(t *testing.T) {
 	v.hears = func(_, to NodeID) bool { return to != c } // a's votes may still reach it later
 	v.run(2*term + round)
 	v.wantVote(a, c, NoVote)
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.wantVote(a, c, Gone)
 	v.hears = nil
 	v.run(term)
@@ -196,7 +196,7 @@ func TestRuleVoteFromSend_ALateVoteGivesNoTenure(t *testing.T) {
 func TestRuleMajority_OneHalfOfAnEvenSplitHasIt(t *testing.T) {
 	v := newVoters(t, 4, 50)
 	v.split(a, d)
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.want(18, 6, 6, 18)
 	if got := v.all[b].Tenure(v.now); got != (Tenure{On: true, Votes: 2, Needed: 3}) {
 		t.Errorf("b has %+v", got)
@@ -211,7 +211,7 @@ func TestRulePortions_ANodeOutOfSightKeepsItsPortion(t *testing.T) {
 	v := newVoters(t, 5, 100)
 	v.stop(e)
 	v.hears = func(from, to NodeID) bool { return from+to != a+b }
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.want(15, 15, 15, 15)
 	want := []Portion{{e, a, 3 * unit}, {e, b, 3 * unit}, {e, c, 3 * unit}, {e, d, 3 * unit}}
 	if got := v.all[c].Portions(v.now, 0); !slices.Equal(got, want) {
@@ -222,13 +222,13 @@ func TestRulePortions_ANodeOutOfSightKeepsItsPortion(t *testing.T) {
 func TestRuleVotesRemembered_ARestartedVoterDoesNotChangeSidesAtOnce(t *testing.T) {
 	for name, restart := range map[string]func(*voters){
 		"with memory":    func(v *voters) { v.start(b, v.stop(b)) },
-		"without memory": func(v *voters) { v.start(b, memoryless) },
-		"twice":          func(v *voters) { v.start(b, memoryless); v.start(b, v.stop(b)) },
+		"without memory": func(v *voters) { v.start(b, withoutState) },
+		"twice":          func(v *voters) { v.start(b, withoutState); v.start(b, v.stop(b)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := newVoters(t, 3, 100)
 			v.split(c)
-			v.run(outwait)
+			v.run(termAndMargin)
 			restart(v)
 			v.split(a)
 			v.run(term)
@@ -245,7 +245,7 @@ func TestAFullDiskChangesNoVoteAndBlocksNoRow(t *testing.T) {
 	l.Hold(true)
 	version := l.StoredVersion()
 	v.stop(c)
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.want(12, 12)
 	if l.StoredVersion() != version {
 		t.Error("the next row waits for a save")
@@ -264,7 +264,7 @@ func TestRuleBothRosters_AnAcknowledgedRosterMustAgreeToo(t *testing.T) {
 	v.adopt(softEpoch(2, v.epoch, 100, a, b, c))
 	v.run(3 * round)
 	v.split(b, c)
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.want(0, 0, 0) // a has a majority of the old roster only, b and c of the new one only
 }
 
@@ -273,9 +273,9 @@ func TestNoShareFallsWhileTakeoverIsTurnedOnOrTheRosterGrows(t *testing.T) {
 	for _, members := range [][]NodeID{{a, b}, {a, b, c, d, e}} {
 		v.adopt(softEpoch(v.epoch.ID.Version+1, v.epoch, 100, members...))
 		for _, id := range members[2:] {
-			v.start(id, memoryless)
+			v.start(id, withoutState)
 		}
-		for range outwait / round {
+		for range termAndMargin / round {
 			v.run(round)
 			v.want(12, 12)
 		}
@@ -291,18 +291,18 @@ func TestTakeoverIsNotInForceBeforeAllMembersKnowIt(t *testing.T) {
 	v.all[c] = nil
 	v.adopt(softEpoch(2, v.epoch, 100, a, b, c))
 	v.all[c] = unaware
-	v.run(4 * outwait)
+	v.run(4 * termAndMargin)
 	v.split(b)
-	v.run(outwait)
+	v.run(termAndMargin)
 	if v.share(b) != 12*unit || v.share(c) != 12*unit || !v.all[b].AwaitsVotes() {
 		t.Errorf("b and c enforce %d and %d", v.share(b), v.share(c))
 	}
 }
 
-func TestWithoutTakeoverRowsAndMemoryHaveNoVotes(t *testing.T) {
+func TestWithoutTakeoverRowsAndStateHaveNoVotes(t *testing.T) {
 	without, turnedOff := newVoters(t, 3, -1), newVoters(t, 3, 100)
 	turnedOff.adopt(softEpoch(2, turnedOff.epoch, -1, a, b, c))
-	turnedOff.run(outwait)
+	turnedOff.run(termAndMargin)
 	for _, v := range []*voters{without, turnedOff} {
 		v.want(12, 12, 12)
 		if l := v.all[a]; l.last.Tagged != nil || l.Stored().Votes != nil {
@@ -313,7 +313,7 @@ func TestWithoutTakeoverRowsAndMemoryHaveNoVotes(t *testing.T) {
 
 func TestRuleHandover_ItWaitsForLoansAndThenFreesTheWholeBase(t *testing.T) {
 	v := newVoters(t, 5, 0)
-	v.hungry = a
+	v.busy = a
 	v.run(5 * round)
 	v.all[e].Leave()
 	v.split(a)
@@ -322,7 +322,7 @@ func TestRuleHandover_ItWaitsForLoansAndThenFreesTheWholeBase(t *testing.T) {
 	if !v.all[e].HandingOver(v.now) {
 		t.Error("e would stop before its handover")
 	}
-	v.hears, v.hungry = nil, -1
+	v.hears, v.busy = nil, -1
 	v.run(6 * round)
 	v.want(15, 15, 15, 15, 0)
 	if v.all[e].HandingOver(v.now) {
@@ -331,7 +331,7 @@ func TestRuleHandover_ItWaitsForLoansAndThenFreesTheWholeBase(t *testing.T) {
 }
 
 // afterHandover has c hand over and stop. It returns c's memory and last row.
-func afterHandover(t *testing.T) (v *voters, memory func(*Config), last *Row) {
+func afterHandover(t *testing.T) (v *voters, state func(*Config), last *Row) {
 	v = newVoters(t, 3, 50)
 	v.all[c].Leave()
 	v.run(3 * round)
@@ -340,14 +340,14 @@ func afterHandover(t *testing.T) (v *voters, memory func(*Config), last *Row) {
 	return v, v.stop(c), last
 }
 
-func TestRuleHandoverEnds_TheNextLifeHasNoBaseBeforeTenure(t *testing.T) {
+func TestRuleHandoverEnds_TheNextIncarnationHasNoBaseBeforeTenure(t *testing.T) {
 	v, memory, _ := afterHandover(t)
 	v.start(c, memory)
 	v.run(term / 2)
 	if v.want(18, 18, 0); !v.all[c].Usable() {
 		t.Fatal("c is still in quarantine, so this shows nothing")
 	}
-	v.run(outwait - term/2)
+	v.run(termAndMargin - term/2)
 	v.want(12, 12, 12)
 }
 
@@ -359,12 +359,12 @@ func TestRuleHandoverEnds_ANewEpochLeavesOnlyTheSoftPart(t *testing.T) {
 	v.want(15, 15)
 }
 
-func TestRuleHandoverEnds_OnlyTheVotersMemoryCarriesItOverARestart(t *testing.T) {
+func TestRuleHandoverEnds_OnlyTheVotersStateCarriesItOverARestart(t *testing.T) {
 	v, _, last := afterHandover(t)
 	v.start(a, v.stop(a))
-	v.start(b, memoryless)
+	v.start(b, withoutState)
 	v.all[b].Merge(v.now, last)
-	v.run(outwait)
+	v.run(termAndMargin)
 	v.wantVote(a, c, Left)
 	v.wantVote(b, c, Gone)
 }
@@ -373,7 +373,7 @@ func TestADistrustedPeerGetsAndGivesNoVotes(t *testing.T) {
 	v := newVoters(t, 3, 50)
 	v.all[a].Distrust(c, true)
 	v.all[c].Distrust(b, true)
-	v.run(2 * outwait)
+	v.run(2 * termAndMargin)
 	v.want(12, 12, 6)
 }
 

@@ -40,14 +40,14 @@ func (l *Ledger) View(now int64, b int, v *View) {
 	for i, m := range l.epoch.Roster {
 		v.Weights[i] = m.Weight
 		if i == v.Self {
-			v.Live[i], v.Ceilings[i] = true, l.desk.Offered(now, bk)
+			v.Live[i], v.Ceilings[i] = true, l.lending.Offered(now, bk)
 			if !l.books.Frozen() {
 				v.noteDemand(i, bk.Demand)
 				v.notePressure(i, Pressure(bk.Pressure))
 			}
 		} else if v.Live[i] = l.peers.Live(now, int(m.ID)); v.Live[i] {
 			r := l.peers.Row(int(m.ID))
-			v.noteRow(i, original(r), r.Layout.Section(bk))
+			v.noteRow(i, unwrapRow(r), r.Layout.Section(bk))
 		}
 	}
 }

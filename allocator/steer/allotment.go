@@ -11,20 +11,20 @@ type allotments struct {
 	// of has every source's allotments as parts of the capacities, so that those of a source
 	// that falls silent are known.
 	of [][]float64
-	// room is what a backend has left, and kept the part of its load that fits.
-	room, kept, own []float64
-	// claims and wanted are the sums of the last division.
-	claims []claims
+	// free is what a backend has left, and kept the part of its load that fits.
+	free, kept, own []float64
+	// totals and wanted are the sums of the last division.
+	totals []backendTotals
 	wanted float64
 }
 
 func newAllotments(sources, backends int) allotments {
 	row := func() []float64 { return make([]float64, backends) }
-	return allotments{of: Matrix(sources, backends), room: row(), kept: row(), own: row(), claims: make([]claims, backends)}
+	return allotments{of: Matrix(sources, backends), free: row(), kept: row(), own: row(), totals: make([]backendTotals, backends)}
 }
 
-// claims sums what the sources with a route to one backend bring to its division.
-type claims struct{ want, load, rate, count float64 }
+// backendTotals sums what the sources with a route to one backend bring to its division.
+type backendTotals struct{ want, load, rate, count float64 }
 
 // divide returns the node's own allotments. Each source keeps its planned load, cut in
 // proportion where a backend has too much. The room that is left goes first to sources that
@@ -40,10 +40,10 @@ func (a *allotments) divide(c *cluster) []float64 {
 	}
 	urgent := a.urgent(a.wanted)
 	for j, b := range c.backends {
-		var all claims
+		var all backendTotals
 		for i := range c.sources {
 			if s := &c.sources[i]; !s.Silent && finite(s.Delay[j]) {
-				all = claims{all.want + s.want, all.load + s.planned[j], all.rate + s.bid, all.count + 1}
+				all = backendTotals{all.want + s.want, all.load + s.planned[j], all.rate + s.bid, all.count + 1}
 			}
 		}
 		for i := range c.sources {
@@ -54,7 +54,7 @@ func (a *allotments) divide(c *cluster) []float64 {
 				}
 			}
 		}
-		a.claims[j], a.own[j] = all, a.of[c.self][j]*b.Capacity
+		a.totals[j], a.own[j] = all, a.of[c.self][j]*b.Capacity
 	}
 	return a.own
 }
@@ -65,13 +65,13 @@ func (a *allotments) want(s *source) float64 {
 
 // urgent is the part of the room that goes by want.
 func (a *allotments) urgent(wanted float64) float64 {
-	return min(0.95, part(wanted, floats.Sum(a.room)))
+	return min(0.95, ratio(wanted, floats.Sum(a.free)))
 }
 
-func (a *allotments) allot(s *source, j int, all claims, urgent float64) float64 {
+func (a *allotments) allot(s *source, j int, all backendTotals, urgent float64) float64 {
 	by := func(x, whole float64) float64 { return (x + 1e-9) / (whole + 1e-9*all.count) }
 	weight := urgent*by(s.want, all.want) + (1-urgent)*(0.4*by(s.planned[j], all.load)+0.4*by(s.bid, all.rate)+0.2/all.count)
-	return a.kept[j]*s.planned[j] + weight*a.room[j]
+	return a.kept[j]*s.planned[j] + weight*a.free[j]
 }
 
 // reserve sets room and kept. A silent source may still be sending behind a partition, so it
@@ -82,25 +82,25 @@ func (a *allotments) reserve(c *cluster) {
 		limits += max(c.sources[i].Limit, c.sources[i].Rate)
 	}
 	for j, b := range c.backends {
-		a.room[j], a.kept[j] = AllowedUtilization*b.Capacity-c.other[j], 0
+		a.free[j], a.kept[j] = AllowedUtilization*b.Capacity-c.other[j], 0
 	}
 	whole := max(limits/AllowedUtilization, Admissible(c.backends)/MaxUtilization)
 	for i := range c.sources {
 		s := &c.sources[i]
-		most, known := max(s.Limit, s.Rate), floats.Sum(a.of[i]) > 0
+		maximum, known := max(s.Limit, s.Rate), floats.Sum(a.of[i]) > 0
 		for j, b := range c.backends {
 			switch {
 			case !s.Silent:
 				a.kept[j] += s.planned[j]
-			case known && most > 0:
-				a.room[j] -= a.of[i][j] * b.Capacity
+			case known && maximum > 0:
+				a.free[j] -= a.of[i][j] * b.Capacity
 			default:
-				a.room[j] -= part(most, whole) * b.Capacity
+				a.free[j] -= ratio(maximum, whole) * b.Capacity
 			}
 		}
 	}
 	for j, load := range a.kept {
-		room := max(0, a.room[j])
-		a.room[j], a.kept[j] = max(0, room-load), min(1, part(room, load))
+		free := max(0, a.free[j])
+		a.free[j], a.kept[j] = max(0, free-load), min(1, ratio(free, load))
 	}
 }

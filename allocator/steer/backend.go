@@ -33,7 +33,7 @@ func MM1(capacity float64) Backend {
 func Admissible(backends []Backend) float64 {
 	total := 0.0
 	for _, b := range backends {
-		total += amount(b.Capacity)
+		total += sanitize(b.Capacity)
 	}
 	return MaxUtilization * total
 }
@@ -83,7 +83,7 @@ func (b Backend) curve(load float64) (total, price, slope float64) {
 	return total + beyond*(price+slope*beyond/2), price + slope*beyond, slope
 }
 
-func (b Backend) up() bool { return amount(b.Capacity) > 0 }
+func (b Backend) up() bool { return sanitize(b.Capacity) > 0 }
 
 func (b Backend) queue() float64 {
 	if b.Queue > 0 {
@@ -93,8 +93,8 @@ func (b Backend) queue() float64 {
 }
 
 const (
-	leastDelay = 1e-4
-	delayStep  = 1.05
+	minDelay  = 1e-4
+	delayStep = 1.05
 )
 
 // EncodeDelay rounds a delay to one byte, in steps of 5 % from 0.1 ms to 24 s.
@@ -103,7 +103,7 @@ func EncodeDelay(seconds float64) uint8 {
 	if !finite(seconds) {
 		return math.MaxUint8
 	}
-	steps := math.Log(max(seconds, leastDelay)/leastDelay) / math.Log(delayStep)
+	steps := math.Log(max(seconds, minDelay)/minDelay) / math.Log(delayStep)
 	return uint8(min(math.Round(steps), math.MaxUint8-1))
 }
 
@@ -112,5 +112,5 @@ func DecodeDelay(code uint8) float64 {
 	if code == math.MaxUint8 {
 		return math.Inf(1)
 	}
-	return leastDelay * math.Pow(delayStep, float64(code))
+	return minDelay * math.Pow(delayStep, float64(code))
 }

@@ -28,18 +28,18 @@ func (p *Problem) SafeStep(optimum [][]float64, stale int) float64 {
 	if p.Link == nil {
 		return 0
 	}
-	response, give := make([]float64, len(p.Backends)), make([]float64, len(p.Backends))
+	response, compliance := make([]float64, len(p.Backends)), make([]float64, len(p.Backends))
 	for i, row := range optimum {
-		clear(give)
+		clear(compliance)
 		for j, x := range row {
 			if p.Used(i, x) {
 				_, _, slope := p.route(i, j, x)
-				give[j] = 1 / slope
+				compliance[j] = 1 / slope
 			}
 		}
-		sum := floats.Sum(give)
-		for j, g := range give {
-			response[j] += g * (1 - part(g, sum))
+		sum := floats.Sum(compliance)
+		for j, g := range compliance {
+			response[j] += g * (1 - ratio(g, sum))
 		}
 	}
 	gain := 0.0

@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// softest is the difference in cost over which a source's preference for a route falls by
+	// maxSoftness is the difference in cost over which a source's preference for a route falls by
 	// the factor e. With a hard choice, nodes whose views differ slightly would disagree on
 	// where whole sources go.
-	softest = 0.004
+	maxSoftness = 0.004
 	// cleared is the excess demand, as a part of a backend's capacity, that ends the search.
 	cleared = 1e-3
 	// negligible is the exponent beyond which a route gets no traffic.
@@ -44,9 +44,9 @@ func newMarket(backends int) market {
 // solve clears the market and writes each source's planned load and the node's own split.
 func (m *market) solve(c *cluster, split []float64) {
 	copy(m.fixed, c.other)
-	var bids, room, queue float64
+	var bids, free, queue float64
 	for i := range c.sources {
-		if s := &c.sources[i]; s.moves {
+		if s := &c.sources[i]; s.followsPrices {
 			bids += s.bid
 		} else {
 			floats.Add(m.fixed, s.Load)
@@ -55,12 +55,12 @@ func (m *market) solve(c *cluster, split []float64) {
 	}
 	for j, b := range c.backends {
 		if b.up() {
-			room += max(0, AllowedUtilization*b.Capacity-m.fixed[j])
+			free += max(0, AllowedUtilization*b.Capacity-m.fixed[j])
 			queue = max(queue, b.queue())
 		}
 	}
-	m.shed = min(1, part(room, bids))
-	softness := min(softest, queue)
+	m.shed = min(1, ratio(free, bids))
+	softness := min(maxSoftness, queue)
 	m.softness = softness
 
 	if !m.warm || !m.search(c, softness, 12) {
@@ -74,7 +74,7 @@ func (m *market) solve(c *cluster, split []float64) {
 		m.warm = m.search(c, softness, 30)
 	}
 	clear(split)
-	if own := &c.sources[c.self]; own.moves {
+	if own := &c.sources[c.self]; own.followsPrices {
 		choose(split, c.backends, own.Delay, m.price, softness)
 	}
 }
@@ -109,7 +109,7 @@ func (m *market) evaluate(c *cluster, price []float64, softness float64) (value,
 	clear(m.curvature)
 	for i := range c.sources {
 		s := &c.sources[i]
-		if !s.moves {
+		if !s.followsPrices {
 			continue
 		}
 		rate := s.bid * m.shed
@@ -144,19 +144,19 @@ func (m *market) evaluate(c *cluster, price []float64, softness float64) (value,
 // choose writes a source's split at some prices and returns the soft minimum of its costs.
 // Routes of equal cost share by capacity.
 func choose(split []float64, backends []Backend, delay, price []float64, softness float64) float64 {
-	least, sum := math.Inf(1), 0.0
+	minimum, sum := math.Inf(1), 0.0
 	for j, d := range delay {
-		if cost := d + price[j]; cost < least {
-			least = cost
+		if cost := d + price[j]; cost < minimum {
+			minimum = cost
 		}
 	}
 	for j, d := range delay {
 		split[j] = 0
-		if above := d + price[j] - least; above < negligible*softness {
+		if above := d + price[j] - minimum; above < negligible*softness {
 			split[j] = backends[j].Capacity * math.Exp(-above/softness)
 			sum += split[j]
 		}
 	}
 	floats.Scale(1/sum, split)
-	return least - softness*math.Log(sum)
+	return minimum - softness*math.Log(sum)
 }

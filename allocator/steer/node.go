@@ -80,7 +80,7 @@ type Node struct {
 	Explore float64
 
 	cluster    cluster
-	echo       echo
+	history    ownHistory
 	market     market
 	allotments allotments
 	// split is the plan's split before exploration, and target is scratch space.
@@ -99,7 +99,7 @@ func (n *Node) Step(v View) *Plan {
 		return math.Abs(is.Capacity-was.Capacity) <= capacityJump*was.Capacity
 	})
 	changed := c.read(v)
-	n.echo.delayed(&c.sources[c.self], c.stale)
+	n.history.delayed(&c.sources[c.self], c.stale)
 	p.rank(c.backends, c.load, c.sources[c.self].Delay)
 	n.market.solve(c, n.target)
 	copy(p.Allotment, n.allotments.divide(c))
@@ -122,7 +122,7 @@ func (n *Node) Step(v View) *Plan {
 func (p *Plan) follow(split []float64, explore float64) {
 	clear(p.Split)
 	p.Spread = 0
-	explore = min(amount(explore), 1)
+	explore = min(sanitize(explore), 1)
 	for _, j := range p.Order {
 		p.Split[j] = (1-explore)*split[j] + explore/float64(len(p.Order))
 		if split[j] >= usedRoute {
@@ -145,7 +145,7 @@ func (n *Node) outgrown() bool {
 func (n *Node) resize(sources, backends int) {
 	row := func() []float64 { return make([]float64, backends) }
 	n.cluster, n.market = newCluster(sources, backends), newMarket(backends)
-	n.echo = echo{delay: Matrix(echoTicks, backends)}
+	n.history = ownHistory{delay: Matrix(echoTicks, backends)}
 	n.allotments = newAllotments(sources, backends)
 	n.split, n.target = row(), row()
 	n.plan = newPlan(backends)

@@ -199,7 +199,7 @@ func TestAnyViewGivesAUsablePlan(t *testing.T) {
 			for j, b := range v.Backends {
 				split, allotment := plan.Split[j], plan.Allotment[j]
 				down := !b.up() || !finite(at(v.Sources[0].Delay, j))
-				if !(split >= 0 && allotment >= 0 && allotment <= amount(b.Capacity)) || down && split+allotment > 0 {
+				if !(split >= 0 && allotment >= 0 && allotment <= sanitize(b.Capacity)) || down && split+allotment > 0 {
 					t.Fatalf("backend %d in %+v", j, plan)
 				}
 			}

@@ -8,9 +8,9 @@ import (
 	"gonum.org/v1/gonum/lapack/gonum"
 )
 
-// amount returns x if it can be a rate or a delay, and 0 otherwise. Within its range no
+// sanitize returns x if it can be a rate or a delay, and 0 otherwise. Within its range no
 // product of a few amounts overflows or vanishes.
-func amount(x float64) float64 {
+func sanitize(x float64) float64 {
 	if x > 1e-12 && x < 1e18 {
 		return x
 	}
@@ -19,8 +19,8 @@ func amount(x float64) float64 {
 
 func finite(x float64) bool { return x <= math.MaxFloat64 }
 
-// part returns x/whole, and 0 if the whole is 0.
-func part(x, whole float64) float64 {
+// ratio returns x/whole, and 0 if the whole is 0.
+func ratio(x, whole float64) float64 {
 	if whole > 0 {
 		return x / whole
 	}
@@ -31,7 +31,7 @@ func part(x, whole float64) float64 {
 func scaleTo(total float64, x []float64) {
 	sum := floats.Sum(x)
 	for j := range x {
-		x[j] = total * part(x[j], sum)
+		x[j] = total * ratio(x[j], sum)
 	}
 }
 

@@ -13,7 +13,7 @@ type Solution struct {
 }
 
 // Gap is the most by which the solution can miss the optimum, relative to its total.
-func (s Solution) Gap() float64 { return max(0, part(s.Total-s.Bound, s.Total)) }
+func (s Solution) Gap() float64 { return max(0, ratio(s.Total-s.Bound, s.Total)) }
 
 // Optimum aims for the first gap, and accepts the second where rounding prevents that.
 const wantedGap, acceptedGap = 1e-10, 1e-6
@@ -27,7 +27,7 @@ func (p *Problem) Optimum() (Solution, error) {
 	sources, backends := len(p.Rate), len(p.Backends)
 	b := barrier{
 		Problem: p, flow: p.ByCapacity(), move: Matrix(sources, backends),
-		gradient: Matrix(sources, backends), give: Matrix(sources, backends),
+		gradient: Matrix(sources, backends), compliance: Matrix(sources, backends),
 		system: make([]float64, backends*backends), shift: make([]float64, backends),
 	}
 	s := Solution{Flow: b.flow, Total: p.Total(b.flow)}
@@ -56,8 +56,8 @@ type barrier struct {
 	*Problem
 	weight     float64
 	flow, move [][]float64
-	// give is the inverse of each route's curvature.
-	gradient, give [][]float64
+	// compliance is the inverse of each route's curvature.
+	gradient, compliance [][]float64
 	// Sources interact only through prices, so a Newton step is a system for the prices' shift.
 	system, shift []float64
 }
@@ -75,21 +75,21 @@ func (b *barrier) direction(curved float64) bool {
 		}
 	}
 	for i, row := range b.flow {
-		gradient, give := b.gradient[i], b.give[i]
+		gradient, compliance := b.gradient[i], b.compliance[i]
 		for j, x := range row {
 			if x > 0 {
 				_, price, slope := b.route(i, j, x)
-				gradient[j], give[j] = price+prices[j]-b.weight/x, 1/(slope+curved/(x*x))
+				gradient[j], compliance[j] = price+prices[j]-b.weight/x, 1/(slope+curved/(x*x))
 			}
 		}
 		// Only differences matter. Keeping the numbers small, and summing over pairs of routes,
 		// prevents a huge give from multiplying a rounding error.
-		floats.AddConst(-gradient[floats.MaxIdx(give)], gradient)
-		sum := floats.Sum(give)
+		floats.AddConst(-gradient[floats.MaxIdx(compliance)], gradient)
+		sum := floats.Sum(compliance)
 		for j := range n {
-			own := part(give[j], sum)
+			own := ratio(compliance[j], sum)
 			for k := j + 1; k < n; k++ {
-				pair := own * give[k]
+				pair := own * compliance[k]
 				b.system[j*n+j] += pair
 				b.system[k*n+k] += pair
 				b.system[j*n+k] -= pair
@@ -102,12 +102,12 @@ func (b *barrier) direction(curved float64) bool {
 		return false
 	}
 	for i, move := range b.move {
-		give := b.give[i]
+		compliance := b.compliance[i]
 		floats.AddTo(move, b.gradient[i], b.shift)
-		floats.AddConst(-move[floats.MaxIdx(give)], move)
-		mean := part(floats.Dot(move, give), floats.Sum(give))
+		floats.AddConst(-move[floats.MaxIdx(compliance)], move)
+		mean := ratio(floats.Dot(move, compliance), floats.Sum(compliance))
 		for j := range move {
-			move[j] = give[j] * (mean - move[j])
+			move[j] = compliance[j] * (mean - move[j])
 		}
 	}
 	return true

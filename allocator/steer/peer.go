@@ -7,24 +7,24 @@ package steer
 // ask it for the plans of all others, at a cost that does not grow with their number.
 func (n *Node) Peer(index int, own Source) Plan {
 	c, a := &n.cluster, &n.allotments
-	heard, p := &c.sources[index], newPlan(len(c.backends))
-	s, sent := *heard, 0.0
+	reported, p := &c.sources[index], newPlan(len(c.backends))
+	s, sent := *reported, 0.0
 	for j := range p.Load {
-		load := amount(at(own.Load, j))
-		p.Load[j], sent = max(0, c.load[j]-heard.Load[j])+load, sent+load
+		load := sanitize(at(own.Load, j))
+		p.Load[j], sent = max(0, c.load[j]-reported.Load[j])+load, sent+load
 	}
 	p.rank(c.backends, p.Load, s.Delay)
-	if p.Method = Market; !s.moves {
+	if p.Method = Market; !s.followsPrices {
 		p.Order = p.Order[:0]
 		return p
 	}
 
-	s.Rate, s.Limit = max(amount(own.Rate), sent), amount(own.Limit)
+	s.Rate, s.Limit = max(sanitize(own.Rate), sent), sanitize(own.Limit)
 	s.want = a.want(&s)
-	urgent := a.urgent(max(0, a.wanted-heard.want) + s.want)
+	urgent := a.urgent(max(0, a.wanted-reported.want) + s.want)
 	for _, j := range p.Order {
-		all := a.claims[j]
-		all.want = max(0, all.want-heard.want) + s.want
+		all := a.totals[j]
+		all.want = max(0, all.want-reported.want) + s.want
 		p.Allotment[j] = a.allot(&s, j, all, urgent)
 	}
 

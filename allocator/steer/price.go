@@ -21,13 +21,13 @@ func (n *Node) followPrices() {
 		if !finite(p.Cost[j]) || own.Rate == 0 {
 			return 0
 		}
-		weight := byLoad*part(own.Load[j], c.load[j]) + (1-byLoad)*own.Rate/c.rate
+		weight := byLoad*ratio(own.Load[j], c.load[j]) + (1-byLoad)*own.Rate/c.rate
 		return n.split[j] + weight*(c.backends[j].LoadAt(cost-own.Delay[j])-c.load[j])/own.Rate
 	})
 	if floats.Sum(n.target) == 0 {
 		n.target[cheapest] = 1
 	}
 	for j := range n.split {
-		n.split[j] = amount(n.split[j] + (n.target[j]-n.split[j])/(1+c.stale))
+		n.split[j] = sanitize(n.split[j] + (n.target[j]-n.split[j])/(1+c.stale))
 	}
 }

@@ -50,7 +50,7 @@ func (p *Problem) Validate() error {
 }
 
 func (p *Problem) open(i, j int) bool {
-	return p.Backends[j].up() && finite(p.Delay[i][j]) && (p.Link == nil || amount(p.Link[i][j]) > 0)
+	return p.Backends[j].up() && finite(p.Delay[i][j]) && (p.Link == nil || sanitize(p.Link[i][j]) > 0)
 }
 
 // route is Backend.curve for an open route.
@@ -100,7 +100,7 @@ func (p *Problem) SourceDelays(flow [][]float64) []float64 {
 		for j, x := range row {
 			if x > 0 {
 				onRoute, _, _ := p.route(i, j, x)
-				delays[i] += part(onRoute+x*p.Backends[j].Delay(loads[j]), p.Rate[i])
+				delays[i] += ratio(onRoute+x*p.Backends[j].Delay(loads[j]), p.Rate[i])
 			}
 		}
 	}
@@ -111,7 +111,9 @@ func (p *Problem) SourceDelays(flow [][]float64) []float64 {
 func (p *Problem) Total(flow [][]float64) float64 { return floats.Dot(p.Rate, p.SourceDelays(flow)) }
 
 // MeanDelay returns the mean delay of all requests.
-func (p *Problem) MeanDelay(flow [][]float64) float64 { return part(p.Total(flow), floats.Sum(p.Rate)) }
+func (p *Problem) MeanDelay(flow [][]float64) float64 {
+	return ratio(p.Total(flow), floats.Sum(p.Rate))
+}
 
 // Costs returns the marginal cost of each route and its backend, or +Inf without a route.
 func (p *Problem) Costs(flow [][]float64) [][]float64 {
@@ -139,16 +141,16 @@ func (p *Problem) Used(source int, x float64) bool { return x > p.Rate[source]/1
 func (p *Problem) Wardrop(flow [][]float64) (spread, margin float64) {
 	margin = math.Inf(1)
 	for i, costs := range p.Costs(flow) {
-		least, most, unused := math.Inf(1), 0.0, math.Inf(1)
+		minimum, maximum, unused := math.Inf(1), 0.0, math.Inf(1)
 		for j, cost := range costs {
 			if p.Used(i, flow[i][j]) {
-				least, most = min(least, cost), max(most, cost)
+				minimum, maximum = min(minimum, cost), max(maximum, cost)
 			} else {
 				unused = min(unused, cost)
 			}
 		}
-		if most > 0 {
-			spread, margin = max(spread, most/least-1), min(margin, unused/least-1)
+		if maximum > 0 {
+			spread, margin = max(spread, maximum/minimum-1), min(margin, unused/minimum-1)
 		}
 	}
 	return spread, margin

@@ -38,8 +38,8 @@ type View struct {
 // source is a Source with every number usable.
 type source struct {
 	Source
-	// moves says that the source can be expected to follow prices.
-	moves bool
+	// followsPrices says that the source can be expected to follow prices.
+	followsPrices bool
 	// bid is its rate in the market, and planned the load that the market gives it.
 	bid     float64
 	planned []float64
@@ -72,28 +72,28 @@ func newCluster(sources, backends int) cluster {
 
 // read copies a view, and reports whether a source or one of the node's routes came or went.
 func (c *cluster) read(v View) (changed bool) {
-	c.self, c.stale, c.rate = v.Self, amount(v.Stale), 0
+	c.self, c.stale, c.rate = v.Self, sanitize(v.Stale), 0
 	for j, b := range v.Backends {
-		c.backends[j] = Backend{amount(b.Capacity), amount(b.Base), amount(b.Queue)}
-		c.other[j] = amount(at(v.Other, j))
+		c.backends[j] = Backend{sanitize(b.Capacity), sanitize(b.Base), sanitize(b.Queue)}
+		c.other[j] = sanitize(at(v.Other, j))
 	}
 	copy(c.load, c.other)
-	for i, heard := range v.Sources {
+	for i, reported := range v.Sources {
 		s, own, routes := &c.sources[i], i == v.Self, 0
 		for j, b := range c.backends {
 			delay := math.Inf(1)
-			if d := at(heard.Delay, j); b.up() && finite(d) {
-				delay = min(max(d, 0), longestDelay)
+			if d := at(reported.Delay, j); b.up() && finite(d) {
+				delay = min(max(d, 0), maxDelay)
 				routes++
 			}
 			changed = changed || own && finite(delay) != finite(s.Delay[j])
-			s.Load[j], s.Delay[j] = amount(at(heard.Load, j)), delay
+			s.Load[j], s.Delay[j] = sanitize(at(reported.Load, j)), delay
 			c.load[j] += s.Load[j]
 		}
-		s.Rate = max(amount(heard.Rate), floats.Sum(s.Load))
-		s.bid, s.Limit, s.Silent = s.Rate, amount(heard.Limit), heard.Silent && !own
-		moves := routes > 0 && !s.Silent && (own || heard.Delay != nil)
-		changed, s.moves = changed || moves != s.moves, moves
+		s.Rate = max(sanitize(reported.Rate), floats.Sum(s.Load))
+		s.bid, s.Limit, s.Silent = s.Rate, sanitize(reported.Limit), reported.Silent && !own
+		moves := routes > 0 && !s.Silent && (own || reported.Delay != nil)
+		changed, s.followsPrices = changed || moves != s.followsPrices, moves
 		if moves {
 			c.rate += s.Rate
 		}
@@ -101,8 +101,8 @@ func (c *cluster) read(v View) (changed bool) {
 	return changed
 }
 
-// longestDelay keeps a price from vanishing in the rounding of delay plus price.
-const longestDelay = 3600
+// maxDelay keeps a price from vanishing in the rounding of delay plus price.
+const maxDelay = 3600
 
 func at(row []float64, j int) float64 {
 	if j < len(row) {

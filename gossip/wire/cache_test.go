@@ -45,7 +45,7 @@ func TestADecoderThatReadRowsBeforeReadsTheNextAsAFreshOneDoes(t *testing.T) {
 	})
 }
 
-func TestRowsThatSayTheSameShareTheirSections(t *testing.T) {
+func TestRowsWithEqualContentShareTheirSections(t *testing.T) {
 	from, to := newSide(rosterOf(22)...), newSide(rosterOf(22)...)
 	ep := from.learn(testEpoch, rosterOf(22), nil)
 	to.learn(testEpoch, rosterOf(22), nil)

@@ -41,7 +41,7 @@ type Decoder struct {
 	epochs  func(ledger.EpochID) *ledger.Epoch
 	merged  func(ledger.NodeID) *ledger.Row
 	cells   []allocator.Rate // room for the demand of the row that is being read
-	names   nameCache
+	names   refCache
 	parts   assemblies
 	learned int                              // names added to the directory, at most MaxLearned
 	cache   map[ledger.NodeID]cachedSections // by publisher, of the newest row read, at most MaxPacket each
@@ -60,7 +60,7 @@ type Decoder struct {
 // Root 0 accepts every lineage. It is for a joiner that has yet to learn its root
 // from the first epoch it is sent; it then calls SetRoot.
 func NewDecoder(root uint64, dir *ledger.Directory, vectors *Vectors, epochs func(ledger.EpochID) *ledger.Epoch) *Decoder {
-	return &Decoder{root: root, dir: dir, vectors: vectors, epochs: epochs, names: nameCache{dir: dir}, cache: map[ledger.NodeID]cachedSections{}}
+	return &Decoder{root: root, dir: dir, vectors: vectors, epochs: epochs, names: refCache{dir: dir}, cache: map[ledger.NodeID]cachedSections{}}
 }
 
 // SetMerged sets the function that returns a node's newest merged row, or nil. The decoder
@@ -104,8 +104,8 @@ func (d *Decoder) Decode(packet []byte) (Message, error) {
 	if err := r.err(); err != nil {
 		return Message{}, err
 	}
-	asksForOurs := h.Kind == KindLineageWanted && h.Root == 0
-	if d.root != 0 && h.Root != RootTag(d.root) && !asksForOurs {
+	requestsLineage := h.Kind == KindLineageWanted && h.Root == 0
+	if d.root != 0 && h.Root != RootTag(d.root) && !requestsLineage {
 		return Message{}, &ForeignRootError{Tag: h.Root}
 	}
 	switch h.Kind {
@@ -166,7 +166,7 @@ func (d *Decoder) vector(r *reader, fields int) (Message, error) {
 	if d.vectors.Has(digest) {
 		return m, nil
 	}
-	incs := d.parts.add(whole{kind: KindVector, digest: digest, total: total}, offset, part)
+	incs := d.parts.add(assemblyKey{kind: KindVector, digest: digest, total: total}, offset, part)
 	if incs == nil {
 		m.Digest = 0
 		return m, nil
@@ -179,7 +179,7 @@ func (d *Decoder) vector(r *reader, fields int) (Message, error) {
 }
 
 func (d *Decoder) epoch(r *reader, h Header, fields int) (Message, error) {
-	w := whole{kind: KindEpoch, id: r.epochID("epoch"), parent: r.epochID("parent")}
+	w := assemblyKey{kind: KindEpoch, id: r.epochID("epoch"), parent: r.epochID("parent")}
 	root := r.uint(1<<64-1, "root")
 	total, offset, part := r.part(MaxBody)
 	if err := r.rest(fields - (epochFields - headFields)); err != nil {

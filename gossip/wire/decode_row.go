@@ -164,7 +164,7 @@ func (d *Decoder) readExtras(r *reader) {
 
 // resolve fills d.ids. Names that the directory lacks get the numbers it would
 // give them next; learn makes that true once the row has passed.
-func (d *Decoder) resolve(n *names) error {
+func (d *Decoder) resolve(n *refTable) error {
 	d.ids = append(d.ids[:0], n.ids...)
 	next := d.dir.Len()
 	for _, name := range d.extras {
@@ -187,7 +187,7 @@ func (d *Decoder) resolve(n *names) error {
 
 // learn adds the row's new names to the directory. A name outside the rosters comes from
 // an epoch that this node never saw, and rule "wait-set" needs it.
-func (d *Decoder) learn(n *names) error {
+func (d *Decoder) learn(n *refTable) error {
 	before := d.dir.Len()
 	for k, name := range d.extras {
 		if want := d.ids[len(n.ids)+k]; int(want) >= before {
@@ -319,7 +319,7 @@ func plain(sections []ledger.Section) bool {
 // freshSections reads the sections into one allocation, sized for the epoch's budgets but
 // bounded by the packet's length.
 func (d *Decoder) freshSections(row *ledger.Row, f *rowFrame, ep *ledger.Epoch) error {
-	const least = 3 // bytes of a section
+	const minimum = 3 // bytes of a section
 	r := &reader{b: f.sections}
 	if r.left() == 0 {
 		return nil
@@ -328,7 +328,7 @@ func (d *Decoder) freshSections(row *ledger.Row, f *rowFrame, ep *ledger.Epoch) 
 	for i := range ep.Budgets {
 		cells += ep.Budgets[i].Classes
 	}
-	row.Sections = make([]ledger.Section, 0, min(len(ep.Budgets), r.left()/least))
+	row.Sections = make([]ledger.Section, 0, min(len(ep.Budgets), r.left()/minimum))
 	d.cells = make([]allocator.Rate, min(cells, r.left()))
 	defer func() { d.cells = nil }()
 	for r.left() > 0 {
@@ -375,9 +375,9 @@ func (d *Decoder) demandOf(k int) []allocator.Rate {
 	if k > len(d.cells) { // not what the epoch says; the ledger will refuse it
 		return make([]allocator.Rate, k)
 	}
-	room := d.cells[:k:k]
+	cells := d.cells[:k:k]
 	d.cells = d.cells[k:]
-	return room
+	return cells
 }
 
 func (r *reader) demand() allocator.Rate {
@@ -388,9 +388,9 @@ func (r *reader) rate(field string) allocator.Rate { return allocator.Rate(r.var
 
 // count reads how many entries of at least size bytes each follow, and refuses fewer than
 // least.
-func (d *Decoder) count(r *reader, size, least int, field string) int {
+func (d *Decoder) count(r *reader, size, minimum int, field string) int {
 	n := int(r.varint(uint64(len(d.ids)), field))
-	if n < least {
+	if n < minimum {
 		r.fail(ReasonRange, field)
 	}
 	if n > r.left()/size {
@@ -412,8 +412,8 @@ func (d *Decoder) nextRef(r *reader, last *int, self int, field string) ledger.N
 	return d.ids[ref]
 }
 
-func (d *Decoder) loans(r *reader, self, least int) []ledger.Loan {
-	n := d.count(r, 2, least, "loans")
+func (d *Decoder) loans(r *reader, self, minimum int) []ledger.Loan {
+	n := d.count(r, 2, minimum, "loans")
 	if n == 0 {
 		return nil
 	}
@@ -429,8 +429,8 @@ func (d *Decoder) loans(r *reader, self, least int) []ledger.Loan {
 	return loans
 }
 
-func (d *Decoder) caps(r *reader, seq uint64, self, least int) []ledger.Cap {
-	n := d.count(r, 3, least, "caps")
+func (d *Decoder) caps(r *reader, seq uint64, self, minimum int) []ledger.Cap {
+	n := d.count(r, 3, minimum, "caps")
 	if n == 0 {
 		return nil
 	}

@@ -215,7 +215,7 @@ func TestADeltaReachesBackAsFarAsItsBytesAllow(t *testing.T) {
 	mustEqualRows(t, from, r, to, receiver.newest)
 }
 
-func TestADeltaSaysAgainOnlyWhatItsLimitHasRoomFor(t *testing.T) {
+func TestADeltaRepeatsOlderChangesOnlyWithinItsLimit(t *testing.T) {
 	from, _, ep := pairOf(t, 22)
 	r, rng := manySections(22, 1000), rand.New(rand.NewPCG(1, 1))
 	sizes := map[int]int{}
@@ -233,7 +233,7 @@ func TestADeltaSaysAgainOnlyWhatItsLimitHasRoomFor(t *testing.T) {
 	}
 }
 
-func TestADeltaAcrossEpochsOrLivesIsLost(t *testing.T) {
+func TestADeltaAcrossEpochsOrIncarnationsIsLost(t *testing.T) {
 	from, to, ep := pairOf(t, 22)
 	later := ledger.EpochID{Version: 8, Hash: 1}
 	ep2 := from.learn(later, rosterOf(22), nil)

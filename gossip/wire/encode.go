@@ -14,7 +14,7 @@ import (
 type Encoder struct {
 	root    uint64
 	dir     *ledger.Directory
-	names   nameCache
+	names   refCache
 	vectors *Vectors
 	current vectorState
 	history history
@@ -53,7 +53,7 @@ const (
 // NewEncoder returns an encoder for the lineage with that root fingerprint.
 // Vectors and the directory are shared with the node's Decoder.
 func NewEncoder(root uint64, dir *ledger.Directory, vectors *Vectors) *Encoder {
-	e := &Encoder{root: root, dir: dir, vectors: vectors, names: nameCache{dir: dir}, limit: MaxDelta}
+	e := &Encoder{root: root, dir: dir, vectors: vectors, names: refCache{dir: dir}, limit: MaxDelta}
 	e.buf.Grow(MaxPacket)
 	e.out = msgpack.NewEncoder(&e.buf)
 	return e

@@ -10,14 +10,14 @@ import (
 // history records in which of this node's rows each part of each section last changed.
 type history struct {
 	last    *ledger.Row
-	seq     uint64   // of last
-	first   uint64   // seq of the first row of this life and epoch
-	changed []stamps // by section
-	seqs    []uint64 // of the rows before last, rising: what may be a base
+	seq     uint64       // of last
+	first   uint64       // seq of the first row of this life and epoch
+	changed []changeSeqs // by section
+	seqs    []uint64     // of the rows before last, rising: what may be a base
 }
 
-// stamps are the seqs of the rows in which the parts of a section last changed.
-type stamps struct{ ceiling, demand, loans, caps uint64 }
+// changeSeqs are the seqs of the rows in which the parts of a section last changed.
+type changeSeqs struct{ ceiling, demand, loans, caps uint64 }
 
 // historyMax is how many rows back a base may be: 12 s of ticks. A peer that has missed
 // more asks for the row.
@@ -48,11 +48,11 @@ func (h *history) restart(r *ledger.Row) {
 	h.last, h.seq, h.first, h.seqs = r, r.Seq, r.Seq, h.seqs[:0]
 	h.changed = slices.Grow(h.changed[:0], len(r.Sections))[:len(r.Sections)]
 	for i := range h.changed {
-		h.changed[i] = stamps{r.Seq, r.Seq, r.Seq, r.Seq}
+		h.changed[i] = changeSeqs{r.Seq, r.Seq, r.Seq, r.Seq}
 	}
 }
 
-func (s *stamps) note(was, is *ledger.Section, seq uint64) {
+func (s *changeSeqs) note(was, is *ledger.Section, seq uint64) {
 	if was.Ceiling != is.Ceiling {
 		s.ceiling = seq
 	}
@@ -68,7 +68,7 @@ func (s *stamps) note(was, is *ledger.Section, seq uint64) {
 }
 
 // since returns the mask of what changed after row base.
-func (s *stamps) since(base uint64) (mask uint64) {
+func (s *changeSeqs) since(base uint64) (mask uint64) {
 	if s.ceiling > base {
 		mask |= changedCeiling
 	}
@@ -94,7 +94,7 @@ const (
 )
 
 // putChanges fills sections with what changed after row base.
-func (e *Encoder) putChanges(r *ledger.Row, n *names, self int, base uint64) error {
+func (e *Encoder) putChanges(r *ledger.Row, n *refTable, self int, base uint64) error {
 	e.sections, e.base = e.sections[:0], r.Seq-base
 	last := -1
 	for i := range e.history.changed {
@@ -111,15 +111,15 @@ func (e *Encoder) putChanges(r *ledger.Row, n *names, self int, base uint64) err
 	return nil
 }
 
-// fitWhole writes the row with all sections and reports whether it fits in a datagram. It
+// tryFullRow writes the row with all sections and reports whether it fits in a datagram. It
 // skips a row that is certainly too large, unless there is no base for a delta.
-func (e *Encoder) fitWhole(r *ledger.Row, n *names, self int, digest uint64) (fits bool, err error) {
+func (e *Encoder) tryFullRow(r *ledger.Row, n *refTable, self int, digest uint64) (fits bool, err error) {
 	alone := len(e.history.seqs) == 0
-	least := len(e.heard)
+	minimum := len(e.heard)
 	for i := range r.Sections {
-		least += 2 + len(r.Sections[i].Demand)
+		minimum += 2 + len(r.Sections[i].Demand)
 	}
-	if least > MaxPacket && !alone {
+	if minimum > MaxPacket && !alone {
 		return false, nil
 	}
 	if err := e.putSections(r, n, self); err != nil {
@@ -131,7 +131,7 @@ func (e *Encoder) fitWhole(r *ledger.Row, n *names, self int, digest uint64) (fi
 
 // oldestBase writes the changes since the oldest base for which write returns a size
 // within the limit. A newer base never gives a larger packet, so it uses binary search.
-func (e *Encoder) oldestBase(r *ledger.Row, n *names, self int, write func() int) error {
+func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() int) error {
 	low, high := 0, len(e.history.seqs)-1 // high is taken if nothing fits
 	for {
 		at := (low + high) / 2
@@ -176,7 +176,7 @@ func (e *Encoder) Repair(ep *ledger.Epoch, inc, have uint64) ([]byte, error) {
 // copied is the row that copies are being made of.
 type copied struct {
 	row   *ledger.Row
-	names *names
+	names *refTable
 	self  int
 }
 

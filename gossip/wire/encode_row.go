@@ -34,7 +34,7 @@ func (e *Encoder) Row(r *ledger.Row, ep *ledger.Epoch) (packet []byte, extra [][
 	e.history.note(r)
 	digest, fresh, repeat := e.vectorOf()
 	inline := fresh || repeat
-	whole, err := e.fitWhole(r, names, self, digest)
+	whole, err := e.tryFullRow(r, names, self, digest)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -124,7 +124,7 @@ func (e *Encoder) vectorOf() (digest uint64, fresh, repeat bool) {
 
 // prepare checks the row and fills the scratch with its parts but the sections.
 // It returns the epoch's names and the publisher's ref.
-func (e *Encoder) prepare(r *ledger.Row, ep *ledger.Epoch) (n *names, self int, err error) {
+func (e *Encoder) prepare(r *ledger.Row, ep *ledger.Epoch) (n *refTable, self int, err error) {
 	if ep.Root != e.root {
 		return nil, 0, &ForeignRootError{Tag: RootTag(ep.Root)}
 	}
@@ -156,7 +156,7 @@ func (e *Encoder) prepare(r *ledger.Row, ep *ledger.Epoch) (n *names, self int, 
 }
 
 // gatherExtras collects the names the row mentions that the epoch does not.
-func (e *Encoder) gatherExtras(r *ledger.Row, n *names) error {
+func (e *Encoder) gatherExtras(r *ledger.Row, n *refTable) error {
 	e.extras = e.extras[:0]
 	ok := e.mention(n, r.Node)
 	for id := range r.Heard {
@@ -194,7 +194,7 @@ func (e *Encoder) gatherExtras(r *ledger.Row, n *names) error {
 
 // mention notes id if it is outside the epoch's names. It reports false for a
 // number that is not in the directory.
-func (e *Encoder) mention(n *names, id ledger.NodeID) bool {
+func (e *Encoder) mention(n *refTable, id ledger.NodeID) bool {
 	if n.ref(id) >= 0 {
 		return true
 	}
@@ -208,7 +208,7 @@ func (e *Encoder) mention(n *names, id ledger.NodeID) bool {
 }
 
 // ref returns the ref of a name that was mentioned.
-func (e *Encoder) ref(n *names, id ledger.NodeID) int {
+func (e *Encoder) ref(n *refTable, id ledger.NodeID) int {
 	if ref := n.ref(id); ref >= 0 {
 		return ref
 	}
@@ -216,7 +216,7 @@ func (e *Encoder) ref(n *names, id ledger.NodeID) int {
 }
 
 // id returns the name behind a ref.
-func (e *Encoder) id(n *names, ref int) ledger.NodeID {
+func (e *Encoder) id(n *refTable, ref int) ledger.NodeID {
 	if ref < len(n.ids) {
 		return n.ids[ref]
 	}
@@ -225,7 +225,7 @@ func (e *Encoder) id(n *names, ref int) ledger.NodeID {
 
 // putHeard fills heard and the incarnation vector; both stay empty if the row does
 // not carry Heard. A Heard of zeros is carried: it says that nobody was heard.
-func (e *Encoder) putHeard(r *ledger.Row, n *names) error {
+func (e *Encoder) putHeard(r *ledger.Row, n *refTable) error {
 	e.heard, e.incs = e.heard[:0], e.incs[:0]
 	if len(r.Heard) == 0 {
 		return nil
@@ -253,16 +253,16 @@ func heardCode(seq uint64, h ledger.Heard) uint64 {
 	case h.Seq != 0:
 		return heardRow + zigzag(seq, h.Seq)
 	case h.Inc != 0:
-		return heardLife
+		return heardIncarnation
 	}
 	return heardNever
 }
 
 // Codes of what was heard of a name.
 const (
-	heardNever = 0 // nothing
-	heardLife  = 1 // the incarnation is known, but no row of it was merged
-	heardRow   = 2 // and more: a row, by the distance of its seq from the own
+	heardNever       = 0 // nothing
+	heardIncarnation = 1 // the incarnation is known, but no row of it was merged
+	heardRow         = 2 // and more: a row, by the distance of its seq from the own
 )
 
 // zigzag returns the difference own - other of two numbers up to MaxValue as an
@@ -279,7 +279,7 @@ func unzigzag(own, code uint64) uint64 {
 
 // putWait fills wait with the lengths of alternate runs of refs out of and in
 // the wait set, ending with one that is in.
-func (e *Encoder) putWait(r *ledger.Row, n *names) {
+func (e *Encoder) putWait(r *ledger.Row, n *refTable) {
 	e.wait = e.wait[:0]
 	if len(r.Extra) == 0 {
 		return

@@ -18,7 +18,7 @@ type pair struct {
 }
 
 // putSections fills sections with all of them.
-func (e *Encoder) putSections(r *ledger.Row, n *names, self int) error {
+func (e *Encoder) putSections(r *ledger.Row, n *refTable, self int) error {
 	e.sections, e.base = e.sections[:0], 0
 	for i := range r.Sections {
 		if err := e.putSection(r, n, self, &r.Sections[i]); err != nil {
@@ -29,7 +29,7 @@ func (e *Encoder) putSections(r *ledger.Row, n *names, self int) error {
 }
 
 // putSection appends one budget's part.
-func (e *Encoder) putSection(r *ledger.Row, n *names, self int, s *ledger.Section) error {
+func (e *Encoder) putSection(r *ledger.Row, n *refTable, self int, s *ledger.Section) error {
 	k := len(s.Demand)
 	if k < 1 || k > MaxClasses {
 		return malformed(ReasonLength, "demand")
@@ -46,7 +46,7 @@ func (e *Encoder) putSection(r *ledger.Row, n *names, self int, s *ledger.Sectio
 }
 
 // putParts appends the parts of a section that mask names.
-func (e *Encoder) putParts(r *ledger.Row, n *names, self int, s *ledger.Section, mask uint64) (err error) {
+func (e *Encoder) putParts(r *ledger.Row, n *refTable, self int, s *ledger.Section, mask uint64) (err error) {
 	if mask&changedCeiling != 0 {
 		if s.Ceiling < 0 || s.Ceiling > MaxValue {
 			return malformed(ReasonRange, "ceiling")
@@ -81,7 +81,7 @@ const (
 	hasLoans = 2
 )
 
-func (e *Encoder) putLoans(n *names, self int, loans []ledger.Loan) error {
+func (e *Encoder) putLoans(n *refTable, self int, loans []ledger.Loan) error {
 	e.pairs = e.pairs[:0]
 	for _, loan := range loans {
 		if loan.Amount <= 0 || loan.Amount > MaxValue {
@@ -92,7 +92,7 @@ func (e *Encoder) putLoans(n *names, self int, loans []ledger.Loan) error {
 	return e.putPairs(0, self, "loans")
 }
 
-func (e *Encoder) putCaps(r *ledger.Row, n *names, self int, caps []ledger.Cap) error {
+func (e *Encoder) putCaps(r *ledger.Row, n *refTable, self int, caps []ledger.Cap) error {
 	e.pairs = e.pairs[:0]
 	for _, c := range caps {
 		if c.Amount < 0 || c.Amount > MaxValue || c.Seq == 0 || c.Seq > MaxValue {

@@ -122,7 +122,7 @@ func TestAnEncoderWritesOnlyItsOwnLineage(t *testing.T) {
 	}
 }
 
-func TestOnlyTheQuestionForTheLineageIsReadFromANodeWithoutOne(t *testing.T) {
+func TestOnlyALineageRequestIsAcceptedFromANodeWithoutLineage(t *testing.T) {
 	from, to, _ := pairOf(t, 22)
 	from.enc.SetRoot(0)
 	if m, err := to.dec.Decode(from.enc.LineageWanted()); err != nil || m.Kind != KindLineageWanted {

@@ -7,24 +7,24 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// names is the list that refs of one epoch's rows index: the roster in the
+// refTable is the list that refs of one epoch's rows index: the roster in the
 // epoch's order, then the parent roster's other names, sorted.
-type names struct {
+type refTable struct {
 	epoch *ledger.Epoch
 	ids   []ledger.NodeID // by ref
 	refs  []int32         // by NodeID; -1 for a name outside
 }
 
 // ref returns the ref of id, or -1.
-func (n *names) ref(id ledger.NodeID) int {
+func (n *refTable) ref(id ledger.NodeID) int {
 	if id < 0 || int(id) >= len(n.refs) {
 		return -1
 	}
 	return int(n.refs[id])
 }
 
-func newNames(dir *ledger.Directory, ep *ledger.Epoch) *names {
-	n := &names{epoch: ep, refs: slices.Repeat([]int32{-1}, dir.Len())}
+func newRefTable(dir *ledger.Directory, ep *ledger.Epoch) *refTable {
+	n := &refTable{epoch: ep, refs: slices.Repeat([]int32{-1}, dir.Len())}
 	for i := range ep.Roster {
 		n.add(ep.Roster[i].ID)
 	}
@@ -36,24 +36,24 @@ func newNames(dir *ledger.Directory, ep *ledger.Epoch) *names {
 	return n
 }
 
-func (n *names) add(id ledger.NodeID) {
+func (n *refTable) add(id ledger.NodeID) {
 	if n.refs[id] < 0 {
 		n.refs[id] = int32(len(n.ids))
 		n.ids = append(n.ids, id)
 	}
 }
 
-// nameCache keeps the lists of the epochs in use. Nodes use one epoch at most
+// refCache keeps the lists of the epochs in use. Nodes use one epoch at most
 // times and a few during a change, so eight, replaced in turn, are plenty.
-type nameCache struct {
+type refCache struct {
 	dir  *ledger.Directory
-	kept [8]*names
+	kept [8]*refTable
 	next int
 }
 
 // of returns the list of ep. Epochs are told apart by pointer: an epoch is
 // immutable and shared (ledger.Epoch).
-func (c *nameCache) of(ep *ledger.Epoch) (*names, error) {
+func (c *refCache) of(ep *ledger.Epoch) (*refTable, error) {
 	for _, n := range c.kept {
 		if n != nil && n.epoch == ep {
 			return n, nil
@@ -66,7 +66,7 @@ func (c *nameCache) of(ep *ledger.Epoch) (*names, error) {
 	if slices.ContainsFunc(ep.Roster, func(m ledger.Member) bool { return unknown(m.ID) }) || slices.ContainsFunc(ep.ParentRoster, unknown) {
 		return nil, malformed(ReasonRange, "roster")
 	}
-	n := newNames(c.dir, ep)
+	n := newRefTable(c.dir, ep)
 	c.kept[c.next] = n
 	c.next = (c.next + 1) % len(c.kept)
 	return n, nil

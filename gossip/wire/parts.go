@@ -9,9 +9,9 @@ import (
 // Vectors and epochs are sent in parts of PartSize bytes; the last is shorter. Each part
 // names the whole, its total length and the part's offset.
 
-// whole names what a part is part of. All fields must agree for two parts to
+// assemblyKey names what a part is part of. All fields must agree for two parts to
 // belong together.
-type whole struct {
+type assemblyKey struct {
 	kind   Kind
 	digest uint64 // of a vector
 	id     ledger.EpochID
@@ -27,7 +27,7 @@ const (
 )
 
 type assembly struct {
-	whole
+	assemblyKey
 	parts [][]byte // by offset/PartSize; nil: not here yet
 	have  int
 	fed   uint64
@@ -42,7 +42,7 @@ type assemblies struct {
 
 // add takes a part, whose length and offset were checked (partFits), and returns
 // the joined bytes once all parts of the whole are here.
-func (a *assemblies) add(w whole, offset int, part []byte) []byte {
+func (a *assemblies) add(w assemblyKey, offset int, part []byte) []byte {
 	a.clock++
 	if w.total == len(part) {
 		return append([]byte{}, part...)
@@ -61,10 +61,10 @@ func (a *assemblies) add(w whole, offset int, part []byte) []byte {
 }
 
 // find returns the assembly of w. A new one may evict the least recently used.
-func (a *assemblies) find(w whole) *assembly {
+func (a *assemblies) find(w assemblyKey) *assembly {
 	var oldest *assembly
 	for _, as := range a.open {
-		if as.whole == w {
+		if as.assemblyKey == w {
 			return as
 		}
 		if oldest == nil || as.fed < oldest.fed {
@@ -74,7 +74,7 @@ func (a *assemblies) find(w whole) *assembly {
 	if oldest != nil && (len(a.open) == maxAssemblies || a.clock-oldest.fed > maxAssemblyAge) {
 		a.drop(oldest)
 	}
-	as := &assembly{whole: w, parts: make([][]byte, partCount(w.total))}
+	as := &assembly{assemblyKey: w, parts: make([][]byte, partCount(w.total))}
 	a.open = append(a.open, as)
 	return as
 }

@@ -214,7 +214,7 @@ func TestOnlyPublishersOfAKnownEpochsRostersAreTranslated(t *testing.T) {
 	}
 }
 
-func TestHavingHeardNobodyIsToldFromNotSaying(t *testing.T) {
+func TestAnEmptyHeardVectorDiffersFromAnAbsentOne(t *testing.T) {
 	for name, heard := range map[string][]ledger.Heard{
 		"not carried": nil, "nobody": make([]ledger.Heard, 22), "one life": {{}, {Inc: 5}},
 	} {
@@ -247,7 +247,7 @@ func TestAStrangersUnknownVectorNamesNobody(t *testing.T) {
 	}
 }
 
-func TestQuietNodesShareOneVector(t *testing.T) {
+func TestStableNodesShareOneVector(t *testing.T) {
 	const n = 22
 	from, to, ep := pairOf(t, n)
 	for node := range n {

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-func TestVectorsForgetTheLongestUnusedFirst(t *testing.T) {
+func TestVectorsEvictTheLeastRecentlyUsed(t *testing.T) {
 	v := NewVectors()
 	put := func(i int) uint64 {
 		incs := binary.BigEndian.AppendUint64(nil, uint64(i))
@@ -47,7 +47,7 @@ func TestUnfinishedAssembliesAreBounded(t *testing.T) {
 	var a assemblies
 	part := make([]byte, PartSize)
 	for i := range 10 * maxAssemblies {
-		if a.add(whole{kind: KindEpoch, digest: uint64(i), total: MaxBody}, 0, part) != nil {
+		if a.add(assemblyKey{kind: KindEpoch, digest: uint64(i), total: MaxBody}, 0, part) != nil {
 			t.Fatal("complete after one part")
 		}
 		if len(a.open) > maxAssemblies {
@@ -62,18 +62,18 @@ func TestUnfinishedAssembliesAreBounded(t *testing.T) {
 func TestAnAssemblyNobodyFeedsAgesOut(t *testing.T) {
 	var a assemblies
 	part := make([]byte, PartSize)
-	a.add(whole{digest: 1, total: MaxBody}, 0, part)
+	a.add(assemblyKey{digest: 1, total: MaxBody}, 0, part)
 	a.clock += maxAssemblyAge + 1
-	a.add(whole{digest: 2, total: MaxBody}, 0, part)
+	a.add(assemblyKey{digest: 2, total: MaxBody}, 0, part)
 	if len(a.open) != 1 || a.open[0].digest != 2 {
 		t.Errorf("%d open, first %d", len(a.open), a.open[0].digest)
 	}
 }
 
-func TestPartsOfDifferentWholesAreNotMixed(t *testing.T) {
+func TestPartsOfDifferentValuesAreNotMixed(t *testing.T) {
 	var a assemblies
 	one, two := bytes.Repeat([]byte{1}, PartSize), bytes.Repeat([]byte{2}, PartSize)
-	w := whole{kind: KindEpoch, total: 2 * PartSize}
+	w := assemblyKey{kind: KindEpoch, total: 2 * PartSize}
 	other := w
 	other.parent = ledger.EpochID{Version: 1}
 	a.add(w, 0, one)
@@ -87,7 +87,7 @@ func TestPartsOfDifferentWholesAreNotMixed(t *testing.T) {
 
 func TestNamesOfMoreEpochsThanAreKeptAreBuiltAgain(t *testing.T) {
 	s := newSide("a", "b")
-	var cache nameCache
+	var cache refCache
 	cache.dir = s.dir
 	var epochs []*ledger.Epoch
 	for v := range 20 {

@@ -45,8 +45,8 @@ const (
 	bitmapVoteShift = 6
 )
 
-// WholeTerm is the loan term of a row whose loans are not shortened.
-const WholeTerm = 256
+// FullTerm is the loan term of a row whose loans are not shortened.
+const FullTerm = 256
 
 // Exception is the vote on one seat.
 type Exception struct {
@@ -57,7 +57,7 @@ type Exception struct {
 // New encodes a ballot. The exceptions ascend by seat.
 func New(flags byte, loanTerm int, list []Exception) Ballot {
 	b := append(make(Ballot, 0, 8), flags)
-	if loanTerm < WholeTerm {
+	if loanTerm < FullTerm {
 		b = append(b, byte(loanTerm))
 		b[0] |= flagShort
 	}
@@ -90,7 +90,7 @@ func (b Ballot) LoanTerm(term time.Duration) time.Duration {
 }
 
 // PartOfTerm returns n 256ths of term.
-func PartOfTerm(term time.Duration, n int) time.Duration { return term * time.Duration(n) / WholeTerm }
+func PartOfTerm(term time.Duration, n int) time.Duration { return term * time.Duration(n) / FullTerm }
 
 // Each visits the exceptions of a ballot under e, and reports whether it is well formed.
 func (b Ballot) Each(e *model.Epoch, visit func(k int, v Vote)) bool {

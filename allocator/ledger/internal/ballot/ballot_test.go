@@ -18,7 +18,7 @@ func TestABallotReadsBackAndIsShort(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kinds := []Vote{Alive, Gone, Left, NoVote}[:rapid.IntRange(1, 4).Draw(t, "kinds")]
 		votes := rapid.SliceOfN(rapid.SampledFrom(kinds), 32, 32).Draw(t, "votes")
-		n := rapid.IntRange(1, WholeTerm).Draw(t, "loan term")
+		n := rapid.IntRange(1, FullTerm).Draw(t, "loan term")
 		var list []Exception
 		for seat, v := range votes {
 			if v != Alive {
@@ -27,7 +27,7 @@ func TestABallotReadsBackAndIsShort(t *testing.T) {
 		}
 		got := New(Busy, n, list)
 		for id, v := range votes {
-			if got.On(ep, id) != v || !got.WellFormed(ep) || got.LoanTerm(WholeTerm) != time.Duration(n) {
+			if got.On(ep, id) != v || !got.WellFormed(ep) || got.LoanTerm(FullTerm) != time.Duration(n) {
 				t.Fatalf("%x does not read back at seat %d", got, id)
 			}
 		}

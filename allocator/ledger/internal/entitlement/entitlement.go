@@ -20,12 +20,12 @@ import (
 
 // Tenure is the count of votes at one node.
 type Tenure struct {
-	cfg   model.Config
-	peers *peers.Table
-	chain *epochchain.Chain
-	life  *restart.Life
-	books *loanbook.Shelf
-	disk  *persist.State
+	cfg         model.Config
+	peers       *peers.Table
+	chain       *epochchain.Chain
+	incarnation *restart.Incarnation
+	books       *loanbook.Books
+	disk        *persist.State
 
 	// These last as long as the process.
 	leaving                    bool
@@ -64,8 +64,8 @@ type votesOn struct {
 }
 
 // New returns a Tenure that counts nothing before Begin.
-func New(cfg model.Config, t *peers.Table, c *epochchain.Chain, l *restart.Life, s *loanbook.Shelf, d *persist.State) *Tenure {
-	return &Tenure{cfg: cfg, peers: t, chain: c, life: l, books: s, disk: d}
+func New(cfg model.Config, t *peers.Table, c *epochchain.Chain, l *restart.Incarnation, s *loanbook.Books, d *persist.State) *Tenure {
+	return &Tenure{cfg: cfg, peers: t, chain: c, incarnation: l, books: s, disk: d}
 }
 
 // Begin starts to count, from no votes. returning says that the others may be using the
@@ -90,15 +90,15 @@ func (t *Tenure) Grow() {
 	}
 }
 
-// Support records that the voter votes this node alive, until end.
-func (t *Tenure) Support(voter int, end int64) {
+// RecordAlive records that the voter votes this node alive, until end.
+func (t *Tenure) RecordAlive(voter int, end int64) {
 	if c := &t.nodes[voter]; end > c.supports {
 		c.supports, t.stale = end, true
 	}
 }
 
-// Against records a vote against k that this node may rely on until end.
-func (t *Tenure) Against(voter, k int, v ballot.Vote, end int64) {
+// RecordAgainst records a vote against k that this node may rely on until end.
+func (t *Tenure) RecordAgainst(voter, k int, v ballot.Vote, end int64) {
 	extend := func(votes []int64) []int64 {
 		for len(votes) <= voter {
 			votes = append(votes, model.Never)
@@ -129,12 +129,12 @@ func (t *Tenure) Tally(now int64) {
 	if recount {
 		t.countMajorities(now)
 	}
-	if t.returning && !t.handedOver && now < t.until && t.life.Usable() && t.rostersComplete() {
+	if t.returning && !t.handedOver && now < t.until && t.incarnation.Usable() && t.rostersComplete() {
 		t.returning, t.returned, recount = false, true, true
 	}
 	if recount {
 		for _, b := range t.books.All() {
-			t.govern(now, b)
+			t.updateSteps(now, b)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func (t *Tenure) DeferHandover(until int64) { t.handOverFrom = max(t.handOverFro
 // that no later life gets a base under an earlier one.
 func (t *Tenure) mayHandOver(now int64) bool {
 	//mutant:handover/quarantine set true at 1
-	return t.life.Usable() && t.chain.IsActive() && !t.disk.Held() && t.InForce() && now < t.until
+	return t.incarnation.Usable() && t.chain.IsActive() && !t.disk.SavesFailing() && t.InForce() && now < t.until
 }
 
 // TryHandOver is rule "handover".
@@ -23,7 +23,7 @@ func (t *Tenure) TryHandOver(now int64) {
 	}
 	for _, b := range t.books.All() {
 		//mutant:handover set false
-		if b.Governed() && b.Outstanding(now) > 0 {
+		if b.HasTakeover() && b.Outstanding(now) > 0 {
 			return
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// govern gives b the steps that the votes allow.
-func (t *Tenure) govern(now int64, b *loanbook.Book) {
+// updateSteps gives b the steps that the votes allow.
+func (t *Tenure) updateSteps(now int64, b *loanbook.Book) {
 	own := t.steps[:0]
-	hard, governed := t.HardPart(b)
-	for i, from := 0, now; governed && i <= len(t.ends); i++ {
+	hard, hasTakeover := t.HardPart(b)
+	for i, from := 0, now; hasTakeover && i <= len(t.ends); i++ {
 		s := loanbook.Step{Until: model.Forever, Rate: hard}
 		if i < len(t.ends) {
 			s.Until = t.ends[i]
@@ -20,7 +20,7 @@ func (t *Tenure) govern(now int64, b *loanbook.Book) {
 			if from < t.until {
 				s.Rate = b.Ceiling()
 			}
-			s.Rate = min(model.AddSat(s.Rate, t.taken(from, b)), model.MaxRate)
+			s.Rate = min(model.AddSat(s.Rate, t.portion(from, b)), model.MaxRate)
 		}
 		if n := len(own); n > 0 && own[n-1].Rate == s.Rate {
 			own = own[:n-1]
@@ -28,43 +28,43 @@ func (t *Tenure) govern(now int64, b *loanbook.Book) {
 		own, from = append(own, s), s.Until
 	}
 	t.steps = own
-	b.Govern(now, own, t.horizon)
+	b.SetOwnSteps(now, own, t.horizon)
 }
 
 // HardPart is the part of b's ceiling that needs no vote. governed says that b has
 // takeover in some epoch that binds this node.
-func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, governed bool) {
+func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bool) {
 	hard = b.Ceiling()
 	for _, r := range t.rosters {
 		if spec := r.takeoverOf(b); spec != nil {
-			hard, governed = min(hard, spec.Base[r.self]-spec.Soft(r.self)), true
+			hard, hasTakeover = min(hard, spec.Base[r.self]-spec.Soft(r.self)), true
 		}
 	}
-	if governed && t.returning {
+	if hasTakeover && t.returning {
 		hard = 0
 	}
-	return hard, governed
+	return hard, hasTakeover
 }
 
 // DeferPortions keeps this node from using other nodes' bases until the given time.
 func (t *Tenure) DeferPortions(until int64) { t.portionsFrom = max(t.portionsFrom, until) }
 
-// taken is what this node may use of other nodes' bases at the given time: the least of
+// portion is what this node may use of other nodes' bases at the given time: the least of
 // its portions under the epochs that bind it.
-func (t *Tenure) taken(at int64, b *loanbook.Book) allocator.Rate {
+func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 	if t.absent == 0 || t.books.Frozen() || t.now < t.portionsFrom || !t.rostersComplete() {
 		return 0
 	}
-	least := model.MaxRate
+	minimum := model.MaxRate
 	for _, r := range t.rosters {
 		spec := r.takeoverOf(b)
 		if spec == nil {
 			return 0
 		}
 		free, others := t.divide(at, r.epoch, spec)
-		least = min(least, model.Fraction(free, spec.Base[r.self], others))
+		minimum = min(minimum, model.Fraction(free, spec.Base[r.self], others))
 	}
-	return least
+	return minimum
 }
 
 // divide is rule "portions". It returns what the absent members leave, and the bases of

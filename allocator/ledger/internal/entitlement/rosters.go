@@ -102,16 +102,16 @@ func (t *Tenure) Unbound() bool {
 
 func (t *Tenure) bindRoster() {
 	t.rosters, t.stale = append(t.rosters, t.currentElectorate()), true
-	t.books.Announce()
+	t.books.MarkChanged()
 }
 
 // TryBind binds this node to the adopted epoch when it is time.
 func (t *Tenure) TryBind(now int64) {
-	if !t.Unbound() || t.life.Quarantined() || !t.readyToBind(now) {
+	if !t.Unbound() || t.incarnation.Quarantined() || !t.readyToBind(now) {
 		return
 	}
 	if !t.InForce() && t.chain.Epoch().Takeover {
-		if t.disk.Held() {
+		if t.disk.SavesFailing() {
 			return
 		}
 		t.disk.Changed() // InForce is stored
@@ -124,7 +124,7 @@ func (t *Tenure) TryBind(now int64) {
 func (t *Tenure) readyToBind(now int64) bool {
 	r := t.currentElectorate()
 	switch {
-	case !t.life.Usable() || !r.votes || now >= t.until || t.handedOver:
+	case !t.incarnation.Usable() || !r.votes || now >= t.until || t.handedOver:
 		return true
 	case len(r.epoch.Forced) > 0 && t.absent > 0 && now < t.chain.ForceEnd():
 		return false
@@ -142,7 +142,7 @@ func (t *Tenure) readyToBind(now int64) bool {
 
 // Adopt follows the adoption of an epoch.
 func (t *Tenure) Adopt(now int64) {
-	if !t.life.Proved() {
+	if !t.incarnation.Proved() {
 		t.rosters = nil // rule "no-carry-over"
 	}
 	for k := range t.nodes {

@@ -13,17 +13,17 @@ func (c *Chain) MayActivate(now int64) bool {
 	if !c.acked || c.IsActive() {
 		return false
 	}
-	w := c.Closure()
+	w := c.WaitClosure()
 	for k, in := range w {
-		if in && k != c.cfg.Self && (!c.Concurs(now, k) || c.MayHideRestart(k, w)) {
+		if in && k != c.cfg.Self && (!c.HasAcked(now, k) || c.MayHideRestart(k, w)) {
 			return false
 		}
 	}
-	return c.LivesClosed(w)
+	return c.NoRestartMissed(w)
 }
 
-// LivesClosed reports whether no restart of a node in w may have been missed.
-func (c *Chain) LivesClosed(w model.Set) bool {
+// NoRestartMissed reports whether no restart of a node in w may have been missed.
+func (c *Chain) NoRestartMissed(w model.Set) bool {
 	//mutant:stale-ack set false
 	if !c.incarnationsClosed(w) {
 		return false
@@ -32,12 +32,12 @@ func (c *Chain) LivesClosed(w model.Set) bool {
 	return c.IsActive() || !c.rivalMayHideRestart(w)
 }
 
-// Closure is this node's wait set plus, transitively, the wait sets that its members
+// WaitClosure is this node's wait set plus, transitively, the wait sets that its members
 // published under the current epoch. That adds the rosters of sibling epochs which this
 // node never saw (rule "wait-set"). Once a member has activated the epoch, the nodes that
 // left have acknowledged it and may have stopped, so only the roster and the nodes forced
 // out remain.
-func (c *Chain) Closure() model.Set {
+func (c *Chain) WaitClosure() model.Set {
 	if c.cur.Auto && c.seenActive == c.cur.ID {
 		return slices.Clone(c.cur.Members)
 	}
@@ -102,20 +102,20 @@ func (c *Chain) ShowsActive(r *peers.Row) bool {
 // current epoch.
 func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
 	return slices.ContainsFunc(c.cur.Roster, func(k int) bool {
-		r := c.peers.Whole(k)
+		r := c.peers.FullRow(k)
 		return r != nil && r.Epoch == c.cur.ID && ok(r)
 	})
 }
 
-// Concurs reports whether k counts as having acknowledged the current epoch. Both its
+// HasAcked reports whether k counts as having acknowledged the current epoch. Both its
 // newest row and its newest whole row must say so (rule "exact-epoch"). A node that is
 // forced out counts once its loans have expired (rule "force-waits").
-func (c *Chain) Concurs(now int64, k int) bool {
+func (c *Chain) HasAcked(now int64, k int) bool {
 	if c.ForcedOut(k) {
 		//mutant:force-waits set true
 		return now >= c.ForceEnd()
 	}
-	r, f := c.peers.Row(k), c.peers.Whole(k)
+	r, f := c.peers.Row(k), c.peers.FullRow(k)
 	//mutant:exact-epoch set !#1.Less(#2) at 3
 	//mutant:exact-epoch/hash set #1.Version == #2.Version at 3
 	return r != nil && r.Inc >= c.peers.Floor(k) && r.Epoch == c.cur.ID && r.Acked &&
@@ -125,9 +125,9 @@ func (c *Chain) Concurs(now int64, k int) bool {
 // ForcedOut reports whether the operator's declaration covers every known life of k
 // (rule "force-one-life").
 func (c *Chain) ForcedOut(k int) bool {
-	life, forced := c.cur.Forced[k]
+	inc, forced := c.cur.Forced[k]
 	//mutant:force-one-life set true at 2
-	return forced && c.peers.Floor(k) <= life
+	return forced && c.peers.Floor(k) <= inc
 }
 
 // ForceEnd is when the loans of the forced nodes have expired. Their terms may be unknown
@@ -142,9 +142,9 @@ func (c *Chain) incarnationsClosed(w model.Set) bool {
 		if !in {
 			continue
 		}
-		known := c.knownLife(x)
+		known := c.knownIncarnation(x)
 		for k := range w {
-			if r := c.peers.Whole(k); r != nil && w[k] && r.HeardOf(x).Inc > known {
+			if r := c.peers.FullRow(k); r != nil && w[k] && r.HeardOf(x).Inc > known {
 				return false
 			}
 		}
@@ -152,17 +152,17 @@ func (c *Chain) incarnationsClosed(w model.Set) bool {
 	return true
 }
 
-// knownLife is the life of x that an activation takes into account.
-func (c *Chain) knownLife(x int) uint64 {
+// knownIncarnation is the life of x that an activation takes into account.
+func (c *Chain) knownIncarnation(x int) uint64 {
 	if x == c.cfg.Self {
 		return c.peers.Own().Inc
 	}
 	//mutant:force-one-life set min(#, 1) << 63
-	life := c.cur.Forced[x]
+	inc := c.cur.Forced[x]
 	if r := c.peers.Row(x); r != nil {
-		life = max(life, r.Inc)
+		inc = max(inc, r.Inc)
 	}
-	return life
+	return inc
 }
 
 // MayHideRestart is the rule "lost-witness": the acknowledgement of a node without
@@ -173,14 +173,14 @@ func (c *Chain) knownLife(x int) uint64 {
 // x has heard of k's present life, any later life of x began too late for that. A
 // node that is forced out has usually heard nothing, so that k must be proved.
 func (c *Chain) MayHideRestart(k int, w model.Set) bool {
-	r := c.peers.Whole(k)
+	r := c.peers.FullRow(k)
 	//mutant:lost-witness set # || len($0.cur.Forced) > 0
 	//mutant:lost-witness/unforced set # || len($0.cur.Forced) == 0
 	if r == nil || !r.Recovering || c.ForcedOut(k) {
 		return false
 	}
 	for x, in := range w {
-		if said := c.peers.Whole(x); in && x != k && x != c.cfg.Self && (said == nil || said.HeardOf(k).Inc != r.Inc) {
+		if row := c.peers.FullRow(x); in && x != k && x != c.cfg.Self && (row == nil || row.HeardOf(k).Inc != r.Inc) {
 			return true
 		}
 	}
@@ -204,7 +204,7 @@ func (c *Chain) rivalMayHideRestart(w model.Set) bool {
 			continue
 		}
 		for k := range w {
-			if said := c.peers.Whole(x); k != x && counted(k) && (said == nil || said.HeardOf(k).Inc != c.knownLife(k)) {
+			if row := c.peers.FullRow(x); k != x && counted(k) && (row == nil || row.HeardOf(k).Inc != c.knownIncarnation(k)) {
 				return true
 			}
 		}

@@ -24,7 +24,7 @@ func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
 	if e.Parent != c.cur.ID || !c.acked || !proved {
 		return false
 	}
-	c.act, c.strayed = c.cur.ID, c.position < 0
+	c.active, c.strayed = c.cur.ID, c.position < 0
 	return true
 }
 
@@ -34,7 +34,7 @@ func (c *Chain) Outsiders(now, started int64) (guests, gone []int) {
 	if !c.cur.Auto {
 		return nil, nil
 	}
-	w := c.Closure()
+	w := c.WaitClosure()
 	c.departed = c.departed[:0]
 	for k := range c.peers.Len() {
 		_, forced := c.cur.Forced[k]
@@ -44,7 +44,7 @@ func (c *Chain) Outsiders(now, started int64) (guests, gone []int) {
 			guests = append(guests, k)
 		default:
 			gone = append(gone, k)
-			if now-max(c.peers.At(k), started) > floorTerms*int64(c.cfg.Term) {
+			if now-max(c.peers.MergedAt(k), started) > floorTerms*int64(c.cfg.Term) {
 				c.departed.Add(k)
 			}
 		}

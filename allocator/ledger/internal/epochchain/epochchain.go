@@ -17,7 +17,7 @@ type Chain struct {
 
 	cur       *model.Epoch
 	position  int           // own roster position in cur, -1
-	act       model.EpochID // last activated epoch, zero if none
+	active    model.EpochID // last activated epoch, zero if none
 	strayed   bool          // see Strayed
 	acked     bool
 	adoptedAt int64
@@ -30,8 +30,8 @@ type Chain struct {
 	scratch     []int
 }
 
-// Memory is what a Chain keeps over a restart. ledger.Stored explains the fields.
-type Memory struct {
+// Persisted is what a Chain keeps over a restart. ledger.Stored explains the fields.
+type Persisted struct {
 	Active               model.EpochID
 	Strayed, Replaceable bool
 	Wait                 model.Set
@@ -43,23 +43,23 @@ func New(cfg model.Config, t *peers.Table) *Chain { return &Chain{cfg: cfg, peer
 // Adopt makes e the current epoch.
 func (c *Chain) Adopt(now int64, e *model.Epoch) {
 	c.cur, c.position, c.acked, c.adoptedAt = e, e.Position(c.cfg.Self), false, now
-	c.strayed = c.strayed || e.Parent != c.act || c.position < 0
+	c.strayed = c.strayed || e.Parent != c.active || c.position < 0
 	c.replaceable = len(e.Removed) > 0 || slices.ContainsFunc(e.Roster, e.Joins)
 	c.wait.Add(e.Roster...)
 	c.wait.Add(e.ParentRoster...)
 }
 
-// Memory returns what must be remembered. Its wait set must not be changed.
-func (c *Chain) Memory() Memory { return Memory{c.act, c.strayed, c.replaceable, c.wait} }
+// Persisted returns what must be remembered. Its wait set must not be changed.
+func (c *Chain) Persisted() Persisted { return Persisted{c.active, c.strayed, c.replaceable, c.wait} }
 
 // Resume takes over the memory of the former life.
-func (c *Chain) Resume(m Memory) {
-	c.act, c.strayed, c.replaceable, c.wait = m.Active, m.Strayed, m.Replaceable, m.Wait
+func (c *Chain) Resume(m Persisted) {
+	c.active, c.strayed, c.replaceable, c.wait = m.Active, m.Strayed, m.Replaceable, m.Wait
 }
 
-// Forget begins a life that has the current epoch, but knows nothing of an active one.
-func (c *Chain) Forget(now int64) {
-	c.act, c.strayed, c.acked, c.adoptedAt = model.EpochID{}, true, false, now
+// StartWithoutState begins a life that has the current epoch, but knows nothing of an active one.
+func (c *Chain) StartWithoutState(now int64) {
+	c.active, c.strayed, c.acked, c.adoptedAt = model.EpochID{}, true, false, now
 }
 
 // Epoch returns the adopted epoch.
@@ -72,10 +72,10 @@ func (c *Chain) AdoptedAt() int64 { return c.adoptedAt }
 func (c *Chain) Position() int { return c.position }
 
 // Active returns the last epoch that this node activated, zero if none.
-func (c *Chain) Active() model.EpochID { return c.act }
+func (c *Chain) Active() model.EpochID { return c.active }
 
 // IsActive reports whether that is the adopted one.
-func (c *Chain) IsActive() bool { return c.act == c.cur.ID }
+func (c *Chain) IsActive() bool { return c.active == c.cur.ID }
 
 // Strayed reports whether this node has adopted an epoch that is no child of the active one
 // or does not list it (rule "force-by-member").
@@ -95,7 +95,7 @@ func (c *Chain) Acknowledge() { c.acked = true }
 
 // Activate makes the adopted epoch the active one.
 func (c *Chain) Activate() {
-	c.act, c.strayed, c.wait = c.cur.ID, c.position < 0, slices.Clone(c.cur.Members)
+	c.active, c.strayed, c.wait = c.cur.ID, c.position < 0, slices.Clone(c.cur.Members)
 }
 
 // NextEvent returns when a deferred acknowledgement or a forced removal is due.

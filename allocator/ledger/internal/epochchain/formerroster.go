@@ -27,13 +27,13 @@ func (c *Chain) FormerRosterKnows(witnesses model.Set, recovering bool) bool {
 			know++
 		}
 	}
-	return 2*know >= c.cur.Former.Count() || c.allWhoStayed(c.KnowsThisLife)
+	return 2*know >= c.cur.Former.Count() || c.allRemainingMembers(c.KnowsThisIncarnation)
 }
 
 // TryDropFormerRoster ends the rule for the current epoch, for later lives too, and reports
 // whether it has just done so.
 func (c *Chain) TryDropFormerRoster() bool {
-	if !c.replaceable || !c.allWhoStayed(c.cannotReplace) {
+	if !c.replaceable || !c.allRemainingMembers(c.cannotReplace) {
 		return false
 	}
 	c.replaceable = false
@@ -42,10 +42,12 @@ func (c *Chain) TryDropFormerRoster() bool {
 
 // cannotReplace reports whether the publisher of r has activated the change of the
 // roster, and did not declare this life dead before that.
-func (c *Chain) cannotReplace(r *peers.Row) bool { return c.KnowsThisLife(r) && c.showsNewRoster(r) }
+func (c *Chain) cannotReplace(r *peers.Row) bool {
+	return c.KnowsThisIncarnation(r) && c.showsNewRoster(r)
+}
 
-// KnowsThisLife reports whether r is under the current epoch and has heard of this life.
-func (c *Chain) KnowsThisLife(r *peers.Row) bool {
+// KnowsThisIncarnation reports whether r is under the current epoch and has heard of this life.
+func (c *Chain) KnowsThisIncarnation(r *peers.Row) bool {
 	return r != nil && r.Epoch == c.cur.ID && r.Echo.Inc == c.peers.Own().Inc
 }
 
@@ -54,11 +56,11 @@ func (c *Chain) showsNewRoster(r *peers.Row) bool {
 	return c.ShowsActive(r) || slices.ContainsFunc(c.waitOf(r), c.cur.Joins)
 }
 
-// allWhoStayed reports whether ok holds for the newest whole row of every other member
+// allRemainingMembers reports whether ok holds for the newest whole row of every other member
 // of both rosters.
-func (c *Chain) allWhoStayed(ok func(*peers.Row) bool) bool {
+func (c *Chain) allRemainingMembers(ok func(*peers.Row) bool) bool {
 	for _, k := range c.cur.Roster {
-		if k != c.cfg.Self && c.cur.Former.Has(k) && !ok(c.peers.Whole(k)) {
+		if k != c.cfg.Self && c.cur.Former.Has(k) && !ok(c.peers.FullRow(k)) {
 			return false
 		}
 	}

@@ -18,15 +18,15 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// Desk makes and takes the loans of one node.
-type Desk struct {
-	cfg    model.Config
-	peers  *peers.Table
-	chain  *epochchain.Chain
-	life   *restart.Life
-	books  *loanbook.Shelf
-	disk   *persist.State
-	tenure *entitlement.Tenure
+// Manager makes and takes the loans of one node.
+type Manager struct {
+	cfg         model.Config
+	peers       *peers.Table
+	chain       *epochchain.Chain
+	incarnation *restart.Incarnation
+	books       *loanbook.Books
+	disk        *persist.State
+	tenure      *entitlement.Tenure
 
 	// Scratch.
 	market  Market
@@ -36,34 +36,34 @@ type Desk struct {
 }
 
 // New returns the desk for these books.
-func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Life, s *loanbook.Shelf, d *persist.State, t *entitlement.Tenure) *Desk {
-	return &Desk{cfg: cfg, peers: p, chain: c, life: l, books: s, disk: d, tenure: t}
+func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Incarnation, s *loanbook.Books, d *persist.State, t *entitlement.Tenure) *Manager {
+	return &Manager{cfg: cfg, peers: p, chain: c, incarnation: l, books: s, disk: d, tenure: t}
 }
 
 // Ceiling is what may be used or lent of b at the given time, loans aside.
-func (d *Desk) Ceiling(at int64, b *loanbook.Book) allocator.Rate {
-	if !d.life.Usable() {
+func (d *Manager) Ceiling(at int64, b *loanbook.Book) allocator.Rate {
+	if !d.incarnation.Usable() {
 		return 0
 	}
 	return b.OwnAt(at)
 }
 
 // Offered is the ceiling that this node brings to the pool.
-func (d *Desk) Offered(now int64, b *loanbook.Book) allocator.Rate {
-	if d.books.Frozen() || d.tenure.Leaving() && b.Governed() {
+func (d *Manager) Offered(now int64, b *loanbook.Book) allocator.Rate {
+	if d.books.Frozen() || d.tenure.Leaving() && b.HasTakeover() {
 		return 0
 	}
 	return d.Ceiling(now, b)
 }
 
 // Apply takes the loans, acknowledgements and releases for this node from r, the newest row of k.
-func (d *Desk) Apply(k int, r *peers.Row) {
+func (d *Manager) Apply(k int, r *peers.Row) {
 	lease, mine := d.peers.Lease(r)
 	for _, b := range d.books.All() {
 		amount, release := r.With(d.cfg.Self, b)
 		b.Borrow(k, amount, lease)
 		if d.refuses(k) {
-			b.GiveBack(k, 0, d.peers.Own().Seq+1)
+			b.Release(k, 0, d.peers.Own().Seq+1)
 		}
 		if mine {
 			b.Acknowledge(k, r.Inc, lease.Heard, release)
@@ -71,8 +71,8 @@ func (d *Desk) Apply(k int, r *peers.Row) {
 	}
 }
 
-// Foresee returns what Apply would make of the loan of b from k, and when that would end.
-func (d *Desk) Foresee(b *loanbook.Book, k int, r *peers.Row) (amount allocator.Rate, end int64) {
+// Preview returns what Apply would make of the loan of b from k, and when that would end.
+func (d *Manager) Preview(b *loanbook.Book, k int, r *peers.Row) (amount allocator.Rate, end int64) {
 	lease, _ := d.peers.Lease(r)
 	if !lease.Valid || d.refuses(k) {
 		return 0, 0
@@ -85,29 +85,31 @@ func (d *Desk) Foresee(b *loanbook.Book, k int, r *peers.Row) (amount allocator.
 }
 
 // refuses reports whether a loan of k may not be used.
-func (d *Desk) refuses(k int) bool { return d.books.Frozen() || d.peers.Distrusted(k) }
+func (d *Manager) refuses(k int) bool { return d.books.Frozen() || d.peers.Distrusted(k) }
 
 // mayLend reports whether this node is in a state to make loans.
-func (d *Desk) mayLend() bool { return d.life.Usable() && !d.books.Frozen() && d.chain.Position() >= 0 }
+func (d *Manager) mayLend() bool {
+	return d.incarnation.Usable() && !d.books.Frozen() && d.chain.Position() >= 0
+}
 
 // mayBorrow reports whether k may get or keep a loan in a row published at now: only
 // recently heard members do.
-func (d *Desk) mayBorrow(now int64, k int) bool {
+func (d *Manager) mayBorrow(now int64, k int) bool {
 	return k != d.cfg.Self && d.chain.Epoch().Members.Has(k) && d.peers.Fresh(now, k) && !d.peers.Distrusted(k) &&
-		now < d.peers.At(k)+d.cfg.LeaseWait(d.cfg.Term)
+		now < d.peers.MergedAt(k)+d.cfg.LeaseWait(d.cfg.Term)
 }
 
-// Remember puts the borrowers of a row made at now into the memory, and reports whether one
+// RecordBorrowers puts the borrowers of a row made at now into the memory, and reports whether one
 // is not on disk yet.
-func (d *Desk) Remember(now int64) (save bool) {
+func (d *Manager) RecordBorrowers(now int64) (save bool) {
 	if !d.mayLend() {
 		return false
 	}
 	for _, b := range d.books.Listed() {
-		for _, w := range b.Wanted() {
+		for _, w := range b.Requested() {
 			if d.mayBorrow(now, w.To) {
 				d.disk.AddBorrower(w.To)
-				save = save || !d.disk.Names(w.To)
+				save = save || !d.disk.HasSavedBorrower(w.To)
 			}
 		}
 	}
@@ -117,12 +119,12 @@ func (d *Desk) Remember(now int64) (save bool) {
 // Lend enters the loans of the row in the making into b, which then has them as Published.
 // A loan expires relative to when the borrower was last heard, so repeating it to a silent
 // borrower does not prolong it (rule "term-from-hearing").
-func (d *Desk) Lend(now int64, b *loanbook.Book, term time.Duration) {
+func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	plan := d.feasible(now, b)
 	for _, x := range plan {
-		b.Lend(x, d.peers.Own().Seq, d.peers.Row(x.To).Seq, d.peers.At(x.To)+d.cfg.LeaseWait(term))
+		b.Lend(x, d.peers.Own().Seq, d.peers.Row(x.To).Seq, d.peers.MergedAt(x.To)+d.cfg.LeaseWait(term))
 		if !d.disk.Borrowers().Has(x.To) {
-			if d.disk.AddBorrower(x.To); !d.disk.Names(x.To) {
+			if d.disk.AddBorrower(x.To); !d.disk.HasSavedBorrower(x.To) {
 				d.disk.Changed()
 			}
 		}
@@ -132,12 +134,12 @@ func (d *Desk) Lend(now int64, b *loanbook.Book, term time.Duration) {
 
 // feasible returns the part of the wanted loans of b that the next row may list, until the
 // next call.
-func (d *Desk) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
+func (d *Manager) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
 	if !d.mayLend() {
 		return nil
 	}
-	d.plan = b.Plan(now, d.lendable(now, b), func(k int) (life uint64) {
-		if !d.mayBorrow(now, k) || d.disk.Held() && !d.disk.Names(k) {
+	d.plan = b.Plan(now, d.lendable(now, b), func(k int) (inc uint64) {
+		if !d.mayBorrow(now, k) || d.disk.SavesFailing() && !d.disk.HasSavedBorrower(k) {
 			return 0
 		}
 		return d.peers.Row(k).Inc
@@ -149,9 +151,9 @@ func (d *Desk) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
 }
 
 // lendable is how much of b the next row may lend in all.
-func (d *Desk) lendable(now int64, b *loanbook.Book) allocator.Rate {
+func (d *Manager) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	switch {
-	case !b.Governed():
+	case !b.HasTakeover():
 		return b.Ceiling()
 	case d.tenure.Leaving():
 		return 0
@@ -163,30 +165,30 @@ func (d *Desk) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	return b.OwnAt(now + d.tenure.Horizon())
 }
 
-func (d *Desk) keepsTakeover(b *loanbook.Book) bool {
+func (d *Manager) keepsTakeover(b *loanbook.Book) bool {
 	return b.Index() >= 0 && d.chain.Epoch().Budgets[b.Index()].Takeover
 }
 
 // termFor returns the longest term, in 256ths, with which the planned loans end before
 // the capacity that they come from (rule "loan-within-tenure"). 0 means not to make them.
-func (d *Desk) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) int {
-	if len(plan) == 0 || !b.Governed() {
-		return ballot.WholeTerm
+func (d *Manager) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) int {
+	if len(plan) == 0 || !b.HasTakeover() {
+		return ballot.FullTerm
 	}
 	//mutant:loan-within-tenure set 1<<62
 	until := b.CoveredUntil(now, plan)
-	n := sort.Search(ballot.WholeTerm, func(n int) bool { return now+d.cfg.LeaseWait(ballot.PartOfTerm(d.cfg.Term, n+1)) > until })
-	if n < ballot.WholeTerm && !d.keepsTakeover(b) {
+	n := sort.Search(ballot.FullTerm, func(n int) bool { return now+d.cfg.LeaseWait(ballot.PartOfTerm(d.cfg.Term, n+1)) > until })
+	if n < ballot.FullTerm && !d.keepsTakeover(b) {
 		return 0 // see lendable
 	}
 	return n
 }
 
 // LoanTerm is the term of all loans in a row made at now, in 256ths.
-func (d *Desk) LoanTerm(now int64) int {
-	n := ballot.WholeTerm
+func (d *Manager) LoanTerm(now int64) int {
+	n := ballot.FullTerm
 	for _, b := range d.books.Listed() {
-		if b.Governed() {
+		if b.HasTakeover() {
 			n = min(n, d.termFor(now, b, d.feasible(now, b)))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // advise: no loan that it asks for can break the budget. A Market has one owner.
 
 // Market is the scratch of one settlement. Call Reset, then Join for every live node, Add
-// for every loan between them, then EndNeedless and Match.
+// for every loan between them, then CancelUnneeded and Match.
 type Market struct {
 	live     []bool
 	surplus  []allocator.Rate // what a node has above its target
@@ -66,9 +66,9 @@ func (m *Market) Add(i, j int, amount allocator.Rate) {
 	m.loans[i] = slices.Insert(list, x, model.Loan{To: j, Amount: amount})
 }
 
-// EndNeedless ends the loans that the borrower does not need or the lender cannot spare.
-func (m *Market) EndNeedless() {
-	m.takeBack()
+// CancelUnneeded ends the loans that the borrower does not need or the lender cannot spare.
+func (m *Market) CancelUnneeded() {
+	m.cancelExcess()
 	m.recall()
 }
 
@@ -80,9 +80,9 @@ func (m *Market) reduce(i, x int, amount allocator.Rate) {
 	m.lent[i] -= amount
 }
 
-// takeBack ends loans to borrowers that have more than they need: first for
+// cancelExcess ends loans to borrowers that have more than they need: first for
 // lenders that lent more than their surplus, then for all.
-func (m *Market) takeBack() {
+func (m *Market) cancelExcess() {
 	for _, onlyOver := range [...]bool{true, false} {
 		//mutant:deterministic shuffle
 		for i := range m.lent {

@@ -10,28 +10,28 @@ import (
 // Settle turns the targets of b, by roster position, into releases and wanted loans. last is
 // this node's newest row. It returns by how much the next row would differ from that, and
 // how much it released.
-func (d *Desk) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
+func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
 	before, self := b.Released(), d.chain.Position()
-	if b.Keep(0); d.life.Superseded() {
+	if b.ResetRequests(0); d.incarnation.Superseded() {
 		return 0, 0
 	}
-	d.survey(now, b, targets, last)
-	d.market.EndNeedless()
+	d.loadMarket(now, b, targets, last)
+	d.market.CancelUnneeded()
 	//mutant:own-base-only drop
 	d.release(now, b)
 	if self >= 0 {
 		d.market.Match(self)
-		b.Keep(targets[self])
+		b.ResetRequests(targets[self])
 		for _, x := range d.market.Loans(self) {
-			b.Want(d.chain.Epoch().Roster[x.To], x.Amount)
+			b.RequestLoan(d.chain.Epoch().Roster[x.To], x.Amount)
 		}
 	}
-	return b.Pending(d.Offered(now, b), d.feasible(now, b)), b.Released() - before
+	return b.PendingChange(d.Offered(now, b), d.feasible(now, b)), b.Released() - before
 }
 
-// survey fills the market from the newest rows: who is live, what each has above or below
+// loadMarket fills the market from the newest rows: who is live, what each has above or below
 // its target, and the loans between live members, with announced releases counted as done.
-func (d *Desk) survey(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) {
+func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) {
 	e, m := d.chain.Epoch(), &d.market
 	m.Reset(len(e.Roster))
 	d.lenders = d.lenders[:0]
@@ -66,14 +66,14 @@ func (d *Desk) survey(now int64, b *loanbook.Book, targets []allocator.Rate, las
 
 // unreleased is how much of x, a loan in the lender's newest row, remains after the
 // release of the borrower, who is live.
-func (d *Desk) unreleased(b *loanbook.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
-	c, life := b.Releases()[lender], d.peers.Own().Inc
+func (d *Manager) unreleased(b *loanbook.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
+	c, inc := b.Releases()[lender], d.peers.Own().Inc
 	if x.To != d.cfg.Self {
 		r := d.peers.Row(x.To)
 		_, c = r.With(lender, b)
-		life = r.Inc
+		inc = r.Inc
 	}
-	if c.Seq != 0 && row.HeardOf(x.To).Before(peers.Heard{Inc: life, Seq: c.Seq}) {
+	if c.Seq != 0 && row.HeardOf(x.To).Before(peers.Heard{Inc: inc, Seq: c.Seq}) {
 		return min(x.Amount, c.Amount)
 	}
 	return x.Amount
@@ -81,7 +81,7 @@ func (d *Desk) unreleased(b *loanbook.Book, lender int, row peers.Lists, x model
 
 // release gives back capacity borrowed above this node's target. It starts with the loans
 // that the settlement ends, so that borrower and lenders mostly choose the same ones.
-func (d *Desk) release(now int64, b *loanbook.Book) {
+func (d *Manager) release(now int64, b *loanbook.Book) {
 	e, self, m := d.chain.Epoch(), d.chain.Position(), &d.market
 	over, next := b.Borrowed(now), d.peers.Own().Seq+1
 	if self >= 0 {

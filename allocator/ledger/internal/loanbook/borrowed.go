@@ -22,7 +22,7 @@ type Lease struct {
 // Borrow applies a lender's row that lists amount for this node (0 for no loan).
 func (b *Book) Borrow(lender int, amount allocator.Rate, s Lease) {
 	if c := &b.caps[lender]; c.Seq != 0 {
-		b.moved = true
+		b.changed = true
 		//mutant:release/forgotten set true
 		if s.Heard >= c.Seq {
 			*c = model.Release{}
@@ -31,11 +31,11 @@ func (b *Book) Borrow(lender int, amount allocator.Rate, s Lease) {
 		}
 	}
 	if !s.Valid || amount == 0 {
-		b.moved = b.moved || b.in[lender].amount != 0
+		b.changed = b.changed || b.in[lender].amount != 0
 		b.in[lender] = borrowed{}
 		return
 	}
-	b.moved = b.moved || b.in[lender].amount != amount
+	b.changed = b.changed || b.in[lender].amount != amount
 	b.in[lender] = borrowed{amount, s.End}
 }
 
@@ -54,9 +54,9 @@ func (b *Book) Borrowed(now int64) (total allocator.Rate) {
 	return total
 }
 
-// GiveBack lowers the loan from lender to rest at once, if it is more. Row next will promise
+// Release lowers the loan from lender to rest at once, if it is more. Row next will promise
 // to use no more of any row that the lender published before hearing it (rule "release").
-func (b *Book) GiveBack(lender int, rest allocator.Rate, next uint64) {
+func (b *Book) Release(lender int, rest allocator.Rate, next uint64) {
 	if x := &b.in[lender]; x.amount > rest {
 		b.releasedNow = model.AddSat(b.releasedNow, x.amount-rest)
 		x.amount = rest
@@ -72,8 +72,8 @@ func (b *Book) Trim(now int64, lender int, over, rest allocator.Rate, next uint6
 		return over
 	}
 	rest = max(rest, x.amount-over)
-	rest -= rest % b.grain
-	b.GiveBack(lender, rest, next)
+	rest -= rest % b.granularity
+	b.Release(lender, rest, next)
 	return over - (x.amount - rest)
 }
 

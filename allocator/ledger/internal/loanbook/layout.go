@@ -30,7 +30,7 @@ func (y *Layout) Section(b *Book) int {
 }
 
 // Layout returns the layout of a known epoch, or nil.
-func (s *Shelf) Layout(id model.EpochID) *Layout {
+func (s *Books) Layout(id model.EpochID) *Layout {
 	for _, y := range slices.Backward(s.layouts) {
 		if y.epoch.ID == id {
 			return y
@@ -39,9 +39,9 @@ func (s *Shelf) Layout(id model.EpochID) *Layout {
 	return nil
 }
 
-// Learn registers e, so that rows under it can be read. To make room, it forgets the oldest
+// AddLayout registers e, so that rows under it can be read. To make room, it forgets the oldest
 // layout that is not needed.
-func (s *Shelf) Learn(e *model.Epoch, needed func(*Layout) bool) {
+func (s *Books) AddLayout(e *model.Epoch, needed func(*Layout) bool) {
 	if len(s.layouts) >= layoutsMax+s.nodes {
 		if i := slices.IndexFunc(s.layouts, func(y *Layout) bool { return !needed(y) }); i >= 0 {
 			s.layouts = slices.Delete(s.layouts, i, i+1)
@@ -53,7 +53,7 @@ func (s *Shelf) Learn(e *model.Epoch, needed func(*Layout) bool) {
 }
 
 // bind finds the books of the layouts' sections among the present ones.
-func (s *Shelf) bind(layouts ...*Layout) {
+func (s *Books) bind(layouts ...*Layout) {
 	for _, y := range layouts {
 		for i := range y.books {
 			y.books[i] = s.Named(y.epoch.Budgets[i].Name)

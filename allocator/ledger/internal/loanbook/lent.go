@@ -8,10 +8,10 @@ import (
 // lentRow is one published loan that the borrower may be using: it counts until
 // the clock reads end.
 type lentRow struct {
-	seq        uint64 // of the own row
-	hInc, hSeq uint64 // the borrower's row that the own row had heard
-	amount     allocator.Rate
-	end        int64
+	seq                      uint64 // of the own row
+	borrowerInc, borrowerSeq uint64 // the borrower's row that the own row had heard
+	amount                   allocator.Rate
+	end                      int64
 }
 
 // Outstanding is the most that all borrowers together may be using at now. It prunes
@@ -47,19 +47,19 @@ func (b *Book) outTo(j int, now int64) allocator.Rate {
 // (rules "count-in-flight" and "count-each-life").
 func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
 	var inc uint64
-	var most allocator.Rate
-	for _, e := range b.out[j] { // hInc never falls along the list
+	var maximum allocator.Rate
+	for _, e := range b.out[j] { // borrowerInc never falls along the list
 		if e.end <= at {
 			continue
 		}
 		//mutant:count-each-life set false
-		if e.hInc != inc {
-			total += most
-			inc, most = e.hInc, 0
+		if e.borrowerInc != inc {
+			total += maximum
+			inc, maximum = e.borrowerInc, 0
 		}
-		most = max(most, e.amount)
+		maximum = max(maximum, e.amount)
 	}
-	return total + most
+	return total + maximum
 }
 
 // LastEnd returns when all loans out have ended (rule "fallback-waits").
@@ -75,13 +75,13 @@ func (b *Book) LastEnd() (end int64) {
 
 // renewable is the amount outstanding to life inc of borrower j. A new row can lend that
 // much without raising the count.
-func (b *Book) renewable(j int, inc uint64, now int64) (most allocator.Rate) {
+func (b *Book) renewable(j int, inc uint64, now int64) (maximum allocator.Rate) {
 	for _, e := range b.out[j] {
-		if e.hInc == inc && e.end > now {
-			most = max(most, e.amount)
+		if e.borrowerInc == inc && e.end > now {
+			maximum = max(maximum, e.amount)
 		}
 	}
-	return most
+	return maximum
 }
 
 // Lend records loan x of the own row seq, which is about to be published and has heard row
@@ -94,12 +94,12 @@ func (b *Book) renewable(j int, inc uint64, now int64) (most allocator.Rate) {
 // is higher; a release lowers rows below a heard seq, and where it lowers e2 it
 // lowers e1 to no more than e2. So a steady loan is a list of one.
 func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
-	e, list := lentRow{seq, x.life, heard, x.give, end}, b.out[x.To]
+	e, list := lentRow{seq, x.inc, heard, x.give, end}, b.out[x.To]
 	n := len(list)
 	for ; n > 0; n-- {
 		old := list[n-1]
 		//mutant:count-in-flight set #1
-		if old.hInc != e.hInc || old.amount > e.amount || old.end > e.end || old.hSeq > e.hSeq {
+		if old.borrowerInc != e.borrowerInc || old.amount > e.amount || old.end > e.end || old.borrowerSeq > e.borrowerSeq {
 			break
 		}
 	}
@@ -107,7 +107,7 @@ func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 		list = append(list, e)
 	} else {
 		renewed := &list[n]
-		renewed.seq, renewed.hSeq, renewed.amount = e.seq, e.hSeq, e.amount
+		renewed.seq, renewed.borrowerSeq, renewed.amount = e.seq, e.borrowerSeq, e.amount
 		//mutant:term-from-hearing drop
 		renewed.end = e.end
 	}
@@ -123,16 +123,16 @@ func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	if len(list) == 0 {
 		return
 	}
-	before := greatest(list)
+	before := maxAmount(list)
 	kept := list[:0]
 	for _, e := range list {
 		//mutant:count-each-life/ack set true
-		if e.hInc == inc {
+		if e.borrowerInc == inc {
 			if e.seq < seq {
 				continue
 			}
 			//mutant:release set 0 at 1
-			if e.hSeq < c.Seq {
+			if e.borrowerSeq < c.Seq {
 				e.amount = min(e.amount, c.Amount)
 			}
 		}
@@ -143,12 +143,12 @@ func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	//mutant:count-in-flight/ack tail
 	b.out[j] = kept
 	b.outKnown = false
-	b.moved = b.moved || greatest(kept) != before
+	b.changed = b.changed || maxAmount(kept) != before
 }
 
-func greatest(list []lentRow) (most allocator.Rate) {
+func maxAmount(list []lentRow) (maximum allocator.Rate) {
 	for i := range list {
-		most = max(most, list[i].amount)
+		maximum = max(maximum, list[i].amount)
 	}
-	return most
+	return maximum
 }

@@ -19,16 +19,16 @@ type Book struct {
 	Demand   []allocator.Rate
 	Pressure Pressure
 
-	name    string
-	grain   allocator.Rate // loans are multiples of it
-	index   int            // position in the current epoch; -1 when dropped by it
-	base    allocator.Rate // this node's in the current epoch
-	ceiling allocator.Rate // base that may be used or lent once proved and out of quarantine
+	name        string
+	granularity allocator.Rate // loans are multiples of it
+	index       int            // position in the current epoch; -1 when dropped by it
+	base        allocator.Rate // this node's in the current epoch
+	ceiling     allocator.Rate // base that may be used or lent once proved and out of quarantine
 
 	// own replaces ceiling while takeover is in force: the hard part, plus the soft part
 	// and portions until their votes end. Otherwise it is empty.
-	own     []Step
-	ownTold Step // its first step when moved was last set for it
+	own         []Step
+	ownReported Step // its first step when moved was last set for it
 
 	in   []borrowed      // by lender
 	caps []model.Release // by lender
@@ -44,7 +44,7 @@ type Book struct {
 	want        []model.Loan   // what the settlement asks for, in roster order
 	keep        allocator.Rate // own target: new loans leave this much
 	releasedNow allocator.Rate // given back since the newest own row
-	moved       bool           // see News
+	changed     bool           // see News
 }
 
 // Pressure has the fields of ledger.Pressure.
@@ -61,9 +61,9 @@ type Step struct {
 	Rate  allocator.Rate
 }
 
-// grainOf is the grain of loans of a budget with these bases: the greatest power of two
+// granularityOf is the grain of loans of a budget with these bases: the greatest power of two
 // within a millionth of the budget, at least 1. Coarse amounts are short on the wire.
-func grainOf(bases []allocator.Rate) allocator.Rate {
+func granularityOf(bases []allocator.Rate) allocator.Rate {
 	var total allocator.Rate
 	for _, r := range bases {
 		total += r // within MaxRate, see Epoch.Validate
@@ -95,25 +95,25 @@ func (b *Book) Base() allocator.Rate { return b.base }
 // Ceiling returns the part of the base that the epochs allow so far, votes aside.
 func (b *Book) Ceiling() allocator.Rate { return b.ceiling }
 
-// News reports whether Steps or the settlement may have changed since the last call.
-func (b *Book) News() bool {
-	moved := b.moved
-	b.moved = false
-	return moved
+// TakeChanged reports whether Steps or the settlement may have changed since the last call.
+func (b *Book) TakeChanged() bool {
+	changed := b.changed
+	b.changed = false
+	return changed
 }
 
-// Governed reports whether takeover is in force for this budget.
-func (b *Book) Governed() bool { return len(b.own) > 0 }
+// HasTakeover reports whether takeover is in force for this budget.
+func (b *Book) HasTakeover() bool { return len(b.own) > 0 }
 
-// Govern replaces the ceiling by a copy of the steps that the votes allow; none end that.
+// SetOwnSteps replaces the ceiling by a copy of the steps that the votes allow; none end that.
 // Every row renews votes. That is news only a few times within the horizon.
-func (b *Book) Govern(now int64, own []Step, horizon int64) {
+func (b *Book) SetOwnSteps(now int64, own []Step, horizon int64) {
 	if b.own = append(b.own[:0], own...); len(own) == 0 {
 		return
 	}
-	first, told := own[0], b.ownTold
-	if first != told && (first.Rate != told.Rate || first.Until < told.Until || first.Until-told.Until > horizon/4 || told.Until < now+horizon) {
-		b.ownTold, b.moved = first, true
+	first, reported := own[0], b.ownReported
+	if first != reported && (first.Rate != reported.Rate || first.Until < reported.Until || first.Until-reported.Until > horizon/4 || reported.Until < now+horizon) {
+		b.ownReported, b.changed = first, true
 	}
 }
 

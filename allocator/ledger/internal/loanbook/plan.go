@@ -10,22 +10,22 @@ import (
 // Planned is one loan of the row in the making.
 type Planned struct {
 	To         int
-	life       uint64 // of the borrower
+	inc        uint64 // of the borrower
 	want, give allocator.Rate
 }
 
-// Keep forgets the loans that were asked for. New ones will leave this node its target.
-func (b *Book) Keep(target allocator.Rate) { b.want, b.keep = b.want[:0], target }
+// ResetRequests forgets the loans that were asked for. New ones will leave this node its target.
+func (b *Book) ResetRequests(target allocator.Rate) { b.want, b.keep = b.want[:0], target }
 
-// Want asks for a loan in the next rows, rounded down to the grain.
-func (b *Book) Want(to int, amount allocator.Rate) {
-	if amount -= amount % b.grain; amount > 0 {
+// RequestLoan asks for a loan in the next rows, rounded down to the grain.
+func (b *Book) RequestLoan(to int, amount allocator.Rate) {
+	if amount -= amount % b.granularity; amount > 0 {
 		b.want = append(b.want, model.Loan{To: to, Amount: amount})
 	}
 }
 
-// Wanted returns the loans that were asked for. They must not be changed.
-func (b *Book) Wanted() []model.Loan { return b.want }
+// Requested returns the loans that were asked for. They must not be changed.
+func (b *Book) Requested() []model.Loan { return b.want }
 
 // Plan appends to dst[:0] the part of the wanted loans that the next row may list. New loans
 // never take the outstanding total above limit (rule "own-base-only"). Renewals come first,
@@ -34,16 +34,16 @@ func (b *Book) Wanted() []model.Loan { return b.want }
 func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64, dst []Planned) []Planned {
 	dst = dst[:0]
 	//mutant:own-base-only add $0.Borrowed($1)
-	room := limit
+	remaining := limit
 	for _, w := range b.want {
-		if life := borrower(w.To); life != 0 {
-			x := Planned{w.To, life, w.Amount, min(w.Amount, b.renewable(w.To, life, now), room)}
-			room -= x.give
+		if inc := borrower(w.To); inc != 0 {
+			x := Planned{w.To, inc, w.Amount, min(w.Amount, b.renewable(w.To, inc, now), remaining)}
+			remaining -= x.give
 			dst = append(dst, x)
 		}
 	}
 	//mutant:own-base-only add $0.Borrowed($1) at 1
-	free := min(limit-b.Outstanding(now)-b.keep, room)
+	free := min(limit-b.Outstanding(now)-b.keep, remaining)
 	kept := dst[:0]
 	for _, x := range dst {
 		if more := min(x.want-x.give, free); more > 0 {
@@ -70,7 +70,7 @@ func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
 			out += b.LentAt(from, j)
 		}
 		for _, x := range plan {
-			out += max(0, x.give-b.renewable(x.To, x.life, from))
+			out += max(0, x.give-b.renewable(x.To, x.inc, from))
 		}
 		if out > s.Rate {
 			return from
@@ -80,8 +80,8 @@ func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
 	return model.Forever
 }
 
-// Pending is how much a row with this ceiling and plan would differ from the newest one.
-func (b *Book) Pending(ceiling allocator.Rate, plan []Planned) allocator.Rate {
+// PendingChange is how much a row with this ceiling and plan would differ from the newest one.
+func (b *Book) PendingChange(ceiling allocator.Rate, plan []Planned) allocator.Rate {
 	change := model.AddSat(b.releasedNow, distance(ceiling, b.pubCeiling))
 	var renewed, listed allocator.Rate
 	for _, x := range plan {

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Shelf is the books of all budgets. The zero value is empty.
-type Shelf struct {
+// Books is the books of all budgets. The zero value is empty.
+type Books struct {
 	// books[:listed] are the budgets in the order of the current epoch; the rest were
 	// dropped by it and wait for their loans to end.
 	books   []*Book
@@ -19,13 +19,13 @@ type Shelf struct {
 }
 
 // All returns the listed books, then the dropped ones.
-func (s *Shelf) All() []*Book { return s.books }
+func (s *Books) All() []*Book { return s.books }
 
 // Listed returns the books of the current epoch, in its order.
-func (s *Shelf) Listed() []*Book { return s.books[:s.listed] }
+func (s *Books) Listed() []*Book { return s.books[:s.listed] }
 
 // Named returns the book of a budget, or nil.
-func (s *Shelf) Named(name string) *Book {
+func (s *Books) Named(name string) *Book {
 	for _, b := range s.books {
 		if b.name == name {
 			return b
@@ -35,17 +35,17 @@ func (s *Shelf) Named(name string) *Book {
 }
 
 // Grow makes room for n nodes.
-func (s *Shelf) Grow(n int) {
+func (s *Books) Grow(n int) {
 	s.nodes = n
 	for _, b := range s.books {
 		b.grow(n)
 	}
 }
 
-// Enter makes e the current epoch, with this node at roster position self or -1. Books are
+// Adopt makes e the current epoch, with this node at roster position self or -1. Books are
 // matched by name; those of budgets that e lacks stay until it is activated. Ceilings fall
 // to the new bases at once and rise only on activation (rule "raise-last").
-func (s *Shelf) Enter(e *model.Epoch, self int, proved bool) {
+func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 	books := make([]*Book, 0, len(e.Budgets)+len(s.books))
 	for i := range e.Budgets {
 		spec := &e.Budgets[i]
@@ -57,7 +57,7 @@ func (s *Shelf) Enter(e *model.Epoch, self int, proved bool) {
 		if len(b.Demand) != spec.Classes {
 			b.Demand = make([]allocator.Rate, spec.Classes)
 		}
-		if b.index, b.grain, b.base = i, grainOf(spec.Base), 0; self >= 0 {
+		if b.index, b.granularity, b.base = i, granularityOf(spec.Base), 0; self >= 0 {
 			b.base = spec.Base[self]
 		}
 		books = append(books, b)
@@ -83,7 +83,7 @@ func (s *Shelf) Enter(e *model.Epoch, self int, proved bool) {
 
 // Recalled reports whether no budget has more lent than its ceiling, now or when votes end
 // (rules "recall-before-ack" and "both-rosters").
-func (s *Shelf) Recalled(now int64) bool {
+func (s *Books) Recalled(now int64) bool {
 	for _, b := range s.books {
 		//mutant:recall-before-ack set false
 		if b.Outstanding(now) > b.OwnAt(now) {
@@ -98,7 +98,7 @@ func (s *Shelf) Recalled(now int64) bool {
 }
 
 // Activate raises the ceilings to the bases of the current epoch.
-func (s *Shelf) Activate() {
+func (s *Books) Activate() {
 	s.books = s.Listed() // acknowledged, so nothing is lent from the rest
 	s.bind(s.layouts...)
 	for _, b := range s.books {
@@ -107,57 +107,57 @@ func (s *Shelf) Activate() {
 }
 
 // Restore sets the ceiling of a budget to what a former life had, up to the base.
-func (s *Shelf) Restore(name string, ceiling allocator.Rate) {
+func (s *Books) Restore(name string, ceiling allocator.Rate) {
 	if b := s.Named(name); b != nil {
 		b.ceiling = min(ceiling, b.base)
 	}
 }
 
 // Restart empties the books for a new life. Only the demand stays.
-func (s *Shelf) Restart() {
+func (s *Books) Restart() {
 	s.books = s.Listed()
 	s.bind(s.layouts...)
 	for _, b := range s.books {
-		*b = Book{Demand: b.Demand, name: b.name, grain: b.grain, index: b.index, base: b.base}
+		*b = Book{Demand: b.Demand, name: b.name, granularity: b.granularity, index: b.index, base: b.base}
 		b.grow(s.nodes)
 	}
 }
 
 // DropBorrowed stops the use of all loans, for a life that publishes no more.
-func (s *Shelf) DropBorrowed() {
+func (s *Books) DropBorrowed() {
 	for _, b := range s.books {
 		clear(b.in)
 	}
 }
 
 // Freeze takes this node out of the pool, or back in. Row next gives back all that is borrowed.
-func (s *Shelf) Freeze(on bool, next uint64) {
+func (s *Books) Freeze(on bool, next uint64) {
 	if s.frozen = on; on {
 		for k := range s.nodes {
-			s.GiveBack(k, next)
+			s.Release(k, next)
 		}
 	}
 }
 
 // Frozen reports whether this node is out of the pool.
-func (s *Shelf) Frozen() bool { return s.frozen }
+func (s *Books) Frozen() bool { return s.frozen }
 
-// GiveBack releases all loans from lender, from row next on.
-func (s *Shelf) GiveBack(lender int, next uint64) {
+// Release releases all loans from lender, from row next on.
+func (s *Books) Release(lender int, next uint64) {
 	for _, b := range s.books {
-		b.GiveBack(lender, 0, next)
+		b.Release(lender, 0, next)
 	}
 }
 
-// Announce makes every book report News.
-func (s *Shelf) Announce() {
+// MarkChanged makes every book report News.
+func (s *Books) MarkChanged() {
 	for _, b := range s.books {
-		b.moved = true
+		b.changed = true
 	}
 }
 
-// HeldFrom returns how much is borrowed from k over all budgets, expired or not.
-func (s *Shelf) HeldFrom(k int) (total allocator.Rate) {
+// BorrowedFrom returns how much is borrowed from k over all budgets, expired or not.
+func (s *Books) BorrowedFrom(k int) (total allocator.Rate) {
 	for _, b := range s.books {
 		if k >= 0 && k < s.nodes {
 			total = model.AddSat(total, b.in[k].amount)
@@ -167,12 +167,12 @@ func (s *Shelf) HeldFrom(k int) (total allocator.Rate) {
 }
 
 // LendsTo reports whether any book still lists a loan to k.
-func (s *Shelf) LendsTo(k int) bool {
+func (s *Books) LendsTo(k int) bool {
 	return slices.ContainsFunc(s.books, func(b *Book) bool { return len(b.out[k]) > 0 })
 }
 
-// Dealing reports whether a loan or a release is open with a node from first to before end.
-func (s *Shelf) Dealing(first, end int) bool {
+// HasOpenLoans reports whether a loan or a release is open with a node from first to before end.
+func (s *Books) HasOpenLoans(first, end int) bool {
 	for _, b := range s.books {
 		for k := first; k < min(end, s.nodes); k++ {
 			if b.in[k].amount > 0 || b.caps[k].Seq != 0 || len(b.out[k]) > 0 {
@@ -184,7 +184,7 @@ func (s *Shelf) Dealing(first, end int) bool {
 }
 
 // NextEvent returns when the next loan out ends.
-func (s *Shelf) NextEvent(now int64) int64 {
+func (s *Books) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
 	for _, b := range s.books {
 		b.Outstanding(now)

@@ -23,7 +23,7 @@ type Row struct {
 	Acked, Recovering bool
 	Echo              Heard // what the publisher had heard of this node
 	Ballot            ballot.Ballot
-	Layout            *loanbook.Layout // nil in a row of [Table.Whole]
+	Layout            *loanbook.Layout // nil in a row of [Table.FullRow]
 	Lists
 }
 

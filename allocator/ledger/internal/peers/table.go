@@ -23,7 +23,7 @@ type Table struct {
 // peer is what is known of one other node. A row without a life stands for none.
 type peer struct {
 	row   Row    // newest by (inc, seq)
-	whole Row    // newest of the same life that says what it has heard of everybody
+	full  Row    // newest of the same life that says what it has heard of everybody
 	at    int64  // clock reading when row was merged
 	floor uint64 // rows of lower incarnations are refused
 	// refusedUntil is until when rows tell it the floor, after one of its rows was below that.
@@ -67,15 +67,15 @@ func (t *Table) Sent(h Heard) (at int64, ok bool) {
 
 // Lease returns for how long the loans in r may be used. mine says that r has heard this
 // life: a seq means nothing without its incarnation (rule "same-life").
-func (t *Table) Lease(r *Row) (s loanbook.Lease, mine bool) {
+func (t *Table) Lease(r *Row) (s loanbook.Lease, current bool) {
 	//mutant:same-life set true
 	if r.Echo.Inc == t.inc {
-		s.Heard, mine = r.Echo.Seq, true
+		s.Heard, current = r.Echo.Seq, true
 		if at, ok := t.log.at(s.Heard); ok {
 			s.Valid, s.End = true, t.cfg.TermEnd(at, r.Ballot.LoanTerm(r.Term))
 		}
 	}
-	return s, mine
+	return s, current
 }
 
 // Refuse reports whether life inc of k is known to be over, and if so notes that it was heard.
@@ -101,14 +101,14 @@ func (t *Table) Stale(k int, h Heard) bool {
 }
 
 // Put makes a copy of r the newest row of k. whole says that it has heard of everybody.
-func (t *Table) Put(now int64, k int, r *Row, whole bool) {
+func (t *Table) Put(now int64, k int, r *Row, full bool) {
 	p := &t.peers[k]
 	p.row, p.at = *r, now
-	if whole {
-		p.whole = *r
-		p.whole.Layout = nil // it may be forgotten before this row is
-	} else if p.whole.Inc != r.Inc {
-		p.whole = Row{}
+	if full {
+		p.full = *r
+		p.full.Layout = nil // it may be forgotten before this row is
+	} else if p.full.Inc != r.Inc {
+		p.full = Row{}
 	}
 }
 
@@ -120,16 +120,16 @@ func (t *Table) Row(k int) *Row {
 	return &t.peers[k].row
 }
 
-// Whole is like Row, for the newest row that says what k has heard of everybody.
-func (t *Table) Whole(k int) *Row {
-	if k >= len(t.peers) || t.peers[k].whole.Inc == 0 {
+// FullRow is like Row, for the newest row that says what k has heard of everybody.
+func (t *Table) FullRow(k int) *Row {
+	if k >= len(t.peers) || t.peers[k].full.Inc == 0 {
 		return nil
 	}
-	return &t.peers[k].whole
+	return &t.peers[k].full
 }
 
-// At returns when the newest row of k was merged, 0 if none was.
-func (t *Table) At(k int) int64 { return t.peers[k].at }
+// MergedAt returns when the newest row of k was merged, 0 if none was.
+func (t *Table) MergedAt(k int) int64 { return t.peers[k].at }
 
 // Floor returns the highest life of k that this node has taken note of.
 func (t *Table) Floor(k int) uint64 { return t.peers[k].floor }
@@ -170,8 +170,8 @@ func (t *Table) LongestTerm() time.Duration {
 	return term
 }
 
-// Reads reports whether the newest row of some node has layout y.
-func (t *Table) Reads(y *loanbook.Layout) bool {
+// UsesLayout reports whether the newest row of some node has layout y.
+func (t *Table) UsesLayout(y *loanbook.Layout) bool {
 	return slices.ContainsFunc(t.peers, func(p peer) bool { return p.row.Layout == y })
 }
 

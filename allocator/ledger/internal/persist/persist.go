@@ -20,8 +20,8 @@ import (
 
 // State is how the memory of one node stands to its disk.
 type State struct {
-	life  *restart.Life
-	books *loanbook.Shelf
+	incarnation *restart.Incarnation
+	books       *loanbook.Books
 
 	version uint64
 	held    bool      // nothing can be saved at present
@@ -30,7 +30,9 @@ type State struct {
 }
 
 // New returns the state of a life of which nothing is saved yet.
-func New(l *restart.Life, s *loanbook.Shelf) *State { return &State{life: l, books: s, version: 1} }
+func New(l *restart.Incarnation, s *loanbook.Books) *State {
+	return &State{incarnation: l, books: s, version: 1}
+}
 
 // Resume adds the borrowers of the former life.
 func (s *State) Resume(lent model.Set) {
@@ -49,7 +51,7 @@ func (s *State) Version() uint64 { return s.version }
 // longer list is safe.
 func (s *State) Changed() {
 	s.version++
-	if s.life.Quarantined() {
+	if s.incarnation.Quarantined() {
 		return // the former life's names still count
 	}
 	for k, in := range s.lent {
@@ -60,11 +62,11 @@ func (s *State) Changed() {
 // Saved says that the memory, as it is now, is on disk.
 func (s *State) Saved() { s.saved = slices.Clone(s.lent) }
 
-// Hold says whether saves fail at present.
-func (s *State) Hold(on bool) { s.held = on }
+// SetSavesFailing says whether saves fail at present.
+func (s *State) SetSavesFailing(on bool) { s.held = on }
 
-// Held reports what Hold was told.
-func (s *State) Held() bool { return s.held }
+// SavesFailing reports what Hold was told.
+func (s *State) SavesFailing() bool { return s.held }
 
 // Borrowers returns the nodes that may be using loans. The set must not be changed.
 func (s *State) Borrowers() model.Set { return s.lent }
@@ -72,5 +74,5 @@ func (s *State) Borrowers() model.Set { return s.lent }
 // AddBorrower adds k to them.
 func (s *State) AddBorrower(k int) { s.lent.Add(k) }
 
-// Names reports whether the borrowers on disk include k.
-func (s *State) Names(k int) bool { return s.saved.Has(k) }
+// HasSavedBorrower reports whether the borrowers on disk include k.
+func (s *State) HasSavedBorrower(k int) bool { return s.saved.Has(k) }

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Life is the standing of this node's present life.
-type Life struct {
+// Incarnation is the standing of this node's present life.
+type Incarnation struct {
 	cfg     model.Config
 	durable bool // the memory is saved before rows leave
 	peers   *peers.Table
@@ -24,22 +24,22 @@ type Life struct {
 	// Forget.
 	superseded bool
 	proved     bool
-	recovering bool    // without memory of the former life, until proved
-	former     *Memory // nil without it
-	// memoryOld: the memory that this process started from was found to be an
+	recovering bool       // without memory of the former life, until proved
+	former     *Persisted // nil without it
+	// stateOutdated: the memory that this process started from was found to be an
 	// old copy, and the node is not proved since.
-	memoryOld bool
+	stateOutdated bool
 
-	quarantine bool
-	startedAt  int64
-	quarTerm   time.Duration // longest term that a loan of the former life may have
-	// shortcut: a peer confirmed that the memory is no old copy, so that it names all to
+	quarantine     bool
+	startedAt      int64
+	quarantineTerm time.Duration // longest term that a loan of the former life may have
+	// shortQuarantine: a peer confirmed that the memory is no old copy, so that it names all to
 	// whom the former life may have lent.
-	shortcut bool
+	shortQuarantine bool
 }
 
-// Memory is what a Life reads of the former one. ledger.Stored explains the fields.
-type Memory struct {
+// Persisted is what a Life reads of the former one. ledger.Stored explains the fields.
+type Persisted struct {
 	Incarnation             uint64
 	Term                    time.Duration
 	Epoch                   model.EpochID
@@ -48,13 +48,13 @@ type Memory struct {
 }
 
 // New returns a life that must go on with Bootstrap, Resume or Forget.
-func New(cfg model.Config, durable bool, t *peers.Table, c *epochchain.Chain) *Life {
-	return &Life{cfg: cfg, durable: durable, peers: t, chain: c, highest: t.Own().Inc}
+func New(cfg model.Config, durable bool, t *peers.Table, c *epochchain.Chain) *Incarnation {
+	return &Incarnation{cfg: cfg, durable: durable, peers: t, chain: c, highest: t.Own().Inc}
 }
 
 // Bootstrap starts the first life of a node in a new cluster: the operator has stated
 // that no memory is missing and nothing is lent.
-func (l *Life) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
+func (l *Incarnation) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
 
 // Resume starts a life with the former one's memory, which must not change afterwards. The
 // chain has resumed already. It reports whether the stored ceilings will count, once the
@@ -64,12 +64,12 @@ func (l *Life) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
 // (rule "no-carry-over"). The witnesses may have acknowledged a lower sibling epoch that
 // forces the former life out, and their old rows could still activate it. That cannot
 // happen if the parent has one or two members, since neither can be forced out.
-func (l *Life) Resume(now int64, m *Memory) (carried bool) {
+func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 	l.former, l.recovering = m, m.Recovering
 	//mutant:quarantine/own-term drop
-	l.quarTerm = m.Term
+	l.quarantineTerm = m.Term
 	l.BeginQuarantine(now)
-	if w := l.chain.Closure(); w.Count() == 0 || w.Count() == 1 && w.Has(l.cfg.Self) {
+	if w := l.chain.WaitClosure(); w.Count() == 0 || w.Count() == 1 && w.Has(l.cfg.Self) {
 		l.Confirm(m.Incarnation) // there is nobody to ask
 	}
 	parent := l.chain.Epoch().Former
@@ -77,50 +77,50 @@ func (l *Life) Resume(now int64, m *Memory) (carried bool) {
 	return l.chain.IsActive() || parent.Has(l.cfg.Self) && parent.Count() <= 2
 }
 
-// Forget starts the table's life without memory of the former one.
-func (l *Life) Forget(now int64) {
-	l.highest, l.former, l.shortcut = l.peers.Own().Inc, nil, false
+// StartWithoutState starts the table's life without memory of the former one.
+func (l *Incarnation) StartWithoutState(now int64) {
+	l.highest, l.former, l.shortQuarantine = l.peers.Own().Inc, nil, false
 	l.superseded, l.proved, l.recovering = false, false, true
 	l.BeginQuarantine(now)
 }
 
 // Usable reports whether the base may be used or lent (rules "proof" and "quarantine").
-func (l *Life) Usable() bool { return l.proved && !l.quarantine && !l.superseded }
+func (l *Incarnation) Usable() bool { return l.proved && !l.quarantine && !l.superseded }
 
 // Proved reports whether enough witnesses know this life.
-func (l *Life) Proved() bool { return l.proved }
+func (l *Incarnation) Proved() bool { return l.proved }
 
 // Recovering reports whether the memory was lost and the node is not proved since.
-func (l *Life) Recovering() bool { return l.recovering }
+func (l *Incarnation) Recovering() bool { return l.recovering }
 
 // Superseded reports whether another life has taken this one's place.
-func (l *Life) Superseded() bool { return l.superseded }
+func (l *Incarnation) Superseded() bool { return l.superseded }
 
-// MemoryOld reports whether the memory was an old copy and the node is not proved since.
-func (l *Life) MemoryOld() bool { return l.memoryOld }
+// StateOutdated reports whether the memory was an old copy and the node is not proved since.
+func (l *Incarnation) StateOutdated() bool { return l.stateOutdated }
 
 // Highest returns the highest known incarnation of this node's name.
-func (l *Life) Highest() uint64 { return l.highest }
+func (l *Incarnation) Highest() uint64 { return l.highest }
 
 // StartedAt returns when this life began.
-func (l *Life) StartedAt() int64 { return l.startedAt }
+func (l *Incarnation) StartedAt() int64 { return l.startedAt }
 
 // Supersede ends this life, and reports so, if h names a row of this node that cannot be
 // from its past (rule "unique-life"). Such a row came from a later life, from this one
 // before a snapshot was restored, or from a life that the state file does not know. The
 // file is then an old copy, such as a restored backup.
-func (l *Life) Supersede(h peers.Heard) bool {
+func (l *Incarnation) Supersede(h peers.Heard) bool {
 	own := l.peers.Own()
 	outdated := l.former != nil && h.Inc > l.former.Incarnation && h.Inc < own.Inc
 	if !outdated && !own.Before(h) {
 		return false
 	}
-	l.superseded, l.memoryOld, l.highest = true, l.memoryOld || outdated, max(l.highest, h.Inc)
+	l.superseded, l.stateOutdated, l.highest = true, l.stateOutdated || outdated, max(l.highest, h.Inc)
 	return true
 }
 
 // NextEvent returns when the quarantine or a pair's wait for a witness ends.
-func (l *Life) NextEvent(now int64) int64 {
+func (l *Incarnation) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
 	if l.quarantine {
 		next = model.Ahead(now, l.QuarantineEnd())

@@ -10,10 +10,12 @@ package restart
 // pairTerms is that wait, in terms.
 const pairTerms = 4
 
-func (l *Life) pairWaitEnd() int64 { return l.startedAt + pairTerms*l.cfg.LeaseWait(l.quarTerm) }
+func (l *Incarnation) pairWaitEnd() int64 {
+	return l.startedAt + pairTerms*l.cfg.LeaseWait(l.quarantineTerm)
+}
 
 // aloneInPair is rule "pair-alone".
-func (l *Life) aloneInPair(now int64) bool {
+func (l *Incarnation) aloneInPair(now int64) bool {
 	c := l.chain
 	//mutant:pair-alone set true at 1
 	return len(c.Epoch().Roster) == 2 && c.Position() >= 0 && !l.recovering && c.IsActive() && now >= l.pairWaitEnd()

@@ -10,34 +10,36 @@ import (
 // TryProve proves an unproved node once enough witnesses under the current epoch know this
 // life (rule "proof"). Any later epoch needs a witness's acknowledgement, which then reports
 // this life. It returns the witnesses, from whom the node must learn which lives have ended.
-func (l *Life) TryProve(now int64) (witnesses model.Set, proved bool) {
-	witnesses = l.withoutReplaced(l.witnessesHere())
+func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
+	witnesses = l.withoutReplaced(l.currentWitnesses())
 	if alone := l.aloneInPair(now) && l.chain.FormerRosterKnows(witnesses, l.recovering); !alone && !l.enoughWitnesses(witnesses) {
 		return nil, false
 	}
-	l.proved, l.recovering, l.memoryOld = true, false, false
+	l.proved, l.recovering, l.stateOutdated = true, false, false
 	return witnesses, true
 }
 
-// witnessesHere are the members of the current epoch and of its parent that vouch.
-func (l *Life) witnessesHere() (w model.Set) {
+// currentWitnesses are the members of the current epoch and of its parent that vouch.
+func (l *Incarnation) currentWitnesses() (w model.Set) {
 	e := l.chain.Epoch()
 	for k := range l.peers.Len() {
 		//mutant:witness-quorum/outsider set true at 2
-		if k != l.cfg.Self && (e.Members.Has(k) || e.Former.Has(k)) && l.witnesses(k) {
+		if k != l.cfg.Self && (e.Members.Has(k) || e.Former.Has(k)) && l.isWitness(k) {
 			w.Add(k)
 		}
 	}
 	return w
 }
 
-// witnesses reports whether k vouches for this life. Its newest row may be a copy for one
+// isWitness reports whether k vouches for this life. Its newest row may be a copy for one
 // peer, which omits the other lives, so its newest whole row must vouch too.
-func (l *Life) witnesses(k int) bool { return l.vouches(l.peers.Row(k)) && l.vouches(l.peers.Whole(k)) }
+func (l *Incarnation) isWitness(k int) bool {
+	return l.confirms(l.peers.Row(k)) && l.confirms(l.peers.FullRow(k))
+}
 
-func (l *Life) vouches(r *peers.Row) bool {
+func (l *Incarnation) confirms(r *peers.Row) bool {
 	//mutant:witness-remembers set true at 2
-	return l.chain.KnowsThisLife(r) && !r.Recovering
+	return l.chain.KnowsThisIncarnation(r) && !r.Recovering
 }
 
 // withoutReplaced is rule "replaced-witness": a witness does not count once another
@@ -46,11 +48,11 @@ func (l *Life) vouches(r *peers.Row) bool {
 // A witness may vouch, lose its memory and be proved by a majority that has not
 // heard of this life yet. Fewer nodes then know this life than have vouched for it.
 // But one of that majority is among the later witnesses, and tells of the restart.
-func (l *Life) withoutReplaced(witnesses model.Set) model.Set {
+func (l *Incarnation) withoutReplaced(witnesses model.Set) model.Set {
 	kept := slices.Clone(witnesses)
 	for k := range witnesses {
 		for x := range witnesses {
-			if witnesses[k] && witnesses[x] && l.peers.Whole(k).HeardOf(x).Inc > l.peers.Whole(x).Inc {
+			if witnesses[k] && witnesses[x] && l.peers.FullRow(k).HeardOf(x).Inc > l.peers.FullRow(x).Inc {
 				//mutant:replaced-witness drop
 				kept[x] = false
 			}
@@ -63,14 +65,14 @@ func (l *Life) withoutReplaced(witnesses model.Set) model.Set {
 // who must acknowledge any child, and of the parent's, who must acknowledge any sibling.
 // The first is enough once the epoch is active somewhere: all concerned are then past its
 // lower siblings, and carry its roster into the wait sets of higher ones.
-func (l *Life) enoughWitnesses(witnesses model.Set) bool {
+func (l *Incarnation) enoughWitnesses(witnesses model.Set) bool {
 	e := l.chain.Epoch()
 	//mutant:former-roster set false at 2
 	if !l.quorumOf(e.Members, witnesses) || !l.chain.FormerRosterKnows(witnesses, l.recovering) {
 		return false
 	}
 	for k, in := range witnesses {
-		if in && l.chain.ShowsActive(l.peers.Whole(k)) {
+		if in && l.chain.ShowsActive(l.peers.FullRow(k)) {
 			return true
 		}
 	}
@@ -91,7 +93,7 @@ func (l *Life) enoughWitnesses(witnesses model.Set) bool {
 // A node with memory needs no witness if it is the only member, or one of two under an
 // inactive epoch: no change could have been made without it. A node without memory is
 // never proved alone, because it may have forgotten a larger roster.
-func (l *Life) quorumOf(roster, witnesses model.Set) bool {
+func (l *Incarnation) quorumOf(roster, witnesses model.Set) bool {
 	total := roster.Count()
 	others := total
 	if roster.Has(l.cfg.Self) {
@@ -114,7 +116,7 @@ func (l *Life) quorumOf(roster, witnesses model.Set) bool {
 	return have >= min(l.quorum(total, others), others)
 }
 
-func (l *Life) quorum(roster, others int) int {
+func (l *Incarnation) quorum(roster, others int) int {
 	if l.recovering {
 		//mutant:witness-remembers/none-needed set 0
 		return roster/2 + 1

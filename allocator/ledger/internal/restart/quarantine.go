@@ -7,66 +7,66 @@ import (
 )
 
 // BeginQuarantine starts the wait for a former life's loans (rule "quarantine").
-func (l *Life) BeginQuarantine(now int64) {
+func (l *Incarnation) BeginQuarantine(now int64) {
 	//mutant:quarantine set false
 	l.quarantine = true
 	l.startedAt = now
-	l.quarTerm = max(l.quarTerm, l.cfg.Term)
+	l.quarantineTerm = max(l.quarantineTerm, l.cfg.Term)
 }
 
 // Quarantined reports whether that wait still lasts.
-func (l *Life) Quarantined() bool { return l.quarantine }
+func (l *Incarnation) Quarantined() bool { return l.quarantine }
 
 // FormerTerm returns the longest term that a former life may have had: 0 if this is the
 // first life for certain.
-func (l *Life) FormerTerm() time.Duration { return l.quarTerm }
+func (l *Incarnation) FormerTerm() time.Duration { return l.quarantineTerm }
 
 // QuarantineEnd returns when the former life's loans have expired.
-func (l *Life) QuarantineEnd() int64 { return l.startedAt + l.cfg.LeaseWait(l.quarTerm) }
+func (l *Incarnation) QuarantineEnd() int64 { return l.startedAt + l.cfg.LeaseWait(l.quarantineTerm) }
 
 // LengthenQuarantine allows for a former life that lent for a longer term: no
 // borrower uses a loan for longer than its own term, which its rows carry.
-func (l *Life) LengthenQuarantine(term time.Duration) {
+func (l *Incarnation) LengthenQuarantine(term time.Duration) {
 	if l.quarantine {
 		//mutant:quarantine/own-term drop
-		l.quarTerm = max(l.quarTerm, term)
+		l.quarantineTerm = max(l.quarantineTerm, term)
 	}
 }
 
 // Confirm allows the short quarantine once a peer reports a life of this node that the
 // state file knows. That is evidence that the file's list of borrowers is complete.
-func (l *Life) Confirm(inc uint64) {
+func (l *Incarnation) Confirm(inc uint64) {
 	if l.Unconfirmed() && inc != 0 && inc <= l.former.Incarnation {
-		l.shortcut = true
+		l.shortQuarantine = true
 	}
 }
 
 // Unconfirmed reports whether Confirm could still allow the short quarantine.
-func (l *Life) Unconfirmed() bool {
+func (l *Incarnation) Unconfirmed() bool {
 	m := l.former
-	return l.quarantine && !l.shortcut && m != nil && l.durable && !m.LentUnknown && l.chain.Epoch().ID == m.Epoch
+	return l.quarantine && !l.shortQuarantine && m != nil && l.durable && !m.LentUnknown && l.chain.Epoch().ID == m.Epoch
 }
 
 // Unconfirm rules the short quarantine out, for a new epoch. If the state file is an old
 // copy, the former life may have known that epoch and lent to members that the file does
 // not name.
-func (l *Life) Unconfirm() { l.shortcut = false }
+func (l *Incarnation) Unconfirm() { l.shortQuarantine = false }
 
 // LentUnknown reports whether nodes that the memory does not name may be using loans.
-func (l *Life) LentUnknown() bool { return l.quarantine && !l.shortcut }
+func (l *Incarnation) LentUnknown() bool { return l.quarantine && !l.shortQuarantine }
 
 // TryEndQuarantine ends it when the former life's loans have expired, or when every
 // borrower named on disk has dropped them (rule "short-quarantine"). It reports whether it
 // has just done so.
-func (l *Life) TryEndQuarantine(now int64) bool {
-	if !l.quarantine || now < l.QuarantineEnd() && (!l.shortcut || !l.formerLoansDropped()) {
+func (l *Incarnation) TryEndQuarantine(now int64) bool {
+	if !l.quarantine || now < l.QuarantineEnd() && (!l.shortQuarantine || !l.formerLoansDropped()) {
 		return false
 	}
-	l.quarantine, l.shortcut = false, false
+	l.quarantine, l.shortQuarantine = false, false
 	return true
 }
 
-func (l *Life) formerLoansDropped() bool {
+func (l *Incarnation) formerLoansDropped() bool {
 	for k, in := range l.former.LentTo {
 		if in && l.mayUseFormerLoan(k) {
 			return false
@@ -76,7 +76,7 @@ func (l *Life) formerLoansDropped() bool {
 }
 
 // mayUseFormerLoan reports whether k has yet to show that it merged a row of this life.
-func (l *Life) mayUseFormerLoan(k int) bool {
+func (l *Incarnation) mayUseFormerLoan(k int) bool {
 	var h peers.Heard
 	if r := l.peers.Row(k); r != nil && r.Inc >= l.peers.Floor(k) {
 		h = r.Echo

@@ -10,19 +10,19 @@ import (
 
 // voteOn returns the vote on k of a row made at now.
 func (v *Voter) voteOn(now int64, k int) ballot.Vote {
-	c, vote := &v.nodes[k], v.opinionOf(now, k)
-	if v.disk.Held() && (c.unsaved || c.gone != (vote != ballot.Alive)) {
+	c, vote := &v.nodes[k], v.desiredVote(now, k)
+	if v.disk.SavesFailing() && (c.unsaved || c.gone != (vote != ballot.Alive)) {
 		return ballot.NoVote
 	}
 	return vote
 }
 
-// opinionOf is rule "vote-gap": Alive and Gone each wait until the other has expired
+// desiredVote is rule "vote-gap": Alive and Gone each wait until the other has expired
 // everywhere. That rests on clocks, so a distrusted peer gets neither.
-func (v *Voter) opinionOf(now int64, k int) ballot.Vote {
+func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 	c, member := &v.nodes[k], v.chain.Epoch().Members.Has(k)
 	switch {
-	case !v.votesOn(k) || v.forgotten || v.peers.Distrusted(k):
+	case !v.votesOn(k) || v.votesUnknown || v.peers.Distrusted(k):
 	case c.left && member:
 		return ballot.Left
 	case v.present(now, k):
@@ -50,13 +50,13 @@ func (v *Voter) present(now int64, k int) bool {
 	if r == nil || c.gone && r.Ballot.Has(ballot.Leaving) {
 		return false
 	}
-	return now-v.peers.At(k) < v.cfg.LeaseWait(v.cfg.Term) && now-c.echo < 2*int64(v.cfg.Term)
+	return now-v.peers.MergedAt(k) < v.cfg.LeaseWait(v.cfg.Term) && now-c.echo < 2*int64(v.cfg.Term)
 }
 
-// Remember puts the votes of a row made at now into the memory, and reports whether a save
+// RecordVotes puts the votes of a row made at now into the memory, and reports whether a save
 // is needed or useful.
-func (v *Voter) Remember(now int64) (save bool) {
-	return v.Voting() && !v.disk.Held() && (v.record(now) || v.unsaved || v.tenure.Unsaved())
+func (v *Voter) RecordVotes(now int64) (save bool) {
+	return v.Voting() && !v.disk.SavesFailing() && (v.record(now) || v.unsaved || v.tenure.Unsaved())
 }
 
 // record puts the votes of a row made at now into the memory, and reports whether that row
@@ -78,7 +78,7 @@ func (v *Voter) record(now int64) (save bool) {
 // from the next Control on.
 func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 	e, wait := v.chain.Epoch(), v.cfg.LeaseWait(v.cfg.Term)
-	if !v.disk.Held() && v.record(now) {
+	if !v.disk.SavesFailing() && v.record(now) {
 		v.disk.Changed()
 		v.Saved() // no row is sent before this version is on disk
 	}
@@ -86,14 +86,14 @@ func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 		c := &v.nodes[k]
 		switch c.cast = v.voteOn(now, k); c.cast {
 		case ballot.Alive:
-			c.goneFrom = max(c.goneFrom, v.peers.At(k)+wait)
+			c.goneFrom = max(c.goneFrom, v.peers.MergedAt(k)+wait)
 		case ballot.Gone, ballot.Left:
 			c.aliveFrom = max(c.aliveFrom, now+wait)
-			v.tenure.Against(v.cfg.Self, k, c.cast, now+int64(v.cfg.Term-v.cfg.Guard))
+			v.tenure.RecordAgainst(v.cfg.Self, k, c.cast, now+int64(v.cfg.Term-v.cfg.Guard))
 		case ballot.NoVote:
 		}
 	}
-	v.votesEnd, v.answer = max(v.votesEnd, now+wait), false
+	v.votesEnd, v.rowDue = max(v.votesEnd, now+wait), false
 	if v.flags = v.flagsAt(now); v.flags&ballot.Busy != 0 {
 		v.busyUntil = now + int64(v.cfg.Term)
 	}
@@ -113,9 +113,9 @@ func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 func (v *Voter) flagsAt(now int64) (flags byte) {
 	t := v.tenure
 	demands := func(b *loanbook.Book) bool {
-		return b.Governed() && slices.ContainsFunc(b.Demand, func(d allocator.Rate) bool { return d > 0 })
+		return b.HasTakeover() && slices.ContainsFunc(b.Demand, func(d allocator.Rate) bool { return d > 0 })
 	}
-	if v.chain.Position() >= 0 && (t.Until() < now+t.Horizon() || now < v.oftenUntil || slices.ContainsFunc(v.books.All(), demands)) {
+	if v.chain.Position() >= 0 && (t.Until() < now+t.Horizon() || now < v.renewOftenUntil || slices.ContainsFunc(v.books.All(), demands)) {
 		flags |= ballot.Busy
 	}
 	if t.Leaving() {
@@ -128,14 +128,14 @@ func (v *Voter) flagsAt(now int64) (flags byte) {
 }
 
 // RenewOften makes this node's rows say for a term that it is busy.
-func (v *Voter) RenewOften(now int64) { v.oftenUntil = now + int64(v.cfg.Term) }
+func (v *Voter) RenewOften(now int64) { v.renewOftenUntil = now + int64(v.cfg.Term) }
 
 // Busy reports whether some node wanted every row at the last tally.
 func (v *Voter) Busy() bool { return v.begun() && v.tenure.TalliedAt() < v.busyUntil }
 
 // Due reports whether peers are waiting for the votes of the next row.
 func (v *Voter) Due(now int64) bool {
-	if !v.Voting() || v.life.Superseded() {
+	if !v.Voting() || v.incarnation.Superseded() {
 		return false
 	}
 	for k := range v.nodes {
@@ -144,9 +144,9 @@ func (v *Voter) Due(now int64) bool {
 			return true
 		}
 	}
-	news := v.flagsAt(now) &^ v.flags
+	newFlags := v.flagsAt(now) &^ v.flags
 	if now < v.busyUntil {
-		news &^= ballot.Busy
+		newFlags &^= ballot.Busy
 	}
-	return v.answer || news != 0
+	return v.rowDue || newFlags != 0
 }

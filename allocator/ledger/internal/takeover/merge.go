@@ -13,7 +13,7 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 		return
 	}
 	if r.Ballot.Has(ballot.Busy) {
-		v.answer = v.answer || now >= v.busyUntil
+		v.rowDue = v.rowDue || now >= v.busyUntil
 		v.busyUntil = now + int64(v.cfg.Term)
 	}
 	v.mergeHandover(voter, r)
@@ -30,7 +30,7 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	e := r.Layout.Epoch()
 	alive := r.Ballot.On(e, v.cfg.Self) == ballot.Alive
 	if alive {
-		v.tenure.Support(voter, end)
+		v.tenure.RecordAlive(voter, end)
 	}
 	// Majorities against others then imply tenure (rule "portions").
 	//mutant:portions/no-tenure set true
@@ -39,7 +39,7 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 			if vote == ballot.Left && r.Epoch != v.chain.Epoch().ID {
 				vote = ballot.Gone
 			}
-			v.tenure.Against(voter, k, vote, end)
+			v.tenure.RecordAgainst(voter, k, vote, end)
 		})
 	}
 }
@@ -48,8 +48,8 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 // counts only if r has heard this life: a former life of this node may already have voted
 // for the publisher's next one (rule "handover-ends").
 func (v *Voter) mergeHandover(k int, r *peers.Row) {
-	if r.Ballot.Has(ballot.Leaving) && v.books.HeldFrom(k) > 0 && !v.tenure.Leaving() {
-		v.answer = true // it waits for its recall to be acknowledged
+	if r.Ballot.Has(ballot.Leaving) && v.books.BorrowedFrom(k) > 0 && !v.tenure.Leaving() {
+		v.rowDue = true // it waits for its recall to be acknowledged
 	}
 	//mutant:handover-ends/old-row set true at 3
 	if r.Ballot.Has(ballot.HandedOver) && r.Epoch == v.chain.Epoch().ID && r.Echo.Inc == v.peers.Own().Inc {
@@ -57,8 +57,8 @@ func (v *Voter) mergeHandover(k int, r *peers.Row) {
 	}
 }
 
-// NewLife says that k has a new life, which has not handed over.
-func (v *Voter) NewLife(k int) {
+// NewIncarnation says that k has a new life, which has not handed over.
+func (v *Voter) NewIncarnation(k int) {
 	if v.begun() {
 		v.nodes[k].left = false
 	}

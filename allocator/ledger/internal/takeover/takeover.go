@@ -18,13 +18,13 @@ import (
 
 // Voter is one node's part in the votes.
 type Voter struct {
-	cfg    model.Config
-	peers  *peers.Table
-	chain  *epochchain.Chain
-	life   *restart.Life
-	books  *loanbook.Shelf
-	disk   *persist.State
-	tenure *entitlement.Tenure
+	cfg         model.Config
+	peers       *peers.Table
+	chain       *epochchain.Chain
+	incarnation *restart.Incarnation
+	books       *loanbook.Books
+	disk        *persist.State
+	tenure      *entitlement.Tenure
 
 	votes
 }
@@ -36,15 +36,15 @@ type votes struct {
 
 	// The votes of former lives have expired at formerEnd. Until then formerTerm is their
 	// term, and a node that has forgotten them is silent.
-	formerEnd  int64
-	formerTerm time.Duration
-	forgotten  bool
-	votesEnd   int64 // when all votes cast so far have expired
-	unsaved    bool  // a save is useful, but no row depends on it
-	flags      byte  // of the newest own row
-	busyUntil  int64 // until then some node wants every row, see ballot.Busy
-	oftenUntil int64 // see RenewOften
-	answer     bool  // a peer is waiting for the next row
+	formerEnd       int64
+	formerTerm      time.Duration
+	votesUnknown    bool
+	votesEnd        int64 // when all votes cast so far have expired
+	unsaved         bool  // a save is useful, but no row depends on it
+	flags           byte  // of the newest own row
+	busyUntil       int64 // until then some node wants every row, see ballot.Busy
+	renewOftenUntil int64 // see RenewOften
+	rowDue          bool  // a peer is waiting for the next row
 }
 
 // candidate is this node's vote on one other node.
@@ -58,34 +58,34 @@ type candidate struct {
 	left      bool // its newest life has handed over under the current epoch (stored)
 }
 
-// Memory is what a Voter keeps over a restart (rule "votes-remembered").
+// Persisted is what a Voter keeps over a restart (rule "votes-remembered").
 // ledger.StoredVotes explains the fields.
-type Memory struct {
+type Persisted struct {
 	Term                          time.Duration
 	Gone, Left                    model.Set
 	Forgotten, InForce, Returning bool
 }
 
 // New returns a Voter that must go on with Start.
-func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Life, s *loanbook.Shelf, d *persist.State, t *entitlement.Tenure) *Voter {
-	return &Voter{cfg: cfg, peers: p, chain: c, life: l, books: s, disk: d, tenure: t}
+func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Incarnation, s *loanbook.Books, d *persist.State, t *entitlement.Tenure) *Voter {
+	return &Voter{cfg: cfg, peers: p, chain: c, incarnation: l, books: s, disk: d, tenure: t}
 }
 
 func (v *Voter) begun() bool { return v.nodes != nil }
 
 // begin starts to vote. The term of former lives' votes was at most the given one or the
 // quarantine's.
-func (v *Voter) begin(now int64, term time.Duration, forgotten, returning bool) {
-	term = max(term, v.life.FormerTerm(), v.cfg.Term)
-	end := v.life.StartedAt() + v.cfg.LeaseWait(term)
-	v.votes = votes{nodes: []candidate{}, formerTerm: term, formerEnd: end, forgotten: forgotten, votesEnd: end, busyUntil: model.Never}
+func (v *Voter) begin(now int64, term time.Duration, votesUnknown, returning bool) {
+	term = max(term, v.incarnation.FormerTerm(), v.cfg.Term)
+	end := v.incarnation.StartedAt() + v.cfg.LeaseWait(term)
+	v.votes = votes{nodes: []candidate{}, formerTerm: term, formerEnd: end, votesUnknown: votesUnknown, votesEnd: end, busyUntil: model.Never}
 	v.tenure.Begin(now, returning)
 	v.Grow()
 }
 
-// beginAnew starts to vote without knowing the votes of former lives.
-func (v *Voter) beginAnew(now int64) {
-	restarted := v.life.FormerTerm() > 0 // otherwise this is the first life for certain
+// beginWithoutState starts to vote without knowing the votes of former lives.
+func (v *Voter) beginWithoutState(now int64) {
+	restarted := v.incarnation.FormerTerm() > 0 // otherwise this is the first life for certain
 	returning := restarted && (v.chain.Active() == model.EpochID{} || v.chain.IsActive())
 	//mutant:votes-remembered/no-memory set false at 3
 	v.begin(now, v.formerTerm, restarted, returning)
@@ -103,16 +103,16 @@ func (v *Voter) Grow() {
 }
 
 // Start begins a life with the former one's votes, or with nil for none.
-func (v *Voter) Start(now int64, m *Memory) {
+func (v *Voter) Start(now int64, m *Persisted) {
 	if m != nil {
 		v.resume(now, m)
 	} else if v.begun() || v.chain.Epoch().Takeover {
-		v.beginAnew(now)
+		v.beginWithoutState(now)
 	}
 	v.tenure.Tally(now)
 }
 
-func (v *Voter) resume(now int64, m *Memory) {
+func (v *Voter) resume(now int64, m *Persisted) {
 	//mutant:votes-remembered/twice set false at 3
 	//mutant:handover-ends set false at 4
 	v.begin(now, m.Term, m.Forgotten, m.Returning)
@@ -130,12 +130,12 @@ func (v *Voter) resume(now int64, m *Memory) {
 	}
 }
 
-// Memory returns what must be remembered, nil without takeover.
-func (v *Voter) Memory() *Memory {
+// Persisted returns what must be remembered, nil without takeover.
+func (v *Voter) Persisted() *Persisted {
 	if !v.begun() {
 		return nil
 	}
-	m := &Memory{Term: v.formerTerm, Forgotten: v.forgotten, InForce: v.tenure.InForce(), Returning: v.tenure.Returning()}
+	m := &Persisted{Term: v.formerTerm, Forgotten: v.votesUnknown, InForce: v.tenure.InForce(), Returning: v.tenure.Returning()}
 	for _, c := range v.nodes {
 		m.Gone, m.Left = append(m.Gone, c.gone), append(m.Left, c.left)
 	}
@@ -163,7 +163,7 @@ func (v *Voter) Adopt(now int64, before *model.Epoch) {
 		if !e.Takeover {
 			return
 		}
-		v.beginAnew(now)
+		v.beginWithoutState(now)
 	}
 	for _, k := range e.Roster {
 		if c := &v.nodes[k]; !wasVoting || !before.Members.Has(k) {
@@ -181,14 +181,14 @@ func (v *Voter) Control(now int64) {
 	if !v.begun() {
 		return
 	}
-	if now >= v.formerEnd && (v.forgotten || v.formerTerm != v.cfg.Term) {
-		v.forgotten, v.formerTerm, v.unsaved = false, v.cfg.Term, true
+	if now >= v.formerEnd && (v.votesUnknown || v.formerTerm != v.cfg.Term) {
+		v.votesUnknown, v.formerTerm, v.unsaved = false, v.cfg.Term, true
 	}
 	v.tenure.Tally(now)
 	v.tenure.TryBind(now)
 	v.tenure.TryHandOver(now)
 	v.tenure.Tally(now)
-	if !v.Voting() && now >= v.votesEnd && !v.disk.Held() {
+	if !v.Voting() && now >= v.votesEnd && !v.disk.SavesFailing() {
 		v.votes = votes{}
 		v.tenure.End()
 		v.disk.Changed()
@@ -204,7 +204,7 @@ func (v *Voter) NextEvent(now int64) int64 {
 	for _, k := range v.chain.Epoch().Roster {
 		switch c := &v.nodes[k]; c.cast {
 		case ballot.Alive:
-			next = min(next, model.Ahead(now, v.peers.At(k)+wait))
+			next = min(next, model.Ahead(now, v.peers.MergedAt(k)+wait))
 		case ballot.NoVote:
 			next = min(next, model.Ahead(now, c.goneFrom), model.Ahead(now, c.aliveFrom))
 		case ballot.Gone, ballot.Left:
