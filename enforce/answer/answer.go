@@ -170,7 +170,7 @@ func (c *Class) deny(h http.Header, f Fields, b *enforce.Binding, jitter time.Du
 		h["Retry-After"] = []string{strconv.FormatInt(retryAfter(b, jitter), 10)}
 	}
 	if c.style == WithError {
-		tellSDK(h, b, jitter)
+		addSDKHeaders(h, b, jitter)
 	}
 	c.Tell(h, f, *b)
 }

@@ -144,7 +144,7 @@ func TestARefusalIsWhole(t *testing.T) {
 // quota has a bucket of 25 at 10/s, with 7 in it and 1.8 s until it is full.
 var quota = enforce.Quota{Rate: 10 * allocator.Unit, Cap: 25, Tokens: 7, Full: 1800 * time.Millisecond}
 
-func TestQuotaFieldsOfBothAnswers(t *testing.T) {
+func TestQuotaFieldsOfBothResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		fields        answer.Fields
 		refuse, admit map[string]string

@@ -12,18 +12,18 @@ import (
 // versions sleep for all of Retry-After first, whatever their timeout. Others ignore one of a
 // minute or more, and come back within a second.
 const (
-	sdkWaitMost = time.Minute
+	sdkMaxWait = time.Minute
 	// Both retries should not be spent before shares have followed the demand.
-	sdkWaitLeast = 250 * time.Millisecond
+	sdkMinWait = 250 * time.Millisecond
 )
 
-// tellSDK says whether a retry is worth its time, and then when, to the millisecond.
-func tellSDK(h http.Header, b *enforce.Binding, jitter time.Duration) {
-	if b.Cause.Final() || b.Reset > sdkWaitMost {
+// addSDKHeaders says whether a retry is worth its time, and then when, to the millisecond.
+func addSDKHeaders(h http.Header, b *enforce.Binding, jitter time.Duration) {
+	if b.Cause.Final() || b.Reset > sdkMaxWait {
 		h["X-Should-Retry"] = []string{"false"}
 		return
 	}
-	wait := min(max(b.Reset, sdkWaitLeast)+jitter+time.Millisecond-1, sdkWaitMost-time.Millisecond)
+	wait := min(max(b.Reset, sdkMinWait)+jitter+time.Millisecond-1, sdkMaxWait-time.Millisecond)
 	h["Retry-After-Ms"] = []string{strconv.FormatInt(wait.Milliseconds(), 10)}
 }
 

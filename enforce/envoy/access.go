@@ -25,7 +25,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	if !s.deps.Access.Wants(e.Decision) {
 		return
 	}
-	if c.tree.speaks {
+	if c.tree.decisive {
 		_, exceeded := c.tree.exceeded()
 		s.deps.RateLimit.Log(&c.tree.Call, cmp.Or(exceeded, c.tree.Closest()), &e)
 	}
@@ -42,22 +42,22 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 // explain fills in the descriptor that the answer speaks of, unless another was treated worse.
 // That happens in shadow mode.
 func (c *call) explain(e *accesslog.Entry) {
-	if c.tree.speaks {
+	if c.tree.decisive {
 		c.tree.explain(e)
 		return
 	}
-	if len(c.judged) == 0 {
+	if len(c.results) == 0 {
 		e.Decision, e.Cause, e.Detail = accesslog.Refused, accesslog.BadRequest, "too many descriptors"
 		return
 	}
 	j := c.decisive()
 	e.Decision, e.Cause = c.decision(j)
-	for i := 0; i < len(c.judged) && e.Decision != accesslog.Refused; i++ {
-		if d, why := c.decision(&c.judged[i]); d != accesslog.Admitted && d != e.Decision {
-			j, e.Decision, e.Cause = &c.judged[i], d, why
+	for i := 0; i < len(c.results) && e.Decision != accesslog.Refused; i++ {
+		if d, why := c.decision(&c.results[i]); d != accesslog.Admitted && d != e.Decision {
+			j, e.Decision, e.Cause = &c.results[i], d, why
 		}
 	}
-	if c.tab.Log(e) && e.Decision != accesslog.Refused {
+	if c.keyHold.Log(e) && e.Decision != accesslog.Refused {
 		if e.Decision = accesslog.Refused; c.decided { // only a limit in shadow mode objects
 			e.Decision = accesslog.Shadowed
 		}
@@ -68,7 +68,7 @@ func (c *call) explain(e *accesslog.Entry) {
 	}
 }
 
-func (c *call) decision(j *judged) (d accesslog.Decision, why string) {
+func (c *call) decision(j *result) (d accesslog.Decision, why string) {
 	if j.denied {
 		return accesslog.Refused, accesslog.NoRule
 	}

@@ -29,39 +29,39 @@ func (c *call) split(d *descriptor, afterwards bool) (asked, done uint64) {
 	return hits, 0
 }
 
-// book charges the costs that a call reports, whatever its answer is.
-func (s *Service) book(c *call) {
-	c.booked = c.booked[:0]
-	for i := range c.judged {
-		j := &c.judged[i]
+// chargeReported charges the costs that a call reports, whatever its answer is.
+func (s *Service) chargeReported(c *call) {
+	c.reported = c.reported[:0]
+	for i := range c.results {
+		j := &c.results[i]
 		if j.ticket < 0 || !j.afterwards {
 			continue
 		}
 		t := &c.tickets[j.ticket]
 		if j.done > 0 {
-			c.booked = append(c.booked, admit.Ticket{Limiter: t.Limiter, Request: t.Request})
-			r := &c.booked[len(c.booked)-1].Request
+			c.reported = append(c.reported, admit.Ticket{Limiter: t.Limiter, Request: t.Request})
+			r := &c.reported[len(c.reported)-1].Request
 			r.Cost, r.Client = j.done, 0
 		} else if c.decided {
 			t.CountCheck(c.now)
 		}
 	}
-	admit.BookAll(c.now, c.booked, s.cfg.Shadow)
-	c.tab.Book()
+	admit.BookAll(c.now, c.reported, s.cfg.Shadow)
+	c.keyHold.Book()
 }
 
 // domainShown is how much of a domain's name a warning has. The caller chooses that name.
 const domainShown = 64
 
-// watch looks for the sign of costs afterwards without the setting: a descriptor's cost is
+// detectLateCosts looks for the sign of costs afterwards without the setting: a descriptor's cost is
 // refused, and then its check passes. One suspect at a time is enough, since that goes on.
-func (s *Service) watch(c *call, ok bool) {
+func (s *Service) detectLateCosts(c *call, ok bool) {
 	suspect := s.suspect.Load()
 	if ok && suspect == 0 || s.Unbooked() != "" {
 		return
 	}
-	for i := range c.judged {
-		j, d := &c.judged[i], &c.descriptors[i]
+	for i := range c.results {
+		j, d := &c.results[i], &c.descriptors[i]
 		switch hits := c.hitsOf(d); {
 		case j.afterwards || j.exempt || j.denied || d.negative:
 		case !ok && hits > checkHits:
@@ -78,7 +78,7 @@ func (s *Service) warn(domain string, certain bool) {
 	if certain {
 		s.unbooked.Store(&domain)
 	}
-	if !s.tally.warned.Swap(true) && s.deps.Log != nil {
+	if !s.counters.warned.Swap(true) && s.deps.Log != nil {
 		s.deps.Log.Warn("a cost was refused and the next check passed: if the gateway reports costs afterwards, it is not limited",
 			"listener", s.cfg.Name, "domain", domain, "fix", "set costs_afterwards: true for that domain or rule")
 	}

@@ -18,7 +18,7 @@ func afterwards() envoy.Config {
 }
 
 func TestACostIsBookedInDebtButARefusedCheckIsNot(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	s := w.service(afterwards())
 	wantCodes(t, ask(t, s, edge(hits(pay(), 100))), "+ +")
 	wantCodes(t, ask(t, s, &request{Domain: "edge", Descriptors: []*descriptor{vip()}, HitsAddend: 200}), "- -")
@@ -32,7 +32,7 @@ func TestACostIsBookedInDebtButARefusedCheckIsNot(t *testing.T) {
 }
 
 func TestAHugeCostDoesNotWrapAroundToNothing(t *testing.T) {
-	w, cfg := newWorld(t, 100, 100), afterwards()
+	w, cfg := newFixture(t, 100, 100), afterwards()
 	cfg.Domains[0].Rules[0].Cost = 1 << 25
 	ask(t, w.service(cfg), edge(hits(pay(), 1<<39)))
 	if debt := w.lim.Debt(w.now.Load(), 0); debt < 1<<25 {
@@ -43,7 +43,7 @@ func TestAHugeCostDoesNotWrapAroundToNothing(t *testing.T) {
 func TestAKeyBooksACostInItsBudgetsUnit(t *testing.T) {
 	l := keylimittest.Limit(1000)
 	l.CostOf = "origin"
-	s := newWorld(t, 10_000, 100).keyed(afterwards(), keylimittest.New(t, true, l))
+	s := newFixture(t, 10_000, 100).keyed(afterwards(), keylimittest.New(t, true, l))
 	if left := ask(t, s, edge(hits(pay(), 150))).GetStatuses()[0].GetLimitRemaining(); left != 250 {
 		t.Errorf("%d left, want 250", left)
 	}
@@ -52,7 +52,7 @@ func TestAKeyBooksACostInItsBudgetsUnit(t *testing.T) {
 }
 
 func TestShadowModePilesUpNoDebt(t *testing.T) {
-	w, cfg, n := newWorld(t, 100, 100), afterwards(), keylimittest.New(t, true, keylimittest.Limit(200))
+	w, cfg, n := newFixture(t, 100, 100), afterwards(), keylimittest.New(t, true, keylimittest.Limit(200))
 	cfg.Shadow = true
 	s := w.keyed(cfg, n)
 	for range 10 {
@@ -65,7 +65,7 @@ func TestShadowModePilesUpNoDebt(t *testing.T) {
 
 func TestCostsAfterwardsWithoutTheSettingAreLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
-	deps := newWorld(t, 100, 100).deps()
+	deps := newFixture(t, 100, 100).deps()
 	deps.Log = slog.New(slog.NewTextHandler(&log, nil))
 	s, err := envoy.New(rules(), deps)
 	if err != nil {

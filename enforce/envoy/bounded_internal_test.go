@@ -84,7 +84,7 @@ func TestAMillionDescriptorValuesLeaveNoTraceInMemoryOrMetrics(t *testing.T) {
 		if err := c.decode(); err != nil {
 			t.Fatal(err)
 		}
-		s.answer(context.Background(), c)
+		s.evaluate(context.Background(), c)
 	}
 	for i := range 20_000 {
 		send(i)
@@ -103,7 +103,7 @@ func TestAMillionDescriptorValuesLeaveNoTraceInMemoryOrMetrics(t *testing.T) {
 	if after := heap(); after > before+256<<10 {
 		t.Errorf("the heap holds %d bytes, %d before", after, before)
 	}
-	if n := s.tally.admitted.Load(); n < int64(count/2) {
+	if n := s.counters.admitted.Load(); n < int64(count/2) {
 		t.Errorf("%d admitted: the values were no new tenants", n)
 	}
 	runtime.KeepAlive(s)
@@ -128,12 +128,12 @@ func TestACallAllocatesNothing(t *testing.T) {
 			if err := c.decode(); err != nil {
 				t.Fatal(err)
 			}
-			s.answer(context.Background(), c)
+			s.evaluate(context.Background(), c)
 		}); got != 0 {
 			t.Errorf("%d descriptors: %v allocations, admitted and refused", n, got)
 		}
 	}
-	if s.tally.admitted.Load() == 0 || s.tally.refused.Load() == 0 {
+	if s.counters.admitted.Load() == 0 || s.counters.refused.Load() == 0 {
 		t.Error("not both admitted and refused")
 	}
 }
@@ -159,7 +159,7 @@ func BenchmarkAnswer(b *testing.B) {
 				if err := c.decode(); err != nil {
 					b.Fatal(err)
 				}
-				s.answer(context.Background(), c)
+				s.evaluate(context.Background(), c)
 			}
 		})
 	}

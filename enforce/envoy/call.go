@@ -15,23 +15,23 @@ import (
 // call is the state of one RPC. It is pooled, so nothing may keep a reference into it.
 type call struct {
 	request
-	home    *Door    // whose pool it comes from
-	judged  []judged // by descriptor
-	tickets []admit.Ticket
-	booked  []admit.Ticket // the costs that it reports
-	decided bool           // the tickets have outcomes, and not those of their last use
-	now     int64
-	out     out
+	pool     *Door    // whose pool it comes from
+	results  []result // by descriptor
+	tickets  []admit.Ticket
+	reported []admit.Ticket // the costs that it reports
+	decided  bool           // the tickets have outcomes, and not those of their last use
+	now      int64
+	out      out
 
-	tab     *keycheck.Tab // nil without key limits
+	keyHold *keycheck.Tab // nil without key limits
 	entries []keycheck.Entry
 	keyed   []keycheck.Descriptor
 
 	tree treeCall
 }
 
-// judged is the result for one descriptor.
-type judged struct {
+// result is the result for one descriptor.
+type result struct {
 	class  *class // nil: nothing can be charged
 	ticket int    // index, -1 for none
 	ok     bool   // ignoring the other descriptors
@@ -52,25 +52,25 @@ type judged struct {
 
 // serve answers a decoded call, and logs it.
 func (s *Service) serve(ctx context.Context, c *call) {
-	c.tab = s.keys.Open()
-	s.answer(ctx, c)
+	c.keyHold = s.keys.Open()
+	s.evaluate(ctx, c)
 	s.logAccess(ctx, c)
-	c.tab.Close()
+	c.keyHold.Close()
 }
 
-// answer judges a decoded call and writes the response to c.out. It reports whether the call passes
+// evaluate judges a decoded call and writes the response to c.out. It reports whether the call passes
 // without shadow mode.
-func (s *Service) answer(ctx context.Context, c *call) bool {
+func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	c.out = c.out[:0]
-	c.judged, c.tickets = c.judged[:0], c.tickets[:0]
+	c.results, c.tickets = c.results[:0], c.tickets[:0]
 	if c.count > len(c.descriptors) {
-		s.tally.oversized.Add(1)
+		s.counters.oversized.Add(1)
 		s.count(false)
 		s.writeUnread(c)
 		return false
 	}
 	if c.count == 0 { // the protocol wants one; it is judged like an unknown one
-		s.tally.bare.Add(1)
+		s.counters.bare.Add(1)
 		c.descriptors = append(c.descriptors, descriptor{})
 	}
 	for i := 0; s.matcher.readsMethods && i < c.count; i++ {
@@ -80,22 +80,22 @@ func (s *Service) answer(ctx context.Context, c *call) bool {
 	for i := range c.descriptors {
 		j := s.classify(c, &c.descriptors[i])
 		allowed, j.denied = allowed && j.ok, !j.ok
-		c.judged, afterwards = append(c.judged, j), afterwards || j.afterwards
+		c.results, afterwards = append(c.results, j), afterwards || j.afterwards
 	}
 	// A call that OnUnknown or a key denies is not demand: no share could admit it.
 	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
 	c.now = s.deps.Now()
 	ok := c.decided && s.decide(c) && allowed
 	if c.decided {
-		c.tab.Finish(ok)
+		c.keyHold.Finish(ok)
 	} else if allowed && !s.cfg.Shadow {
-		key := c.tab.Told()
+		key := c.keyHold.Told()
 		c.probeClasses(&key)
 	}
 	if afterwards && (allowed || s.cfg.Shadow) {
-		s.book(c)
+		s.chargeReported(c)
 	}
-	s.watch(c, ok)
+	s.detectLateCosts(c, ok)
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
 	c.descriptors = c.descriptors[:max(c.count, 1)] // without the copies for method overrides
@@ -105,39 +105,39 @@ func (s *Service) answer(ctx context.Context, c *call) bool {
 func (s *Service) count(ok bool) {
 	switch {
 	case ok:
-		s.tally.admitted.Add(1)
+		s.counters.admitted.Add(1)
 	case s.cfg.Shadow:
-		s.tally.shadowed.Add(1)
+		s.counters.shadowed.Add(1)
 	default:
-		s.tally.refused.Add(1)
+		s.counters.refused.Add(1)
 	}
 }
 
 // classify finds what a descriptor is charged to and adds the charge. The answer's
 // ok is false where nothing can be charged and OnUnknown does not let it pass.
-func (s *Service) classify(c *call, d *descriptor) judged {
+func (s *Service) classify(c *call, d *descriptor) result {
 	pairs := c.pairs[d.from:d.to]
 	to, known, afterwards := s.matcher.find(c.domain, pairs)
 	if to != nil && to.Allow {
-		return judged{ticket: -1, ok: true, exempt: true}
+		return result{ticket: -1, ok: true, exempt: true}
 	}
-	var p place
+	var p boundTarget
 	if to != nil {
-		p = s.places[to.at]
+		p = s.targets[to.at]
 	}
 	if known && to != nil && p.class == nil { // its budget is gone
 		known = false
 		if f := s.matcher.fallback; f != nil {
-			p = s.places[f.at]
+			p = s.targets[f.at]
 		}
 	}
-	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.tab == nil) {
+	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.keyHold == nil) {
 		s.unknown(c.domain)
 	}
 	if d.limit && s.deps.RateLimit == nil {
-		s.tally.limits.Add(1) // a data plane cannot override the cluster's budget
+		s.counters.limits.Add(1) // a data plane cannot override the cluster's budget
 	}
-	j := judged{class: p.class, ticket: -1, ok: true, afterwards: afterwards}
+	j := result{class: p.class, ticket: -1, ok: true, afterwards: afterwards}
 	if p.class != nil {
 		j.answers, j.label, j.tenant = p.class.answers, p.class.label, p.tenant.name
 	}
@@ -146,7 +146,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 		j.ok = s.cfg.OnUnknown == gate.UnknownAllow
 	case d.negative:
 		// Nothing proves that these hits were charged, so a refund could create tokens.
-		s.tally.negative.Add(1)
+		s.counters.negative.Add(1)
 	default:
 		j.ticket = len(c.tickets)
 		c.tickets = slices.Grow(c.tickets, 1)[:j.ticket+1] // a used ticket need not be cleared
@@ -157,7 +157,7 @@ func (s *Service) classify(c *call, d *descriptor) judged {
 	return j
 }
 
-func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p place, asked uint64) {
+func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, asked uint64) {
 	pairs := c.pairs[d.from:d.to]
 	hits, peek := max(asked, 1), asked == 0
 	cost := int64(enforce.MaxCost + 1) // refused by every bucket
@@ -175,15 +175,15 @@ func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p place, asked u
 // decide makes all charges or none and says which.
 func (s *Service) decide(c *call) bool {
 	ok := admit.DecideAll(c.now, c.tickets)
-	for i := range c.judged {
-		j := &c.judged[i]
+	for i := range c.results {
+		j := &c.results[i]
 		if j.ticket < 0 {
 			continue
 		}
 		t := &c.tickets[j.ticket]
 		j.reason, j.ok = enforce.Reason(t.Cause().Reason()), t.OK() || t.Cause() == cause.Sibling
 		if t.Peek && j.done == 0 {
-			s.tally.peeks.Add(1)
+			s.counters.peeks.Add(1)
 		}
 		if !t.Peek || j.afterwards && j.done == 0 { // such a check is its request's one decision
 			j.class.counts[t.Cause()].Add(1)

@@ -11,15 +11,15 @@ import (
 
 // replaces reports whether the figures of an admitted descriptor take the place of the tree's status, which
 // may be nil. A class does so only where the tree has no limit: its remainder is of one node, and returns in moments.
-func (j *judged) replaces(st *ratelimit.Status) bool {
+func (j *result) replaces(st *ratelimit.Status) bool {
 	return j.answers != nil && j.limit.Exists() && (st == nil || st.Limit == nil || j.ofKey && j.limit.Remaining < int64(st.Remaining))
 }
 
 // writeTreeHeaders writes the quota fields of the closest limit. judged says that the budgets and key
 // limits have seen the call too.
-func (s *Service) writeTreeHeaders(c *call, judged bool) {
+func (s *Service) writeTreeHeaders(c *call, decided bool) {
 	o, t := &c.out, &c.tree
-	if !judged || !c.decisive().replaces(t.Closest()) {
+	if !decided || !c.decisive().replaces(t.Closest()) {
 		o.closestHeaders(responseHeaders, t.Settings.Headers, &t.Call)
 		return
 	}

@@ -30,7 +30,7 @@ func TestBehindATreeAnAdmittedCallHasTheRemainderOfItsClosestLimit(t *testing.T)
 		{"a key with more", open, both, 1000, "49 of 50 ", ""},
 		{"a class alone", rules(), web(), 1000, "99 of 100 origin/low", `"origin/low";r=99;t=1`},
 	} {
-		res := ask(t, newWorld(t, 100, 100).treed(t, row.cfg, keylimittest.New(t, true, keylimittest.Limit(row.key)), 50), edge(row.d))
+		res := ask(t, newFixture(t, 100, 100).treed(t, row.cfg, keylimittest.New(t, true, keylimittest.Limit(row.key)), 50), edge(row.d))
 		wantCodes(t, res, "+ +")
 		st := res.GetStatuses()[0]
 		got := fmt.Sprintf("%d of %d %s", st.GetLimitRemaining(), st.GetCurrentLimit().GetRequestsPerUnit(), st.GetCurrentLimit().GetName())
@@ -41,7 +41,7 @@ func TestBehindATreeAnAdmittedCallHasTheRemainderOfItsClosestLimit(t *testing.T)
 }
 
 func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	s := w.keyed(rules(), keylimittest.New(t, true, keylimittest.Limit(1)))
 	const rate = allocator.Unit / 200
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
@@ -62,7 +62,7 @@ func TestATreesRefusalNamesAKeyLimitThatRefusesForLonger(t *testing.T) {
 		limit := keylimittest.Limit(2)
 		limit.Default.Amounts[0].Period = period
 		n := keylimittest.New(t, true, limit)
-		s := newWorld(t, 100, 100).treed(t, envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, n, 1)
+		s := newFixture(t, 100, 100).treed(t, envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, n, 1)
 		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "+ ++")
 		wantCodes(t, ask(t, s, edge(vip(), key("a"))), "- -+")
 		wantCodes(t, ask(t, s, edge(key("a"))), "+ +") // the call before has taken nothing from the key
@@ -74,7 +74,7 @@ func TestATreesRefusalNamesAKeyLimitThatRefusesForLonger(t *testing.T) {
 }
 
 func TestATreesRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	n := keylimittest.New(t, true, keylimittest.Limit(1000))
 	s := w.treedFor(t, rules(), n, tree.RateLimit{Unit: "second", Requests: 1})
 	const rate = allocator.Unit / 200

@@ -59,18 +59,18 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 	if c == nil {
 		c = &call{}
 	}
-	c.home = d
+	c.pool = d
 	s := d.service.Load()
-	if c.most = s.descriptorsMost(); s.deps.RateLimit != nil {
+	if c.maxRead = s.maxDescriptorsRead(); s.deps.RateLimit != nil {
 		defer func(began time.Time) { s.deps.RateLimit.Stats().Called(time.Since(began)) }(time.Now())
 	}
 	if err := receive(c); err != nil {
-		s.tally.malformed.Add(1)
+		s.counters.malformed.Add(1)
 		return nil, err
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			s.tally.panics.Add(1)
+			s.counters.panics.Add(1)
 			res, err = nil, recovered(s.deps.Log, p)
 		}
 	}()
@@ -111,7 +111,7 @@ func (k codec) Marshal(v any) (mem.BufferSlice, error) {
 		return k.CodecV2.Marshal(v)
 	}
 	b := append(make([]byte, 0, len(c.out)), c.out...) // the transport keeps it
-	c.home.put(c)
+	c.pool.put(c)
 	return mem.BufferSlice{mem.SliceBuffer(b)}, nil
 }
 

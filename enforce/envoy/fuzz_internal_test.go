@@ -72,7 +72,7 @@ func FuzzRequest(f *testing.F) {
 // checkAnswer answers a call and reads the answer as an Envoy would.
 func checkAnswer(t *testing.T, s *Service, c *call) {
 	n := c.count
-	s.answer(context.Background(), c)
+	s.evaluate(context.Background(), c)
 	var res ratelimitv3.RateLimitResponse
 	if err := proto.Unmarshal(c.out, &res); err != nil {
 		t.Fatalf("answer %x: %v", c.out, err)

@@ -29,22 +29,22 @@ const (
 	codeOver = ratelimitv3.RateLimitResponse_OVER_LIMIT
 )
 
-// world is one budget "origin" with classes high and low, and a clock that
+// fixture is one budget "origin" with classes high and low, and a clock that
 // stands still unless a test moves it.
-type world struct {
+type fixture struct {
 	t      testing.TB
 	lim    *enforce.Limiter
 	now    atomic.Int64
 	limits gate.Budgets
 }
 
-// newWorld fills both classes' buckets: perSecond units each, at that rate.
-func newWorld(t testing.TB, high, low int64) *world {
-	return newWorldOf(t, enforce.LimiterConfig{Classes: 2}, high, low)
+// newFixture fills both classes' buckets: perSecond units each, at that rate.
+func newFixture(t testing.TB, high, low int64) *fixture {
+	return newFixtureOf(t, enforce.LimiterConfig{Classes: 2}, high, low)
 }
 
-func newWorldOf(t testing.TB, cfg enforce.LimiterConfig, high, low int64) *world {
-	w := &world{t: t, lim: enforce.NewLimiter(cfg, 0)}
+func newFixtureOf(t testing.TB, cfg enforce.LimiterConfig, high, low int64) *fixture {
+	w := &fixture{t: t, lim: enforce.NewLimiter(cfg, 0)}
 	h, l := allocator.Rate(high)*allocator.Unit, allocator.Rate(low)*allocator.Unit
 	w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: h + l, Classes: []allocator.Rate{h, l}}})
 	w.now.Store(int64(100 * time.Second))
@@ -52,7 +52,7 @@ func newWorldOf(t testing.TB, cfg enforce.LimiterConfig, high, low int64) *world
 	return w
 }
 
-func (w *world) deps() envoy.Deps { return envoy.Deps{Limits: w.limits, Now: w.now.Load} }
+func (w *fixture) deps() envoy.Deps { return envoy.Deps{Limits: w.limits, Now: w.now.Load} }
 
 // rules charge class high to pay (five units) and vip, class low to the rest of
 // the domain edge and to the unknown.
@@ -69,7 +69,7 @@ func rules() envoy.Config {
 	}
 }
 
-func (w *world) service(cfg envoy.Config) *envoy.Service {
+func (w *fixture) service(cfg envoy.Config) *envoy.Service {
 	w.t.Helper()
 	s, err := envoy.New(cfg, w.deps())
 	if err != nil {
@@ -154,11 +154,11 @@ func wantHeaders(t testing.TB, res *response, want map[string]string) {
 }
 
 // left are the tokens of both classes.
-func (w *world) left() [2]int64 {
+func (w *fixture) left() [2]int64 {
 	return [2]int64{w.lim.Quota(w.now.Load(), 0).Tokens, w.lim.Quota(w.now.Load(), 1).Tokens}
 }
 
-func (w *world) wantLeft(high, low int64) {
+func (w *fixture) wantLeft(high, low int64) {
 	w.t.Helper()
 	if got, want := w.left(), [2]int64{high, low}; got != want {
 		w.t.Errorf("tokens left %v, want %v", got, want)

@@ -11,16 +11,16 @@ import (
 
 // payKeys makes the keys of a classified call pay, and reports whether they admit it.
 func (s *Service) payKeys(ctx context.Context, c *call) bool {
-	if c.tab == nil {
+	if c.keyHold == nil {
 		return true
 	}
-	c.tab.Shadow = s.cfg.Shadow
+	c.keyHold.Shadow = s.cfg.Shadow
 	c.entries, c.keyed = c.entries[:0], c.keyed[:0]
 	for _, p := range c.pairs {
 		c.entries = append(c.entries, keycheck.Entry(p))
 	}
-	for i := range c.judged {
-		j, d := &c.judged[i], &c.descriptors[i]
+	for i := range c.results {
+		j, d := &c.results[i], &c.descriptors[i]
 		if j.exempt || d.negative {
 			continue
 		}
@@ -29,18 +29,18 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Done: int64(done), Tenant: j.tenant,
 		})
 		if j.ticket >= 0 {
-			c.tab.Charged(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
+			c.keyHold.Charged(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
 		}
 	}
-	c.tab.AddDescriptors(c.keyed)
-	return c.tab.Pay(ctx)
+	c.keyHold.AddDescriptors(c.keyed)
+	return c.keyHold.Pay(ctx)
 }
 
 // probeClasses follows a refusal by a key or by the tree. It marks the descriptors whose classes would
 // refuse the call for longer, and reports whether there are any.
 func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
-	for i := range c.judged {
-		j := &c.judged[i]
+	for i := range c.results {
+		j := &c.results[i]
 		if j.ticket < 0 {
 			continue
 		}
@@ -55,19 +55,19 @@ func (c *call) probeClasses(refusal *keyapi.Told) (longer bool) {
 	return longer
 }
 
-// hearKeys lets a descriptor speak of one of its keys, where that binds it rather than its class.
-func (c *call) hearKeys(ok bool) {
-	for i := 0; !c.tab.Empty() && i < len(c.judged); i++ {
-		j, told := &c.judged[i], c.tab.ToldFor(i)
+// applyKeyLimits lets a descriptor speak of one of its keys, where that binds it rather than its class.
+func (c *call) applyKeyLimits(ok bool) {
+	for i := 0; !c.keyHold.Empty() && i < len(c.results); i++ {
+		j, binding := &c.results[i], c.keyHold.ToldFor(i)
 		if ok {
-			told.Limit.Cause = cause.None // the door is in shadow mode
+			binding.Limit.Cause = cause.None // the door is in shadow mode
 		}
-		if told.Answers == nil || j.denied {
+		if binding.Answers == nil || j.denied {
 			continue
 		}
-		if told.Or(keyapi.Told{Answers: j.answers, Limit: j.limit, Cost: j.cost}); told.Name != "" {
-			j.answers, j.label, j.limit, j.cost, j.ofKey = told.Answers, told.Name, told.Limit, told.Cost, true
-			j.ok = told.Limit.Cause == cause.None
+		if binding.Or(keyapi.Told{Answers: j.answers, Limit: j.limit, Cost: j.cost}); binding.Name != "" {
+			j.answers, j.label, j.limit, j.cost, j.ofKey = binding.Answers, binding.Name, binding.Limit, binding.Cost, true
+			j.ok = binding.Limit.Cause == cause.None
 		}
 	}
 }

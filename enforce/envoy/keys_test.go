@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-func (w *world) keyed(cfg envoy.Config, n *keylimittest.Node) *envoy.Service {
+func (w *fixture) keyed(cfg envoy.Config, n *keylimittest.Node) *envoy.Service {
 	deps := w.deps()
 	deps.Keys = &n.Service
 	s, err := envoy.New(cfg, deps)
@@ -26,7 +26,7 @@ func (w *world) keyed(cfg envoy.Config, n *keylimittest.Node) *envoy.Service {
 func key(value string) *descriptor { return describe(entry("x_api_key", value)) }
 
 func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
-	s := newWorld(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keylimittest.New(t, true, keylimittest.Limit(2)))
+	s := newFixture(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keylimittest.New(t, true, keylimittest.Limit(2)))
 	res := ask(t, s, edge(web(), key("a"), key("a")))
 	wantHeaders(t, res, map[string]string{"ratelimit-policy": `"per-key";q=2;w=60`, "ratelimit": `"per-key";r=1;t=60`})
 	if st := res.GetStatuses()[1]; st.GetLimitRemaining() != 1 || st.GetCurrentLimit().GetName() != "per-key" ||
@@ -50,7 +50,7 @@ func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
 }
 
 func TestACallPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
-	w, cfg := newWorld(t, 5, 100), rules()
+	w, cfg := newFixture(t, 5, 100), rules()
 	cfg.Domains[0].Rules = append(cfg.Domains[0].Rules, envoy.Rule{Match: map[string]string{"path": "/health"}, Allow: true})
 	l := keylimittest.Limit(7)
 	l.CostOf = "origin"
@@ -67,7 +67,7 @@ func TestEnvoysPathsAndAddressesAreReadAsAListenerReadsThem(t *testing.T) {
 	l := keylimittest.Limit(1, policy.Source{From: policy.Client}, policy.Source{From: policy.Query, Name: "user"})
 	l.Match = policy.Match{Methods: []string{"POST"}, Path: "/login"}
 	n := keylimittest.New(t, true, l)
-	s := newWorld(t, 100, 100).keyed(rules(), n)
+	s := newFixture(t, 100, 100).keyed(rules(), n)
 	for _, c := range [][4]string{
 		{"POST", "/login?user=a", "2001:db8::1", "+ +"},
 		{"POST", "//%4cogin/?x&user=%61", "2001:db8::2", "- -"},
@@ -80,10 +80,10 @@ func TestEnvoysPathsAndAddressesAreReadAsAListenerReadsThem(t *testing.T) {
 	}
 }
 
-func TestADoorInShadowModeCountsWhatKeysWouldRefuse(t *testing.T) {
+func TestAFrontendInShadowModeCountsWhatKeysWouldRefuse(t *testing.T) {
 	cfg, n := rules(), keylimittest.New(t, true, keylimittest.Limit(1))
 	cfg.Shadow = true
-	s := newWorld(t, 100, 100).keyed(cfg, n)
+	s := newFixture(t, 100, 100).keyed(cfg, n)
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	if n.Count(keylimit.Shadowed) != 1 || n.Count(keylimit.Refused) != 0 {
@@ -92,10 +92,10 @@ func TestADoorInShadowModeCountsWhatKeysWouldRefuse(t *testing.T) {
 }
 
 // The node's clock stands still, so only the deadline can end the wait for the silent others.
-func TestEnvoyGetsAnAnswerBeforeItsDeadline(t *testing.T) {
+func TestEnvoyGetsAResponseBeforeItsDeadline(t *testing.T) {
 	l := keylimittest.Limit(5)
 	l.Strict = true
-	s := newWorld(t, 100, 100).keyed(rules(), keylimittest.New(t, false, l))
+	s := newFixture(t, 100, 100).keyed(rules(), keylimittest.New(t, false, l))
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	began := time.Now()

@@ -46,7 +46,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		count := func(d *prometheus.Desc, v int64, labels ...string) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), append([]string{s.cfg.Name}, labels...)...)
 		}
-		t := s.tally
+		t := s.counters
 		count(c.calls, t.admitted.Load(), "admitted")
 		count(c.calls, t.refused.Load(), "refused")
 		count(c.calls, t.shadowed.Load(), "shadowed")

@@ -8,7 +8,7 @@ import (
 )
 
 func TestADescriptorWithAMethodOverridePaysForBothMethods(t *testing.T) {
-	w, cfg := newWorld(t, 2, 100), rules()
+	w, cfg := newFixture(t, 2, 100), rules()
 	cfg.Domains[0].Rules = []envoy.Rule{
 		{Match: map[string]string{"method": "DELETE"}, Class: "high"},
 		{Match: map[string]string{"method": "GET"}, Allow: true},

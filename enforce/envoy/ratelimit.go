@@ -35,12 +35,12 @@ const treeHealthName = "ratelimit"
 // treeCall is the part of a call that only a tree needs.
 type treeCall struct {
 	ratelimit.Call
-	entries []tree.Entry
-	speaks  bool // the access log tells of the tree's answer
+	entries  []tree.Entry
+	decisive bool // the access log tells of the tree's answer
 }
 
-// descriptorsMost returns how many descriptors of a call are read.
-func (s *Service) descriptorsMost() int {
+// maxDescriptorsRead returns how many descriptors of a call are read.
+func (s *Service) maxDescriptorsRead() int {
 	if s.deps.RateLimit != nil {
 		return treeDescriptors
 	}
@@ -57,7 +57,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	if c.count > chargedDescriptors && s.mayCharge(c.domain) {
 		c.descriptors = c.descriptors[:0] // it is refused as if unread, and nothing counts it
 	}
-	if c.tree.speaks = false; s.deps.RateLimit == nil || c.count > len(c.descriptors) {
+	if c.tree.decisive = false; s.deps.RateLimit == nil || c.count > len(c.descriptors) {
 		s.serve(ctx, c)
 		return nil
 	}
@@ -65,22 +65,22 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	case errors.Is(err, ratelimit.ErrNoTree), errors.Is(err, ratelimit.ErrNoCounter):
 		return status.Error(codes.Unavailable, err.Error())
 	case err != nil:
-		s.tally.malformed.Add(1)
+		s.counters.malformed.Add(1)
 		return status.Error(codes.Unknown, err.Error()) // the code of envoyproxy/ratelimit
 	}
-	c.tab = s.keys.Open()
-	defer c.tab.Close()
-	charges := c.tab != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
+	c.keyHold = s.keys.Open()
+	defer c.keyHold.Close()
+	charges := c.keyHold != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
 	ok := !c.tree.Over
-	outlasted := charges && !ok && s.followRefusal(ctx, c)
+	waitsLonger := charges && !ok && s.afterTreeRefusal(ctx, c)
 	if charges = charges && ok; charges {
-		ok = s.answer(ctx, c)
+		ok = s.evaluate(ctx, c)
 	} else {
 		s.count(ok)
 	}
-	c.tree.speaks = !charges || ok && c.tree.Shadowed
+	c.tree.decisive = !charges || ok && c.tree.Shadowed
 	s.logAccess(ctx, c)
-	if outlasted {
+	if waitsLonger {
 		c.out = c.out[:0]
 		s.write(c, false)
 		return nil
@@ -113,15 +113,15 @@ func (c *call) forTree() *ratelimit.Call {
 
 // writeTree writes the tree's answer over any other. judged says that budgets and key limits have
 // admitted the call, and have figures for it.
-func (s *Service) writeTree(c *call, judged bool) error {
+func (s *Service) writeTree(c *call, decided bool) error {
 	c.out = c.out[:0]
 	o, t := &c.out, &c.tree
 	o.varint(responseCode, code(!t.Over || s.cfg.Shadow))
 	for i := range t.Statuses {
 		st := &t.Statuses[i]
 		at := o.begin(responseStatuses)
-		if judged && !s.cfg.QuietStatus && c.judged[i].replaces(st) {
-			s.writeStatus(o, &c.judged[i])
+		if decided && !s.cfg.QuietStatus && c.results[i].replaces(st) {
+			s.writeStatus(o, &c.results[i])
 		} else {
 			o.varint(statusCode, code(!st.Over || s.cfg.Shadow))
 			o.treeLimit(st)
@@ -131,7 +131,7 @@ func (s *Service) writeTree(c *call, judged bool) error {
 	if t.Settings.UnitHeaders {
 		o.unitHeaders(&t.Call)
 	}
-	s.writeTreeHeaders(c, judged)
+	s.writeTreeHeaders(c, decided)
 	o.closestHeaders(responseRequestHeaders, t.Settings.RequestHeaders, &t.Call)
 	if !t.Settings.Metadata {
 		return nil

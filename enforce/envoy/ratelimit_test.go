@@ -16,11 +16,11 @@ import (
 )
 
 // treed returns a service whose tree allows each user so many hits in a day.
-func (w *world) treed(t *testing.T, cfg envoy.Config, n *keylimittest.Node, daily uint32) *envoy.Service {
+func (w *fixture) treed(t *testing.T, cfg envoy.Config, n *keylimittest.Node, daily uint32) *envoy.Service {
 	return w.treedFor(t, cfg, n, tree.RateLimit{Unit: "day", Requests: daily})
 }
 
-func (w *world) treedFor(t *testing.T, cfg envoy.Config, n *keylimittest.Node, perUser tree.RateLimit) *envoy.Service {
+func (w *fixture) treedFor(t *testing.T, cfg envoy.Config, n *keylimittest.Node, perUser tree.RateLimit) *envoy.Service {
 	n.SetSums(keylimit.NewSums(n.Limits().Counter, keylimit.Secret{}, time.Second))
 	deps := w.deps()
 	deps.Keys = &n.Service
@@ -36,7 +36,7 @@ func (w *world) treedFor(t *testing.T, cfg envoy.Config, n *keylimittest.Node, p
 }
 
 func TestACostThatTheTreeRefusesIsBookedAllTheSame(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	s := w.treed(t, afterwards(), keylimittest.New(t, true, keylimittest.Limit(1000)), 50)
 	wantCodes(t, ask(t, s, edge(hits(vip(), 300))), "- -")
 	wantCodes(t, ask(t, s, edge(vip())), "- -")
@@ -46,7 +46,7 @@ func TestACostThatTheTreeRefusesIsBookedAllTheSame(t *testing.T) {
 }
 
 func TestBehindATreeTheBudgetIsChargedAllOrNothing(t *testing.T) {
-	s := newWorld(t, 100, 100).treed(t, rules(), keylimittest.New(t, true, keylimittest.Limit(1000)), 1000)
+	s := newFixture(t, 100, 100).treed(t, rules(), keylimittest.New(t, true, keylimittest.Limit(1000)), 1000)
 	sixty := edge(slices.Repeat([]*descriptor{vip()}, 60)...)
 	wantCodes(t, ask(t, s, sixty), "+ "+strings.Repeat("+", 60))
 	if got := signs(ask(t, s, sixty)); got[0] != '-' {
@@ -59,7 +59,7 @@ func TestBehindATreeTheBudgetIsChargedAllOrNothing(t *testing.T) {
 }
 
 func TestBehindATreeAKeyLimitRefusesToo(t *testing.T) {
-	s := newWorld(t, 100, 100).treed(t, rules(), keylimittest.New(t, true, keylimittest.Limit(1)), 1000)
+	s := newFixture(t, 100, 100).treed(t, rules(), keylimittest.New(t, true, keylimittest.Limit(1)), 1000)
 	wantCodes(t, ask(t, s, edge(vip())), "+ +")
 	wantCodes(t, ask(t, s, edge(vip())), "- -")
 }
@@ -67,26 +67,26 @@ func TestBehindATreeAKeyLimitRefusesToo(t *testing.T) {
 func TestBehindATreeOnlyACallThatMayBeChargedHasTheLowerBound(t *testing.T) {
 	elsewhere := envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow, Domains: []envoy.Domain{{Name: "other", Budget: "origin", Class: "low"}}}
 	for _, row := range []struct {
-		name string
-		cfg  envoy.Config
-		keys bool
-		most int
+		name  string
+		cfg   envoy.Config
+		keys  bool
+		limit int
 	}{
 		{"a budget", rules(), false, 256},
 		{"a key limit", elsewhere, true, 256},
 		{"neither", elsewhere, false, 4096},
 	} {
 		n := keylimittest.New(t, true, keylimittest.Limit(1000))
-		s := newWorld(t, 10_000, 10_000).treed(t, row.cfg, n, uint32(row.most))
+		s := newFixture(t, 10_000, 10_000).treed(t, row.cfg, n, uint32(row.limit))
 		if !row.keys {
 			n.Set(nil)
 		}
-		all := slices.Repeat([]*descriptor{vip()}, row.most+1)
+		all := slices.Repeat([]*descriptor{vip()}, row.limit+1)
 		if got := signs(ask(t, s, edge(all...))); got != "- "+strings.Repeat("-", len(all)) || metric(t, s, "failures_total", "kind=oversized") != 1 {
 			t.Errorf("%s: %d descriptors are not refused for their number: %.20s", row.name, len(all), got)
 		}
 		if got := signs(ask(t, s, edge(all[1:]...))); got[0] != '+' { // so the refused call has not counted
-			t.Errorf("%s: %d descriptors are refused", row.name, row.most)
+			t.Errorf("%s: %d descriptors are refused", row.name, row.limit)
 		}
 	}
 }

@@ -23,19 +23,19 @@ const (
 func (s *Service) write(c *call, ok bool) {
 	fields := s.cfg.Headers != gate.HeadersOff && !(ok && s.cfg.QuietAdmitted)
 	if ok {
-		for i := range c.judged {
-			c.judged[i].ok = true // in shadow mode it need not be
+		for i := range c.results {
+			c.results[i].ok = true // in shadow mode it need not be
 		}
 	}
 	if !s.cfg.QuietStatus || fields || !ok {
-		c.measure()
-		c.hearKeys(ok)
+		c.findBindings()
+		c.applyKeyLimits(ok)
 	}
 	o := &c.out
 	o.varint(responseCode, code(ok))
-	for i := range c.judged[:c.count] {
+	for i := range c.results[:c.count] {
 		at := o.begin(responseStatuses)
-		if j := &c.judged[i]; j.ok && c.tree.refuses(i) {
+		if j := &c.results[i]; j.ok && c.tree.refuses(i) {
 			o.varint(statusCode, codeOver)
 			o.treeLimit(&c.tree.Statuses[i])
 		} else {
@@ -79,10 +79,10 @@ func code(ok bool) uint64 {
 	return codeOver
 }
 
-// measure finds the limit that binds each descriptor.
-func (c *call) measure() {
-	for i := range c.judged {
-		j := &c.judged[i]
+// findBindings finds the limit that binds each descriptor.
+func (c *call) findBindings() {
+	for i := range c.results {
+		j := &c.results[i]
 		if j.class == nil {
 			continue
 		}
@@ -101,10 +101,10 @@ func (c *call) measure() {
 }
 
 // decisive returns the descriptor that binds the call.
-func (c *call) decisive() *judged {
-	d := &c.judged[0]
-	for i := range c.judged {
-		if j := &c.judged[i]; j.binds(d) {
+func (c *call) decisive() *result {
+	d := &c.results[0]
+	for i := range c.results {
+		if j := &c.results[i]; j.binds(d) {
 			d = j
 		}
 	}
@@ -112,7 +112,7 @@ func (c *call) decisive() *judged {
 }
 
 // binds reports whether the client should hear of j rather than of another descriptor.
-func (j *judged) binds(other *judged) bool {
+func (j *result) binds(other *result) bool {
 	switch {
 	case j.ok != other.ok:
 		return other.ok
@@ -123,10 +123,10 @@ func (j *judged) binds(other *judged) bool {
 }
 
 // never reports whether the descriptor would be refused after any wait.
-func (j *judged) never() bool { return !j.ok && (j.answers == nil || j.limit.Cause.Final()) }
+func (j *result) never() bool { return !j.ok && (j.answers == nil || j.limit.Cause.Final()) }
 
 // writeStatus writes a DescriptorStatus. The limit is what the gate's fields call q and w.
-func (s *Service) writeStatus(o *out, j *judged) {
+func (s *Service) writeStatus(o *out, j *result) {
 	o.varint(statusCode, code(j.ok))
 	if j.answers == nil || s.cfg.QuietStatus {
 		return
@@ -181,9 +181,9 @@ func unitOf(b *enforce.Binding) (unit ratelimitv3.RateLimitResponse_RateLimit_Un
 }
 
 // writeRetry writes Retry-After for the whole call, and returns the jitter in it.
-func (s *Service) writeRetry(c *call, decisive *judged) (jitter time.Duration) {
-	if most := uint64(s.cfg.RetryJitter / time.Second); most > 0 && s.deps.Rand != nil {
-		jitter = time.Duration(s.deps.Rand()%(most+1)) * time.Second
+func (s *Service) writeRetry(c *call, decisive *result) (jitter time.Duration) {
+	if limit := uint64(s.cfg.RetryJitter / time.Second); limit > 0 && s.deps.Rand != nil {
+		jitter = time.Duration(s.deps.Rand()%(limit+1)) * time.Second
 	}
 	var b [20]byte
 	c.out.header("retry-after", strconv.AppendInt(b[:0], answer.Seconds(decisive.limit.Reset)+int64(jitter/time.Second), 10))
@@ -192,7 +192,7 @@ func (s *Service) writeRetry(c *call, decisive *judged) (jitter time.Duration) {
 
 // writeFields writes the quota fields: of every class in the IETF's lists, of the
 // decisive one in the older triples.
-func (s *Service) writeFields(c *call, decisive *judged) {
+func (s *Service) writeFields(c *call, decisive *result) {
 	switch s.cfg.Headers {
 	case gate.HeadersDraft03:
 		c.out.triple(decisive, "ratelimit-limit", "ratelimit-remaining", "ratelimit-reset")
@@ -206,7 +206,7 @@ func (s *Service) writeFields(c *call, decisive *judged) {
 	}
 }
 
-func (o *out) triple(d *judged, limit, remaining, reset string) {
+func (o *out) triple(d *result, limit, remaining, reset string) {
 	if d.answers == nil {
 		return
 	}
@@ -226,8 +226,8 @@ func (c *call) list(name string, item func(*answer.Class, []byte, *enforce.Bindi
 	at := o.begin(responseHeaders)
 	o.string(headerKey, name)
 	value, n := o.begin(headerValue), 0
-	for i := range c.judged {
-		j := c.speaker(i)
+	for i := range c.results {
+		j := c.bindingResult(i)
 		if j == nil {
 			continue
 		}
@@ -244,12 +244,12 @@ func (c *call) list(name string, item func(*answer.Class, []byte, *enforce.Bindi
 	}
 }
 
-// speaker returns the descriptor that binds the class of descriptor i, or nil if an earlier one
+// bindingResult returns the descriptor that binds the class of descriptor i, or nil if an earlier one
 // has that class or i has none.
-func (c *call) speaker(i int) *judged {
-	j := &c.judged[i]
-	for k := range c.judged {
-		switch other := &c.judged[k]; {
+func (c *call) bindingResult(i int) *result {
+	j := &c.results[i]
+	for k := range c.results {
+		switch other := &c.results[k]; {
 		case j.answers == nil, k < i && other.answers == j.answers:
 			return nil
 		case other.answers == j.answers && other.binds(j):
@@ -260,7 +260,7 @@ func (c *call) speaker(i int) *judged {
 }
 
 // writeMetadata writes a google.protobuf.Struct.
-func (s *Service) writeMetadata(o *out, j *judged) {
+func (s *Service) writeMetadata(o *out, j *result) {
 	at := o.begin(responseMetadata)
 	if j.ofKey && !j.ok {
 		o.entry("key_limit", j.label)

@@ -17,7 +17,7 @@ func TestARequestThatCanNeverPassIsToldNoTime(t *testing.T) {
 		for _, n := range []uint64{1000, 1 << 60} {
 			cfg := rules()
 			cfg.Headers = mode
-			res := ask(t, newWorld(t, 10, 10).service(cfg), edge(web(), hits(web(), n)))
+			res := ask(t, newFixture(t, 10, 10).service(cfg), edge(web(), hits(web(), n)))
 			wantCodes(t, res, "- +-")
 			want["content-type"], want["cache-control"] = "application/problem+json", "no-store"
 			wantHeaders(t, res, want)
@@ -29,7 +29,7 @@ func TestARequestThatCanNeverPassIsToldNoTime(t *testing.T) {
 }
 
 func TestWhatRemainsIsNotPromisedFasterThanThePolicy(t *testing.T) {
-	w := newWorldOf(t, enforce.LimiterConfig{Classes: 2, Burst: time.Minute}, 10, 10)
+	w := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Burst: time.Minute}, 10, 10)
 	res := ask(t, w.service(rules()), edge(web()))
 	wantHeaders(t, res, map[string]string{"ratelimit-policy": `"origin/low";q=600;w=60`, "ratelimit": `"origin/low";r=599;t=60`})
 	// Envoy makes its own X-RateLimit-Reset of this.

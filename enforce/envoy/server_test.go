@@ -155,7 +155,7 @@ func TestAnEnvoyIsAnsweredOverTCPUnixAndMutualTLS(t *testing.T) {
 		{"mtls", "127.0.0.1:0", files.TLS(), a.client(a)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t, 13, 2)
+			w := newFixture(t, 13, 2)
 			srv := envoy.NewServer(envoy.ServerConfig{TLS: tc.tls}, envoy.NewDoor(w.service(rules())))
 			conn := dial(t, serve(t, srv, tc.address), tc.creds)
 			client := ratelimitv3.NewRateLimitServiceClient(conn)
@@ -222,7 +222,7 @@ func TestMutualTLSLetsNobodyElseIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	addr := serve(t, envoy.NewServer(envoy.ServerConfig{TLS: files.TLS()}, envoy.NewDoor(w.service(rules()))), "127.0.0.1:0")
 	for name, creds := range map[string]credentials.TransportCredentials{
 		"no certificate": a.client(nil), "a stranger's": a.client(stranger), "clear text": nil,
@@ -256,7 +256,7 @@ func TestMutualTLSLetsNobodyElseIn(t *testing.T) {
 
 func TestHealthAgreesWithReadiness(t *testing.T) {
 	var ready atomic.Bool
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	srv := envoy.NewServer(envoy.ServerConfig{Ready: func() (bool, string) { return ready.Load(), "no epoch" }}, envoy.NewDoor(w.service(rules())))
 	client := grpc_health_v1.NewHealthClient(dial(t, serve(t, srv, "127.0.0.1:0"), nil))
 	const name = "envoy.service.ratelimit.v3.RateLimitService"
@@ -361,7 +361,7 @@ func TestShutdownEndsWatchesWaitsForCallsAndIsBounded(t *testing.T) {
 }
 
 func TestAPanicFailsItsCallOnly(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	deps := w.deps()
 	var calm atomic.Bool
 	deps.Now = func() int64 {
@@ -396,7 +396,7 @@ func TestAPanicFailsItsCallOnly(t *testing.T) {
 }
 
 func TestWhatCannotBeReadIsAnErrorAndCounted(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	s := w.service(rules())
 	srv := envoy.NewServer(envoy.ServerConfig{MessageBytes: 1000}, envoy.NewDoor(s))
 	addr := serve(t, srv, "127.0.0.1:0")
@@ -423,7 +423,7 @@ func TestWhatCannotBeReadIsAnErrorAndCounted(t *testing.T) {
 }
 
 func TestConnectionsAreLimited(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	addr := serve(t, envoy.NewServer(envoy.ServerConfig{Connections: 1}, envoy.NewDoor(w.service(rules()))), "127.0.0.1:0")
 	first := dial(t, addr, nil)
 	if _, err := ratelimitv3.NewRateLimitServiceClient(first).ShouldRateLimit(t.Context(), edge(web())); err != nil {

@@ -21,22 +21,22 @@ import (
 
 // Service answers rate limit calls by the rules of one configuration.
 type Service struct {
-	cfg     Config
-	deps    Deps
-	seed    maphash.Seed // of the clients' hashes
-	matcher *Matcher
-	places  []place // by Target.at
-	classes []*class
-	tally   *tally
-	keys    *keycheck.Door
+	cfg      Config
+	deps     Deps
+	seed     maphash.Seed // of the clients' hashes
+	matcher  *Matcher
+	targets  []boundTarget // by Target.at
+	classes  []*class
+	counters *counters
+	keys     *keycheck.Door
 
 	suspect  atomic.Uint64 // the hash of the descriptor whose cost was refused last; see watch
 	unbooked atomic.Pointer[string]
 }
 
-// place is a target as this service charges it; class is nil where the limiters
+// boundTarget is a target as this service charges it; class is nil where the limiters
 // do not have it.
-type place struct {
+type boundTarget struct {
 	class  *class
 	cost   int64
 	tenant *tenantKeys
@@ -52,8 +52,8 @@ type class struct {
 	counts       *cause.Counts // of descriptors
 }
 
-// tally has the counters, which survive Renew.
-type tally struct {
+// counters has the counters, which survive Renew.
+type counters struct {
 	admitted, refused, shadowed            atomic.Int64 // calls
 	unknownDomain, unknownDescriptor, bare atomic.Int64
 	limits, negative                       atomic.Int64 // ignored
@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		seed := maphash.MakeSeed()
 		deps.Hash = func(name string) uint64 { return keyed.Hash(seed, name) }
 	}
-	return compile(cfg, deps, maphash.MakeSeed(), &tally{decisions: map[[2]string]*cause.Counts{}})
+	return compile(cfg, deps, maphash.MakeSeed(), &counters{decisions: map[[2]string]*cause.Counts{}})
 }
 
 // Renew returns a service for another configuration or other limiters, with the same
@@ -78,20 +78,20 @@ func New(cfg Config, deps Deps) (*Service, error) {
 func (s *Service) Renew(cfg Config, limits enforce.Limits) (*Service, error) {
 	deps := s.deps
 	deps.Limits = limits
-	return compile(cfg, deps, s.seed, s.tally)
+	return compile(cfg, deps, s.seed, s.counters)
 }
 
-func compile(cfg Config, deps Deps, seed maphash.Seed, t *tally) (*Service, error) {
+func compile(cfg Config, deps Deps, seed maphash.Seed, t *counters) (*Service, error) {
 	m, err := NewMatcher(cfg)
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, tally: t, keys: keycheck.New(deps.Keys, answer.Plain)}
+	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, counters: t, keys: keycheck.New(deps.Keys, answer.Plain)}
 	var errs []error
 	for _, to := range m.Targets() {
 		c, err := s.class(to)
 		errs = append(errs, err)
-		s.places = append(s.places, place{c, to.Cost, &tenantKeys{to.Tenant, to.TenantKey, to.TenantPriority}})
+		s.targets = append(s.targets, boundTarget{c, to.Cost, &tenantKeys{to.Tenant, to.TenantKey, to.TenantPriority}})
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
@@ -116,10 +116,10 @@ func (s *Service) class(to *Target) (*class, error) {
 		return nil, nil
 	}
 	key := [2]string{to.Budget, to.Class}
-	n := s.tally.decisions[key]
+	n := s.counters.decisions[key]
 	if n == nil {
 		n = &cause.Counts{}
-		s.tally.decisions[key] = n
+		s.counters.decisions[key] = n
 	}
 	c := &class{
 		budget: to.Budget, name: to.Class, label: to.Budget + "/" + to.Class,
@@ -132,7 +132,7 @@ func (s *Service) class(to *Target) (*class, error) {
 // ShouldRateLimit judges one call, all of its descriptors or none. Without Deps.RateLimit it never
 // fails: an Envoy that fails open would let the request pass.
 func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitRequest) (*ratelimitv3.RateLimitResponse, error) {
-	c := call{request: request{most: s.descriptorsMost()}}
+	c := call{request: request{maxRead: s.maxDescriptorsRead()}}
 	var err error
 	if c.raw, err = (proto.MarshalOptions{AllowPartial: true}).Marshal(r); err != nil {
 		return nil, err
@@ -153,8 +153,8 @@ func (s *Service) unknown(domain string) {
 		return // it is the tree's
 	}
 	if s.matcher.domains[domain] == nil {
-		s.tally.unknownDomain.Add(1)
+		s.counters.unknownDomain.Add(1)
 	} else {
-		s.tally.unknownDescriptor.Add(1)
+		s.counters.unknownDescriptor.Add(1)
 	}
 }

@@ -34,7 +34,7 @@ func TestDescriptorsAreChargedToTheClassOfTheFirstRuleThatMatches(t *testing.T) 
 		{"a key twice, one value of which matches", edge(describe(entry("user", "vip"), entry("user", "x"))), 0, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t, 100, 100)
+			w := newFixture(t, 100, 100)
 			res := ask(t, w.service(rules()), tc.call)
 			wantCodes(t, res, "+ "+strings.Repeat("+", len(tc.call.Descriptors)))
 			w.wantLeft(100-tc.high, 100-tc.low)
@@ -43,7 +43,7 @@ func TestDescriptorsAreChargedToTheClassOfTheFirstRuleThatMatches(t *testing.T) 
 }
 
 func TestACallIsChargedForAllOfItsDescriptorsOrNone(t *testing.T) {
-	w := newWorld(t, 7, 2)
+	w := newFixture(t, 7, 2)
 	s := w.service(rules())
 	wantCodes(t, ask(t, s, edge(web(), pay(), web())), "+ +++")
 	w.wantLeft(2, 0)
@@ -60,8 +60,8 @@ func TestACallIsChargedForAllOfItsDescriptorsOrNone(t *testing.T) {
 	}
 }
 
-func TestTheStatusTellsLimitRestAndReset(t *testing.T) {
-	w := newWorldOf(t, enforce.LimiterConfig{Classes: 2, Burst: 3 * time.Second}, 10, 2)
+func TestTheStatusHasLimitRemainderAndReset(t *testing.T) {
+	w := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Burst: 3 * time.Second}, 10, 2)
 	s := w.service(rules())
 	st := ask(t, s, edge(pay())).GetStatuses()[0]
 	if l := st.GetCurrentLimit(); l.GetName() != "origin/high" || l.GetRequestsPerUnit() != 30 || l.GetUnit().String() != "SECOND" || l.GetUnitMultiplier().GetValue() != 3 {
@@ -82,7 +82,7 @@ func TestTheStatusTellsLimitRestAndReset(t *testing.T) {
 	}
 }
 
-func TestHeadersAndBodySayWhatTheGateSays(t *testing.T) {
+func TestHeadersAndBodyMatchThoseOfTheGate(t *testing.T) {
 	big := hits(vip(), 100) // one more than is left
 	for _, tc := range []struct {
 		name string
@@ -112,7 +112,7 @@ func TestHeadersAndBodySayWhatTheGateSays(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t, 100, 10)
+			w := newFixture(t, 100, 10)
 			cfg := rules()
 			cfg.Headers = tc.mode
 			res := ask(t, w.service(cfg), tc.call)
@@ -133,7 +133,7 @@ func TestHeadersAndBodySayWhatTheGateSays(t *testing.T) {
 }
 
 func TestQuietModesLeaveOutWhatIsNotNeeded(t *testing.T) {
-	w := newWorld(t, 5, 5)
+	w := newFixture(t, 5, 5)
 	cfg := rules()
 	cfg.QuietAdmitted, cfg.NoBody, cfg.Metadata, cfg.RetryJitter = true, true, true, 4*time.Second
 	deps := w.deps()
@@ -157,7 +157,7 @@ func TestQuietModesLeaveOutWhatIsNotNeeded(t *testing.T) {
 }
 
 // Nothing unknown passes in silence.
-func TestTheUnknownGoesTheConfiguredWayAndIsCounted(t *testing.T) {
+func TestUnknownDescriptorsFollowOnUnknownAndAreCounted(t *testing.T) {
 	other := &request{Domain: "other", Descriptors: []*descriptor{pay(), web()}}
 	strict := rules()
 	strict.Domains[0].Class, strict.Domains[0].Rules[1].Class = "", "high"
@@ -181,7 +181,7 @@ func TestTheUnknownGoesTheConfiguredWayAndIsCounted(t *testing.T) {
 		{"nothing, deny", gate.UnknownDeny, edge(), "- ", 100, 100, "bare", 1, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t, 100, 100)
+			w := newFixture(t, 100, 100)
 			cfg := strict
 			cfg.OnUnknown = tc.on
 			s := w.service(cfg)
@@ -202,7 +202,7 @@ func TestTheUnknownGoesTheConfiguredWayAndIsCounted(t *testing.T) {
 }
 
 func TestADescriptorThatNoRuleMatchesIsCountedAlsoWhereTheDomainHasAClass(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	s := w.service(rules())
 	ask(t, s, edge(web()))
 	if got := metric(t, s, "unknown_total", "what=descriptor"); got != 1 {
@@ -217,8 +217,8 @@ func TestADescriptorThatNoRuleMatchesIsCountedAlsoWhereTheDomainHasAClass(t *tes
 	}
 }
 
-func TestPeeksAskAndTakeNothing(t *testing.T) {
-	w := newWorld(t, 7, 1)
+func TestPeeksCheckWithoutCharging(t *testing.T) {
+	w := newFixture(t, 7, 1)
 	s := w.service(rules())
 	wantCodes(t, ask(t, s, edge(hits(pay(), 0))), "+ +")
 	wantCodes(t, ask(t, s, edge(hits(pay(), 0), web())), "+ ++")
@@ -236,7 +236,7 @@ func TestPeeksAskAndTakeNothing(t *testing.T) {
 }
 
 func TestWhatADataPlaneSaysCannotMintTokensOrMoveALimit(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	s := w.service(rules())
 	ask(t, s, edge(pay(), web()))
 	back := hits(pay(), 1)
@@ -256,8 +256,8 @@ func TestWhatADataPlaneSaysCannotMintTokensOrMoveALimit(t *testing.T) {
 	}
 }
 
-func TestShadowModeAnswersOKToEverythingAndCountsTheTruth(t *testing.T) {
-	w := newWorld(t, 7, 7)
+func TestShadowModeResponsesOKToEverythingAndCountsTheTruth(t *testing.T) {
+	w := newFixture(t, 7, 7)
 	cfg := rules()
 	cfg.Shadow = true
 	s := w.service(cfg)
@@ -275,7 +275,7 @@ func TestShadowModeAnswersOKToEverythingAndCountsTheTruth(t *testing.T) {
 	cfg.OnUnknown = gate.UnknownDeny
 	wantCodes(t, ask(t, w.service(cfg), &request{Domain: "x", Descriptors: []*descriptor{web()}}), "+ +")
 
-	b := newWorldOf(t, enforce.LimiterConfig{Classes: 2, Shadow: true}, 7, 7) // the budget's own
+	b := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Shadow: true}, 7, 7) // the budget's own
 	s = b.service(rules())
 	for range 3 {
 		wantCodes(t, ask(t, s, edge(pay(), web())), "+ ++")
@@ -287,7 +287,7 @@ func TestShadowModeAnswersOKToEverythingAndCountsTheTruth(t *testing.T) {
 }
 
 func TestACallWithTooManyDescriptorsIsRefusedAndCounted(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	s := w.service(rules())
 	var ds []*descriptor
 	for range 33 {
@@ -302,7 +302,7 @@ func TestACallWithTooManyDescriptorsIsRefusedAndCounted(t *testing.T) {
 }
 
 func TestRepeatedCallsOfOneClientAreDemandOnce(t *testing.T) {
-	w := newWorld(t, 5, 5)
+	w := newFixture(t, 5, 5)
 	cfg := rules()
 	cfg.Client = "remote_address"
 	s := w.service(cfg)
@@ -323,7 +323,7 @@ func TestRepeatedCallsOfOneClientAreDemandOnce(t *testing.T) {
 }
 
 func TestARenewedServiceServesTheNewRulesAndGoesOnCounting(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	old := w.service(rules())
 	door := envoy.NewDoor(old)
 	ask(t, door.Service(), edge(pay()))
@@ -347,10 +347,10 @@ func TestARenewedServiceServesTheNewRulesAndGoesOnCounting(t *testing.T) {
 	}
 }
 
-func TestWhatIsMissingGoesTheWayOfTheUnknown(t *testing.T) {
+func TestAMissingTargetFollowsOnUnknown(t *testing.T) {
 	cfg := rules()
 	cfg.Domains[0].Rules[0].Budget = "gone"
-	if _, err := envoy.New(cfg, newWorld(t, 1, 1).deps()); err == nil || !strings.Contains(err.Error(), `no class "high" in budget "gone"`) {
+	if _, err := envoy.New(cfg, newFixture(t, 1, 1).deps()); err == nil || !strings.Contains(err.Error(), `no class "high" in budget "gone"`) {
 		t.Errorf("a missing budget: %v", err)
 	}
 	for _, tc := range []struct {
@@ -364,7 +364,7 @@ func TestWhatIsMissingGoesTheWayOfTheUnknown(t *testing.T) {
 		{gate.UnknownDeny, false, "- -", 100},
 		{gate.UnknownAllow, false, "+ +", 100},
 	} {
-		w := newWorld(t, 100, 100)
+		w := newFixture(t, 100, 100)
 		cfg := rules()
 		cfg.OnUnknown = tc.on
 		cfg.Domains[0].Rules[0].Budget = "gone"
@@ -407,7 +407,7 @@ func TestEveryErrorOfAConfigurationIsNamed(t *testing.T) {
 }
 
 func TestAResponseIsWhatProtobufWouldWriteOfIt(t *testing.T) {
-	w := newWorld(t, 100, 10)
+	w := newFixture(t, 100, 10)
 	cfg := rules()
 	cfg.Metadata = true
 	s := w.service(cfg)
@@ -425,7 +425,7 @@ func TestAResponseIsWhatProtobufWouldWriteOfIt(t *testing.T) {
 }
 
 func TestATenantIsNamedByTheValueOfItsKeyAndBoundByItself(t *testing.T) {
-	w := newWorldOf(t, enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{Rate: 3 * allocator.Unit}, {}}}, 100, 100)
+	w := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{Rate: 3 * allocator.Unit}, {}}}, 100, 100)
 	cfg := rules()
 	cfg.Domains[0].Rules[1].Tenant = "key"
 	s := w.service(cfg)

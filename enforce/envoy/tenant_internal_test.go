@@ -26,7 +26,7 @@ func TestRemoteAddressIsTheAddressInAFairClass(t *testing.T) {
 	s := &Service{deps: Deps{Hash: func(name string) uint64 { return uint64(len(name)) }}}
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Keys: 1}}}, 0)
 	flow := func(address string) enforce.Flow {
-		to := place{&class{limiter: admit.Of(l)}, 1, &tenantKeys{key: "key"}}
+		to := boundTarget{&class{limiter: admit.Of(l)}, 1, &tenantKeys{key: "key"}}
 		var c call
 		var ticket admit.Ticket
 		c.pairs = []Pair{{"key", "secret"}, {"remote_address", address}}

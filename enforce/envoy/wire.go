@@ -56,7 +56,7 @@ type request struct {
 	raw         []byte
 	domain      string
 	hits        uint64
-	most        int // descriptors that are read; 0 means maxDescriptors
+	maxRead     int // descriptors that are read; 0 means maxDescriptors
 	count       int // descriptors in the message
 	descriptors []descriptor
 	pairs       []Pair
@@ -77,7 +77,7 @@ func (q *request) decode() error {
 			q.hits = uint64(uint32(f.varint))
 		case f.num == requestDescriptors && f.typ == protowire.BytesType:
 			q.count++
-			if q.count <= max(q.most, maxDescriptors) {
+			if q.count <= max(q.maxRead, maxDescriptors) {
 				return q.decodeDescriptor(f.bytes) == nil
 			}
 		}

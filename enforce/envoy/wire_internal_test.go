@@ -94,7 +94,7 @@ func TestDecodeTakesClientsBytesThatAreNoUTF8(t *testing.T) {
 	}
 }
 
-func TestALengthThatNeedsMoreBytesMovesWhatItIsFor(t *testing.T) {
+func TestAMultiByteLengthShiftsItsPayload(t *testing.T) {
 	for _, n := range []int{0, 1, 127, 128, 129, 16383, 16384, 100_000} {
 		var o out
 		at := o.begin(responseHeaders)

@@ -86,7 +86,7 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 			e.Cause = why.String()
 		}
 	}
-	c.tab.Log(e)
+	c.keyHold.Log(e)
 	e.Decision, e.Detail = accesslog.Refused, c.request.Problem
 	if problem != nil {
 		e.Detail = problem.Detail

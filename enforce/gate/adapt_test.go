@@ -20,7 +20,7 @@ func sendOne(ctx context.Context, g *gate.Gate, body io.Reader) {
 	g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/", body))
 }
 
-func TestOnlyAnswersAboutCapacityCountAsThrottling(t *testing.T) {
+func TestOnlyResponsesAboutCapacityCountAsThrottling(t *testing.T) {
 	status := func(code int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
 	}
@@ -50,12 +50,12 @@ func TestOnlyAnswersAboutCapacityCountAsThrottling(t *testing.T) {
 		{"too late", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, time.Millisecond, adapt.One},
 		{"the client hangs up", func(_ http.ResponseWriter, r *http.Request) { hangUp(); <-r.Context().Done() }, 0, 0},
 	} {
-		w := newWorld(t, 0, 10)
-		judge := adapttest.Adapt(w.lim.Origin())
+		w := newFixture(t, 0, 10)
+		controller := adapttest.Adapt(w.lim.Origin())
 		ctx, cancel := context.WithCancel(t.Context())
 		hangUp = cancel
 		sendOne(ctx, w.gate(gate.Config{Backends: to(serve(t, c.backend)), ResponseTimeout: c.timeout}), nil)
-		if cancel(); judge().Throttled != c.throttled {
+		if cancel(); controller().Throttled != c.throttled {
 			t.Errorf("%s: want %d ppm throttled", c.name, c.throttled)
 		}
 	}
@@ -63,7 +63,7 @@ func TestOnlyAnswersAboutCapacityCountAsThrottling(t *testing.T) {
 
 type slowUpload struct {
 	io.Reader
-	w *world
+	w *fixture
 }
 
 func (s slowUpload) Read(p []byte) (int, error) {
@@ -73,8 +73,8 @@ func (s slowUpload) Read(p []byte) (int, error) {
 }
 
 func TestASlowUploadIsNoLatencyOfTheOrigin(t *testing.T) {
-	w := newWorld(t, 0, 10)
-	judge := adapttest.Adapt(w.lim.Origin())
+	w := newFixture(t, 0, 10)
+	controller := adapttest.Adapt(w.lim.Origin())
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
 		w.now.Add(int64(300 * time.Millisecond))
@@ -82,12 +82,12 @@ func TestASlowUploadIsNoLatencyOfTheOrigin(t *testing.T) {
 	for range 10 {
 		sendOne(t.Context(), g, slowUpload{strings.NewReader("body"), w})
 	}
-	if got := judge().Latency; !adapttest.Near(got, 300*time.Millisecond) {
+	if got := controller().Latency; !adapttest.Near(got, 300*time.Millisecond) {
 		t.Errorf("latency %v", got)
 	}
 }
 
-func TestABudgetInTokensHearsTheTrueCost(t *testing.T) {
+func TestABudgetInTokensReceivesTheActualCost(t *testing.T) {
 	for _, contentType := range []string{"application/json", "text/event-stream"} {
 		used := 42
 		m := newMetered(t, tokenCharge(cost.Tokens), func(w http.ResponseWriter, _ *http.Request) {
@@ -122,7 +122,7 @@ func TestAThrottledCallUsesUpALoweredRateAlthoughItIsRefunded(t *testing.T) {
 }
 
 func TestABackendsRefusalCountsForItsOwnBudgetOnly(t *testing.T) {
-	w, own := newWorld(t, 0, 10), []*world{newWorld(t, 0, 10), newWorld(t, 0, 10)}
+	w, own := newFixture(t, 0, 10), []*fixture{newFixture(t, 0, 10), newFixture(t, 0, 10)}
 	judges := []func() adapt.State{adapttest.Adapt(w.lim.Origin())}
 	var backends []gate.Backend
 	for i, status := range []int{429, 200} {
@@ -145,7 +145,7 @@ func TestABackendsRefusalCountsForItsOwnBudgetOnly(t *testing.T) {
 }
 
 func TestABudgetWithoutAdaptCountsWhatItsOriginThrottles(t *testing.T) {
-	w := newWorld(t, 0, 10)
+	w := newFixture(t, 0, 10)
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(429) })))})
 	w.lim.Origin().Alarm(0)
 	for range 10 {
@@ -158,8 +158,8 @@ func TestABudgetWithoutAdaptCountsWhatItsOriginThrottles(t *testing.T) {
 
 func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 	for admitted, want := range []int64{0, adapt.One} {
-		w := newWorld(t, 0, 10)
-		judge := adapttest.Adapt(w.lim.Origin())
+		w := newFixture(t, 0, 10)
+		controller := adapttest.Adapt(w.lim.Origin())
 		w.lim.Decide(w.now.Load(), 1, int64(admitted))
 		w.lim.Origin().Tally(1)
 		ctx, stop := context.WithCancel(t.Context())
@@ -174,7 +174,7 @@ func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 		})))}).Prober()
 		p.Path, p.Always, p.Interval = "/healthz", true, time.Millisecond
 		p.Run(ctx)
-		if got := judge().Throttled; got != want {
+		if got := controller().Throttled; got != want {
 			t.Errorf("with %d admitted: %d ppm throttled, want %d", admitted, got, want)
 		}
 	}

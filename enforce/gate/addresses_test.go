@@ -76,7 +76,7 @@ func (z *zone) answer(m dnsmessage.Message) []byte {
 // replicas are servers at 127.0.0.1, .2 and .3 with one port, behind the name app.test. Each
 // answers with the last digit of its address.
 type replicas struct {
-	*world
+	*fixture
 	*zone
 	proxy   *gate.Gate
 	servers []*http.Server
@@ -84,7 +84,7 @@ type replicas struct {
 }
 
 func newReplicas(t *testing.T, scheme string, cfg gate.Config, addresses ...string) *replicas {
-	r := &replicas{world: newWorld(t, 1e6, 1e6), zone: newZone(t, addresses...)}
+	r := &replicas{fixture: newFixture(t, 1e6, 1e6), zone: newZone(t, addresses...)}
 	var listeners []net.Listener
 	port := 0
 	eventually(t, "a port that is free at all addresses", func() bool {
@@ -268,7 +268,7 @@ func TestProbesUseThePublicNameAndAWrongOneTakesNoSiteDown(t *testing.T) {
 			return s
 		}
 		steering := steeringIf(steered, "a", "b")
-		g := newWorld(t, 1e6, 1e6).gate(gate.Config{Backends: to(mustURL(site("a", true).URL), mustURL(site("b", false).URL)), Steering: steering})
+		g := newFixture(t, 1e6, 1e6).gate(gate.Config{Backends: to(mustURL(site("a", true).URL), mustURL(site("b", false).URL)), Steering: steering})
 		stop := probing(t, g, func(*gate.Prober) {})
 		eventually(t, "all probes to fail", func() bool {
 			return len(g.BackendFaults()) == 2 || steered && steering.Table.Health(0).Down != "" && steering.Table.Health(1).Down != ""
@@ -292,7 +292,7 @@ func TestAProbesHostIsItsServerName(t *testing.T) {
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
 	defer s.Close()
-	probing(t, newWorld(t, 1, 1).gate(gate.Config{Backends: to(mustURL(s.URL))}), func(p *gate.Prober) { p.Host = "example.com:8443" })
+	probing(t, newFixture(t, 1, 1).gate(gate.Config{Backends: to(mustURL(s.URL))}), func(p *gate.Prober) { p.Host = "example.com:8443" })
 	eventually(t, "the name", func() bool { return name.Load() == "example.com" })
 }
 

@@ -49,7 +49,7 @@ func twoAccounts(t *testing.T) *account {
 	return newAccount(t, map[string]int64{"one": 9, "two": 9, "tokens": tokensAtFirst})
 }
 
-func TestOnlyACallForAnAnswerIsRepeatedAfterABackendMayHaveProcessedIt(t *testing.T) {
+func TestOnlyARepeatableCallIsResentAfterABackendMayHaveProcessedIt(t *testing.T) {
 	const background = `{"model":"gpt-4o","background":true}`
 	for _, tc := range []struct {
 		path, body string
@@ -87,9 +87,9 @@ func TestOnlyACallForAnAnswerIsRepeatedAfterABackendMayHaveProcessedIt(t *testin
 }
 
 // A backend may refuse an upload while the transport still writes it.
-func TestTheEndOfAnAbandonedUploadMeetsNothingOfTheNextAttempt(t *testing.T) {
+func TestAnAbandonedUploadDoesNotAffectTheNextAttempt(t *testing.T) {
 	a := twoAccounts(t)
-	judge := adapttest.Adapt(a.more["two"].lim.Origin())
+	controller := adapttest.Adapt(a.more["two"].lim.Origin())
 	var first *httptrace.ClientTrace
 	var hooked bool
 	g := a.over(t, func(r *http.Request) (int, error) {
@@ -110,7 +110,7 @@ func TestTheEndOfAnAbandonedUploadMeetsNothingOfTheNextAttempt(t *testing.T) {
 	for range 8 {
 		sendOne(t.Context(), g, strings.NewReader(aChat))
 	}
-	if got := judge().Latency; !adapttest.Near(got, 300*time.Millisecond) {
+	if got := controller().Latency; !adapttest.Near(got, 300*time.Millisecond) {
 		t.Errorf("the second backend's latency is %v", got)
 	}
 }

@@ -24,40 +24,40 @@ var errNoRule = &proxy.Problem{Status: http.StatusForbidden, Detail: "no rule ma
 // refuse answers a request that a limit has refused.
 func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, c *call) {
 	if !c.bodyRead {
-		g.unread(w, r)
+		g.limitDrain(w, r)
 	}
-	g.addOwn(w.Header(), r)
+	g.addConfiguredHeaders(w.Header(), r)
 	g.explain(w.Header(), c)
-	g.tellTeam(w.Header(), r, c)
+	g.addTeamHeaders(w.Header(), r, c)
 	answers, no := g.refusal(c)
 	no.Request = r
 	answers.Refuse(w, no)
 }
 
 func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
-	told := c.told(c.bill.Decided)
-	r := answer.Refusal{Binding: told.Limit, Fields: g.cfg.Headers}
-	if most := uint64(g.cfg.RetryJitter / time.Second); most > 0 && g.deps.Rand != nil {
-		r.Jitter = time.Duration(g.deps.Rand()%(most+1)) * time.Second
+	binding := c.binding(c.bill.Decided)
+	r := answer.Refusal{Binding: binding.Limit, Fields: g.cfg.Headers}
+	if limit := uint64(g.cfg.RetryJitter / time.Second); limit > 0 && g.deps.Rand != nil {
+		r.Jitter = time.Duration(g.deps.Rand()%(limit+1)) * time.Second
 	}
-	return told.Answers, r
+	return binding.Answers, r
 }
 
-// told returns the limit that binds a decided request, among those of its keys and its budgets.
+// binding returns the limit that binds a decided request, among those of its keys and its budgets.
 // Bill.Told asks the Binding of each ticket.
-func (c *call) told(now int64) keyapi.Told {
-	told := c.tab.Told()
-	if c.billSpeaks() {
-		told.Or(c.bill.Told(now))
+func (c *call) binding(now int64) keyapi.Told {
+	binding := c.keyHold.Told()
+	if c.billHasOutcome() {
+		binding.Or(c.bill.Told(now))
 	}
-	return told
+	return binding
 }
 
 func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
 
-// pass gives an admitted request the answer of a backend.
-func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
-	x := c.way.proxy.Prepare(w, r, &c.request, c.options(r))
+// forward gives an admitted request the answer of a backend.
+func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
+	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()
 	defer func() { // another backend may bring its own
 		c.measurement.End()
@@ -72,7 +72,7 @@ func (g *Gate) pass(w http.ResponseWriter, r *http.Request, c *call) {
 		h := x.Head()
 		if g.hideAccount(h); !g.cfg.QuietAdmitted {
 			g.addQuota(h, res, c, g.deps.Now())
-			g.tellTeam(h, r, c)
+			g.addTeamHeaders(h, r, c)
 		}
 		g.explain(h, c)
 		problem = x.Relay(c.bill.Pacer())
@@ -89,12 +89,12 @@ func (g *Gate) addQuota(h http.Header, res *http.Response, c *call, now int64) {
 	if g.cfg.Headers == HeadersOff {
 		return
 	}
-	switch told := c.told(now); {
-	case told.Answers == nil:
-	case res == nil || g.oneAccount: // a team is told its own limits, whatever the provider says of the account
-		told.Answers.Tell(h, g.cfg.Headers, told.Limit)
+	switch binding := c.binding(now); {
+	case binding.Answers == nil:
+	case res == nil || g.sharedAccount: // a team is told its own limits, whatever the provider says of the account
+		binding.Answers.Tell(h, g.cfg.Headers, binding.Limit)
 	default:
-		addQuotaBeside(h, res.StatusCode, g.cfg.Headers, &told)
+		addQuotaBeside(h, res.StatusCode, g.cfg.Headers, &binding)
 	}
 }
 
@@ -102,8 +102,8 @@ func (g *Gate) explain(h http.Header, decided *call) {
 	switch bill := &decided.bill; {
 	case !g.cfg.Debug:
 	case decided.keyRefused:
-		told := decided.tab.Told()
-		h[decisionField] = []string{fmt.Sprintf("key_limit=%q, cost=%d, cause=%s", told.Name, told.Cost, told.Limit.Cause)}
+		binding := decided.keyHold.Told()
+		h[decisionField] = []string{fmt.Sprintf("key_limit=%q, cost=%d, cause=%s", binding.Name, binding.Cost, binding.Limit.Cause)}
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}
 	default:
@@ -117,12 +117,12 @@ func (g *Gate) explain(h http.Header, decided *call) {
 	}
 }
 
-// answerCheck answers a forward-auth request: 200 to let the original request through, the
+// respondToCheck answers a forward-auth request: 200 to let the original request through, the
 // configured refusal status otherwise.
 //
 // No response has a body: nginx and Caddy would close the connection after it, and their
 // clients get the proxy's body anyway. Optional headers are left out for speed.
-func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, c *call) {
+func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	status := c.verdict
 	if g.cfg.Debug && status != http.StatusBadRequest {
 		g.explain(w.Header(), c)
@@ -145,7 +145,7 @@ func (g *Gate) answerCheck(w http.ResponseWriter, r *http.Request, c *call) {
 // carries the status for the client, and lets the proxy tell a refusal from its own errors.
 func (g *Gate) refuseCheck(w http.ResponseWriter, r *http.Request, status int) {
 	h := w.Header()
-	g.addOwn(h, r)
+	g.addConfiguredHeaders(h, r)
 	if g.cfg.Check.RefusalStatus != http.StatusTooManyRequests {
 		h[statusField] = []string{strconv.Itoa(status)}
 		status = g.cfg.Check.RefusalStatus
@@ -154,16 +154,16 @@ func (g *Gate) refuseCheck(w http.ResponseWriter, r *http.Request, status int) {
 	w.WriteHeader(status)
 }
 
-// turnAway answers a request that goes to no backend.
-func (g *Gate) turnAway(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
-	g.unread(w, r)
+// reject answers a request that goes to no backend.
+func (g *Gate) reject(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
+	g.limitDrain(w, r)
 	g.writeProblem(w, r, p)
 }
 
-// turnAwayProxied is turnAway for a request whose body may have been kept.
-func (g *Gate) turnAwayProxied(w http.ResponseWriter, r *http.Request, c *call, p *proxy.Problem) {
+// rejectProxied is reject for a request whose body may have been kept.
+func (g *Gate) rejectProxied(w http.ResponseWriter, r *http.Request, c *call, p *proxy.Problem) {
 	if !c.bodyRead {
-		g.unread(w, r)
+		g.limitDrain(w, r)
 	}
 	g.writeProblem(w, r, p)
 }
@@ -180,15 +180,15 @@ func (g *Gate) writeProblem(w http.ResponseWriter, r *http.Request, p *proxy.Pro
 	if p.Last {
 		h["Connection"] = []string{"close"}
 	}
-	g.addOwn(h, r)
+	g.addConfiguredHeaders(h, r)
 	g.style.ProblemTo(w, r, p.Status, p.Detail)
 }
 
 // requestOrigin is the value of an added field that stands for the request's Origin.
 const requestOrigin = "$http_origin"
 
-// addOwn adds Config.AddHeaders to a response that the gate makes itself.
-func (g *Gate) addOwn(h http.Header, r *http.Request) {
+// addConfiguredHeaders adds Config.AddHeaders to a response that the gate makes itself.
+func (g *Gate) addConfiguredHeaders(h http.Header, r *http.Request) {
 	for name, value := range g.added {
 		if value[0] == requestOrigin {
 			if value = r.Header["Origin"]; len(value) != 1 {

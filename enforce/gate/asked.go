@@ -20,10 +20,10 @@ const (
 	askType = "application/octet-stream"
 	// keepField marks a decision, and has the seconds for which the proxy may repeat it.
 	keepField = "X-Subak-Keep"
-	// keepMost lets a key that was reset or raised pass within a second, as at the other doors.
-	keepMost = time.Second
-	// askWithin is less than the proxies wait.
-	askWithin = 900 * time.Millisecond
+	// maxRefusalTTL lets a key that was reset or raised pass within a second, as at the other doors.
+	maxRefusalTTL = time.Second
+	// askTimeout is less than the proxies wait.
+	askTimeout = 900 * time.Millisecond
 	// askBytesMax is far above the heads that nginx and HAProxy accept.
 	askBytesMax = 1 << 20
 )
@@ -36,7 +36,7 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), askWithin)
+	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
 	defer cancel()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(DefaultHeaderTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askBytesMax))
@@ -46,11 +46,11 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 		g.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")
 		return
 	}
-	g.handle(w, described(lines).WithContext(ctx), &call{asked: true, mayKeep: mayKeep})
+	g.handle(w, parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep})
 }
 
-// described reads client, method, target and host, and then the headers.
-func described(lines []string) *http.Request {
+// parseDescribedRequest reads client, method, target and host, and then the headers.
+func parseDescribedRequest(lines []string) *http.Request {
 	r := &http.Request{Method: lines[1], RequestURI: lines[2], Host: lines[3], URL: &url.URL{}, Header: http.Header{}}
 	if client, err := netip.ParseAddr(lines[0]); err == nil {
 		r.RemoteAddr = netip.AddrPortFrom(client, 0).String()
@@ -76,7 +76,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 		}
 		w.WriteHeader(http.StatusOK)
 	case http.StatusTooManyRequests:
-		w.Header()[keepField] = []string{strconv.FormatFloat(c.keep().Seconds(), 'f', 3, 64)}
+		w.Header()[keepField] = []string{strconv.FormatFloat(c.refusalTTL().Seconds(), 'f', 3, 64)}
 		g.refuse(w, r, c)
 	case http.StatusForbidden:
 		g.writeProblem(w, r, errNoRule)
@@ -85,14 +85,14 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// keep returns for how long a refusal holds for the same keys.
-func (c *call) keep() time.Duration {
-	switch told := c.tab.Told(); {
-	case !c.mayKeep || !told.Lasts || c.outlasted:
-	case told.Limit.Cause == cause.Blocked:
-		return keepMost
-	case told.Limit.Cause == cause.KeyLimit:
-		return min(told.Limit.Reset, keepMost)
+// refusalTTL returns for how long a refusal holds for the same keys.
+func (c *call) refusalTTL() time.Duration {
+	switch binding := c.keyHold.Told(); {
+	case !c.mayKeep || !binding.Lasts || c.budgetWaitsLonger:
+	case binding.Limit.Cause == cause.Blocked:
+		return maxRefusalTTL
+	case binding.Limit.Cause == cause.KeyLimit:
+		return min(binding.Limit.Reset, maxRefusalTTL)
 	}
 	return 0
 }

@@ -22,10 +22,10 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
 		return true // a browser sends no key with it, and it gets none of a backend
 	}
-	g.tally.strangers.Add(1)
+	g.counters.unauthorized.Add(1)
 	c.verdict = http.StatusUnauthorized
 	w.Header()["Www-Authenticate"] = []string{"Bearer"}
-	g.turnAway(w, r, &proxy.Problem{Status: http.StatusUnauthorized, Detail: err.Error()})
+	g.reject(w, r, &proxy.Problem{Status: http.StatusUnauthorized, Detail: err.Error()})
 	return false
 }
 

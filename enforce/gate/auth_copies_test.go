@@ -24,7 +24,7 @@ func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		seen.Store(fmt.Sprint(r.RequestURI, " ", r.Header, r.Trailer))
 	}))
-	g := newWorld(t, 1000, 1000).gate(gate.Config{Teams: keys, FreePreflights: true, Backends: []gate.Backend{withKey(backend)}})
+	g := newFixture(t, 1000, 1000).gate(gate.Config{Teams: keys, FreePreflights: true, Backends: []gate.Backend{withKey(backend)}})
 	for _, tc := range []struct{ target, header, kept string }{
 		{"/x?a=1&api-key=KEY&b=2", "", "/x?a=1&b=2 "},
 		{"/x?access_token=ESCAPED", "", "/x "},

@@ -41,7 +41,7 @@ func withKey(u *url.URL) gate.Backend {
 }
 
 func TestABackendGetsItsOwnKeyAndNoneOfTheTeam(t *testing.T) {
-	g := newWorld(t, 100, 100).gate(gate.Config{Teams: twoTeams(t), FreePreflights: true, Backends: []gate.Backend{withKey(serve(t, http.HandlerFunc(echo)))}})
+	g := newFixture(t, 100, 100).gate(gate.Config{Teams: twoTeams(t), FreePreflights: true, Backends: []gate.Backend{withKey(serve(t, http.HandlerFunc(echo)))}})
 	u := serve(t, g)
 	a := send(t, "GET", u, "/v1/models?key=key-of-search&a=1", "X-Api-Key: key-of-search", "Openai-Organization: another", "Connection: Authorization")
 	if e := a.echoed(t); e.Header.Get("Authorization") != "Bearer "+accountKey || e.URI != "/v1/models?a=1" ||
@@ -67,7 +67,7 @@ func TestABackendGetsItsOwnKeyAndNoneOfTheTeam(t *testing.T) {
 
 func TestOnlyWhatABrowserSendsIsAFreePreflight(t *testing.T) {
 	limit := keylimittest.Limit(1, policy.Source{From: policy.Tenant})
-	deps := newWorld(t, 100, 100).deps()
+	deps := newFixture(t, 100, 100).deps()
 	deps.Keys = &keylimittest.New(t, true, limit).Service
 	g, err := gate.New(gate.Config{Teams: twoTeams(t), FreePreflights: true, Default: gate.Target{Budget: "origin", Class: "low"}, Backends: []gate.Backend{withKey(serve(t, http.HandlerFunc(echo)))}}, deps)
 	if err != nil {
@@ -102,7 +102,7 @@ func TestHintsAndTrailersDoNotShowTheKey(t *testing.T) {
 		io.WriteString(w, "text")
 		w.Header().Set("Grpc-Message", "wrong key "+key)
 	}))
-	u := serve(t, newWorld(t, 100, 100).gate(gate.Config{Backends: []gate.Backend{withKey(backend)}}))
+	u := serve(t, newFixture(t, 100, 100).gate(gate.Config{Backends: []gate.Backend{withKey(backend)}}))
 	var hints string
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got1xxResponse: func(_ int, h textproto.MIMEHeader) error {
 		hints += fmt.Sprint(h)
@@ -126,7 +126,7 @@ func TestHintsAndTrailersDoNotShowTheKey(t *testing.T) {
 
 func TestARetryDoesNotCarryTheKeyOfTheBackendBefore(t *testing.T) {
 	first := &url.URL{Scheme: "http", Host: closedPort(t)}
-	g := newWorld(t, 100, 100).gate(gate.Config{Backends: append([]gate.Backend{withKey(first)}, to(serve(t, http.HandlerFunc(echo)))...)})
+	g := newFixture(t, 100, 100).gate(gate.Config{Backends: append([]gate.Backend{withKey(first)}, to(serve(t, http.HandlerFunc(echo)))...)})
 	u := serve(t, g)
 	for range 2 {
 		a := send(t, "GET", u, "/", "Authorization: mine")
@@ -158,7 +158,7 @@ func TestErrorsAndRedirectsShowNeitherKeyNorAccount(t *testing.T) {
 		w.WriteHeader(status)
 		fmt.Fprintf(out, "you sent %s, which ends in %s, in organization org-Shop0123456789.", key, key[len(key)-4:])
 	}))
-	g := newWorld(t, 100, 100).gate(gate.Config{Backends: []gate.Backend{withKey(backend)}})
+	g := newFixture(t, 100, 100).gate(gate.Config{Backends: []gate.Backend{withKey(backend)}})
 	for status, want := range map[int]string{307: "you sent", 400: "you sent Bearer (redacted), ", 401: "the gateway's own key", 429: "organization (redacted)."} {
 		for _, coding := range []string{"identity", "br, gzip"} {
 			r, w := httptest.NewRequest("GET", fmt.Sprint("/", status), nil), httptest.NewRecorder()
@@ -177,23 +177,23 @@ func TestErrorsAndRedirectsShowNeitherKeyNorAccount(t *testing.T) {
 func TestAClientCannotLeaveThePathOfABackend(t *testing.T) {
 	backend := serve(t, http.HandlerFunc(echo))
 	backend.Path = "/openai/"
-	g := newWorld(t, 100, 100).gate(gate.Config{Backends: to(backend)})
+	g := newFixture(t, 100, 100).gate(gate.Config{Backends: to(backend)})
 	for path, want := range map[string]string{
 		"/v1/a?b": "/openai/v1/a?b", "/a/../b": "/openai/a/../b", "//a": "/openai//a",
 		"/..": "", "/a/../../b": "", "//../b": "", "/%2e%2E/b": "", "/..%2fb": "", "/..;/b": "", "/..%5cb": "", "/a%2fb/../../c": "", "/;a/../b": "",
 	} {
 		w := httptest.NewRecorder()
 		g.ServeHTTP(w, httptest.NewRequest("GET", "http://gateway"+path, nil))
-		if a := (answer{w.Result(), w.Body.String()}); want == "" && w.Code != 400 || want != "" && a.echoed(t).URI != want {
+		if a := (response{w.Result(), w.Body.String()}); want == "" && w.Code != 400 || want != "" && a.echoed(t).URI != want {
 			t.Errorf("%s: got %d %s", path, w.Code, a.body)
 		}
 	}
 }
 
-func TestATeamIsToldItsOwnFiguresAndNotTheAccounts(t *testing.T) {
+func TestATeamSeesItsOwnLimitsAndNotTheAccounts(t *testing.T) {
 	limit := keylimittest.Limit(3)
 	limit.Per = []policy.Source{{From: policy.Tenant}}
-	n, w := keylimittest.New(t, true, limit), newWorld(t, 100, 100)
+	n, w := keylimittest.New(t, true, limit), newFixture(t, 100, 100)
 	deps := w.deps()
 	deps.Keys = &n.Service
 	g, err := gate.New(gate.Config{Teams: twoTeams(t), Default: gate.Target{Budget: "origin", Class: "low"}, Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -98,7 +98,7 @@ func TestRequestsWaitForTheFirstShareAndAreDemandOnce(t *testing.T) {
 	})
 }
 
-func TestNobodyWaitsAtACheckInAFullRoomOrInAClosedOne(t *testing.T) {
+func TestNoRequestWaitsAtACheckOrInAFullOrClosedQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCold(t)
 		c.send(1, "/v1/check")

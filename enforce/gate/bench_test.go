@@ -47,7 +47,7 @@ func BenchmarkGate(b *testing.B) {
 		{"refused", false, "/api/x?y=1", 0},
 	} {
 		b.Run(tc.name, func(b *testing.B) {
-			w := newWorld(b, 1e9, tc.low)
+			w := newFixture(b, 1e9, tc.low)
 			deps, low := w.deps(), gate.Target{Budget: "origin", Class: "low"}
 			deps.Transport = stub{}
 			g, err := gate.New(gate.Config{

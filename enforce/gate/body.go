@@ -12,18 +12,18 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// reading is what a request's body is needed for.
-type reading uint8
+// bodyMode is what a request's body is needed for.
+type bodyMode uint8
 
 const (
-	// streamed bodies are sent as they arrive.
-	streamed reading = iota
-	// kept bodies may have to go to a second backend.
-	kept
-	// wanted bodies give an estimate, or are changed. One that cannot be read is sent as it is.
-	wanted
-	// strict bodies decide a rule, a key limit or a price. One that cannot be read is refused.
-	strict
+	// bodyStreamed bodies are sent as they arrive.
+	bodyStreamed bodyMode = iota
+	// bodyBuffered bodies may have to go to a second backend.
+	bodyBuffered
+	// bodyParsed bodies give an estimate, or are changed. One that cannot be read is sent as it is.
+	bodyParsed
+	// bodyRequired bodies decide a rule, a key limit or a price. One that cannot be read is refused.
+	bodyRequired
 )
 
 // KeepsBodies reports whether the listener may hold whole bodies in memory. A reload that changes
@@ -33,29 +33,29 @@ func (c Config) KeepsBodies() bool {
 		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) }))
 }
 
-// readingOf returns what the charges and the backends of a call need of its body.
-func (g *Gate) readingOf(c *call, charges []charging.Charge) reading {
+// bodyModeOf returns what the charges and the backends of a call need of its body.
+func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
 	switch {
 	case c.exempt || g.denies(c):
 	case c.countsTokens(charges) && g.prices() != nil:
-		return strict
+		return bodyRequired
 	case c.countsTokens(charges):
-		return wanted
-	case c.way.several && c.way.own != nil:
-		return kept
+		return bodyParsed
+	case c.backends.several && c.backends.charges != nil:
+		return bodyBuffered
 	}
-	return streamed
+	return bodyStreamed
 }
 
 // countsTokens reports whether the charges of a call, or those of a backend, measure tokens.
 func (c *call) countsTokens(charges []charging.Charge) bool {
 	some := func(list []charging.Charge) bool { return slices.ContainsFunc(list, charging.Charge.CountsTokens) }
-	return some(charges) || slices.ContainsFunc(c.way.own, some)
+	return some(charges) || slices.ContainsFunc(c.backends.charges, some)
 }
 
-// keepBody holds the request's body in memory until it is answered, and may wait for room. It may be
+// bufferBody holds the request's body in memory until it is answered, and may wait for room. It may be
 // called again. From then on, net/http notices if an HTTP/1 client hangs up.
-func (c *call) keepBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
+func (c *call) bufferBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
 	if c.body == nil && c.problem == nil {
 		c.body, c.problem = p.Keep(w, r, cmp.Or(c.request.Team, c.request.ClientName()))
 		c.bodyRead = c.body != nil || c.problem != nil
@@ -63,36 +63,36 @@ func (c *call) keepBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) 
 	return c.problem == nil
 }
 
-// readAsk finds what the request asks of a model. It reports false if it has set c.problem.
-func (c *call) readAsk(p *proxy.Proxy, w http.ResponseWriter, r *http.Request, how reading) bool {
-	if how == strict && proxy.IsCall(r) {
+// readModelRequest finds what the request asks of a model. It reports false if it has set c.problem.
+func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.Request, how bodyMode) bool {
+	if how == bodyRequired && proxy.IsCall(r) {
 		c.request.Problem = "the limits here depend on the model, which cannot be read from a call of gRPC or Connect"
 		return true
 	}
-	if mayBeEndless(r) {
+	if mayBeUnbounded(r) {
 		if llm.UsesNoTokens(r) { // a file for the provider to store
 			if ask, _ := llm.Read(r, nil); ask.Free {
 				c.request.Ask = new(ask)
 			}
 		}
-		if c.request.Ask != nil || how != strict {
+		if c.request.Ask != nil || how != bodyRequired {
 			return true
 		}
 	}
-	if !c.keepBody(p, w, r) || how == kept {
+	if !c.bufferBody(p, w, r) || how == bodyBuffered {
 		return c.problem == nil
 	}
 	ask, err := llm.Read(r, c.body.Bytes())
 	if err == nil {
 		c.request.Ask = &ask
-	} else if how == strict {
+	} else if how == bodyRequired {
 		c.request.Problem = err.Error()
 	}
 	return true
 }
 
-// mayBeEndless reports whether a body may be a large file or one half of a conversation.
-func mayBeEndless(r *http.Request) bool {
+// mayBeUnbounded reports whether a body may be a large file or one half of a conversation.
+func mayBeUnbounded(r *http.Request) bool {
 	if r.ContentLength >= 0 && r.ContentLength <= proxy.BodyMax {
 		return false
 	}

@@ -38,7 +38,7 @@ func TestCheckAnswersForTheOriginalRequest(t *testing.T) {
 		{"escaped", 1, []string{"X-Original-Method: POST", "X-Original-URI: /%61pi/x"}, 200, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			g := w.gate(gate.Config{
 				TrustedHops: tc.hops, Check: gate.Check{Enabled: true},
 				Rules: []gate.Rule{{Match: gate.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -60,7 +60,7 @@ func TestCheckAnswersForTheOriginalRequest(t *testing.T) {
 }
 
 func TestCheckMatchesTheForwardedHost(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{
 		TrustedHops: 1, Check: gate.Check{Enabled: true},
 		Rules: []gate.Rule{{Match: gate.Match{Host: "shop.example"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -81,7 +81,7 @@ func TestCheckRefusesWithTheConfiguredStatus(t *testing.T) {
 		{403, 403, "429"},
 		{401, 401, "429"},
 	} {
-		w := newWorld(t, 10, 0)
+		w := newFixture(t, 10, 0)
 		u := serve(t, w.gate(gate.Config{
 			Backends: to(serve(t, http.HandlerFunc(echo))),
 			Check:    gate.Check{Enabled: true, Path: "/auth", RefusalStatus: tc.status},
@@ -100,7 +100,7 @@ func TestCheckRefusesWithTheConfiguredStatus(t *testing.T) {
 }
 
 func TestCheckOfAMalformedRequestTellsTheProxySo(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{TrustedHops: 1, Check: gate.Check{Enabled: true, RefusalStatus: 403}}))
 	a := send(t, "GET", u, "/v1/check", "X-Original-URI: /../x")
 	wantStatus(t, a, 403)
@@ -112,7 +112,7 @@ func TestCheckOfAMalformedRequestTellsTheProxySo(t *testing.T) {
 }
 
 func TestCheckOfARequestThatNoRuleNamesIsNotToBeRetried(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{
 		OnUnknown: gate.UnknownDeny, Check: gate.Check{Enabled: true, RefusalStatus: 401}, Debug: true,
 	}))
@@ -128,7 +128,7 @@ func TestCheckOfARequestThatNoRuleNamesIsNotToBeRetried(t *testing.T) {
 
 func TestCheckShowsTheQuotaOfAdmittedRequestsWhereAsked(t *testing.T) {
 	for _, asked := range []bool{false, true} {
-		w := newWorld(t, 10, 10)
+		w := newFixture(t, 10, 10)
 		u := serve(t, w.gate(gate.Config{Check: gate.Check{Enabled: true, AdmittedFields: asked}}))
 		a := send(t, "GET", u, "/v1/check")
 		want := ""
@@ -146,7 +146,7 @@ func TestCheckShowsTheQuotaOfAdmittedRequestsWhereAsked(t *testing.T) {
 // A proxy asks for every request of its clients: a connection for each would be
 // more expensive than the decision.
 func TestCheckKeepsTheConnectionWhateverItAnswers(t *testing.T) {
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	u := serve(t, w.gate(gate.Config{Check: gate.Check{Enabled: true, RefusalStatus: 403}, TrustedHops: 1}))
 	const ask = "GET /v1/check HTTP/1.1\nHost: x\n"
 	_, r := raw(t, u, ask+"\n"+ask+"\n"+ask+"\n"+ask+"X-Original-URI: /\nX-Forwarded-Uri: /\n\n"+ask+"\n")
@@ -162,7 +162,7 @@ func TestCheckKeepsTheConnectionWhateverItAnswers(t *testing.T) {
 }
 
 func TestAnAdmittedCheckAllocatesNothing(t *testing.T) {
-	w := newWorld(t, 1e9, 1e9)
+	w := newFixture(t, 1e9, 1e9)
 	g := w.gate(gate.Config{
 		TrustedHops: 1, Check: gate.Check{Enabled: true},
 		Rules: []gate.Rule{{
@@ -184,14 +184,14 @@ func TestAnAdmittedCheckAllocatesNothing(t *testing.T) {
 }
 
 func TestListenerWithoutBackendsServesTheCheckOnly(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{Check: gate.Check{Enabled: true}}))
 	wantStatus(t, send(t, "GET", u, "/"), 404)
 	wantStatus(t, send(t, "GET", u, "/v1/check"), 200)
 }
 
 func TestCheckPathIsForwardedWhereCheckIsOff(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	if e := send(t, "GET", u, "/v1/check").echoed(t); e.URI != "/v1/check" {
 		t.Errorf("backend saw %+v", e)

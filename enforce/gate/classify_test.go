@@ -15,7 +15,7 @@ import (
 // classOf tells by the limiter's counts where one request went.
 func classOf(t *testing.T, cfg gate.Config, r *http.Request) string {
 	t.Helper()
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	cfg.Check.Enabled = true
 	cfg.Check.Path = "/never"
 	cfg.Default = gate.Target{Budget: "origin", Class: "low"}
@@ -143,7 +143,7 @@ func TestHeaderRulesHoldForTrustedPeersOnly(t *testing.T) {
 }
 
 func TestFirstRuleThatMatchesDecidesAndCosts(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	u := serve(t, w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
 		Rules: []gate.Rule{
@@ -205,7 +205,7 @@ func TestForgedFieldsOfAnUntrustedPeerChangeNothing(t *testing.T) {
 		"X-Forwarded-For: 10.0.0.1", "X-Forwarded-Host: inside.example", "X-Forwarded-Proto: https",
 		"X-Forwarded-Uri: /api/x", "X-Original-URI: /api/x", "X-Original-Method: POST", "Forwarded: for=10.0.0.1",
 	}
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	u := serve(t, w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
 		Check:    gate.Check{Enabled: true},
@@ -232,7 +232,7 @@ func TestForgedFieldsOfAnUntrustedPeerChangeNothing(t *testing.T) {
 }
 
 func TestTrustedHopsChainIsPassedOnAndExtended(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), TrustedHops: 1}))
 	e := send(t, "GET", u, "/a%2Fb?x=%20", "Host: shop.example", "X-Forwarded-For: 203.0.113.5",
 		"X-Forwarded-For: 203.0.113.6", "X-Forwarded-Host: front.example", "X-Forwarded-Proto: https").echoed(t)
@@ -257,7 +257,7 @@ func TestUnknownRequestsFollowOnUnknownAndAreCounted(t *testing.T) {
 		{gate.UnknownDeny, 403, 0},
 		{gate.UnknownAllow, 200, 0},
 	} {
-		w := newWorld(t, 1000, 1000)
+		w := newFixture(t, 1000, 1000)
 		g := w.gate(gate.Config{
 			Backends: to(serve(t, http.HandlerFunc(echo))), OnUnknown: tc.on,
 			Rules: []gate.Rule{{Match: gate.Match{Path: "/known"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -275,7 +275,7 @@ func TestUnknownRequestsFollowOnUnknownAndAreCounted(t *testing.T) {
 }
 
 func TestConfigReportsEveryError(t *testing.T) {
-	w := newWorld(t, 1, 1)
+	w := newFixture(t, 1, 1)
 	_, err := gate.New(gate.Config{
 		TrustedHops: -1,
 		Backends:    []gate.Backend{{}, {URL: mustURL("ftp://x"), Weight: 1}, {URL: mustURL("http://x"), Weight: -1}},

@@ -295,7 +295,7 @@ func (c Config) Validate() error {
 			bad(fmt.Sprintf("backends[%d]", i), "%v", err)
 		}
 	}
-	c.validateWays(bad)
+	c.validateBackendSets(bad)
 	if s := c.Steering; s != nil && (s.Table == nil || s.Table.Len() != len(c.Backends) || len(c.Backends) > route.MaxBackends) {
 		bad("steering", "want a table with one route for each backend, and at most %d", route.MaxBackends)
 	}

@@ -12,7 +12,7 @@ var readable = map[string]string{
 }
 
 // A script can read an answer only if it names the script's site.
-func TestAnswersOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
+func TestResponsesOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
 	const site = "https://app.example"
 	broken := serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	for name, tc := range map[string]struct {
@@ -26,7 +26,7 @@ func TestAnswersOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
 		"checked":    {gate.Config{Default: gate.Target{Budget: "origin", Class: "low"}, Check: gate.Check{Enabled: true}}, "/v1/check", 429},
 		"served":     {gate.Config{}, "/", 200},
 	} {
-		w := newWorld(t, 10, 0)
+		w := newFixture(t, 10, 0)
 		if tc.cfg.Default.Budget == "" {
 			tc.cfg.Default = gate.Target{Budget: "origin", Class: "high"}
 		}
@@ -52,7 +52,7 @@ func TestAnswersOfTheGateItselfCarryTheOperatorsFields(t *testing.T) {
 func TestPreflightsPassUnchargedWhereTheOperatorSaysSo(t *testing.T) {
 	question := []string{"Origin: https://app.example", "Access-Control-Request-Method: PUT"}
 	for free, want := range map[bool]int{true: 200, false: 429} {
-		w := newWorld(t, 10, 0)
+		w := newFixture(t, 10, 0)
 		g := w.gate(gate.Config{
 			Backends: to(serve(t, http.HandlerFunc(echo))), FreePreflights: free, Check: gate.Check{Enabled: true}, TrustedHops: 1,
 		})

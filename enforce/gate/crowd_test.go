@@ -27,7 +27,7 @@ func TestRequestsInFlightAreLimitedByTenantAndBackend(t *testing.T) {
 		"one is down": {gate.Concurrency{PerBackend: 2}, "a", "xxx", []int{200, 200, 503}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, at := newWorld(t, 0, 100), map[string]*atomic.Int64{"a": {}, "b": {}}
+			w, at := newFixture(t, 0, 100), map[string]*atomic.Int64{"a": {}, "b": {}}
 			cfg := gate.Config{Concurrency: tc.limits, Tenant: gate.TenantSource{Header: "X-Team"}}
 			g := w.bubbleGate(&cfg, func(r *http.Request) (time.Duration, error) {
 				if r.URL.Host == tc.down {
@@ -62,7 +62,7 @@ func TestRequestsInFlightAreLimitedByTenantAndBackend(t *testing.T) {
 
 func TestAnOverloadedProxyShedsTheLowClassFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1000, 1000)
+		w := newFixture(t, 1000, 1000)
 		g := w.bubbleGate(&gate.Config{
 			Shed:  shed.Load{Memory: 1}, // always exceeded
 			Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},

@@ -67,19 +67,19 @@ func TestARequestThatCrossesTheShutdownIsAnsweredAsTheLast(t *testing.T) {
 
 func TestAWebSocketMayUseALongDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		told := make(chan time.Time, 1)
+		binding := make(chan time.Time, 1)
 		s := newPipeServer(t, gate.Config{}, func(w http.ResponseWriter, _ *http.Request) {
 			c, _, _ := http.NewResponseController(w).Hijack()
 			defer c.Close()
 			<-c.(interface{ Draining() <-chan struct{} }).Draining()
-			told <- time.Now()
+			binding <- time.Now()
 		})
 		io.WriteString(s.connect(t), plainCheck)
 		synctest.Wait()
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err, after := s.Shutdown(ctx), (<-told).Sub(began); err != nil || after != 52*time.Second {
+		if err, after := s.Shutdown(ctx), (<-binding).Sub(began); err != nil || after != 52*time.Second {
 			t.Errorf("it is told to go after %v, and Shutdown returns %v", after, err)
 		}
 	})

@@ -16,8 +16,8 @@ import (
 
 // egressGate has a bytes budget "out" with one class "all" of the given rate in
 // bytes per second beside the request budget. Its clock stands still.
-func egressGate(t *testing.T, rate allocator.Rate, lim gate.Limits, h http.HandlerFunc) (w *world, g *gate.Gate, out *enforce.Limiter) {
-	w = newWorld(t, 100, 100)
+func egressGate(t *testing.T, rate allocator.Rate, lim gate.Limits, h http.HandlerFunc) (w *fixture, g *gate.Gate, out *enforce.Limiter) {
+	w = newFixture(t, 100, 100)
 	out = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	rate *= allocator.Unit
 	out.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
@@ -109,7 +109,7 @@ func TestAWebSocketIsPaidByTheByteTowardsTheClient(t *testing.T) {
 }
 
 func TestARulesEgressComesBeforeTheListeners(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	g := w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "12345") }))),
 		Rules: []gate.Rule{{
@@ -128,7 +128,7 @@ func TestARulesEgressComesBeforeTheListeners(t *testing.T) {
 }
 
 func TestAnEgressBudgetThatIsMissingLetsNothingPassUnpaced(t *testing.T) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	deps := w.deps()
 	cfg := gate.Config{
 		Name: "edge", Backends: to(serve(t, http.HandlerFunc(echo))), Default: gate.Target{Budget: "origin", Class: "low"},

@@ -33,7 +33,7 @@ func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
 		"priority":             {all, from{"1", "a", "", "low"}, from{"1", "a", "", "u=1"}, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, rate := newWorld(t, 1, 1), 20*allocator.Unit
+			w, rate := newFixture(t, 1, 1), 20*allocator.Unit
 			w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Fair: []*enforce.FairConfig{nil, {Weights: map[string]enforce.Weight{"acme": 3000}}}}, 0)
 			w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 			w.limits[0].Limiter = w.lim

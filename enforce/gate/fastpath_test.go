@@ -21,7 +21,7 @@ import (
 // checks is a listener that only answers checks, and a connection to it.
 func checks(t *testing.T, files *gate.TLS, dial func(address string) (net.Conn, error)) (net.Conn, *bufio.Reader) {
 	t.Helper()
-	w := newWorld(t, 1_000_000, 1_000_000)
+	w := newFixture(t, 1_000_000, 1_000_000)
 	cfg := gate.Config{Name: "checks", TLS: files, Check: gate.Check{Enabled: true}, Default: gate.Target{Budget: "origin", Class: "low"}}
 	u, _ := serveWith(t, cfg, w.gate(cfg))
 	c, err := dial(u.Host)
@@ -88,7 +88,7 @@ func TestChecksOnOneConnectionAreAnsweredHoweverTheirBytesCome(t *testing.T) {
 
 // A client that sends half of the next request and then nothing must not keep the
 // answer to the first from it.
-func TestHalfOfTheNextCheckHoldsUpNoAnswer(t *testing.T) {
+func TestHalfOfTheNextCheckHoldsUpNoResponse(t *testing.T) {
 	c, r := checks(t, nil, func(a string) (net.Conn, error) { return net.Dial("tcp", a) })
 	for i := range 50 {
 		if _, err := fmt.Fprintf(c, "GET /v1/check HTTP/1.1\r\nHost: x\r\n\r\nGET /v1/check HT"); err != nil {
@@ -248,7 +248,7 @@ func TestSlowAndIdleCheckersAreCutOff(t *testing.T) {
 	}
 }
 
-func TestACheckerThatTakesNoAnswersIsCutOff(t *testing.T) {
+func TestACheckerThatTakesNoResponsesIsCutOff(t *testing.T) {
 	arrived := make(chan struct{}, 1)
 	u, srv := ofChecks(t, gate.Limits{WriteStall: 20 * time.Millisecond}, func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write(make([]byte, 16<<20)) // more than the kernel holds
@@ -270,7 +270,7 @@ func TestAHeadThatIsTooLargeForACheckIsA431(t *testing.T) {
 }
 
 // A reload that replaces a server ends its accepting a while before it is shut down.
-func TestWhoWasAcceptedIsServedThoughTheListenerIsClosed(t *testing.T) {
+func TestAcceptedConnectionsAreServedAfterTheListenerCloses(t *testing.T) {
 	files, pool := certificate(t)
 	for _, own := range []*gate.TLS{nil, files} {
 		for _, checks := range []bool{false, true} {

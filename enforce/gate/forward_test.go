@@ -41,7 +41,7 @@ func websocketEcho(t *testing.T) http.Handler {
 }
 
 func TestWebSocketPassesThroughAsOneRequest(t *testing.T) {
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, websocketEcho(t)))}))
 	c, r := raw(t, u, "GET /ws HTTP/1.1\nHost: a\nConnection: Upgrade\nUpgrade: websocket\n\n")
 	res, err := http.ReadResponse(r, nil)
@@ -65,7 +65,7 @@ func TestWebSocketPassesThroughAsOneRequest(t *testing.T) {
 
 // An h2c upgrade would open a tunnel full of requests that nobody judges.
 func TestUpgradeToHTTP2IsNotForwarded(t *testing.T) {
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	e := send(t, "GET", u, "/", "Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AAMAAABk").echoed(t)
 	if e.Header.Get("Upgrade") != "" || e.Header.Get("Connection") != "" {
@@ -86,7 +86,7 @@ func TestStreamReachesTheClientAsItIsWritten(t *testing.T) {
 			}
 		}
 	}))
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(backend)}))
 	res, err := http.Get(u.String())
 	if err != nil {
@@ -113,7 +113,7 @@ func TestRequestBodyIsStreamedNotBuffered(t *testing.T) {
 			got <- b[0]
 		}
 	}))
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(backend)}))
 	pr, pw := io.Pipe()
 	done := make(chan error, 1)
@@ -152,7 +152,7 @@ func TestHTTP2(t *testing.T) {
 		{"to an h2c backend", &h2c, "HTTP/2.0"},
 	} {
 		t.Run("over TLS "+tc.name, func(t *testing.T) {
-			w := newWorld(t, 10, 5)
+			w := newFixture(t, 10, 5)
 			srv := httptest.NewUnstartedServer(w.gate(gate.Config{Backends: to(tc.backend)}))
 			srv.EnableHTTP2 = true
 			srv.StartTLS()
@@ -160,7 +160,7 @@ func TestHTTP2(t *testing.T) {
 			checkHTTP2(t, srv.Client(), srv.URL, tc.want)
 		})
 		t.Run("in clear text "+tc.name, func(t *testing.T) {
-			w := newWorld(t, 10, 5)
+			w := newFixture(t, 10, 5)
 			tr := &http.Transport{Protocols: new(http.Protocols)}
 			tr.Protocols.SetUnencryptedHTTP2(true)
 			defer tr.CloseIdleConnections()
@@ -217,7 +217,7 @@ func (o *outage) transport() *http.Transport {
 }
 
 // gateDown is a gate whose first backend is down.
-func (w *world) gateDown(cfg gate.Config) (*gate.Gate, *outage) {
+func (w *fixture) gateDown(cfg gate.Config) (*gate.Gate, *outage) {
 	w.t.Helper()
 	o := newOutage(cfg.Backends[0].URL)
 	deps := w.deps()
@@ -231,7 +231,7 @@ func (w *world) gateDown(cfg gate.Config) (*gate.Gate, *outage) {
 }
 
 func TestDeadBackendIsA502OfOurOwnAndCountedApart(t *testing.T) {
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	dead := serve(t, http.HandlerFunc(echo))
 	g, _ := w.gateDown(gate.Config{Backends: to(dead)})
 	a := send(t, "GET", serve(t, g), "/")
@@ -249,7 +249,7 @@ func TestDeadBackendIsA502OfOurOwnAndCountedApart(t *testing.T) {
 }
 
 func TestRefusedConnectionIsA502(t *testing.T) {
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -269,7 +269,7 @@ func TestRefusedConnectionIsA502(t *testing.T) {
 }
 
 func TestDeadBackendIsSkippedForAWhileAndUsedAgainOnceItAnswers(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	var hits atomic.Int64
 	flaky := serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { hits.Add(1) }))
 	g, o := w.gateDown(gate.Config{Backends: to(flaky, serve(t, http.HandlerFunc(echo)))})
@@ -309,7 +309,7 @@ func TestSilentBackendIsA504(t *testing.T) {
 	hang := make(chan struct{})
 	backend := serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hang }))
 	defer close(hang)
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(backend), ResponseTimeout: 20 * time.Millisecond}))
 	wantStatus(t, send(t, "GET", u, "/"), 504)
 }
@@ -321,7 +321,7 @@ func TestClientThatLeavesIsNoBackendFailure(t *testing.T) {
 		<-r.Context().Done() // the proxy hangs up on the backend too
 		close(left)
 	}))
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	g := w.gate(gate.Config{Backends: to(backend)})
 	done := make(chan struct{})
 	u := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -355,7 +355,7 @@ func TestQuotaFieldsSurviveAnInformationalResponse(t *testing.T) {
 		w.WriteHeader(http.StatusEarlyHints)
 		fmt.Fprint(w, "done")
 	}))
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(backend)}))
 	hints := 0
 	trace := &httptrace.ClientTrace{Got1xxResponse: func(int, textproto.MIMEHeader) error { hints++; return nil }}
@@ -377,7 +377,7 @@ func TestTrailersAndStatusPassThrough(t *testing.T) {
 		fmt.Fprint(w, "short and stout")
 		w.Header().Set("X-Sum", "15")
 	}))
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	a := send(t, "GET", serve(t, w.gate(gate.Config{Backends: to(backend)})), "/")
 	wantStatus(t, a, 418)
 	if a.Trailer.Get("X-Sum") != "15" || a.body != "short and stout" {
@@ -386,7 +386,7 @@ func TestTrailersAndStatusPassThrough(t *testing.T) {
 }
 
 func TestConnectIsNotForwarded(t *testing.T) {
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	_, r := raw(t, u, "CONNECT inside:22 HTTP/1.1\nHost: inside:22\n\n")
 	res, err := http.ReadResponse(r, nil)
@@ -402,7 +402,7 @@ func TestBackendsShareTrafficByWeight(t *testing.T) {
 		u := serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { hits[i].Add(1) }))
 		bs = append(bs, gate.Backend{URL: u, Weight: weight})
 	}
-	w := newWorld(t, 10, 1000)
+	w := newFixture(t, 10, 1000)
 	u := serve(t, w.gate(gate.Config{Backends: bs}))
 	for range 40 {
 		wantStatus(t, send(t, "GET", u, "/"), 200)
@@ -415,7 +415,7 @@ func TestBackendsShareTrafficByWeight(t *testing.T) {
 func TestTLSBackendWithAPathPrefix(t *testing.T) {
 	srv := httptest.NewTLSServer(http.HandlerFunc(echo))
 	defer srv.Close()
-	w := newWorld(t, 10, 5)
+	w := newFixture(t, 10, 5)
 	deps := w.deps()
 	deps.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: srv.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs}}
 	g, err := gate.New(gate.Config{
@@ -430,7 +430,7 @@ func TestTLSBackendWithAPathPrefix(t *testing.T) {
 }
 
 func TestAnOutageIsLoggedAtItsBeginAndItsEndOnly(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	var logged strings.Builder // written by one handler at a time: send waits for each answer
 	backend := serve(t, http.HandlerFunc(echo))
 	o := newOutage(backend)

@@ -15,8 +15,8 @@ const (
 	proxyClients = 3
 	// watchedPeers bounds the memory. A listener has only a few proxies in front of it.
 	watchedPeers = 32
-	// proxyRemembered is how long a proxy is reported after its last request.
-	proxyRemembered = 10 * time.Minute
+	// proxyReportPeriod is how long a proxy is reported after its last request.
+	proxyReportPeriod = 10 * time.Minute
 )
 
 // proxyWatch notices a proxy whose X-Forwarded-For is ignored although a limit counts by client address.
@@ -31,9 +31,9 @@ type proxyWatch struct {
 // watchForwarding looks at a request whose keys are known. Only peers with private addresses count,
 // so that a client on the internet cannot cause a report by sending the header.
 func (g *Gate) watchForwarding(c *call) {
-	if f := &c.request; !f.Trusted && !c.asked && (g.tenantByClient || c.tab.ReadsClient()) && isInternal(f.Client) {
+	if f := &c.request; !f.Trusted && !c.viaServeAsk && (g.tenantByClient || c.keyHold.ReadsClient()) && isInternal(f.Client) {
 		if client := match.LastForwarded(f.Header); client.IsValid() {
-			g.proxies.note(f.Client, client, g.deps.Now())
+			g.proxies.record(f.Client, client, g.deps.Now())
 		}
 	}
 }
@@ -44,7 +44,7 @@ func isInternal(a netip.Addr) bool {
 	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || shared.Contains(a)
 }
 
-func (w *proxyWatch) note(peer, client netip.Addr, now int64) {
+func (w *proxyWatch) record(peer, client netip.Addr, now int64) {
 	if !w.mu.TryLock() { // a sample is enough, and no request should wait for it
 		return
 	}
@@ -68,7 +68,7 @@ func (g *Gate) UntrustedProxy() string {
 	g.proxies.mu.Lock()
 	proxy, seen := g.proxies.proxy, g.proxies.seen
 	g.proxies.mu.Unlock()
-	if !proxy.IsValid() || g.deps.Now()-seen > int64(proxyRemembered) {
+	if !proxy.IsValid() || g.deps.Now()-seen > int64(proxyReportPeriod) {
 		return ""
 	}
 	fix := "set trusted_hops: auto, and list its network in trusted_peers"

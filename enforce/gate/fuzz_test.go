@@ -16,7 +16,7 @@ func FuzzHeaders(f *testing.F) {
 	f.Add("10.0.0.1, [::1]:80", "/a/../b?c", "", "POST", "h.example:80", "1.2.3.4:5", 2)
 	f.Add(",,,", "", "http://x/%2e%2e/", "", "[::1", "@", 1)
 	f.Add(strings.Repeat("1,", 500), "//", "", "\x00", "a:b:c", "", 9)
-	w := newWorld(f, 1000, 1000)
+	w := newFixture(f, 1000, 1000)
 	var gates []*gate.Gate
 	for hops := range 4 {
 		gates = append(gates, w.gate(gate.Config{

@@ -21,18 +21,18 @@ import (
 
 // Gate is the handler of one listener.
 type Gate struct {
-	cfg        Config
-	deps       Deps
-	bodyStall  time.Duration // 0 means no limit
-	added      http.Header   // to the gate's own answers, by canonical name
-	style      answer.Style
-	oneAccount bool // clients share an account at the backends; see own.go
+	cfg           Config
+	deps          Deps
+	bodyStall     time.Duration // 0 means no limit
+	added         http.Header   // to the gate's own answers, by canonical name
+	style         answer.Style
+	sharedAccount bool // clients share an account at the backends; see own.go
 
 	trust       match.Trust
 	rules       match.Rules
 	charges     [][]charging.Charge // of each rule
 	fallback    []charging.Charge   // for requests that no rule matches; nil without a default
-	ways        []way               // of each rule, and last of the default
+	backendSets []backendSet        // of each rule, and last of the default
 	readsModels bool                // some rule matches by model
 	keys        *keycheck.Door
 	tenant      charging.TenantSource // of the listener
@@ -42,19 +42,19 @@ type Gate struct {
 	proxies        proxyWatch
 
 	// Renew derives these from those of the gate before.
-	biller *charging.Biller
-	proxy  *proxy.Proxy
-	tally  *tally
+	biller   *charging.Biller
+	proxy    *proxy.Proxy
+	counters *counters
 }
 
-// tally counts the requests that no rule decides.
-type tally struct {
-	unknown    atomic.Int64
-	forged     atomic.Int64 // check requests that contradict themselves
-	preflights atomic.Int64 // that passed uncharged
-	malformed  atomic.Int64 // their target or host cannot be judged
-	waits      waits
-	strangers  atomic.Int64 // that showed no key of a team
+// counters counts the requests that no rule decides.
+type counters struct {
+	unknown      atomic.Int64
+	forged       atomic.Int64 // check requests that contradict themselves
+	preflights   atomic.Int64 // that passed uncharged
+	malformed    atomic.Int64 // their target or host cannot be judged
+	waits        waitCounters
+	unauthorized atomic.Int64 // that showed no key of a team
 }
 
 // New compiles a configuration against the limiters. It returns every error.
@@ -63,7 +63,7 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 		deps.Room = new(queue.Room)
 	}
 	empty := &Gate{
-		deps: deps, tally: &tally{}, biller: charging.New(deps.Now, deps.Hash),
+		deps: deps, counters: &counters{}, biller: charging.New(deps.Now, deps.Hash),
 		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver}),
 	}
 	return empty.Renew(cfg, deps.Limits)
@@ -80,8 +80,8 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
 	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
 	next := &Gate{
-		cfg: cfg, deps: g.deps, bodyStall: cfg.Limits.filled().BodyStall, added: http.Header{}, style: cfg.style(),
-		trust: match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers}, tally: g.tally,
+		cfg: cfg, deps: g.deps, bodyStall: cfg.Limits.withDefaults().BodyStall, added: http.Header{}, style: cfg.style(),
+		trust: match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers}, counters: g.counters,
 	}
 	next.deps.Limits = limits
 	next.keys, next.tenant = keycheck.New(g.deps.Keys, next.style), cfg.Tenant.canonical()
@@ -94,12 +94,12 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	next.biller = g.biller.Renew(charging.Config{
 		Style: next.style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log,
 	})
-	if err := errors.Join(cfg.Validate(), next.compileRules(), next.compileWays()); err != nil {
+	if err := errors.Join(cfg.Validate(), next.compileRules(), next.compileBackendSets()); err != nil {
 		return nil, err
 	}
 	next.proxy = g.proxy.Renew(cfg.proxy(), log)
-	connect(next.ways, cfg.Rules, next.proxy)
-	next.oneAccount = cfg.Teams != nil || next.proxy.HasKey()
+	attachProxies(next.backendSets, cfg.Rules, next.proxy)
+	next.sharedAccount = cfg.Teams != nil || next.proxy.HasKey()
 	return next, nil
 }
 
@@ -225,9 +225,9 @@ func (c *Config) style() answer.Style {
 
 // proxy returns the proxy's part of a valid configuration, with the defaults filled in.
 func (c *Config) proxy() proxy.Config {
-	l, tenant := c.Limits.filled(), c.Tenant.canonical()
+	l, tenant := c.Limits.withDefaults(), c.Tenant.canonical()
 	p := proxy.Config{
-		Retries: max(cmp.Or(c.Retry.Attempts, 1), 0), RewriteHost: c.RewriteHost, Judged: []string{tenant.Header, tenant.Key},
+		Retries: max(cmp.Or(c.Retry.Attempts, 1), 0), RewriteHost: c.RewriteHost, RuleHeaders: []string{tenant.Header, tenant.Key},
 		ResponseTimeout: max(cmp.Or(c.ResponseTimeout, time.Minute), 0), StreamIdle: l.StreamIdle,
 		BodyBytes: l.BodyBytes, BodyStall: l.BodyStall, WriteStall: l.WriteStall,
 		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed, OnlyTeams: c.Teams != nil,
@@ -241,9 +241,9 @@ func (c *Config) proxy() proxy.Config {
 			p.Groups = append(p.Groups, proxy.Group{Name: fmt.Sprint(r.Match), Backends: forProxy(r.Backends)})
 		}
 		tenant := r.Tenant.canonical()
-		p.Judged = append(p.Judged, tenant.Header, tenant.Key)
+		p.RuleHeaders = append(p.RuleHeaders, tenant.Header, tenant.Key)
 		for name := range r.Match.Headers {
-			p.Judged = append(p.Judged, http.CanonicalHeaderKey(name))
+			p.RuleHeaders = append(p.RuleHeaders, http.CanonicalHeaderKey(name))
 		}
 	}
 	return p

@@ -28,12 +28,12 @@ func (h *healthy) Check(context.Context, *healthpb.HealthCheckRequest) (*healthp
 	return &healthpb.HealthCheckResponse{}, nil
 }
 
-// impatient retries what the service config says at once, unless it is told otherwise.
-const impatient = `{"methodConfig": [{"name": [{}], "retryPolicy": {"maxAttempts": 5, "initialBackoff": "0.001s",
+// retryPolicy retries what the service config says at once, unless it is told otherwise.
+const retryPolicy = `{"methodConfig": [{"name": [{}], "retryPolicy": {"maxAttempts": 5, "initialBackoff": "0.001s",
 	"maxBackoff": "0.001s", "backoffMultiplier": 1, "retryableStatusCodes": ["RESOURCE_EXHAUSTED", "UNAVAILABLE"]}}]}`
 
 // callThrough connects a gRPC client to a service behind a gate with that configuration.
-func callThrough(t *testing.T, w *world, cfg gate.Config, policy string) (*healthy, func() error) {
+func callThrough(t *testing.T, w *fixture, cfg gate.Config, policy string) (*healthy, func() error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -57,10 +57,10 @@ func callThrough(t *testing.T, w *world, cfg gate.Config, policy string) (*healt
 }
 
 func TestARetryPolicyWaitsAsLongAsItIsTold(t *testing.T) {
-	w := newWorld(t, 1, 10)
+	w := newFixture(t, 1, 10)
 	begin := time.Now()
 	w.clock = func() int64 { return int64(100*time.Second + time.Since(begin)) }
-	svc, call := callThrough(t, w, gate.Config{RetryBy: gate.RetryOff}, impatient)
+	svc, call := callThrough(t, w, gate.Config{RetryBy: gate.RetryOff}, retryPolicy)
 	for range 30 {
 		if err := call(); err != nil {
 			t.Fatal(err)
@@ -86,7 +86,7 @@ func TestACallIsRefusedForWhatItIs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			// No retries: when the answer to its last attempt arrives before it has sent the
 			// message, grpc-go reports EOF in place of the status.
-			_, call := callThrough(t, newWorld(t, 10, 0), tc.cfg, "{}")
+			_, call := callThrough(t, newFixture(t, 10, 0), tc.cfg, "{}")
 			if err := call(); status.Code(err) != tc.want {
 				t.Errorf("%v, want %v", err, tc.want)
 			}

@@ -42,7 +42,7 @@ func dialProxy(t *testing.T, secure bool, h http.HandlerFunc) (halfCloser, *bufi
 	if secure {
 		cfg.TLS, client.RootCAs = certificate(t)
 	}
-	u, _ := serveWith(t, cfg, newWorld(t, 10, 10).gate(cfg))
+	u, _ := serveWith(t, cfg, newFixture(t, 10, 10).gate(cfg))
 	c, _ := rawBytes(t, u, "")
 	c.SetDeadline(time.Now().Add(generous))
 	if secure {
@@ -102,7 +102,7 @@ func TestNothingAfterACompleteRequestCancelsIt(t *testing.T) {
 	}
 }
 
-func TestAClientThatClosedItsHalfGetsASlowAnswerIntact(t *testing.T) {
+func TestAClientThatClosedItsHalfGetsASlowResponseIntact(t *testing.T) {
 	t.Parallel()
 	probed := make(chan struct{})
 	c, r := dialProxy(t, true, func(w http.ResponseWriter, _ *http.Request) {
@@ -156,7 +156,7 @@ func TestAKeptConnectionIsWatchedToo(t *testing.T) {
 	await(t, "the origin is free", free)
 }
 
-func TestUnreadBytesDoNotCostAClientTheEndOfItsAnswer(t *testing.T) {
+func TestUnreadBytesDoNotCostAClientTheEndOfItsResponse(t *testing.T) {
 	const size = 4 << 20
 	c, r := dialProxy(t, false, func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, size)) })
 	io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"+strings.Repeat("x", 20_000))
@@ -165,8 +165,8 @@ func TestUnreadBytesDoNotCostAClientTheEndOfItsAnswer(t *testing.T) {
 	}
 }
 
-func TestAnAnswerBeforeTheEndOfTheBodySaysThatTheConnectionCloses(t *testing.T) {
-	g := newWorld(t, 10, 10).gate(gate.Config{Backends: to(origin(t, func(w http.ResponseWriter, _ *http.Request) {
+func TestAResponseBeforeTheEndOfTheBodySaysThatTheConnectionCloses(t *testing.T) {
+	g := newFixture(t, 10, 10).gate(gate.Config{Backends: to(origin(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Connection", "close")
 		w.WriteHeader(http.StatusUnauthorized)
 	}))})
@@ -176,7 +176,7 @@ func TestAnAnswerBeforeTheEndOfTheBodySaysThatTheConnectionCloses(t *testing.T) 
 	}
 }
 
-func TestHTTP10GetsNoInformationalAnswer(t *testing.T) {
+func TestHTTP10GetsNoInformationalResponse(t *testing.T) {
 	c, r := dialProxy(t, false, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade")+r.Header.Get("Expect") != "" {
 			t.Errorf("the origin is asked for one: %v", r.Header)

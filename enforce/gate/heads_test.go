@@ -28,7 +28,7 @@ func unfinishedHTTP2(value string) string {
 	return out.String()
 }
 
-func TestUnfinishedHeadsMakeRoomForClientsThatFinishTheirs(t *testing.T) {
+func TestUnfinishedHeadsAreEvictedForClientsThatFinishTheirs(t *testing.T) {
 	const start, flood = "GET / HTTP/1.1\r\nHost: a\r\n", 300
 	long := strings.Repeat("~", 60_000)
 	var fields strings.Builder
@@ -88,7 +88,7 @@ func TestABodyThatNobodyWantsKeepsNoLargeHeadInMemory(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := gate.Config{Backends: to(mustURL("http://127.0.0.1:1")), Check: gate.Check{Enabled: true}, OnUnknown: gate.UnknownDeny}
-			c := newPipeServer(t, cfg, newWorld(t, 1, 1).gate(cfg).ServeHTTP).connect(t)
+			c := newPipeServer(t, cfg, newFixture(t, 1, 1).gate(cfg).ServeHTTP).connect(t)
 			fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nCookie: %s\r\n\r\n", tc.path, strings.Repeat("a", tc.cookie))
 			c.SetReadDeadline(time.Now().Add(tc.want))
 			if answer, err := io.ReadAll(c); err != nil || !strings.HasPrefix(string(answer), "HTTP/1.1 "+tc.status) {

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 )
 
-// farm is a gate and the transport to its backends, each named by a letter.
-type farm struct {
-	*world
+// backendFarm is a gate and the transport to its backends, each named by a letter.
+type backendFarm struct {
+	*fixture
 	proxy *gate.Gate
 	table *route.Table // nil without steering
 	// status gives a backend's answer to a user. 0 refuses the connection.
@@ -23,8 +23,8 @@ type farm struct {
 	hits   map[string]int
 }
 
-func newFarm(t *testing.T, backends string, steered bool, status func(backend, user string) int) *farm {
-	f := &farm{world: newWorld(t, 1e6, 1e6), status: status}
+func newFarm(t *testing.T, backends string, steered bool, status func(backend, user string) int) *backendFarm {
+	f := &backendFarm{fixture: newFixture(t, 1e6, 1e6), status: status}
 	cfg := gate.Config{Default: gate.Target{Budget: "origin", Class: "low"}}
 	var capacities []float64
 	for _, name := range backends {
@@ -43,7 +43,7 @@ func newFarm(t *testing.T, backends string, steered bool, status func(backend, u
 	return f
 }
 
-func (f *farm) RoundTrip(r *http.Request) (*http.Response, error) {
+func (f *backendFarm) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.hits[r.URL.Host]++
 	switch status := f.status(r.URL.Host, r.Header.Get("Authorization")); {
 	case status == 0:
@@ -56,7 +56,7 @@ func (f *farm) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // after waits, and sends n requests from users in turn, each named by a letter.
-func (f *farm) after(d time.Duration, n int, users string) map[string]int {
+func (f *backendFarm) after(d time.Duration, n int, users string) map[string]int {
 	f.now.Add(int64(d))
 	f.hits = map[string]int{}
 	for i := range n {
@@ -114,7 +114,7 @@ func TestABackendThatAnswersOnlyErrorsIsAvoided(t *testing.T) {
 	})
 }
 
-func TestAnswersThatAreAboutTheRequestPutNoBackendOut(t *testing.T) {
+func TestRequestErrorsEjectNoBackend(t *testing.T) {
 	for _, status := range []int{400, 401, 404, 501} {
 		wantHits(t, fmt.Sprint(status), newFarm(t, "ab", false, only("a", status)).after(0, 100, "xyz"), "a:50 b:50")
 	}

@@ -21,9 +21,9 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// world is one budget "origin" with classes high and low, and a clock that
+// fixture is one budget "origin" with classes high and low, and a clock that
 // stands still unless a test moves it.
-type world struct {
+type fixture struct {
 	t      testing.TB
 	lim    *enforce.Limiter
 	now    atomic.Int64
@@ -31,9 +31,9 @@ type world struct {
 	limits gate.Budgets
 }
 
-// newWorld fills both classes' buckets: perSecond units each, at that rate.
-func newWorld(t testing.TB, high, low int64) *world {
-	w := &world{t: t, lim: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)}
+// newFixture fills both classes' buckets: perSecond units each, at that rate.
+func newFixture(t testing.TB, high, low int64) *fixture {
+	w := &fixture{t: t, lim: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)}
 	h, l := allocator.Rate(high)*allocator.Unit, allocator.Rate(low)*allocator.Unit
 	w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: h + l, Classes: []allocator.Rate{h, l}}})
 	w.now.Store(int64(100 * time.Second))
@@ -41,7 +41,7 @@ func newWorld(t testing.TB, high, low int64) *world {
 	return w
 }
 
-func (w *world) deps() gate.Deps {
+func (w *fixture) deps() gate.Deps {
 	if w.clock == nil {
 		w.clock = w.now.Load
 	}
@@ -49,7 +49,7 @@ func (w *world) deps() gate.Deps {
 }
 
 // gate completes a configuration with a default class and returns its handler.
-func (w *world) gate(cfg gate.Config) *gate.Gate {
+func (w *fixture) gate(cfg gate.Config) *gate.Gate {
 	w.t.Helper()
 	if cfg.Name == "" {
 		cfg.Name = "edge"
@@ -102,13 +102,13 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(echoed{r.Host, r.Method, r.RequestURI, r.Header})
 }
 
-type answer struct {
+type response struct {
 	*http.Response
 	body string
 }
 
 // send makes one request; header lines are "Name: value", and Host is Host.
-func send(t testing.TB, method string, u *url.URL, path string, header ...string) answer {
+func send(t testing.TB, method string, u *url.URL, path string, header ...string) response {
 	t.Helper()
 	req, err := http.NewRequest(method, u.String()+path, nil)
 	if err != nil {
@@ -131,10 +131,10 @@ func send(t testing.TB, method string, u *url.URL, path string, header ...string
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer{res, string(b)}
+	return response{res, string(b)}
 }
 
-func (a answer) echoed(t testing.TB) (e echoed) {
+func (a response) echoed(t testing.TB) (e echoed) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(a.body), &e); err != nil {
 		t.Fatalf("%s: %v", a.body, err)
@@ -142,14 +142,14 @@ func (a answer) echoed(t testing.TB) (e echoed) {
 	return e
 }
 
-func wantStatus(t testing.TB, a answer, want int) {
+func wantStatus(t testing.TB, a response, want int) {
 	t.Helper()
 	if a.StatusCode != want {
 		t.Fatalf("status %d, want %d: %s", a.StatusCode, want, a.body)
 	}
 }
 
-func wantHeader(t testing.TB, a answer, name, want string) {
+func wantHeader(t testing.TB, a response, name, want string) {
 	t.Helper()
 	if got := strings.Join(a.Header.Values(name), ", "); got != want {
 		t.Errorf("%s: %q, want %q", name, got, want)
@@ -157,7 +157,7 @@ func wantHeader(t testing.TB, a answer, name, want string) {
 }
 
 // counts returns a class's figures.
-func (w *world) counts(class int) enforce.Counts {
+func (w *fixture) counts(class int) enforce.Counts {
 	dst := make([]enforce.Counts, 2)
 	w.lim.Counts(dst)
 	return dst[class]
@@ -221,14 +221,14 @@ func raw(t testing.TB, u *url.URL, text string) (net.Conn, *bufio.Reader) {
 }
 
 // setMicro gives class low a rate in micro-units per second.
-func setMicro(w *world, low allocator.Rate) {
+func setMicro(w *fixture, low allocator.Rate) {
 	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{
 		Until: math.MaxInt64, Total: 2 * low, Classes: []allocator.Rate{low, low},
 	}})
 }
 
 // shadow replaces the limiter by one in shadow mode that has no share.
-func shadow(w *world) {
+func shadow(w *fixture) {
 	w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Shadow: true}, 0)
 	w.limits[0].Limiter = w.lim
 }

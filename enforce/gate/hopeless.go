@@ -16,22 +16,22 @@ import (
 const settleTime = 50 * time.Millisecond
 
 func (c *call) needs() []queue.Need {
-	if c.wait.most == 0 {
+	if c.wait.limit == 0 {
 		return nil
 	}
-	return c.bill.AppendNeeds(c.tab.AppendNeeds(nil))
+	return c.bill.AppendNeeds(c.keyHold.AppendNeeds(nil))
 }
 
 // addSupplies completes the look of a request that was refused again.
 func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.Look, waited time.Duration) {
-	if c.wait.most == 0 {
+	if c.wait.limit == 0 {
 		return
 	}
-	if waited < settleTime && !c.tab.Empty() {
+	if waited < settleTime && !c.keyHold.Empty() {
 		found.Rest = min(found.Rest, settleTime-waited)
 		return
 	}
-	found.Supplies = c.tab.AppendSupplies(ctx, nil)
+	found.Supplies = c.keyHold.AppendSupplies(ctx, nil)
 	if !g.deps.Room.Cold() { // the first share may come with a full bucket
 		found.Supplies = g.biller.AppendSupplies(found.Supplies, &c.bill)
 	}
@@ -40,14 +40,14 @@ func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.Look, wait
 // refuseFor refuses a request without a last try, which could take what is due to those ahead of it. It
 // reports false if the request does not pay that limit.
 func (c *call) refuseFor(g *Gate, short queue.Shortfall) bool {
-	c.setHopeful(false)
-	c.outlasted = false
-	if c.keyRefused = c.tab.RefuseFor(short); !c.keyRefused {
+	c.setMayWait(false)
+	c.budgetWaitsLonger = false
+	if c.keyRefused = c.keyHold.RefuseFor(short); !c.keyRefused {
 		if !g.biller.RefuseFor(&c.bill, short) {
 			return false
 		}
-		c.tab.Close() // its verdicts are from before the wait
-		c.tab = nil
+		c.keyHold.Close() // its verdicts are from before the wait
+		c.keyHold = nil
 	}
 	c.verdict = http.StatusTooManyRequests
 	return true

@@ -37,11 +37,11 @@ func flood(t *testing.T, g *gate.Gate, gap time.Duration, passes, retryAfter int
 			g.ServeHTTP(w, r)
 			mu.Lock()
 			defer mu.Unlock()
-			told, _ := strconv.Atoi(w.Header().Get("Retry-After"))
+			binding, _ := strconv.Atoi(w.Header().Get("Retry-After"))
 			if w.Code == http.StatusOK {
 				passed++
-			} else if time.Since(began) > 100*time.Millisecond || told < retryAfter-1 || told > retryAfter+1 ||
-				!strings.HasSuffix(w.Header().Get("RateLimit"), fmt.Sprint(";r=0;t=", told)) {
+			} else if time.Since(began) > 100*time.Millisecond || binding < retryAfter-1 || binding > retryAfter+1 ||
+				!strings.HasSuffix(w.Header().Get("RateLimit"), fmt.Sprint(";r=0;t=", binding)) {
 				faults = append(faults, fmt.Sprint(w.Code, " after ", time.Since(began), " with ", w.Header()))
 			}
 		})
@@ -75,7 +75,7 @@ func TestRequestsThatCannotGetTheirKeyInTimeAreRefusedAtOnce(t *testing.T) {
 				for i, m := range keylimittest.Three(t, 250*time.Microsecond) { // at the key's owner, and elsewhere
 					m.Set(keylimit.NewLimits([]policy.Limit{row.limit}, keylimit.Setting{Counter: m.Counter, Wall: time.Now}))
 					cfg := gate.Config{Name: "edge", Wait: 10 * time.Second, OnUnknown: gate.UnknownAllow, Backends: to(&url.URL{Scheme: "http", Host: "backend"})}
-					g, err := gate.New(cfg, gate.Deps{Keys: &m.Service, Transport: &patient{}, Now: func() int64 { return 0 }})
+					g, err := gate.New(cfg, gate.Deps{Keys: &m.Service, Transport: &waitingGate{}, Now: func() int64 { return 0 }})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -110,7 +110,7 @@ func TestRequestsThatCannotGetTheirBudgetInTimeAreRefusedAtOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := newPatient(t, row.limiter, gate.Config{Wait: 4250 * time.Millisecond})
+				p := newWaitingGate(t, row.limiter, gate.Config{Wait: 4250 * time.Millisecond})
 				p.limiter.SetWritten(enforce.Written{Limit: 10 * allocator.Unit})
 				time.Sleep(time.Minute)
 				flood(t, p.Gate, 0, row.passes, row.retryAfter)
@@ -125,7 +125,7 @@ func TestRequestsThatCannotGetTheirBudgetInTimeAreRefusedAtOnce(t *testing.T) {
 
 func TestARequestWaitsIfALargerShareCouldServeItInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPatient(t, enforce.LimiterConfig{}, gate.Config{Wait: 5 * time.Second})
+		p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Wait: 5 * time.Second})
 		p.limiter.SetWritten(enforce.Written{Limit: 30 * allocator.Unit})
 		time.AfterFunc(time.Second, func() {
 			const rate = 30 * allocator.Unit

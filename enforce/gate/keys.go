@@ -14,27 +14,27 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	if c.exempt {
 		return http.StatusOK
 	}
-	if c.tab = g.keys.Open(); c.tab == nil {
+	if c.keyHold = g.keys.Open(); c.keyHold == nil {
 		return http.StatusOK
 	}
-	c.tab.Waits = c.wait.hopeful
-	c.till.ShowTo(c.tab)
-	c.bill.ShowTo(c.tab)
-	c.tab.AddRequest(&c.request, g.keyTenant(c))
-	if !c.priced(c.till.Lacks(c.tab)) {
+	c.keyHold.Waits = c.wait.mayWait
+	c.costMeter.ShowTo(c.keyHold)
+	c.bill.ShowTo(c.keyHold)
+	c.keyHold.AddRequest(&c.request, g.keyTenant(c))
+	if !c.checkPrice(c.costMeter.Lacks(c.keyHold)) {
 		return http.StatusForbidden
 	}
-	if c.tab.Yields = g.yields(c); c.tab.Pay(ctx) {
+	if c.keyHold.Yields = g.yields(c); c.keyHold.Pay(ctx) {
 		return http.StatusOK
 	}
 	c.keyRefused = true
-	told := c.tab.Told()
-	if told.Limit.Cause == cause.BadKey {
-		g.tally.malformed.Add(1)
-		c.request.Problem = told.Problem
+	binding := c.keyHold.Told()
+	if binding.Limit.Cause == cause.BadKey {
+		g.counters.malformed.Add(1)
+		c.request.Problem = binding.Problem
 		return http.StatusBadRequest
 	}
-	c.outlasted = g.biller.Outlasts(&c.bill, &c.request, charging.Choice{Own: c.among.Own, Order: c.way.open}, &told)
+	c.budgetWaitsLonger = g.biller.Outlasts(&c.bill, &c.request, charging.Choice{Own: c.choice.Own, Order: c.backends.eligible}, &binding)
 	return http.StatusTooManyRequests
 }
 
@@ -52,5 +52,5 @@ func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	return keycheck.Tenant{Header: source.Header}
 }
 
-// billSpeaks reports whether the bill has an outcome that the client may be told.
-func (c *call) billSpeaks() bool { return (!c.keyRefused || c.outlasted) && !c.bill.Free() }
+// billHasOutcome reports whether the bill has an outcome that the client may be told.
+func (c *call) billHasOutcome() bool { return (!c.keyRefused || c.budgetWaitsLonger) && !c.bill.Free() }

@@ -23,7 +23,7 @@ import (
 
 // keyed is a gate with key limits, in front of a backend that reports the cost that it is asked to.
 type keyed struct {
-	*world
+	*fixture
 	*keylimittest.Node
 	*gate.Gate
 	log *accesslog.Log // off until a test prepares it
@@ -34,7 +34,7 @@ func newKeyed(t *testing.T, cfg gate.Config, limits ...policy.Limit) *keyed {
 }
 
 func newKeyedAt(t *testing.T, n *keylimittest.Node, cfg gate.Config) *keyed {
-	k := &keyed{world: newWorld(t, 2, 100_000), Node: n, log: accesslog.New(accesslog.Config{})}
+	k := &keyed{fixture: newFixture(t, 2, 100_000), Node: n, log: accesslog.New(accesslog.Config{})}
 	t.Cleanup(k.log.Close)
 	deps := k.deps()
 	deps.Access = k.log
@@ -50,7 +50,7 @@ func newKeyedAt(t *testing.T, n *keylimittest.Node, cfg gate.Config) *keyed {
 }
 
 // do takes "[METHOD ]TARGET" and header lines. The pseudo-header From is the peer's address.
-func (k *keyed) do(target string, header ...string) answer {
+func (k *keyed) do(target string, header ...string) response {
 	method := http.MethodGet
 	if m, rest, ok := strings.Cut(target, " "); ok {
 		method, target = m, rest
@@ -65,10 +65,10 @@ func (k *keyed) do(target string, header ...string) answer {
 		}
 	}
 	k.ServeHTTP(w, r)
-	return answer{w.Result(), w.Body.String()}
+	return response{w.Result(), w.Body.String()}
 }
 
-func TestAKeyIsToldItsOwnFigures(t *testing.T) {
+func TestResponsesReportTheKeysOwnQuota(t *testing.T) {
 	for _, path := range []string{"/", "/v1/check"} {
 		k := newKeyed(t, gate.Config{}, keylimittest.Limit(2))
 		a := k.do(path, "X-Api-Key: a")
@@ -93,7 +93,7 @@ func TestAKeyIsToldItsOwnFigures(t *testing.T) {
 	}
 }
 
-func TestAMonthIsToldWithItsLengthAndItsEnd(t *testing.T) {
+func TestAMonthlyLimitIsReportedWithItsLengthAndEnd(t *testing.T) {
 	l := keylimittest.Limit(10)
 	l.Default.Amounts = append(l.Default.Amounts, policy.Amount{Units: 1, Calendar: calendar.Month})
 	k := newKeyed(t, gate.Config{}, l)

@@ -70,8 +70,8 @@ func (l Limits) validate() error {
 	return errors.Join(errs...)
 }
 
-// filled replaces zeros by defaults, and "no limit" by 0.
-func (l Limits) filled() Limits {
+// withDefaults replaces zeros by defaults, and "no limit" by 0.
+func (l Limits) withDefaults() Limits {
 	l.HeaderBytes = cmp.Or(l.HeaderBytes, DefaultHeaderBytes)
 	l.HeaderTimeout = cmp.Or(l.HeaderTimeout, DefaultHeaderTimeout)
 	l.IdleTimeout = cmp.Or(l.IdleTimeout, DefaultIdleTimeout)

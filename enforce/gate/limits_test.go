@@ -50,7 +50,7 @@ func serveWith(t testing.TB, cfg gate.Config, h http.Handler) (*url.URL, *gate.S
 }
 
 // limited is a gate behind a server, both with the same limits, in front of h.
-func (w *world) limited(lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.Gate, *gate.Server) {
+func (w *fixture) limited(lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.Gate, *gate.Server) {
 	w.t.Helper()
 	cfg := gate.Config{Name: "edge", Limits: lim, Backends: to(serve(w.t, h))}
 	g := w.gate(cfg)
@@ -70,7 +70,7 @@ func reads(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestAHeadThatIsTooLargeIsA431(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u, _, _ := w.limited(gate.Limits{HeaderBytes: 8 << 10}, reads)
 	_, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\nX: "+strings.Repeat("x", 16<<10)+"\r\n\r\n")
 	res, err := http.ReadResponse(r, nil)
@@ -83,7 +83,7 @@ func TestAHeadThatIsTooLargeIsA431(t *testing.T) {
 }
 
 func TestABodyThatIsTooLargeIsA413(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u, g, _ := w.limited(gate.Limits{BodyBytes: 10}, reads)
 	post := func(body io.Reader) int {
 		res, err := http.Post(u.String(), "text/plain", body)
@@ -114,7 +114,7 @@ func TestABodyThatIsTooLargeIsA413(t *testing.T) {
 }
 
 func TestTooManyRequestsAtOnceAreShedWith503AndNotCharged(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	arrived, hold := make(chan struct{}, 2), make(chan struct{})
 	u, g, _ := w.limited(gate.Limits{InFlight: 2}, func(http.ResponseWriter, *http.Request) {
 		arrived <- struct{}{}
@@ -155,8 +155,8 @@ func TestTooManyRequestsAtOnceAreShedWith503AndNotCharged(t *testing.T) {
 	wantStatus(t, send(t, "GET", u, "/"), 200)
 }
 
-func TestConnectionsBeyondTheLimitAreClosedAndRoomIsUsedAgain(t *testing.T) {
-	w := newWorld(t, 10, 10)
+func TestConnectionsBeyondTheLimitAreClosedAndFreedSlotsAreReused(t *testing.T) {
+	w := newFixture(t, 10, 10)
 	u, _, srv := w.limited(gate.Limits{Connections: 2}, reads)
 	get := func(c net.Conn, r *bufio.Reader) error {
 		fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -191,7 +191,7 @@ func TestConnectionsBeyondTheLimitAreClosedAndRoomIsUsedAgain(t *testing.T) {
 // Slow clients: with a limit of some milliseconds the connection must end; how
 // soon does not matter here.
 func TestASlowHeadIsCutOff(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u, _, _ := w.limited(gate.Limits{HeaderTimeout: 20 * time.Millisecond}, reads)
 	_, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\nX-Slow")
 	if text, err := io.ReadAll(r); len(text) > 0 || err != nil && !errors.Is(err, syscall.ECONNRESET) { // a reset, if it closed before reading
@@ -205,7 +205,7 @@ func TestASlowHeadIsCutOff(t *testing.T) {
 func TestASlowBodyIsA408AndFreesTheBackend(t *testing.T) {
 	for _, head := range []string{"Content-Length: 10", "Transfer-Encoding: chunked"} {
 		t.Run(head, func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			freed := make(chan struct{})
 			u, g, _ := w.limited(gate.Limits{BodyStall: 20 * time.Millisecond}, func(w http.ResponseWriter, r *http.Request) {
 				defer close(freed)
@@ -225,7 +225,7 @@ func TestASlowBodyIsA408AndFreesTheBackend(t *testing.T) {
 }
 
 func TestASlowBodyOfARefusedRequestIsNotWaitedForEither(t *testing.T) {
-	w := newWorld(t, 10, 0)
+	w := newFixture(t, 10, 0)
 	u, _, _ := w.limited(gate.Limits{BodyStall: 20 * time.Millisecond}, reads)
 	_, r := rawBytes(t, u, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc")
 	if codes := statuses(r); len(codes) != 1 || codes[0] != 429 {
@@ -234,7 +234,7 @@ func TestASlowBodyOfARefusedRequestIsNotWaitedForEither(t *testing.T) {
 }
 
 func TestASlowBodyOverHTTP2EndsItsStream(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u, _, _ := w.limited(gate.Limits{BodyStall: 20 * time.Millisecond}, reads)
 	fr := framer(t, u)
 	headers(t, fr, false, ":method", "POST", ":scheme", "http", ":authority", "a", ":path", "/")
@@ -269,7 +269,7 @@ func endless(stopped chan<- struct{}) http.HandlerFunc {
 }
 
 func TestASlowReaderIsCutOffAndFreesTheBackend(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	stopped := make(chan struct{})
 	u, g, _ := w.limited(gate.Limits{WriteStall: 20 * time.Millisecond}, endless(stopped))
 	c, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
@@ -342,7 +342,7 @@ func TestAStreamThatPausesIsNotCutOff(t *testing.T) {
 }
 
 func TestAnIdleConnectionIsClosed(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u, _, _ := w.limited(gate.Limits{IdleTimeout: 20 * time.Millisecond}, reads)
 	_, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	if _, err := io.Copy(io.Discard, r); err != nil {

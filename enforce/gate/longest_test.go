@@ -34,9 +34,9 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 		k := newKeyed(t, gate.Config{}, keylimittest.Limit(1))
 		wantStatus(t, k.do(path), 200)
 		const rate = allocator.Unit / 200
-		k.lim.SetSchedule(k.world.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+		k.lim.SetSchedule(k.fixture.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 		wantHeader(t, k.do(path), "Retry-After", "60") // the budget still has a token
-		var byBudget answer
+		var byBudget response
 		for _, key := range strings.Fields("a b c d e f") {
 			byBudget = k.do(path, "X-Api-Key: "+key)
 		}
@@ -48,7 +48,7 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 			t.Errorf("Retry-After is %s, and the budget's counts went from %+v to %+v", wait, before, k.counts(1))
 		}
 
-		k.lim.SetSchedule(k.world.now.Load(), []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
+		k.lim.SetSchedule(k.fixture.now.Load(), []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
 		k.Pass(58 * time.Second)
 		wantHeader(t, k.do(path), "Retry-After", "2") // a share comes back with the demand
 	}
@@ -61,7 +61,7 @@ func TestATenantOverItsBoundIsToldOfASpentAllowance(t *testing.T) {
 		purse.Add(1)
 		allowance.Set([]enforce.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
 		each := []enforce.TenantConfig{{Rate: allocator.Unit / 50, Keys: 64}}
-		p := newPatient(t, enforce.LimiterConfig{Allowance: allowance, Tenants: each}, gate.Config{})
+		p := newWaitingGate(t, enforce.LimiterConfig{Allowance: allowance, Tenants: each}, gate.Config{})
 		time.Sleep(time.Minute)
 		var w *httptest.ResponseRecorder
 		for range 5 {

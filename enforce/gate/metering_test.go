@@ -27,7 +27,7 @@ const (
 
 // metered is a proxy that charges requests to one budget, and tokens to another.
 type metered struct {
-	calls, tokens *world
+	calls, tokens *fixture
 	gate          *gate.Gate
 	url           *url.URL
 	done          chan struct{} // gets a value when a request has ended
@@ -38,7 +38,7 @@ func tokenCharge(m cost.Measure, fields ...string) gate.Charge {
 }
 
 func newMetered(t *testing.T, c gate.Charge, backend http.HandlerFunc) *metered {
-	m := &metered{calls: newWorld(t, 0, 10), tokens: newWorld(t, 0, tokensAtFirst), done: make(chan struct{}, 20)}
+	m := &metered{calls: newFixture(t, 0, 10), tokens: newFixture(t, 0, tokensAtFirst), done: make(chan struct{}, 20)}
 	m.tokens.limits[0].Name = "tokens"
 	m.calls.limits = append(m.calls.limits, m.tokens.limits...)
 	m.gate = m.calls.gate(gate.Config{Backends: to(serve(t, backend)), Charges: []gate.Charge{c}, Check: gate.Check{Enabled: true}, RewriteHost: true})
@@ -49,7 +49,7 @@ func newMetered(t *testing.T, c gate.Charge, backend http.HandlerFunc) *metered 
 	return m
 }
 
-func (w *world) tokensLeft() int64 { return w.lim.Quota(w.now.Load(), 1).Tokens }
+func (w *fixture) tokensLeft() int64 { return w.lim.Quota(w.now.Load(), 1).Tokens }
 
 func (m *metered) wantPaid(t *testing.T, want int64, outcome string) {
 	t.Helper()
@@ -66,7 +66,7 @@ func stream(w http.ResponseWriter, text string) error {
 	return http.NewResponseController(w).Flush()
 }
 
-func TestTheAnswerSetsTheCostAndPassesUnchanged(t *testing.T) {
+func TestTheResponseSetsTheCostAndPassesUnchanged(t *testing.T) {
 	const usage = `{"usage":{"total_tokens":420}}`
 	var zipped bytes.Buffer
 	z := gzip.NewWriter(&zipped)
@@ -170,7 +170,7 @@ func TestOnlyTheTextOfAPromptCountsByItsSize(t *testing.T) {
 	}
 }
 
-func TestAnEndlessAnswerIsCutAtMax(t *testing.T) {
+func TestAnEndlessResponseIsCutAtMax(t *testing.T) {
 	for _, measure := range []cost.Measure{cost.Tokens, cost.Bytes} {
 		m := newMetered(t, tokenCharge(measure), func(w http.ResponseWriter, _ *http.Request) {
 			for err := error(nil); err == nil; {
@@ -254,7 +254,7 @@ func (f backendFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 var errNoConnection = &net.OpError{Op: "dial", Err: io.ErrClosedPipe}
 
 // bubbleGate has the backends a and b, and opens no socket.
-func (w *world) bubbleGate(cfg *gate.Config, backend backendFunc) *gate.Gate {
+func (w *fixture) bubbleGate(cfg *gate.Config, backend backendFunc) *gate.Gate {
 	began := time.Now()
 	cfg.Name, cfg.Default = "edge", gate.Target{Budget: "origin", Class: "low"}
 	cfg.Backends = to(&url.URL{Scheme: "http", Host: "a"}, &url.URL{Scheme: "http", Host: "b"})
@@ -272,7 +272,7 @@ func statusFor(g *gate.Gate, path, team string) int {
 	return w.Code
 }
 
-func TestSlowAndMissingAnswers(t *testing.T) {
+func TestSlowAndMissingResponses(t *testing.T) {
 	for name, tc := range map[string]struct {
 		measure     cost.Measure
 		takes, ends time.Duration
@@ -289,7 +289,7 @@ func TestSlowAndMissingAnswers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, began := tokenCharge(tc.measure), time.Now()
 			c.Budget, c.Timeout = "origin", time.Minute
-			g := newWorld(t, 0, 100).bubbleGate(&gate.Config{Charges: []gate.Charge{c}}, func(*http.Request) (time.Duration, error) { return tc.takes, tc.err })
+			g := newFixture(t, 0, 100).bubbleGate(&gate.Config{Charges: []gate.Charge{c}}, func(*http.Request) (time.Duration, error) { return tc.takes, tc.err })
 			status := statusFor(g, "/", "")
 			if paid := metric(t, collector(g), "budget_gate_measured_units_total"); status != tc.status || paid != tc.paid || time.Since(began) != tc.ends {
 				t.Errorf("%s: %d after %v, paid %v", name, status, time.Since(began), paid)

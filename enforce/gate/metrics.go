@@ -77,15 +77,15 @@ func collectDecisions(c *collector[*Gate]) {
 			class.Decisions.Refusals(func(cause string, n int64) { put(n, class.Budget, class.Name, cause) })
 		}
 	}, "budget", "class", "cause")
-	c.one("gate_unknown_total", "Requests that no rule matched.", func(g *Gate) int64 { return g.tally.unknown.Load() })
-	c.one("gate_check_forged_total", "Check requests refused because they describe the request twice.", func(g *Gate) int64 { return g.tally.forged.Load() })
-	c.one("gate_malformed_total", "Requests refused because their target or host is malformed.", func(g *Gate) int64 { return g.tally.malformed.Load() })
+	c.one("gate_unknown_total", "Requests that no rule matched.", func(g *Gate) int64 { return g.counters.unknown.Load() })
+	c.one("gate_check_forged_total", "Check requests refused because they describe the request twice.", func(g *Gate) int64 { return g.counters.forged.Load() })
+	c.one("gate_malformed_total", "Requests refused because their target or host is malformed.", func(g *Gate) int64 { return g.counters.malformed.Load() })
 	c.add("gate_unauthorized_total", "Requests refused with 401 because they showed no key of a team.", func(g *Gate, put put) {
 		if g.cfg.Teams != nil {
-			put(g.tally.strangers.Load())
+			put(g.counters.unauthorized.Load())
 		}
 	})
-	c.one("gate_preflights_total", "CORS preflights that passed uncharged.", func(g *Gate) int64 { return g.tally.preflights.Load() })
+	c.one("gate_preflights_total", "CORS preflights that passed uncharged.", func(g *Gate) int64 { return g.counters.preflights.Load() })
 	c.one("gate_egress_waits_total", "Pieces of responses that had to wait for egress.", func(g *Gate) int64 { return g.biller.Waits() })
 
 	measured := func(name, help string, read func(*charging.Outcomes, cost.Outcome) int64) {

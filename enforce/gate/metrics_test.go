@@ -11,7 +11,7 @@ import (
 )
 
 func TestLimitCollectorReportsTheLimitersFigures(t *testing.T) {
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	for range 5 {
 		w.lim.DecideClient(w.now.Load(), 1, 1, 7)
 	}
@@ -31,7 +31,7 @@ func TestLimitCollectorReportsTheLimitersFigures(t *testing.T) {
 
 // What clients send makes no series.
 func TestSeriesAreBoundedByTheConfiguration(t *testing.T) {
-	w := newWorld(t, 10, 1000)
+	w := newFixture(t, 10, 1000)
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), TrustedHops: 1})
 	u := serve(t, g)
 	reg := prometheus.NewPedanticRegistry()
@@ -56,7 +56,7 @@ func TestSeriesAreBoundedByTheConfiguration(t *testing.T) {
 }
 
 func TestTwoBackendsOnOneHostShareASeries(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, http.HandlerFunc(echo))
 	g, _ := w.gateDown(gate.Config{Backends: to(u, u)})
 	at := serve(t, g)

@@ -27,12 +27,12 @@ const monthlyTokens, monthlyCalls = 5000, 50
 type allowed struct {
 	gate          *gate.Gate
 	url           *url.URL
-	bucket        *world
+	bucket        *fixture
 	calls, tokens enforce.Purse
 }
 
 func newAllowed(t *testing.T, backend http.HandlerFunc, changes ...func(*gate.Config)) *allowed {
-	a := &allowed{bucket: newWorld(t, 0, 0)}
+	a := &allowed{bucket: newFixture(t, 0, 0)}
 	budget := func(name string, purse *enforce.Purse) {
 		allowance, rate := &enforce.Allowance{}, 10_000*allocator.Unit
 		allowance.Set([]enforce.Window{{{Purse: purse, Until: math.MaxInt64}}})

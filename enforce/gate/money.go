@@ -16,19 +16,19 @@ func (g *Gate) prices() *pricing.List {
 	return g.deps.Prices.Load()
 }
 
-// openTill finds the price of a request, if its tokens will be measured. It reports false if it has
+// openCostMeter finds the price of a request, if its tokens will be measured. It reports false if it has
 // set c.problem.
-func (g *Gate) openTill(c *call, charges []charging.Charge) bool {
+func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 	if g.deps.Spending == nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
 		return true
 	}
 	var err error
-	c.till, err = charging.NewTill(g.deps.Spending, g.prices(), &c.request)
-	return c.priced(err)
+	c.costMeter, err = charging.NewTill(g.deps.Spending, g.prices(), &c.request)
+	return c.checkPrice(err)
 }
 
-// priced turns a missing price into c.problem. No SDK repeats a call after its status.
-func (c *call) priced(missing error) bool {
+// checkPrice turns a missing price into c.problem. No SDK repeats a call after its status.
+func (c *call) checkPrice(missing error) bool {
 	if missing != nil {
 		c.problem = &proxy.Problem{Status: http.StatusForbidden, Detail: missing.Error()}
 	}

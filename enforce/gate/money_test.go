@@ -32,7 +32,7 @@ func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
 	spend := keylimittest.Limit(pricing.Dollar, policy.Source{From: policy.Tenant}) // which pays for one call
 	spend.Unit, spend.CostOf = pricing.Unit, policy.Priced
 
-	w, tokens := newWorld(t, 0, 1000), newWorld(t, 0, 1_000_000)
+	w, tokens := newFixture(t, 0, 1000), newFixture(t, 0, 1_000_000)
 	tokens.limits[0].Name = "tokens"
 	w.limits = append(w.limits, tokens.limits...)
 	deps := w.deps()

@@ -15,7 +15,7 @@ import (
 
 // logsOnce returns a check that requests for a path, a minute apart, log one line.
 func logsOnce(t *testing.T, backend *url.URL) func(path, want string) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	var logged strings.Builder
 	deps := w.deps()
 	deps.Log = slog.New(slog.NewTextHandler(&logged, nil))

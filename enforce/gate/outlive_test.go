@@ -21,7 +21,7 @@ import (
 )
 
 // replace does what a node does at an epoch or a reload.
-func (w *world) replace(old *gate.Gate, cfg gate.Config) *gate.Gate {
+func (w *fixture) replace(old *gate.Gate, cfg gate.Config) *gate.Gate {
 	w.t.Helper()
 	g, err := old.Renew(cfg, w.limits)
 	if err != nil {
@@ -45,7 +45,7 @@ func TestARenewedGateShedsAsBefore(t *testing.T) {
 		"none":                        {shed.Load{}, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, cfg := newWorld(t, 1000, 1000), gate.Config{Shed: shed.Load{Memory: 1}}
+			w, cfg := newFixture(t, 1000, 1000), gate.Config{Shed: shed.Load{Memory: 1}}
 			g := w.bubbleGate(&cfg, answersAtOnce)
 			shedOf100 := func(pause time.Duration) (n int) {
 				for range 100 {
@@ -81,7 +81,7 @@ func TestARenewedGateAvoidsTheBackendThatFailed(t *testing.T) {
 		"it is another one by now": {func(cfg *gate.Config) { cfg.Backends = to(mustURL("https://a"), b) }, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, cfg, tries := newWorld(t, 1000, 1000), gate.Config{}, 0
+			w, cfg, tries := newFixture(t, 1000, 1000), gate.Config{}, 0
 			g := w.bubbleGate(&cfg, func(r *http.Request) (time.Duration, error) {
 				if r.URL.Host != "a" {
 					return 0, nil
@@ -104,7 +104,7 @@ func TestARenewedGateAvoidsTheBackendThatFailed(t *testing.T) {
 
 func TestBackendsKeepTheirTurnsAcrossRenewals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, cfg, order := newWorld(t, 1000, 1000), gate.Config{}, ""
+		w, cfg, order := newFixture(t, 1000, 1000), gate.Config{}, ""
 		g := w.bubbleGate(&cfg, func(r *http.Request) (time.Duration, error) { order += r.URL.Host; return 0, nil })
 		for range 4 {
 			statusFor(g, "/", "")
@@ -118,7 +118,7 @@ func TestBackendsKeepTheirTurnsAcrossRenewals(t *testing.T) {
 
 func TestARepeatIsKnownAcrossARenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, cfg := newWorld(t, 1, 1), gate.Config{}
+		w, cfg := newFixture(t, 1, 1), gate.Config{}
 		g := w.bubbleGate(&cfg, answersAtOnce)
 		for statusFor(g, "/", "") == http.StatusOK {
 		}
@@ -131,7 +131,7 @@ func TestARepeatIsKnownAcrossARenewal(t *testing.T) {
 
 func TestOnlyTheNewestGateThatServesSetsTheSeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1000, 1000)
+		w := newFixture(t, 1000, 1000)
 		cfg := gate.Config{Concurrency: gate.Concurrency{PerTenant: 1}, Tenant: gate.TenantSource{Header: "X-Team"}}
 		old := w.bubbleGate(&cfg, func(*http.Request) (time.Duration, error) { time.Sleep(time.Second); return 0, nil })
 		cfg.Concurrency.PerTenant = 3
@@ -171,7 +171,7 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 		"the class is gone": {nil, []int{-1, 0}, 429, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, 10_000, 10_000)
+			w := newFixture(t, 10_000, 10_000)
 			g := w.bubbleGate(&gate.Config{
 				Charges: tc.charges, Headers: gate.HeadersX, Tenant: gate.TenantSource{Client: true},
 				Concurrency: gate.Concurrency{PerTenant: 1, Queue: 1, QueueTimeout: time.Minute},
@@ -200,9 +200,9 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 }
 
 // Whoever reads a bucket as of an earlier time finds it short by all that has overflowed since.
-func TestASlowAnswerTellsThePresentQuota(t *testing.T) {
+func TestASlowResponseReportsTheCurrentQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newWorld(t, 100, 100).bubbleGate(&gate.Config{Headers: gate.HeadersX}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })
+		g := newFixture(t, 100, 100).bubbleGate(&gate.Config{Headers: gate.HeadersX}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })
 		var other sync.WaitGroup
 		defer other.Wait()
 		other.Go(func() { time.Sleep(30 * time.Second); statusFor(g, "/", "") })
@@ -248,7 +248,7 @@ func (b *countingBackend) awaitClose(t *testing.T, when string) {
 }
 
 func TestIdleConnectionsLastAsLongAsTheirBackend(t *testing.T) {
-	w, stays, goes := newWorld(t, 1000, 1000), newCountingBackend(t), newCountingBackend(t)
+	w, stays, goes := newFixture(t, 1000, 1000), newCountingBackend(t), newCountingBackend(t)
 	cfg := gate.Config{Name: "edge", Backends: to(stays.url, goes.url), Default: gate.Target{Budget: "origin", Class: "low"}}
 	g := w.gate(cfg)
 	want := func(when string, opened int64) {

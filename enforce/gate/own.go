@@ -18,20 +18,20 @@ import (
 
 // What a team is told of its limits, in place of what the provider says of the whole account.
 
-// ownPath is where a team asks for its figures. No provider has it.
-const ownPath = "/subak/limits"
+// teamLimitsPath is where a team asks for its figures. No provider has it.
+const teamLimitsPath = "/subak/limits"
 
 // hideAccount removes the headers about the provider's account from an answer.
 func (g *Gate) hideAccount(h http.Header) {
-	if g.oneAccount {
+	if g.sharedAccount {
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return proxy.AboutAccount(name) })
 	}
 }
 
-// tellTeam writes the tightest limits in requests and in tokens, under the names that the
+// addTeamHeaders writes the tightest limits in requests and in tokens, under the names that the
 // request's SDK knows.
-func (g *Gate) tellTeam(h http.Header, r *http.Request, c *call) {
-	if !g.oneAccount || g.cfg.Headers == HeadersOff {
+func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
+	if !g.sharedAccount || g.cfg.Headers == HeadersOff {
 		return
 	}
 	var requests, tokens keyapi.Told
@@ -43,15 +43,15 @@ func (g *Gate) tellTeam(h http.Header, r *http.Request, c *call) {
 			tokens.Or(t)
 		}
 	}
-	if c.tab.Each(tighten); c.billSpeaks() {
+	if c.keyHold.Each(tighten); c.billHasOutcome() {
 		c.bill.Each(g.deps.Now(), tighten)
 	}
 	_, anthropic := r.Header["Anthropic-Version"]
-	tellAs(h, anthropic, "Requests", &requests)
-	tellAs(h, anthropic, "Tokens", &tokens)
+	addSDKHeaders(h, anthropic, "Requests", &requests)
+	addSDKHeaders(h, anthropic, "Tokens", &tokens)
 }
 
-func tellAs(h http.Header, anthropic bool, unit string, t *keyapi.Told) {
+func addSDKHeaders(h http.Header, anthropic bool, unit string, t *keyapi.Told) {
 	if t.Answers == nil || t.Limit.Cause.Final() {
 		return
 	}
@@ -66,28 +66,28 @@ func tellAs(h http.Header, anthropic bool, unit string, t *keyapi.Told) {
 	h[name+"-Limit"], h[name+"-Remaining"], h[name+"-Reset"] = v[:1:1], v[1:2:2], v[2:]
 }
 
-// ownFigures is the answer at ownPath.
-type ownFigures struct {
-	Team   string     `json:"team"`
-	Limits []ownLimit `json:"limits"`
-	Month  *ownMonth  `json:"month,omitempty"`
+// teamLimits is the answer at teamLimitsPath.
+type teamLimits struct {
+	Team   string      `json:"team"`
+	Limits []teamLimit `json:"limits"`
+	Month  *teamMonth  `json:"month,omitempty"`
 }
 
-// ownMonth is the team's part of the month's bill.
-type ownMonth struct {
+// teamMonth is the team's part of the month's bill.
+type teamMonth struct {
 	Name   string      `json:"name"`
 	USD    json.Number `json:"usd"`
-	Models []ownModel  `json:"models"`
+	Models []teamModel `json:"models"`
 }
 
-type ownModel struct {
+type teamModel struct {
 	Model  string           `json:"model"`
 	Calls  int64            `json:"calls"`
 	Tokens map[string]int64 `json:"tokens"` // by kind
 	USD    json.Number      `json:"usd"`
 }
 
-type ownLimit struct {
+type teamLimit struct {
 	Name          string      `json:"name"`
 	Unit          string      `json:"unit"`
 	Limit         json.Number `json:"limit"`
@@ -98,17 +98,17 @@ type ownLimit struct {
 	Blocked       bool        `json:"blocked,omitempty"`
 }
 
-// serveOwn tells a team its key limits, and what binds it in each budget. That costs it nothing.
-func (g *Gate) serveOwn(w http.ResponseWriter, r *http.Request, c *call) {
+// serveTeamLimits tells a team its key limits, and what binds it in each budget. That costs it nothing.
+func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header()["Allow"] = []string{"GET, HEAD"}
-		g.turnAway(w, r, &proxy.Problem{Status: http.StatusMethodNotAllowed, Detail: "ask for " + ownPath + " with GET"})
+		g.reject(w, r, &proxy.Problem{Status: http.StatusMethodNotAllowed, Detail: "ask for " + teamLimitsPath + " with GET"})
 		return
 	}
-	figures := ownFigures{Team: c.request.Team, Limits: []ownLimit{}, Month: g.monthOf(c.request.Team)}
-	add := func(t keyapi.Told) { figures.Limits = append(figures.Limits, ownLimitOf(&t)) }
-	if c.tab = g.keys.Open(); !c.tab.Look(r.Context(), c.request.Team, add) {
-		g.turnAway(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
+	figures := teamLimits{Team: c.request.Team, Limits: []teamLimit{}, Month: g.monthOf(c.request.Team)}
+	add := func(t keyapi.Told) { figures.Limits = append(figures.Limits, teamLimitOf(&t)) }
+	if c.keyHold = g.keys.Open(); !c.keyHold.Look(r.Context(), c.request.Team, add) {
+		g.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
 		return
 	}
 	var all charging.Bill
@@ -116,22 +116,22 @@ func (g *Gate) serveOwn(w http.ResponseWriter, r *http.Request, c *call) {
 	all.Left(g.deps.Now(), add)
 
 	c.verdict = http.StatusOK
-	g.unread(w, r)
+	g.limitDrain(w, r)
 	h := w.Header()
-	g.addOwn(h, r)
+	g.addConfiguredHeaders(h, r)
 	h["Content-Type"], h["Cache-Control"] = []string{"application/json"}, []string{"no-store"}
 	_ = json.NewEncoder(w).Encode(figures) // the client may be gone
 }
 
 // monthOf returns nil if the node keeps no bills.
-func (g *Gate) monthOf(team string) *ownMonth {
+func (g *Gate) monthOf(team string) *teamMonth {
 	if g.deps.Spending == nil {
 		return nil
 	}
 	name, lines := g.deps.Spending.Team(time.Now(), team)
-	month, total := &ownMonth{Name: name, Models: []ownModel{}}, pricing.Sum{}
+	month, total := &teamMonth{Name: name, Models: []teamModel{}}, pricing.Sum{}
 	for _, l := range lines {
-		m := ownModel{l.Model, l.Calls, map[string]int64{}, json.Number(l.Cost().String())}
+		m := teamModel{l.Model, l.Calls, map[string]int64{}, json.Number(l.Cost().String())}
 		for kind, n := range l.Tokens {
 			if n > 0 {
 				m.Tokens[pricing.Kind(kind).String()] = n
@@ -146,8 +146,8 @@ func (g *Gate) monthOf(team string) *ownMonth {
 // eachClass returns one charge for each class that a request may pay.
 func (g *Gate) eachClass() (list []charging.Charge) {
 	lists := append([][]charging.Charge{g.fallback}, g.charges...)
-	for _, w := range g.ways {
-		lists = append(lists, w.own...)
+	for _, w := range g.backendSets {
+		lists = append(lists, w.charges...)
 	}
 	for _, c := range slices.Concat(lists...) {
 		if !slices.ContainsFunc(list, func(have charging.Charge) bool { return have.To == c.To }) {
@@ -157,7 +157,7 @@ func (g *Gate) eachClass() (list []charging.Charge) {
 	return list
 }
 
-func ownLimitOf(t *keyapi.Told) ownLimit {
+func teamLimitOf(t *keyapi.Told) teamLimit {
 	l := &t.Limit
 	amount := func(units int64) json.Number {
 		if l.Unit == pricing.Unit {
@@ -165,7 +165,7 @@ func ownLimitOf(t *keyapi.Told) ownLimit {
 		}
 		return json.Number(strconv.FormatInt(units, 10))
 	}
-	own := ownLimit{
+	own := teamLimit{
 		Name: string(answer.AppendName(nil, strings.Trim(t.Answers.Policy(), `"`), l)), Unit: l.Unit,
 		Limit: amount(l.Quota), WindowSeconds: int64(l.Window / time.Second), Remaining: amount(l.Remaining),
 		ResetSeconds: answer.Seconds(l.Reset), Blocked: l.Cause.Final(),

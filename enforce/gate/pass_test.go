@@ -30,7 +30,7 @@ func TestTrailersPassThroughBothWays(t *testing.T) {
 	h2c.Scheme = "h2c"
 	for name, backend := range map[string]*url.URL{"HTTP/1.1": plain, "h2c": &h2c} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			u := serve(t, w.gate(gate.Config{
 				Backends: to(backend),
 				Rules:    []gate.Rule{{Match: gate.Match{Headers: map[string]string{"X-Verified": "1"}}, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -54,7 +54,7 @@ func TestTrailersPassThroughBothWays(t *testing.T) {
 }
 
 func TestHopByHopFieldsEndHereAndTheOthersPass(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	backend := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "X-Hop")
 		w.Header().Set("X-Hop", "1")
@@ -72,7 +72,7 @@ func TestHopByHopFieldsEndHereAndTheOthersPass(t *testing.T) {
 		t.Fatal(err)
 	}
 	body, _ := io.ReadAll(res.Body)
-	e := answer{res, string(body)}.echoed(t)
+	e := response{res, string(body)}.echoed(t)
 	want := http.Header{
 		"X-End": {"1", "2"}, "Te": {"trailers"}, "X_other": {"1"},
 		"X-Forwarded-For": {"127.0.0.1"}, "X-Forwarded-Host": {"a"}, "X-Forwarded-Proto": {"http"},
@@ -97,8 +97,8 @@ func TestHopByHopFieldsEndHereAndTheOthersPass(t *testing.T) {
 }
 
 // A client must not be judged by a field that it has this hop take away.
-func TestAFieldThatConnectionNamesIsNotJudgedBy(t *testing.T) {
-	w := newWorld(t, 10, 0)
+func TestRulesIgnoreAHeaderThatConnectionNames(t *testing.T) {
+	w := newFixture(t, 10, 0)
 	u := serve(t, w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
 		Rules:    []gate.Rule{{Match: gate.Match{Headers: map[string]string{"X-Plan": "gold"}}, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -112,8 +112,8 @@ func TestAFieldThatConnectionNamesIsNotJudgedBy(t *testing.T) {
 	}
 }
 
-func TestHEADAndEmptyAnswersKeepTheirFields(t *testing.T) {
-	w := newWorld(t, 10, 10)
+func TestHEADAndEmptyResponsesKeepTheirFields(t *testing.T) {
+	w := newFixture(t, 10, 10)
 	backend := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", `"1"`)
 		switch r.URL.Path {
@@ -156,7 +156,7 @@ func TestHEADAndEmptyAnswersKeepTheirFields(t *testing.T) {
 func TestExpectContinueReachesTheBackendAndTheBodyWaitsForIt(t *testing.T) {
 	for _, accept := range []bool{true, false} {
 		t.Run(fmt.Sprint(accept), func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			backend := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if !accept {
 					w.WriteHeader(http.StatusForbidden)
@@ -205,7 +205,7 @@ func (eager) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestAClientIsToldToContinueOnce(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	deps := w.deps()
 	deps.Transport = eager{}
 	g, err := gate.New(gate.Config{Name: "edge", Backends: to(&url.URL{Scheme: "http", Host: "a"}), Default: gate.Target{Budget: "origin", Class: "low"}}, deps)
@@ -227,7 +227,7 @@ func TestAClientIsToldToContinueOnce(t *testing.T) {
 }
 
 func TestARefusedRequestIsNotAskedForItsBody(t *testing.T) {
-	w := newWorld(t, 10, 0)
+	w := newFixture(t, 10, 0)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	_, r := rawBytes(t, u, "POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 3\r\n\r\n")
 	if line, _ := r.ReadString('\n'); !strings.HasPrefix(line, "HTTP/1.1 429") {
@@ -235,8 +235,8 @@ func TestARefusedRequestIsNotAskedForItsBody(t *testing.T) {
 	}
 }
 
-func TestInformationalAnswersPassWithTheirFields(t *testing.T) {
-	w := newWorld(t, 10, 10)
+func TestInformationalResponsesPassWithTheirFields(t *testing.T) {
+	w := newFixture(t, 10, 10)
 	backend := serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		for i := range 2 {
 			w.Header().Set("Link", fmt.Sprintf("</%d.css>; rel=preload", i))
@@ -262,7 +262,7 @@ func TestInformationalAnswersPassWithTheirFields(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatBreaksOffIsNotTakenForWhole(t *testing.T) {
+func TestATruncatedResponseDoesNotAppearComplete(t *testing.T) {
 	for name, head := range map[string]string{"with a length": "Content-Length: 10", "in chunks": "Transfer-Encoding: chunked"} {
 		t.Run(name, func(t *testing.T) {
 			backend := serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -272,7 +272,7 @@ func TestAnAnswerThatBreaksOffIsNotTakenForWhole(t *testing.T) {
 					c.Close()
 				}
 			}))
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			g := w.gate(gate.Config{Backends: to(backend)})
 			res, err := http.Get(serve(t, g).String())
 			if err == nil {
@@ -297,7 +297,7 @@ func TestABackendThatSwitchesProtocolsUnaskedIsA502(t *testing.T) {
 			c.Close()
 		}
 	}))
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{Backends: to(backend)}))
 	for _, ask := range []string{"", "Connection: Upgrade\r\nUpgrade: websocket\r\n"} {
 		_, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\n"+ask+"\r\n")
@@ -307,9 +307,9 @@ func TestABackendThatSwitchesProtocolsUnaskedIsA502(t *testing.T) {
 	}
 }
 
-func TestAPipelineIsJudgedRequestByRequest(t *testing.T) {
+func TestAPipelineIsCheckedRequestByRequest(t *testing.T) {
 	var hits atomic.Int64
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { hits.Add(1) })))}))
 	c, r := rawBytes(t, u, strings.Repeat("GET / HTTP/1.1\r\nHost: a\r\n\r\n", 4))
 	var codes []int

@@ -20,14 +20,14 @@ func pathRule(pattern, class string, cost int64) gate.Rule {
 
 // billed asks about a path by forward-auth, and returns what high and low were charged.
 func billed(t *testing.T, unknown gate.Unknown, uri string, rules ...gate.Rule) (status int, cost [2]int64) {
-	w := newWorld(t, 100, 100)
+	w := newFixture(t, 100, 100)
 	r, rec := httptest.NewRequest("GET", "/v1/check", nil), httptest.NewRecorder()
 	r.Header.Set("X-Original-URI", uri)
 	w.gate(gate.Config{Check: gate.Check{Enabled: true}, TrustedHops: 1, OnUnknown: unknown, Rules: rules}).ServeHTTP(rec, r)
 	return rec.Code, [2]int64{w.counts(0).Admitted, w.counts(1).Admitted}
 }
 
-func TestWhatAnOriginMayTakeForAResourceIsChargedAsIt(t *testing.T) {
+func TestEveryAliasOfAResourceIsChargedAsThatResource(t *testing.T) {
 	for pattern, paths := range map[string]string{
 		"/login": "/login/ /login/. /login%2F /login// /LOGIN /Login/ /login;jsessionid=1 /;x/login /login%3Bx /login.json /login.a.b " +
 			"/login. /login%20 /%20login /login%5C /log%C4%B1n /login::$DATA /(S(x))/login /login/index.php /index.php/login " +
@@ -40,7 +40,7 @@ func TestWhatAnOriginMayTakeForAResourceIsChargedAsIt(t *testing.T) {
 		"/w/https://*": "/w/https://h/a /w/https:/h/a /w/https%3A%2F%2Fh",
 	} {
 		rule := pathRule(pattern, "high", 1)
-		u := serve(t, newWorld(t, 0, 100).gate(gate.Config{Backends: to(origin(t, echo)), Rules: []gate.Rule{rule}}))
+		u := serve(t, newFixture(t, 0, 100).gate(gate.Config{Backends: to(origin(t, echo)), Rules: []gate.Rule{rule}}))
 		for p := range strings.FieldsSeq(paths) {
 			if status, cost := billed(t, gate.UnknownAllow, p, rule); status != http.StatusOK || cost[0] != 1 {
 				t.Errorf("check of %s under %s: status %d, charged %v", p, pattern, status, cost)
@@ -88,7 +88,7 @@ func TestARespellingAddsChargesAndAUsualPathHasOne(t *testing.T) {
 }
 
 func TestARequestThatOneRuleRefusesCostsTheOtherNothing(t *testing.T) {
-	w := newWorld(t, 10, 0)
+	w := newFixture(t, 10, 0)
 	u := serve(t, w.gate(gate.Config{Backends: to(origin(t, echo)), Rules: []gate.Rule{pathRule("/health", "high", 1)}}))
 	a := send(t, "GET", u, "/HEALTH")
 	wantStatus(t, a, http.StatusTooManyRequests)
@@ -97,8 +97,8 @@ func TestARequestThatOneRuleRefusesCostsTheOtherNothing(t *testing.T) {
 	}
 }
 
-func TestAnAnswerIsPacedByTheEgressOfEveryRuleThatIsCharged(t *testing.T) {
-	w := newWorld(t, 10_000, 400)
+func TestAResponseIsPacedByTheEgressOfEveryRuleThatIsCharged(t *testing.T) {
+	w := newFixture(t, 10_000, 400)
 	a, b := pathRule("/a", "high", 1), pathRule("/A", "low", 1)
 	a.Egress, b.Egress = a.Target, b.Target
 	backend := origin(t, func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, 300)) })

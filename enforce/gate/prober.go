@@ -48,7 +48,7 @@ func (p *Prober) Run(ctx context.Context) {
 	}
 	if g := p.gate; g != nil && p.Table == g.Routes() && slices.Equal(p.Backends, g.cfg.Backends) {
 		// With other budgets or other backends, a probe would speak for an origin that it has not seen.
-		if !slices.ContainsFunc(g.ways, func(w way) bool { return w.own != nil || w.proxy != g.proxy }) {
+		if !slices.ContainsFunc(g.backendSets, func(w backendSet) bool { return w.charges != nil || w.proxy != g.proxy }) {
 			probe.Saw = g.biller.Probed
 		}
 		g.proxy.Watch(ctx, probe)

@@ -143,7 +143,7 @@ func usedCPU() time.Duration {
 func BenchmarkProxy(b *testing.B) {
 	for _, conns := range []int{16, 64} {
 		b.Run(fmt.Sprintf("conns=%d", conns), func(b *testing.B) {
-			w := newWorld(b, 10, 1e9)
+			w := newFixture(b, 10, 1e9)
 			backend := bare(b)
 			g := w.gate(gate.Config{
 				Backends: to(backend),
@@ -187,7 +187,7 @@ func BenchmarkProxy(b *testing.B) {
 
 // BenchmarkGateOnly and BenchmarkTunedOnly are for profiles.
 func BenchmarkGateOnly(b *testing.B) {
-	w := newWorld(b, 10, 1e9)
+	w := newFixture(b, 10, 1e9)
 	u := serve(b, w.gate(gate.Config{Backends: to(bare(b))}))
 	for b.Loop() {
 		load(b, u, 16, 20000)

@@ -20,7 +20,7 @@ const (
 	proxyV2Addresses = "\xcb\x00\x71\x07\xc0\x00\x02\x01\x12\x67\x01\xbb"
 )
 
-func tellsPeer(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.RemoteAddr) }
+func echoPeer(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.RemoteAddr) }
 
 // peerSeen returns the body of a 200, or else the status or "closed".
 func peerSeen(r *bufio.Reader) string {
@@ -50,7 +50,7 @@ func TestOnlyAListedLoadBalancerNamesTheClientAndItMust(t *testing.T) {
 		{"a stranger's header", "10.0.0.0/8", proxyV1, "400"},
 	} {
 		for _, checks := range []bool{false, true} {
-			u, _ := serveWith(t, gate.Config{ProxyProtocolFrom: prefixes(tc.from), Check: gate.Check{Enabled: checks}}, http.HandlerFunc(tellsPeer))
+			u, _ := serveWith(t, gate.Config{ProxyProtocolFrom: prefixes(tc.from), Check: gate.Check{Enabled: checks}}, http.HandlerFunc(echoPeer))
 			_, r := rawBytes(t, u, tc.header+plainCheck)
 			if got := peerSeen(r); !strings.HasPrefix(got, tc.want) {
 				t.Errorf("%s, checks %v: got %q, want %q", tc.name, checks, got, tc.want)
@@ -62,7 +62,7 @@ func TestOnlyAListedLoadBalancerNamesTheClientAndItMust(t *testing.T) {
 func TestASilentOrSlowLoadBalancerHoldsNobodyUp(t *testing.T) {
 	files, pool := certificate(t)
 	cfg := gate.Config{Name: "edge", ProxyProtocolFrom: prefixes("127.0.0.0/8"), TLS: files, Limits: gate.Limits{HeaderTimeout: time.Hour}}
-	u, srv := serveWith(t, cfg, http.HandlerFunc(tellsPeer))
+	u, srv := serveWith(t, cfg, http.HandlerFunc(echoPeer))
 	silent, _ := rawBytes(t, u, "")
 	slow, _ := rawBytes(t, u, proxyV1[:20])
 	quick, _ := rawBytes(t, u, "")
@@ -88,7 +88,7 @@ func TestASilentOrSlowLoadBalancerHoldsNobodyUp(t *testing.T) {
 
 func TestAProxyHeaderHasTheHeaderTimeout(t *testing.T) {
 	cfg := gate.Config{ProxyProtocolFrom: prefixes("127.0.0.0/8"), Limits: gate.Limits{HeaderTimeout: 20 * time.Millisecond}}
-	u, _ := serveWith(t, cfg, http.HandlerFunc(tellsPeer))
+	u, _ := serveWith(t, cfg, http.HandlerFunc(echoPeer))
 	for _, text := range []string{"", proxyV1[:20], proxyV2} {
 		c, r := rawBytes(t, u, text)
 		c.SetReadDeadline(time.Now().Add(generous))

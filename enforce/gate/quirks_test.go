@@ -38,7 +38,7 @@ func beforeSocket(t *testing.T, treat func(c net.Conn, r *bufio.Reader)) *url.UR
 		}
 	}()
 	backend := &url.URL{Scheme: "http", Host: l.Addr().String()}
-	return serve(t, newWorld(t, 1000, 1000).gate(gate.Config{Backends: to(backend)}))
+	return serve(t, newFixture(t, 1000, 1000).gate(gate.Config{Backends: to(backend)}))
 }
 
 // headOf reads a head, and keeps the case of its names.
@@ -53,7 +53,7 @@ func headOf(r *bufio.Reader) string {
 	}
 }
 
-func TestTheAnswerOfABackendThatHangsUpOnAnUploadReachesTheClient(t *testing.T) {
+func TestTheResponseOfABackendThatHangsUpOnAnUploadReachesTheClient(t *testing.T) {
 	u := beforeSocket(t, func(c net.Conn, r *bufio.Reader) {
 		headOf(r)
 		io.CopyN(io.Discard, r, 100<<10)
@@ -149,14 +149,14 @@ func TestARequestIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) 
 
 func TestAWebSocketHandshakeKeepsTheSpellingOfItsStandard(t *testing.T) {
 	const asked = "Sec-WebSocket-Key: k\nSec-WebSocket-Version: 13\nSec-WebSocket-Protocol: p\nSec-WebSocket-Extensions: e\n"
-	const told = "Sec-WebSocket-Accept: a\nSec-WebSocket-Protocol: p\nSec-WebSocket-Extensions: e\n"
+	const binding = "Sec-WebSocket-Accept: a\nSec-WebSocket-Protocol: p\nSec-WebSocket-Extensions: e\n"
 	const upgrade = "Connection: Upgrade\nUpgrade: websocket\n"
 	u := beforeSocket(t, func(c net.Conn, r *bufio.Reader) {
-		io.WriteString(c, "HTTP/1.1 101 Switching Protocols\n"+upgrade+told+"\n"+headOf(r)+"\n")
+		io.WriteString(c, "HTTP/1.1 101 Switching Protocols\n"+upgrade+binding+"\n"+headOf(r)+"\n")
 	})
 	c, r := rawBytes(t, u, strings.ReplaceAll("GET / HTTP/1.1\nHost: a\n"+upgrade+asked+"\n", "\n", "\r\n"))
 	c.SetDeadline(time.Now().Add(generous))
-	for _, want := range []string{told, asked} {
+	for _, want := range []string{binding, asked} {
 		got := headOf(r)
 		for line := range strings.Lines(want) {
 			if !strings.Contains(got, line) {

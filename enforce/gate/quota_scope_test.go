@@ -53,7 +53,7 @@ func (o *windows) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, nil
 }
 
-func (o *windows) behind(t *testing.T, w *world) *gate.Gate {
+func (o *windows) behind(t *testing.T, w *fixture) *gate.Gate {
 	o.used, o.hits = map[string]int{}, map[string]int{}
 	deps := w.deps()
 	deps.Transport = o
@@ -77,7 +77,7 @@ func TestOnlyAQuotaForAllCallersLowersTheLimit(t *testing.T) {
 	} {
 		for by, request := range callersBy {
 			for _, shared := range []bool{false, true} {
-				w, origin := newWorld(t, 1e6, 1e6), c.origin
+				w, origin := newFixture(t, 1e6, 1e6), c.origin
 				second := adapttest.Follow(w.lim.Origin(), 100)
 				g, lowest := origin.behind(t, w), int64(adapt.One)
 				for nth := range 800 {
@@ -99,7 +99,7 @@ func TestOnlyAQuotaForAllCallersLowersTheLimit(t *testing.T) {
 func TestTheQuotasOfSomeCallersTakeNoBackendFromTheOthers(t *testing.T) {
 	for by, request := range callersBy {
 		for _, heavy := range [][]string{{"x"}, {"x", "y", "z"}} {
-			w, origin := newWorld(t, 1e6, 1e6), windows{limit: 1000}
+			w, origin := newFixture(t, 1e6, 1e6), windows{limit: 1000}
 			g := origin.behind(t, w)
 			send := func(n int, callers ...string) map[string]int {
 				clear(origin.hits)

@@ -26,19 +26,19 @@ var (
 
 // addQuotaBeside writes the quota fields of an admitted request into a backend's answer, unless the
 // backend has refused the request or states a tighter limit.
-func addQuotaBeside(h http.Header, status int, fields HeaderMode, told *keyapi.Told) {
+func addQuotaBeside(h http.Header, status int, fields HeaderMode, binding *keyapi.Told) {
 	theirs := readRemainder(h)
-	yields := refusedByLimit(h, status) || theirs.tighterThan(told)
+	yields := refusedByLimit(h, status) || theirs.tighterThan(binding)
 	policy, list := h["Ratelimit-Policy"], h["Ratelimit"]
 	switch {
 	case fields == HeadersIETF && theirs.named: // a list names each of its limits, so both fit; the tighter is first
-		told.Answers.Tell(h, fields, told.Limit)
+		binding.Answers.Tell(h, fields, binding.Limit)
 		h["Ratelimit-Policy"], h["Ratelimit"] = inOrder(h["Ratelimit-Policy"], policy, yields), inOrder(h["Ratelimit"], list, yields)
 	case !yields:
 		if theirs.stated {
 			removeFamily(h, fields)
 		}
-		told.Answers.Tell(h, fields, told.Limit)
+		binding.Answers.Tell(h, fields, binding.Limit)
 	}
 }
 
@@ -75,9 +75,9 @@ type remainder struct {
 }
 
 // tighterThan prefers, of two limits with the same remainder, the one that renews later.
-func (r *remainder) tighterThan(told *keyapi.Told) bool {
-	ours := float64(told.Limit.Remaining / max(told.Cost, 1))
-	return r.requests < ours || r.requests == ours && r.reset > told.Limit.Reset.Seconds()
+func (r *remainder) tighterThan(binding *keyapi.Told) bool {
+	ours := float64(binding.Limit.Remaining / max(binding.Cost, 1))
+	return r.requests < ours || r.requests == ours && r.reset > binding.Limit.Reset.Seconds()
 }
 
 // readRemainder reads RateLimit in all its drafts, and every field whose name has RateLimit or
@@ -100,7 +100,7 @@ func readRemainder(h http.Header) remainder {
 			// Tokens cannot be compared with requests, unless none are left.
 			if left, ok := leadingNumber(line); ok && (left == 0 || !strings.Contains(name, "Tokens")) {
 				reset, _ := leadingNumber(h.Get(strings.Replace(name, "Remaining", "Reset", 1)))
-				r.note(left, reset)
+				r.record(left, reset)
 			}
 		}
 	}
@@ -129,13 +129,13 @@ func (r *remainder) readItem(item, separator string) (found bool) {
 		}
 	}
 	if found {
-		r.note(left, reset)
+		r.record(left, reset)
 	}
 	return found
 }
 
-// note takes in one limit. Its reset may be a Unix time, in seconds or in milliseconds.
-func (r *remainder) note(left, reset float64) {
+// record takes in one limit. Its reset may be a Unix time, in seconds or in milliseconds.
+func (r *remainder) record(left, reset float64) {
 	const unixSeconds, unixMilliseconds = 1e9, 1e12
 	if reset >= unixMilliseconds {
 		reset /= 1000

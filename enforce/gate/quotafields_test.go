@@ -59,7 +59,7 @@ func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 		{gate.HeadersIETF, 200, "Ratelimit-Policy: 900;w=9|Ratelimit: limit=900, remaining=500, reset=9", ourList},
 		{gate.HeadersIETF, 200, `Ratelimit: "b";r=500;t=9, "c";r=1;t=9`, `Ratelimit-Policy: "per-key";q=100;w=60|Ratelimit: "b";r=500;t=9, "c";r=1;t=9, "per-key";r=99;t=60`},
 	} {
-		w := newWorld(t, 2, 100_000)
+		w := newFixture(t, 2, 100_000)
 		deps := w.deps()
 		deps.Keys = &keylimittest.New(t, true, keylimittest.Limit(100)).Service
 		g, err := gate.New(gate.Config{Name: "edge", OnUnknown: gate.UnknownAllow, Headers: row.mode, Backends: backend}, deps)

@@ -22,8 +22,8 @@ func mustURL(s string) *url.URL {
 }
 
 // spent is a gate whose low class has nothing left.
-func spent(t *testing.T, cfg gate.Config) (*world, *url.URL) {
-	w := newWorld(t, 10, 2)
+func spent(t *testing.T, cfg gate.Config) (*fixture, *url.URL) {
+	w := newFixture(t, 10, 2)
 	cfg.Backends = to(serve(t, http.HandlerFunc(echo)))
 	u := serve(t, w.gate(cfg))
 	for range 2 {
@@ -32,7 +32,7 @@ func spent(t *testing.T, cfg gate.Config) (*world, *url.URL) {
 	return w, u
 }
 
-func TestRefusalSaysWhenAndWhy(t *testing.T) {
+func TestRefusalHasRetryTimeAndReason(t *testing.T) {
 	_, u := spent(t, gate.Config{})
 	a := send(t, "GET", u, "/")
 	wantStatus(t, a, 429)
@@ -62,7 +62,7 @@ func TestRefusalSaysWhenAndWhy(t *testing.T) {
 }
 
 func TestRetryAfterIsKept(t *testing.T) {
-	w := newWorld(t, 10, 1)
+	w := newFixture(t, 10, 1)
 	u := serve(t, w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
 		Default:  gate.Target{Budget: "origin", Class: "high", Cost: 10},
@@ -80,7 +80,7 @@ func TestRetryAfterIsKept(t *testing.T) {
 }
 
 func TestJitterIsAddedToRetryAfterWithinItsBound(t *testing.T) {
-	w := newWorld(t, 10, 0)
+	w := newFixture(t, 10, 0)
 	bits := uint64(0)
 	deps := w.deps()
 	deps.Rand = func() uint64 { bits++; return bits }
@@ -129,7 +129,7 @@ func TestHeaderModes(t *testing.T) {
 		},
 		{gate.HeadersOff, nil, nil},
 	} {
-		w := newWorld(t, 10, 2)
+		w := newFixture(t, 10, 2)
 		u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), Headers: tc.mode}))
 		first := send(t, "GET", u, "/")
 		send(t, "GET", u, "/")
@@ -144,7 +144,7 @@ func TestHeaderModes(t *testing.T) {
 }
 
 func TestPolicyWindowOfASlowClassIsTheTimeForOneRequest(t *testing.T) {
-	w := newWorld(t, 10, 0)
+	w := newFixture(t, 10, 0)
 	setMicro(w, 300_000)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	w.now.Add(int64(time.Minute))
@@ -161,7 +161,7 @@ func TestDebugFieldNamesTheReason(t *testing.T) {
 }
 
 func TestDebugFieldNamesTheCauseIfTheReasonHidesIt(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{Debug: true, Backends: to(serve(t, http.HandlerFunc(echo)))}))
 	for send(t, "GET", u, "/").StatusCode == http.StatusOK {
 	}
@@ -172,7 +172,7 @@ func TestDebugFieldNamesTheCauseIfTheReasonHidesIt(t *testing.T) {
 }
 
 func TestBackendsOwnQuotaFieldsStayInTheList(t *testing.T) {
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("RateLimit", `"theirs";r=9;t=9`)
 		w.Header().Set("RateLimit-Policy", `"theirs";q=99;w=9`)
@@ -184,7 +184,7 @@ func TestBackendsOwnQuotaFieldsStayInTheList(t *testing.T) {
 
 func TestQuietAdmittedLeavesFieldsOffAdmittedResponsesOnly(t *testing.T) {
 	_, u := spent(t, gate.Config{QuietAdmitted: true})
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	quiet := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), QuietAdmitted: true}))
 	wantHeader(t, send(t, "GET", quiet, "/"), "RateLimit", "")
 	if a := send(t, "GET", u, "/"); a.Header.Get("RateLimit") == "" {
@@ -196,7 +196,7 @@ func TestQuietAdmittedLeavesFieldsOffAdmittedResponsesOnly(t *testing.T) {
 var listSyntax = regexp.MustCompile(`^"([ !#-\[\]-~]|\\["\\])*"(;[a-z]+=\d+)+$`)
 
 func TestOddNamesStillMakeStructuredFields(t *testing.T) {
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	w.limits[0].Name = "a\"b\\c\x01é"
 	g := w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
@@ -219,7 +219,7 @@ func TestRetriesOfOneRequestAreNotDemand(t *testing.T) {
 		{gate.RetryByAddress, 1},
 		{gate.RetryOff, 11},
 	} {
-		w := newWorld(t, 10, 0)
+		w := newFixture(t, 10, 0)
 		u := serve(t, w.gate(gate.Config{Backends: to(mustURL("http://127.0.0.1:1")), RetryBy: tc.by}))
 		for range 10 {
 			wantStatus(t, send(t, "GET", u, "/a"), 429)
@@ -232,7 +232,7 @@ func TestRetriesOfOneRequestAreNotDemand(t *testing.T) {
 }
 
 func TestShadowLetsPassAndCountsTheReason(t *testing.T) {
-	w := newWorld(t, 10, 2)
+	w := newFixture(t, 10, 2)
 	shadow(w)
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), Debug: true})
 	u := serve(t, g)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestARenewedGateServesTheNewRulesAndGoesOnCounting(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	cfg := gate.Config{Name: "edge", Backends: to(serve(t, http.HandlerFunc(echo))), Default: gate.Target{Budget: "origin", Class: "low"}}
 	old := w.gate(cfg)
 	send(t, "GET", serve(t, old), "/pay")
@@ -39,7 +39,7 @@ func TestARenewedGateServesTheNewRulesAndGoesOnCounting(t *testing.T) {
 	}
 }
 
-func TestARuleWhoseBudgetIsGoneGoesTheWayOfTheUnknown(t *testing.T) {
+func TestARuleWhoseBudgetIsMissingFollowsOnUnknown(t *testing.T) {
 	for _, tc := range []struct {
 		on     gate.Unknown
 		gone   string // the default's budget
@@ -50,7 +50,7 @@ func TestARuleWhoseBudgetIsGoneGoesTheWayOfTheUnknown(t *testing.T) {
 		{gate.UnknownDeny, "origin", 403},
 		{gate.UnknownAllow, "origin", 200},
 	} {
-		w := newWorld(t, 1000, 1000)
+		w := newFixture(t, 1000, 1000)
 		deps := w.deps()
 		missing := ""
 		deps.Missing = func(t gate.Target) { missing += fmt.Sprint(t.Budget, "/", t.Class, " ") }

@@ -103,7 +103,7 @@ func TestEveryPostReachesARealNginxOnceThoughItEndsConnections(t *testing.T) {
 			t.Errorf("%s: seen before: %v; %d bytes", r.URL.Path, twice, len(body))
 		}
 	}))
-	deps := newWorld(t, 1e4, 1e4).deps()
+	deps := newFixture(t, 1e4, 1e4).deps()
 	deps.Log = slog.New(slog.NewTextHandler(t.Output(), nil))
 	g, err := gate.New(gate.Config{Backends: to(nginx), OnUnknown: gate.UnknownAllow}, deps)
 	if err != nil {
@@ -166,7 +166,7 @@ func TestARequestWithoutABodyIsSentAgainSoonAndNotForEver(t *testing.T) {
 			})
 			client := plainClient(t, 1)
 			client.Timeout = 20 * time.Second
-			status := post(client, serve(t, newWorld(t, 10, 10).gate(gate.Config{Backends: to(backend)})).String(), nil)
+			status := post(client, serve(t, newFixture(t, 10, 10).gate(gate.Config{Backends: to(backend)})).String(), nil)
 			if status != tc.status || streams.Load() != tc.streams {
 				t.Errorf("status %d after %d streams, want %d after %d", status, streams.Load(), tc.status, tc.streams)
 			}
@@ -252,7 +252,7 @@ func TestOnlyWhatABackendDeclaresUnprocessedIsSentAgain(t *testing.T) {
 			}
 			return n <= tc.times
 		})
-		w := newWorld(t, 10, 10)
+		w := newFixture(t, 10, 10)
 		status := post(plainClient(t, 1), serve(t, w.gate(gate.Config{Backends: to(backend)})).String(), strings.NewReader("pay"))
 		if status != tc.status || streams.Load() != tc.streams || w.counts(1).Admitted != 1 {
 			t.Errorf("%s: status %d after %d streams, want %d after %d; %+v", name, status, streams.Load(), tc.status, tc.streams, w.counts(1))
@@ -265,7 +265,7 @@ func TestAStreamIsSentAgainWhileItsClientIsSilent(t *testing.T) {
 	backend, streams, bodies := framed(t, func(f *http2.Framer, _ uint32, n int64) bool {
 		return n == 1 && f.WriteGoAway(0, http2.ErrCodeNo, nil) == nil
 	})
-	u := serve(t, newWorld(t, 10, 10).gate(gate.Config{Backends: to(backend)}))
+	u := serve(t, newFixture(t, 10, 10).gate(gate.Config{Backends: to(backend)}))
 	from, into := io.Pipe()
 	defer into.Close()
 	status, client := make(chan int, 1), plainClient(t, 2)
@@ -294,7 +294,7 @@ func TestKeptBodiesStayWithinTheirBoundAndAreFreed(t *testing.T) {
 		}
 	}))
 	backend.Scheme = "h2c"
-	g := newWorld(t, 100, 100).gate(gate.Config{Backends: to(backend)})
+	g := newFixture(t, 100, 100).gate(gate.Config{Backends: to(backend)})
 	u, client, body := serve(t, g), plainClient(t, 1), make([]byte, size)
 	var all sync.WaitGroup
 	for range requests {

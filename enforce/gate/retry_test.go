@@ -15,13 +15,13 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// nowhere is an address of which every dial is refused.
-var nowhere = &url.URL{Scheme: "http", Host: "nowhere.invalid:80"}
+// unreachableURL is an address of which every dial is refused.
+var unreachableURL = &url.URL{Scheme: "http", Host: "nowhere.invalid:80"}
 
-// partly dials, but not to nowhere; refused counts.
-func partly(refused *atomic.Int64) *http.Transport {
+// refusingTransport dials, but not to nowhere; refused counts.
+func refusingTransport(refused *atomic.Int64) *http.Transport {
 	return &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if addr == nowhere.Host {
+		if addr == unreachableURL.Host {
 			refused.Add(1)
 			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 		}
@@ -30,7 +30,7 @@ func partly(refused *atomic.Int64) *http.Transport {
 	}}
 }
 
-func (w *world) gateOver(t *http.Transport, cfg gate.Config) *gate.Gate {
+func (w *fixture) gateOver(t *http.Transport, cfg gate.Config) *gate.Gate {
 	w.t.Helper()
 	deps := w.deps()
 	deps.Transport = t
@@ -46,13 +46,13 @@ func (w *world) gateOver(t *http.Transport, cfg gate.Config) *gate.Gate {
 func TestARefusedConnectionIsTriedElsewhereAndChargedOnce(t *testing.T) {
 	for _, method := range []string{"GET", "POST", "DELETE"} {
 		t.Run(method, func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			var refused, hits atomic.Int64
 			good := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				hits.Add(1)
 				io.Copy(w, r.Body)
 			}))
-			g := w.gateOver(partly(&refused), gate.Config{Backends: to(nowhere, good)})
+			g := w.gateOver(refusingTransport(&refused), gate.Config{Backends: to(unreachableURL, good)})
 			u := serve(t, g)
 			req, _ := http.NewRequest(method, u.String(), strings.NewReader("the body"))
 			res, err := http.DefaultClient.Do(req)
@@ -78,10 +78,10 @@ func TestARefusedConnectionIsTriedElsewhereAndChargedOnce(t *testing.T) {
 
 func TestRetriesEndWithTheAttemptsAllowed(t *testing.T) {
 	for attempts, want := range map[int]int64{-1: 1, 0: 2, 2: 3} {
-		w := newWorld(t, 10, 10)
+		w := newFixture(t, 10, 10)
 		var refused atomic.Int64
-		g := w.gateOver(partly(&refused), gate.Config{
-			Backends: to(nowhere, nowhere, nowhere, nowhere), Retry: gate.Retry{Attempts: attempts},
+		g := w.gateOver(refusingTransport(&refused), gate.Config{
+			Backends: to(unreachableURL, unreachableURL, unreachableURL, unreachableURL), Retry: gate.Retry{Attempts: attempts},
 		})
 		wantStatus(t, send(t, "GET", serve(t, g), "/"), 502)
 		if got := refused.Load(); got != want {
@@ -97,7 +97,7 @@ func TestRetriesEndWithTheAttemptsAllowed(t *testing.T) {
 func TestWhatABackendMayHaveSeenIsNotTriedElsewhere(t *testing.T) {
 	for _, method := range []string{"GET", "POST"} {
 		t.Run(method, func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			var other atomic.Int64
 			hangsUp := serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				c, _, err := http.NewResponseController(w).Hijack()
@@ -146,7 +146,7 @@ func TestAKeptConnectionThatIsClosedIsReplaced(t *testing.T) {
 			}()
 		}
 	}()
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{Backends: to(&url.URL{Scheme: "http", Host: ln.Addr().String()})}))
 	for range 3 {
 		wantStatus(t, send(t, "GET", u, "/"), 200)
@@ -168,7 +168,7 @@ func statusBackend(t *testing.T, status *atomic.Int64, hits *atomic.Int64) *url.
 }
 
 func TestABackendThatKeepsSayingItCannotServeIsAvoidedForAWhile(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	var status, sick, well, ok atomic.Int64
 	status.Store(503)
 	ok.Store(200)
@@ -201,7 +201,7 @@ func TestABackendThatKeepsSayingItCannotServeIsAvoidedForAWhile(t *testing.T) {
 }
 
 func TestAShortRunOfErrorsPutsAtMostHalfOfTheBackendsOut(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	var status atomic.Int64
 	status.Store(503)
 	var hits [3]atomic.Int64
@@ -225,9 +225,9 @@ func TestAShortRunOfErrorsPutsAtMostHalfOfTheBackendsOut(t *testing.T) {
 }
 
 func TestWhenNoBackendCanBeReachedTheirTurnsGoOn(t *testing.T) {
-	w := newWorld(t, 1000, 1000)
+	w := newFixture(t, 1000, 1000)
 	var refused atomic.Int64
-	g := w.gateOver(partly(&refused), gate.Config{Backends: to(nowhere, nowhere), Retry: gate.Retry{Attempts: -1}})
+	g := w.gateOver(refusingTransport(&refused), gate.Config{Backends: to(unreachableURL, unreachableURL), Retry: gate.Retry{Attempts: -1}})
 	u := serve(t, g)
 	for range 10 {
 		wantStatus(t, send(t, "GET", u, "/"), 502)

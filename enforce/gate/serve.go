@@ -19,7 +19,7 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	} else {
 		g.serve(w, r, c)
 	}
-	c.tab.Close()
+	c.keyHold.Close()
 }
 
 func (g *Gate) isCheck(r *http.Request) bool {
@@ -28,13 +28,13 @@ func (g *Gate) isCheck(r *http.Request) bool {
 
 func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 	switch {
-	case c.asked:
+	case c.viaServeAsk:
 		g.serveAsked(w, r, c)
 	case g.isCheck(r):
-		g.unread(w, r)
+		g.limitDrain(w, r)
 		g.serveCheck(w, r, c)
 	case len(g.cfg.Backends) == 0:
-		g.turnAway(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "this listener only serves " + g.cfg.Check.Path})
+		g.reject(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "this listener only serves " + g.cfg.Check.Path})
 	case g.cfg.Teams == nil || g.authenticate(w, r, c):
 		g.serveProxy(w, r, c)
 	}
@@ -44,75 +44,75 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 // body) and what gets no seat has paid nothing.
 func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem := g.proxy.Arrive(r); problem != nil {
-		g.turnAway(w, r, problem)
+		g.reject(w, r, problem)
 		return
 	}
 	defer g.proxy.Depart()
 
-	if c.request.Read(r, &g.trust); c.request.Team != "" && c.request.Path == ownPath {
-		g.serveOwn(w, r, c)
+	if c.request.Read(r, &g.trust); c.request.Team != "" && c.request.Path == teamLimitsPath {
+		g.serveTeamLimits(w, r, c)
 		return
 	}
-	defer c.leave()
+	defer c.release()
 	if g.matchProxied(w, r, c) {
 		g.admit(w, r, c)
 	}
 	if c.problem != nil {
-		g.turnAwayProxied(w, r, c, c.problem)
+		g.rejectProxied(w, r, c, c.problem)
 		return
 	}
 	switch c.verdict {
 	case http.StatusOK:
-		g.pass(w, r, c)
+		g.forward(w, r, c)
 	case http.StatusTooManyRequests:
 		g.refuse(w, r, c)
 	case http.StatusForbidden:
-		g.turnAwayProxied(w, r, c, errNoRule)
+		g.rejectProxied(w, r, c, errNoRule)
 	default:
-		g.turnAwayProxied(w, r, c, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.request.Problem})
+		g.rejectProxied(w, r, c, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.request.Problem})
 	}
 }
 
 // serveCheck judges the request that a forward-auth request describes.
 func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	if !c.request.ReadCheck(r, &g.trust) {
-		g.tally.forged.Add(1)
+		g.counters.forged.Add(1)
 		g.refuseCheck(w, r, http.StatusForbidden)
 		return
 	}
 	g.match(c)
 	c.verdict = g.decide(r.Context(), c, nil)
-	g.answerCheck(w, r, c)
+	g.respondToCheck(w, r, c)
 }
 
 // call is one request on its way through the gate. It stays on the stack.
 type call struct {
-	asked, mayKeep bool // see ServeAsk
+	viaServeAsk, mayKeep bool // see ServeAsk
 
 	request match.Request
 	bill    charging.Bill
 	// unmatched says that some reading of the path matches no rule, and ruled that some
 	// rule is charged.
-	unmatched, ruled bool
-	exempt           bool                  // only rules that allow match
-	onlyOverridePays bool                  // its own method is not exempt, but has no charge
-	tab              *keycheck.Tab         // nil without key limits
-	keyRefused       bool                  // so the bill was not decided
-	outlasted        bool                  // but a budget would refuse for longer than the key
-	body             *proxy.Body           // nil unless it is kept
-	bodyRead         bool                  // as far as it will be
-	problem          *proxy.Problem        // why a proxied request was not decided
-	seat             *proxy.Seat           // nil unless the proxy has seats
-	till             *charging.Till        // nil unless it calls a model
-	measurement      *charging.Measurement // nil if all costs are fixed
-	watch            *charging.Watch       // nil if no budget has adapt
-	verdict          int                   // of decide; 0 if the request did not get that far
-	backend          string                // the last that was tried
-	wait             waiting
+	unmatched, matchedRule bool
+	exempt                 bool                  // only rules that allow match
+	onlyOverridePays       bool                  // its own method is not exempt, but has no charge
+	keyHold                *keycheck.Tab         // nil without key limits
+	keyRefused             bool                  // so the bill was not decided
+	budgetWaitsLonger      bool                  // but a budget would refuse for longer than the key
+	body                   *proxy.Body           // nil unless it is kept
+	bodyRead               bool                  // as far as it will be
+	problem                *proxy.Problem        // why a proxied request was not decided
+	seat                   *proxy.Seat           // nil unless the proxy has seats
+	costMeter              *charging.Till        // nil unless it calls a model
+	measurement            *charging.Measurement // nil if all costs are fixed
+	watch                  *charging.Watch       // nil if no budget has adapt
+	verdict                int                   // of decide; 0 if the request did not get that far
+	backend                string                // the last that was tried
+	wait                   waitState
 
-	way    *way            // of its first rule
-	among  charging.Choice // zero unless backends have budgets; no Order means all, in their turn
-	chosen int             // the backend whose budgets it has paid
+	backends *backendSet     // of its first rule
+	choice   charging.Choice // zero unless backends have budgets; no Order means all, in their turn
+	chosen   int             // the backend whose budgets it has paid
 }
 
 // match writes the bill of a request whose body is not seen.
@@ -129,14 +129,14 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 		return true
 	}
 	byModel := g.readsModels && g.rules.TurnsOnModel(&c.request)
-	if byModel && !c.readAsk(g.proxy, w, r, strict) {
+	if byModel && !c.readModelRequest(g.proxy, w, r, bodyRequired) {
 		return false
 	}
 	charges := g.chargesFor(c)
-	if how := g.readingOf(c, charges); !byModel && how != streamed && !c.readAsk(g.proxy, w, r, how) {
+	if how := g.bodyModeOf(c, charges); !byModel && how != bodyStreamed && !c.readModelRequest(g.proxy, w, r, how) {
 		return false
 	}
-	if !g.openTill(c, charges) {
+	if !g.openCostMeter(c, charges) {
 		return false
 	}
 	if c.request.Problem == "" {
@@ -149,14 +149,14 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 // those of the default as the fallback. That comes last, so that a rule's class ranks the request.
 func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
 	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // room on the stack
-	c.exempt, c.wait.most = !unmatched, g.cfg.waitOf(rules, unmatched)
-	if c.way = &g.ways[len(g.rules)]; len(rules) > 0 {
-		c.way = &g.ways[rules[0]]
+	c.exempt, c.wait.limit = !unmatched, g.cfg.waitOf(rules, unmatched)
+	if c.backends = &g.backendSets[len(g.rules)]; len(rules) > 0 {
+		c.backends = &g.backendSets[rules[0]]
 	}
 	for _, i := range rules {
 		charges, c.exempt = charging.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
 	}
-	if c.unmatched, c.ruled = unmatched, len(rules) > 0; unmatched {
+	if c.unmatched, c.matchedRule = unmatched, len(rules) > 0; unmatched {
 		charges = charging.Merge(charges, g.fallback)
 	}
 	if g.readsMethods {
@@ -187,7 +187,7 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
 	case c.onlyOverridePays:
-		return &c.way.tenant
+		return &c.backends.tenant
 	case c.bill.Free() && !c.exempt:
 		return &g.tenant
 	}
@@ -212,8 +212,8 @@ func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 // admitOnce is one try: a seat, the key limits, and the bill. It charges last, so what gets no
 // seat has paid nothing. After a refusal the request holds no seat, and may try again.
 func (g *Gate) admitOnce(r *http.Request, c *call) {
-	c.tab.Close()
-	c.tab, c.keyRefused, c.outlasted, c.verdict = nil, false, false, 0
+	c.keyHold.Close()
+	c.keyHold, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
 	if g.proxy.HasSeats() && c.request.Problem == "" {
 		tenant, class, classes := c.bill.Rank()
 		if source := g.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
@@ -224,20 +224,20 @@ func (g *Gate) admitOnce(r *http.Request, c *call) {
 		}
 	}
 	if c.verdict = g.decide(r.Context(), c, r); c.verdict != http.StatusOK {
-		c.leaveSeat()
+		c.releaseSeat()
 	}
 }
 
-func (c *call) leaveSeat() {
+func (c *call) releaseSeat() {
 	if c.seat != nil {
 		c.seat.Leave()
 		c.seat = nil
 	}
 }
 
-// leave gives back all that a proxied request holds.
-func (c *call) leave() {
-	c.leaveSeat()
+// release gives back all that a proxied request holds.
+func (c *call) release() {
+	c.releaseSeat()
 	c.body.Free()
 }
 
@@ -245,35 +245,35 @@ func (c *call) leave() {
 // nil for a check.
 func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (status int) {
 	if c.request.Problem != "" {
-		g.tally.malformed.Add(1)
+		g.counters.malformed.Add(1)
 		return http.StatusBadRequest
 	}
 	if g.freePreflight(&c.request) {
-		g.tally.preflights.Add(1)
+		g.counters.preflights.Add(1)
 		c.bill = charging.Bill{}
 		return http.StatusOK
 	}
 	if g.denies(c) {
-		g.tally.unknown.Add(1)
+		g.counters.unknown.Add(1)
 		c.bill = charging.Bill{}
 		return http.StatusForbidden
 	}
 	status = g.payKeys(ctx, c) // first, so that what a key refuses is no demand on a budget
 	g.watchForwarding(c)
-	if !c.ruled && !c.wait.again && (len(g.rules) > 0 || c.tab == nil) {
-		g.tally.unknown.Add(1)
+	if !c.matchedRule && !c.wait.retrying && (len(g.rules) > 0 || c.keyHold == nil) {
+		g.counters.unknown.Add(1)
 	}
 	if status != http.StatusOK {
 		return status
 	}
-	if c.tab != nil && c.tab.Yields || c.tab == nil && g.yields(c) { // with keys, that was settled before they paid
+	if c.keyHold != nil && c.keyHold.Yields || c.keyHold == nil && g.yields(c) { // with keys, that was settled before they paid
 		g.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}
 	admitted := c.pay(g.biller, proxied)
-	if c.tab.Finish(admitted); !admitted {
+	if c.keyHold.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
-	c.measurement.Share(c.tab, c.till)
+	c.measurement.Share(c.keyHold, c.costMeter)
 	return http.StatusOK
 }

@@ -24,7 +24,7 @@ func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	if err := cfg.Limits.validate(); err != nil {
 		return nil, err
 	}
-	l := cfg.Limits.filled()
+	l := cfg.Limits.withDefaults()
 	s, err := httpserver.New(httpserver.Config{
 		HeaderBytes: l.HeaderBytes, Connections: l.Connections, HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout,
 		WriteStall: l.WriteStall, TLS: cfg.TLS, Fast: cfg.Check.Enabled && len(cfg.Backends) == 0,

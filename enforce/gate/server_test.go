@@ -58,7 +58,7 @@ func TestTLSListenerSpeaksBothProtocolsAndTellsTheBackend(t *testing.T) {
 	files, pool := certificate(t)
 	for _, h2 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("HTTP2=%v", h2), func(t *testing.T) {
-			w := newWorld(t, 10, 10)
+			w := newFixture(t, 10, 10)
 			cfg := gate.Config{Name: "edge", TLS: files, Backends: to(serve(t, http.HandlerFunc(echo)))}
 			u, srv := serveWith(t, cfg, w.gate(cfg))
 			c := overTLS(pool, h2)
@@ -70,7 +70,7 @@ func TestTLSListenerSpeaksBothProtocolsAndTellsTheBackend(t *testing.T) {
 				}
 				body, _ := io.ReadAll(res.Body)
 				res.Body.Close()
-				e := answer{res, string(body)}.echoed(t)
+				e := response{res, string(body)}.echoed(t)
 				if (res.ProtoMajor == 2) != h2 || e.URI != "/x" || e.Header.Get("X-Forwarded-Proto") != "https" {
 					t.Errorf("%s, backend saw %+v", res.Proto, e)
 				}
@@ -84,7 +84,7 @@ func TestTLSListenerSpeaksBothProtocolsAndTellsTheBackend(t *testing.T) {
 
 func TestFramingIsCheckedBehindTLSToo(t *testing.T) {
 	files, pool := certificate(t)
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	cfg := gate.Config{Name: "edge", TLS: files, Backends: to(serve(t, http.HandlerFunc(echo)))}
 	u, srv := serveWith(t, cfg, w.gate(cfg))
 	c, err := tls.Dial("tcp", u.Host, &tls.Config{RootCAs: pool, NextProtos: []string{"http/1.1"}})
@@ -185,7 +185,7 @@ func holding(t *testing.T) (u *url.URL, arrived, let chan struct{}) {
 }
 
 func TestShutdownFinishesWhatIsUnderWayAndTellsItsClient(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	backend, arrived, let := holding(t)
 	cfg := gate.Config{Name: "edge", Backends: to(backend)}
 	u, srv := serveWith(t, cfg, w.gate(cfg))
@@ -217,7 +217,7 @@ func TestShutdownFinishesWhatIsUnderWayAndTellsItsClient(t *testing.T) {
 }
 
 func TestShutdownSendsGOAWAYAndFinishesTheStream(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	backend, arrived, let := holding(t)
 	cfg := gate.Config{Name: "edge", Backends: to(backend)}
 	u, srv := serveWith(t, cfg, w.gate(cfg))
@@ -255,7 +255,7 @@ func TestShutdownSendsGOAWAYAndFinishesTheStream(t *testing.T) {
 }
 
 func TestShutdownIsBoundedAndCloseCutsTheRestOff(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	backend, arrived, let := holding(t)
 	defer close(let)
 	cfg := gate.Config{Name: "edge", Backends: to(backend)}
@@ -277,7 +277,7 @@ func TestShutdownIsBoundedAndCloseCutsTheRestOff(t *testing.T) {
 
 // webSocket opens one through a gate whose backend is h.
 func webSocket(t *testing.T, h http.Handler) (c net.Conn, r *bufio.Reader, srv *gate.Server) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	cfg := gate.Config{Name: "edge", Backends: to(serve(t, h))}
 	u, srv := serveWith(t, cfg, w.gate(cfg))
 	c, r = rawBytes(t, u, "GET /ws HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")

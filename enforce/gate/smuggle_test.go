@@ -17,20 +17,20 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// witness is a backend that writes down the first line, the Host and the body of
+// recordingBackend is a backend that writes down the first line, the Host and the body of
 // every request as its bytes were.
-type witness struct {
+type recordingBackend struct {
 	mu   sync.Mutex
 	seen []string
 }
 
-func (w *witness) all() []string {
+func (w *recordingBackend) all() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.seen)
 }
 
-func (w *witness) serve(t testing.TB) *url.URL {
+func (w *recordingBackend) serve(t testing.TB) *url.URL {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func (w *witness) serve(t testing.TB) *url.URL {
 	return &url.URL{Scheme: "http", Host: ln.Addr().String()}
 }
 
-func (w *witness) connection(c net.Conn) {
+func (w *recordingBackend) connection(c net.Conn) {
 	defer c.Close()
 	// One request per connection: what follows it would have been smuggled.
 	r := bufio.NewReader(c)
@@ -84,9 +84,9 @@ func statuses(r *bufio.Reader) (codes []int) {
 
 // Rules on which a smuggler would want to get past: /admin is a class of its own
 // without any capacity.
-func guardedGate(t *testing.T) (*world, *witness, *url.URL) {
-	w := newWorld(t, 0, 1000)
-	b := &witness{}
+func guardedGate(t *testing.T) (*fixture, *recordingBackend, *url.URL) {
+	w := newFixture(t, 0, 1000)
+	b := &recordingBackend{}
 	g := w.gate(gate.Config{
 		Backends: to(b.serve(t)),
 		Rules: []gate.Rule{

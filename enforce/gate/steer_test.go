@@ -25,14 +25,14 @@ import (
 
 // twoSites is the transport to backends a and b. A status of 0 refuses the connection.
 type twoSites struct {
-	*world
+	*fixture
 	status, attempts map[string]int
 	table            *route.Table
 	proxy            *gate.Gate
 }
 
 func newTwoSites(t *testing.T, sticky gate.Sticky) *twoSites {
-	s := &twoSites{world: newWorld(t, 1e4, 1e4), status: map[string]int{"a": 200, "b": 200}, table: route.NewTable([]string{"a", "b"}, []float64{100, 100})}
+	s := &twoSites{fixture: newFixture(t, 1e4, 1e4), status: map[string]int{"a": 200, "b": 200}, table: route.NewTable([]string{"a", "b"}, []float64{100, 100})}
 	deps := s.deps()
 	deps.Transport = s
 	var err error
@@ -112,7 +112,7 @@ func TestTheLoadReportOfARealGRPCServerIsReadAndRemoved(t *testing.T) {
 	go server.Serve(ln)
 	defer server.Stop()
 	table := route.NewTable([]string{"a"}, []float64{100})
-	proxy := serve(t, newWorld(t, 10, 10).gate(gate.Config{
+	proxy := serve(t, newFixture(t, 10, 10).gate(gate.Config{
 		Backends: to(&url.URL{Scheme: "h2c", Host: ln.Addr().String()}), Steering: &gate.Steering{Table: table, Metric: orca.Auto},
 	}))
 	conn, err := grpc.NewClient(proxy.Host, grpc.WithTransportCredentials(insecure.NewCredentials()))

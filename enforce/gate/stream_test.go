@@ -80,7 +80,7 @@ func servePipesWith(t *testing.T, cfg gate.Config, h http.Handler) (*pipes, *gat
 }
 
 func proxyPipes(t *testing.T, lim gate.Limits, back http.RoundTripper) *pipes {
-	deps := newWorld(t, 10, 10).deps()
+	deps := newFixture(t, 10, 10).deps()
 	deps.Transport = back
 	g, err := gate.New(gate.Config{Backends: to(mustURL("http://origin")), OnUnknown: gate.UnknownAllow, Limits: lim}, deps)
 	if err != nil {
@@ -123,7 +123,7 @@ func quietCall(t *testing.T, lim gate.Limits, pauses ...time.Duration) (messages
 	return messages, err
 }
 
-func TestAQuietCallStaysOpenUntilTheServerEndsIt(t *testing.T) {
+func TestAnIdleCallStaysOpenUntilTheServerEndsIt(t *testing.T) {
 	for _, pauses := range [][]time.Duration{nil, {10 * time.Minute, 10 * time.Minute}} {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()
@@ -135,7 +135,7 @@ func TestAQuietCallStaysOpenUntilTheServerEndsIt(t *testing.T) {
 	}
 }
 
-func TestABodyMayBeQuietOnceItsAnswerHasBegun(t *testing.T) {
+func TestABodyMayBeIdleOnceItsResponseHasBegun(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			back := servePipes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -14,9 +14,9 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// tenantWorld is a world whose class low, of 100/s, gives each tenant a tenth.
-func tenantWorld(t testing.TB) *world {
-	w := newWorld(t, 100, 100)
+// tenantFixture is a world whose class low, of 100/s, gives each tenant a tenth.
+func tenantFixture(t testing.TB) *fixture {
+	w := newFixture(t, 100, 100)
 	w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{}, {Share: 100_000}}}, 0)
 	r := 100 * allocator.Unit
 	w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
@@ -54,7 +54,7 @@ func TestOneTenantAloneCannotSpendTheClassAndIsToldWhenToComeBack(t *testing.T) 
 		{"an IPv6 site is one", func(i int) string { return fmt.Sprintf("[2001:db8:0:1::%x]:99", i) }, nil, "/by-address", [2]string{"[2001:db8:0:2::1]:99", ""}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w := tenantWorld(t)
+			w := tenantFixture(t)
 			g := w.gate(gate.Config{
 				Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) }))), TrustedPeers: prefixes("10.0.0.0/8"), Tenant: gate.TenantSource{Header: "x-key"},
 				Rules: []gate.Rule{{

@@ -31,7 +31,7 @@ func TestEveryUpgradeIsForwardedUnlessItCarriesHTTP(t *testing.T) {
 	for _, scheme := range []string{"http", "h2c"} {
 		backend := serve(t, http.HandlerFunc(switches))
 		backend.Scheme = scheme
-		g := newWorld(t, 10, 10).gate(gate.Config{Backends: to(backend)})
+		g := newFixture(t, 10, 10).gate(gate.Config{Backends: to(backend)})
 		u := serve(t, g)
 		for offer, want := range map[string]string{
 			"tcp": "tcp", "SPDY/3.1": "SPDY/3.1", "h2c, websocket": "websocket", "H2C": "", "TLS/1.2": "", "HTTP/2.0": "", "h2c;x": "",

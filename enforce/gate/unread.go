@@ -11,10 +11,10 @@ const (
 	fieldBytes  = 32 // what a field takes beside its text, as HTTP/2 counts it
 )
 
-// unread bounds how long net/http drains an unwanted body in order to reuse the connection.
+// limitDrain bounds how long net/http drains an unwanted body in order to reuse the connection.
 // It keeps the head meanwhile, and no limit counts such a request. So after a large head the
 // connection ends instead.
-func (g *Gate) unread(w http.ResponseWriter, r *http.Request) {
+func (g *Gate) limitDrain(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.ContentLength == 0:
 	case r.ProtoMajor == 1 && headBytes(r) > keptHeadMax:

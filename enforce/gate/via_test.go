@@ -11,7 +11,7 @@ import (
 )
 
 func TestListenersOfOneNameInAChainEachAddToVia(t *testing.T) {
-	w, u := newWorld(t, 10, 10), origin(t, echo)
+	w, u := newFixture(t, 10, 10), origin(t, echo)
 	for range 2 {
 		u = serve(t, w.gate(gate.Config{Backends: to(u)}))
 	}
@@ -22,7 +22,7 @@ func TestListenersOfOneNameInAChainEachAddToVia(t *testing.T) {
 }
 
 func TestALoopEndsWith508AfterOneRound(t *testing.T) {
-	w := newWorld(t, 10, 10)
+	w := newFixture(t, 10, 10)
 	var first atomic.Pointer[gate.Gate]
 	u := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { first.Load().ServeHTTP(w, r) }))
 	first.Store(w.gate(gate.Config{Backends: to(serve(t, w.gate(gate.Config{Backends: to(u)})))}))
@@ -33,7 +33,7 @@ func TestALoopEndsWith508AfterOneRound(t *testing.T) {
 }
 
 func TestServingOneRequestTwiceIsNoLoop(t *testing.T) {
-	g := newWorld(t, 10, 10).gate(gate.Config{Backends: to(origin(t, echo))})
+	g := newFixture(t, 10, 10).gate(gate.Config{Backends: to(origin(t, echo))})
 	for _, prior := range [][]string{nil, {"1.1 cdn"}} {
 		r, again := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 		r.Header["Via"] = prior

@@ -18,7 +18,7 @@ import (
 func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate, room, each = 333 * allocator.Unit, 57 * 333 * int64(allocator.Unit), 100
-		p := newPatient(t, enforce.LimiterConfig{Burst: time.Second}, gate.Config{Wait: time.Hour})
+		p := newWaitingGate(t, enforce.LimiterConfig{Burst: time.Second}, gate.Config{Wait: time.Hour})
 		tokens := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, LargestCost: 1000, Fair: []*enforce.FairConfig{{}}}, 0)
 		for _, l := range []*enforce.Limiter{p.limiter, tokens} {
 			l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})

@@ -16,15 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// newModelPatient also charges the tokens of a model's calls.
-func newModelPatient(t *testing.T, limiter enforce.LimiterConfig) *patient {
-	return newPatient(t, limiter, gate.Config{Wait: time.Hour, Charges: []gate.Charge{
+// newModelWaitingGate also charges the tokens of a model's calls.
+func newModelWaitingGate(t *testing.T, limiter enforce.LimiterConfig) *waitingGate {
+	return newWaitingGate(t, limiter, gate.Config{Wait: time.Hour, Charges: []gate.Charge{
 		{Budget: "origin", Class: "all", Rule: cost.Rule{Cost: 1, Max: 10_000, Measure: cost.Tokens, Estimate: cost.ByModel}},
 	}})
 }
 
 // join gives the limiter the room of a minute, with some tokens in it.
-func (p *patient) join(tokens int64) {
+func (p *waitingGate) join(tokens int64) {
 	const rate, room = 10 * int64(allocator.Unit), 600 * int64(allocator.Unit)
 	s := p.limiter.Savings()
 	s.SetRoom(p.now(), &sharedbucket.Room{Own: room, Parts: []int64{room}})
@@ -32,7 +32,7 @@ func (p *patient) join(tokens int64) {
 	s.Deposit(p.now(), 0, tokens*int64(allocator.Unit))
 }
 
-func (p *patient) chat(t *testing.T, team string, maxTokens int) time.Duration {
+func (p *waitingGate) chat(t *testing.T, team string, maxTokens int) time.Duration {
 	body := fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[]}`, maxTokens)
 	r, w, began := httptest.NewRequest(http.MethodPost, "/v1/chat/completions?"+team, strings.NewReader(body)), httptest.NewRecorder(), time.Now()
 	r.Header.Set("X-Team", team)
@@ -43,10 +43,10 @@ func (p *patient) chat(t *testing.T, team string, maxTokens int) time.Duration {
 	return time.Since(began)
 }
 
-func TestALargeCallThatWaitsForAJointBucketHoldsUpNoSmallOne(t *testing.T) {
+func TestALargeCallWaitingForASharedBucketBlocksNoSmallOne(t *testing.T) {
 	for _, fair := range []*enforce.FairConfig{nil, {}} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newModelPatient(t, enforce.LimiterConfig{Fair: []*enforce.FairConfig{fair}})
+			p := newModelWaitingGate(t, enforce.LimiterConfig{Fair: []*enforce.FairConfig{fair}})
 			p.join(100)
 			p.clients.Go(func() {
 				if took := p.chat(t, "docs", 400); took < 20*time.Second || took > time.Minute {
@@ -66,7 +66,7 @@ func TestALargeCallThatWaitsForAJointBucketHoldsUpNoSmallOne(t *testing.T) {
 
 func TestTeamsThatWaitTakeTurnsByTokensAndNotByCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newModelPatient(t, enforce.LimiterConfig{})
+		p := newModelWaitingGate(t, enforce.LimiterConfig{})
 		p.join(0)
 		for team, tokens := range map[string]int{"long": 300, "short": 100} {
 			for range 12 {

@@ -25,8 +25,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// patient is a proxy whose requests wait, with a share of 10 a second, in virtual time.
-type patient struct {
+// waitingGate is a proxy whose requests wait, with a share of 10 a second, in virtual time.
+type waitingGate struct {
 	*gate.Gate
 	cfg     gate.Config
 	limiter *enforce.Limiter
@@ -37,9 +37,9 @@ type patient struct {
 	reached []string // the paths that the backend saw
 }
 
-func newPatient(t *testing.T, limiter enforce.LimiterConfig, cfg gate.Config) *patient {
+func newWaitingGate(t *testing.T, limiter enforce.LimiterConfig, cfg gate.Config) *waitingGate {
 	limiter.Classes, limiter.Cores = 1, 1
-	p := &patient{limiter: enforce.NewLimiter(limiter, 0), began: time.Now()}
+	p := &waitingGate{limiter: enforce.NewLimiter(limiter, 0), began: time.Now()}
 	p.share()
 	cfg.Name, cfg.Backends, cfg.Default = "edge", to(&url.URL{Scheme: "http", Host: "backend"}), gate.Target{Budget: "origin", Class: "all"}
 	cfg.Tenant.Header = "X-Team"
@@ -52,25 +52,25 @@ func newPatient(t *testing.T, limiter enforce.LimiterConfig, cfg gate.Config) *p
 	return p
 }
 
-func (p *patient) now() int64 { return int64(time.Since(p.began)) }
+func (p *waitingGate) now() int64 { return int64(time.Since(p.began)) }
 
-func (p *patient) budgets() gate.Budgets {
+func (p *waitingGate) budgets() gate.Budgets {
 	return gate.Budgets{{Name: "origin", Classes: []string{"all"}, Limiter: p.limiter}}
 }
 
-func (p *patient) share() {
+func (p *waitingGate) share() {
 	const rate = 10 * allocator.Unit
 	p.limiter.SetSchedule(p.now(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 }
 
-func (p *patient) RoundTrip(r *http.Request) (*http.Response, error) {
+func (p *waitingGate) RoundTrip(r *http.Request) (*http.Response, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.reached = append(p.reached, r.URL.RequestURI())
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-func (p *patient) do(ctx context.Context, g *gate.Gate, team, path string) (status int, took time.Duration) {
+func (p *waitingGate) do(ctx context.Context, g *gate.Gate, team, path string) (status int, took time.Duration) {
 	r, w, began := httptest.NewRequestWithContext(ctx, http.MethodPost, path, strings.NewReader("{}")), httptest.NewRecorder(), time.Now()
 	r.Header.Set("X-Team", team)
 	g.ServeHTTP(w, r)
@@ -78,7 +78,7 @@ func (p *patient) do(ctx context.Context, g *gate.Gate, team, path string) (stat
 }
 
 // batch starts requests one after another, and wants a status for each.
-func (p *patient) batch(t *testing.T, paths []string, want int) {
+func (p *waitingGate) batch(t *testing.T, paths []string, want int) {
 	for _, path := range paths {
 		g := p.Gate
 		p.clients.Go(func() {
@@ -100,20 +100,20 @@ func numbered(from, to int) (paths []string) {
 func TestABatchWaitsInOrderAtTheFullRateWhileASmallTeamPasses(t *testing.T) {
 	for name, tc := range map[string]struct {
 		limiter enforce.LimiterConfig
-		most    time.Duration
+		limit   time.Duration
 	}{
 		"a plain class": {enforce.LimiterConfig{}, 200 * time.Millisecond},
 		"a fair class":  {enforce.LimiterConfig{Burst: time.Second, Fair: []*enforce.FairConfig{{}}}, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newPatient(t, tc.limiter, gate.Config{Wait: 2 * time.Minute, Limits: gate.Limits{InFlight: 5}, Concurrency: gate.Concurrency{PerTenant: 2}})
+			p := newWaitingGate(t, tc.limiter, gate.Config{Wait: 2 * time.Minute, Limits: gate.Limits{InFlight: 5}, Concurrency: gate.Concurrency{PerTenant: 2}})
 			p.batch(t, numbered(0, 400), http.StatusOK)
 			if n := metric(t, collector(p.Gate), "budget_gate_requests_waiting"); n != 400 {
 				t.Errorf("%s: the gauge says %v", name, n)
 			}
 			for range 20 {
 				time.Sleep(1777 * time.Millisecond)
-				if status, took := p.do(t.Context(), p.Gate, "small", "/small"); status != http.StatusOK || took > tc.most {
+				if status, took := p.do(t.Context(), p.Gate, "small", "/small"); status != http.StatusOK || took > tc.limit {
 					t.Errorf("%s: the small team got %d after %v", name, status, took)
 				}
 			}
@@ -138,7 +138,7 @@ func TestAWaitEndsWithItsTimeOrItsClientAndARuleHasItsOwn(t *testing.T) {
 		rule := func(path string, wait time.Duration) gate.Rule {
 			return gate.Rule{Match: gate.Match{Path: path}, Target: gate.Target{Budget: "origin", Class: "all"}, Wait: wait}
 		}
-		p := newPatient(t, enforce.LimiterConfig{}, gate.Config{Wait: time.Minute, Rules: []gate.Rule{rule("/chat", -1), rule("/brief", time.Second), rule("/usual", 0)}})
+		p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Wait: time.Minute, Rules: []gate.Rule{rule("/chat", -1), rule("/brief", time.Second), rule("/usual", 0)}})
 		p.limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})
 		for path, want := range map[string]time.Duration{"/chat": 0, "/brief": time.Second, "/usual": time.Minute, "/": time.Minute} {
 			if status, took := p.do(t.Context(), p.Gate, "a", path); status != http.StatusTooManyRequests || took != want {
@@ -157,9 +157,9 @@ func TestAWaitEndsWithItsTimeOrItsClientAndARuleHasItsOwn(t *testing.T) {
 	})
 }
 
-func TestThoseWhoWaitKeepTheirPlacesOverAnEpochAndAReload(t *testing.T) {
+func TestWaitersKeepTheirPositionsAcrossAnEpochAndAReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPatient(t, enforce.LimiterConfig{}, gate.Config{Wait: time.Minute})
+		p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Wait: time.Minute})
 		p.batch(t, numbered(0, 50), http.StatusOK)
 		time.Sleep(time.Second)
 		p.limiter = p.limiter.Succeed(p.now(), enforce.LimiterConfig{Classes: 1, Cores: 1}, []int{0}, nil)
@@ -193,7 +193,7 @@ func TestARequestWaitsForItsKeyAndPaysItOnce(t *testing.T) {
 	k.Pass(time.Minute - 20*time.Millisecond)
 	k.do("/", "X-Api-Key: a")
 	k.do("/", "X-Api-Key: a")
-	late := make(chan answer)
+	late := make(chan response)
 	go func() { late <- k.do("/", "X-Api-Key: a") }()
 	awaitWaiting(t, k.Gate, 1)
 	wantStatus(t, k.do("/", "X-Api-Key: b"), http.StatusOK)
@@ -228,7 +228,7 @@ func TestASpentAllowanceIsNamedAtOnceEvenWithoutAShare(t *testing.T) {
 			allowance, purse := &enforce.Allowance{}, &enforce.Purse{}
 			purse.SetWhole(enforce.Whole{Per: "day", Amount: 100, Length: 24 * time.Hour, Sure: true})
 			allowance.Set([]enforce.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
-			p := newPatient(t, enforce.LimiterConfig{Allowance: allowance, Fair: []*enforce.FairConfig{fair}}, gate.Config{Wait: time.Hour})
+			p := newWaitingGate(t, enforce.LimiterConfig{Allowance: allowance, Fair: []*enforce.FairConfig{fair}}, gate.Config{Wait: time.Hour})
 			p.limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})
 			w := httptest.NewRecorder()
 			p.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
@@ -240,7 +240,7 @@ func TestASpentAllowanceIsNamedAtOnceEvenWithoutAShare(t *testing.T) {
 }
 
 func TestAWaiterIsDroppedWhenItsClientLeavesAndToldToRetryWhenTheServerStops(t *testing.T) {
-	w := newWorld(t, 0, 0)
+	w := newFixture(t, 0, 0)
 	cfg := gate.Config{Name: "edge", Wait: time.Hour, Backends: to(serve(t, http.HandlerFunc(echo))), Default: gate.Target{Budget: "origin", Class: "low"}}
 	g := w.gate(cfg)
 	s, err := gate.NewServer(cfg, g, nil)

@@ -20,17 +20,17 @@ type BackendBudgets struct {
 	Charges []Charge
 }
 
-// way is the backends that the requests of one rule go to.
-type way struct {
+// backendSet is the backends that the requests of one rule go to.
+type backendSet struct {
 	proxy   *proxy.Proxy
 	several bool
 	tenant  charging.TenantSource // of the rule, or else of the listener
-	// own has the charges of each backend, and is nil if none has any.
-	own [][]charging.Charge
-	// open are the backends whose budgets are all in force. The others get no request that must pay.
-	open []int
-	// pool stands for all their budgets in the queue.
-	pool uint64
+	// charges has the charges of each backend, and is nil if none has any.
+	charges [][]charging.Charge
+	// eligible are the backends whose budgets are all in force. The others get no request that must pay.
+	eligible []int
+	// poolID stands for all their budgets in the queue.
+	poolID uint64
 }
 
 var errNoBudget = &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the budgets of the backends are not in force; try again later", Retry: true}
@@ -46,23 +46,23 @@ func (c *Config) backendsOf(r *Rule) []Backend {
 	return c.Backends
 }
 
-// compileWays makes the way of each rule, and last that of the default.
-func (g *Gate) compileWays() error {
+// compileBackendSets makes the way of each rule, and last that of the default.
+func (g *Gate) compileBackendSets() error {
 	var errs []error
 	for _, r := range append(slices.Clone(g.cfg.Rules), Rule{}) {
 		backends, tenant := g.cfg.backendsOf(&r), cmp.Or(r.Tenant, g.cfg.Tenant)
-		w := way{several: len(backends) > 1, tenant: tenant.canonical()}
+		w := backendSet{several: len(backends) > 1, tenant: tenant.canonical()}
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
 			own, err := g.compileCharges(b.Target, b.Charges, tenant)
-			if w.own, errs = append(w.own, own), append(errs, err); own != nil {
-				w.open = append(w.open, i)
+			if w.charges, errs = append(w.charges, own), append(errs, err); own != nil {
+				w.eligible = append(w.eligible, i)
 			}
 			for _, c := range own {
-				w.pool += xxhash.Sum64String(c.To.Budget + "/" + c.To.Name)
+				w.poolID += xxhash.Sum64String(c.To.Budget + "/" + c.To.Name)
 			}
 		}
-		g.ways, g.readsModels = append(g.ways, w), g.readsModels || r.Match.Model != ""
+		g.backendSets, g.readsModels = append(g.backendSets, w), g.readsModels || r.Match.Model != ""
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("budgets of backends: %w", err)
@@ -70,32 +70,32 @@ func (g *Gate) compileWays() error {
 	return nil
 }
 
-// connect gives each way its proxy, once that is renewed.
-func connect(ways []way, rules []Rule, listeners *proxy.Proxy) {
+// attachProxies gives each way its proxy, once that is renewed.
+func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
 	group := 0
-	for i := range ways {
-		if ways[i].proxy = listeners; i < len(rules) && len(rules[i].Backends) > 0 {
-			ways[i].proxy = listeners.Group(group)
+	for i := range sets {
+		if sets[i].proxy = listeners; i < len(rules) && len(rules[i].Backends) > 0 {
+			sets[i].proxy = listeners.Group(group)
 			group++
 		}
 	}
 }
 
 // paysBackend reports whether the call's backend is chosen by its budgets.
-func (c *call) paysBackend() bool { return c.among.Own != nil }
+func (c *call) paysBackend() bool { return c.choice.Own != nil }
 
 // writeBill writes the bill of a proxied request. Until it is paid, any open backend stands for all.
 func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	g.biller.Write(&c.bill, &c.request, charges)
-	if c.way.own == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
+	if c.backends.charges == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
 		return
 	}
-	if len(c.way.open) == 0 {
+	if len(c.backends.eligible) == 0 {
 		c.problem = errNoBudget
 		return
 	}
-	c.among.Own = c.way.own
-	g.biller.Aim(&c.bill, &c.request, c.way.own[c.way.open[0]])
+	c.choice.Own = c.backends.charges
+	g.biller.Aim(&c.bill, &c.request, c.backends.charges[c.backends.eligible[0]])
 }
 
 // pay makes the charges of the bill, with those of a backend that has room.
@@ -104,30 +104,30 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 		c.measurement, admitted = biller.Pay(&c.bill, proxied)
 		return admitted
 	}
-	among := c.among
+	among := c.choice
 	if among.Order == nil {
-		if among.Order = c.way.opened(c.way.proxy.Order(proxied, &c.request)); len(among.Order) == 0 {
-			among.Order = c.way.open
+		if among.Order = c.backends.filterEligible(c.backends.proxy.Order(proxied, &c.request)); len(among.Order) == 0 {
+			among.Order = c.backends.eligible
 		}
 	}
 	c.measurement, c.chosen, admitted = biller.PayAtOne(&c.bill, &c.request, proxied, among)
 	return admitted
 }
 
-func (w *way) opened(backends []int) []int {
-	return slices.DeleteFunc(backends, func(i int) bool { return !slices.Contains(w.open, i) })
+func (w *backendSet) filterEligible(backends []int) []int {
+	return slices.DeleteFunc(backends, func(i int) bool { return !slices.Contains(w.eligible, i) })
 }
 
 func (c *call) options(r *http.Request) proxy.Call {
 	o := proxy.Call{Seat: c.seat, Body: c.body, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
-	o.Repeatable = o.Failover && c.way.several && llm.Repeatable(r, c.request.Ask, c.body.Bytes())
+	o.Repeatable = o.Failover && c.backends.several && llm.Repeatable(r, c.request.Ask, c.body.Bytes())
 	return o
 }
 
 // failsOver reports whether the call may go to another backend although one has answered it.
 func (c *call) failsOver() bool {
 	ask := c.request.Ask
-	return c.paysBackend() || c.way.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
+	return c.paysBackend() || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
 }
 
 // send returns the first answer that is no failure, or else the last. Backends without budgets of
@@ -146,27 +146,27 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 		if c.paysBackend() {
 			c.bill.BackendAnswered(c.watch, res, g.deps.Now)
 		}
-		if !c.paysBackend() || !g.move(w, r, c, x, res) {
+		if !c.paysBackend() || !g.failOver(w, r, c, x, res) {
 			c.bill.Answered(c.watch, res, g.deps.Now)
 			return res, problem
 		}
 	}
 }
 
-// move admits a call at another backend if its last has failed, and reports whether it has. The
+// failOver admits a call at another backend if its last has failed, and reports whether it has. The
 // call pays that backend's charges only, and may use the rest of its wait for them.
-func (g *Gate) move(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response) bool {
-	others := c.way.opened(x.Others())
+func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response) bool {
+	others := c.backends.filterEligible(x.Others())
 	if len(others) == 0 {
 		return false
 	}
 	next := call{
-		request: c.request, body: c.body, bodyRead: true, way: c.way, ruled: true, exempt: true,
-		among: charging.Choice{Own: c.way.own, Order: others}, wait: waiting{most: max(c.wait.most-c.wait.took, 0)},
+		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true,
+		choice: charging.Choice{Own: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0)},
 	}
 	next.bill.NoRepeat()
-	g.biller.Aim(&next.bill, &next.request, c.way.own[others[0]])
-	c.leaveSeat()
+	g.biller.Aim(&next.bill, &next.request, c.backends.charges[others[0]])
+	c.releaseSeat()
 	g.admit(w, r, &next)
 	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {
 		return false
@@ -176,11 +176,11 @@ func (g *Gate) move(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 		failure.Header = res.Header
 	}
 	c.measurement, c.chosen = c.bill.Move(c.measurement, failure, &next.bill, next.measurement), next.chosen
-	c.measurement.Share(nil, c.till) // it may be the first that the call has
-	return x.Again()                 // Others has held the body
+	c.measurement.Share(nil, c.costMeter) // it may be the first that the call has
+	return x.Again()                      // Others has held the body
 }
 
-func (c *Config) validateWays(bad func(field, format string, args ...any)) {
+func (c *Config) validateBackendSets(bad func(field, format string, args ...any)) {
 	chosen := haveBudgets(c.Backends)
 	for i, r := range c.Rules {
 		for j, b := range r.Backends {

@@ -61,16 +61,16 @@ func answering(status int) http.HandlerFunc {
 
 // account is a listener whose budget is origin, with more budgets by name.
 type account struct {
-	*world
-	more    map[string]*world
+	*fixture
+	more    map[string]*fixture
 	current atomic.Pointer[gate.Gate]
 	url     *url.URL
 }
 
 func newAccount(t *testing.T, budgets map[string]int64) *account {
-	a := &account{world: newWorld(t, 100, 100), more: map[string]*world{}}
+	a := &account{fixture: newFixture(t, 100, 100), more: map[string]*fixture{}}
 	for name, rate := range budgets {
-		a.more[name] = newWorld(t, 0, rate)
+		a.more[name] = newFixture(t, 0, rate)
 		a.more[name].limits[0].Name = name
 		a.limits = append(a.limits, a.more[name].limits...)
 	}
@@ -84,7 +84,7 @@ func (a *account) open(cfg gate.Config) {
 }
 
 // call returns when the handler has ended too, and so has made its last charge.
-func (a *account) call(t *testing.T, path, body string, header ...string) answer {
+func (a *account) call(t *testing.T, path, body string, header ...string) response {
 	t.Helper()
 	r, _ := http.NewRequest(http.MethodPost, a.url.String()+path, strings.NewReader(body))
 	r.Header.Set("Content-Type", "application/json")
@@ -99,7 +99,7 @@ func (a *account) call(t *testing.T, path, body string, header ...string) answer
 	defer res.Body.Close()
 	text, _ := io.ReadAll(res.Body)
 	eventually(t, "the handler's end", func() bool { return a.metric(t, "requests_in_flight") == 0 })
-	return answer{res, string(text)}
+	return response{res, string(text)}
 }
 
 func (a *account) metric(t *testing.T, name string) float64 {
@@ -190,7 +190,7 @@ func TestTheBackendsOfARuleKeepTheirHealthOverAReload(t *testing.T) {
 	}
 }
 
-func TestACallGoesWhereThereIsRoomAndIsRefusedOnce(t *testing.T) {
+func TestACallGoesToABackendWithCapacityAndIsRefusedOnce(t *testing.T) {
 	a := newAccount(t, map[string]int64{"calls-a": 2, "calls-b": 5, "tokens-a": tokensAtFirst, "tokens-b": tokensAtFirst})
 	one, two := newDeployment(t, "One"), newDeployment(t, "Two")
 	a.open(gate.Config{RetryBy: gate.RetryOff, Backends: []gate.Backend{one.paying("calls-a", "tokens-a"), two.paying("calls-b", "tokens-b")}})
@@ -264,7 +264,7 @@ func closedPort(t *testing.T) string {
 	return c.LocalAddr().String()
 }
 
-func TestAFailureStandsWhereNoOtherBackendMayTakeTheCall(t *testing.T) {
+func TestAFailureIsReturnedIfNoOtherBackendMayTakeTheCall(t *testing.T) {
 	for name, tc := range map[string]struct {
 		status, attempts int
 		path             string
@@ -329,7 +329,7 @@ func TestACallThatHasFailedWaitsForTheOtherBackend(t *testing.T) {
 	}
 }
 
-func TestAStreamIsUnchangedByTheLookAtItsFirstEvent(t *testing.T) {
+func TestInspectingTheFirstEventLeavesAStreamUnchanged(t *testing.T) {
 	a, one, two := newAccount(t, map[string]int64{"tokens": tokensAtFirst}), newDeployment(t, "One"), newDeployment(t, "Two")
 	a.open(gate.Config{Backends: []gate.Backend{one.Backend, two.Backend}, Charges: tokensOf("tokens")})
 	for _, text := range []string{textEvent + "event: error\n\n", "data: " + strings.Repeat("x", 9000) + "\n\n" + usageEvent, "data: 1"} {
@@ -351,7 +351,7 @@ func (c counted) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func TestUploadsThatWaitForRoomStopNoOtherOnTheirHTTP2Connection(t *testing.T) {
+func TestUploadsWaitingForMemoryBlockNoOtherOnTheirHTTP2Connection(t *testing.T) {
 	cfg := gate.Config{Backends: []gate.Backend{{}}, Charges: tokensOf("tokens")}
 	u, _ := serveWith(t, cfg, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/waits" {

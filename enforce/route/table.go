@@ -127,7 +127,7 @@ func (t *Table) Pick(now int64, key string, failing Set) int {
 	if key != "" {
 		j = t.byKey(xxhash.Sum64String(key))
 	} else {
-		j = t.inTurn()
+		j = t.roundRobin()
 	}
 	if j < 0 {
 		j = t.spill(0)
@@ -173,8 +173,8 @@ func (t *Table) ahead(j int) float64 {
 	return (t.routes[j].backlog + 1 - slack) / t.plan.Allotment[j]
 }
 
-// inTurn spaces each backend's requests evenly, which queues less than a random choice.
-func (t *Table) inTurn() int {
+// roundRobin spaces each backend's requests evenly, which queues less than a random choice.
+func (t *Table) roundRobin() int {
 	best, total := -1, 0.0
 	for j, f := range t.plan.Split {
 		t.routes[j].credit += f

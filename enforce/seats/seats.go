@@ -47,7 +47,7 @@ type use struct{ seated, waiting int }
 
 type waiter struct {
 	tenant uint64
-	answer chan error // gets one value when the waiter leaves the queue
+	result chan error // gets one value when the waiter leaves the queue
 }
 
 // SetLimits changes the limits. Requests in flight keep their seats.
@@ -67,7 +67,7 @@ func (r *Room) Enter(ctx context.Context, tenant uint64) error {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case err := <-w.answer:
+	case err := <-w.result:
 		return err
 	case <-timer.C:
 	case <-ctx.Done():
@@ -75,9 +75,9 @@ func (r *Room) Enter(ctx context.Context, tenant uint64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i := slices.Index(r.queue, w); i >= 0 {
-		r.dismiss(i, r.reason(tenant))
+		r.dequeue(i, r.reason(tenant))
 	}
-	return <-w.answer
+	return <-w.result
 }
 
 // arrive seats or refuses a request, or returns its place in the queue.
@@ -89,7 +89,7 @@ func (r *Room) arrive(tenant uint64) (*waiter, time.Duration, error) {
 		r.add(tenant, use{seated: 1})
 		return nil, 0, nil
 	}
-	if len(r.queue) >= r.limits.Queue && !r.makeRoom(tenant) {
+	if len(r.queue) >= r.limits.Queue && !r.evictWaiter(tenant) {
 		return nil, 0, r.reason(tenant)
 	}
 	w := &waiter{tenant, make(chan error, 1)}
@@ -140,29 +140,29 @@ func (r *Room) seatWaiters() {
 			return
 		}
 		r.add(r.queue[next].tenant, use{seated: 1})
-		r.dismiss(next, nil)
+		r.dequeue(next, nil)
 	}
 }
 
-// makeRoom drops a request of a tenant that has at least two more waiting than this one.
-func (r *Room) makeRoom(tenant uint64) bool {
-	drop, most := -1, r.tenants[tenant].waiting+1
+// evictWaiter drops a request of a tenant that has at least two more waiting than this one.
+func (r *Room) evictWaiter(tenant uint64) bool {
+	drop, longest := -1, r.tenants[tenant].waiting+1
 	for i, w := range slices.Backward(r.queue) {
-		if n := r.tenants[w.tenant].waiting; n > most {
-			drop, most = i, n
+		if n := r.tenants[w.tenant].waiting; n > longest {
+			drop, longest = i, n
 		}
 	}
 	if drop >= 0 {
-		r.dismiss(drop, r.reason(r.queue[drop].tenant))
+		r.dequeue(drop, r.reason(r.queue[drop].tenant))
 	}
 	return drop >= 0
 }
 
-func (r *Room) dismiss(i int, answer error) {
+func (r *Room) dequeue(i int, answer error) {
 	w := r.queue[i]
 	r.queue = slices.Delete(r.queue, i, i+1)
 	r.add(w.tenant, use{waiting: -1})
-	w.answer <- answer
+	w.result <- answer
 }
 
 func (r *Room) add(tenant uint64, change use) {

@@ -20,16 +20,16 @@ func Process(inFlight func() int64) func() Load {
 		before = append(before[:0], samples[0].Value.Float64Histogram().Counts...)
 		metrics.Read(samples)
 		return Load{
-			Delay:    ninthDecile(samples[0].Value.Float64Histogram(), before),
+			Delay:    percentile90(samples[0].Value.Float64Histogram(), before),
 			Memory:   int64(samples[1].Value.Uint64() - samples[2].Value.Uint64() - samples[3].Value.Uint64()),
 			InFlight: inFlight(),
 		}
 	}
 }
 
-// ninthDecile returns the delay that a tenth of the new observations reach. One slow
+// percentile90 returns the delay that a tenth of the new observations reach. One slow
 // observation is not enough, because any pause of the machine causes one.
-func ninthDecile(h *metrics.Float64Histogram, before []uint64) time.Duration {
+func percentile90(h *metrics.Float64Histogram, before []uint64) time.Duration {
 	var all, slow uint64
 	for i, n := range h.Counts {
 		all += n - before[i]

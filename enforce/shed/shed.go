@@ -60,7 +60,7 @@ func New(limit Load, sample func() Load) *Shedder { return &Shedder{limit: limit
 // Drops reports whether to drop a request of a class, where 0 is the highest of classes.
 func (s *Shedder) Drops(now int64, class, classes int) bool {
 	if now >= s.due.Load() && s.sampling.TryLock() {
-		s.follow(now)
+		s.updateLevel(now)
 		s.sampling.Unlock()
 	}
 	level := &s.level
@@ -74,7 +74,7 @@ func (s *Shedder) Drops(now int64, class, classes int) bool {
 	return int64(s.turn.Add(stride)%full) < part
 }
 
-func (s *Shedder) follow(now int64) {
+func (s *Shedder) updateLevel(now int64) {
 	late := now - s.due.Load()
 	if late < 0 {
 		return

@@ -39,7 +39,7 @@ func TestTheLowestClassGoesFirst(t *testing.T) {
 
 func TestTheDelayIsOfNewObservationsOnly(t *testing.T) {
 	for want, counts := range map[time.Duration][]uint64{0: {0, 0, 501}, time.Millisecond: {0, 95, 505}, time.Second: {0, 80, 520}} {
-		if got := ninthDecile(&metrics.Float64Histogram{Counts: counts, Buckets: []float64{0, 0.001, 1, 2}}, []uint64{0, 0, 500}); got != want {
+		if got := percentile90(&metrics.Float64Histogram{Counts: counts, Buckets: []float64{0, 0.001, 1, 2}}, []uint64{0, 0, 500}); got != want {
 			t.Errorf("%v: %v, want %v", counts, got, want)
 		}
 	}

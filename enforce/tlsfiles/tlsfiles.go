@@ -118,15 +118,15 @@ func (f *Files) Reload() (changed bool, err error) {
 }
 
 // reload also reports whether the error is new, for the log.
-func (f *Files) reload() (changed, news bool, err error) {
+func (f *Files) reload() (changed, newError bool, err error) {
 	f.loading.Lock()
 	defer f.loading.Unlock()
 	set, sum, err := f.load()
 	if err != nil {
 		f.failures.Add(1)
-		news = sum != f.bad
+		newError = sum != f.bad
 		f.bad = sum
-		return false, news, err
+		return false, newError, err
 	}
 	f.bad = [sha256.Size]byte{}
 	if sum == f.sum {
@@ -156,9 +156,9 @@ func (f *Files) Watch(ctx context.Context, log *slog.Logger) {
 		case <-ctx.Done():
 			return
 		case <-t.C:
-			changed, news, err := f.reload()
+			changed, newError, err := f.reload()
 			switch {
-			case err != nil && news:
+			case err != nil && newError:
 				log.Error("new TLS files are not usable; the previous ones stay in use", "cert_file", f.cfg.CertFile, "err", err)
 			case changed:
 				log.Info("TLS files reloaded", "cert_file", f.cfg.CertFile, "expires", f.Expires())

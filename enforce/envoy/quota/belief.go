@@ -25,10 +25,10 @@ const (
 
 // credit is the micro-units that a holder may still report.
 type credit struct {
-	left     [2]int64
-	at       int64
-	shadowAt int64 // when it was last told to admit everything; 0 if never
-	bareAt   int64 // when it last had no assignment, and so may have used its fallback
+	left         [2]int64
+	at           int64
+	shadowAt     int64 // when it was last told to admit everything; 0 if never
+	unassignedAt int64 // when it last had no assignment, and so may have used its fallback
 }
 
 const creditMax = countMax * unit
@@ -42,7 +42,7 @@ func (c *credit) earn(now int64, holds []enforce.Hold) {
 		}
 	}
 	if c.at < now {
-		c.bareAt = now
+		c.unassignedAt = now
 	}
 	c.at = now
 }
@@ -55,76 +55,76 @@ func (c *credit) add(micro int64) {
 
 // unreportedFor is how long ago what a report counts may have been assigned.
 func (s *sub) unreportedFor() int64 {
-	if s.asks != nil {
-		return proxyTTL + int64(s.pot.burst)
+	if s.poll != nil {
+		return proxyTTL + int64(s.pool.burst)
 	}
-	return 2*int64(ReportInterval) + int64(s.pot.burst)
+	return 2*int64(ReportInterval) + int64(s.pool.burst)
 }
 
-// believe returns how many of the admitted units count. hadQuota is false for a holder that
+// capReport returns how many of the admitted units count. hadQuota is false for a holder that
 // says that it has never had an answer.
-func (p *planner) believe(now int64, s *sub, count int, admitted int64, hadQuota bool) int64 {
-	if s.pot == nil || p.limit == nil {
+func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuota bool) int64 {
+	if s.pool == nil || p.limit == nil {
 		return admitted
 	}
 	s.credit.earn(now, s.holds)
 	window, left := s.unreportedFor(), &s.credit.left[count]
-	if at := s.credit.shadowAt; at != 0 && now-at < window || p.inShadow(s.pot) {
+	if at := s.credit.shadowAt; at != 0 && now-at < window || p.inShadow(s.pool) {
 		return admitted
 	}
-	believed := min(admitted, *left/unit)
+	accepted := min(admitted, *left/unit)
 	// Credit that was not used does not pile up beyond what may still be unreported.
-	*left = min(*left-believed*unit, earned(s.held(now), window)+s.cost*unit)
-	if excess := admitted - believed; excess > 0 && hadQuota {
-		limit, owed := p.limit(s.pot.budget), &s.pot.doubted[count]
-		owed.micro, owed.at = max(0, owed.micro-earned(limit, now-owed.at)), now
-		if owed.micro+excess*unit <= earned(limit, window)+s.cost*unit {
-			owed.micro += excess * unit
+	*left = min(*left-accepted*unit, earned(s.held(now), window)+s.cost*unit)
+	if excess := admitted - accepted; excess > 0 && hadQuota {
+		limit, pending := p.limit(s.pool.budget), &s.pool.excess[count]
+		pending.micro, pending.at = max(0, pending.micro-earned(limit, now-pending.at)), now
+		if pending.micro+excess*unit <= earned(limit, window)+s.cost*unit {
+			pending.micro += excess * unit
 			return admitted
 		}
 	}
-	return believed
+	return accepted
 }
 
-// doubted is the excess that was believed of all holders of a pot. It drains at the limit.
-type doubted struct{ micro, at int64 }
+// acceptedExcess is the excess that was believed of all holders of a pot. It drains at the limit.
+type acceptedExcess struct{ micro, at int64 }
 
-// believeProxy lowers the admitted units of a bucket and of its tenants. Among tenants, the
+// capProxyReport lowers the admitted units of a bucket and of its tenants. Among tenants, the
 // highest counts are cut first.
-func (p *planner) believeProxy(now int64, s *sub, q *question, b *bucketUse) {
+func (p *planner) capProxyReport(now int64, s *sub, q *pollRequest, b *bucketUse) {
 	reported := units(b.Admitted, 1)
-	believed := p.believe(now, s, ofClass, reported, q.Got != 0)
-	b.Admitted = uint64(believed)
+	accepted := p.capReport(now, s, ofClass, reported, q.Got != 0)
+	b.Admitted = uint64(accepted)
 	each, sum := make([]allocator.Rate, len(b.Tenants)), int64(0)
 	for i, t := range b.Tenants {
 		each[i] = allocator.Rate(units(t.Admitted, 1))
 		sum = min(sum+int64(each[i]), countMax)
 	}
-	if all := p.believe(now, s, ofTenants, sum, q.Got != 0); all < sum {
+	if all := p.capReport(now, s, ofTenants, sum, q.Got != 0); all < sum {
 		cut := make([]allocator.Rate, len(each))
-		fill(cut, each, allocator.Rate(all))
+		fillMaxMin(cut, each, allocator.Rate(all))
 		for i := range cut {
 			b.Tenants[i].Admitted = uint64(cut[i])
 		}
-		if sum-all > reported-believed {
-			reported, believed = sum, all
+		if sum-all > reported-accepted {
+			reported, accepted = sum, all
 		}
 	}
-	p.noteCut(now, s, q.Holder, reported, believed)
+	p.recordCut(now, s, q.Holder, reported, accepted)
 }
 
 // fallbackMax is the requests that a fallback is thought to admit between two reports.
 const fallbackMax = 100_000
 
-// noteCut counts a cut. It tells nobody if the holder's fallback explains it, or each restart
+// recordCut counts a cut. It tells nobody if the holder's fallback explains it, or each restart
 // of the node would raise an alarm.
-func (p *planner) noteCut(now int64, s *sub, holder string, reported, believed int64) {
-	if believed == reported {
+func (p *planner) recordCut(now int64, s *sub, holder string, reported, accepted int64) {
+	if accepted == reported {
 		return
 	}
-	p.seen.cut++
-	fallback := now-s.credit.bareAt < s.unreportedFor() && (reported-believed)/s.cost <= fallbackMax
+	p.counters.cut++
+	fallback := now-s.credit.unassignedAt < s.unreportedFor() && (reported-accepted)/s.cost <= fallbackMax
 	if p.onCut != nil && !fallback {
-		p.onCut(Cut{holder, s.pot.budget, s.pot.name, reported, believed})
+		p.onCut(Cut{holder, s.pool.budget, s.pool.name, reported, accepted})
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-func TestAnEnvoysReportCountsAsFarAsItCanBeTrue(t *testing.T) {
+func TestAnEnvoysReportIsCappedToAPlausibleCount(t *testing.T) {
 	const limit, span = 1000, 15 // units a second, and seconds with an assignment
 	for name, c := range map[string]struct {
 		shadow, first bool
@@ -50,7 +50,7 @@ func TestAnEnvoysReportCountsAsFarAsItCanBeTrue(t *testing.T) {
 				report(c.allowed, 0)
 				l.mu.Lock()
 				defer l.mu.Unlock()
-				if cut := l.planner.seen.cut > 0; cut != c.cut || len(told) > 0 != c.alarm {
+				if cut := l.planner.counters.cut > 0; cut != c.cut || len(told) > 0 != c.alarm {
 					t.Fatalf("cut: %v; the node is told %+v", cut, told)
 				}
 				if c.alarm && (told[0].Reported <= told[0].Believed || told[0].Believed > span*limit) {

@@ -57,7 +57,7 @@ type member struct {
 	served   float64
 	assigned bool          // has had a rate
 	lapsed   time.Duration // without any rate since then
-	told     uint64        // requests in reports that arrived
+	reported uint64        // requests in reports that arrived
 }
 
 type packet struct {
@@ -185,7 +185,7 @@ func (f *fleet) deliver(m *member) {
 		for _, u := range m.out[0].reports.BucketQuotaUsages {
 			f.planner.report(f.now, m.out[0].stream, u)
 			if f.planner.streams[m.out[0].stream] != nil {
-				m.told += u.NumRequestsAllowed + u.NumRequestsDenied
+				m.reported += u.NumRequestsAllowed + u.NumRequestsDenied
 			}
 		}
 		m.out = m.out[1:]
@@ -268,7 +268,7 @@ func (f *fleet) enforced() (sum float64) {
 // buckets do add up to no more than the node's total, and the requests admitted
 // in any window to its integral and the burst.
 func (f *fleet) check() {
-	if f.planner.seen.cut > 0 {
+	if f.planner.counters.cut > 0 {
 		f.t.Fatalf("at %v: an honest report was cut", time.Duration(f.now))
 	}
 	envoys := f.enforced()
@@ -342,7 +342,7 @@ func TestAFleetNeverExceedsAShareThatMovesUnderFaults(t *testing.T) {
 					m.interval = 200*ms + f.rng.Int64N(800*ms)
 				}
 			}
-			most := allocator.Rate(0)
+			highest := allocator.Rate(0)
 			for range changes {
 				for _, m := range f.envoys {
 					if f.rng.IntN(3) == 0 {
@@ -354,17 +354,17 @@ func TestAFleetNeverExceedsAShareThatMovesUnderFaults(t *testing.T) {
 				}
 				f.local = f.rng.Float64() * 500 * float64(f.rng.IntN(2))
 				f.share = allocator.Rate(f.rng.Int64N(3000)) * allocator.Unit
-				most = max(most, f.share)
+				highest = max(highest, f.share)
 				f.run(time.Duration(500+f.rng.IntN(3000)) * time.Millisecond)
 			}
 			// The bound is the whole burst; an assignment's bucket is an eighth of it.
-			if limit := float64(most/allocator.Unit)/4 + float64(n); f.worst > limit {
+			if limit := float64(highest/allocator.Unit)/4 + float64(n); f.worst > limit {
 				t.Errorf("%.0f above the share in a window, a quarter of the burst and one request each are %.0f", f.worst, limit)
 			}
 			if f.limiter.CarveShort() > 0 {
 				t.Errorf("%d schedules below what was carved", f.limiter.CarveShort())
 			}
-			t.Logf("worst %.0f of %v peak %.4f mean %.4f", f.worst, most, f.peak, f.admitted/f.integral)
+			t.Logf("worst %.0f of %v peak %.4f mean %.4f", f.worst, highest, f.peak, f.admitted/f.integral)
 		})
 	}
 }

@@ -43,8 +43,8 @@ func FuzzReports(f *testing.F) {
 			for _, a := range p.turn(now) {
 				_ = a.proto()
 			}
-			if p.buckets > 12 || len(p.streams) > 2 || len(p.pots) > 2 {
-				t.Fatalf("%d buckets of %d streams in %d pots", p.buckets, len(p.streams), len(p.pots))
+			if p.buckets > 12 || len(p.streams) > 2 || len(p.pools) > 2 {
+				t.Fatalf("%d buckets of %d streams in %d pots", p.buckets, len(p.streams), len(p.pools))
 			}
 			var own [2]allocator.Rate
 			if sum := l.Share(now, own[:]) + p.outstanding(now); sum > 100*allocator.Unit {

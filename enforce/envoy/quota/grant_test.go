@@ -33,7 +33,7 @@ func TestRatesAreWholeTokensPerWholeSeconds(t *testing.T) {
 	}
 }
 
-func TestWhatIsExpressedIsNeverMoreAndHardlyLess(t *testing.T) {
+func TestAGrantIsAtMostTheRateAndCloseToIt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cost := rapid.SampledFrom([]int64{1, 2, 7, 1000}).Draw(t, "cost")
 		rate := allocator.Rate(rapid.Int64Range(0, int64(enforce.MaxRate)).Draw(t, "rate")) >> rapid.IntRange(0, 50).Draw(t, "shift")
@@ -86,7 +86,7 @@ func TestFillIsMaxMinAndExact(t *testing.T) {
 		}), 1, 12).Draw(t, "wants")
 		total := allocator.Rate(rapid.Int64Range(0, 5000).Draw(t, "total"))
 		out := make([]allocator.Rate, len(want))
-		fill(out, want, total)
+		fillMaxMin(out, want, total)
 		var sum, asked allocator.Rate
 		for i := range out {
 			sum += out[i]
@@ -104,10 +104,10 @@ func TestFillIsMaxMinAndExact(t *testing.T) {
 			t.Fatalf("%v adds up to %d of %d", out, sum, min(total, asked))
 		}
 		var given allocator.Rate
-		for i, x := range due(want, total) {
+		for i, x := range fairShares(want, total) {
 			given += x
 			if x < out[i] {
-				t.Fatalf("due is less than fair: %v", due(want, total))
+				t.Fatalf("due is less than fair: %v", fairShares(want, total))
 			}
 		}
 		if given > total {

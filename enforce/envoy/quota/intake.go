@@ -10,15 +10,15 @@ import (
 
 // What questions may cost in memory. An HAProxy that reports 100,000 tenants is within all of it.
 const (
-	questionBytesMax = 8 << 20
-	// smallQuestion is always read, so that large questions cannot keep others from their quotas.
-	smallQuestion = 16 << 10
-	// intakeBytesMax bounds all questions under way, beyond the first smallQuestion of each.
-	intakeBytesMax = 2 * questionBytesMax
+	pollBytesMax = 8 << 20
+	// smallPollBytes is always read, so that large questions cannot keep others from their quotas.
+	smallPollBytes = 16 << 10
+	// intakeBytesMax bounds all questions under way, beyond the first smallPollBytes of each.
+	intakeBytesMax = 2 * pollBytesMax
 	tenantsEach    = 1 << 17
 )
 
-var errCrowded = errors.New("too many large questions are under way; ask again")
+var errIntakeFull = errors.New("too many large questions are under way; ask again")
 
 // intake bounds the memory of the questions that are being read and answered.
 type intake struct {
@@ -34,7 +34,7 @@ func (in *intake) take(r io.Reader, use func(body []byte)) error {
 	if err != nil {
 		return err
 	}
-	if len(body) > smallQuestion {
+	if len(body) > smallPollBytes {
 		in.large.Lock()
 		defer in.large.Unlock()
 	}
@@ -48,14 +48,14 @@ type countedBody struct {
 	read   int64
 }
 
-func (b *countedBody) charged() int64 { return max(b.read-smallQuestion, 0) }
+func (b *countedBody) charged() int64 { return max(b.read-smallPollBytes, 0) }
 
 func (b *countedBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	before := b.charged()
 	b.read += int64(n)
 	if more := b.charged() - before; more > 0 && b.intake.bytes.Add(more) > intakeBytesMax {
-		return n, errCrowded
+		return n, errIntakeFull
 	}
 	return n, err
 }

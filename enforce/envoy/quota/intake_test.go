@@ -27,7 +27,7 @@ func TestLongListsAreRefusedBeforeTheyAreDecoded(t *testing.T) {
 			}
 			continue
 		}
-		if _, err = parseQuestion(text); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err = parsePoll(text); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
 	}
@@ -37,17 +37,17 @@ type readerFunc func()
 
 func (f readerFunc) Read([]byte) (int, error) { f(); return 0, io.EOF }
 
-func TestLargeQuestionsShareBoundedMemoryAndLeaveRoomForSmallOnes(t *testing.T) {
+func TestLargePollsShareBoundedMemoryAndDoNotBlockSmallOnes(t *testing.T) {
 	var in intake
-	text := strings.Repeat(" ", questionBytesMax)
+	text := strings.Repeat(" ", pollBytesMax)
 	ask := func(size int, meanwhile func()) error {
 		return in.take(io.MultiReader(strings.NewReader(text[:size]), readerFunc(meanwhile)), func([]byte) {})
 	}
 	var third, small, second error
 	first := ask(len(text), func() {
-		second = ask(len(text), func() { third, small = ask(len(text), func() {}), ask(smallQuestion, func() {}) })
+		second = ask(len(text), func() { third, small = ask(len(text), func() {}), ask(smallPollBytes, func() {}) })
 	})
-	if errors.Join(first, second, small) != nil || !errors.Is(third, errCrowded) || in.bytes.Load() != 0 {
+	if errors.Join(first, second, small) != nil || !errors.Is(third, errIntakeFull) || in.bytes.Load() != 0 {
 		t.Errorf("got %v, %v, %v and %v; %d bytes are still counted", first, second, third, small, in.bytes.Load())
 	}
 }

@@ -105,7 +105,7 @@ func (f *fleet) restart(down time.Duration) {
 	f.limiter.Reserve(f.now, carved, f.now+int64(down+cfg.Hold()))
 	f.schedule()
 	f.planner = newPlanner(cfg, onlyLimits{f.limiter})
-	f.planner.inherit(former, f.now-f.rng.Int64N(noteEvery))
+	f.planner.inherit(former, f.now-f.rng.Int64N(persistInterval))
 }
 
 func TestARestartOfTheNodeCostsAnEnvoyNothing(t *testing.T) {
@@ -140,7 +140,7 @@ func (f *fleet) lookAlike(names int) {
 }
 
 // Every step of the fleet checks the sum.
-func TestTheSumHoldsWhicheverEnvoyComesBack(t *testing.T) {
+func TestTheShareIsNotExceededWhicheverEnvoyReconnects(t *testing.T) {
 	var resumed uint64
 	for _, seed := range seeds(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -150,7 +150,7 @@ func TestTheSumHoldsWhicheverEnvoyComesBack(t *testing.T) {
 			for range 25 {
 				switch m := f.envoys[f.rng.IntN(len(f.envoys))]; f.rng.IntN(8) {
 				case 0:
-					resumed += f.planner.seen.resumed
+					resumed += f.planner.counters.resumed
 					f.restart(time.Duration(f.rng.Int64N(6 * sec)))
 				case 1, 2:
 					f.cut(m)
@@ -166,7 +166,7 @@ func TestTheSumHoldsWhicheverEnvoyComesBack(t *testing.T) {
 				}
 				f.run(time.Duration(f.rng.Int64N(8 * sec)))
 			}
-			resumed += f.planner.seen.resumed
+			resumed += f.planner.counters.resumed
 			if f.worst > 200/4+4 {
 				t.Errorf("%.0f requests above the share in a window, want at most a quarter of the burst and one each", f.worst)
 			}

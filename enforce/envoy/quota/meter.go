@@ -59,7 +59,7 @@ func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 		m.measured, m.fedAt = elapsed > 0, now
 		m.last, m.gap = now, min(max(elapsed, int64(ReportInterval)), gapMax)
 		m.spread(now, m.gap)
-		m.follow(min(max(elapsed, int64(time.Second)), gapMax), cost, 0)
+		m.updateDemand(min(max(elapsed, int64(time.Second)), gapMax), cost, 0)
 		return
 	}
 	if gap < gapMin {
@@ -69,23 +69,23 @@ func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 	gap = min(gap, gapMax)
 	m.spread(now, max(gap, m.gap))
 	m.last, m.gap, m.measured = now, gap, true
-	m.follow(gap, cost, 0)
+	m.updateDemand(gap, cost, 0)
 }
 
 // poll takes the counts of a proxy's question.
 func (m *meter) poll(now, admitted, refused, cost int64) {
 	m.count(now, admitted, refused)
 	if !m.started {
-		m.started, m.fedAt, m.last = true, now, now-int64(askEvery)
+		m.started, m.fedAt, m.last = true, now, now-int64(pollInterval)
 	}
 	gap := now - m.last
 	if admitted+refused > 0 { // otherwise the last unit would be put off for ever
-		m.spread(now, max(gap, int64(askEvery+askSoon)))
+		m.spread(now, max(gap, int64(pollInterval+fastPollInterval)))
 	}
-	if gap >= int64(askEvery/2) {
+	if gap >= int64(pollInterval/2) {
 		m.last = now
 		// In so short an interval, a quiet proxy often has no request by chance.
-		m.follow(gap, cost, earned(m.demand, gap)/unit)
+		m.updateDemand(gap, cost, earned(m.demand, gap)/unit)
 	}
 }
 
@@ -102,9 +102,9 @@ func (m *meter) count(now, admitted, refused int64) {
 // spread makes the counts last until the next report, even if that is a little late.
 func (m *backlog) spread(now, gap int64) { m.fedBy = now + min(gap+gap/20, gapMax) }
 
-// follow brings demand up to date: a change beyond chance at once, a small one
+// updateDemand brings demand up to date: a change beyond chance at once, a small one
 // slowly. Chance is judged by the units counted, or by those expected if that is more.
-func (m *meter) follow(gap, cost, expected int64) {
+func (m *meter) updateDemand(gap, cost, expected int64) {
 	n := m.carry
 	m.carry = 0
 	fresh := perSecond(n*unit, gap)

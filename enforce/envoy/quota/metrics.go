@@ -55,17 +55,17 @@ func (s *Service) collect(c *collector, ch chan<- prometheus.Metric) {
 	put(c.proxies, prometheus.GaugeValue, float64(len(p.proxies)))
 	put(c.buckets, prometheus.GaugeValue, float64(p.buckets))
 	now := s.deps.Now()
-	for _, x := range p.pots {
+	for _, x := range p.pools {
 		put(c.held, prometheus.GaugeValue, float64(x.held(now))/float64(unit), x.budget, x.name)
 	}
 	for d, n := range map[*prometheus.Desc]uint64{
-		c.reports: p.seen.reports, c.refused: p.seen.refused, c.unknown: p.seen.unknown, c.late: p.seen.late, c.postponed: p.seen.postponed, c.resumed: p.seen.resumed,
-		c.cut: p.seen.cut,
+		c.reports: p.counters.reports, c.refused: p.counters.refused, c.unknown: p.counters.unknown, c.late: p.counters.late, c.postponed: p.counters.postponed, c.resumed: p.counters.resumed,
+		c.cut: p.counters.cut,
 	} {
 		put(d, prometheus.CounterValue, float64(n))
 	}
 	for kind, n := range map[string]uint64{
-		"smaller": p.seen.shrinks, "larger": p.seen.growths, "renewed": p.seen.renewed, "refusal": p.seen.denied, "abandon": p.seen.abandoned,
+		"smaller": p.counters.shrinks, "larger": p.counters.growths, "renewed": p.counters.renewed, "refusal": p.counters.denied, "abandon": p.counters.abandoned,
 	} {
 		put(c.assignments, prometheus.CounterValue, float64(n), kind)
 	}

@@ -23,21 +23,21 @@ const (
 // planner decides what every data plane is assigned. It reads no clock. Not safe for
 // concurrent use.
 type planner struct {
-	cfg      Config
-	limits   enforce.Limits
-	t        timing
-	streams  map[int64]*stream
-	proxies  map[string]*stream // by holder
-	answered int64              // number of the last answer to a proxy
-	pots     []*pot
-	loose    []*sub // belong to no pot
-	buckets  int    // of all streams
-	orphans  orphans
-	stopped  bool
-	seen     tally
-	limit    func(budget string) allocator.Rate // as in Deps
-	onCut    func(Cut)
-	out      []action // scratch of turn
+	cfg          Config
+	limits       enforce.Limits
+	t            timing
+	streams      map[int64]*stream
+	proxies      map[string]*stream // by holder
+	lastResponse int64              // number of the last answer to a proxy
+	pools        []*pool
+	unpooled     []*sub // belong to no pot
+	buckets      int    // of all streams
+	orphans      orphans
+	stopped      bool
+	counters     counters
+	limit        func(budget string) allocator.Rate // as in Deps
+	onCut        func(Cut)
+	out          []action // scratch of turn
 }
 
 // stream is one data plane.
@@ -50,8 +50,8 @@ type stream struct {
 	subs       map[string]*sub
 }
 
-// tally counts what a service did.
-type tally struct {
+// counters counts what a service did.
+type counters struct {
 	reports, refused, unknown, late, cut  uint64
 	shrinks, growths, renewed             uint64
 	denied, abandoned, postponed, resumed uint64
@@ -89,7 +89,7 @@ func newPlanner(cfg Config, limits enforce.Limits) *planner {
 // open notes a new data plane; false where there are too many.
 func (p *planner) open(id int64, domain, envoy string) bool {
 	if p.stopped || len(p.streams) >= p.cfg.Streams {
-		p.seen.refused++
+		p.counters.refused++
 		return false
 	}
 	p.streams[id] = &stream{id: id, domain: domain, envoy: envoy, subs: map[string]*sub{}}
@@ -103,7 +103,7 @@ func (p *planner) close(now, id int64) {
 		return
 	}
 	for _, s := range sortedSubs(st) {
-		if s.pot != nil {
+		if s.pool != nil {
 			p.orphan(now, s)
 		}
 		p.drop(now, s)
@@ -117,10 +117,10 @@ func sortedSubs(st *stream) []*sub {
 
 // drop forgets a subscription, but not what it may still be spending.
 func (p *planner) drop(now int64, s *sub) {
-	if s.pot != nil {
-		s.pot.leave(s, now)
+	if s.pool != nil {
+		s.pool.leave(s, now)
 	} else {
-		p.loose = slices.DeleteFunc(p.loose, func(x *sub) bool { return x == s })
+		p.unpooled = slices.DeleteFunc(p.unpooled, func(x *sub) bool { return x == s })
 	}
 	delete(s.stream.subs, s.key)
 	p.buckets--
@@ -132,16 +132,16 @@ func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQ
 	if st == nil {
 		return
 	}
-	p.seen.reports++
+	p.counters.reports++
 	key, pairs, ok := identify(u.GetBucketId())
 	if !ok {
-		p.seen.refused++
+		p.counters.refused++
 		return
 	}
 	s := st.subs[key]
 	if s == nil {
 		if len(st.subs) >= p.cfg.Buckets || p.buckets >= p.cfg.AllBuckets {
-			p.seen.refused++
+			p.counters.refused++
 			return
 		}
 		s = &sub{stream: st, id: u.BucketId, key: key, pairs: pairs, at: now}
@@ -154,15 +154,15 @@ func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQ
 		elapsed = min(max(e.GetSeconds(), 0), 3600) * int64(time.Second)
 	}
 	if !s.meter.started {
-		s.bare = u.GetNumRequestsAllowed() == 0 && u.GetNumRequestsDenied() > 0 || elapsed == 0
-		if !s.bare && u.GetNumRequestsAllowed() > 0 && !st.returned {
+		s.startedUnassigned = u.GetNumRequestsAllowed() == 0 && u.GetNumRequestsDenied() > 0 || elapsed == 0
+		if !s.startedUnassigned && u.GetNumRequestsAllowed() > 0 && !st.returned {
 			st.returned, st.returnedAt = true, now
 		}
 	}
 	reported := units(u.GetNumRequestsAllowed(), s.cost)
-	believed := p.believe(now, s, ofClass, reported, true)
-	p.noteCut(now, s, st.envoy, reported, believed)
-	s.meter.report(now, believed, units(u.GetNumRequestsDenied(), s.cost), elapsed, s.cost)
+	accepted := p.capReport(now, s, ofClass, reported, true)
+	p.recordCut(now, s, st.envoy, reported, accepted)
+	s.meter.report(now, accepted, units(u.GetNumRequestsDenied(), s.cost), elapsed, s.cost)
 }
 
 // identify makes one string of a bucket id, whose order does not matter.
@@ -194,32 +194,32 @@ func identify(id *pb.BucketId) (key string, pairs []envoy.Pair, ok bool) {
 func (p *planner) join(now int64, s *sub) {
 	t, known := p.cfg.Matcher.Find(s.stream.domain, s.pairs)
 	if !known {
-		p.seen.unknown++
+		p.counters.unknown++
 	}
 	s.target, s.cost = t, 1
 	if t != nil && !t.Allow {
-		s.cost, s.pot = t.Cost, p.potOf(t)
+		s.cost, s.pool = t.Cost, p.poolOf(t)
 	}
-	if s.pot == nil {
-		p.loose = append(p.loose, s)
+	if s.pool == nil {
+		p.unpooled = append(p.unpooled, s)
 		return
 	}
-	s.pot.subs = append(s.pot.subs, s)
+	s.pool.subs = append(s.pool.subs, s)
 	s.at, s.resumeAs = now, s.resumeKey()
 }
 
-// potOf finds or makes a target's pot; nil where there is no such limiter.
-func (p *planner) potOf(t *envoy.Target) *pot {
-	for _, x := range p.pots {
+// poolOf finds or makes a target's pot; nil where there is no such limiter.
+func (p *planner) poolOf(t *envoy.Target) *pool {
+	for _, x := range p.pools {
 		if x.budget == t.Budget && x.name == t.Class {
 			return x
 		}
 	}
-	x := &pot{budget: t.Budget, name: t.Class, carver: p.cfg.Name}
+	x := &pool{budget: t.Budget, name: t.Class, delegator: p.cfg.Name}
 	if !x.find(p.limits) {
 		return nil
 	}
-	p.pots = append(p.pots, x)
+	p.pools = append(p.pools, x)
 	return x
 }
 
@@ -227,7 +227,7 @@ func (p *planner) potOf(t *envoy.Target) *pot {
 func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 	p.cfg, p.limits = cfg, limits
 	p.t = timing{int64(cfg.TTL), int64(cfg.Transit)} // assignments already sent keep their TTL
-	p.pots = slices.DeleteFunc(p.pots, func(x *pot) bool {
+	p.pools = slices.DeleteFunc(p.pools, func(x *pool) bool {
 		if x.find(limits) {
 			return false
 		}
@@ -255,9 +255,9 @@ func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 // abandon tells a data plane to forget a bucket. If it is wanted again it is
 // reported again.
 func (p *planner) abandon(now int64, s *sub) {
-	if s.asks == nil {
+	if s.poll == nil {
 		p.out = append(p.out, action{stream: s.stream, id: s.id, verb: abandon})
-		p.seen.abandoned++
+		p.counters.abandoned++
 	}
 	p.drop(now, s)
 }
@@ -268,14 +268,14 @@ func (p *planner) turn(now int64) []action {
 	pending := p.out // what renew abandoned
 	p.out = nil
 	p.orphans.expire(now)
-	p.evictIdle(now, p.loose)
-	for _, x := range p.pots {
+	p.evictIdle(now, p.unpooled)
+	for _, x := range p.pools {
 		p.evictIdle(now, x.subs)
 		x.feedDemand(now)
-		p.planPot(now, x)
+		p.planPool(now, x)
 	}
-	p.forgetProxies()
-	p.blankets(now, p.loose, gate.UnknownAllow == p.cfg.OnUnknown)
+	p.evictProxies()
+	p.blankets(now, p.unpooled, gate.UnknownAllow == p.cfg.OnUnknown)
 	p.out = append(pending, p.out...)
 	slices.SortStableFunc(p.out, func(a, b action) int {
 		return cmp.Or(cmp.Compare(a.order, b.order), cmp.Compare(a.stream.id, b.stream.id))
@@ -294,10 +294,10 @@ func (p *planner) evictIdle(now int64, subs []*sub) {
 	}
 }
 
-func (p *planner) inShadow(x *pot) bool { return x.limiter.Shadow() || p.cfg.Shadow }
+func (p *planner) inShadow(x *pool) bool { return x.limiter.Shadow() || p.cfg.Shadow }
 
-// planPot plans one pot, carves its new profile and then queues the assignments.
-func (p *planner) planPot(now int64, x *pot) {
+// planPool plans one pot, carves its new profile and then queues the assignments.
+func (p *planner) planPool(now int64, x *pool) {
 	if p.inShadow(x) {
 		for _, s := range x.subs {
 			s.credit.shadowAt = now
@@ -309,7 +309,7 @@ func (p *planner) planPot(now int64, x *pot) {
 	if !x.limiter.Carving() {
 		// Turn carving on and wait one turn: the node may be lowering the schedule right
 		// now, without a Pin.
-		x.limiter.Carvable(now, x.class, x.carver, now)
+		x.limiter.Carvable(now, x.class, x.delegator, now)
 		return
 	}
 	for _, s := range x.subs {
@@ -317,13 +317,13 @@ func (p *planner) planPot(now int64, x *pot) {
 	}
 	ttl := p.ttlFor(now, x)
 	horizon := p.t.horizon(now, ttl)
-	total := x.limiter.Carvable(now, x.class, x.carver, horizon)
+	total := x.limiter.Carvable(now, x.class, x.delegator, horizon)
 	if p.stopped {
 		total = 0
 	}
 	x.plan(now, total, p.t, p.stopped)
-	if !x.limiter.Carve(now, x.class, x.carver, x.profile(now, horizon)) {
-		p.seen.postponed++ // the share changed meanwhile: the next turn knows
+	if !x.limiter.Carve(now, x.class, x.delegator, x.profile(now, horizon)) {
+		p.counters.postponed++ // the share changed meanwhile: the next turn knows
 		return
 	}
 	for _, s := range x.subs {
@@ -333,7 +333,7 @@ func (p *planner) planPot(now int64, x *pot) {
 
 // ttlFor returns the configured TTL if enough share is guaranteed for that long. Otherwise
 // it returns the shortest TTL, which loans may cover.
-func (p *planner) ttlFor(now int64, x *pot) int64 {
+func (p *planner) ttlFor(now int64, x *pool) int64 {
 	if p.t.ttl <= shortest {
 		return p.t.ttl
 	}
@@ -341,8 +341,8 @@ func (p *planner) ttlFor(now int64, x *pot) int64 {
 	for _, s := range x.subs {
 		need += max(s.reserved, s.meter.used)
 	}
-	long := x.limiter.Carvable(now, x.class, x.carver, p.t.horizon(now, p.t.ttl))
-	short := x.limiter.Carvable(now, x.class, x.carver, p.t.horizon(now, shortest))
+	long := x.limiter.Carvable(now, x.class, x.delegator, p.t.horizon(now, p.t.ttl))
+	short := x.limiter.Carvable(now, x.class, x.delegator, p.t.horizon(now, shortest))
 	if long >= min(need, short) {
 		return p.t.ttl
 	}
@@ -352,26 +352,26 @@ func (p *planner) ttlFor(now int64, x *pot) int64 {
 // send queues the draft, or a renewal of the current assignment.
 func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	s.reserved, s.saved = s.next.reserved, s.next.saved
-	if s.asks != nil {
-		s.asks.offer = enforce.Hold{Until: horizon, Rate: s.reserved}
+	if s.poll != nil {
+		s.poll.offer = enforce.Hold{Until: horizon, Rate: s.reserved}
 		return
 	}
 	a := action{stream: s.stream, id: s.id, ttl: ttl, order: 1, sub: s, before: s.lastSent(now)}
 	switch {
 	case s.next.send:
 		if s.next.give.rate(s.cost) < s.current.rate(s.cost) {
-			p.seen.shrinks++
+			p.counters.shrinks++
 			a.order = 0
-			s.paidAt = max(s.paidAt, now+p.t.transit) + s.next.owed
+			s.paidAt = max(s.paidAt, now+p.t.transit) + s.next.paybackTime
 		} else {
-			p.seen.growths++
+			p.counters.growths++
 		}
 		s.current = s.next.give
 		s.credit.add(int64(s.current.tokens) * s.cost * unit) // Envoy may start it full
 	case !s.next.live:
 		return
 	case s.assigned && now-s.sentAt >= renewal(min(ttl, s.ttl)):
-		p.seen.renewed++
+		p.counters.renewed++
 	case s.sentAt == 0 && s.returned() && now-s.stream.returnedAt < p.t.ttl:
 		return // a refusal would replace what it still has from its former stream
 	case !s.assigned && !s.next.due && s.reserved == 0 && now-s.sentAt >= renewal(ttl):
@@ -386,15 +386,15 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	a.grant = s.current
 	if s.current.fill == 0 {
 		a.verb = deny
-		p.seen.denied++
+		p.counters.denied++
 	}
 	s.credit.earn(now, s.holds)
 	s.holds = withHold(dropOver(s.holds, now), enforce.Hold{Until: horizon, Rate: s.current.rate(s.cost)})
 	p.out = append(p.out, a)
 }
 
-// missed notes that actions never left. Their buckets are sent again in the next turn.
-func (p *planner) missed(now int64, actions []action) {
+// markUnsent notes that actions never left. Their buckets are sent again in the next turn.
+func (p *planner) markUnsent(now int64, actions []action) {
 	for _, a := range actions {
 		if s := a.sub; s != nil {
 			s.sentAt = min(s.sentAt, a.before, now-renewal(s.ttl))
@@ -407,7 +407,7 @@ func (p *planner) missed(now int64, actions []action) {
 // and in shadow mode.
 func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 	for _, s := range subs {
-		if p.stopped || s.asks != nil || s.meter.silent(now) || s.assigned && now-s.sentAt < renewal(p.t.ttl) {
+		if p.stopped || s.poll != nil || s.meter.silent(now) || s.assigned && now-s.sentAt < renewal(p.t.ttl) {
 			continue
 		}
 		a := action{verb: deny, ttl: p.t.ttl, order: 1, sub: s, before: s.lastSent(now)}
@@ -422,13 +422,13 @@ func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 
 // idle reports whether there is nothing to do until the next report.
 func (p *planner) idle(now int64) bool {
-	counting := slices.ContainsFunc(p.pots, func(x *pot) bool { return x.gone.admitted+x.gone.refused > 0 })
+	counting := slices.ContainsFunc(p.pools, func(x *pool) bool { return x.departedCounts.admitted+x.departedCounts.refused > 0 })
 	return len(p.streams)+len(p.proxies) == 0 && p.outstanding(now) == 0 && !counting
 }
 
 // outstanding is what all data planes together may be spending.
 func (p *planner) outstanding(now int64) (sum allocator.Rate) {
-	for _, x := range p.pots {
+	for _, x := range p.pools {
 		sum += x.held(now)
 	}
 	return sum

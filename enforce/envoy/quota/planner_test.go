@@ -61,7 +61,7 @@ func TestCapacityFollowsDemandWithinAReportAndATimeToLive(t *testing.T) {
 	t.Logf("moved in %v", took)
 }
 
-func TestTheNodesOwnDoorsAreAPartyOfTheSplit(t *testing.T) {
+func TestTheNodesOtherFrontendsTakePartInTheSplit(t *testing.T) {
 	f := newFleet(t, 4, 3, 1000*allocator.Unit)
 	for _, m := range f.envoys {
 		m.rate = 1000
@@ -93,7 +93,7 @@ func TestWhatEnvoysReportIsTheDemandOfTheClassOnce(t *testing.T) {
 	f.limiter.Counts(c[:])
 	var told uint64
 	for _, m := range f.envoys {
-		told += m.told
+		told += m.reported
 	}
 	if uint64(c[0].Offered) != told {
 		t.Errorf("%d counted, %d reported", c[0].Offered, told)
@@ -161,15 +161,15 @@ func turns(p *planner, from, to int64, ids ...map[string]string) (all []action) 
 	return all
 }
 
-func TestUnknownBucketsGoTheWayOfOnUnknown(t *testing.T) {
+func TestUnknownBucketsFollowOnUnknown(t *testing.T) {
 	for _, c := range []struct {
 		on   gate.Unknown
 		want verb
 	}{{gate.UnknownDeny, deny}, {gate.UnknownAllow, allow}, {gate.UnknownDefault, deny}} {
 		p, _ := single(t, Config{OnUnknown: c.on}, 100)
 		got := turns(p, sec, 2*sec, map[string]string{"what": "ever"})
-		if len(got) != 2 || got[0].verb != c.want || p.seen.unknown != 1 {
-			t.Errorf("on_unknown %v: %+v, %d unknown", c.on, got, p.seen.unknown)
+		if len(got) != 2 || got[0].verb != c.want || p.counters.unknown != 1 {
+			t.Errorf("on_unknown %v: %+v, %d unknown", c.on, got, p.counters.unknown)
 		}
 	}
 }
@@ -255,8 +255,8 @@ func TestARenewalMovesBucketsAndAbandonsThoseThatAreGone(t *testing.T) {
 			}
 		}
 	}
-	if n != 1 || len(p.pots) != 1 {
-		t.Errorf("%d abandoned, %d pots", n, len(p.pots))
+	if n != 1 || len(p.pools) != 1 {
+		t.Errorf("%d abandoned, %d pots", n, len(p.pools))
 	}
 	if got := l.Carved(3*sec, nil); got != held {
 		t.Errorf("%d carved, what was assigned of %d still runs", got, held)
@@ -326,12 +326,12 @@ func TestAHostileClientGrowsNothingBeyondTheBounds(t *testing.T) {
 	if got := l.Carved(now, nil); got > 100*allocator.Unit {
 		t.Errorf("%d carved of 100/s", got)
 	}
-	if p.seen.refused == 0 {
+	if p.counters.refused == 0 {
 		t.Error("nothing was counted")
 	}
 }
 
-func TestElapsedTimesBeyondBelief(t *testing.T) {
+func TestImplausibleElapsedTimes(t *testing.T) {
 	p, _ := single(t, Config{}, 100)
 	for i, e := range []*durationpb.Duration{nil, {Seconds: -5}, {Seconds: math.MaxInt64}, {Seconds: math.MinInt64, Nanos: math.MinInt32}, {Nanos: -1}, {}} {
 		u := usage(map[string]string{"tier": "high", "n": fmt.Sprint(i)}, 100, 0)

@@ -9,39 +9,39 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// pot is one class of one budget, and the subscriptions that share it.
-type pot struct {
+// pool is one class of one budget, and the subscriptions that share it.
+type pool struct {
 	budget, name string // of budget and class
-	carver       string // the service's, as a carver
+	delegator    string // the service's, as a carver
 	limiter      *enforce.Limiter
 	class        int
 	burst        time.Duration
 	subs         []*sub // in order of arrival
-	// left has the unexpired rates of subscriptions that are gone.
-	left    []enforce.Hold // Rate ends at Until; Until rises
-	fed     int64          // units of demand fed to the limiter
-	gone    backlog        // of subscriptions that are gone
-	own     ownDoors
-	doubted [2]doubted
+	// departed has the unexpired rates of subscriptions that are gone.
+	departed       []enforce.Hold // Rate ends at Until; Until rises
+	fed            int64          // units of demand fed to the limiter
+	departedCounts backlog        // of subscriptions that are gone
+	local          localDemand
+	excess         [2]acceptedExcess
 }
 
-// ownDoors estimates the demand that other doors of the node have for the class.
-type ownDoors struct {
+// localDemand estimates the demand that other doors of the node have for the class.
+type localDemand struct {
 	seen   int64 // units offered so far, excluding Envoys' reports
 	at     int64
 	smooth allocator.Rate
 	used   allocator.Rate // what the split goes by: smooth within a tenth
 }
 
-const ownEvery = int64(200 * time.Millisecond)
+const localSampleInterval = int64(200 * time.Millisecond)
 
-func (o *ownDoors) note(now, offered int64) {
+func (o *localDemand) record(now, offered int64) {
 	if o.at == 0 {
 		o.seen, o.at = offered, now
 		return
 	}
 	gap := now - o.at
-	if gap < ownEvery {
+	if gap < localSampleInterval {
 		return
 	}
 	fresh := perSecond(min(max(offered-o.seen, 0), countMax)*unit, gap)
@@ -60,7 +60,7 @@ func (o *ownDoors) note(now, offered int64) {
 }
 
 // find looks the limiter up; false where there is none.
-func (p *pot) find(limits enforce.Limits) bool {
+func (p *pool) find(limits enforce.Limits) bool {
 	l, class, ok := limits.Limiter(p.budget, p.name)
 	if ok {
 		p.limiter, p.class, p.burst = l, class, l.Burst()
@@ -69,46 +69,46 @@ func (p *pot) find(limits enforce.Limits) bool {
 }
 
 // feedDemand passes reports on to the limiter and measures the demand at the other doors.
-func (p *pot) feedDemand(now int64) {
+func (p *pool) feedDemand(now int64) {
 	for _, s := range p.subs {
 		admitted, refused := s.meter.feed(now)
 		p.feed(admitted, refused)
 	}
-	p.feed(p.gone.feed(now))
+	p.feed(p.departedCounts.feed(now))
 	counts := make([]enforce.Counts, p.class+1)
 	p.limiter.Counts(counts)
-	p.own.note(now, counts[p.class].Offered-p.fed)
+	p.local.record(now, counts[p.class].Offered-p.fed)
 }
 
-func (p *pot) feed(admitted, refused int64) {
+func (p *pool) feed(admitted, refused int64) {
 	p.limiter.Report(p.class, admitted, refused)
 	p.fed += admitted + refused
 }
 
 // release returns the pot's rate to the node as assignments expire.
-func (p *pot) release(now int64) {
+func (p *pool) release(now int64) {
 	for _, s := range p.subs {
 		s.next, s.reserved, s.saved, s.current = draft{}, 0, 0, grant{}
-		if s.asks != nil {
-			s.asks.offer, s.asks.aim = enforce.Hold{}, 0
+		if s.poll != nil {
+			s.poll.offer, s.poll.target = enforce.Hold{}, 0
 		}
 	}
-	p.limiter.Carve(now, p.class, p.carver, p.profile(now, now))
+	p.limiter.Carve(now, p.class, p.delegator, p.profile(now, now))
 }
 
 // leave keeps what a subscription may still be spending.
-func (p *pot) leave(s *sub, now int64) {
-	p.gone.add(s.meter.backlog)
+func (p *pool) leave(s *sub, now int64) {
+	p.departedCounts.add(s.meter.backlog)
 	s.held(now)
 	for i, h := range s.holds {
 		if i+1 < len(s.holds) {
 			h.Rate -= s.holds[i+1].Rate
 		}
-		at, found := slices.BinarySearchFunc(p.left, h, func(a, b enforce.Hold) int { return cmp.Compare(a.Until, b.Until) })
+		at, found := slices.BinarySearchFunc(p.departed, h, func(a, b enforce.Hold) int { return cmp.Compare(a.Until, b.Until) })
 		if found {
-			p.left[at].Rate += h.Rate
+			p.departed[at].Rate += h.Rate
 		} else {
-			p.left = slices.Insert(p.left, at, h)
+			p.departed = slices.Insert(p.departed, at, h)
 		}
 	}
 	s.holds = nil
@@ -116,16 +116,16 @@ func (p *pot) leave(s *sub, now int64) {
 }
 
 // stranded is what subscriptions that are gone may still be spending.
-func (p *pot) stranded(now int64) (sum allocator.Rate) {
-	p.left = dropOver(p.left, now)
-	for _, h := range p.left {
+func (p *pool) stranded(now int64) (sum allocator.Rate) {
+	p.departed = dropOver(p.departed, now)
+	for _, h := range p.departed {
 		sum += h.Rate
 	}
 	return sum
 }
 
 // held is what all data planes may be spending of the pot.
-func (p *pot) held(now int64) allocator.Rate {
+func (p *pool) held(now int64) allocator.Rate {
 	sum := p.stranded(now)
 	for _, s := range p.subs {
 		sum += s.held(now)
@@ -135,9 +135,9 @@ func (p *pot) held(now int64) allocator.Rate {
 
 // profile is what all may be spending until each instant, with the drafts sent
 // and their reservations kept until horizon.
-func (p *pot) profile(now, horizon int64) []enforce.Hold {
+func (p *pool) profile(now, horizon int64) []enforce.Hold {
 	ends := map[int64]allocator.Rate{}
-	for _, h := range dropOver(p.left, now) {
+	for _, h := range dropOver(p.departed, now) {
 		ends[h.Until] += h.Rate
 	}
 	for _, s := range p.subs {
@@ -166,18 +166,18 @@ func (p *pot) profile(now, horizon int64) []enforce.Hold {
 // plan drafts what each subscription is to have, so that all fits into total, the rate that
 // the pot may have carved out until the horizon. Assignments shrink if the sum is too high
 // or another one needs the rate. They grow only into rate that no Envoy can be spending.
-func (p *pot) plan(now int64, total allocator.Rate, t timing, stopped bool) {
+func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	live := p.renewable(now, t, stopped)
 	demand := p.demands(live, total)
 	padDemands(now, live, demand, total)
-	share := due(demand, total)
+	share := fairShares(demand, total)
 	levelSpare(live, demand, share)
 	total -= share[len(live)] // the own doors'
 	aims := make([]allocator.Rate, len(live))
 	lacks := make([]allocator.Rate, len(live))
 	over := -total
 	for i, s := range live {
-		if s.asks != nil {
+		if s.poll != nil {
 			lacks[i] = s.aimAt(now, share[i])
 			over += max(s.next.reserved, min(share[i], demand[i])) // spare rate is not worth cutting an Envoy
 			continue
@@ -203,7 +203,7 @@ func (p *pot) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	}
 	grow(now, live, lacks, free, total/allocator.Rate(2*(len(live)+1)))
 	for _, s := range live {
-		if s.asks == nil && !s.next.send && s.next.reserved > s.current.rate(s.cost) {
+		if s.poll == nil && !s.next.send && s.next.reserved > s.current.rate(s.cost) {
 			s.enlarge()
 		}
 	}
@@ -220,15 +220,15 @@ func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.
 	}
 	free = max(0, free)
 	gains := make([]allocator.Rate, len(live))
-	fill(gains, lacks, free)
+	fillMaxMin(gains, lacks, free)
 	for i, s := range live {
 		s.next.reserved += gains[i]
 		free -= gains[i]
-		if lacks[i] = 0; s.asks == nil && !s.meter.measured && s.sentAt == 0 && s.reserved == 0 {
+		if lacks[i] = 0; s.poll == nil && !s.meter.measured && s.sentAt == 0 && s.reserved == 0 {
 			lacks[i] = start - s.next.reserved
 		}
 	}
-	fill(gains, lacks, free/2)
+	fillMaxMin(gains, lacks, free/2)
 	for i, s := range live {
 		s.next.reserved += gains[i]
 	}
@@ -236,7 +236,7 @@ func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.
 
 // renewable returns the subscriptions that assignments may be sent to, with
 // empty drafts. The others run out.
-func (p *pot) renewable(now int64, t timing, stopped bool) []*sub {
+func (p *pool) renewable(now int64, t timing, stopped bool) []*sub {
 	live := make([]*sub, 0, len(p.subs))
 	for _, s := range p.subs {
 		s.accrue(now)
@@ -244,7 +244,7 @@ func (p *pot) renewable(now int64, t timing, stopped bool) []*sub {
 			s.assigned, s.current = false, grant{} // it may have run out: the next one is a new bucket
 		}
 		s.next = draft{reserved: max(s.reserved, s.current.rate(s.cost)), saved: s.saved}
-		if stopped || s.silent(now) || now < s.restUntil {
+		if stopped || s.silent(now) || now < s.frozenUntil {
 			s.next.reserved, s.reserved = 0, 0
 			continue
 		}
@@ -257,13 +257,13 @@ func (p *pot) renewable(now int64, t timing, stopped bool) []*sub {
 // demands returns the demand of each of live, then that of the node's other doors, plus an
 // eighth for uncertainty. An idle subscription counts as one request per second so that it
 // can start; together these get at most an eighth of total.
-func (p *pot) demands(live []*sub, total allocator.Rate) []allocator.Rate {
+func (p *pool) demands(live []*sub, total allocator.Rate) []allocator.Rate {
 	out := make([]allocator.Rate, len(live)+1)
 	for i, s := range live {
 		floor := min(allocator.Rate(s.cost*unit), total/8/allocator.Rate(len(live)))
 		out[i] = min(max(s.meter.used+s.meter.used/8, floor), demandMax)
 	}
-	out[len(live)] = min(p.own.used+p.own.used/8, demandMax)
+	out[len(live)] = min(p.local.used+p.local.used/8, demandMax)
 	return out
 }
 
@@ -272,13 +272,13 @@ const demandMax = enforce.MaxRate
 
 // aim returns how far a reservation may grow. It stays below the share if demand is low, to
 // leave room for newcomers.
-func (p *pot) aim(s *sub, share, total allocator.Rate, n int) allocator.Rate {
+func (p *pool) aim(s *sub, share, total allocator.Rate, n int) allocator.Rate {
 	return min(share, max(2*s.meter.used, total/allocator.Rate(2*(n+1))))
 }
 
 // lack is what a reservation should grow by: nothing while demand is met, or
 // where it is not worth a new bucket.
-func (p *pot) lack(have, aim, met allocator.Rate) allocator.Rate {
+func (p *pool) lack(have, aim, met allocator.Rate) allocator.Rate {
 	if have >= met || aim-have <= max(have/1024, allocator.Rate(unit)/100) {
 		return 0
 	}
@@ -287,7 +287,7 @@ func (p *pot) lack(have, aim, met allocator.Rate) allocator.Rate {
 
 // cut lowers reservations that exceed their share by over in total, largest excess first.
 // Going below the rate already sent needs a smaller bucket.
-func (p *pot) cut(now int64, live []*sub, share []allocator.Rate, over allocator.Rate, t timing) {
+func (p *pool) cut(now int64, live []*sub, share []allocator.Rate, over allocator.Rate, t timing) {
 	order := make([]int, 0, len(live))
 	for i, s := range live {
 		if s.next.reserved > share[i] {

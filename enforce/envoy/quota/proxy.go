@@ -21,39 +21,39 @@ import (
 //   - A bucket begins empty and gains no tokens from a change, so nothing is saved up here.
 
 const (
-	askEvery = 250 * time.Millisecond
-	// askSoon applies while a rate is moving from one proxy to another.
-	askSoon = 50 * time.Millisecond
+	pollInterval = 250 * time.Millisecond
+	// fastPollInterval applies while a rate is moving from one proxy to another.
+	fastPollInterval = 50 * time.Millisecond
 	// proxyTTL is short because a proxy that dies keeps its rate from the others that long.
 	proxyTTL = int64(2 * time.Second)
 	// proxySilent is the time without a question after which nothing more is reserved.
-	proxySilent = int64(3 * askEvery)
+	proxySilent = int64(3 * pollInterval)
 	// proxyNew is how long a bucket is taken to be as busy as the busiest. It may belong to
 	// a reloaded HAProxy, which gets all of its predecessor's requests at once.
-	proxyNew   = int64(2 * askEvery)
-	answersMax = 64
+	proxyNew  = int64(2 * pollInterval)
+	maxIssued = 64
 )
 
-// asking is the part of a subscription that only a proxy's bucket has.
-type asking struct {
-	since, askedAt int64
-	offer          enforce.Hold   // carved for the next answer
-	aim            allocator.Rate // what it gets once the others have made room
-	answers        []answered     // that may be in force, oldest first
+// pollState is the part of a subscription that only a proxy's bucket has.
+type pollState struct {
+	since, polledAt int64
+	offer           enforce.Hold   // carved for the next answer
+	target          allocator.Rate // what it gets once the others have made room
+	issued          []issuedQuota  // that may be in force, oldest first
 }
 
-type answered struct {
+type issuedQuota struct {
 	number int64
 	enforce.Hold
 }
 
-// hear takes a question's counts and confirmation. It returns the subscriptions to answer,
+// receivePoll takes a question's counts and confirmation. It returns the subscriptions to answer,
 // or false if there are too many proxies.
-func (p *planner) hear(now int64, q *question) (subs []*sub, ok bool) {
+func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) {
 	st := p.proxies[q.Holder]
 	if st == nil {
 		if len(p.proxies) >= p.cfg.Streams {
-			p.seen.refused++
+			p.counters.refused++
 			return nil, false
 		}
 		st = &stream{subs: map[string]*sub{}}
@@ -66,9 +66,9 @@ func (p *planner) hear(now int64, q *question) (subs []*sub, ok bool) {
 			b.Tenants = nil
 			continue
 		}
-		p.believeProxy(now, s, q, b)
-		p.seen.reports++
-		s.asks.askedAt = now
+		p.capProxyReport(now, s, q, b)
+		p.counters.reports++
+		s.poll.polledAt = now
 		s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)
 		s.confirm(now, q.Got)
 		if q.Last {
@@ -88,15 +88,15 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 		return s
 	}
 	if len(st.subs) >= p.cfg.Buckets || p.buckets >= p.cfg.AllBuckets {
-		p.seen.refused++
+		p.counters.refused++
 		return nil
 	}
-	x := p.potOf(&envoy.Target{Budget: b.Budget, Class: b.Class})
+	x := p.poolOf(&envoy.Target{Budget: b.Budget, Class: b.Class})
 	if x == nil {
-		p.seen.unknown++
+		p.counters.unknown++
 		return nil
 	}
-	s := &sub{stream: st, key: key, pot: x, cost: b.Cost, at: now, asks: &asking{since: now}}
+	s := &sub{stream: st, key: key, pool: x, cost: b.Cost, at: now, poll: &pollState{since: now}}
 	st.subs[key], x.subs = s, append(x.subs, s)
 	p.buckets++
 	return s
@@ -105,53 +105,53 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 // confirm stops counting the answers before got. A number that this bucket was never given
 // confirms nothing: it may come from a former life of the node.
 func (s *sub) confirm(now, got int64) {
-	a := s.asks
-	at := slices.IndexFunc(a.answers, func(x answered) bool { return x.number == got })
-	a.answers = slices.DeleteFunc(a.answers[max(at, 0):], func(x answered) bool { return x.Until <= now })
+	a := s.poll
+	at := slices.IndexFunc(a.issued, func(x issuedQuota) bool { return x.number == got })
+	a.issued = slices.DeleteFunc(a.issued[max(at, 0):], func(x issuedQuota) bool { return x.Until <= now })
 	s.holds = nil
-	for _, x := range a.answers {
+	for _, x := range a.issued {
 		s.holds = withHold(s.holds, x.Hold)
 	}
 }
 
-// answer hands out what the last turn has carved.
-func (p *planner) answer(now int64, subs []*sub) answer {
-	p.answered++
-	out := answer{Number: p.answered, Again: askEvery.Seconds(), Buckets: make([]bucketQuota, len(subs))}
+// respondToPoll hands out what the last turn has carved.
+func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
+	p.lastResponse++
+	out := pollResponse{Number: p.lastResponse, Again: pollInterval.Seconds(), Buckets: make([]bucketQuota, len(subs))}
 	for i, s := range subs {
-		rate, ttl := s.asks.offer.Rate, min(proxyTTL, p.t.ttlWithin(s.asks.offer.Until-now))
+		rate, ttl := s.poll.offer.Rate, min(proxyTTL, p.t.ttlWithin(s.poll.offer.Until-now))
 		if ttl < proxySilent { // an assignment that ran out would start the proxy's fallback
 			rate, ttl = 0, proxyTTL
 		}
-		if most := max(s.held(now), s.asks.aim); rate < most-most/8 {
-			out.Again = askSoon.Seconds()
+		if highest := max(s.held(now), s.poll.target); rate < highest-highest/8 {
+			out.Again = fastPollInterval.Seconds()
 		}
-		s.give(answered{out.Number, enforce.Hold{Until: p.t.horizon(now, ttl), Rate: rate}})
+		s.give(issuedQuota{out.Number, enforce.Hold{Until: p.t.horizon(now, ttl), Rate: rate}})
 		b := bucketQuota{
-			Budget: s.pot.budget, Class: s.pot.name, Cost: s.cost, Shadow: s.pot.limiter.Shadow(),
+			Budget: s.pool.budget, Class: s.pool.name, Cost: s.cost, Shadow: s.pool.limiter.Shadow(),
 			Rate: float64(rate) / float64(unit), TTL: time.Duration(ttl).Seconds(),
 		}
 		if rate > 0 {
-			b.Burst = float64(max(earned(rate, int64(s.pot.burst)), s.cost*unit)) / float64(unit)
+			b.Burst = float64(max(earned(rate, int64(s.pool.burst)), s.cost*unit)) / float64(unit)
 		}
 		out.Buckets[i] = b
 	}
 	return out
 }
 
-func (s *sub) give(x answered) {
-	a := s.asks
-	if len(a.answers) == answersMax { // the second oldest stands for both
-		first, second := a.answers[0], &a.answers[1]
+func (s *sub) give(x issuedQuota) {
+	a := s.poll
+	if len(a.issued) == maxIssued { // the second oldest stands for both
+		first, second := a.issued[0], &a.issued[1]
 		second.Rate, second.Until = max(first.Rate, second.Rate), max(first.Until, second.Until)
-		a.answers = a.answers[1:]
+		a.issued = a.issued[1:]
 	}
-	a.answers = append(a.answers, x)
+	a.issued = append(a.issued, x)
 	s.holds = withHold(s.holds, x.Hold)
 }
 
-// forgetProxies forgets the proxies whose last bucket has been evicted.
-func (p *planner) forgetProxies() {
+// evictProxies forgets the proxies whose last bucket has been evicted.
+func (p *planner) evictProxies() {
 	maps.DeleteFunc(p.proxies, func(_ string, st *stream) bool { return len(st.subs) == 0 })
 }
 
@@ -162,7 +162,7 @@ func (p *planner) forgetProxies() {
 func levelSpare(live []*sub, demand, share []allocator.Rate) {
 	var parties []int
 	for i, s := range live {
-		if s.asks != nil {
+		if s.poll != nil {
 			parties = append(parties, i)
 		}
 	}
@@ -190,7 +190,7 @@ func levelSpare(live []*sub, demand, share []allocator.Rate) {
 func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator.Rate) {
 	var busiest allocator.Rate
 	for i, s := range live {
-		if s.asks == nil {
+		if s.poll == nil {
 			continue
 		}
 		if s.meter.busy != 0 && now-s.meter.busy < int64(10*time.Second) {
@@ -199,7 +199,7 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 		busiest = max(busiest, demand[i])
 	}
 	for i, s := range live {
-		if s.asks != nil && now-s.asks.since < proxyNew {
+		if s.poll != nil && now-s.poll.since < proxyNew {
 			demand[i] = busiest
 		}
 	}
@@ -208,7 +208,7 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 // aimAt drafts a proxy's reservation and returns what it lacks. A change costs a proxy
 // nothing, so it follows its share exactly.
 func (s *sub) aimAt(now int64, share allocator.Rate) (lack allocator.Rate) {
-	s.asks.aim = share
+	s.poll.target = share
 	s.next.reserved = min(share, s.reserved, s.held(now))
 	return share - s.next.reserved
 }

@@ -13,31 +13,31 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// asker is nginx or HAProxy in virtual time.
-type asker struct {
+// simProxy is nginx or HAProxy in virtual time.
+type simProxy struct {
 	name                string
 	demand              float64
 	rate, burst, tokens float64
-	till, due, got      int64
+	until, due, got     int64
 	counts              use
 	served, offered     float64
 
-	reply         *answer // on its way
+	reply         *pollResponse // on its way
 	sent, arrives int64
 }
 
 // mixed is a fleet with proxies beside its Envoys.
 type mixed struct {
 	*fleet
-	askers []*asker
-	lost   float64 // of answers
-	delay  int64   // of answers, at most
+	proxies []*simProxy
+	lost    float64 // of answers
+	delay   int64   // of answers, at most
 }
 
 func newMixed(t *testing.T, seed uint64, envoys int, demands ...float64) *mixed {
 	m := &mixed{fleet: newFleet(t, seed, envoys, 1000*allocator.Unit), delay: 1}
 	for i, d := range demands {
-		m.askers = append(m.askers, &asker{name: fmt.Sprint(i), demand: d, due: m.now + m.rng.Int64N(250*ms)})
+		m.proxies = append(m.proxies, &simProxy{name: fmt.Sprint(i), demand: d, due: m.now + m.rng.Int64N(250*ms)})
 	}
 	return m
 }
@@ -46,12 +46,12 @@ func (m *mixed) run(d time.Duration) {
 	m.t.Helper()
 	for end := m.now + int64(d); m.now < end; {
 		m.step()
-		for _, a := range m.askers {
+		for _, a := range m.proxies {
 			m.serve(a)
 			m.converse(a)
 		}
 		sum := m.enforced()
-		for _, a := range m.askers {
+		for _, a := range m.proxies {
 			sum += a.rate
 		}
 		if carved := float64(m.limiter.Carved(m.now, nil)) / 1e6; sum > carved+1e-6 {
@@ -60,8 +60,8 @@ func (m *mixed) run(d time.Duration) {
 	}
 }
 
-func (m *mixed) serve(a *asker) {
-	if m.now >= a.till {
+func (m *mixed) serve(a *simProxy) {
+	if m.now >= a.until {
 		a.rate, a.burst = 0, 0
 	}
 	a.tokens = min(a.burst, a.tokens+a.rate/100)
@@ -72,12 +72,12 @@ func (m *mixed) serve(a *asker) {
 	a.counts.Refused += uint64(n - ok)
 }
 
-func (m *mixed) converse(a *asker) {
+func (m *mixed) converse(a *simProxy) {
 	if r := a.reply; r != nil && m.now >= a.arrives {
 		b := r.Buckets[0]
-		a.rate, a.burst, a.till = b.Rate, b.Burst, a.sent+int64(b.TTL*1e9)
+		a.rate, a.burst, a.until = b.Rate, b.Burst, a.sent+int64(b.TTL*1e9)
 		a.reply, a.got, a.due = nil, r.Number, m.now+int64(r.Again*1e9)
-		if m.now >= a.till {
+		if m.now >= a.until {
 			a.rate = 0
 		}
 	}
@@ -90,13 +90,13 @@ func (m *mixed) converse(a *asker) {
 	}
 }
 
-func (m *mixed) ask(a *asker, last bool) answer {
-	subs, _ := m.planner.hear(m.now, &question{a.name, a.got, last, []bucketUse{{Budget: "origin", Class: "high", Cost: 1, use: a.counts}}})
+func (m *mixed) ask(a *simProxy, last bool) pollResponse {
+	subs, _ := m.planner.receivePoll(m.now, &pollRequest{a.name, a.got, last, []bucketUse{{Budget: "origin", Class: "high", Cost: 1, use: a.counts}}})
 	a.counts = use{}
 	if m.lost == 0 || m.rng.IntN(2) == 0 { // a busy service does not plan for every question
 		m.turn()
 	}
-	return m.planner.answer(m.now, subs)
+	return m.planner.respondToPoll(m.now, subs)
 }
 
 func TestProxiesAndEnvoysNeverExceedTheShareUnderFaults(t *testing.T) {
@@ -107,9 +107,9 @@ func TestProxiesAndEnvoysNeverExceedTheShareUnderFaults(t *testing.T) {
 			m.lease, m.base = 2500*ms, 300*allocator.Unit
 		}
 		for round := range 20 {
-			a := m.askers[m.rng.IntN(3)]
+			a := m.proxies[m.rng.IntN(3)]
 			if a.demand = float64(m.rng.IntN(3) * 700); m.rng.IntN(5) == 0 {
-				*a = asker{name: fmt.Sprint("restarted", round), demand: a.demand}
+				*a = simProxy{name: fmt.Sprint("restarted", round), demand: a.demand}
 			}
 			for _, e := range m.envoys {
 				e.rate = m.rng.Float64() * 400
@@ -125,7 +125,7 @@ func TestProxiesAndEnvoysNeverExceedTheShareUnderFaults(t *testing.T) {
 
 func TestCapacityMovesBetweenProxiesWithinASecond(t *testing.T) {
 	m := newMixed(t, 1, 0, 10_000, 0)
-	from, to := m.askers[0], m.askers[1]
+	from, to := m.proxies[0], m.proxies[1]
 	for range 20 {
 		m.run(time.Second + time.Duration(m.rng.Int64N(250*ms)))
 		from.demand, to.demand = 0, 10_000
@@ -136,11 +136,11 @@ func TestCapacityMovesBetweenProxiesWithinASecond(t *testing.T) {
 	}
 }
 
-func TestFloodedProxiesEnvoysAndOwnDoorsGetEqualParts(t *testing.T) {
+func TestFloodedProxiesEnvoysAndLocalFrontendsGetEqualParts(t *testing.T) {
 	m := newMixed(t, 2, 1, 2000, 9000)
 	m.envoys[0].rate, m.local = 1000, 1000
 	m.run(15 * time.Second)
-	for i, got := range []float64{m.askers[0].rate, m.askers[1].rate, m.enforced()} {
+	for i, got := range []float64{m.proxies[0].rate, m.proxies[1].rate, m.enforced()} {
 		if got < 240 || got > 260 {
 			t.Errorf("party %d has %.0f, want a quarter of 1000", i, got)
 		}
@@ -151,7 +151,7 @@ func TestAQuietProxyIsServedBesideAFlood(t *testing.T) {
 	for _, demand := range []float64{1, 5, 20, 200} {
 		m := newMixed(t, 3, 0, demand, 3000)
 		m.run(60 * time.Second)
-		if a := m.askers[0]; a.served < 0.95*a.offered || m.admitted < 0.92*m.integral {
+		if a := m.proxies[0]; a.served < 0.95*a.offered || m.admitted < 0.92*m.integral {
 			t.Errorf("%.0f/s: %.0f of %.0f served; %.0f of the share's %.0f used", demand, a.served, a.offered, m.admitted, m.integral)
 		}
 	}
@@ -161,26 +161,26 @@ func TestAProxyThatLeavesFreesItsRateAtOnceAndOneThatDiesAfterItsTTL(t *testing.
 	for last, wait := range map[bool]time.Duration{true: 100 * time.Millisecond, false: 2500 * time.Millisecond} {
 		m := newMixed(t, 4, 0, 5000)
 		if m.run(2 * time.Second); last {
-			m.ask(m.askers[0], true)
+			m.ask(m.proxies[0], true)
 		}
-		m.askers[0] = &asker{name: "next", demand: 5000}
-		if m.run(wait); m.askers[0].rate < 700 {
-			t.Errorf("last %v: the successor has %.0f of 1000", last, m.askers[0].rate)
+		m.proxies[0] = &simProxy{name: "next", demand: 5000}
+		if m.run(wait); m.proxies[0].rate < 700 {
+			t.Errorf("last %v: the successor has %.0f of 1000", last, m.proxies[0].rate)
 		}
-		m.askers = nil
+		m.proxies = nil
 		if m.run(3 * time.Second); !m.planner.idle(m.now) || m.planner.buckets != 0 {
 			t.Errorf("last %v: the planner remembers proxies that are gone", last)
 		}
 	}
 }
 
-func TestAnAnswerCountsUntilALaterOneIsConfirmed(t *testing.T) {
+func TestAResponseCountsUntilALaterOneIsConfirmed(t *testing.T) {
 	m := newMixed(t, 5, 0, 5000)
 	m.run(2 * time.Second)
-	a := m.askers[0]
+	a := m.proxies[0]
 	m.share, a.got = 0, 1<<50 // a number of another life of the node
 	m.schedule()
-	for range 3 * answersMax {
+	for range 3 * maxIssued {
 		m.ask(a, false)
 	}
 	if got := m.limiter.Carved(m.now, nil); got != 1000*allocator.Unit {
@@ -192,7 +192,7 @@ func TestAnAnswerCountsUntilALaterOneIsConfirmed(t *testing.T) {
 	}
 }
 
-func TestQuestionsOverHTTP(t *testing.T) {
+func TestPollsOverHTTP(t *testing.T) {
 	_, l := single(t, Config{}, 1000)
 	l.Carvable(sec, 0, "", sec) // as a node does when it starts
 	now, saved := sec, true
@@ -237,10 +237,10 @@ func TestQuestionsOverHTTP(t *testing.T) {
 func TestASingleRequestAtAProxyIsCounted(t *testing.T) {
 	m := newMixed(t, 6, 0, 0)
 	m.run(time.Second)
-	m.askers[0].counts.Admitted = 1
+	m.proxies[0].counts.Admitted = 1
 	for range 8 {
 		m.now += 130 * ms
-		m.ask(m.askers[0], false)
+		m.ask(m.proxies[0], false)
 	}
 	var counts [1]enforce.Counts
 	if m.limiter.Counts(counts[:]); counts[0].Admitted != 1 {

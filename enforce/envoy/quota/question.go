@@ -18,13 +18,13 @@ import (
 const Path = "/v1/quota"
 
 const (
-	questionWithin = 5 * time.Second
-	holderBytesMax = 64
+	pollReadTimeout = 5 * time.Second
+	holderBytesMax  = 64
 	// planGap keeps many proxies from causing a plan each.
 	planGap = int64(10 * time.Millisecond)
 )
 
-type question struct {
+type pollRequest struct {
 	Holder  string      `json:"holder"`
 	Got     int64       `json:"got"`
 	Last    bool        `json:"last"` // the proxy admits nothing from now on
@@ -52,7 +52,7 @@ type tenantUse struct {
 	use
 }
 
-type answer struct {
+type pollResponse struct {
 	Number  int64         `json:"answer"`
 	Again   float64       `json:"again"`
 	Buckets []bucketQuota `json:"buckets"`
@@ -68,11 +68,11 @@ type bucketQuota struct {
 	Shadow bool    `json:"shadow,omitempty"`
 }
 
-func parseQuestion(body []byte) (*question, error) {
+func parsePoll(body []byte) (*pollRequest, error) {
 	if err := checkLists(body); err != nil {
 		return nil, err
 	}
-	var q question
+	var q pollRequest
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, err
 	}
@@ -108,16 +108,16 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "send Content-Type: application/json", http.StatusUnsupportedMediaType)
 		return
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(questionWithin))
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(pollReadTimeout))
 	var body []byte
 	var invalid, unable error
-	err := s.intake.take(http.MaxBytesReader(w, r.Body, questionBytesMax), func(text []byte) {
-		var q *question
-		if q, invalid = parseQuestion(text); invalid == nil {
-			body, unable = s.answerTo(q)
+	err := s.intake.take(http.MaxBytesReader(w, r.Body, pollBytesMax), func(text []byte) {
+		var q *pollRequest
+		if q, invalid = parsePoll(text); invalid == nil {
+			body, unable = s.encodePollResponse(q)
 		}
 	})
-	if errors.Is(err, errCrowded) {
+	if errors.Is(err, errIntakeFull) {
 		err, unable = nil, err
 	}
 	if invalid = cmp.Or(err, invalid); invalid != nil {
@@ -133,39 +133,39 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body)
 }
 
-func (s *Service) answerTo(q *question) ([]byte, error) {
-	a, err := s.ask(q)
+func (s *Service) encodePollResponse(q *pollRequest) ([]byte, error) {
+	a, err := s.handlePoll(q)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(a)
 }
 
-func (s *Service) ask(q *question) (answer, error) {
+func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.wake()
 	p, now := s.planner, s.deps.Now()
 	if p.stopped {
-		return answer{}, errors.New("the node is shutting down")
+		return pollResponse{}, errors.New("the node is shutting down")
 	}
-	subs, ok := p.hear(now, q)
+	subs, ok := p.receivePoll(now, q)
 	if !ok {
-		return answer{}, fmt.Errorf("the node already serves %d proxies", p.cfg.Streams)
+		return pollResponse{}, fmt.Errorf("the node already serves %d proxies", p.cfg.Streams)
 	}
 	for i := range q.Buckets {
 		s.countTenants(&q.Buckets[i])
 	}
 	if now < s.deps.AnswerFrom {
-		return answer{}, errors.New("the node has just started, and waits until earlier quotas have run out")
+		return pollResponse{}, errors.New("the node has just started, and waits until earlier quotas have run out")
 	}
 	if now-s.plannedAt >= planGap || slices.ContainsFunc(subs, func(x *sub) bool { return x.reserved == 0 }) {
 		s.turnLocked(now)
 	}
 	if s.unsaved {
-		return answer{}, errors.New("the node cannot save its quotas; see its log")
+		return pollResponse{}, errors.New("the node cannot save its quotas; see its log")
 	}
-	return p.answer(now, subs), nil
+	return p.respondToPoll(now, subs), nil
 }
 
 // countTenants passes a bucket's tenants on to the node's usage.

@@ -22,27 +22,27 @@ type Service struct {
 	deps   Deps
 	intake intake
 
-	mu        sync.Mutex
-	planner   *planner
-	outs      map[int64]*outlet // by stream
-	lastID    int64
-	noted     []Assignment
-	notedAt   int64
-	unsaved   bool // the last plan could not be noted
-	plannedAt int64
-	suspended bool
-	kick      chan struct{} // capacity 1: there is something to plan
+	mu          sync.Mutex
+	planner     *planner
+	outs        map[int64]*sendQueue // by stream
+	lastID      int64
+	persisted   []Assignment
+	persistedAt int64
+	unsaved     bool // the last plan could not be noted
+	plannedAt   int64
+	suspended   bool
+	kick        chan struct{} // capacity 1: there is something to plan
 }
 
-// outlet is the send queue of one stream.
-type outlet struct {
+// sendQueue is the send queue of one stream.
+type sendQueue struct {
 	batches  chan batch
 	queuedAt int64         // when batches last had room; guarded by Service.mu
 	gone     chan struct{} // closed when the stream is to be cut off
 	cut      sync.Once
 }
 
-func (o *outlet) close() { o.cut.Do(func() { close(o.gone) }) }
+func (o *sendQueue) close() { o.cut.Do(func() { close(o.gone) }) }
 
 // batch is one response, and the instant by which it must have left.
 type batch struct {
@@ -51,9 +51,9 @@ type batch struct {
 }
 
 const (
-	turnEvery  = 50 * time.Millisecond
-	noteEvery  = int64(time.Second)
-	batchesMax = 8 // that wait for one stream
+	turnEvery       = 50 * time.Millisecond
+	persistInterval = int64(time.Second)
+	batchesMax      = 8 // that wait for one stream
 	// stuckMax is how long a stream may take nothing before it is cut off. Cutting it sooner
 	// would not help: Envoy opens the next one only with its next report.
 	stuckMax    = int64(ReportInterval)
@@ -68,10 +68,10 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	p := newPlanner(cfg.withDefaults(), deps.Limits)
 	p.limit, p.onCut = deps.Limit, deps.OnCut
 	p.inherit(deps.Former, deps.FormerAt)
-	p.answered = rand.Int64N(1 << 45) // so that the answers of a former life confirm nothing
+	p.lastResponse = rand.Int64N(1 << 45) // so that the answers of a former life confirm nothing
 	return &Service{
 		deps: deps, planner: p,
-		outs: map[int64]*outlet{}, kick: make(chan struct{}, 1),
+		outs: map[int64]*sendQueue{}, kick: make(chan struct{}, 1),
 	}, nil
 }
 
@@ -138,7 +138,7 @@ func (s *Service) turn() (more bool) {
 		return false
 	}
 	now := s.deps.Now()
-	if p := s.planner; len(p.streams) == 0 && len(p.proxies) > 0 && now-s.plannedAt < int64(2*askEvery) {
+	if p := s.planner; len(p.streams) == 0 && len(p.proxies) > 0 && now-s.plannedAt < int64(2*pollInterval) {
 		s.feed(now) // the proxies' questions cause enough plans
 		return true
 	}
@@ -147,8 +147,8 @@ func (s *Service) turn() (more bool) {
 
 func (s *Service) turnLocked(now int64) (more bool) {
 	actions := s.planner.turn(now)
-	if s.plannedAt, s.unsaved = now, !s.note(now); s.unsaved {
-		s.planner.missed(now, actions)
+	if s.plannedAt, s.unsaved = now, !s.persist(now); s.unsaved {
+		s.planner.markUnsent(now, actions)
 		return true
 	}
 	leaveBy := now + s.planner.t.transit/2
@@ -173,26 +173,26 @@ func (s *Service) turnLocked(now int64) (more bool) {
 	return !s.planner.idle(now)
 }
 
-// note tells Deps.Note of the assignments if that is due, and reports whether they may leave.
-func (s *Service) note(now int64) bool {
+// persist tells Deps.Note of the assignments if that is due, and reports whether they may leave.
+func (s *Service) persist(now int64) bool {
 	if s.deps.Note == nil {
 		return true
 	}
 	all := s.planner.assignments()
-	if now-s.notedAt < noteEvery && slices.Equal(all, s.noted) {
+	if now-s.persistedAt < persistInterval && slices.Equal(all, s.persisted) {
 		return true
 	}
 	if !s.deps.Note(all) {
 		return false
 	}
-	s.noted, s.notedAt = all, now
+	s.persisted, s.persistedAt = all, now
 	return true
 }
 
 // lateLocked drops actions that Envoy would enforce for longer than they are counted.
 func (s *Service) lateLocked(actions []action) {
-	s.planner.seen.late++
-	s.planner.missed(s.deps.Now(), actions)
+	s.planner.counters.late++
+	s.planner.markUnsent(s.deps.Now(), actions)
 }
 
 func respond(actions []action) *pb.RateLimitQuotaResponse {
@@ -225,7 +225,7 @@ func (a *action) proto() *pb.RateLimitQuotaResponse_BucketAction {
 // later, or with ctx's error; streams are ended then, so that a server's shutdown need not
 // wait for them. Run must be running. After Suspend it returns at once.
 func (s *Service) Drain(ctx context.Context) error {
-	defer s.hangUp()
+	defer s.closeStreams()
 	s.mu.Lock()
 	s.planner.stopped = true
 	if !s.suspended {
@@ -256,7 +256,7 @@ func (s *Service) Suspend() {
 	s.mu.Lock()
 	s.suspended, s.planner.stopped = true, true
 	s.mu.Unlock()
-	s.hangUp()
+	s.closeStreams()
 }
 
 // Feed passes the counts that are due on to the limiters. Call it just before demand is
@@ -270,7 +270,7 @@ func (s *Service) Feed() {
 }
 
 func (s *Service) feed(now int64) {
-	for _, x := range s.planner.pots {
+	for _, x := range s.planner.pools {
 		x.feedDemand(now)
 	}
 }

@@ -44,12 +44,12 @@ func Fit(list []*Assignment, total allocator.Rate) {
 	for i, a := range list {
 		want[i] = min(a.Rate, a.Demand+a.Demand/16)
 	}
-	fill(first, want, total)
+	fillMaxMin(first, want, total)
 	for i, a := range list {
 		want[i] = a.Rate - first[i]
 		total -= first[i]
 	}
-	fill(second, want, total)
+	fillMaxMin(second, want, total)
 	for i, a := range list {
 		a.Rate = first[i] + second[i]
 	}
@@ -60,7 +60,7 @@ type orphan struct {
 	Assignment
 	sentAt int64
 	until  int64 // when its hold ends
-	pot    *pot  // that counts it in left; nil if the limiter reserves it for a former life
+	pool   *pool // that counts it in left; nil if the limiter reserves it for a former life
 }
 
 // orphans are the assignments that can be resumed.
@@ -72,19 +72,19 @@ type orphans struct {
 }
 
 const (
-	// restMax is how long a resumed assignment is left as it is, so that the cluster hears
+	// maxFreeze is how long a resumed assignment is left as it is, so that the cluster hears
 	// of its demand before it is measured against the node's share.
-	restMax = int64(time.Second)
-	// restMargin leaves a few turns between the end of the rest and the end of the assignment.
-	restMargin = int64(3 * turnEvery)
-	// remembered is for how long after an assignment ends its Envoy may still report that it
+	maxFreeze = int64(time.Second)
+	// freezeMargin leaves a few turns between the end of the rest and the end of the assignment.
+	freezeMargin = int64(3 * turnEvery)
+	// orphanRetention is for how long after an assignment ends its Envoy may still report that it
 	// admitted requests.
-	remembered = int64(ReportInterval + time.Second)
+	orphanRetention = int64(ReportInterval + time.Second)
 )
 
-func (o *orphans) add(x orphan, most int) {
-	if o.count >= most {
-		o.unsureUntil = max(o.unsureUntil, x.until+remembered)
+func (o *orphans) add(x orphan, highest int) {
+	if o.count >= highest {
+		o.unsureUntil = max(o.unsureUntil, x.until+orphanRetention)
 		return
 	}
 	if o.byKey == nil {
@@ -102,21 +102,21 @@ func (o *orphans) set(key string, alike []orphan) {
 
 func (o *orphans) expire(now int64) {
 	for key, alike := range o.byKey {
-		o.set(key, slices.DeleteFunc(alike, func(x orphan) bool { return now >= x.until+remembered }))
+		o.set(key, slices.DeleteFunc(alike, func(x orphan) bool { return now >= x.until+orphanRetention }))
 	}
 }
 
 // resumeKey is the same for the same bucket on every stream of an Envoy.
 func (s *sub) resumeKey() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q %d", s.stream.envoy, s.stream.domain, s.key, s.pot.budget, s.pot.name, s.cost))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q %d", s.stream.envoy, s.stream.domain, s.key, s.pool.budget, s.pool.name, s.cost))
 	return hex.EncodeToString(sum[:16])
 }
 
 func (s *sub) assignment() Assignment {
-	if s.asks != nil { // it is not resumed, but a next life must know that the rate is carved
-		return Assignment{Budget: s.pot.budget, Rate: s.reserved}
+	if s.poll != nil { // it is not resumed, but a next life must know that the rate is carved
+		return Assignment{Budget: s.pool.budget, Rate: s.reserved}
 	}
-	a := Assignment{Key: s.resumeAs, Budget: s.pot.budget, Rate: s.current.rate(s.cost), Demand: s.meter.used, Tokens: s.current.tokens}
+	a := Assignment{Key: s.resumeAs, Budget: s.pool.budget, Rate: s.current.rate(s.cost), Demand: s.meter.used, Tokens: s.current.tokens}
 	if s.reserved >= a.Rate {
 		a.TTL = time.Duration(s.ttl)
 	}
@@ -125,7 +125,7 @@ func (s *sub) assignment() Assignment {
 
 // orphan keeps the assignment of a subscription whose stream is lost.
 func (p *planner) orphan(now int64, s *sub) {
-	x := orphan{Assignment: s.assignment(), sentAt: s.sentAt, until: now, pot: s.pot}
+	x := orphan{Assignment: s.assignment(), sentAt: s.sentAt, until: now, pool: s.pool}
 	if s.held(now) > 0 {
 		x.until = s.holds[len(s.holds)-1].Until
 	}
@@ -135,7 +135,7 @@ func (p *planner) orphan(now int64, s *sub) {
 // inherit takes the assignments that a former life of the node noted at an instant.
 func (p *planner) inherit(former []Assignment, at int64) {
 	for _, a := range former {
-		p.orphans.add(orphan{Assignment: a, sentAt: at - renewMax, until: at + noteEvery + p.t.reservedFor(int64(a.TTL))}, p.cfg.AllBuckets)
+		p.orphans.add(orphan{Assignment: a, sentAt: at - renewMax, until: at + persistInterval + p.t.reservedFor(int64(a.TTL))}, p.cfg.AllBuckets)
 	}
 }
 
@@ -145,7 +145,7 @@ func (p *planner) assignments() []Assignment {
 	for _, key := range slices.Sorted(maps.Keys(p.orphans.byKey)) {
 		all = append(all, Assignment{Key: key}) // so that its Envoy is not taken for another
 	}
-	for _, x := range p.pots {
+	for _, x := range p.pools {
 		for _, s := range x.subs {
 			all = append(all, s.assignment())
 		}
@@ -155,7 +155,7 @@ func (p *planner) assignments() []Assignment {
 
 // resume gives a new subscription the assignment that its Envoy still has, if any.
 func (p *planner) resume(now int64, s *sub) {
-	if s.matched || s.asks != nil || s.stream.envoy == unrecognised {
+	if s.matched || s.poll != nil || s.stream.envoy == unrecognised {
 		return
 	}
 	s.matched = true // later its own orphan may be forgotten, or another Envoy's may appear
@@ -165,15 +165,15 @@ func (p *planner) resume(now int64, s *sub) {
 	}
 	// Take the orphan that expires first; the others cover the Envoys that are still away.
 	slices.SortStableFunc(alike, func(a, b orphan) int { return cmp.Compare(a.until, b.until) })
-	x, most := least(alike, s.pot.subs)
+	x, highest := lowestOrphan(alike, s.pool.subs)
 	g := grantFor(x.Rate, s.cost)
-	g.tokens = min(x.Tokens, bucketSize(x.Rate, s.cost, s.pot.burst))
+	g.tokens = min(x.Tokens, bucketSize(x.Rate, s.cost, s.pool.burst))
 	rate := g.rate(s.cost)
 	// An Envoy that probably has much more is better off keeping that until it ends.
-	if now >= x.until || x.TTL == 0 || rate == 0 || x.Rate < min(most, s.meter.used)/2 {
+	if now >= x.until || x.TTL == 0 || rate == 0 || x.Rate < min(highest, s.meter.used)/2 {
 		return
 	}
-	until, ok := s.pot.takeOver(now, &x, rate, alike[len(alike)-1].until)
+	until, ok := s.pool.takeOver(now, &x, rate, alike[len(alike)-1].until)
 	if !ok {
 		s.matched = false // the node may be about to get its base back
 		return
@@ -184,24 +184,24 @@ func (p *planner) resume(now int64, s *sub) {
 	p.orphans.set(s.resumeAs, alike[1:])
 	s.current, s.assigned, s.ttl, s.holds = g, true, int64(x.TTL), []enforce.Hold{{Until: until, Rate: rate}}
 	s.reserved, s.saved = 0, 0
-	lasts := p.t.renewWithin(s.ttl) - restMargin
+	lasts := p.t.renewWithin(s.ttl) - freezeMargin
 	s.sentAt = max(x.sentAt, now-lasts)
-	s.restUntil = min(now+restMax, s.sentAt+lasts)
-	p.seen.resumed++
+	s.frozenUntil = min(now+maxFreeze, s.sentAt+lasts)
+	p.counters.resumed++
 }
 
 // returned reports whether the Envoy may have an assignment from another stream.
-func (s *sub) returned() bool { return s.stream.returned && !s.bare }
+func (s *sub) returned() bool { return s.stream.returned && !s.startedUnassigned }
 
-// least returns the first orphan, lowered to what every Envoy that looks the same has,
+// lowestOrphan returns the first orphan, lowered to what every Envoy that looks the same has,
 // and the highest rate among the orphans. Envoys with a stream count too, because we may
 // not have noticed that it is lost.
-func least(alike []orphan, subs []*sub) (x orphan, most allocator.Rate) {
+func lowestOrphan(alike []orphan, subs []*sub) (x orphan, highest allocator.Rate) {
 	x = alike[0]
 	for _, y := range alike {
 		x.Rate, x.TTL, x.sentAt = min(x.Rate, y.Rate), min(x.TTL, y.TTL), min(x.sentAt, y.sentAt)
-		most = max(most, y.Rate)
-		if y.pot != x.pot {
+		highest = max(highest, y.Rate)
+		if y.pool != x.pool {
 			x.Rate = 0 // counted in different places
 		}
 	}
@@ -210,7 +210,7 @@ func least(alike []orphan, subs []*sub) (x orphan, most allocator.Rate) {
 			x.Rate = min(x.Rate, s.current.rate(s.cost), rateAt(s.holds, x.until-1))
 		}
 	}
-	return x, most
+	return x, highest
 }
 
 func rateAt(holds []enforce.Hold, t int64) allocator.Rate {
@@ -222,19 +222,19 @@ func rateAt(holds []enforce.Hold, t int64) allocator.Rate {
 
 // takeOver stops counting a rate for an orphan. The caller must count it until the
 // instant that is returned, which is when the last of the orphans that look the same ends.
-func (p *pot) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (until int64, ok bool) {
-	if x.pot == nil {
-		return p.limiter.TakeOver(now, p.class, p.carver, rate)
+func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (until int64, ok bool) {
+	if x.pool == nil {
+		return p.limiter.TakeOver(now, p.class, p.delegator, rate)
 	}
-	i := slices.IndexFunc(p.left, func(h enforce.Hold) bool { return h.Until == x.until && h.Rate >= rate })
-	if x.pot != p || i < 0 {
+	i := slices.IndexFunc(p.departed, func(h enforce.Hold) bool { return h.Until == x.until && h.Rate >= rate })
+	if x.pool != p || i < 0 {
 		return 0, false
 	}
-	if last > x.until && p.held(now) > p.limiter.Carvable(now, p.class, p.carver, last) {
+	if last > x.until && p.held(now) > p.limiter.Carvable(now, p.class, p.delegator, last) {
 		return 0, false // no room to count it for longer
 	}
-	if p.left[i].Rate -= rate; p.left[i].Rate == 0 {
-		p.left = slices.Delete(p.left, i, i+1)
+	if p.departed[i].Rate -= rate; p.departed[i].Rate == 0 {
+		p.departed = slices.Delete(p.departed, i, i+1)
 	}
 	return last, true
 }

@@ -239,7 +239,7 @@ func TestAStreamThatTakesNothingIsCutOff(t *testing.T) {
 	default:
 		t.Error("still served")
 	}
-	if s.planner.seen.late == 0 {
+	if s.planner.counters.late == 0 {
 		t.Error("not counted")
 	}
 }
@@ -266,7 +266,7 @@ func TestALateBatchIsPlannedAgainAndTheStreamStays(t *testing.T) {
 		l.assignment(t, e, stream)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.planner.seen.late == 0 {
+		if l.planner.counters.late == 0 {
 			t.Error("no batch was counted as late")
 		}
 	})

@@ -8,10 +8,10 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// fill splits total max-min: out[i] gets min(want[i], level) with the level at
+// fillMaxMin splits total max-min: out[i] gets min(want[i], level) with the level at
 // which total is used up or everybody has what it wants. It is exact: what rounding
 // leaves over goes to those that want most, and of two alike to the later one.
-func fill(out, want []allocator.Rate, total allocator.Rate) {
+func fillMaxMin(out, want []allocator.Rate, total allocator.Rate) {
 	order := make([]int, len(want))
 	for i := range order {
 		order[i] = i
@@ -23,10 +23,10 @@ func fill(out, want []allocator.Rate, total allocator.Rate) {
 	}
 }
 
-// due splits total max-min by demand, and the remainder in proportion to demand.
-func due(demand []allocator.Rate, total allocator.Rate) []allocator.Rate {
+// fairShares splits total max-min by demand, and the remainder in proportion to demand.
+func fairShares(demand []allocator.Rate, total allocator.Rate) []allocator.Rate {
 	out := make([]allocator.Rate, len(demand))
-	fill(out, demand, total)
+	fillMaxMin(out, demand, total)
 	spare, sum := total, allocator.Rate(0)
 	for i := range out {
 		spare -= out[i]

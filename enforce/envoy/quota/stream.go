@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// hangUp ends all streams.
-func (s *Service) hangUp() {
+// closeStreams ends all streams.
+func (s *Service) closeStreams() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range s.outs {
@@ -98,14 +98,14 @@ func ended(err error) error {
 	return err
 }
 
-func (s *Service) open(first *pb.RateLimitQuotaUsageReports, envoy string) (int64, *outlet) {
+func (s *Service) open(first *pb.RateLimitQuotaUsageReports, envoy string) (int64, *sendQueue) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastID++
 	if !s.planner.open(s.lastID, first.GetDomain(), envoy) {
 		return 0, nil
 	}
-	o := &outlet{batches: make(chan batch, batchesMax), gone: make(chan struct{})}
+	o := &sendQueue{batches: make(chan batch, batchesMax), gone: make(chan struct{})}
 	s.outs[s.lastID] = o
 	s.take(s.lastID, first)
 	return s.lastID, o

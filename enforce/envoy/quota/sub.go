@@ -17,17 +17,17 @@ type sub struct {
 	key    string
 	pairs  []envoy.Pair // of id, sorted by key
 	target *envoy.Target
-	pot    *pot // nil: it gets only a blanket rule
+	pool   *pool // nil: it gets only a blanket rule
 	cost   int64
 
 	meter  meter
 	credit credit
-	asks   *asking // nil for an Envoy's bucket
+	poll   *pollState // nil for an Envoy's bucket
 
-	resumeAs  string // see resumeKey
-	bare      bool   // its first report shows that it had no assignment
-	matched   bool   // it has been compared with the orphans
-	restUntil int64  // it was resumed, and is left as it is until then
+	resumeAs          string // see resumeKey
+	startedUnassigned bool   // its first report shows that it had no assignment
+	matched           bool   // it has been compared with the orphans
+	frozenUntil       int64  // it was resumed, and is left as it is until then
 
 	current  grant          // the newest grant sent; zero for none or a refusal
 	assigned bool           // the data plane certainly still has an assignment
@@ -44,13 +44,13 @@ type sub struct {
 
 // draft is what the plan under way wants to send.
 type draft struct {
-	live     bool // assignments may be sent to it
-	due      bool // its share is positive
-	send     bool
-	give     grant
-	reserved allocator.Rate
-	saved    int64
-	owed     int64 // ns for which the rate given up pays for the tokens of a smaller bucket
+	live        bool // assignments may be sent to it
+	due         bool // its share is positive
+	send        bool
+	give        grant
+	reserved    allocator.Rate
+	saved       int64
+	paybackTime int64 // ns for which the rate given up pays for the tokens of a smaller bucket
 }
 
 // held returns the highest rate that the data plane may be enforcing.
@@ -65,16 +65,16 @@ func (s *sub) held(now int64) allocator.Rate {
 
 // silent reports whether the data plane has stopped reporting the bucket.
 func (s *sub) silent(now int64) bool {
-	if s.asks != nil {
-		return now-s.asks.askedAt > proxySilent
+	if s.poll != nil {
+		return now-s.poll.polledAt > proxySilent
 	}
 	return s.meter.silent(now)
 }
 
 // idle reports whether the bucket can be forgotten. A proxy's stays as long as it asks.
 func (s *sub) idle(now int64, after time.Duration) bool {
-	if s.asks != nil {
-		return now-s.asks.askedAt > proxyTTL && s.held(now) == 0
+	if s.poll != nil {
+		return now-s.poll.polledAt > proxyTTL && s.held(now) == 0
 	}
 	return now-s.meter.busy > int64(after)
 }
@@ -117,15 +117,15 @@ func (s *sub) accrue(now int64) {
 		spare = s.reserved - s.current.rate(s.cost)
 	}
 	s.saved += earned(spare, now-s.at)
-	room := earned(s.reserved, int64(s.pot.burst))*3/burstParts - int64(s.current.tokens)*s.cost*unit
-	s.saved = min(s.saved, max(room, int64(bucketSize(s.reserved, s.cost, s.pot.burst))*s.cost*unit))
+	room := earned(s.reserved, int64(s.pool.burst))*3/burstParts - int64(s.current.tokens)*s.cost*unit
+	s.saved = min(s.saved, max(room, int64(bucketSize(s.reserved, s.cost, s.pool.burst))*s.cost*unit))
 	s.at = now
 }
 
 // enlarge drafts a larger bucket if its first tokens are saved up.
 func (s *sub) enlarge() {
 	g := grantFor(s.next.reserved, s.cost)
-	g.tokens = bucketSize(s.next.reserved, s.cost, s.pot.burst)
+	g.tokens = bucketSize(s.next.reserved, s.cost, s.pool.burst)
 	price := int64(g.tokens) * s.cost * unit
 	if g.rate(s.cost) <= s.current.rate(s.cost) || s.saved < price {
 		return
@@ -141,19 +141,19 @@ func (s *sub) shrink(to allocator.Rate, overlap int64) {
 	g := grantFor(rate, s.cost)
 	rate = g.rate(s.cost)
 	funds := s.saved + earned(was-rate, overlap)
-	g.tokens = min(bucketSize(rate, s.cost, s.pot.burst), uint32(min(funds/(s.cost*unit), 1<<31)))
+	g.tokens = min(bucketSize(rate, s.cost, s.pool.burst), uint32(min(funds/(s.cost*unit), 1<<31)))
 	if g.tokens == 0 || g.fill == 0 {
 		g, rate = grant{}, 0
 	}
 	debt := int64(g.tokens)*s.cost*unit - s.saved
 	s.next = draft{live: true, due: true, send: true, give: g, reserved: rate, saved: max(0, -debt)}
-	s.next.owed = min(overlap, mulDiv(max(0, debt), 1e9, int64(was-rate)))
+	s.next.paybackTime = min(overlap, mulDiv(max(0, debt), 1e9, int64(was-rate)))
 }
 
 // affordable returns the rate r at which saved + (was-r)*overlap pays for half a bucket of
 // rate r, and for at least one token.
 func (s *sub) affordable(was allocator.Rate, overlap int64) allocator.Rate {
-	half := int64(s.pot.burst) / (2 * burstParts)
+	half := int64(s.pool.burst) / (2 * burstParts)
 	funds := earned(was, overlap) + s.saved
 	if funds < s.cost*unit || overlap+half <= 0 {
 		return 0

@@ -33,8 +33,8 @@ const sweepEvery = time.Second
 
 func newConns() *conns { return &conns{begin: time.Now(), all: map[*conn]struct{}{}} }
 
-// keep tracks a connection until it is closed. It returns nil if there is no room.
-func (s *conns) keep(raw net.Conn, cfg *Config) *conn {
+// track tracks a connection until it is closed. It returns nil if there is no room.
+func (s *conns) track(raw net.Conn, cfg *Config) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if cfg.Connections > 0 && len(s.all) >= cfg.Connections {

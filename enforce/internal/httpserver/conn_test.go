@@ -32,11 +32,11 @@ func oldConns() *conns {
 func kept(p *conns) (c *conn, below *armings, end func()) {
 	near, far := net.Pipe()
 	below = &armings{Conn: near}
-	c = p.keep(below, &Config{})
+	c = p.track(below, &Config{})
 	return c, below, func() { _ = c.Close(); _ = far.Close() }
 }
 
-func TestAReadDeadlineIsMetToTheInstantHoweverFarOff(t *testing.T) {
+func TestAReadDeadlineIsExactHoweverDistant(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		waits := rapid.SliceOfN(rapid.Int64Range(-2000, 130_000), 1, 4).Draw(rt, "deadlines in ms")
 		pauses := rapid.SliceOfN(rapid.Int64Range(0, 3500), len(waits), len(waits)).Draw(rt, "pauses in ms")

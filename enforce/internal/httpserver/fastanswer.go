@@ -9,9 +9,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// fastAnswer is the http.ResponseWriter of the fast path. It buffers the whole response and
+// fastResponse is the http.ResponseWriter of the fast path. It buffers the whole response and
 // sets Content-Length and Date. It sends no 1xx response and guesses no content type.
-type fastAnswer struct {
+type fastResponse struct {
 	header http.Header
 	status int
 	text   bytes.Buffer // the head; after finish, the whole response
@@ -24,16 +24,16 @@ type fastAnswer struct {
 // ownFields are those that only the server can know.
 var ownFields = map[string]bool{"Connection": true, "Content-Length": true, "Date": true, "Trailer": true, "Transfer-Encoding": true}
 
-func (a *fastAnswer) reset() {
+func (a *fastResponse) reset() {
 	clear(a.header)
 	a.text.Reset()
 	a.body.Reset()
 	a.status, a.last = 0, false
 }
 
-func (a *fastAnswer) Header() http.Header { return a.header }
+func (a *fastResponse) Header() http.Header { return a.header }
 
-func (a *fastAnswer) WriteHeader(status int) {
+func (a *fastResponse) WriteHeader(status int) {
 	if a.status != 0 || status < http.StatusOK {
 		return
 	}
@@ -49,7 +49,7 @@ func (a *fastAnswer) WriteHeader(status int) {
 	}
 }
 
-func (a *fastAnswer) Write(p []byte) (int, error) {
+func (a *fastResponse) Write(p []byte) (int, error) {
 	a.WriteHeader(http.StatusOK)
 	if !a.mayHaveBody() {
 		return 0, http.ErrBodyNotAllowed
@@ -57,15 +57,15 @@ func (a *fastAnswer) Write(p []byte) (int, error) {
 	return a.body.Write(p)
 }
 
-func (a *fastAnswer) mayHaveBody() bool {
+func (a *fastResponse) mayHaveBody() bool {
 	return a.status != http.StatusNoContent && a.status != http.StatusNotModified
 }
 
-func (a *fastAnswer) number(n int) {
+func (a *fastResponse) number(n int) {
 	a.text.Write(strconv.AppendInt(a.text.AvailableBuffer(), int64(n), 10))
 }
 
-func (a *fastAnswer) finish(now time.Time, last bool) {
+func (a *fastResponse) finish(now time.Time, last bool) {
 	a.WriteHeader(http.StatusOK)
 	if s := now.Unix(); s != a.second {
 		a.second, a.date = s, now.UTC().AppendFormat(a.date[:0], http.TimeFormat)

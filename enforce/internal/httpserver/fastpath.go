@@ -34,7 +34,7 @@ type fastConn struct {
 	tls     *tls.ConnectionState // nil in clear text
 	peer    string
 	in      *bufio.Reader
-	out     fastAnswer
+	out     fastResponse
 	framing framing // of the heads so far
 	state   atomic.Uint32
 }
@@ -91,7 +91,7 @@ func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *gua
 			rest.ahead, rest.framing.second = bytes.Clone(buffered), second
 			return rest
 		}
-		if !c.answer(r) {
+		if !c.respond(r) {
 			return nil
 		}
 	}
@@ -170,9 +170,9 @@ func (c *fastConn) plain(head []byte) *http.Request {
 	return r
 }
 
-// answer serves one request, and reports whether there may be another.
-func (c *fastConn) answer(r *http.Request) (more bool) {
-	c.awaited.forget()
+// respond serves one request, and reports whether there may be another.
+func (c *fastConn) respond(r *http.Request) (more bool) {
+	c.awaited.reset()
 	c.out.reset()
 	c.http.Handler.ServeHTTP(&c.out, r)
 	now := time.Now()

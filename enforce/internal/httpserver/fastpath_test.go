@@ -77,13 +77,13 @@ func (l *scripts) Accept() (net.Conn, error) {
 func (l *scripts) Close() error { l.close(); return nil }
 func (*scripts) Addr() net.Addr { return &net.TCPAddr{} }
 
-// fastAnswers counts the requests that did not come by way of net/http's server.
-var fastAnswers atomic.Int64
+// fastResponses counts the requests that did not come by way of net/http's server.
+var fastResponses atomic.Int64
 
-// tell answers with all that a handler can see of a request, and in several ways.
-func tell(w http.ResponseWriter, r *http.Request) {
+// echoRequest answers with all that a handler can see of a request, and in several ways.
+func echoRequest(w http.ResponseWriter, r *http.Request) {
 	if r.Context().Value(http.ServerContextKey) == nil {
-		fastAnswers.Add(1)
+		fastResponses.Add(1)
 	}
 	body, err := io.ReadAll(r.Body)
 	var fields []string
@@ -114,13 +114,13 @@ func tell(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// twins are a server that answers checks alone, and one that leaves it all to net/http.
-type twins struct{ fast, plain *scripts }
+// serverPair are a server that answers checks alone, and one that leaves it all to net/http.
+type serverPair struct{ fast, plain *scripts }
 
-func newTwins(t testing.TB) twins {
+func newServerPair(t testing.TB) serverPair {
 	start := func(cfg Config) *scripts {
 		cfg.HeaderBytes, cfg.HeaderTimeout, cfg.IdleTimeout, cfg.WriteStall = 5000, time.Minute, time.Minute, time.Minute
-		s, err := New(cfg, http.HandlerFunc(tell), slog.New(slog.DiscardHandler))
+		s, err := New(cfg, http.HandlerFunc(echoRequest), slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,7 +135,7 @@ func newTwins(t testing.TB) twins {
 		})
 		return l
 	}
-	return twins{fast: start(Config{Fast: true}), plain: start(Config{})}
+	return serverPair{fast: start(Config{Fast: true}), plain: start(Config{})}
 }
 
 // ask returns all that a server has to say to pieces.
@@ -148,8 +148,8 @@ func (l *scripts) ask(pieces [][]byte) string {
 	return c.got.String()
 }
 
-// normalAnswers puts the fields of every answer in order, and takes their date away.
-func normalAnswers(text string) string {
+// normalizeResponses puts the fields of every answer in order, and takes their date away.
+func normalizeResponses(text string) string {
 	parts := strings.Split(text, "\r\n\r\n")
 	for i, p := range parts {
 		lines := slices.DeleteFunc(strings.Split(p, "\r\n"), func(l string) bool { return strings.HasPrefix(l, "Date: ") })
@@ -166,17 +166,17 @@ const badRequest = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charse
 // an answer, net/http closes without a word unless it can read four more bytes, and says 400 to
 // what is misframed later. Which it is depends on how the bytes are split, and the fast path
 // splits them anew.
-func (tw twins) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte) {
+func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte) {
 	whole := bytes.Join(pieces, nil)
 	if bytes.HasPrefix(whole, []byte("PRI ")) {
 		return // HTTP/2 sends frames when it likes
 	}
 	got, want := tw.fast.ask(pieces), tw.plain.ask(pieces)
-	if normalAnswers(got) == normalAnswers(want) {
+	if normalizeResponses(got) == normalizeResponses(want) {
 		return
 	}
 	gotBefore, wantBefore := strings.TrimSuffix(got, badRequest), strings.TrimSuffix(want, badRequest)
-	if wantBefore != "" && normalAnswers(gotBefore) == normalAnswers(wantBefore) {
+	if wantBefore != "" && normalizeResponses(gotBefore) == normalizeResponses(wantBefore) {
 		return
 	}
 	t.Fatalf("to %q in %d pieces:\n%q\nwant\n%q", whole, len(pieces), got, want)
@@ -235,18 +235,18 @@ var heads = []string{
 }
 
 func TestPlainRequestsAloneTakeTheFastPath(t *testing.T) {
-	tw := newTwins(t)
+	tw := newServerPair(t)
 	for i, h := range heads {
-		before := fastAnswers.Load()
+		before := fastResponses.Load()
 		tw.fast.ask([][]byte{[]byte(h)})
-		if got := fastAnswers.Load() - before; (got == 1) != (i < plainHeads) {
+		if got := fastResponses.Load() - before; (got == 1) != (i < plainHeads) {
 			t.Errorf("%q: %d by the fast path", h, got)
 		}
 	}
 }
 
 func TestTheFastPathAnswersLikeNetHTTP(t *testing.T) {
-	tw := newTwins(t)
+	tw := newServerPair(t)
 	for _, h := range heads {
 		tw.same(t, [][]byte{[]byte(h)})
 		tw.same(t, [][]byte{[]byte(heads[0] + h)})
@@ -273,7 +273,7 @@ func FuzzFastPath(f *testing.F) {
 		f.Add([]byte(heads[1]+h+heads[0]), uint16(len(heads[1])+len(h)/2))
 		f.Add([]byte(h), uint16(0))
 	}
-	tw := newTwins(f)
+	tw := newServerPair(f)
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		at := min(int(cut), len(data))
 		pieces := [][]byte{data[:at], data[at:]}

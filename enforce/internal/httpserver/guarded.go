@@ -57,13 +57,13 @@ var errFraming = errors.New("the connection's framing is ambiguous")
 // framing checked, until it is hijacked. In clear text it may turn out to be HTTP/2.
 type guarded struct {
 	net.Conn
-	head      *head
-	begin     time.Time // of the server
-	leaving   <-chan struct{}
-	draining  <-chan struct{}
-	misframed *atomic.Int64
-	log       *slog.Logger
-	impatient bool // see silentProbes
+	head         *head
+	begin        time.Time // of the server
+	leaving      <-chan struct{}
+	draining     <-chan struct{}
+	misframed    *atomic.Int64
+	log          *slog.Logger
+	finMeansGone bool // see silentProbes
 
 	// Used by one reader at a time.
 	framing framing
@@ -82,10 +82,10 @@ type guarded struct {
 	interrupted atomic.Bool   // net/http wants its pending Read back
 	wake        chan struct{} // closed or interrupted may have changed
 
-	writing   sync.Mutex
-	answering bool // the final answer has begun; guarded by writing
-	probed    bool // firstByte of the next write is sent already; guarded by writing
-	silent    int  // probes since the last write; guarded by writing
+	writing    sync.Mutex
+	responding bool // the final answer has begun; guarded by writing
+	probed     bool // firstByte of the next write is sent already; guarded by writing
+	silent     int  // probes since the last write; guarded by writing
 }
 
 // Read returns the bytes before a framing error, and then only errFraming, which net/http
@@ -220,10 +220,10 @@ func (c *guarded) probe() (err error) {
 		return nil // the write under way will find out
 	}
 	defer c.writing.Unlock()
-	if c.silent++; c.impatient && c.answering && c.silent > silentProbes && !c.hijacked.Load() && c.ended {
+	if c.silent++; c.finMeansGone && c.responding && c.silent > silentProbes && !c.hijacked.Load() && c.ended {
 		return io.EOF
 	}
-	if c.answering || c.probed || c.hijacked.Load() {
+	if c.responding || c.probed || c.hijacked.Load() {
 		_, err = c.socket().Write(nil) // sends nothing, but fails after a reset
 		return err
 	}
@@ -249,8 +249,8 @@ func (c *guarded) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	text := p
-	if c.silent = 0; !c.answering && !interim(p) {
-		c.answering, text = true, c.opening(p)
+	if c.silent = 0; !c.responding && !interim(p) {
+		c.responding, text = true, c.opening(p)
 	}
 	sent := 0
 	if c.probed && len(p) > 0 {
@@ -278,14 +278,14 @@ func interim(p []byte) bool {
 	return bytes.HasPrefix(p, []byte("HTTP/1.1 1")) && bytes.HasSuffix(p, []byte("\r\n\r\n"))
 }
 
-// answered lets the next request through.
-func (c *guarded) answered() {
+// responseDone lets the next request through.
+func (c *guarded) responseDone() {
 	if !c.complete.Swap(false) {
 		return // HTTP/2, whose loop must not wait for a write
 	}
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	c.answering = false
+	c.responding = false
 	c.reused.Store(true)
 }
 
@@ -353,7 +353,7 @@ func follow(c net.Conn, state http.ConnState) {
 func (c *guarded) follow(state http.ConnState) {
 	switch state {
 	case http.StateIdle:
-		c.answered()
+		c.responseDone()
 	case http.StateHijacked:
 		c.hijacked.Store(true)
 	}

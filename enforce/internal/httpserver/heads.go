@@ -13,21 +13,21 @@ import (
 // HTTP/1, of HTTP/2, or a TLS handshake. Its weight is the number of those bytes. Each takes up
 // to four bytes of memory, because buffers grow in steps and two parsers have a copy.
 const (
-	headsRoom    = 12 << 20 // the weight of all heads of a server
-	headsAtLeast = 4        // heads of the largest size have room in any case
-	headFree     = 4 << 10  // usual heads weigh less, and take no lock
-	fieldWeight  = 32       // a field of HTTP/1 also takes an entry in a map
+	headsCapacity = 12 << 20 // the weight of all heads of a server
+	minLargeHeads = 4        // heads of the largest size have room in any case
+	headFree      = 4 << 10  // usual heads weigh less, and take no lock
+	fieldWeight   = 32       // a field of HTTP/1 also takes an entry in a map
 )
 
 // openHeads bounds the memory of a server's unfinished heads. When they weigh too much, the
 // connection that has waited longest is closed. Clients that finish their heads are gone from
 // the line before they reach its front, however large the heads are.
 type openHeads struct {
-	room    int64
-	evicted atomic.Int64
+	capacity int64
+	evicted  atomic.Int64
 
 	mu     sync.Mutex
-	line   list.List // of *head, the oldest first
+	queue  list.List // of *head, the oldest first
 	weight int64
 }
 
@@ -39,7 +39,7 @@ type head struct {
 	weight  atomic.Int64
 
 	// Guarded by openHeads.mu.
-	place   *list.Element
+	element *list.Element
 	counted int64
 }
 
@@ -64,12 +64,12 @@ func (h *head) await(waiting bool) {
 		return
 	}
 	if h.serving.Store(!waiting); !waiting {
-		h.forget()
+		h.reset()
 	}
 }
 
-// forget ends a head.
-func (h *head) forget() {
+// reset ends a head.
+func (h *head) reset() {
 	if h != nil && h.weight.Swap(0) > headFree {
 		h.of.mu.Lock()
 		defer h.of.mu.Unlock()
@@ -96,12 +96,12 @@ func (s *openHeads) count(h *head) (evicted []*head) {
 	if h.serving.Load() || weight <= headFree { // it has ended meanwhile
 		return nil
 	}
-	if h.place == nil {
-		h.place = s.line.PushBack(h)
+	if h.element == nil {
+		h.element = s.queue.PushBack(h)
 	}
 	s.weight, h.counted = s.weight+weight-h.counted, weight
-	for s.weight > s.room {
-		old := s.line.Front().Value.(*head)
+	for s.weight > s.capacity {
+		old := s.queue.Front().Value.(*head)
 		s.removeLocked(old)
 		evicted = append(evicted, old)
 	}
@@ -109,8 +109,8 @@ func (s *openHeads) count(h *head) (evicted []*head) {
 }
 
 func (s *openHeads) removeLocked(h *head) {
-	if h.place != nil {
-		s.line.Remove(h.place)
-		s.weight, h.place, h.counted = s.weight-h.counted, nil, 0
+	if h.element != nil {
+		s.queue.Remove(h.element)
+		s.weight, h.element, h.counted = s.weight-h.counted, nil, 0
 	}
 }

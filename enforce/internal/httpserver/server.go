@@ -77,7 +77,7 @@ type Server struct {
 // New returns a server for h, and reads the TLS files.
 func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	s := &Server{cfg: cfg, log: log, conns: newConns(), leaving: newStage(), stopped: newStage(), ending: newStage()}
-	s.conns.heads.room = max(headsRoom, headsAtLeast*int64(cfg.HeaderBytes))
+	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
 		Handler:           h,
 		ReadHeaderTimeout: cfg.HeaderTimeout,
@@ -143,14 +143,14 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 			return nil, err
 		}
 		raw, isRelayed := expectRelay(raw, s.cfg.ProxyProtocolFrom)
-		switch c := s.conns.keep(raw, &s.cfg); {
+		switch c := s.conns.track(raw, &s.cfg); {
 		case c == nil:
 			s.refused.Add(1)
 			raw.Close()
 		case s.files == nil && !s.cfg.Fast && !isRelayed:
 			return s.guard(c), nil
 		default:
-			go s.place(c)
+			go s.prepare(c)
 		}
 	}
 }
@@ -159,12 +159,12 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 func (s *Server) guard(c net.Conn) *guarded {
 	return &guarded{
 		Conn: c, head: headOf(c), begin: s.conns.begin, leaving: s.leaving.Done(), draining: s.ending.Done(),
-		misframed: &s.misframed, log: s.log, wake: make(chan struct{}, 1), impatient: s.cfg.KeepsBodies,
+		misframed: &s.misframed, log: s.log, wake: make(chan struct{}, 1), finMeansGone: s.cfg.KeepsBodies,
 	}
 }
 
-// place runs the PROXY protocol, the TLS handshake and the fast path, where they apply.
-func (s *Server) place(c *conn) {
+// prepare runs the PROXY protocol, the TLS handshake and the fast path, where they apply.
+func (s *Server) prepare(c *conn) {
 	if r, ok := c.Conn.(*relayed); ok && !s.readRelay(c, r) {
 		return
 	}

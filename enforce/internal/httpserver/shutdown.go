@@ -13,9 +13,9 @@ const (
 	// loses a request that is on its way, and a client does not repeat a POST. So connections in
 	// use end by Connection: close, and only those that stay idle for so long are closed.
 	Grace = 500 * time.Millisecond
-	// notice is how long before the deadline a WebSocket is told to go. Until then it may end
+	// closeNotice is how long before the deadline a WebSocket is told to go. Until then it may end
 	// by itself, like any other answer.
-	notice = 8 * time.Second
+	closeNotice = 8 * time.Second
 )
 
 // A stage of the shutdown is a context that ends when the stage begins.
@@ -50,8 +50,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	if bounded {
 		grace = min(grace, left/2)
 	}
-	if bounded && left > notice {
-		defer time.AfterFunc(left-notice, s.ending.begin).Stop()
+	if bounded && left > closeNotice {
+		defer time.AfterFunc(left-closeNotice, s.ending.begin).Stop()
 	} else {
 		s.ending.begin()
 	}

@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// askAndStay sends pieces and keeps the connection open. It returns what the server has said by the
+// sendAndStay sends pieces and keeps the connection open. It returns what the server has said by the
 // time that it only waits. It must run in a synctest bubble.
-func askAndStay(t *testing.T, fast bool, pieces ...string) string {
+func sendAndStay(t *testing.T, fast bool, pieces ...string) string {
 	cfg := Config{Fast: fast, HeaderBytes: 1000, HeaderTimeout: time.Minute, IdleTimeout: time.Minute, WriteStall: time.Minute}
-	s, err := New(cfg, http.HandlerFunc(tell), slog.New(slog.DiscardHandler))
+	s, err := New(cfg, http.HandlerFunc(echoRequest), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestTheFastPathWaitsOnlyWhereNetHTTPWaits(t *testing.T) {
 	for _, head := range unfinished {
 		for name, pieces := range map[string][]string{"whole": {head}, "in halves": {head[:len(head)/2], head[len(head)/2:]}, "by bytes": strings.Split(head, "")} {
 			synctest.Test(t, func(t *testing.T) {
-				got, want := status(askAndStay(t, true, pieces...)), status(askAndStay(t, false, pieces...))
+				got, want := status(sendAndStay(t, true, pieces...)), status(sendAndStay(t, false, pieces...))
 				if got != want || want == "" {
 					t.Errorf("%.60q, %s: the fast path says %q, and net/http %q; want the same answer", head, name, got, want)
 				}
@@ -84,9 +84,9 @@ func TestAHeadInAFewPiecesStaysOnTheFastPath(t *testing.T) {
 	head := heads[1]
 	for cut := 1; cut < len(head)-1; cut++ {
 		synctest.Test(t, func(t *testing.T) {
-			before := fastAnswers.Load()
-			said := askAndStay(t, true, head[:cut], head[cut:cut+1], head[cut+1:])
-			if n := fastAnswers.Load() - before; n != 1 || !strings.HasPrefix(said, "HTTP/1.1 200") {
+			before := fastResponses.Load()
+			said := sendAndStay(t, true, head[:cut], head[cut:cut+1], head[cut+1:])
+			if n := fastResponses.Load() - before; n != 1 || !strings.HasPrefix(said, "HTTP/1.1 200") {
 				t.Errorf("cut at %d: %d answers by the fast path: %q", cut, n, said)
 			}
 		})

@@ -14,8 +14,8 @@ type Address struct {
 	Hostname string // without
 	Path     string // as it was sent, and is forwarded
 
-	text string   // the path's usual reading; see path.go
-	also []string // other readings; nearly always none
+	text          string   // the path's usual reading; see path.go
+	otherReadings []string // other readings; nearly always none
 }
 
 // addressOf parses a request's target and host. problem is empty if they are valid.

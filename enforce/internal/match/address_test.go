@@ -78,7 +78,7 @@ func TestWhatServersDifferInIsReadInEveryWay(t *testing.T) {
 		if problem := a.setPath(raw); problem != "" {
 			t.Errorf("%q: %s", raw, problem)
 		}
-		if got := append([]string{a.text}, a.also...); strings.Join(got, " ") != strings.Join(want, " ") {
+		if got := append([]string{a.text}, a.otherReadings...); strings.Join(got, " ") != strings.Join(want, " ") {
 			t.Errorf("%q: %q, want %q", raw, got, want)
 		}
 	}

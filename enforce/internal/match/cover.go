@@ -17,7 +17,7 @@ func (r *Rule) Covers(f *Request) bool {
 	if r.path.text == "" || r.coversReading(f, f.text) {
 		return true
 	}
-	return slices.ContainsFunc(f.also, func(path string) bool { return r.coversReading(f, path) })
+	return slices.ContainsFunc(f.otherReadings, func(path string) bool { return r.coversReading(f, path) })
 }
 
 func (h *headerGlob) matchesAny(f *Request) bool {
@@ -40,7 +40,7 @@ func (r *Rule) coversReading(f *Request, path string) bool {
 
 // FoldedPath returns one text for all spellings of the request's path.
 func (f *Request) FoldedPath() string {
-	if len(f.also) == 0 {
+	if len(f.otherReadings) == 0 {
 		return fold(f.text)
 	}
 	text, _ := reading(f.Path, splitsAtSlash|splitsAtBackslash|cutsParameters) // setPath has found no problem in it

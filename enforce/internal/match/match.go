@@ -160,7 +160,7 @@ type Rules []Rule
 // applies too, because some reading of the path matches no rule.
 func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 	found, unmatched = rs.matchReading(f, f.text, found)
-	for _, path := range f.also {
+	for _, path := range f.otherReadings {
 		var missed bool
 		found, missed = rs.matchReading(f, path, found)
 		unmatched = unmatched || missed

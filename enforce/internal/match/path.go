@@ -22,12 +22,12 @@ import (
 // segment behind %2F, %5C or a ;parameter, or has a control character, a backslash, a
 // fragment or a malformed escape.
 
-// habits are the ways in which an origin's reading differs from the usual one, which
+// quirks are the ways in which an origin's reading differs from the usual one, which
 // decodes all but %2F and %5C, merges slashes and resolves dot segments.
-type habits uint8
+type quirks uint8
 
 const (
-	splitsAtSlash     habits = 1 << iota // %2F separates segments: nginx, WSGI
+	splitsAtSlash     quirks = 1 << iota // %2F separates segments: nginx, WSGI
 	splitsAtBackslash                    // so does %5C: IIS
 	cutsParameters                       // ;x=1 is no part of a segment: Tomcat, Spring
 	keepsEscapes                         // %61 is not a: Express, Rails
@@ -80,7 +80,7 @@ func (a *Address) setPath(raw string) (problem string) {
 	if isNormal(raw) {
 		return ""
 	}
-	open, problem := relevantHabits(raw)
+	open, problem := relevantQuirks(raw)
 	if problem != "" {
 		return problem
 	}
@@ -95,8 +95,8 @@ func (a *Address) setPath(raw string) (problem string) {
 		if problem != "" {
 			return problem
 		}
-		if text != a.text && !slices.Contains(a.also, text) {
-			a.also = append(a.also, text)
+		if text != a.text && !slices.Contains(a.otherReadings, text) {
+			a.otherReadings = append(a.otherReadings, text)
 		}
 	}
 	return ""
@@ -116,9 +116,9 @@ func isNormal(p string) bool {
 	return true
 }
 
-// relevantHabits checks the bytes of a path, and returns the habits that may change
+// relevantQuirks checks the bytes of a path, and returns the habits that may change
 // its reading.
-func relevantHabits(raw string) (open habits, problem string) {
+func relevantQuirks(raw string) (open quirks, problem string) {
 	var before byte
 	for i := 0; i < len(raw); i++ {
 		c := raw[i]
@@ -156,7 +156,7 @@ func relevantHabits(raw string) (open habits, problem string) {
 func neverEscaped(c byte) bool { return unreserved(c) && c != '~' }
 
 // reading returns what an origin with these habits takes a checked path for.
-func reading(raw string, how habits) (text, problem string) {
+func reading(raw string, how quirks) (text, problem string) {
 	names := make([]string, 0, 16)
 	directory := false
 	for segment := range strings.SplitSeq(raw[1:], "/") {
@@ -194,7 +194,7 @@ func mergeSlashes(p string) string {
 }
 
 // decode resolves the escapes of a segment; those that stay are in upper case.
-func decode(segment string, how habits) string {
+func decode(segment string, how quirks) string {
 	if strings.IndexByte(segment, '%') < 0 {
 		return segment
 	}

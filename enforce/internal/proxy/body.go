@@ -24,8 +24,8 @@ const (
 
 var (
 	// ErrLeft is the problem of a request whose client has hung up.
-	ErrLeft        = &Problem{Status: http.StatusBadGateway, Detail: "the client has left"}
-	errAboveKeeper = &Problem{
+	ErrLeft         = &Problem{Status: http.StatusBadGateway, Detail: "the client has left"}
+	errAboveBodyMax = &Problem{
 		Status: http.StatusRequestEntityTooLarge, Last: true,
 		Detail: fmt.Sprintf("the body is too large: this request is read before it is sent, and may have at most %d MiB", BodyMax>>20),
 	}
@@ -34,10 +34,10 @@ var (
 // Body is the whole body of a request in memory, so that it can be read before it is sent, wait,
 // and be sent more than once. A nil Body is that of a request which has none, or is not kept.
 type Body struct {
-	room    *room
+	pool    *bodyPool
 	from    inbound
 	current atomic.Pointer[bodyCopy] // of the last attempt
-	place
+	reservation
 
 	mu     sync.RWMutex // held to read data on any goroutine but the handler's, and to release it
 	data   []byte
@@ -57,23 +57,23 @@ func (p *Proxy) Keep(w http.ResponseWriter, r *http.Request, owner string) (*Bod
 	}
 	if r.ContentLength > BodyMax {
 		p.counts[BadBody].Add(1)
-		return nil, errAboveKeeper
+		return nil, errAboveBodyMax
 	}
-	b := &Body{room: &p.room, place: place{owner: owner}}
+	b := &Body{pool: &p.bodies, reservation: reservation{owner: owner}}
 	b.from.init(w, r, &p.cfg, nil)
 	problem := b.fill(r.Context(), r.ContentLength)
 	if problem == nil {
-		p.room.filled(b, int64(len(b.data)))
+		p.bodies.filled(b, int64(len(b.data)))
 		return b, nil
 	}
 	b.Free()
 	_ = b.from.fail(problem)
-	b.from.answering(w)
+	b.from.beginResponse(w)
 	b.from.end()
 	switch problem {
 	case ErrLeft:
 		p.counts[Gone].Add(1)
-	case errNoRoom:
+	case errNoMemory:
 		p.counts[Overloaded].Add(1)
 	default:
 		p.counts[BadBody].Add(1)
@@ -93,16 +93,16 @@ func (b *Body) fill(ctx context.Context, size int64) *Problem {
 	case problem != nil:
 		return problem
 	case whole:
-		return b.room.claim(ctx, b, int64(len(b.data)), int64(len(b.data)))
+		return b.pool.reserve(ctx, b, int64(len(b.data)), int64(len(b.data)))
 	case size < 0:
 		size = BodyMax
 	}
 	for first := true; !whole && problem == nil; first = false {
 		if int64(len(b.data)) > size {
-			return errAboveKeeper
+			return errAboveBodyMax
 		}
 		end := min(int64(len(b.data))+stepBytes, size)
-		if problem = b.room.claim(ctx, b, size, end); problem != nil {
+		if problem = b.pool.reserve(ctx, b, size, end); problem != nil {
 			return problem
 		}
 		if first {
@@ -111,7 +111,7 @@ func (b *Body) fill(ctx context.Context, size int64) *Problem {
 		whole, problem = b.readTo(int(end) + 1)
 	}
 	if problem == nil && int64(len(b.data)) > size {
-		return errAboveKeeper
+		return errAboveBodyMax
 	}
 	return problem
 }
@@ -152,7 +152,7 @@ func (b *Body) Bytes() []byte {
 // Free gives the body's room back. It may be called again.
 func (b *Body) Free() {
 	if b != nil {
-		b.room.drop(b)
+		b.pool.drop(b)
 	}
 }
 
@@ -179,7 +179,7 @@ type bodyCopy struct {
 	total int
 	sent  atomic.Int64
 
-	recalled bool // guarded by room.mu
+	pinned bool // guarded by room.mu
 }
 
 func (c *bodyCopy) Read(p []byte) (n int, err error) {
@@ -190,7 +190,7 @@ func (c *bodyCopy) Read(p []byte) (n int, err error) {
 	if n, err = c.readAt(p, at); int(c.sent.Add(int64(n))) < c.total {
 		return n, err
 	}
-	c.room.spare(c, c.grace)
+	c.pool.markEvictable(c, c.grace)
 	return n, io.EOF
 }
 
@@ -214,19 +214,19 @@ func (c *bodyCopy) readAt(p []byte, at int) (n int, _ error) {
 
 func (c *bodyCopy) Close() error { return nil }
 
-// whole is the part of an exchange that only one with a kept body has.
-type whole struct {
+// bufferedBody is the part of an exchange that only one with a kept body has.
+type bufferedBody struct {
 	body *Body
 	splice
 	grace time.Duration
 	last  *bodyCopy
 }
 
-// sendWhole makes a kept body that of the outgoing request.
-func (x *Exchange) sendWhole(b *Body) {
-	x.whole = &whole{body: b}
+// sendBuffered makes a kept body that of the outgoing request.
+func (x *Exchange) sendBuffered(b *Body) {
+	x.buffered = &bufferedBody{body: b}
 	if x.failover != nil && len(x.proxy.pool.backends) > 1 {
-		x.whole.grace = failoverGrace
+		x.buffered.grace = failoverGrace
 	}
 	x.body.read.Store(int64(len(b.data)))
 	delete(x.out.Header, "Expect") // the client has been told to go on
@@ -234,11 +234,11 @@ func (x *Exchange) sendWhole(b *Body) {
 		x.out.Trailer = x.body.trailers(&x.proxy.cfg, x.in.Trailer)
 		x.body.finish()
 	}
-	x.whole.copyTo(x)
+	x.buffered.copyTo(x)
 }
 
 // copyTo gives the next attempt the body from its start.
-func (w *whole) copyTo(x *Exchange) {
+func (w *bufferedBody) copyTo(x *Exchange) {
 	w.last = &bodyCopy{Body: w.body, splice: w.splice, grace: w.grace, total: int(x.BodyBytes()) - w.cut + len(w.text)}
 	w.body.current.Store(w.last)
 	if x.out.Body = w.last; x.out.Trailer == nil || x.out.ContentLength >= 0 { // HTTP/2 may have both
@@ -252,25 +252,25 @@ func (w *whole) copyTo(x *Exchange) {
 // Body returns the kept body, or nil if it is sent as it arrives. It must not be used after Send,
 // unless Again has succeeded.
 func (x *Exchange) Body() []byte {
-	if x.whole == nil {
+	if x.buffered == nil {
 		return nil
 	}
-	return x.whole.body.data
+	return x.buffered.body.data
 }
 
 // Splice sends text in the place of cut bytes from at, and reports whether the body is one that is
 // kept. Call it before Send; it replaces an earlier one.
 func (x *Exchange) Splice(at, cut int, text string) bool {
-	if x.whole != nil {
-		x.whole.splice = splice{at, cut, text}
-		x.whole.copyTo(x)
+	if x.buffered != nil {
+		x.buffered.splice = splice{at, cut, text}
+		x.buffered.copyTo(x)
 	}
-	return x.whole != nil
+	return x.buffered != nil
 }
 
 // delivered reports whether the last attempt has taken all of the body.
 func (x *Exchange) delivered() bool {
-	if w := x.whole; w != nil {
+	if w := x.buffered; w != nil {
 		return int(w.last.sent.Load()) == w.last.total
 	}
 	return x.BodyBytes() >= x.in.ContentLength

@@ -22,34 +22,34 @@ type Concurrency struct {
 	QueueTimeout                 time.Duration
 }
 
-// crowd is the requests in flight at a listener.
-type crowd struct {
+// concurrency is the requests in flight at a listener.
+type concurrency struct {
 	inFlight atomic.Int64
-	room     seats.Room
+	seats    seats.Room
 	shedder  *shed.Shedder
 	made     int // configurations with limits so far; only Renew uses it
 
-	mu      sync.Mutex // guards what follows, and the seats at each host
-	inForce int        // the number of the configuration whose limits apply
-	most    shed.Load
+	mu        sync.Mutex // guards what follows, and the seats at each host
+	inForce   int        // the number of the configuration whose limits apply
+	shedLimit shed.Load
 }
 
 // A shedder's limit is fixed, and its level must outlive a change of ours. So it is shown only
 // whether each of ours is exceeded: by 2 against a limit of 1.
-func newCrowd() *crowd {
-	c := &crowd{}
+func newConcurrency() *concurrency {
+	c := &concurrency{}
 	sample := shed.Process(c.inFlight.Load)
 	c.shedder = shed.New(shed.Load{Delay: 1, Memory: 1, InFlight: 1}, func() shed.Load {
 		load := sample()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return shed.Load{Delay: over(load.Delay, c.most.Delay), Memory: over(load.Memory, c.most.Memory), InFlight: over(load.InFlight, c.most.InFlight)}
+		return shed.Load{Delay: over(load.Delay, c.shedLimit.Delay), Memory: over(load.Memory, c.shedLimit.Memory), InFlight: over(load.InFlight, c.shedLimit.InFlight)}
 	})
 	return c
 }
 
-func over[T ~int64](load, most T) T {
-	if most > 0 && load > most {
+func over[T ~int64](load, limit T) T {
+	if limit > 0 && load > limit {
 		return 2
 	}
 	return 0
@@ -57,7 +57,7 @@ func over[T ~int64](load, most T) T {
 
 // limiting returns what puts the limits of cfg in force, unless a later configuration's are.
 // It returns nil if cfg has none.
-func (c *crowd) limiting(cfg *Config, backends *pool) func() {
+func (c *concurrency) limiting(cfg *Config, backends *pool) func() {
 	n := cfg.Concurrency
 	if len(cfg.Backends) == 0 || cfg.Shed == (shed.Load{}) && n.PerTenant == 0 && n.PerBackend == 0 {
 		return nil
@@ -72,8 +72,8 @@ func (c *crowd) limiting(cfg *Config, backends *pool) func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if number > c.inForce {
-			c.inForce, c.most = number, cfg.Shed
-			c.room.SetLimits(limits)
+			c.inForce, c.shedLimit = number, cfg.Shed
+			c.seats.SetLimits(limits)
 		}
 	})
 }
@@ -83,14 +83,14 @@ func (p *Proxy) Arrive(r *http.Request) *Problem {
 	if r.Method == http.MethodConnect {
 		return &Problem{Status: http.StatusMethodNotAllowed, Detail: "this proxy does not support CONNECT"}
 	}
-	if p.dresses && echoes(r) {
+	if p.hasBackendHeaders && echoes(r) {
 		return errTrace
 	}
 	if p.via.signed(r.Header) {
 		p.counts[Looped].Add(1)
 		return &Problem{Status: http.StatusLoopDetected, Detail: "the request has passed this proxy before: a backend leads back to it"}
 	}
-	if n := p.crowd.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
+	if n := p.concurrency.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
 		p.Depart()
 		p.counts[OverInFlight].Add(1)
 		return errInFlight
@@ -104,14 +104,14 @@ func (p *Proxy) Arrive(r *http.Request) *Problem {
 }
 
 // Depart ends what Arrive began.
-func (p *Proxy) Depart() { p.crowd.inFlight.Add(-1) }
+func (p *Proxy) Depart() { p.concurrency.inFlight.Add(-1) }
 
 // Return counts a request as in flight again, after it has departed in order to wait.
-func (p *Proxy) Return() { p.crowd.inFlight.Add(1) }
+func (p *Proxy) Return() { p.concurrency.inFlight.Add(1) }
 
 // TryReturn is Return unless too many are in flight.
 func (p *Proxy) TryReturn() bool {
-	if n := p.crowd.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
+	if n := p.concurrency.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
 		p.Depart()
 		return false
 	}
@@ -119,13 +119,13 @@ func (p *Proxy) TryReturn() bool {
 }
 
 // InFlight returns how many requests have arrived and not departed.
-func (p *Proxy) InFlight() int64 { return p.crowd.inFlight.Load() }
+func (p *Proxy) InFlight() int64 { return p.concurrency.inFlight.Load() }
 
 // Queued returns how many requests wait for a seat.
-func (p *Proxy) Queued() int64 { return int64(p.crowd.room.Waiting()) }
+func (p *Proxy) Queued() int64 { return int64(p.concurrency.seats.Waiting()) }
 
 // HasSeats reports whether requests must call TakeSeat.
-func (p *Proxy) HasSeats() bool { return p.limitCrowd != nil }
+func (p *Proxy) HasSeats() bool { return p.applyLimits != nil }
 
 // A client that is turned away with 503 is not over a limit: the node or its backends are.
 var (
@@ -142,20 +142,20 @@ func busy(status int, why string) *Problem {
 
 // Seat is a request's place among those in flight.
 type Seat struct {
-	crowd   *crowd
-	tenant  uint64
-	backend *backend
+	concurrency *concurrency
+	tenant      uint64
+	backend     *backend
 }
 
 // TakeSeat returns a seat or a problem, and may wait in the queue. Class 0 is the highest of
 // classes.
 func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int) (*Seat, *Problem) {
-	p.limitCrowd()
+	p.applyLimits()
 	event, problem := Overloaded, errOverloaded
-	if p.cfg.Shed == (shed.Load{}) || !p.crowd.shedder.Drops(p.pool.Now(), class, classes) {
-		switch err := p.crowd.room.Enter(ctx, tenant); {
+	if p.cfg.Shed == (shed.Load{}) || !p.concurrency.shedder.Drops(p.pool.Now(), class, classes) {
+		switch err := p.concurrency.seats.Enter(ctx, tenant); {
 		case err == nil:
-			return &Seat{crowd: p.crowd, tenant: tenant}, nil
+			return &Seat{concurrency: p.concurrency, tenant: tenant}, nil
 		case errors.Is(err, seats.ErrTenant):
 			event, problem = TenantFull, errTenantFull
 		default:
@@ -172,23 +172,23 @@ func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int)
 // Leave gives the seat back.
 func (s *Seat) Leave() {
 	if s.backend != nil {
-		s.crowd.mu.Lock()
+		s.concurrency.mu.Lock()
 		s.backend.host.seated--
-		s.crowd.mu.Unlock()
+		s.concurrency.mu.Unlock()
 	}
-	s.crowd.room.Leave(s.tenant)
+	s.concurrency.seats.Leave(s.tenant)
 }
 
 // moveTo moves the seat to b, or to another backend of the pool if b has the most already.
 // It returns nil if no other backend than its present one has room.
-func (s *Seat) moveTo(b *backend, p *pool, most int) *backend {
-	if most == 0 || b == nil || b == s.backend {
+func (s *Seat) moveTo(b *backend, p *pool, limit int) *backend {
+	if limit == 0 || b == nil || b == s.backend {
 		return b
 	}
-	s.crowd.mu.Lock()
-	defer s.crowd.mu.Unlock()
-	if b.host.seated >= most {
-		b = p.withRoom(b, s.backend, most)
+	s.concurrency.mu.Lock()
+	defer s.concurrency.mu.Unlock()
+	if b.host.seated >= limit {
+		b = p.leastLoaded(b, s.backend, limit)
 	}
 	if b == nil {
 		return nil
@@ -201,13 +201,13 @@ func (s *Seat) moveTo(b *backend, p *pool, most int) *backend {
 	return b
 }
 
-// withRoom returns the emptiest backend but for not, or with steering one that has allotment
+// leastLoaded returns the emptiest backend but for not, or with steering one that has allotment
 // left. crowd.mu must be held.
-func (p *pool) withRoom(full, not *backend, most int) (best *backend) {
+func (p *pool) leastLoaded(full, skip *backend, limit int) (best *backend) {
 	var unfit route.Set
 	standing := p.best(nil)
 	for j, b := range p.backends {
-		if b.host.seated >= most || b == not || !p.serves(b, standing) {
+		if b.host.seated >= limit || b == skip || !p.serves(b, standing) {
 			unfit |= 1 << j
 		} else if best == nil || b.host.seated < best.host.seated {
 			best = b

@@ -49,10 +49,10 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 	best := unreachable
 	for _, b := range p.backends {
 		if !slices.Contains(tried, b) {
-			best = min(best, b.site.standing())
+			best = min(best, b.addresses.state())
 		}
 	}
-	fits := func(b *backend) bool { return b.site.standing() <= best && !slices.Contains(tried, b) }
+	fits := func(b *backend) bool { return b.addresses.state() <= best && !slices.Contains(tried, b) }
 	first := 0
 	if tried != nil { // to take a turn would bring the next request to the backend that has failed
 		first = tried[len(tried)-1].index + 1
@@ -79,16 +79,16 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 
 // trialDue reports whether a request could claim a trial of a backend that is out.
 func (p *pool) trialDue(b *backend, r *request) bool {
-	return slices.ContainsFunc(b.site.list(), func(e *endpoint) bool {
-		return (e.standing() != unreachable || b.site.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))
+	return slices.ContainsFunc(b.addresses.list(), func(e *endpoint) bool {
+		return (e.state() != unreachable || b.addresses.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))
 	})
 }
 
 // Aim makes the next Send go to one backend and to no other. It needs Call.Failover.
 func (x *Exchange) Aim(index int) {
-	x.hearWrites() // a later backend's budgets may need Watch
+	x.traceWrites() // a later backend's budgets may need Watch
 	x.failover.aimed, x.next = true, x.proxy.pool.backends[index]
-	if x.next.site.standing() != inUse {
+	if x.next.addresses.state() != inUse {
 		x.claimTrial(x.next, 0)
 	}
 }
@@ -112,8 +112,8 @@ func (x *Exchange) Failure() int { return x.failover.status }
 
 // holdBody makes sure that rewind will succeed, without disturbing the attempt that has been made.
 func (x *Exchange) holdBody() bool {
-	if x.whole != nil {
-		return x.proxy.room.recall(x.whole.last)
+	if x.buffered != nil {
+		return x.proxy.bodies.pin(x.buffered.last)
 	}
 	return x.body.src == nil || x.res == nil && x.rewind()
 }
@@ -145,8 +145,8 @@ func (f *failover) send(x *Exchange, b *backend) (*http.Response, *Problem) {
 		var problem *Problem
 		res, again, err := x.sendTo(b)
 		if f.refused = again || err == nil && res.StatusCode == http.StatusTooManyRequests; err == nil {
-			x.kept.settle()
-			res, problem = x.answered(res)
+			x.replay.settle()
+			res, problem = x.handleResponse(res)
 		} else {
 			f.failed = again || x.body.src == nil // a body that is sent as it arrives is gone
 		}
@@ -176,9 +176,9 @@ func (*failover) moveOn(x *Exchange) bool {
 	return true
 }
 
-// noteAnswer returns the status that an answer stands for. A stream that begins with an error
+// recordResponse returns the status that an answer stands for. A stream that begins with an error
 // stands for 502, whatever its head says. f may be nil.
-func (f *failover) noteAnswer(x *Exchange, res *http.Response) (status int) {
+func (f *failover) recordResponse(x *Exchange, res *http.Response) (status int) {
 	if status = effectiveStatus(res); f == nil {
 		return status
 	}

@@ -25,12 +25,12 @@ func forwarding(name string) bool {
 	return false
 }
 
-// twin reports whether a name is an underscore spelling of a header that the listener sets or
+// isUnderscoreAlias reports whether a name is an underscore spelling of a header that the listener sets or
 // reads. CGI and WSGI servers treat both alike, so a client could forge the header that
 // way.
-func (c *Config) twin(name string) bool {
+func (c *Config) isUnderscoreAlias(name string) bool {
 	dashed := textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
-	return forwarding(dashed) || slices.Contains(c.Judged, dashed)
+	return forwarding(dashed) || slices.Contains(c.RuleHeaders, dashed)
 }
 
 // hasToken reports whether a comma-separated list has a token, case ignored and

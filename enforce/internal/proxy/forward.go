@@ -33,22 +33,22 @@ type Exchange struct {
 	fields   [3]string // values of the forwarding fields
 	offers   []string  // protocols that the backend may switch to
 	idle     *idleTimer
-	whole    *whole    // nil unless the body was kept before
-	failover *failover // nil without Call.Failover
-	steered  *steered  // nil without steering
+	buffered *bufferedBody // nil unless the body was kept before
+	failover *failover     // nil without Call.Failover
+	steered  *steered      // nil without steering
 
 	watched atomic.Pointer[watched] // nil without Watch
 
 	// Send sets these.
-	sent     bool
-	next     *backend  // that the next Send must use, or nil
-	backend  *backend  // of the last attempt
-	endpoint *endpoint // its address
-	trial    *endpoint // that is out, and that the next attempt is to try
-	who      uint64    // see caller
-	kept     *kept     // nil unless the body may have to be sent again
-	res      *http.Response
-	back     io.Writer // to the backend, if it has switched protocols
+	sent       bool
+	next       *backend      // that the next Send must use, or nil
+	backend    *backend      // of the last attempt
+	endpoint   *endpoint     // its address
+	trial      *endpoint     // that is out, and that the next attempt is to try
+	callerHash uint64        // see caller
+	replay     *replayBuffer // nil unless the body may have to be sent again
+	res        *http.Response
+	back       io.Writer // to the backend, if it has switched protocols
 
 	cancel      context.CancelCauseFunc // of the last attempt, if that may be over HTTP/2
 	connections int                     // that the transport has taken for it
@@ -86,7 +86,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 		x.failover = &failover{repeatable: c.Repeatable}
 	}
 	if x.out = out; c.Body != nil {
-		x.sendWhole(c.Body)
+		x.sendBuffered(c.Body)
 	} else if r.ContentLength != 0 && r.Body != nil && r.Body != http.NoBody {
 		x.body.init(w, r, &p.cfg, x.idle)
 		out.Body = &x.body
@@ -103,7 +103,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 // End releases the client's body and the timers.
 func (x *Exchange) End() {
 	x.endAttempt()
-	x.kept.end()
+	x.replay.end()
 	x.body.end()
 	x.idle.stop()
 }
@@ -114,10 +114,10 @@ func (x *Exchange) End() {
 func (x *Exchange) header(f *match.Request) http.Header {
 	h := f.Header
 	te, prior := h["Te"], h["X-Forwarded-For"]
-	told := [...][]string{1: h["X-Forwarded-Host"], 2: h["X-Forwarded-Proto"]}
+	forwarded := [...][]string{1: h["X-Forwarded-Host"], 2: h["X-Forwarded-Proto"]}
 	x.offers = x.upgrades()
 	for name := range h {
-		if match.HopByHop(name) || strings.IndexByte(name, '_') >= 0 && x.proxy.cfg.twin(name) {
+		if match.HopByHop(name) || strings.IndexByte(name, '_') >= 0 && x.proxy.cfg.isUnderscoreAlias(name) {
 			delete(h, name)
 		}
 	}
@@ -142,8 +142,8 @@ func (x *Exchange) header(f *match.Request) http.Header {
 	}
 	for i, name := range [...]string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"} {
 		h[name] = x.fields[i : i+1 : i+1]
-		if f.Trusted && len(told[i]) > 0 {
-			h[name] = told[i]
+		if f.Trusted && len(forwarded[i]) > 0 {
+			h[name] = forwarded[i]
 		}
 	}
 	if len(x.offers) > 0 {
@@ -171,8 +171,8 @@ func (x *Exchange) target(b *backend) {
 	if b.query != "" {
 		u.RawQuery = strings.TrimSuffix(b.query+"&"+u.RawQuery, "&")
 	}
-	if x.out.URL = u; x.proxy.pool.dresses {
-		x.dress(b)
+	if x.out.URL = u; x.proxy.pool.hasBackendHeaders {
+		x.applyBackendHeaders(b)
 	}
 	if x.proxy.cfg.RewriteHost {
 		x.out.Host = b.name
@@ -206,7 +206,7 @@ func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	}
 	h := x.w.Header()
 	if code != http.StatusContinue { // a 100 is sent without headers
-		x.backend.own.screenHead(http.Header(header))
+		x.backend.headers.redactHead(http.Header(header))
 		for name, v := range header {
 			if !match.HopByHop(name) {
 				h[name] = v
@@ -228,7 +228,7 @@ func (x *Exchange) problem(err error) *Problem {
 		x.proxy.counts[Gone].Add(1)
 		return ErrLeft
 	}
-	x.body.answering(x.w)
+	x.body.beginResponse(x.w)
 	switch {
 	case x.idle.expired():
 		x.countCut(x.idle.cause)

@@ -22,7 +22,7 @@ func (p *Proxy) renewGroups(next *Proxy, log *slog.Logger) {
 		if i := slices.IndexFunc(p.cfg.Groups, func(old Group) bool { return old.Name == group.Name }); i >= 0 {
 			before = p.groups[i].pool
 		}
-		next.groups = append(next.groups, &Proxy{cfg: cfg, pool: before.renew(&cfg, log), lasting: p.lasting})
+		next.groups = append(next.groups, &Proxy{cfg: cfg, pool: before.renew(&cfg, log), sharedState: p.sharedState})
 	}
 }
 

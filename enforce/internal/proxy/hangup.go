@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
-// lastWordsFor bounds the wait for the reader of a broken connection, which may be held up
+// drainTimeout bounds the wait for the reader of a broken connection, which may be held up
 // by a slow client.
-const lastWordsFor = time.Second
+const drainTimeout = time.Second
 
 // backendConn reports a failed write only when all that the backend has sent is read. A backend
 // that refuses an upload answers and hangs up, and net/http drops that answer if it learns
@@ -38,7 +38,7 @@ func (c *backendConn) Write(p []byte) (int, error) {
 	if err != nil {
 		select {
 		case <-c.drained:
-		case <-time.After(lastWordsFor):
+		case <-time.After(drainTimeout):
 		}
 	}
 	return n, err

@@ -8,32 +8,32 @@ import (
 )
 
 const (
-	// A failing address is avoided for its Retry-After, or else for outMin, doubling with each
-	// further failure up to outMax. Any good answer ends that.
-	outMin, outMax = time.Second, 8 * time.Second
+	// A failing address is avoided for its Retry-After, or else for backoffMin, doubling with each
+	// further failure up to backoffMax. Any good answer ends that.
+	backoffMin, backoffMax = time.Second, 8 * time.Second
 	// retryAfterMax keeps one wrong header from costing a backend for hours. A backend that
 	// means it says so again to the next trial.
 	retryAfterMax = time.Minute
 
 	// streakMin failures in a row get an address avoided. If more than half would then be out,
-	// it takes streakSure: backends that are overloaded together fail often but not always,
+	// it takes streakMajority: backends that are overloaded together fail often but not always,
 	// and avoiding most of them would crush the rest.
-	streakMin, streakSure = 5, 20
+	streakMin, streakMajority = 5, 20
 
 	// Failures of fewer than callersMin callers may be the callers' own: their quota is spent,
 	// or their request meets a bug. They count only if the address has not just served someone
-	// else, which vouches for it for vouchLasts.
-	callersMin, vouchLasts = 3, 10 * time.Second
+	// else, which vouches for it for provenFor.
+	callersMin, provenFor = 3, 10 * time.Second
 )
 
-// standing ranks the addresses. Requests go to those with the best standing there is, so they
+// healthState ranks the addresses. Requests go to those with the best standing there is, so they
 // still go somewhere when all fail.
-type standing int32
+type healthState int32
 
 const (
-	inUse       standing = iota
-	avoided              // for its answers
-	failsProbes          // though it accepts connections
+	inUse       healthState = iota
+	avoided                 // for its answers
+	failsProbes             // though it accepts connections
 	unreachable
 )
 
@@ -48,22 +48,22 @@ type health struct {
 
 	mu sync.Mutex // guards what follows
 	// Why it is unreachable, fails its probes or is avoided; empty if it is not.
-	dialFault, probeFault, answerFault string
+	dialFault, probeFault, responseFault string
 
-	until    int64 // when a request may try it again; 0 unless it is unreachable or avoided
-	promised int64 // the end of its Retry-After
-	trying   bool  // a trial is under way
-	trials   int   // times it went out without a good answer in between
+	until         int64 // when a request may try it again; 0 unless it is unreachable or avoided
+	retryAfterEnd int64 // the end of its Retry-After
+	trying        bool  // a trial is under way
+	trials        int   // times it went out without a good answer in between
 
-	streak     int      // failures in a row
-	callers    []uint64 // who met them, up to callersMin
-	strangerAt int64    // when another caller may try it
-	vouched    int64    // until when
-	last       uint64   // the caller of the last failure, until it is served; or 0
-	lastAt     int64
+	streak      int      // failures in a row
+	callers     []uint64 // who met them, up to callersMin
+	newCallerAt int64    // when another caller may try it
+	provenUntil int64    // until when
+	last        uint64   // the caller of the last failure, until it is served; or 0
+	lastAt      int64
 }
 
-func (h *health) standing() standing { return standing(h.rank.Load()) }
+func (h *health) state() healthState { return healthState(h.rank.Load()) }
 
 // unlock publishes the changes that were made under the lock.
 func (h *health) unlock() {
@@ -73,25 +73,25 @@ func (h *health) unlock() {
 	h.mu.Unlock()
 }
 
-func (h *health) faultLocked() (standing, string) {
+func (h *health) faultLocked() (healthState, string) {
 	switch {
 	case h.dialFault != "":
 		return unreachable, h.dialFault
 	case h.probeFault != "":
 		return failsProbes, h.probeFault
-	case h.answerFault != "":
-		return avoided, h.answerFault
+	case h.responseFault != "":
+		return avoided, h.responseFault
 	}
 	return inUse, ""
 }
 
-func (h *health) fault() (standing, string) {
+func (h *health) fault() (healthState, string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.faultLocked()
 }
 
-// claimTrial reports whether a request may try an address that is out. One may in each outMin
+// claimTrial reports whether a request may try an address that is out. One may in each backoffMin
 // after its time is up. So may a caller that it has not failed yet, while it has failed few.
 func (h *health) claimTrial(now int64, caller uint64) bool {
 	h.mu.Lock()
@@ -100,10 +100,10 @@ func (h *health) claimTrial(now int64, caller uint64) bool {
 	case h.until == 0 || h.probeFault != "":
 		return false
 	case h.until <= now:
-		h.until, h.trying = now+int64(outMin), true
+		h.until, h.trying = now+int64(backoffMin), true
 		return true
-	case h.streak > 0 && h.strangerAt <= now && len(h.callers) < callersMin && !slices.Contains(h.callers, caller):
-		h.strangerAt = now + int64(outMin)
+	case h.streak > 0 && h.newCallerAt <= now && len(h.callers) < callersMin && !slices.Contains(h.callers, caller):
+		h.newCallerAt = now + int64(backoffMin)
 		return true
 	}
 	return false
@@ -121,9 +121,9 @@ func (h *health) served(now int64, caller uint64) {
 	h.mu.Lock()
 	defer h.unlock()
 	if h.streak > 0 && !slices.Contains(h.callers, caller) {
-		h.vouched = now + int64(vouchLasts)
+		h.provenUntil = now + int64(provenFor)
 	}
-	if caller == h.last || now-h.lastAt > int64(vouchLasts) {
+	if caller == h.last || now-h.lastAt > int64(provenFor) {
 		h.last = 0
 	}
 	h.streak, h.callers = 0, h.callers[:0]
@@ -131,7 +131,7 @@ func (h *health) served(now int64, caller uint64) {
 }
 
 func (h *health) readmitLocked() {
-	h.dialFault, h.answerFault, h.until, h.promised, h.trying, h.trials = "", "", 0, 0, false, 0
+	h.dialFault, h.responseFault, h.until, h.retryAfterEnd, h.trying, h.trials = "", "", 0, 0, false, 0
 }
 
 // failure is a bad answer, or none, to a request that reached its backend.
@@ -151,15 +151,15 @@ func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 	}
 	repeated, h.last, h.lastAt = h.last == f.caller, f.caller, now
 	if h.streak++; len(h.callers) < callersMin && !slices.Contains(h.callers, f.caller) {
-		h.callers, h.strangerAt = append(h.callers, f.caller), now
+		h.callers, h.newCallerAt = append(h.callers, f.caller), now
 	}
-	if h.until == 0 && (h.streak < streak || len(h.callers) < callersMin && now < h.vouched) {
+	if h.until == 0 && (h.streak < streak || len(h.callers) < callersMin && now < h.provenUntil) {
 		return false, repeated
 	}
-	h.answerFault = f.why
+	h.responseFault = f.why
 	if h.backOffLocked(now); f.retryAfter > 0 {
-		h.promised = now + int64(min(max(f.retryAfter, outMin), retryAfterMax))
-		h.until = h.promised
+		h.retryAfterEnd = now + int64(min(max(f.retryAfter, backoffMin), retryAfterMax))
+		h.until = h.retryAfterEnd
 	}
 	return true, repeated
 }
@@ -170,19 +170,19 @@ func (h *health) backOffLocked(now int64) {
 	if h.until > now && !h.trying {
 		return
 	}
-	h.until, h.trying = now+int64(min(outMin<<min(h.trials, 8), outMax)), false
+	h.until, h.trying = now+int64(min(backoffMin<<min(h.trials, 8), backoffMax)), false
 	h.trials++
 }
 
 // notConnected notes a connection that could not be made. If only requests can show that the
 // fault is over, as with a certificate, the address counts as avoided.
-func (h *health) notConnected(now int64, s standing, why string) {
+func (h *health) notConnected(now int64, s healthState, why string) {
 	h.mu.Lock()
 	defer h.unlock()
 	if s == unreachable {
 		h.dialFault = why
 	} else {
-		h.dialFault, h.answerFault = "", why
+		h.dialFault, h.responseFault = "", why
 	}
 	h.streak, h.callers = 0, h.callers[:0]
 	h.backOffLocked(now)
@@ -198,12 +198,12 @@ func (h *health) probed(fault string) {
 	}
 }
 
-// pardon takes an avoided address back, unless it has asked for time. Its streak stays, so its
+// readmit takes an avoided address back, unless it has asked for time. Its streak stays, so its
 // next failure puts it out again.
-func (h *health) pardon(now int64) {
+func (h *health) readmit(now int64) {
 	h.mu.Lock()
 	defer h.unlock()
-	if h.dialFault == "" && h.promised <= now {
+	if h.dialFault == "" && h.retryAfterEnd <= now {
 		h.readmitLocked()
 	}
 }

@@ -23,7 +23,7 @@ type inbound struct {
 	sized   bool          // its length is known
 	stall   time.Duration // 0 means no limit
 	idle    *idleTimer
-	most    int64 // bytes allowed
+	limit   int64 // bytes allowed
 	read    atomic.Int64
 	started atomic.Bool
 	aborted atomic.Bool // the wait for the client was ended from this side
@@ -49,7 +49,7 @@ var (
 
 func (b *inbound) init(w http.ResponseWriter, r *http.Request, cfg *Config, idle *idleTimer) {
 	b.src, b.http2, b.sized = r.Body, r.ProtoMajor >= 2, r.ContentLength >= 0
-	b.stall, b.most, b.idle = cfg.BodyStall, cmp.Or(cfg.BodyBytes, math.MaxInt64), idle
+	b.stall, b.limit, b.idle = cfg.BodyStall, cmp.Or(cfg.BodyBytes, math.MaxInt64), idle
 	if b.stream = IsCall(r); b.stream {
 		b.idle.start()
 	}
@@ -68,9 +68,9 @@ func IsCall(r *http.Request) bool {
 	return strings.HasPrefix(kind, "application/grpc") || strings.HasPrefix(kind, "application/connect+")
 }
 
-// answering is called before the head of the answer is written. A body of unknown
+// beginResponse is called before the head of the answer is written. A body of unknown
 // length that is still open is one half of a two-way stream from now on.
-func (b *inbound) answering(w http.ResponseWriter) {
+func (b *inbound) beginResponse(w http.ResponseWriter) {
 	if b.src == nil {
 		return
 	}
@@ -108,7 +108,7 @@ func (b *inbound) Read(p []byte) (int, error) {
 	b.deadline(true)
 	n, err := b.src.Read(p)
 	b.idle.touch()
-	if b.read.Add(int64(n)) > b.most {
+	if b.read.Add(int64(n)) > b.limit {
 		return 0, b.fail(errTooLarge)
 	}
 	if err == nil {
@@ -243,7 +243,7 @@ func (b *inbound) deadline(on bool) {
 func (b *inbound) trailers(cfg *Config, announced http.Header) http.Header {
 	b.from, b.to = announced, make(http.Header, len(announced))
 	for name := range announced {
-		if trailing(name) && !slices.Contains(cfg.Judged, name) && !cfg.twin(name) {
+		if trailing(name) && !slices.Contains(cfg.RuleHeaders, name) && !cfg.isUnderscoreAlias(name) {
 			b.to[name] = nil
 		}
 	}

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	// keptBodyMax bounds what is kept of one body. A backend grants no window to a stream that it
+	// replayMax bounds what is kept of one body. A backend grants no window to a stream that it
 	// will not process, so the start of a body is enough: nginx takes 64 KiB of it, Go 1 MiB.
-	keptBodyMax = 2 << 20
-	// keptFirst is the first room for a body of unknown length, and keptPiece the most that is
+	replayMax = 2 << 20
+	// replayFirst is the first room for a body of unknown length, and replayPiece the most that is
 	// read ahead of the transport.
-	keptFirst, keptPiece = 1 << 10, 32 << 10
+	replayFirst, replayPiece = 1 << 10, 32 << 10
 )
 
 // unprocessed returns the cost of a resend if err says that the backend has not processed the
@@ -37,28 +37,28 @@ func unprocessed(err error) int {
 	return 0
 }
 
-// keepBody makes the body one that can be sent again. It is still sent as it arrives.
-func (x *Exchange) keepBody() {
+// enableReplay makes the body one that can be sent again. It is still sent as it arrives.
+func (x *Exchange) enableReplay() {
 	// A read that outlasts its attempt would fill in trailers while the next one reads them.
-	if x.kept != nil || x.whole != nil || x.out.Body == nil || x.body.http2 && x.out.Trailer != nil {
+	if x.replay != nil || x.buffered != nil || x.out.Body == nil || x.body.http2 && x.out.Trailer != nil {
 		return
 	}
-	x.kept = &kept{src: x.out.Body, size: x.out.ContentLength, aside: x.body.http2, room: &x.proxy.room, keeping: true}
-	x.kept.changed.L = &x.kept.mu
-	x.out.Body = x.kept.rewind()
+	x.replay = &replayBuffer{src: x.out.Body, size: x.out.ContentLength, async: x.body.http2, pool: &x.proxy.bodies, keeping: true}
+	x.replay.changed.L = &x.replay.mu
+	x.out.Body = x.replay.rewind()
 }
 
 // rewind prepares the body for another attempt, and reports whether that is possible.
 func (x *Exchange) rewind() bool {
-	if x.whole != nil {
-		there := x.proxy.room.recall(x.whole.last)
+	if x.buffered != nil {
+		there := x.proxy.bodies.pin(x.buffered.last)
 		if there {
-			x.whole.copyTo(x)
+			x.buffered.copyTo(x)
 		}
 		return there
 	}
-	if x.kept != nil {
-		body := x.kept.rewind()
+	if x.replay != nil {
+		body := x.replay.rewind()
 		if body != nil {
 			x.out.Body = body
 		}
@@ -71,14 +71,14 @@ func (x *Exchange) rewind() bool {
 	return true
 }
 
-// kept is a body together with what has been read of it, until the answer begins or room runs out.
-type kept struct {
+// replayBuffer is a body together with what has been read of it, until the answer begins or room runs out.
+type replayBuffer struct {
 	src  io.ReadCloser
 	size int64 // negative if unknown
-	// aside reads on another goroutine. A failed attempt ends only when its read does, and closing
+	// async reads on another goroutine. A failed attempt ends only when its read does, and closing
 	// an HTTP/2 client's body for that would lose the rest.
-	aside bool
-	room  *room
+	async bool
+	pool  *bodyPool
 
 	mu      sync.Mutex // guards what follows, and the fields of the copies
 	changed sync.Cond
@@ -86,30 +86,30 @@ type kept struct {
 	data    []byte // from the start of the body; its capacity is borrowed from the room
 	err     error  // that followed data
 	filling bool   // src is being read into the room behind data
-	current *keptCopy
+	current *replayReader
 }
 
-// keptCopy is the body of one attempt.
-type keptCopy struct {
-	*kept
+// replayReader is the body of one attempt.
+type replayReader struct {
+	*replayBuffer
 	at            int
 	begun, closed bool
 }
 
 // rewind returns the body from its start, or nil if that is gone. Earlier copies end.
-func (k *kept) rewind() io.ReadCloser {
+func (k *replayBuffer) rewind() io.ReadCloser {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.keeping {
 		return nil
 	}
-	k.current = &keptCopy{kept: k}
+	k.current = &replayReader{replayBuffer: k}
 	k.changed.Broadcast()
 	return k.current
 }
 
 // settle says that there will be no other attempt. k may be nil.
-func (k *kept) settle() {
+func (k *replayBuffer) settle() {
 	if k == nil {
 		return
 	}
@@ -121,7 +121,7 @@ func (k *kept) settle() {
 }
 
 // end frees the room and ends a wait for the client. k may be nil.
-func (k *kept) end() {
+func (k *replayBuffer) end() {
 	if k == nil {
 		return
 	}
@@ -133,25 +133,25 @@ func (k *kept) end() {
 	_ = k.src.Close()
 }
 
-func (k *kept) dropLocked() {
-	k.room.giveBack(int64(cap(k.data)))
+func (k *replayBuffer) dropLocked() {
+	k.pool.giveBack(int64(cap(k.data)))
 	k.keeping, k.data, k.current.at = false, nil, 0
 }
 
 // growLocked makes room for a read, and reports whether the bounds allow that.
-func (k *kept) growLocked() bool {
+func (k *replayBuffer) growLocked() bool {
 	have := cap(k.data)
 	if len(k.data) < have {
 		return true
 	}
-	want := max(2*have, keptFirst)
+	want := max(2*have, replayFirst)
 	if k.size >= int64(have) {
-		want = int(min(k.size+1, int64(max(want, keptPiece)))) // one more, for the read that finds the end
+		want = int(min(k.size+1, int64(max(want, replayPiece)))) // one more, for the read that finds the end
 	}
-	if want = min(want, keptBodyMax); want == have {
+	if want = min(want, replayMax); want == have {
 		return false
 	}
-	if !k.room.borrow(int64(want - have)) {
+	if !k.pool.borrow(int64(want - have)) {
 		return false
 	}
 	k.data = append(make([]byte, 0, want), k.data...)
@@ -159,7 +159,7 @@ func (k *kept) growLocked() bool {
 }
 
 // fill reads into the room behind data.
-func (k *kept) fill(room []byte) {
+func (k *replayBuffer) fill(room []byte) {
 	n, err := k.src.Read(room)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -170,15 +170,15 @@ func (k *kept) fill(room []byte) {
 	k.changed.Broadcast()
 }
 
-func (c *keptCopy) Read(p []byte) (int, error) {
-	if n, direct, err := c.readKept(p); !direct {
+func (c *replayReader) Read(p []byte) (int, error) {
+	if n, direct, err := c.readBuffered(p); !direct {
 		return n, err
 	}
 	return c.src.Read(p)
 }
 
-// readKept reads through data, or says that nothing is kept any more.
-func (c *keptCopy) readKept(p []byte) (n int, direct bool, err error) {
+// readBuffered reads through data, or says that nothing is kept any more.
+func (c *replayReader) readBuffered(p []byte) (n int, direct bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.begun = true; ; {
@@ -203,8 +203,8 @@ func (c *keptCopy) readKept(p []byte) (n int, direct bool, err error) {
 			return 0, true, nil
 		default:
 			c.filling = true
-			room := c.data[len(c.data):min(len(c.data)+keptPiece, cap(c.data))]
-			if c.aside {
+			room := c.data[len(c.data):min(len(c.data)+replayPiece, cap(c.data))]
+			if c.async {
 				go c.fill(room)
 				continue
 			}
@@ -217,7 +217,7 @@ func (c *keptCopy) readKept(p []byte) (n int, direct bool, err error) {
 
 // Close leaves the client's body open while there may be another attempt. It leaves an unread
 // copy open too, because the transport closes that and then takes it to another connection.
-func (c *keptCopy) Close() error {
+func (c *replayReader) Close() error {
 	c.mu.Lock()
 	c.closed = c.closed || c.begun
 	last := c == c.current && !c.keeping

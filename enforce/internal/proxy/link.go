@@ -15,9 +15,9 @@ import (
 
 const (
 	dialTimeout = 3 * time.Second
-	// briefIdle is below the time for which servers keep an idle connection: 2 s in gunicorn, and
+	// shortIdleTimeout is below the time for which servers keep an idle connection: 2 s in gunicorn, and
 	// 5 s in Node.js, uvicorn and Apache.
-	briefIdle = 1500 * time.Millisecond
+	shortIdleTimeout = 1500 * time.Millisecond
 )
 
 // link has the connections to a backend, apart for each of its addresses. With one set for
@@ -29,8 +29,8 @@ type link struct {
 	open  context.Context // ends when there are none
 	end   context.CancelFunc
 
-	mu    sync.Mutex                           // held to replace wires
-	wires atomic.Pointer[map[netip.Addr]*wire] // never changed in place
+	mu        sync.Mutex                                 // held to replace wires
+	byAddress atomic.Pointer[map[netip.Addr]*transports] // never changed in place
 }
 
 // linkKey is all that a link's connections depend on.
@@ -39,12 +39,12 @@ type linkKey struct {
 	timeout      time.Duration
 }
 
-// wire has the connections to one address.
-type wire struct {
+// transports has the connections to one address.
+type transports struct {
 	transport http.RoundTripper
-	// brief speaks only HTTP/1.1, and closes idle connections before the backend does. It takes
+	// shortIdle speaks only HTTP/1.1, and closes idle connections before the backend does. It takes
 	// upgrades, which HTTP/2 lacks, and requests that would be lost if they crossed that close.
-	brief     http.RoundTripper
+	shortIdle http.RoundTripper
 	fresh     http.RoundTripper // like brief, with a new connection for each request; see errStale
 	closeIdle func()
 }
@@ -52,19 +52,19 @@ type wire struct {
 func newLink(key linkKey, deps Deps) *link {
 	l := &link{linkKey: key, deps: deps}
 	l.open, l.end = context.WithCancel(context.Background())
-	l.wires.Store(&map[netip.Addr]*wire{})
+	l.byAddress.Store(&map[netip.Addr]*transports{})
 	return l
 }
 
 // to returns the wire to one of a site's addresses. Making one drops those of former addresses.
-func (l *link) to(s *site, address netip.Addr) *wire {
-	if w := (*l.wires.Load())[address]; w != nil {
+func (l *link) to(s *addressSet, address netip.Addr) *transports {
+	if w := (*l.byAddress.Load())[address]; w != nil {
 		return w
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	next := map[netip.Addr]*wire{}
-	for a, w := range *l.wires.Load() {
+	next := map[netip.Addr]*transports{}
+	for a, w := range *l.byAddress.Load() {
 		if a == address || slices.ContainsFunc(s.list(), func(e *endpoint) bool { return e.address == a }) {
 			next[a] = w
 		} else {
@@ -72,25 +72,25 @@ func (l *link) to(s *site, address netip.Addr) *wire {
 		}
 	}
 	if next[address] == nil {
-		next[address] = l.newWire(address)
+		next[address] = l.newTransports(address)
 	}
-	l.wires.Store(&next)
+	l.byAddress.Store(&next)
 	return next[address]
 }
 
-func (l *link) newWire(address netip.Addr) *wire {
+func (l *link) newTransports(address netip.Addr) *transports {
 	if given := l.deps.Transport; given != nil {
-		return &wire{transport: given, brief: given, closeIdle: func() {}}
+		return &transports{transport: given, shortIdle: given, closeIdle: func() {}}
 	}
 	dial := dialing(&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, Control: fdlimit.DialControl, Resolver: l.deps.Resolver}, address)
 	t, up := newTransport(dial, l.timeout, l.scheme == "h2c"), newTransport(dial, l.timeout, false)
 	up.Protocols = new(http.Protocols)
 	up.Protocols.SetHTTP1(true)
-	up.IdleConnTimeout = briefIdle
+	up.IdleConnTimeout = shortIdleTimeout
 	fresh := newTransport(dial, l.timeout, false)
 	fresh.Protocols, fresh.DisableKeepAlives = up.Protocols, true
 	t.Proxy, up.Proxy = stopRepeat, stopRepeat
-	return &wire{transport: t, brief: up, fresh: fresh, closeIdle: func() {
+	return &transports{transport: t, shortIdle: up, fresh: fresh, closeIdle: func() {
 		t.CloseIdleConnections()
 		up.CloseIdleConnections()
 	}}
@@ -98,7 +98,7 @@ func (l *link) newWire(address netip.Addr) *wire {
 
 func (l *link) close() {
 	l.end()
-	for _, w := range *l.wires.Load() {
+	for _, w := range *l.byAddress.Load() {
 		w.closeIdle()
 	}
 }

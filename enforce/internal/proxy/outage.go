@@ -72,7 +72,7 @@ func (p *pool) warn(b *backend, e *endpoint, msg, cause string, err error) {
 // recovered notes that an address has given a whole, good answer. While it fails its probes,
 // that ends no outage.
 func (p *pool) recovered(b *backend, e *endpoint) {
-	if e.standing() != failsProbes && e.outage.recovered() {
+	if e.state() != failsProbes && e.outage.recovered() {
 		p.log.Info("backend answers again", logged(b, e)...)
 	}
 }

@@ -26,28 +26,28 @@ func (x *Exchange) choose(failed *backend) *backend {
 
 // byWeight uses up the turns of backends that are out. If it only looked past them, the next
 // in the list would get all their requests.
-func (x *Exchange) byWeight(not *backend) *backend {
+func (x *Exchange) byWeight(skip *backend) *backend {
 	p := x.proxy.pool
 	if len(p.backends) == 1 {
 		return p.backends[0]
 	}
 	for range p.table {
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
-		if b == not {
+		if b == skip {
 			continue
 		}
-		if s := b.site.standing(); s == inUse || x.claimTrial(b, 0) || s <= p.best(not) {
+		if s := b.addresses.state(); s == inUse || x.claimTrial(b, 0) || s <= p.best(skip) {
 			return b
 		}
 	}
-	return p.soundest(not) // other requests took the good turns
+	return p.healthiest(skip) // other requests took the good turns
 }
 
 // claimTrial reports whether the request is to try one of a backend's addresses that are out.
 // The trial must have been due for overdue nanoseconds.
 func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
-	x.proxy.pool.follow(x.out.Context(), b, lookupEvery, never) // it may have moved
-	for _, e := range b.site.list() {
+	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // it may have moved
+	for _, e := range b.addresses.list() {
 		if x.tries(b, e, overdue) {
 			x.trial = e
 			return true
@@ -59,7 +59,7 @@ func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 // tries leaves an unreachable address to the probes, if there are any: a request might wait
 // seconds for its connection.
 func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
-	if e.standing() == unreachable && b.site.watchers.Load() > 0 {
+	if e.state() == unreachable && b.addresses.watchers.Load() > 0 {
 		return false
 	}
 	now := x.proxy.pool.Now() - overdue
@@ -72,32 +72,32 @@ func (x *Exchange) address(b *backend, failed *endpoint) *endpoint {
 		x.trial = nil
 		return e
 	}
-	x.proxy.pool.follow(x.out.Context(), b, lookupEvery, lookupStale)
-	list, best := b.site.list(), b.site.soundest(failed)
+	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, lookupStale)
+	list, best := b.addresses.list(), b.addresses.healthiest(failed)
 	if len(list) == 1 || best == nil {
 		return best
 	}
 	fits := func(e *endpoint) bool {
-		return e != failed && (e.standing() <= best.standing() || failed == nil && x.tries(b, e, 0))
+		return e != failed && (e.state() <= best.state() || failed == nil && x.tries(b, e, 0))
 	}
 	if key := x.stickyKey(); key != "" {
-		if home := favorite(key, list, func(*endpoint) bool { return true }); fits(home) {
-			return home
+		if preferred := rendezvous(key, list, func(*endpoint) bool { return true }); fits(preferred) {
+			return preferred
 		}
-		if e := favorite(key, list, func(e *endpoint) bool { return e != failed && e.standing() <= best.standing() }); e != nil {
+		if e := rendezvous(key, list, func(e *endpoint) bool { return e != failed && e.state() <= best.state() }); e != nil {
 			return e
 		}
 	}
 	for range list {
-		if e := list[(b.site.turn.Add(1)-1)%uint64(len(list))]; fits(e) {
+		if e := list[(b.addresses.turn.Add(1)-1)%uint64(len(list))]; fits(e) {
 			return e
 		}
 	}
 	return best
 }
 
-// favorite is rendezvous hashing: a key moves only if its address goes, or to one that is new.
-func favorite(key string, list []*endpoint, fits func(*endpoint) bool) (best *endpoint) {
+// rendezvous is rendezvous hashing: a key moves only if its address goes, or to one that is new.
+func rendezvous(key string, list []*endpoint, fits func(*endpoint) bool) (best *endpoint) {
 	hash, highest := xxhash.Sum64String(key), uint64(0)
 	for _, e := range list {
 		high, low := bits.Mul64(hash^e.seed, e.seed|1)
@@ -108,11 +108,11 @@ func favorite(key string, list []*endpoint, fits func(*endpoint) bool) (best *en
 	return best
 }
 
-// soundest returns a backend with the best standing, other than not if there is another.
-func (p *pool) soundest(not *backend) *backend {
-	best, rank := not, unreachable+1
+// healthiest returns a backend with the best standing, other than not if there is another.
+func (p *pool) healthiest(skip *backend) *backend {
+	best, rank := skip, unreachable+1
 	for _, b := range p.backends {
-		if s := b.site.standing(); b != not && s < rank {
+		if s := b.addresses.state(); b != skip && s < rank {
 			if best, rank = b, s; s == inUse {
 				break
 			}
@@ -122,14 +122,14 @@ func (p *pool) soundest(not *backend) *backend {
 }
 
 // best returns the standing of the backends that get requests, leaving out not.
-func (p *pool) best(not *backend) standing { return p.soundest(not).site.standing() }
+func (p *pool) best(skip *backend) healthState { return p.healthiest(skip).addresses.state() }
 
 // serves reports whether a backend gets requests. best is that of its pool.
-func (p *pool) serves(b *backend, best standing) bool {
+func (p *pool) serves(b *backend, best healthState) bool {
 	if p.routes != nil && best < failsProbes && p.ejected(b) {
 		return false
 	}
-	return b.site.standing() <= best
+	return b.addresses.state() <= best
 }
 
 func (p *pool) ejected(b *backend) bool { return p.routes.Health(b.index).Down != "" }
@@ -148,7 +148,7 @@ func (p *pool) usable() (n int) {
 // endpoints yields all addresses with their backends.
 func (p *pool) endpoints(yield func(*endpoint, *backend) bool) {
 	for _, b := range p.backends {
-		for _, e := range b.site.list() {
+		for _, e := range b.addresses.list() {
 			if !yield(e, b) {
 				return
 			}

@@ -43,12 +43,12 @@ func (b Backend) Address() string {
 // pool spreads requests over the backends of one configuration, and follows their health.
 type pool struct {
 	Deps
-	log      *slog.Logger
-	backends []*backend
-	table    []uint16     // smooth weighted round robin, one period
-	routes   *route.Table // nil without steering
-	closing  sync.Once
-	dresses  bool // some backend has headers of its own
+	log               *slog.Logger
+	backends          []*backend
+	table             []uint16     // smooth weighted round robin, one period
+	routes            *route.Table // nil without steering
+	closing           sync.Once
+	hasBackendHeaders bool // some backend has headers of its own
 
 	// These are shared with the pools before and after.
 	turn  *atomic.Uint64
@@ -62,13 +62,13 @@ type backend struct {
 	name     string // its host and port
 	hostPort string // the same with the scheme's port as the default
 	scheme   string
-	base     string // path prefix, escaped, without a slash at its end
-	query    string // of the configured URL, sent before the client's
-	own      *own   // nil without headers of its own
+	base     string          // path prefix, escaped, without a slash at its end
+	query    string          // of the configured URL, sent before the client's
+	headers  *backendHeaders // nil without headers of its own
 
-	site *site
-	host *host
-	link *link
+	addresses *addressSet
+	host      *host
+	link      *link
 }
 
 // host is what all backends of one name count together.
@@ -85,8 +85,8 @@ func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
 	}
 	weights := make([]int, len(cfg.Backends))
 	for i, c := range cfg.Backends {
-		b := p.inherit(c.URL, ownOf(c.SetHeaders), cfg.ResponseTimeout)
-		next.dresses = next.dresses || b.own != nil
+		b := p.inherit(c.URL, newBackendHeaders(c.SetHeaders), cfg.ResponseTimeout)
+		next.hasBackendHeaders = next.hasBackendHeaders || b.headers != nil
 		b.index, weights[i] = i, max(c.Weight, 1)
 		b.link.users.Add(1)
 		next.backends = append(next.backends, b)
@@ -98,18 +98,18 @@ func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
 }
 
 // inherit returns a backend for the next pool, with all that p knows of it.
-func (p *pool) inherit(u *url.URL, own *own, timeout time.Duration) *backend {
+func (p *pool) inherit(u *url.URL, own *backendHeaders, timeout time.Duration) *backend {
 	if p.hosts[u.Host] == nil {
 		p.hosts[u.Host] = &host{}
 	}
 	b := &backend{
 		url: u.String(), name: u.Host, scheme: wireScheme(u), base: strings.TrimSuffix(u.EscapedPath(), "/"), query: u.RawQuery,
-		hostPort: Backend{URL: u}.Address(), site: newSite(u, p.Deps), host: p.hosts[u.Host], own: own,
+		hostPort: Backend{URL: u}.Address(), addresses: newAddressSet(u, p.Deps), host: p.hosts[u.Host], headers: own,
 	}
 	key := linkKey{u.Scheme, u.Host, timeout}
 	for _, old := range p.backends {
-		if old.url == b.url && old.own.equal(own) { // two keys at one provider fail apart
-			b.site = old.site
+		if old.url == b.url && old.headers.equal(own) { // two keys at one provider fail apart
+			b.addresses = old.addresses
 		}
 		if old.link.linkKey == key && old.link.open.Err() == nil {
 			b.link = old.link

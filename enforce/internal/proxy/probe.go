@@ -73,15 +73,15 @@ type prober struct {
 }
 
 func (w *watcher) run(ctx context.Context) {
-	site := w.backend.site
+	site := w.backend.addresses
 	site.watchers.Add(1)
 	defer site.watchers.Add(-1)
 	defer w.keepOnly(nil)
 	ticker := time.NewTicker(w.Interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
-		if w.Always || w.pool.routes != nil || site.asked.Load() {
-			w.pool.follow(ctx, w.backend, lookupEvery, lookupStale)
+		if w.Always || w.pool.routes != nil || site.resolved.Load() {
+			w.pool.refreshAddresses(ctx, w.backend, lookupEvery, lookupStale)
 		}
 		w.round(ctx)
 		select {
@@ -93,13 +93,13 @@ func (w *watcher) run(ctx context.Context) {
 
 // round probes the addresses that need it, and tells steering the result.
 func (w *watcher) round(ctx context.Context) {
-	b, routes, list := w.backend, w.pool.routes, w.backend.site.list()
+	b, routes, list := w.backend, w.pool.routes, w.backend.addresses.list()
 	w.keepOnly(list)
 	var wg sync.WaitGroup
 	for _, e := range list {
 		p := w.proberOf(e)
 		p.latency = 0
-		if w.Always || e.standing() >= failsProbes || routes != nil && (p.passed < firstProbes || w.pool.ejected(b)) {
+		if w.Always || e.state() >= failsProbes || routes != nil && (p.passed < firstProbes || w.pool.ejected(b)) {
 			wg.Go(func() { p.probe(ctx) })
 		}
 	}
@@ -115,7 +115,7 @@ func (w *watcher) round(ctx context.Context) {
 	if least < never {
 		routes.Probed(b.index, least)
 	} else {
-		w.pool.mirror(b)
+		w.pool.ejectIfDown(b)
 	}
 }
 
@@ -152,7 +152,7 @@ func (p *prober) probe(ctx context.Context) {
 	}
 	if err == nil {
 		p.passed, p.bad, p.latency = p.passed+1, 0, max(latency, 1)
-		if e.probed(""); e.standing() == inUse && p.Path != "" {
+		if e.probed(""); e.state() == inUse && p.Path != "" {
 			p.pool.recovered(p.backend, e)
 		}
 		return
@@ -175,7 +175,7 @@ func (p *prober) probe(ctx context.Context) {
 	} else {
 		e.notConnected(p.pool.Now(), unreachable, cause)
 	}
-	if p.Always && !p.backend.site.spare(e) {
+	if p.Always && !p.backend.addresses.unusedFamily(e) {
 		p.pool.warn(p.backend, e, "backend fails its probes", cause, err)
 	}
 }
@@ -209,12 +209,12 @@ func (p *prober) roundTrip(ctx context.Context) (latency time.Duration, connecte
 	}
 	req.Header.Set("User-Agent", "subak-probe")
 	maps.Copy(req.Header, p.Header)
-	b.own.writeTo(req.Header)
+	b.headers.writeTo(req.Header)
 	if p.Metric.Request(req.Header); p.Host != "" {
 		req.Host = p.Host
 	}
 	res, err := p.transport.RoundTrip(req)
-	p.tell(res, open.Load() && timedOut(err), time.Since(*began.Load()))
+	p.report(res, open.Load() && timedOut(err), time.Since(*began.Load()))
 	if err != nil {
 		return 0, open.Load() && !failedIn(err, "dial"), err
 	}

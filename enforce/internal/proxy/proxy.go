@@ -48,9 +48,9 @@ type Config struct {
 	RewriteHost bool
 	// OnlyTeams withholds the backends' own headers from a request without a team.
 	OnlyTeams bool
-	// Judged are the canonical names of the fields that rules and tenants read. A client
+	// RuleHeaders are the canonical names of the fields that rules and tenants read. A client
 	// must not get them to the backend under another spelling, or as trailers.
-	Judged []string
+	RuleHeaders []string
 
 	// From here on, 0 means no limit.
 	BodyBytes                                          int64
@@ -69,40 +69,40 @@ type Deps struct {
 
 // Proxy is a listener's backends under one configuration.
 type Proxy struct {
-	cfg     Config
-	pool    *pool
-	groups  []*Proxy // of cfg.Groups
-	dresses bool     // some backend of any pool has headers of its own
-	// limitCrowd is nil unless the configuration limits seats or sheds. It waits for the first
+	cfg               Config
+	pool              *pool
+	groups            []*Proxy // of cfg.Groups
+	hasBackendHeaders bool     // some backend of any pool has headers of its own
+	// applyLimits is nil unless the configuration limits seats or sheds. It waits for the first
 	// request, because a proxy is discarded if another part of a reload fails.
-	limitCrowd func()
-	*lasting
+	applyLimits func()
+	*sharedState
 }
 
-// lasting is what all proxies of a listener share, whatever their configurations.
-type lasting struct {
-	via     *via
-	crowd   *crowd
-	counts  [events]atomic.Int64
-	room    room
-	buffers sync.Pool // of *[bufferBytes]byte
+// sharedState is what all proxies of a listener share, whatever their configurations.
+type sharedState struct {
+	via         *via
+	concurrency *concurrency
+	counts      [events]atomic.Int64
+	bodies      bodyPool
+	buffers     sync.Pool // of *[bufferBytes]byte
 }
 
 // New returns a proxy that has no backends yet. Renew gives it some.
 func New(deps Deps) *Proxy {
 	empty := &pool{Deps: deps, turn: new(atomic.Uint64), hosts: map[string]*host{}}
-	return &Proxy{pool: empty, lasting: &lasting{via: newVia(), crowd: newCrowd()}}
+	return &Proxy{pool: empty, sharedState: &sharedState{via: newVia(), concurrency: newConcurrency()}}
 }
 
 // Renew returns the proxy for another configuration. That changes nothing for p until the
 // new one gets a request, so it may still be discarded. Both must be closed.
 func (p *Proxy) Renew(cfg Config, log *slog.Logger) *Proxy {
-	next := &Proxy{cfg: cfg, pool: p.pool.renew(&cfg, log), lasting: p.lasting}
+	next := &Proxy{cfg: cfg, pool: p.pool.renew(&cfg, log), sharedState: p.sharedState}
 	p.renewGroups(next, log)
 	for pool := range next.pools {
-		next.dresses = next.dresses || pool.dresses
+		next.hasBackendHeaders = next.hasBackendHeaders || pool.hasBackendHeaders
 	}
-	next.limitCrowd = p.crowd.limiting(&cfg, next.pool)
+	next.applyLimits = p.concurrency.limiting(&cfg, next.pool)
 	return next
 }
 

@@ -33,8 +33,8 @@ func (x *Exchange) overOwnQuota(e *endpoint) bool {
 	return q.refusals.Refused(x.proxy.pool.Now(), &scope)
 }
 
-// noteServed notes a good answer, if it closely follows a 429.
-func (x *Exchange) noteServed(e *endpoint) {
+// recordServed notes a good answer, if it closely follows a 429.
+func (x *Exchange) recordServed(e *endpoint) {
 	q := &e.quotas
 	if !q.sampling.Load() {
 		return
@@ -47,7 +47,7 @@ func (x *Exchange) noteServed(e *endpoint) {
 }
 
 // untried reports whether a request may try an address that is avoided for its 429s, because it
-// differs from all that were refused. One may in each outMin, and claim takes that turn.
+// differs from all that were refused. One may in each backoffMin, and claim takes that turn.
 func (e *endpoint) untried(now int64, r *request, claim bool) bool {
 	q := &e.quotas
 	if !q.sampling.Load() {
@@ -65,7 +65,7 @@ func (e *endpoint) untried(now int64, r *request, claim bool) bool {
 		return false
 	}
 	if claim {
-		q.trialAt = now + int64(outMin)
+		q.trialAt = now + int64(backoffMin)
 	}
 	return true
 }

@@ -40,16 +40,16 @@ type Pacer interface {
 func (x *Exchange) Relay(pacer Pacer) *Problem {
 	res, h := x.res, x.w.Header()
 	defer res.Body.Close()
-	if x.idle.start(); x.whole != nil && x.delivered() {
-		x.whole.body.Free() // a stream may last for minutes
+	if x.idle.start(); x.buffered != nil && x.delivered() {
+		x.buffered.body.Free() // a stream may last for minutes
 	}
-	out := outlet{ctx: x.in.Context(), to: x.w, idle: x.idle, pacer: pacer, patience: x.proxy.cfg.WriteStall}
+	out := responseWriter{ctx: x.in.Context(), to: x.w, idle: x.idle, pacer: pacer, pacerTimeout: x.proxy.cfg.WriteStall}
 	if res.StatusCode == http.StatusSwitchingProtocols {
 		return x.tunnel(out)
 	}
 	if res.ProtoMajor >= 2 {
 		defer x.body.release()
-		defer x.kept.end()
+		defer x.replay.end()
 	}
 	announced := announce(h, res.Trailer)
 	if announced > 0 && x.in.ProtoMajor < 2 && x.in.Method != http.MethodHead {
@@ -58,7 +58,7 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	if _, ok := h["Content-Type"]; !ok {
 		h["Content-Type"] = nil // or net/http guesses one from the body
 	}
-	x.body.answering(x.w)
+	x.body.beginResponse(x.w)
 	x.w.WriteHeader(res.StatusCode)
 	if err := x.relayBody(&out, announced > 0); err != nil {
 		x.countCut(err)
@@ -66,7 +66,7 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	}
 	out.deadline(true) // for the bytes that net/http has buffered
 	x.takeLoadReport(res.Trailer)
-	x.backend.own.screenTrailer(res.Trailer)
+	x.backend.headers.redactTrailer(res.Trailer)
 	trail(h, res.Trailer, announced)
 	if !failing(effectiveStatus(res)) {
 		x.proxy.pool.recovered(x.backend, x.endpoint)
@@ -93,7 +93,7 @@ func trail(h, trailer http.Header, announced int) {
 }
 
 // relayBody copies the body. One of unknown length is a stream: what comes is flushed at once.
-func (x *Exchange) relayBody(out *outlet, trailers bool) error {
+func (x *Exchange) relayBody(out *responseWriter, trailers bool) error {
 	out.stream = x.res.ContentLength < 0 || IsEventStream(x.res.Header)
 	if x.in.ProtoMajor >= 2 {
 		out.stall = x.proxy.cfg.WriteStall
@@ -153,22 +153,22 @@ func (x *Exchange) countCut(err error) {
 // WriteStall.
 const bufferBytes = 32 << 10
 
-// outlet writes a response body, paced by the egress budget and bounded by WriteStall. In
+// responseWriter writes a response body, paced by the egress budget and bounded by WriteStall. In
 // HTTP/1, the server's connection sets the deadlines. An HTTP/2 stream can also block on flow
 // control, so it needs its own.
-type outlet struct {
-	ctx      context.Context // ends a wait for the pacer
-	to       io.Writer
-	idle     *idleTimer
-	pacer    Pacer         // nil without
-	patience time.Duration // for the pacer
-	stream   bool          // flush every piece
-	stall    time.Duration // 0 where the connection's own is enough
-	control  *http.ResponseController
+type responseWriter struct {
+	ctx          context.Context // ends a wait for the pacer
+	to           io.Writer
+	idle         *idleTimer
+	pacer        Pacer         // nil without
+	pacerTimeout time.Duration // for the pacer
+	stream       bool          // flush every piece
+	stall        time.Duration // 0 where the connection's own is enough
+	control      *http.ResponseController
 }
 
 // copy writes all of from. At most one of the errors is not nil.
-func (o *outlet) copy(from io.Reader, buffers *sync.Pool) (readErr, writeErr error) {
+func (o *responseWriter) copy(from io.Reader, buffers *sync.Pool) (readErr, writeErr error) {
 	buf, ok := buffers.Get().(*[bufferBytes]byte)
 	if !ok {
 		buf = new([bufferBytes]byte)
@@ -194,12 +194,12 @@ func (o *outlet) copy(from io.Reader, buffers *sync.Pool) (readErr, writeErr err
 	}
 }
 
-func (o *outlet) write(p []byte) error {
+func (o *responseWriter) write(p []byte) error {
 	for len(p) > 0 {
 		n := len(p)
 		if o.pacer != nil {
 			var err error
-			if n, err = o.pacer.Take(o.ctx, n, o.patience); err != nil {
+			if n, err = o.pacer.Take(o.ctx, n, o.pacerTimeout); err != nil {
 				return err
 			}
 		}
@@ -217,7 +217,7 @@ func (o *outlet) write(p []byte) error {
 	return nil
 }
 
-func (o *outlet) deadline(on bool) {
+func (o *responseWriter) deadline(on bool) {
 	if o.stall <= 0 {
 		return
 	}

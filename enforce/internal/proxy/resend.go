@@ -15,9 +15,9 @@ import (
 // cancelled when the transport takes a second connection for it, which is before it writes
 // anything there, and [Exchange.insist] decides about the next one.
 
-// errTurnedBack ends an attempt that the transport was about to repeat. It does not say why, so
+// errStreamRetried ends an attempt that the transport was about to repeat. It does not say why, so
 // the request does not count as unprocessed, and goes to no other backend.
-var errTurnedBack = errors.New("the HTTP/2 stream ended without an answer")
+var errStreamRetried = errors.New("the HTTP/2 stream ended without an answer")
 
 // Over HTTP/1, net/http repeats a request without a body if its idle connection was closed and its method
 // or an Idempotency-Key allows that. It tries one idle connection after another. A request that crashes
@@ -44,8 +44,8 @@ func (x *Exchange) sendOnce(transport http.RoundTripper) (*http.Response, error)
 	ctx, cancel := context.WithCancelCause(x.out.Context())
 	x.cancel = cancel
 	res, err := transport.RoundTrip(x.out.WithContext(ctx))
-	if err != nil && errors.Is(context.Cause(ctx), errTurnedBack) {
-		err = errTurnedBack
+	if err != nil && errors.Is(context.Cause(ctx), errStreamRetried) {
+		err = errStreamRetried
 	}
 	return res, err
 }
@@ -67,6 +67,6 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 	x.overHTTP1 = x.cancel == nil || x.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
 	// Over HTTP/1, a cancelled request may still be written.
 	if x.connections++; x.connections > 1 && !x.overHTTP1 {
-		x.cancel(errTurnedBack)
+		x.cancel(errStreamRetried)
 	}
 }

@@ -70,24 +70,24 @@ func mustKeep(t *testing.T, p *Proxy, owner string, bytes int64) *Body {
 	return b
 }
 
-func keeper() *Proxy { return New(Deps{}).Renew(Config{}, slog.New(slog.DiscardHandler)) }
+func newBufferingProxy() *Proxy { return New(Deps{}).Renew(Config{}, slog.New(slog.DiscardHandler)) }
 
 // entries counts the bodies that wait, or else those that have room and their owners. The room's
 // timer may run at any moment, so it takes the lock.
 func entries(p *Proxy, waiting bool) int {
-	p.room.mu.Lock()
-	defer p.room.mu.Unlock()
+	p.bodies.mu.Lock()
+	defer p.bodies.mu.Unlock()
 	if waiting {
-		return len(p.room.queue)
+		return len(p.bodies.queue)
 	}
-	return len(p.room.byOwner) + len(p.room.bodies)
+	return len(p.bodies.byOwner) + len(p.bodies.bodies)
 }
 
 func TestUploadsOfAnySizesAllEndWithinTheBound(t *testing.T) {
 	for seed := range uint64(4) {
 		synctest.Test(t, func(t *testing.T) {
 			const uploads = 60
-			p, random, filled := keeper(), rand.New(rand.NewPCG(seed, 1)), make(chan bool, uploads)
+			p, random, filled := newBufferingProxy(), rand.New(rand.NewPCG(seed, 1)), make(chan bool, uploads)
 			var wg sync.WaitGroup
 			for range uploads {
 				size := 1 + random.Int64N(BodyMax)>>random.IntN(8)
@@ -118,18 +118,18 @@ func TestUploadsOfAnySizesAllEndWithinTheBound(t *testing.T) {
 	}
 }
 
-func TestSlowUploadsGiveWayOnlyToThoseWhoWait(t *testing.T) {
+func TestSlowUploadsLoseMemoryOnlyWhileOthersWait(t *testing.T) {
 	for name, tc := range map[string]struct {
 		uploads        int
 		declared, sent int64
 		within         time.Duration
 		ended          bool
 	}{
-		"promise much and send little": {20, 4 << 20, 20 << 10, brisk + time.Second, false},
-		"send much and stop":           {2, 40 << 20, 39 << 20, patience + time.Second, true},
+		"promise much and send little": {20, 4 << 20, 20 << 10, slowStep + time.Second, false},
+		"send much and stop":           {2, 40 << 20, 39 << 20, stepTimeout + time.Second, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, problems := keeper(), make(chan *Problem, tc.uploads)
+			p, problems := newBufferingProxy(), make(chan *Problem, tc.uploads)
 			var slow []*upload
 			for range tc.uploads {
 				u := sends(tc.sent)
@@ -159,8 +159,8 @@ func TestSlowUploadsGiveWayOnlyToThoseWhoWait(t *testing.T) {
 
 func TestOneOwnersBodiesKeepNoOtherWaitingAndAClientMayLeaveTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, left := keeper(), make(chan *Problem, 1)
-		for range (KeptMax - lightRoom) / lightBytes {
+		p, left := newBufferingProxy(), make(chan *Problem, 1)
+		for range (KeptMax - lightReserve) / lightBytes {
 			defer mustKeep(t, p, "batch", lightBytes).Free()
 		}
 		ctx, leave := context.WithCancel(t.Context())
@@ -178,20 +178,20 @@ func TestOneOwnersBodiesKeepNoOtherWaitingAndAClientMayLeaveTheQueue(t *testing.
 		if leave(); <-left != ErrLeft || entries(p, true) > 0 {
 			t.Error("the client has left, but is still in the queue")
 		}
-		time.Sleep(clearEvery)
+		time.Sleep(reclaimInterval)
 	})
 }
 
-func TestABodyThatWasSentStaysUntilItsRoomIsNeeded(t *testing.T) {
+func TestASentBodyStaysBufferedUntilItsMemoryIsNeeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := keeper()
+		p := newBufferingProxy()
 		b := mustKeep(t, p, "", BodyMax)
 		sent := &bodyCopy{Body: b, grace: failoverGrace}
 		b.current.Store(sent)
-		p.room.spare(sent, sent.grace)
+		p.bodies.markEvictable(sent, sent.grace)
 		began := time.Now()
 		defer mustKeep(t, p, "", 20<<20).Free()
-		if took := time.Since(began); took < failoverGrace || took > failoverGrace+clearEvery || p.room.recall(sent) {
+		if took := time.Since(began); took < failoverGrace || took > failoverGrace+reclaimInterval || p.bodies.pin(sent) {
 			t.Errorf("the next body waited for %v", took)
 		}
 		sent.total = BodyMax
@@ -203,17 +203,17 @@ func TestABodyThatWasSentStaysUntilItsRoomIsNeeded(t *testing.T) {
 
 func TestAStreamedBodyBorrowsWithoutTheLockAndWhatItGivesBackServesTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const most = KeptMax - BodyMax
-		p := keeper()
-		p.room.mu.Lock()
-		all, more := p.room.borrow(most), p.room.borrow(1)
-		if p.room.mu.Unlock(); !all || more {
+		const limit = KeptMax - BodyMax
+		p := newBufferingProxy()
+		p.bodies.mu.Lock()
+		all, more := p.bodies.borrow(limit), p.bodies.borrow(1)
+		if p.bodies.mu.Unlock(); !all || more {
 			t.Fatalf("lends all: %v, and more: %v", all, more)
 		}
 		began := time.Now()
-		time.AfterFunc(time.Minute, func() { p.room.giveBack(most) })
+		time.AfterFunc(time.Minute, func() { p.bodies.giveBack(limit) })
 		mustKeep(t, p, "", BodyMax).Free()
-		if took := time.Since(began); took < time.Minute || took > time.Minute+clearEvery || p.KeptBytes() != 0 {
+		if took := time.Since(began); took < time.Minute || took > time.Minute+reclaimInterval || p.KeptBytes() != 0 {
 			t.Errorf("the upload waited for %v, and %d bytes are left", took, p.KeptBytes())
 		}
 	})
@@ -221,7 +221,7 @@ func TestAStreamedBodyBorrowsWithoutTheLockAndWhatItGivesBackServesTheQueue(t *t
 
 func TestASpliceCorrectsTheLengthOfABodyWithTrailers(t *testing.T) {
 	for declared, want := range map[int64]int64{2: 5, -1: -1} {
-		x := &Exchange{out: &http.Request{ContentLength: declared, Trailer: http.Header{"Sum": nil}}, whole: &whole{body: &Body{}}}
+		x := &Exchange{out: &http.Request{ContentLength: declared, Trailer: http.Header{"Sum": nil}}, buffered: &bufferedBody{body: &Body{}}}
 		x.body.read.Store(2)
 		if x.Splice(1, 0, "abc"); x.out.ContentLength != want {
 			t.Errorf("%d became %d, want %d", declared, x.out.ContentLength, want)
@@ -230,10 +230,10 @@ func TestASpliceCorrectsTheLengthOfABodyWithTrailers(t *testing.T) {
 }
 
 func TestABodyAboveTheLimitGets413(t *testing.T) {
-	p := keeper()
+	p := newBufferingProxy()
 	for _, declared := range []int64{BodyMax + 1, -1} {
 		u := sends(BodyMax + 1)
-		if _, problem := u.keep(t.Context(), p, "", declared); problem != errAboveKeeper || declared > 0 && u.left != declared || p.KeptBytes() != 0 {
+		if _, problem := u.keep(t.Context(), p, "", declared); problem != errAboveBodyMax || declared > 0 && u.left != declared || p.KeptBytes() != 0 {
 			t.Errorf("declared %d: %v, with %d bytes unread and %d kept", declared, problem, u.left, p.KeptBytes())
 		}
 	}
@@ -249,7 +249,7 @@ func TestACopyIsTheBodyWithItsSplice(t *testing.T) {
 		at := rapid.IntRange(0, len(data)).Draw(t, "at")
 		cut := rapid.IntRange(0, len(data)-at).Draw(t, "cut")
 		want := data[:at] + text + data[at+cut:]
-		c := &bodyCopy{Body: &Body{room: &room{}, data: []byte(data)}, splice: splice{at, cut, text}, total: len(want)}
+		c := &bodyCopy{Body: &Body{pool: &bodyPool{}, data: []byte(data)}, splice: splice{at, cut, text}, total: len(want)}
 		c.current.Store(c)
 		if err := iotest.TestReader(c, []byte(want)); err != nil {
 			t.Fatal(err)

@@ -28,19 +28,19 @@ const (
 		`"the provider does not accept the gateway's own key for this call; your team's key is fine, so tell whoever runs the gateway"}}` + "\n"
 )
 
-// own is the headers that one backend gets.
-type own struct {
+// backendHeaders is the headers that one backend gets.
+type backendHeaders struct {
 	header  http.Header // an empty value removes the header
 	secrets []string
 	hasKey  bool // it replaces the client's credentials
 }
 
-// ownOf returns nil for no headers.
-func ownOf(h *http.Header) *own {
+// newBackendHeaders returns nil for no headers.
+func newBackendHeaders(h *http.Header) *backendHeaders {
 	if h == nil || len(*h) == 0 {
 		return nil
 	}
-	o := &own{header: http.Header{}}
+	o := &backendHeaders{header: http.Header{}}
 	for name, values := range *h {
 		value := strings.Join(values, ", ")
 		o.header.Set(name, value)
@@ -54,19 +54,19 @@ func ownOf(h *http.Header) *own {
 	return o
 }
 
-func (o *own) equal(other *own) bool {
+func (o *backendHeaders) equal(other *backendHeaders) bool {
 	return o == other || o != nil && other != nil && maps.EqualFunc(o.header, other.header, slices.Equal)
 }
 
 // writeTo sets the headers in h.
-func (o *own) writeTo(h http.Header) {
+func (o *backendHeaders) writeTo(h http.Header) {
 	if o == nil {
 		return
 	}
 	if o.hasKey {
 		// A client must not choose another account, with its own key or among those that ours may use.
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return teams.IsKeyHeader(name) || namesAccount(name) })
-		// Nor may it ask for errors in a coding that screenBody cannot read.
+		// Nor may it ask for errors in a coding that redactBody cannot read.
 		if accepted := h["Accept-Encoding"]; hasToken(accepted, "gzip") && !strings.Contains(accepted[0], "gzip;q=0") {
 			h["Accept-Encoding"] = []string{"gzip"}
 		} else if accepted != nil {
@@ -97,7 +97,7 @@ func AboutAccount(name string) bool {
 
 // HasKey reports whether a backend gets a key of its own.
 func (p *Proxy) HasKey() bool {
-	return slices.ContainsFunc(p.pool.backends, func(b *backend) bool { return b.own != nil && b.own.hasKey }) ||
+	return slices.ContainsFunc(p.pool.backends, func(b *backend) bool { return b.headers != nil && b.headers.hasKey }) ||
 		slices.ContainsFunc(p.groups, (*Proxy).HasKey)
 }
 
@@ -115,22 +115,22 @@ func echoes(r *http.Request) bool {
 // copies of its key, and no provider reads any.
 func (x *Exchange) passesTrailers() bool { return len(x.in.Trailer) > 0 && x.team == "" }
 
-// dress gives the outgoing request the headers of one backend, and of no other.
-func (x *Exchange) dress(b *backend) {
+// applyBackendHeaders gives the outgoing request the headers of one backend, and of no other.
+func (x *Exchange) applyBackendHeaders(b *backend) {
 	if x.bare == nil {
 		x.bare = x.out.Header
 	}
-	if x.out.Header = x.bare; b.own != nil && (x.team != "" || !x.proxy.cfg.OnlyTeams) {
+	if x.out.Header = x.bare; b.headers != nil && (x.team != "" || !x.proxy.cfg.OnlyTeams) {
 		x.out.Header = maps.Clone(x.bare)
-		b.own.writeTo(x.out.Header)
+		b.headers.writeTo(x.out.Header)
 	}
 }
 
-// screen takes the backend's secrets out of its answer's head, and out of the body of an error or
+// redact takes the backend's secrets out of its answer's head, and out of the body of an error or
 // a redirect. Providers quote a wrong key, and name the account when they refuse.
-func (x *Exchange) screen(res *http.Response) {
-	o := x.backend.own
-	o.screenHead(res.Header)
+func (x *Exchange) redact(res *http.Response) {
+	o := x.backend.headers
+	o.redactHead(res.Header)
 	switch {
 	case res.StatusCode < http.StatusMultipleChoices || x.in.Method == http.MethodHead:
 	case res.StatusCode == http.StatusUnauthorized && o.hasKey:
@@ -138,19 +138,19 @@ func (x *Exchange) screen(res *http.Response) {
 		replaceBody(res, []byte(keyRefused))
 		res.Header.Set("Content-Type", "application/json")
 	case len(o.secrets) > 0:
-		o.screenBody(res)
+		o.redactBody(res)
 	}
 }
 
-// screenHead removes the headers that show a secret. o may be nil.
-func (o *own) screenHead(h http.Header) {
+// redactHead removes the headers that show a secret. o may be nil.
+func (o *backendHeaders) redactHead(h http.Header) {
 	if o != nil {
 		maps.DeleteFunc(h, func(_ string, values []string) bool { return slices.ContainsFunc(values, o.shownIn) })
 	}
 }
 
-// screenTrailer keeps the rest of each value, because gRPC gives its errors there. o may be nil.
-func (o *own) screenTrailer(h http.Header) {
+// redactTrailer keeps the rest of each value, because gRPC gives its errors there. o may be nil.
+func (o *backendHeaders) redactTrailer(h http.Header) {
 	if o == nil {
 		return
 	}
@@ -161,11 +161,11 @@ func (o *own) screenTrailer(h http.Header) {
 	}
 }
 
-func (o *own) shownIn(text string) bool {
+func (o *backendHeaders) shownIn(text string) bool {
 	return slices.ContainsFunc(o.secrets, func(secret string) bool { return strings.Contains(text, secret) })
 }
 
-func (o *own) screenBody(res *http.Response) {
+func (o *backendHeaders) redactBody(res *http.Response) {
 	coding := strings.ToLower(res.Header.Get("Content-Encoding"))
 	sent, err := io.ReadAll(io.LimitReader(res.Body, errorBytesMax))
 	text := sent
@@ -185,7 +185,7 @@ func (o *own) screenBody(res *http.Response) {
 
 const hidden = "(redacted)"
 
-func (o *own) hide(text string) string {
+func (o *backendHeaders) hide(text string) string {
 	for _, secret := range o.secrets {
 		text = strings.ReplaceAll(text, secret, hidden)
 	}
@@ -224,8 +224,8 @@ func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
 
 // loggable returns an error without the backend's secrets. net/http quotes a malformed answer.
 func (b *backend) loggable(err error) any {
-	if b.own != nil && b.own.shownIn(err.Error()) {
-		return b.own.hide(err.Error())
+	if b.headers != nil && b.headers.shownIn(err.Error()) {
+		return b.headers.hide(err.Error())
 	}
 	return err
 }

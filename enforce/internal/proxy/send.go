@@ -27,17 +27,17 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 		b = x.choose(nil)
 	}
 	if b == nil {
-		x.body.answering(x.w)
+		x.body.beginResponse(x.w)
 		return nil, errNoBackend
 	}
 	if x.failover != nil {
 		return x.failover.send(x, b)
 	}
-	defer func() { x.kept.settle() }()
+	defer func() { x.replay.settle() }()
 	for left := x.proxy.cfg.Retries; ; left-- {
 		res, again, err := x.sendTo(b)
 		if err == nil {
-			return x.answered(res)
+			return x.handleResponse(res)
 		}
 		next := b
 		if again && left > 0 {
@@ -58,7 +58,7 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 	var giveUp int64
 	for tried := 1; ; tried++ {
 		x.backend, x.endpoint = b, e
-		if res, err = x.insist(); err == nil {
+		if res, err = x.sendWithResends(); err == nil {
 			return res, false, nil
 		}
 		if again = x.failed(err); !again || !neverConnected(err) {
@@ -67,22 +67,22 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 		if tried == 1 {
 			giveUp = p.Now() + int64(addressesFor)
 		}
-		if b.site.standing() == unreachable && e.address.IsValid() {
-			p.follow(x.out.Context(), b, lookupSoonest, 0) // it may have moved
+		if b.addresses.state() == unreachable && e.address.IsValid() {
+			p.refreshAddresses(x.out.Context(), b, lookupSoonest, 0) // it may have moved
 		}
 		e = x.address(b, e)
-		if e == nil || p.Now() > giveUp || tried >= len(b.site.list()) && e.standing() != inUse {
+		if e == nil || p.Now() > giveUp || tried >= len(b.addresses.list()) && e.state() != inUse {
 			return nil, true, err
 		}
 	}
 }
 
-// insist repeats an attempt while the backend declares it unprocessed.
-func (x *Exchange) insist() (*http.Response, error) {
+// sendWithResends repeats an attempt while the backend declares it unprocessed.
+func (x *Exchange) sendWithResends() (*http.Response, error) {
 	for spent := 0; ; {
 		res, err := x.attempt()
 		cost := unprocessed(err)
-		if errors.Is(err, errTurnedBack) {
+		if errors.Is(err, errStreamRetried) {
 			cost = 1
 		}
 		if cost == 0 || spent+cost >= resendsMax || !x.rewind() {
@@ -107,17 +107,17 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 	x.target(b)
 	x.setFinal(false)
 	x.watchSending()
-	wire := b.link.to(b.site, x.endpoint.address)
+	wire := b.link.to(b.addresses, x.endpoint.address)
 	switch {
 	case len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out):
-		res, err = wire.brief.RoundTrip(x.out)
+		res, err = wire.shortIdle.RoundTrip(x.out)
 	case b.link.scheme == "http": // only HTTP/2 can declare a request unprocessed
 		res, err = wire.transport.RoundTrip(x.out)
 	case b.link.deps.Transport != nil: // it may have its own reasons to take several connections
-		x.keepBody()
+		x.enableReplay()
 		res, err = wire.transport.RoundTrip(x.out)
 	default:
-		x.keepBody()
+		x.enableReplay()
 		res, err = x.sendOnce(wire.transport)
 	}
 	if errors.Is(err, errStale) {
@@ -125,7 +125,7 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 	}
 	x.setFinal(true)
 	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.delivered()
-	x.watchAnswer(res, err)
+	x.watchResponse(res, err)
 	return res, err
 }
 
@@ -138,11 +138,11 @@ func repeatable(r *http.Request) bool {
 	return false
 }
 
-// answered records the head of an answer.
-func (x *Exchange) answered(res *http.Response) (*http.Response, *Problem) {
-	x.measure(x.judge(res), res.Header)
-	if x.res = res; x.backend.own != nil {
-		x.screen(res)
+// handleResponse records the head of an answer.
+func (x *Exchange) handleResponse(res *http.Response) (*http.Response, *Problem) {
+	x.measure(x.recordResponse(res), res.Header)
+	if x.res = res; x.backend.headers != nil {
+		x.redact(res)
 	}
 	if res.StatusCode != http.StatusSwitchingProtocols {
 		return res, nil
@@ -173,7 +173,7 @@ func (x *Exchange) failed(err error) (again bool) {
 	}
 	b.host.failures.Add(1)
 	x.warn("backend gives no answer", causeOf(err), err)
-	if repeated := x.blame("it does not answer", 0); !repeated && x.steered != nil {
+	if repeated := x.recordFailure("it does not answer", 0); !repeated && x.steered != nil {
 		x.steered.Table.Failed(b.index)
 	}
 	return unprocessed(err) > 0 && x.rewind()

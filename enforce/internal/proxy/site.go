@@ -22,15 +22,15 @@ const (
 	lookupTimeout = 12 * time.Second
 )
 
-// site is the addresses behind a backend's URL. They share the backend's requests evenly.
-type site struct {
-	name      string // to look up; empty if there is nothing to look up
-	endpoints atomic.Pointer[[]*endpoint]
-	turn      atomic.Uint64
-	watchers  atomic.Int32 // probes that will notice when an address is reachable again
-	stale     atomic.Bool  // the last lookup failed, and the addresses are from an earlier one
-	asked     atomic.Bool  // a lookup has ended
-	askedAt   atomic.Int64 // when, by the lease clock
+// addressSet is the addresses behind a backend's URL. They share the backend's requests evenly.
+type addressSet struct {
+	name       string // to look up; empty if there is nothing to look up
+	endpoints  atomic.Pointer[[]*endpoint]
+	turn       atomic.Uint64
+	watchers   atomic.Int32 // probes that will notice when an address is reachable again
+	stale      atomic.Bool  // the last lookup failed, and the addresses are from an earlier one
+	resolved   atomic.Bool  // a lookup has ended
+	resolvedAt atomic.Int64 // when, by the lease clock
 
 	mu      sync.Mutex
 	pending chan struct{} // closed at the end of the lookup under way, or nil; guarded by mu
@@ -53,8 +53,8 @@ func (e *endpoint) connected() {
 	}
 }
 
-func newSite(u *url.URL, deps Deps) *site {
-	s := &site{}
+func newAddressSet(u *url.URL, deps Deps) *addressSet {
+	s := &addressSet{}
 	if _, err := netip.ParseAddr(u.Hostname()); err != nil && deps.Transport == nil {
 		s.name = u.Hostname()
 	}
@@ -63,35 +63,35 @@ func newSite(u *url.URL, deps Deps) *site {
 }
 
 // list is never empty, and must not be changed.
-func (s *site) list() []*endpoint { return *s.endpoints.Load() }
+func (s *addressSet) list() []*endpoint { return *s.endpoints.Load() }
 
-// soundest returns an address with the best standing other than not, or nil if there is no other.
-func (s *site) soundest(not *endpoint) (best *endpoint) {
+// healthiest returns an address with the best standing other than not, or nil if there is no other.
+func (s *addressSet) healthiest(skip *endpoint) (best *endpoint) {
 	for _, e := range s.list() {
-		if e == not {
+		if e == skip {
 			continue
 		}
-		if e.standing() == inUse {
+		if e.state() == inUse {
 			return e
 		}
-		if best == nil || e.standing() < best.standing() {
+		if best == nil || e.state() < best.state() {
 			best = e
 		}
 	}
 	return best
 }
 
-func (s *site) standing() standing { return s.soundest(nil).standing() }
+func (s *addressSet) state() healthState { return s.healthiest(nil).state() }
 
-// spare reports whether an address is unreachable only because the backend or this machine does
+// unusedFamily reports whether an address is unreachable only because the backend or this machine does
 // without its version of IP, as with a server at localhost that listens on 127.0.0.1. That is no fault.
-func (s *site) spare(e *endpoint) (spare bool) {
-	if e.standing() != unreachable {
+func (s *addressSet) unusedFamily(e *endpoint) (spare bool) {
+	if e.state() != unreachable {
 		return false
 	}
 	for _, other := range s.list() {
 		if other.address.Is4() != e.address.Is4() {
-			spare = spare || other.standing() != unreachable
+			spare = spare || other.state() != unreachable
 		} else if other.reached.Load() {
 			return false
 		}
@@ -99,14 +99,14 @@ func (s *site) spare(e *endpoint) (spare bool) {
 	return spare
 }
 
-// follow starts a lookup if the last one is older than every. It waits for it, at most as long
+// refreshAddresses starts a lookup if the last one is older than every. It waits for it, at most as long
 // as for a connection, if the last is older than patience or there has been none.
-func (p *pool) follow(ctx context.Context, b *backend, every, patience time.Duration) {
-	s := b.site
+func (p *pool) refreshAddresses(ctx context.Context, b *backend, every, waitAfter time.Duration) {
+	s := b.addresses
 	if s.name == "" {
 		return
 	}
-	asked, age := s.asked.Load(), time.Duration(p.Now()-s.askedAt.Load())
+	asked, age := s.resolved.Load(), time.Duration(p.Now()-s.resolvedAt.Load())
 	if asked && age < every {
 		return
 	}
@@ -117,7 +117,7 @@ func (p *pool) follow(ctx context.Context, b *backend, every, patience time.Dura
 	}
 	done := s.pending
 	s.mu.Unlock()
-	if asked && age < patience {
+	if asked && age < waitAfter {
 		return
 	}
 	timeout := time.NewTimer(dialTimeout)
@@ -132,7 +132,7 @@ func (p *pool) follow(ctx context.Context, b *backend, every, patience time.Dura
 // lookUp replaces a site's addresses. A failure keeps them: DNS fails more often than all
 // servers move. It belongs to no request, and ends by its timeout or with its link.
 func (p *pool) lookUp(b *backend) {
-	s := b.site
+	s := b.addresses
 	ctx, cancel := context.WithTimeout(b.link.open, lookupTimeout)
 	defer cancel()
 	addresses, err := p.Resolver.LookupNetIP(ctx, "ip", s.name)
@@ -144,8 +144,8 @@ func (p *pool) lookUp(b *backend) {
 	case b.link.open.Err() == nil && s.list()[0].address.IsValid() && !s.stale.Swap(true):
 		p.log.Warn("backend keeps its last addresses", "backend", b.name, "cause", "its name does not resolve", "err", err)
 	}
-	s.askedAt.Store(p.Now())
-	s.asked.Store(true)
+	s.resolvedAt.Store(p.Now())
+	s.resolved.Store(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.pending)
@@ -154,7 +154,7 @@ func (p *pool) lookUp(b *backend) {
 
 // replace keeps the health of the addresses that stay. It sorts them, because DNS servers
 // rotate their answers.
-func (s *site) replace(addresses []netip.Addr) {
+func (s *addressSet) replace(addresses []netip.Addr) {
 	known := map[netip.Addr]*endpoint{}
 	for _, e := range s.list() {
 		known[e.address] = e

@@ -74,14 +74,14 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 	}
 	var out route.Set
 	for j, b := range p.backends {
-		if b.site.standing() != avoided || best == avoided {
+		if b.addresses.state() != avoided || best == avoided {
 			continue
 		}
 		// Only a request can show that a reachable backend answers properly again. One that
 		// belongs elsewhere is taken only if no other has come for long.
 		overdue := int64(0)
 		if s.key != "" && s.Table.Home(s.key, 0) != j {
-			overdue = int64(outMax)
+			overdue = int64(backoffMax)
 		}
 		if failed == nil && !p.ejected(b) && x.claimTrial(b, overdue) {
 			return b
@@ -113,7 +113,7 @@ func (x *Exchange) despiteProbes(failed *backend) *backend {
 	p, s := x.proxy.pool, x.steered
 	var out route.Set
 	for j, b := range p.backends {
-		if b == failed || b.site.standing() == unreachable {
+		if b == failed || b.addresses.state() == unreachable {
 			out |= 1 << j
 		}
 	}

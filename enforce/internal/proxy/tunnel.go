@@ -49,7 +49,7 @@ func spellWebSocket(h http.Header) {
 
 // tunnel joins client and backend after a 101. The whole of it is one request, and what
 // flows to the client goes through out.
-func (x *Exchange) tunnel(out outlet) *Problem {
+func (x *Exchange) tunnel(out responseWriter) *Problem {
 	res, h := x.res, x.w.Header()
 	x.proxy.pool.recovered(x.backend, x.endpoint)
 	h["Connection"] = []string{"Upgrade"}
@@ -72,7 +72,7 @@ func (x *Exchange) tunnel(out outlet) *Problem {
 
 // join copies both ways until the backend ends or the client is gone. from has what the
 // client sent before the switch, and then the rest.
-func (x *Exchange) join(client net.Conn, from io.Reader, out outlet) {
+func (x *Exchange) join(client net.Conn, from io.Reader, out responseWriter) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(x.in.Context()))
 	var copying sync.WaitGroup
 	defer func() {

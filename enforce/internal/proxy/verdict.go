@@ -65,8 +65,8 @@ func retryAfter(h http.Header) time.Duration {
 // caller tells one user of the backends from another, as far as a backend could: by address,
 // tenant and credentials. It is never 0. Only addresses in trouble ask for it.
 func (x *Exchange) caller() uint64 {
-	if x.who != 0 {
-		return x.who
+	if x.callerHash != 0 {
+		return x.callerHash
 	}
 	var d xxhash.Digest
 	d.Reset()
@@ -75,7 +75,7 @@ func (x *Exchange) caller() uint64 {
 		clear(address[8:]) // a site has all of these
 	}
 	_, _ = d.Write(address[:])
-	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, x.proxy.cfg.Judged} {
+	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, x.proxy.cfg.RuleHeaders} {
 		for _, name := range names {
 			for _, value := range x.out.Header[name] {
 				_, _ = d.WriteString(value)
@@ -84,17 +84,17 @@ func (x *Exchange) caller() uint64 {
 	}
 	_, _ = d.WriteString(x.team)
 	_, _ = d.WriteString(x.stickyKey())
-	x.who = d.Sum64() | 1
-	return x.who
+	x.callerHash = d.Sum64() | 1
+	return x.callerHash
 }
 
 func keepsAnswering(status int) string { return "it keeps answering " + strconv.Itoa(status) }
 
-// judge notes the head of an answer, and returns the status that steering should count.
-func (x *Exchange) judge(res *http.Response) (status int) {
+// recordResponse notes the head of an answer, and returns the status that steering should count.
+func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	p, e := x.proxy.pool, x.endpoint
 	e.connected()
-	if status = x.failover.noteAnswer(x, res); failing(status) {
+	if status = x.failover.recordResponse(x, res); failing(status) {
 		if status == http.StatusTooManyRequests && x.overOwnQuota(e) {
 			return http.StatusBadRequest // for steering too, it is the caller's own error
 		}
@@ -102,12 +102,12 @@ func (x *Exchange) judge(res *http.Response) (status int) {
 		if status == http.StatusLoopDetected {
 			why = "it leads back to this listener"
 		}
-		if x.blame(why, retryAfter(res.Header)) && status != http.StatusLoopDetected {
+		if x.recordFailure(why, retryAfter(res.Header)) && status != http.StatusLoopDetected {
 			return http.StatusBadRequest // one caller's errors must not move everybody's traffic
 		}
 		return status
 	}
-	if x.noteServed(e); !e.troubled.Load() {
+	if x.recordServed(e); !e.troubled.Load() {
 		return status
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided
@@ -115,27 +115,27 @@ func (x *Exchange) judge(res *http.Response) (status int) {
 		// What all had in common is over, such as a database that was down. The first to
 		// show it must not get the load of all.
 		for other := range p.endpoints {
-			other.pardon(now)
+			other.readmit(now)
 		}
 	}
 	return status
 }
 
-// blame notes a failure of a request that reached its backend, and reports whether it only
+// recordFailure notes a failure of a request that reached its backend, and reports whether it only
 // repeats the same caller's last one.
-func (x *Exchange) blame(why string, wait time.Duration) (repeated bool) {
+func (x *Exchange) recordFailure(why string, wait time.Duration) (repeated bool) {
 	p, streak := x.proxy.pool, streakMin
 	all, out := 0, 1
 	for e, b := range p.endpoints {
-		if b.site.spare(e) {
+		if b.addresses.unusedFamily(e) {
 			continue
 		}
-		if all++; e != x.endpoint && e.standing() != inUse {
+		if all++; e != x.endpoint && e.state() != inUse {
 			out++
 		}
 	}
 	if 2*out > all {
-		streak = streakSure
+		streak = streakMajority
 	}
 	isOut, repeated := x.endpoint.failed(p.Now(), failure{x.caller(), why, wait}, streak)
 	switch {
@@ -154,21 +154,21 @@ func (x *Exchange) notConnected(err error) {
 		s = unreachable
 	}
 	x.endpoint.notConnected(p.Now(), s, causeOf(err))
-	if b.site.spare(x.endpoint) {
+	if b.addresses.unusedFamily(x.endpoint) {
 		return
 	}
 	b.host.failures.Add(1)
-	p.mirror(b)
+	p.ejectIfDown(b)
 	x.warn("backend cannot be reached", causeOf(err), err)
 }
 
-// mirror tells steering of a backend that has no address left which accepts connections and
+// ejectIfDown tells steering of a backend that has no address left which accepts connections and
 // passes its probes.
-func (p *pool) mirror(b *backend) {
+func (p *pool) ejectIfDown(b *backend) {
 	if p.routes == nil {
 		return
 	}
-	if s, why := b.site.soundest(nil).fault(); s >= failsProbes {
+	if s, why := b.addresses.healthiest(nil).fault(); s >= failsProbes {
 		p.routes.Eject(b.index, why)
 	}
 }
@@ -180,12 +180,12 @@ func (p *Proxy) Faults() (faults []string) {
 		if p.pool.routes != nil && !p.pool.routes.Health(b.index).Usable() {
 			continue
 		}
-		if b.site.stale.Load() {
+		if b.addresses.stale.Load() {
 			faults = append(faults, fmt.Sprintf("backend %s keeps its last addresses because its name does not resolve; fix: check the name and this node's DNS", b.name))
 		}
-		for _, e := range b.site.list() {
+		for _, e := range b.addresses.list() {
 			s, why := e.fault()
-			if s == inUse || b.site.spare(e) {
+			if s == inUse || b.addresses.unusedFamily(e) {
 				continue
 			}
 			name, state := b.name, "is avoided"

@@ -22,13 +22,13 @@ type watched struct {
 
 // Watch makes [Exchange.Outcome] work for the following attempts.
 func (x *Exchange) Watch() {
-	x.hearWrites()
+	x.traceWrites()
 	x.watched.Store(&watched{})
 }
 
-// hearWrites must first be called before any attempt: the transport reads the trace for as long as
+// traceWrites must first be called before any attempt: the transport reads the trace for as long as
 // it writes one, which may be after its answer.
-func (x *Exchange) hearWrites() {
+func (x *Exchange) traceWrites() {
 	if x.trace.WroteRequest != nil {
 		return
 	}
@@ -54,8 +54,8 @@ func (x *Exchange) watchSending() {
 	}
 }
 
-// watchAnswer must see the head before anything is removed from it.
-func (x *Exchange) watchAnswer(res *http.Response, err error) {
+// watchResponse must see the head before anything is removed from it.
+func (x *Exchange) watchResponse(res *http.Response, err error) {
 	w := x.watched.Load()
 	if w == nil {
 		return
@@ -67,19 +67,19 @@ func (x *Exchange) watchAnswer(res *http.Response, err error) {
 		if x.steered != nil {
 			metric = x.steered.Metric
 		}
-		w.outcome.Verdict, w.outcome.Said = VerdictOf(res), said(res.Header, metric)
+		w.outcome.Verdict, w.outcome.Said = VerdictOf(res), capacitySignals(res.Header, metric)
 		w.outcome.OverQuota = OverQuota(res)
 	case x.sent && timedOut(err) && x.in.Context().Err() == nil && !x.idle.expired() && x.body.failure() == nil:
 		w.outcome.Verdict = adapt.Throttled
 	}
 }
 
-// tell reports a probe, which has an answer, was late, or has failed otherwise.
-func (p *Probe) tell(res *http.Response, late bool, latency time.Duration) {
+// report reports a probe, which has an answer, was late, or has failed otherwise.
+func (p *Probe) report(res *http.Response, late bool, latency time.Duration) {
 	switch {
 	case p.Saw == nil:
 	case res != nil:
-		p.Saw(adapt.Outcome{Verdict: VerdictOf(res), Latency: latency, Said: said(res.Header, cmp.Or(p.Metric, orca.Auto))})
+		p.Saw(adapt.Outcome{Verdict: VerdictOf(res), Latency: latency, Said: capacitySignals(res.Header, cmp.Or(p.Metric, orca.Auto))})
 	case late:
 		p.Saw(adapt.Outcome{Verdict: adapt.Throttled})
 	}
@@ -105,7 +105,7 @@ func OverQuota(res *http.Response) bool {
 	return effectiveStatus(res) == http.StatusTooManyRequests || res.Trailer.Get("Grpc-Status") == "8"
 }
 
-func said(h http.Header, metric orca.Metric) adapt.Said {
+func capacitySignals(h http.Header, metric orca.Metric) adapt.Said {
 	s := adapt.ReadHeaders(h, time.Now())
 	if report := metric.Read(h); report != (orca.Report{}) {
 		u, _ := metric.Utilization(report) // 0 if it cannot be read
